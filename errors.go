@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
+	"github.com/samsalog/samsa/replica"
 )
 
 // The errors that an application may get, and what to do about each. Test for them with
@@ -85,10 +86,15 @@ var (
 	ErrUnsupported error = partition.Unsupported
 
 	// ErrCorrupt: the disk has lost or changed some bytes, or cannot read them. A reader gets
-	// this error only if no other replica has the records. PartitionInfo.Damage names the file
-	// and the place. If [Open] returns the error, a *log.CorruptError in its chain may name
-	// them.
+	// this error only if no other replica has the records, and a producer if the only replica
+	// does not open. PartitionInfo.Damage names the file and the place. If [Open] returns the
+	// error, a *log.CorruptError in its chain may name them.
 	ErrCorrupt = log.ErrCorrupt
+
+	// ErrOldDirectory: the cluster has seen a later state of this broker's directory, which was
+	// probably restored from a snapshot. [Broker.Err] returns it, and so does every later [Open].
+	// Start the broker with an empty directory. If it was a voter, call [Client.AddVoter].
+	ErrOldDirectory = replica.ErrOldDirectory
 
 	// ErrLocked: another broker has the directory open, in this process or another. A
 	// *log.LockedError in the chain names the process. Close that broker, even if it has

@@ -15,10 +15,10 @@ func (c Code) Error() string {
 	return "unknown error code " + strconv.Itoa(int(c)) + " (a newer release may know it)"
 }
 
-// Is makes two codes match a wider condition too: a deleted topic does not exist, a
-// corrupt batch is what [log.ErrCorrupt] stands for, and a time may be too old as well as too far ahead.
+// Is makes some codes match a wider condition too: a deleted topic does not exist, a
+// corrupt batch or replica is what [log.ErrCorrupt] stands for, and a time may be too old as well as too far ahead.
 func (c Code) Is(target error) bool {
-	return c == TopicDeleted && target == UnknownTopic || c == CorruptBatch && target == log.ErrCorrupt ||
+	return c == TopicDeleted && target == UnknownTopic || (c == CorruptBatch || c == ReplicaDamaged) && target == log.ErrCorrupt ||
 		c == TimestampTooOld && target == InvalidTimestamp
 }
 

@@ -24,6 +24,7 @@ func TestCodeIsAnError(t *testing.T) {
 	require.NotErrorIs(t, UnknownTopic, TopicDeleted)
 	require.ErrorIs(t, &Error{Code: TopicDeleted, Text: "gone"}, UnknownTopic)
 	require.ErrorIs(t, CorruptBatch, log.ErrCorrupt)
+	require.ErrorIs(t, ReplicaDamaged, log.ErrCorrupt)
 	require.NotErrorIs(t, BatchTooLarge, log.ErrCorrupt)
 	require.EqualError(t, more, "create: invalid topic: no name")
 	require.EqualError(t, &Error{Code: InvalidTopic}, "invalid topic")
@@ -50,7 +51,7 @@ func TestRetriable(t *testing.T) {
 	definite := []Code{
 		OK, Malformed, Unsupported, Denied, TopicExists, InvalidTopic, TopicDeleted, StaleBroker, OutOfRange, CorruptBatch, BatchTooLarge, InvalidTimestamp, TimestampTooOld, MissingKey, SnapshotRequired,
 		NewLeaderElected, UnknownBroker, InvalidVoters, BrokerInUse, UnknownMember, FencedMember, StaleMember, UnknownGroup, GroupNotEmpty, FencedInstance,
-		OutOfSequence, UnknownProducer, StaleProducer,
+		OutOfSequence, UnknownProducer, StaleProducer, ReplicaDamaged,
 	}
 	retriable := make(map[Code]bool)
 	for c := range codeText {

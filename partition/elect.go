@@ -146,6 +146,10 @@ func (s State) elect(minISR int, prefer BrokerID, active func(BrokerID) bool) St
 	return s
 }
 
+// SoleSuspect reports whether the partition has a single replica, which may have lost records and
+// so does not lead. It leads again in a moment, unless it is damaged.
+func (s State) SoleSuspect() bool { return len(s.ISR) == 0 && len(s.ELR) == 0 && len(s.Replicas) == 1 }
+
 // effective returns how many in-sync copies a committed record of s has at
 // least, given the topic's MinISR.
 func (s State) effective(minISR int) int { return max(1, min(minISR, len(s.Replicas))) }

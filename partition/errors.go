@@ -25,6 +25,7 @@ const (
 	OutOfRange           Code = 24 // the offset is below the log start or above its end
 	NotAvailable         Code = 25 // a new leader does not know its high watermark yet: retry
 	SnapshotRequired     Code = 26 // tombstones that the follower has not seen are gone: it must rebuild its copy
+	ReplicaDamaged       Code = 27 // definite until an operator acts: the only replica is damaged and cannot lead; it matches log.ErrCorrupt
 	TimestampTooOld      Code = 28 // retention would remove the records at once; nothing was written; it matches InvalidTimestamp
 	OutOfResources       Code = 29 // the broker has no file descriptor or memory left; nothing was written: retry
 	NotEnoughReplicas    Code = 30 // fewer in the ISR than MinISR; nothing was written: retry
@@ -77,5 +78,6 @@ var codeText = map[Code]string{
 	FencedMember: "fenced member epoch", StaleMember: "stale member epoch", UnknownGroup: "unknown group",
 	GroupNotEmpty: "group is not empty", FencedInstance: "fenced instance id", UnreleasedInstance: "unreleased instance id",
 	OutOfSequence: "the producer's last batch is missing", UnknownProducer: "the log has forgotten the producer",
-	StaleProducer: "the producer has a newer epoch",
+	StaleProducer:  "the producer has a newer epoch",
+	ReplicaDamaged: "the only replica is corrupt: Partition.Info names the damage; stop its broker and run \"samsa repair\"",
 }

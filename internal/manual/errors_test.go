@@ -19,7 +19,7 @@ func TestErrorsStandInOperations(t *testing.T) {
 		"ErrInvalidReplicas": samsa.ErrInvalidReplicas, "ErrInvalidTimestamp": samsa.ErrInvalidTimestamp, "ErrInvalidTopic": samsa.ErrInvalidTopic,
 		"ErrInvalidVoters": samsa.ErrInvalidVoters, "ErrLocked": samsa.ErrLocked, "ErrMissingKey": samsa.ErrMissingKey,
 		"ErrNotAssigned": samsa.ErrNotAssigned, "ErrNotEnoughReplicas": samsa.ErrNotEnoughReplicas, "ErrOutOfRange": samsa.ErrOutOfRange,
-		"ErrOutcomeUnknown": samsa.ErrOutcomeUnknown, "ErrTimeout": samsa.ErrTimeout, "ErrTooLarge": samsa.ErrTooLarge,
+		"ErrOldDirectory": samsa.ErrOldDirectory, "ErrOutcomeUnknown": samsa.ErrOutcomeUnknown, "ErrTimeout": samsa.ErrTimeout, "ErrTooLarge": samsa.ErrTooLarge,
 		"ErrTopicExists": samsa.ErrTopicExists, "ErrUnknownGroup": samsa.ErrUnknownGroup, "ErrUnknownMember": samsa.ErrUnknownMember,
 		"ErrUnknownPartition": samsa.ErrUnknownPartition, "ErrUnknownTopic": samsa.ErrUnknownTopic, "ErrUnsupported": samsa.ErrUnsupported,
 	}

@@ -125,6 +125,9 @@ func (n *Node) leading(ctx context.Context, id partition.ID, epoch log.Epoch) (*
 		case partition.FencedEpoch:
 			return nil, nil, code
 		case partition.NotLeader:
+			if at.st.SoleSuspect() && at.st.Replicas[0] == n.self && n.damageOf(id) != "" {
+				return nil, nil, partition.ReplicaDamaged
+			}
 			wait = at.settled
 		default:
 		}

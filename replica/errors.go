@@ -1,0 +1,7 @@
+package replica
+
+import "errors"
+
+// ErrOldDirectory means that a broker's directory lacks writes that the broker had synced and
+// reported to the cluster.
+var ErrOldDirectory = errors.New("the directory is an old copy")
