@@ -3,14 +3,20 @@ package samsa_test
 import (
 	"flag"
 	"fmt"
+	"go/ast"
+	"go/build"
 	"go/importer"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,44 +26,49 @@ import (
 
 const ownModule = "github.com/samsalog/samsa"
 
-// releasedPackages are those that programs of users import.
-var releasedPackages = []string{
-	ownModule, ownModule + "/log", ownModule + "/log/logtest", ownModule + "/samsatest",
-	ownModule + "/transport", ownModule + "/transport/transporttest",
-}
-
 var releasedFlag = flag.String("released.write", "", "write the exported API into this file")
 
-// testdata/released.txt lists what the first release exports, one fact a line. A program
-// that compiled with that release compiles with this one if each fact still holds:
-// names keep their types, structs may gain fields, and interfaces gain no methods.
-// For a new release, write the list again at its commit and keep the old one beside it:
+// Each testdata/released*.txt lists the API of one release, one fact per line: released.txt has
+// the documented packages of e22ecae, and later lists have every importable package of every
+// module and the flags of the examples. A program written for a release still works if each fact
+// still holds: names keep their types, structs may gain exported fields, value types gain no
+// unexported fields, and interfaces that users can implement gain no methods.
+// Never edit a list. For a new release, write another one at its commit:
 //
-//	go test -run ReleasedAPI -released.write testdata/released.txt .
+//	go test -run ReleasedAPI -released.write testdata/released-COMMIT.txt .
 func TestReleasedAPIStays(t *testing.T) {
+	src := loadSource(t)
 	if *releasedFlag != "" {
-		now := exportedAPI(t, func(string) bool { return true })
-		require.NoError(t, os.WriteFile(*releasedFlag, []byte(strings.Join(now, "\n")+"\n"), 0o644))
+		facts := exportedAPI(src, func(string) bool { return true })
+		maps.DeleteFunc(facts, func(_ string, promised bool) bool { return !promised })
+		text := strings.Join(slices.Sorted(maps.Keys(facts)), "\n") + "\n"
+		require.NotContains(t, text, "invalid type", "an exported name needs more of a dependency than its stub has")
+		require.NoError(t, os.WriteFile(*releasedFlag, []byte(text), 0o644))
 		return
 	}
-	golden, err := os.ReadFile("testdata/released.txt")
+	lists, err := filepath.Glob("testdata/released*.txt")
 	require.NoError(t, err)
-	released := strings.Split(strings.TrimSpace(string(golden)), "\n")
-	names := make(map[string]bool)
-	for _, fact := range released {
-		if words := strings.Fields(fact); words[0] == "type" {
-			names[words[1]] = true
+	require.NotEmpty(t, lists)
+	for _, list := range lists {
+		golden, err := os.ReadFile(list)
+		require.NoError(t, err)
+		released := strings.Split(strings.TrimSpace(string(golden)), "\n")
+		names := make(map[string]bool)
+		for _, fact := range released {
+			if words := strings.Fields(fact); words[0] == "type" {
+				names[words[1]] = true
+			}
 		}
-	}
-	now := exportedAPI(t, func(name string) bool { return names[name] })
-	for _, fact := range released {
-		if !slices.Contains(now, fact) {
-			t.Errorf("released, and different now: %s%s", fact, likely(fact, now))
+		now := exportedAPI(src, func(name string) bool { return names[name] })
+		for _, fact := range released {
+			if _, holds := now[fact]; !holds {
+				t.Errorf("%s: released, and different now: %s%s", list, fact, likely(fact, slices.Sorted(maps.Keys(now))))
+			}
 		}
 	}
 }
 
-// likely returns what stands today in the place of a fact, if there is something.
+// likely returns the current fact about the same name, if there is one.
 func likely(fact string, now []string) string {
 	words := strings.Fields(fact)
 	for _, other := range now {
@@ -70,17 +81,31 @@ func likely(fact string, now []string) string {
 
 // An apiReader gathers facts about types.
 type apiReader struct {
-	names map[*types.TypeName]string // by which users can call types of this module
-	facts map[string]bool
-	seen  map[*types.TypeName]bool
-	queue []*types.Named // types of this module that exported ones lead to
+	names   map[*types.TypeName]string // by which users can call types of this module
+	facts   map[string]bool            // true if a new release promises the fact, false if it merely holds
+	byValue map[string]bool            // types that the API passes or stores without a pointer
+	mutable map[string]bool            // types with methods that need a pointer
+	hidden  map[string]int             // number of unexported fields of each struct that has exported ones
+	seen    map[*types.TypeName]bool
+	queue   []*types.Named // types of this module that exported ones lead to
 }
 
-// exportedAPI returns the facts of today's source, sorted. A type with several exported
-// names goes by the first one that public accepts.
-func exportedAPI(t *testing.T, public func(name string) bool) []string {
-	r := &apiReader{names: make(map[*types.TypeName]string), facts: make(map[string]bool), seen: make(map[*types.TypeName]bool)}
-	packages := importReleased(t)
+// exportedAPI returns the facts of the source. A type with several exported names goes by the
+// first one that public accepts.
+func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bool {
+	r := &apiReader{
+		names: make(map[*types.TypeName]string), facts: make(map[string]bool), seen: make(map[*types.TypeName]bool),
+		byValue: make(map[string]bool), mutable: make(map[string]bool), hidden: make(map[string]int),
+	}
+	var packages []*types.Package
+	for _, name := range slices.Sorted(maps.Keys(src.files)) {
+		if files := src.files[name]; files[0].Name.Name == "main" {
+			r.flags(strings.TrimPrefix(name, ownModule+"/"), files)
+		} else if !strings.Contains(name+"/", "/internal/") {
+			pkg, _ := src.Import(name)
+			packages = append(packages, pkg)
+		}
+	}
 	for _, pkg := range packages {
 		for _, name := range pkg.Scope().Names() {
 			tn, ok := pkg.Scope().Lookup(name).(*types.TypeName)
@@ -101,35 +126,123 @@ func exportedAPI(t *testing.T, public func(name string) bool) []string {
 	for len(r.queue) > 0 {
 		next := r.queue[0]
 		r.queue = r.queue[1:]
-		r.describe(r.text(next), next)
+		r.describe(r.named(next), next)
 	}
-	return slices.Sorted(maps.Keys(r.facts))
+	for name, n := range r.hidden { // They break comparisons with a struct literal.
+		r.facts[fmt.Sprintf("unexported-fields %s %d", name, n)] = n == 0 || r.byValue[name] && !r.mutable[name]
+	}
+	return r.facts
 }
 
-// importReleased returns the released packages as the compiler sees them.
-func importReleased(t *testing.T) []*types.Package {
-	args := append([]string{"list", "-deps", "-export", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}"}, releasedPackages...)
+// A moduleSource type-checks the declarations of all modules in the repository. Third-party
+// packages are stubs, so the dependencies of nested modules are neither downloaded nor compiled.
+type moduleSource struct {
+	fset     *token.FileSet
+	files    map[string][]*ast.File // by import path
+	packages map[string]*types.Package
+	std      types.Importer
+}
+
+func loadSource(t *testing.T) *moduleSource {
+	s := &moduleSource{fset: token.NewFileSet(), files: make(map[string][]*ast.File), packages: make(map[string]*types.Package)}
+	std := make(map[string]string) // export data, by import path
+	require.NoError(t, filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && file != "." && (d.Name() == "testdata" || d.Name()[0] == '.'):
+			return fs.SkipDir
+		case !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
+			return nil
+		}
+		if match, err := build.Default.MatchFile(filepath.Split(file)); !match {
+			return err
+		}
+		f, err := parser.ParseFile(s.fset, file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		name := path.Join(ownModule, filepath.ToSlash(filepath.Dir(file)))
+		s.files[name] = append(s.files[name], f)
+		for _, spec := range f.Imports {
+			if name := strings.Trim(spec.Path.Value, `"`); !strings.Contains(name, ".") {
+				std[name] = ""
+			} else if !strings.HasPrefix(name, ownModule) {
+				s.stub(name, spec, f)
+			}
+		}
+		return nil
+	}))
+	args := slices.AppendSeq([]string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, maps.Keys(std))
 	out, err := exec.CommandContext(t.Context(), "go", args...).Output()
 	require.NoError(t, err)
-	files := make(map[string]string)
 	for line := range strings.Lines(string(out)) {
-		pkg, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		files[pkg] = file
+		name, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		std[name] = file
 	}
-	gc := importer.ForCompiler(token.NewFileSet(), "gc", func(pkg string) (io.ReadCloser, error) { return os.Open(files[pkg]) })
-	var packages []*types.Package
-	for _, name := range releasedPackages {
-		pkg, err := gc.Import(name)
-		require.NoError(t, err)
-		packages = append(packages, pkg)
+	s.std = importer.ForCompiler(s.fset, "gc", func(name string) (io.ReadCloser, error) { return os.Open(std[name]) })
+	return s
+}
+
+var majorVersion = regexp.MustCompile(`/v\d+$`)
+
+// stub declares each name that a file selects from a third-party package as an opaque type.
+func (s *moduleSource) stub(name string, spec *ast.ImportSpec, f *ast.File) {
+	if s.packages[name] == nil {
+		s.packages[name] = types.NewPackage(name, path.Base(majorVersion.ReplaceAllString(name, "")))
+		s.packages[name].MarkComplete()
 	}
-	return packages
+	pkg := s.packages[name]
+	local := pkg.Name()
+	if spec.Name != nil {
+		local = spec.Name.Name
+	}
+	for n := range ast.Preorder(f) {
+		if sel, ok := n.(*ast.SelectorExpr); ok && types.ExprString(sel.X) == local {
+			obj := types.NewTypeName(token.NoPos, pkg, sel.Sel.Name, nil)
+			pkg.Scope().Insert(types.NewNamed(obj, types.NewInterfaceType(nil, nil).Complete(), nil).Obj())
+		}
+	}
+}
+
+func (s *moduleSource) Import(name string) (*types.Package, error) {
+	if !strings.Contains(name, ".") {
+		return s.std.Import(name)
+	}
+	if s.packages[name] == nil {
+		// The stubs cause errors. One that affects the API shows as an invalid type in a fact.
+		cfg := types.Config{Importer: s, IgnoreFuncBodies: true, Error: func(error) {}}
+		s.packages[name], _ = cfg.Check(name, s.fset, s.files[name], nil)
+	}
+	return s.packages[name], nil
+}
+
+var flagDefinition = regexp.MustCompile(`^flags?\.(Bool|Duration|Float64|Int|Int64|Uint|Uint64|String|Text|Func|Var)(Var)?$`)
+
+// flags records an example program and its flags. cmd/samsa has its own list, by subcommand.
+func (r *apiReader) flags(program string, files []*ast.File) {
+	r.fact("program %s", program)
+	for _, f := range files {
+		for n := range ast.Preorder(f) {
+			call, ok := n.(*ast.CallExpr)
+			if !ok {
+				continue
+			}
+			if m := flagDefinition.FindStringSubmatch(types.ExprString(call.Fun)); m != nil {
+				name := call.Args[0]
+				if strings.HasSuffix(m[0], "Var") {
+					name = call.Args[1]
+				}
+				r.fact("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
+			}
+		}
+	}
 }
 
 func (r *apiReader) object(name string, obj types.Object) {
 	switch obj := obj.(type) {
 	case *types.TypeName:
-		r.fact("type %s is %s", name, r.text(obj.Type()))
+		r.fact("type %s is %s", name, r.reference(obj.Type()))
 	case *types.Const:
 		r.fact("const %s %s", name, r.text(obj.Type()))
 	case *types.Var:
@@ -141,15 +254,28 @@ func (r *apiReader) object(name string, obj types.Object) {
 
 func (r *apiReader) fact(format string, args ...any) { r.facts[fmt.Sprintf(format, args...)] = true }
 
-// describe tells what a program can do with values of a type.
+// describe records the fields and methods of a type.
 func (r *apiReader) describe(name string, t *types.Named) {
+	if t.TypeParams().Len() > 0 {
+		r.fact("generic %s %s", name, r.typeParams(t.TypeParams()))
+	}
 	switch under := t.Underlying().(type) {
-	case *types.Interface: // all of it at once: it may gain no method
-		r.fact("interface %s %s", name, r.text(under))
+	case *types.Interface:
+		// One fact has all methods, so that none can be added, unless users cannot implement it.
+		sealed := slices.ContainsFunc(slices.Collect(under.Methods()), func(m *types.Func) bool { return !m.Exported() })
+		r.facts[fmt.Sprintf("interface %s %s", name, r.text(under))] = !sealed
+		for m := range under.Methods() {
+			if sealed && m.Exported() {
+				r.fact("method %s.%s %s", name, m.Name(), r.text(m.Type()))
+			}
+		}
 		return
 	case *types.Struct:
 		r.fact("struct %s", name)
 		r.fields(name, under)
+		if n := len(slices.DeleteFunc(slices.Collect(under.Fields()), (*types.Var).Exported)); n < under.NumFields() {
+			r.hidden[name] = n
+		}
 	default:
 		r.fact("kind %s %s", name, r.text(under))
 	}
@@ -164,9 +290,10 @@ func (r *apiReader) describe(name string, t *types.Named) {
 		}
 		r.fact("method %s.%s %s", receiver, m.Obj().Name(), r.text(m.Type()))
 	}
-	if byValue && types.Comparable(t) {
-		r.fact("comparable %s", name)
+	if n, open := r.hidden[name]; types.Comparable(t) {
+		r.facts["comparable "+name] = byValue || open && n == 0
 	}
+	r.mutable[name] = !byValue
 }
 
 func (r *apiReader) fields(of string, s *types.Struct) {
@@ -189,9 +316,11 @@ func (r *apiReader) text(t types.Type) string {
 	case *types.Alias:
 		return r.text(types.Unalias(t))
 	case *types.Named:
-		return r.named(t)
+		name := r.named(t)
+		r.byValue[name] = true
+		return name
 	case *types.Pointer:
-		return "*" + r.text(t.Elem())
+		return "*" + r.reference(t.Elem())
 	case *types.Slice:
 		return "[]" + r.text(t.Elem())
 	case *types.Array:
@@ -205,16 +334,35 @@ func (r *apiReader) text(t types.Type) string {
 		if t.Variadic() {
 			params += "..."
 		}
-		return fmt.Sprintf("func(%s) (%s)", params, r.tuple(t.Results()))
+		return fmt.Sprintf("func%s(%s) (%s)", r.typeParams(t.TypeParams()), params, r.tuple(t.Results()))
 	case *types.Interface:
 		var methods []string
 		for m := range t.Methods() {
-			methods = append(methods, m.Name()+" "+r.text(m.Type()))
+			if m.Exported() {
+				methods = append(methods, m.Name()+" "+r.text(m.Type()))
+			} else {
+				methods = append(methods, "unexported")
+			}
 		}
 		slices.Sort(methods)
 		return "{" + strings.Join(methods, "; ") + "}"
 	}
 	return t.String()
+}
+
+// reference is like text, but does not count as a use of the type by value.
+func (r *apiReader) reference(t types.Type) string {
+	if named, ok := types.Unalias(t).(*types.Named); ok {
+		return r.named(named)
+	}
+	return r.text(t)
+}
+
+func (r *apiReader) typeParams(list *types.TypeParamList) (text string) {
+	for p := range list.TypeParams() {
+		text += fmt.Sprintf("[%s %s]", p, p.Constraint())
+	}
+	return text
 }
 
 func (r *apiReader) tuple(list *types.Tuple) string {
@@ -236,7 +384,7 @@ func (r *apiReader) named(t *types.Named) string {
 	}
 	if strings.HasPrefix(obj.Pkg().Path()+"/", ownModule+"/") && !r.seen[obj] {
 		r.seen[obj] = true
-		r.queue = append(r.queue, t)
+		r.queue = append(r.queue, t.Origin())
 	}
 	var args []string
 	for arg := range t.TypeArgs().Types() {
