@@ -131,11 +131,16 @@ func disown[T comparable](c *Client, all map[T]struct{}, one T) {
 //
 // If the topic exists with the same configuration, CreateTopic returns nil. Zero fields of cfg
 // match any value. If a field differs, the error matches [ErrTopicExists] and names the field.
+// A program that creates its topics at every start should call [Client.EnsureTopic].
 func (c *Client) CreateTopic(ctx context.Context, cfg TopicConfig) error {
-	if err := cluster.NotOwn(cfg.Name); err != nil {
-		return cluster.Wrap("create topic", err)
-	}
-	return c.cluster.CreateTopic(ctx, cfg)
+	return c.cluster.CreateUserTopic(ctx, cfg)
+}
+
+// EnsureTopic creates a topic unless it exists, and waits as [Client.CreateTopic] does. An existing
+// topic keeps its configuration, and differences from cfg are logged. So a program still starts
+// after an operator has altered the topic.
+func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
+	return c.cluster.EnsureTopic(ctx, cfg)
 }
 
 // Topics returns the names of all topics in alphabetical order, except Samsa's internal ones.

@@ -7,7 +7,7 @@
 //
 //	broker, err := samsa.Open(ctx, samsa.Config{Dir: "data"})
 //	client := broker.Client()
-//	err = client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6})
+//	err = client.EnsureTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6})
 //
 //	producer, err := client.NewProducer(samsa.ProducerConfig{})
 //	rec, err := producer.Send(ctx, samsa.Record{Topic: "rides", Key: zone, Value: ride})

@@ -37,7 +37,7 @@ func cluster(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil { // waits for the brokers
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil { // waits for the brokers
 		return err
 	}
 	info, err := client.Topic("orders").Partition(0).Info(ctx)

@@ -25,7 +25,7 @@ func hello(ctx context.Context) error {
 	}
 	defer broker.Close()
 	client := broker.Client()
-	if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 3}); err != nil {
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 3}); err != nil {
 		return err
 	}
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
@@ -74,7 +74,7 @@ func sendRide(ctx context.Context, rides samsa.TypedTopic[ride]) error {
 	}
 	defer broker.Close()
 	client := broker.Client()
-	if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: rides.Name}); err != nil {
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: rides.Name}); err != nil {
 		return err
 	}
 	producer, err := client.NewProducer(samsa.ProducerConfig{})

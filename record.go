@@ -1,7 +1,9 @@
 package samsa
 
 import (
+	"bytes"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -119,6 +121,16 @@ type Record struct {
 	Headers []Header
 
 	topicID partition.UUID // tells a topic from an earlier one of its name; zero: any of that name
+}
+
+// Equal reports whether all exported fields of r and other are equal. Times are compared with
+// [time.Time.Equal]. A nil key, value or header value differs from an empty one. Use Equal instead
+// of reflect.DeepEqual, which also compares the topic ID that a received record carries.
+func (r Record) Equal(other Record) bool {
+	same := func(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
+	return r.Topic == other.Topic && r.Partition == other.Partition && r.Offset == other.Offset && r.Epoch == other.Epoch &&
+		r.Time.Equal(other.Time) && same(r.Key, other.Key) && same(r.Value, other.Value) &&
+		slices.EqualFunc(r.Headers, other.Headers, func(a, b Header) bool { return a.Key == b.Key && same(a.Value, b.Value) })
 }
 
 // StoredPartition returns the partition of a received record as [ExternalOffsets] names it.

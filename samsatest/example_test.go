@@ -27,7 +27,7 @@ func killTheLeader(ctx context.Context) error {
 	}
 	defer cluster.Close()
 	client := cluster.Client()
-	if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
 		return err
 	}
 	producer, err := client.NewProducer(samsa.ProducerConfig{})

@@ -20,8 +20,8 @@ func runService(ctx context.Context) {
 	defer cancel()
 	client, err := samsa.Dial(starting, samsa.DialConfig{Addrs: strings.Split(*brokers, ","), Transport: connect(nil)})
 	check(err)
-	// CreateTopic waits for three brokers.
-	check(client.CreateTopic(starting, samsa.TopicConfig{Name: topic, Partitions: 6, Replicas: 3}))
+	// EnsureTopic waits for three brokers.
+	check(client.EnsureTopic(starting, samsa.TopicConfig{Name: topic, Partitions: 6, Replicas: 3}))
 	say("3 brokers are up")
 
 	groups := []*group{{name: "matching"}, {name: "payment"}, {name: "analytics"}}

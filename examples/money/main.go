@@ -39,7 +39,7 @@ func main() {
 	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; Config{Dir: "data"} keeps it
 	check(err)
 	client := broker.Client()
-	check(client.CreateTopic(ctx, samsa.TopicConfig{Name: transfers.Name, Partitions: 4}))
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: transfers.Name, Partitions: 4}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)
 	for i := range 100 {

@@ -26,7 +26,7 @@ func main() {
 	check(err)
 	defer func() { check(broker.Close()) }()
 	client := broker.Client()
-	check(client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 6}))
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 6}))
 
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)

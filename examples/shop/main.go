@@ -57,8 +57,8 @@ func main() {
 }
 
 func open(ctx context.Context, client *samsa.Client) *shop {
-	check(client.CreateTopic(ctx, samsa.TopicConfig{Name: orders.Name, Partitions: 6}))
-	check(client.CreateTopic(ctx, samsa.TopicConfig{Name: paid.Name, Partitions: 6, Retention: -1})) // for ever, for the statistics
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: orders.Name, Partitions: 6}))
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: paid.Name, Partitions: 6, Retention: -1})) // for ever, for the statistics
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)
 	return &shop{

@@ -44,7 +44,7 @@ func main() {
 	broker, err := samsa.Open(ctx, samsa.Config{ID: own.ID, Addr: own.Addr, Voters: voters, Transport: transport, Dir: fmt.Sprint("data/", *id)})
 	check(err)
 	client := broker.Client()
-	check(client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6, Replicas: 3})) // waits for three brokers
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6, Replicas: 3})) // waits for three brokers
 
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)

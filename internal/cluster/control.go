@@ -53,7 +53,7 @@ func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offse
 		have, _ := r.View.Changed()
 		t, ok := r.View.TopicByID(id)
 		deleted = !ok && have >= offset
-		return deleted || ok && !slices.ContainsFunc(t.Partitions, func(st *partition.State) bool { return st.Leader == partition.NoBroker })
+		return deleted || ok && have >= offset && !slices.ContainsFunc(t.Partitions, leaderless)
 	})
 	if deleted {
 		return partition.TopicDeleted
