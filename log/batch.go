@@ -1,8 +1,8 @@
 package log
 
 import (
+	"context"
 	"encoding/binary"
-	"fmt"
 )
 
 // A Batch holds the bytes of exactly one batch. Make it with [SplitBatch] or a [Builder]. All
@@ -116,51 +116,14 @@ func (b Batch) Check() error {
 // CheckRecords calls [Batch.Check], and also checks what a leader requires of a client's batch.
 // The batch must have at least one record, and no gap in its offsets. Every record must be well
 // formed, and nothing may follow the last one. Attributes that a client may not set must be
-// zero. Compressed records may expand to at most [MaxInflatedBytes].
+// zero. Compressed records may expand to at most [MaxInflatedBytes], and a record may have at most
+// [MaxHeaders] headers.
 func (b Batch) CheckRecords() error { return b.CheckRecordsWithin(MaxInflatedBytes) }
 
 // CheckRecordsWithin is [Batch.CheckRecords] with a limit for the size of the expanded records.
 // If they are larger, the error matches [ErrTooLarge]. If inflated is above [MaxInflatedBytes],
 // that constant is the limit.
 func (b Batch) CheckRecordsWithin(inflated int) error {
-	if err := b.Check(); err != nil {
-		return err
-	}
-	switch attrs := b.Attributes(); {
-	case attrs&attrTransactional != 0:
-		return fmt.Errorf("%w: transactions", ErrUnsupported)
-	case attrs&(attrControl|attrHorizon) != 0:
-		return badBatch("attributes of a client's batch")
-	case b.Count() < 1 || int64(b.Count()) != int64(b.lastDelta())+1:
-		return badBatch("counts of a client's batch")
-	}
-	if b.Compression() == NoCompression {
-		return checkSection(b[BatchOverhead:], b.Count())
-	}
-	s := scratches.Get().(*scratch)
-	defer s.free()
-	section, err := inflateInto(s.b, b.Compression(), b[BatchOverhead:], min(inflated, MaxInflatedBytes))
-	if err != nil {
-		return err
-	}
-	s.b = section
-	return checkSection(section, b.Count())
-}
-
-// checkSection checks the records of a client's batch.
-func checkSection(rest []byte, count int) error {
-	for i := range count {
-		body, after, ok := cutRecord(rest)
-		if !ok {
-			return badBatch("record length")
-		}
-		if delta, ok := checkRecord(body); !ok || delta != int64(i) {
-			return badBatch("record")
-		}
-		rest = after
-	}
-	if len(rest) != 0 {
-		return badBatch("bytes behind the last record")
-	}
-	return nil
+	_, err := b.validate(context.Background(), unbudgeted, inflated)
+	return err
 }

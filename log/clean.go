@@ -196,6 +196,7 @@ func (p *pass) survey() ([]*segment, []compactSegment, error) {
 func (p *pass) cover(segments []*segment, chosen []compactSegment) (*keyMap, error) {
 	last := chosen[len(chosen)-1].end
 	keys := newKeyMap(p.cfg.Memory, max(p.bounds.cleaned, segments[0].base), last)
+	keys.inflating = p.l.cfg.Memory.inflating
 	for i, s := range segments {
 		if chosen[i].end <= keys.end {
 			continue

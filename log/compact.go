@@ -1,6 +1,9 @@
 package log
 
-import "math"
+import (
+	"context"
+	"math"
+)
 
 // Compaction keeps the last record of each key (KIP-534). It rewrites the log, and the
 // remaining records keep their offsets. A pass has three steps:
@@ -82,7 +85,7 @@ type rewriter struct {
 	epoch  Epoch  // of the last one
 	filler filler
 
-	kept, shifted, inflated []byte // records, kept from batch to batch for their memory
+	kept, shifted []byte // records, kept from batch to batch for their memory
 }
 
 // newRewriter returns a rewriter of the batches from first on, which are size
@@ -116,13 +119,15 @@ func (r *rewriter) rewrite(dst []byte, b Batch) ([]byte, error) {
 	case control, b.First() >= r.keys.end:
 		return r.pass(dst, b), nil
 	}
-	records, err := inflateInto(r.inflated, b.Compression(), b[BatchOverhead:], r.limit)
-	if err != nil {
-		return dst, err
-	}
-	if b.Compression() != NoCompression {
-		r.inflated = records[:0]
-	}
+	err := r.keys.inflating.withRecords(context.Background(), b, r.limit, func(records []byte) (err error) {
+		dst, err = r.rewriteRecords(dst, b, records)
+		return err
+	})
+	return dst, err
+}
+
+// rewriteRecords is rewrite for the decompressed records of b.
+func (r *rewriter) rewriteRecords(dst []byte, b Batch, records []byte) ([]byte, error) {
 	s, err := r.sift(b, records)
 	switch {
 	case err != nil:

@@ -1,6 +1,9 @@
 package log
 
-import "errors"
+import (
+	"context"
+	"errors"
+)
 
 // OffsetAt returns the offset of the first record with time t or later, in milliseconds since
 // the Unix epoch. It looks only at records below upTo. If there is no such record, ok is false.
@@ -84,7 +87,7 @@ func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
 			if b, data, err = SplitBatch(data); err != nil {
 				return 0, false, err
 			}
-			if off, ok, err := b.offsetAt(t, from); err != nil || ok {
+			if off, ok, err := b.offsetAt(l.cfg.Memory.inflating, t, from); err != nil || ok {
 				return off, ok, err
 			}
 			from = b.Next()
@@ -94,17 +97,22 @@ func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
 }
 
 // offsetAt returns the first record of b at from or behind, and at t or later.
-func (b Batch) offsetAt(t int64, from Offset) (Offset, bool, error) {
+func (b Batch) offsetAt(budget *inflateBudget, t int64, from Offset) (off Offset, found bool, err error) {
 	if b.Count() == 0 || b.MaxTimestamp() < t {
 		return 0, false, nil
 	}
-	for r, err := range b.Records() {
-		if err != nil {
-			return 0, false, err
+	stamped := b.Attributes()&attrAppendTime != 0 // every record has the batch's time
+	err = budget.withRecords(context.Background(), b, MaxInflatedBytes, func(records []byte) error {
+		for h, err := range recordHeads(b, records) {
+			if err != nil {
+				return err
+			}
+			if h.offset >= from && (stamped || h.time >= t) {
+				off, found = h.offset, true
+				break
+			}
 		}
-		if r.Offset >= from && r.Timestamp >= t {
-			return r.Offset, true, nil
-		}
-	}
-	return 0, false, nil
+		return nil
+	})
+	return off, found, err
 }

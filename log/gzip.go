@@ -11,8 +11,9 @@ import (
 )
 
 type gzipReader struct {
-	src bytes.Reader
-	z   gzip.Reader
+	src     bytes.Reader
+	z       gzip.Reader
+	discard [4 << 10]byte
 }
 
 type gzipWriter struct {
@@ -35,24 +36,38 @@ func inflateGzip(dst, src []byte, limit int) ([]byte, error) {
 		r.src.Reset(nil)
 		gzipReaders.Put(r)
 	}()
+	dst = grow(dst, gzipSize(src, limit)+1) // one more, for the end to be seen
+	size, err := r.read(dst[:cap(dst)], src, limit)
+	if err == nil && size > cap(dst) { // the data has several members
+		dst = grow(dst, size+1)
+		size, err = r.read(dst[:cap(dst)], src, limit)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return dst[:size], nil
+}
+
+// read decompresses src into dst, and returns the size of the whole content. Bytes that do not fit
+// are only counted, so that no memory is allocated for data that turns out to be above the limit.
+func (r *gzipReader) read(dst, src []byte, limit int) (size int, err error) {
 	r.src.Reset(src)
 	if err := r.z.Reset(&r.src); err != nil {
-		return nil, unexpected(err)
+		return 0, unexpected(err)
 	}
-	dst = grow(dst, gzipSize(src, limit)+1) // one more, for the end to be seen
 	for {
-		if len(dst) == cap(dst) {
-			dst = append(dst, 0)[:len(dst)]
+		into := r.discard[:]
+		if size < len(dst) {
+			into = dst[size:]
 		}
-		n, err := r.z.Read(dst[len(dst):cap(dst)])
-		dst = dst[:len(dst)+n]
-		switch {
-		case len(dst) > limit:
-			return nil, errInflated
+		n, err := r.z.Read(into)
+		switch size += n; {
+		case size > limit:
+			return 0, errInflated
 		case errors.Is(err, io.EOF):
-			return dst, nil
+			return size, nil
 		case err != nil:
-			return nil, err
+			return 0, err
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"hash/maphash"
 	"math/bits"
 )
@@ -23,7 +24,7 @@ type keyMap struct {
 	used    int
 	room    int // entries that may be used: three quarters, so that a probe is short
 
-	inflated []byte // records, kept from batch to batch for its memory
+	inflating *inflateBudget // for all batches of the compaction
 }
 
 type keyEntry struct {
@@ -67,13 +68,15 @@ func (m *keyMap) cover(b Batch, limit int) (full bool, err error) {
 		m.end = b.Next()
 		return false, nil
 	}
-	records, err := inflateInto(m.inflated, b.Compression(), b[BatchOverhead:], limit)
-	if err != nil {
-		return false, err
-	}
-	if b.Compression() != NoCompression {
-		m.inflated = records[:0]
-	}
+	err = m.inflating.withRecords(context.Background(), b, limit, func(records []byte) (err error) {
+		full, err = m.coverRecords(b, records)
+		return err
+	})
+	return full, err
+}
+
+// coverRecords is cover for the decompressed records of b.
+func (m *keyMap) coverRecords(b Batch, records []byte) (full bool, err error) {
 	start := m.end
 	for r, err := range recordHeads(b, records) {
 		switch {

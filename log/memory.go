@@ -9,8 +9,12 @@ import "sync"
 // Batches that a reader has got never change. Their memory is not reused, and the garbage
 // collector frees it. Memory that no reader has seen is reused, because new memory causes page
 // faults. Without readers these would take longer than the write.
+//
+// Apart from its size, a Memory allows its logs 96 MiB for the batches that they decompress at one
+// time to validate, search or compact them. Further batches wait.
 type Memory struct {
-	budget int
+	budget    int
+	inflating *inflateBudget
 
 	// mu guards all below and the links of chunks. The mutex of a log may be held
 	// when it is taken, and that of a tail may be taken under it; never the other
@@ -23,7 +27,7 @@ type Memory struct {
 // NewMemory returns a memory of the given size. It allocates only what it needs. If bytes is 0,
 // it keeps nothing.
 func NewMemory(bytes int) *Memory {
-	m := &Memory{budget: bytes}
+	m := &Memory{budget: bytes, inflating: newInflateBudget()}
 	m.ends.prev, m.ends.next = &m.ends, &m.ends
 	return m
 }

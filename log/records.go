@@ -34,7 +34,8 @@ type RecordReader struct {
 	now   int64 // the time of all records, if stamped is set
 	err   error
 
-	stamped bool
+	allocated int
+	stamped   bool
 }
 
 // Reader returns a reader of a checked batch, which begins at the first record. The records are as
@@ -44,8 +45,12 @@ func (b Batch) Reader() RecordReader {
 	if err != nil {
 		return RecordReader{err: err}
 	}
+	allocated := 0
+	if b.Compression() != NoCompression {
+		allocated = cap(section)
+	}
 	return RecordReader{
-		rest: section, left: b.Count(), first: b.First(), base: b.BaseTimestamp(),
+		allocated: allocated, rest: section, left: b.Count(), first: b.First(), base: b.BaseTimestamp(),
 		now: b.MaxTimestamp(), stamped: b.Attributes()&attrAppendTime != 0,
 	}
 }
@@ -65,6 +70,9 @@ func (r *RecordReader) Next(rec *Record) bool {
 	if !rec.parse(body) {
 		return r.fail("record")
 	}
+	for i := range rec.Headers {
+		r.allocated += headerBytes + len(rec.Headers[i].Key)
+	}
 	r.rest = after
 	r.left--
 	rec.Offset += r.first
@@ -81,6 +89,13 @@ func (r *RecordReader) fail(why string) bool {
 
 // Left returns the number of records that are still to come.
 func (r *RecordReader) Left() int { return r.left }
+
+// Allocated returns the bytes that the reader has allocated so far: the decompressed records, and the
+// headers that Next has decoded. A record keeps its headers and all decompressed records in memory.
+func (r *RecordReader) Allocated() int { return r.allocated }
+
+// headerBytes is the size of a [Header] on a 64-bit system.
+const headerBytes = 40
 
 // Err returns the error that ended the records, or nil.
 func (r *RecordReader) Err() error { return r.err }
@@ -156,23 +171,6 @@ func bytesAt(b []byte, at int) (data []byte, next int) {
 	}
 	next = at + int(size)
 	return b[at:next:next], next
-}
-
-// checkRecord is [Record.parse] without the record: no headers are allocated.
-func checkRecord(body []byte) (delta int64, ok bool) {
-	p := recordParser{rest: body, ok: len(body) > 0 && body[0] == 0}
-	p.skip(1)
-	p.varint()
-	delta = p.varint()
-	p.bytes()
-	p.bytes()
-	for range p.count() {
-		if p.bytes() == nil { // a header must have a key
-			return 0, false
-		}
-		p.bytes()
-	}
-	return delta, p.ok && len(p.rest) == 0
 }
 
 // A recordParser eats the body of a record; ok is false from the first misfit

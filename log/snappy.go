@@ -52,8 +52,10 @@ func deflateSnappy(dst, src []byte) []byte {
 	return dst
 }
 
+func snappyFramed(src []byte) bool { return bytes.HasPrefix(src, []byte(snappyMagic)) }
+
 func inflateSnappy(dst, src []byte, limit int) ([]byte, error) {
-	if !bytes.HasPrefix(src, []byte(snappyMagic)) {
+	if !snappyFramed(src) {
 		size, err := snappySize(src, limit)
 		if err != nil {
 			return nil, err

@@ -50,6 +50,11 @@ func ReadCode(err error) partition.Code {
 
 // CheckBatch is what a leader demands of a batch that is not a peer's.
 func CheckBatch(b log.Batch, largest int) partition.Code {
+	return CheckBatchWith(b, largest, log.Batch.CheckRecordsWithin)
+}
+
+// CheckBatchWith is [CheckBatch] with checkRecords in the place of [log.Batch.CheckRecordsWithin].
+func CheckBatchWith(b log.Batch, largest int, checkRecords func(b log.Batch, inflated int) error) partition.Code {
 	one, rest, err := log.SplitBatch(b)
 	switch {
 	case err == nil && len(rest) > 0:
@@ -57,7 +62,7 @@ func CheckBatch(b log.Batch, largest int) partition.Code {
 	case err == nil && largest > 0 && len(b) > largest:
 		return partition.BatchTooLarge
 	case err == nil:
-		err = one.CheckRecordsWithin(inflatedLimit(largest))
+		err = checkRecords(one, inflatedLimit(largest))
 	}
 	switch {
 	case errors.Is(err, log.ErrUnsupported):

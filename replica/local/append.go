@@ -1,6 +1,8 @@
 package local
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -42,23 +44,43 @@ func (c *Copy) Keep(t partition.TopicConfig) {
 // CheckBatch returns why a producer's batch must be refused, or OK. It may be called at any time.
 // If this process has just built the batch, built is its size before compression; otherwise it is 0.
 func (c *Copy) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
+	_, code := c.Validate(context.Background(), b, built, now)
+	return code
+}
+
+// Validate is [Copy.CheckBatch] that waits for decompression memory only until ctx ends. It returns
+// the batch to append; see [log.Log.Validate].
+func (c *Copy) Validate(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
 	var code partition.Code
-	if most := int(c.maxBatch.Load()); built > 0 {
+	var err error
+	needsKeys, keyed := c.compacted.Load(), false
+	if most := int(c.maxBatch.Load()); built > 0 && !needsKeys {
 		code = replica.CheckBuilt(b, built, most)
 	} else {
-		code = replica.CheckBatch(b, most)
+		code = replica.CheckBatchWith(b, most, func(one log.Batch, inflated int) error {
+			b, keyed, err = c.Log.Validate(ctx, one, inflated)
+			return err
+		})
 	}
-	if code != partition.OK {
-		return code
+	switch {
+	case err != nil && errors.Is(err, ctx.Err()):
+		return nil, partition.OutOfResources
+	case code != partition.OK:
+		return nil, code
+	case needsKeys && !keyed:
+		return nil, partition.MissingKey
 	}
+	return b, c.checkTimestamp(b, now)
+}
+
+// checkTimestamp returns why the timestamps of a valid batch must be refused, or OK.
+func (c *Copy) checkTimestamp(b log.Batch, now time.Time) partition.Code {
 	keep := time.Duration(c.retention.Load())
 	switch {
 	case b.MaxTimestamp() > now.Add(partition.MaxAhead).UnixMilli():
 		return partition.InvalidTimestamp
 	case keep > 0 && b.MaxTimestamp() < now.Add(-keep).UnixMilli():
 		return partition.TimestampTooOld
-	case c.compacted.Load() && b.CheckKeys() != nil:
-		return partition.MissingKey
 	}
 	return partition.OK
 }

@@ -23,7 +23,7 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 	r, _, code := n.leading(ctx, req.ID, req.Epoch)
 	now := time.Now()
 	if code == partition.OK {
-		code = r.CheckBatch(batch, req.Built, now)
+		batch, code = r.Validate(ctx, batch, req.Built, now)
 	}
 	if code != partition.OK {
 		return n.refusal(req.ID, code)
