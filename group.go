@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -94,6 +95,8 @@ func (g *Group) info(ctx context.Context, in group.Info) (GroupInfo, error) {
 			ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Assigned: g.named(m.Assigned), Target: g.named(m.Target),
 		})
 	}
+	probing, cancel := context.WithTimeout(ctx, gapTimeout)
+	defer cancel()
 	seen := make(map[partition.ID]bool)
 	for _, id := range ids {
 		if seen[id] || g.unknown(id) {
@@ -114,10 +117,33 @@ func (g *Group) info(ctx context.Context, in group.Info) (GroupInfo, error) {
 		if c, ok := commits[id]; ok {
 			gp.Committed, gp.Metadata, behind = c.Offset, c.Metadata, max(c.Offset, behind)
 		}
+		if lag := gp.End - behind; lag > 0 && (t.Config.Compact || lag <= maxMarkers) {
+			behind = g.nextRecord(probing, tp, behind, gp.End)
+		}
 		gp.Lag = max(gp.End-behind, 0)
 		out.Partitions = append(out.Partitions, gp)
 	}
 	return out, nil
+}
+
+const (
+	// maxMarkers is the largest lag that may consist of transaction markers alone. In a topic
+	// without compaction, Info does not look for a gap in a larger one.
+	maxMarkers = 8
+	// gapTimeout is how long one call of Info looks for gaps.
+	gapTimeout = 2 * time.Second
+)
+
+// nextRecord returns the first offset in [from, end) that has a record, or end. If the partition
+// cannot be read, it returns from, which overstates the lag at worst.
+func (g *Group) nextRecord(ctx context.Context, tp TopicPartition, from, end Offset) Offset {
+	for rec, err := range g.c.Range(ctx, tp.Topic, tp.Partition, from, end) {
+		if err != nil {
+			return from
+		}
+		return rec.Offset
+	}
+	return end
 }
 
 // unknown reports whether the client knows no topic of that id.
@@ -159,6 +185,9 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 		case len(p.Metadata) > offsets.MaxMetadata:
 			return g.wrap(fmt.Errorf("metadata of %s/%d: %w: %d bytes; the limit is %d", p.Topic, p.Partition, ErrTooLarge, len(p.Metadata), offsets.MaxMetadata))
 		}
+		if group.IsRequeueTopic(g.name, p.Topic) && p.Metadata == "" {
+			p.Epoch = log.NoEpoch // by which handlers recognize a commit that is not theirs
+		}
 		in[i] = offsets.PartitionCommit{ID: id, Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
 	}
 	if len(in) == 0 {
@@ -168,14 +197,15 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 }
 
 // Positions returns where start is now in each partition of the topics, and changes nothing. If no
-// topic is named, these are the topics in which the group has committed. Positions waits for the
-// leaders of the partitions.
+// topic is named, these are the topics in which the group has committed, except those with dead
+// letters that were sent back to its handlers. Positions waits for the leaders of the partitions.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
 	if len(topics) == 0 {
 		var err error
 		if topics, err = g.c.CommittedTopics(ctx, g.name); err != nil {
 			return nil, g.wrap(err)
 		}
+		topics = slices.DeleteFunc(topics, func(name string) bool { return group.IsRequeueTopic(g.name, name) })
 	}
 	var all []Position
 	for _, name := range topics {
@@ -197,7 +227,8 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 
 // Reset makes the group continue at start in each partition of the topics. If no topic is named,
 // these are the topics in which the group has committed. Reset also removes the metadata of the
-// commits, so handlers begin again to count attempts. Its errors are those of [Group.Commit].
+// commits, so handlers begin again to count attempts. It never skips dead letters that were sent
+// back. Its errors are those of [Group.Commit].
 func (g *Group) Reset(ctx context.Context, start Start, topics ...string) error {
 	ps, err := g.Positions(ctx, start, topics...)
 	if err != nil {

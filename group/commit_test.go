@@ -47,3 +47,14 @@ func TestGroupWithoutCommitsIsDeletedByACommitOfNothing(t *testing.T) {
 	s.forget("", offsets.NoMember, "")
 	require.True(t, s.c.Gone())
 }
+
+// An empty group accepts commits from outside, but a former member is not an outsider: its stale
+// commit would undo a reset, or the progress of its successor.
+func TestFencedMemberCannotCommitToEmptyGroup(t *testing.T) {
+	s := newScript(t)
+	s.join("x", "a")
+	s.say(HeartbeatRequest{Member: "x", Epoch: Leave})
+	require.Equal(t, code(partition.UnknownMember), s.commit("x", 1, "a0"))
+	require.Empty(t, s.c.Committed())
+	require.Equal(t, "ok", s.commit("", offsets.NoMember, "a0"))
+}

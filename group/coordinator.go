@@ -291,7 +291,7 @@ func (c *Coordinator) target() {
 		})
 	}
 	name := c.assignor()
-	targets, err := assign(c.cfg.assignor(name), subscribers, c.topics)
+	targets, err := assignGroup(c.group, c.cfg.assignor(name), subscribers, c.topics)
 	if err != nil {
 		c.out.Fault = fmt.Errorf("assignor %q: %w", name, err)
 		targets = keep(subscribers, c.topics)

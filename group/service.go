@@ -198,7 +198,7 @@ func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.C
 	}
 	return s.call(ctx, refuse, func(t *term, token uint64) {
 		if c := t.group(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
-			s.step(t, r.Group, c, Commit{Token: token, Request: r})
+			s.step(t, r.Group, c, Commit{Token: token, Request: markReset(r, s.meta)})
 			return
 		}
 		s.answer(t, token, offsets.CommitResponse{Code: partition.UnknownMember})
