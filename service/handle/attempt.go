@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"math/rand/v2"
 	"runtime/debug"
 	"time"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -19,7 +22,17 @@ type result struct {
 	reason Reason        // why no other attempt may help; empty: it may
 	later  bool          // the attempt does not count
 	wait   time.Duration // before the next attempt
+
+	forwarded bool // the letter went to another member, and no handler was called
 }
+
+// notStarted is the result of an attempt that was cancelled at the gate.
+var notStarted = result{failed: true, later: true}
+
+const (
+	maxStagger    = 10 * time.Second // see isolate
+	quickRewrites = 5                // failed writes of a dead letter before the waits grow
+)
 
 // judge returns the result of an attempt that has ended with err.
 func (r *runner) judge(it *window.Item, err error) result {
@@ -40,12 +53,59 @@ func (r *runner) judge(it *window.Item, err error) result {
 	return res
 }
 
-// handle is one attempt at one record.
+// handle waits for the turn of an attempt, and runs it.
 func (r *runner) handle(s *share, it *window.Item) {
-	if it.Alone { // the attempt counts, even if it ends the process
+	if it.Alone {
+		r.isolate(s, it)
+		return
+	}
+	generation, ok := r.gate.enter(s.admitting)
+	if !ok {
+		r.conclude(s, it, notStarted)
+		return
+	}
+	defer r.gate.leave(generation)
+	r.attempt(s, it)
+}
+
+// isolate runs a crash suspect alone. The attempt is committed first, so that it counts if the
+// process ends. Its result is committed before any other handler can end the process.
+func (r *runner) isolate(s *share, it *window.Item) {
+	release := r.gate.isolate(s.admitting)
+	defer release()
+	defer context.AfterFunc(s.ctx, release)() // the handler may ignore its context
+	if it.Attempt > 1 {
+		// Handlers of other clients in this process have another gate. A random delay keeps their
+		// suspects from running beside this one after every restart.
+		r.stagger.Do(func() {
+			select {
+			case <-time.After(1 + rand.N(maxStagger)):
+			case <-s.admitting.Done():
+			}
+		})
+	}
+	if s.admitting.Err() != nil {
+		r.conclude(s, it, notStarted)
+		return
+	}
+	commit := func() {
 		if err := r.commit(s.ctx, s); err != nil {
-			r.cfg.Logger.Debug("commit before an attempt failed", "topic", s.place.Topic, "partition", s.place.Partition, "error", err)
+			r.cfg.Logger.Debug("commit of an isolated attempt failed", "topic", s.place.Topic, "partition", s.place.Partition, "error", err)
 		}
+	}
+	r.mu.Lock()
+	s.window.Charge(it, true)
+	r.mu.Unlock()
+	commit()
+	defer commit()
+	r.attempt(s, it)
+}
+
+// attempt is one attempt at one record.
+func (r *runner) attempt(s *share, it *window.Item) {
+	if r.isForeign(s, it) {
+		r.conclude(s, it, r.forward(s, it))
+		return
 	}
 	r.mu.Lock()
 	crashed := s.window.Crashed(it)
@@ -90,6 +150,8 @@ func (r *runner) conclude(s *share, it *window.Item, res result) {
 	defer r.mu.Unlock()
 	now := time.Now()
 	became := wasPostponed
+	unwritten := s.unwritten[it]
+	delete(s.unwritten, it)
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
@@ -99,7 +161,13 @@ func (r *runner) conclude(s *share, it *window.Item, res result) {
 		became = wasBuried
 	case letter == nil && s.ctx.Err() != nil: // the handler was interrupted
 		s.window.Postponed(now, it, 0)
-	case letter != nil || res.later:
+	case letter != nil:
+		s.unwritten[it] = unwritten + 1
+		if unwritten >= quickRewrites {
+			res.wait = max(res.wait, backoff(unwritten-quickRewrites+2))
+		}
+		s.window.Postponed(now, it, res.wait)
+	case res.later:
 		s.window.Postponed(now, it, res.wait)
 	default:
 		s.window.Failed(now, it, res.wait)
@@ -108,7 +176,9 @@ func (r *runner) conclude(s *share, it *window.Item, res result) {
 	if s.gone && became != wasBuried { // another member gets the record
 		became = wasPostponed
 	}
-	s.count.add(became)
+	if !res.forwarded {
+		s.count.add(became)
+	}
 	r.busy--
 	if r.active[s.place]--; r.active[s.place] == 0 {
 		delete(r.active, s.place)
@@ -139,17 +209,42 @@ func (r *runner) letter(s *share, it *window.Item, res result) *Letter {
 
 // write writes a dead letter.
 func (r *runner) write(s *share, l *Letter) error {
-	rec := l.record(r.cfg.Group)
-	rec.Topic = r.cfg.Group + deadTopic
-	_, err := r.letters.Send(s.ctx, rec)
+	ctx, cancel := context.WithTimeout(s.ctx, letterLimit)
+	defer cancel()
+	topic := r.cfg.Group + deadTopic
+	err := r.ids.reserve(ctx, l)
+	if errors.Is(err, samsa.ErrUnknownTopic) { // an operator has deleted it
+		if err = createTopic(ctx, r.client, r.cfg.Group, topic); err == nil {
+			err = r.ids.reserve(ctx, l)
+		}
+	}
+	if err == nil {
+		err = r.store(s.ctx, topic, l)
+	}
 	about := []any{
 		"group", r.cfg.Group, "topic", l.Record.Topic, "partition", l.Record.Partition, "offset", l.Record.Offset,
 		"attempts", l.Attempts, "reason", l.Reason, "error", l.Error,
 	}
 	if err != nil {
-		r.cfg.Logger.Warn("dead letter not written; its record stays open", append(about, "refusal", err)...)
+		level := slog.LevelWarn
+		if errors.Is(err, samsa.ErrTooLarge) { // no retry helps
+			level = slog.LevelError
+		}
+		r.cfg.Logger.Log(s.ctx, level, "dead letter not written; its record stays open", append(about, "refusal", err)...)
 		return err
 	}
 	r.cfg.Logger.Error("record became a dead letter", about...)
 	return nil
+}
+
+// store appends a letter to one of the group's topics.
+func (r *runner) store(ctx context.Context, topic string, l *Letter) error {
+	rec := l.record(r.cfg.Group)
+	rec.Topic = topic
+	altering, cancel := context.WithTimeout(ctx, letterLimit)
+	defer cancel()
+	return growIfTooLarge(altering, r.client, topic, func() error {
+		_, err := r.letters.Send(ctx, rec)
+		return err
+	})
 }

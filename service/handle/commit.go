@@ -99,7 +99,7 @@ func (r *runner) send(ctx context.Context, all ...due) error {
 	switch {
 	case err == nil:
 		for _, d := range all {
-			d.share.committed = d.version
+			d.share.committed, d.share.finished = d.version, d.position.Offset
 		}
 	case len(all) == 1 && errors.Is(err, samsa.ErrNotAssigned):
 		r.drop(all[0].share)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -53,8 +54,8 @@ type Config struct {
 	// Nil counts nothing.
 	Stats *Stats
 
-	// Logger receives an ERROR for each dead letter, and what the handlers cannot see, such as
-	// the stack of a panic.
+	// Logger receives an ERROR for each dead letter and for open records that have expired,
+	// and a WARN with the stack of each panic.
 	//
 	// Nil means silence.
 	Logger *slog.Logger
@@ -70,7 +71,12 @@ func (c Config) complete() (Config, error) {
 	}
 	check(c.Group == "", "Group is missing")
 	check(len(c.Topics) == 0, "Topics are missing")
+	if c.Group != "" {
+		wrong = append(wrong, checkName("Group", c.Group, againTopic))
+	}
+	c.Topics = slices.Clone(c.Topics)
 	for _, topic := range c.Topics {
+		wrong = append(wrong, checkName("topic", topic, ""))
 		check(topic == c.Group+deadTopic || topic == c.Group+againTopic,
 			"Topics has %q, which belongs to this group's dead letters; read them with another group", topic)
 	}

@@ -30,17 +30,29 @@ type Letter struct {
 	Reason   Reason
 	Error    string // of the last attempt, for people; at most 1,000 bytes
 	Returns  int    // how often it had been sent back with [SendBack] before
+
+	// Variant is 0, unless the letter of another record may have the same topic, partition and
+	// offset, as after a topic was recreated. Then it is a number that makes the ID unique.
+	Variant int
 }
+
+// The number after "#" in an ID is Variant*variantUnit + Returns. Earlier releases take all of it
+// for Returns, so they can list, drop and send back every letter.
+const (
+	variantUnit = 1000
+	maxVariant  = 1_999_999 // the number fits into 31 bits
+)
 
 // ID returns a name that no other letter of the group has, such as orders/3@743: the topic, the
 // partition and the offset of the record. If the record had been sent back once before, "#1" follows.
+// A letter with a Variant has a longer number there.
 //
 // It is also the key of the letter in its topic. So a letter that is written twice counts once, and a
 // record that fails again does not share the tombstone of its last letter.
 func (l Letter) ID() string {
 	key := fmt.Sprintf("%s/%d@%d", l.Record.Topic, l.Record.Partition, l.Record.Offset)
-	if l.Returns > 0 {
-		key += fmt.Sprintf("#%d", l.Returns)
+	if n := l.Variant*variantUnit + l.Returns; n > 0 {
+		key += fmt.Sprintf("#%d", n)
 	}
 	return key
 }
@@ -61,6 +73,10 @@ func (l *Letter) parseKey(key string) bool {
 	if returned {
 		l.Returns, err3 = strconv.Atoi(returns)
 	}
+	if l.Variant < 0 || l.Variant > l.Returns/variantUnit {
+		l.Variant = 0
+	}
+	l.Returns -= l.Variant * variantUnit
 	return errors.Join(err1, err2, err3) == nil
 }
 
@@ -74,6 +90,7 @@ const (
 	headAttempts  = headPrefix + "attempts"
 	headReason    = headPrefix + "reason"
 	headError     = headPrefix + "error"
+	headVariant   = headPrefix + "variant" // missing if it is 0
 )
 
 // record returns the letter as it is stored. The caller fills in the topic.
@@ -94,6 +111,9 @@ func (l *Letter) record(group string) samsa.Record {
 	add(headAttempts, strconv.Itoa(l.Attempts))
 	add(headReason, string(l.Reason))
 	add(headError, l.Error)
+	if l.Variant != 0 {
+		add(headVariant, strconv.Itoa(l.Variant))
+	}
 	return rec
 }
 
@@ -125,6 +145,8 @@ func letterOf(rec samsa.Record) (Letter, bool) {
 			l.Reason = Reason(value)
 		case headError:
 			l.Error = value
+		case headVariant:
+			l.Variant, _ = strconv.Atoi(value)
 		}
 	}
 	l.Record.Time = l.Record.Time.Local()

@@ -9,38 +9,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/gaps"
 )
-
-// Topics of a group, by the end of their names.
-const (
-	deadTopic  = ".dead"  // the dead letters, by key
-	againTopic = ".again" // letters that were sent back, for the group's own runners
-)
-
-// largest is the largest batch of these topics, so that each record of the group fits.
-const largest = 32 << 20
-
-// createTopics creates the two topics of a group, if they are missing.
-func createTopics(ctx context.Context, client *samsa.Client, group string) error {
-	for _, cfg := range []samsa.TopicConfig{
-		{Name: group + deadTopic, Partitions: 1, Compact: true, MaxBatchBytes: largest},
-		{Name: group + againTopic, Partitions: 1, Retention: 30 * 24 * time.Hour, MaxBatchBytes: largest},
-	} {
-		err := client.CreateTopic(ctx, cfg)
-		if errors.Is(err, samsa.ErrTopicExists) { // with sizes of the user's choice
-			err = client.CreateTopic(ctx, samsa.TopicConfig{Name: cfg.Name, Partitions: 1, Compact: cfg.Compact})
-		}
-		if errors.Is(err, samsa.ErrDenied) { // a person may have created it for this client
-			if _, missing := client.Topic(cfg.Name).Info(ctx); missing == nil {
-				err = nil
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("handle: group %q needs topic %q: %w", group, cfg.Name, err)
-		}
-	}
-	return nil
-}
 
 // Letters returns a loop over the dead letters of a group, oldest first. It ends after the newest
 // letter that was there at the call. If the group has never run, the error matches
@@ -56,14 +26,14 @@ func Letters(ctx context.Context, client *samsa.Client, group string) iter.Seq2[
 			fail(err)
 			return
 		}
-		for rec, err := range upTo(ctx, part, info) {
+		for rec, err := range part.Range(ctx, info.Start, info.HighWatermark) {
 			if err != nil {
 				fail(err)
 				return
 			}
 			newest[string(rec.Key)] = rec.Offset
 		}
-		for rec, err := range upTo(ctx, part, info) {
+		for rec, err := range part.Range(ctx, info.Start, info.HighWatermark) {
 			if err != nil {
 				fail(err)
 				return
@@ -83,6 +53,10 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 		if err != nil {
 			failLetters(group, yield)(err)
 			return
+		}
+		occupied := func(from, to samsa.Offset) (bool, error) {
+			_, found, err := firstRecord(ctx, part, from, to)
+			return found, err
 		}
 		seen := make(map[string]bool) // keys of newer records
 		for end, step := info.HighWatermark, samsa.Offset(firstStep); end > info.Start; {
@@ -107,6 +81,12 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 			end, step = begin, min(2*step, lastStep)
 			if len(recs) > 0 {
 				step = min(step, max(1, samsa.Offset(stepBytes*len(recs)/size)))
+				continue
+			}
+			step = firstStep
+			if end, err = gaps.SkipBack(info.Start, end, occupied); err != nil {
+				failLetters(group, yield)(err)
+				return
 			}
 		}
 	}
@@ -126,52 +106,56 @@ var (
 
 // deadLetters returns the partition that has the dead letters of a group. It waits for a leader.
 func deadLetters(ctx context.Context, client *samsa.Client, group string) (*samsa.Partition, samsa.PartitionInfo, error) {
+	if err := checkGroup(group); err != nil {
+		return nil, samsa.PartitionInfo{}, err
+	}
 	part := client.Topic(group + deadTopic).Partition(0)
-	info, err := part.Info(ctx)
+	info, err := awaitOffsets(ctx, part)
 	if errors.Is(err, samsa.ErrUnknownTopic) {
 		err = errNeverRun
-	}
-	for err == nil && info.HighWatermark < 0 { // as in the first moments of a broker
-		if _, err := part.OffsetAt(ctx, time.Time{}); err != nil {
-			return part, info, fmt.Errorf("%w: %w", errNoLeader, err)
-		}
-		info, err = part.Info(ctx)
 	}
 	return part, info, err
 }
 
-// failLetters returns a function that ends a loop with an error.
-func failLetters(group string, yield func(Letter, error) bool) func(error) {
-	return func(err error) { yield(Letter{}, fmt.Errorf("handle: dead letters of group %q: %w", group, err)) }
+// checkGroup returns an error if no group of handlers can have that name.
+func checkGroup(group string) error {
+	if err := checkName("name", group, deadTopic); err != nil {
+		return fmt.Errorf("%w; %w", err, errNeverRun)
+	}
+	return nil
 }
 
-// upTo reads a partition up to its high watermark. The last record is always there: see [remove].
-func upTo(ctx context.Context, part *samsa.Partition, info samsa.PartitionInfo) iter.Seq2[samsa.Record, error] {
-	return func(yield func(samsa.Record, error) bool) {
-		if info.HighWatermark <= info.Start {
-			return
+// awaitOffsets returns the state of a partition once it has a leader that knows its offsets.
+func awaitOffsets(ctx context.Context, part *samsa.Partition) (samsa.PartitionInfo, error) {
+	info, err := part.Info(ctx)
+	for err == nil && info.HighWatermark < 0 { // as in the first moments of a broker
+		if _, err := part.OffsetAt(ctx, time.Time{}); err != nil {
+			return info, fmt.Errorf("%w: %w", errNoLeader, err)
 		}
-		for rec, err := range part.Records(ctx, info.Start) {
-			if !yield(rec, err) || err != nil || rec.Offset >= info.HighWatermark-1 {
-				return
-			}
-		}
-		if ctx.Err() != nil {
-			yield(samsa.Record{}, ctx.Err())
-		}
+		info, err = part.Info(ctx)
 	}
+	return info, err
+}
+
+// failLetters returns a function that ends a loop with an error.
+func failLetters(group string, yield func(Letter, error) bool) func(error) {
+	return func(err error) { yield(Letter{}, fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)) }
 }
 
 // SendBack gives dead letters to the handlers of their group again, with new attempts, and deletes the
 // letters. Other groups do not get the records. If a record fails again, it becomes a new dead
 // letter. If the group has never run, the error matches [samsa.ErrUnknownTopic].
 //
-// A record that is sent back comes after newer records of its key. If no program of the group runs
-// within 30 days, it is lost. After an error, some of the letters may have been sent back. Call
-// again with those that [Letters] still returns.
+// A record that is sent back comes after newer records of its key. It waits for a handler of its own
+// topic without a time limit, and no reset skips it. After an error, some of the letters may have
+// been sent back. Call again with those that [Letters] still returns.
 func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
 	return change(ctx, client, group, letters, func(p *samsa.Producer) error {
 		if err := createTopics(ctx, client, group); err != nil { // a person may have deleted one
+			return err
+		}
+		// A client that may only write can still send letters back; Run warns if the limit stays.
+		if err := disableRetention(ctx, client, group+againTopic); err != nil && !errors.Is(err, samsa.ErrDenied) {
 			return err
 		}
 		again := make([]samsa.Record, len(letters))
@@ -180,21 +164,42 @@ func SendBack(ctx context.Context, client *samsa.Client, group string, letters .
 			again[i] = l.record(group)
 			again[i].Topic = group + againTopic
 		}
-		if _, err := p.SendAll(ctx, again); err != nil {
+		err := growIfTooLarge(ctx, client, group+againTopic, func() (err error) {
+			again, err = sendAll(ctx, p, again)
+			return err
+		})
+		if err != nil {
 			return err
 		}
-		return remove(ctx, p, group, letters)
+		return remove(ctx, client, p, group, letters)
 	})
+}
+
+// sendAll sends records, and returns those that were not acknowledged.
+func sendAll(ctx context.Context, p *samsa.Producer, recs []samsa.Record) (failed []samsa.Record, err error) {
+	if _, err = p.SendAll(ctx, recs); err == nil {
+		return nil, nil
+	}
+	batch, ok := errors.AsType[*samsa.BatchError](err)
+	for i, rec := range recs {
+		if !ok || batch.Errs[i] != nil {
+			failed = append(failed, rec)
+		}
+	}
+	return failed, err
 }
 
 // Drop deletes dead letters of a group. If the group has never run, the error matches
 // [samsa.ErrUnknownTopic].
 func Drop(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
-	return change(ctx, client, group, letters, func(p *samsa.Producer) error { return remove(ctx, p, group, letters) })
+	return change(ctx, client, group, letters, func(p *samsa.Producer) error { return remove(ctx, client, p, group, letters) })
 }
 
 // change calls do with a producer, if the group exists and the letters come from [Letters].
 func change(ctx context.Context, client *samsa.Client, group string, letters []Letter, do func(*samsa.Producer) error) error {
+	if err := checkGroup(group); err != nil {
+		return fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)
+	}
 	_, err := client.Topic(group + deadTopic).Info(ctx)
 	switch {
 	case errors.Is(err, samsa.ErrUnknownTopic):
@@ -203,7 +208,7 @@ func change(ctx context.Context, client *samsa.Client, group string, letters []L
 		err = errors.New("a letter has no record; take letters from Letters")
 	case err == nil:
 		var p *samsa.Producer
-		if p, err = client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual}); err == nil {
+		if p, err = newLetterProducer(client, samsa.ProducerConfig{}); err == nil {
 			err = errors.Join(do(p), p.Close())
 		}
 	}
@@ -214,8 +219,8 @@ func change(ctx context.Context, client *samsa.Client, group string, letters []L
 }
 
 // remove writes tombstones. A compaction deletes them later. So the batch ends with a record that
-// stays, because [upTo] waits for the last record.
-func remove(ctx context.Context, p *samsa.Producer, group string, letters []Letter) error {
+// stays, because Letters of earlier releases waits for the last offset.
+func remove(ctx context.Context, client *samsa.Client, p *samsa.Producer, group string, letters []Letter) error {
 	const each = 1000
 	for ; len(letters) > 0; letters = letters[min(each, len(letters)):] {
 		var batch []samsa.Record
@@ -223,7 +228,11 @@ func remove(ctx context.Context, p *samsa.Producer, group string, letters []Lett
 			batch = append(batch, samsa.Record{Topic: group + deadTopic, Key: []byte(l.ID())})
 		}
 		batch = append(batch, samsa.Record{Topic: group + deadTopic, Key: []byte("end"), Value: []byte{}})
-		if _, err := p.SendTogether(ctx, batch); err != nil {
+		err := growIfTooLarge(ctx, client, group+deadTopic, func() error {
+			_, err := p.SendTogether(ctx, batch)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,10 +18,16 @@ const (
 	letterLimit = 10 * time.Second // in which a dead letter is written, or the record waits
 )
 
-// A runner is one call of Run.
+// A runner is one membership of Run in its group.
 type runner struct {
 	cfg      Config
 	fn       Func
+	client   *samsa.Client
+	requeue  []string // the topics with sent-back letters that it reads
+	ids      *idIndex
+	gate     *gate
+	stagger  sync.Once     // see isolate
+	auditNow chan struct{} // capacity 1
 	consumer *samsa.Consumer
 	letters  *samsa.Producer
 	reading  context.Context         // ends with that of Run, and with fail
@@ -37,14 +44,16 @@ type runner struct {
 	active  map[samsa.TopicPartition]int
 	over    bool // no more handlers start
 	waited  bool // Run waits for no handler any more
+
+	forwardChecked map[string]time.Time // by source topic; see prepareForward
 }
 
 // Run calls fn for the records of the topics, as a member of the group, until ctx ends. The package
 // comment says what fn may rely on.
 //
 // Run creates the topics of the group's dead letters. If the client may not create topics, create
-// them for it: the group's name with ".dead", which must be compacted, and with ".again". Both have
-// one partition.
+// them for it: the group's name with ".dead", which must be compacted, and with ".again", with
+// Retention -1. Both have one partition. Run raises their MaxBatchBytes if a letter does not fit.
 //
 // When ctx ends, no more handlers start. Running ones may go on for Config.Grace. Then Run commits
 // their results, leaves the group and returns nil. Wait for that before you close the client or its
@@ -65,7 +74,21 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 		}
 		return err
 	}
+	keepLetters(ctx, client, cfg, cfg.Group+againTopic)
+	gate, release := gateOf(client)
+	defer release()
+	for {
+		if err := runMember(ctx, client, cfg, fn, gate); !errors.Is(err, errResubscribe) {
+			return err
+		}
+	}
+}
+
+// runMember joins the group and handles records until there is a reason to leave.
+func runMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, gate *gate) (err error) {
 	r := &runner{
+		client: client, requeue: requeueTopics(client, cfg), ids: newIDIndex(client, cfg.Group), gate: gate,
+		auditNow: make(chan struct{}, 1), forwardChecked: make(map[string]time.Time),
 		cfg: cfg, fn: fn, commits: make(chan struct{}, 1), limit: commitLimit,
 		shares: make(map[samsa.TopicPartition]*share), active: make(map[samsa.TopicPartition]int),
 	}
@@ -76,14 +99,14 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 	r.reading, r.fail = context.WithCancelCause(ctx)
 	defer r.fail(nil)
 
-	r.letters, err = client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: letterLimit})
+	r.letters, err = newLetterProducer(client, samsa.ProducerConfig{DeliveryTimeout: letterLimit})
 	if err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
 	defer func() { _ = r.letters.Close() }() // each letter has its result, or its record stays open
 	defer cfg.Stats.join(r)()
 	in := cfg.Consumer
-	in.Group, in.Topics, in.Manual = cfg.Group, append([]string{cfg.Group + againTopic}, cfg.Topics...), true
+	in.Group, in.Topics, in.Manual = cfg.Group, slices.Concat(r.requeue, cfg.Topics), true
 	in.OnAssigned, in.OnRevoked, in.OnLost = r.assigned, r.revoked, r.lost
 	if r.consumer, err = client.NewConsumer(in); err != nil {
 		return fmt.Errorf("handle: %w", err)
@@ -93,12 +116,17 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 
 func (r *runner) run(ctx context.Context, end context.CancelFunc) error {
 	committing, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var committer sync.WaitGroup
+	var committer, auditor sync.WaitGroup
+	defer auditor.Wait()
+	auditor.Go(func() { r.auditOften(committing) })
 	committer.Go(func() { r.commitOften(committing) })
 	err := r.read()
 
 	r.mu.Lock()
 	r.over = true
+	for _, s := range r.shares {
+		s.stopAdmitting()
+	}
 	late := r.await(end, func() int { return r.busy })
 	r.waited = true
 	r.mu.Unlock()
@@ -166,11 +194,10 @@ func (r *runner) take(recs []samsa.Record) (begun []*share) {
 		if !s.window.Reads(rec.Offset) {
 			s = r.rewind(s, rec.Offset)
 		}
-		if n := s.window.Take(now, rec.Offset, rec.Epoch, r.item(rec)); n > 0 {
-			r.cfg.Logger.Error("open records expired", "topic", rec.Topic, "partition", rec.Partition, "records", n)
-		}
+		r.reportExpired(s, s.window.Expire(rec.Offset))
+		s.window.Take(now, rec.Offset, rec.Epoch, s.item(rec))
 		if !s.begun && !s.beginning {
-			s.beginning = true
+			s.beginning, s.topicID = true, rec.StoredPartition().TopicID
 			begun = append(begun, s)
 		}
 		r.offer(s)
@@ -185,8 +212,8 @@ func (r *runner) take(recs []samsa.Record) (begun []*share) {
 }
 
 // item returns what the handler gets for a record. A letter that was sent back becomes its record.
-func (r *runner) item(rec samsa.Record) *window.Item {
-	if rec.Topic == r.cfg.Group+againTopic {
+func (s *share) item(rec samsa.Record) *window.Item {
+	if s.requeue {
 		if l, ok := letterOf(rec); ok {
 			return &window.Item{Record: l.Record, Returns: l.Returns}
 		}
@@ -208,6 +235,9 @@ func (r *runner) dispatch() {
 		if it == nil {
 			r.wakeLater(s, now)
 			continue
+		}
+		if it.Alone {
+			s.window.Charge(it, false) // until the handlers of other partitions have returned
 		}
 		r.busy++
 		r.active[s.place]++

@@ -26,6 +26,16 @@ type share struct {
 	committed int // the version of the window
 	timer     *time.Timer
 	wakeAt    time.Time
+
+	admitting     context.Context // ends when attempts that wait at the gate must not start any more
+	stopAdmitting context.CancelFunc
+	topicID       string               // of the records that were read
+	warned        samsa.Offset         // open records below it were reported as overtaken by retention
+	unwritten     map[*window.Item]int // how often the dead letter of a record could not be written
+
+	requeue  bool         // it has letters that were sent back; never changes
+	finished samsa.Offset // the committed offset
+	trimmed  samsa.Offset // letters below it are deleted
 }
 
 func (s *share) startable() bool { return s.begun && !s.leaving && !s.gone && s.strays == 0 }
@@ -42,7 +52,19 @@ func (r *runner) assigned(places []samsa.TopicPartition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, pos := range positions {
-		r.adopt(pos)
+		if !r.isRequeue(pos.Topic) || !r.skipsLetters(pos) {
+			r.adopt(pos)
+			continue
+		}
+		// Finished letters are deleted, so the start of the log is the first unfinished one. The
+		// position is committed for members of earlier releases, which would apply Start.
+		if r.consumer.Seek(pos.TopicPartition, 0) == nil { // it fails only if the partition is being lost
+			r.adopt(samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}).committed = -1
+		}
+	}
+	select {
+	case r.auditNow <- struct{}{}:
+	default:
 	}
 }
 
@@ -52,8 +74,10 @@ func (r *runner) adopt(pos samsa.Position) *share {
 		r.drop(old)
 	}
 	s := &share{place: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), strays: r.active[pos.TopicPartition]}
-	s.count = r.cfg.Stats.of(source{r.cfg.Group, s.place.Topic})
+	s.requeue, s.finished, s.unwritten = r.isRequeue(pos.Topic), pos.Offset, make(map[*window.Item]int)
+	s.count = r.cfg.Stats.of(r.source(s))
 	s.ctx, s.end = context.WithCancel(r.ctx)
+	s.admitting, s.stopAdmitting = context.WithCancel(s.ctx)
 	r.shares[s.place] = s
 	if s.strays > 0 {
 		s.timer = time.AfterFunc(r.cfg.Grace, func() {
@@ -81,6 +105,7 @@ func (r *runner) revoked(places []samsa.TopicPartition) {
 	for _, place := range places {
 		if s := r.shares[place]; s != nil {
 			s.leaving = true
+			s.stopAdmitting()
 			leaving = append(leaving, s)
 		}
 	}
@@ -105,6 +130,7 @@ func (r *runner) revoked(places []samsa.TopicPartition) {
 	if err := r.commit(context.Background(), leaving...); err != nil {
 		r.cfg.Logger.Warn("last commit of partitions failed", "group", r.cfg.Group, "error", err)
 	}
+	r.auditRevoked(leaving)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range leaving {

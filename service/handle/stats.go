@@ -21,6 +21,14 @@ type Stats struct {
 // A source is a topic that a group handles.
 type source struct{ group, topic string }
 
+// source returns the name under which a partition is counted.
+func (r *runner) source(s *share) source {
+	if s.requeue {
+		return source{r.cfg.Group, r.cfg.Group + againTopic}
+	}
+	return source{r.cfg.Group, s.place.Topic}
+}
+
 // TopicStats counts what the handlers of this program have done for a group and a topic. The results
 // are those of single attempts. Records that were sent back are in the topic with ".again".
 type TopicStats struct {
@@ -37,6 +45,8 @@ type TopicStats struct {
 	Open    int                 // records that were read, and are neither handled nor dead letters
 	Oldest  time.Time           // when the oldest open record was sent; zero: none is open
 	Paused  []samsa.PartitionID // of which Run reads no more until fewer records are open
+
+	Expired int64 // open records that were lost, because they were deleted from their topic before their next attempt
 }
 
 // Topics returns the counts by group and topic, in the order of their names. Results stay when Run has
@@ -104,6 +114,7 @@ const (
 	wasRetried
 	wasPostponed
 	wasBuried
+	wasExpired
 	outcomes
 )
 
@@ -147,6 +158,7 @@ func (c *count) stats(from source) *TopicStats {
 	defer c.mu.Unlock()
 	return &TopicStats{
 		Group: from.group, Topic: from.topic, Handled: c.results[wasHandled], Retried: c.results[wasRetried], Postponed: c.results[wasPostponed], Dead: c.results[wasBuried], Took: c.took,
+		Expired: c.results[wasExpired],
 	}
 }
 
@@ -155,7 +167,7 @@ func (r *runner) addTo(all map[source]*TopicStats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range r.shares {
-		t := all[source{r.cfg.Group, s.place.Topic}]
+		t := all[r.source(s)]
 		if t == nil { // the runner has got the topic this very moment
 			continue
 		}

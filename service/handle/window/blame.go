@@ -27,6 +27,22 @@ func (g *guard) moved(to samsa.Offset) {
 	}
 }
 
+// Isolating reports whether so many owners have crashed that records run alone.
+func (w *Window) Isolating() bool { return w.guard.owners > freeCrashes }
+
+// LimitBlame clears the records from end on, which were written after the last crash.
+func (w *Window) LimitBlame(end samsa.Offset) { w.guard.blame = min(w.guard.blame, end) }
+
+// Charge sets whether the attempt of a record that runs alone counts if the process ends now.
+// [Window.Start] charges it; a caller that first waits for other partitions suspends the charge.
+func (w *Window) Charge(it *Item, counts bool) {
+	it.failed = it.Attempt - 1
+	if counts {
+		it.failed++
+	}
+	w.version++
+}
+
 // Suspects are keys. The last record of each has used up its attempts. The value is the number of
 // records that had succeeded by then.
 type suspects struct {

@@ -22,6 +22,7 @@ type Item struct {
 	offset samsa.Offset // in the partition; that of Record may be another
 	failed int          // attempts that count
 	due    time.Time    // of the next attempt
+	since  time.Time    // Record.Time, or the time of reading if that is in the future or missing
 	tried  bool         // an attempt of this owner has come back
 	kept   bool         // Record has memory of its own
 }
@@ -85,11 +86,11 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 	}
 	w.next, w.epoch = offset+1, epoch
 	w.version++
-	for len(w.saved) > 0 && w.saved[0].offset < offset {
-		w.saved = w.saved[1:]
-		expired++
+	expired = len(w.Expire(offset))
+	it.offset, it.since = offset, it.Record.Time
+	if it.since.After(now) || it.since.UnixMilli() <= 0 {
+		it.since = now
 	}
-	it.offset = offset
 	if offset < w.known {
 		if len(w.saved) == 0 || w.saved[0].offset > offset {
 			return expired // it was handled before
@@ -100,6 +101,34 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 	w.open = append(w.open, it)
 	w.schedule.add(now, it)
 	return expired
+}
+
+// FirstUnread returns the first open record of the previous owner that this one has not read yet.
+func (w *Window) FirstUnread() (offset samsa.Offset, ok bool) {
+	if len(w.saved) == 0 {
+		return -1, false
+	}
+	return w.saved[0].offset, true
+}
+
+// Expire drops the unread open records below an offset, which the partition no longer has, and
+// returns their offsets.
+func (w *Window) Expire(before samsa.Offset) (expired []samsa.Offset) {
+	for len(w.saved) > 0 && w.saved[0].offset < before {
+		expired = append(expired, w.saved[0].offset)
+		w.saved = w.saved[1:]
+		w.version++
+	}
+	return expired
+}
+
+// Offsets returns the offsets of the open records that this owner has read, in ascending order.
+func (w *Window) Offsets() []samsa.Offset {
+	offsets := make([]samsa.Offset, len(w.open))
+	for i, it := range w.open {
+		offsets[i] = it.offset
+	}
+	return offsets
 }
 
 // Full reports whether no more records may be read. It stays true until many records have ended.
@@ -144,7 +173,7 @@ func (w *Window) Running() int { return w.running }
 // Open returns the number of open records that this owner has read, and the time of the first one.
 func (w *Window) Open() (n int, oldest time.Time) {
 	if len(w.open) > 0 {
-		oldest = w.open[0].Record.Time
+		oldest = w.open[0].since
 	}
 	return len(w.open), oldest
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/gaps"
 )
 
 // A span is what a search has still to read of a partition: the records from low up to, but not
@@ -78,7 +79,7 @@ func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error
 		from, to = left.low, min(left.high, left.low+size)
 	}
 	var found []samsa.Record
-	full := false
+	full, empty := false, true
 	part := s.topic.Partition(left.partition)
 	for rec, err := range part.Range(ctx, from, to) {
 		if errors.Is(err, samsa.ErrOutOfRange) {
@@ -87,6 +88,7 @@ func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error
 		if err != nil {
 			return 0, err
 		}
+		empty = false
 		if !s.wants(rec) {
 			continue
 		}
@@ -116,7 +118,29 @@ func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error
 		slices.Reverse(found)
 	}
 	s.found[i] = append(s.found[i], found...)
+	if empty {
+		s.skipGap(ctx, left)
+	}
 	return len(found), nil
+}
+
+// skipGap moves a span past offsets that have no record. It stops at an error, which the next step
+// meets again.
+func (s *search) skipGap(ctx context.Context, left *span) {
+	first := func(from, to samsa.Offset) (samsa.Offset, error) {
+		for rec, err := range s.topic.Partition(left.partition).Range(ctx, from, to) {
+			return max(from, rec.Offset), err
+		}
+		return to, nil
+	}
+	if s.oldest {
+		left.low, _ = first(left.low, left.high)
+		return
+	}
+	left.high, _ = gaps.SkipBack(left.low, left.high, func(from, to samsa.Offset) (bool, error) {
+		at, err := first(from, to)
+		return at < to, err
+	})
 }
 
 // expired leaves out the records that have been deleted since the search began.

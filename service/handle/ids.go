@@ -1,0 +1,118 @@
+package handle
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/fnv"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// indexLifetime is how long an idIndex is used before it is rebuilt, which forgets the letters that
+// compaction has removed.
+const indexLifetime = 24 * time.Hour
+
+// An idIndex keeps two different records from getting the same letter ID. Offsets repeat when a
+// topic is recreated or truncated, and the ID is the key in a compacted topic.
+//
+// The index reads the dead-letter topic when it is first needed, and afterwards only new records.
+// It ignores tombstones, so that a repeated Drop does not hit a newer letter.
+type idIndex struct {
+	part *samsa.Partition
+
+	lock  chan struct{}     // capacity 1; guards the fields below
+	taken map[uint64]uint64 // hash of an ID to the fingerprint of its record
+	next  samsa.Offset      // the first offset that is not indexed
+	built time.Time
+}
+
+func newIDIndex(client *samsa.Client, group string) *idIndex {
+	return &idIndex{part: client.Topic(group + deadTopic).Partition(0), lock: make(chan struct{}, 1)}
+}
+
+// reserve sets l.Variant so that no other record has the letter's ID. The variant is derived from
+// the record, so a letter that two members write still counts once.
+func (x *idIndex) reserve(ctx context.Context, l *Letter) error {
+	select {
+	case x.lock <- struct{}{}:
+		defer func() { <-x.lock }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	own := fingerprint(l.Record)
+	variant := *l
+	variant.Variant = int(own%maxVariant) + 1
+	switch err := x.catchUp(ctx); {
+	case errors.Is(err, samsa.ErrDenied), errors.Is(err, samsa.ErrCorrupt): // the plain ID may be taken
+		*l = variant
+	case err != nil:
+		return err
+	case x.taken[hashID(variant.ID())] == own:
+		*l = variant
+	}
+	for {
+		id := hashID(l.ID())
+		if holder, ok := x.taken[id]; !ok || holder == own {
+			x.taken[id] = own
+			return nil
+		}
+		*l = variant
+		variant.Variant = variant.Variant%maxVariant + 1
+	}
+}
+
+// catchUp indexes the letters that were written since the last call. Progress survives an error.
+func (x *idIndex) catchUp(ctx context.Context) error {
+	if time.Since(x.built) > indexLifetime {
+		x.reset()
+	}
+	info, err := awaitOffsets(ctx, x.part)
+	if err != nil {
+		return err
+	}
+	if info.HighWatermark < x.next { // the topic was recreated
+		x.reset()
+	}
+	for rec, err := range x.part.Range(ctx, max(x.next, info.Start), info.HighWatermark) {
+		if err != nil {
+			return err
+		}
+		if l, ok := letterOf(rec); ok {
+			x.taken[hashID(string(rec.Key))] = fingerprint(l.Record)
+		}
+		x.next = rec.Offset + 1
+	}
+	return nil
+}
+
+func (x *idIndex) reset() { x.taken, x.next, x.built = make(map[uint64]uint64), 0, time.Now() }
+
+func hashID(id string) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(id))
+	return h.Sum64()
+}
+
+// fingerprint hashes the time and content of a record, identically in every process.
+func fingerprint(rec samsa.Record) uint64 {
+	h := fnv.New64a()
+	number := func(n int64) { _, _ = h.Write(binary.AppendVarint(nil, n)) }
+	field := func(b []byte) {
+		if b == nil {
+			number(-1)
+			return
+		}
+		number(int64(len(b)))
+		_, _ = h.Write(b)
+	}
+	number(rec.Time.UnixMilli())
+	field(rec.Key)
+	field(rec.Value)
+	for _, header := range rec.Headers {
+		field([]byte(header.Key))
+		field(header.Value)
+	}
+	return h.Sum64()
+}
