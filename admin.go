@@ -47,9 +47,9 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 	return cluster.Wrap(what+": wait for leaders", c.cluster.AllLed(ctx, found.ID, resp.Offset))
 }
 
-// AlterTopic changes MinISR, Retention, RetentionBytes, MaxBatchBytes or Compact of the topic
-// cfg.Name. Zero fields stay as they are. MaxBatchBytes can only be raised. Compact can be switched on,
-// but not off: to get rid of it, copy the records to another topic.
+// AlterTopic changes MinISR, MaxBatchBytes, SegmentAge, or the retention and compaction settings of
+// the topic cfg.Name. Zero fields stay as they are. MaxBatchBytes can only be raised. Compact can be
+// switched on, but not off: to get rid of it, copy the records to another topic.
 //
 // A change of another field is refused with an error that matches [ErrInvalidTopic] and says
 // what to do instead. MinISR cannot exceed the number of replicas that are in sync now: the
@@ -63,7 +63,11 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 	if _, err := found.Config.With(TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
 		return cluster.Wrap(what, err)
 	}
-	_, err = c.cluster.Change(ctx, what, cluster.KindAlterTopic, func(seen log.Offset, w *wire.Writer) {
+	kind := cluster.KindAlterTopic
+	if cfg.Level() >= partition.LevelOfLifecycle {
+		kind = cluster.KindAlterExtended
+	}
+	_, err = c.cluster.Change(ctx, what, kind, func(seen log.Offset, w *wire.Writer) {
 		(&partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}).Encode(w)
 	})
 	return err

@@ -204,7 +204,7 @@ func (b *Broker) readSession(ctx context.Context, f transport.Frame) (transport.
 // checkChange is check for the messages that the controller answers.
 func (p *permit) checkChange(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case cluster.KindCreateTopic, cluster.KindCreateHashed:
+	case cluster.KindCreateTopic, cluster.KindCreateHashed, cluster.KindCreateExtended:
 		return reply(ctx, f, partition.DecodeCreateTopicRequest, func(_ context.Context, q partition.CreateTopicRequest) partition.CreateTopicResponse {
 			if q.Config.Name == control.OffsetsTopic { // The first consumer with a group creates it.
 				return partition.CreateTopicResponse{}
@@ -222,7 +222,7 @@ func (p *permit) checkChange(ctx context.Context, f transport.Frame) (transport.
 		return change(ctx, f, partition.DecodeAddPartitionsRequest, func(_ context.Context, q partition.AddPartitionsRequest) partition.ChangeResponse {
 			return p.change(OpAlter, q.Topic)
 		})
-	case cluster.KindAlterTopic:
+	case cluster.KindAlterTopic, cluster.KindAlterExtended:
 		return change(ctx, f, partition.DecodeAlterTopicRequest, func(_ context.Context, q partition.AlterTopicRequest) partition.ChangeResponse {
 			return p.change(OpAlter, q.Topic)
 		})

@@ -46,7 +46,7 @@ func (b *Broker) serve(ctx context.Context, f transport.Frame) (transport.Frame,
 	switch f.Kind {
 	case cluster.KindMetadata:
 		return reply(ctx, f, partition.DecodeMetadataRequest, b.node.HandleMetadata, (*partition.Image).Encode)
-	case cluster.KindCreateTopic, cluster.KindCreateHashed:
+	case cluster.KindCreateTopic, cluster.KindCreateHashed, cluster.KindCreateExtended:
 		return reply(ctx, f, partition.DecodeCreateTopicRequest, func(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
 			return b.node.HandleCreateTopic(ctx, req, cluster.NewUUID())
 		}, (*partition.CreateTopicResponse).Encode)
@@ -106,7 +106,7 @@ func (b *Broker) administer(ctx context.Context, f transport.Frame) (transport.F
 		return byController(ctx, b, f, partition.DecodeDeleteTopicRequest)
 	case cluster.KindAddPartitions:
 		return byController(ctx, b, f, partition.DecodeAddPartitionsRequest)
-	case cluster.KindAlterTopic:
+	case cluster.KindAlterTopic, cluster.KindAlterExtended:
 		return byController(ctx, b, f, partition.DecodeAlterTopicRequest)
 	case cluster.KindReassign:
 		return byController(ctx, b, f, partition.DecodeReassignRequest)

@@ -67,7 +67,7 @@ func TestMessagesOfANewerReleaseAreRefused(t *testing.T) {
 	b, err := Open(t.Context(), Config{Addr: "a", Transport: network})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, b.Close()) }()
-	for from, kind := range map[transport.Addr]transport.Kind{"": cluster.KindRemoveBroker + 1, "b": cluster.KindMetadata - 1} {
+	for from, kind := range map[transport.Addr]transport.Kind{"": cluster.KindAlterExtended + 1, "b": cluster.KindMetadata - 1} {
 		_, err := b.handle(t.Context(), from, transport.Frame{Kind: kind})
 		require.True(t, err == transport.ErrUnknownKind, "from %q: %v", from, err)
 	}
@@ -82,11 +82,11 @@ func TestAuthorizeKnowsEveryMessageOfAClient(t *testing.T) {
 	}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, b.Close()) }()
-	for kind := cluster.KindMetadata; kind <= cluster.KindRemoveBroker; kind++ {
+	for kind := cluster.KindMetadata; kind <= cluster.KindAlterExtended; kind++ {
 		_, _, err := b.authorize(t.Context(), transport.Frame{Kind: kind})
 		require.NotErrorIs(t, err, transport.ErrUnknownKind, "kind %d", kind)
 	}
-	_, ok, err := b.authorize(t.Context(), transport.Frame{Kind: cluster.KindRemoveBroker + 1})
+	_, ok, err := b.authorize(t.Context(), transport.Frame{Kind: cluster.KindAlterExtended + 1})
 	require.False(t, ok)
 	require.ErrorIs(t, err, transport.ErrUnknownKind)
 

@@ -48,6 +48,12 @@ type (
 	//	Compact        bool          // keep the newest record of each key, and delete none by age; zero: off
 	//	Durability     Durability    // zero: Synced
 	//	KeyHash        KeyHash       // where ByKey puts a key; zero: XXHash64; Murmur2 if Kafka clients write to the topic too
+	//
+	//	SegmentAge         time.Duration // roll segments at least this often; zero: as often as retention and compaction require
+	//	MinCompactionLag   time.Duration // how long a record is safe from compaction; zero or -1: none
+	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is gone within it; zero: a day; -1: no limit
+	//	TombstoneRetention time.Duration // how long a tombstone outlives the deleted values; zero: a day; -1: for ever
+	//	CompactAndDelete   bool          // compact, and apply Retention and RetentionBytes too; zero: off
 	TopicConfig = partition.TopicConfig
 	// KeyHash is the function from keys to partitions. It is settled when a topic is created.
 	KeyHash = partition.KeyHash

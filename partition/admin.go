@@ -112,13 +112,19 @@ func (m *AlterTopicRequest) Encode(w *wire.Writer) {
 	w.Int64(int64(m.Seen))
 	w.ID(m.Topic)
 	m.Config.encode(w)
+	w.Field(1, m.Config.lifecycleField)
 }
 
 // DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
 func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 	d := newDecoder(b)
 	m := AlterTopicRequest{Seen: d.offset(), Topic: d.ID(), Config: d.config()}
-	return m, d.Rest()
+	err := d.Fields(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Config.decodeLifecycle(r)
+		}
+	})
+	return m, err
 }
 
 // Encode appends m to a message.

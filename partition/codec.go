@@ -27,6 +27,8 @@ import (
 //	     9 CreateTopic      hash, then as type 3; if the KeyHash of the topic is not XXHash64
 //	    10 ChangeTopic      hash, then as type 4; likewise
 //	    11 RemoveBroker     id int32, epoch int64; written from level 3 on
+//	    12 CreateTopic      as type 3, then extension; from level 4 on, if a lifecycle setting is set
+//	    13 ChangeTopic      as type 4, then an extension for each config; likewise
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
 //	         incarnation 16 bytes, fenced bool, standing, voter only bool
@@ -36,6 +38,8 @@ import (
 //	         int64 of nanoseconds, retention bytes int64, segment bytes int64, max batch
 //	         bytes int64, compact bool, durability 1 byte
 //	hash     1 byte, the KeyHash of all configs that follow
+//	extension  key hash 1 byte; segment age, min and max compaction lag and tombstone
+//	         retention, each int64 of nanoseconds; compact and delete bool
 //	state    replicas, origin, target, ISR, ELR, last known ELR: each uvarint and that
 //	         many int32; leader int32, epoch int32, partition epoch int32, recovering bool,
 //	         lossy epoch int32
@@ -59,6 +63,8 @@ const (
 	typeCreateHashed
 	typeChangeHashed
 	typeRemoveBroker
+	typeCreateExtended
+	typeChangeExtended
 )
 
 // Bounds of what is decoded. They are far above what is ever written.
@@ -91,14 +97,9 @@ func EncodeRecords(recs []Record) []byte {
 			w.Bool(r.Fenced)
 			w.Uint8(standing(r.Stopping, r.Full))
 		case CreateTopic:
-			encodeHash(&w, r.Topic.Config.KeyHash, typeCreateTopic, typeCreateHashed)
-			r.Topic.encode(&w)
-			encodeList(&w, r.Members, Member.Encode)
+			r.encode(&w)
 		case ChangeTopic:
-			encodeHash(&w, r.Config.KeyHash, typeChangeTopic, typeChangeHashed)
-			w.ID(r.Topic)
-			r.Expect.encode(&w)
-			r.Config.encode(&w)
+			r.encode(&w)
 		case ChangePartition:
 			w.Uint8(typeChangePartition)
 			r.ID.Encode(&w)
@@ -165,6 +166,14 @@ func (d *decoder) record(kind uint8) (Record, bool) {
 	case typeChangeTopic, typeChangeHashed:
 		d.hashIf(kind == typeChangeHashed)
 		return ChangeTopic{Topic: d.ID(), Expect: d.config(), Config: d.config()}, true
+	case typeCreateExtended:
+		r := CreateTopic{Topic: d.topic(), Members: decodeList(d, limitList, leastMember, DecodeMember)}
+		d.extensions(&r.Topic.Config)
+		return r, true
+	case typeChangeExtended:
+		r := ChangeTopic{Topic: d.ID(), Expect: d.config(), Config: d.config()}
+		d.extensions(&r.Expect, &r.Config)
+		return r, true
 	case typeChangePartition:
 		return ChangePartition{
 			ID: DecodeID(&d.Reader), State: DecodeState(&d.Reader),

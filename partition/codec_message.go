@@ -222,6 +222,7 @@ func (m *Image) Encode(w *wire.Writer) {
 		}
 	})
 	w.Field(2, func(w *wire.Writer) { encodeHashes(w, m.Topics) })
+	w.Field(3, func(w *wire.Writer) { encodeLifecycles(w, m.Topics) })
 }
 
 // DecodeImage is the inverse of Encode.
@@ -236,13 +237,15 @@ func DecodeImage(b []byte) (Image, error) {
 			m.Level = r.Int32()
 		case 2:
 			decodeHashes(r, m.Topics)
+		case 3:
+			decodeLifecycles(r, m.Topics)
 		}
 	})
 	return m, err
 }
 
-// Encode appends m to a message. A controller of an earlier release skips the KeyHash, and would
-// create the topic without it. So a request with one has a kind of its own.
+// Encode appends m to a message. A controller of an earlier release would skip the KeyHash and the
+// lifecycle settings, so requests that have them use separate kinds.
 func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, func(w *wire.Writer) {
@@ -250,6 +253,7 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 			w.Uint8(uint8(m.Config.KeyHash))
 		}
 	})
+	w.Field(2, m.Config.lifecycleField)
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
@@ -257,8 +261,11 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 	d := newDecoder(b)
 	m := CreateTopicRequest{Config: d.config()}
 	err := d.Fields(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.Config.KeyHash = KeyHash(r.Uint8())
+		case 2:
+			m.Config.decodeLifecycle(r)
 		}
 	})
 	return m, err

@@ -70,8 +70,9 @@ type TopicConfig struct {
 	// created. After Replicas has grown, Client.AlterTopic raises MinISR.
 	MinISR int
 
-	// Retention is how long a record is kept, at least; whole segments go. What consumer
-	// groups have committed stays for as long as the topic exists.
+	// Retention is how long a record is kept, counted from the later of its timestamp and its
+	// arrival. An expired record is deleted within a tenth of Retention, or within a minute if
+	// that is longer. The commits of consumer groups stay for as long as the topic exists.
 	//
 	// Zero means 7 days. -1 means for ever.
 	Retention time.Duration
@@ -113,10 +114,43 @@ type TopicConfig struct {
 	//
 	// Zero is XXHash64. It matches a topic that exists with any function.
 	KeyHash KeyHash
+
+	// SegmentAge is the longest time for which a segment takes new records (Kafka's segment.ms).
+	// Segments also roll as often as Retention and MaxCompactionLag require.
+	//
+	// Zero and -1 mean no further limit.
+	SegmentAge time.Duration
+
+	// MinCompactionLag is how long a record is safe from compaction, counted like Retention
+	// (min.compaction.lag.ms). A reader that lags by less sees every record.
+	//
+	// Zero and -1 mean none.
+	MinCompactionLag time.Duration
+
+	// MaxCompactionLag is the time within which an overwritten or deleted value is removed
+	// (max.compaction.lag.ms). Values below a minute may take a minute.
+	//
+	// Zero means a day, added to MinCompactionLag. -1 means no limit: a partition is compacted
+	// only when half of the bytes in its full segments are new.
+	MaxCompactionLag time.Duration
+
+	// TombstoneRetention is how long a tombstone stays after compaction has removed the values
+	// that it deletes (delete.retention.ms). A reader that takes longer may miss the deletion.
+	//
+	// Zero means a day. -1 means for ever.
+	TombstoneRetention time.Duration
+
+	// CompactAndDelete implies Compact, and applies Retention and RetentionBytes as well, even to
+	// the newest record of a key (cleanup.policy=compact,delete). To stop the deletion later, set
+	// both to -1.
+	//
+	// Zero is off, and in a change leaves the setting as it is.
+	CompactAndDelete bool
 }
 
 // WithDefaults returns c with each zero field replaced by its default, in a
-// cluster of that many brokers, or voters if they are more.
+// cluster of that many brokers, or voters if they are more. SegmentAge, the compaction lags and
+// TombstoneRetention stay zero.
 func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	if c.Partitions == 0 {
 		c.Partitions = 1
@@ -142,6 +176,7 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	if c.MaxBatchBytes == 0 {
 		c.MaxBatchBytes = defaultMaxBatchBytes
 	}
+	c.Compact = c.Compact || c.CompactAndDelete
 	return c
 }
 
@@ -187,6 +222,7 @@ func (c TopicConfig) Validate() error {
 	if c.KeyHash.Check() != nil {
 		bad("KeyHash has no value %d", uint8(c.KeyHash))
 	}
+	errs = append(errs, c.validateLifecycle()...)
 	if len(errs) > 0 {
 		return &Error{Code: InvalidTopic, Text: oneLine(errs)}
 	}

@@ -1,6 +1,9 @@
 package partition
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // The calls of a client that change a topic, for the texts of errors.
 const (
@@ -50,6 +53,12 @@ func (c TopicConfig) differences(want TopicConfig) []difference {
 	add(matches(c.Compact, want.Compact), "Compact", c.Compact, want.Compact, byAlter)
 	add(matches(c.Durability, want.Durability), "Durability", c.Durability, want.Durability, never)
 	add(matches(c.KeyHash, want.KeyHash), "KeyHash", c.KeyHash, want.KeyHash, never)
+	c = c.withLifecycleDefaults()
+	add(matches(c.SegmentAge, want.SegmentAge), "SegmentAge", c.SegmentAge, want.SegmentAge, byAlter)
+	add(matches(c.MinCompactionLag, want.MinCompactionLag), "MinCompactionLag", c.MinCompactionLag, want.MinCompactionLag, byAlter)
+	add(matches(c.MaxCompactionLag, want.MaxCompactionLag), "MaxCompactionLag", c.MaxCompactionLag, want.MaxCompactionLag, byAlter)
+	add(matches(c.TombstoneRetention, want.TombstoneRetention), "TombstoneRetention", c.TombstoneRetention, want.TombstoneRetention, byAlter)
+	add(matches(c.CompactAndDelete, want.CompactAndDelete), "CompactAndDelete", c.CompactAndDelete, want.CompactAndDelete, byAlter)
 	return all
 }
 
@@ -81,19 +90,16 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 	if err := refuse(InvalidTopic, others); err != nil {
 		return c, err
 	}
-	if change.MinISR != 0 {
-		c.MinISR = change.MinISR
-	}
-	if change.Retention != 0 {
-		c.Retention = change.Retention
-	}
-	if change.RetentionBytes != 0 {
-		c.RetentionBytes = change.RetentionBytes
-	}
-	if change.MaxBatchBytes != 0 {
-		c.MaxBatchBytes = change.MaxBatchBytes
-	}
-	c.Compact = c.Compact || change.Compact
+	c.MinISR = cmp.Or(change.MinISR, c.MinISR)
+	c.Retention = cmp.Or(change.Retention, c.Retention)
+	c.RetentionBytes = cmp.Or(change.RetentionBytes, c.RetentionBytes)
+	c.MaxBatchBytes = cmp.Or(change.MaxBatchBytes, c.MaxBatchBytes)
+	c.SegmentAge = cmp.Or(change.SegmentAge, c.SegmentAge)
+	c.MinCompactionLag = cmp.Or(change.MinCompactionLag, c.MinCompactionLag)
+	c.MaxCompactionLag = cmp.Or(change.MaxCompactionLag, c.MaxCompactionLag)
+	c.TombstoneRetention = cmp.Or(change.TombstoneRetention, c.TombstoneRetention)
+	c.CompactAndDelete = c.CompactAndDelete || change.CompactAndDelete
+	c.Compact = c.Compact || change.Compact || change.CompactAndDelete
 	return c, nil
 }
 

@@ -12,10 +12,11 @@ import "fmt"
 //	level 1  records 1 to 7, snapshot records 1 to 3
 //	level 2  records 8 to 10, snapshot records 4 and 5
 //	level 3  record 11
+//	level 4  records 12 and 13, snapshot records 6 and 7, and new files in a partition's directory
 //
 // To add a type of record, write a line here, raise NewestLevel, and write the record only if
 // [Table.Level] has that level.
-const NewestLevel = 3
+const NewestLevel = 4
 
 // LevelOfKeyHash is the lowest level at which a topic may have another KeyHash than XXHash64.
 const LevelOfKeyHash = 2
@@ -23,12 +24,26 @@ const LevelOfKeyHash = 2
 // LevelOfRemoveBroker is the lowest level at which a broker may be removed.
 const LevelOfRemoveBroker = 3
 
+// LevelOfLifecycle is the lowest level at which a topic may have SegmentAge, compaction lags,
+// TombstoneRetention or CompactAndDelete, and at which brokers write the files of format 5.
+const LevelOfLifecycle = 4
+
+// PredatesLifecycle reports whether a partition was created below [LevelOfLifecycle], so that it
+// may hold records whose arrival time was never stored.
+func (t *Table) PredatesLifecycle(id ID) bool {
+	created, _ := t.CreatedAt(id)
+	return t.Level() < LevelOfLifecycle || created < t.lifecycleSince
+}
+
 // Level returns the level up to which records may be written.
 func (t *Table) Level() int32 { return max(t.level, 1) }
 
 func (t *Table) setLevel(r SetLevel) bool {
 	if r.Level <= t.Level() {
 		return false
+	}
+	if t.level < LevelOfLifecycle && r.Level >= LevelOfLifecycle {
+		t.lifecycleSince = t.offset
 	}
 	t.level = r.Level
 	return true

@@ -23,6 +23,8 @@ import (
 //	               that created its partitions; then all topics that have them, by rising name
 //	     4 level   int32; before all others, if it is above 1
 //	     5 topic   hash, topic; among the others, if its KeyHash is not XXHash64
+//	     6 topic   topic, extension; among the others, if it has a lifecycle setting
+//	     7 upgrade int64, the offset of the entry that reached level 4; after the level
 //
 // As with entries, a record type is kept for ever once it is released, and a change
 // of its fields is a new type. Tables of the same entries give the same bytes.
@@ -34,6 +36,8 @@ const (
 	snapshotBirths
 	snapshotLevel
 	snapshotHashed
+	snapshotExtended
+	snapshotUpgrade
 )
 
 // Snapshot returns all that the table holds, for [DecodeSnapshot].
@@ -42,18 +46,30 @@ func (t *Table) Snapshot() []byte {
 	w.Uint8(snapshotVersion)
 	w.Int64(int64(t.offset))
 	levels := min(int(t.Level())-1, 1)
-	w.Count(levels + len(t.brokers) + len(t.order) + len(t.births))
+	upgrades := int(min(t.lifecycleSince, 1))
+	w.Count(levels + upgrades + len(t.brokers) + len(t.order) + len(t.births))
 	if levels > 0 {
 		w.Uint8(snapshotLevel)
 		w.Int32(t.level)
+	}
+	if upgrades > 0 {
+		w.Uint8(snapshotUpgrade)
+		w.Int64(int64(t.lifecycleSince))
 	}
 	for _, b := range t.brokers {
 		w.Uint8(snapshotBroker)
 		b.Encode(&w)
 	}
 	for _, id := range t.order {
-		encodeHash(&w, t.topics[id].Config.KeyHash, snapshotTopic, snapshotHashed)
-		t.topics[id].encode(&w)
+		topic := t.topics[id]
+		if topic.Config.hasLifecycle() {
+			w.Uint8(snapshotExtended)
+			topic.encode(&w)
+			topic.Config.encodeExtension(&w)
+			continue
+		}
+		encodeHash(&w, topic.Config.KeyHash, snapshotTopic, snapshotHashed)
+		topic.encode(&w)
 	}
 	t.encodeBirths(&w)
 	return w.Bytes()
@@ -73,6 +89,7 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 		d.refuse("snapshot at offset %d", im.Offset)
 	}
 	born := make(births)
+	var lifecycleSince log.Offset
 	for range d.Count(limitList, 1) {
 		kind := d.Uint8()
 		if d.failed() {
@@ -84,6 +101,14 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 		case snapshotTopic, snapshotHashed:
 			d.hashIf(kind == snapshotHashed)
 			im.Topics = append(im.Topics, d.topic())
+		case snapshotExtended:
+			topic := d.topic()
+			d.extensions(&topic.Config)
+			im.Topics = append(im.Topics, topic)
+		case snapshotUpgrade:
+			if lifecycleSince = d.offset(); lifecycleSince <= 0 {
+				d.refuse("level reached at offset %d", lifecycleSince)
+			}
 		case snapshotBirths:
 			d.births(born)
 		case snapshotLevel:
@@ -97,6 +122,7 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 	}
 	t, err := Restore(im)
 	if err == nil {
+		t.lifecycleSince = lifecycleSince
 		err = t.adopt(born)
 	}
 	if err != nil {

@@ -19,6 +19,8 @@ type Table struct {
 	order   []UUID          // of the topics, by rising name
 	births  births
 	level   int32 // 0 counts as 1
+
+	lifecycleSince log.Offset // of the entry that reached LevelOfLifecycle; 0 before
 }
 
 // Changes says what an entry has changed. Each list rises and has nothing twice.

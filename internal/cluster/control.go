@@ -16,8 +16,11 @@ import (
 func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
 	what, waitsFor := fmt.Sprintf("create topic %q", cfg.Name), noController+": "
 	req, kind := partition.CreateTopicRequest{Config: cfg}, KindCreateTopic
-	if cfg.KeyHash != partition.XXHash64 {
+	switch cfg.Level() {
+	case partition.LevelOfKeyHash:
 		kind = KindCreateHashed
+	case partition.LevelOfLifecycle:
+		kind = KindCreateExtended
 	}
 	for {
 		_, changed := r.View.Changed()
@@ -29,6 +32,8 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 			return Wrap(what, ErrClosed)
 		case err == nil && resp.Code == partition.OK:
 			return Wrap(what+": wait for leaders", r.AllLed(ctx, resp.Topic, resp.Offset))
+		case kind == KindCreateExtended && errors.Is(err, transport.ErrUnknownKind):
+			return Wrap(what, errOldController)
 		case err == nil && !resp.Code.Retriable():
 			return Wrap(what, refusal(resp.Code, resp.Text))
 		}
@@ -102,6 +107,12 @@ func (r *Router) change(ctx context.Context, kind transport.Kind, encode func(se
 				return have >= resp.Offset
 			})
 		}
+		if kind == KindAlterExtended && errors.Is(err, transport.ErrUnknownKind) {
+			return resp, errOldController
+		}
+		if err == nil && resp.Code == partition.NotAttempted && resp.Text != "" {
+			waitsFor = errors.New(resp.Text)
+		}
 		if err == nil && ctx.Err() == nil && !slices.Contains(comeAgain, resp.Code) {
 			waitsFor = refusal(resp.Code, resp.Text)
 			if !slices.Contains(again, resp.Code) {
@@ -129,6 +140,9 @@ func (r *Router) ChangeAt(ctx context.Context, verb, topic string, p partition.P
 	}
 	return r.Change(ctx, what, kind, func(seen log.Offset, w *wire.Writer) { encode(seen, id, w) })
 }
+
+var errOldController = refusal(partition.Unsupported,
+	"the controller runs an earlier release, which does not know SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete; upgrade all brokers")
 
 // comeAgain are the answers that say nothing about the request itself.
 var comeAgain = []partition.Code{partition.NotController, partition.NotAttempted, partition.Internal}

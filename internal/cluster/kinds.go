@@ -29,4 +29,6 @@ const (
 	KindReadSession
 	KindCreateHashed // as KindCreateTopic, with a KeyHash, which earlier releases would skip
 	KindRemoveBroker
+	KindCreateExtended // as KindCreateTopic, with lifecycle settings, which earlier releases would skip
+	KindAlterExtended  // as KindAlterTopic, likewise
 )

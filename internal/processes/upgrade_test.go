@@ -19,7 +19,7 @@ import (
 // nextRelease adds a field to every message between processes: requests and answers, of clients,
 // brokers and voters. It writes newer metadata once all brokers have read them for 5 s.
 var nextRelease = []overlay.Edit{
-	{File: "partition/level.go", Old: "const NewestLevel = 3", New: "const NewestLevel = 4"},
+	{File: "partition/level.go", Old: "const NewestLevel = 4", New: "const NewestLevel = 5"},
 	{File: "replica/control/level.go", Old: "const raiseAfter = 10 * time.Minute", New: "const raiseAfter = 5 * time.Second"},
 	{File: "transport/wire/encode.go", Old: "// NewWriter returns", New: `// Later returns a message as the next release sends it.
 func Later(b []byte) []byte {

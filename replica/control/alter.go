@@ -131,6 +131,9 @@ func (r *alterTopic) judge(p *plan) any {
 	if p.full() || len(p.brokers) > 0 || p.topicTouched(topic) {
 		return nil
 	}
+	if code, why := p.allowLifecycle(cfg); code != partition.OK {
+		return r.refuse(code, "%s", why)
+	}
 	p.changeTopic(topic, cfg)
 	if cfg.MinISR != topic.Config.MinISR {
 		for n := range topic.Partitions {

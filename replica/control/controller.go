@@ -70,6 +70,10 @@ type Controller struct {
 	reads   map[partition.BrokerID]reading // while the level of the metadata can rise
 	common  int32                          // the highest level that all brokers read
 	raiseAt time.Time                      // when common may be the level
+
+	// founding is true from the first election of a new cluster until all its brokers have
+	// reported their level.
+	founding bool
 }
 
 // A parting says how many partitions a stopping broker leads because no other broker can. since
@@ -160,6 +164,7 @@ func (c *Controller) Step(now time.Time, in Input) Output {
 func (c *Controller) lead(now time.Time, in Lead, out *Output) {
 	c.forget()
 	c.leading, c.look, c.term = true, true, in.Term
+	c.founding = len(c.table.Brokers()) == 0
 	for _, b := range c.table.Brokers() {
 		c.watch(now, b.ID)
 		if !b.Fenced && b.ID != in.Self {

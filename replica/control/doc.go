@@ -64,6 +64,6 @@
 //	    the topic's Replicas becomes that number. A user's topic gets or loses replicas only
 //	    on request.
 //	C18 The level of the metadata rises when all registered brokers, fenced ones too, have
-//	    read the higher level for 10 minutes. It rises at once if a request needs it. No record
-//	    of a higher level is written before.
+//	    read the higher level for 10 minutes. It rises at once if a request needs it, and in a new
+//	    cluster. No record of a higher level is written before.
 package control

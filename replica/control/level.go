@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,6 +26,10 @@ func (c *Controller) weigh(now time.Time, in *HeartbeatRequest) {
 	c.reads[in.Broker] = reading{in.Epoch, max(in.Level, 1)}
 	if common := c.readByAll(); common != c.common {
 		c.common, c.raiseAt = common, now.Add(raiseAfter)
+	}
+	if c.founding && len(c.reads) >= max(c.cfg.Voters, len(c.table.Brokers())) {
+		// A new cluster has no earlier release to go back to.
+		c.founding, c.raiseAt, c.look = false, now, true
 	}
 }
 
@@ -65,6 +70,24 @@ func (p *plan) reach(level int32, but ...partition.BrokerID) bool {
 	p.add(partition.SetLevel{Level: level}, 5)
 	p.tell(Event{Kind: LevelRaised, Level: level})
 	return true
+}
+
+// allowLifecycle raises the level if cfg has lifecycle settings. If that is not possible, it
+// returns the refusal, which is final only if a broker is known to run an earlier release.
+func (p *plan) allowLifecycle(cfg partition.TopicConfig) (code partition.Code, why string) {
+	if cfg.Level() < partition.LevelOfLifecycle || p.reach(partition.LevelOfLifecycle) {
+		return partition.OK, ""
+	}
+	const needs = "SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete need every broker to support them"
+	for _, b := range p.c.table.Brokers() {
+		switch r := p.c.reads[b.ID]; {
+		case r.epoch != b.Epoch:
+			why = fmt.Sprintf("%s, and broker %d has not reported its release; start or remove it", needs, b.ID)
+		case r.level < partition.LevelOfLifecycle:
+			return partition.Unsupported, fmt.Sprintf("%s, and broker %d runs an earlier release; upgrade all brokers", needs, b.ID)
+		}
+	}
+	return partition.NotAttempted, why
 }
 
 // raiseLevel raises the level of the metadata (rule C18).

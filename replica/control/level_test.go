@@ -106,3 +106,36 @@ func TestLevelWaitsForBrokersThatAreAway(t *testing.T) {
 	require.EqualValues(t, 2, k.table.Level())
 	require.Nil(t, k.reading(raiseAfter, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}), "it is raised once")
 }
+
+func TestNewClusterStartsAtTheLevelThatAllBrokersRead(t *testing.T) {
+	type levels = map[partition.BrokerID]int32
+	k := withBrokers(t, 0)
+	k.c = New(Config{Voters: 2}, k.table)
+	k.step(Lead{})
+	k.ask(RegisterRequest{Broker: broker(1, 1)})
+	k.reading(time.Second, levels{1: 4})
+	require.EqualValues(t, 1, k.table.Level(), "the second voter may run an earlier release")
+
+	k.ask(RegisterRequest{Broker: broker(2, 1)})
+	k.reading(time.Second, levels{1: 4, 2: 3})
+	require.EqualValues(t, 3, k.table.Level())
+
+	k.reading(raiseAfter-time.Minute, levels{1: 4, 2: 4})
+	require.EqualValues(t, 3, k.table.Level(), "a later upgrade can be rolled back")
+}
+
+func TestLifecycleSettingsNeedUpgradedBrokers(t *testing.T) {
+	k := withBrokers(t, 3)
+	k.reading(time.Second, map[partition.BrokerID]int32{1: 4, 2: 3, 3: 4})
+	created := k.ask(CreateTopic{partition.TopicConfig{Name: "a", SegmentAge: time.Hour}, uuid(1)}).(partition.CreateTopicResponse)
+	require.Equal(t, partition.Unsupported, created.Code)
+	require.Contains(t, created.Text, "broker 2 runs an earlier release")
+
+	k.ask(CreateTopic{partition.TopicConfig{Name: "a"}, uuid(1)})
+	alter := partition.AlterTopicRequest{Topic: uuid(1), Config: partition.TopicConfig{SegmentAge: time.Hour}}
+	require.Equal(t, partition.Unsupported, k.ask(alter).(partition.ChangeResponse).Code)
+
+	k.reading(time.Second, map[partition.BrokerID]int32{2: 4})
+	require.Equal(t, partition.OK, k.ask(alter).(partition.ChangeResponse).Code)
+	require.EqualValues(t, partition.LevelOfLifecycle, k.table.Level())
+}

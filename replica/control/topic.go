@@ -45,7 +45,10 @@ func (r *create) judge(p *plan) any {
 	if why != "" {
 		return r.refuse(partition.InvalidReplicas, why)
 	}
-	if cfg.KeyHash != partition.XXHash64 && !p.reach(partition.LevelOfKeyHash) {
+	if code, why := p.allowLifecycle(cfg); code != partition.OK {
+		return r.refuse(code, why)
+	}
+	if cfg.Level() == partition.LevelOfKeyHash && !p.reach(partition.LevelOfKeyHash) {
 		return r.refuse(partition.NotAttempted, "a KeyHash needs brokers that all run a release that knows it")
 	}
 	topic := partition.Topic{ID: r.in.Topic, Config: cfg, Partitions: states}

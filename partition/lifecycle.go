@@ -1,0 +1,55 @@
+package partition
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// The values that zero stands for in a [TopicConfig]. Unlike the other defaults they are not stored
+// with the topic, so that a topic without lifecycle settings needs no [LevelOfLifecycle].
+const (
+	DefaultMaxCompactionLag   = 24 * time.Hour
+	DefaultTombstoneRetention = 24 * time.Hour
+)
+
+// Level returns the lowest metadata level at which a topic can have this configuration.
+func (c TopicConfig) Level() int32 {
+	switch {
+	case c.hasLifecycle():
+		return LevelOfLifecycle
+	case c.KeyHash != XXHash64:
+		return LevelOfKeyHash
+	}
+	return 1
+}
+
+func (c TopicConfig) hasLifecycle() bool {
+	return c.SegmentAge != 0 || c.MinCompactionLag != 0 || c.MaxCompactionLag != 0 || c.TombstoneRetention != 0 || c.CompactAndDelete
+}
+
+// withLifecycleDefaults replaces zero lifecycle settings by their explicit equivalents.
+func (c TopicConfig) withLifecycleDefaults() TopicConfig {
+	c.SegmentAge = cmp.Or(c.SegmentAge, -1)
+	c.MinCompactionLag = cmp.Or(c.MinCompactionLag, -1)
+	c.MaxCompactionLag = cmp.Or(c.MaxCompactionLag, DefaultMaxCompactionLag)
+	c.TombstoneRetention = cmp.Or(c.TombstoneRetention, DefaultTombstoneRetention)
+	return c
+}
+
+func (c TopicConfig) validateLifecycle() []error {
+	var errs []error
+	check := func(field string, d time.Duration, minusOne string) {
+		if d != 0 && d != -1 && d < time.Millisecond {
+			errs = append(errs, fmt.Errorf("%s is %v; it may be 1ms or more, or -1 for %s", field, d, minusOne))
+		}
+	}
+	check("SegmentAge", c.SegmentAge, "the default")
+	check("MinCompactionLag", c.MinCompactionLag, "none")
+	check("MaxCompactionLag", c.MaxCompactionLag, "no limit")
+	check("TombstoneRetention", c.TombstoneRetention, "ever")
+	if c.MaxCompactionLag > 0 && c.MaxCompactionLag < c.MinCompactionLag {
+		errs = append(errs, fmt.Errorf("MaxCompactionLag is %v; it must be at least MinCompactionLag, which is %v", c.MaxCompactionLag, c.MinCompactionLag))
+	}
+	return errs
+}
