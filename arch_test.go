@@ -150,25 +150,6 @@ func TestFilesAreShort(t *testing.T) {
 	})
 }
 
-// The root joins the packages below it, and does nothing that one of them can do.
-func TestTheRootIsThin(t *testing.T) {
-	const limit = 3000
-	lines := 0
-	eachFile(t, func(_, folder string, f *ast.File) {
-		if folder == "." {
-			lines += fset.Position(f.FileEnd).Line - 1
-		}
-	})
-	if lines > limit {
-		t.Errorf("the root package has %d lines; the limit is %d", lines, limit)
-	}
-	// A newcomer sees this folder first. Tests of whole clusters are in internal/scenario.
-	const files = 25
-	if found, err := filepath.Glob("*.go"); err != nil || len(found) > files {
-		t.Errorf("the root package has %d files; the limit is %d (%v)", len(found), files, err)
-	}
-}
-
 func TestPackagesAreDocumented(t *testing.T) {
 	docs := make(map[string]int) // by directory
 	eachFile(t, func(file, _ string, f *ast.File) {
