@@ -25,7 +25,7 @@ func TestLevelOfTheMetadata(t *testing.T) {
 // A broker that cannot read the cluster's metadata says what to do.
 func TestMetadataOfANewerLevelIsRefused(t *testing.T) {
 	entry := EncodeRecords([]Record{SetLevel{Level: NewestLevel + 1}})
-	require.Equal(t, "01"+"01"+"08"+"00000004", hex.EncodeToString(entry))
+	require.Equal(t, "01"+"01"+"08"+"00000005", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)
 	require.ErrorIs(t, err, Unsupported)
 	require.ErrorContains(t, err, "has level 4, and this release reads up to level 3; start a newer release")
