@@ -10,18 +10,21 @@
 //   - notification informs the passengers; it starts late
 //
 // The table at the end compares the requests with the rides that each group received.
+// With -json, the story goes to standard error and one JSON object to standard output.
 // The exit code is 1 if a ride was lost or came out of order, or if anything failed.
 //
 //	go run ./examples/rides
-//	go run ./examples/rides -trips trips.csv -repeat 20 -dir data
+//	go run ./examples/rides -trips trips.csv -repeat 20 -dir data -json
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,9 +41,10 @@ func main() {
 	file := flag.String("trips", "", "send the trips of a CSV `file` (default: invented trips)")
 	repeat := flag.Int("repeat", 1, "send all trips `n` times")
 	dir := flag.String("dir", "", "keep the brokers' data in a new `directory` (default: in memory)")
+	asJSON := flag.Bool("json", false, "print one JSON object, and the story on standard error")
 	flag.Parse()
 	if flag.NArg() > 0 || *repeat < 1 {
-		check(errors.New("usage: rides [-trips FILE] [-repeat N] [-dir DIR], where N is at least 1"))
+		check(errors.New("usage: rides [-trips FILE] [-repeat N] [-dir DIR] [-json], where N is at least 1"))
 	}
 	if entries, _ := os.ReadDir(*dir); len(entries) > 0 {
 		check(fmt.Errorf("directory %s is not empty; delete it or choose another -dir", *dir))
@@ -51,20 +55,32 @@ func main() {
 		trips, err = readTrips(*file)
 		check(err)
 	}
-	play(trips, *repeat*len(trips), *dir)
+	if *asJSON {
+		story = os.Stderr
+	}
+	result := play(trips, *repeat*len(trips), *dir)
+	if *asJSON {
+		out := json.NewEncoder(os.Stdout)
+		out.SetIndent("", "  ")
+		check(out.Encode(result))
+	}
+	if len(result.Problems) > 0 {
+		check(errors.New(strings.Join(result.Problems, "\n")))
+	}
 }
 
-// play is the story. It sends total rides and ends the program if anything goes wrong.
-func play(trips []Ride, total int, dir string) {
+// play is the story. It sends total rides and ends the program if it cannot go on.
+func play(trips []Ride, total int, dir string) summary {
+	result := summary{Sent: total, Brokers: 3, Partitions: 6}
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 
 	// Three brokers start. They run in this process, so that samsatest can kill one.
-	cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: 3, Dir: dir})
+	cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: result.Brokers, Dir: dir})
 	check(err)
 	for _, topic := range []string{requested, matched} {
 		check(cluster.Client().CreateTopic(ctx, samsa.TopicConfig{
-			Name: topic, Partitions: 6, Replicas: 3,
+			Name: topic, Partitions: result.Partitions, Replicas: 3,
 			Retention: -1, RetentionBytes: -1, // Keep every ride for services that start late.
 		}))
 	}
@@ -93,9 +109,14 @@ func play(trips []Ride, total int, dir string) {
 	// Passengers request the first third of the rides. Then the leader of partition 0
 	// dies without a word, while requests are on their way.
 	passengers := newPassengers(cluster.Client(), trips)
-	passengers.request(ctx, 0, total/3)
-	leader, err := cluster.Leader(ctx, requested, 0)
+	passengers.request(ctx, 0, total/6)
+	passengers.wait(ctx) // The failover is timed from an earlier acknowledgement.
+	passengers.request(ctx, total/6, total/3)
+	watched := cluster.Client().Topic(requested).Partition(0)
+	before, err := watched.Info(ctx)
 	check(err)
+	leader := before.Leader
+	passengers.leaderDies(before.Epoch)
 	say("broker %d, the leader of partition 0, dies; %d requests have no answer yet", leader, total/3-passengers.answered())
 	check(cluster.Kill(leader))
 
@@ -107,7 +128,7 @@ func play(trips []Ride, total int, dir string) {
 	say("broker %d is back and copies what it missed", leader)
 	passengers.request(ctx, total*2/3, total)
 	slowest := passengers.wait(ctx)
-	say("all %d requests are acknowledged; the slowest answer took %v", total, slowest.Round(time.Millisecond))
+	say("all %d requests are acknowledged; the slowest answer took %v", passengers.answered(), slowest.Round(time.Millisecond))
 
 	// In the end, every group has committed every ride, and every replica is complete.
 	for _, s := range services {
@@ -117,15 +138,25 @@ func play(trips []Ride, total int, dir string) {
 	say("every group has read everything; all replicas are in sync again")
 	stop()
 	running.Wait()
+	after, err := watched.Info(ctx)
+	check(err)
+	result.KilledBroker, result.EpochBefore, result.EpochAfter = leader, before.Epoch, after.Epoch
+	passengers.summarize(&result)
+	check(result.addGroups(ctx, cluster.Client(), services, passengers.failures))
 	check(cluster.Close())
-	check(report(services, total))
+	result.problem(report(services, total))
+	result.TotalSeconds = time.Since(began).Seconds()
+	return result
 }
 
-var began = time.Now()
+var (
+	began = time.Now()
+	story = os.Stdout // receives the text for people
+)
 
 // say prints an event with its time.
 func say(format string, args ...any) {
-	fmt.Printf("%5.1f s  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
+	fmt.Fprintf(story, "%5.1f s  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // check ends the program if err is not nil.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/stretchr/testify/require"
@@ -50,6 +51,35 @@ func TestEveryGroupReceivesEveryRide(t *testing.T) {
 	_, stderr, exitCode = rides(t, "-trips", file, "-dir", dir)
 	require.Equal(t, 1, exitCode)
 	require.Equal(t, "rides: directory "+dir+" is not empty; delete it or choose another -dir\n", stderr)
+}
+
+// Scripts read this object, so its fields, their order and the order of the groups stay.
+func TestJSONKeepsItsReleasedFields(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "trips.csv")
+	require.NoError(t, os.WriteFile(file, []byte(twoTrips), 0o600))
+	stdout, stderr, exitCode := rides(t, "-trips", file, "-repeat", "100", "-json")
+	require.Zero(t, exitCode, stderr)
+	require.True(t, json.Valid([]byte(stdout)), stdout)
+	var groups []string
+	for _, name := range []string{"matching", "payment", "notification", "analytics"} {
+		groups = append(groups, `{"group":"`+name+`","consumed":200,"lost":0,"repeated":0,"out_of_order":0,"lag":0}`)
+	}
+	require.Regexp(t, `^{"sent":200,"acked":200,"failed":0,"unknown":0,"seconds":[\d.]+,"records_per_second":[\d.]+,`+
+		`"total_seconds":[\d.]+,"failover_ms":(null|[\d.]+),"killed_broker":[123],"epoch_before":\d+,"epoch_after":[1-9]\d*,`+
+		`"brokers":3,"partitions":6,"groups":\[`+strings.Join(groups, ",")+`\],"matched":200,"paid_cents":222500,"revenue_cents":222500}$`,
+		strings.Join(strings.Fields(stdout), ""))
+}
+
+func TestFailoverIsTheLongestGapUntilTheNextLeader(t *testing.T) {
+	var f failover
+	f.acked(time.Unix(1, 0), 0)
+	f.acked(time.Unix(20, 0), 0)
+	f.killed = true
+	f.acked(time.Unix(23, 0), 0) // The new leader acknowledges a record that the old one wrote.
+	f.acked(time.Unix(24, 0), 1)
+	f.acked(time.Unix(50, 0), 1)
+	require.True(t, f.over)
+	require.Equal(t, 3*time.Second, f.gap)
 }
 
 func TestABadFileIsOneLineAndExitCode1(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 type received struct {
 	rides      map[int]bool
 	newest     map[string]int // the highest ID of each zone
+	unsent     int            // rides that are missing because their requests failed
 	repeated   int            // rides that came again
 	outOfOrder int            // rides that came after a newer one of their zone
 }
@@ -42,14 +43,17 @@ func (r *received) add(records []samsa.Record) ([]Ride, error) {
 	return rides, nil
 }
 
+// lost returns how many acknowledged rides are missing.
+func (r *received) lost(total int) int { return total - len(r.rides) - r.unsent }
+
 // report prints the table. It returns an error if a ride was lost, repeated or out of order.
 func report(services []*service, total int) error {
 	var errs []error
-	fmt.Printf("\n%-14s%10s%8s%10s%14s   %s\n", "group", "received", "lost", "repeated", "out of order", "result")
+	fmt.Fprintf(story, "\n%-14s%10s%8s%10s%14s   %s\n", "group", "received", "lost", "repeated", "out of order", "result")
 	for _, s := range services {
 		r := s.received
-		lost := total - len(r.rides)
-		fmt.Printf("%-14s%10d%8d%10d%14d   %s\n", s.name, len(r.rides), lost, r.repeated, r.outOfOrder, s.job.result())
+		lost := r.lost(total)
+		fmt.Fprintf(story, "%-14s%10d%8d%10d%14d   %s\n", s.name, len(r.rides), lost, r.repeated, r.outOfOrder, s.job.result())
 		if lost > 0 || r.repeated > 0 || r.outOfOrder > 0 {
 			errs = append(errs, fmt.Errorf("group %s lost %d rides, and received %d again and %d out of order", s.name, lost, r.repeated, r.outOfOrder))
 		}

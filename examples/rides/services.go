@@ -84,12 +84,16 @@ func (p *payment) do(_ context.Context, rides []Ride) error {
 
 func (p *payment) result() string { return fmt.Sprintf("$%.2f taken", float64(p.cents)/100) }
 
-// Analytics counts the rides of each hour of the day.
-type analytics struct{ hours [24]int }
+// Analytics counts the rides of each hour of the day, and the revenue.
+type analytics struct {
+	hours [24]int
+	cents int
+}
 
 func (a *analytics) do(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
 		a.hours[ride.Pickup.Hour()]++
+		a.cents += ride.Cents
 	}
 	return nil
 }

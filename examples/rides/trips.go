@@ -8,10 +8,10 @@ import (
 	"io"
 	"math"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf16"
 )
 
@@ -44,21 +44,21 @@ func decodeText(data []byte) string {
 	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
 }
 
+var columns = []string{"pickup", "pickup_zone", "dropoff_zone", "passengers", "total"}
+
 func parseTrips(text string) ([]Ride, error) {
-	r := &tripReader{csv: csv.NewReader(strings.NewReader(text)), place: make(map[string]int)}
-	header, _, _ := strings.Cut(text, "\n")
-	for _, separator := range ";\t" {
-		if strings.ContainsRune(header, separator) {
-			r.csv.Comma = separator
-		}
+	r := findTable(text)
+	if r.err != nil {
+		return nil, r.err
 	}
-	if err := r.readHeader(); err != nil {
-		return nil, err
+	var dates dateOrder
+	for scan := findTable(text); scan.next(); {
+		dates.observe(strings.TrimSpace(scan.row[scan.place["pickup"]]))
 	}
 	var trips []Ride
 	for r.next() {
 		trips = append(trips, Ride{
-			Pickup:     value(r, "pickup", parseTime),
+			Pickup:     value(r, "pickup", dates.parse),
 			Zone:       value(r, "pickup_zone", parseZone),
 			To:         value(r, "dropoff_zone", parseZone),
 			Passengers: value(r, "passengers", parseCount),
@@ -66,38 +66,67 @@ func parseTrips(text string) ([]Ride, error) {
 		})
 	}
 	if r.err == nil && len(trips) == 0 {
-		r.err = errors.New("line 2: there are no trips")
+		r.err = fmt.Errorf("line %d: there are no trips", r.header+1)
 	}
 	return trips, r.err
 }
 
 // A tripReader reads a file row by row, until the first error.
 type tripReader struct {
-	csv   *csv.Reader
-	place map[string]int // of each column that a Ride needs
-	row   []string
-	err   error
+	csv    *csv.Reader
+	place  map[string]int // of each column that a Ride needs
+	header int            // line number
+	row    []string
+	err    error
 }
 
-func (r *tripReader) readHeader() error {
+// findTable returns a reader at the first row after the header. The header is the line, among
+// the first 100, that names the most columns; titles and Excel's "sep=" line come before it.
+func findTable(text string) (best *tripReader) {
+	separators := ",;\t|"
+	if rest, ok := strings.CutPrefix(strings.TrimPrefix(text, `"`), "sep="); ok && rest != "" {
+		separators += rest[:1]
+	}
+	for skipped := range 100 {
+		for _, separator := range separators {
+			// Blank lines replace the skipped ones, so that errors have the file's line numbers.
+			in := io.MultiReader(strings.NewReader(strings.Repeat("\n", skipped)), strings.NewReader(text))
+			r := &tripReader{csv: csv.NewReader(in), place: make(map[string]int), header: 1}
+			r.csv.Comma, r.csv.TrimLeadingSpace = separator, separator > ' '
+			if r.err = r.readHeader(); r.err == nil {
+				return r
+			}
+			if best == nil || len(r.place) > len(best.place) {
+				best = r
+			}
+		}
+		_, text, _ = strings.Cut(text, "\n")
+	}
+	return best
+}
+
+func (r *tripReader) readHeader() (problem error) {
 	names, err := r.csv.Read()
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err == nil {
+		r.header, _ = r.csv.FieldPos(0)
+	} else if !errors.Is(err, io.EOF) {
 		return err
 	}
 	for i, name := range names {
-		names[i] = strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), " ", "_")
+		names[i] = strings.Join(strings.Fields(strings.ToLower(name)), "_")
 	}
-	for _, name := range []string{"pickup", "pickup_zone", "dropoff_zone", "passengers", "total"} {
+	for _, name := range slices.Backward(columns) { // The first column's problem is reported.
 		at := slices.Index(names, name)
 		if at < 0 {
-			return fmt.Errorf("line 1: the header has no column %q", name)
+			problem = fmt.Errorf("line %d: the header has no column %q", r.header, name)
+			continue
 		}
 		if slices.Contains(names[at+1:], name) {
-			return fmt.Errorf("line 1: the header has the column %q twice", name)
+			problem = fmt.Errorf("line %d: the header has the column %q twice", r.header, name)
 		}
 		r.place[name] = at
 	}
-	return nil
+	return problem
 }
 
 // next reads the next row that is not empty. It returns false at the end of the file
@@ -131,16 +160,6 @@ func value[T any](r *tripReader, column string, parse func(string) (T, error)) T
 	return v
 }
 
-func parseTime(text string) (time.Time, error) {
-	text = strings.Replace(text, "T", " ", 1)
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04"} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, errors.New("is not a time such as 2019-03-23 20:21:09")
-}
-
 // parseZone treats all kinds of space alike, because the zone is the key of a record.
 func parseZone(text string) (string, error) {
 	if strings.ContainsRune(text, '\uFFFD') { // It also finds bytes that are not UTF-8.
@@ -158,9 +177,16 @@ func parseCount(text string) (int, error) {
 	return int(n), nil
 }
 
+// grouped matches an amount with thousands separators. The decimals make it unambiguous.
+var grouped = regexp.MustCompile(`^-?\d{1,3}(([,\pZ]\d{3})+\.|([.\pZ]\d{3})+,)\d\d?$`)
+
 // parseCents also takes 12,95 if semicolons separate the columns, because spreadsheets use both together.
 func (r *tripReader) parseCents(text string) (int, error) {
-	if r.csv.Comma == ';' {
+	text = strings.Replace(text, "\u2212", "-", 1)
+	if grouped.MatchString(text) {
+		point := strings.LastIndexAny(text, ".,")
+		text = strings.Join(strings.FieldsFunc(text[:point], func(r rune) bool { return r != '-' && (r < '0' || r > '9') }), "") + "." + text[point+1:]
+	} else if r.csv.Comma == ';' {
 		text = strings.Replace(text, ",", ".", 1)
 	}
 	dollars, err := strconv.ParseFloat(text, 64)

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// dateOrder records whether a file writes 04/03/2019 with the day or the month first. A date
+// that is valid in only one order, such as 23/03/2019, decides for the whole file.
+type dateOrder struct{ dayFirst, monthFirst bool }
+
+var yearLast = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d{4}\b`)
+
+// observe takes one date of the file as evidence.
+func (o *dateOrder) observe(text string) {
+	if yearLast.MatchString(text) {
+		_, day := parseAs(text, "2-1-2006")
+		_, month := parseAs(text, "1-2-2006")
+		o.dayFirst = o.dayFirst || day && !month
+		o.monthFirst = o.monthFirst || month && !day
+	}
+}
+
+// parse reads a date with a time of day. It refuses to guess the order of day and month.
+func (o *dateOrder) parse(text string) (time.Time, error) {
+	t, ok := parseAs(text, "2006-1-2", "2006.1.2", "2.1.2006", "2-Jan-2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006")
+	if ok {
+		return t, nil
+	}
+	dayFirst, day := parseAs(text, "2-1-2006")
+	monthFirst, month := parseAs(text, "1-2-2006")
+	switch {
+	case !day && !month:
+		return t, errors.New("is not a time such as 2019-03-23 20:21:09")
+	case !month, dayFirst.Equal(monthFirst), day && o.dayFirst && !o.monthFirst:
+		return dayFirst, nil
+	case !day, o.monthFirst && !o.dayFirst:
+		return monthFirst, nil
+	}
+	return t, errors.New("may have the day or the month first; write the year first, as in 2019-03-23 20:21:09")
+}
+
+var (
+	isoSeparator = regexp.MustCompile(`(\d)T(\d)`)
+	punctuation  = strings.NewReplacer("/", "-", ", ", " ", " AM", "AM", " PM", "PM", " UTC", "Z", " +", "+", " -", "-")
+)
+
+// parseAs tries each layout of a date with the usual layouts of a time of day.
+func parseAs(text string, dates ...string) (time.Time, bool) {
+	text = punctuation.Replace(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
+	text = isoSeparator.ReplaceAllString(text, "$1 $2")
+	for _, date := range dates {
+		for _, clock := range []string{"15:04:05", "15:04", "3:04:05PM", "3:04PM", "15:04:05Z07:00", "15:04:05Z0700", "15:04:05Z07", "15:04Z07:00"} {
+			if t, err := time.Parse(date+" "+clock, text); err == nil {
+				return t, true
+			}
+		}
+	}
+	return time.Time{}, false
+}
