@@ -6,6 +6,7 @@ import (
 	"flag" //nolint:depguard // a program has flags
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,32 +97,32 @@ var errChange = errors.New("the change may or may not have happened: look, and r
 
 // run runs the command in args, and returns the exit code of the program.
 func run(ctx context.Context, args []string, con console) int {
-	if len(args) == 0 || args[0] == "help" || args[0] == "-help" || args[0] == "--help" || args[0] == "-h" {
-		usage(con.out)
-		return 0
-	}
-	if args[0] == completeVerb {
+	if len(args) > 0 && args[0] == completeVerb {
 		complete(ctx, args[1:], con.out)
 		return 0
 	}
-	cmd, rest, ok := find(args)
-	if more := verbs(args[:1]); !ok && len(more) > 0 {
-		return con.fail(misuse(fmt.Sprintf("samsa %s does one of these: %s; samsa help explains them", args[0], strings.Join(more, ", "))))
-	} else if !ok {
-		return con.fail(misuse(fmt.Sprintf("%q is no command; samsa help lists them", strings.Join(args[:min(2, len(args))], " "))))
+	if len(args) > 0 && args[0] == "help" {
+		args = append([]string{"-help"}, args[1:]...)
 	}
-	return con.fail(cmd.run(ctx, rest, con))
-}
-
-// find returns the command that args begin with, and the arguments after its name.
-func find(args []string) (cmd command, rest []string, ok bool) {
-	for _, cmd := range commands {
-		words := strings.Fields(cmd.name)
-		if len(args) >= len(words) && strings.Join(args[:len(words)], " ") == cmd.name {
-			return cmd, args[len(words):], true
+	cmd, words, rest := find(args)
+	switch {
+	case cmd != nil:
+		return con.fail(cmd.run(ctx, rest, con))
+	case len(args) == 0 || slices.ContainsFunc(args, isHelp):
+		usage(con.out)
+		return 0
+	}
+	for _, arg := range rest {
+		if name, ok := flagName(arg); ok && anyFlag(name) == nil {
+			return con.fail(misuse(fmt.Sprintf("no command has the flag -%s; samsa COMMAND -help lists the flags", name)))
 		}
 	}
-	return command{}, nil, false
+	if len(words) == 0 {
+		return con.fail(misuse("the command is missing; samsa help lists them"))
+	} else if more := verbs(words[:1]); len(more) > 0 {
+		return con.fail(misuse(fmt.Sprintf("samsa %s does one of these: %s; samsa help explains them", words[0], strings.Join(more, ", "))))
+	}
+	return con.fail(misuse(fmt.Sprintf("%q is no command; samsa help lists them", strings.Join(words, " "))))
 }
 
 func (cmd command) run(ctx context.Context, args []string, con console) error {
@@ -167,6 +168,7 @@ func (cmd command) flags(c *call, net *network) (*flags, func(*call) error) {
 	if cmd.is&asks != 0 {
 		f.BoolVar(&c.yes, "yes", false, "make the change without a question")
 	}
+	acceptUnits(f)
 	return f, work
 }
 
@@ -177,7 +179,7 @@ func (cmd command) parse(f *flags, args []string) (names []string, err error) {
 		if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
 			return nil, err
 		} else if err != nil {
-			return nil, misuse(fmt.Sprintf("%s; samsa %s -help lists the flags", cause(f, err), cmd.name))
+			return nil, misuse(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
 		}
 		if f.NArg() == 0 {
 			break
@@ -188,22 +190,6 @@ func (cmd command) parse(f *flags, args []string) (names []string, err error) {
 		return nil, misuse(fmt.Sprintf("usage: samsa %s [flags]; samsa %s -help lists the flags", cmd.usage(), cmd.name))
 	}
 	return names, nil
-}
-
-// cause returns what is wrong with the value of a flag. Package flag says only "parse error" of a time.
-func cause(f *flags, err error) string {
-	text := err.Error()
-	f.VisitAll(func(one *flag.Flag) {
-		value, ok := one.Value.(flag.Getter)
-		if !ok {
-			return
-		}
-		before, bad := strings.CutSuffix(text, "for flag -"+one.Name+": parse error")
-		if _, ok := value.Get().(time.Duration); ok && bad {
-			text = fmt.Sprintf("%sfor flag -%s: give a number and a unit, such as 90s or 48h", before, one.Name)
-		}
-	})
-	return text
 }
 
 // usage returns the command as a person types it, without flags.

@@ -78,9 +78,9 @@ var simple = regexp.MustCompile(`^[\w./@:#+-]+$`)
 
 // choices returns what may follow some words. The word that follows begins with start.
 func choices(ctx context.Context, words []string, start string) []string {
-	cmd, rest, ok := find(words)
-	if !ok {
-		return verbs(words)
+	cmd, name, rest := find(words)
+	if cmd == nil {
+		return verbs(name)
 	}
 	var net network
 	f, _ := cmd.flags(new(call), &net)

@@ -144,6 +144,12 @@ func (c *call) say(format string, args ...any) {
 	}
 }
 
+// warn writes to standard error, so that scripts see the same output.
+func (c *call) warn(format string, args ...any) {
+	c.work.hide()
+	fmt.Fprintln(c.err, "samsa: warning:", plain(fmt.Sprintf(format, args...)))
+}
+
 // confirm asks whether to make a change. It returns an error if the answer is no.
 func (c *call) confirm(format string, args ...any) error {
 	question := plain(fmt.Sprintf(format, args...))
@@ -163,13 +169,6 @@ func (c *call) confirm(format string, args ...any) error {
 		break
 	}
 	return errors.New("nothing was changed")
-}
-
-func ignoreEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
 }
 
 // changed returns the error of a change, marked if the change may have happened.

@@ -81,7 +81,7 @@ var errNeedsPartition = misuse("an offset needs -partition, because each partiti
 
 func (r *reading) offset(text string) (samsa.Offset, bool) {
 	n, err := strconv.ParseInt(text, 10, 64)
-	return samsa.Offset(n), err == nil
+	return samsa.Offset(n), err == nil && n != -1 // -1 is the end, as in Kafka.
 }
 
 // between returns a loop over the records from r.from to r.until, one partition after the other.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"iter"
 	"path/filepath"
 	"strconv"
@@ -14,8 +15,12 @@ import (
 func dump(f *flags) func(*call) error {
 	var p printer
 	p.define(f)
-	from := f.Int64("from", 0, "begin at this `offset`")
+	start := f.String("from", "0", "begin at this `offset`, or at start (earliest)")
 	return func(c *call) error {
+		from, err := strconv.ParseInt(*start, 0, 64)
+		if at, bad := parseMoment(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
+			return misuse(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
+		}
 		if err := oneLog(c.args[0]); err != nil {
 			return err
 		}
@@ -25,7 +30,7 @@ func dump(f *flags) func(*call) error {
 		}
 		defer l.Close() //nolint:errcheck // it was only read
 		topic, partition := partitionOf(c.args[0])
-		for r, err := range stored(l, log.Offset(*from)) {
+		for r, err := range stored(l, log.Offset(from)) {
 			if err != nil {
 				return err
 			}

@@ -26,9 +26,13 @@ func listGroups(*flags) func(*call) error {
 func (c *call) group(name string) (samsa.GroupInfo, error) {
 	info, err := c.client.Group(name).Info(c.ctx)
 	if errors.Is(err, samsa.ErrUnknownGroup) {
-		return info, fmt.Errorf("group %q has neither members nor offsets; samsa group list shows the names", name)
+		return info, noGroup(name)
 	}
 	return info, err
+}
+
+func noGroup(name string) error {
+	return fmt.Errorf("group %q has neither members nor offsets; samsa group list shows the names", name)
 }
 
 func showGroup(f *flags) func(*call) error {
@@ -129,11 +133,14 @@ func resetGroup(f *flags) func(*call) error {
 				return err
 			}
 		}
-		info, err := c.group(c.args[0])
-		if err != nil && len(c.args) == 1 { // with topics, a group may begin like this
+		g := c.client.Group(c.args[0])
+		info, err := g.Info(c.ctx)
+		creates := errors.Is(err, samsa.ErrUnknownGroup)
+		if creates && len(c.args) == 1 {
+			return fmt.Errorf("%w\na reset that names topics would create it", noGroup(g.Name()))
+		} else if err != nil && !creates {
 			return err
 		}
-		g := c.client.Group(c.args[0])
 		positions, err := g.Positions(c.ctx, start, c.args[1:]...)
 		if err != nil {
 			return err
@@ -142,7 +149,12 @@ func resetGroup(f *flags) func(*call) error {
 			if err := c.showReset(info, positions); err != nil {
 				return err
 			}
-			if err := c.confirm("let group %s go on there", g.Name()); err != nil {
+			question := "let group %s go on there"
+			if creates {
+				question = "create group %s at these offsets"
+				c.warn("group %q does not exist, so this reset would create it; samsa group list shows the names", g.Name())
+			}
+			if err := c.confirm(question, g.Name()); err != nil {
 				return err
 			}
 		}

@@ -1,14 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"iter"
 	"sync"
 
 	"github.com/samsalog/samsa"
@@ -17,6 +12,7 @@ import (
 func produce(f *flags) func(*call) error {
 	var key content
 	keyFlag(f, &key, "`key` of all records (default none)")
+	f.Lookup("json").Usage = "read one JSON object a line, with the fields Key, Value, Time and Headers"
 	return func(c *call) error {
 		topic, err := c.topic(c.args[0])
 		if err != nil {
@@ -29,15 +25,23 @@ func produce(f *flags) func(*call) error {
 		var t tally
 		ctx := context.WithoutCancel(c.life) // an interrupt ends the input, and not what was read of it
 		read := 0
-		for text, err := range lines(c.life, c.in) {
+		input := lines(c.life, c.in)
+		if c.json {
+			input = jsonLines(input)
+		}
+		objects := jsonInput{report: func(warning string) { c.warn("line %d: %s", read, warning) }}
+		for text, err := range input {
 			read++
-			line := read // of this record; its result comes later
-			if line == 1 && err == nil {
-				text, err = begin(text)
+			line := read                             // of this record; its result comes later
+			if err == nil && (line == 1 || c.json) { // Concatenated files have several marks.
+				text, err = trimBOM(text)
 			}
-			rec := record{Key: key, Value: bytes.TrimSuffix(text, []byte("\r"))}
+			rec := record{Key: key, Value: text}
 			if err == nil && c.json {
-				err = json.Unmarshal(text, &rec)
+				if len(bytes.TrimSpace(text)) == 0 {
+					continue
+				}
+				err = objects.decode(text, &rec)
 			}
 			if err != nil {
 				t.add(line, err)
@@ -52,18 +56,11 @@ func produce(f *flags) func(*call) error {
 			return err
 		}
 		c.say("records sent to %s: %d", topic.Name(), t.sent)
+		if t.err != nil && c.json {
+			return fmt.Errorf("%w\nrecords sent to %s: %d", t.err, topic.Name(), t.sent)
+		}
 		return t.err
 	}
-}
-
-// begin returns the first line of a text without its byte-order mark. Text in UTF-16 is an error.
-func begin(line []byte) ([]byte, error) {
-	for _, mark := range []string{"\xff\xfe", "\xfe\xff"} {
-		if bytes.HasPrefix(line, []byte(mark)) {
-			return nil, errors.New("the input is in UTF-16; save it as UTF-8")
-		}
-	}
-	return bytes.TrimPrefix(line, []byte("\ufeff")), nil
 }
 
 // A tally counts the records that were acknowledged.
@@ -88,45 +85,4 @@ func (t *tally) failed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.err != nil
-}
-
-// lines returns a loop over the lines of r, without their line feeds. It ends with ctx, even while r
-// blocks.
-func lines(ctx context.Context, r io.Reader) iter.Seq2[[]byte, error] {
-	type line struct {
-		text []byte
-		err  error
-	}
-	return func(yield func([]byte, error) bool) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		read := make(chan line)
-		go func() {
-			defer close(read)
-			for in := bufio.NewReader(r); ; {
-				text, err := in.ReadBytes('\n')
-				if errors.Is(err, io.EOF) && len(text) == 0 {
-					return
-				}
-				select {
-				case read <- line{bytes.TrimSuffix(text, []byte("\n")), ignoreEOF(err)}:
-				case <-ctx.Done():
-					return
-				}
-				if err != nil {
-					return
-				}
-			}
-		}()
-		for {
-			select {
-			case l, ok := <-read:
-				if !ok || !yield(l.text, l.err) {
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
-		}
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -42,20 +43,38 @@ func (c content) MarshalJSON() ([]byte, error) {
 	return encode(encoded{c})
 }
 
-// UnmarshalJSON implements [json.Unmarshaler].
+// UnmarshalJSON implements [json.Unmarshaler]. It reverses MarshalJSON, and takes any other JSON
+// value as its text. Only null gives nil.
 func (c *content) UnmarshalJSON(b []byte) error {
-	if bytes.HasPrefix(b, []byte("{")) {
-		var e encoded
-		err := json.Unmarshal(b, &e)
-		*c = e.Base64
+	switch {
+	case string(b) == "null":
+		*c = nil
+	case bytes.HasPrefix(b, []byte(`"`)):
+		var text string
+		err := json.Unmarshal(b, &text)
+		*c = content(text)
 		return err
+	case isEncoded(b):
+		var e encoded
+		if json.Unmarshal(b, &e) != nil || e.Base64 == nil {
+			return fmt.Errorf("%.40s does not hold a string in standard, padded base64", b)
+		}
+		*c = e.Base64
+	default:
+		*c = bytes.Clone(b)
 	}
-	var text *string
-	err := json.Unmarshal(b, &text)
-	if *c = nil; text != nil {
-		*c = content(*text)
+	return nil
+}
+
+// isEncoded reports whether a JSON value is an object with Base64 as its only field.
+func isEncoded(value []byte) (found bool) {
+	for name := range members(value) {
+		if found || !strings.EqualFold(name, "Base64") {
+			return false
+		}
+		found = true
 	}
-	return err
+	return found
 }
 
 func fromSamsa(r samsa.Record) record {
@@ -78,7 +97,7 @@ func (r *record) toSamsa(topic string) samsa.Record {
 // A printer prints the records that a user wants to see.
 type printer struct {
 	key  content // nil: any
-	most int     // 0: no limit
+	most int     // 0 or less: no limit
 	raw  bool
 	seen int
 }
@@ -112,7 +131,7 @@ func (p *printer) print(c *call, r record) (more bool, err error) {
 			r.Time.Local().Format(time.DateTime), orElse(r.Key, "-"), orElse(r.Value, "(deleted)"))
 	}
 	p.seen++
-	return p.most == 0 || p.seen < p.most, err
+	return p.most <= 0 || p.seen < p.most, err
 }
 
 // orElse returns a content for people; none is what nil looks like.

@@ -122,8 +122,8 @@ func createTopic(f *flags) func(*call) error {
 	f.IntVar(&cfg.Partitions, "partitions", 0, "`number` of partitions (default 1)")
 	f.IntVar(&cfg.Replicas, "replicas", 0, "`number` of copies of each partition (default one for each broker, up to 3)")
 	f.IntVar(&cfg.MinISR, "min-isr", 0, "`number` of replicas that must have a record before it is acknowledged (default 2, or 1 with one replica)")
-	f.DurationVar(&cfg.Retention, "retention", 0, "`time` for which records are kept, such as 48h; -1ns means for ever (default 168h)")
-	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted (default no limit)")
+	f.DurationVar(&cfg.Retention, "retention", 0, "`time` for which records are kept, such as 48h or 7d; -1 means for ever (default 168h)")
+	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB (default no limit)")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record (default 1048576)")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age")
 	return func(c *call) error {
@@ -143,8 +143,8 @@ func alterTopic(f *flags) func(*call) error {
 	var cfg samsa.TopicConfig
 	total := f.Int("partitions", 0, "`number` of partitions from now on, and not fewer than before; a key may go to another partition then")
 	f.IntVar(&cfg.MinISR, "min-isr", 0, "`number` of replicas that must have a record before it is acknowledged")
-	f.DurationVar(&cfg.Retention, "retention", 0, "`time` for which records are kept, such as 48h; -1ns means for ever")
-	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted; -1 means no limit")
+	f.DurationVar(&cfg.Retention, "retention", 0, "`time` for which records are kept, such as 48h or 7d; -1 means for ever")
+	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB; -1 means no limit")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age; it cannot be switched off again")
 	return func(c *call) error {

@@ -79,7 +79,7 @@ func play(trips []Ride, total int, dir string) summary {
 	cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: result.Brokers, Dir: dir})
 	check(err)
 	for _, topic := range []string{requested, matched} {
-		check(cluster.Client().CreateTopic(ctx, samsa.TopicConfig{
+		check(cluster.Client().EnsureTopic(ctx, samsa.TopicConfig{
 			Name: topic, Partitions: result.Partitions, Replicas: 3,
 			Retention: -1, RetentionBytes: -1, // Keep every ride for services that start late.
 		}))

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"flag" //nolint:depguard // a program has flags
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// find returns the command that args name, or nil, the words that were read as its name, and the
+// other arguments. Flags may come before and between the words.
+func find(args []string) (cmd *command, words, rest []string) {
+	args = joinTimes(args)
+	for i := 0; i < len(args) && len(words) < 2; i++ {
+		if name, ok := flagName(args[i]); ok {
+			rest = append(rest, args[i])
+			if f := anyFlag(name); f != nil && !isBool(f) && !strings.Contains(args[i], "=") && i+1 < len(args) {
+				i++
+				rest = append(rest, args[i])
+			}
+			continue
+		}
+		words = append(words, args[i])
+		if at := slices.IndexFunc(commands, func(c command) bool { return c.name == strings.Join(words, " ") }); at >= 0 {
+			return &commands[at], words, append(rest, args[i+1:]...)
+		}
+	}
+	return nil, words, rest
+}
+
+var flagSyntax = regexp.MustCompile(`^--?([a-zA-Z][^=]*)`)
+
+// flagName returns the name in -name, --name or -name=value.
+func flagName(arg string) (string, bool) {
+	if m := flagSyntax.FindStringSubmatch(arg); m != nil {
+		return m[1], true
+	}
+	return "", false
+}
+
+func isHelp(arg string) bool {
+	name, _ := flagName(arg)
+	return name == "h" || name == "help"
+}
+
+// anyFlag looks a flag up in all commands. They agree on whether it takes a value.
+func anyFlag(name string) *flag.Flag {
+	for _, cmd := range commands {
+		if f, _ := cmd.flags(new(call), new(network)); f.Lookup(name) != nil {
+			return f.Lookup(name)
+		}
+	}
+	return nil
+}
+
+var splitTime = regexp.MustCompile(`(^| )--?(from|until|to)[ =]\d{4}[-/]\d\d?[-/]\d\d? \d\d?:\d\d\S*$`)
+
+// joinTimes rejoins a time that was typed without quotes, as in -from 2026-01-31 08:00.
+func joinTimes(args []string) (joined []string) {
+	for i, arg := range args {
+		if i > 0 && !strings.Contains(arg, " ") && splitTime.MatchString(strings.Join(args[max(i-2, 0):i+1], " ")) {
+			joined[len(joined)-1] += " " + arg
+		} else {
+			joined = append(joined, arg)
+		}
+	}
+	return joined
+}

@@ -1,0 +1,224 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/transport/tcp"
+	"github.com/stretchr/testify/require"
+)
+
+func decodeLine(line string) (rec record, warnings []string, err error) {
+	in := jsonInput{report: func(w string) { warnings = append(warnings, w) }}
+	err = in.decode([]byte(line), &rec)
+	return rec, warnings, err
+}
+
+func TestJSONContentIsNilOnlyForNull(t *testing.T) {
+	want := map[string]content{`null`: nil, `""`: {}, `"a\n"`: content("a\n"), `{"Base64":"/w=="}`: {0xff}, `{"base64":""}`: {}}
+	for _, text := range []string{`{"city": "Rome"}`, `{}`, `[1,null]`, `12345678901234567890.10`, `false`, `{"Base64":"/w==","name":"a"}`} {
+		want[text] = content(text)
+	}
+	for text, c := range want {
+		rec, warnings, err := decodeLine(fmt.Sprintf(` {"key": %s ,"Value": %[1]s ,"Headers":[{"Key":"h","Value": %[1]s }]}`, text))
+		require.NoError(t, err, text)
+		require.Empty(t, warnings, text)
+		require.Equal(t, record{Key: c, Value: c, Headers: []header{{"h", c}}}, rec, text)
+	}
+}
+
+func TestJSONErrorsNameTheCause(t *testing.T) {
+	for line, want := range map[string]string{
+		`{`:                                    "unexpected end of JSON input, at byte 1; write one JSON object per line",
+		`[1]`:                                  "[1] is not an object",
+		"{\"Value\":\"caf\xe9\"}":              "not UTF-8",
+		`{"Value":{"Base64":null}}`:            `field Value: {"Base64":null} does not hold a string`,
+		`{"Key":{"Base64":"?"}}`:               `field Key: {"Base64":"?"} does not hold a string`,
+		`{"Time":"01/02/2026"}`:                `field Time: "01/02/2026" is not a time`,
+		`{"Time":1700000000}`:                  `field Time: 1700000000 is not a time`,
+		`{"Headers":{"a":"b"}}`:                "field Headers: write a list",
+		`{"Headers":["a"]}`:                    "field Headers: write a list",
+		`{"Headers":[{"Value":{"Base64":1}}]}`: `field Headers: {"Base64":1} does not hold a string`,
+	} {
+		_, _, err := decodeLine(line)
+		require.ErrorContains(t, err, want, line)
+	}
+}
+
+func TestJSONWarningsAreBounded(t *testing.T) {
+	line := `{"Value":1,"value":2,"Headers":[{"Name":"a"}]`
+	for i := range 100 {
+		line += fmt.Sprintf(`,"f%d":0`, i)
+	}
+	_, warnings, err := decodeLine(line + "}")
+	require.NoError(t, err)
+	require.Contains(t, warnings[0], "field value is repeated")
+	require.Contains(t, warnings[1], `unknown field "Name" in Headers`)
+	require.Equal(t, []string{"further warnings are not shown"}, warnings[maxWarnings:])
+}
+
+func TestProduceJSONSkipsBlankLinesAndWarnsOnce(t *testing.T) {
+	_, addr := start(t, samsa.Config{}, tcp.Config{})
+	s := &shell{t: t, addr: addr}
+	s.ok("topic create users -compact")
+	s.in = "\n" + `{"Value":{"city":"Rome"},"Tiem":1}` + "\r" + `{"Value":2,"Tiem":1}` + "\r\n \t\n" + `{"Key":"bob"}` + "\n\n"
+	code, out, warnings := s.run("produce users -json -key ann")
+	require.Zero(t, code, warnings)
+	require.Empty(t, out)
+	require.Equal(t, `samsa: warning: line 2: unknown field "Tiem"; a record has Key, Value, Time and Headers
+samsa: warning: line 5: there is no field Value, so the whole line is the value
+`, warnings)
+	require.Equal(t, `{"city":"Rome"}`+"\n2\n"+`{"Key":"bob"}`+"\n", s.ok("consume users -from earliest -until latest -raw -n -1"))
+	s.in = `{"Key":"a","Value":1}` + "\n\n{\n"
+	s.fails(1, "line 3: unexpected end", "produce users -json")
+	s.fails(1, "records sent to users: 1", "produce users -json")
+}
+
+func TestScanLinesAcceptsAnyLineEnding(t *testing.T) {
+	scan := func(r io.Reader) (all []string, err error) {
+		in := scanLines(r, 8)
+		for in.Scan() {
+			all = append(all, in.Text())
+		}
+		return all, in.Err()
+	}
+	for text, want := range map[string][]string{
+		"":                   nil,
+		"a\n\nb\r\nc":        {"a", "", "b", "c"},
+		"a\r\rb\r":           {"a", "", "b"},
+		"aaa\rbbb\rccc\rddd": {"aaa", "bbb", "ccc", "ddd"},
+		"a\rb\nc\rd":         {"a\rb", "c\rd"},
+	} {
+		for _, r := range []io.Reader{strings.NewReader(text), iotest.OneByteReader(strings.NewReader(text))} {
+			got, err := scan(r)
+			require.NoError(t, err)
+			require.Equal(t, want, got, "%q", text)
+		}
+	}
+	_, err := scan(strings.NewReader("123456789\n"))
+	require.ErrorContains(t, err, "longer than 8 bytes")
+	broken := errors.New("broken")
+	got, err := scan(io.MultiReader(strings.NewReader("a\nhalf"), iotest.ErrReader(broken)))
+	require.ErrorIs(t, err, broken)
+	require.Equal(t, []string{"a"}, got)
+}
+
+func TestParseDuration(t *testing.T) {
+	for text, hours := range map[string]time.Duration{"48h": 48, "7d": 168, "1w": 168, "1.5d": 36, "010D": 240, "1w1d 60m": 193, "2 days": 48} {
+		got, err := parseDuration(text)
+		require.NoError(t, err)
+		require.Equal(t, hours*time.Hour, got, text)
+	}
+	for _, text := range []string{"", "604800000", "1M", "1d2", "d", "-7d", "1,5d", "20000w", "10000w10000w"} {
+		_, err := parseDuration(text)
+		require.Error(t, err, text)
+	}
+}
+
+func TestParseSize(t *testing.T) {
+	for text, want := range map[string]int64{"-1": -1, "0x10": 16, "1_000": 1000, "5B": 5, "1GB": 1e9, "4.1 mb": 4_100_000, "1GiB": 1 << 30, "2Ki": 2048} {
+		got, err := parseSize(text)
+		require.NoError(t, err)
+		require.Equal(t, want, got, text)
+	}
+	for _, text := range []string{"", "GB", "1.5", "1XB", "1GB2", "-1GB", "1,5GB", "9999999TB"} {
+		_, err := parseSize(text)
+		require.Error(t, err, text)
+	}
+}
+
+func TestJSONTimeAcceptsUsualForms(t *testing.T) {
+	want := time.Date(2026, 1, 31, 8, 0, 0, 0, time.UTC)
+	for _, text := range []string{
+		"2026-01-31T08:00:00Z", "2026-01-31 08:00Z", "2026-01-31 08:00:00.000 UTC", "2026/1/31 9:00:00 +0100",
+		"2026-01-31 03:00:00-05", want.String(), want.Local().Format(time.DateTime),
+	} {
+		rec, _, err := decodeLine(`{"Time":"` + text + `"}`)
+		require.NoError(t, err)
+		require.Equal(t, want, rec.Time.UTC(), text)
+	}
+}
+
+func TestFlagsTakeUnitsAndAnyPosition(t *testing.T) {
+	_, addr := start(t, samsa.Config{}, tcp.Config{})
+	s := &shell{t: t, addr: addr}
+	s.ok("-retention 1w --timeout=1d topic -retention-bytes 1GB create a -max-batch-bytes 2MiB")
+	require.Contains(t, s.ok("topic show a"), "-retention 168h0m0s -retention-bytes 1000000000 -max-batch-bytes 2097152\n")
+	s.ok("-yes -retention -1 topic alter a -retention-bytes -1")
+	require.Contains(t, s.ok("topic show a"), "-retention -1ns -max-batch-bytes")
+	s.in = `{"Value":"early","Time":"2020-01-31 07:00"}` + "\n" + `{"Value":"late","Time":"2020-01-31 09:00"}`
+	s.ok("-key status -json produce a")
+	require.Equal(t, "late\n", s.ok("-from 2020-01-31 08:00 consume a -until -1 -raw -key status"))
+	require.Equal(t, "early\n", s.ok("consume -from EARLIEST -until=2020-01-31 08:00 a -raw"))
+	require.Equal(t, "early\nlate\n", s.ok("consume a -from start -raw -until", "7d ago"))
+	require.Equal(t, s.ok("topic create -help"), s.ok("help topic create"))
+	require.NotRegexp(t, `panic|default 0`, s.ok("topic create -help"))
+	s.fails(2, "no command has the flag -adr", "-adr x status")
+	s.fails(2, "the command is missing", "-addr x")
+	s.fails(2, "-yes; samsa status -help", "-yes status")
+}
+
+// Flags before the command are read before the command is known.
+func TestCommandsAgreeOnBooleanFlags(t *testing.T) {
+	for _, cmd := range commands {
+		f, _ := cmd.flags(new(call), new(network))
+		f.VisitAll(func(f *flag.Flag) { require.Equal(t, isBool(f), isBool(anyFlag(f.Name)), f.Name) })
+	}
+}
+
+func TestGroupResetSaysThatItWouldCreateTheGroup(t *testing.T) {
+	_, addr := start(t, samsa.Config{}, tcp.Config{})
+	s := &shell{t: t, addr: addr}
+	s.ok("topic create orders")
+	s.fails(1, "a reset that names topics would create it", "group reset mial -to earliest")
+	s.fails(2, "create group mial at these offsets? Add -yes", "group reset mial orders -to earliest")
+	require.Empty(t, s.ok("group list"))
+	code, _, warning := s.run("group reset mial orders -to earliest -yes -json")
+	require.Zero(t, code)
+	require.Contains(t, warning, `group "mial" does not exist, so this reset would create it`)
+	s.ok("group reset mial orders -to latest -yes")
+}
+
+func FuzzInput(f *testing.F) {
+	for _, seed := range []string{
+		`{"Key":{"Base64":"/w=="},"Value":{"a":1},"Time":"2026-01-31 08:00","Headers":[{"Key":"h"}]}`,
+		"1w2.5d", "1.5GiB", "-from 2026-01-31 08:00 consume a", "a\r\nb\rc",
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		_, _ = parseSize(text)
+		_, _ = parseMoment(text)
+		find(strings.Fields(text))
+		if d, err := parseDuration(text); err == nil && d < 0 {
+			require.Contains(t, text, "-")
+		}
+		var kept string
+		for line, err := range jsonLines(lines(t.Context(), strings.NewReader(text))) {
+			require.NoError(t, err)
+			require.NotNil(t, line, "an empty line is not a tombstone")
+			kept += string(line)
+		}
+		endings := strings.NewReplacer("\r", "", "\n", "")
+		require.Equal(t, endings.Replace(text), endings.Replace(kept))
+		if rec, _, err := decodeLine(text); err == nil && rec.Value == nil {
+			var fields struct{ Value json.RawMessage }
+			require.NoError(t, json.Unmarshal([]byte(text), &fields))
+			require.Equal(t, "null", string(fields.Value))
+		}
+		want := record{Key: content(text), Value: content(text)}
+		printed, err := encode(want)
+		require.NoError(t, err)
+		got, _, err := decodeLine(string(escaped(printed)))
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	})
+}

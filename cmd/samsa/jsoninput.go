@@ -1,0 +1,138 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"unicode/utf8"
+)
+
+// maxWarnings bounds the distinct warnings about one input.
+const maxWarnings = 20
+
+// A jsonInput decodes the lines of produce -json.
+type jsonInput struct {
+	report func(warning string)
+	warned map[string]bool
+}
+
+// warn reports each distinct warning once.
+func (in *jsonInput) warn(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	if in.warned[text] || len(in.warned) > maxWarnings {
+		return
+	}
+	if in.warned == nil {
+		in.warned = make(map[string]bool)
+	}
+	if in.warned[text] = true; len(in.warned) > maxWarnings {
+		text = "further warnings are not shown"
+	}
+	in.report(text)
+}
+
+// decode sets the fields of rec that a line has. Only an explicit null makes a tombstone: a line
+// without a Value is itself the value.
+func (in *jsonInput) decode(line []byte, rec *record) error {
+	if !utf8.Valid(line) { // encoding/json would replace the bytes silently.
+		return errors.New(`the text is not UTF-8; save it as UTF-8, or write binary data as {"Base64":"..."}`)
+	}
+	const remedy = `write one JSON object per line, such as {"Key":"ann","Value":"tea"}`
+	var object json.RawMessage
+	if err := json.Unmarshal(line, &object); err != nil {
+		if bad, ok := errors.AsType[*json.SyntaxError](err); ok {
+			err = fmt.Errorf("%w, at byte %d", err, bad.Offset)
+		}
+		return fmt.Errorf("%w; %s", err, remedy)
+	}
+	if object[0] != '{' && object[0] != 'n' {
+		return fmt.Errorf("%.40s is not an object; %s", object, remedy)
+	}
+	seen := make(map[string]bool)
+	for name, value := range members(object) {
+		var err error
+		field := strings.ToLower(name)
+		switch field {
+		case "key":
+			err = rec.Key.UnmarshalJSON(value)
+		case "value":
+			err = rec.Value.UnmarshalJSON(value)
+		case "time":
+			err = decodeTime(value, rec)
+		case "headers":
+			rec.Headers, err = in.headers(value)
+		case "topic", "partition", "offset": // consume prints where the record came from.
+		default:
+			in.warn("unknown field %.40q; a record has Key, Value, Time and Headers", name)
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("field %s: %w", name, err)
+		}
+		if seen[field] {
+			in.warn("field %s is repeated; the last one is used", name)
+		}
+		seen[field] = true
+	}
+	if !seen["value"] {
+		rec.Value = line
+		in.warn("there is no field Value, so the whole line is the value")
+	}
+	return nil
+}
+
+func decodeTime(value []byte, rec *record) error {
+	if rec.Time.UnmarshalJSON(value) == nil {
+		return nil
+	}
+	var text string
+	if json.Unmarshal(value, &text) == nil {
+		if at, ok := parseTime(text); ok {
+			rec.Time = at
+			return nil
+		}
+	}
+	return fmt.Errorf(`%.40s is not a time such as "2026-01-31T08:00:00Z" or "2026-01-31 08:00"`, value)
+}
+
+func (in *jsonInput) headers(value []byte) ([]header, error) {
+	errShape := errors.New(`write a list such as [{"Key":"trace","Value":"abc"}]`)
+	var list []json.RawMessage
+	if json.Unmarshal(value, &list) != nil {
+		return nil, errShape
+	}
+	headers := make([]header, len(list))
+	for i, object := range list {
+		err := json.Unmarshal(object, &headers[i])
+		if _, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return nil, errShape
+		} else if err != nil {
+			return nil, err
+		}
+		for name := range members(object) {
+			if !strings.EqualFold(name, "Key") && !strings.EqualFold(name, "Value") {
+				in.warn("unknown field %.40q in Headers; a header has Key and Value", name)
+			}
+		}
+	}
+	return headers, nil
+}
+
+// members iterates over the fields of a valid JSON object in order, repeated ones included. Other
+// JSON values have no fields.
+func members(object []byte) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		d := json.NewDecoder(bytes.NewReader(object))
+		for open, _ := d.Token(); open == json.Delim('{') && d.More(); {
+			token, _ := d.Token()
+			name, _ := token.(string)
+			var value json.RawMessage
+			if d.Decode(&value) != nil || !yield(name, value) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"errors"
+	"flag" //nolint:depguard // a program has flags
+	"math"
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const day = 24 * time.Hour
+
+var timeUnits = map[string]time.Duration{
+	"ns": time.Nanosecond, "us": time.Microsecond, "ms": time.Millisecond,
+	"s": time.Second, "sec": time.Second, "second": time.Second, "seconds": time.Second,
+	"m": time.Minute, "min": time.Minute, "minute": time.Minute, "minutes": time.Minute,
+	"h": time.Hour, "hour": time.Hour, "hours": time.Hour,
+	"d": day, "day": day, "days": day,
+	"w": 7 * day, "week": 7 * day, "weeks": 7 * day,
+}
+
+var sizeUnits = map[string]int64{
+	"": 1, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12,
+	"ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40,
+}
+
+var (
+	quantity    = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,20})?) *([a-zA-Z]+) *`)
+	errDuration = errors.New("give a number and a unit, such as 90s or 48h")
+	errSize     = errors.New("give a number of bytes, or a size such as 500MB or 1GiB")
+	errTooLarge = errors.New("the value is too large")
+)
+
+// scale multiplies a decimal number by a unit without floating-point error, and rounds down.
+func scale(number string, unit int64) (n int64, fits bool) {
+	r, _ := new(big.Rat).SetString(number)
+	r.Mul(r, big.NewRat(unit, 1))
+	whole := new(big.Int).Quo(r.Num(), r.Denom())
+	return whole.Int64(), whole.IsInt64()
+}
+
+// parseDuration extends [time.ParseDuration] with days, weeks, spaces and unit names.
+func parseDuration(text string) (time.Duration, error) {
+	text = strings.TrimSpace(text)
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	var sum int64
+	for {
+		m := quantity.FindStringSubmatch(text)
+		if m == nil || m[2] == "M" || timeUnits[strings.ToLower(m[2])] == 0 { // 1M may mean a month.
+			return 0, errDuration
+		}
+		n, fits := scale(m[1], int64(timeUnits[strings.ToLower(m[2])]))
+		if !fits || n > math.MaxInt64-sum {
+			return 0, errTooLarge
+		}
+		sum += n
+		if text = text[len(m[0]):]; text == "" {
+			return time.Duration(sum), nil
+		}
+	}
+}
+
+// parseSize reads a number of bytes. MB and GB are powers of 1000, MiB and GiB powers of 1024.
+func parseSize(text string) (int64, error) {
+	text = strings.TrimSpace(text)
+	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
+		return n, nil
+	} else if errors.Is(err, strconv.ErrRange) {
+		return 0, errTooLarge
+	}
+	m := quantity.FindStringSubmatch(text)
+	if m == nil || m[0] != text {
+		return 0, errSize
+	}
+	unit := sizeUnits[strings.TrimSuffix(strings.ToLower(m[2]), "b")]
+	if unit == 0 {
+		return 0, errSize
+	}
+	n, fits := scale(m[1], unit)
+	if !fits {
+		return 0, errTooLarge
+	}
+	return n, nil
+}
+
+// acceptUnits makes every duration flag, and every flag named *-bytes, accept the forms above.
+func acceptUnits(f *flags) {
+	f.VisitAll(func(one *flag.Flag) {
+		if strings.HasSuffix(one.Name, "-bytes") {
+			one.Value = sizeValue{one.Value}
+		} else if value, ok := one.Value.(flag.Getter); ok {
+			if _, ok := value.Get().(time.Duration); ok {
+				one.Value = durationValue{one.Value, one.Name != "timeout"}
+			}
+		}
+	})
+}
+
+type durationValue struct {
+	target  flag.Value // nil in the zero value that package flag compares defaults with
+	endless bool       // -1 means no limit
+}
+
+func (v durationValue) String() string {
+	if v.target == nil {
+		return "0s"
+	}
+	return v.target.String()
+}
+
+func (v durationValue) Set(text string) error {
+	if v.endless && (text == "-1" || text == "forever") {
+		text = "-1ns"
+	}
+	d, err := parseDuration(text)
+	if err != nil {
+		return err
+	}
+	return v.target.Set(d.String())
+}
+
+type sizeValue struct{ target flag.Value }
+
+func (v sizeValue) String() string {
+	if v.target == nil {
+		return "0"
+	}
+	return v.target.String()
+}
+
+func (v sizeValue) Set(text string) error {
+	n, err := parseSize(text)
+	if err != nil {
+		return err
+	}
+	return v.target.Set(strconv.FormatInt(n, 10))
+}
