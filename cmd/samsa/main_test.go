@@ -109,6 +109,20 @@ func TestTopicsAreCreatedShownAndDeleted(t *testing.T) {
 	s.fails(1, `topic "orders" does not exist`, "topic delete orders -yes")
 }
 
+func TestTopicLifecycleSettingsRoundTrip(t *testing.T) {
+	broker, addr := start(t, samsa.Config{}, tcp.Config{})
+	s := &shell{t: t, addr: addr}
+	s.ok("topic create a -compact -segment-age 1h -min-compaction-lag 2h")
+	s.ok("topic alter a -yes -max-compaction-lag 1w -tombstone-retention -1")
+	s.ok("topic alter a -yes -compact-and-delete")
+	shown, _, _ := strings.Cut(s.ok("topic show a"), "\n")
+	s.ok(strings.Replace(shown, "samsa topic create a", "topic create b", 1))
+	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{
+		Name: "b", SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 7 * day, TombstoneRetention: -1, CompactAndDelete: true,
+	}), "CreateTopic fails if a setting differs")
+	s.fails(0, "warning: -compact=false leaves the setting as it is", "topic alter a -yes -compact=false -retention 1d")
+}
+
 func TestStatusIsAProblemWhileAReplicaIsAway(t *testing.T) {
 	_, addr := start(t, samsa.Config{SessionTimeout: time.Second}, tcp.Config{})
 	second, _ := start(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})

@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"flag" //nolint:depguard // a program has flags
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/samsalog/samsa"
 )
@@ -103,7 +105,40 @@ func settings(cfg samsa.TopicConfig) string {
 	if cfg.Compact {
 		text += " -compact"
 	}
+	if cfg.CompactAndDelete {
+		text += " -compact-and-delete"
+	}
+	for _, s := range lifecycleSettings(&cfg) {
+		if *s.value != 0 {
+			text += fmt.Sprintf(" -%s %v", s.flag, *s.value)
+		}
+	}
 	return text
+}
+
+type durationSetting struct {
+	flag  string
+	value *time.Duration
+	usage string
+}
+
+func lifecycleSettings(cfg *samsa.TopicConfig) []durationSetting {
+	return []durationSetting{
+		{"segment-age", &cfg.SegmentAge, "longest `time` before a segment is rolled; -1, a new topic's default, rolls as retention and compaction require"},
+		{"min-compaction-lag", &cfg.MinCompactionLag, "`time` for which a record is safe from compaction; -1, a new topic's default, means none"},
+		{"max-compaction-lag", &cfg.MaxCompactionLag, "`time` within which an overwritten or deleted value is gone, 1d for a new topic; -1 means no limit"},
+		{"tombstone-retention", &cfg.TombstoneRetention, "`time` for which a tombstone outlives the deleted values, 1d for a new topic; -1 means for ever"},
+	}
+}
+
+// lifecycleFlags defines the flags that are the same for create and alter, and returns their names.
+func lifecycleFlags(f *flags, cfg *samsa.TopicConfig) (names []string) {
+	for _, s := range lifecycleSettings(cfg) {
+		f.DurationVar(s.value, s.flag, 0, s.usage)
+		names = append(names, s.flag)
+	}
+	f.BoolVar(&cfg.CompactAndDelete, "compact-and-delete", false, "compact, and also apply -retention and -retention-bytes")
+	return append(names, "compact-and-delete")
 }
 
 func ids(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }
@@ -126,6 +161,7 @@ func createTopic(f *flags) func(*call) error {
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB (default no limit)")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record (default 1048576)")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age")
+	lifecycleFlags(f, &cfg)
 	return func(c *call) error {
 		cfg.Name = c.args[0]
 		err := c.changed(c.client.CreateTopic(c.ctx, cfg))
@@ -147,13 +183,19 @@ func alterTopic(f *flags) func(*call) error {
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB; -1 means no limit")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age; it cannot be switched off again")
+	names := append([]string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"}, lifecycleFlags(f, &cfg)...)
 	return func(c *call) error {
 		changes := ""
-		for _, name := range []string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"} {
+		for _, name := range names {
 			if now := f.Lookup(name); now.Value.String() != now.DefValue {
 				changes += fmt.Sprintf(" -%s %s", name, now.Value)
 			}
 		}
+		f.Visit(func(given *flag.Flag) {
+			if slices.Contains(names, given.Name) && given.Value.String() == given.DefValue {
+				c.warn("-%s=%s leaves the setting as it is", given.Name, given.Value)
+			}
+		})
 		if changes == "" {
 			return misuse("what shall change? samsa topic alter -help lists the flags")
 		}
