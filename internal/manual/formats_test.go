@@ -1,12 +1,15 @@
 package manual
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
 
@@ -29,4 +32,28 @@ func TestFilesStandInFormats(t *testing.T) {
 		}
 	}
 	require.Greater(t, found, 12)
+}
+
+func TestFormatsListsEveryLevel(t *testing.T) {
+	_, levels, _ := strings.Cut(pages(t)[filepath.Join(root, "docs", "formats.md")], "## Metadata levels")
+	for level := 1; level <= partition.NewestLevel; level++ {
+		require.Regexp(t, fmt.Sprintf(`(?m)^\| %d \| [0-9a-f]{7,40} \|`, level), levels)
+	}
+}
+
+// A commit that was rebased away may still exist in this clone, so each must be an ancestor.
+func TestFormatsNamesCommitsOfThisHistory(t *testing.T) {
+	inHistory := func(commit string) bool {
+		return exec.CommandContext(t.Context(), "git", "-C", root, "merge-base", "--is-ancestor", commit, "HEAD").Run() == nil
+	}
+	if !inHistory("e22ecae") {
+		t.Skip("the git history back to the first release is not available")
+	}
+	commits := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`).FindAllString(pages(t)[filepath.Join(root, "docs", "formats.md")], -1)
+	require.NotEmpty(t, commits)
+	for _, commit := range commits {
+		if !inHistory(commit) {
+			t.Errorf("docs/formats.md names commit %s, which is not an ancestor of HEAD", commit)
+		}
+	}
 }
