@@ -84,8 +84,13 @@ func (n *node) welcome(raw net.Conn) {
 		n.faults.add("connection refused", raw.RemoteAddr(), err)
 		return
 	}
+	stop := func() {}
+	if !s.until.IsZero() {
+		stop = s.expireAt(s.until)
+	}
 	s.ended = func(err error) {
-		if errors.Is(err, errProtocol) {
+		stop()
+		if errors.Is(err, errProtocol) || errors.Is(err, errExpired) {
 			n.faults.add("connection closed", raw.RemoteAddr(), err)
 		}
 		n.mu.Lock()
@@ -109,7 +114,7 @@ func (n *node) greeted(raw net.Conn) (*incoming, error) {
 	if hello.from != "" && hello.to != n.addr {
 		answer.refusal = fmt.Sprintf("%q leads to the node of %q", hello.to, n.addr)
 	}
-	peer, _, err := n.t.verify(conn, hello.from)
+	peer, until, err := n.t.verify(conn, hello.from)
 	if err != nil {
 		answer.refusal = err.Error()
 	}
@@ -122,7 +127,11 @@ func (n *node) greeted(raw net.Conn) (*incoming, error) {
 	if err := raw.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	return newIncoming(n, raw, conn, hello, peer), nil
+	s := newIncoming(n, raw, conn, hello, peer)
+	if peer != nil {
+		s.until = until
+	}
+	return s, nil
 }
 
 // faults logs what goes wrong with connections from outside, at most once a second.

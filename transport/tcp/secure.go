@@ -85,11 +85,14 @@ func (t *TCP) verify(conn net.Conn, claimed transport.Addr) (*transport.Peer, ti
 	}
 	state := secure.ConnectionState()
 	p, err := t.id.verifyPeer(state, claimed)
+	if err == nil && claimed != "" {
+		err = t.checkWildcard(state.PeerCertificates[0], claimed)
+	}
 	if err != nil {
 		return nil, until, fmt.Errorf("TLS: %w", err)
 	}
 	p.Remote = conn.RemoteAddr().String()
-	if expires := state.PeerCertificates[0].NotAfter; expires.Before(until) {
+	if expires := validUntil(state.VerifiedChains); expires.Before(until) {
 		until = expires
 	}
 	return &p, until, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/transport"
@@ -32,6 +33,8 @@ type incoming struct {
 	work    *sync.WaitGroup // the node's
 	life    context.Context // of the node
 	ended   func(error)     // called when the connection has broken
+	until   time.Time       // when the peer must be verified again; zero without TLS
+	retired atomic.Bool     // until has passed
 
 	mu      sync.Mutex // guards all below
 	calls   map[uint32]context.CancelCauseFunc
@@ -122,7 +125,7 @@ func (s *incoming) receive(m *inbound) (handle func(), err error) {
 
 // refuse tells the caller that a request was not handled. If this node closes, the goaway has told it.
 func (s *incoming) refuse(call uint32, reason refusal) error {
-	if reason == refusedClosing {
+	if reason == refusedClosing && !s.retired.Load() {
 		return nil
 	}
 	if s.w.waiting() > 2*maxCalls {

@@ -37,6 +37,12 @@ type Config struct {
 	// Empty: the certificate of a broker names the host of its address.
 	BrokerName string
 
+	// StrictNames requires the certificate of a broker to have its name exactly. Otherwise any holder
+	// of a certificate such as *.example.com can act as the broker b.example.com.
+	//
+	// False: a wildcard matches, and the node logs a warning.
+	StrictNames bool
+
 	// Plain allows connections to other machines without TLS. Anyone who reaches the port can then read
 	// and change all data.
 	//
@@ -74,6 +80,8 @@ type TCP struct {
 	// Tests replace these two by a network in memory.
 	dial func(ctx context.Context, addr string) (net.Conn, error)
 	open func(addr string) (net.Listener, error)
+
+	wildcards sync.Map // names of the wildcard certificates that were logged
 
 	mu       sync.Mutex
 	listener net.Listener // until a node has taken it
@@ -158,7 +166,7 @@ func (t *TCP) Join(addr transport.Addr, handler transport.Handler) (transport.No
 		return nil, fmt.Errorf("tcp: join %q: %w", addr, err)
 	}
 	if t.cfg.TLS != nil {
-		if err := t.id.check(addr, t.id.acceptor); err != nil { // better now than at the first connection
+		if err := t.checkOwnCertificate(addr); err != nil { // better now than at the first connection
 			return nil, fmt.Errorf("tcp: join %q: TLS: %w", addr, err)
 		}
 	}
