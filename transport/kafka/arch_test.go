@@ -20,7 +20,7 @@ func TestImports(t *testing.T) {
 		".": {
 			module, module + "/group", module + "/internal/cluster", module + "/log", module + "/offsets", module + "/partition",
 			module + "/partition/produce", module + "/replica/control", module + "/transport",
-			"github.com/twmb/franz-go/pkg/kmsg", "golang.org/x/sync/semaphore",
+			"github.com/twmb/franz-go/pkg/kmsg",
 		},
 		"kafkatest": {module + "/samsatest", module + "/transport/kafka"},
 	}

@@ -153,6 +153,10 @@ func (m *member) begin(owned []partition.ID, version int16) int32 {
 func (c *conn) syncGroup(ctx context.Context, r *kmsg.SyncGroupRequest) kmsg.Response {
 	a := kmsg.NewPtrSyncGroupResponse()
 	a.Protocol, a.ProtocolType = r.Protocol, r.ProtocolType
+	if !c.allowed(samsa.OpJoin, "", r.Group) {
+		a.ErrorCode = groupDenied
+		return a
+	}
 	if s := c.l.stewardOf(r.Group); s != nil {
 		return c.syncLed(ctx, s, r, a)
 	}
@@ -242,6 +246,10 @@ func (l *Listener) named(ids []partition.ID) []named {
 // heartbeat tells a client whether it should join again.
 func (c *conn) heartbeat(ctx context.Context, r *kmsg.HeartbeatRequest) kmsg.Response {
 	a := kmsg.NewPtrHeartbeatResponse()
+	if !c.allowed(samsa.OpJoin, "", r.Group) {
+		a.ErrorCode = groupDenied
+		return a
+	}
 	if s := c.l.stewardOf(r.Group); s != nil {
 		a.ErrorCode = s.beatLed(r)
 		return a

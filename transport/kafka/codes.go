@@ -100,6 +100,7 @@ var numbers = map[partition.Code]int16{
 	partition.BatchTooLarge:        messageTooLarge,
 	partition.TimedOut:             requestTimedOut,
 	partition.Resigned:             requestTimedOut, // notLeader would say that nothing was written
+	partition.ReplicaDamaged:       storageError,
 	partition.StorageFailed:        storageError,
 	partition.DiskFull:             storageError,
 	partition.InvalidTimestamp:     invalidTimestamp,

@@ -44,7 +44,8 @@ type conn struct {
 	session *fetchSession          // nil: none
 	limit   limit                  // of the request
 	out     []byte                 // for small answers, up to maxOut bytes
-	taken   int                    // bytes of the room that the request and its answer hold
+	lease   lease                  // memory of the request and its response
+	expires time.Time              // of the client's verified certificate; zero: it has none
 }
 
 func newConn(l *Listener, socket net.Conn) *conn {
@@ -88,7 +89,11 @@ func (c *conn) secure(ctx context.Context) error {
 		if err := secured.HandshakeContext(ctx); err != nil {
 			return fmt.Errorf("TLS: %w", err)
 		}
-		c.peer.Name, c.peer.Certificates = certified(secured.ConnectionState())
+		state := secured.ConnectionState()
+		c.peer.Name, c.peer.Certificates = certified(state)
+		if len(state.VerifiedChains) > 0 {
+			c.expires = state.PeerCertificates[0].NotAfter
+		}
 		c.socket = secured
 	}
 	c.in = bufio.NewReader(c)
@@ -106,10 +111,7 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // serve reads one request and answers it. io.EOF means that the client has gone.
 func (c *conn) serve(ctx context.Context) error {
-	defer func() {
-		c.l.room.give(c.taken)
-		c.taken = 0
-	}()
+	defer c.l.room.resize(&c.lease, 0)
 	c.silence = idle
 	var size [4]byte
 	if _, err := io.ReadFull(c.in, size[:]); err != nil {
@@ -120,11 +122,14 @@ func (c *conn) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !c.expires.IsZero() && time.Now().After(c.expires) {
+		return fmt.Errorf("the client's certificate expired at %s; it must connect again with a new one", c.expires.Format(time.RFC3339))
+	}
 	resp := c.handle(ctx, req)
 	if resp == nil {
 		return ctx.Err() // a producer that wants no answer
 	}
-	return cmp.Or(c.write(ctx, number, resp), c.failed)
+	return cmp.Or(c.write(number, resp), c.failed)
 }
 
 // gone returns io.EOF for a connection that the client has closed, unless a request ended early.
@@ -150,8 +155,7 @@ func (c *conn) read(ctx context.Context, size [4]byte) (kmsg.Request, [4]byte, e
 	if n < headerSize || n > limit {
 		return nil, [4]byte{}, fmt.Errorf("request of %d bytes; %d to %d are served: is this a client of Kafka, and does it use TLS as Config.TLS says?", n, headerSize, limit)
 	}
-	body, taken, err := c.l.room.read(ctx, c.in, n)
-	c.taken = taken
+	body, err := c.l.room.read(ctx, &c.lease, c.in, n)
 	if err != nil {
 		return nil, [4]byte{}, err
 	}
@@ -168,31 +172,20 @@ func (c *conn) read(ctx context.Context, size [4]byte) (kmsg.Request, [4]byte, e
 	}
 	weight, err := h.weight()
 	if err == nil {
-		err = c.hold(ctx, weight)
+		err = c.l.room.take(ctx, &c.lease, claim{bytes: weight})
 	}
 	if err != nil {
 		return nil, h.number, fmt.Errorf("request %s of %d bytes: %w", kmsg.NameForKey(h.key), n, err)
 	}
 	req, err := h.request()
 	if f, ok := req.(*kmsg.FetchRequest); ok && err == nil { // it may wait for records, and its weight is known now
-		rest := max(weight-weightOf(f), 0)
-		c.l.room.give(rest)
-		c.taken -= rest
+		c.l.room.resize(&c.lease, n+min(weight, weightOf(f)))
 	}
 	return req, h.number, err
 }
 
-// hold takes room until the request is answered.
-func (c *conn) hold(ctx context.Context, n int) error {
-	err := c.l.room.take(ctx, n)
-	if err == nil {
-		c.taken += n
-	}
-	return err
-}
-
 // write sends an answer.
-func (c *conn) write(ctx context.Context, number [4]byte, resp kmsg.Response) error {
+func (c *conn) write(number [4]byte, resp kmsg.Response) error {
 	b := append(append(c.out[:0], 0, 0, 0, 0), number[:]...)
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
 		b = append(b, 0) // no tags
@@ -201,10 +194,8 @@ func (c *conn) write(ctx context.Context, number [4]byte, resp kmsg.Response) er
 	if binary.BigEndian.PutUint32(b, uint32(len(b)-4)); cap(b) <= maxOut {
 		c.out = b
 	}
-	if more := min(len(b), maxAnswer) - c.taken; more > 0 { // the client may read slowly
-		if err := c.hold(ctx, more); err != nil {
-			return fmt.Errorf("answer of %d bytes not sent: %w", len(b), err)
-		}
+	if n := min(len(b), maxAnswer); n > c.lease.bytes { // the client may read slowly
+		c.l.room.resize(&c.lease, n)
 	}
 	for len(b) > 0 { // a client that reads slowly is served, and one that does not read is not
 		piece := b[:min(len(b), 1<<20)]

@@ -24,14 +24,13 @@ type part struct {
 	ask     partition.ReadPartition
 	answer  *kmsg.FetchResponseTopicPartition
 	settled bool // the leader has answered
+	skipped bool // only with empty batches, and the partition goes on at ask.From
+	mark    bool // the client may get a marker; see dropEmpty
 }
 
 // fetch reads records. A request names all partitions, or goes on with a fetch session.
 func (c *conn) fetch(ctx context.Context, r *kmsg.FetchRequest) kmsg.Response {
 	wait := min(max(time.Duration(r.MaxWaitMillis)*time.Millisecond, 0), longestFetch)
-	if c.failed = c.l.room.take(ctx, 0); c.failed != nil { // others wait for memory
-		return kmsg.NewPtrFetchResponse()
-	}
 	s, code := c.sessionOf(r)
 	var a *kmsg.FetchResponse
 	switch {
@@ -57,7 +56,7 @@ func (c *conn) fetch(ctx context.Context, r *kmsg.FetchRequest) kmsg.Response {
 			size += len(a.Topics[i].Partitions) * perPlace / 2
 		}
 	}
-	c.failed = c.hold(ctx, min(size, maxAnswer)) // until the client has the answer
+	c.l.room.resize(&c.lease, c.lease.bytes+min(size, maxAnswer)) // until the client has the answer
 	return a
 }
 
@@ -78,7 +77,7 @@ func (c *conn) fetchAll(ctx context.Context, r *kmsg.FetchRequest, wait time.Dur
 				wait = 0 // an error need not wait
 				continue
 			}
-			parts = append(parts, &part{answer: y, ask: partition.ReadPartition{
+			parts = append(parts, &part{answer: y, mark: skipsMarkers(r), ask: partition.ReadPartition{
 				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p.Partition)},
 				Epoch: log.NoEpoch, From: log.Offset(p.FetchOffset), MaxBytes: p.PartitionMaxBytes,
 			}})
@@ -125,6 +124,7 @@ func (c *conn) gather(ctx context.Context, parts []*part, req partition.ReadRequ
 		}
 		req.MaxWaitMs = int32(left / time.Millisecond)
 		found = c.round(ctx, leaders, req) || found
+		found = c.readOn(ctx, parts, req.MaxBytes) || found
 		if open, _ = c.byLeader(parts); open == 0 || found && left > 0 {
 			continue
 		}
@@ -136,6 +136,28 @@ func (c *conn) gather(ctx context.Context, parts []*part, req partition.ReadRequ
 			}
 			return
 		}
+	}
+}
+
+// readOn reads the skipped parts again, until none is left or the response has maxBytes. It reports
+// whether it has found records or errors.
+func (c *conn) readOn(ctx context.Context, parts []*part, maxBytes int32) (found bool) {
+	for {
+		var skipped []*part
+		size := 0
+		for _, p := range parts {
+			if size += len(p.answer.RecordBatches); p.skipped {
+				skipped = append(skipped, p)
+			}
+		}
+		if len(skipped) == 0 || size > 0 && size >= int(maxBytes) {
+			return found
+		}
+		for _, p := range skipped {
+			p.skipped, p.settled = false, false
+		}
+		_, leaders := c.byLeader(skipped)
+		found = c.round(ctx, leaders, partition.ReadRequest{MaxBytes: maxBytes - int32(size)}) || found
 	}
 }
 
@@ -196,9 +218,13 @@ func (c *conn) round(ctx context.Context, leaders map[partition.BrokerID][]*part
 }
 
 // take notes a leader's answer, and reports whether the client should have it at once.
-func (p *part) take(a partition.ReadAnswer, records []byte) bool {
+func (p *part) take(a partition.ReadAnswer, data []byte) bool {
 	if moving(a.Code) {
 		return false
+	}
+	records, next := dropEmpty(data, a.HighWatermark, p.mark)
+	if len(records) == 0 && next > p.ask.From {
+		p.ask.From, p.skipped = next, next < a.HighWatermark
 	}
 	p.settled = true
 	fillFetched(p.answer, a, records)

@@ -15,29 +15,36 @@ func newTopic(name string) samsa.TopicConfig {
 }
 
 const (
-	firstRecords = 20   // that are looked at, for each connection and topic
-	manyWarnings = 1000 // that are remembered
+	firstRecords = 20      // that are looked at, for each connection and topic
+	manyWarnings = 1000    // that are remembered
+	sampleBytes  = 2 << 20 // a batch that decompresses to more is not examined
 )
 
 // checkKeys looks at the first records that a connection writes to a topic. If the client puts them into other
 // partitions than Samsa's producers do, one key is in two partitions. The log says so once for each client.
+// The leader must have accepted the batch.
 func (c *conn) checkKeys(t partition.Topic, at partition.PartitionID, batch log.Batch) {
 	c.keysMu.Lock()
 	defer c.keysMu.Unlock()
-	if len(t.Partitions) < 2 || c.keys[t.ID] >= firstRecords || batch.Check() != nil {
-		return // the leader refuses a damaged batch
+	if len(t.Partitions) < 2 || c.keys[t.ID] >= firstRecords {
+		return
 	}
+	var memory lease
+	if !c.l.room.tryTake(&memory, sampleBytes) {
+		return // a later batch will do
+	}
+	defer c.l.room.resize(&memory, 0)
 	if c.keys == nil {
 		c.keys = make(map[partition.UUID]int)
 	}
-	for rec, err := range batch.Records() {
-		if err != nil || c.keys[t.ID] >= firstRecords {
+	for key, err := range batch.Keys(sampleBytes) {
+		if c.keys[t.ID]++; err != nil || c.keys[t.ID] > firstRecords {
 			return
 		}
-		if c.keys[t.ID]++; rec.Key == nil {
+		if key == nil {
 			continue
 		}
-		if want, _ := t.Config.KeyHash.Partition(rec.Key, len(t.Partitions)); want != at && c.l.warnOnce(c.client+"\x00"+t.Config.Name) {
+		if want, _ := t.Config.KeyHash.Partition(key, len(t.Partitions)); want != at && c.l.warnOnce(c.client+"\x00"+t.Config.Name) {
 			c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
 				"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
 		}

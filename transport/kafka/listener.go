@@ -182,6 +182,7 @@ func (l *Listener) prepare() error {
 		}
 		l.nodes[id] = at
 	}
+	cfg.Peers = nil // the map belongs to the caller
 	at, err := parseAddress(cfg.Advertise)
 	if err != nil {
 		return fmt.Errorf("Config.Advertise: %w", err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -139,9 +140,10 @@ func (c *conn) commit(ctx context.Context, r *kmsg.OffsetCommitRequest) kmsg.Res
 	a := kmsg.NewPtrOffsetCommitResponse()
 	a.Topics = make([]kmsg.OffsetCommitResponseTopic, len(r.Topics))
 	req := offsets.CommitRequest{Group: r.Group}
-	bears, stale, whole := c.l.committer(ctx, r)
-	if whole == 0 && !c.allowed(samsa.OpJoin, "", r.Group) {
-		whole = groupDenied
+	var bears func() (string, group.MemberEpoch, int64)
+	var stale, whole int16 = 0, groupDenied
+	if c.allowed(samsa.OpJoin, "", r.Group) { // first, because looking up a member extends its session
+		bears, stale, whole = c.l.committer(ctx, r)
 	}
 	var places []*kmsg.OffsetCommitResponseTopicPartition // those of req.Partitions
 	for i := range r.Topics {

@@ -81,7 +81,6 @@ func (c *conn) append(ctx context.Context, r *kmsg.ProduceRequest, w write) {
 		ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p.Partition)},
 		Epoch: log.NoEpoch, Acks: acks[r.Acks], TimeoutMs: r.TimeoutMillis,
 	}
-	c.checkKeys(*topic, req.ID.Partition, batch)
 	resp := c.l.write(ctx, req, batch)
 	if resp.Code != partition.OK {
 		y.ErrorCode = number(resp.Code)
@@ -96,6 +95,7 @@ func (c *conn) append(ctx context.Context, r *kmsg.ProduceRequest, w write) {
 		}
 	} else {
 		y.BaseOffset = int64(resp.First)
+		c.checkKeys(*topic, req.ID.Partition, batch)
 	}
 	if resp.Code == partition.UnknownProducer { // the Java client goes on only if it knows the log's start
 		if _, start, _, err := c.l.router.Bounds(ctx, topic.Config.Name, req.ID.Partition); err == nil {

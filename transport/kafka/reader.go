@@ -70,9 +70,13 @@ func (s *fetchSession) gather(ctx context.Context, c *conn, r *kmsg.FetchRequest
 			left = 0
 		}
 		answers, moved := s.ask(ctx, c, left, r.MaxBytes), false
+		s.skipped = false
 		for _, a := range answers {
 			read, away := s.take(a)
 			size, moved = size+read, moved || away
+		}
+		if s.skipped && !faults && size == 0 && ctx.Err() == nil {
+			continue // records follow, even if the client does not want to wait
 		}
 		if faults || size > 0 && size >= int(r.MinBytes) || time.Since(begun) >= wait || ctx.Err() != nil {
 			return
@@ -199,7 +203,13 @@ func (s *fetchSession) take(a reading) (size int, moved bool) {
 			s.queue(p)
 			continue
 		}
-		p.code, p.answer, p.records = 0, got.ReadAnswer, a.data[i]
+		records, next := dropEmpty(a.data[i], got.HighWatermark, true)
+		if len(records) == 0 && next > p.ask.From {
+			p.ask.From, s.skipped = next, true
+			s.queue(p)
+			continue
+		}
+		p.code, p.answer, p.records = 0, got.ReadAnswer, records
 		s.told = append(s.told, p)
 		size += max(len(p.records), 1) // an error is something to tell, too
 	}

@@ -45,6 +45,7 @@ type fetchSession struct {
 	seen    <-chan struct{}
 	lookAt  time.Time
 	over    bool // a leader keeps no session for it
+	skipped bool // the newest responses had only empty batches for some partition
 }
 
 // A keptTopic is a topic of a fetch session.

@@ -221,8 +221,7 @@ func (s *steward) rest() {
 // awaitLed waits for an answer of a led group. That may take minutes, so the request gives its room back. The group has a bound of
 // its own.
 func (c *conn) awaitLed(ctx context.Context, answer <-chan ledAnswer) ledAnswer {
-	c.l.room.give(c.taken)
-	c.taken = 0
+	c.l.room.resize(&c.lease, 0)
 	select {
 	case a := <-answer:
 		return a

@@ -33,8 +33,9 @@ func TestWeightCoversDecoding(t *testing.T) {
 			})
 		}
 	}
-	require.Less(t, maxOther*(perByte+1), maxRoom)
-	require.Less(t, maxPlaces*perPlace+writeTogether*perWrite+maxRequest, maxRoom)
+	require.LessOrEqual(t, maxOther*perByte, maxRoom/2)
+	require.Less(t, maxPlaces*perPlace+writeTogether*perWrite, maxRoom/2)
+	require.Less(t, maxRequest+maxRoom/16, maxRoom/2)
 }
 
 // fillEach says, for each array of a request, how much memory and how many bytes one empty element takes.
@@ -129,7 +130,7 @@ func TestHeavyRequestsEndTheConnection(t *testing.T) {
 	require.NoError(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("x")}).FirstErr())
 	cl.Close()
 	require.NoError(t, l.Close())
-	require.True(t, l.room.free.TryAcquire(memory), "all memory is free again")
+	require.Zero(t, l.room.used, "all memory is free again")
 	require.Equal(t, len(heavy), strings.Count(text.String(), "connection closed"), "%s", &text)
 	require.Equal(t, len(heavy), strings.Count(text.String(), "bytes of memory; the limit of all clients together is 4194304"), "%s", &text)
 }

@@ -76,20 +76,21 @@ func TestFillLeavesNoNullArray(t *testing.T) {
 // Memory is taken as bytes arrive.
 func TestRoom(t *testing.T) {
 	r := newRoom(maxRoom)
-	_, taken, err := r.read(t.Context(), bytes.NewReader(make([]byte, 1000)), maxRequest)
+	var l lease
+	_, err := r.read(t.Context(), &l, bytes.NewReader(make([]byte, 1000)), maxRequest)
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	require.Equal(t, firstPiece, taken)
-	r.give(taken)
+	require.Equal(t, firstPiece, r.used)
+	r.resize(&l, 0)
 
 	whole := bytes.Repeat([]byte{1, 2, 3}, firstPiece)
-	b, taken, err := r.read(t.Context(), bytes.NewReader(whole), len(whole))
+	b, err := r.read(t.Context(), &l, bytes.NewReader(whole), len(whole))
 	require.NoError(t, err)
 	require.Equal(t, whole, b)
-	require.Equal(t, len(whole), taken)
-	require.NoError(t, r.take(t.Context(), maxRoom-taken))
+	require.Equal(t, len(whole), r.used)
+	require.NoError(t, r.take(t.Context(), &l, claim{bytes: maxRoom - l.bytes}))
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("closed"))
-	require.EqualError(t, r.take(ctx, 1), "closed", "nothing is left")
+	require.EqualError(t, r.take(ctx, new(lease), claim{bytes: 1}), "closed", "nothing is left")
 }
 
 // Whatever a client sends, the reader returns a request or an error.

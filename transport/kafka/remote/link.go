@@ -40,7 +40,7 @@ func newLink(options []kgo.Opt, xxhash64 []string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.view.begin(l.client, xxhash64)
+	l.view.begin(l.client, slices.Clone(xxhash64))
 	return l, nil
 }
 
