@@ -85,11 +85,17 @@ func (p *permit) topic(op Operation, id partition.UUID) partition.Code {
 	return p.ask(op, t.Config.Name, "")
 }
 
-// change is topic for a message to the controller. If the controller does not know the topic, there is
-// nothing to protect, and it says so itself.
-func (p *permit) change(op Operation, id partition.UUID) partition.ChangeResponse {
+// change is topic for a message to the controller. If the newest metadata do not have the topic, there
+// is nothing to protect, and the controller says so itself. Stale metadata prove nothing: this broker
+// may catch up before it handles the message.
+func (p *permit) change(ctx context.Context, op Operation, id partition.UUID) partition.ChangeResponse {
 	if _, ok := p.b.node.TopicByID(id); !ok {
-		return partition.ChangeResponse{}
+		if p.code = p.b.sync(ctx, struct{}{}).Code; p.code != partition.OK {
+			return partition.ChangeResponse{Code: p.code, Controller: p.b.quorum.Status().Leader}
+		}
+		if _, ok := p.b.node.TopicByID(id); !ok {
+			return partition.ChangeResponse{}
+		}
 	}
 	return partition.ChangeResponse{Code: p.topic(op, id), Text: p.text}
 }
@@ -183,7 +189,7 @@ func (p *permit) session(ctx context.Context, q partition.SessionRequest) (parti
 // readSession answers a request of a fetch session. It asks Config.Authorize about the topics of the
 // answer, because a permission may have ended since the client named the partitions.
 func (b *Broker) readSession(ctx context.Context, f transport.Frame) (transport.Frame, error) {
-	return answer(ctx, f, partition.DecodeSessionRequest, func(ctx context.Context, q partition.SessionRequest) (partition.SessionResponse, [][]byte) {
+	return answer(ctx, f, decodeSessionRead, func(ctx context.Context, q partition.SessionRequest) (partition.SessionResponse, [][]byte) {
 		resp, data := b.node.HandleReadSession(ctx, q)
 		p := &permit{b: b}
 		p.peer, _ = transport.PeerOf(ctx)
@@ -216,27 +222,27 @@ func (p *permit) checkChange(ctx context.Context, f transport.Frame) (transport.
 			if q.Topic == (partition.UUID{}) {
 				return partition.ChangeResponse{Code: p.ask(OpDelete, q.Name, ""), Text: p.text}
 			}
-			return p.change(OpDelete, q.Topic)
+			return p.change(ctx, OpDelete, q.Topic)
 		})
 	case cluster.KindAddPartitions:
 		return change(ctx, f, partition.DecodeAddPartitionsRequest, func(_ context.Context, q partition.AddPartitionsRequest) partition.ChangeResponse {
-			return p.change(OpAlter, q.Topic)
+			return p.change(ctx, OpAlter, q.Topic)
 		})
 	case cluster.KindAlterTopic, cluster.KindAlterExtended:
 		return change(ctx, f, partition.DecodeAlterTopicRequest, func(_ context.Context, q partition.AlterTopicRequest) partition.ChangeResponse {
-			return p.change(OpAlter, q.Topic)
+			return p.change(ctx, OpAlter, q.Topic)
 		})
 	case cluster.KindReassign:
 		return change(ctx, f, partition.DecodeReassignRequest, func(_ context.Context, q partition.ReassignRequest) partition.ChangeResponse {
-			return p.change(OpOperate, q.ID.Topic)
+			return p.change(ctx, OpOperate, q.ID.Topic)
 		})
 	case cluster.KindTransfer:
 		return change(ctx, f, partition.DecodeTransferRequest, func(_ context.Context, q partition.TransferRequest) partition.ChangeResponse {
-			return p.change(OpOperate, q.ID.Topic)
+			return p.change(ctx, OpOperate, q.ID.Topic)
 		})
 	case cluster.KindElect:
 		return change(ctx, f, partition.DecodeElectRequest, func(_ context.Context, q partition.ElectRequest) partition.ChangeResponse {
-			return p.change(OpOperate, q.ID.Topic)
+			return p.change(ctx, OpOperate, q.ID.Topic)
 		})
 	case cluster.KindRemoveBroker:
 		return change(ctx, f, partition.DecodeRemoveBrokerRequest, func(context.Context, partition.RemoveBrokerRequest) partition.ChangeResponse {

@@ -47,9 +47,7 @@ func (b *Broker) serve(ctx context.Context, f transport.Frame) (transport.Frame,
 	case cluster.KindMetadata:
 		return reply(ctx, f, partition.DecodeMetadataRequest, b.node.HandleMetadata, (*partition.Image).Encode)
 	case cluster.KindCreateTopic, cluster.KindCreateHashed, cluster.KindCreateExtended:
-		return reply(ctx, f, partition.DecodeCreateTopicRequest, func(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
-			return b.node.HandleCreateTopic(ctx, req, cluster.NewUUID())
-		}, (*partition.CreateTopicResponse).Encode)
+		return reply(ctx, f, partition.DecodeCreateTopicRequest, b.createTopic, (*partition.CreateTopicResponse).Encode)
 	case cluster.KindProduce:
 		return reply(ctx, f, partition.DecodeProduceRequest, func(ctx context.Context, req partition.ProduceRequest) partition.ProduceResponse {
 			if len(f.Data) != 1 {
@@ -58,9 +56,9 @@ func (b *Broker) serve(ctx context.Context, f transport.Frame) (transport.Frame,
 			return b.node.Produce(ctx, req, f.Data[0])
 		}, (*partition.ProduceResponse).Encode)
 	case cluster.KindRead:
-		return answer(ctx, f, partition.DecodeReadRequest, b.node.HandleRead, (*partition.ReadResponse).Encode)
+		return answer(ctx, f, decodeRead, b.node.HandleRead, (*partition.ReadResponse).Encode)
 	case cluster.KindReadSession:
-		return answer(ctx, f, partition.DecodeSessionRequest, b.node.HandleReadSession, (*partition.SessionResponse).Encode)
+		return answer(ctx, f, decodeSessionRead, b.node.HandleReadSession, (*partition.SessionResponse).Encode)
 	case cluster.KindInfo:
 		return reply(ctx, f, partition.DecodeInfoRequest, b.node.HandleInfo, (*partition.InfoResponse).Encode)
 	case cluster.KindFindTime:

@@ -24,8 +24,8 @@ func offsetsMinISR(brokers int) int {
 	return max(1, min(brokers, offsetsReplicas)-1)
 }
 
-// offsetsConfig settles the internal topic. A caller chooses only how many partitions it
-// has. replicas is how many copies a partition starts with.
+// offsetsConfig settles the internal topic. Brokers pass only its name; the simulator also
+// chooses the partitions and the segment size. replicas is how many copies a partition starts with.
 func offsetsConfig(want partition.TopicConfig, brokers, active int, inMemory bool) (cfg partition.TopicConfig, replicas int) {
 	replicas = max(1, min(active, offsetsReplicas))
 	cfg = partition.TopicConfig{

@@ -13,7 +13,7 @@ import (
 // replica that may lead has them, because otherwise another leader would bring them back. If
 // that takes longer than a call, the caller is told to ask again.
 func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBeforeRequest) partition.DeleteBeforeResponse {
-	r, role, code := n.leading(ctx, req.ID, log.NoEpoch)
+	r, role, code := n.writable(ctx, req.ID, log.NoEpoch)
 	epoch, leader := n.leaderOf(req.ID)
 	resp := partition.DeleteBeforeResponse{Code: code, Epoch: epoch, Leader: leader}
 	if code != partition.OK {

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/local"
 )
 
@@ -20,7 +21,7 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 	if req.Acks < partition.AcksAll || req.Acks > partition.AcksNone {
 		return partition.ProduceResponse{Code: partition.Malformed}
 	}
-	r, _, code := n.leading(ctx, req.ID, req.Epoch)
+	r, _, code := n.writable(ctx, req.ID, req.Epoch)
 	now := time.Now()
 	if code == partition.OK {
 		batch, code = r.Validate(ctx, batch, req.Built, now)
@@ -54,6 +55,16 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 		n.shared.free(o) // else the owner may still have an answer to leave
 	}
 	return resp
+}
+
+// writable is [Node.leading] for a client that appends or deletes records. Only the group
+// coordinators change the offsets topic, through [Led].
+func (n *Node) writable(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
+	r, role, code := n.leading(ctx, id, epoch)
+	if code == partition.OK && r.Topic.Name == control.OffsetsTopic {
+		return nil, nil, partition.InvalidTopic
+	}
+	return r, role, code
 }
 
 // append has a batch appended. It is false if giveUp closes before. Then the batch may still be
