@@ -229,7 +229,8 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 }
 
 // Poll waits for records and returns from 1 to max of them. It says that the records of the
-// previous Poll are processed. When ctx ends, Poll returns its error.
+// previous Poll are processed. When ctx ends, Poll returns its error. It returns fewer records
+// than are available once their decompressed batches and headers take 8 MiB.
 func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 	recs, err := consume.Poll(ctx, c.c, max, fromConsume)
 	return recs, c.wrap(err)
@@ -261,6 +262,7 @@ func (c *Consumer) SeekTime(ctx context.Context, t time.Time) error {
 }
 
 // Pause stops the delivery of partitions until Resume is called, or until they are revoked.
+// Paused partitions do not use the fetch buffer of the others.
 func (c *Consumer) Pause(ps ...TopicPartition) error { return c.wrap(c.c.Pause(consume.Places(ps)...)) }
 
 // Resume ends a pause.
@@ -279,7 +281,7 @@ func (c *Consumer) Assigned() []TopicPartition { return consume.Named[TopicParti
 // s are over, and the group would keep its partitions until SessionTimeout. Leave the loop
 // first.
 func (c *Consumer) Close() error {
-	disown(c.client, c.client.consumers, c)
+	defer disown(c.client, c.client.consumers, c) // until then a Shutdown must wait for it
 	return c.wrap(c.close(context.Background()))
 }
 

@@ -123,8 +123,9 @@ type Config struct {
 	MaxWait time.Duration
 
 	// FetchBytes bounds one answer of a broker, BufferBytes what has been fetched and
-	// not yet handed out. A larger batch comes alone. Compressed batches count as
-	// they travel: of each partition the one that is being handed out is inflated.
+	// not yet handed out. A larger batch comes alone. Batches stay compressed until their turn.
+	// BufferBytes also bounds the decompressed batches and decoded headers of one Poll, which may
+	// exceed it by one batch. Paused partitions have a separate limit of four times BufferBytes.
 	//
 	// Zero means 1 MiB, and 8 MiB.
 	FetchBytes, BufferBytes int
@@ -147,6 +148,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	c.Topics, c.Partitions = slices.Clone(c.Topics), slices.Clone(c.Partitions)
 	if c.CommitInterval == 0 {
 		c.CommitInterval = time.Second
 	}
@@ -220,6 +222,10 @@ func (c Config) validate() error {
 
 // checkNames finds those that nothing can have: what they name would be waited for.
 func (c Config) checkNames() (errs []error) {
+	const maxTopics = 1 << 16 // a coordinator decodes no more
+	if c.Group != "" && len(c.Topics) > maxTopics {
+		errs = append(errs, fmt.Errorf("Topics has %d names; the limit for a group is %d", len(c.Topics), maxTopics))
+	}
 	for _, name := range c.Topics {
 		errs = append(errs, partition.CheckName(name))
 	}

@@ -52,6 +52,7 @@ type Consumer struct {
 	fault    error         // for the next call that asks for records
 	parts    []*part       // all that is read, in the order in which it came
 	full     queue         // parts with records; the first has the turn
+	inflated []*part       // parts whose reader may hold a decompressed batch
 	fetching fetching
 	locating bool
 	patience struct{ commit, offsets, leader, external patience } // by kind of call
@@ -214,9 +215,9 @@ func (c *Consumer) pause(places []Place, paused bool) error {
 			return &Error{place, ErrNotAssigned}
 		}
 		p.paused = paused
+		signal(c.kick) // also if a later place is not assigned
+		signal(c.wake)
 	}
-	signal(c.kick)
-	signal(c.wake)
 	return nil
 }
 

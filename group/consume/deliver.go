@@ -159,7 +159,7 @@ func (c *Consumer) giveBack() {
 // jump makes off the next offset of p to hand out, and has it read from there. The caller holds
 // mu.
 func (c *Consumer) jump(p *part, off log.Offset) {
-	c.fetching.ahead -= p.bytes
+	c.charge(p, -p.bytes)
 	p.jump(off)
 	c.fetching.due.push(p)
 	signal(c.more)
@@ -183,7 +183,7 @@ func (c *Consumer) dropFirst(p *part) {
 	c.count(p, len(p.buffer[0]))
 	before, ahead := p.bytes, c.fetching.ahead
 	p.drop()
-	c.fetching.ahead += p.bytes - before
+	c.charge(p, p.bytes-before)
 	if c.full.first() == p {
 		c.full.pop()
 	}
@@ -210,7 +210,9 @@ func (c *Consumer) corrupt(got turn, err error) {
 	}
 }
 
-// collect hands out up to most records that are here now, each as form returns it.
+// collect hands out up to most records that are here now, each as form returns it. The records keep
+// their decompressed batches and decoded headers alive, so it begins no further batch once those
+// reach BufferBytes, and stops within a batch if the headers alone do.
 func collect[R any](c *Consumer, got turn, most int, form func(*Record) R) ([]R, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -220,19 +222,27 @@ func collect[R any](c *Consumer, got turn, most int, form func(*Record) R) ([]R,
 		return nil, nil
 	}
 	most = max(most, 1)
-	for p := got.part; p != nil && len(recs) < most; p = c.ready(now) {
+	inflated, headers := 0, 0
+	for p := got.part; p != nil && len(recs) < most && inflated+headers < c.cfg.BufferBytes; p = c.ready(now) {
 		if p.reader == nil {
-			reader := p.buffer[0].Reader()
-			p.reader = &reader
+			c.openReader(p)
 		}
+		inflated += p.inflated
 		rec, reader := p.record(p.buffer[0].Epoch()), p.reader
 		recs = slices.Grow(recs, min(reader.Left(), len(p.buffer[0]), most-len(recs))) // a damaged batch may claim any number
+		counted := reader.Allocated()
 		for len(recs) < most && reader.Next(&rec.Record) {
-			if rec.Offset >= p.next {
-				recs = append(recs, form(&rec))
-				c.give(p, rec.Offset, rec.Epoch)
+			if rec.Offset < p.next {
+				counted = reader.Allocated()
+				continue
+			}
+			recs = append(recs, form(&rec))
+			c.give(p, rec.Offset, rec.Epoch)
+			if rec.Headers != nil && headers+reader.Allocated()-counted >= c.cfg.BufferBytes {
+				break
 			}
 		}
+		headers += reader.Allocated() - counted
 		if err := reader.Err(); err != nil {
 			fault := &Error{p.place, err}
 			c.jump(p, p.next)

@@ -35,7 +35,7 @@ type fetching struct {
 	lookAt   time.Time                        // when to look again if a parked request holds up a new one
 	retryAt  time.Time                        // when the first part that had a fault is read again; zero: there is none
 	due      queue                            // parts that may need a new request
-	ahead    int                              // bytes in all buffers
+	ahead    int                              // bytes in the buffers of parts that are not paused
 	few      int                              // fewer partitions than this are read without a session
 }
 
@@ -63,11 +63,11 @@ type flight struct {
 // goroutines at once.
 func (c *Consumer) dispatch() {
 	c.mu.Lock()
-	c.fetching.ahead, c.fetching.retryAt = 0, time.Time{}
+	c.recount()
+	c.fetching.retryAt = time.Time{}
 	located := false
 	for _, p := range c.parts {
 		located = located || p.located
-		c.fetching.ahead += p.bytes
 		c.fetching.due.push(p)
 		if len(p.buffer) > 0 && !p.withheld() && c.full.push(p) {
 			signal(c.wake)
@@ -335,7 +335,7 @@ func (c *Consumer) land(f *flight, resp partition.SessionResponse, data [][]byte
 			c.fetching.due.push(p)
 			continue
 		}
-		c.fetching.ahead += p.bytes - before
+		c.charge(p, p.bytes-before)
 		c.full.push(p)
 		filled = append(filled, p)
 	}

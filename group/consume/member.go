@@ -164,7 +164,7 @@ func (c *Consumer) lose() {
 		if !p.untold {
 			places = append(places, p.place)
 		}
-		p.gone = true
+		p.gone, p.reader = true, nil
 		p.generation++
 	}
 	c.parts, c.hands = nil, nil

@@ -25,13 +25,14 @@ type part struct {
 	untold   bool // the caller has not been told of it
 	gone     bool // it is read no more
 
-	located bool       // the two below are known
-	next    log.Offset // of the next record to hand out
-	fetch   log.Offset // where the next read begins: behind the buffer
-	buffer  []log.Batch
-	reader  *log.RecordReader // of buffer[0], for Poll; nil: none yet
-	bytes   int               // in buffer
-	handed  int64             // records that were handed out and not counted yet
+	located  bool       // the two below are known
+	next     log.Offset // of the next record to hand out
+	fetch    log.Offset // where the next read begins: behind the buffer
+	buffer   []log.Batch
+	reader   *log.RecordReader // of buffer[0], for Poll; nil: none yet
+	inflated int               // bytes that reader has decompressed
+	bytes    int               // in buffer
+	handed   int64             // records that were handed out and not counted yet
 
 	due  bool // it is in the queue of parts that may need a request
 	full bool // it is in the queue of parts with records

@@ -1,0 +1,99 @@
+package consume
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/stretchr/testify/require"
+)
+
+// fillPartitions gives each of n partitions one batch of ten equal records.
+func fillPartitions(f *fakeCluster, n int, value []byte, headers []log.Header) (places []Place) {
+	f.partitions = n
+	for i := range n {
+		var b log.Builder
+		for range 10 {
+			b.Append(0, nil, value, headers)
+		}
+		batch := b.Compress(f.codec)
+		batch.Place(0, 1)
+		f.log(at(i)).batches = []log.Batch{batch}
+		places = append(places, place(i))
+	}
+	return places
+}
+
+// heldBytes returns the size of the fetched and decompressed batches that c references.
+func heldBytes(c *Consumer) (n int) {
+	synctest.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.parts {
+		if n += p.bytes; p.reader != nil {
+			n += p.reader.Allocated()
+		}
+	}
+	return n
+}
+
+func TestPausedPartitionsNeitherStarveOthersNorGrowMemory(t *testing.T) {
+	const partitions, buffer = 40, 20 << 10
+	for _, codec := range []log.Compression{log.NoCompression, log.Snappy} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			f := newFake()
+			f.codec = codec
+			places := fillPartitions(f, partitions, make([]byte, 1000), nil)
+			c := start(t, Config{Partitions: places, BufferBytes: buffer, FetchBytes: 1}, f)
+			next := make([]log.Offset, partitions)
+			poll := func() Place {
+				recs, err := c.Poll(ctx, 1)
+				require.NoError(t, err)
+				p := recs[0].Partition
+				require.Equal(t, next[p], recs[0].Offset)
+				next[p]++
+				require.Less(t, heldBytes(c), (retainFactor+3)*buffer)
+				return place(int(p))
+			}
+			for range partitions {
+				require.NoError(t, c.Pause(poll()))
+			}
+			require.NoError(t, c.Resume(places...))
+			for range 9 * partitions {
+				poll()
+			}
+		})
+	}
+}
+
+func TestPollBoundsDecodedBytes(t *testing.T) {
+	for name, tc := range map[string]struct {
+		value   []byte
+		headers []log.Header
+		most    int
+	}{
+		"two batches fill the buffer":  {value: make([]byte, 4<<10), most: 20},
+		"a larger batch comes alone":   {value: make([]byte, 20<<10), most: 10},
+		"headers end a poll mid-batch": {headers: make([]log.Header, 1000), most: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				f.codec = log.Snappy
+				c := start(t, Config{Partitions: fillPartitions(f, 16, tc.value, tc.headers), BufferBytes: 64 << 10}, f)
+				most := 0
+				for total := 0; total < 160; {
+					recs, err := c.Poll(t.Context(), 1000)
+					require.NoError(t, err)
+					total, most = total+len(recs), max(most, len(recs))
+					synctest.Wait()
+				}
+				require.Equal(t, tc.most, most)
+			})
+		})
+	}
+}
