@@ -1,6 +1,7 @@
 package samsa
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -223,32 +224,39 @@ func (b *Broker) obstacle() string {
 }
 
 // Shutdown stops the broker without an interruption for others. The consumers of its own client
-// leave their groups, within 5 s, and the client opens no new ones. Other brokers take over its
-// partitions, and everything is flushed. If ctx ends first, Shutdown stops the broker as Close
-// does, and returns the error of ctx.
+// leave their groups, within 5 s. Its producers then refuse new records, and deliver those that they
+// have accepted. Other brokers take over its partitions, and everything is flushed. If ctx ends
+// first, Shutdown stops the broker as Close does, and returns the error of ctx. If records could
+// not be delivered, the error says how many.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	select {
 	case <-b.done:
 		return b.Close()
 	default:
 	}
+	dropped := b.client.sent.WatchDropped()
 	b.client.leaveGroups(ctx) // while this broker may still coordinate them
+	b.node.AwaitDisk(ctx, b.client.closeProducers(ctx), diskPatience)
 	err := b.node.HandOver(ctx)
-	if err != nil {
-		err = fmt.Errorf("samsa: shut down broker %d: %w", b.cfg.ID, err)
+	closeErr := b.close(ctx)
+	if lost := dropped(); lost != nil {
+		err = errors.Join(lost, cmp.Or(err, context.Cause(ctx)))
 	}
-	return errors.Join(err, b.close(ctx))
+	return errors.Join(cluster.Wrap(fmt.Sprintf("shut down broker %d", b.cfg.ID), err), closeErr)
 }
 
-// Close stops the broker. The consumers of its own client leave their groups, as in
-// [Client.Close], and everything is flushed. Other brokers take over its partitions afterwards:
+// Close stops the broker. Its own client leaves its groups and gives up undelivered records, as in
+// [Client.Close], and the logs are flushed. Other brokers take over its partitions afterwards:
 // use [Broker.Shutdown] to avoid the interruption. Close returns when everything that the
 // broker started has ended. A second call has no effect.
 //
 // If the disk leaves a call unanswered for 10 s, Close returns an error. The directory then
 // stays locked until the disk has answered or the process ends, because a write may still be
 // under way.
-func (b *Broker) Close() error { return b.close(context.Background()) }
+func (b *Broker) Close() error {
+	dropped := b.client.sent.WatchUnreported()
+	return errors.Join(b.close(context.Background()), cluster.Wrap(fmt.Sprintf("close broker %d", b.cfg.ID), dropped()))
+}
 
 // How long Close waits for an answer of the disk, and Shutdown once its time is over.
 const (
@@ -272,7 +280,7 @@ func (b *Broker) close(ctx context.Context) error {
 // stop ends all that the broker has started, however long the disk takes.
 func (b *Broker) stop() {
 	defer close(b.closed)
-	_ = b.client.Close() // what it gives up it has told its callers
+	_ = b.client.Close() // Close and Shutdown report the dropped records
 	b.cancel()
 	<-b.idle
 	<-b.done

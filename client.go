@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 
@@ -31,9 +30,8 @@ type Client struct {
 	sent      produce.Counts
 	read      consume.Counts
 
-	closing   sync.Once
-	closeErr  error
-	mu        sync.Mutex // guards all below
+	closing   chan struct{} // a lock for Close; waiting for a mutex would stop the clock of a synctest bubble
+	mu        sync.Mutex    // guards all below
 	closed    bool
 	leaving   bool // its consumers leave their groups, and it opens no others
 	producers map[*Producer]struct{}
@@ -41,7 +39,7 @@ type Client struct {
 }
 
 func newClient(r *cluster.Router) *Client {
-	return &Client{cluster: r, producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{})}
+	return &Client{cluster: r, closing: make(chan struct{}, 1), producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{})}
 }
 
 // Dial connects to a cluster without being a broker. The client survives the death of any
@@ -69,29 +67,43 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 // Close closes the client's consumers and producers, and the connections of a client from
 // [Dial]. The consumers commit what is finished and leave their groups, as in [Consumer.Close],
 // all at the same time and within 5 s. Records that producers have not delivered yet are given
-// up: call [Producer.Flush] before. A second call waits for the first.
+// up: call [Producer.Flush] before. The error counts those that have no callback to report it. A
+// second call waits for the first.
 func (c *Client) Close() error {
-	c.closing.Do(func() {
-		c.mu.Lock()
-		c.closed = true
-		c.mu.Unlock()
-		c.leaveGroups(context.Background()) // first, because loop bodies may still send
-		c.mu.Lock()
-		producers := slices.Collect(maps.Keys(c.producers))
-		clear(c.producers)
-		clear(c.consumers)
-		c.mu.Unlock()
-		var errs []error
-		for _, p := range producers {
-			errs = append(errs, p.abandon())
-		}
-		c.cluster.Close()
-		if c.release != nil {
-			c.release()
-		}
-		c.closeErr = errors.Join(errs...)
-	})
-	return c.closeErr
+	dropped := c.sent.WatchUnreported()
+	c.closing <- struct{}{}
+	defer func() { <-c.closing }()
+	c.leaveGroups(context.Background()) // first, because loop bodies may still send
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	<-c.closeProducers(ended)
+	c.mu.Lock()
+	clear(c.consumers)
+	c.mu.Unlock()
+	c.cluster.Close()
+	if c.release != nil {
+		c.release()
+		c.release = nil
+	}
+	return cluster.Wrap("close client", dropped())
+}
+
+// closeProducers closes all producers, which deliver their records while ctx lasts, and refuses new
+// ones. The channel is closed when every record has its result.
+func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
+	var closing sync.WaitGroup
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	for p := range c.producers {
+		closing.Go(func() {
+			_ = p.p.Close(ctx) // c.sent counts the records that it drops
+			disown(c, c.producers, p)
+		})
+	}
+	done := make(chan struct{})
+	go func() { closing.Wait(); close(done) }()
+	return done
 }
 
 // leaveGroups closes all consumers, at the same time. From now on the client refuses new ones:

@@ -41,8 +41,8 @@ type ProducerConfig struct {
 	BufferBytes int
 
 	// DeliveryTimeout is how long the producer tries to deliver a record. It counts from the
-	// moment when the record has room in the buffer. The first record for a topic may wait as
-	// long again until the topic exists.
+	// moment when the record has room in the buffer. A send may wait as long again for a missing
+	// topic. SendAsync and SendAll wait only once, and then fail at once until the topic exists.
 	//
 	// Zero means 30 s.
 	DeliveryTimeout time.Duration
@@ -117,16 +117,27 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 	return rec, nil
 }
 
-// SendAsync sends one record and calls done with the result. It blocks only while the buffer is
-// full. The caller may reuse the memory of rec afterwards.
+// SendAsync sends one record and calls done with the result. It blocks while the buffer is full,
+// and once for a missing topic (see DeliveryTimeout). The caller may reuse the memory of rec
+// afterwards.
 //
+// If ctx ends before the record is acknowledged, the record is cancelled, even after SendAsync has
+// returned. The context of an HTTP request ends when its handler returns, so detach it:
+//
+//	producer.SendAsync(context.WithoutCancel(r.Context()), rec, nil)
+//
+// If done is nil, a failure is logged. [Client.Stats] counts all failures. Otherwise
 // done is called exactly once, and in order for each partition, even if the record is refused
-// at once. It may be nil. It receives the topic, place and time of the record, but not its key,
+// at once. It receives the topic, place and time of the record, but not its key,
 // value and headers. done must not block. It may call SendAsync, but not Send, SendAll, Flush
 // or Close, which would wait for done itself.
 func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, error)) {
 	in := rec.toProduce()
-	p.p.Send(ctx, &in, receiver(done))
+	var to produce.Receiver
+	if done != nil {
+		to = receiver(done)
+	}
+	p.p.Send(ctx, &in, to)
 }
 
 // A receiver calls the done function of SendAsync.
@@ -135,7 +146,6 @@ type receiver func(Record, error)
 // Receive implements [produce.Receiver].
 func (done receiver) Receive(p produce.Placed, err error) {
 	switch {
-	case done == nil:
 	case err != nil:
 		done(Record{}, wrapSent(err))
 	default:
@@ -237,18 +247,8 @@ func (p *Producer) Flush(ctx context.Context) error { return cluster.Wrap("flush
 // Close refuses new records, and waits until every record has its result. That takes at most
 // DeliveryTimeout. A second call has no effect.
 func (p *Producer) Close() error {
-	disown(p.client, p.client.producers, p)
+	defer disown(p.client, p.client.producers, p) // until then a Shutdown must wait for it
 	return wrapSent(p.p.Close(context.Background()))
-}
-
-// abandon gives up what is still on its way: its client is going.
-func (p *Producer) abandon() error {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	if err := p.p.Close(ended); !errors.Is(err, context.Canceled) {
-		return wrapSent(err)
-	}
-	return nil
 }
 
 func wrapSent(err error) error {

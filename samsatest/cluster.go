@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -92,6 +93,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads it again
 	c := &Cluster{cfg: cfg, network: transport.NewNetwork()}
 	c.mistake = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }
 	c.carrier = c.network
@@ -187,11 +189,12 @@ func (c *Cluster) open(ctx context.Context, h *host) error {
 		return err
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.closed {
+		c.mu.Unlock()
 		return errors.Join(errClosed, b.Close())
 	}
 	h.broker = b
+	c.mu.Unlock()
 	return nil
 }
 
@@ -211,11 +214,12 @@ func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 		return nil, err
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.closed {
+		c.mu.Unlock()
 		return nil, errors.Join(errClosed, client.Close())
 	}
 	c.dialed = append(c.dialed, client)
+	c.mu.Unlock()
 	return client, nil
 }
 
@@ -265,10 +269,10 @@ func (c *Cluster) Close() error {
 	if closed {
 		return nil
 	}
-	errs := make([]error, len(dialed))
+	var errs []error
 	var clients sync.WaitGroup // consumers leave their groups while all brokers still serve
-	for i, client := range dialed {
-		clients.Go(func() { errs[i] = client.Close() })
+	for _, client := range dialed {
+		clients.Go(func() { _ = client.Close() }) // a test may end with records in flight
 	}
 	for _, h := range c.hosts {
 		if broker := c.Broker(h.id); broker != nil {

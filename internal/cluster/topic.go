@@ -35,10 +35,14 @@ func (r *Router) Refresh() {
 }
 
 // Find returns a topic. If the view does not have it, Find asks the controller, because the
-// view may be old. The error of a topic that does not exist matches UnknownTopic.
+// view may be old. The error of a topic that does not exist matches UnknownTopic. An invalid
+// name fails at once, and its error also matches InvalidTopic.
 func (r *Router) Find(ctx context.Context, name string) (partition.Topic, error) {
 	if t, ok := r.View.Topic(name); ok {
 		return t, nil
+	}
+	if err := partition.CheckName(name); err != nil {
+		return partition.Topic{}, fmt.Errorf("%w: %w", partition.UnknownTopic, err)
 	}
 	if err := r.Sync(ctx); err != nil {
 		return partition.Topic{}, fmt.Errorf("topic %q: %w", name, err)
@@ -100,10 +104,29 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 		if waited != nil {
 			return produce.Topic{}, fmt.Errorf("%w: %w", err, waited)
 		}
-		r.setMissing(name, false)
 	} else if err != nil {
 		return produce.Topic{}, err
 	}
+	r.setMissing(name, false)
+	return forProducer(t)
+}
+
+// CachedTopic is [Router.Topic] from the view alone. Producers use it to refresh their topics.
+func (r *Router) CachedTopic(name string) (produce.Topic, error) {
+	t, ok := r.View.Topic(name)
+	if !ok {
+		return produce.Topic{}, partition.UnknownTopic
+	}
+	return forProducer(t)
+}
+
+// MetadataChanged returns a channel that is closed at the next change of the view.
+func (r *Router) MetadataChanged() <-chan struct{} {
+	_, changed := r.View.Changed()
+	return changed
+}
+
+func forProducer(t partition.Topic) (produce.Topic, error) {
 	return produce.Topic{
 		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: t.Config.MaxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
 	}, t.Config.KeyHash.Check()
@@ -133,12 +156,18 @@ func (r *Router) warnMissing(name string) {
 	}
 }
 
+// maxMissing bounds the number of missing topics that a router remembers.
+const maxMissing = 1024
+
 // setMissing notes whether a topic exists, and reports whether that is news.
 func (r *Router) setMissing(name string, missing bool) (news bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	news = r.missing[name] != missing
 	if missing {
+		if news && len(r.missing) >= maxMissing {
+			clear(r.missing) // at worst a warning is repeated
+		}
 		r.missing[name] = true
 	} else {
 		delete(r.missing, name)

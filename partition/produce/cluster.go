@@ -10,7 +10,7 @@ import (
 // A Cluster is what a producer needs from above. Its calls may overlap.
 type Cluster interface {
 	// Topic returns what is known of a topic, and waits for metadata that has it
-	// until ctx ends. The producer keeps the answer until a leader denies the topic.
+	// until ctx ends. To refresh its answers, the producer calls it with a ctx that has ended.
 	Topic(ctx context.Context, name string) (Topic, error)
 
 	// Produce makes one attempt to append batch at the present leader of req.ID. It waits until

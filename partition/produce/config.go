@@ -79,7 +79,7 @@ type Config struct {
 	// Nil means that the producer has its own.
 	Counts *Counts
 
-	// Logger hears of batches that time out, once a minute at most.
+	// Logger receives batches that time out, and failed sends without a Receiver. Both are rate-limited.
 	//
 	// Nil is silent.
 	Logger *slog.Logger

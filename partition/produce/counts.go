@@ -27,6 +27,8 @@ type TopicStats struct {
 type Counts struct {
 	topics Table[string, topicCounts]
 	took   Timing
+
+	dropped, unreported dropCount
 }
 
 type topicCounts struct{ records, bytes, failed, unknown atomic.Int64 }
@@ -70,7 +72,8 @@ func (p *Producer) Buffered() int {
 func (q *queue) count(now time.Time, b *batch, out outcome) time.Duration {
 	age := now.Sub(b.deadline) + q.producer.cfg.DeliveryTimeout
 	n, sent := q.topic.counts, b.count()
-	if b.lost > 0 {
+	if b.lost > 0 || out.err != nil {
+		q.producer.cfg.Counts.countDropped(b, out)
 		n.failed.Add(int64(b.lost))
 	}
 	if sent == 0 {

@@ -41,9 +41,9 @@ type Error struct {
 
 func (e *Error) Error() string {
 	if e.Unknown {
-		return fmt.Sprintf("send to %s/%d: %v: %v", e.Topic, e.Partition, ErrOutcomeUnknown, e.Err)
+		return fmt.Sprintf("send to %.300s/%d: %v: %v", e.Topic, e.Partition, ErrOutcomeUnknown, e.Err)
 	}
-	return fmt.Sprintf("send to %s/%d: %v", e.Topic, e.Partition, e.Err)
+	return fmt.Sprintf("send to %.300s/%d: %v", e.Topic, e.Partition, e.Err)
 }
 
 // Is makes errors.Is(err, ErrOutcomeUnknown) true where the outcome is unknown.

@@ -44,7 +44,8 @@ func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n i
 // row returns the queue to which the first records go, their number, and the bytes that they take
 // from the buffer. The number is 0 if the first record must wait for its topic or is refused.
 func (p *Producer) row(ctx context.Context, recs []Record) (q *queue, n, total int) {
-	if ctx.Err() != nil || p.topics.Load().find(recs[0].Topic) == nil {
+	t := p.current().find(recs[0].Topic)
+	if ctx.Err() != nil || t == nil {
 		return nil, 0, 0
 	}
 	most, now := min(rowBytes, p.cfg.BufferBytes/4), p.clock.stamp(Now)
@@ -58,7 +59,7 @@ func (p *Producer) row(ctx context.Context, recs []Record) (q *queue, n, total i
 		}
 		to := q
 		if i == 0 || p.cfg.Partitioner != partition.Manual {
-			to, _ = p.route(ctx, rec)
+			to, _ = p.pick(t, *t.queues.Load(), rec)
 		} else if rec.Partition != recs[0].Partition {
 			break
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -28,8 +29,12 @@ type Producer struct {
 	warned  atomic.Int64              // when the last time-out was logged, in Unix nanoseconds
 	topics  atomic.Pointer[directory] // replaced under mu
 
-	mu   sync.Mutex // guards changes of topics, and byID
-	byID map[partition.UUID]*topic
+	metadata metadataCache
+	failures failureLog
+
+	mu      sync.Mutex // guards changes of topics, and all below; taken before the mu of a queue
+	missing map[string]missingTopic
+	byID    map[partition.UUID]*topic
 }
 
 // New returns a producer, or says all that is wrong with cfg.
@@ -41,13 +46,16 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 	p := &Producer{cfg: cfg, cluster: cluster, buffer: newBudget(cfg.BufferBytes), byID: make(map[partition.UUID]*topic)}
 	p.clock.began = time.Now()
 	p.ctx, p.giveUp = context.WithCancel(context.Background())
-	p.topics.Store(new(directory))
+	p.metadata, p.missing, p.failures.logger = cacheOf(cluster), make(map[string]missingTopic), cfg.Logger
+	p.topics.Store(&directory{stale: p.metadata.MetadataChanged()})
 	return p, nil
 }
 
 // Send gathers a record for sending and tells done exactly once: in order within
-// a partition, perhaps before Send returns. It blocks while the topic is not
-// known and while the buffer is full.
+// a partition, perhaps before Send returns. If done is nil, a failure is logged.
+//
+// Send blocks while the buffer is full. It also waits for a missing topic, for one DeliveryTimeout
+// over all calls. After that, records for the topic fail at once until it exists.
 //
 // When ctx ends before the record's batch has left, the record is not sent, and
 // done is told the error of ctx. When it ends later, the batch is given up once
@@ -57,8 +65,11 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 //
 // Send writes the time to rec where it says [Now].
 func (p *Producer) Send(ctx context.Context, rec *Record, done Receiver) {
+	if done == nil {
+		done = &p.failures
+	}
 	rec.Timestamp = p.clock.stamp(rec.Timestamp)
-	q, err := p.route(ctx, rec)
+	q, err := p.route(ctx, rec, waitPerTopic)
 	if err != nil {
 		p.astray(*rec)
 		done.Receive(Placed{Partition: rec.Partition}, err)
@@ -107,7 +118,7 @@ type answer struct {
 // time to rec where it says [Now].
 func (p *Producer) SendSync(ctx context.Context, rec *Record) (Placed, error) {
 	rec.Timestamp = p.clock.stamp(rec.Timestamp)
-	q, err := p.route(ctx, rec)
+	q, err := p.route(ctx, rec, waitPerCall)
 	if err != nil {
 		p.astray(*rec)
 		return Placed{Partition: rec.Partition}, err
@@ -179,12 +190,10 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.senders.Wait()
 	p.ended.Do(func() { // several may close it at once
 		for _, q := range p.queues() {
-			q.waits.close()
-			for _, s := range q.sides {
-				s.waits.close()
-			}
+			q.closeWaits()
 		}
 	})
+	p.failures.flush()
 	return err
 }
 
@@ -211,6 +220,9 @@ func (p *Producer) check(q *queue, rec *Record, n int) error {
 	}
 	if limit := p.cfg.BufferBytes; n > limit {
 		return fmt.Errorf("%w: %d bytes; the producer's BufferBytes leaves room for %d", ErrTooLarge, n, limit)
+	}
+	if n := len(rec.Headers); n > log.MaxHeaders {
+		return fmt.Errorf("%w: %d headers; the limit is %d", ErrTooLarge, n, log.MaxHeaders)
 	}
 	// Its leader would refuse it, and all that is in one batch with it.
 	if q.topic.keyed.Load() && rec.Key == nil {

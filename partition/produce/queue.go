@@ -20,18 +20,19 @@ type queue struct {
 	topic    *topic
 	id       partition.ID
 
-	mu     sync.Mutex // guards all below; never held while anything waits
-	active bool       // a goroutine has the role of the sender
-	hurry  bool       // a caller waits for all that is here: no lingering
-	opened uint64     // the number of the newest batch
-	left   uint64     // the number of the newest batch that has left
-	open   *batch     // takes records; nil: none
-	full   []*batch   // take no more, the oldest first
-	wake   chan struct{}
-	room   room      // that the next batch has from the start
-	pace   pace.Pace // of the batches, on the link to the leader
-	quick  bool      // the link may carry several batches at a time
-	wrote  time.Time // when the last batch was written
+	mu      sync.Mutex // guards all below; never held while anything waits
+	active  bool       // a goroutine has the role of the sender
+	retired bool       // the topic was deleted, and the producer has forgotten this queue
+	hurry   bool       // a caller waits for all that is here: no lingering
+	opened  uint64     // the number of the newest batch
+	left    uint64     // the number of the newest batch that has left
+	open    *batch     // takes records; nil: none
+	full    []*batch   // take no more, the oldest first
+	wake    chan struct{}
+	room    room      // that the next batch has from the start
+	pace    pace.Pace // of the batches, on the link to the leader
+	quick   bool      // the link may carry several batches at a time
+	wrote   time.Time // when the last batch was written
 
 	flights  []*batch // on their way, the oldest first: that is with the sender
 	window   window.Window
@@ -83,6 +84,9 @@ func (q *queue) largest() int { return min(q.pace.Bytes(), int(q.topic.maxBatch.
 func (q *queue) makeRoom(size int, at *place) error {
 	if q.producer.closed.Load() {
 		return ErrClosed
+	}
+	if q.retired {
+		return partition.TopicDeleted
 	}
 	if q.open != nil && q.open.builder.Count() > 0 && (q.open.builder.Size()+size > q.largest() || q.aged()) {
 		at.filled, at.mark = q.open, q.expected
@@ -291,6 +295,14 @@ func (q *queue) flush() <-chan struct{} {
 		last.finished = make(chan struct{})
 	}
 	return last.finished
+}
+
+// closeWaits releases the contexts that q keeps between attempts. q must have no sender.
+func (q *queue) closeWaits() {
+	q.waits.close()
+	for _, s := range q.sides {
+		s.waits.close()
+	}
 }
 
 // size returns what a record adds to a batch, at most.

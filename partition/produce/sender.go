@@ -50,7 +50,6 @@ func (q *queue) deliver(b *batch) outcome {
 	prompt := q.prompt(q.count(now, b, out))
 	q.producer.buffer.give(b.bytes, out.err == nil && prompt) // before the callbacks, which may send again
 	q.producer.buffer.tell(b.bytes, func() { b.tell(q.topic.name, q.id, out) })
-	q.producer.grow(now, q.topic)
 	q.landed(b, out.err == nil)
 	q.producer.recycle(b, b.trial.unclean)
 	return out

@@ -66,19 +66,25 @@ func (p *Producer) oneQueue(ctx context.Context, recs []Record) (*queue, error) 
 	if len(recs) == 0 {
 		return nil, errors.New("no records")
 	}
-	var q *queue
-	first := -1 // the record that has decided
 	for i := range recs {
 		if recs[i].Topic != recs[0].Topic {
-			return nil, fmt.Errorf("records for the topics %s and %s cannot be sent together", recs[0].Topic, recs[i].Topic)
+			return nil, fmt.Errorf("records for the topics %.300s and %.300s cannot be sent together", recs[0].Topic, recs[i].Topic)
 		}
-		to, err := p.route(ctx, &recs[i])
+	}
+	q, err := p.route(ctx, &recs[0], waitPerCall)
+	if err != nil {
+		return nil, err
+	}
+	queues := *q.topic.queues.Load() // once, because partitions may be added meanwhile
+	first := -1                      // the record that has decided
+	for i := range recs {
+		to, err := p.pick(q.topic, queues, &recs[i])
 		if err != nil {
 			return nil, err
 		}
 		decided := p.cfg.Partitioner == partition.Manual
 		if !decided {
-			_, decided = p.cfg.Partitioner.Partition(recs[i].Key, len(*to.topic.queues.Load()))
+			_, decided = p.cfg.Partitioner.Partition(recs[i].Key, len(queues))
 		}
 		switch {
 		case decided && first >= 0 && to != q:
@@ -86,8 +92,6 @@ func (p *Producer) oneQueue(ctx context.Context, recs []Record) (*queue, error) 
 				"record %d goes to this partition, and record %d to partition %d: give them the same key to send them together", i, first, q.id.Partition)}
 		case decided && first < 0:
 			q, first = to, i
-		case q == nil:
-			q = to
 		}
 	}
 	return q, nil

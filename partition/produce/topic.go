@@ -3,12 +3,10 @@ package produce
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -26,7 +24,6 @@ type topic struct {
 	keyed    atomic.Bool              // records without a key are refused
 	queues   atomic.Pointer[[]*queue] // by partition; replaced when there are more
 	sticky   atomic.Int32             // the partition for records without a key
-	asked    atomic.Int64             // when the cluster was last asked for it, in Unix nanoseconds
 }
 
 // A directory finds topics by their names. It never changes.
@@ -34,6 +31,8 @@ type directory struct {
 	all  map[string]*topic
 	name string // of the newest one: most producers have no other, and to compare is quicker than to search
 	one  *topic // nil: there is none
+
+	stale <-chan struct{} // closed when the topics must be refreshed before the next record is routed
 }
 
 func (d *directory) find(name string) *topic {
@@ -52,11 +51,8 @@ func (d *directory) with(name string, t *topic) *directory {
 	if all[name] = t; t == nil {
 		delete(all, name)
 	}
-	return &directory{all, name, t}
+	return &directory{all, name, t, d.stale}
 }
-
-// askAgain is how often a producer looks whether a topic that it sends to has changed.
-const askAgain = time.Second
 
 // moveOn makes another partition that of the records without a key, if it was
 // this one: its batch has left or is full.
@@ -69,25 +65,24 @@ func (t *topic) moveOn(from partition.PartitionID) {
 func (t *topic) largest() int { return int(t.maxBatch.Load()) - log.BatchOverhead }
 
 // route returns the queue that a record goes to.
-func (p *Producer) route(ctx context.Context, rec *Record) (*queue, error) {
-	t := p.topics.Load().find(rec.Topic)
-	if t == nil {
+func (p *Producer) route(ctx context.Context, rec *Record, wait topicWait) (*queue, error) {
+	t := p.current().find(rec.Topic)
+	if t == nil || p.cfg.Partitioner == partition.Manual && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
-		if t, err = p.lookUp(ctx, rec.Topic); err != nil {
+		if t, err = p.lookUp(ctx, rec.Topic, wait); err != nil {
 			return nil, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
 		}
 	}
-	part, queues := rec.Partition, *t.queues.Load()
-	if p.cfg.Partitioner == partition.Manual && int(part) >= len(queues) {
-		if _, err := p.lookUp(ctx, rec.Topic); err != nil {
-			return nil, &Error{Topic: rec.Topic, Partition: part, Err: err}
-		}
-		queues = *t.queues.Load()
-	}
+	return p.pick(t, *t.queues.Load(), rec)
+}
+
+// pick chooses a record's queue among those of t.
+func (p *Producer) pick(t *topic, queues []*queue, rec *Record) (*queue, error) {
+	part := rec.Partition
 	if p.cfg.Partitioner != partition.Manual {
 		chosen, ok := p.choose(t, rec.Key, len(queues))
 		if !ok {
-			chosen = partition.PartitionID(t.sticky.Load())
+			chosen = partition.PartitionID(min(int(t.sticky.Load()), len(queues)-1)) // t may have grown since
 		}
 		part = chosen
 	}
@@ -106,53 +101,10 @@ func (p *Producer) choose(t *topic, key []byte, partitions int) (partition.Parti
 	return p.cfg.Partitioner.Partition(key, partitions)
 }
 
-// lookUp asks the cluster for a topic, for as long as a record may take to be
-// delivered.
-func (p *Producer) lookUp(ctx context.Context, name string) (*topic, error) {
-	if p.closed.Load() {
-		return nil, ErrClosed
-	}
-	asking, cancel := context.WithTimeoutCause(ctx, p.cfg.DeliveryTimeout, ErrTimeout)
-	defer cancel()
-	defer context.AfterFunc(p.ctx, cancel)()
-	found, err := p.cluster.Topic(asking, name)
-	why := ctx.Err()
-	switch {
-	case err == nil:
-		return p.remember(name, found)
-	case why == nil && p.ctx.Err() != nil:
-		return nil, ErrClosed
-	case why == nil && asking.Err() != nil:
-		why = ErrTimeout
-	}
-	if why == nil || errors.Is(err, why) {
-		return nil, err
-	}
-	return nil, fmt.Errorf("%w: %w", why, err) // err says what was waited for
-}
-
-// grow looks whether a topic has got more partitions or another MaxBatchBytes, if it has not just been asked
-// about. It waits for nothing.
-func (p *Producer) grow(now time.Time, t *topic) {
-	asked := t.asked.Load()
-	if at := now.UnixNano(); at-asked >= int64(askAgain) && t.asked.CompareAndSwap(asked, at) {
-		p.refresh(t)
-	}
-}
-
-// refresh takes over what is known of a topic now.
-func (p *Producer) refresh(t *topic) {
-	ctx, cancel := context.WithCancel(p.ctx)
-	cancel()
-	if found, err := p.cluster.Topic(ctx, t.name); err == nil && found.ID == t.id {
-		_, _ = p.remember(t.name, found)
-	}
-}
-
 // remember keeps what is known of a topic. A topic that is known by its id keeps
 // its queues, and gets more if it has more partitions now: two for one partition would
-// know no order.
-func (p *Producer) remember(name string, found Topic) (*topic, error) {
+// know no order. stale is the channel that the directory had before found was read.
+func (p *Producer) remember(name string, found Topic, stale <-chan struct{}) (*topic, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed.Load() {
@@ -166,11 +118,23 @@ func (p *Producer) remember(name string, found Topic) (*topic, error) {
 		t = p.newTopic(name, found)
 		p.byID[found.ID] = t
 	}
+	t.update(p, found)
+	delete(p.missing, name)
+	next := p.topics.Load().with(name, t)
+	select {
+	case <-stale:
+		next.stale = stale // found may be outdated, and a refresh since then has not covered t
+	default:
+	}
+	p.topics.Store(next)
+	return t, nil
+}
+
+// update applies newer metadata to t. The caller holds the producer's mu.
+func (t *topic) update(p *Producer, found Topic) {
 	t.keyed.Store(found.Keyed)
 	t.maxBatch.Store(int64(cmp.Or(found.MaxBatchBytes, 1<<20)))
 	t.extend(p, found.Partitions)
-	p.topics.Store(p.topics.Load().with(name, t))
-	return t, nil
 }
 
 func (p *Producer) newTopic(name string, found Topic) *topic {
@@ -182,7 +146,6 @@ func (p *Producer) newTopic(name string, found Topic) *topic {
 
 // extend makes the queues that are lacking; the caller holds the producer's mu.
 func (t *topic) extend(p *Producer, partitions int) {
-	t.asked.Store(time.Now().UnixNano())
 	have := *t.queues.Load()
 	if partitions <= len(have) {
 		return

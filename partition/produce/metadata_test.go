@@ -1,0 +1,81 @@
+package produce
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/stretchr/testify/require"
+)
+
+// A deletingCluster is a fakeCluster whose topics can be deleted.
+type deletingCluster struct {
+	*fakeCluster
+	deleted sync.Map
+}
+
+func (c *deletingCluster) Topic(ctx context.Context, name string) (Topic, error) {
+	if _, ok := c.deleted.Load(name); ok {
+		return Topic{}, partition.UnknownTopic
+	}
+	return c.fakeCluster.Topic(ctx, name)
+}
+
+func TestProducerForgetsDeletedTopicAfterItsLastBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &deletingCluster{fakeCluster: newFake()}
+		c.delay = 5 * time.Second
+		p, err := New(Config{}, c)
+		require.NoError(t, err)
+		defer p.Close(t.Context())
+		var l teller
+		p.Send(t.Context(), value("a"), l.done("a"))
+		q := p.queues()[0]
+		c.deleted.Store("t", true)
+		time.Sleep(2 * time.Second)
+		require.Nil(t, p.current().find("t"))
+		require.NoError(t, p.Flush(t.Context()))
+		require.Len(t, l.all(), 1, "Flush waits for the batch in flight")
+
+		synctest.Wait()
+		p.current()
+		require.Empty(t, p.queues())
+		require.Nil(t, q.waits.wait)
+		require.ErrorIs(t, q.add(t.Context(), value("b"), 1, l.done("b"), false, new(place)), partition.TopicDeleted,
+			"a record that was routed earlier, and has waited for the buffer")
+	})
+}
+
+func TestShortWaitsForMissingTopicAddUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.unknown = true
+		p := start(t, Config{}, f)
+		var l teller
+		began := time.Now()
+		for range 20 {
+			ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
+			p.Send(ctx, value("a"), l.done("a"))
+			cancel()
+		}
+		require.Equal(t, 30*time.Second, time.Since(began))
+		require.ErrorIs(t, l.all()[19].err, ErrTimeout)
+	})
+}
+
+func TestMissingTopicsTakeBoundedMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.unknown = true
+		p := start(t, Config{DeliveryTimeout: time.Millisecond}, f)
+		for i := range 2 * maxMissing {
+			p.Send(t.Context(), &Record{Topic: fmt.Sprint(i)}, nil)
+		}
+		require.Len(t, p.missing, maxMissing)
+		require.Len(t, p.failures.topics, apart+1)
+	})
+}
