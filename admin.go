@@ -13,11 +13,11 @@ import (
 // DeleteTopic deletes a topic with all its records. If the topic does not exist, the error
 // matches [ErrUnknownTopic].
 //
-// A topic that is created later with the same name is another topic. Records that a producer
-// sends to the old topic after its end are refused with an error that matches
-// [ErrUnknownTopic]. The producer's next record goes to the new topic.
+// A topic that is created later with the same name is another topic. Records that were
+// buffered for the old topic fail with [ErrUnknownTopic]. So does one more record of a producer
+// that wrote to it within the last 10 s. All later records go to the new topic.
 func (c *Client) DeleteTopic(ctx context.Context, name string) error {
-	what := fmt.Sprintf("delete topic %q", name)
+	what := fmt.Sprintf("delete topic %.300q", name)
 	found, err := c.cluster.Known(ctx, what, name)
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 // the error then matches [ErrInvalidTopic]. Like [Client.CreateTopic], AddPartitions waits for
 // brokers that can keep the replicas.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int) error {
-	what := fmt.Sprintf("add partitions to topic %q", topic)
+	what := fmt.Sprintf("add partitions to topic %.300q", topic)
 	found, err := c.cluster.Known(ctx, what, topic)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 // what to do instead. MinISR cannot exceed the number of replicas that are in sync now: the
 // error matches [ErrNotEnoughReplicas].
 func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
-	what := fmt.Sprintf("alter topic %q", cfg.Name)
+	what := fmt.Sprintf("alter topic %.300q", cfg.Name)
 	found, err := c.cluster.Known(ctx, what, cfg.Name)
 	if err != nil {
 		return err
@@ -82,7 +82,10 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 // [ErrInvalidReplicas].
 func (c *Client) Reassign(ctx context.Context, topic string, p PartitionID, replicas []BrokerID) error {
 	if len(replicas) == 0 {
-		return fmt.Errorf("samsa: reassign %s/%d: %w: no broker is named", topic, p, ErrInvalidReplicas)
+		return fmt.Errorf("samsa: reassign %.300s/%d: %w: no broker is named", topic, p, ErrInvalidReplicas)
+	}
+	if len(replicas) > 1<<12 { // the controller could not decode the request
+		return fmt.Errorf("samsa: reassign %.300s/%d: %w: %d brokers are named", topic, p, ErrInvalidReplicas, len(replicas))
 	}
 	return c.reassign(ctx, topic, p, replicas)
 }

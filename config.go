@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -136,6 +137,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	c.Voters, c.Assignors = slices.Clone(c.Voters), maps.Clone(c.Assignors)
 	if c.ID == 0 {
 		c.ID = 1
 	}
@@ -189,6 +191,10 @@ func (c Config) validate() error {
 	}
 	if len(c.Rack) > control.MaxRack {
 		add("Rack has %d bytes; the limit is %d", len(c.Rack), control.MaxRack)
+	}
+	const maxAddr = 1 << 10 // other brokers decode no longer one
+	if len(c.Addr) > maxAddr || slices.ContainsFunc(c.Voters, func(v Voter) bool { return len(v.Addr) > maxAddr }) {
+		add("Addr or an address in Voters has more than %d bytes", maxAddr)
 	}
 	for i, v := range c.Voters {
 		if v.ID < 1 || slices.ContainsFunc(c.Voters[:i], func(w Voter) bool { return w.ID == v.ID || w.Addr == v.Addr }) {

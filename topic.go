@@ -52,7 +52,9 @@ func (t *Topic) Partition(n PartitionID) *Partition { return &Partition{t: t, n:
 // Partitions returns handles of all partitions. The list is empty if the topic does not
 // exist. If no controller answers within 5 s, Partitions returns what this client knows.
 func (t *Topic) Partitions() []*Partition {
-	t.c.Refresh()
+	if partition.CheckName(t.name) == nil {
+		t.c.Refresh()
+	}
 	found, _ := t.c.View.Topic(t.name)
 	all := make([]*Partition, len(found.Partitions))
 	for i := range all {
@@ -186,7 +188,7 @@ func (p *Partition) askLeader(ctx context.Context, attempt func(partition.ID, Br
 // AwaitReassigned waits until no reassignment of the partition is under way. It returns nil if
 // the topic is deleted meanwhile.
 func (p *Partition) AwaitReassigned(ctx context.Context) error {
-	what := fmt.Sprintf("await the reassignment of %s/%d", p.t.name, p.n)
+	what := fmt.Sprintf("await the reassignment of %.300s/%d", p.t.name, p.n)
 	id, err := p.t.c.Place(ctx, p.t.name, p.n)
 	if err != nil {
 		return cluster.Wrap(what, err)

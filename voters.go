@@ -3,6 +3,7 @@ package samsa
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
@@ -29,7 +30,11 @@ import (
 type QuorumStatus = quorum.Status
 
 // Quorum returns the voters, the controller, and what keeps this broker from taking part.
-func (b *Broker) Quorum() QuorumStatus { return b.quorum.Status() }
+func (b *Broker) Quorum() QuorumStatus {
+	s := b.quorum.Status()
+	s.Voters, s.Learners, s.Strangers = slices.Clone(s.Voters), slices.Clone(s.Learners), slices.Clone(s.Strangers)
+	return s
+}
 
 // AddVoter gives a registered broker a vote on the metadata, and returns when the broker has
 // it. The broker must run, because it first copies all metadata. If ctx ends before, it may

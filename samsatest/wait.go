@@ -2,10 +2,12 @@ package samsatest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 )
 
 // firstLook is the time from the first look at the cluster to the second. Each later interval
@@ -19,6 +21,9 @@ func until(ctx context.Context, what string, so func() (missing string, err erro
 		missing, err := so()
 		if err == nil && missing == "" {
 			return nil
+		}
+		if errors.Is(err, samsa.ErrInvalidTopic) {
+			return fmt.Errorf("samsatest: wait for %.300s: %w", what, err)
 		}
 		timer := time.NewTimer(max(firstLook, time.Since(begin)/20))
 		select {
@@ -68,11 +73,7 @@ func (c *Cluster) WaitISR(ctx context.Context, topic string, n int) error {
 // WaitAssigned waits until a group has exactly n members, and each holds all partitions that
 // are assigned to it.
 func (c *Cluster) WaitAssigned(ctx context.Context, group string, n int) error {
-	return until(ctx, fmt.Sprintf("%d members of group %s", n, group), func() (string, error) {
-		info, err := c.client.Group(group).Info(ctx)
-		if err != nil {
-			return "", err
-		}
+	return c.untilGroup(ctx, group, fmt.Sprintf("%d members of group %s", n, group), func(info samsa.GroupInfo) (string, error) {
 		if len(info.Members) != n || info.Status != "stable" {
 			return fmt.Sprintf("it has %d and is %s", len(info.Members), info.Status), nil
 		}
@@ -82,16 +83,27 @@ func (c *Cluster) WaitAssigned(ctx context.Context, group string, n int) error {
 
 // WaitLagZero waits until a group has committed all records of its partitions.
 func (c *Cluster) WaitLagZero(ctx context.Context, group string) error {
-	return until(ctx, fmt.Sprintf("group %s to have read everything", group), func() (string, error) {
-		info, err := c.client.Group(group).Info(ctx)
-		if err != nil {
-			return "", err
-		}
+	return c.untilGroup(ctx, group, fmt.Sprintf("group %s to have read everything", group), func(info samsa.GroupInfo) (string, error) {
 		for _, p := range info.Partitions {
 			if p.Lag != 0 || p.End < 0 {
 				return fmt.Sprintf("%s/%d lags by %d", p.Topic, p.Partition, p.Lag), nil
 			}
 		}
 		return "", nil
+	})
+}
+
+// untilGroup is until for the state of a group. An invalid name fails at once.
+func (c *Cluster) untilGroup(ctx context.Context, name, what string, so func(samsa.GroupInfo) (missing string, err error)) error {
+	if name == "" || len(name) > group.MaxName {
+		_, err := c.client.Group(name).Info(ctx)
+		return err
+	}
+	return until(ctx, what, func() (string, error) {
+		info, err := c.client.Group(name).Info(ctx)
+		if err != nil {
+			return "", err
+		}
+		return so(info)
 	})
 }

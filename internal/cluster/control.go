@@ -133,7 +133,7 @@ func (r *Router) change(ctx context.Context, kind transport.Kind, encode func(se
 
 // ChangeAt is [Router.Change] for one partition.
 func (r *Router) ChangeAt(ctx context.Context, verb, topic string, p partition.PartitionID, kind transport.Kind, encode func(log.Offset, partition.ID, *wire.Writer)) (partition.ChangeResponse, error) {
-	what := fmt.Sprintf("%s %s/%d", verb, topic, p)
+	what := fmt.Sprintf("%s %.300s/%d", verb, topic, p)
 	id, err := r.Place(ctx, topic, p)
 	if err != nil {
 		return partition.ChangeResponse{}, Wrap(what, err)

@@ -58,7 +58,7 @@ type known struct {
 }
 
 func newRemoteView(seeds []string, l transport.Node, logger *slog.Logger) *remoteView {
-	v := &remoteView{seeds: seeds, link: l, logger: logger, limit: callTimeout}
+	v := &remoteView{seeds: slices.Clone(seeds), link: l, logger: logger, limit: callTimeout}
 	v.known.Store(&known{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{})})
 	return v
 }

@@ -42,7 +42,7 @@ func (r *Router) GroupNames(ctx context.Context) ([]string, error) {
 // DescribeGroup returns the members and commits of a group. If the group does not exist, the error
 // matches UnknownGroup.
 func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, error) {
-	if err := checkGroup(name); err != nil {
+	if err := CheckGroup(name); err != nil {
 		return group.Info{}, err
 	}
 	var resp group.DescribeResponse
@@ -56,7 +56,7 @@ func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, er
 // CommitFor commits offsets for a group without members. An offset of -1 deletes the commit. If the
 // group has members, the error matches GroupNotEmpty and names them.
 func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.PartitionCommit) error {
-	if err := checkGroup(name); err != nil {
+	if err := CheckGroup(name); err != nil {
 		return err
 	}
 	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Partitions: ps}
@@ -132,8 +132,8 @@ func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, er
 	return slices.Compact(names), nil
 }
 
-// checkGroup returns an error if no group can have that name.
-func checkGroup(name string) error {
+// CheckGroup returns an error if no group can have that name.
+func CheckGroup(name string) error {
 	if len(name) == 0 || len(name) > group.MaxName {
 		return fmt.Errorf("the name has %d bytes, and may have 1 to %d: %w", len(name), group.MaxName, partition.UnknownGroup)
 	}

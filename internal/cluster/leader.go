@@ -114,5 +114,5 @@ func (r *Router) AskLeader(ctx context.Context, topic string, p partition.Partit
 
 // name returns the name of a partition in errors.
 func name(topic string, p partition.PartitionID) string {
-	return fmt.Sprintf("partition %s/%d", topic, p)
+	return fmt.Sprintf("partition %.300s/%d", topic, p)
 }

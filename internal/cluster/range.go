@@ -31,6 +31,7 @@ func (r *Router) Bounds(ctx context.Context, topic string, p partition.Partition
 // another. If to is -1, the loop ends at the high watermark of its beginning.
 func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionID, from, to log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
+		from, to := from, to // the loop may run again
 		id, start, end, err := r.Bounds(ctx, topic, p)
 		if to == -1 {
 			to = end

@@ -15,7 +15,7 @@ import (
 // new records. It ends without an error when ctx ends.
 func (r *Router) Records(ctx context.Context, topic string, p partition.PartitionID, from log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
-		fail := func(err error) { yield(consume.Record{}, Wrap(fmt.Sprintf("read %s/%d", topic, p), err)) }
+		fail := func(err error) { yield(consume.Record{}, Wrap(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
 		c, err := consume.New(consume.Config{
 			Partitions: []consume.Place{{Topic: topic, Partition: p}},
 			Start:      consume.At, From: from, Logger: r.Logger,

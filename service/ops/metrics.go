@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,6 +41,7 @@ func Metrics(cfg MetricsConfig) http.Handler {
 	if cfg.Client == nil && cfg.Broker != nil {
 		cfg.Client = cfg.Broker.Client()
 	}
+	cfg.Groups = slices.Clone(cfg.Groups)
 	return metrics(cfg)
 }
 

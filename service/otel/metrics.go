@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -33,7 +34,7 @@ import (
 //
 // Unregister the result before the client closes.
 func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric.Registration, error) {
-	m := metrics{client: client, groups: groups}
+	m := metrics{client: client, groups: slices.Clone(groups)}
 	var wrong []error
 	counter := func(name, unit, text string) metric.Int64ObservableCounter {
 		c, err := meter.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(text))
