@@ -180,7 +180,8 @@ func (c *Consumer) beginning(p *part, younger bool) (mark, bool) {
 	case At:
 		return mark{c.cfg.From, log.NoEpoch}, true
 	case AtTime:
-		return c.sinceTime(c.ctx, p.id, c.cfg.Since)
+		at, code := c.sinceTime(c.ctx, p.id, c.cfg.Since)
+		return at, code == partition.OK
 	case Latest:
 		if younger {
 			return mark{0, log.NoEpoch}, true
@@ -203,26 +204,26 @@ func (c *Consumer) beginning(p *part, younger bool) (mark, bool) {
 }
 
 // sinceTime makes one attempt to find the first record at or after a time.
-func (c *Consumer) sinceTime(ctx context.Context, id partition.ID, t int64) (mark, bool) {
+func (c *Consumer) sinceTime(ctx context.Context, id partition.ID, t int64) (mark, partition.Code) {
 	leaders, _ := c.cluster.Leaders([]partition.ID{id})
 	if leaders[0].Broker == partition.NoBroker {
-		return unmarked, false
+		return unmarked, partition.NotLeader
 	}
 	var resp partition.FindTimeResponse
 	err := c.attempt(ctx, &c.patience.leader, "search for a record by time", func(ctx context.Context) (err error) {
 		resp, err = c.cluster.FindTime(ctx, leaders[0].Broker, partition.FindTimeRequest{ID: id, Time: t})
 		return err
 	})
-	if err != nil || resp.Code != partition.OK {
-		c.denied(id, resp.Code)
-		return unmarked, false
+	if err != nil {
+		return unmarked, partition.NotAvailable
 	}
-	return mark{resp.Offset, log.NoEpoch}, true
+	c.denied(id, resp.Code)
+	return mark{resp.Offset, log.NoEpoch}, resp.Code
 }
 
-// denied reports to the application that this consumer may not read a partition.
+// denied reports to the application that this consumer may not, or cannot, read a partition.
 func (c *Consumer) denied(id partition.ID, code partition.Code) {
-	if code != partition.Denied {
+	if code != partition.Denied && code != partition.ReplicaDamaged {
 		return
 	}
 	c.mu.Lock()
@@ -258,7 +259,11 @@ func (c *Consumer) seekTime(ctx context.Context, place Place, t int64) error {
 		}
 		id := p.id
 		c.mu.Unlock()
-		if at, ok := c.sinceTime(ctx, id, t); ok {
+		at, code := c.sinceTime(ctx, id, t)
+		if code == partition.ReplicaDamaged {
+			return &Error{place, code}
+		}
+		if code == partition.OK {
 			if err := c.Seek(place, at.at); !errors.Is(err, ErrNotAssigned) {
 				return err
 			}

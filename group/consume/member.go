@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -107,6 +108,12 @@ func (c *Consumer) send(req group.HeartbeatRequest) {
 	c.running.Go(func() {
 		defer cancel()
 		resp, err := c.cluster.Heartbeat(ctx, req)
+		if errors.Is(err, partition.ReplicaDamaged) { // the partition that stores the group
+			c.mu.Lock()
+			c.fault = fmt.Errorf("group %s: %w", req.Group, err)
+			signal(c.wake)
+			c.mu.Unlock()
+		}
 		if err != nil {
 			c.step(group.Unanswered{Sequence: req.Sequence})
 			return

@@ -37,7 +37,7 @@ func (c *Consumer) Committed(ctx context.Context, places ...Place) ([]Position, 
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		positions, err := c.fetchPositions(ctx, places)
 		switch {
-		case err == nil || errors.Is(err, ErrNotAssigned) || errors.Is(err, partition.Denied):
+		case err == nil || errors.Is(err, ErrNotAssigned) || errors.Is(err, partition.Denied) || errors.Is(err, partition.ReplicaDamaged):
 			return positions, err
 		case c.ctx.Err() != nil:
 			return nil, ErrClosed

@@ -81,7 +81,7 @@ func (r *Router) Leaders(ids []partition.ID) ([]consume.Leader, <-chan struct{})
 	_, changed := r.View.Changed()
 	all := make([]consume.Leader, len(ids))
 	for i, id := range ids {
-		if st, ok := r.View.State(id); ok {
+		if st, ok := r.route(id); ok {
 			all[i] = consume.Leader{Broker: st.Leader, Epoch: st.Epoch}
 		}
 	}
@@ -91,7 +91,7 @@ func (r *Router) Leaders(ids []partition.ID) ([]consume.Leader, <-chan struct{})
 // Info implements [consume.Cluster]. While the partition has no leader, other brokers may be
 // asked too.
 func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
-	st, _ := r.View.State(req.ID)
+	st, _ := r.route(req.ID)
 	return decoded(partition.DecodeInfoResponse)(r.call(ctx, from, encoded(KindInfo, req.Encode), r.isLeader(req.ID, st.Leader)))
 }
 
@@ -137,6 +137,9 @@ func (r *Router) coordinate(ctx context.Context, name string, f transport.Frame)
 	}
 	id := partition.ID{Topic: t.ID, Partition: group.PartitionOf(name, len(t.Partitions))}
 	st, err := r.leader(ctx, id)
+	if err == nil {
+		err = r.damaged(ctx, t, id.Partition)
+	}
 	if err != nil {
 		return transport.Frame{}, err
 	}
@@ -166,6 +169,9 @@ func (r *Router) Describe(ctx context.Context, name string) (group.DescribeRespo
 
 // ListGroups asks the leader of a partition of __consumer_offsets for its groups.
 func (r *Router) ListGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
+	if t, _ := r.View.TopicByID(id.Topic); r.damaged(ctx, t, id.Partition) != nil {
+		return group.ListResponse{Code: partition.ReplicaDamaged}, nil
+	}
 	req := group.ListRequest{Partition: id.Partition}
 	return decoded(group.DecodeListResponse)(r.call(ctx, leader, encoded(KindListGroups, req.Encode), r.isLeader(id, leader)))
 }

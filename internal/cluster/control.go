@@ -50,7 +50,7 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 	}
 }
 
-// AllLed waits until each partition of a topic has a leader. The topic is in the metadata at
+// AllLed waits until each partition of a topic has a destination. The topic is in the metadata at
 // offset. If it has been deleted since, the error is TopicDeleted.
 func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offset) error {
 	deleted := false
@@ -58,7 +58,9 @@ func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offse
 		have, _ := r.View.Changed()
 		t, ok := r.View.TopicByID(id)
 		deleted = !ok && have >= offset
-		return deleted || ok && have >= offset && !slices.ContainsFunc(t.Partitions, leaderless)
+		return deleted || ok && have >= offset && !slices.ContainsFunc(t.Partitions, func(st *partition.State) bool {
+			return destination(st) == partition.NoBroker
+		})
 	})
 	if deleted {
 		return partition.TopicDeleted

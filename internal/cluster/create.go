@@ -72,6 +72,9 @@ func (r *Router) awaitServing(ctx context.Context, name string) error {
 		if r.serving(ctx, t) {
 			return nil
 		}
+		if err := r.topicDamaged(ctx, t); err != nil {
+			return Wrap(what, err)
+		}
 		if err := r.Pause(ctx, changed); err != nil {
 			return Wrap(what, r.lacking(err))
 		}
@@ -91,7 +94,7 @@ func (r *Router) serving(ctx context.Context, t partition.Topic) bool {
 		probed[st.Leader] = true
 		resp, err := r.Info(ctx, st.Leader, partition.InfoRequest{ID: partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)}})
 		// NotAvailable comes from a leader that does not know its high watermark yet.
-		if err != nil || resp.Code.Retriable() && resp.Code != partition.NotAvailable || resp.Epoch > st.Epoch {
+		if err != nil || resp.Code.Retriable() && resp.Code != partition.NotAvailable || resp.Epoch > st.Epoch || resp.Code == partition.ReplicaDamaged {
 			return false
 		}
 	}

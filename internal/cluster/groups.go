@@ -151,6 +151,8 @@ func (r *Router) askCoordinator(ctx context.Context, attempt func() (partition.C
 			return nil
 		case err == nil && !code.Retriable():
 			return code
+		case errors.Is(err, partition.ReplicaDamaged):
+			return err
 		}
 		if err := r.Pause(ctx, changed); err != nil {
 			return r.lacking(err)

@@ -23,7 +23,7 @@ func (r *Router) leader(ctx context.Context, id partition.ID) (st partition.Stat
 	err = r.Until(ctx, func() bool {
 		_, known := r.View.TopicByID(id.Topic)
 		deleted = !known
-		st, known = r.View.State(id)
+		st, known = r.route(id)
 		return deleted || known && st.Leader != partition.NoBroker
 	})
 	if deleted {
@@ -36,7 +36,7 @@ func (r *Router) leader(ctx context.Context, id partition.ID) (st partition.Stat
 func (r *Router) leads(id partition.ID, st partition.State) func() bool {
 	leader, epoch := st.Leader, st.Epoch
 	return func() bool {
-		now, ok := r.View.State(id)
+		now, ok := r.route(id)
 		return ok && now.Leader == leader && now.Epoch == epoch
 	}
 }
@@ -44,7 +44,7 @@ func (r *Router) leads(id partition.ID, st partition.State) func() bool {
 // isLeader returns a function that reports whether a broker still leads a partition.
 func (r *Router) isLeader(id partition.ID, broker partition.BrokerID) func() bool {
 	return func() bool {
-		st, ok := r.View.State(id)
+		st, ok := r.route(id)
 		return ok && st.Leader == broker
 	}
 }
@@ -100,10 +100,11 @@ func (r *Router) Ask(ctx context.Context, topic string, p partition.PartitionID,
 func (r *Router) AskLeader(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.BrokerID) (partition.Code, error)) error {
 	var refusal error
 	err := r.Ask(ctx, topic, p, func(id partition.ID, st partition.State) (done bool) {
-		if st.Leader == partition.NoBroker {
+		to := destination(&st)
+		if _, registered := r.View.Broker(to); !registered {
 			return false
 		}
-		code, err := attempt(id, st.Leader)
+		code, err := attempt(id, to)
 		if err == nil && code != partition.OK && !code.Retriable() {
 			refusal = Wrap(name(topic, p), code)
 		}

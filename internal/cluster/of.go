@@ -36,7 +36,7 @@ type Behind struct {
 func (r *Router) Fetch(ctx context.Context, from partition.BrokerID, req partition.ReadRequest) (resp partition.ReadResponse, data [][]byte, err error) {
 	got, err := r.call(ctx, from, encoded(KindRead, req.Encode), func() bool {
 		for i := range req.Partitions {
-			if st, ok := r.View.State(req.Partitions[i].ID); !ok || st.Leader != from {
+			if st, ok := r.route(req.Partitions[i].ID); !ok || st.Leader != from {
 				return false
 			}
 		}
