@@ -44,6 +44,7 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 	if err != nil {
 		return err
 	}
+	c.cluster.WarnRepartitioned(found.Config, total)
 	return cluster.Wrap(what+": wait for leaders", c.cluster.AllLed(ctx, found.ID, resp.Offset))
 }
 
@@ -70,6 +71,9 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 	_, err = c.cluster.Change(ctx, what, kind, func(seen log.Offset, w *wire.Writer) {
 		(&partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}).Encode(w)
 	})
+	if err == nil {
+		c.cluster.WarnSettings(cfg)
+	}
 	return err
 }
 

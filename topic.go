@@ -159,8 +159,8 @@ func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err 
 }
 
 // DeleteBefore deletes the records below an offset on all replicas, and returns the new start
-// of the partition. Whole batches are deleted, so some records below the offset may remain. -1
-// deletes all committed records.
+// of the partition. -1 deletes all committed records. The disk space is freed segment by segment.
+// Until the upgrade of a cluster is complete, the new start is that of the batch with the offset.
 //
 // An offset above the high watermark is refused with an error that matches [ErrOutOfRange].
 // DeleteBefore waits for a leader and for MinISR replicas. If it fails, call it again.

@@ -52,12 +52,18 @@ func (l *Log) fits(base Offset, size int64, n int, last Offset) bool {
 	return size == 0 || size+int64(n) <= l.cfg.SegmentBytes && last-base <= most
 }
 
+// activeTakes reports whether n bytes up to an offset may go into the active segment.
+func (l *Log) activeTakes(n int, last Offset) bool {
+	a := l.active
+	return a != nil && (a.size == 0 || !a.closed.Load()) && l.fits(a.base, a.size, n, last)
+}
+
 // prepare makes the log ready for n bytes up to an offset: the epochs that begin
 // in them are durable, and there is a segment that takes them.
 func (l *Log) prepare(starts epochs, n int, last Offset) error {
 	e, active := l.state.epochs, l.active // the writer alone changes these, and reads them without the mutex
 	fresh := len(starts) > 1 || len(starts) == 1 && e.last() != starts[0].epoch
-	room := active != nil && l.fits(active.base, active.size, n, last)
+	room := l.activeTakes(n, last)
 	if !fresh && room && !l.unsaved && !l.unsynced {
 		return l.cfg.Space.take(n) // as nearly always; write looks whether the log is usable
 	}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Bounds, version 1: the payload of the file "bounds", in the format of [WriteFile]. It says
+// Bounds: the payload of the file "bounds", in the format of [WriteFile]. It says
 // what was removed from a log on purpose. So missing records do not count as damage, and
 // removed records that are still on the disk do not count as present. If nothing was removed,
 // the log has no such file.
@@ -18,6 +18,9 @@ import (
 //	horizon  int64  when the first tombstone below it may go, in milliseconds;
 //	                2^63-1 for never
 //	reset    uint8  1: ignore everything on the disk; the log begins again at start
+//	first    int64  version 2 only: the first live offset, inside the batch at start
+//
+// Version 2 is written only while first is above start.
 //
 // The file is durable before the change that it describes:
 //
@@ -27,14 +30,22 @@ import (
 const (
 	boundsFile    = "bounds"
 	boundsMagic   = 0x53424E44 // "SBND"
-	boundsVersion = 1
-	boundsSize    = 33
+	boundsVersion = 2
+	boundsSize    = 33 // of version 1
 )
 
 type bounds struct {
 	start, removed, cleaned Offset
 	horizon                 int64
 	reset                   bool
+	first                   Offset // ignored unless it is above start
+}
+
+func (b bounds) version() uint16 {
+	if b.first > b.start {
+		return 2
+	}
+	return 1
 }
 
 func (b bounds) encode() []byte {
@@ -42,15 +53,19 @@ func (b bounds) encode() []byte {
 	p = binary.BigEndian.AppendUint64(p, uint64(b.removed))
 	p = binary.BigEndian.AppendUint64(p, uint64(b.cleaned))
 	p = binary.BigEndian.AppendUint64(p, uint64(b.horizon))
+	p = append(p, 0)
 	if b.reset {
-		return append(p, 1)
+		p[boundsSize-1] = 1
 	}
-	return append(p, 0)
+	if b.first > b.start {
+		p = binary.BigEndian.AppendUint64(p, uint64(b.first))
+	}
+	return p
 }
 
 func decodeBounds(p []byte) (bounds, error) {
 	bad := &CorruptError{File: boundsFile, Offset: -1, Reason: "bounds"}
-	if len(p) != boundsSize || p[boundsSize-1] > 1 {
+	if len(p) != boundsSize && len(p) != boundsSize+8 || p[boundsSize-1] > 1 {
 		return bounds{}, bad
 	}
 	b := bounds{
@@ -59,6 +74,11 @@ func decodeBounds(p []byte) (bounds, error) {
 		cleaned: Offset(binary.BigEndian.Uint64(p[16:])),
 		horizon: int64(binary.BigEndian.Uint64(p[24:])),
 		reset:   p[32] == 1,
+	}
+	if len(p) > boundsSize {
+		if b.first = Offset(binary.BigEndian.Uint64(p[boundsSize:])); b.first <= b.start {
+			return bounds{}, bad
+		}
 	}
 	if b.start < 0 || b.removed < 0 || b.cleaned < 0 {
 		return bounds{}, bad
@@ -84,13 +104,27 @@ func (l *Log) saveBounds(b bounds) error {
 	if b == l.bounds {
 		return nil
 	}
-	if err := WriteFile(l.fsys, filepath.Join(l.dir, boundsFile), boundsMagic, boundsVersion, b.encode()); err != nil {
+	if err := WriteFile(l.fsys, filepath.Join(l.dir, boundsFile), boundsMagic, b.version(), b.encode()); err != nil {
 		return l.failFinal(err)
 	}
 	l.bounds = b
-	l.removed.Store(int64(b.removed))
+	l.publishBounds()
 	return nil
 }
+
+// publishBounds makes the bounds visible to calls that do not hold state.busy.
+func (l *Log) publishBounds() {
+	l.removed.Store(int64(l.bounds.removed))
+	l.cleaned.Store(int64(l.bounds.cleaned))
+	l.first.Store(int64(l.bounds.first))
+}
+
+// FirstLive returns the offset below which records are deleted. It equals [Log.Start], unless
+// [Log.DeleteRecordsBefore] has deleted a part of the oldest batch.
+func (l *Log) FirstLive() Offset { return max(l.Start(), Offset(l.first.Load())) }
+
+// CompactedBelow returns the offset up to which [Log.Compact] has processed the log.
+func (l *Log) CompactedBelow() Offset { return Offset(l.cleaned.Load()) }
 
 // RemovedBelow returns the offset below which tombstones may be missing. [Log.Compact] may have
 // removed them here, or in a replica from which this log was copied.

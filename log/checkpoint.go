@@ -31,7 +31,7 @@ func (l *Log) Checkpoint() error {
 		if err := l.flush(func() flushPlace { return l.takeFull(last.full) }); err != nil {
 			return err
 		}
-		l.checkpoint = lastCheckpoint{now, l.newest()}
+		l.checkpoint = lastCheckpoint{now, l.ActiveBase()}
 	}
 	if err := l.mark(false); err != nil {
 		return err
@@ -39,8 +39,8 @@ func (l *Log) Checkpoint() error {
 	return l.syncSlots()
 }
 
-// newest returns the first offset of the newest segment.
-func (l *Log) newest() Offset {
+// ActiveBase returns the first offset of the newest segment. It may overlap all other calls.
+func (l *Log) ActiveBase() Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.state.segments); n > 0 {

@@ -45,6 +45,15 @@ type CompactConfig struct {
 	//
 	// Nil means full speed.
 	Throttle func(ctx context.Context, bytes int) error
+
+	// MayMerge reports whether two small segments, given by their end offsets, may become one.
+	//
+	// Nil means that they always may.
+	MayMerge func(end, otherEnd Offset) bool
+
+	// UseReserve lets the pass write into the space that [Config].Space keeps free, so that a
+	// full disk can be compacted.
+	UseReserve bool
 }
 
 func (c CompactConfig) withDefaults() CompactConfig {
@@ -121,6 +130,7 @@ type pass struct {
 func (p *pass) run() error {
 	policy := compactPolicy{
 		segmentBytes: p.l.cfg.SegmentBytes, minLag: p.cfg.MinLag.Milliseconds(), dirtyRatio: p.cfg.MinDirty,
+		mayMerge: p.cfg.MayMerge,
 	}
 	p.cuts = p.l.cuts()
 	segments, described, err := p.survey()

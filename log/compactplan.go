@@ -14,6 +14,8 @@ type compactPolicy struct {
 	segmentBytes int64   // what segments become when they are merged, at most
 	minLag       int64   // milliseconds for which a record is not compacted
 	dirtyRatio   float64 // the share of bytes not compacted yet at which a pass pays
+
+	mayMerge func(end, otherEnd Offset) bool // nil means always
 }
 
 // compactable returns the oldest segments, up to the first that must be left
@@ -59,7 +61,8 @@ func (p compactPolicy) groups(segments []compactSegment, end Offset) [][]compact
 			segments = segments[:i]
 			break
 		}
-		if i > first && (size+s.size > p.segmentBytes || s.end-1-segments[first].base > math.MaxInt32) {
+		apart := p.mayMerge != nil && !p.mayMerge(segments[first].end, s.end)
+		if i > first && (apart || size+s.size > p.segmentBytes || s.end-1-segments[first].base > math.MaxInt32) {
 			groups = append(groups, segments[first:i:i])
 			first, size = i, 0
 		}

@@ -75,8 +75,8 @@ func TestGoldenSmallFiles(t *testing.T) {
 		{"small-file", "f", 0x01020304, 5, []byte("payload"), func(b []byte) (any, error) { return string(b), nil }, "payload"},
 		{"leader-epoch-checkpoint-1", epochsFile, epochsMagic, epochsVersion, e.encode(), func(b []byte) (any, error) { return decodeEpochs(b) }, e},
 		{"sum-1", "s" + sealSuffix, sealMagic, sealVersion, sum.encode(), func(b []byte) (any, error) { return decodeSeal(b, "s") }, sum},
-		{"bounds-1", boundsFile, boundsMagic, boundsVersion, taken.encode(), func(b []byte) (any, error) { return decodeBounds(b) }, taken},
-		{"bounds-reset-1", boundsFile, boundsMagic, boundsVersion, reset.encode(), func(b []byte) (any, error) { return decodeBounds(b) }, reset},
+		{"bounds-1", boundsFile, boundsMagic, taken.version(), taken.encode(), func(b []byte) (any, error) { return decodeBounds(b) }, taken},
+		{"bounds-reset-1", boundsFile, boundsMagic, reset.version(), reset.encode(), func(b []byte) (any, error) { return decodeBounds(b) }, reset},
 		{"lost-1", lostFile, lostMagic, lostVersion, nil, func(b []byte) (any, error) { return len(b), nil }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {

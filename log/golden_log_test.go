@@ -294,7 +294,11 @@ func laterVersion(name string, b []byte) []byte {
 		return nil
 	}
 	if name != slotFile {
-		binary.BigEndian.PutUint16(b[4:], binary.BigEndian.Uint16(b[4:])+1)
+		newest := binary.BigEndian.Uint16(b[4:])
+		if name == boundsFile {
+			newest = boundsVersion // the file is written in the oldest version that fits
+		}
+		binary.BigEndian.PutUint16(b[4:], newest+1)
 		binary.BigEndian.PutUint32(b[fileCRC:], fileChecksum(b))
 		return b
 	}

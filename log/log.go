@@ -107,8 +107,8 @@ type Log struct {
 
 	// start, end and flushed bound what the log holds; flushed is at most end.
 	// They are written under mu and read anywhere.
-	start, end, flushed atomic.Int64
-	removed             atomic.Int64 // bounds.removed, for readers
+	start, end, flushed     atomic.Int64
+	removed, cleaned, first atomic.Int64 // copies of those bounds, for readers
 
 	mu      sync.Mutex // guards state; never held across a call of a File or an FS
 	state   state

@@ -157,7 +157,7 @@ func (o *opening) run(names []string) error {
 	if l.bounds, err = readBounds(l.fsys, l.dir); err != nil {
 		return err
 	}
-	l.removed.Store(int64(l.bounds.removed))
+	l.publishBounds()
 	if l.bounds != (bounds{horizon: noHorizon}) && !o.view {
 		if err := o.durable(); err != nil {
 			return err

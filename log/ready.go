@@ -4,7 +4,6 @@ package log
 // returns false, the append also opens a file, begins a segment or an epoch, or syncs names.
 // On a slow disk that may take long. Only the writer may call OnlyWrites.
 func (l *Log) OnlyWrites(epoch Epoch, n int) bool {
-	a := l.active
-	return a != nil && !l.resting.Load() && l.state.epochs.last() == epoch && !l.unsaved && !l.unsynced &&
-		l.fits(a.base, a.size, n, l.End()+Offset(n))
+	return !l.resting.Load() && l.state.epochs.last() == epoch && !l.unsaved && !l.unsynced &&
+		l.activeTakes(n, l.End()+Offset(n))
 }

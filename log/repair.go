@@ -188,13 +188,14 @@ func (r *repair) mend(last *segment, w *walk) error {
 		return WriteFile(r.fsys, filepath.Join(r.dir, name), magic, version, b)
 	}
 	b := r.bounds
+	b.first = min(b.first, r.End)
 	b.cleaned = min(b.cleaned, r.End) // what is written behind it was seen by no compaction
 	if r.badBounds != nil || b != r.bounds || b.start > r.End || r.missingFront() {
 		b.start = min(max(b.start, r.segments[0].base), r.End)
 		if r.badBounds != nil {
 			b.removed = r.End // any tombstone may be missing, so a follower that is behind must rebuild its log
 		}
-		if err := write(boundsFile, boundsMagic, boundsVersion, b.encode()); err != nil {
+		if err := write(boundsFile, boundsMagic, b.version(), b.encode()); err != nil {
 			return err
 		}
 	}

@@ -132,6 +132,33 @@ func (l *Log) Size() (int64, error) {
 	return total, err
 }
 
+// A SegmentInfo describes one segment of a log.
+type SegmentInfo struct {
+	Base Offset // its first offset, which may be below the start of the log
+	Size int64  // in bytes; 0 if the segment has not been used since Open
+}
+
+// Segments lists the segments, oldest first. It does no I/O, and may overlap all other calls.
+func (l *Log) Segments() []SegmentInfo {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	infos := make([]SegmentInfo, len(l.state.segments))
+	for i, s := range l.state.segments {
+		infos[i] = SegmentInfo{Base: s.base, Size: max(s.size, 0)}
+	}
+	return infos
+}
+
+// CloseSegment makes the next append begin a new segment, if the active segment begins at base and
+// is not empty. Unlike [Log.Roll] it does no I/O, and may overlap all other calls.
+func (l *Log) CloseSegment(base Offset) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if a := l.active; a != nil && a.base == base && a.size > 0 {
+		a.closed.Store(true)
+	}
+}
+
 // Roll begins a new segment. If the newest segment has no batches, Roll does nothing. Only the
 // writer may call it.
 func (l *Log) Roll() error {
@@ -158,8 +185,16 @@ func (l *Log) Roll() error {
 // If off is below the start of the log, DeleteBefore does nothing. If off is after the end, the
 // error is a [*RangeError]. DeleteBefore may overlap all other calls, and running reads
 // continue.
-func (l *Log) DeleteBefore(off Offset) error {
-	if off <= l.Start() && !l.leftBelow() {
+func (l *Log) DeleteBefore(off Offset) error { return l.deleteBefore(off, 0) }
+
+// DeleteRecordsBefore is [Log.DeleteBefore], and also moves [Log.FirstLive] to exactly off.
+// [Log.Read] still returns the whole batch that holds off, as replication requires, so readers must
+// skip the records below FirstLive. While FirstLive is inside a batch, releases that lack this
+// method refuse the log with [ErrNewer].
+func (l *Log) DeleteRecordsBefore(off Offset) error { return l.deleteBefore(off, off) }
+
+func (l *Log) deleteBefore(off, first Offset) error {
+	if off <= l.FirstLive() && !l.leftBelow() {
 		return nil
 	}
 	if err := l.acquire(); err != nil {
@@ -170,8 +205,9 @@ func (l *Log) DeleteBefore(off Offset) error {
 	if err != nil {
 		return err
 	}
-	if off <= l.Start() {
-		return l.dropBelow(l.Start()) // the newest segment of then may not be that now
+	off = max(off, l.Start())
+	if off == l.Start() && first <= l.FirstLive() {
+		return l.dropBelow(off) // a segment that was active at the last call may have been rolled
 	}
 	// A crash must find a log that reaches to its start, and a recovery point in a
 	// segment that is there.
@@ -183,7 +219,7 @@ func (l *Log) DeleteBefore(off Offset) error {
 		return err
 	}
 	b := l.bounds
-	b.start = off
+	b.start, b.first = off, max(b.first, first)
 	if err := l.saveBounds(b); err != nil {
 		return err
 	}

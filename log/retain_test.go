@@ -414,3 +414,46 @@ func TestAViewOfALiveLogTouchesNothing(t *testing.T) {
 	require.Equal(t, log.Offset(62), v.End())
 	require.NoError(t, v.Close())
 }
+
+func TestDeleteRecordsBeforeIsExactAndDurable(t *testing.T) {
+	for _, how := range []string{"closed", "killed", "power failed"} {
+		d := logtest.NewDisk(log.NewMemFS())
+		l := open(t, d, "d", smallSegments)
+		fill(t, l, 10) // two records per batch
+		require.NoError(t, l.DeleteRecordsBefore(5))
+		l = reopened(t, d, l, how, smallSegments)
+		require.EqualValues(t, 4, l.Start(), how)
+		require.EqualValues(t, 5, l.FirstLive(), how)
+		found, _, err := l.OffsetAt(0, l.End())
+		require.NoError(t, err)
+		require.EqualValues(t, 5, found, how)
+
+		const boundsMagic = 0x53424E44
+		payload, err := log.ReadFile(d, "d/bounds", boundsMagic, 2)
+		require.NoError(t, err)
+		require.Equal(t, "0000000000000004"+"0000000000000000"+"0000000000000000"+"7fffffffffffffff"+"00"+"0000000000000005", fmt.Sprintf("%x", payload))
+		_, err = log.ReadFile(d, "d/bounds", boundsMagic, 1)
+		require.ErrorIs(t, err, log.ErrNewer, "an earlier release must not serve the deleted record")
+
+		require.NoError(t, l.Truncate(4))
+		fill(t, l, 1)
+		l = reopened(t, d, l, how, smallSegments)
+		require.EqualValues(t, 4, l.FirstLive(), "%s: a new record at the deleted offset is live", how)
+		_, err = log.ReadFile(d, "d/bounds", boundsMagic, 1)
+		require.NoError(t, err)
+	}
+}
+
+func TestCloseSegmentRollsAtTheNextAppend(t *testing.T) {
+	fsys := log.NewMemFS()
+	l := open(t, fsys, "d", log.Config{})
+	fill(t, l, 1)
+	l.CloseSegment(0)
+	require.Len(t, files(t, fsys, ".log"), 1, "an idle log gets no new file")
+	require.False(t, l.OnlyWrites(0, 1))
+	fill(t, l, 1)
+	l.CloseSegment(0) // no longer the active segment
+	fill(t, l, 1)
+	require.Len(t, l.Segments(), 2)
+	require.EqualValues(t, 2, l.ActiveBase())
+}

@@ -7,11 +7,14 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // A segment is one file of batches, named after its first offset. Its fields but
 // the first two are guarded by the mutex of its log.
 type segment struct {
+	closed atomic.Bool // it takes no more batches; see Log.CloseSegment
+
 	base Offset
 	path string
 

@@ -110,7 +110,7 @@ func (p *pass) write(r *rewriter, run []*segment, made rewritten) error {
 		if len(buf) < most {
 			return nil
 		}
-		if err := p.l.cfg.Space.take(len(buf)); err != nil {
+		if err := p.l.cfg.Space.take(len(buf)); err != nil && !p.cfg.UseReserve {
 			return err
 		}
 		if _, err := made.file.WriteAt(buf, made.size); err != nil {

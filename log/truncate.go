@@ -50,10 +50,10 @@ func (l *Log) Truncate(end Offset) error {
 
 // soil says that no compaction has seen the keys from an offset on. What is written
 // there next would else count as compacted, and a tombstone might go before what it
-// deletes.
+// deletes. Nor must the new records count as deleted.
 func (l *Log) soil(from Offset) error {
 	b := l.bounds
-	b.cleaned = min(b.cleaned, from)
+	b.cleaned, b.first = min(b.cleaned, from), min(b.first, from)
 	return l.saveBounds(b)
 }
 
@@ -232,7 +232,7 @@ func (l *Log) Reset(start Offset) error {
 	}
 	defer l.release()
 	b := l.bounds
-	b.start, b.cleaned, b.horizon, b.reset = start, 0, noHorizon, true
+	b.start, b.first, b.cleaned, b.horizon, b.reset = start, 0, 0, noHorizon, true
 	if err := l.syncNames(); err != nil {
 		return err
 	}

@@ -124,8 +124,7 @@ func (x *inspection) hints() ([]*CorruptError, error) {
 		default:
 			continue
 		}
-		seal := *s
-		seal.path = s.sealPath()
+		seal := segment{path: s.sealPath()}
 		all = append(all, &CorruptError{File: seal.name(), At: 0, Offset: min(s.base, math.MaxInt64), Reason: reason})
 	}
 	for _, at := range x.snapshots {

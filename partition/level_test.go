@@ -28,7 +28,7 @@ func TestMetadataOfANewerLevelIsRefused(t *testing.T) {
 	require.Equal(t, "01"+"01"+"08"+"00000005", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)
 	require.ErrorIs(t, err, Unsupported)
-	require.ErrorContains(t, err, "has level 4, and this release reads up to level 3; start a newer release")
+	require.ErrorContains(t, err, "has level 5, and this release reads up to level 4; start a newer release")
 
 	table := NewTable()
 	table.Apply(1, []Record{SetLevel{Level: NewestLevel + 1}})

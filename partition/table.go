@@ -29,6 +29,7 @@ type Changes struct {
 	Brokers    []BrokerID // registered, or of another standing
 	Topics     []UUID     // created, deleted, or of another configuration
 	Applied    []bool     // for each record of the entry: false if it was skipped
+	Level      bool       // the metadata level has risen
 }
 
 // NewTable returns the table before the first record.
@@ -48,7 +49,7 @@ func (t *Table) Apply(offset log.Offset, recs []Record) Changes {
 		settled:  make(map[UUID]bool),
 		copied:   make(map[UUID]bool),
 	}
-	applied := make([]bool, len(recs))
+	applied, level := make([]bool, len(recs)), t.level
 	if offset > t.offset {
 		t.offset = offset
 		for i, rec := range recs {
@@ -60,6 +61,7 @@ func (t *Table) Apply(offset log.Offset, recs []Record) Changes {
 		Brokers:    sorted(a.standing, cmp.Compare[BrokerID]),
 		Topics:     sorted(a.settled, compareUUID),
 		Applied:    applied,
+		Level:      t.level != level,
 	}
 }
 

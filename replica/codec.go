@@ -96,6 +96,25 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 		w.Int64(int64(p.End))
 		w.Int64(int64(p.Removed))
 	}
+	if slices.ContainsFunc(m.Partitions, func(p FetchAnswer) bool { return p.FirstArrival != 0 || p.LastArrival != 0 }) {
+		w.Field(1, m.encodeArrivals)
+	}
+}
+
+func (m *FetchResponse) encodeArrivals(w *wire.Writer) {
+	for i := range m.Partitions {
+		w.Int64(m.Partitions[i].FirstArrival)
+		w.Int64(m.Partitions[i].LastArrival)
+	}
+}
+
+func (m *FetchResponse) decodeField(field int, r *wire.Reader) {
+	if field != 1 {
+		return
+	}
+	for i := range m.Partitions {
+		m.Partitions[i].FirstArrival, m.Partitions[i].LastArrival = r.Int64(), r.Int64()
+	}
 }
 
 // Decode takes a message that Encode has made. It reuses the memory of m.
@@ -117,7 +136,7 @@ func (m *FetchResponse) Decode(b []byte) error {
 			Removed:        log.Offset(r.Int64()),
 		}
 	}
-	return r.Rest(nil)
+	return r.Rest(m.decodeField)
 }
 
 // Encode appends the message to w.

@@ -111,3 +111,12 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestFetchResponseCarriesArrivalTimes(t *testing.T) {
+	sent := FetchResponse{Partitions: []FetchAnswer{{}, {FirstArrival: 1, LastArrival: 2}}}
+	var w wire.Writer
+	sent.Encode(&w)
+	got, err := decodeFetchResponse(w.Bytes())
+	require.NoError(t, err)
+	require.Equal(t, sent, got)
+}

@@ -45,8 +45,8 @@ func (l *Leader) fetched(now time.Time, in Fetched) *FetchVerdict {
 	p.receive(now, in.Partition.Fetch, l.end)
 	p.start = in.Partition.Start
 	p.told = max(p.told, p.start)
-	if v.Read && p.told < l.start {
-		v.News, p.told = true, l.start
+	if v.Read && p.told < l.firstLive() {
+		v.News, p.told = true, l.firstLive()
 	}
 	return v
 }
@@ -78,6 +78,9 @@ func (l *Leader) compare(v *FetchVerdict, in Fetched) {
 // best, and are still from before the read.
 func (l *Leader) snapshot(v *FetchVerdict, asked FetchPartition) {
 	v.HighWatermark, v.Start, v.End, v.Removed = l.high, l.start, l.end, l.removed
+	if v.Code == partition.OK && !v.Diverging {
+		v.Start = l.firstLive()
+	}
 	if v.Stale {
 		// The logs have not been compared, so that a high watermark would make records
 		// readable that may yet be cut. The follower gets back what it said.

@@ -107,7 +107,7 @@ func (l *Leader) lags(p *progress, now time.Time) bool {
 // (KAFKA-7128). And it must have removed what this leader has: others have been told that
 // it is gone.
 func (l *Leader) joins(p *progress, now time.Time) bool {
-	return !p.inISR && p.eligible() && l.fresh(p, now) && p.ack >= max(l.high, l.begin) && p.start >= l.start
+	return !p.inISR && p.eligible() && l.fresh(p, now) && p.ack >= max(l.high, l.begin) && p.start >= l.firstLive()
 }
 
 // altered takes the controller's answer.

@@ -52,6 +52,8 @@ type Leader struct {
 	pending   *proposal  // under way to the controller
 	refused   *AlterISR  // what was last refused: not to be repeated before a Tick
 
+	below log.Offset // records below it are deleted; it may be inside the batch at start
+
 	verdict FetchVerdict // of the newest fetch, for the output
 }
 
@@ -90,6 +92,7 @@ func (l *Leader) Step(now time.Time, in Input) Output {
 		l.flushed = max(l.flushed, min(in.End, l.end))
 	case Started:
 		l.startAt(in.Start)
+		l.below = max(l.below, in.Below)
 		l.removed = max(l.removed, in.Removed)
 	case Fetched:
 		l.startAt(in.LogStart)
@@ -122,6 +125,9 @@ func (l *Leader) Step(now time.Time, in Input) Output {
 // startAt takes where the log starts. A log of which more has been removed than this leader
 // knows to be committed, by an earlier one, starts no further than that for now.
 func (l *Leader) startAt(start log.Offset) { l.start = max(l.start, min(start, l.high)) }
+
+// firstLive returns the offset below which followers must delete their records.
+func (l *Leader) firstLive() log.Offset { return max(l.start, min(l.below, l.high)) }
 
 // appended takes the log's new end.
 func (l *Leader) appended(now time.Time, end log.Offset) {

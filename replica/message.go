@@ -55,7 +55,9 @@ type (
 	}
 
 	// FetchAnswer is one partition's answer. HighWatermark, Start and End are the
-	// leader's, taken before the read; they also stand beside OutOfRange.
+	// leader's, taken before the read; they also stand beside OutOfRange. In a response that
+	// can make the follower reset its log, Start is a batch boundary. Otherwise it is the first
+	// live offset, which may be inside a batch.
 	FetchAnswer struct {
 		ID             partition.ID
 		Code           partition.Code
@@ -66,6 +68,10 @@ type (
 		Start          log.Offset
 		End            log.Offset
 		Removed        log.Offset // below which tombstones may be missing from the leader's log
+
+		// FirstArrival and LastArrival are upper bounds, in Unix milliseconds, on when the first
+		// and the last returned record were stored. Zero means just now, or unknown.
+		FirstArrival, LastArrival int64
 	}
 
 	// AlterISR asks the controller to make ISR the in-sync set. It holds only against

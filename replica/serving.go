@@ -107,6 +107,9 @@ func (q *Serving) Refresh(s *Served, now View) {
 			q.told = true
 		}
 		s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = now.High, now.start(), now.End
+		if !q.follows() && s.From < s.Answer.Start {
+			s.Answer.Code = partition.OutOfRange
+		}
 	}
 }
 

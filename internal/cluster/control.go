@@ -31,7 +31,9 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 		case r.ctx.Err() != nil:
 			return Wrap(what, ErrClosed)
 		case err == nil && resp.Code == partition.OK:
-			return Wrap(what+": wait for leaders", r.AllLed(ctx, resp.Topic, resp.Offset))
+			err := r.AllLed(ctx, resp.Topic, resp.Offset)
+			r.WarnSettings(cfg)
+			return Wrap(what+": wait for leaders", err)
 		case kind == KindCreateExtended && errors.Is(err, transport.ErrUnknownKind):
 			return Wrap(what, errOldController)
 		case err == nil && !resp.Code.Retriable():

@@ -322,3 +322,6 @@ func (d *Dir) MarkClean(epoch partition.BrokerEpoch) error {
 
 // Unlock lets another process open the directory. Nothing is written any more.
 func (d *Dir) Unlock() error { return d.unlock() }
+
+// FS returns the file system that holds the directory.
+func (d *Dir) FS() log.FS { return d.cfg.FS }

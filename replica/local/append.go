@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 // An Appended is where a producer's batch stands in the log.
@@ -37,8 +38,10 @@ func (c *Copy) Append(b log.Batch) (Appended, error) {
 // Keep notes how the copy's topic is kept by the newest metadata.
 func (c *Copy) Keep(t partition.TopicConfig) {
 	c.compacted.Store(t.Compact)
-	c.retention.Store(int64(KeptFor(t)))
 	c.maxBatch.Store(int64(t.MaxBatchBytes))
+	c.life.mu.Lock()
+	defer c.life.mu.Unlock()
+	c.life.policy = retention.PolicyOf(t)
 }
 
 // CheckBatch returns why a producer's batch must be refused, or OK. It may be called at any time.
@@ -69,18 +72,8 @@ func (c *Copy) Validate(ctx context.Context, b log.Batch, built int, now time.Ti
 		return nil, code
 	case needsKeys && !keyed:
 		return nil, partition.MissingKey
-	}
-	return b, c.checkTimestamp(b, now)
-}
-
-// checkTimestamp returns why the timestamps of a valid batch must be refused, or OK.
-func (c *Copy) checkTimestamp(b log.Batch, now time.Time) partition.Code {
-	keep := time.Duration(c.retention.Load())
-	switch {
 	case b.MaxTimestamp() > now.Add(partition.MaxAhead).UnixMilli():
-		return partition.InvalidTimestamp
-	case keep > 0 && b.MaxTimestamp() < now.Add(-keep).UnixMilli():
-		return partition.TimestampTooOld
+		return nil, partition.InvalidTimestamp
 	}
-	return partition.OK
+	return b, partition.OK
 }

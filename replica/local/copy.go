@@ -113,9 +113,9 @@ type Copy struct {
 	alone atomic.Bool // the ISR has no other replica
 
 	compacted atomic.Bool  // by the newest metadata: each record needs a key
-	retention atomic.Int64 // likewise: how long records are kept by their time; 0: for good
 	maxBatch  atomic.Int64 // likewise: the largest batch of a producer
 	lot       lot
+	life      lifecycle
 
 	producers producers // the owner's
 
@@ -127,7 +127,7 @@ type Copy struct {
 func (c *Copy) Init(cfg Config, host Host, f datadir.Found) {
 	c.cfg, c.host = cfg, host
 	c.ID, c.Topic, c.Path, c.Log = f.ID, f.Topic, f.Path, f.Log
-	c.maxBatch.Store(int64(f.Topic.MaxBatchBytes))
+	c.Keep(f.Topic)
 	c.High.Store(int64(f.Log.Start()))
 	c.Spoke.Store(int64(log.NoEpoch))
 	c.setLabel(f.Label)
@@ -160,6 +160,9 @@ func (c *Copy) Counted(a *replica.Assignment, compacts bool) error {
 // Assign gives the copy the role that the newest metadata has for it, and reports whether
 // that is another than before.
 func (c *Copy) Assign(now time.Time, a *replica.Assignment) bool {
+	if a.Registered && !c.life.loaded.Load() {
+		c.loadArrivals(now)
+	}
 	turn := a.Turn(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
 	switch turn {
 	case replica.Ignore:
@@ -184,6 +187,9 @@ func (c *Copy) Assign(now time.Time, a *replica.Assignment) bool {
 	case replica.Follow:
 		c.follow(now)
 	default:
+	}
+	if first := c.Log.FirstLive(); first > c.Log.Start() {
+		c.Step(now, replica.Started{Below: first})
 	}
 	c.publish()
 	return true
@@ -215,7 +221,7 @@ func (c *Copy) lead(now time.Time, a *replica.Assignment) {
 		Synced: c.Topic.Durability == partition.Synced, Lag: c.cfg.Lag, Unfetched: c.cfg.Unfetched,
 		State: *a.State, Peers: a.Peers,
 		Start: c.Log.Start(), Removed: c.Log.RemovedBelow(), End: c.Log.End(), Flushed: c.Log.Flushed(),
-		HighWatermark: c.HighWatermark(),
+		HighWatermark: c.knownCommitted(),
 	})
 	c.High.Store(int64(c.Leader.HighWatermark()))
 	c.host.Leads()

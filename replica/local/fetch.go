@@ -28,5 +28,8 @@ func (c *Copy) Answered(now time.Time, sequence int64, asked replica.FetchPartit
 	if a.Diverging {
 		in.OwnEpoch, in.OwnEnd, in.OwnKnown = c.Log.EndOf(a.DivergingEpoch)
 	}
+	if len(data) > 0 && (a.FirstArrival != 0 || c.life.catchingUp) {
+		return c.catchUp(now, in)
+	}
 	return c.Step(now, in)
 }

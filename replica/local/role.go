@@ -32,7 +32,7 @@ func (c *Copy) Retire() { c.role.Store(&Role{Epoch: log.NoEpoch}) }
 
 // View is what the copy says of itself to a request that came in a role.
 func (c *Copy) View(in *Role) replica.View {
-	return replica.View{Leads: c.Role() == in, Start: c.Log.Start(), High: c.HighWatermark(), End: c.Log.End()}
+	return replica.View{Leads: c.Role() == in, Start: c.Log.FirstLive(), High: c.HighWatermark(), End: c.Log.End()}
 }
 
 // Admit decides about a request for a partition that must be led here. st is the newest metadata of

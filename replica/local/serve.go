@@ -74,6 +74,13 @@ func (q *Request) Gather(again bool) bool {
 		} else if q.Take(&p.Served, len(b), p.leads(), p.Copy.Log.RemovedBelow()) {
 			q.Data[i] = b
 		}
+		switch {
+		case q.Follower == partition.NoBroker:
+		case p.Answer.Code == partition.OK:
+			p.Copy.reportArrivals(&p.Answer, p.From, b)
+		default: // the follower may reset its log to Start, which must then be a batch boundary
+			p.Answer.Start = min(p.Copy.Log.Start(), p.Answer.HighWatermark)
+		}
 	}
 	return q.Enough()
 }

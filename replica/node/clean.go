@@ -3,15 +3,20 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 const (
-	// cleanPace is how often a broker looks for records that need not be kept.
+	// cleanPace is how often a broker checkpoints its logs.
 	cleanPace = 30 * time.Second
+	// firstCleanup is the delay before the first retention and compaction, which is short so
+	// that short-lived programs clean up too.
+	firstCleanup = time.Second
 	// cleanRate bounds what compactions read and write in a second, all partitions of a
 	// broker together, so that producers keep most of the disk.
 	cleanRate = 32 << 20
@@ -25,65 +30,134 @@ const (
 type janitor struct {
 	*common
 	hosted func() []*Replica // the replicas that there are now, in order
+	space  *log.Space
 }
 
-// runCleaner removes what retention does not keep, and has logs that are silent know what
-// is synced. Leaders decide where a log starts; followers go after them.
-func (j *janitor) runCleaner() {
-	j.rounds(func(r *Replica, topic partition.TopicConfig) {
-		// For a log that has fallen silent: what is synced is to be known as synced.
-		if err := r.Log.Checkpoint(); err != nil {
-			r.report("checkpoint", err)
-		}
-		r.Log.ExpireProducers(time.Now(), producerAge)
-		if !topic.Compact && r.Role().Leads {
-			r.Retain(time.Now(), topic)
-		}
+// runCheckpoints makes the flushed ends and the arrival times of all logs durable.
+func (j *janitor) runCheckpoints() {
+	j.every(cleanPace, cleanPace, func() {
+		j.eachReplica(func(r *Replica, _ partition.TopicConfig) {
+			if err := r.Log.Checkpoint(); err != nil {
+				r.report("checkpoint", err)
+			}
+			r.Log.ExpireProducers(time.Now(), producerAge)
+			if err := r.saveArrivals(false); err != nil {
+				r.report("arrivals", err)
+			}
+		})
 	})
 }
 
-// runCompactor compacts. It may be at one partition for hours, so that nothing else waits
-// for it.
+// saveArrivals writes the replica's arrival times. It returns only the error of a failed sync: after
+// any other, such as a full disk, the write is retried later, and records are at worst kept longer.
+func (r *Replica) saveArrivals(closing bool) error {
+	if r.shared.cfg.InMemory {
+		return nil
+	}
+	r.saving <- struct{}{}
+	defer func() { <-r.saving }()
+	if r.Lost.Load() {
+		return nil
+	}
+	if err := r.SaveArrivals(time.Now(), closing); errors.Is(err, log.ErrFailed) {
+		return err
+	}
+	return nil
+}
+
+// runRetention closes old segments and removes expired ones. Leaders decide where a log starts, and
+// followers adopt that offset.
+func (j *janitor) runRetention() {
+	j.every(firstCleanup, retention.Interval, func() {
+		diskLow := sync.OnceValue(func() bool { return j.space.Shortage() > 0 })
+		j.eachReplica(func(r *Replica, topic partition.TopicConfig) {
+			now := time.Now()
+			r.TrackArrivals(now)
+			if !r.Role().Leads {
+				return
+			}
+			r.Retain(now, topic)
+			if _, ok := r.UpgradeGrace(now); ok && diskLow() && r.ShortenGrace(now, topic) {
+				j.logger.Warn("disk nearly full; expired records from before the upgrade deleted", "partition", r.name(), "below", r.Log.Start())
+			}
+		})
+	})
+}
+
+// warnUpgrade announces, once per topic and process, when the records of an earlier release will be
+// deleted. That release kept a low-traffic topic for ever, and users may have come to rely on it.
+func (n *Node) warnUpgrade(r *Replica) {
+	until, ok := r.UpgradeGrace(time.Now())
+	if !ok || n.upgradeWarned[r.ID.Topic] {
+		return
+	}
+	n.upgradeWarned[r.ID.Topic] = true
+	topic, _ := n.TopicByID(r.ID.Topic)
+	records, remedy := "all that are older than Retention", "to keep them, raise Retention or set it to -1 with Client.AlterTopic or samsa topic alter"
+	if topic.Config.Compact && !topic.Config.CompactAndDelete {
+		records, remedy = "overwritten and deleted values", "to keep them, set MinCompactionLag with Client.AlterTopic or samsa topic alter"
+	}
+	n.logger.Warn("records from before the upgrade scheduled for deletion", "topic", topic.Config.Name,
+		"date", until.UTC().Format(time.RFC3339), "records", records, "remedy", remedy)
+}
+
+// runCompactor compacts. One partition may take hours, so it has its own goroutine.
 func (j *janitor) runCompactor() {
-	j.rounds(func(r *Replica, topic partition.TopicConfig) {
-		if topic.Compact {
-			j.compact(r)
+	j.every(firstCleanup, retention.Interval, func() {
+		if j.cfg.InMemory && j.space.Shortage() > 0 {
+			j.reclaim(0) // a broker that only follows gets no produce requests, which would do this
 		}
+		j.eachReplica(func(r *Replica, topic partition.TopicConfig) {
+			if topic.Compact {
+				j.compact(r, false)
+			}
+		})
 	})
 }
 
-// rounds calls visit for one replica after another, and for all again a while later.
-func (j *janitor) rounds(visit func(*Replica, partition.TopicConfig)) {
-	ticker := time.NewTicker(cleanPace)
+// every calls do after a delay and then at each interval, until the node stops.
+func (j *janitor) every(delay, interval time.Duration, do func()) {
+	if !rest(j.ctx, delay) {
+		return
+	}
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
+		do()
 		select {
 		case <-j.ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		for _, r := range j.hosted() {
-			if j.ctx.Err() != nil {
-				return
-			}
-			if topic, ok := j.TopicByID(r.ID.Topic); ok && !r.Lost.Load() {
-				visit(r, topic.Config)
-			}
+	}
+}
+
+// eachReplica calls visit for each replica in service, with its topic's current configuration.
+func (j *janitor) eachReplica(visit func(*Replica, partition.TopicConfig)) {
+	for _, r := range j.hosted() {
+		if j.ctx.Err() != nil {
+			return
+		}
+		if topic, ok := j.TopicByID(r.ID.Topic); ok && !r.Lost.Load() {
+			visit(r, topic.Config)
 		}
 	}
 }
 
 // compact leaves of each key of a partition the newest record. Each replica does so for
-// itself, below the high watermark that it knows.
-func (j *janitor) compact(r *Replica) {
+// itself, below the high watermark that it knows. With force it includes all new records.
+func (j *janitor) compact(r *Replica, force bool) {
 	select {
 	case r.tidying <- struct{}{}:
 		defer func() { <-r.tidying }()
 	case <-r.ctx.Done():
 		return
 	}
-	throttle := func(ctx context.Context, bytes int) error { return j.throttle(ctx, bytes, cleanRate) }
-	cfg := log.CompactConfig{UpTo: r.HighWatermark(), Throttle: throttle}
+	cfg := r.PrepareCompaction(time.Now(), force)
+	cfg.UseReserve = j.cfg.InMemory
+	if !j.cfg.InMemory { // in memory there is no disk to share, and producers may be waiting
+		cfg.Throttle = func(ctx context.Context, bytes int) error { return j.throttle(ctx, bytes, cleanRate) }
+	}
 	for {
 		done, err := r.Log.Compact(r.ctx, time.Now(), cfg)
 		if done.Ran {

@@ -46,7 +46,7 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 			return resp
 		}
 	}
-	if resp.Start = r.Log.Start(); resp.Code == partition.OK {
+	if resp.Start = r.Log.FirstLive(); resp.Code == partition.OK {
 		resp.Code = r.removedByAll(ctx, resp.Start)
 	}
 	return resp

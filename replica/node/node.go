@@ -109,6 +109,8 @@ type Node struct {
 	closed  error // what Close returned
 
 	replicas map[partition.ID]*Replica // the picture's lock guards it
+
+	upgradeWarned map[partition.UUID]bool // by topic; belongs to runRoles
 }
 
 // tailBytes is how much of what was appended last a broker keeps in memory.
@@ -127,7 +129,7 @@ func Open(cfg Config) (*Node, error) {
 	n := &Node{
 		common: newCommon(&cfg, eager),
 		memory: log.NewMemory(tailBytes), flushes: log.NewFlushLimit(16), space: log.NewSpace(cfg.FS, cfg.Dir, min(reserve, budget/16)),
-		replicas: make(map[partition.ID]*Replica),
+		replicas: make(map[partition.ID]*Replica), upgradeWarned: make(map[partition.UUID]bool),
 	}
 	n.handle = n.Handle
 	if !eager {
@@ -176,8 +178,9 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(n.runMembership)
 	loops.Go(n.runController)
 	loops.Go(n.runClock)
-	j := &janitor{n.common, n.hosted}
-	loops.Go(j.runCleaner)
+	j := n.janitor()
+	loops.Go(j.runCheckpoints)
+	loops.Go(j.runRetention)
 	loops.Go(j.runCompactor)
 	loops.Go(j.runScrubber)
 	loops.Go(n.runDiskWatch)
@@ -189,6 +192,8 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (n *Node) janitor() *janitor { return &janitor{n.common, n.hosted, n.space} }
 
 // Close flushes and closes all logs, after Run has returned or if it was never
 // called, leaves the clean mark if that went well and the node had not failed, and
@@ -208,7 +213,11 @@ func (n *Node) Close() error {
 func (n *Node) closeLogs() error {
 	all := n.hosted()
 	errs := make([]error, len(all), len(all)+1)
-	each(len(all), func(i int) { errs[i] = all[i].Log.Close() })
+	each(len(all), func(i int) {
+		if errs[i] = all[i].Log.Close(); errs[i] == nil && !n.failed.Load() {
+			errs[i] = all[i].saveArrivals(true)
+		}
+	})
 	return errors.Join(append(errs, n.dir.CloseLogs())...)
 }
 

@@ -55,7 +55,7 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 		return resp
 	}
 	resp.Leader = n.self
-	resp.Epoch, resp.Start, resp.HighWatermark, resp.End = role.Epoch, r.Log.Start(), r.HighWatermark(), r.Log.End()
+	resp.Epoch, resp.Start, resp.HighWatermark, resp.End = role.Epoch, r.Log.FirstLive(), r.HighWatermark(), r.Log.End()
 	if resp.HighWatermark < role.Begin {
 		resp.Code = partition.NotAvailable
 	}

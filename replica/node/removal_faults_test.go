@@ -159,7 +159,7 @@ func (x *removals) check() {
 		st, _ := x.node(1).State(id)
 		if m := x.members[st.Leader]; st.Leader != partition.NoBroker && m.node != nil {
 			if r := m.node.replica(id); r != nil && r.Role().Leads && r.Role().Epoch == st.Epoch {
-				require.GreaterOrEqual(x.t, r.Log.Start(), start, "broker %d brings back what was removed of %v", m.id, id)
+				require.GreaterOrEqual(x.t, r.Log.FirstLive(), start, "broker %d brings back what was removed of %v", m.id, id)
 			}
 		}
 	}
@@ -236,7 +236,7 @@ func TestRemovalsUnderFaults(t *testing.T) {
 					r := x.node(b).replica(id)
 					require.Equal(t, led.HighWatermark(), r.HighWatermark(), "broker %d, partition %v", b, id)
 					require.Equal(t, led.Log.End(), r.Log.End())
-					require.GreaterOrEqual(t, r.Log.Start(), x.removed[id])
+					require.GreaterOrEqual(t, r.Log.FirstLive(), x.removed[id])
 					require.Empty(t, r.removals)
 				}
 			}

@@ -33,6 +33,7 @@ type Replica struct {
 	ctx     context.Context // ends with it
 	end     context.CancelFunc
 	tidying chan struct{} // room for one: held while something writes to its directory beside the log's owner
+	saving  chan struct{} // semaphore: held while the arrivals file is written
 
 	mu     sync.Mutex // guards queue and active; held for a few instructions only
 	queue  []queued
@@ -45,7 +46,7 @@ type op interface {
 }
 
 func newReplica(s *shared, f datadir.Found) *Replica {
-	r := &Replica{shared: s, tidying: make(chan struct{}, 1)}
+	r := &Replica{shared: s, tidying: make(chan struct{}, 1), saving: make(chan struct{}, 1)}
 	r.Init(local.Config{
 		Self: s.self, Lag: s.cfg.syncLag(), Unfetched: s.cfg.ReplicaLag, Dir: s.dir, Eager: s.eager,
 	}, host{r}, f)

@@ -39,6 +39,7 @@ func (h rolesHost) Start(f datadir.Found) *local.Copy {
 func (h rolesHost) Give(c *local.Copy, a *replica.Assignment) {
 	r := h.n.replica(c.ID)
 	r.run(func(now time.Time) { r.assign(now, a) })
+	h.n.warnUpgrade(r)
 }
 
 // Quit also ends all that is done in the copy's directory.
@@ -54,6 +55,8 @@ func (h rolesHost) Quit(c *local.Copy) {
 	})
 	r.end()
 	r.tidying <- struct{}{} // nothing tidies it any more
+	r.saving <- struct{}{}  // waits for a write in progress; later ones see Lost
+	<-r.saving
 }
 
 func (h rolesHost) Announce(id partition.ID, spoke log.Epoch) { h.n.announce(id, spoke) }

@@ -31,7 +31,7 @@ func TestARoundHealsNothingThatItHasPassed(t *testing.T) {
 		require.NotNil(t, r.Health.Damage())
 
 		w.flip(1, 0) // it was the reading that went wrong
-		(&janitor{w.node(1).common, w.node(1).hosted}).scrub(r, make([]byte, scrubBytes))
+		w.node(1).janitor().scrub(r, make([]byte, scrubBytes))
 		w.until("the copy sound", func() bool { return r.Health.Damage() == nil })
 	})
 }

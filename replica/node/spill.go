@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
-// A broker in memory has little room. Before it is full, it deletes the oldest records of
-// topics that have the default size. Other topics keep what their configuration says. If
-// nothing can be deleted, the broker refuses records like one with a full disk.
+// Before a broker in memory is full, it reclaims the records that no topic has to keep. If that is
+// not enough, it deletes the oldest records of topics that have the default size. If nothing can be
+// deleted, it refuses records like a broker with a full disk.
 
 const (
 	spillAgain = 100 * time.Millisecond // after an attempt that has found nothing to delete
@@ -49,6 +51,11 @@ func (n *Node) makeRoom() {
 	if bytes == 0 || time.Since(s.vain) < spillAgain {
 		return
 	}
+	// Waiting until a tenth of a log is new bounds the work of compaction per appended byte.
+	n.janitor().reclaim(0.1)
+	if bytes = n.space.Shortage(); bytes == 0 {
+		return
+	}
 	var replicas []*Replica
 	var logs []*log.Log
 	var upTo []log.Offset
@@ -71,4 +78,28 @@ func (n *Node) makeRoom() {
 		s.warned = now
 		n.logger.Warn("memory filled up; oldest records deleted", "broker", n.self, "bytes", bytes)
 	}
+}
+
+// reclaim frees obsolete records without waiting for their segments to fill up or age. It compacts
+// the logs in which more than the fraction minDirty of the bytes is new.
+func (j *janitor) reclaim(minDirty float64) {
+	j.eachReplica(func(r *Replica, topic partition.TopicConfig) {
+		var active log.SegmentInfo
+		var dirty, total int64
+		for _, s := range r.Log.Segments() {
+			if s.Base <= r.Log.CompactedBelow() {
+				dirty = 0 // all earlier segments are compacted
+			}
+			active, dirty, total = s, dirty+s.Size, total+s.Size
+		}
+		if topic.Compact && float64(dirty) > minDirty*float64(total) {
+			j.compact(r, true)
+		}
+		if limit := retention.PolicyOf(topic).Bytes; limit > 0 && active.Size >= limit {
+			r.Log.CloseSegment(active.Base)
+		}
+		if r.Role().Leads {
+			r.Retain(time.Now(), topic)
+		}
+	})
 }

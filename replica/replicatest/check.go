@@ -91,7 +91,7 @@ func (o *observer) lookAtLeader(c *copyOf, p *part) {
 		o.w.fail("I8", "broker %d leads %s: its high watermark goes from %d to %d", c.p.id, p.name, c.led, high)
 	}
 	c.led = high
-	if s := c.Log.Start(); s > p.start {
+	if s := max(c.Log.Start(), min(c.Log.FirstLive(), high)); s > p.start {
 		if s > high {
 			o.w.fail("I14", "broker %d removes %s up to %d, above the high watermark %d", c.p.id, p.name, s, high)
 		}

@@ -155,6 +155,7 @@ const cleanPace = 400 * time.Millisecond
 
 func (p *process) clean() {
 	for _, c := range p.copies {
+		c.TrackArrivals(c.now().Add(p.b.skew))
 		topic, ok := p.table.TopicByID(c.ID.Topic)
 		switch {
 		case !ok || c.Lost.Load():

@@ -31,7 +31,7 @@ var mistakes = []mistake{
 	{name: "KIP-320 acks", test: "AcksOfOldEpochsAreIgnored", rare: true, edits: []edit{{"replica/fetched.go",
 		"case in.Partition.Epoch < l.state.Epoch:", "case false:"}}},
 	{name: "KAFKA-7128", edits: []edit{{"replica/isr.go",
-		" && l.fresh(p, now) && p.ack >= max(l.high, l.begin) && p.start >= l.start", " && p.ack >= l.high"}}},
+		" && l.fresh(p, now) && p.ack >= max(l.high, l.begin) && p.start >= l.firstLive()", " && p.ack >= l.high"}}},
 	{name: "KAFKA-7415", test: "NewLeadersNoteTheirEpoch", rare: true, edits: []edit{{"replica/local/copy.go",
 		"err := c.Log.BeginEpoch(a.State.Epoch)", "err := error(nil)"}}},
 	{name: "KAFKA-10706", edits: []edit{{"replica/answered.go",

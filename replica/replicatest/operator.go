@@ -204,7 +204,7 @@ func (w *World) deleteBefore(id partition.ID, leader partition.BrokerID, share f
 			}
 			_ = c.Trim(before)
 			c.settle()
-			c.removedByAll(c.Log.Start(), deletePatience, answer)
+			c.removedByAll(c.Log.FirstLive(), deletePatience, answer)
 		})
 	}, func(any, error) {})
 }

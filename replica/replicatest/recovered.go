@@ -140,15 +140,16 @@ func (o *observer) deletes(c *copyOf, start log.Offset) {
 }
 
 // begins checks where the log of a new leader starts. It must not start with deleted records
-// (I14), except for those in one batch with records that stay. A broker may learn late that it
+// (I14), except, below metadata level 4, for those in one batch with records that stay.
+// A broker may learn late that it
 // was elected, and not know yet of the leaders after it. Then it may have missed the deletion.
 func (o *observer) begins(c *copyOf) {
 	p := c.mirror.part
-	if c.Log.Start() >= p.deleted || c.Leader.Epoch() < p.deletedIn || c.mirror.lineage != p.lineage || c.mirror.flipped || p.gone {
+	if c.Log.FirstLive() >= p.deleted || c.Leader.Epoch() < p.deletedIn || c.mirror.lineage != p.lineage || c.mirror.flipped || p.gone {
 		return
 	}
 	for b, err := range batches(c.Log, c.Log.Start()) {
-		if err == nil && b.Next() <= p.deleted {
+		if err == nil && (b.Next() <= p.deleted || !c.p.table.PredatesLifecycle(c.ID)) {
 			o.w.fail("I14", "broker %d leads %s from %d on, and it was deleted below %d", c.p.id, p.name, c.Log.Start(), p.deleted)
 		}
 		return // the first one tells

@@ -36,7 +36,7 @@ func (g *Agenda) Applied(changes partition.Changes) {
 			g.pending[partition.ID{Topic: id, Partition: partition.PartitionID(i)}] = true
 		}
 	}
-	g.all = g.all || len(changes.Brokers) > 0
+	g.all = g.all || len(changes.Brokers) > 0 || changes.Level
 }
 
 // Restored notes that the table is another one. A topic that was deleted meanwhile is in no
@@ -102,7 +102,10 @@ func (g *Agenda) Take() []partition.ID {
 func (g *Agenda) View(id partition.ID, epoch partition.BrokerEpoch) View {
 	a, mine := replica.Assign(g.table, id, g.self, epoch)
 	topic, _ := g.table.TopicByID(id.Topic)
-	return View{Assignment: a, Topic: topic.Config, Mine: mine, Gone: g.gone[id] && replica.Gone(g.table, id, g.self, epoch)}
+	return View{
+		Assignment: a, Topic: topic.Config, Mine: mine, Gone: g.gone[id] && replica.Gone(g.table, id, g.self, epoch),
+		Level: g.table.Level(), Predates: g.table.PredatesLifecycle(id),
+	}
 }
 
 // Assigned returns the partitions that this broker must have. It is false while the broker is not

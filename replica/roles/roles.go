@@ -45,6 +45,9 @@ type View struct {
 	Topic partition.TopicConfig
 	Mine  bool // this broker is to have a copy
 	Gone  bool // a committed record has taken the copy from this broker
+
+	Level    int32 // of the metadata
+	Predates bool  // see partition.Table.PredatesLifecycle
 }
 
 // Roles brings the copies of a broker in line with the metadata. Its calls must not overlap.
@@ -127,6 +130,7 @@ func (r *Roles) update(id partition.ID, v *View) {
 		}
 	}
 	c.Keep(v.Topic)
+	c.SetLevel(v.Level, v.Predates)
 	a := v.Assignment // the host may keep it; the rest of v needs no new memory
 	r.host.Give(c, &a)
 }

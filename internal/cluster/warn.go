@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+// WarnSettings logs the settings of a successful create or alter request that are legal but almost
+// certainly mistakes.
+func (r *Router) WarnSettings(requested partition.TopicConfig) {
+	topic, ok := r.View.Topic(requested.Name)
+	if !ok {
+		return
+	}
+	actual := topic.Config
+	warn := func(message, setting string, value any, remedy string) {
+		r.Logger.Warn(message, "topic", actual.Name, "setting", setting, "value", value, "remedy", remedy)
+	}
+	const (
+		noEffect  = "topic setting has no effect"
+		toDelete  = "set CompactAndDelete to apply retention to a compacted topic"
+		toCompact = "set Compact"
+	)
+	deletes := !actual.Compact || actual.CompactAndDelete
+	for _, s := range []struct {
+		name    string
+		value   time.Duration
+		applies bool
+		remedy  string
+	}{
+		{"Retention", requested.Retention, deletes, toDelete},
+		{"SegmentAge", requested.SegmentAge, true, ""},
+		{"MinCompactionLag", requested.MinCompactionLag, actual.Compact, toCompact},
+		{"MaxCompactionLag", requested.MaxCompactionLag, actual.Compact, toCompact},
+		{"TombstoneRetention", requested.TombstoneRetention, actual.Compact, toCompact},
+	} {
+		switch {
+		case s.value <= 0:
+		case !s.applies:
+			warn(noEffect, s.name, s.value, s.remedy)
+		case s.value < time.Minute && s.value%time.Second != 0: // a year of milliseconds is 31.536 s
+			warn("topic setting is suspiciously short", s.name, s.value,
+				"a time.Duration counts nanoseconds; multiply a number of milliseconds by time.Millisecond")
+		}
+	}
+	switch limit := requested.RetentionBytes; {
+	case limit <= 0:
+	case !deletes:
+		warn(noEffect, "RetentionBytes", limit, toDelete)
+	case limit < actual.SegmentBytes:
+		warn("topic setting is smaller than a segment", "RetentionBytes", limit,
+			"whole segments are deleted, so a partition can grow to SegmentBytes; create the topic with a smaller SegmentBytes")
+	}
+}
+
+// WarnRepartitioned logs that the keys of a compacted topic now map to other partitions.
+func (r *Router) WarnRepartitioned(before partition.TopicConfig, total int) {
+	if before.Compact && total > before.Partitions {
+		r.Logger.Warn("partitions added to a compacted topic; keys that move keep their old value in the old partition",
+			"topic", before.Name, "from", before.Partitions, "to", total,
+			"remedy", "copy the records to a new topic, or send tombstones to the old partitions with the Manual partitioner")
+	}
+}

@@ -1,0 +1,201 @@
+package local
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/internal/retention"
+)
+
+// lifecycle is the state behind a replica's retention and compaction.
+type lifecycle struct {
+	level      atomic.Int32 // of the metadata
+	predates   atomic.Bool  // the partition is older than partition.LevelOfLifecycle
+	loaded     atomic.Bool  // the arrivals file has been read
+	marked     atomic.Int64 // arrivals.End, so that a fetch of new records takes no lock
+	catchingUp bool         // the last fetch response had arrival times; belongs to the owner
+
+	mu       sync.Mutex // guards the fields below; never held across I/O
+	policy   retention.Policy
+	arrivals retention.Arrivals
+	unsaved  bool
+	savedAt  time.Time
+}
+
+// SetLevel tells the replica the metadata level, and the result of
+// [partition.Table.PredatesLifecycle].
+func (c *Copy) SetLevel(level int32, predates bool) {
+	c.life.level.Store(level)
+	c.life.predates.Store(predates)
+}
+
+func (c *Copy) mayWriteNewFormats() bool { return c.life.level.Load() >= partition.LevelOfLifecycle }
+
+// lockArrivals locks the lifecycle state, and reconciles the arrivals with the log, which may have
+// been truncated since their last use.
+func (c *Copy) lockArrivals() *lifecycle {
+	l := &c.life
+	l.mu.Lock()
+	l.arrivals.Reconcile(c.Log.EndOf)
+	return l
+}
+
+func (l *lifecycle) unlock() {
+	l.marked.Store(int64(l.arrivals.End()))
+	l.mu.Unlock()
+}
+
+// mark returns a mark for the records below end. It returns false if the log does not hold the
+// last of them.
+func (c *Copy) mark(end log.Offset, unixMilli int64) (retention.Mark, bool) {
+	epoch, ok := c.Log.EpochAt(end - 1)
+	return retention.Mark{End: end, Epoch: epoch, Time: unixMilli}, ok
+}
+
+// loadArrivals reads the arrivals file before the replica takes its first role. Records that the
+// file does not cover, or all if it is unreadable, count as having arrived now.
+func (c *Copy) loadArrivals(now time.Time) {
+	var arrivals retention.Arrivals
+	upgraded := false
+	if found, ok := c.mark(c.Log.End(), now.UnixMilli()); ok {
+		payload, err := log.ReadFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.File), retention.FileMagic, retention.FileVersion)
+		if err == nil {
+			arrivals, _ = retention.Decode(payload)
+		} else if errors.Is(err, fs.ErrNotExist) && c.life.predates.Load() {
+			arrivals.Upgrade, upgraded = found, true
+			arrivals.Append(found)
+		}
+	}
+	l := c.lockArrivals()
+	l.arrivals, l.unsaved = arrivals, upgraded
+	l.unlock()
+	l.loaded.Store(true)
+	c.TrackArrivals(now)
+}
+
+// TrackArrivals records that all records in the log have arrived by now, and closes the active
+// segment if it is old enough. It does no I/O, and may be called at any time.
+func (c *Copy) TrackArrivals(now time.Time) {
+	if !c.life.loaded.Load() {
+		return
+	}
+	l := c.lockArrivals()
+	defer l.unlock()
+	if m, ok := c.mark(c.Log.End(), now.UnixMilli()); ok && m.End > l.arrivals.End() {
+		l.arrivals.Append(m)
+		l.arrivals.Prune(c.Log.Segments())
+		l.unsaved = true
+	}
+	c.closeOldSegment(now)
+}
+
+// closeOldSegment closes the active segment if a record that arrives at the given time does not
+// belong in it. The arrivals must be locked.
+func (c *Copy) closeOldSegment(at time.Time) {
+	l, base := &c.life, c.Log.ActiveBase()
+	if !c.mayWriteNewFormats() && l.inGrace(base, at) {
+		return // after a rollback, the earlier release would delete the closed segment by its timestamps
+	}
+	if l.arrivals.HasAge(base, at, l.policy.RollAfter) {
+		c.Log.CloseSegment(base)
+	}
+}
+
+// graceEnd returns when the records of an earlier release become subject to the policy.
+func (l *lifecycle) graceEnd() time.Time {
+	return time.UnixMilli(l.arrivals.Upgrade.Time).Add(l.policy.Grace)
+}
+
+// inGrace reports whether the record at off is still protected after an upgrade.
+func (l *lifecycle) inGrace(off log.Offset, now time.Time) bool {
+	return off < l.arrivals.Upgrade.End && now.Before(l.graceEnd())
+}
+
+// UpgradeGrace reports whether the replica holds records of an earlier release that are exempt from
+// retention and compaction, and until when.
+func (c *Copy) UpgradeGrace(now time.Time) (until time.Time, ok bool) {
+	l := c.lockArrivals()
+	defer l.unlock()
+	return l.graceEnd(), l.inGrace(c.Log.Start(), now)
+}
+
+// SaveArrivals writes the arrivals file if it is out of date. Unless the replica is closing, writes
+// are spaced by a small fraction of the topic's limits. Calls must not overlap each other, or the
+// removal of the replica.
+func (c *Copy) SaveArrivals(now time.Time, closing bool) error {
+	c.TrackArrivals(now)
+	l := c.lockArrivals()
+	if !l.unsaved || !c.mayWriteNewFormats() || !closing && now.Sub(l.savedAt) < l.policy.SaveEvery {
+		l.unlock()
+		return nil
+	}
+	payload := l.arrivals.Encode()
+	l.unsaved, l.savedAt = false, now
+	l.unlock()
+
+	err := log.WriteFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.File), retention.FileMagic, retention.FileVersion, payload)
+	if err != nil {
+		l.mu.Lock()
+		l.unsaved = true
+		l.mu.Unlock()
+	}
+	return err
+}
+
+// reportArrivals adds the arrival times of the batches read at from to a follower's response.
+func (c *Copy) reportArrivals(a *replica.FetchAnswer, from log.Offset, batches []byte) {
+	a.FirstArrival, a.LastArrival = 0, 0
+	if len(batches) == 0 || int64(from) >= c.life.marked.Load() {
+		return
+	}
+	last := from
+	for len(batches) > 0 {
+		b, rest, err := log.SplitBatch(batches)
+		if err != nil {
+			return
+		}
+		last, batches = b.Last(), rest
+	}
+	l := c.lockArrivals()
+	defer l.unlock()
+	a.FirstArrival, a.LastArrival = l.arrivals.At(from), l.arrivals.At(last)
+}
+
+// catchUp steps a fetch response whose records may have reached the leader long ago. The follower
+// adopts their arrival times and splits its segments by them, so that copying a record does not
+// extend its life.
+func (c *Copy) catchUp(now time.Time, in replica.Answered) replica.Output {
+	first, last := in.Answer.FirstArrival, in.Answer.LastArrival
+	arrived := now
+	if c.life.catchingUp = first != 0; c.life.catchingUp {
+		arrived = time.UnixMilli(first)
+	}
+	l := c.lockArrivals()
+	c.closeOldSegment(arrived)
+	l.unlock()
+
+	from := c.Log.End()
+	out := c.Step(now, in)
+	if len(out.Append) == 0 || c.Log.End() <= from {
+		return out
+	}
+	l = c.lockArrivals()
+	defer l.unlock()
+	adopt := func(end log.Offset, unixMilli int64) {
+		if m, ok := c.mark(end, unixMilli); ok && unixMilli != 0 {
+			l.arrivals.Adopt(m)
+			l.unsaved = true
+		}
+	}
+	adopt(from+1, first)
+	adopt(c.Log.End(), last)
+	l.arrivals.Prune(c.Log.Segments())
+	return out
+}

@@ -1,0 +1,50 @@
+package local
+
+import (
+	"math"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/replica/internal/retention"
+)
+
+// PrepareCompaction returns the configuration of the replica's next compaction. If a record has
+// waited as long as the topic allows, or if force is set, the compaction runs however few records
+// are new, and the active segment is rolled first if it must be included. PrepareCompaction runs
+// beside the owner.
+func (c *Copy) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
+	if !c.life.loaded.Load() {
+		return log.CompactConfig{} // the metadata may be out of date
+	}
+	dirty, active := max(c.Log.CompactedBelow(), c.Log.Start()), c.Log.ActiveBase()
+	l := c.lockArrivals()
+	p := l.policy
+	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinLag, TombstoneAge: p.Tombstones}
+	if p.MinLag > 0 {
+		cfg.UpTo = min(cfg.UpTo, l.arrivals.OlderThan(now, p.MinLag))
+	}
+	overdue := l.arrivals.HasAge(dirty, now, p.CompactAfter) && !l.inGrace(dirty, now)
+	roll := force || overdue && l.arrivals.HasAge(active, now, p.CompactAfter)
+	l.unlock()
+
+	if force || overdue {
+		cfg.MinDirty = math.SmallestNonzeroFloat64
+	}
+	if p.MergeWithin != retention.Never {
+		cfg.MayMerge = c.expireTogether
+	}
+	if roll && active < cfg.UpTo {
+		c.host.Roll()
+	}
+	return cfg
+}
+
+// expireTogether reports whether two segments, given by their ends, expire at about the same time.
+// A merged segment expires with its newest record, so unrestricted merging would keep old keys for
+// ever.
+func (c *Copy) expireTogether(end, otherEnd log.Offset) bool {
+	l := c.lockArrivals()
+	defer l.unlock()
+	period := l.policy.MergeWithin.Milliseconds()
+	return l.arrivals.At(end-1)/period == l.arrivals.At(otherEnd-1)/period
+}
