@@ -57,7 +57,7 @@ func produce(f *flags) func(*call) error {
 		}
 		c.say("records sent to %s: %d", topic.Name(), t.sent)
 		if t.err != nil && c.json {
-			return fmt.Errorf("%w\nrecords sent to %s: %d", t.err, topic.Name(), t.sent)
+			return fmt.Errorf("%w (records sent to %s: %d)", t.err, topic.Name(), t.sent)
 		}
 		return t.err
 	}
