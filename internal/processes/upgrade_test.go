@@ -3,8 +3,10 @@ package processes
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,14 +15,14 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/overlay"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
 
 // nextRelease adds a field to every message between processes: requests and answers, of clients,
-// brokers and voters. It writes newer metadata once all brokers have read them for 5 s.
+// brokers and voters. It also has a higher metadata level.
 var nextRelease = []overlay.Edit{
 	{File: "partition/level.go", Old: "const NewestLevel = 4", New: "const NewestLevel = 5"},
-	{File: "replica/control/level.go", Old: "const raiseAfter = 10 * time.Minute", New: "const raiseAfter = 5 * time.Second"},
 	{File: "transport/wire/encode.go", Old: "// NewWriter returns", New: `// Later returns a message as the next release sends it.
 func Later(b []byte) []byte {
 	w := NewWriter(slices.Clone(b))
@@ -62,11 +64,11 @@ func TestARollingUpgrade(t *testing.T) {
 	require.NoError(t, err)
 	raised := make(chan struct{}, 3)
 	c := prepare(t, func(line string) {
-		if strings.Contains(line, "metadata level raised") {
+		if strings.Contains(line, "metadata level raised") && strings.Contains(line, fmt.Sprint("level=", partition.NewestLevel+1)) {
 			raised <- struct{}{}
 		}
 	})
-	list, err := overlay.Write(c.dir, root, nextRelease)
+	list, err := overlay.Write(c.dir, root, slices.Concat(nextRelease, raiseOnRequest))
 	require.NoError(t, err)
 	this, next := c.build("this"), c.build("next", "-overlay", list)
 	c.startAll(ctx, this)
@@ -84,7 +86,10 @@ func TestARollingUpgrade(t *testing.T) {
 		before := end()
 		c.await("rides", func() bool { return end() > before+1000 })
 	}
-	for _, program := range []string{next, this, next} {
+	for pass, program := range []string{next, this, next} {
+		if pass == 2 {
+			c.prepared = func(_ int, cmd *exec.Cmd) { cmd.Env = append(os.Environ(), raiseAtOnce) }
+		}
 		for id := 1; id <= 3; id++ {
 			sent()
 			before := c.life(id)
