@@ -10,7 +10,7 @@ func (t *text) handlers(topics []handle.TopicStats) {
 	if len(topics) == 0 {
 		return
 	}
-	var results, running, open, oldest, paused []sample
+	var results, running, open, oldest, paused, expired []sample
 	var took []timing
 	for _, h := range topics {
 		labels := []string{"group", h.Group, "topic", h.Topic}
@@ -28,6 +28,7 @@ func (t *text) handlers(topics []handle.TopicStats) {
 		open = append(open, sample{float64(h.Open), labels})
 		oldest = append(oldest, sample{age, labels})
 		paused = append(paused, sample{float64(len(h.Paused)), labels})
+		expired = append(expired, sample{float64(h.Expired), labels})
 		took = append(took, timing{&h.Took, labels})
 	}
 	t.add("samsa_handler_results_total", counter, "Attempts to handle a record, by what has become of them.", results)
@@ -36,4 +37,5 @@ func (t *text) handlers(topics []handle.TopicStats) {
 	t.add("samsa_handler_open_records", gauge, "Records that this program has read, and that are neither handled nor dead letters.", open)
 	t.add("samsa_handler_oldest_seconds", gauge, "Age of the oldest open record.", oldest)
 	t.add("samsa_handler_paused_partitions", gauge, "Partitions that are not read until fewer of their records are open.", paused)
+	t.add("samsa_handler_expired_records_total", counter, "Open records that were deleted from their topic before their next attempt.", expired)
 }
