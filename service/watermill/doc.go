@@ -11,7 +11,7 @@
 // # What a handler may rely on
 //
 //   - Each message of a group is acknowledged at least once. After [message.Message.Nack] it comes
-//     again.
+//     again, to the subscription that has its partition by then.
 //   - A subscription delivers its next message after the previous one is acknowledged. So the
 //     messages of one partition come in the order of their offsets. [PublisherConfig] has a Key,
 //     which sends related messages to one partition.

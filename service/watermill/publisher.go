@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -61,10 +62,18 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	}
 	errs := make([]error, len(recs))
 	var results sync.WaitGroup
-	results.Add(len(recs))
+	var missing atomic.Pointer[error] // the wait for the topic has timed out
 	for i, rec := range recs {
+		if err := missing.Load(); err != nil {
+			errs[i] = *err
+			continue
+		}
+		results.Add(1)
 		p.producer.SendAsync(messages[i].Context(), rec, func(_ samsa.Record, err error) {
 			errs[i] = err
+			if errors.Is(err, samsa.ErrUnknownTopic) && messages[i].Context().Err() == nil {
+				missing.Store(&errs[i])
+			}
 			results.Done()
 		})
 	}
