@@ -7,7 +7,12 @@
 //		Group: "billing", Topics: []string{"rides"}, ExternalOffsets: offsets,
 //	})
 //	for rec, err := range consumer.Records(ctx) {
-//		err = offsets.Do(ctx, rec, func(tx *sql.Tx) error { return bill(ctx, tx, rec) })
+//		if err != nil {
+//			return err
+//		}
+//		if err := offsets.Do(ctx, rec, func(tx *sql.Tx) error { return bill(ctx, tx, rec) }); err != nil {
+//			return err // the next consumer gets the record again
+//		}
 //	}
 //
 // If the table is missing, or the database does not answer, the consumer logs a warning and tries again. It
@@ -26,5 +31,5 @@
 // # Databases
 //
 // The package uses database/sql alone, and works with any driver that takes $1 or ? for a
-// parameter. It is tested with PostgreSQL and SQLite.
+// parameter. It is tested with PostgreSQL, MariaDB and SQLite.
 package sqloffsets

@@ -23,21 +23,31 @@ type Offsets struct {
 	db    *sql.DB
 	group string
 
-	mu        sync.Mutex                             // guards all below
-	next      map[samsa.StoredPartition]samsa.Offset // as stored, when this process last looked
-	questions bool                                   // the driver takes ?, and not $1
+	mu        sync.Mutex                               // guards all below
+	next      map[samsa.StoredPartition]samsa.Offset   // as stored, when this process last looked
+	failed    map[samsa.StoredPartition][]samsa.Offset // records for which Do has failed, ascending
+	calls     map[samsa.StoredPartition][]*call        // running, oldest first
+	questions bool                                     // the driver takes ?, and not $1
 }
 
 var _ samsa.ExternalOffsets = (*Offsets)(nil)
 
 // New returns the offsets of a group in a database. It does not use the database yet.
 func New(db *sql.DB, group string) *Offsets {
-	return &Offsets{db: db, group: group, next: make(map[samsa.StoredPartition]samsa.Offset)}
+	return &Offsets{
+		db: db, group: group, next: make(map[samsa.StoredPartition]samsa.Offset),
+		failed: make(map[samsa.StoredPartition][]samsa.Offset), calls: make(map[samsa.StoredPartition][]*call),
+	}
 }
 
 // Do processes a record once. It calls process in a transaction, which also stores the offset
 // after the record. It commits the transaction, unless process returns an error. Then Do returns
 // that error, and nothing has taken effect.
+//
+// After any error, later records of the partition fail with [ErrOutOfOrder] until the record has
+// succeeded, or a consumer restarts at the stored offset. To give up on a record, call Do with a
+// function that does nothing. Pass a partition's records in order: one that was left out counts as
+// processed once a later one is.
 //
 // If another consumer has processed the record, Do returns nil without calling process. After a
 // conflict with another consumer it may call process again, in a new transaction.
@@ -48,12 +58,26 @@ func (o *Offsets) Do(ctx context.Context, rec samsa.Record, process func(tx *sql
 // DoAll processes records in one transaction, such as those of a Poll. It works as [Offsets.Do].
 // The function gets the records that have not taken effect yet.
 func (o *Offsets) DoAll(ctx context.Context, recs []samsa.Record, process func(tx *sql.Tx, recs []samsa.Record) error) error {
+	c, err := o.enter(ctx, recs)
+	defer o.leave(c)
+	if err != nil {
+		return err
+	}
 	for {
 		moves, left, err := o.plan(recs)
 		if err != nil || len(left) == 0 {
 			return err
 		}
+		if refusal := o.checkOrder(c, moves); refusal != nil {
+			if advanced, err := o.look(ctx, moves); !advanced {
+				return errors.Join(refusal, err)
+			}
+			continue // another consumer may have processed the failed record
+		}
 		done, err := o.try(ctx, moves, func(tx *sql.Tx) error { return process(tx, left) })
+		if done {
+			o.markOvertaken(c, moves)
+		}
 		if done || err != nil {
 			return err
 		}

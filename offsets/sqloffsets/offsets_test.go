@@ -92,9 +92,10 @@ func rivals(t *testing.T, db *sql.DB, serial string) {
 	for n := range uint64(3) {
 		running.Go(func() {
 			rng := rand.New(rand.NewPCG(n, 0))
-			for {
+			for longest := 30; ; {
+				before := tried.Load()
 				life, kill := context.WithCancel(ctx)
-				death := time.AfterFunc(time.Duration(rng.IntN(30))*time.Millisecond, kill)
+				death := time.AfterFunc(time.Duration(rng.IntN(longest))*time.Millisecond, kill)
 				done := own(life, New(db, "billing"), recs, rng, &tried)
 				death.Stop()
 				kill()
@@ -102,6 +103,9 @@ func rivals(t *testing.T, db *sql.DB, serial string) {
 					return
 				}
 				kills.Add(1)
+				if longest *= 2; tried.Load() > before { // a busy machine needs longer just to connect
+					longest = 30
+				}
 				if ctx.Err() != nil {
 					return
 				}

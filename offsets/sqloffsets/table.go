@@ -10,15 +10,19 @@ import (
 )
 
 // Schema creates the table, unless it exists. Run it with your other migrations, or call
-// [Offsets.CreateTable].
+// [Offsets.CreateTable]. Keep the /*! comment: MySQL and MariaDB execute it, and then compare group
+// names exactly.
 const Schema = `CREATE TABLE IF NOT EXISTS samsa_offsets (
-	grp      varchar(249) NOT NULL, -- the consumer group
+	grp      varchar(249) /*! CHARACTER SET binary */ NOT NULL, -- the consumer group
 	topic    varchar(249) NOT NULL, -- for people: topic_id decides
 	topic_id char(32)     NOT NULL,
 	part     integer      NOT NULL,
 	next     bigint       NOT NULL, -- the offset of the first record that has not taken effect
 	PRIMARY KEY (grp, topic_id, part)
 )`
+
+// maxGroup is the width of the column grp. Some databases would truncate a longer name.
+const maxGroup = 249
 
 const (
 	selectRows = `SELECT topic_id, part, next FROM samsa_offsets WHERE grp = $1`
@@ -40,6 +44,9 @@ func (o *Offsets) CreateTable(ctx context.Context) error {
 
 // Next implements [samsa.ExternalOffsets].
 func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.StoredPartition) ([]samsa.Offset, error) {
+	if n := max(len(group), len(o.group)); n > maxGroup {
+		return nil, fmt.Errorf("sqloffsets: the group's name has %d bytes; the limit is %d", n, maxGroup)
+	}
 	if group != o.group {
 		return nil, fmt.Errorf("sqloffsets: these are the offsets of group %q, and the consumer's group is %q", o.group, group)
 	}
@@ -57,12 +64,17 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 			continue
 		}
 		list[i], o.next[p] = at, at
+		delete(o.failed, p) // the consumer delivers these records again, if they still exist
 	}
 	return list, nil
 }
 
 // Begin implements [samsa.ExternalOffsets].
 func (o *Offsets) Begin(ctx context.Context, group string, p samsa.StoredPartition, first samsa.Offset) (samsa.Offset, error) {
+	// This validates the group before anything is stored, and detects the driver's placeholders.
+	if _, err := o.Next(ctx, group, nil); err != nil {
+		return 0, err
+	}
 	_, failed := o.db.ExecContext(ctx, o.adapt(insertRow), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
 	got, err := o.Next(ctx, group, []samsa.StoredPartition{p})
 	switch {

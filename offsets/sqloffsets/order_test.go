@@ -1,0 +1,88 @@
+package sqloffsets
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+)
+
+var errDeclined = errors.New("card declined")
+
+func succeed(*sql.Tx) error { return nil }
+func decline(*sql.Tx) error { return errDeclined }
+
+// fourRides returns offsets that stand before four received records.
+func fourRides(t *testing.T) (*Offsets, *samsa.Client, []samsa.Record) {
+	offsets, client := New(sqlite(t), "billing"), rides(t, 4)
+	require.NoError(t, offsets.CreateTable(t.Context()))
+	return offsets, client, received(t, client, offsets, 4)
+}
+
+func TestDoRefusesToSkipFailedRecord(t *testing.T) {
+	ctx := t.Context()
+	cancelled, cancel := context.WithCancel(ctx)
+	cancel()
+	for name, fail := range map[string]func(*Offsets, []samsa.Record){
+		"error":   func(o *Offsets, recs []samsa.Record) { require.Error(t, o.Do(ctx, recs[0], decline)) },
+		"context": func(o *Offsets, recs []samsa.Record) { require.Error(t, o.Do(cancelled, recs[0], succeed)) },
+		"panic": func(o *Offsets, recs []samsa.Record) {
+			require.Panics(t, func() { _ = o.Do(ctx, recs[0], func(*sql.Tx) error { panic("bug") }) })
+		},
+		"batch": func(o *Offsets, recs []samsa.Record) {
+			require.Error(t, o.DoAll(ctx, recs[:2], func(*sql.Tx, []samsa.Record) error { return errDeclined }))
+		},
+	} {
+		offsets, _, recs := fourRides(t)
+		fail(offsets, recs)
+		booked := 0
+		book := func(*sql.Tx) error { booked++; return nil }
+		require.ErrorContains(t, offsets.Do(ctx, recs[1], book), "offset 0 of rides/0 has failed", name)
+		require.NoError(t, offsets.Do(ctx, recs[0], book), name)
+		require.ErrorIs(t, offsets.Do(ctx, recs[2], book), ErrOutOfOrder, "%s: the refused record is due first", name)
+		for _, rec := range recs { // the first is a duplicate
+			require.NoError(t, offsets.Do(ctx, rec, book), name)
+		}
+		require.Equal(t, 4, booked, name)
+		require.Empty(t, offsets.failed)
+		require.Empty(t, offsets.calls)
+	}
+}
+
+func TestFailureEndsWithRivalOrRestart(t *testing.T) {
+	ctx := t.Context()
+	offsets, client, recs := fourRides(t)
+	require.Error(t, offsets.Do(ctx, recs[0], decline))
+	rival := New(offsets.db, "billing")
+	require.NoError(t, rival.Do(ctx, received(t, client, rival, 1)[0], succeed))
+	require.NoError(t, offsets.Do(ctx, recs[1], succeed))
+
+	require.Error(t, offsets.Do(ctx, recs[2], decline))
+	_, err := client.Topic("rides").Partition(0).DeleteBefore(ctx, -1)
+	require.NoError(t, err)
+	send(t, client, 1)
+	require.NoError(t, offsets.Do(ctx, received(t, client, offsets, 1)[0], succeed), "the failed record cannot come again")
+}
+
+func TestConcurrentCallsDropNoRecordSilently(t *testing.T) {
+	for _, c := range []struct {
+		first, second int
+		result, want  error
+	}{{0, 1, nil, nil}, {0, 1, errDeclined, ErrOutOfOrder}, {1, 0, nil, ErrOutOfOrder}, {0, 0, nil, nil}} {
+		synctest.Test(t, func(t *testing.T) {
+			offsets, _, recs := fourRides(t)
+			second := make(chan error)
+			require.Equal(t, c.result, offsets.Do(t.Context(), recs[c.first], func(*sql.Tx) error {
+				go func() { second <- offsets.Do(t.Context(), recs[c.second], succeed) }()
+				synctest.Wait()
+				return c.result
+			}))
+			require.ErrorIs(t, <-second, c.want, "%+v", c)
+		})
+	}
+}
