@@ -174,6 +174,9 @@ var ErrGroupNotEmpty error = partition.GroupNotEmpty
 // While the group has members, the error matches [ErrGroupNotEmpty], and nothing is changed. If ctx
 // ends first, the offsets may or may not be committed: call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
+	if err := cluster.CheckGroup(g.name); err != nil {
+		return g.wrap(err)
+	}
 	in := make([]offsets.PartitionCommit, len(ps))
 	for i, p := range ps {
 		id, err := g.c.Place(ctx, p.Topic, p.Partition)
@@ -200,6 +203,9 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 // topic is named, these are the topics in which the group has committed, except those with dead
 // letters that were sent back to its handlers. Positions waits for the leaders of the partitions.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
+	if err := cluster.CheckGroup(g.name); err != nil {
+		return nil, g.wrap(err)
+	}
 	if len(topics) == 0 {
 		var err error
 		if topics, err = g.c.CommittedTopics(ctx, g.name); err != nil {

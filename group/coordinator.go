@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -126,6 +127,7 @@ func (c Config) withDefaults() Config {
 	if c.Assignor == nil {
 		c.Assignor = Uniform{}
 	}
+	c.Assignors = maps.Clone(c.Assignors)
 	return c
 }
 

@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -85,6 +86,7 @@ type Session struct {
 // NewSession returns the session of a member that is yet to join: the first Tick
 // makes it send.
 func NewSession(c SessionConfig) *Session {
+	c.Topics = slices.Clone(c.Topics)
 	return &Session{cfg: c, interval: defaultInterval, pace: pace.New(pace.OneBatch, defaultInterval)}
 }
 

@@ -270,3 +270,12 @@ func TestResumeSession(t *testing.T) {
 	require.Equal(t, "lost a0 a1 a2; send #100002 e0 v0 full", tell(resume().Step(now, refused(100_001, partition.FencedMember))))
 	require.Equal(t, "lost a0 a1 a2; send #100002 e0 v0 full", tell(resume().Step(now.Add(9*time.Second), Tick{})), "nothing has confirmed it")
 }
+
+func TestConstructorsCopyTheirConfiguration(t *testing.T) {
+	topics, assignors := []string{"a"}, map[string]Assignor{"own": Range{}}
+	s, c := NewSession(SessionConfig{Topics: topics}), NewCoordinator("g", Config{Assignors: assignors})
+	clear(topics)
+	clear(assignors)
+	require.Equal(t, []string{"a"}, s.cfg.Topics)
+	require.NotNil(t, c.cfg.assignor("own"))
+}
