@@ -85,6 +85,8 @@ func (c Config) complete() (Config, error) {
 	check(c.Grace < 0, "Grace is %v; give a positive time, or 0 for 10 s", c.Grace)
 	in := c.Consumer
 	check(in.Group != "" || len(in.Topics) > 0, "Consumer has Group or Topics; set them in Config itself")
+	check(max(len(in.InstanceID), len(in.Client), len(in.Assignor)) > maxName,
+		"Consumer.InstanceID, Client and Assignor may have at most %d bytes", maxName)
 	check(len(in.Partitions) > 0, "Consumer.Partitions: %w; give Topics", samsa.ErrUnsupported)
 	check(in.ExternalOffsets != nil, "Consumer.ExternalOffsets: %w; use a Consumer without handlers", samsa.ErrUnsupported)
 	check(in.OnAssigned != nil || in.OnRevoked != nil || in.OnLost != nil, "call-backs in Consumer: %w", samsa.ErrUnsupported)

@@ -43,15 +43,18 @@
 //
 // The topic with the name of the group and ".dead" has the dead letters. They never expire.
 // [Letters] returns them, and [NewestLetters] begins with the newest. [SendBack] has this group handle
-// them again, and [Drop] deletes them.
+// them again, and [Drop] deletes them. A letter that was sent back waits, without a time limit, for a
+// member that has its topic in Config.Topics.
 //
 // After a record has used up its attempts, the next records of its key get one attempt each, until
 // one succeeds. This rule rests while all other records of the partition fail too.
 //
 // A record may end the process, for example because it needs too much memory. If a partition has
-// lost its process three times in a row, its next records run one at a time. Then each of them that
-// ends the process loses an attempt, and becomes a dead letter in the end.
+// lost its process three times in a row, its next records run one at a time, while all other handlers
+// of the client wait. Each of them that ends the process loses an attempt, and becomes a dead letter
+// in the end.
 //
 // A record waits for 21 minutes at most with the default settings. The topic's Retention must be
-// longer than the waits, because a record that has expired cannot come again.
+// longer than the waits, because an expired record cannot be read again after a restart or rebalance.
+// Run then logs the ERROR "open records expired", and counts it in [TopicStats].Expired.
 package handle

@@ -18,7 +18,7 @@ const (
 const (
 	initialBatchBytes = 32 << 20 // MaxBatchBytes of a group's topics when they are created
 	maxBatchBytes     = 64 << 20 // the highest MaxBatchBytes that a broker accepts
-	maxTopicName      = 249
+	maxName           = 249
 )
 
 // forwardTopic returns the name of the topic for those sent-back letters of a source topic that the
@@ -31,7 +31,7 @@ func forwardTopic(group, source string) string {
 
 // checkName returns an error if name+suffix is not a valid topic name.
 func checkName(what, name, suffix string) error {
-	limit := maxTopicName - len(suffix)
+	limit := maxName - len(suffix)
 	valid := name != "" && len(name) <= limit && name+suffix != "." && name+suffix != ".."
 	for i := 0; valid && i < len(name); i++ {
 		c := name[i]

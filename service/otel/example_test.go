@@ -28,7 +28,7 @@ func Example() {
 	}
 	defer broker.Close()
 	client := broker.Client()
-	if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
 		log.Fatal(err)
 	}
 	producer, err := client.NewProducer(samsa.ProducerConfig{})

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -87,5 +88,18 @@ func TestSearchOverASlowLink(t *testing.T) {
 		cluster.BandwidthAll(10_000_000)
 		require.Len(s, s.all(), 10)
 		require.Len(s, s.all("from", "start"), 10)
+	})
+}
+
+func TestSearchCrossesOffsetsWithoutRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t)
+		s.create(samsa.TopicConfig{Name: "orders", Compact: true, MaxCompactionLag: time.Minute})
+		for _, key := range []string{"a", "b", "c"} {
+			s.send(slices.Repeat([]samsa.Record{{Topic: "orders", Key: []byte(key), Value: []byte(key)}}, 2000)...)
+		}
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, []string{"c", "b", "a"}, s.all())
+		require.Equal(t, []string{"a", "b", "c"}, s.all("from", "start"))
 	})
 }

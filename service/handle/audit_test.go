@@ -1,0 +1,53 @@
+package handle_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/handle"
+)
+
+func postpone(context.Context, samsa.Record) error { return handle.Later(time.Hour, nil) }
+
+func TestOvertakenRetriesAreReportedOnce(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.send("orders", "a")
+		f.send("orders", "b")
+		cfg := mailOf("orders")
+		cfg.Stats = new(handle.Stats)
+		f.run(cfg, postpone)
+		stop := f.start(cfg, postpone)
+		time.Sleep(time.Minute)
+		f.requireLogged(0, "level=")
+		_, err := f.client.Topic("orders").Partition(0).DeleteBefore(f.Context(), -1)
+		require.NoError(f, err)
+		time.Sleep(time.Minute)
+		require.NoError(f, stop())
+		f.requireLogged(1, `level=WARN msg="retention overtook open records`)
+		f.requireLogged(0, "level=ERROR")
+		for range 2 {
+			f.run(cfg, nothing)
+			f.requireLogged(1, `level=ERROR msg="open records expired" topic=orders partition=0 records=2 offsets="[0 1]"`)
+		}
+		require.EqualValues(f, 2, cfg.Stats.Topics()[1].Expired)
+	})
+}
+
+func TestRetriesOfDeletedTopicAreReported(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.send("orders", "a")
+		f.send("refunds", "b")
+		f.start(mailOf("orders", "refunds"), postpone)
+		time.Sleep(time.Second)
+		f.recreate("orders")
+		f.send("orders", "c")
+		require.NoError(f, f.client.DeleteTopic(f.Context(), "refunds"))
+		time.Sleep(time.Minute)
+		f.requireLogged(1, `expired" topic=orders partition=0 records=1`)
+		f.requireLogged(1, `expired" topic=refunds partition=0 records=1`)
+	})
+}

@@ -1,0 +1,129 @@
+package handle_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/handle"
+)
+
+// A fixture is a broker with the topics "orders" and "refunds", in virtual time.
+type fixture struct {
+	*testing.T
+	cluster *samsatest.Cluster
+	client  *samsa.Client
+	denied  sync.Map // keys such as "read mail.dead", or "create" for all topics
+
+	mu      sync.Mutex // guards the fields below
+	log     strings.Builder
+	handled []string
+}
+
+func withFixture(t *testing.T, test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{T: t}
+		var err error
+		f.cluster, err = samsatest.New(t.Context(), samsatest.Config{Brokers: 1, Broker: samsa.Config{Authorize: func(r samsa.Request) error {
+			_, all := f.denied.Load(string(r.Operation))
+			if _, one := f.denied.Load(string(r.Operation) + " " + r.Topic); one || all {
+				return errors.New("not allowed")
+			}
+			return nil
+		}}})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, f.cluster.Close()) })
+		f.client = f.cluster.Client()
+		f.create(samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "refunds"})
+		test(f)
+	})
+}
+
+func (f *fixture) create(topics ...samsa.TopicConfig) {
+	for _, cfg := range topics {
+		require.NoError(f, f.client.CreateTopic(f.Context(), cfg))
+	}
+}
+
+func (f *fixture) recreate(topic string) {
+	require.NoError(f, f.client.DeleteTopic(f.Context(), topic))
+	f.create(samsa.TopicConfig{Name: topic})
+}
+
+func (f *fixture) produce(recs ...samsa.Record) {
+	p, err := f.client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(f, err)
+	_, err = p.SendAll(f.Context(), recs)
+	require.NoError(f, errors.Join(err, p.Close()))
+}
+
+func (f *fixture) send(topic, value string) {
+	f.produce(samsa.Record{Topic: topic, Value: []byte(value)})
+}
+
+// mailOf returns the configuration of a member of the group "mail".
+func mailOf(topics ...string) handle.Config { return handle.Config{Group: "mail", Topics: topics} }
+
+// start runs handlers until stop is called or the test ends.
+func (f *fixture) start(cfg handle.Config, fn handle.Func) (stop func() error) {
+	cfg.Logger = slog.New(slog.NewTextHandler(f, nil))
+	ctx, cancel := context.WithCancel(f.Context())
+	ended := make(chan error, 1)
+	go func(client *samsa.Client) { ended <- handle.Run(ctx, client, cfg, fn) }(f.client)
+	stop = sync.OnceValue(func() error { cancel(); return <-ended })
+	f.Cleanup(func() { _ = stop() })
+	return stop
+}
+
+func (f *fixture) run(cfg handle.Config, fn handle.Func) {
+	stop := f.start(cfg, fn)
+	time.Sleep(5 * time.Second)
+	require.NoError(f, stop())
+}
+
+func reject(context.Context, samsa.Record) error { return handle.Permanent(errors.New("rejected")) }
+
+// accept returns a handler that notes the values of its records after a prefix.
+func (f *fixture) accept(prefix string) handle.Func {
+	return func(_ context.Context, rec samsa.Record) error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.handled = append(f.handled, prefix+string(rec.Value))
+		return nil
+	}
+}
+
+func (f *fixture) requireHandled(want ...string) {
+	f.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	require.ElementsMatch(f, want, f.handled)
+}
+
+func (f *fixture) letters() []handle.Letter { return lettersOf(f.T, f.Context(), f.client) }
+
+func (f *fixture) sendBack() {
+	require.NoError(f, handle.SendBack(f.Context(), f.client, "mail", f.letters()...))
+}
+
+func (f *fixture) Write(line []byte) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.log.Write(line)
+}
+
+func (f *fixture) requireLogged(times int, text string) {
+	f.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	require.Equal(f, times, strings.Count(f.log.String(), text), "%s in:\n%s", text, f.log.String())
+}
