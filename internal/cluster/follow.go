@@ -53,13 +53,14 @@ type remoteView struct {
 // A known is the content of one image. It never changes.
 type known struct {
 	*partition.Table
-	image   partition.Image
-	changed chan struct{} // closed when there is a newer one
+	image    partition.Image
+	changed  chan struct{} // closed when there is a newer one
+	outdated *atomic.Bool  // set just before; a pointer, so that an idle producer does not keep the image alive
 }
 
 func newRemoteView(seeds []string, l transport.Node, logger *slog.Logger) *remoteView {
 	v := &remoteView{seeds: slices.Clone(seeds), link: l, logger: logger, limit: callTimeout}
-	v.known.Store(&known{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{})})
+	v.known.Store(&known{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{}), new(atomic.Bool)})
 	return v
 }
 
@@ -198,7 +199,8 @@ func (v *remoteView) take(image partition.Image) (news bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	v.known.Store(&known{table, image, make(chan struct{})})
+	now.outdated.Store(true)
+	v.known.Store(&known{table, image, make(chan struct{}), new(atomic.Bool)})
 	close(now.changed)
 	return true, nil
 }
@@ -222,6 +224,7 @@ func (v *remoteView) Controller() partition.BrokerID { return v.known.Load().ima
 func (v *remoteView) Voters() []partition.BrokerID   { return v.known.Load().image.Voters }
 func (v *remoteView) Cluster() partition.UUID        { return v.known.Load().image.Cluster }
 func (v *remoteView) InTouch() bool                  { return !v.lost.Load() }
+func (v *remoteView) Outdated() *atomic.Bool         { return v.known.Load().outdated }
 func (v *remoteView) Changed() (log.Offset, <-chan struct{}) {
 	now := v.known.Load()
 	return now.image.Offset, now.changed

@@ -47,6 +47,8 @@ type View interface {
 	// Changed returns the offset of the newest metadata, and a channel that is closed
 	// at the next change.
 	Changed() (log.Offset, <-chan struct{})
+	// Outdated returns a flag that is set before the next change becomes visible.
+	Outdated() *atomic.Bool
 }
 
 // A Link sends one request to one broker and returns its answer.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -120,11 +121,8 @@ func (r *Router) CachedTopic(name string) (produce.Topic, error) {
 	return forProducer(t)
 }
 
-// MetadataChanged returns a channel that is closed at the next change of the view.
-func (r *Router) MetadataChanged() <-chan struct{} {
-	_, changed := r.View.Changed()
-	return changed
-}
+// Outdated returns a flag that is set at the next change of the view.
+func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 
 func forProducer(t partition.Topic) (produce.Topic, error) {
 	return produce.Topic{

@@ -2,8 +2,6 @@ package produce
 
 import (
 	"context"
-
-	"github.com/samsalog/samsa/partition"
 )
 
 // rowBytes is how much of the buffer a row takes at most, unless it is one record.
@@ -58,7 +56,7 @@ func (p *Producer) row(ctx context.Context, recs []Record) (q *queue, n, total i
 			rec.Timestamp = now
 		}
 		to := q
-		if i == 0 || p.cfg.Partitioner != partition.Manual {
+		if i == 0 || !p.manual {
 			to, _ = p.pick(t, *t.queues.Load(), rec)
 		} else if rec.Partition != recs[0].Partition {
 			break

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/partition"
@@ -15,8 +16,8 @@ import (
 type metadataCache interface {
 	// CachedTopic returns a topic. The error matches partition.UnknownTopic if there is none.
 	CachedTopic(name string) (Topic, error)
-	// MetadataChanged returns a channel that is closed at the next change.
-	MetadataChanged() <-chan struct{}
+	// Outdated returns a flag that is set at the next change. The producer reads it for each record.
+	Outdated() *atomic.Bool
 }
 
 // polledCache adapts a Cluster that does not announce changes. Its answers expire after a second.
@@ -28,9 +29,9 @@ func (c polledCache) CachedTopic(name string) (Topic, error) {
 	return c.Topic(ctx, name)
 }
 
-func (polledCache) MetadataChanged() <-chan struct{} {
-	expired := make(chan struct{})
-	time.AfterFunc(time.Second, func() { close(expired) })
+func (polledCache) Outdated() *atomic.Bool {
+	expired := new(atomic.Bool)
+	time.AfterFunc(time.Second, func() { expired.Store(true) })
 	return expired
 }
 
@@ -43,13 +44,10 @@ func cacheOf(c Cluster) metadataCache {
 
 // current returns the directory, refreshed first if the metadata has changed.
 func (p *Producer) current() *directory {
-	d := p.topics.Load()
-	select {
-	case <-d.stale:
-		return p.refreshAll()
-	default:
+	if d := p.topics.Load(); !d.stale.Load() {
 		return d
 	}
+	return p.refreshAll()
 }
 
 // refreshAll updates all topics, and forgets the deleted ones. A deleted topic with batches in
@@ -58,16 +56,11 @@ func (p *Producer) refreshAll() *directory {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	d := p.topics.Load()
-	select {
-	case <-d.stale:
-	default:
-		return d // another sender was first
-	}
-	if p.closed.Load() {
+	if !d.stale.Load() || p.closed.Load() { // another sender may have been first
 		return d
 	}
 	next := *d
-	next.stale = p.metadata.MetadataChanged() // before the lookups, so that no change is missed
+	next.stale = p.metadata.Outdated() // before the lookups, so that no change is missed
 	var deleted []string
 	for id, t := range p.byID {
 		switch found, err := p.metadata.CachedTopic(t.name); {

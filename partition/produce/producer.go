@@ -29,6 +29,8 @@ type Producer struct {
 	warned  atomic.Int64              // when the last time-out was logged, in Unix nanoseconds
 	topics  atomic.Pointer[directory] // replaced under mu
 
+	manual, byKey bool // cfg.Partitioner; comparing interfaces for each record is slow
+
 	metadata metadataCache
 	failures failureLog
 
@@ -44,10 +46,11 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 		return nil, err
 	}
 	p := &Producer{cfg: cfg, cluster: cluster, buffer: newBudget(cfg.BufferBytes), byID: make(map[partition.UUID]*topic)}
+	p.manual, p.byKey = cfg.Partitioner == partition.Manual, cfg.Partitioner == partition.ByKey
 	p.clock.began = time.Now()
 	p.ctx, p.giveUp = context.WithCancel(context.Background())
 	p.metadata, p.missing, p.failures.logger = cacheOf(cluster), make(map[string]missingTopic), cfg.Logger
-	p.topics.Store(&directory{stale: p.metadata.MetadataChanged()})
+	p.topics.Store(&directory{stale: p.metadata.Outdated()})
 	return p, nil
 }
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/samsalog/samsa/partition"
 )
 
 // SendTogether gathers records that travel in one batch, so that all of them come to stand in
@@ -82,7 +80,7 @@ func (p *Producer) oneQueue(ctx context.Context, recs []Record) (*queue, error) 
 		if err != nil {
 			return nil, err
 		}
-		decided := p.cfg.Partitioner == partition.Manual
+		decided := p.manual
 		if !decided {
 			_, decided = p.cfg.Partitioner.Partition(recs[i].Key, len(queues))
 		}

@@ -32,7 +32,7 @@ type directory struct {
 	name string // of the newest one: most producers have no other, and to compare is quicker than to search
 	one  *topic // nil: there is none
 
-	stale <-chan struct{} // closed when the topics must be refreshed before the next record is routed
+	stale *atomic.Bool // set when the topics must be refreshed before the next record is routed
 }
 
 func (d *directory) find(name string) *topic {
@@ -67,7 +67,7 @@ func (t *topic) largest() int { return int(t.maxBatch.Load()) - log.BatchOverhea
 // route returns the queue that a record goes to.
 func (p *Producer) route(ctx context.Context, rec *Record, wait topicWait) (*queue, error) {
 	t := p.current().find(rec.Topic)
-	if t == nil || p.cfg.Partitioner == partition.Manual && int(rec.Partition) >= len(*t.queues.Load()) {
+	if t == nil || p.manual && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
 		if t, err = p.lookUp(ctx, rec.Topic, wait); err != nil {
 			return nil, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
@@ -79,7 +79,7 @@ func (p *Producer) route(ctx context.Context, rec *Record, wait topicWait) (*que
 // pick chooses a record's queue among those of t.
 func (p *Producer) pick(t *topic, queues []*queue, rec *Record) (*queue, error) {
 	part := rec.Partition
-	if p.cfg.Partitioner != partition.Manual {
+	if !p.manual {
 		chosen, ok := p.choose(t, rec.Key, len(queues))
 		if !ok {
 			chosen = partition.PartitionID(min(int(t.sticky.Load()), len(queues)-1)) // t may have grown since
@@ -95,7 +95,7 @@ func (p *Producer) pick(t *topic, queues []*queue, rec *Record) (*queue, error) 
 
 // choose returns the partition of a key. False: the key does not decide.
 func (p *Producer) choose(t *topic, key []byte, partitions int) (partition.PartitionID, bool) {
-	if p.cfg.Partitioner == partition.ByKey {
+	if p.byKey {
 		return t.hash.Partition(key, partitions)
 	}
 	return p.cfg.Partitioner.Partition(key, partitions)
@@ -103,8 +103,8 @@ func (p *Producer) choose(t *topic, key []byte, partitions int) (partition.Parti
 
 // remember keeps what is known of a topic. A topic that is known by its id keeps
 // its queues, and gets more if it has more partitions now: two for one partition would
-// know no order. stale is the channel that the directory had before found was read.
-func (p *Producer) remember(name string, found Topic, stale <-chan struct{}) (*topic, error) {
+// know no order. stale is the flag that the directory had before found was read.
+func (p *Producer) remember(name string, found Topic, stale *atomic.Bool) (*topic, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed.Load() {
@@ -121,10 +121,8 @@ func (p *Producer) remember(name string, found Topic, stale <-chan struct{}) (*t
 	t.update(p, found)
 	delete(p.missing, name)
 	next := p.topics.Load().with(name, t)
-	select {
-	case <-stale:
+	if stale.Load() {
 		next.stale = stale // found may be outdated, and a refresh since then has not covered t
-	default:
 	}
 	p.topics.Store(next)
 	return t, nil

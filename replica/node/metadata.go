@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -91,6 +92,8 @@ func (p *picture) moved() {
 	if p.settled == nil {
 		p.settled = make(chan struct{})
 	}
+	p.outdated.Store(true)
+	p.outdated = new(atomic.Bool)
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
