@@ -118,9 +118,8 @@ type Record struct {
 	Offset    Offset
 	Epoch     Epoch // the leader epoch in which it was written
 	// Time has a precision of one millisecond. Zero means the time of the send. A time that is
-	// more than an hour ahead is refused with [ErrInvalidTimestamp]. So is a time that is so
-	// old that the topic's Retention would delete the record at once. A compacted topic, and
-	// one with Retention -1, takes any past time.
+	// more than an hour ahead is refused with [ErrInvalidTimestamp]. Any past time is accepted:
+	// Retention counts from the later of Time and the record's arrival.
 	Time    time.Time
 	Key     []byte // nil: none; empty is a key
 	Value   []byte // nil: a tombstone

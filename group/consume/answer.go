@@ -51,9 +51,12 @@ func (c *Consumer) reset(p *part, a partition.ReadAnswer) {
 	if c.cfg.Start == Latest && (c.member.session == nil || p.fetch > a.HighWatermark) {
 		to = a.HighWatermark
 	}
-	if p.fetch > 0 || to < p.fetch {
-		c.cfg.Logger.Warn("records not found at the consumer's offset", "topic", p.place.Topic, "partition", p.place.Partition,
-			"offset", p.fetch, "start", a.Start, "end", a.HighWatermark, "next_offset", to)
+	attrs := []any{"topic", p.place.Topic, "partition", p.place.Partition, "offset", p.fetch, "start", a.Start, "end", a.HighWatermark, "next_offset", to}
+	switch {
+	case p.fetch > 0 || to < p.fetch:
+		c.cfg.Logger.Warn("records not found at the consumer's offset", attrs...)
+	case c.member.session != nil && to > 0 && !p.sought: // the group may be new, or may have been down for too long
+		c.cfg.Logger.Warn("records deleted before the group's first read", attrs...)
 	}
 	p.start(mark{to, log.NoEpoch})
 }

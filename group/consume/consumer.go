@@ -191,7 +191,7 @@ func (c *Consumer) Seek(place Place, offset log.Offset) error {
 		return &Error{place, fmt.Errorf("%w: offset %d", partition.OutOfRange, offset)}
 	}
 	p.start(mark{offset, log.NoEpoch})
-	p.inHand = false
+	p.inHand, p.sought = false, true
 	signal(c.kick)
 	signal(c.wake)
 	return nil

@@ -19,6 +19,7 @@ type part struct {
 	id       partition.ID
 	progress progress
 	paused   bool
+	sought   bool // Seek has moved it; offset 0 then means the oldest record
 	revoking bool // nothing of it is delivered any more
 	inHand   bool // the caller has records of it
 	fresh    bool // the caller has not been told of it, or is being told
