@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport"
 )
 
 // rareHeartbeats makes hours of virtual time cheap.
@@ -352,6 +354,37 @@ func TestUpgradeGraceYieldsToAFullDisk(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.False(t, segmentsContain(t, disk, "busy", numbered(8)))
 		require.True(t, segmentsContain(t, disk, "events", numbered(0)))
+	})
+}
+
+func TestUpgradeBlockedByAnAbsentBrokerIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged lines
+		ctx, cfg := t.Context(), rareHeartbeats
+		cfg.Transport, cfg.Voters = transport.NewNetwork(), []samsa.Voter{{ID: 1, Addr: "a"}}
+		other := cfg
+		other.ID, other.Addr = 2, "b"
+		cfg.Addr, cfg.FS, cfg.Logger = "a", unpack(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
+		broker, err := samsa.Open(ctx, cfg)
+		require.NoError(t, err)
+		absent, err := samsa.Open(ctx, other)
+		require.NoError(t, err)
+		require.NoError(t, absent.Ready(ctx))
+		require.NoError(t, absent.Close())
+		require.NoError(t, broker.Close())
+
+		broker, err = samsa.Open(ctx, cfg)
+		require.NoError(t, err)
+		defer broker.Close()
+		time.Sleep(61 * time.Minute)
+		require.Regexp(t, `upgrade not completed.*RemoveBroker`, logged.String())
+
+		raise := samsa.TopicConfig{Name: "events", SegmentAge: -1}
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		require.ErrorContains(t, broker.Client().AlterTopic(soon, raise), "broker 2 has not reported its release")
+		require.NoError(t, broker.Client().RemoveBroker(ctx, 2))
+		require.NoError(t, broker.Client().AlterTopic(ctx, raise))
 	})
 }
 

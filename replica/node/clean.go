@@ -84,23 +84,6 @@ func (j *janitor) runRetention() {
 	})
 }
 
-// warnUpgrade announces, once per topic and process, when the records of an earlier release will be
-// deleted. That release kept a low-traffic topic for ever, and users may have come to rely on it.
-func (n *Node) warnUpgrade(r *Replica) {
-	until, ok := r.UpgradeGrace(time.Now())
-	if !ok || n.upgradeWarned[r.ID.Topic] {
-		return
-	}
-	n.upgradeWarned[r.ID.Topic] = true
-	topic, _ := n.TopicByID(r.ID.Topic)
-	records, remedy := "all that are older than Retention", "to keep them, raise Retention or set it to -1 with Client.AlterTopic or samsa topic alter"
-	if topic.Config.Compact && !topic.Config.CompactAndDelete {
-		records, remedy = "overwritten and deleted values", "to keep them, set MinCompactionLag with Client.AlterTopic or samsa topic alter"
-	}
-	n.logger.Warn("records from before the upgrade scheduled for deletion", "topic", topic.Config.Name,
-		"date", until.UTC().Format(time.RFC3339), "records", records, "remedy", remedy)
-}
-
 // runCompactor compacts. One partition may take hours, so it has its own goroutine.
 func (j *janitor) runCompactor() {
 	j.every(firstCleanup, retention.Interval, func() {

@@ -184,6 +184,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(j.runCompactor)
 	loops.Go(j.runScrubber)
 	loops.Go(n.runDiskWatch)
+	loops.Go(n.watchUpgrade)
 	loops.Wait()
 	n.resignAll()
 	n.workers.close()

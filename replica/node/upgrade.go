@@ -1,0 +1,44 @@
+package node
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+// upgradeOverdue is how long after its start a broker expects the cluster's upgrade to be complete.
+const upgradeOverdue = time.Hour
+
+// watchUpgrade warns daily while the metadata level is too low to store arrival times. A broker that
+// was never removed can cause that for good, and each restart then postpones retention.
+func (n *Node) watchUpgrade() {
+	for wait := upgradeOverdue; rest(n.ctx, wait); wait = 24 * time.Hour {
+		n.mu.RLock()
+		level := n.table.Level()
+		n.mu.RUnlock()
+		if level >= partition.LevelOfLifecycle {
+			return
+		}
+		if n.Epoch() != 0 {
+			n.logger.Warn("upgrade not completed; retention starts again at each restart", "broker", n.self, "metadata_level", level,
+				"remedy", "upgrade and start all brokers, and remove those that are gone with Client.RemoveBroker")
+		}
+	}
+}
+
+// warnUpgrade announces, once per topic and process, when the records of an earlier release will be
+// deleted. That release kept a low-traffic topic for ever, and users may have come to rely on it.
+func (n *Node) warnUpgrade(r *Replica) {
+	until, ok := r.UpgradeGrace(time.Now())
+	if !ok || n.upgradeWarned[r.ID.Topic] {
+		return
+	}
+	n.upgradeWarned[r.ID.Topic] = true
+	topic, _ := n.TopicByID(r.ID.Topic)
+	records, remedy := "all that are older than Retention", "to keep them, raise Retention or set it to -1 with Client.AlterTopic or samsa topic alter"
+	if topic.Config.Compact && !topic.Config.CompactAndDelete {
+		records, remedy = "overwritten and deleted values", "to keep them, set MinCompactionLag with Client.AlterTopic or samsa topic alter"
+	}
+	n.logger.Warn("records from before the upgrade scheduled for deletion", "topic", topic.Config.Name,
+		"date", until.UTC().Format(time.RFC3339), "records", records, "remedy", remedy)
+}
