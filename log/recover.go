@@ -224,9 +224,9 @@ func (o *opening) cut(t tip) error {
 		}
 		lost = lost || !empty
 	}
-	if lost && !o.recovery.Lost {
+	if lost {
 		// A crash after the cut leaves nothing to see, so the loss is noted before it.
-		if err := WriteFile(l.fsys, filepath.Join(l.dir, lostFile), lostMagic, lostVersion, nil); err != nil {
+		if err := o.noteLoss(); err != nil {
 			return err
 		}
 		o.recovery.Lost = true
@@ -254,6 +254,14 @@ func (o *opening) cut(t tip) error {
 		return err
 	}
 	return syncFile(s.file)
+}
+
+// noteLoss makes the file "lost" durable. If it exists, its writer may have died before the sync.
+func (o *opening) noteLoss() error {
+	if o.recovery.Lost {
+		return o.durable()
+	}
+	return WriteFile(o.log.fsys, filepath.Join(o.log.dir, lostFile), lostMagic, lostVersion, nil)
 }
 
 // complete fills in the log. Batches that were scanned above the flushed end may be in the page
