@@ -43,11 +43,13 @@ func (u UUID) WithLife(life uint64) UUID {
 	return u
 }
 
+// Life returns the count that [UUID.WithLife] has put into u.
+func (u UUID) Life() uint64 { return binary.BigEndian.Uint64(u[8:]) }
+
 // Before reports whether u is an earlier life of the same directory than other. If u does not
 // count its lives, the result is false.
 func (u UUID) Before(other UUID) bool {
-	life := binary.BigEndian.Uint64(u[8:])
-	return life != 0 && life < binary.BigEndian.Uint64(other[8:])
+	return u.Life() != 0 && u.Life() < other.Life()
 }
 
 // A PartitionID is a partition's number within its topic: 0 or more.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -16,14 +17,18 @@ const (
 )
 
 // A ballot gathers how far the logs of one partition's last known replicas go. It is held while
-// the partition has neither a leader nor a provably complete replica. Without a leader nothing
+// the partition has no leader and an empty ISR. Without a leader nothing
 // is written, so the answers stay true as long as the partition's state and the broker's
 // incarnation do. Only damage may end: once the records that it hit are deleted, the copy is sound.
 type ballot struct {
 	epoch partition.PartitionEpoch // of the state that it is held in
 	votes []vote                   // one for each of LastKnownELR, or of the operator's candidates
 	by    *elect                   // the operator's wish that it is held for; nil: the controller's own
+
+	deadline time.Time // of an election from the ELR, which asks all replicas; otherwise zero
 }
+
+func (b *ballot) forELR() bool { return !b.deadline.IsZero() }
 
 type vote struct {
 	broker partition.BrokerID
@@ -80,14 +85,27 @@ func (b *ballot) cast(t *partition.Table) bool {
 // best returns the most complete of those that can lead at all; of those that are
 // alike the first in order of preference. Nil: there is none.
 func (b *ballot) best(s *partition.State) *vote {
+	compare := compareLogs
+	if b.by != nil { // an empty log may be of a history that was given up
+		compare = compareEnds
+	}
 	var best *vote
 	for _, id := range s.Replicas {
 		i := slices.IndexFunc(b.votes, func(v vote) bool { return v.broker == id && !v.end.Unusable })
-		if i >= 0 && (best == nil || compareEnds(b.votes[i].end, best.end) > 0) {
+		if i >= 0 && (best == nil || compare(b.votes[i].end, best.end) > 0) {
 			best = &b.votes[i]
 		}
 	}
 	return best
+}
+
+// compareLogs is positive if a is the more complete log. A log whose records have all expired has no
+// last epoch, but everything below its end was committed.
+func compareLogs(a, b LogEnd) int {
+	if a.LastEpoch == log.NoEpoch || b.LastEpoch == log.NoEpoch {
+		return cmp.Or(cmp.Compare(a.End, b.End), compareEnds(a, b))
+	}
+	return compareEnds(a, b)
 }
 
 func compareEnds(a, b LogEnd) int {
@@ -115,7 +133,8 @@ func (c *Controller) logEnds(in LogEnds) {
 }
 
 // ask puts the question to all last known replicas of a partition as soon as every
-// one of them is active: before that no answer would help.
+// one of them is active: before that no answer would help. An election from the ELR
+// asks each replica as soon as it is active.
 func (c *Controller) ask(now time.Time, out *Output) {
 	if len(c.ballots) == 0 {
 		return
@@ -123,7 +142,7 @@ func (c *Controller) ask(now time.Time, out *Output) {
 	questions := make(map[partition.BrokerID][]partition.ID)
 	for _, id := range slices.SortedFunc(maps.Keys(c.ballots), partition.ID.Compare) {
 		b := c.ballots[id]
-		if !c.complete(b) {
+		if !b.forELR() && !c.complete(b) {
 			continue
 		}
 		for i := range b.votes {
@@ -132,7 +151,7 @@ func (c *Controller) ask(now time.Time, out *Output) {
 			if v.epoch != broker.Epoch {
 				*v = vote{broker: v.broker, epoch: broker.Epoch}
 			}
-			if !v.due(now) {
+			if !v.due(now) || !c.active(v.broker) {
 				continue
 			}
 			v.asked = now

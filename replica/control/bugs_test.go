@@ -79,6 +79,7 @@ func TestKnownBugs(t *testing.T) {
 			k.restart(RegisterRequest{Broker: broker(3, 1), Suspect: []partition.ID{id}})
 			require.Equal(t, partition.NoBroker, k.state(id).Leader)
 			k.start(2)
+			k.elapse(defaultSession)
 		},
 		want: partition.State{ISR: ids(2), LastKnownELR: ids(3), Leader: 2, Epoch: 4, PartitionEpoch: 5},
 	}, {
@@ -106,6 +107,8 @@ func TestKnownBugs(t *testing.T) {
 			k.start(3)
 			k.start(2)
 			k.start(1)
+			k.respond(id, LogEnd{End: 7}, 2)
+			k.respond(id, LogEnd{End: 8}, 3)
 		},
 		want: partition.State{ISR: ids(3), ELR: ids(2), Leader: 3, Epoch: 4, PartitionEpoch: 4},
 	}}

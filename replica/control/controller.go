@@ -249,6 +249,7 @@ func (c *Controller) tick(now time.Time) {
 			c.condemn(b.ID, b.Epoch, FencedSilent)
 		}
 	}
+	c.expireBallots(now)
 	if at := c.nextRaise(); !at.IsZero() && !now.Before(at) {
 		c.look = true
 	}

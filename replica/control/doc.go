@@ -21,7 +21,7 @@
 //	C1  A fenced broker neither leads nor is in an ISR. After each applied entry the
 //	    controller checks this again, until no such broker is left.
 //	C2  Only an active member of the ISR is elected. If the ISR is empty, it is an active
-//	    member of the ELR. A leader that is still valid stays.
+//	    member of the ELR (see C19). A leader that is still valid stays.
 //	C3  If ISR and ELR are both empty, the controller asks all of LastKnownELR how far their
 //	    logs go. When every one has answered and none is damaged, the replica with the
 //	    highest last epoch becomes leader and the only member of the ISR. Among equals the
@@ -31,8 +31,8 @@
 //	C5  A registration from the same directory replaces the previous incarnation. A
 //	    registration from another directory must wait until the previous incarnation is
 //	    fenced, and all its copies are suspect. A repeated registration of the same
-//	    incarnation is a retry. A registration of an earlier process of the directory is
-//	    refused, because that process is dead.
+//	    incarnation is a retry. Any other registration must be of a later life of the
+//	    directory. Otherwise its process is dead, or the directory is an old copy.
 //	C6  A suspect replica leaves ISR and ELR in the entry of its registration.
 //	C7  An ISR proposal counts only if it comes from the partition's leader, in its epoch,
 //	    and is based on the current partition epoch. Every member must be active, and have
@@ -66,4 +66,10 @@
 //	C18 The level of the metadata rises when all registered brokers, fenced ones too, have
 //	    read the higher level for 10 minutes. It rises at once if a request needs it, and in a new
 //	    cluster. No record of a higher level is written before.
+//	C19 Before an election from the ELR, the controller asks the replicas how far their logs
+//	    go, and elects the member with the most complete log. It waits up to one session for
+//	    absent members, and for the other replicas if there is only one member. A partition
+//	    with a single replica does not wait.
+//	C20 A member leaves the ELR if its log ends below an offset that a replica has seen
+//	    committed since the last election of C15. If it was the last member, C3 asks all replicas.
 package control

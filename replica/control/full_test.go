@@ -125,6 +125,7 @@ func TestFullDisks(t *testing.T) {
 			k.apply()
 			k.hold = false
 			k.apply()
+			k.respond(id, LogEnd{}, 1, 2)
 		},
 		want: state{Replicas: ids(1, 2, 3), ISR: ids(2), ELR: ids(1), Leader: 2, Epoch: 2, PartitionEpoch: 4},
 	}, {

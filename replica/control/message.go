@@ -1,6 +1,8 @@
 package control
 
 import (
+	"slices"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
@@ -20,8 +22,8 @@ type (
 	}
 
 	// RegisterResponse: with OK, the broker epoch. DuplicateBroker: another
-	// directory holds the id and is not fenced; try again. StaleBroker: a later life of
-	// the same directory is registered.
+	// directory holds the id and is not fenced; try again. StaleBroker: another process
+	// has registered with this life of the same directory, or a later one.
 	RegisterResponse struct {
 		Code       partition.Code
 		Epoch      partition.BrokerEpoch
@@ -73,6 +75,11 @@ type (
 		End       log.Offset      // flushed, or written if the topic is not Synced
 		Damaged   bool            // acknowledged records may be missing: it must not be elected unasked
 		Unusable  bool            // there is no log that opens: it cannot lead at all
+
+		// Earlier releases send none of the following.
+		Committed   log.Offset      // the highest high watermark that the replica has seen
+		CommittedIn partition.Epoch // the leader epoch in which it saw that
+		RoleEpoch   partition.Epoch // the replica neither leads nor follows in an earlier epoch any more
 	}
 )
 
@@ -235,6 +242,16 @@ func (m *LogEndsResponse) Encode(w *wire.Writer) {
 		w.Bool(e.Damaged)
 		w.Bool(e.Unusable)
 	}
+	w.Field(1, func(w *wire.Writer) {
+		if !slices.ContainsFunc(m.Ends, func(e LogEnd) bool { return e.Committed != 0 || e.CommittedIn != 0 || e.RoleEpoch != 0 }) {
+			return
+		}
+		for _, e := range m.Ends {
+			w.Int64(int64(e.Committed))
+			w.Int32(int32(e.CommittedIn))
+			w.Int32(int32(e.RoleEpoch))
+		}
+	})
 }
 
 // DecodeLogEndsResponse is the inverse of [LogEndsResponse.Encode].
@@ -255,5 +272,14 @@ func DecodeLogEndsResponse(b []byte) (LogEndsResponse, error) {
 			Unusable:  r.Bool(),
 		}
 	})
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field != 1 {
+			return
+		}
+		for i := range m.Ends {
+			e := &m.Ends[i]
+			e.Committed, e.CommittedIn, e.RoleEpoch = log.Offset(r.Int64()), partition.Epoch(r.Int32()), partition.Epoch(r.Int32())
+		}
+	})
+	return m, err
 }

@@ -92,6 +92,9 @@ const (
 	// LevelRaised: all brokers read a newer level of the metadata, and its records are written
 	// from now on. Releases that do not read it cannot join any more.
 	LevelRaised
+	// ReplicaIncomplete: Broker's log ends below an offset that was committed, so it has left the
+	// ELR. Its directory is probably an old copy.
+	ReplicaIncomplete
 )
 
 // eventNames are for people.
@@ -115,6 +118,8 @@ var eventNames = map[EventKind]string{
 	ReassignEnded:    "reassignment ended",
 	CopyDiscarded:    "copy discarded",
 	LevelRaised:      "metadata level raised",
+
+	ReplicaIncomplete: "replica lacks committed records and may not lead",
 }
 
 func (k EventKind) String() string { return eventNames[k] }

@@ -48,6 +48,7 @@ func TestPartitions(t *testing.T) {
 		run: func(_ *testing.T, k *cluster, _ partition.ID) {
 			k.kill(1, 2, 3)
 			k.start(2)
+			k.elapse(defaultSession)
 		},
 		want: state{ISR: ids(2), ELR: ids(3), Leader: 2, Epoch: 4, PartitionEpoch: 4},
 	}, {

@@ -14,6 +14,7 @@ import (
 // before it says what follows from it.
 type plan struct {
 	c       *Controller
+	now     time.Time
 	out     *Output
 	records []partition.Record
 	size    int
@@ -48,6 +49,7 @@ func (c *Controller) plan(now time.Time, out *Output) {
 	c.look = false
 	p := &plan{
 		c:       c,
+		now:     now,
 		out:     out,
 		brokers: make(map[partition.BrokerID]standing),
 		touched: make(map[partition.ID]*partition.State),

@@ -86,8 +86,8 @@ func (r *register) judge(p *plan) any {
 	switch {
 	case known && old.Incarnation == b.Incarnation:
 		return RegisterResponse{Epoch: old.Epoch}
-	case known && old.Directory == b.Directory && b.Incarnation.Before(old.Incarnation):
-		return r.answer(partition.StaleBroker) // its process is dead, and this came late
+	case known && old.Directory == b.Directory && b.Incarnation.Life() != 0 && b.Incarnation.Life() <= old.Incarnation.Life():
+		return r.answer(partition.StaleBroker) // its process is dead and this came late, or its directory is an old copy
 	case p.changing(b.ID) || p.full():
 		return nil
 	case known && !old.Fenced && old.Directory != b.Directory:

@@ -50,6 +50,10 @@ func (p *plan) repair(id partition.ID, s *partition.State) {
 	if p.change(id, s, partition.Change{ISR: isr}) {
 		return
 	}
+	if len(s.ISR) == 0 && slices.ContainsFunc(s.ELR, p.active) {
+		p.electFromELR(id, s)
+		return
+	}
 	b := p.c.ballots[id]
 	if b != nil && b.by != nil && b.epoch == s.PartitionEpoch {
 		return // an operator's request sees to it
@@ -123,6 +127,10 @@ func (p *plan) foresee(id partition.ID, s *partition.State, c partition.Change) 
 	next, added := s.Change(c)
 	if next.Leader == partition.NoBroker && len(next.ISR) > 0 {
 		c.Active = p.able(s, next.ISR) // a reassignment has taken those that were better
+		next, added = s.Change(c)
+	}
+	if needsBallot(s, c, &next) {
+		c.Active = nil
 		next, added = s.Change(c)
 	}
 	return next, added

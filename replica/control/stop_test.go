@@ -262,6 +262,7 @@ func TestUncleanElection(t *testing.T) {
 			k.pending = []partition.Record{partition.ChangeBroker{ID: 2, Epoch: k.epoch(2)}} // a late one comes first
 			k.apply()
 			k.step(Tick{})
+			k.respond(id, LogEnd{End: 8}, 1, 2, 3)
 		},
 		leader: 2,
 	}, {
@@ -270,6 +271,7 @@ func TestUncleanElection(t *testing.T) {
 			elect(k, id, 0)
 			token := k.token
 			k.start(2)
+			k.respond(id, LogEnd{End: 8}, 1, 2, 3)
 			require.Equal(t, partition.ChangeResponse{Text: "broker 2 leads: nobody had to be elected", Offset: k.offset}, k.replies[token])
 		},
 		leader: 2,

@@ -1,0 +1,163 @@
+package control
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// respond has brokers report the same log end of a partition.
+func (k *cluster) respond(id partition.ID, end LogEnd, brokers ...partition.BrokerID) {
+	end.ID = id
+	for _, b := range brokers {
+		k.step(LogEnds{LogEndsResponse{Broker: b, Epoch: k.epoch(b), Ends: []LogEnd{end}}})
+	}
+}
+
+// elapse advances the clock while the active brokers keep their sessions.
+func (k *cluster) elapse(d time.Duration) {
+	k.now = k.now.Add(d)
+	for _, b := range k.table.Brokers() {
+		if !b.Fenced {
+			k.beat(b.ID)
+		}
+	}
+	k.step(Tick{})
+}
+
+// allDown returns a partition with three replicas whose brokers have died in rising order.
+func allDown(t *testing.T, minISR int) (*cluster, partition.ID) {
+	k := withBrokers(t, 3)
+	id := k.create(partition.TopicConfig{Name: "rides", MinISR: minISR})
+	k.kill(1, 2, 3)
+	require.Equal(t, ids(1, 2, 3)[3-minISR:], k.state(id).ELR)
+	return k, id
+}
+
+func TestELRElectionTakesTheMostCompleteLog(t *testing.T) {
+	for name, tt := range map[string]struct {
+		second, third LogEnd
+		leader        partition.BrokerID
+	}{
+		"longer log":            {LogEnd{End: 10}, LogEnd{End: 20}, 3},
+		"later epoch":           {LogEnd{End: 30}, LogEnd{LastEpoch: 1, End: 20}, 3},
+		"equal logs":            {LogEnd{End: 20}, LogEnd{End: 20}, 2},
+		"all records expired":   {LogEnd{End: 10}, LogEnd{LastEpoch: log.NoEpoch, End: 20}, 3},
+		"new empty log":         {LogEnd{LastEpoch: log.NoEpoch}, LogEnd{End: 1}, 3},
+		"equal but one damaged": {LogEnd{End: 20, Damaged: true}, LogEnd{End: 20}, 3},
+		"one does not open":     {LogEnd{Damaged: true, Unusable: true}, LogEnd{LastEpoch: log.NoEpoch}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k, id := allDown(t, 2)
+			k.start(2)
+			k.respond(id, tt.second, 2)
+			k.start(3)
+			require.Equal(t, partition.NoBroker, k.state(id).Leader)
+			k.respond(id, tt.third, 3)
+			require.Equal(t, tt.leader, k.state(id).Leader)
+			require.Zero(t, k.state(id).LossyEpoch)
+			require.Empty(t, k.c.ballots)
+		})
+	}
+}
+
+func TestELRElectionWaitsOneSessionFromTheFirstReturn(t *testing.T) {
+	k, id := allDown(t, 2)
+	k.elapse(time.Hour)
+	require.Empty(t, k.c.ballots, "an offline partition costs nothing")
+	k.start(2)
+	k.respond(id, LogEnd{End: 10}, 2)
+	k.elapse(defaultSession - 1)
+	require.Equal(t, partition.NoBroker, k.state(id).Leader)
+	require.Len(t, k.asks, 1, "absent brokers are not asked")
+	k.elapse(1)
+	require.EqualValues(t, 2, k.state(id).Leader)
+}
+
+func TestELRElectionIgnoresTheResponseOfAnEarlierProcess(t *testing.T) {
+	k, id := allDown(t, 3)
+	k.start(1)
+	k.start(2)
+	k.respond(id, LogEnd{End: 20}, 1, 2)
+	k.start(1)
+	k.start(3)
+	k.respond(id, LogEnd{End: 20}, 3)
+	k.respond(id, LogEnd{End: 10}, 1)
+	require.EqualValues(t, 2, k.state(id).Leader)
+}
+
+func TestSoleReplicaLeadsWithoutABallot(t *testing.T) {
+	k := withBrokers(t, 1)
+	id := k.create(partition.TopicConfig{Name: "rides"})
+	k.start(1)
+	require.EqualValues(t, 1, k.state(id).Leader)
+	require.Empty(t, k.asks)
+}
+
+func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
+	witness := LogEnd{End: 20, Committed: 20}
+	t.Run("the partition waits for the other member", func(t *testing.T) {
+		k, id := allDown(t, 2)
+		k.start(1)
+		k.start(2)
+		k.respond(id, witness, 1)
+		k.respond(id, LogEnd{End: 19, RoleEpoch: k.state(id).Epoch}, 2)
+		require.Contains(t, k.events, Event{Kind: ReplicaIncomplete, Broker: 2, Partition: id})
+		k.elapse(time.Hour)
+		require.Equal(t, ids(3), k.state(id).ELR)
+		require.Equal(t, partition.NoBroker, k.state(id).Leader)
+	})
+	onlyMember := func(t *testing.T) (*cluster, partition.ID) {
+		k, id := allDown(t, 1)
+		k.start(3)
+		k.start(2)
+		k.start(1)
+		return k, id
+	}
+	t.Run("after the last member all replicas are compared", func(t *testing.T) {
+		k, id := onlyMember(t)
+		k.respond(id, LogEnd{End: 10, RoleEpoch: k.state(id).Epoch}, 3)
+		k.respond(id, witness, 1)
+		require.Equal(t, ids(1, 2, 3), k.state(id).LastKnownELR)
+		k.respond(id, witness, 1)
+		k.respond(id, LogEnd{End: 10}, 3)
+		k.respond(id, LogEnd{End: 21}, 2)
+		require.EqualValues(t, 2, k.state(id).Leader)
+	})
+	t.Run("not while its log may still grow", func(t *testing.T) {
+		k, id := onlyMember(t)
+		k.respond(id, LogEnd{End: 10}, 3)
+		k.respond(id, witness, 1, 2)
+		k.elapse(askTime)
+		k.respond(id, LogEnd{End: 20, RoleEpoch: k.state(id).Epoch}, 3)
+		require.EqualValues(t, 3, k.state(id).Leader)
+	})
+	t.Run("not for records that an election gave up", func(t *testing.T) {
+		k, id := onlyMember(t)
+		s := k.state(id)
+		s.LossyEpoch, s.PartitionEpoch = 1, s.PartitionEpoch+1
+		k.commit([]partition.Record{partition.ChangePartition{ID: id, State: s}})
+		k.respond(id, LogEnd{End: 10, RoleEpoch: s.Epoch}, 3)
+		k.respond(id, witness, 1, 2)
+		require.EqualValues(t, 3, k.state(id).Leader)
+	})
+}
+
+func TestLogEndsCarryWatermarksInAnOptionalField(t *testing.T) {
+	var before, after wire.Writer
+	m := LogEndsResponse{Ends: []LogEnd{{End: 1}, {End: 2}}}
+	m.Encode(&before)
+	m.Ends[1] = LogEnd{End: 2, Committed: 1 << 40, CommittedIn: 4, RoleEpoch: 5}
+	m.Encode(&after)
+	got, err := DecodeLogEndsResponse(after.Bytes())
+	require.NoError(t, err)
+	require.Equal(t, m, got)
+	n := len(before.Bytes())
+	require.Equal(t, before.Bytes(), after.Bytes()[:n])
+	require.NoError(t, wire.NewReader(after.Bytes()[n:]).Rest(nil), "an earlier release skips the rest")
+}
