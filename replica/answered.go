@@ -16,6 +16,7 @@ func (f *Follower) answered(now time.Time, in Answered) Output {
 		in.Request.Epoch != f.state.Epoch || in.Request.Fetch != f.end || in.Request.LastEpoch != f.lastEpoch {
 		return Output{} // it answers a question that is no longer asked
 	}
+	f.diverges = false
 	switch in.Answer.Code {
 	case partition.OK:
 	case partition.FencedEpoch:
@@ -144,6 +145,7 @@ func (f *Follower) truncate(now time.Time, cut log.Offset, a FetchAnswer) Output
 	if cut < 0 || a.Start < 0 {
 		return Output{Delay: f.wait(now), Fault: &BadAnswerError{ID: f.id, Offset: f.end, Reason: "negative offset"}}
 	}
+	f.diverges, f.cut = true, cut
 	if cut < f.start || f.start < a.Start && cut <= a.Start && !f.complete() {
 		return f.restart(a)
 	}

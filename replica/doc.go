@@ -64,6 +64,8 @@
 //	R10 While a follower waits for its disk, it sends no fetch and ignores all answers.
 //	R11 A replica that counts as complete never rebuilds its log. It first leaves ISR and ELR,
 //	    in a new leader epoch. See discard.go.
+//	R12 Before a follower removes committed records that its leader lacks, it saves them in a
+//	    file, unless an election has given them up. Package local sees to this.
 //
 // # What a shell must do
 //

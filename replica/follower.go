@@ -53,6 +53,9 @@ type Follower struct {
 	waiting   bool          // for the disk: Moved comes next
 	suspended bool          // the leader knows a newer epoch
 	failed    error         // why it stands still
+
+	diverges bool // the last response showed that the leader lacks the records from cut on
+	cut      log.Offset
 }
 
 // NewFollower returns the machine that follows the leader of c.State, in its epoch.
@@ -164,6 +167,10 @@ func (f *Follower) Epoch() log.Epoch { return f.state.Epoch }
 
 // HighWatermark returns the end of what is committed, as far as is known here.
 func (f *Follower) HighWatermark() log.Offset { return f.high }
+
+// Divergence returns the offset from which the leader lacks this log's records, if that was the reason
+// for the last Truncate or Reset.
+func (f *Follower) Divergence() (log.Offset, bool) { return f.cut, f.diverges }
 
 // Failed returns why the replica stands still, or nil.
 func (f *Follower) Failed() error { return f.failed }

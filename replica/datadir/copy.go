@@ -215,7 +215,7 @@ func (d *Dir) Counted(a *replica.Assignment, path string, l Label, compacts bool
 			return old, err
 		}
 	}
-	if err := WriteLabel(d.cfg.FS, path, l); err != nil {
+	if err := withMarker(d.cfg.FS, path, func() error { return WriteLabel(d.cfg.FS, path, l) }); err != nil {
 		return old, err
 	}
 	return l, nil

@@ -24,7 +24,9 @@ const (
 func (d *Dir) NoteDamage(dir string, why error) error { return writeDamage(d.cfg.FS, dir, why, false) }
 
 // ForgetDamage removes that note, because the copy is sound.
-func (d *Dir) ForgetDamage(dir string) error { return removeDamage(d.cfg.FS, dir) }
+func (d *Dir) ForgetDamage(dir string) error {
+	return withMarker(d.cfg.FS, dir, func() error { return removeDamage(d.cfg.FS, dir) })
+}
 
 func writeDamage(fsys log.FS, dir string, why error, discarded bool) error {
 	w := wire.NewWriter(nil)

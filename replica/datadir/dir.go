@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/samsalog/samsa/log"
@@ -49,6 +50,7 @@ const (
 	Removed                    // its directory is gone, as it should be
 	CloseFailed                // its log did not close well
 	ListUnreadable             // the list of copies is damaged: of no copy
+	TailSaved                  // it is about to drop committed records, which are now in the file Path
 )
 
 // An Event is something that a log message or an observer may tell of.
@@ -72,7 +74,7 @@ type Found struct {
 }
 
 // A Dir is the data directory of one broker. Its methods must not overlap, except
-// [Dir.Found], [Dir.Has] and [Dir.IDs], which may be called at any time.
+// [Dir.Found], [Dir.Has], [Dir.IDs] and those that say so, which may be called at any time.
 type Dir struct {
 	cfg    Config
 	unlock func() error
@@ -88,9 +90,14 @@ type Dir struct {
 	unwritten bool                    // the two may differ
 	whole     bool                    // the list is known to be complete
 
+	marking sync.Once   // writes the mark of an old copy
+	unsaved atomic.Bool // a watermark has changed since the last checkpoint
+
 	mu    sync.Mutex // guards all below; held for a few instructions only
 	found map[partition.ID]Found
 	used  map[partition.ID]bool // those that a replica uses, or that are being made
+
+	watermarks map[partition.ID]*Watermark
 }
 
 // Open locks the directory, reads it, and opens every copy in it. A copy that the disk has
@@ -101,6 +108,7 @@ func Open(cfg Config) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{cfg: cfg, unlock: unlock, names: make(map[string]partition.ID), found: make(map[partition.ID]Found), used: make(map[partition.ID]bool)}
+	d.watermarks = make(map[partition.ID]*Watermark)
 	if err := d.read(); err != nil {
 		return nil, errors.Join(err, d.CloseLogs(), unlock())
 	}
@@ -111,6 +119,9 @@ func (d *Dir) read() error {
 	fsys, path := d.cfg.FS, d.cfg.Path
 	var err error
 	if d.id, err = identify(fsys, path, d.cfg.Self, d.cfg.Fresh); err != nil {
+		return err
+	}
+	if err := refuseOld(fsys, path); err != nil {
 		return err
 	}
 	if d.life, err = countLife(fsys, path); err != nil {
@@ -142,7 +153,7 @@ func (d *Dir) read() error {
 			}
 		}
 	}
-	return nil
+	return d.readWatermarks()
 }
 
 func (d *Dir) tell(e Event) { d.cfg.Tell(e) }
@@ -282,7 +293,7 @@ func (d *Dir) lookRepaired(f *Found) error {
 	}
 	d.tell(Event{Kind: Repaired, ID: f.ID, Path: f.Path, Log: f.Log})
 	f.Damage = nil
-	return removeDamage(d.cfg.FS, f.Path)
+	return d.ForgetDamage(f.Path)
 }
 
 // findMissing takes the copies that are listed and were not found for damaged.

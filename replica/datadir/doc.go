@@ -19,11 +19,14 @@
 //	clean        the mark of a clean stop; see identity.go
 //	copies       the list of copies; see list.go
 //	whole        says that this list is complete; see list.go
+//	watermarks   a checkpoint of the high watermarks; see watermarks.go
+//	old-copy     the directory is an old copy and must not be used; see old.go
 //
 // The directory of each partition has these files beside those of its log:
 //
 //	partition    which partition it is; see label.go
 //	damage       what is wrong with the copy; see damage.go
+//	unsynced.tmp empty; a change of those two may not be durable yet; see unsynced.go
 //
-// All files except lock have the format of log.WriteFile. Integers are big-endian.
+// All files except lock and unsynced.tmp have the format of log.WriteFile. Integers are big-endian.
 package datadir

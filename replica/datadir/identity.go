@@ -72,15 +72,22 @@ func identify(fsys log.FS, dir string, self partition.BrokerID, fresh partition.
 // countLife counts one more process that opens the directory, durably, and returns the
 // count.
 func countLife(fsys log.FS, dir string) (uint64, error) {
-	name := filepath.Join(dir, livesFile)
-	var lives int64
-	if _, err := readSmall(fsys, name, livesMagic, func(r *wire.Reader) { lives = r.Int64() }); err != nil {
+	lives, err := readLives(fsys, dir)
+	if err != nil {
 		return 0, err
 	}
-	lives++
+	return lives + 1, writeLives(fsys, dir, lives+1)
+}
+
+func readLives(fsys log.FS, dir string) (lives uint64, err error) {
+	_, err = readSmall(fsys, filepath.Join(dir, livesFile), livesMagic, func(r *wire.Reader) { lives = uint64(r.Int64()) })
+	return lives, err
+}
+
+func writeLives(fsys log.FS, dir string, lives uint64) error {
 	w := wire.NewWriter(nil)
-	w.Int64(lives)
-	return uint64(lives), log.WriteFile(fsys, name, livesMagic, fileVersion, w.Bytes())
+	w.Int64(int64(lives))
+	return log.WriteFile(fsys, filepath.Join(dir, livesFile), livesMagic, fileVersion, w.Bytes())
 }
 
 // takeCleanMark returns the broker epoch of the clean stop before, or 0, and

@@ -14,7 +14,10 @@ func (d *Dir) openCopies(copies []Found) error {
 	discarded := make([]bool, len(copies))
 	errs := d.each(make([]error, len(copies)), func(i int) (err error) {
 		copies[i].Damage, discarded[i], err = readDamage(d.cfg.FS, copies[i].Path)
-		return err
+		if err != nil {
+			return err
+		}
+		return d.syncFound(&copies[i])
 	})
 	for i := range copies {
 		if f := &copies[i]; errs[i] == nil && discarded[i] {

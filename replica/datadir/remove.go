@@ -75,6 +75,7 @@ func (d *Dir) forget(id partition.ID) Found {
 	f := d.found[id]
 	delete(d.found, id)
 	delete(d.used, id)
+	delete(d.watermarks, id)
 	return f
 }
 

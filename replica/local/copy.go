@@ -109,6 +109,8 @@ type Copy struct {
 	Noted  atomic.Int64 // the flushed end that a leader has stepped
 	Health Health
 
+	committed *datadir.Watermark // unlike High, it survives a restart
+
 	role  atomic.Pointer[Role]
 	alone atomic.Bool // the ISR has no other replica
 
@@ -130,6 +132,7 @@ func (c *Copy) Init(cfg Config, host Host, f datadir.Found) {
 	c.Keep(f.Topic)
 	c.High.Store(int64(f.Log.Start()))
 	c.Spoke.Store(int64(log.NoEpoch))
+	c.committed = cfg.Dir.Watermark(f.ID)
 	c.setLabel(f.Label)
 	c.Retire()
 	if f.Damage != nil {
@@ -292,7 +295,7 @@ func (c *Copy) Carry(now time.Time, out replica.Output) {
 		if c.Follower != nil {
 			high = c.Follower.HighWatermark() // the disk may have had the last word
 		}
-		c.High.Store(int64(high))
+		c.setHigh(high)
 	}
 	if out.Start != nil {
 		c.host.Trim(*out.Start)
@@ -350,21 +353,8 @@ func (c *Copy) carryDisk(now time.Time, out replica.Output) bool {
 }
 
 func (c *Copy) write(out replica.Output) error {
-	switch {
-	case out.Truncate != nil:
-		c.host.Cuts(*out.Truncate, out.Lossy)
-		return c.Log.Truncate(*out.Truncate)
-	case out.Reset != nil:
-		c.host.Resets(*out.Reset)
-		l, err := c.cfg.Dir.Rebuild(c.Path, c.Label(), c.State.Epoch)
-		c.setLabel(l)
-		if err == nil {
-			err = c.Log.Reset(*out.Reset)
-		}
-		if err == nil {
-			err = c.Log.NoteRemoved(out.Removed)
-		}
-		return err
+	if out.Truncate != nil || out.Reset != nil {
+		return c.cut(out)
 	}
 	if out.Lower != nil {
 		if err := c.Log.LowerRemoved(*out.Lower); err != nil {
@@ -372,5 +362,35 @@ func (c *Copy) write(out replica.Output) error {
 		}
 	}
 	_, err := c.Log.ReplicateChecked(out.Append)
+	return err
+}
+
+// cut truncates or resets the log.
+func (c *Copy) cut(out replica.Output) error {
+	saved, err := c.saveCommitted()
+	switch {
+	case err != nil:
+	case out.Truncate != nil:
+		c.host.Cuts(*out.Truncate, out.Lossy && !saved)
+		err = c.Log.Truncate(*out.Truncate)
+	default:
+		err = c.reset(*out.Reset, out.Removed)
+	}
+	if saved && err == nil {
+		c.committed.Lower(c.Log.End()) // so that the loss is reported once
+	}
+	return err
+}
+
+func (c *Copy) reset(start, removed log.Offset) error {
+	c.host.Resets(start)
+	l, err := c.cfg.Dir.Rebuild(c.Path, c.Label(), c.State.Epoch)
+	c.setLabel(l)
+	if err == nil {
+		err = c.Log.Reset(start)
+	}
+	if err == nil {
+		err = c.Log.NoteRemoved(removed)
+	}
 	return err
 }

@@ -112,8 +112,13 @@ func (m *membership) register() (bool, error) {
 	})
 }
 
-// registrationRefused logs that another live broker has this one's ID.
+// registrationRefused logs that another live broker has this one's ID, or stops a broker whose
+// directory is old.
 func (m *membership) registrationRefused(code partition.Code) {
+	if code == partition.StaleBroker {
+		m.staleRegistration()
+		return
+	}
 	m.mu.Lock()
 	news := m.life.Refused(time.Now(), code, m.cfg.SessionTimeout)
 	m.mu.Unlock()

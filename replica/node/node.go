@@ -120,6 +120,7 @@ const tailBytes = 16 << 20
 // directory stays locked until Close returns. If it is locked already, the error is
 // log.ErrLocked.
 func Open(cfg Config) (*Node, error) {
+	cfg.Voters = slices.Clone(cfg.Voters)
 	watch := watchDisk(cfg.FS)
 	_, eager := cfg.FS.(*log.MemFS)
 	if !eager { // memory always answers
@@ -185,6 +186,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(j.runScrubber)
 	loops.Go(n.runDiskWatch)
 	loops.Go(n.watchUpgrade)
+	loops.Go(n.runCheckpoints)
 	loops.Wait()
 	n.resignAll()
 	n.workers.close()
@@ -204,7 +206,9 @@ func (n *Node) Close() error {
 		n.stop(nil)
 		n.closed = n.closeLogs()
 		if n.closed == nil && !n.failed.Load() {
-			n.closed = n.dir.MarkClean(n.Epoch())
+			if n.closed = n.checkpoint(); n.closed == nil {
+				n.closed = n.dir.MarkClean(n.Epoch())
+			}
 		}
 		n.closed = errors.Join(n.closed, n.dir.Unlock()) // last: nothing of this node writes any more
 	})

@@ -31,6 +31,10 @@ func (d *desk) report(e control.Event) {
 	case e.Partition == (partition.ID{}):
 		d.logger.Log(d.ctx, level, "broker "+e.Kind.String(), "broker", e.Broker, "epoch", e.Epoch)
 		return
+	case e.Kind == control.ReplicaIncomplete:
+		topic, _ := d.TopicByID(e.Partition.Topic)
+		d.logger.Warn(e.Kind.String(), "broker", e.Broker, "partition", dirName(topic.Config.Name, e.Partition.Partition))
+		return
 	case e.Kind == control.PartitionOffline:
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -72,8 +76,17 @@ func (d *desk) reportOffline(now time.Time) {
 	d.offline = lately
 	d.mu.Unlock()
 	for _, l := range before {
-		if st, ok := d.State(l.id); ok && st.Leader == partition.NoBroker {
+		switch st, ok := d.State(l.id); {
+		case !ok || st.Leader != partition.NoBroker:
+		case slices.ContainsFunc(st.ELR, d.isActive): // its election is under way
+			d.report(control.Event{Kind: control.PartitionOffline, Partition: l.id})
+		default:
 			d.reportPartition(slog.LevelError, control.PartitionOffline.String(), l.id)
 		}
 	}
+}
+
+func (d *desk) isActive(id partition.BrokerID) bool {
+	b, ok := d.Broker(id)
+	return ok && !b.Fenced && !b.Stopping
 }

@@ -38,7 +38,8 @@
 // and [Status] says so (Stranger).
 //
 // If a voter has its identity, but its votes are lost or come from an old copy, [Open] refuses
-// to start. The file twin.go describes this, and the cases that cannot be detected.
+// to start. The file twin.go describes this, and the cases that it cannot detect. In those, the
+// leader may notice that entries are missing: see [LostEntriesError].
 //
 // # Brokers without a vote
 //

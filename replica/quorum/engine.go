@@ -258,6 +258,9 @@ func (e *Engine) receive(p post) {
 
 // step hands raft a message of another member.
 func (e *Engine) step(m *pb.Message) {
+	if e.fail(e.checkHeartbeat(m)) {
+		return
+	}
 	e.fenced(func(n *raft.RawNode) {
 		_ = n.Step(m) // only ever says that raft had no use for the message
 	})

@@ -11,7 +11,6 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 const dataDir = "data"
@@ -36,7 +35,7 @@ type broker struct {
 	news      time.Duration // by how much what the quorum says comes late, at most
 	usualNews time.Duration // the same, where nothing is wrong
 	skew      time.Duration // of its wall clock
-	rotten    bool          // a bit of what it keeps as a voter has been
+	rotten    bool          // a bit of what it keeps as a voter has been flipped, or its disk is an old copy
 	inbound   []*call       // being served
 	mirrors   map[partition.ID]*mirror
 	former    map[partition.ID][]*mirror // of the disks before this one
@@ -108,7 +107,7 @@ func (b *broker) boot() {
 		b.w.note("boot failed", b.id, 0, 0)
 		b.w.tell("broker %d does not start: %v", b.id, err)
 		b.gone(errors.Is(err, logtest.ErrCrashed), false)
-		if errors.Is(err, quorum.ErrCorrupt) {
+		if b.rightlyRefused(err) {
 			b.w.replace(b)
 		}
 		return

@@ -233,6 +233,8 @@ func (o *observer) incomplete(b *broker, id partition.ID, p *part) string {
 			return "" // its disk was replaced; the others learn that when it registers
 		}
 		return "it has no copy"
+	case o.w.rollback.isOld(b, p):
+		return "" // see checkOldElection
 	case m.lost:
 		return "" // likewise
 	case m.damaged:

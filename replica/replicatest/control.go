@@ -68,6 +68,9 @@ func (p *process) carry(o control.Output) {
 // Report implements [control.Host].
 func (p *process) Report(e control.Event) {
 	p.w.note("event", e.Broker, int64(e.Kind), int64(e.Epoch))
+	if e.Kind == control.ReplicaIncomplete {
+		p.w.watch.reportedIncomplete(e.Broker, e.Partition)
+	}
 }
 
 // Probe implements [control.Host].
@@ -135,6 +138,10 @@ func (p *process) clock() {
 		if p.dead {
 			return
 		}
+	}
+	if err := p.dir.SaveWatermarks(); err != nil && (!log.Transient(err) || p.down(err)) {
+		p.Offline(err)
+		return
 	}
 	now := p.w.clock()
 	if p.life.Rested(now) && p.space.Ample() && p.life.Room(now) {

@@ -61,6 +61,9 @@
 //	I33 For each key of a compacted topic, every copy and every reader has the newest
 //	    committed record. If that is a tombstone, the key may be missing instead.
 //	I34 No request stays unanswered, and no file stays open.
+//	I35 A replica from an old directory is not elected ahead of a complete member of the ELR,
+//	    unless the controller has waited a session for that member.
+//	I36 Only a replica from an old directory is reported to lack committed records.
 //
 // # What operators do
 //
@@ -93,6 +96,9 @@
 // disk, and been heard again: see stall.go. Some clusters have brokers that keep data in
 // memory, or lose copies with each process. Some brokers always receive the quorum's entries
 // late.
+//
+// A broker may come back from an earlier snapshot of its disk: see olddir.go. No other broker may
+// stop with ErrOldDirectory.
 //
 // Sometimes a partition is left to a replica that lacks the newest records, and an operator
 // decides about it: see forsake.go.

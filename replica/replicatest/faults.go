@@ -28,7 +28,7 @@ type Fault struct {
 }
 
 func (f Fault) String() string {
-	return fmt.Sprintf("%3d %12v %-10s broker %d, other %d, %v, %.2f %s", f.N, f.At, f.Kind, f.Broker, f.Other, f.For, f.size, f.When)
+	return fmt.Sprintf("%3d %12v %-13s broker %d, other %d, %v, %.2f %s", f.N, f.At, f.Kind, f.Broker, f.Other, f.For, f.size, f.When)
 }
 
 // A kind of fault, and how often it comes among those that a seed has.
@@ -57,6 +57,7 @@ var breakages = []kind{
 	{"flip", 5, func(w *World, f Fault, b *broker) { w.flip(b, f) }},
 	{"mislay", 5, func(w *World, f Fault, b *broker) { w.mislayOne(b, f) }},
 	{"rot", 2, func(w *World, f Fault, b *broker) { w.rot(b, f) }},
+	{"old directory", 4, (*World).oldDirectory},
 	{"fail sync", 2, func(_ *World, f Fault, b *broker) {
 		b.disk.Inject(logtest.Fault{Op: logtest.Sync | logtest.SyncDir, Nth: 1 + int(f.size*6), Err: errDisk})
 	}},

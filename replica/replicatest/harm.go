@@ -45,7 +45,7 @@ func (w *World) spare(b *broker, id partition.ID, p *part) bool {
 	for _, other := range slices.Concat(st.ISR, st.ELR) {
 		o := w.broker(other)
 		m := o.mirrors[id]
-		if o != b && m != nil && !m.lost && !m.harmed() && (p.synced || o.p != nil) && w.watch.incomplete(o, id, p) == "" {
+		if o != b && m != nil && !w.rollback.isOld(o, p) && !m.lost && !m.harmed() && (p.synced || o.p != nil) && w.watch.incomplete(o, id, p) == "" {
 			return true
 		}
 	}

@@ -60,6 +60,9 @@ func (p *process) register() {
 	}
 	p.beat = p.request("register", callTime, req, func(v any, err error) {
 		resp, ok := v.(control.RegisterResponse)
+		if resp.Code == partition.StaleBroker {
+			p.w.at(0, p.b, disk, "stale", p.staleRegistration)
+		}
 		if err != nil || !ok || resp.Code != partition.OK {
 			p.again(member.Pause)
 			return
@@ -129,9 +132,9 @@ func (p *process) heartbeat() {
 // superseded ends a process that is told that another has taken its id. The reason may be a
 // late registration of the disk that was there before this one. It cannot be told from a newer
 // one, even if a late registration of this disk came after it. Late registrations of this disk
-// alone are never the reason (I11).
+// alone are never the reason (I11), unless the disk is an old copy.
 func (p *process) superseded() {
-	if at := p.w.watch.disks[p.id]; at.directory == p.dir.ID() && at.epoch <= p.life.Epoch() {
+	if at := p.w.watch.disks[p.id]; at.directory == p.dir.ID() && at.epoch <= p.life.Epoch() && p.w.rollback.broker != p.b {
 		p.w.fail("I11", "broker %d lives as incarnation %d, and is told that another has taken its id", p.id, p.life.Epoch())
 	}
 	p.Offline(node.ErrSuperseded)

@@ -113,6 +113,7 @@ func (o *observer) fold(index log.Offset, data []byte) {
 		if old == nil {
 			continue
 		}
+		o.checkOldReplica(id, p, old, st)
 		o.reassigned(id, p, old, st)
 		if st.PartitionEpoch <= old.PartitionEpoch || st.Epoch < old.Epoch {
 			o.w.fail("I12", "%s goes from epoch %d, %d to %d, %d", p.name, old.Epoch, old.PartitionEpoch, st.Epoch, st.PartitionEpoch)
@@ -139,6 +140,9 @@ func (o *observer) registered(b partition.Broker, epoch partition.BrokerEpoch) {
 	at := o.w.broker(b.ID)
 	if at.p == nil || at.p.incarnation != b.Incarnation {
 		return // it is dead by now: what the disk has lost since stays a secret
+	}
+	if r := &o.w.rollback; r.broker == at && r.registered == 0 {
+		r.registered = o.w.now
 	}
 	for _, m := range at.mirrors {
 		m.lost = false
@@ -248,14 +252,14 @@ func (o *observer) touch(c *copyOf) {
 // failed sees a process go offline: it may only for what was done to its disk as a whole.
 // What is wrong with one copy keeps that copy out, and a full disk refuses records.
 func (o *observer) failed(b *broker, err error) {
-	if (!injected(err) || errors.Is(err, syscall.ENOSPC)) && !(b.rotten && errors.Is(err, quorum.ErrCorrupt)) {
+	if (!injected(err) || errors.Is(err, syscall.ENOSPC)) && !b.rightlyRefused(err) {
 		o.w.fail("disk", "broker %d goes offline for no fault of its disk: %v", b.id, err)
 	}
 }
 
 // bootFailed sees a process not come up.
 func (o *observer) bootFailed(b *broker, err error) {
-	if !injected(err) && !(b.rotten && errors.Is(err, quorum.ErrCorrupt)) {
+	if !injected(err) && !b.rightlyRefused(err) {
 		o.w.fail("I32", "broker %d does not start: %v", b.id, err)
 	}
 }
@@ -271,6 +275,7 @@ func (o *observer) alarm(c *copyOf, to log.Offset, fail error) {
 	p := c.mirror.part
 	switch {
 	case p.gone || c.mirror.lineage != p.lineage:
+	case fail != nil && o.w.rollback.isOld(c.p.b, p):
 	case fail != nil:
 		// A replica with late metadata may take itself for complete, and waits.
 		if st, _ := o.table.Partition(c.ID); slices.Contains(st.ISR, c.p.id) || slices.Contains(st.ELR, c.p.id) {

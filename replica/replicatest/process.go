@@ -129,6 +129,8 @@ func (p *process) noteCopy(e datadir.Event) {
 		p.w.watch.removed(p, e.ID)
 	case datadir.CloseFailed:
 		p.w.tell("broker %d: close of a removed copy: %v", p.id, e.Err)
+	case datadir.TailSaved:
+		p.w.watch.savedTail(p.b, e.ID, e.Path)
 	case datadir.Repaired, datadir.ListUnreadable:
 	}
 }
@@ -203,7 +205,7 @@ func (p *process) close(clean bool) bool {
 	if left := p.b.disk.Handles(); err == nil && len(left) > 0 {
 		p.w.fail("I34", "broker %d has files open after its end: %v", p.id, left)
 	}
-	return err == nil && clean && p.dir.MarkClean(p.life.Epoch()) == nil
+	return err == nil && clean && p.dir.SaveWatermarks() == nil && p.dir.MarkClean(p.life.Epoch()) == nil
 }
 
 // stop is a clean stop, after the leadership has been handed over.

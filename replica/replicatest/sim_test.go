@@ -153,7 +153,7 @@ func playMany(t *testing.T, n uint64) {
 		total.add(r.Counts)
 	}
 	t.Logf("%d seeds, %d events, %.0f a second: %+v", played, sum, float64(sum)/time.Since(begun).Seconds(), total)
-	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played) {
+	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.Unguaranteed > played) {
 		t.Errorf("there is too little to see: %+v", total)
 	}
 }
@@ -175,6 +175,9 @@ func (c *Counts) add(o Counts) {
 	c.Cold += o.Cold
 	c.Compacted += o.Compacted
 	c.Anew += o.Anew
+	c.Restored += o.Restored
+	c.Incomplete += o.Incomplete
+	c.Unguaranteed += o.Unguaranteed
 }
 
 // report tells how a seed failed: which faults it took, and the end of its trace.

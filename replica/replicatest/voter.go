@@ -32,6 +32,9 @@ func (p *process) drive(input func()) {
 		worked, err := p.engine.Work()
 		if err != nil {
 			p.w.watch.voted(p)
+			if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
+				err = p.dir.MarkOld(proof.Unwrap())
+			}
 			p.Offline(err)
 			return
 		}

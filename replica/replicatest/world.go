@@ -2,6 +2,7 @@ package replicatest
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -38,6 +39,10 @@ type Result struct {
 // Counts says how much there was to see.
 type Counts struct {
 	Acked, Refused, Unknown, Read, Epochs, Crashes, Committed, Wishes, Removed, Unclean, Balanced, Settled, Deleted, Cold, Compacted, Anew int
+
+	Restored     int // old directories that came back
+	Incomplete   int // replicas that the controller found to lack committed records
+	Unguaranteed int // seeds that ended early, because no complete replica was available after that
 }
 
 // A World is one cluster, with its clients, its faults and its observer.
@@ -55,6 +60,8 @@ type World struct {
 	// Each concern draws from a stream of its own, so that leaving out a fault changes
 	// little of the rest.
 	rng, net, disks *rand.Rand
+
+	rollback rollback
 
 	links   links
 	faults  *faults
@@ -227,7 +234,7 @@ func (w *World) fail(rule, format string, args ...any) {
 
 // A Violation is a broken invariant.
 type Violation struct {
-	Rule string // I1 to I34
+	Rule string // I1 to I36
 	Text string
 }
 
@@ -263,6 +270,9 @@ func (w *World) result() Result {
 	r := Result{
 		Seed: w.opt.Seed, Events: w.popped, Virtual: w.now, Hash: w.hash, Err: w.err,
 		Faults: w.faults.struck, Counts: w.watch.counts,
+	}
+	if errors.Is(r.Err, errNoGuarantee) {
+		r.Err = nil
 	}
 	for i := max(0, w.n-len(w.ring)); i < w.n; i++ {
 		r.Trace = append(r.Trace, w.ring[i%len(w.ring)].String())

@@ -14,8 +14,10 @@ import (
 func LogEnd(dir *datadir.Dir, c *local.Copy, id partition.ID, d partition.Durability) (control.LogEnd, bool) {
 	f, _ := dir.Found(id)
 	l, damaged := f.Log, f.Behind || f.Damage != nil
+	var role log.Epoch // read before the log end, which it vouches for
 	switch {
 	case c != nil:
+		role = max(c.Role().Epoch, 0)
 		l, damaged = c.Log, c.Behind.Load() || c.Health.Damage() != nil
 	case l == nil && damaged:
 		return control.LogEnd{ID: id, Damaged: true, Unusable: true}, true
@@ -30,5 +32,6 @@ func LogEnd(dir *datadir.Dir, c *local.Copy, id partition.ID, d partition.Durabi
 	if !ok {
 		epoch = log.NoEpoch
 	}
-	return control.LogEnd{ID: id, LastEpoch: epoch, End: end, Damaged: damaged}, true
+	committed, in := dir.Watermark(id).Load()
+	return control.LogEnd{ID: id, LastEpoch: epoch, End: end, Damaged: damaged, Committed: committed, CommittedIn: in, RoleEpoch: role}, true
 }

@@ -1,0 +1,304 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/transport"
+)
+
+// A diskRig is a cluster whose disks a test can swap while their brokers are down.
+type diskRig struct {
+	t       *testing.T
+	ctx     context.Context
+	network *transport.Network
+	voters  []samsa.Voter
+	disks   map[samsa.BrokerID]*logtest.Disk
+	brokers map[samsa.BrokerID]*samsa.Broker
+	logs    lockedBuffer
+}
+
+func newDiskRig(t *testing.T, voters samsa.BrokerID) *diskRig {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	r := &diskRig{t: t, ctx: ctx, network: transport.NewNetwork(), disks: map[samsa.BrokerID]*logtest.Disk{}, brokers: map[samsa.BrokerID]*samsa.Broker{}}
+	t.Cleanup(func() {
+		cancel()
+		for id := range r.brokers {
+			r.crash(id)
+		}
+	})
+	for id := samsa.BrokerID(1); id <= voters; id++ {
+		r.voters = append(r.voters, samsa.Voter{ID: id, Addr: fmt.Sprint(id)})
+		r.disks[id] = logtest.NewDisk(log.NewMemFS())
+	}
+	return r
+}
+
+func (r *diskRig) open(id samsa.BrokerID) error {
+	b, err := samsa.Open(r.ctx, samsa.Config{
+		ID: id, Addr: fmt.Sprint(id), Voters: r.voters, Transport: r.network, FS: r.disks[id],
+		Logger: slog.New(slog.NewTextHandler(&r.logs, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+	if err == nil {
+		r.brokers[id] = b
+	}
+	return err
+}
+
+// start opens brokers, waits until they are ready, and returns the client of the first.
+func (r *diskRig) start(ids ...samsa.BrokerID) *samsa.Client {
+	for _, id := range ids {
+		require.NoError(r.t, r.open(id))
+	}
+	for _, id := range ids {
+		require.NoError(r.t, r.brokers[id].Ready(r.ctx))
+	}
+	return r.brokers[ids[0]].Client()
+}
+
+// crash ends the processes of brokers at the same moment.
+func (r *diskRig) crash(ids ...samsa.BrokerID) {
+	for _, id := range ids {
+		r.disks[id].Fail(logtest.ErrCrashed)
+	}
+	for _, id := range ids {
+		if b := r.brokers[id]; b != nil {
+			_ = b.Close() // its disk has failed
+		}
+		delete(r.brokers, id)
+		r.disks[id].Revive()
+	}
+}
+
+func (r *diskRig) snapshot(id samsa.BrokerID) *logtest.Disk {
+	disk, err := r.disks[id].Clone("samsa", log.NewMemFS())
+	require.NoError(r.t, err)
+	return disk
+}
+
+// send appends n records to topic "t", and waits until the high watermarks are checkpointed.
+func (r *diskRig) send(client *samsa.Client, n int) {
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(r.t, err)
+	for range n {
+		_, err := producer.Send(r.ctx, samsa.Record{Topic: "t", Value: []byte("v")})
+		require.NoError(r.t, err)
+	}
+	time.Sleep(7 * time.Second)
+	synctest.Wait()
+}
+
+func (r *diskRig) count(client *samsa.Client) (n int) {
+	for _, err := range client.Topic("t").Partition(0).Range(r.ctx, 0, -1) {
+		require.NoError(r.t, err)
+		n++
+	}
+	return n
+}
+
+// savedOffsets returns the offsets in the *.truncated files of a broker's replica of "t".
+func (r *diskRig) savedOffsets(id samsa.BrokerID) (offsets []samsa.Offset) {
+	dir := filepath.Join("samsa", "t-0")
+	names, err := r.disks[id].ReadDir(dir)
+	require.NoError(r.t, err)
+	for _, name := range names {
+		if !strings.HasSuffix(name, ".truncated") {
+			continue
+		}
+		f, err := r.disks[id].Open(filepath.Join(dir, name))
+		require.NoError(r.t, err)
+		data := make([]byte, 1<<16)
+		n, _ := f.ReadAt(data, 0) // the file is shorter
+		require.NoError(r.t, f.Close())
+		for data = data[:n]; len(data) > 0; {
+			var b log.Batch
+			b, data, err = log.SplitBatch(data)
+			require.NoError(r.t, err)
+			require.NoError(r.t, b.Check())
+			offsets = append(offsets, b.First())
+		}
+	}
+	return offsets
+}
+
+// requireOld checks that a broker stops with ErrOldDirectory, and refuses to open afterwards.
+func (r *diskRig) requireOld(id samsa.BrokerID, proof string) {
+	require.NoError(r.t, r.open(id))
+	time.Sleep(10 * time.Second)
+	stopped := r.brokers[id].Err()
+	r.crash(id)
+	require.NoError(r.t, r.disks[id].PowerFail(nil))
+	for _, err := range []error{stopped, r.open(id), r.open(id)} {
+		require.ErrorIs(r.t, err, samsa.ErrOldDirectory)
+		require.ErrorContains(r.t, err, proof)
+		require.ErrorContains(r.t, err, "AddVoter")
+	}
+}
+
+func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
+	for _, minISR := range []int{1, 2} {
+		for _, before := range []int{0, 3} { // 0: the snapshot predates the topic
+			for old := samsa.BrokerID(1); old <= 3; old++ {
+				t.Run(fmt.Sprintf("MinISR %d, broker %d with %d records", minISR, old, before), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						r := newDiskRig(t, 3)
+						client := r.start(1, 2, 3)
+						snapshot := r.snapshot(old)
+						require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", MinISR: minISR}))
+						if r.send(client, before); before > 0 {
+							snapshot = r.snapshot(old)
+						}
+						r.send(client, 6-before)
+						r.crash(1, 2, 3)
+						r.disks[old] = snapshot
+						addr := transport.Addr(fmt.Sprint(old))
+						r.network.Pause(addr) // a refused probe would fence it at once
+						client = r.start(old%3+1, (old+1)%3+1)
+						r.network.Resume(addr)
+						r.start(old) // as the last to leave the ISR, it is in the ELR
+						r.send(client, 1)
+						require.Equal(t, 7, r.count(client))
+						require.Empty(t, r.savedOffsets(old%3+1))
+					})
+				})
+			}
+		}
+	}
+}
+
+// The old replica leads, because the complete one stays away for longer than a session.
+func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
+	for name, tt := range map[string]struct {
+		deleteBefore samsa.Offset
+		saved        []samsa.Offset
+	}{
+		"truncation": {0, []samsa.Offset{3, 4, 5}},
+		"reset":      {4, []samsa.Offset{4, 5}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newDiskRig(t, 3)
+				client := r.start(1, 2, 3)
+				require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 2, MinISR: 2}))
+				p := client.Topic("t").Partition(0)
+				info, err := p.Info(r.ctx)
+				require.NoError(t, err)
+				old, complete := info.Replicas[0], info.Replicas[1]
+				r.send(client, 3)
+				snapshot := r.snapshot(old)
+				r.send(client, 3)
+				_, err = p.DeleteBefore(r.ctx, tt.deleteBefore)
+				require.NoError(t, err)
+				r.crash(1, 2, 3)
+				require.NoError(t, r.disks[complete].PowerFail(nil))
+				r.disks[old] = snapshot
+				client = r.start(old, 6-old-complete)
+				time.Sleep(10 * time.Second)
+				r.start(complete)
+				r.send(client, 1)
+				require.Equal(t, 4, r.count(client))
+
+				r.crash(complete)
+				require.NoError(t, r.disks[complete].PowerFail(nil))
+				r.start(complete)
+				r.send(client, 1)
+				require.Equal(t, tt.saved, r.savedOffsets(complete))
+				require.Equal(t, 1, strings.Count(r.logs.String(), `level=ERROR msg="leader lacks committed records`))
+				require.NotContains(t, r.logs.String(), "partition offline", "the wait for a ballot needs no operator")
+			})
+		})
+	}
+}
+
+func TestVoterThatLostEntriesStopsWithErrOldDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newDiskRig(t, 3)
+		r.start(1, 2, 3)
+		r.crash(3) // so that another broker is the controller
+		time.Sleep(5 * time.Second)
+		r.start(3)
+		client, snapshot := r.brokers[1].Client(), r.snapshot(3)
+		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
+		r.send(client, 3)
+		r.crash(3)
+		r.disks[3] = snapshot
+		r.requireOld(3, "had acknowledged entry")
+
+		r.disks[3] = logtest.NewDisk(log.NewMemFS())
+		r.start(3)
+		require.NoError(t, client.AddVoter(r.ctx, 3))
+		r.send(client, 1)
+		r.crash(2)
+		r.send(client, 1)
+		require.Equal(t, 5, r.count(client))
+	})
+}
+
+func TestDirectoryOfAnEarlierStartStopsWithErrOldDirectory(t *testing.T) {
+	for _, starts := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newDiskRig(t, 3)
+			r.start(1, 2, 3)
+			snapshot := r.snapshot(3)
+			for range starts {
+				r.crash(3)
+				r.start(3)
+			}
+			synctest.Wait()
+			r.crash(1, 2, 3)
+			r.disks[3] = snapshot
+			r.start(1, 2)
+			r.requireOld(3, fmt.Sprintf("1 earlier starts, and the cluster of %d", 1+starts))
+
+			require.NoError(t, r.disks[3].Remove(filepath.Join("samsa", "old-copy")))
+			r.start(3) // the operator has overruled the mark
+		})
+	}
+}
+
+func TestLostCountOfStartsDoesNotMarkADirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newDiskRig(t, 3)
+		r.start(1, 2, 3)
+		r.crash(3)
+		r.start(3)
+		r.crash(3)
+		require.NoError(t, r.disks[3].Remove(filepath.Join("samsa", "lives")))
+		require.NoError(t, r.open(3))
+		require.ErrorContains(t, r.brokers[3].Ready(r.ctx), "start the broker again")
+		r.crash(3)
+		r.start(3)
+	})
+}
+
+func TestWatermarkCheckpointSkipsIdleAndUnreplicatedPartitions(t *testing.T) {
+	for replicas, writes := range map[int]int{1: 0, 3: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newDiskRig(t, 3)
+			var created lockedBuffer
+			for _, disk := range r.disks {
+				disk.Before(func(op logtest.Op, name string) {
+					if op == logtest.Create {
+						fmt.Fprintln(&created, name)
+					}
+				})
+			}
+			client := r.start(1, 2, 3)
+			require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: replicas}))
+			r.send(client, 1)
+			time.Sleep(30 * time.Second)
+			require.Equal(t, 3*writes, strings.Count(created.String(), "watermarks"))
+		})
+	}
+}

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/quorum"
+)
+
+// This file has the node's defences against a directory that was restored from an old copy.
+
+// checkpointInterval is the time between two checkpoints of the high watermarks.
+const checkpointInterval = 5 * time.Second
+
+// runCheckpoints saves the high watermarks until the node stops.
+func (n *Node) runCheckpoints() {
+	for !n.cfg.InMemory && rest(n.ctx, checkpointInterval) {
+		if err := n.checkpoint(); err != nil {
+			n.failStorage(err)
+		}
+	}
+}
+
+// checkpoint saves the high watermarks if they have changed. After a transient error the next call
+// tries again.
+func (n *Node) checkpoint() error {
+	n.mu.RLock()
+	level := n.table.Level()
+	n.mu.RUnlock()
+	if n.cfg.InMemory || level < partition.LevelOfLifecycle {
+		return nil
+	}
+	if err := n.dir.SaveWatermarks(); !log.Transient(err) {
+		return err
+	}
+	return nil
+}
+
+// Fail takes the node offline for good: [Node.Run] ends, and no clean mark is left. Run returns the
+// first failure. If err is the quorum's proof that the directory is old, Fail marks the directory.
+func (n *Node) Fail(err error) {
+	if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
+		err = n.dir.MarkOld(proof.Unwrap())
+	}
+	n.common.Fail(err)
+}
+
+// staleRegistration stops the broker, because a later life of its directory is registered.
+func (m *membership) staleRegistration() {
+	registered, _ := m.Broker(m.self)
+	voters := m.quorum.Status().Voters
+	if err := m.dir.StaleRegistration(registered, len(voters) == 1 && voters[0].ID == m.self); err != nil {
+		m.Fail(err)
+	}
+}

@@ -1,0 +1,36 @@
+package quorum
+
+import (
+	"fmt"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/samsalog/samsa/replica"
+)
+
+// A LostEntriesError says that a voter lacks committed entries that it had synced and acknowledged.
+// It matches [replica.ErrOldDirectory].
+type LostEntriesError struct {
+	Last         uint64 // index of the voter's last entry
+	Acknowledged uint64 // index that it had acknowledged to the leader
+}
+
+func (e *LostEntriesError) Error() string {
+	return e.Unwrap().Error() + "; start this broker with an empty directory, then call Client.AddVoter"
+}
+
+// Unwrap returns the finding without the remedy.
+func (e *LostEntriesError) Unwrap() error {
+	return fmt.Errorf("%w: its metadata log ends with entry %d, but this voter had acknowledged entry %d",
+		replica.ErrOldDirectory, e.Last, e.Acknowledged)
+}
+
+// checkHeartbeat returns an error if m proves that this voter has lost entries. A leader caps the
+// commit index of a heartbeat at the index that the receiver has acknowledged. A voter acknowledges
+// only synced entries and never truncates committed ones, so the proof holds however late m arrives.
+func (e *Engine) checkHeartbeat(m *pb.Message) error {
+	if m.GetType() != pb.MsgHeartbeat || m.GetTerm() < e.disk.kept.Term || m.GetCommit() <= e.disk.last() {
+		return nil
+	}
+	return &LostEntriesError{Last: e.disk.last(), Acknowledged: m.GetCommit()}
+}
