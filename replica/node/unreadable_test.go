@@ -60,7 +60,7 @@ func TestACopyThatCannotBeReadStaysOutAlone(t *testing.T) {
 		c.ready(1)
 		c.until("the good one", func() bool { return c.leader(good) != nil })
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), all(good), batch(1, 10)).Code)
-		require.Equal(t, partition.NotLeader, c.node(1).Produce(t.Context(), all(bad), batch(1, 10)).Code)
+		require.Equal(t, partition.ReplicaDamaged, c.node(1).Produce(t.Context(), all(bad), batch(1, 10)).Code)
 		end, ok := c.node(1).logEnd(bad)
 		require.True(t, ok && end.Damaged)
 		require.Contains(t, c.node(1).damageOf(bad), syscall.EIO.Error())

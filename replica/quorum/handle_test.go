@@ -8,7 +8,9 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -62,7 +64,7 @@ func TestHandleTakesOnlyWhatIsMeantForIt(t *testing.T) {
 
 // A voter that is told of entries committed by it, which it does not have, has
 // lost what it answered for.
-func TestBrokenInvariantStopsTheVoterAndNotTheProcess(t *testing.T) {
+func TestHeartbeatBeyondTheLogProvesAnOldDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachineRoom(t, 3)
 		m.start(1, 2, 3)
@@ -71,8 +73,25 @@ func TestBrokenInvariantStopsTheVoterAndNotTheProcess(t *testing.T) {
 		_, err := q.Handle(t.Context(), heartbeat(t, q.Status().Cluster, raftID(1, m.rooms[1].directory), q.me, 500))
 		require.NoError(t, err)
 		err = <-m.rooms[2].ended
-		require.ErrorContains(t, err, "stopped itself")
+		require.ErrorIs(t, err, replica.ErrOldDirectory)
 		require.ErrorContains(t, err, "500")
+		m.net.leave("voter-2")
+		m.stopAll(1, 3)
+	})
+}
+
+func TestBrokenInvariantStopsTheVoterAndNotTheProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachineRoom(t, 3)
+		m.start(1, 2, 3)
+		m.propose(m.leading(1, 2, 3), "a")
+		m.rooms[2].q.requests <- request{done: make(chan outcome, 1), start: func(e *Engine) (Token, error) {
+			e.fenced(func(*raft.RawNode) { panic("an invariant of raft") })
+			return 0, nil
+		}}
+		err := <-m.rooms[2].ended
+		require.ErrorContains(t, err, "stopped itself")
+		require.NotErrorIs(t, err, replica.ErrOldDirectory)
 		m.net.leave("voter-2")
 		m.stopAll(1, 3)
 	})
