@@ -30,6 +30,9 @@ func (t *tail) put(s *segment, pos int64, first Offset, data []byte) []byte {
 			return free[:n:n]
 		}
 	}
+	if pos == 0 { // a segment that rolls by age may never fill its first chunk
+		t.grow = 0
+	}
 	size := max(n, min(max(t.grow, firstChunk), largestChunk, max(t.memory.budget/chunkShare, firstChunk)))
 	t.grow = 2 * size
 	if n > firstChunk {
