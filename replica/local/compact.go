@@ -16,7 +16,10 @@ func (c *Copy) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
 	if !c.life.loaded.Load() {
 		return log.CompactConfig{} // the metadata may be out of date
 	}
-	dirty, active := max(c.Log.CompactedBelow(), c.Log.Start()), c.Log.ActiveBase()
+	dirty, active := c.Log.CompactedBelow(), c.Log.ActiveBase()
+	if dirty < c.Log.Start() { // overwritten values below the start are on the disk while their segment is
+		dirty = max(dirty, c.oldestStored())
+	}
 	l := c.lockArrivals()
 	p := l.policy
 	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinLag, TombstoneAge: p.Tombstones}
@@ -37,6 +40,14 @@ func (c *Copy) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
 		c.host.Roll()
 	}
 	return cfg
+}
+
+// oldestStored returns the first offset on the disk, which may be below the start of the log.
+func (c *Copy) oldestStored() log.Offset {
+	if segments := c.Log.Segments(); len(segments) > 0 {
+		return segments[0].Base
+	}
+	return c.Log.Start()
 }
 
 // expireTogether reports whether two segments, given by their ends, expire at about the same time.
