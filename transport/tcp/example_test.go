@@ -37,7 +37,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 1}); err != nil {
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 1}); err != nil {
 		log.Fatal(err)
 	}
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
