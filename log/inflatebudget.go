@@ -3,6 +3,7 @@ package log
 import (
 	"context"
 	"errors"
+	"iter"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -66,6 +67,28 @@ func (g *inflateBudget) try(ctx context.Context, b Batch, size int, use func([]b
 
 // unbudgeted serves the methods of [Batch], whose callers account for memory themselves.
 var unbudgeted *inflateBudget
+
+// Keys is [Batch.Records] within the decompression budget of m, for which it waits until ctx ends.
+// The records have only Offset, Timestamp and Key. A key is valid until the loop ends. The body of
+// the loop holds a part of the budget, so it must not block.
+func (m *Memory) Keys(ctx context.Context, b Batch) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		err := m.inflating.withRecords(ctx, b, MaxInflatedBytes, func(records []byte) error {
+			for h, err := range recordHeads(b, records) {
+				if b.Attributes()&attrAppendTime != 0 {
+					h.time = b.MaxTimestamp()
+				}
+				if err != nil || !yield(Record{Offset: h.offset, Timestamp: h.time, Key: h.key}, nil) {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			yield(Record{}, err)
+		}
+	}
+}
 
 // InflatedSize estimates the bytes that decompressing b allocates, from the codec's framing and
 // without decompressing. It is 0 for an uncompressed batch, and at most [MaxInflatedBytes].

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"iter"
 	"math"
 	"slices"
 )
@@ -102,23 +101,4 @@ func checkHeaders(data []byte) error {
 		return badBatch("record")
 	}
 	return nil
-}
-
-// Keys returns the keys of a checked batch in order, without allocating headers. A key is valid
-// until the loop ends. Errors are those of [Batch.Records], but compressed records may expand to
-// at most inflated bytes.
-func (b Batch) Keys(inflated int) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
-		err := unbudgeted.withRecords(context.Background(), b, inflated, func(records []byte) error {
-			for h, err := range recordHeads(b, records) {
-				if err != nil || !yield(h.key, nil) {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			yield(nil, err)
-		}
-	}
 }

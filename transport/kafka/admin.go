@@ -90,13 +90,14 @@ func (c *conn) createTopic(ctx context.Context, q *kmsg.CreateTopicsRequestTopic
 		known, err := hint(s.Name, s.Value)
 		if err != nil {
 			return refuse(invalidConfig, err.Error())
-		} else if known {
+		} else if known || s.Name == maxCompactionLag && s.Value == nil { // its default depends on the minimum
 			continue
 		}
 		if err := configure(&cfg, cfg.Replicas, s.Name, s.Value); err != nil {
 			return refuse(invalidConfig, err.Error())
 		}
 	}
+	cfg = c.withinLevel(ctx, samsa.TopicConfig{}, cfg)
 	brokers := len(c.l.router.View.Brokers())
 	explain := explain
 	if newTopic(q.Topic).WithDefaults(brokers, false).Validate() == nil { // the name is valid

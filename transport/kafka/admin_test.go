@@ -42,7 +42,7 @@ func TestTopics(t *testing.T) {
 		{"b c", 1, 1, "", kerr.InvalidTopicException, `Name "b c"`},
 		{"b", 0, 1, "", kerr.InvalidPartitions, "has 0 partitions"},
 		{"b", 1, 0, "", kerr.InvalidReplicationFactor, "replication factor is 0"},
-		{"b", 1, 1, "max.compaction.lag.ms", kerr.InvalidConfig, "max.compaction.lag.ms is not a configuration"},
+		{"b", 1, 1, "message.format.version", kerr.InvalidConfig, "message.format.version is not a configuration"},
 		{"b", 1, 1, "flush.ms", kerr.InvalidConfig, `flush.ms is "x"`},
 		{"b", 1, 1, "min.insync.replicas", kerr.InvalidConfig, `min.insync.replicas is "x"`},
 	} {
@@ -101,7 +101,7 @@ func TestConfigs(t *testing.T) {
 		return text
 	}
 	require.Equal(t, "cleanup.policy=delete compression.type=producer max.message.bytes=1048576 message.timestamp.type=CreateTime min.insync.replicas=2 "+
-		"retention.bytes=-1 retention.ms=604800000 segment.bytes=67108864 samsa.key.hash=murmur2 samsa.durability=synced ", show())
+		"retention.bytes=-1 retention.ms=604800000 segment.bytes=67108864 segment.ms=9223372036854775807 min.compaction.lag.ms=0 max.compaction.lag.ms=86400000 delete.retention.ms=86400000 samsa.key.hash=murmur2 samsa.durability=synced ", show())
 	alter := func(op kadm.IncrementalOp, name, value string) (string, error) {
 		got, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: name, Value: &value}}, "a")
 		require.NoError(t, err)

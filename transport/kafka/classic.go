@@ -65,10 +65,14 @@ func (c *conn) joinGroup(ctx context.Context, r *kmsg.JoinGroupRequest) kmsg.Res
 		a.ErrorCode = inconsistentProtocol
 	case ledBy(r) || c.l.stewardOf(r.Group) != nil:
 		return c.joinLed(ctx, r, a)
+	case tooLong(r.MemberID, textOf(r.InstanceID)):
+		a.ErrorCode = invalidRequest
 	default:
 		var err error
 		if sub, err = subscription(r.Protocols[0].Metadata); err != nil {
 			a.ErrorCode = inconsistentProtocol
+		} else if tooLong(sub.Topics...) {
+			a.ErrorCode = invalidTopic
 		}
 	}
 	if a.ErrorCode != 0 {

@@ -1,8 +1,11 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +29,10 @@ var settings = []setting{
 	{
 		"cleanup.policy", kmsg.ConfigTypeList,
 		func(c samsa.TopicConfig) string {
-			if c.Compact {
+			switch {
+			case c.CompactAndDelete:
+				return "compact,delete"
+			case c.Compact:
 				return "compact"
 			}
 			return "delete"
@@ -34,15 +40,17 @@ var settings = []setting{
 		func(c *samsa.TopicConfig, v string) error {
 			switch strings.ReplaceAll(v, " ", "") {
 			case "compact":
-				c.Compact = true
-			case "delete", "compact,delete", "delete,compact": // with both, all records may stay until their time is over
-				c.Compact = false
+				c.Compact, c.CompactAndDelete = true, false
+			case "compact,delete", "delete,compact":
+				c.Compact, c.CompactAndDelete = true, true
+			case "delete":
+				c.Compact, c.CompactAndDelete = false, false
 			default:
 				return fmt.Errorf("is %q; it may be delete, compact or both", v)
 			}
 			return nil
 		},
-		"delete drops old segments. compact keeps the newest record of each key. Both together are delete. A compacted topic stays compacted.",
+		"delete drops old segments. compact keeps the newest record of each key. Both can be combined. Neither can be taken from a compacted topic.",
 	},
 	fixed("compression.type", "producer", "Batches stay as the producer has compressed them."),
 	{
@@ -90,6 +98,14 @@ var settings = []setting{
 		func(c *samsa.TopicConfig, v string) error { return whole(v, 1, &c.SegmentBytes) },
 		"The size at which a new segment file begins. It is settled when the topic is created.",
 	},
+	durationSetting(segmentAge, func(c *samsa.TopicConfig) *time.Duration { return &c.SegmentAge }, math.MaxInt64,
+		"The longest time for which a segment takes new records. Segments also roll as often as retention and compaction require."),
+	durationSetting(minCompactionLag, func(c *samsa.TopicConfig) *time.Duration { return &c.MinCompactionLag }, 0,
+		"How long a record is safe from compaction."),
+	durationSetting(maxCompactionLag, func(c *samsa.TopicConfig) *time.Duration { return &c.MaxCompactionLag }, math.MaxInt64,
+		"The time within which compaction removes an overwritten or deleted value."),
+	durationSetting(tombstoneRetention, func(c *samsa.TopicConfig) *time.Duration { return &c.TombstoneRetention }, math.MaxInt64,
+		"How long a tombstone stays after compaction has removed the values that it deletes."),
 	{
 		"samsa.key.hash", kmsg.ConfigTypeString,
 		func(c samsa.TopicConfig) string { return c.KeyHash.String() },
@@ -278,7 +294,7 @@ func (c *conn) replaceConfigs(ctx context.Context, r *kmsg.AlterConfigsRequest) 
 			}
 			change.Configs = append(change.Configs, s)
 		}
-		for _, name := range []string{"min.insync.replicas", "retention.bytes", "retention.ms"} {
+		for _, name := range []string{"min.insync.replicas", "retention.bytes", "retention.ms", segmentAge, minCompactionLag, maxCompactionLag, tombstoneRetention} {
 			if !slices.ContainsFunc(q.Configs, func(s kmsg.AlterConfigsRequestResourceConfig) bool { return s.Name == name }) {
 				add(name, nil)
 			}
@@ -314,31 +330,50 @@ func (c *conn) alterConfig(ctx context.Context, q kmsg.IncrementalAlterConfigsRe
 	if code != 0 {
 		return code, nil
 	}
-	change := samsa.TopicConfig{Name: q.ResourceName}
-	for _, s := range q.Configs {
+	change, err := changeOf(t.Config, q.Configs)
+	if err != nil {
+		return refuse(invalidConfig, err.Error())
+	}
+	change = c.withinLevel(ctx, t.Config, change)
+	if dry {
+		next, err := t.Config.With(change)
+		return configError(cmp.Or(err, next.Validate()))
+	}
+	return configError(c.l.cfg.Client.AlterTopic(ctx, change))
+}
+
+// changeOf translates the changes that a client asks for.
+func changeOf(current samsa.TopicConfig, configs []kmsg.IncrementalAlterConfigsRequestResourceConfig) (samsa.TopicConfig, error) {
+	change, resetMaxLag := samsa.TopicConfig{Name: current.Name}, false
+	for _, s := range configs {
 		if s.Op == kmsg.IncrementalAlterConfigOpDelete {
 			s.Value = nil
 		} else if s.Op != kmsg.IncrementalAlterConfigOpSet || s.Value == nil {
-			return refuse(invalidConfig, s.Name+" can only be set or deleted")
+			return change, errors.New(s.Name + " can only be set or deleted")
 		}
-		if err := configure(&change, t.Config.Replicas, s.Name, s.Value); err != nil {
-			return refuse(invalidConfig, err.Error())
+		if err := configure(&change, current.Replicas, s.Name, s.Value); err != nil {
+			return change, err
 		}
-		if s.Name == "cleanup.policy" && t.Config.Compact && !change.Compact {
-			return refuse(invalidConfig, "cleanup.policy stays compact: copy the records to another topic")
+		switch {
+		case s.Name == maxCompactionLag:
+			resetMaxLag = s.Value == nil
+		case s.Name != "cleanup.policy":
+		case current.Compact && !change.Compact:
+			return change, errors.New("cleanup.policy stays compact: copy the records to another topic")
+		case current.CompactAndDelete && !change.CompactAndDelete:
+			return change, errors.New("cleanup.policy stays compact,delete: to stop the deletion, set retention.ms and retention.bytes to -1")
 		}
 	}
-	if dry {
-		_, err := t.Config.With(change)
-		return configError(err)
+	if resetMaxLag {
+		change.MaxCompactionLag = defaultMaxLag(cmp.Or(change.MinCompactionLag, current.MinCompactionLag))
 	}
-	return configError(c.l.cfg.Client.AlterTopic(ctx, change))
+	return change, nil
 }
 
 // configError is explain for an error that is about a configuration.
 func configError(err error) (int16, *string) {
 	code, text := explain(err)
-	if code == invalidTopic {
+	if code == invalidTopic || errors.Is(err, partition.Unsupported) {
 		code = invalidConfig
 	}
 	return code, text

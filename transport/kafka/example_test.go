@@ -25,7 +25,7 @@ func serveKafka(ctx context.Context) error {
 		return err
 	}
 	defer broker.Close()
-	if err := broker.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
+	if err := broker.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
 		return err
 	}
 

@@ -10,7 +10,6 @@ import (
 // arranges its files, or ask for what is so anyway. Each one has the highest value that a topic satisfies without it. false
 // counts as 0, and true as 1. They can be given to a new topic, and not changed later, because nothing would change.
 var hints = map[string]float64{
-	"segment.ms":                     math.Inf(1),
 	"segment.jitter.ms":              math.Inf(1),
 	"segment.index.bytes":            math.Inf(1),
 	"index.interval.bytes":           math.Inf(1),
@@ -19,8 +18,6 @@ var hints = map[string]float64{
 	"min.cleanable.dirty.ratio":      1,
 	"flush.messages":                 math.Inf(1), // what is synced before each answer, samsa.durability says
 	"flush.ms":                       math.Inf(1),
-	"delete.retention.ms":            24 * 60 * 60 * 1000, // readers see a tombstone for a day
-	"min.compaction.lag.ms":          0,
 	"unclean.leader.election.enable": 0, // an operator decides
 	"remote.storage.enable":          0,
 }

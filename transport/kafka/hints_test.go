@@ -23,10 +23,10 @@ func TestNewTopicTakesHints(t *testing.T) {
 	require.NoError(t, err)
 	info, err := cluster.Client().Topic("a").Info(ctx)
 	require.NoError(t, err)
-	require.False(t, info.Config.Compact)
+	require.True(t, info.Config.CompactAndDelete)
 	require.Equal(t, time.Hour, info.Config.Retention)
 
-	for name, value := range map[string]string{"unclean.leader.election.enable": "true", "min.compaction.lag.ms": "1", "delete.retention.ms": "86400001", "segment.ms": "-1"} {
+	for name, value := range map[string]string{"unclean.leader.election.enable": "true", "min.compaction.lag.ms": "soon", "delete.retention.ms": "NaN", "segment.ms": "-1"} {
 		got, err := adm.CreateTopic(ctx, 1, 1, map[string]*string{name: &value}, "b")
 		require.ErrorIs(t, err, kerr.InvalidConfig)
 		require.Contains(t, got.ErrMessage, name+" is ")

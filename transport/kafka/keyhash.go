@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"log/slog"
 
 	"github.com/samsalog/samsa"
@@ -15,39 +16,35 @@ func newTopic(name string) samsa.TopicConfig {
 }
 
 const (
-	firstRecords = 20      // that are looked at, for each connection and topic
-	manyWarnings = 1000    // that are remembered
-	sampleBytes  = 2 << 20 // a batch that decompresses to more is not examined
+	firstRecords = 20   // that are looked at, for each connection and topic
+	manyWarnings = 1000 // that are remembered
 )
 
 // checkKeys looks at the first records that a connection writes to a topic. If the client puts them into other
 // partitions than Samsa's producers do, one key is in two partitions. The log says so once for each client.
 // The leader must have accepted the batch.
-func (c *conn) checkKeys(t partition.Topic, at partition.PartitionID, batch log.Batch) {
+func (c *conn) checkKeys(ctx context.Context, t partition.Topic, at partition.PartitionID, batch log.Batch) {
 	c.keysMu.Lock()
 	defer c.keysMu.Unlock()
 	if len(t.Partitions) < 2 || c.keys[t.ID] >= firstRecords {
 		return
 	}
-	var memory lease
-	if !c.l.room.tryTake(&memory, sampleBytes) {
-		return // a later batch will do
-	}
-	defer c.l.room.resize(&memory, 0)
 	if c.keys == nil {
 		c.keys = make(map[partition.UUID]int)
 	}
-	for key, err := range batch.Keys(sampleBytes) {
+	misplaced := false
+	for rec, err := range c.l.decoding.Keys(ctx, batch) {
 		if c.keys[t.ID]++; err != nil || c.keys[t.ID] > firstRecords {
-			return
+			break
 		}
-		if key == nil {
-			continue
+		if rec.Key != nil {
+			want, _ := t.Config.KeyHash.Partition(rec.Key, len(t.Partitions))
+			misplaced = misplaced || want != at
 		}
-		if want, _ := t.Config.KeyHash.Partition(key, len(t.Partitions)); want != at && c.l.warnOnce(c.client+"\x00"+t.Config.Name) {
-			c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
-				"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
-		}
+	}
+	if misplaced && c.l.warnOnce(c.client+"\x00"+t.Config.Name) {
+		c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
+			"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
 	}
 }
 

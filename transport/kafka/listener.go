@@ -18,6 +18,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
 )
 
 // A Config says how a [Listener] serves Kafka's clients.
@@ -102,6 +103,7 @@ type Listener struct {
 	nodes    map[samsa.BrokerID]address // of all listeners; this one has the id self
 	self     samsa.BrokerID
 	room     *room
+	decoding *log.Memory // bounds the batches that the listener decompresses itself
 	slots    slots
 	peers    peers
 	withdraw func() // tells clients, by the listeners at other brokers, that this one accepts no more connections
@@ -135,6 +137,7 @@ func listen(cfg Config, memory int) (*Listener, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	l := &Listener{cfg: cfg, room: newRoom(memory), name: rand.Text(), conns: make(map[*conn]struct{}), members: make(map[string]*member), stewards: make(map[string]*steward), fenced: make(map[string]bool), warned: make(map[string]bool)}
+	l.decoding = log.NewMemory(0)
 	if err := l.prepare(); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}

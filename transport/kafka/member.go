@@ -101,10 +101,18 @@ func (l *Listener) sessionOf(id string, w wish) group.SessionConfig {
 		session = w.session
 	}
 	return group.SessionConfig{
-		Group: w.group, Member: id, Topics: w.topics, Client: w.client, Rack: w.rack, Home: l.behind.Home, Seen: seen,
+		Group: w.group, Member: id, Topics: w.topics, Client: shortened(w.client), Rack: shortened(w.rack), Home: l.behind.Home, Seen: seen,
 		Session: session, Rebalance: w.rebalance, Instance: w.instance, Assignor: w.assignor,
 	}
 }
+
+// tooLong reports whether one of the names is too long for a coordinator to decode.
+func tooLong(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return len(name) > group.MaxName })
+}
+
+// shortened cuts a label that identifies nothing to the length that a coordinator stores.
+func shortened(label string) string { return label[:min(len(label), group.MaxName)] }
 
 // newID returns a member id that no other member ever has.
 func (l *Listener) newID() string { return l.name + "-" + rand.Text() }

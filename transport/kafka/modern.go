@@ -55,6 +55,8 @@ func (c *conn) groupHeartbeat(ctx context.Context, r *kmsg.ConsumerGroupHeartbea
 		return fail(groupNotFound, "the clients of this group assign partitions by themselves, in the classic protocol")
 	case r.MemberEpoch == 0 && r.SubscribedTopicNames == nil && r.SubscribedTopicRegex == nil:
 		return fail(invalidRequest, "a member that joins must name its topics")
+	case tooLong(r.MemberID, textOf(r.InstanceID)) || tooLong(r.SubscribedTopicNames...):
+		return fail(invalidRequest, fmt.Sprintf("the member id, the instance id or a topic name has more than %d bytes", group.MaxName))
 	case r.ServerAssignor != nil && len(*r.ServerAssignor) > group.MaxName:
 		return fail(unsupportedAssignor, "the name of the assignor is too long")
 	}

@@ -99,12 +99,37 @@ func (l *Listener) locate(ctx context.Context, topic string, p *kmsg.ListOffsets
 		y.ErrorCode = number(failed(err))
 	case at.Found:
 		y.Offset, y.Timestamp, y.LeaderEpoch = int64(at.Offset), p.Timestamp, int32(at.Epoch)
-		for rec, err := range l.router.Range(ctx, topic, n, at.Offset, at.Offset+1) {
-			if err == nil { // retention may have taken it
-				y.Timestamp = rec.Timestamp
-			}
+		if timestamp, ok := l.timestampAt(ctx, topic, n, at.Offset); ok { // retention may have deleted the record
+			y.Timestamp = timestamp
 		}
 	}
+}
+
+// timestampAt returns the timestamp of a committed record.
+func (l *Listener) timestampAt(ctx context.Context, topic string, n partition.PartitionID, offset log.Offset) (int64, bool) {
+	var records []byte
+	err := l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (partition.Code, error) {
+		oneBatch := []partition.ReadPartition{{ID: id, Epoch: log.NoEpoch, From: offset, MaxBytes: 1}}
+		resp, data, err := l.router.Fetch(ctx, leader, partition.ReadRequest{MaxBytes: 1, Partitions: oneBatch})
+		if err != nil {
+			return partition.OK, err
+		}
+		records = data[0]
+		return resp.Partitions[0].Code, nil
+	})
+	if err != nil {
+		return 0, false
+	}
+	batch, _, err := log.SplitBatch(records)
+	if err != nil || batch.Check() != nil {
+		return 0, false
+	}
+	for rec, err := range l.decoding.Keys(ctx, batch) {
+		if err == nil && rec.Offset == offset {
+			return rec.Timestamp, true
+		}
+	}
+	return 0, false
 }
 
 // coordinated calls attempt until the coordinator of a group has done what it was asked for, or has refused
@@ -141,8 +166,15 @@ func (c *conn) commit(ctx context.Context, r *kmsg.OffsetCommitRequest) kmsg.Res
 	a.Topics = make([]kmsg.OffsetCommitResponseTopic, len(r.Topics))
 	req := offsets.CommitRequest{Group: r.Group}
 	var bears func() (string, group.MemberEpoch, int64)
-	var stale, whole int16 = 0, groupDenied
-	if c.allowed(samsa.OpJoin, "", r.Group) { // first, because looking up a member extends its session
+	var stale, whole int16
+	switch {
+	case !c.allowed(samsa.OpJoin, "", r.Group): // first, because looking up a member extends its session
+		whole = groupDenied
+	case tooLong(r.Group):
+		whole = invalidGroupID
+	case tooLong(r.MemberID):
+		whole = unknownMember
+	default:
 		bears, stale, whole = c.l.committer(ctx, r)
 	}
 	var places []*kmsg.OffsetCommitResponseTopicPartition // those of req.Partitions
@@ -244,6 +276,10 @@ func (c *conn) commitsOf(ctx context.Context, q kmsg.OffsetFetchRequestGroup) km
 	a.Group = q.Group
 	if !c.allowed(samsa.OpDescribe, "", q.Group) {
 		a.ErrorCode = groupDenied
+		return a
+	}
+	if tooLong(q.Group) {
+		a.ErrorCode = invalidGroupID
 		return a
 	}
 	var resp offsets.FetchResponse

@@ -95,7 +95,7 @@ func (c *conn) append(ctx context.Context, r *kmsg.ProduceRequest, w write) {
 		}
 	} else {
 		y.BaseOffset = int64(resp.First)
-		c.checkKeys(*topic, req.ID.Partition, batch)
+		c.checkKeys(ctx, *topic, req.ID.Partition, batch)
 	}
 	if resp.Code == partition.UnknownProducer { // the Java client goes on only if it knows the log's start
 		if _, start, _, err := c.l.router.Bounds(ctx, topic.Config.Name, req.ID.Partition); err == nil {

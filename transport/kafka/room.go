@@ -143,13 +143,6 @@ func (r *room) resize(l *lease, bytes int) {
 	r.wake()
 }
 
-// tryTake adds bytes to l if they are free now.
-func (r *room) tryTake(l *lease, bytes int) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.grant(l, claim{bytes: bytes})
-}
-
 // read reads a request of n bytes into an empty lease. It takes memory as the bytes arrive, because a
 // client may announce more than it sends. The caller releases l, also after an error.
 func (r *room) read(ctx context.Context, l *lease, from io.Reader, n int) (b []byte, err error) {

@@ -15,7 +15,8 @@ import (
 //
 // Before that, stop the producers and the groups, and create the topic in the other cluster with as
 // many partitions. If Copy fails, delete that topic and begin again: Copy refuses a topic with
-// records. In Kafka, [Kafka.XXHash64] must name a topic that has the key hash of Samsa.
+// records. In Kafka, [Kafka.XXHash64] must name a topic that has the key hash of Samsa, and the
+// topic's Retention must cover the oldest timestamp.
 func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...string) error {
 	old, err := from.Topic(topic).Info(ctx)
 	if err != nil {

@@ -26,6 +26,10 @@
 // # What is different
 //
 //   - Keys are hashed as by Kafka's clients: [samsa.Murmur2]. See [Kafka.XXHash64].
+//   - Kafka counts retention from a record's timestamp alone. A batch whose records are all older than the
+//     topic's Retention would be deleted at once, so it fails with [samsa.ErrInvalidTimestamp].
+//   - If SegmentAge, the compaction lags or TombstoneRetention are zero, Kafka's defaults apply. Set
+//     MaxCompactionLag if overwritten values must be removed within a certain time.
 //   - Records of aborted transactions are not delivered, and those of open ones only after their end.
 //   - If the names of topics differ by case alone, the client sees the first of them.
 //   - Calls that have no counterpart fail with an error that matches [samsa.ErrUnsupported]: Reassign,

@@ -30,6 +30,12 @@ const (
 	segmentSize   = "segment.bytes"
 	batchSize     = "max.message.bytes"
 	minISR        = "min.insync.replicas"
+	timestampType = "message.timestamp.type"
+
+	segmentAge         = "segment.ms"
+	minCompactionLag   = "min.compaction.lag.ms"
+	maxCompactionLag   = "max.compaction.lag.ms"
+	tombstoneRetention = "delete.retention.ms"
 )
 
 // A broker has the id 0 or more in Kafka, and 1 or more in Samsa.
@@ -131,6 +137,7 @@ func configOf(kafka map[string]string) partition.TopicConfig {
 	if ms := number(retentionTime, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
 		c.Retention = time.Duration(ms) * time.Millisecond
 	}
+	readLifecycle(&c, kafka)
 	return c
 }
 
@@ -144,7 +151,10 @@ func (v *view) configs(ctx context.Context, meta *kmsg.MetadataResponse) (map[st
 		}
 		r := kmsg.NewDescribeConfigsRequestResource()
 		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, or(t.Topic)
-		r.ConfigNames = []string{cleanupPolicy, retentionTime, retentionSize, segmentSize, batchSize, minISR}
+		r.ConfigNames = []string{
+			cleanupPolicy, retentionTime, retentionSize, segmentSize, batchSize, minISR, timestampType,
+			segmentAge, minCompactionLag, maxCompactionLag, tombstoneRetention,
+		}
 		req.Resources = append(req.Resources, r)
 	}
 	all := make(map[string]map[string]string)

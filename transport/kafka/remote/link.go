@@ -88,17 +88,18 @@ type view struct {
 	kick     chan struct{} // the metadata are old
 	ended    sync.WaitGroup
 
-	asking  sync.Mutex // held by the one request for metadata
-	checked bool       // Kafka is new enough; guarded by asking, as is refused
+	asking  chan struct{} // a lock whose wait can be cancelled; held by the one request for metadata
+	checked bool          // Kafka is new enough; guarded by asking, as is refused
 	refused refusal
 
-	mu      sync.Mutex // guards all below
-	seeds   []string
-	image   partition.Image // its Topics never change
-	nodes   map[transport.Addr]int32
-	names   map[partition.UUID]string
-	changed chan struct{} // closed at the next image
-	err     error         // of the newest request for metadata
+	mu       sync.Mutex // guards all below
+	seeds    []string
+	image    partition.Image // its Topics never change
+	nodes    map[transport.Addr]int32
+	names    map[partition.UUID]string
+	expiries map[string]time.Duration // by topic; see expired
+	changed  chan struct{}            // closed at the next image
+	err      error                    // of the newest request for metadata
 }
 
 // A refusal says that Kafka is too old. It holds for refreshEvery, so that the calls of a client
@@ -110,7 +111,7 @@ type refusal struct {
 
 func (v *view) begin(client *kgo.Client, xxhash64 []string) {
 	v.client, v.xxhash64 = client, xxhash64
-	v.changed, v.kick = make(chan struct{}), make(chan struct{}, 1)
+	v.changed, v.kick, v.asking = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	v.stop = cancel
 	v.ended.Go(func() { v.follow(ctx) })
@@ -165,8 +166,12 @@ func (v *view) now() (partition.Image, <-chan struct{}) {
 
 // refresh asks Kafka for its metadata.
 func (v *view) refresh(ctx context.Context) error {
-	v.asking.Lock()
-	defer v.asking.Unlock()
+	select {
+	case v.asking <- struct{}{}:
+		defer func() { <-v.asking }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	image, err := v.fetch(ctx)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -212,6 +217,9 @@ func (v *view) fetch(ctx context.Context) (partition.Image, error) {
 	if err != nil {
 		return partition.Image{}, err
 	}
+	v.mu.Lock()
+	v.expiries = expiries(configs)
+	v.mu.Unlock()
 	return imageOf(meta, configs, v.xxhash64), nil
 }
 

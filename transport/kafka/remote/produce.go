@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -24,6 +25,10 @@ func (l *link) produce(ctx context.Context, to transport.Addr, r partition.Produ
 	}
 	t, p := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
 	t.Topic, t.TopicID = l.view.name(r.ID.Topic), r.ID.Topic
+	if l.view.expired(t.Topic, batch, time.Now()) {
+		l.view.old() // another program may have raised the retention
+		return partition.ProduceResponse{Code: partition.TimestampTooOld, Epoch: r.Epoch}, nil
+	}
 	p.Partition, p.Records = int32(r.ID.Partition), batch
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)

@@ -62,7 +62,7 @@ func TestImage(t *testing.T) {
 	fares, _ := table.Topic("fares")
 	require.Equal(t, partition.TopicConfig{
 		Name: "fares", Partitions: 1, Replicas: 3, MinISR: 2, Retention: -1, RetentionBytes: -1, SegmentBytes: 1 << 30, MaxBatchBytes: 1 << 20,
-		Compact: true, Durability: partition.Replicated, KeyHash: partition.Murmur2,
+		Compact: true, CompactAndDelete: true, Durability: partition.Replicated, KeyHash: partition.Murmur2,
 	}, fares.Config)
 }
 

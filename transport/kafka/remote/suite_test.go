@@ -21,6 +21,7 @@ func suite(ctx context.Context, t *testing.T, addrs []string) {
 		"application": application, "topics": topics, "transactions": transactions, "members": members, "instances": instances, "offsets": offsetsOf,
 		"whole records": wholeRecords, "codecs": codecs, "send errors": sendErrors, "short-lived producers": shortLived, "acks": acks, "topic made again": madeAgain,
 		"loops": loops, "notes": notes, "ranges": ranges, "misuse": misuse, "all partitions": allPartitions, "resets": resets, "typed": typed, "late topic": lateTopic, "assignors": assignors, "lag": lag,
+		"lifecycle": lifecycle,
 	} {
 		t.Run(name, func(t *testing.T) { test(ctx, t, addrs, dial(ctx, t, addrs)) })
 	}

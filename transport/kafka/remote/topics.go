@@ -17,13 +17,13 @@ import (
 // administer serves what changes topics. Samsa's other changes have no counterpart in Kafka.
 func (l *link) administer(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case cluster.KindCreateTopic, cluster.KindCreateHashed:
+	case cluster.KindCreateTopic, cluster.KindCreateHashed, cluster.KindCreateExtended:
 		return answer(ctx, f, partition.DecodeCreateTopicRequest, l.create, (*partition.CreateTopicResponse).Encode)
 	case cluster.KindDeleteTopic:
 		return answer(ctx, f, partition.DecodeDeleteTopicRequest, l.delete, (*partition.ChangeResponse).Encode)
 	case cluster.KindAddPartitions:
 		return answer(ctx, f, partition.DecodeAddPartitionsRequest, l.addPartitions, (*partition.ChangeResponse).Encode)
-	case cluster.KindAlterTopic:
+	case cluster.KindAlterTopic, cluster.KindAlterExtended:
 		return answer(ctx, f, partition.DecodeAlterTopicRequest, l.alter, (*partition.ChangeResponse).Encode)
 	case cluster.KindReassign, cluster.KindTransfer, cluster.KindElect, cluster.KindVoter:
 		return change(partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}, nil)
@@ -39,6 +39,7 @@ func change(a partition.ChangeResponse, err error) (transport.Frame, error) {
 }
 
 func (l *link) create(ctx context.Context, r partition.CreateTopicRequest) (partition.CreateTopicResponse, error) {
+	r.Config = inMillis(r.Config)
 	if a, found := l.exists(r.Config); found {
 		return a, nil
 	}
@@ -211,7 +212,11 @@ func (l *link) alter(ctx context.Context, r partition.AlterTopicRequest) (partit
 	if !found {
 		return partition.ChangeResponse{Code: partition.TopicDeleted}, nil
 	}
+	r.Config = inMillis(r.Config)
 	next, err := topic.Config.With(r.Config)
+	if err == nil {
+		err = validLifecycle(r.Config)
+	}
 	if err != nil {
 		a := refused(err)
 		return partition.ChangeResponse{Code: a.Code, Text: a.Text}, nil
@@ -262,5 +267,6 @@ func kafkaConfig(c partition.TopicConfig) map[string]string {
 	if c.Retention >= 0 {
 		all[retentionTime] = number(c.Retention.Milliseconds())
 	}
+	writeLifecycle(all, c)
 	return all
 }

@@ -59,7 +59,7 @@ func run(ctx context.Context, brokers []string, rides int) (err error) {
 	defer func() { err = errors.Join(err, client.Close()) }()
 
 	for _, topic := range []string{requested, matched} {
-		if err := client.CreateTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 6, Retention: -1}); err != nil {
+		if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 6, Retention: -1}); err != nil {
 			return err
 		}
 	}

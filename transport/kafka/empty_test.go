@@ -1,0 +1,61 @@
+package kafka
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/transport/kafka/internal/compacttest"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Every fetch advances the client, also if it neither waits nor has room for a second batch.
+func TestFetchReadsPastEmptyBatches(t *testing.T) {
+	c := directConn(t, Config{Client: compacttest.Open(t).Client()})
+	for _, maxBytes := range []int32{1, 1 << 20} {
+		for _, epoch := range []int32{noSession, newSession} {
+			for start := range int64(compacttest.End) {
+				req := &kmsg.FetchRequest{Version: 11, MaxBytes: maxBytes, SessionEpoch: epoch}
+				got := []int64{}
+				for at := start; at < compacttest.End; {
+					data := fetchCompacted(t, c, req, at)
+					require.NotEmpty(t, data, "offset %d", at)
+					for len(data) > 0 {
+						b, rest, err := log.SplitBatch(data)
+						require.NoError(t, err)
+						require.NoError(t, b.Check())
+						require.Positive(t, b.Count())
+						for rec, err := range b.Records() {
+							require.NoError(t, err)
+							if b.Attributes()&attrControl != 0 {
+								require.EqualValues(t, compacttest.End-1, rec.Offset)
+							} else if int64(rec.Offset) >= at {
+								got = append(got, int64(rec.Offset))
+							}
+						}
+						at, data = int64(b.Next()), rest
+					}
+				}
+				require.Equal(t, slices.DeleteFunc(compacttest.Offsets(), func(o int64) bool { return o < start }), got)
+			}
+		}
+	}
+	kafkaGo := &kmsg.FetchRequest{Version: 10, MaxBytes: 1, SessionEpoch: noSession}
+	require.Empty(t, fetchCompacted(t, c, kafkaGo, compacttest.End-2), "this client would deliver the marker")
+}
+
+// fetchCompacted returns the batches from an offset on, and advances the session of req.
+func fetchCompacted(t *testing.T, c *conn, req *kmsg.FetchRequest, offset int64) []byte {
+	t.Helper()
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: compacttest.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
+		{FetchOffset: offset, PartitionMaxBytes: req.MaxBytes},
+	}}}
+	resp := c.fetch(t.Context(), req).(*kmsg.FetchResponse)
+	if req.SessionEpoch != noSession {
+		req.SessionID, req.SessionEpoch = resp.SessionID, req.SessionEpoch+1
+	}
+	require.Len(t, resp.Topics, 1)
+	require.Zero(t, resp.Topics[0].Partitions[0].ErrorCode)
+	return resp.Topics[0].Partitions[0].RecordBatches
+}

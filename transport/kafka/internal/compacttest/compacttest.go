@@ -1,0 +1,81 @@
+// Package compacttest gives tests a topic that has been compacted, without a wait for the broker's compactor.
+package compacttest
+
+import (
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+)
+
+// Topic has one partition, which ends at End.
+const (
+	Topic = "table"
+	End   = 13
+)
+
+// Offsets returns the offsets that still have records. There are empty batches before, between and
+// after them, and the last batch with a record has lost its tail.
+func Offsets() []int64 { return []int64{3, 6, 8} }
+
+// batches lists the keys of each batch. A minus sign marks a tombstone.
+var batches = []string{"a b", "x", "a", "x", "x", "b", "x", "c x", "x x", "-x"}
+
+// Record returns the record to write at an offset. Its header has the offset.
+func Record(key string, offset int) samsa.Record {
+	key, tombstone := strings.CutPrefix(key, "-")
+	rec := samsa.Record{Topic: Topic, Key: []byte(key), Headers: []samsa.Header{{Key: "n", Value: []byte(strconv.Itoa(offset))}}}
+	if !tombstone {
+		rec.Value = []byte("value")
+	}
+	return rec
+}
+
+// Open returns a broker with Topic. It closes with the test.
+func Open(t *testing.T) *samsa.Broker {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, cfg := t.Context(), samsa.Config{Dir: t.TempDir()}
+	broker, err := samsa.Open(ctx, cfg)
+	must(err)
+	must(broker.Client().CreateTopic(ctx, samsa.TopicConfig{Name: Topic, Compact: true}))
+	must(broker.Close())
+
+	l, _, err := log.Open(log.OS(), filepath.Join(cfg.Dir, Topic+"-0"), log.Config{})
+	must(err)
+	for i, keys := range batches {
+		var b log.Builder
+		if i%3 != 2 { // compaction keeps the header of a producer's last batch, so empty batches stay apart
+			b.Identify(int64(i), 0, 0)
+		}
+		for key := range strings.FieldsSeq(keys) {
+			rec := Record(key, int(l.End())+b.Count())
+			b.Append(time.Now().UnixMilli(), rec.Key, rec.Value, rec.Headers)
+		}
+		_, err = l.Append(0, b.Build())
+		must(err)
+	}
+	must(l.Roll())
+	_, err = l.Flush()
+	must(err)
+	for _, days := range []int{1, 3} { // the second pass removes the tombstone
+		_, err = l.Compact(ctx, time.Now().AddDate(0, 0, days), log.CompactConfig{UpTo: End})
+		must(err)
+	}
+	must(l.Close())
+
+	broker, err = samsa.Open(ctx, cfg)
+	must(err)
+	t.Cleanup(func() { must(broker.Close()) })
+	must(broker.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: Topic})) // it waits for the leader
+	return broker
+}

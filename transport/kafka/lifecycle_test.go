@@ -1,0 +1,124 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport"
+	"github.com/samsalog/samsa/transport/wire"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// createWith creates a topic with settings of the form name=value.
+func createWith(t *testing.T, c *conn, topic string, settings ...string) samsa.TopicConfig {
+	t.Helper()
+	q := &kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}
+	for _, s := range settings {
+		name, value, _ := strings.Cut(s, "=")
+		q.Configs = append(q.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	}
+	code, text := c.createTopic(t.Context(), q, false)
+	require.Zero(t, code, textOf(text))
+	found, _ := c.l.find(t.Context(), topic)
+	return found.Config
+}
+
+// alterWith changes a topic. A setting without a value is reset.
+func alterWith(t *testing.T, c *conn, topic string, wantCode int16, settings ...string) samsa.TopicConfig {
+	t.Helper()
+	q := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
+	for _, s := range settings {
+		name, value, set := strings.Cut(s, "=")
+		config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value}
+		if !set {
+			config.Op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		q.Configs = append(q.Configs, config)
+	}
+	for _, dry := range []bool{true, false} {
+		code, text := c.alterConfig(t.Context(), q, dry)
+		require.Equal(t, wantCode, code, textOf(text))
+	}
+	found, _ := c.l.find(t.Context(), topic)
+	return found.Config
+}
+
+func described(cfg samsa.TopicConfig) (all []string) {
+	for _, s := range ofTopic(cfg) {
+		all = append(all, s.name+"="+s.value)
+	}
+	return all
+}
+
+func TestLifecycleSettingsRoundTrip(t *testing.T) {
+	brokers := samsatest.Start(t, 1)
+	for topic, client := range map[string]*samsa.Client{"dialled": brokers.Client(), "own": brokers.Broker(1).Client()} {
+		c := directConn(t, Config{Client: client})
+		settings := []string{"cleanup.policy=compact,delete", "segment.ms=1000", "delete.retention.ms=2000"}
+		require.Subset(t, described(createWith(t, c, topic, settings...)), settings)
+		cfg := alterWith(t, c, topic, 0, "min.compaction.lag.ms=172800000", "max.compaction.lag.ms=9223372036854775807")
+		require.True(t, cfg.CompactAndDelete)
+		require.Equal(t, []time.Duration{time.Second, 2 * time.Second, 48 * time.Hour, -1},
+			[]time.Duration{cfg.SegmentAge, cfg.TombstoneRetention, cfg.MinCompactionLag, cfg.MaxCompactionLag})
+		require.Equal(t, cfg, alterWith(t, c, topic, 0, described(cfg)...))
+		require.Equal(t, 72*time.Hour, alterWith(t, c, topic, 0, maxCompactionLag).MaxCompactionLag)
+		alterWith(t, c, topic, invalidConfig, "max.compaction.lag.ms=1000")
+		alterWith(t, c, topic, invalidConfig, "cleanup.policy=compact")
+		require.Subset(t, described(alterWith(t, c, topic, 0, maxCompactionLag, minCompactionLag, segmentAge, tombstoneRetention)),
+			[]string{"segment.ms=9223372036854775807", "min.compaction.lag.ms=0", "max.compaction.lag.ms=86400000", "delete.retention.ms=86400000"})
+	}
+}
+
+// upgrading is the view of a cluster below the lifecycle level.
+type upgrading struct{ cluster.View }
+
+func (upgrading) MetadataLevel() int32 { return partition.LevelOfLifecycle - 1 }
+
+func TestEarlierRequestsDoNotRaiseMetadataLevel(t *testing.T) {
+	var logged bytes.Buffer
+	c := directConn(t, Config{})
+	// The listener reads the level from this router, and changes topics through its client.
+	router := cluster.New(upgrading{c.l.router.View}, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
+		var w wire.Writer
+		new(partition.ChangeResponse).Encode(&w) // the response to a sync
+		return transport.Frame{Kind: f.Kind, Head: w.Bytes()}, nil
+	}, c.l.cfg.Logger)
+	defer router.Close()
+	c.l = &Listener{cfg: Config{Client: c.l.cfg.Client, Logger: slog.New(slog.NewTextHandler(&logged, nil))}, router: router}
+
+	plain := createWith(t, c, "b", "cleanup.policy=compact,delete", "segment.ms=6e5", "delete.retention.ms=0", "min.compaction.lag.ms=0")
+	require.EqualValues(t, partition.LevelOfKeyHash, plain.Level())
+	require.False(t, plain.Compact)
+	require.Contains(t, logged.String(), "SegmentAge")
+	require.Equal(t, plain, alterWith(t, c, "b", 0, "cleanup.policy=compact,delete", segmentAge, minCompactionLag, maxCompactionLag, tombstoneRetention))
+	require.Equal(t, plain, alterWith(t, c, "b", 0, described(plain)...))
+
+	// Earlier releases refused these, so they are never ignored.
+	require.Equal(t, time.Second, alterWith(t, c, "b", 0, "segment.ms=1000").SegmentAge)
+	require.True(t, createWith(t, c, "c", "cleanup.policy=compact,delete", "min.compaction.lag.ms=5").CompactAndDelete)
+}
+
+func TestOldAndMissingTimestampsAreKept(t *testing.T) {
+	c := directConn(t, Config{})
+	for offset, timestamp := range []int64{-1, 1000} {
+		var b log.Builder
+		b.Append(timestamp, nil, []byte("value"), nil)
+		resp := c.produce(t.Context(), &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
+			{Topic: "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}},
+		}})
+		require.Zero(t, resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
+		stored, ok := c.l.timestampAt(t.Context(), "a", 0, log.Offset(offset))
+		require.True(t, ok)
+		require.Equal(t, timestamp, stored)
+	}
+}

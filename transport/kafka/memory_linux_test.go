@@ -1,0 +1,183 @@
+//go:build !race
+
+package kafka_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport/kafka"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	memoryCap      = 1 << 30
+	cappedChild    = "SAMSA_TEST_MEMORY_CAP"
+	widePartitions = 64
+)
+
+// Each load runs in a child process that may use 1 GiB, with the broker, both ports and the clients.
+// The race detector multiplies memory, so it cannot run this test.
+func TestMemoryCap(t *testing.T) {
+	for name, load := range map[string]func(cappedBroker, *testing.T){
+		"headers": cappedBroker.manyHeaders, "kafka": cappedBroker.gzipOnKafkaPort,
+		"native": cappedBroker.gzipOnNativePort, "overlap": cappedBroker.overlappingRequests,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if os.Getenv(cappedChild) == "" {
+				child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")
+				child.Env = append(os.Environ(), cappedChild+"=1", "GOGC=100", "GOMEMLIMIT=off", "GOMAXPROCS=4")
+				out, err := child.CombinedOutput()
+				require.NoError(t, err, "%.4000s", out)
+				require.Contains(t, string(out), "peak")
+				t.Logf("%s", out)
+				return
+			}
+			require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryCap, Max: memoryCap}))
+			brokers, err := samsatest.New(t.Context(), samsatest.Config{Brokers: 1, TCP: true})
+			require.NoError(t, err)
+			defer brokers.Close()
+			require.NoError(t, brokers.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "wide", Partitions: widePartitions}))
+			load(cappedBroker{brokers.Client(), listen(t, brokers, kafka.Config{}).Addr()}, t)
+
+			status, err := os.ReadFile("/proc/self/status")
+			require.NoError(t, err)
+			_, rest, _ := strings.Cut(string(status), "VmHWM:")
+			var kib int
+			_, err = fmt.Sscan(rest, &kib)
+			require.NoError(t, err)
+			fmt.Printf("peak: %d MiB\n", kib>>10)
+			require.Less(t, kib<<10, memoryCap/4*3)
+		})
+	}
+}
+
+type cappedBroker struct {
+	native *samsa.Client // dialled over TCP
+	kafka  string
+}
+
+func concurrently(n int, do func(i int)) {
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { do(i) })
+	}
+	all.Wait()
+}
+
+// exchange sends a request in pieces, calls between before each further piece, and decodes the response.
+func (b cappedBroker) exchange(resp kmsg.Response, between func(), pieces ...[]byte) error {
+	socket, err := net.Dial("tcp", b.kafka)
+	if err != nil {
+		return err
+	}
+	defer socket.Close()
+	for i, piece := range pieces {
+		if i > 0 {
+			between()
+		}
+		if _, err := socket.Write(piece); err != nil {
+			return err
+		}
+	}
+	var size int32
+	if err := binary.Read(socket, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	body := make([]byte, size)
+	if _, err := io.ReadFull(socket, body); err != nil {
+		return err
+	}
+	return resp.ReadFrom(body[4:])
+}
+
+func encodedProduce(batch []byte, partitions int32) []byte {
+	topic := kmsg.ProduceRequestTopic{Topic: "wide"}
+	for p := range partitions {
+		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: batch})
+	}
+	req := &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{topic}}
+	return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
+}
+
+func (b cappedBroker) produceKafka(t *testing.T, want error, between func(), pieces ...[]byte) {
+	resp := &kmsg.ProduceResponse{Version: 7}
+	if assert.NoError(t, b.exchange(resp, between, pieces...)) {
+		for _, p := range resp.Topics[0].Partitions {
+			assert.Equal(t, want, kerr.ErrorForCode(p.ErrorCode))
+		}
+	}
+}
+
+func (b cappedBroker) produceNative(t *testing.T, want partition.Code, batch log.Batch) {
+	router := cluster.Of(b.native).Router
+	topic, _ := router.View.Topic("wide")
+	concurrently(widePartitions, func(i int) {
+		resp, err := router.Produce(t.Context(), partition.ProduceRequest{ID: partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)}}, batch)
+		assert.NoError(t, err)
+		assert.Equal(t, want, resp.Code)
+	})
+}
+
+// compressible returns a batch of a few KiB with that many identical records.
+func compressible(codec log.Compression, records, valueBytes, headers int) log.Batch {
+	var b log.Builder
+	value, empty := make([]byte, valueBytes), make([]log.Header, headers)
+	for range records {
+		b.Append(time.Now().UnixMilli(), nil, value, empty)
+	}
+	return b.Compress(codec)
+}
+
+func (b cappedBroker) manyHeaders(t *testing.T) {
+	batch := compressible(log.Zstd, 7, 0, 1_000_000)
+	concurrently(32, func(int) { b.produceKafka(t, kerr.MessageTooLarge, nil, encodedProduce(batch, 1)) })
+	b.produceNative(t, partition.BatchTooLarge, batch)
+}
+
+func (b cappedBroker) gzipOnKafkaPort(t *testing.T) {
+	b.produceKafka(t, nil, nil, encodedProduce(compressible(log.Gzip, 15, 1<<20, 0), widePartitions))
+	concurrently(widePartitions, func(i int) { // a search by time decompresses too
+		req := &kmsg.ListOffsetsRequest{Version: 1, Topics: []kmsg.ListOffsetsRequestTopic{
+			{Topic: "wide", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: int32(i), Timestamp: 1}}},
+		}}
+		assert.NoError(t, b.exchange(req.ResponseKind(), nil, kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)))
+	})
+}
+
+func (b cappedBroker) gzipOnNativePort(t *testing.T) {
+	b.produceNative(t, partition.OK, compressible(log.Gzip, 15, 1<<20, 0))
+	consumer, err := b.native.NewConsumer(samsa.ConsumerConfig{Topics: []string{"wide"}, AllPartitions: true})
+	require.NoError(t, err)
+	defer consumer.Close()
+	for left := 15 * widePartitions; left > 0; {
+		recs, err := consumer.Poll(t.Context(), left)
+		require.NoError(t, err)
+		left -= len(recs)
+	}
+}
+
+func (b cappedBroker) overlappingRequests(t *testing.T) {
+	request := encodedProduce(compressible(log.NoCompression, 1, 17<<20, 0), 1)
+	rest := time.Now().Add(time.Second) // the pause makes the requests overlap; the result does not depend on it
+	concurrently(16, func(int) {
+		b.produceKafka(t, kerr.MessageTooLarge, func() { <-time.After(time.Until(rest)) }, request[:5<<20], request[5<<20:])
+	})
+}

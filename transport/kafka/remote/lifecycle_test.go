@@ -1,0 +1,62 @@
+package remote
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/stretchr/testify/require"
+)
+
+func TestLifecycleSettingsTranslate(t *testing.T) {
+	for _, cfg := range []samsa.TopicConfig{
+		{},
+		{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6, CompactAndDelete: true},
+		{SegmentAge: -1, MinCompactionLag: -1, MaxCompactionLag: -1, TombstoneRetention: -1},
+	} {
+		require.NoError(t, configOf(kafkaConfig(cfg)).Mismatch(cfg))
+	}
+	require.Subset(t, kafkaConfig(samsa.TopicConfig{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6}),
+		map[string]string{"segment.ms": "1", "min.compaction.lag.ms": "2", "max.compaction.lag.ms": "3", "delete.retention.ms": "4"})
+	require.NotContains(t, kafkaConfig(samsa.TopicConfig{}), segmentAge)
+}
+
+func TestOnlyTopicsThatDeleteByTimestampExpire(t *testing.T) {
+	require.Equal(t, map[string]time.Duration{"delete": time.Second, "both": time.Second}, expiries(map[string]map[string]string{
+		"delete":  {retentionTime: "1000", cleanupPolicy: "delete"},
+		"both":    {retentionTime: "1000", cleanupPolicy: "compact,delete"},
+		"compact": {retentionTime: "1000", cleanupPolicy: "compact"},
+		"stamped": {retentionTime: "1000", timestampType: "LogAppendTime"},
+		"forever": {retentionTime: "-1"},
+		"unknown": {},
+	}))
+}
+
+// lifecycle is a part of the suite.
+func lifecycle(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+	cfg := samsa.TopicConfig{Name: "windows", Retention: time.Hour, CompactAndDelete: true, TombstoneRetention: time.Minute + 1}
+	for range 2 {
+		require.NoError(t, client.CreateTopic(ctx, cfg))
+	}
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(t, err)
+	defer producer.Close()
+	send := func(at time.Time) error {
+		_, err := producer.Send(ctx, samsa.Record{Topic: cfg.Name, Key: []byte("key"), Value: []byte("value"), Time: at})
+		return err
+	}
+	old := time.Now().Add(-2 * time.Hour)
+	require.NoError(t, send(time.Now()))
+	require.ErrorIs(t, send(old), samsa.ErrInvalidTimestamp)
+	require.NoError(t, send(time.UnixMilli(-1)), "no timestamp")
+
+	require.ErrorIs(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: cfg.Name, SegmentAge: -2}), samsa.ErrInvalidTopic)
+	change := samsa.TopicConfig{Name: cfg.Name, Retention: 3 * time.Hour, SegmentAge: time.Hour, TombstoneRetention: -1}
+	require.NoError(t, client.AlterTopic(ctx, change))
+	info, err := client.Topic(cfg.Name).Info(ctx)
+	require.NoError(t, err)
+	require.NoError(t, info.Config.Mismatch(change))
+	require.True(t, info.Config.CompactAndDelete)
+	require.NoError(t, send(old))
+}
