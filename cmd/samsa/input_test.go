@@ -69,11 +69,11 @@ func TestProduceJSONSkipsBlankLinesAndWarnsOnce(t *testing.T) {
 	_, addr := start(t, samsa.Config{}, tcp.Config{})
 	s := &shell{t: t, addr: addr}
 	s.ok("topic create users -compact")
-	s.in = "\n" + `{"Value":{"city":"Rome"},"Tiem":1}` + "\r" + `{"Value":2,"Tiem":1}` + "\r\n \t\n" + `{"Key":"bob"}` + "\n\n"
+	s.in = "\n" + `{"Value":{"city":"Rome"},"When":1}` + "\r" + `{"Value":2,"When":1}` + "\r\n \t\n" + `{"Key":"bob"}` + "\n\n"
 	code, out, warnings := s.run("produce users -json -key ann")
 	require.Zero(t, code, warnings)
 	require.Empty(t, out)
-	require.Equal(t, `samsa: warning: line 2: unknown field "Tiem"; a record has Key, Value, Time and Headers
+	require.Equal(t, `samsa: warning: line 2: unknown field "When"; a record has Key, Value, Time and Headers
 samsa: warning: line 5: there is no field Value, so the whole line is the value
 `, warnings)
 	require.Equal(t, `{"city":"Rome"}`+"\n2\n"+`{"Key":"bob"}`+"\n", s.ok("consume users -from earliest -until latest -raw -n -1"))

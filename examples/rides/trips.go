@@ -100,7 +100,9 @@ func findTable(text string) (best *tripReader) {
 				best = r
 			}
 		}
-		_, text, _ = strings.Cut(text, "\n")
+		if _, text, _ = strings.Cut(text, "\n"); text == "" {
+			break
+		}
 	}
 	return best
 }
