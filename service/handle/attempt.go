@@ -74,15 +74,13 @@ func (r *runner) isolate(s *share, it *window.Item) {
 	release := r.gate.isolate(s.admitting)
 	defer release()
 	defer context.AfterFunc(s.ctx, release)() // the handler may ignore its context
-	if it.Attempt > 1 {
+	if it.Attempt > 1 && r.staggered.CompareAndSwap(false, true) {
 		// Handlers of other clients in this process have another gate. A random delay keeps their
 		// suspects from running beside this one after every restart.
-		r.stagger.Do(func() {
-			select {
-			case <-time.After(1 + rand.N(maxStagger)):
-			case <-s.admitting.Done():
-			}
-		})
+		select {
+		case <-time.After(1 + rand.N(maxStagger)):
+		case <-s.admitting.Done():
+		}
 	}
 	if s.admitting.Err() != nil {
 		r.conclude(s, it, notStarted)

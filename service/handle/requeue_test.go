@@ -106,6 +106,7 @@ func TestLettersOutliveLimitsOfExistingTopics(t *testing.T) {
 		f.send("orders", "small")
 		f.send("orders", large)
 		f.run(mailOf("orders"), reject)
+		require.Len(f, f.letters(), 2)
 		f.sendBack()
 		time.Sleep(10 * time.Minute)
 		f.run(mailOf("orders"), f.accept(""))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -20,21 +21,21 @@ const (
 
 // A runner is one membership of Run in its group.
 type runner struct {
-	cfg      Config
-	fn       Func
-	client   *samsa.Client
-	requeue  []string // the topics with sent-back letters that it reads
-	ids      *idIndex
-	gate     *gate
-	stagger  sync.Once     // see isolate
-	auditNow chan struct{} // capacity 1
-	consumer *samsa.Consumer
-	letters  *samsa.Producer
-	reading  context.Context         // ends with that of Run, and with fail
-	fail     context.CancelCauseFunc // ends Run with an error
-	ctx      context.Context         // that of all handlers
-	commits  chan struct{}           // room for one: the call with its token in it commits
-	limit    time.Duration           // of the next commit; only that call may use it
+	cfg       Config
+	fn        Func
+	client    *samsa.Client
+	requeue   []string // the topics with sent-back letters that it reads
+	ids       *idIndex
+	gate      *gate
+	staggered atomic.Bool   // see isolate
+	auditNow  chan struct{} // capacity 1
+	consumer  *samsa.Consumer
+	letters   *samsa.Producer
+	reading   context.Context         // ends with that of Run, and with fail
+	fail      context.CancelCauseFunc // ends Run with an error
+	ctx       context.Context         // that of all handlers
+	commits   chan struct{}           // room for one: the call with its token in it commits
+	limit     time.Duration           // of the next commit; only that call may use it
 
 	mu      sync.Mutex // guards all below; never held across a call that may wait
 	changed *sync.Cond // a handler has come back
