@@ -57,6 +57,7 @@ func (p probes) shareDirectory(t *testing.T) {
 
 	c.restart(1, p.new, c.shutdown)
 	require.NoError(t, c.client.AlterTopic(c.ctx, samsa.TopicConfig{Name: "events", SegmentAge: time.Hour}))
+	trimmed.exact = true
 	for _, stop := range []func(int){c.kill, c.shutdown} {
 		trimmed.appendAndDelete()
 		c.restart(1, p.new, func(id int) { stop(id); c.refusesUnchanged(id, p.old) })
@@ -211,6 +212,7 @@ type trimmedTopic struct {
 	*probeCluster
 	producer *samsa.Producer
 	end      samsa.Offset
+	exact    bool // the level has risen
 }
 
 func (c *probeCluster) newTrimmed(replicas int) *trimmedTopic {
@@ -241,6 +243,9 @@ func (t *trimmedTopic) check() {
 	info, err := p.Info(t.ctx)
 	require.NoError(t, err)
 	require.Contains(t, []samsa.Offset{t.end - 10, t.end - 5}, info.Start)
+	if t.exact {
+		require.Equal(t, t.end-5, info.Start)
+	}
 	require.Empty(t, info.Damage)
 	next := info.Start
 	for rec, err := range p.Range(t.ctx, next, -1) {
