@@ -169,7 +169,7 @@ func (r *Router) Describe(ctx context.Context, name string) (group.DescribeRespo
 
 // ListGroups asks the leader of a partition of __consumer_offsets for its groups.
 func (r *Router) ListGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
-	if t, _ := r.View.TopicByID(id.Topic); r.damaged(ctx, t, id.Partition) != nil {
+	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.damaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
 		return group.ListResponse{Code: partition.ReplicaDamaged}, nil
 	}
 	req := group.ListRequest{Partition: id.Partition}

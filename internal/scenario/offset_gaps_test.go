@@ -95,5 +95,14 @@ func TestReadersPassCompactedOffsetsAtLogEnd(t *testing.T) {
 		}
 		time.Sleep(20 * time.Minute)
 		requireAllReadersGet(t, client, []samsa.Offset{0})
+
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "exact", Topics: []string{orders}, Manual: true})
+		require.NoError(t, err)
+		recs, err := consumer.Poll(t.Context(), 1)
+		require.NoError(t, err)
+		require.NoError(t, consumer.Commit(t.Context(), recs...))
+		info, err := client.Group("exact").Info(t.Context())
+		require.NoError(t, err)
+		require.Zero(t, info.Partitions[0].Lag, "after a commit of the last record")
 	})
 }
