@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand"
@@ -64,7 +65,9 @@ func (r *diskRig) live() error {
 	create := func() error { return client().CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", SegmentBytes: 1 << 10}) }
 	fill := func() error { return r.fill(client(), 1, 5) }
 	trim := func() error {
-		_, err := client().Topic("t").Partition(0).DeleteBefore(r.ctx, -1)
+		ctx, cancel := context.WithTimeout(r.ctx, time.Second) // it retries while the disk refuses
+		defer cancel()
+		_, err := client().Topic("t").Partition(0).DeleteBefore(ctx, -1)
 		return err
 	}
 	grow := func() error { return client().AddPartitions(r.ctx, "t", 2) }

@@ -82,6 +82,7 @@ func (r *diskRig) crash(ids ...samsa.BrokerID) {
 }
 
 func (r *diskRig) snapshot(id samsa.BrokerID) *logtest.Disk {
+	synctest.Wait()
 	disk, err := r.disks[id].Clone("samsa", log.NewMemFS())
 	require.NoError(r.t, err)
 	return disk

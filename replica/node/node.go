@@ -186,7 +186,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(j.runScrubber)
 	loops.Go(n.runDiskWatch)
 	loops.Go(n.watchUpgrade)
-	loops.Go(n.runCheckpoints)
+	loops.Go(n.runWatermarks)
 	loops.Wait()
 	n.resignAll()
 	n.workers.close()
@@ -206,7 +206,7 @@ func (n *Node) Close() error {
 		n.stop(nil)
 		n.closed = n.closeLogs()
 		if n.closed == nil && !n.failed.Load() {
-			if n.closed = n.checkpoint(); n.closed == nil {
+			if n.closed = n.saveWatermarks(); n.closed == nil {
 				n.closed = n.dir.MarkClean(n.Epoch())
 			}
 		}

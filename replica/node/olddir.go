@@ -14,18 +14,18 @@ import (
 // checkpointInterval is the time between two checkpoints of the high watermarks.
 const checkpointInterval = 5 * time.Second
 
-// runCheckpoints saves the high watermarks until the node stops.
-func (n *Node) runCheckpoints() {
+// runWatermarks saves the high watermarks until the node stops.
+func (n *Node) runWatermarks() {
 	for !n.cfg.InMemory && rest(n.ctx, checkpointInterval) {
-		if err := n.checkpoint(); err != nil {
+		if err := n.saveWatermarks(); err != nil {
 			n.failStorage(err)
 		}
 	}
 }
 
-// checkpoint saves the high watermarks if they have changed. After a transient error the next call
+// saveWatermarks writes the high watermarks if they have changed. After a transient error the next call
 // tries again.
-func (n *Node) checkpoint() error {
+func (n *Node) saveWatermarks() error {
 	n.mu.RLock()
 	level := n.table.Level()
 	n.mu.RUnlock()

@@ -123,7 +123,7 @@ func (e *Engine) send(messages []*pb.Message) {
 			continue // no message of raft's can do that
 		}
 		to, known := e.memberOf(m.GetTo())
-		if !known {
+		if !known || e.repeatsRejection(m) {
 			continue
 		}
 		out := Message{

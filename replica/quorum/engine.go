@@ -54,6 +54,7 @@ type Engine struct {
 	outside bool   // another has said that this member was removed
 	err     error
 
+	rejected mark   // index and term of the last message sent, if it rejected an append
 	shown    uint64 // index of the newest entry that the host has been given
 	applied  uint64 // index and term of the newest entry that raft has had applied
 	termOf   uint64

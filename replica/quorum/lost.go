@@ -34,3 +34,17 @@ func (e *Engine) checkHeartbeat(m *pb.Message) error {
 	}
 	return &LostEntriesError{Last: e.disk.last(), Acknowledged: m.GetCommit()}
 }
+
+// repeatsRejection reports whether the outgoing message m rejects the same append as the one before it,
+// with no heartbeat in between. Such a message is dropped. A leader never probes below the index that
+// a voter has acknowledged. If the voter has lost that entry, the two would spin until the next
+// heartbeat, which in virtual time never comes.
+func (e *Engine) repeatsRejection(m *pb.Message) bool {
+	last := e.rejected
+	e.rejected = mark{}
+	if m.GetType() != pb.MsgAppResp || !m.GetReject() {
+		return false
+	}
+	e.rejected = mark{m.GetIndex(), m.GetTerm()}
+	return e.rejected == last
+}
