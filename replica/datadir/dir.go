@@ -124,6 +124,9 @@ func (d *Dir) read() error {
 	if err := refuseOld(fsys, path); err != nil {
 		return err
 	}
+	if err := d.replaceLostCount(); err != nil {
+		return err
+	}
 	if d.life, err = countLife(fsys, path); err != nil {
 		return err
 	}

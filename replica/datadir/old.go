@@ -48,6 +48,21 @@ func refuseOld(fsys log.FS, dir string) error {
 	return errors.Join(err, log.SyncDir(fsys, dir)) // the process that wrote the mark may have died before its sync
 }
 
+// lostCount replaces a count of lives that is gone. It is above any that was counted up from 1.
+const lostCount = 1_000_000_000
+
+// replaceLostCount keeps a directory that has lost only the file "lives" from looking like an old copy.
+func (d *Dir) replaceLostCount() error {
+	if d.id == d.cfg.Fresh {
+		return nil
+	}
+	lives, err := readLives(d.cfg.FS, d.cfg.Path)
+	if err != nil || lives > 0 {
+		return err
+	}
+	return writeLives(d.cfg.FS, d.cfg.Path, lostCount)
+}
+
 // StaleRegistration handles a registration that the controller refused with StaleBroker. registered
 // is this broker's entry in the local metadata. soleVoter says that the metadata comes from this
 // very directory. The result is the error with which the broker stops, or nil while the metadata
@@ -64,7 +79,7 @@ func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) err
 		return err
 	case stored > d.life: // the file system has no working locks
 		return fmt.Errorf("another process has opened %s since this one: %w", dir, log.ErrLocked)
-	case d.life == 1 || soleVoter:
+	case d.life == lostCount+1 || soleVoter:
 		// A copy of the whole directory has a count, and one that agrees with its own metadata.
 		err = fmt.Errorf("%s was missing or out of date, and is rewritten; start the broker again", filepath.Join(dir, livesFile))
 	default:
@@ -73,6 +88,7 @@ func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) err
 			return err // without the mark, the count is the only proof
 		}
 	}
-	// From here on only the mark keeps the broker out, so an operator can overrule it.
-	return errors.Join(err, writeLives(fsys, dir, life))
+	// From here on only the mark keeps the broker out, so an operator can overrule it. The margin
+	// covers registrations that the local metadata does not show yet.
+	return errors.Join(err, writeLives(fsys, dir, life+1000))
 }

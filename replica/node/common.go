@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/quorum"
 	"github.com/samsalog/samsa/transport/wire"
 )
 
@@ -24,6 +25,7 @@ type common struct {
 	peers   Peers
 	quorum  Quorum
 	handle  func(context.Context, Message) (Message, error) // answers a message to this very broker
+	markOld func(proof error) error
 
 	ctx        context.Context // ends with the node
 	stop       context.CancelCauseFunc
@@ -42,8 +44,11 @@ func newCommon(cfg *Config, eager bool) *common {
 func (c *common) Epoch() partition.BrokerEpoch { return partition.BrokerEpoch(c.epoch.Load()) }
 
 // Fail takes the node offline for good: [Node.Run] ends, and no clean mark is left. Run returns the
-// first failure.
+// first failure. If err is the quorum's proof that the directory is old, Fail marks the directory.
 func (c *common) Fail(err error) {
+	if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
+		err = c.markOld(proof.Unwrap())
+	}
 	c.failed.Store(true)
 	if c.ctx.Err() == nil {
 		c.logger.Error("broker stopped", "broker", c.self, "error", err)

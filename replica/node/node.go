@@ -144,6 +144,7 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.markOld = n.dir.MarkOld
 	cfg.Incarnation = cfg.Incarnation.WithLife(n.dir.Life())
 	n.desk = newDesk(n.common)
 	n.assigner = &assigner{common: n.common, agenda: roles.NewAgenda(cfg.Self, n.table, n.dir.Has)}

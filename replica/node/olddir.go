@@ -1,12 +1,10 @@
 package node
 
 import (
-	"errors"
 	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // This file has the node's defences against a directory that was restored from an old copy.
@@ -36,15 +34,6 @@ func (n *Node) saveWatermarks() error {
 		return err
 	}
 	return nil
-}
-
-// Fail takes the node offline for good: [Node.Run] ends, and no clean mark is left. Run returns the
-// first failure. If err is the quorum's proof that the directory is old, Fail marks the directory.
-func (n *Node) Fail(err error) {
-	if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
-		err = n.dir.MarkOld(proof.Unwrap())
-	}
-	n.common.Fail(err)
 }
 
 // staleRegistration stops the broker, because a later life of its directory is registered.
