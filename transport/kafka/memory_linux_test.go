@@ -38,7 +38,7 @@ const (
 func TestMemoryCap(t *testing.T) {
 	for name, load := range map[string]func(cappedBroker, *testing.T){
 		"headers": cappedBroker.manyHeaders, "kafka": cappedBroker.gzipOnKafkaPort,
-		"native": cappedBroker.gzipOnNativePort, "overlap": cappedBroker.overlappingRequests,
+		"native": cappedBroker.compressedOnNativePort, "overlap": cappedBroker.overlappingRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if os.Getenv(cappedChild) == "" {
@@ -162,7 +162,7 @@ func (b cappedBroker) gzipOnKafkaPort(t *testing.T) {
 	})
 }
 
-func (b cappedBroker) gzipOnNativePort(t *testing.T) {
+func (b cappedBroker) compressedOnNativePort(t *testing.T) {
 	b.produceNative(t, partition.OK, compressible(log.Gzip, 15, 1<<20, 0))
 	consumer, err := b.native.NewConsumer(samsa.ConsumerConfig{Topics: []string{"wide"}, AllPartitions: true})
 	require.NoError(t, err)
@@ -172,6 +172,8 @@ func (b cappedBroker) gzipOnNativePort(t *testing.T) {
 		require.NoError(t, err)
 		left -= len(recs)
 	}
+	batch := compressible(log.Zstd, 15, 1<<20, 0) // zstd allocates before it waits for a decoder
+	concurrently(3, func(int) { b.produceNative(t, partition.OK, batch) })
 }
 
 func (b cappedBroker) overlappingRequests(t *testing.T) {
