@@ -148,7 +148,7 @@ func (r *diskRig) requireOld(id samsa.BrokerID, proof string) {
 }
 
 func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
-	for _, minISR := range []int{1, 2} {
+	for _, minISR := range []int{1, 2, 3} {
 		for _, before := range []int{0, 3} { // 0: the snapshot predates the topic
 			for old := samsa.BrokerID(1); old <= 3; old++ {
 				t.Run(fmt.Sprintf("MinISR %d, broker %d with %d records", minISR, old, before), func(t *testing.T) {
@@ -163,11 +163,15 @@ func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 						r.send(client, 6-before)
 						r.crash(1, 2, 3)
 						r.disks[old] = snapshot
-						addr := transport.Addr(fmt.Sprint(old))
+						order := []samsa.BrokerID{old%3 + 1, old, (old+1)%3 + 1}
+						if minISR == 1 { // only the last to leave the ISR enters the ELR
+							order[1], order[2] = order[2], order[1]
+						}
+						addr := transport.Addr(fmt.Sprint(order[2]))
 						r.network.Pause(addr) // a refused probe would fence it at once
-						client = r.start(old%3+1, (old+1)%3+1)
+						client = r.start(order[:2]...)
 						r.network.Resume(addr)
-						r.start(old) // as the last to leave the ISR, it is in the ELR
+						r.start(order[2])
 						r.send(client, 1)
 						require.Equal(t, 7, r.count(client))
 						require.Empty(t, r.savedOffsets(old%3+1))
