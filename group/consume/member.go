@@ -333,8 +333,11 @@ type found struct {
 }
 
 // names waits until the metadata knows the topics of all partitions that are held.
+//
+// If other jobs are waiting, it moves the assignment behind them and returns nothing. A deleted topic
+// never becomes known, and the coordinator withdraws it only after earlier revocations are confirmed.
 func (c *Consumer) names(life int, ids []partition.ID) []found {
-	for {
+	for waited := false; ; waited = true {
 		topics, changed := c.cluster.Topics(c.cfg.Topics)
 		var known []found
 		missing := false
@@ -343,16 +346,26 @@ func (c *Consumer) names(life int, ids []partition.ID) []found {
 			c.mu.Unlock()
 			return nil
 		}
+		adopted := make(map[partition.ID]bool, len(c.parts))
+		for _, p := range c.parts {
+			adopted[p.id] = true
+		}
 		now := time.Now()
 		for _, id := range ids {
 			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Partitions > 0 && t.ID == id.Topic })
 			switch {
 			case !c.member.session.Holds(now, id): // revoked meanwhile
+			case adopted[id]: // revoked and assigned again while one of the two jobs was postponed
 			case i < 0:
 				missing = true
 			default:
 				known = append(known, found{Place{topics[i].Name, id.Partition}, id})
 			}
+		}
+		if missing && waited && len(c.member.jobs) > 0 {
+			c.enqueue(func(life int) { c.assign(life, ids) })
+			c.mu.Unlock()
+			return nil
 		}
 		c.mu.Unlock()
 		if !missing {
