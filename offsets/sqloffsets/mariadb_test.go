@@ -25,7 +25,7 @@ func mariadb(t *testing.T) *sql.DB {
 	if daemon == "" {
 		t.Skip("MariaDB is not installed")
 	}
-	dir, err := os.MkdirTemp("", "maria") // t.TempDir is too long a name for a socket
+	dir, err := os.MkdirTemp("", "maria") //nolint:usetesting // t.TempDir is too long a name for a socket
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	run(t, dir, "mkdir", "samsa") // a database is a directory

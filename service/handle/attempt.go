@@ -171,6 +171,9 @@ func (r *runner) conclude(s *share, it *window.Item, res result) {
 		s.window.Failed(now, it, res.wait)
 		became = wasRetried
 	}
+	if !res.failed || written {
+		r.account(s, -it.Bytes)
+	}
 	if s.gone && became != wasBuried { // another member gets the record
 		became = wasPostponed
 	}

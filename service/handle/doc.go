@@ -24,6 +24,7 @@
 //   - A record that waits for its next attempt holds up only later records of its key. If a partition
 //     has 150 records that are neither handled nor dead letters, Run reads no more of it until there
 //     are fewer than 75. So a long outage of what the handlers call makes few dead letters.
+//   - Above 64 MiB of open records, Run also pauses the partitions that hold more than their part.
 //   - Attempts and waits go on after a restart, and when a partition goes to another member.
 //
 // # When a record is handled twice

@@ -46,6 +46,7 @@ type runner struct {
 	over    bool // no more handlers start
 	waited  bool // Run waits for no handler any more
 
+	budget         budget
 	forwardChecked map[string]time.Time // by source topic; see prepareForward
 }
 
@@ -157,7 +158,13 @@ func (r *runner) run(ctx context.Context, end context.CancelFunc) error {
 // read takes records in until there is a reason to stop.
 func (r *runner) read() error {
 	for {
-		recs, err := r.consumer.Poll(r.reading, window.Limit/2)
+		most := window.Limit / 2
+		r.mu.Lock()
+		if r.budget.tight { // a partition exceeds its part of the budget by one record at most
+			most = 1
+		}
+		r.mu.Unlock()
+		recs, err := r.consumer.Poll(r.reading, most)
 		if r.reading.Err() != nil {
 			return context.Cause(r.reading)
 		}
@@ -196,7 +203,13 @@ func (r *runner) take(recs []samsa.Record) (begun []*share) {
 			s = r.rewind(s, rec.Offset)
 		}
 		r.reportExpired(s, s.window.Expire(rec.Offset))
-		s.window.Take(now, rec.Offset, rec.Epoch, s.item(rec))
+		it := s.item(rec)
+		it.Bytes = sizeOf(&it.Record)
+		before, _ := s.window.Open()
+		s.window.Take(now, rec.Offset, rec.Epoch, it)
+		if after, _ := s.window.Open(); after > before { // else the previous owner has handled it
+			r.account(s, it.Bytes)
+		}
 		if !s.begun && !s.beginning {
 			s.beginning, s.topicID = true, rec.StoredPartition().TopicID
 			begun = append(begun, s)
@@ -245,6 +258,7 @@ func (r *runner) dispatch() {
 		r.offer(s)
 		go r.handle(s, it)
 	}
+	r.enforceBudget()
 }
 
 // await waits until busy returns 0. After Grace it calls end, and a moment later it returns what is

@@ -27,6 +27,7 @@ type share struct {
 	timer     *time.Timer
 	wakeAt    time.Time
 
+	bytes         int             // of its open records
 	admitting     context.Context // ends when attempts that wait at the gate must not start any more
 	stopAdmitting context.CancelFunc
 	topicID       string               // of the records that were read
@@ -79,6 +80,7 @@ func (r *runner) adopt(pos samsa.Position) *share {
 	s.ctx, s.end = context.WithCancel(r.ctx)
 	s.admitting, s.stopAdmitting = context.WithCancel(s.ctx)
 	r.shares[s.place] = s
+	r.throttle(s)
 	if s.strays > 0 {
 		s.timer = time.AfterFunc(r.cfg.Grace, func() {
 			r.mu.Lock()
@@ -94,7 +96,9 @@ func (r *runner) adopt(pos samsa.Position) *share {
 // rewind begins again with a partition after its reader was moved back, because the cluster has lost
 // records. The caller holds mu.
 func (r *runner) rewind(s *share, to samsa.Offset) *share {
-	return r.adopt(samsa.Position{TopicPartition: s.place, Offset: to, Epoch: -1})
+	next := r.adopt(samsa.Position{TopicPartition: s.place, Offset: to, Epoch: -1})
+	next.paused = next.paused || s.paused // the consumer keeps its pause
+	return next
 }
 
 // revoked hands partitions over: running handlers get their time, and then their results are
@@ -151,6 +155,7 @@ func (r *runner) lost(places []samsa.TopicPartition) {
 
 // drop forgets a partition; the caller holds mu.
 func (r *runner) drop(s *share) {
+	r.account(s, -s.bytes)
 	s.gone = true
 	s.end()
 	if s.timer != nil {
@@ -159,6 +164,7 @@ func (r *runner) drop(s *share) {
 	if r.shares[s.place] == s {
 		delete(r.shares, s.place)
 	}
+	r.enforceBudget()
 }
 
 // offer gives a partition a turn, if it has none. The caller holds mu, and calls dispatch.
@@ -194,7 +200,7 @@ func (r *runner) wakeLater(s *share, now time.Time) {
 // throttle stops or resumes the reading of a partition. The caller holds mu, so that an older
 // decision never wins. Pause and Resume do not wait.
 func (r *runner) throttle(s *share) {
-	full := s.window.Full()
+	full := s.window.Full() || r.budget.pauses(s.bytes, len(r.shares))
 	if full == s.paused || s.gone {
 		return
 	}

@@ -23,9 +23,6 @@ func (s *schedule) add(now time.Time, it *Item) {
 		queue := append(s.queues[key], it)
 		s.queues[key] = queue
 		if len(queue) > 1 {
-			if queue[0].kept {
-				it.keep()
-			}
 			return
 		}
 	}
@@ -38,21 +35,10 @@ func (s *schedule) put(now time.Time, it *Item) {
 		s.ready = append(s.ready, it)
 		return
 	}
-	for _, behind := range s.queue(it) {
-		behind.keep()
-	}
-	it.keep()
 	s.waiting = append(s.waiting, it)
 	if s.soonest.IsZero() || it.due.Before(s.soonest) {
 		s.soonest = it.due
 	}
-}
-
-func (s *schedule) queue(it *Item) []*Item {
-	if it.Record.Key == nil {
-		return nil
-	}
-	return s.queues[string(it.Record.Key)]
 }
 
 // wake makes the records ready that are due.

@@ -1,9 +1,9 @@
 package window
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -12,10 +12,11 @@ import (
 // Limit is the number of open records that a partition may have.
 const Limit = 300
 
-// An Item is one open record. The caller fills in Record and Returns, and the window all others.
+// An Item is one open record. The caller fills in Record, Returns and Bytes, and the window all others.
 type Item struct {
 	Record  samsa.Record // as the handler gets it
 	Returns int          // how often it has been a dead letter that was sent back
+	Bytes   int          // that the caller has charged to its memory budget
 	Attempt int          // the number of the present attempt; the first is 1
 	Alone   bool         // the record may end the process: commit the position before the handler runs
 
@@ -24,20 +25,27 @@ type Item struct {
 	due    time.Time    // of the next attempt
 	since  time.Time    // Record.Time, or the time of reading if that is in the future or missing
 	tried  bool         // an attempt of this owner has come back
-	kept   bool         // Record has memory of its own
 }
 
-// keep copies a record that stays for long, because a received record holds its batch in memory.
-func (it *Item) keep() {
-	if it.kept {
-		return
+// detach copies a record out of its batch. Otherwise one small record of each partition could keep
+// a decompressed batch of 64 MiB in memory.
+func detach(rec *samsa.Record) {
+	size := len(rec.Key) + len(rec.Value)
+	for _, h := range rec.Headers {
+		size += len(h.Value)
 	}
-	it.kept = true
-	rec := &it.Record
-	rec.Key, rec.Value = bytes.Clone(rec.Key), bytes.Clone(rec.Value)
-	rec.Headers = slices.Clone(rec.Headers)
+	buf := make([]byte, 0, size)
+	clone := func(b []byte) []byte {
+		if b == nil {
+			return nil
+		}
+		buf = append(buf, b...)
+		return slices.Clip(buf[len(buf)-len(b):])
+	}
+	rec.Key, rec.Value = clone(rec.Key), clone(rec.Value)
+	rec.Headers = slices.Clip(slices.Clone(rec.Headers))
 	for i, h := range rec.Headers {
-		rec.Headers[i] = samsa.Header{Key: string([]byte(h.Key)), Value: bytes.Clone(h.Value)}
+		rec.Headers[i] = samsa.Header{Key: strings.Clone(h.Key), Value: clone(h.Value)}
 	}
 }
 
@@ -98,6 +106,7 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 		it.failed, it.due = w.saved[0].attempts, w.saved[0].due
 		w.saved = w.saved[1:]
 	}
+	detach(&it.Record)
 	w.open = append(w.open, it)
 	w.schedule.add(now, it)
 	return expired

@@ -196,3 +196,10 @@ func TestARecordThatEndsTheProcessIsFound(t *testing.T) {
 	require.Equal(t, 3+3, deaths)
 	require.Len(t, handled, 8)
 }
+
+func TestTakeCopiesRecordOutOfItsBatch(t *testing.T) {
+	w, batch := begin(), []byte("v")
+	w.Take(now, 0, 0, &Item{Record: samsa.Record{Key: batch[:0], Value: batch, Headers: []samsa.Header{{Key: "nil"}}}})
+	clear(batch)
+	require.Equal(t, samsa.Record{Key: []byte{}, Value: []byte("v"), Headers: []samsa.Header{{Key: "nil"}}}, w.Start(now).Record)
+}
