@@ -1,0 +1,106 @@
+package servicelife
+
+import (
+	"flag"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/overlay"
+)
+
+var tryReverts = flag.Bool("reverts", false, "build the test with each fix reverted, and require a violation")
+
+// A revert brings back a fault by an edit that `go build -overlay` applies.
+type revert struct {
+	name  string
+	rules string // one of them must be violated
+	seed  uint64 // where the search begins; it only saves time
+	edits []overlay.Edit
+}
+
+func edit(file, old, replacement string) []overlay.Edit {
+	return []overlay.Edit{{File: file, Old: old, New: replacement}}
+}
+
+var reverts = []revert{
+	{"segments roll only by size", "expiry", 0,
+		edit("replica/local/arrivals.go", "c.Log.CloseSegment(base)", "")},
+	{"low-traffic topics are never compacted", "expiry", 0,
+		edit("replica/local/compact.go", "overdue := ", "overdue := false && ")},
+	{"commits are never compacted", "expiry", 0,
+		edit("replica/node/clean.go", "if topic.Compact {", `if topic.Compact && topic.Name != "__consumer_offsets" {`)},
+	{"retention counts from the timestamp", "durability", 0,
+		edit("replica/local/trim.go", "min(l.arrivals.OlderThan(now, p.Age), high)", "high")},
+	{"DeleteBefore rounds down to a batch", "expiry", 0,
+		edit("replica/local/trim.go", "deleteBefore = c.Log.DeleteRecordsBefore", "")},
+	{"DeleteBefore postpones compaction", "expiry", 0,
+		edit("replica/local/compact.go", "max(dirty, c.oldestStored())", "c.Log.Start()")},
+	{"cache chunks double at each roll", "resources", 2,
+		edit("log/tail.go", "if pos == 0 {", "if false {")},
+	{"Shutdown drops accepted records", "durability", 0, slices.Concat(
+		edit("broker.go", "b.node.AwaitDisk(ctx, b.client.closeProducers(ctx), diskPatience)", ""),
+		edit("broker.go", "lost != nil {", "false {"))},
+	{"idle producers route by stale metadata", "routing", 0,
+		edit("partition/produce/metadata.go", "found.ID == id:\n\t\t\tt.update(p, found)", "found.ID == id:")},
+	{"producers keep deleted topics", "resources", 5,
+		edit("partition/produce/metadata.go", "delete(p.byID, id)", "")},
+	{"paused partitions fill the fetch buffer", "progress", 0,
+		edit("group/consume/buffer.go", "c.fetching.ahead = active", "c.fetching.ahead = active + paused")},
+	{"an altered topic breaks the next start", "availability", 0,
+		edit("client.go", "c.cluster.EnsureTopic(ctx, cfg)", "c.CreateTopic(ctx, cfg)")},
+	{"a loss from offset 0 is not reported", "progress", 3,
+		edit("group/consume/answer.go", "to > 0 && !p.sought", "false")},
+	{"overtaken retries are not reported", "progress", 0,
+		edit("service/handle/audit.go", "n := len(overtaken); n > 0", "n := len(overtaken); false")},
+	{"letters reach the handler of another topic", "routing", 0,
+		edit("service/handle/attempt.go", "if r.isForeign(s, it) {", "if false {")},
+	{"a reset skips letters that were sent back", "progress", 0, slices.Concat(
+		edit("group.go", "return group.IsRequeueTopic(g.name, name)", "return false"),
+		edit("service/handle/share.go", "!r.skipsLetters(pos)", "true"))},
+	{"a recreated topic overwrites letters", "letters progress", 3,
+		edit("service/handle/ids.go", "!ok || holder == own", "true || !ok || holder == own")},
+}
+
+func TestRevertsApplyToTheSource(t *testing.T) {
+	for _, r := range reverts {
+		if _, err := overlay.Texts("../..", r.edits); err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
+	}
+}
+
+var violationPattern = regexp.MustCompile(`seed \d+ \(.*?\) violates (\w+): .*`)
+
+func TestRevertsAreDetected(t *testing.T) {
+	if !*tryReverts {
+		t.Skip("-reverts is not set")
+	}
+	root, err := filepath.Abs("../..")
+	require.NoError(t, err)
+	for _, r := range reverts {
+		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			list, err := overlay.Write(dir, root, r.edits)
+			require.NoError(t, err)
+			binary := filepath.Join(dir, "life.test")
+			out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", list, "-o", binary, ".").CombinedOutput()
+			require.NoError(t, err, "%s", out)
+
+			out, err = exec.Command(binary, "-test.run=^TestLife$", "-test.failfast", "-test.cpu=1", "-test.timeout=10m",
+				fmt.Sprint("-first=", r.seed), "-seeds=30").CombinedOutput()
+			require.Error(t, err, "no seed detects the fault")
+			found := violationPattern.FindStringSubmatch(string(out))
+			require.NotNil(t, found, "%s", out)
+			require.Contains(t, strings.Fields(r.rules), found[1], found[0])
+			t.Log(found[0])
+		})
+	}
+}
