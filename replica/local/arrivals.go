@@ -196,6 +196,9 @@ func (c *Copy) catchUp(now time.Time, in replica.Answered) replica.Output {
 	}
 	adopt(from+1, first)
 	adopt(c.Log.End(), last)
+	if c.Log.End() >= in.Answer.HighWatermark { // it may lead, and append new records, before the next cleanup
+		c.closeOldSegment(now)
+	}
 	l.arrivals.Prune(c.Log.Segments())
 	return out
 }
