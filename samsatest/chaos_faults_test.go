@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	oldrand "math/rand"
+	"regexp"
 	"slices"
+	"strconv"
 	"testing/synctest"
 	"time"
 
@@ -162,9 +164,10 @@ func (c *chaos) shutDown(id samsa.BrokerID, patience, hold time.Duration) bool {
 		ctx, cancel := context.WithTimeout(c.ctx, patience)
 		defer cancel()
 		begin := time.Now()
+		timedOut := c.timedOut.Load()
 		err := b.Shutdown(ctx)
 		if err != nil && ctx.Err() == nil {
-			c.complain("shut down broker %d: %v", id, err)
+			c.checkDropped(id, err, timedOut)
 		}
 		if took := time.Since(begin); took > patience+5*time.Second {
 			c.complain("to shut broker %d down took %v, with a limit of %v", id, took, patience)
@@ -179,6 +182,21 @@ func (c *chaos) shutDown(id samsa.BrokerID, patience, hold time.Duration) bool {
 		c.note("restart %d", id)
 	})
 	return true
+}
+
+var droppedPattern = regexp.MustCompile(`^samsa: shut down broker \d+: producers dropped (\d+) records(?: \(outcome unknown for \d+ of them\))?$`)
+
+// checkDropped validates the error of a Shutdown whose context has not ended. It may only report
+// records that reached their DeliveryTimeout during the call. before is c.timedOut at its start.
+func (c *chaos) checkDropped(id samsa.BrokerID, err error, before int64) {
+	time.Sleep(time.Microsecond) // callers of Send count their result after it has returned
+	timedOut := c.timedOut.Load() - before
+	if m := droppedPattern.FindStringSubmatch(err.Error()); m != nil {
+		if dropped, _ := strconv.ParseInt(m[1], 10, 64); dropped <= timedOut {
+			return
+		}
+	}
+	c.complain("shut down broker %d while %d records timed out: %v", id, timedOut, err)
 }
 
 func (c *chaos) must(err error) {

@@ -169,6 +169,9 @@ func (s *sender) note(id ident, rec samsa.Record, err error, took time.Duration,
 	} else {
 		s.c.book.told(id, rec, err, took, 2*s.cfg.DeliveryTimeout)
 	}
+	if s.embedded && errors.Is(err, samsa.ErrTimeout) {
+		s.c.timedOut.Add(1)
+	}
 	if calm && err != nil && !s.died(err) {
 		s.c.complain("%v was sent when all was well: %v", id, err)
 	}

@@ -82,6 +82,8 @@ type chaos struct {
 	closed  atomic.Bool // the cluster is closed, and no goroutine may log any more
 	words   atomic.Int64
 
+	timedOut atomic.Int64 // records of the brokers' own clients that reached their DeliveryTimeout
+
 	ctx  context.Context // ends with the run
 	calm chan struct{}   // closed when all faults are over and the cluster has converged
 	load sync.WaitGroup
