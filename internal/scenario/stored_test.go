@@ -21,13 +21,14 @@ import (
 // docs/formats.md. One was stopped by Shutdown, one killed while a member of its group was at
 // work. Both hold topic "rides" with 20 records in two partitions, the compacted topic "fares",
 // and group "payment", which has committed four records of each partition. In version 3 its
-// member has an InstanceID. In version 4 "rides" has the key hash of Kafka.
+// member has an InstanceID. In version 4 "rides" has the key hash of Kafka. Version 5 adds the topic
+// "tips", which has all lifecycle settings and starts inside its only batch.
 //
 // Every later release opens them. A new version of a format adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 8)
+	require.Len(t, files, 10)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,6 +42,9 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 					info, err := broker.Client().Topic("rides").Info(ctx)
 					require.NoError(t, err)
 					require.Equal(t, strings.Contains(file, "version-4"), info.Config.KeyHash == samsa.Murmur2)
+					if strings.Contains(file, "version-5") {
+						readTips(ctx, t, broker.Client())
+					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
 			})
@@ -89,6 +93,23 @@ func readStored(ctx context.Context, t *testing.T, client *samsa.Client) {
 		}
 	}
 	require.Equal(t, map[samsa.PartitionID]samsa.Offset{0: 4, 1: 4}, first)
+}
+
+func readTips(ctx context.Context, t *testing.T, client *samsa.Client) {
+	t.Helper()
+	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{ // fails if a setting differs
+		Name: "tips", CompactAndDelete: true,
+		SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 3 * time.Hour, TombstoneRetention: 4 * time.Hour,
+	}))
+	part := client.Topic("tips").Partition(0)
+	info, err := part.Info(ctx)
+	require.NoError(t, err)
+	var values []string
+	for rec, err := range part.Range(ctx, info.Start, -1) {
+		require.NoError(t, err)
+		values = append(values, string(rec.Value))
+	}
+	require.Equal(t, []string{"15", "16", "17", "18", "19"}, values)
 }
 
 // unpack returns a disk in memory with the files of a zip archive, as the directory that a
