@@ -139,7 +139,7 @@ func (b *Broker) start() {
 			b.err = <-failed
 		}
 		close(b.done)
-		_ = b.client.Close()
+		b.client.close()
 	})
 }
 
@@ -227,7 +227,8 @@ func (b *Broker) obstacle() string {
 // leave their groups, within 5 s. Its producers then refuse new records, and deliver those that they
 // have accepted. Other brokers take over its partitions, and everything is flushed. If ctx ends
 // first, Shutdown stops the broker as Close does, and returns the error of ctx. If records could
-// not be delivered, the error says how many.
+// not be delivered, the error says how many; it includes the earlier failures that [Producer.Flush]
+// would report.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	select {
 	case <-b.done:
@@ -248,7 +249,8 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 // Close stops the broker. Its own client leaves its groups and gives up undelivered records, as in
 // [Client.Close], and the logs are flushed. Other brokers take over its partitions afterwards:
 // use [Broker.Shutdown] to avoid the interruption. Close returns when everything that the
-// broker started has ended. A second call has no effect.
+// broker started has ended. A second call has no effect. A broker alone that has run only briefly
+// first completes one round of retention and compaction, for at most 2 s.
 //
 // If the disk leaves a call unanswered for 10 s, Close returns an error. The directory then
 // stays locked until the disk has answered or the process ends, because a write may still be
@@ -280,7 +282,7 @@ func (b *Broker) close(ctx context.Context) error {
 // stop ends all that the broker has started, however long the disk takes.
 func (b *Broker) stop() {
 	defer close(b.closed)
-	_ = b.client.Close() // Close and Shutdown report the dropped records
+	b.client.close()
 	b.cancel()
 	<-b.idle
 	<-b.done

@@ -67,10 +67,16 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 // Close closes the client's consumers and producers, and the connections of a client from
 // [Dial]. The consumers commit what is finished and leave their groups, as in [Consumer.Close],
 // all at the same time and within 5 s. Records that producers have not delivered yet are given
-// up: call [Producer.Flush] before. The error counts those that have no callback to report it. A
-// second call waits for the first.
+// up: call [Producer.Flush] before. The error counts the failed records that have no callback and
+// that no Flush has reported. A second call waits for the first.
 func (c *Client) Close() error {
 	dropped := c.sent.WatchUnreported()
+	c.close()
+	return cluster.Wrap("close client", dropped())
+}
+
+// close is Close for the client's broker, whose own Close or Shutdown reports the dropped records.
+func (c *Client) close() {
 	c.closing <- struct{}{}
 	defer func() { <-c.closing }()
 	c.leaveGroups(context.Background()) // first, because loop bodies may still send
@@ -85,7 +91,6 @@ func (c *Client) Close() error {
 		c.release()
 		c.release = nil
 	}
-	return cluster.Wrap("close client", dropped())
 }
 
 // closeProducers closes all producers, which deliver their records while ctx lasts, and refuses new

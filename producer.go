@@ -126,11 +126,11 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 //
 //	producer.SendAsync(context.WithoutCancel(r.Context()), rec, nil)
 //
-// If done is nil, a failure is logged. [Client.Stats] counts all failures. Otherwise
-// done is called exactly once, and in order for each partition, even if the record is refused
-// at once. It receives the topic, place and time of the record, but not its key,
-// value and headers. done must not block. It may call SendAsync, but not Send, SendAll, Flush
-// or Close, which would wait for done itself.
+// If done is nil, a failure is logged, and the next Flush, Close or Shutdown returns an error.
+// [Client.Stats] counts all failures. Otherwise done is called exactly once, and in order for each
+// partition, even if the record is refused at once. It receives the topic, place and time of the
+// record, but not its key, value and headers. done must not block. It may call SendAsync, but not
+// Send, SendAll, Flush or Close, which would wait for done itself.
 func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, error)) {
 	in := rec.toProduce()
 	var to produce.Receiver
@@ -242,13 +242,22 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 }
 
 // Flush waits until every record that was sent before has its result, or until ctx ends.
-func (p *Producer) Flush(ctx context.Context) error { return cluster.Wrap("flush", p.p.Flush(ctx)) }
+//
+// If records without a callback have failed since the previous Flush, the error counts them and
+// wraps the last failure. The failures of other records go only to their callback or caller.
+func (p *Producer) Flush(ctx context.Context) error {
+	dropped := p.p.WatchUnreported()
+	err := p.p.Flush(ctx)
+	return cluster.Wrap("flush", errors.Join(dropped(), err))
+}
 
 // Close refuses new records, and waits until every record has its result. That takes at most
-// DeliveryTimeout. A second call has no effect.
+// DeliveryTimeout. It reports failed records as [Producer.Flush] does. A second call has no effect.
 func (p *Producer) Close() error {
 	defer disown(p.client, p.client.producers, p) // until then a Shutdown must wait for it
-	return wrapSent(p.p.Close(context.Background()))
+	dropped := p.p.WatchUnreported()
+	err := wrapSent(p.p.Close(context.Background()))
+	return errors.Join(cluster.Wrap("close producer", dropped()), err)
 }
 
 func wrapSent(err error) error {

@@ -50,13 +50,14 @@ func TestShutdownCountsDroppedRecords(t *testing.T) {
 				p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
 				p.SendAsync(ctx, samsa.Record{Topic: orders}, func(samsa.Record, error) {})
 			}
-			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, nil) // never accepted
+			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, nil)                          // refused before the Shutdown
+			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, func(samsa.Record, error) {}) // its callback knows
 			go p.Close()
 			synctest.Wait()
 			short, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
 			err := c.Broker(1).Shutdown(short)
-			require.ErrorContains(t, err, "dropped 42 records")
+			require.ErrorContains(t, err, "dropped 43 records")
 			if limit == time.Second {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 			}
@@ -82,6 +83,43 @@ func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
 	})
 }
 
+func TestFailedSendWithoutCallbackIsReturnedOnce(t *testing.T) {
+	for _, first := range []string{"Flush", "Producer.Close", "Client.Close", "Broker.Close", "Shutdown"} {
+		inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+			broker := c.Broker(1)
+			p := ordersProducer(t, broker.Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
+			for range 5 {
+				p.SendAsync(ctx, samsa.Record{Topic: "misspelled"}, nil)
+				p.SendAsync(ctx, samsa.Record{Topic: "misspelled"}, func(samsa.Record, error) {})
+				p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
+			}
+			time.Sleep(time.Minute)
+			stop := map[string]func() error{
+				"Flush": func() error { return p.Flush(ctx) }, "Producer.Close": p.Close, "Client.Close": broker.Client().Close,
+				"Broker.Close": broker.Close, "Shutdown": func() error { return broker.Shutdown(ctx) },
+			}[first]
+			err := stop()
+			require.ErrorContains(t, err, "dropped 5 records", first)
+			require.ErrorIs(t, err, samsa.ErrUnknownTopic, first)
+			require.NoError(t, stop(), first)
+			require.NoError(t, broker.Shutdown(ctx), first)
+		})
+	}
+}
+
+func TestOverlappingFlushesBothReportAFailure(t *testing.T) {
+	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
+		c.Isolate(1)
+		p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
+		other := make(chan error)
+		go func() { other <- p.Flush(ctx) }()
+		require.ErrorIs(t, p.Flush(ctx), samsa.ErrTimeout)
+		require.ErrorIs(t, <-other, samsa.ErrTimeout)
+		require.NoError(t, p.Flush(ctx))
+	})
+}
+
 func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logged := newDiary(slog.LevelError)
@@ -98,7 +136,7 @@ func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 			p.SendAsync(context.WithoutCancel(request), samsa.Record{Topic: orders}, nil)
 			cancel()
 		}
-		require.NoError(t, p.Close())
+		require.ErrorContains(t, p.Close(), "dropped 100 records")
 		require.Len(t, logged.about(orders), 4)
 		var counts []int64
 		for _, r := range logged.kept {

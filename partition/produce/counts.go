@@ -28,7 +28,8 @@ type Counts struct {
 	topics Table[string, topicCounts]
 	took   Timing
 
-	dropped, unreported dropCount
+	dropped    lossLedger // accepted records with a Receiver
+	unreported lossLedger // records without one
 }
 
 type topicCounts struct{ records, bytes, failed, unknown atomic.Int64 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -13,6 +12,8 @@ import (
 // a topic at once, and later ones as one total per minute.
 type failureLog struct {
 	logger *slog.Logger
+	own    lossLedger  // of this producer
+	shared *lossLedger // of all producers with the same Counts
 
 	mu     sync.Mutex          // guards all below
 	topics map[string]failures // those that were logged in the current interval
@@ -30,6 +31,8 @@ func (l *failureLog) Receive(_ Placed, err error) {
 	if err == nil {
 		return
 	}
+	l.own.add(err)
+	l.shared.add(err)
 	topic := Other
 	if e, ok := errors.AsType[*Error](err); ok {
 		topic = fmt.Sprintf("%.300s", e.Topic)
@@ -73,51 +76,13 @@ func (l *failureLog) log(topic string, f failures) {
 	l.logger.Error("send without a callback failed", "topic", topic, "records", f.records, "error", f.last)
 }
 
-// A dropCount counts records that a producer accepted and then gave up.
-type dropCount struct{ records, unknown atomic.Int64 }
-
-func (d *dropCount) add(records int32, unknown bool) {
-	d.records.Add(int64(records))
-	if unknown {
-		d.unknown.Add(int64(records))
-	}
-}
-
-func (d *dropCount) watch() func() error {
-	records, unknown := d.records.Load(), d.unknown.Load()
+// WatchUnreported returns a function for the end of a flush. Its error counts the failed records
+// without a [Receiver] that no earlier such function of the producer had reported at this call.
+func (p *Producer) WatchUnreported() func() error {
+	before := p.failures.own.position()
 	return func() error {
-		unknown, records := d.unknown.Load()-unknown, d.records.Load()-records
-		switch {
-		case records == 0:
-			return nil
-		case unknown == 0:
-			return fmt.Errorf("producers dropped %d records", records)
-		}
-		return fmt.Errorf("producers dropped %d records (%w for %d of them)", records, ErrOutcomeUnknown, unknown)
-	}
-}
-
-// WatchDropped returns a function whose error says how many accepted records have failed since
-// this call. A record that its sender cancelled counts only if it has no [Receiver].
-func (c *Counts) WatchDropped() func() error { return c.dropped.watch() }
-
-// WatchUnreported is [Counts.WatchDropped] for the records without a Receiver.
-func (c *Counts) WatchUnreported() func() error { return c.unreported.watch() }
-
-// countDropped counts the accepted records of b that have failed.
-func (c *Counts) countDropped(b *batch, out outcome) {
-	for i, e := range b.entries {
-		sent := b.refused[i] == nil
-		if sent && out.err == nil || !sent && e.context == forever { // acknowledged, or never accepted
-			continue
-		}
-		unknown := sent && out.err.Unknown
-		_, unreported := e.done.(*failureLog)
-		if unreported {
-			c.unreported.add(e.records, unknown)
-		}
-		if unreported || e.context == forever || b.contexts[e.context].ctx.Err() == nil {
-			c.dropped.add(e.records, unknown)
-		}
+		lost, first := p.failures.own.report(before)
+		p.failures.shared.markReported(first)
+		return lost.err()
 	}
 }

@@ -50,6 +50,7 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 	p.clock.began = time.Now()
 	p.ctx, p.giveUp = context.WithCancel(context.Background())
 	p.metadata, p.missing, p.failures.logger = cacheOf(cluster), make(map[string]missingTopic), cfg.Logger
+	p.failures.shared = &cfg.Counts.unreported
 	p.topics.Store(&directory{stale: p.metadata.Outdated()})
 	return p, nil
 }
