@@ -268,7 +268,7 @@ const (
 
 // close is Close with less patience once ctx has ended.
 func (b *Broker) close(ctx context.Context) error {
-	b.closing.Do(func() { go b.stop() })
+	b.closing.Do(func() { go b.stop(ctx) })
 	if b.node.AwaitDisk(ctx, b.closed, diskPatience) || b.node.AwaitDisk(context.Background(), b.closed, lastPatience) {
 		return b.closeErr
 	}
@@ -280,9 +280,10 @@ func (b *Broker) close(ctx context.Context) error {
 }
 
 // stop ends all that the broker has started, however long the disk takes.
-func (b *Broker) stop() {
+func (b *Broker) stop(ctx context.Context) {
 	defer close(b.closed)
 	b.client.close()
+	b.node.FinishCleanup(ctx)
 	b.cancel()
 	<-b.idle
 	<-b.done

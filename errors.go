@@ -71,9 +71,9 @@ var (
 	// ErrOutOfRange: the record at that offset was deleted, or is not written yet.
 	ErrOutOfRange error = partition.OutOfRange
 
-	// ErrInvalidTimestamp: the record's time is more than an hour ahead of the broker's clock,
-	// or so old that the topic's Retention would delete the record at once. Correct the time,
-	// leave it zero, or raise Retention.
+	// ErrInvalidTimestamp: the record's time is more than an hour ahead of the broker's clock.
+	// Correct the time, or leave it zero. On Kafka, through module remote, a time is also refused
+	// if the topic's retention would delete the record at once.
 	ErrInvalidTimestamp error = partition.InvalidTimestamp
 
 	// ErrMissingKey: a compacted topic needs a key in each record. An empty key is a key.

@@ -319,6 +319,7 @@ func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
 		runUntil(time.Minute)
 		require.Regexp(t, `WARN.*scheduled for deletion.*topic=events date=2000-01-01T12:00.*remedy=.*Retention`, logged.String())
 		require.Regexp(t, `WARN.*topic=state date=2000-01-02T16:00.*remedy=.*MinCompactionLag`, logged.String())
+		require.Regexp(t, `WARN.*upgrade not completed.*ten minutes`, logged.String())
 		names, err := cfg.FS.ReadDir("samsa/events-0")
 		require.NoError(t, err)
 		require.NotContains(t, names, "arrivals", "new formats wait for the metadata level")
@@ -335,6 +336,23 @@ func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
 		runUntil(31 * time.Hour)
 		require.False(t, segmentsContain(t, cfg.FS, "state", numbered(8)))
 		require.True(t, segmentsContain(t, cfg.FS, "state", numbered(9)))
+	})
+}
+
+func TestUnlimitedRetentionKeepsTheUpgradeGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(10 * time.Hour)
+		ctx, cfg := t.Context(), rareHeartbeats
+		cfg.FS = unpack(t, "testdata/low-traffic.zip")
+		for _, away := range []time.Duration{6 * 24 * time.Hour, 24 * time.Hour, 0} {
+			broker, err := samsa.Open(ctx, cfg)
+			require.NoError(t, err)
+			require.NoError(t, broker.Client().AlterTopic(ctx, samsa.TopicConfig{Name: "state", Retention: -1}))
+			time.Sleep(11 * time.Minute)
+			require.NoError(t, broker.Close())
+			require.Equal(t, away > 0, segmentsContain(t, cfg.FS, "state", numbered(0)), "a compacted topic gets seven days")
+			time.Sleep(away)
+		}
 	})
 }
 

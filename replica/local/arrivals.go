@@ -19,6 +19,7 @@ type lifecycle struct {
 	level      atomic.Int32 // of the metadata
 	predates   atomic.Bool  // the partition is older than partition.LevelOfLifecycle
 	loaded     atomic.Bool  // the arrivals file has been read
+	recovered  atomic.Bool  // see Copy.ArrivalsRecovered
 	marked     atomic.Int64 // arrivals.End, so that a fetch of new records takes no lock
 	catchingUp bool         // the last fetch response had arrival times; belongs to the owner
 
@@ -68,7 +69,9 @@ func (c *Copy) loadArrivals(now time.Time) {
 		payload, err := log.ReadFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.File), retention.FileMagic, retention.FileVersion)
 		if err == nil {
 			arrivals, _ = retention.Decode(payload)
-		} else if errors.Is(err, fs.ErrNotExist) && c.life.predates.Load() {
+		}
+		c.life.recovered.Store(arrivals.End() < found.End)
+		if errors.Is(err, fs.ErrNotExist) && c.life.predates.Load() {
 			arrivals.Upgrade, upgraded = found, true
 			arrivals.Append(found)
 		}
@@ -79,6 +82,10 @@ func (c *Copy) loadArrivals(now time.Time) {
 	l.loaded.Store(true)
 	c.TrackArrivals(now)
 }
+
+// ArrivalsRecovered reports whether the replica has found records without a stored arrival time, and
+// has not saved the time that it gave them. Until it has, each crash restarts their retention.
+func (c *Copy) ArrivalsRecovered() bool { return c.life.recovered.Load() }
 
 // TrackArrivals records that all records in the log have arrived by now, and closes the active
 // segment if it is old enough. It does no I/O, and may be called at any time.
@@ -119,11 +126,11 @@ func (l *lifecycle) inGrace(off log.Offset, now time.Time) bool {
 }
 
 // UpgradeGrace reports whether the replica holds records of an earlier release that are exempt from
-// retention and compaction, and until when.
+// retention and compaction for a limited time, and until when.
 func (c *Copy) UpgradeGrace(now time.Time) (until time.Time, ok bool) {
 	l := c.lockArrivals()
 	defer l.unlock()
-	return l.graceEnd(), l.inGrace(c.Log.Start(), now)
+	return l.graceEnd(), l.policy.Grace != retention.Never && l.inGrace(c.Log.Start(), now)
 }
 
 // SaveArrivals writes the arrivals file if it is out of date. Unless the replica is closing, writes
@@ -138,6 +145,7 @@ func (c *Copy) SaveArrivals(now time.Time, closing bool) error {
 	}
 	payload := l.arrivals.Encode()
 	l.unsaved, l.savedAt = false, now
+	l.recovered.Store(false)
 	l.unlock()
 
 	err := log.WriteFile(c.cfg.Dir.FS(), filepath.Join(c.Path, retention.File), retention.FileMagic, retention.FileVersion, payload)

@@ -17,6 +17,8 @@ const (
 	// firstCleanup is the delay before the first retention and compaction, which is short so
 	// that short-lived programs clean up too.
 	firstCleanup = time.Second
+	// finishTimeout bounds how long [Node.FinishCleanup] delays a stop.
+	finishTimeout = 2 * time.Second
 	// cleanRate bounds what compactions read and write in a second, all partitions of a
 	// broker together, so that producers keep most of the disk.
 	cleanRate = 32 << 20
@@ -31,11 +33,55 @@ type janitor struct {
 	*common
 	hosted func() []*Replica // the replicas that there are now, in order
 	space  *log.Space
+	first  *firstRound
+}
+
+// firstRound tracks the first retention and compaction of a process.
+type firstRound struct {
+	hurry               context.Context // once it has ended, the round starts at once and is not throttled
+	expedite            context.CancelFunc
+	retained, compacted chan struct{} // closed when that half of the round is complete
+}
+
+func newFirstRound() *firstRound {
+	f := &firstRound{retained: make(chan struct{}), compacted: make(chan struct{})}
+	f.hurry, f.expedite = context.WithCancel(context.Background())
+	return f
+}
+
+// FinishCleanup completes the first round of retention and compaction before a stop. Without it, a
+// program that always runs for a moment, such as a command or a cron job, would never delete a record.
+// It does nothing in a cluster of several brokers, where the handover must not be delayed.
+func (n *Node) FinishCleanup(ctx context.Context) {
+	n.mu.RLock()
+	alone := len(n.table.Brokers()) == 1
+	n.mu.RUnlock()
+	if !alone || n.cfg.InMemory || n.ctx.Err() != nil {
+		return
+	}
+	n.warnShortRun()
+	n.first.expedite()
+	timeout := time.NewTimer(finishTimeout)
+	defer timeout.Stop()
+	for _, done := range []chan struct{}{n.first.retained, n.first.compacted} {
+		select {
+		case <-done:
+		case <-n.ctx.Done():
+		case <-ctx.Done():
+		case <-timeout.C:
+			n.logger.Warn("broker stopped before its first cleanup was complete; obsolete records kept", "broker", n.self,
+				"remedy", "if this repeats, keep the program running longer")
+			return
+		}
+	}
 }
 
 // runCheckpoints makes the flushed ends and the arrival times of all logs durable.
 func (j *janitor) runCheckpoints() {
-	j.every(cleanPace, cleanPace, func() {
+	if !rest(j.ctx, cleanPace) {
+		return
+	}
+	j.every(cleanPace, func() {
 		j.eachReplica(func(r *Replica, _ partition.TopicConfig) {
 			if err := r.Log.Checkpoint(); err != nil {
 				r.report("checkpoint", err)
@@ -68,11 +114,16 @@ func (r *Replica) saveArrivals(closing bool) error {
 // runRetention closes old segments and removes expired ones. Leaders decide where a log starts, and
 // followers adopt that offset.
 func (j *janitor) runRetention() {
-	j.every(firstCleanup, retention.Interval, func() {
+	j.cleanups(j.first.retained, func() {
 		diskLow := sync.OnceValue(func() bool { return j.space.Shortage() > 0 })
 		j.eachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
 			r.TrackArrivals(now)
+			if r.ArrivalsRecovered() {
+				if err := r.saveArrivals(false); err != nil {
+					r.report("arrivals", err)
+				}
+			}
 			if !r.Role().Leads {
 				return
 			}
@@ -86,7 +137,7 @@ func (j *janitor) runRetention() {
 
 // runCompactor compacts. One partition may take hours, so it has its own goroutine.
 func (j *janitor) runCompactor() {
-	j.every(firstCleanup, retention.Interval, func() {
+	j.cleanups(j.first.compacted, func() {
 		if j.cfg.InMemory && j.space.Shortage() > 0 {
 			j.reclaim(0) // a broker that only follows gets no produce requests, which would do this
 		}
@@ -98,11 +149,25 @@ func (j *janitor) runCompactor() {
 	})
 }
 
-// every calls do after a delay and then at each interval, until the node stops.
-func (j *janitor) every(delay, interval time.Duration, do func()) {
-	if !rest(j.ctx, delay) {
+// cleanups calls do for each round of cleanup, and closes first after the first one.
+func (j *janitor) cleanups(first chan struct{}, do func()) {
+	delay := time.NewTimer(firstCleanup)
+	defer delay.Stop()
+	select {
+	case <-delay.C:
+	case <-j.first.hurry.Done():
+	case <-j.ctx.Done():
 		return
 	}
+	completed := sync.OnceFunc(func() { close(first) })
+	j.every(retention.Interval, func() {
+		do()
+		completed()
+	})
+}
+
+// every calls do now and then at each interval, until the node stops.
+func (j *janitor) every(interval time.Duration, do func()) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
@@ -139,7 +204,12 @@ func (j *janitor) compact(r *Replica, force bool) {
 	cfg := r.PrepareCompaction(time.Now(), force)
 	cfg.UseReserve = j.cfg.InMemory
 	if !j.cfg.InMemory { // in memory there is no disk to share, and producers may be waiting
-		cfg.Throttle = func(ctx context.Context, bytes int) error { return j.throttle(ctx, bytes, cleanRate) }
+		cfg.Throttle = func(ctx context.Context, bytes int) error {
+			if j.first.hurry.Err() != nil {
+				return ctx.Err()
+			}
+			return j.throttle(ctx, bytes, cleanRate)
+		}
 	}
 	for {
 		done, err := r.Log.Compact(r.ctx, time.Now(), cfg)

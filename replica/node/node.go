@@ -111,6 +111,7 @@ type Node struct {
 	replicas map[partition.ID]*Replica // the picture's lock guards it
 
 	upgradeWarned map[partition.UUID]bool // by topic; belongs to runRoles
+	first         *firstRound
 }
 
 // tailBytes is how much of what was appended last a broker keeps in memory.
@@ -130,7 +131,7 @@ func Open(cfg Config) (*Node, error) {
 	n := &Node{
 		common: newCommon(&cfg, eager),
 		memory: log.NewMemory(tailBytes), flushes: log.NewFlushLimit(16), space: log.NewSpace(cfg.FS, cfg.Dir, min(reserve, budget/16)),
-		replicas: make(map[partition.ID]*Replica), upgradeWarned: make(map[partition.UUID]bool),
+		replicas: make(map[partition.ID]*Replica), upgradeWarned: make(map[partition.UUID]bool), first: newFirstRound(),
 	}
 	n.handle = n.Handle
 	if !eager {
@@ -197,7 +198,7 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) janitor() *janitor { return &janitor{n.common, n.hosted, n.space} }
+func (n *Node) janitor() *janitor { return &janitor{n.common, n.hosted, n.space, n.first} }
 
 // Close flushes and closes all logs, after Run has returned or if it was never
 // called, leaves the clean mark if that went well and the node had not failed, and

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/partition"
@@ -13,17 +14,28 @@ const upgradeOverdue = time.Hour
 // was never removed can cause that for good, and each restart then postpones retention.
 func (n *Node) watchUpgrade() {
 	for wait := upgradeOverdue; rest(n.ctx, wait); wait = 24 * time.Hour {
-		n.mu.RLock()
-		level := n.table.Level()
-		n.mu.RUnlock()
-		if level >= partition.LevelOfLifecycle {
+		if n.MetadataLevel() >= partition.LevelOfLifecycle {
 			return
 		}
 		if n.Epoch() != 0 {
-			n.logger.Warn("upgrade not completed; retention starts again at each restart", "broker", n.self, "metadata_level", level,
-				"remedy", "upgrade and start all brokers, and remove those that are gone with Client.RemoveBroker")
+			n.warnIncomplete("upgrade and start all brokers, and remove those that are gone with Client.RemoveBroker")
 		}
 	}
+}
+
+// warnShortRun warns if a broker with records of an earlier release stops before its level has risen.
+func (n *Node) warnShortRun() {
+	inGrace := func(r *Replica) bool {
+		_, ok := r.UpgradeGrace(time.Now())
+		return ok
+	}
+	if n.MetadataLevel() < partition.LevelOfLifecycle && slices.ContainsFunc(n.hosted(), inGrace) {
+		n.warnIncomplete("keep the broker running for ten minutes once, or set SegmentAge to -1 on any topic")
+	}
+}
+
+func (n *Node) warnIncomplete(remedy string) {
+	n.logger.Warn("upgrade not completed; retention starts again at each restart", "broker", n.self, "metadata_level", n.MetadataLevel(), "remedy", remedy)
 }
 
 // warnUpgrade announces, once per topic and process, when the records of an earlier release will be
@@ -36,7 +48,10 @@ func (n *Node) warnUpgrade(r *Replica) {
 	n.upgradeWarned[r.ID.Topic] = true
 	topic, _ := n.TopicByID(r.ID.Topic)
 	records, remedy := "all that are older than Retention", "to keep them, raise Retention or set it to -1 with Client.AlterTopic or samsa topic alter"
-	if topic.Config.Compact && !topic.Config.CompactAndDelete {
+	switch {
+	case topic.Config.CompactAndDelete:
+		records, remedy = "overwritten and deleted values, and "+records, "to keep them, set MinCompactionLag and raise Retention with Client.AlterTopic or samsa topic alter"
+	case topic.Config.Compact:
 		records, remedy = "overwritten and deleted values", "to keep them, set MinCompactionLag with Client.AlterTopic or samsa topic alter"
 	}
 	n.logger.Warn("records from before the upgrade scheduled for deletion", "topic", topic.Config.Name,

@@ -20,6 +20,9 @@ const Interval = 10 * time.Second
 // Never is the duration of a limit that does not apply.
 const Never time.Duration = math.MaxInt64
 
+// compactionGrace is the Grace of a compacted topic whose Retention is unlimited.
+const compactionGrace = 7 * 24 * time.Hour
+
 // A Policy holds the limits that follow from a topic's configuration.
 type Policy struct {
 	Age   time.Duration // after which a record expires
@@ -37,7 +40,7 @@ type Policy struct {
 
 // PolicyOf returns the policy of a topic.
 func PolicyOf(t partition.TopicConfig) Policy {
-	p := Policy{Age: Never, RollAfter: Never, CompactAfter: Never, MergeWithin: Never, Grace: max(t.Retention, 0)}
+	p := Policy{Age: Never, RollAfter: Never, CompactAfter: Never, MergeWithin: Never, Grace: orNever(t.Retention)}
 	if !t.Compact || t.CompactAndDelete {
 		p.Age, p.Bytes = orNever(t.Retention), max(t.RetentionBytes, 0)
 	}
@@ -56,8 +59,11 @@ func PolicyOf(t partition.TopicConfig) Policy {
 func (p *Policy) setCompaction(t partition.TopicConfig) {
 	p.MinLag = max(t.MinCompactionLag, 0)
 	p.Tombstones = orNever(cmp.Or(t.TombstoneRetention, partition.DefaultTombstoneRetention))
-	if t.MaxCompactionLag != 0 {
+	switch {
+	case t.MaxCompactionLag != 0:
 		p.Grace = 0 // the user has chosen the schedule
+	case p.Grace == Never:
+		p.Grace = compactionGrace
 	}
 	if t.MaxCompactionLag < 0 {
 		return
