@@ -23,11 +23,11 @@ type Offsets struct {
 	db    *sql.DB
 	group string
 
-	mu        sync.Mutex                               // guards all below
-	next      map[samsa.StoredPartition]samsa.Offset   // as stored, when this process last looked
-	failed    map[samsa.StoredPartition][]samsa.Offset // records for which Do has failed, ascending
-	calls     map[samsa.StoredPartition][]*call        // running, oldest first
-	questions bool                                     // the driver takes ?, and not $1
+	mu        sync.Mutex                             // guards all below
+	next      map[samsa.StoredPartition]samsa.Offset // as stored, when this process last looked
+	failed    map[samsa.StoredPartition]*failure
+	calls     map[samsa.StoredPartition][]*call // running, oldest first
+	questions bool                              // the driver takes ?, and not $1
 }
 
 var _ samsa.ExternalOffsets = (*Offsets)(nil)
@@ -36,7 +36,7 @@ var _ samsa.ExternalOffsets = (*Offsets)(nil)
 func New(db *sql.DB, group string) *Offsets {
 	return &Offsets{
 		db: db, group: group, next: make(map[samsa.StoredPartition]samsa.Offset),
-		failed: make(map[samsa.StoredPartition][]samsa.Offset), calls: make(map[samsa.StoredPartition][]*call),
+		failed: make(map[samsa.StoredPartition]*failure), calls: make(map[samsa.StoredPartition][]*call),
 	}
 }
 
@@ -45,8 +45,9 @@ func New(db *sql.DB, group string) *Offsets {
 // that error, and nothing has taken effect.
 //
 // After any error, later records of the partition fail with [ErrOutOfOrder] until the record has
-// succeeded, or a consumer restarts at the stored offset. To give up on a record, call Do with a
-// function that does nothing. Pass a partition's records in order: one that was left out counts as
+// succeeded; a new consumer delivers it again. If retention has deleted it by then, that consumer
+// gets ErrOutOfOrder too, and the next one goes on. To give up on a record, call Do with a function
+// that does nothing. Pass a partition's records in order: one that was left out counts as
 // processed once a later one is.
 //
 // If another consumer has processed the record, Do returns nil without calling process. After a

@@ -1,6 +1,7 @@
 package sqloffsets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,29 @@ type call struct {
 	offsets   map[samsa.StoredPartition][]samsa.Offset // of its records, ascending; never changes
 	done      chan struct{}
 	overtaken error // a concurrent call has passed over one of its records; guarded by Offsets.mu
+}
+
+// A failure holds the records of a partition for which Do has failed.
+//
+// A new consumer normally delivers them again, so a restart alone does not lift the refusal: the old
+// consumer may still be about to pass a later record. But retention may have deleted them. So they
+// are forgotten once a restarted consumer was refused without having tried the first of them, and
+// has restarted again.
+type failure struct {
+	offsets   []samsa.Offset // ascending
+	restarted bool           // a consumer has begun since offsets[0] was last tried
+	refused   bool           // since that restart, a call was refused
+}
+
+// noteRestart records that a consumer begins at the stored offset of p. The caller holds mu.
+func (o *Offsets) noteRestart(p samsa.StoredPartition) {
+	switch f := o.failed[p]; {
+	case f == nil:
+	case f.refused:
+		delete(o.failed, p)
+	default:
+		f.restarted = true
+	}
 }
 
 // firstMissing returns the first of the ascending offsets that m passes over without c processing it.
@@ -73,16 +97,22 @@ func (o *Offsets) leave(c *call) {
 			delete(o.calls, p)
 		}
 		next, known := o.next[p]
-		stored, _ := slices.BinarySearch(o.failed[p], next)
-		failed := o.failed[p][stored:]
+		f := cmp.Or(o.failed[p], new(failure))
+		stored, _ := slices.BinarySearch(f.offsets, next)
+		f.offsets = f.offsets[stored:]
 		for _, at := range offsets {
-			if i, found := slices.BinarySearch(failed, at); known && !found && at >= next {
-				failed = slices.Insert(failed, i, at)
+			if i, found := slices.BinarySearch(f.offsets, at); known && !found && at >= next {
+				f.offsets = slices.Insert(f.offsets, i, at)
 			}
 		}
-		if o.failed[p] = failed; len(failed) == 0 {
+		if len(f.offsets) == 0 {
 			delete(o.failed, p)
+			continue
 		}
+		if slices.Contains(offsets, f.offsets[0]) { // the record still exists
+			f.restarted, f.refused = false, false
+		}
+		o.failed[p] = f
 	}
 }
 
@@ -91,7 +121,12 @@ func (o *Offsets) checkOrder(c *call, moves []move) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, m := range moves {
-		if at, ok := c.firstMissing(m, o.failed[m.partition]); ok {
+		f := o.failed[m.partition]
+		if f == nil {
+			continue
+		}
+		if at, ok := c.firstMissing(m, f.offsets); ok {
+			f.refused = f.restarted
 			return fmt.Errorf("%w: offset %d of %v has failed, and offset %d would skip it; call Do for it again first, or restart the consumer",
 				ErrOutOfOrder, at, m.partition, m.after-1)
 		}

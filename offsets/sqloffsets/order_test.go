@@ -66,7 +66,19 @@ func TestFailureEndsWithRivalOrRestart(t *testing.T) {
 	_, err := client.Topic("rides").Partition(0).DeleteBefore(ctx, -1)
 	require.NoError(t, err)
 	send(t, client, 1)
+	require.ErrorIs(t, offsets.Do(ctx, received(t, client, offsets, 1)[0], succeed), ErrOutOfOrder, "the loss is reported once")
 	require.NoError(t, offsets.Do(ctx, received(t, client, offsets, 1)[0], succeed), "the failed record cannot come again")
+}
+
+func TestPreviousOwnerCannotSkipFailedRecordAfterTakeover(t *testing.T) {
+	ctx := t.Context()
+	offsets, client, stale := fourRides(t)
+	require.Error(t, offsets.Do(ctx, stale[0], decline))
+	for _, late := range stale[1:] {
+		again := received(t, client, offsets, 1)[0] // a new owner with the same Offsets
+		require.ErrorIs(t, offsets.Do(ctx, late, succeed), ErrOutOfOrder)
+		require.ErrorIs(t, offsets.Do(ctx, again, decline), errDeclined, "its function is called")
+	}
 }
 
 func TestConcurrentCallsDropNoRecordSilently(t *testing.T) {

@@ -64,7 +64,7 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 			continue
 		}
 		list[i], o.next[p] = at, at
-		delete(o.failed, p) // the consumer delivers these records again, if they still exist
+		o.noteRestart(p)
 	}
 	return list, nil
 }
