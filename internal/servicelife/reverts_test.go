@@ -63,7 +63,7 @@ var reverts = []revert{
 		edit("service/handle/attempt.go", "if r.isForeign(s, it) {", "if false {")},
 	{"a reset skips letters that were sent back", "progress", 0, slices.Concat(
 		edit("group.go", "return group.IsRequeueTopic(g.name, name)", "return false"),
-		edit("service/handle/share.go", "!r.skipsLetters(pos)", "true"))},
+		edit("service/handle/share.go", "r.skipsLetters(pos):", "false:"))},
 	{"a recreated topic overwrites letters", "letters progress", 3,
 		edit("service/handle/ids.go", "!ok || holder == own", "true || !ok || holder == own")},
 }

@@ -153,6 +153,9 @@ func (r *runner) conclude(s *share, it *window.Item, res result) {
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
+		if source := r.shares[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil && s.requeue {
+			source.window.KeySucceeded(it.Record.Key)
+		}
 		became = wasHandled
 	case written:
 		s.window.Buried(now, it, letter.Reason == ReasonAttempts || letter.Reason == ReasonCrash)

@@ -20,7 +20,7 @@
 //     letter cannot be written, the record comes again.
 //   - Records with the same key come in the order of their partition. The next one comes when the one
 //     before is handled or a dead letter. So they never run at the same time. Records without a key
-//     have no order.
+//     have no order, and neither has a dead letter that was sent back.
 //   - A record that waits for its next attempt holds up only later records of its key. If a partition
 //     has 150 records that are neither handled nor dead letters, Run reads no more of it until there
 //     are fewer than 75. So a long outage of what the handlers call makes few dead letters.

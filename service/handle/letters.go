@@ -146,9 +146,10 @@ func failLetters(group string, yield func(Letter, error) bool) func(error) {
 // letters. Other groups do not get the records. If a record fails again, it becomes a new dead
 // letter. If the group has never run, the error matches [samsa.ErrUnknownTopic].
 //
-// A record that is sent back comes after newer records of its key. It waits for a handler of its own
-// topic without a time limit, and no reset skips it. After an error, some of the letters may have
-// been sent back. Call again with those that [Letters] still returns.
+// A record that is sent back has left the order of its key: it may run before, after or beside newer
+// records of the key. It waits for a handler of its own topic without a time limit, and no reset
+// skips it. After an error, some of the letters may have been sent back. Call again with those that
+// [Letters] still returns.
 func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
 	return change(ctx, client, group, letters, func(p *samsa.Producer) error {
 		if err := createTopics(ctx, client, group); err != nil { // a person may have deleted one

@@ -2,7 +2,10 @@ package handle_test
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -202,5 +205,51 @@ func TestInvalidNamesFailWithoutCluster(t *testing.T) {
 		require.ErrorIs(f, f.client.Group("").Reset(ctx, samsa.StartLatest, "orders"), samsa.ErrUnknownGroup)
 		require.ErrorIs(f, f.client.Group("").Commit(ctx), samsa.ErrUnknownGroup)
 		require.NoError(f, ctx.Err())
+	})
+}
+
+func TestLagCountsUntouchedPartitionsWhileTheGroupIsDown(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.send("orders", "tea")
+		f.run(mailOf("orders", "refunds"), reject)
+		f.send("refunds", "coffee")
+		f.sendBack()
+		info, err := f.client.Group("mail").Info(f.Context())
+		require.NoError(f, err)
+		lags, err := handle.LagOf(f.Context(), f.client, info)
+		require.NoError(f, err)
+		require.Equal(f, []handle.Lag{{Topic: "mail.again", Records: 1}, {Topic: "orders"}, {Topic: "refunds", Records: 1}}, withoutAges(lags))
+	})
+}
+
+func withoutAges(lags []handle.Lag) []handle.Lag {
+	for i := range lags {
+		lags[i].Age = 0
+	}
+	return lags
+}
+
+func TestHandledLetterRestoresTheAttemptsOfItsKey(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		var calls sync.Map // by value
+		cfg := mailOf("orders")
+		cfg.Attempts = 2
+		f.start(cfg, func(ctx context.Context, rec samsa.Record) error {
+			n, _ := calls.LoadOrStore(string(rec.Value), new(atomic.Int32))
+			if failures := map[string]int32{"letter": 2, "later": 1}[string(rec.Value)]; n.(*atomic.Int32).Add(1) <= failures {
+				return errors.New("unavailable")
+			}
+			return f.accept("")(ctx, rec)
+		})
+		send := func(key, value string) {
+			f.produce(samsa.Record{Topic: "orders", Key: []byte(key), Value: []byte(value)})
+			time.Sleep(time.Minute)
+		}
+		send("ann", "letter")
+		send("bob", "other")
+		f.sendBack()
+		time.Sleep(time.Minute)
+		send("ann", "later")
+		f.requireHandled("other", "letter", "later")
 	})
 }

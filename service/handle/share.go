@@ -53,14 +53,19 @@ func (r *runner) assigned(places []samsa.TopicPartition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, pos := range positions {
-		if !r.isRequeue(pos.Topic) || !r.skipsLetters(pos) {
+		start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
+		switch {
+		case r.isRequeue(pos.Topic) && r.skipsLetters(pos):
+			// Finished letters are deleted, so the start of the log is the first unfinished one. The
+			// position is committed for members of earlier releases, which would apply Start.
+			if r.consumer.Seek(pos.TopicPartition, 0) == nil { // it fails only if the partition is being lost
+				r.adopt(start).committed = -1
+			}
+		case pos.Offset < 0 && r.cfg.Consumer.Start == samsa.StartEarliest:
+			// Without a commit, the partition would show no lag while the group has no members.
+			r.adopt(start).committed = -1
+		default:
 			r.adopt(pos)
-			continue
-		}
-		// Finished letters are deleted, so the start of the log is the first unfinished one. The
-		// position is committed for members of earlier releases, which would apply Start.
-		if r.consumer.Seek(pos.TopicPartition, 0) == nil { // it fails only if the partition is being lost
-			r.adopt(samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}).committed = -1
 		}
 	}
 	select {

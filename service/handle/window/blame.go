@@ -55,6 +55,10 @@ func (s *suspects) success(it *Item) {
 	delete(s.keys, string(it.Record.Key))
 }
 
+// KeySucceeded gives the records of a key all their attempts again, after its dead letter was sent
+// back and handled.
+func (w *Window) KeySucceeded(key []byte) { delete(w.suspects.keys, string(key)) }
+
 func (s *suspects) add(it *Item) {
 	if it.Record.Key == nil {
 		return
