@@ -122,8 +122,15 @@ func (c *Consumer) resolve() {
 	for _, place := range c.cfg.Partitions {
 		names = append(names, place.Topic)
 	}
+	warned := make(map[Place]bool)
 	for {
 		topics, changed := c.cluster.Topics(names)
+		for i, place := range c.cfg.Partitions {
+			if n := topics[len(c.cfg.Topics)+i].Partitions; n > 0 && int(place.Partition) >= n && !warned[place] {
+				warned[place] = true
+				c.cfg.Logger.Warn("partition not found; its consumer waits until it is added", "topic", place.Topic, "partition", place.Partition, "partitions", n)
+			}
+		}
 		c.mu.Lock()
 		parts := make(map[Place]*part, len(c.parts))
 		for _, p := range c.parts {

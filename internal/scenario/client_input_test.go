@@ -3,6 +3,7 @@ package scenario
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -152,5 +153,24 @@ func TestRecordEqualComparesExportedFields(t *testing.T) {
 			change(&other)
 			require.False(t, got.Equal(other), "change %d", i)
 		}
+	})
+}
+
+func TestConsumerOfAMissingPartitionWarnsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logged := newDiary(slog.LevelWarn)
+		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(logged)})
+		require.NoError(t, err)
+		defer broker.Close()
+		client := broker.Client()
+		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: orders, Partitions: 2}))
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: orders, Partition: 1}, {Topic: orders, Partition: 7}}})
+		require.NoError(t, err)
+		short, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, _ = consumer.Poll(short, 1)
+		require.NoError(t, client.AddPartitions(t.Context(), orders, 3))
+		synctest.Wait()
+		require.Len(t, logged.about(orders), 1)
 	})
 }
