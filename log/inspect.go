@@ -23,6 +23,7 @@ type inspection struct {
 	whys     []error // what is bad there; nil if nothing is
 
 	snapshots []Offset // of producers
+	names     []string // of all files in the directory
 }
 
 // inspect reads everything. The error is one of the disk, or [ErrNewer].
@@ -31,7 +32,7 @@ func inspect(fsys FS, dir string) (*inspection, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &inspection{fsys: fsys, dir: dir}
+	x := &inspection{fsys: fsys, dir: dir, names: names}
 	if err := x.readSmall(); err != nil {
 		return nil, err
 	}
@@ -127,3 +128,26 @@ func (x *inspection) sound() int {
 
 // flushed returns what the log must reach to, as far as that is known.
 func (x *inspection) flushed() Offset { return max(x.slot.end, x.bounds.start) }
+
+// segmentsMissing reports whether the directory has no segment, and Open refuses to treat it as a
+// new log.
+func (x *inspection) segmentsMissing() bool {
+	return len(x.segments) == 0 && (x.slot.sequence > 1 || x.badBounds != nil)
+}
+
+// lastKnownEnd returns the highest offset that the log has reached, according to the files other
+// than its segments.
+func (x *inspection) lastKnownEnd() Offset {
+	end := max(x.flushed(), x.bounds.first, x.bounds.cleaned)
+	if n := len(x.epochs); n > 0 {
+		end = max(end, x.epochs[n-1].start)
+	}
+	for _, name := range x.names {
+		for _, suffix := range []string{indexSuffix, timesSuffix, sealSuffix, snapshotSuffix} {
+			if at, ok := parseName(name, suffix); ok {
+				end = max(end, at)
+			}
+		}
+	}
+	return end
+}

@@ -30,6 +30,9 @@ const damagedSuffix = ".damaged"
 // Afterwards [Recovery] reports a loss until [Log.Reported] is called. An undamaged log stays
 // as it is.
 //
+// If all segments are missing, the log continues empty at the highest offset that its other
+// files record, so that no offset is used twice.
+//
 // If a [Log.Reset] was interrupted, Repair changes nothing, because Open completes the reset.
 // If a compaction was interrupted, Repair completes it first. After a crash during Repair, the
 // log is either still damaged or repaired.
@@ -59,7 +62,7 @@ func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 	}
 	n := x.sound()
 	if n == 0 {
-		return Repairs{}, &CorruptError{File: slotFile, Offset: x.slot.end, Reason: "no segment is left; nothing can be repaired"}
+		return x.resetToLastKnownEnd(cfg)
 	}
 	r := &repair{inspection: x, n: n, cfg: cfg.withDefaults()}
 	err = r.run()
@@ -68,15 +71,36 @@ func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 
 // whole tells whether there is nothing to repair, and where the log ends then.
 func (x *inspection) whole() (end Offset, whole bool) {
+	if len(x.segments) == 0 {
+		return x.slot.end, !x.segmentsMissing()
+	}
 	n := x.sound()
 	if n < len(x.segments) || x.badBounds != nil || x.badEpochs != nil || x.badSlot != nil {
 		return 0, false
 	}
-	if n == 0 {
-		return x.slot.end, x.slot.sequence <= 1
-	}
 	end = x.walks[n-1].next
 	return end, end >= x.flushed() && !x.missingFront()
+}
+
+// resetToLastKnownEnd repairs a log without segments. It records a [Log.Reset] in the bounds, which
+// is atomic, and lets Open complete it.
+func (x *inspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
+	end := x.lastKnownEnd()
+	b := bounds{start: end, removed: x.bounds.removed, horizon: noHorizon, reset: true}
+	if x.badBounds != nil {
+		b.removed = end // any tombstone may be missing
+	}
+	if err := WriteFile(x.fsys, filepath.Join(x.dir, lostFile), lostMagic, lostVersion, nil); err != nil {
+		return Repairs{}, err
+	}
+	if err := WriteFile(x.fsys, filepath.Join(x.dir, boundsFile), boundsMagic, b.version(), b.encode()); err != nil {
+		return Repairs{}, err
+	}
+	l, _, err := Open(x.fsys, x.dir, cfg)
+	if err != nil {
+		return Repairs{}, err
+	}
+	return Repairs{End: end}, l.Close()
 }
 
 // swapping tells whether a compaction was cut short behind its step 2.

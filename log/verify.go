@@ -44,6 +44,9 @@ func Verify(fsys FS, dir string) (Report, error) {
 	r.Damage = append(r.Damage, x.damage()...)
 	if n := x.sound(); n > 0 {
 		r.Start, r.End = max(x.segments[0].base, x.bounds.start), x.walks[n-1].next
+	} else if x.segmentsMissing() {
+		r.End = x.lastKnownEnd()
+		r.Start = r.End
 	}
 	for _, w := range x.walks {
 		r.Batches += w.batches
@@ -73,7 +76,7 @@ func (x *inspection) damage() []*CorruptError {
 	}
 	n := len(x.segments)
 	switch {
-	case n == 0 && x.slot.sequence > 1:
+	case x.segmentsMissing():
 		add(&CorruptError{File: slotFile, Offset: x.slot.end, Reason: "the segments are missing"})
 	case n == 0:
 	case x.missingFront():
