@@ -1,10 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa/log"
@@ -20,16 +22,24 @@ func logs(dir string) ([]string, error) {
 		return err
 	})
 	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%s holds no log; name the directory of a broker, or of a partition in it", dir)
+		err = noLog(dir)
 	}
 	return found, err
+}
+
+func noLog(dir string) error {
+	return fmt.Errorf("%s holds no log; name the directory of a broker, or of a partition in it", dir)
+}
+
+func notPartition(dir string, below []string) error {
+	return fmt.Errorf("%s is not the directory of a partition; name one in it, such as %s", dir, below[len(below)-1]) // the first are Samsa's own
 }
 
 // oneLog returns an error if a directory is not that of one partition.
 func oneLog(dir string) error {
 	found, err := logs(dir)
 	if err == nil && found[0] != filepath.Clean(dir) {
-		err = fmt.Errorf("%s is not the directory of a partition; name one in it, such as %s", dir, found[len(found)-1]) // the first are Samsa's own
+		err = notPartition(dir, found)
 	}
 	return err
 }
@@ -56,6 +66,82 @@ type check struct {
 	log.Report
 }
 
+// partitionDirs returns the directories at or below root that hold a log or should hold one, in
+// order. It includes those that a broker lists but that no longer exist.
+func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
+	root = filepath.Clean(root)
+	if damage, err := brokers.checkLabel(root); damage != nil || err != nil {
+		return []string{root}, err
+	}
+	var dirs []string
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir():
+			b, err := brokers.open(path)
+			for name := range b.listed {
+				dirs = append(dirs, filepath.Join(path, name))
+			}
+			return err
+		case filepath.Ext(path) == ".log" || d.Name() == labelFile || d.Name() == flushedFile:
+			dirs = append(dirs, filepath.Dir(path))
+		}
+		return nil
+	})
+	if err == nil && len(dirs) == 0 {
+		err = noLog(root)
+	}
+	slices.SortFunc(dirs, func(a, b string) int { // the order of a walk
+		return slices.Compare(strings.Split(a, string(filepath.Separator)), strings.Split(b, string(filepath.Separator)))
+	})
+	return slices.Compact(dirs), err
+}
+
+// A diagnosis is the state of one partition directory.
+type diagnosis struct {
+	log.Report               // includes the damage of the label
+	label       *labelDamage // nil if the label needs no repair
+	logDamaged  bool
+	hasSegments bool
+}
+
+func diagnose(dir string, brokers brokerDirs) (d diagnosis, err error) {
+	if d.label, err = brokers.checkLabel(dir); err != nil {
+		return d, err
+	}
+	names, err := log.OS().ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return d, err
+	}
+	d.hasSegments = slices.ContainsFunc(names, func(name string) bool { return filepath.Ext(name) == ".log" })
+	if err == nil && (d.hasSegments || !slices.Contains(names, removedFile)) {
+		if d.Report, err = log.Verify(log.OS(), dir); err != nil {
+			return d, err
+		}
+	}
+	d.hasSegments = d.hasSegments || d.Batches > 0 // in the *.swap file of a compaction
+	d.logDamaged = len(d.Damage) > 0
+	if d.label != nil {
+		d.Damage = append(d.Damage, d.label.cause)
+	}
+	return d, nil
+}
+
+// question describes the repair for the operator who must confirm it.
+func (d diagnosis) question() string {
+	switch {
+	case !d.hasSegments && d.End > 0:
+		return fmt.Sprintf("give up all records below offset %d, and continue there with an empty log. "+
+			"Do it only if no other replica has them, because the others may then delete them too", d.End)
+	case !d.hasSegments:
+		return "give up all records, and start an empty log at offset 0. Offsets may be used again. Do it only if no other replica has the records"
+	case d.logDamaged:
+		return fmt.Sprintf("give up all records from offset %d on. Do it only if no other replica has them", d.End)
+	}
+	return fmt.Sprintf("rewrite the file %q, and keep all records", labelFile)
+}
+
 func verify(*flags) func(*call) error {
 	return func(c *call) error {
 		unlock, err := lock(c.args[0])
@@ -63,21 +149,25 @@ func verify(*flags) func(*call) error {
 			return err
 		}
 		defer unlock() //nolint:errcheck // the process ends now
-		dirs, err := logs(c.args[0])
+		brokers := make(brokerDirs)
+		dirs, err := partitionDirs(c.args[0], brokers)
 		if err != nil {
 			return err
 		}
 		var bad []string
 		for i, dir := range dirs {
 			c.show("logs verified: %d of %d", i, len(dirs))
-			report, err := log.Verify(log.OS(), dir)
+			d, err := diagnose(dir, brokers)
 			if err != nil {
 				return fmt.Errorf("verify %s: %w", dir, err)
 			}
-			if err := c.print(check{dir, report}, func(row func(...any)) { row(verdict(dir, report)) }); err != nil {
+			if !d.hasSegments && len(d.Damage) == 0 && len(dirs) > 1 {
+				continue // The partition has had no records yet.
+			}
+			if err := c.print(check{dir, d.Report}, func(row func(...any)) { row(verdict(dir, d.Report)) }); err != nil {
 				return err
 			}
-			if len(report.Damage) > 0 {
+			if len(d.Damage) > 0 {
 				bad = append(bad, dir)
 			}
 		}
@@ -111,27 +201,50 @@ func repair(*flags) func(*call) error {
 			return err
 		}
 		defer unlock() //nolint:errcheck // the process ends now
-		if err := oneLog(dir); err != nil {
-			return err
-		}
-		report, err := log.Verify(log.OS(), dir)
+		brokers := make(brokerDirs)
+		dirs, err := partitionDirs(dir, brokers)
 		if err != nil {
 			return err
 		}
-		if len(report.Damage) == 0 {
+		if dirs[0] != dir {
+			return notPartition(dir, dirs)
+		}
+		d, err := diagnose(dir, brokers)
+		if err != nil {
+			return err
+		}
+		if len(d.Damage) == 0 {
 			c.say("%s is not damaged", dir)
 			return nil
 		}
-		c.say("%s", verdict(dir, report))
-		if err := c.confirm("give up all records from offset %d on. Do it only if no other replica has them. Go on", report.End); err != nil {
+		c.say("%s", verdict(dir, d.Report))
+		if d.label != nil && d.label.replacement == nil {
+			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's file %q identifies the partition; "+
+				"move the directory elsewhere, and read its records with samsa dump", dir, labelFile, listFile)
+		}
+		if err := c.confirm("%s. Go on", d.question()); err != nil {
 			return err
 		}
-		done, err := log.Repair(log.OS(), dir, log.Config{})
-		if err != nil {
-			return err
+		done := log.Repairs{End: d.End}
+		if d.logDamaged {
+			if done, err = log.Repair(log.OS(), dir, log.Config{}); err != nil {
+				return err
+			}
+		}
+		if d.label != nil {
+			if err := d.label.repair(dir); err != nil {
+				return err
+			}
+		}
+		if !d.hasSegments && done.End == 0 {
+			c.warn("no file records where %s ended, so its offsets start again at 0; reset the groups that read it with samsa group reset", dir)
 		}
 		return c.print(done, func(row func(...any)) {
-			row(fmt.Sprintf("%s ends at offset %d now. The rest is kept in %s", dir, done.End, strings.Join(done.Aside, ", ")))
+			text := fmt.Sprintf("%s ends at offset %d now", dir, done.End)
+			if len(done.Aside) > 0 {
+				text += ". The rest is kept in " + strings.Join(done.Aside, ", ")
+			}
+			row(text)
 		})
 	}
 }

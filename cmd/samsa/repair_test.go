@@ -1,0 +1,202 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/datadir"
+	"github.com/stretchr/testify/require"
+)
+
+const firstSegment = "00000000000000000000.log"
+
+// A localBroker has a directory and no network, so it can run on the fake clock of synctest.
+type localBroker struct {
+	*samsa.Broker
+	t *testing.T
+}
+
+func openLocal(t *testing.T, dir string) localBroker {
+	t.Helper()
+	b, err := samsa.Open(t.Context(), samsa.Config{Dir: dir})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, b.Close()) })
+	time.Sleep(10 * time.Second) // Elections finish.
+	return localBroker{b, t}
+}
+
+// run runs a command with the broker's own client.
+func (b localBroker) run(line, input string) (code int, stdout, stderr string) {
+	b.t.Helper()
+	var out, errOut bytes.Buffer
+	c := &call{console: console{in: strings.NewReader(input), out: &out, err: &errOut}, life: b.t.Context(), client: b.Client()}
+	cmd, _, args := find(strings.Fields(line))
+	f, work := cmd.flags(c, new(network))
+	var err error
+	c.args, err = cmd.parse(f, args)
+	require.NoError(b.t, err)
+	c.restart()
+	defer func() { c.cancel() }()
+	code = c.fail(work(c))
+	return code, out.String(), errOut.String()
+}
+
+func (b localBroker) ok(line, input string) string {
+	b.t.Helper()
+	code, out, err := b.run(line, input)
+	require.Equal(b.t, 0, code, "%s: %s", line, err)
+	require.Empty(b.t, err, line)
+	return out
+}
+
+// stoppedBroker returns the directory of a broker with two records in orders-0.
+func stoppedBroker(t *testing.T) (dir, orders string) {
+	dir = t.TempDir()
+	b := openLocal(t, dir)
+	b.ok("topic create orders", "")
+	b.ok("produce orders", "one\ntwo\n")
+	require.NoError(t, b.Close())
+	return dir, filepath.Join(dir, "orders-0")
+}
+
+func corruptFile(t *testing.T, path string) {
+	data, err := os.ReadFile(path)
+	require.NoError(t, err)
+	data[8] ^= 0xff
+	require.NoError(t, os.WriteFile(path, data, 0o600))
+}
+
+func TestRepairRestoresOnlyReplica(t *testing.T) {
+	for name, tt := range map[string]struct {
+		corrupt         string
+		remove          []string
+		recreate        bool
+		report, records string
+		end             string
+	}{
+		"corrupt label":             {corrupt: labelFile, report: "partition at byte 0", records: "one\ntwo\n", end: "2"},
+		"missing label":             {remove: []string{labelFile}, report: "partition at byte 0: missing", records: "one\ntwo\n", end: "2"},
+		"corrupt epochs":            {corrupt: "leader-epoch-checkpoint", report: "leader-epoch-checkpoint", records: "one\ntwo\n", end: "2"},
+		"missing segment":           {remove: []string{firstSegment}, report: "the segments are missing", end: "2"},
+		"missing segment and label": {remove: []string{firstSegment, labelFile}, report: "the segments are missing", end: "2"},
+		"missing directory":         {remove: []string{""}, report: "the whole directory is missing", end: "0"},
+		"emptied directory":         {remove: []string{""}, recreate: true, report: "partition at byte 0: missing", end: "0"},
+	} {
+		for when, startFirst := range map[string]bool{"at once": false, "after a start": true} {
+			t.Run(name+"/"+when, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					dir, orders := stoppedBroker(t)
+					if tt.corrupt != "" {
+						corruptFile(t, filepath.Join(orders, tt.corrupt))
+					}
+					for _, name := range tt.remove {
+						require.NoError(t, os.RemoveAll(filepath.Join(orders, name)))
+					}
+					if tt.recreate {
+						require.NoError(t, os.Mkdir(orders, 0o700))
+					}
+					if startFirst {
+						b := openLocal(t, dir)
+						code, _, why := b.run("consume orders -from start -until now", "")
+						require.Equal(t, 1, code)
+						require.Contains(t, why, "the only replica is corrupt")
+						require.NoError(t, b.Close())
+					}
+
+					s := &shell{t: t}
+					for _, target := range []string{dir, orders} {
+						code, out, why := s.run("verify", target)
+						require.Equal(t, 3, code, why)
+						require.Contains(t, out, tt.report)
+						require.Contains(t, why, "damaged: "+orders+"\n")
+					}
+					s.fails(2, "Add -yes", "repair", orders)
+					s.fails(3, "damaged", "verify", dir)
+					code, out, warning := s.run("repair -yes", orders)
+					require.Equal(t, 0, code, warning)
+					require.True(t, strings.HasSuffix(out, " ends at offset "+tt.end+" now\n"), out)
+					require.Equal(t, tt.end == "0", strings.Contains(warning, "offsets start again at 0"), warning)
+					s.ok("verify", dir)
+
+					b := openLocal(t, dir)
+					b.ok("status", "")
+					b.ok("produce orders", "new\n")
+					require.Equal(t, tt.records+"new\n", b.ok("consume orders -from start -until now -raw", ""))
+					require.Regexp(t, `orders/0@`+tt.end+` .* new\n$`, b.ok("consume orders -from start -until now", ""))
+				})
+			})
+		}
+	}
+}
+
+func TestRepairWritesLabelThatBrokerReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		b := openLocal(t, dir)
+		require.NoError(t, b.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a-b", Partitions: 2, SegmentBytes: 4 << 20}))
+		synctest.Wait() // The broker lists the new partitions.
+		require.NoError(t, b.Close())
+		first, second := filepath.Join(dir, "a-b-0"), filepath.Join(dir, "a-b-1")
+		want, err := datadir.ReadLabel(log.OS(), second)
+		require.NoError(t, err)
+		repaired := func() datadir.Label {
+			require.NoError(t, os.RemoveAll(second))
+			(&shell{t: t}).fails(0, "offsets start again", "repair -yes", second)
+			l, recovery, err := log.Open(log.OS(), second, log.Config{})
+			require.NoError(t, err)
+			require.NoError(t, l.Close())
+			require.True(t, recovery.Lost, "an empty replica must not stay in the ISR")
+			got, err := datadir.ReadLabel(log.OS(), second)
+			require.NoError(t, err)
+			return got
+		}
+		require.Equal(t, want, repaired(), "the settings come from the other partition")
+
+		require.NoError(t, os.RemoveAll(first))
+		want.Topic = partition.TopicConfig{Name: "a-b", Durability: partition.Unsynced}
+		require.Equal(t, want, repaired())
+	})
+}
+
+func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, orders := stoppedBroker(t)
+		b := openLocal(t, dir)
+		for _, topic := range []string{"empty", "deleted", "deleting"} {
+			b.ok("topic create "+topic, "")
+		}
+		b.ok("produce deleting", "one\n")
+		b.ok("topic delete deleted -yes", "")
+		synctest.Wait()
+		require.NoError(t, b.Close())
+		deleting := filepath.Join(dir, "deleting-0")
+		require.NoError(t, os.Rename(filepath.Join(deleting, labelFile), filepath.Join(deleting, removedFile)))
+		require.NoError(t, os.Remove(filepath.Join(deleting, firstSegment)))
+		require.NoError(t, os.Rename(orders, orders+"-moved"))
+
+		s := &shell{t: t}
+		require.Equal(t, 2, strings.Count(s.ok("verify", dir), "\n"), "the metadata log and the renamed partition")
+		s.fails(1, "no such file", "repair -yes", orders)
+		s.fails(1, "no such file", "repair -yes", filepath.Join(dir, "oders-0"))
+	})
+}
+
+func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, orders := stoppedBroker(t)
+		corruptFile(t, filepath.Join(orders, labelFile))
+		corruptFile(t, filepath.Join(dir, listFile))
+		s := &shell{t: t}
+		s.fails(3, "damaged: "+orders, "verify", dir)
+		s.fails(1, "read its records with samsa dump", "repair -yes", orders)
+		require.Equal(t, "one\ntwo\n", s.ok("dump -raw", orders))
+	})
+}
