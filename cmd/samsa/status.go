@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/samsalog/samsa"
 )
@@ -24,7 +26,33 @@ func (c *call) status() error {
 	if err != nil {
 		return err
 	}
-	return trouble(info)
+	return trouble(info, c.corruptPartitions(info))
+}
+
+// corruptPartitions returns the offline partitions of which every replica is on a running broker and
+// reports damage. It omits a partition whose brokers do not respond in time.
+func (c *call) corruptPartitions(cluster samsa.ClusterInfo) map[samsa.TopicPartition]bool {
+	if cluster.Controller == 0 {
+		return nil // Offline then includes unresponsive leaders, for which Info would wait.
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.limit/3)
+	defer cancel()
+	corrupt := make(map[samsa.TopicPartition]bool)
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	inFlight := make(chan struct{}, 32)
+	for _, p := range cluster.Offline {
+		inFlight <- struct{}{}
+		requests.Go(func() {
+			defer func() { <-inFlight }()
+			info, err := c.client.Topic(p.Topic).Partition(p.Partition).Info(ctx)
+			mu.Lock()
+			defer mu.Unlock()
+			corrupt[p] = err == nil && info.Leader == 0 && len(info.Damage) == len(info.Replicas)
+		})
+	}
+	requests.Wait()
+	return corrupt
 }
 
 func live(b samsa.BrokerInfo) bool { return !b.Fenced && !b.Silent }
@@ -47,7 +75,15 @@ func state(b samsa.BrokerInfo, controller samsa.BrokerID) string {
 }
 
 // trouble returns what a cluster cannot do now, as a problem; nil: nothing.
-func trouble(info samsa.ClusterInfo) error {
+func trouble(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bool) error {
+	var needBroker, needRepair []samsa.TopicPartition
+	for _, p := range info.Offline {
+		if corrupt[p] {
+			needRepair = append(needRepair, p)
+		} else {
+			needBroker = append(needBroker, p)
+		}
+	}
 	var all []string
 	if info.Controller == 0 {
 		all = append(all, "there is no controller: start more than half of the voters")
@@ -59,7 +95,8 @@ func trouble(info samsa.ClusterInfo) error {
 		what string
 		all  []samsa.TopicPartition
 	}{
-		{"no leader (start the brokers)", info.Offline},
+		{"no leader (start the brokers)", needBroker},
+		{"no leader (every replica is corrupt; samsa topic show names the broker: stop it, and run samsa repair)", needRepair},
 		{"fewer than MinISR replicas in sync (writes fail)", info.BelowMinISR},
 		{"a replica is not in sync", info.UnderReplicated},
 	} {
