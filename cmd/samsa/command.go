@@ -54,7 +54,7 @@ var commands = []command{
 	{"dead drop", "GROUP [LETTER...]", "delete dead letters", dials | asks, dropLetters},
 	{"produce", "TOPIC", "send each line of the input as a record", dials, produce},
 	{"consume", "TOPIC", "print the records of a topic", dials, consume},
-	{"dump", "DIR", "print the records in the directory of a partition", 0, dump},
+	{"dump", "DIR", "print the records in the directory of a partition, or in one segment or *.truncated file", 0, dump},
 	{"verify", "DIR", "check every byte of a partition, or of a stopped broker", 0, verify},
 	{"repair", "DIR", "give up the damaged part of a partition of a stopped broker", asks, repair},
 	{"completion", "SHELL", "print a script that completes commands in bash, zsh or fish", 0, completion},
@@ -142,6 +142,7 @@ func (cmd command) run(ctx context.Context, args []string, con console) error {
 	defer func() { c.cancel() }()
 	c.follow()
 	defer c.work.hide()
+	c.warnOctalFlags(f, args)
 	if cmd.is&dials == 0 {
 		return work(c)
 	}

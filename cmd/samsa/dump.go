@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"iter"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -21,6 +22,14 @@ func dump(f *flags) func(*call) error {
 		if at, bad := parseMoment(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
 			return misuse(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
 		}
+		c.warnOctal("from", *start)
+		if info, err := os.Stat(c.args[0]); err == nil && info.Mode().IsRegular() {
+			path, err := filepath.Abs(c.args[0])
+			if err != nil {
+				return err
+			}
+			return p.printStored(c, filepath.Dir(path), "", segmentRecords(c.args[0], log.Offset(from)))
+		}
 		if err := oneLog(c.args[0]); err != nil {
 			return err
 		}
@@ -29,19 +38,24 @@ func dump(f *flags) func(*call) error {
 			return err
 		}
 		defer l.Close() //nolint:errcheck // it was only read
-		topic, partition := partitionOf(c.args[0])
-		for r, err := range stored(l, log.Offset(from)) {
-			if err != nil {
-				return err
-			}
-			c.show("offset %d of %d", r.Offset, l.End())
-			rec := samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
-			if more, err := p.print(c, fromSamsa(rec)); !more || err != nil || c.life.Err() != nil {
-				return err
-			}
-		}
-		return nil
+		return p.printStored(c, c.args[0], fmt.Sprintf(" of %d", l.End()), stored(l, log.Offset(from)))
 	}
+}
+
+// printStored prints records from the partition directory dir. The progress line ends with total.
+func (p *printer) printStored(c *call, dir, total string, records iter.Seq2[log.Record, error]) error {
+	topic, partition := partitionOf(dir)
+	for r, err := range records {
+		if err != nil {
+			return err
+		}
+		c.show("offset %d%s", r.Offset, total)
+		rec := samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
+		if more, err := p.print(c, fromSamsa(rec)); !more || err != nil || c.life.Err() != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // stored returns a loop over the records of a log from an offset on.

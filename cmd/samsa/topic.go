@@ -152,6 +152,12 @@ func damage(p samsa.PartitionInfo) string {
 	return strings.Join(all, "; ")
 }
 
+// zeroHints completes the warning about a zero in "topic create", by flag name.
+var zeroHints = map[string]string{
+	"retention":       ", 7 days; give a time such as 1h, or -1 to keep records for ever",
+	"retention-bytes": ", which is no limit on a disk; give a size such as 1GB, or -1 for no limit",
+}
+
 func createTopic(f *flags) func(*call) error {
 	var cfg samsa.TopicConfig
 	f.IntVar(&cfg.Partitions, "partitions", 0, "`number` of partitions (default 1)")
@@ -164,6 +170,11 @@ func createTopic(f *flags) func(*call) error {
 	lifecycleFlags(f, &cfg)
 	return func(c *call) error {
 		cfg.Name = c.args[0]
+		f.Visit(func(given *flag.Flag) {
+			if given.Value.String() == given.DefValue && (given.DefValue == "0" || given.DefValue == "0s") {
+				c.warn("-%s=%s selects the default%s", given.Name, given.Value, zeroHints[given.Name])
+			}
+		})
 		err := c.changed(c.client.CreateTopic(c.ctx, cfg))
 		if errors.Is(err, samsa.ErrTopicExists) {
 			return fmt.Errorf("%w\nsamsa topic alter changes a topic", err)

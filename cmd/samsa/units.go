@@ -140,3 +140,46 @@ func (v sizeValue) Set(text string) error {
 	}
 	return v.target.Set(strconv.FormatInt(n, 10))
 }
+
+// warnOctalFlags calls warnOctal for each numeric flag in args, which f has parsed.
+func (c *call) warnOctalFlags(f *flags, args []string) {
+	for i := 0; i < len(args); i++ {
+		name, _ := flagName(args[i])
+		given := f.Lookup(name)
+		if given == nil || isBool(given) {
+			continue
+		}
+		_, text, joined := strings.Cut(args[i], "=")
+		if !joined && i+1 < len(args) {
+			i++
+			text = args[i]
+		}
+		if isInteger(given.Value) {
+			c.warnOctal(name, text)
+		}
+	}
+}
+
+func isInteger(v flag.Value) bool {
+	if size, ok := v.(sizeValue); ok {
+		v = size.target
+	}
+	if getter, ok := v.(flag.Getter); ok {
+		switch getter.Get().(type) {
+		case int, int64:
+			return true
+		}
+	}
+	return false
+}
+
+// warnOctal warns if a leading zero changes the value of a number. Package flag reads such a number
+// as octal, and scripts may rely on that.
+func (c *call) warnOctal(name, text string) {
+	text = strings.TrimSpace(text)
+	value, err := strconv.ParseInt(text, 0, 64)
+	decimal, decimalErr := strconv.ParseInt(text, 10, 64)
+	if err == nil && decimalErr == nil && value != decimal {
+		c.warn("-%s=%s is read as the octal number %d; remove the leading zero if you mean %d", name, text, value, decimal)
+	}
+}

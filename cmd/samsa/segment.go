@@ -1,0 +1,125 @@
+package main
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"iter"
+	"os"
+	"slices"
+
+	"github.com/samsalog/samsa/log"
+)
+
+// Positions in the header of a Kafka RecordBatch.
+const (
+	batchLengthAt  = 8
+	batchLengthEnd = 12
+	batchCRCAt     = 17
+	batchCRCEnd    = 21
+)
+
+const readBufferSize = 256 << 10
+
+// segmentRecords returns the records of a file in segment format, from an offset on. It holds one
+// batch in memory at a time, and ends with an error at the first invalid batch.
+func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
+	return func(yield func(log.Record, error) bool) {
+		file, err := os.Open(path)
+		if err != nil {
+			yield(log.Record{}, err)
+			return
+		}
+		defer file.Close() //nolint:errcheck // it was only read
+		s := segmentReader{file: file, in: bufio.NewReaderSize(file, readBufferSize)}
+		for {
+			b, err := s.next()
+			if errors.Is(err, io.EOF) {
+				return
+			}
+			if err != nil {
+				yield(log.Record{}, fmt.Errorf("%s is damaged at byte %d, or is not a segment: %w", path, s.pos, err))
+				return
+			}
+			if b.Next() <= from {
+				continue
+			}
+			for r, err := range b.Records() {
+				if (err != nil || r.Offset >= from) && !yield(r, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+type segmentReader struct {
+	file *os.File
+	in   *bufio.Reader // reads file sequentially
+	pos  int64         // of the next batch
+	end  log.Offset    // of the previous batch
+	buf  []byte
+}
+
+// next returns the next batch, which is valid until the following call. It returns io.EOF if only
+// the zeros of a preallocated segment remain.
+func (s *segmentReader) next() (log.Batch, error) {
+	header, err := s.in.Peek(log.BatchOverhead)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if allZeros(header) {
+		return nil, s.skipZeros()
+	}
+	if len(header) < log.BatchOverhead {
+		return nil, log.ErrShort
+	}
+	if _, _, err := log.SplitBatch(header); err != nil && !errors.Is(err, log.ErrShort) {
+		return nil, err
+	}
+	size := batchLengthEnd + int64(binary.BigEndian.Uint32(header[batchLengthAt:]))
+	if size > readBufferSize {
+		// A damaged length must not cause a large allocation, so the checksum is verified first.
+		sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+		if _, err := io.Copy(sum, io.NewSectionReader(s.file, s.pos+batchCRCEnd, size-batchCRCEnd)); err != nil {
+			return nil, err
+		}
+		if sum.Sum32() != binary.BigEndian.Uint32(header[batchCRCAt:]) {
+			return nil, &log.CorruptError{Offset: -1, Reason: "checksum"}
+		}
+	}
+	s.buf = slices.Grow(s.buf[:0], int(size))[:size]
+	if _, err := io.ReadFull(s.in, s.buf); err != nil {
+		return nil, err
+	}
+	b := log.Batch(s.buf)
+	if err := b.Check(); err != nil {
+		return nil, err
+	}
+	if b.First() < s.end {
+		return nil, &log.CorruptError{Offset: -1, Reason: "offset"}
+	}
+	s.pos, s.end = s.pos+size, b.Next()
+	return b, nil
+}
+
+// skipZeros returns io.EOF if the rest of the file is zeros.
+func (s *segmentReader) skipZeros() error {
+	buf := make([]byte, readBufferSize)
+	for {
+		n, err := s.in.Read(buf)
+		if !allZeros(buf[:n]) {
+			return &log.CorruptError{Offset: -1, Reason: "data after zeros"}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func allZeros(data []byte) bool {
+	return !slices.ContainsFunc(data, func(c byte) bool { return c != 0 })
+}
