@@ -2,14 +2,23 @@ package main
 
 import (
 	"errors"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
 
 // dateOrder records whether a file writes 04/03/2019 with the day or the month first. A date
 // that is valid in only one order, such as 23/03/2019, decides for the whole file.
-type dateOrder struct{ dayFirst, monthFirst bool }
+type dateOrder struct {
+	dayFirst, monthFirst bool
+	// ruledOut marks the shortLayouts in which some date of the file is invalid.
+	ruledOut [len(shortLayouts)]bool
+}
+
+// shortLayouts are the possible orders of a date such as 04/03/19, whose year may also come first.
+var shortLayouts = [...]string{"2-1-06", "1-2-06", "06-1-2"}
 
 var yearLast = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d{4}\b`)
 
@@ -21,13 +30,25 @@ func (o *dateOrder) observe(text string) {
 		o.dayFirst = o.dayFirst || day && !month
 		o.monthFirst = o.monthFirst || month && !day
 	}
+	if readings := shortReadings(text); len(readings) > 0 {
+		for i := range shortLayouts {
+			if _, valid := readings[i]; !valid {
+				o.ruledOut[i] = true
+			}
+		}
+	}
 }
 
-// parse reads a date with a time of day. It refuses to guess the order of day and month.
+// parse reads a date with a time of day. It refuses to guess the order of day, month and year.
+// Beside the name of a month, a two-digit year comes last, as spreadsheets write it.
 func (o *dateOrder) parse(text string) (time.Time, error) {
-	t, ok := parseAs(text, "2006-1-2", "2006.1.2", "2.1.2006", "2-Jan-2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006")
+	t, ok := parseAs(text, "2006-1-2", "2006.1.2", "2.1.2006", "2-Jan-2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006",
+		"2-Jan-06", "2 Jan 06", "2 January 06", "Jan 2 06", "January 2 06")
 	if ok {
 		return t, nil
+	}
+	if readings := shortReadings(text); len(readings) > 0 {
+		return o.resolveShort(readings)
 	}
 	dayFirst, day := parseAs(text, "2-1-2006")
 	monthFirst, month := parseAs(text, "1-2-2006")
@@ -40,6 +61,45 @@ func (o *dateOrder) parse(text string) (time.Time, error) {
 		return monthFirst, nil
 	}
 	return t, errors.New("may have the day or the month first; write the year first, as in 2019-03-23 20:21:09")
+}
+
+var shortDate = regexp.MustCompile(`^(\d\d?)[/.-](\d\d?)[/.-](\d\d?)([\sT,])`)
+
+// shortReadings returns the valid readings of a numeric date with a two-digit year, by index in
+// shortLayouts.
+func shortReadings(text string) map[int]time.Time {
+	if !shortDate.MatchString(text) {
+		return nil
+	}
+	text = shortDate.ReplaceAllString(text, "$1-$2-$3$4")
+	readings := make(map[int]time.Time)
+	for i, layout := range shortLayouts {
+		if t, ok := parseAs(text, layout); ok {
+			readings[i] = t
+		}
+	}
+	return readings
+}
+
+// agreedTime returns the time of the readings, if there are any and all are equal.
+func agreedTime(readings map[int]time.Time) (time.Time, bool) {
+	times := slices.CompactFunc(slices.Collect(maps.Values(readings)), time.Time.Equal)
+	if len(times) != 1 {
+		return time.Time{}, false
+	}
+	return times[0], true
+}
+
+// resolveShort chooses among the readings of one date, by the other dates of the file if necessary.
+func (o *dateOrder) resolveShort(readings map[int]time.Time) (time.Time, error) {
+	if t, ok := agreedTime(readings); ok {
+		return t, nil
+	}
+	maps.DeleteFunc(readings, func(i int, _ time.Time) bool { return o.ruledOut[i] })
+	if t, ok := agreedTime(readings); ok {
+		return t, nil
+	}
+	return time.Time{}, errors.New("does not show the order of day, month and year; write a four-digit year first, as in 2019-03-23 20:21:09")
 }
 
 var (
