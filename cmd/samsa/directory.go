@@ -190,7 +190,8 @@ func verdict(dir string, r log.Report) string {
 	return text
 }
 
-func repair(*flags) func(*call) error {
+func repair(f *flags) func(*call) error {
+	force := f.Bool("force", false, "repair a replicated partition whose segments are missing, although its other replicas may then delete their records")
 	return func(c *call) error {
 		dir := filepath.Clean(c.args[0])
 		if filepath.Base(filepath.Dir(dir)) == "__cluster" {
@@ -221,6 +222,11 @@ func repair(*flags) func(*call) error {
 		if d.label != nil && d.label.replacement == nil {
 			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's file %q identifies the partition; "+
 				"move the directory elsewhere, and read its records with samsa dump", dir, labelFile, listFile)
+		}
+		// The empty log would rejoin the ISR as complete, and as leader advance the log start of all replicas.
+		if !d.hasSegments && d.End > 0 && !*force && brokers.isReplicated(dir) {
+			return fmt.Errorf("%s has other replicas, and a repair could delete their records below offset %d; "+
+				"start the broker, which rebuilds this replica, or add -force if no replica has the records", dir, d.End)
 		}
 		if err := c.confirm("%s. Go on", d.question()); err != nil {
 			return err

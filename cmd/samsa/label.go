@@ -27,6 +27,10 @@ const (
 	listMagic   = 0x53435059
 	listVersion = 1
 
+	watermarksFile    = "watermarks"
+	watermarksMagic   = 0x5348574D
+	watermarksVersion = 1
+
 	lostFile    = "lost"
 	lostMagic   = 0x534C5354
 	lostVersion = 1
@@ -186,4 +190,28 @@ func (d *labelDamage) repair(dir string) error {
 		return err
 	}
 	return log.WriteFile(log.OS(), filepath.Join(dir, labelFile), labelMagic, labelVersion, d.replacement.encode())
+}
+
+// isReplicated reports whether the broker's checkpoint of high watermarks has the partition in dir,
+// which proves that it has had other replicas. The checkpoint may lag or be lost, so false proves nothing.
+func (all brokerDirs) isReplicated(dir string) bool {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return false
+	}
+	b, _ := all.open(filepath.Dir(dir))
+	key, listed := b.listed[filepath.Base(dir)]
+	payload, err := log.ReadFile(log.OS(), filepath.Join(filepath.Dir(dir), watermarksFile), watermarksMagic, watermarksVersion)
+	if !listed || err != nil {
+		return false
+	}
+	r := wire.NewReader(payload)
+	for range r.Count(1<<20, 16+4+8+4) {
+		if (partitionKey{r.ID(), r.Int32()}) == key {
+			return true
+		}
+		r.Int64() // offset
+		r.Int32() // epoch
+	}
+	return false
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/datadir"
+	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -198,5 +199,33 @@ func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
 		s.fails(3, "damaged: "+orders, "verify", dir)
 		s.fails(1, "read its records with samsa dump", "repair -yes", orders)
 		require.Equal(t, "one\ntwo\n", s.ok("dump -raw", orders))
+	})
+}
+
+func TestRepairOfMissingSegmentsNeedsForceIfReplicated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, network := t.TempDir(), transport.NewNetwork()
+		var brokers []*samsa.Broker
+		for _, cfg := range []samsa.Config{{ID: 1, Addr: "a", Dir: dir}, {ID: 2, Addr: "b", Dir: t.TempDir()}} {
+			cfg.Transport, cfg.Voters = network, []samsa.Voter{{ID: 1, Addr: "a"}}
+			b, err := samsa.Open(t.Context(), cfg)
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, b.Close()) })
+			require.NoError(t, b.Ready(t.Context()))
+			brokers = append(brokers, b)
+		}
+		b := localBroker{brokers[0], t}
+		b.ok("topic create orders -replicas 2", "")
+		b.ok("produce orders", "one\n")
+		time.Sleep(10 * time.Second) // The brokers checkpoint their high watermarks.
+		require.NoError(t, brokers[1].Close())
+		require.NoError(t, b.Close())
+
+		orders := filepath.Join(dir, "orders-0")
+		require.NoError(t, os.Remove(filepath.Join(orders, firstSegment)))
+		s := &shell{t: t}
+		s.fails(1, "has other replicas", "repair -yes", orders)
+		s.fails(3, "damaged: "+orders, "verify", dir)
+		require.Contains(t, s.ok("repair -yes -force", orders), "ends at offset 1 now")
 	})
 }

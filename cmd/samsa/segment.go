@@ -33,7 +33,7 @@ func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
 			yield(log.Record{}, err)
 			return
 		}
-		defer file.Close() //nolint:errcheck // it was only read
+		defer file.Close()
 		s := segmentReader{file: file, in: bufio.NewReaderSize(file, readBufferSize)}
 		for {
 			b, err := s.next()
