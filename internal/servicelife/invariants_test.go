@@ -160,7 +160,8 @@ func filesAreBounded(m *model, s *snapshot) error {
 		}
 	}
 	for dir, names := range files {
-		if limit := fixed + perSegment*(segments[dir]+emptied[dir.name]); len(names) > limit && s.cleaned {
+		partition, _, _ := strings.Cut(dir.name, "~") // the directory of a recreated topic may have a suffix
+		if limit := fixed + perSegment*(segments[dir]+emptied[partition]); len(names) > limit && s.cleaned {
 			return fmt.Errorf("%q of broker %d has more than %d files: %v", dir.name, dir.broker, limit, names)
 		}
 	}
