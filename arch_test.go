@@ -33,7 +33,7 @@ var arrows = map[string][]string{
 	"samsatest":        {".", "log", "partition", "replica", "offsets", "group", "transport"},
 	"service":          {"."},
 	"examples":         {".", "service", "samsatest", "transport", "log"},
-	"cmd":              {".", "log", "transport", "service"},
+	"cmd":              {".", "log", "replica/datadir", "transport", "service"},
 	"internal":         {},
 }
 

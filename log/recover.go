@@ -261,7 +261,7 @@ func (o *opening) noteLoss() error {
 	if o.recovery.Lost {
 		return o.durable()
 	}
-	return WriteFile(o.log.fsys, filepath.Join(o.log.dir, lostFile), lostMagic, lostVersion, nil)
+	return MarkLost(o.log.fsys, o.log.dir)
 }
 
 // complete fills in the log. Batches that were scanned above the flushed end may be in the page

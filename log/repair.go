@@ -31,7 +31,8 @@ const damagedSuffix = ".damaged"
 // as it is.
 //
 // If all segments are missing, the log continues empty at the highest offset that its other
-// files record, so that no offset is used twice.
+// files record, so that no offset is used twice. If such a replica later leads, its followers delete
+// their records below that offset.
 //
 // If a [Log.Reset] was interrupted, Repair changes nothing, because Open completes the reset.
 // If a compaction was interrupted, Repair completes it first. After a crash during Repair, the
@@ -69,6 +70,11 @@ func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 	return r.Repairs, err
 }
 
+// MarkLost makes [Recovery] report a loss for the closed log in dir, until [Log.Reported] is called.
+func MarkLost(fsys FS, dir string) error {
+	return WriteFile(fsys, filepath.Join(dir, lostFile), lostMagic, lostVersion, nil)
+}
+
 // whole tells whether there is nothing to repair, and where the log ends then.
 func (x *inspection) whole() (end Offset, whole bool) {
 	if len(x.segments) == 0 {
@@ -90,7 +96,7 @@ func (x *inspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
 	if x.badBounds != nil {
 		b.removed = end // any tombstone may be missing
 	}
-	if err := WriteFile(x.fsys, filepath.Join(x.dir, lostFile), lostMagic, lostVersion, nil); err != nil {
+	if err := MarkLost(x.fsys, x.dir); err != nil {
 		return Repairs{}, err
 	}
 	if err := WriteFile(x.fsys, filepath.Join(x.dir, boundsFile), boundsMagic, b.version(), b.encode()); err != nil {

@@ -70,7 +70,7 @@ type check struct {
 // order. It includes those that a broker lists but that no longer exist.
 func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 	root = filepath.Clean(root)
-	if damage, err := brokers.checkLabel(root); damage != nil || err != nil {
+	if label, err := brokers.checkLabel(root); label.damage != nil || err != nil {
 		return []string{root}, err
 	}
 	var dirs []string
@@ -79,11 +79,13 @@ func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 		case err != nil:
 			return err
 		case d.IsDir():
-			b, err := brokers.open(path)
-			for name := range b.listed {
+			broker, err := brokers.open(path)
+			if broker == nil {
+				return err
+			}
+			for _, name := range broker.Replicas() {
 				dirs = append(dirs, filepath.Join(path, name))
 			}
-			return err
 		case filepath.Ext(path) == ".log" || d.Name() == labelFile || d.Name() == flushedFile:
 			dirs = append(dirs, filepath.Dir(path))
 		}
@@ -100,8 +102,8 @@ func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 
 // A diagnosis is the state of one partition directory.
 type diagnosis struct {
-	log.Report               // includes the damage of the label
-	label       *labelDamage // nil if the label needs no repair
+	log.Report  // includes the damage of the label
+	label       labelCheck
 	logDamaged  bool
 	hasSegments bool
 }
@@ -115,15 +117,15 @@ func diagnose(dir string, brokers brokerDirs) (d diagnosis, err error) {
 		return d, err
 	}
 	d.hasSegments = slices.ContainsFunc(names, func(name string) bool { return filepath.Ext(name) == ".log" })
-	if err == nil && (d.hasSegments || !slices.Contains(names, removedFile)) {
+	if err == nil && (d.hasSegments || !d.label.removing) {
 		if d.Report, err = log.Verify(log.OS(), dir); err != nil {
 			return d, err
 		}
 	}
 	d.hasSegments = d.hasSegments || d.Batches > 0 // in the *.swap file of a compaction
 	d.logDamaged = len(d.Damage) > 0
-	if d.label != nil {
-		d.Damage = append(d.Damage, d.label.cause)
+	if d.label.damage != nil {
+		d.Damage = append(d.Damage, d.label.damage)
 	}
 	return d, nil
 }
@@ -191,7 +193,7 @@ func verdict(dir string, r log.Report) string {
 }
 
 func repair(f *flags) func(*call) error {
-	force := f.Bool("force", false, "repair a replicated partition whose segments are missing, although its other replicas may then delete their records")
+	force := f.Bool("force", false, "repair a partition whose segments are missing; other replicas, if it has any, may then delete their records")
 	return func(c *call) error {
 		dir := filepath.Clean(c.args[0])
 		if filepath.Base(filepath.Dir(dir)) == "__cluster" {
@@ -219,14 +221,14 @@ func repair(f *flags) func(*call) error {
 			return nil
 		}
 		c.say("%s", verdict(dir, d.Report))
-		if d.label != nil && d.label.replacement == nil {
-			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's file %q identifies the partition; "+
-				"move the directory elsewhere, and read its records with samsa dump", dir, labelFile, listFile)
+		if d.label.damage != nil && d.label.repair == nil {
+			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's list of replicas identifies the partition; "+
+				"move the directory elsewhere, and read its records with samsa dump", dir, labelFile)
 		}
 		// The empty log would rejoin the ISR as complete, and as leader advance the log start of all replicas.
-		if !d.hasSegments && d.End > 0 && !*force && brokers.isReplicated(dir) {
-			return fmt.Errorf("%s has other replicas, and a repair could delete their records below offset %d; "+
-				"start the broker, which rebuilds this replica, or add -force if no replica has the records", dir, d.End)
+		if !d.hasSegments && d.End > 0 && !*force {
+			return fmt.Errorf("%s has no segments, and a repair could delete the records below offset %d from its other replicas; "+
+				"if it has any, start the broker, which rebuilds this one; if it is the only replica, add -force", dir, d.End)
 		}
 		if err := c.confirm("%s. Go on", d.question()); err != nil {
 			return err
@@ -237,8 +239,8 @@ func repair(f *flags) func(*call) error {
 				return err
 			}
 		}
-		if d.label != nil {
-			if err := d.label.repair(dir); err != nil {
+		if d.label.damage != nil {
+			if err := d.label.repair(); err != nil {
 				return err
 			}
 		}

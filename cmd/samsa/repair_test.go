@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,7 +14,6 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/datadir"
-	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -119,9 +119,14 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 						require.Contains(t, out, tt.report)
 						require.Contains(t, why, "damaged: "+orders+"\n")
 					}
-					s.fails(2, "Add -yes", "repair", orders)
+					repair := "repair"
+					if slices.Contains(tt.remove, firstSegment) { // It would advance the log start of other replicas.
+						s.fails(1, "if it is the only replica, add -force", "repair -yes", orders)
+						repair += " -force"
+					}
+					s.fails(2, "Add -yes", repair, orders)
 					s.fails(3, "damaged", "verify", dir)
-					code, out, warning := s.run("repair -yes", orders)
+					code, out, warning := s.run(repair+" -yes", orders)
 					require.Equal(t, 0, code, warning)
 					require.True(t, strings.HasSuffix(out, " ends at offset "+tt.end+" now\n"), out)
 					require.Equal(t, tt.end == "0", strings.Contains(warning, "offsets start again at 0"), warning)
@@ -179,7 +184,7 @@ func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, b.Close())
 		deleting := filepath.Join(dir, "deleting-0")
-		require.NoError(t, os.Rename(filepath.Join(deleting, labelFile), filepath.Join(deleting, removedFile)))
+		require.NoError(t, os.Rename(filepath.Join(deleting, labelFile), filepath.Join(deleting, "partition.removed")))
 		require.NoError(t, os.Remove(filepath.Join(deleting, firstSegment)))
 		require.NoError(t, os.Rename(orders, orders+"-moved"))
 
@@ -194,38 +199,10 @@ func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, orders := stoppedBroker(t)
 		corruptFile(t, filepath.Join(orders, labelFile))
-		corruptFile(t, filepath.Join(dir, listFile))
+		corruptFile(t, filepath.Join(dir, "copies"))
 		s := &shell{t: t}
 		s.fails(3, "damaged: "+orders, "verify", dir)
 		s.fails(1, "read its records with samsa dump", "repair -yes", orders)
 		require.Equal(t, "one\ntwo\n", s.ok("dump -raw", orders))
-	})
-}
-
-func TestRepairOfMissingSegmentsNeedsForceIfReplicated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		dir, network := t.TempDir(), transport.NewNetwork()
-		var brokers []*samsa.Broker
-		for _, cfg := range []samsa.Config{{ID: 1, Addr: "a", Dir: dir}, {ID: 2, Addr: "b", Dir: t.TempDir()}} {
-			cfg.Transport, cfg.Voters = network, []samsa.Voter{{ID: 1, Addr: "a"}}
-			b, err := samsa.Open(t.Context(), cfg)
-			require.NoError(t, err)
-			t.Cleanup(func() { require.NoError(t, b.Close()) })
-			require.NoError(t, b.Ready(t.Context()))
-			brokers = append(brokers, b)
-		}
-		b := localBroker{brokers[0], t}
-		b.ok("topic create orders -replicas 2", "")
-		b.ok("produce orders", "one\n")
-		time.Sleep(10 * time.Second) // The brokers checkpoint their high watermarks.
-		require.NoError(t, brokers[1].Close())
-		require.NoError(t, b.Close())
-
-		orders := filepath.Join(dir, "orders-0")
-		require.NoError(t, os.Remove(filepath.Join(orders, firstSegment)))
-		s := &shell{t: t}
-		s.fails(1, "has other replicas", "repair -yes", orders)
-		s.fails(3, "damaged: "+orders, "verify", dir)
-		require.Contains(t, s.ok("repair -yes -force", orders), "ends at offset 1 now")
 	})
 }

@@ -1,0 +1,110 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// Stopped is the directory of a broker that does not run, as a repair tool sees it. The caller must
+// hold the directory's lock.
+type Stopped struct {
+	fsys     log.FS
+	path     string
+	listed   map[string]partition.ID                  // by directory name; empty if the list is lost
+	labelled map[partition.ID]bool                    // the partitions that have an intact label
+	topics   map[partition.UUID]partition.TopicConfig // from an intact label of each topic
+}
+
+// ReadStopped reads the list of replicas and their labels. It returns nil if path is not the directory
+// of a broker.
+func ReadStopped(fsys log.FS, path string) (*Stopped, error) {
+	names, err := fsys.ReadDir(path)
+	if err != nil || !slices.Contains(names, brokerFile) {
+		return nil, err
+	}
+	s := &Stopped{fsys: fsys, path: path, labelled: make(map[partition.ID]bool), topics: make(map[partition.UUID]partition.TopicConfig)}
+	if s.listed, err = readCopies(fsys, path); log.Unreadable(err) { // The broker rewrites a lost list.
+		s.listed = nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if l, err := ReadLabel(fsys, filepath.Join(path, name)); err == nil {
+			s.labelled[l.ID], s.topics[l.ID.Topic] = true, l.Topic
+		}
+	}
+	return s, nil
+}
+
+// Replicas returns the names of the partition directories that the broker lists, even if they are missing.
+func (s *Stopped) Replicas() []string { return slices.Sorted(maps.Keys(s.listed)) }
+
+// expected returns the partition for which the broker needs a label in the named directory.
+func (s *Stopped) expected(name string) (partition.ID, bool) {
+	id, listed := s.listed[name]
+	return id, listed && !s.labelled[id] // The broker also finds a directory that was renamed.
+}
+
+// CheckLabel returns the damage of the label in the named directory. It is nil if the label is intact,
+// or if the broker expects none there. repairable reports whether [Stopped.RepairLabel] can rewrite it.
+func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable bool, err error) {
+	dir := filepath.Join(s.path, name)
+	_, listed := s.expected(name)
+	_, err = ReadLabel(s.fsys, dir)
+	if corrupt, ok := errors.AsType[*log.CorruptError](err); ok {
+		return corrupt, listed, nil
+	}
+	damage = &log.CorruptError{File: labelFile, Offset: -1, Reason: "missing"}
+	switch {
+	case log.Unreadable(err):
+		damage.Reason = err.Error()
+		return damage, listed, nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, false, err
+	case !listed || s.Removing(name):
+		return nil, false, nil
+	}
+	if _, err := s.fsys.ReadDir(dir); err != nil {
+		damage.Reason = "the whole directory is missing"
+	}
+	return damage, true, nil
+}
+
+// Removing reports whether the broker had begun to delete the named directory.
+func (s *Stopped) Removing(name string) bool {
+	names, _ := s.fsys.ReadDir(filepath.Join(s.path, name))
+	return slices.Contains(names, removedFile)
+}
+
+// RepairLabel writes a new label, and creates the directory if it is missing. It first marks the log as
+// having lost records, so that the replica leaves the ISR and cannot lead in place of a more complete one.
+func (s *Stopped) RepairLabel(name string) error {
+	dir := filepath.Join(s.path, name)
+	id, listed := s.expected(name)
+	if !listed {
+		return fmt.Errorf("%s: the file %q does not identify its partition", dir, copiesFile)
+	}
+	topic, known := s.topics[id.Topic]
+	if !known {
+		// With the weakest durability, the broker distrusts the end of the log after every crash, which
+		// is safe for any topic. Acknowledgements follow the topic's metadata, not the label.
+		topic = partition.TopicConfig{Name: strings.TrimSuffix(name, copyName.FindString(name)), Durability: partition.Unsynced}
+	}
+	if err := log.MakeDir(s.fsys, dir); err != nil {
+		return err
+	}
+	if err := log.MarkLost(s.fsys, dir); err != nil {
+		return err
+	}
+	// Behind stays false, because such a replica is never elected. A Since of 0 makes the replica
+	// count as outdated after any unclean election.
+	return WriteLabel(s.fsys, dir, Label{ID: id, Topic: topic})
+}
