@@ -128,7 +128,7 @@ func (e *Engine) send(messages []*pb.Message) {
 		}
 		out := Message{
 			To: to.ID, Addr: to.Addr, kind: kindPost, cluster: e.status.Cluster, from: e.self,
-			raft: m.GetTo(), letters: [][]byte{data}, snap: m.GetType() == pb.MsgSnap,
+			raft: m.GetTo(), letters: []letter{{data, e.fingerprintsFor(m)}}, snap: m.GetType() == pb.MsgSnap,
 		}
 		if out.snap {
 			e.shipments[out.raft] = 0

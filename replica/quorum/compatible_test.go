@@ -25,6 +25,8 @@ func TestMessagesOfOtherReleasesDecode(t *testing.T) {
 			func(b []byte) (any, error) { return decodeHello(b) }),
 		sample("post", posted(t, message(pb.MsgApp, entry(4, 4, "a"), entry(5, 5, ""))),
 			func(b []byte) (any, error) { return decodePost(b) }),
+		sample("post-fingerprints", encodePost(partition.UUID{3}, 9, one, nil, historyOf(0, 0, "1a 2 2b").fingerprint(3, true)),
+			func(b []byte) (any, error) { return decodePost(b) }),
 		sample("receipt", encodeReceipt(taken), func(b []byte) (any, error) { return wasTaken(append(encodeReceipt(taken)[:2:2], b...)), nil }),
 		sample("chunk", encodeFixed(kindChunk, chunk{Cluster: partition.UUID{3}, Index: 4, Term: 5, From: 6, At: 7}),
 			func(b []byte) (any, error) { return decodeFixed[chunk](b) }),

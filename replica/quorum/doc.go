@@ -39,7 +39,9 @@
 //
 // If a voter has its identity, but its votes are lost or come from an old copy, [Open] refuses
 // to start. The file twin.go describes this, and the cases that it cannot detect. In those, the
-// leader may notice that entries are missing: see [LostEntriesError].
+// leader may notice that entries are missing: see [LostEntriesError]. If such a voter has helped to
+// commit a second history, a voter of one history stops when it meets a leader of the other: see
+// diverge.go.
 //
 // # Brokers without a vote
 //

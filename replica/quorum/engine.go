@@ -238,7 +238,7 @@ func (e *Engine) greeted(h hello) ([]byte, error) {
 // receive hands raft the messages of another member, which this one may not know of
 // yet: the entry that brought it in may be among them.
 func (e *Engine) receive(p post) {
-	if p.from.check() != nil || !e.works() || e.stall != nil {
+	if p.from.check() != nil || !e.works() || e.stall != nil || e.fail(e.checkHistory(p)) {
 		return
 	}
 	from := p.from.raftID()
@@ -259,7 +259,7 @@ func (e *Engine) receive(p post) {
 
 // step hands raft a message of another member.
 func (e *Engine) step(m *pb.Message) {
-	if e.fail(e.checkHeartbeat(m)) {
+	if e.fail(e.checkHeartbeat(m)) || e.acknowledgesUnsent(m) {
 		return
 	}
 	e.fenced(func(n *raft.RawNode) {

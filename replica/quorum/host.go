@@ -65,14 +65,25 @@ type Message struct {
 	cluster partition.UUID // of a post
 	from    Member         // of a post
 	raft    uint64         // the voter that a post is for
-	letters [][]byte       // raft messages of a post, encoded
+	letters []letter       // of a post
 	snap    bool           // one of them announces a snapshot
+}
+
+// A letter is an encoded raft message with its fingerprint, if it has one.
+type letter struct {
+	data         []byte
+	fingerprints []fingerprint
 }
 
 // Bytes returns what the receiver is to be given.
 func (m Message) Bytes() []byte {
-	if m.kind == kindPost {
-		return encodePost(m.cluster, m.raft, m.from, m.letters)
+	if m.kind != kindPost {
+		return m.body
 	}
-	return m.body
+	messages := make([][]byte, len(m.letters))
+	var fingerprints []fingerprint
+	for i, l := range m.letters {
+		messages[i], fingerprints = l.data, append(fingerprints, l.fingerprints...)
+	}
+	return encodePost(m.cluster, m.raft, m.from, messages, fingerprints...)
 }

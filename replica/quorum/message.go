@@ -68,7 +68,14 @@ type post struct {
 	to       uint64
 	from     Member
 	messages []*pb.Message
+
+	fingerprints []fingerprint // optional field 1
 }
+
+const (
+	fieldFingerprints = 1
+	maxRanges         = 32 // of one fingerprint
+)
 
 func envelope(kind uint8) *wire.Writer {
 	var w wire.Writer
@@ -141,7 +148,7 @@ func decodeHello(body []byte) (hello, error) {
 }
 
 // encodePost wraps raft messages that have been encoded one by one.
-func encodePost(cluster partition.UUID, to uint64, from Member, messages [][]byte) []byte {
+func encodePost(cluster partition.UUID, to uint64, from Member, messages [][]byte, fingerprints ...fingerprint) []byte {
 	size := 128
 	for _, m := range messages {
 		size += len(m) + 10
@@ -156,7 +163,36 @@ func encodePost(cluster partition.UUID, to uint64, from Member, messages [][]byt
 	for _, m := range messages {
 		w.Blob(m)
 	}
+	if len(fingerprints) > 0 {
+		w.Field(fieldFingerprints, func(w *wire.Writer) { encodeFingerprints(w, fingerprints) })
+	}
 	return w.Bytes()
+}
+
+func encodeFingerprints(w *wire.Writer, fingerprints []fingerprint) {
+	w.Count(len(fingerprints))
+	for _, f := range fingerprints {
+		w.Int64(int64(f.index))
+		w.Int64(int64(f.term))
+		w.Bool(f.committed)
+		w.Count(len(f.ranges))
+		for _, r := range f.ranges {
+			w.Int64(int64(r.n))
+			w.Int64(int64(r.sum))
+		}
+	}
+}
+
+func decodeFingerprints(r *wire.Reader) []fingerprint {
+	var fingerprints []fingerprint
+	for range r.Count(maxPosted, 8+8+1+1) {
+		f := fingerprint{mark: mark{uint64(r.Int64()), uint64(r.Int64())}, committed: r.Bool()}
+		for range r.Count(maxRanges, 8+8) {
+			f.ranges = append(f.ranges, rangeSum{uint64(r.Int64()), uint64(r.Int64())})
+		}
+		fingerprints = append(fingerprints, f)
+	}
+	return fingerprints
 }
 
 func decodePost(body []byte) (post, error) {
@@ -172,7 +208,12 @@ func decodePost(body []byte) (post, error) {
 		}
 		p.messages = append(p.messages, m)
 	}
-	if err := r.Rest(nil); err != nil {
+	err := r.Rest(func(field int, content *wire.Reader) {
+		if field == fieldFingerprints {
+			p.fingerprints = decodeFingerprints(content)
+		}
+	})
+	if err != nil {
 		return post{}, malformed(err)
 	}
 	return p, nil

@@ -23,9 +23,9 @@ type witness struct {
 }
 
 func (w *witness) Send(m Message) bool {
-	for _, b := range m.letters {
+	for _, l := range m.letters {
 		promise := new(pb.Message)
-		require.NoError(w.t, proto.Unmarshal(b, promise))
+		require.NoError(w.t, proto.Unmarshal(l.data, promise))
 		w.promises = append(w.promises, promise)
 	}
 	return true

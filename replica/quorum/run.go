@@ -94,6 +94,7 @@ func (r *runner) turn() (dead partition.BrokerID) {
 		return dead
 	case <-r.ticker.C:
 		r.engine.Tick()
+		r.engine.checkpointCommit()
 	case <-r.wake.C:
 		r.engine.Wake()
 	case p := <-r.q.inbox:

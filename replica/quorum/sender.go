@@ -63,12 +63,12 @@ func (q *Quorum) deliver(ctx context.Context, s *sender, reports chan<- report) 
 
 // gather takes the raft messages that wait along with the first, within bounds.
 func (s *sender) gather(m *Message) {
-	size := len(m.letters[0])
+	size := len(m.letters[0].data)
 	for len(m.letters) < maxPosted && size < maxMessage && len(s.queue) > 0 {
 		more := <-s.queue
 		m.letters = append(m.letters, more.letters...)
 		m.snap = m.snap || more.snap
-		size += len(more.letters[0])
+		size += len(more.letters[0].data)
 	}
 }
 

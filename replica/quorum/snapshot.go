@@ -176,6 +176,7 @@ func (s *storage) saveSnapshot(snap snapshot, keep uint64) error {
 		return s.fail(&CorruptError{Reason: fmt.Sprintf("its log was shortened to begin at %d, not at %d", s.log.Start(), base)})
 	}
 	s.base = mark{base, term}
+	s.sums.compact(base)
 	return left
 }
 
@@ -231,6 +232,7 @@ func (s *storage) installSnapshot(snap snapshot) error {
 		return s.failUnlessTransient(fmt.Errorf("reset the quorum's log: %w", err))
 	}
 	s.base, s.tail, s.bytes, s.changes = snap.mark, nil, 0, nil
+	s.sums = checksums{}
 	return nil
 }
 

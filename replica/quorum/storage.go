@@ -40,6 +40,7 @@ type storage struct {
 	tail    []*pb.Entry // the newest
 	bytes   int         // of the tail's entries
 	changes []uint64    // entries behind kept.Commit that change the voters, rising
+	sums    checksums   // of the entries behind base
 	builder log.Builder
 	stale   bool   // the voters have changed since the newest snapshot
 	wanted  bool   // raft waits for one that is not
@@ -233,6 +234,7 @@ func (s *storage) remember(entries ...*pb.Entry) {
 	s.tail = append(s.tail, entries...)
 	for _, e := range entries {
 		s.bytes += sizeOf(e)
+		s.sums.add(e)
 		if e.GetType() == pb.EntryConfChangeV2 && e.GetIndex() > s.kept.Commit {
 			s.changes = append(s.changes, e.GetIndex())
 		}
@@ -254,6 +256,7 @@ func (s *storage) forget(first uint64) {
 		s.bytes -= sizeOf(s.tail[n-1])
 	}
 	s.tail = s.tail[:n:n] // what is appended goes elsewhere
+	s.sums.truncate(first)
 	s.changes = slices.DeleteFunc(s.changes, func(index uint64) bool { return index >= first })
 }
 

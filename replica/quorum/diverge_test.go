@@ -1,0 +1,155 @@
+package quorum
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// entriesOf parses a log such as "1a 2 2b": each entry is a term of one digit, then its data.
+func entriesOf(text string) []*pb.Entry {
+	var entries []*pb.Entry
+	for i, word := range strings.Fields(text) {
+		entries = append(entries, &pb.Entry{Index: new(uint64(i + 1)), Term: new(uint64(word[0] - '0')), Data: []byte(word[1:])})
+	}
+	return entries
+}
+
+// historyOf returns the history of a log that is compacted up to base.
+func historyOf(base, commit uint64, text string) history {
+	terms, sums := []uint64{0}, new(checksums)
+	for _, e := range entriesOf(text) {
+		terms = append(terms, e.GetTerm())
+		sums.add(e)
+	}
+	sums.compact(base)
+	return history{base: mark{base, terms[base]}, commit: commit, sums: sums, termAt: func(index uint64) (uint64, error) {
+		if index < base || index >= uint64(len(terms)) {
+			return 0, raft.ErrUnavailable
+		}
+		return terms[index], nil
+	}}
+}
+
+func (h history) fingerprint(index uint64, committed bool) fingerprint {
+	term, _ := h.termAt(index)
+	return fingerprint{mark{index, term}, committed, h.sums.rangesTo(index)}
+}
+
+func TestHistoryContradictsFingerprint(t *testing.T) {
+	for name, tt := range map[string]struct {
+		own          string
+		base, commit uint64
+		leader       string // the fingerprint is of its last entry
+		leaderBase   uint64
+		deposed      bool
+		committed    bool
+		want         bool
+	}{
+		"same log":                        {own: "1a 2 2b", commit: 3, leader: "1a 2 2b"},
+		"empty log":                       {leader: "1a 2"},
+		"leader is ahead":                 {own: "1a", commit: 1, leader: "1a 1b 2"},
+		"late message":                    {own: "1a 2 2b", commit: 3, leader: "1a 2"},
+		"uncommitted entry is replaced":   {own: "1a 1b", commit: 1, leader: "1a 2"},
+		"uncommitted higher term":         {own: "1a 3 3b", commit: 1, leader: "1a 2 2c"},
+		"deposed leader's entry":          {own: "1a 2 2b", commit: 3, leader: "1a 1c", deposed: true},
+		"deposed leader's longer log":     {own: "1a 2", commit: 2, leader: "1a 1c 1d", deposed: true},
+		"both compacted differently":      {own: "1a 1b 1c 1d", base: 2, commit: 4, leader: "1a 1b 1c 1d", leaderBase: 1},
+		"entry is the base":               {own: "1a 1b", base: 2, commit: 2, leader: "1a 1b"},
+		"entry is compacted":              {own: "1a 2 2b", base: 3, commit: 3, leader: "1a 2"},
+		"same term, other data":           {own: "1a 2 2b", leader: "1a 2 2c", want: true},
+		"same term, other earlier data":   {own: "1a 2 2b 2x", leader: "1a 2 2c 2x", want: true},
+		"same term, other earlier term":   {own: "1a 2 2b 3", leader: "1a 2 2c 3", want: true},
+		"same term, deposed leader":       {own: "1a 2 2b 3", leader: "1a 2 2c", deposed: true, want: true},
+		"same term, compacted":            {own: "1a 2 2b", base: 2, commit: 2, leader: "1a 2 2c", want: true},
+		"higher term at committed entry":  {own: "1a 1b", commit: 2, leader: "1a 2", want: true},
+		"higher term at compacted entry":  {own: "1a 1b 1c", base: 3, commit: 3, leader: "1a 2", want: true},
+		"lower term at committed entry":   {own: "1a 3", commit: 2, leader: "1a 2", deposed: true, committed: true, want: true},
+		"lower term after committed ones": {own: "1a 3", commit: 2, leader: "1a 2 2b", deposed: true, committed: true, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := historyOf(tt.leaderBase, 0, tt.leader).fingerprint(uint64(len(entriesOf(tt.leader))), tt.committed)
+			require.Equal(t, tt.want, historyOf(tt.base, tt.commit, tt.own).contradicts(f, !tt.deposed))
+		})
+	}
+}
+
+// A leader of an older release sends no fingerprints.
+func TestHistoryConflictsWithPlainRaftMessages(t *testing.T) {
+	appendAfter := func(term uint64, prev int, text string) *pb.Message {
+		entries := entriesOf(text)
+		return &pb.Message{Type: pb.MsgApp.Enum(), Term: &term, Index: entries[prev-1].Index, LogTerm: entries[prev-1].Term, Entries: entries[prev:]}
+	}
+	snap := func(index, term uint64) *pb.Message {
+		return &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(3)), Snapshot: snapshot{mark: mark{index, term}}.metadata()}
+	}
+	for name, tt := range map[string]struct {
+		m    *pb.Message
+		want uint64 // 0: no conflict
+	}{
+		"repeated entries":         {appendAfter(2, 1, "1a 2 2b 2c"), 0},
+		"uncommitted entry":        {appendAfter(3, 1, "1a 2 2b 3"), 0},
+		"deposed leader":           {appendAfter(1, 1, "1a 1x"), 0},
+		"later snapshot":           {snap(9, 3), 0},
+		"vote request":             {&pb.Message{Type: pb.MsgVote.Enum(), Term: new(uint64(3)), Index: new(uint64(2)), LogTerm: new(uint64(1))}, 0},
+		"other data":               {appendAfter(2, 1, "1a 2 2b 2x"), 4},
+		"committed entry":          {appendAfter(3, 2, "1a 2 3"), 3},
+		"committed previous entry": {appendAfter(3, 3, "1a 2 3"), 3},
+		"snapshot of another term": {snap(3, 3), 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			index, ok := historyOf(0, 3, "1a 2 2b 2c").conflict(post{messages: []*pb.Message{tt.m}}, 2)
+			require.Equal(t, tt.want, index)
+			require.Equal(t, tt.want != 0, ok)
+		})
+	}
+}
+
+func TestChecksumsFollowTruncationAndCompaction(t *testing.T) {
+	prefix := strings.Repeat("1a ", 20)
+	want := historyOf(0, 0, prefix+"2 2b").sums
+	got := historyOf(0, 0, prefix+"1x 1y 1z").sums
+	got.truncate(21)
+	require.Empty(t, got.rangesTo(21))
+	for _, e := range entriesOf(prefix + "2 2b")[20:] {
+		got.add(e)
+	}
+	require.Len(t, want.rangesTo(22), 3)
+	require.Equal(t, want.rangesTo(22), got.rangesTo(22))
+
+	got.compact(6)
+	require.Equal(t, want.rangesTo(22)[:2], got.rangesTo(22))
+	_, ok := got.sum(22, 17)
+	require.False(t, ok)
+	got.truncate(7)
+	require.Empty(t, got.rangesTo(7))
+}
+
+func TestSenderGathersFingerprints(t *testing.T) {
+	h := historyOf(0, 0, "1a 1b")
+	want := []fingerprint{h.fingerprint(1, true), h.fingerprint(2, false)}
+	data, err := proto.Marshal(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(uint64(9))})
+	require.NoError(t, err)
+	s := sender{queue: make(chan Message, 1)}
+	s.queue <- Message{letters: []letter{{data, want[1:]}}}
+	m := Message{kind: kindPost, raft: 9, letters: []letter{{data, want[:1]}}}
+	s.gather(&m)
+	p, err := decodePost(m.Bytes()[2:])
+	require.NoError(t, err)
+	require.Equal(t, want, p.fingerprints)
+}
+
+func TestLeaderIgnoresAcknowledgementBeyondItsLog(t *testing.T) {
+	r := newRig(t, 1, 3)
+	r.startAll()
+	r.say("a")
+	leader := r.leader()
+	e, from := leader.engine, r.hosts[leader.cfg.Self%3].engine
+	ack := &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from.me, To: &e.me, Term: new(e.disk.kept.Term), Index: new(e.disk.last() + 5)}
+	leader.do(func() { e.receive(post{from: from.self, messages: []*pb.Message{ack}}) })
+	require.LessOrEqual(t, e.node.Status().Progress[from.me].Match, e.disk.last())
+}
