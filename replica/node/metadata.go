@@ -73,9 +73,11 @@ func (n *Node) Restore(index log.Offset, state []byte) error {
 // runRoles gives each replica the role that the newest metadata has for it.
 func (n *Node) runRoles() {
 	r := roles.New(n.self, n.dir, rolesHost{n})
+	reported := false
 	for {
 		pending, changed := n.takePending()
 		r.Update(pending)
+		reported = reported || n.reportOrphans()
 		if len(pending) > 0 {
 			continue // more may have come meanwhile
 		}
