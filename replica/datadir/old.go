@@ -22,7 +22,9 @@ const (
 	oldMagic = 0x534F4C44 // "SOLD"
 )
 
-const oldRemedy = "start this broker with an empty directory, then call Client.AddVoter if it was a voter"
+const oldRemedy = "move the directory aside and keep it, start this broker with an empty one, then call Client.AddVoter if it was a voter; " +
+	"but if the directory holds the only replica of a partition, or the only complete one, " +
+	"delete its file " + oldFile + ", restart the controller's broker, and start this broker again"
 
 // MarkOld makes every later [Open] fail. proof matches [replica.ErrOldDirectory]. The result is the
 // error with which the broker stops. MarkOld may be called at any time.

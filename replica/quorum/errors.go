@@ -61,7 +61,7 @@ func (e *CorruptError) Error() string {
 		what = fmt.Sprintf("%s: %v", e.Reason, e.Err)
 	}
 	return fmt.Sprintf("the quorum's files are damaged: %s; if most of the other voters run, start this broker "+
-		"with an empty directory, and let it in by Client.AddVoter", what)
+		"with an empty directory, and let it in by Client.AddVoter; keep the old directory, which may hold the only replica of a partition", what)
 }
 
 // Is makes errors.Is true of ErrCorrupt and of log.ErrCorrupt.

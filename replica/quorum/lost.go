@@ -16,7 +16,9 @@ type LostEntriesError struct {
 }
 
 func (e *LostEntriesError) Error() string {
-	return e.Unwrap().Error() + "; start this broker with an empty directory, then call Client.AddVoter"
+	return e.Unwrap().Error() + "; move the directory aside and keep it, start this broker with an empty one, then call Client.AddVoter; " +
+		"but if the directory holds the only replica of a partition, or the only complete one, " +
+		"delete its file old-copy, restart the controller's broker, and start this broker again"
 }
 
 // Unwrap returns the finding without the remedy.
