@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
@@ -108,11 +109,16 @@ func (s *sender) send(producer *samsa.Producer) {
 		if s.rng.IntN(4) == 0 {
 			time.Sleep(time.Duration(s.rng.ExpFloat64() * float64(s.pace) * 4))
 		}
-		first = errors.Is(s.sendOne(producer, first), samsa.ErrUnknownTopic) && first
+		first = lookupFailed(s.sendOne(producer, first)) && first
 	}
 	s.mu.Lock()
 	s.closed = false
 	s.mu.Unlock()
+}
+
+// lookupFailed reports whether a send ended before its producer had found the topic.
+func lookupFailed(err error) bool {
+	return errors.Is(err, samsa.ErrUnknownTopic) || err != nil && strings.Contains(err.Error(), fmt.Sprintf("topic %q: no controller has answered", topic))
 }
 
 // sendOne sends one record. One that is the first, as far as is known, may have to wait
