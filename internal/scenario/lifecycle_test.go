@@ -214,6 +214,24 @@ func TestCompactionKeepsItsLagsAndTombstoneRetention(t *testing.T) {
 	})
 }
 
+func TestReplicaThatCatchesUpCompactsOnTime(t *testing.T) {
+	const lag = 30 * time.Minute
+	runLifecycle(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *lifecycleTest) {
+		l.put("k", "secret")
+		time.Sleep(lag) // every replica compacts the log so far
+		promote := l.killFollower()
+		l.put("other", "waits for the ISR to shrink")
+		l.put("k", "")
+		for i := range 50 { // the leader compacts again, and merges its segments
+			l.put("other", numbered(i))
+			time.Sleep(time.Minute)
+		}
+		promote()
+		time.Sleep(time.Minute)
+		require.Zero(t, l.stored("secret"))
+	})
+}
+
 func TestIdleTopicIsCompactedWithinADayAndThenWritesNothing(t *testing.T) {
 	runLifecycle(t, 1, samsa.TopicConfig{Compact: true}, func(t *testing.T, l *lifecycleTest) {
 		l.put("k", "old value")

@@ -26,8 +26,13 @@ func (c *Copy) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
 	if p.MinLag > 0 {
 		cfg.UpTo = min(cfg.UpTo, l.arrivals.OlderThan(now, p.MinLag))
 	}
-	overdue := l.arrivals.HasAge(dirty, now, p.CompactAfter) && !l.inGrace(dirty, now)
-	roll := force || overdue && l.arrivals.HasAge(active, now, p.CompactAfter)
+	// A record may have arrived right after its predecessor. Its own bound can be much later if this
+	// replica copied it after an outage, because the leader keeps only a few bounds per segment.
+	mayBeDue := func(off log.Offset) bool {
+		return off < l.arrivals.End() && l.arrivals.HasAge(max(off-1, 0), now, p.CompactAfter)
+	}
+	overdue := mayBeDue(dirty) && !l.inGrace(dirty, now)
+	roll := force || overdue && mayBeDue(active)
 	l.unlock()
 
 	if force || overdue {
