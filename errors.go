@@ -93,7 +93,8 @@ var (
 
 	// ErrOldDirectory: the cluster has seen a later state of this broker's directory, which was
 	// probably restored from a snapshot. [Broker.Err] returns it, and so does every later [Open].
-	// Start the broker with an empty directory. If it was a voter, call [Client.AddVoter].
+	// Move the directory aside, start the broker with an empty one, and call [Client.AddVoter] if it
+	// was a voter. If the directory has the only replica of a partition, the text gives another remedy.
 	ErrOldDirectory = replica.ErrOldDirectory
 
 	// ErrLocked: another broker has the directory open, in this process or another. A
