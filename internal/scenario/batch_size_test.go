@@ -42,3 +42,21 @@ func TestLargerRecordsAfterAnAlteration(t *testing.T) {
 		require.NoError(t, producer.Close())
 	})
 }
+
+func TestLeaderWithLaggingMetadataAcceptsARaisedLimit(t *testing.T) {
+	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "files", MaxBatchBytes: 1000}))
+		controller := c.Client().Cluster().Controller
+		leader := controller%3 + 1
+		client := c.Broker(leader%3 + 1).Client()
+		require.NoError(t, client.TransferLeader(ctx, "files", 0, leader))
+		time.Sleep(time.Second)
+		producer, err := client.NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+
+		c.Delay(controller, leader, 20*time.Millisecond)
+		require.NoError(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: "files", MaxBatchBytes: 4000}))
+		_, err = producer.Send(ctx, samsa.Record{Topic: "files", Value: make([]byte, 2000)})
+		require.NoError(t, err)
+	})
+}

@@ -46,8 +46,11 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("send to %.300s/%d: %v", e.Topic, e.Partition, e.Err)
 }
 
-// Is makes errors.Is(err, ErrOutcomeUnknown) true where the outcome is unknown.
-func (e *Error) Is(target error) bool { return e.Unknown && target == ErrOutcomeUnknown }
+// Is makes errors.Is(err, ErrOutcomeUnknown) true where the outcome is unknown, and lets a broker's
+// refusal of a batch's size match [ErrTooLarge].
+func (e *Error) Is(target error) bool {
+	return e.Unknown && target == ErrOutcomeUnknown || target == ErrTooLarge && errors.Is(e.Err, partition.BatchTooLarge)
+}
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }

@@ -201,7 +201,7 @@ func TestOutcomes(t *testing.T) {
 			}
 			return ending{code: partition.BatchTooLarge}
 		},
-		want: []error{partition.BatchTooLarge}, unknown: true, after: firstBackoff,
+		want: []error{partition.BatchTooLarge, ErrTooLarge}, unknown: true, after: firstBackoff,
 	}, {
 		name: "attempt without an answer is cut short, and unknown",
 		fault: func(ctx context.Context, _ int) ending {

@@ -44,6 +44,9 @@ func (c *Copy) Keep(t partition.TopicConfig) {
 	c.life.policy = retention.PolicyOf(t)
 }
 
+// MaxBatchBytes returns the size of the largest batch that the replica accepts from a producer.
+func (c *Copy) MaxBatchBytes() int { return int(c.maxBatch.Load()) }
+
 // CheckBatch returns why a producer's batch must be refused, or OK. It may be called at any time.
 // If this process has just built the batch, built is its size before compression; otherwise it is 0.
 func (c *Copy) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
@@ -57,7 +60,7 @@ func (c *Copy) Validate(ctx context.Context, b log.Batch, built int, now time.Ti
 	var code partition.Code
 	var err error
 	needsKeys, keyed := c.compacted.Load(), false
-	if most := int(c.maxBatch.Load()); built > 0 && !needsKeys {
+	if most := c.MaxBatchBytes(); built > 0 && !needsKeys {
 		code = replica.CheckBuilt(b, built, most)
 	} else {
 		code = replica.CheckBatchWith(b, most, func(one log.Batch, inflated int) error {

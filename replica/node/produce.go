@@ -24,7 +24,7 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 	r, _, code := n.writable(ctx, req.ID, req.Epoch)
 	now := time.Now()
 	if code == partition.OK {
-		batch, code = r.Validate(ctx, batch, req.Built, now)
+		batch, code = n.validate(ctx, r, batch, req.Built, now)
 	}
 	if code != partition.OK {
 		return n.refusal(req.ID, code)
@@ -55,6 +55,33 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 		n.shared.free(o) // else the owner may still have an answer to leave
 	}
 	return resp
+}
+
+// validate checks a batch for r. The sender may already know of a higher MaxBatchBytes, so a batch is
+// refused as too large only after a short wait for newer metadata.
+func (n *Node) validate(ctx context.Context, r *Replica, batch log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
+	limit := r.MaxBatchBytes()
+	valid, code := r.Validate(ctx, batch, built, now)
+	if code != partition.BatchTooLarge {
+		return valid, code
+	}
+	timeout := time.NewTimer(newsPatience)
+	defer timeout.Stop()
+	for {
+		at := n.look(r.ID)
+		if r.MaxBatchBytes() != limit {
+			return r.Validate(ctx, batch, built, now)
+		}
+		select {
+		case <-at.changed:
+			continue
+		case <-at.settled:
+			continue
+		case <-timeout.C:
+		case <-ctx.Done():
+		}
+		return nil, code
+	}
 }
 
 // writable is [Node.leading] for a client that appends or deletes records. Only the group
