@@ -165,6 +165,7 @@ func TestKeysOutliveAnUncleanElection(t *testing.T) {
 		require.NoError(t, c.Kill(compacts))
 		require.NoError(t, c.Restart(ctx, away))
 		require.NoError(t, c.Broker(away).Ready(ctx))
+		until(ctx, t, "the dead leader to be fenced", func() bool { return len(client.Cluster().Offline) > 0 && client.Cluster().Controller != 0 })
 		_, err = client.ElectUnclean(ctx, "t", 0, away)
 		require.NoError(t, err)
 		committed := func() bool { // a new leader has to learn what is
