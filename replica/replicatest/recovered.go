@@ -47,7 +47,9 @@ func (o *observer) opened(b *broker, id partition.ID, dir string, l *log.Log, da
 		b.retire(id, &old) // it has held it, whatever was said of that is true
 	}
 	m.marks, m.matched, m.start, m.damaged = nil, 0, l.Start(), false
-	m.spoilt = old.spoilt && l.End() < old.end() // the power may bring back what was not synced, and tells of more
+	// If a damaged slot has made a recovery cut the log, a power cut may still restore that slot, even
+	// after further restarts. The log then rightly counts as damaged.
+	m.spoilt = old.spoilt && (l.End() < old.end() || r.Lost)
 	if at, err := o.readBack(m, &old, l, l.Start()); err != nil {
 		if !old.flipped {
 			o.w.fail("I32", "broker %d: %s cannot be read at %d after recovery: %v", b.id, m.part.name, at, err)

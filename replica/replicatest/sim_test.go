@@ -95,6 +95,7 @@ var onceFailed = []struct {
 	{3408113641, 5000, "a batch that is sent again just after its other copies were discarded"},
 	{1644831705, 5000, "an unclean election of a copy with a flipped bit"},
 	{701031, 5000, "a log that was cut, and then found a flipped bit"},
+	{599143588, 5000, "a flipped slot that a power cut restores two restarts later"},
 }
 
 // play plays a seed, with raft's own dice from it too. So no test here is parallel.
