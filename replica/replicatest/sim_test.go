@@ -96,6 +96,7 @@ var onceFailed = []struct {
 	{1644831705, 5000, "an unclean election of a copy with a flipped bit"},
 	{701031, 5000, "a log that was cut, and then found a flipped bit"},
 	{599143588, 5000, "a flipped slot that a power cut restores two restarts later"},
+	{2885777751, 5000, "a delayed crash that struck after all faults had ended"},
 }
 
 // play plays a seed, with raft's own dice from it too. So no test here is parallel.

@@ -106,6 +106,9 @@ func (w *World) fade(f Fault, b *broker) {
 	w.holdAll(b)
 	dice := f.dice()
 	w.at(span(dice, 0, 200*time.Millisecond), b, always, "faded", func() {
+		if w.calm { // a later crash could undo the operator's only rescue
+			return
+		}
 		switch dice.IntN(3) {
 		case 0:
 			b.end(false, nil)
