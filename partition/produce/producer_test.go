@@ -479,7 +479,7 @@ func TestRecordAboveTheTopicsLimitIsRefusedInItsTurn(t *testing.T) {
 func TestRecordWithoutAKeyIsRefusedInItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.delay = time.Second
+		f.delay = 2 * time.Second // cached metadata expires after one second
 		p := start(t, Config{}, f)
 		keyed := func(v string) *Record {
 			rec := value(v)
@@ -490,7 +490,7 @@ func TestRecordWithoutAKeyIsRefusedInItsTurn(t *testing.T) {
 		p.Send(t.Context(), value("a"), l.done("a"))
 		f.compact()
 		p.Send(t.Context(), keyed("b"), l.done("b"))
-		require.NoError(t, p.Flush(t.Context())) // after a second it looks what has become of the topic
+		require.NoError(t, p.Flush(t.Context()))
 		p.Send(t.Context(), keyed("c"), l.done("c"))
 		p.Send(t.Context(), value("d"), l.done("d"))
 		p.Send(t.Context(), keyed("e"), l.done("e"))
