@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/samsalog/samsa/internal/kafka/compacttest"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/transport/kafka/internal/compacttest"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

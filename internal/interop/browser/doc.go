@@ -4,6 +4,5 @@
 //	SAMSA_CHROMIUM=/opt/chrome/chrome go test .    # if it is not on PATH
 //	go test . -screenshots /tmp                    # also writes a picture of each view
 //
-// The test speaks the DevTools protocol over a pipe, so it needs no other module. This is a module of its
-// own because a browser takes seconds to start.
+// The test speaks the DevTools protocol over a pipe, so it needs no driver library.
 package browser

@@ -1,4 +1,4 @@
-package interop
+package kafkaclients
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/compacttest"
 	"github.com/samsalog/samsa/transport/kafka"
-	"github.com/samsalog/samsa/transport/kafka/internal/compacttest"
 	"github.com/stretchr/testify/require"
 )
 

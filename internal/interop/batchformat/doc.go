@@ -1,0 +1,3 @@
+// Package batchformat tests package log against franz-go's implementation of Kafka's record batch
+// format, in both directions.
+package batchformat

@@ -1,0 +1,2 @@
+// Package kafkaclients tests the Kafka listener with widely used clients and tools.
+package kafkaclients
