@@ -239,10 +239,30 @@ func (r *apiReader) flags(program string, files []*ast.File) {
 	}
 }
 
+// forwardedType returns the generic type G for an alias of the form A[P, Q] = G[P, Q], which can be
+// used wherever G can. It returns any other type unchanged.
+func forwardedType(t types.Type) types.Type {
+	alias, ok := t.(*types.Alias)
+	if !ok || alias.TypeParams().Len() == 0 {
+		return t
+	}
+	target, ok := types.Unalias(t).(*types.Named)
+	if !ok || target.TypeArgs().Len() != alias.TypeParams().Len() {
+		return t
+	}
+	for i := range target.TypeArgs().Len() {
+		param := alias.TypeParams().At(i)
+		if target.TypeArgs().At(i) != param || !types.Identical(param.Constraint(), target.TypeParams().At(i).Constraint()) {
+			return t
+		}
+	}
+	return target.Origin()
+}
+
 func (r *apiReader) object(name string, obj types.Object) {
 	switch obj := obj.(type) {
 	case *types.TypeName:
-		r.fact("type %s is %s", name, r.reference(obj.Type()))
+		r.fact("type %s is %s", name, r.reference(forwardedType(obj.Type())))
 	case *types.Const:
 		r.fact("const %s %s", name, r.text(obj.Type()))
 	case *types.Var:

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/samsalog/samsa/partition/produce"
+	"github.com/samsalog/samsa/internal/metrics"
 )
 
 // Stats is what consumers have done since they were made. Consumers without a group count as the
@@ -34,8 +34,8 @@ type GroupStats struct {
 
 // Counts adds up what consumers do. Several consumers may share it. The zero value is empty.
 type Counts struct {
-	topics produce.Table[names, topicCounts]
-	groups produce.Table[string, groupCounts]
+	topics metrics.Table[names, topicCounts]
+	groups metrics.Table[string, groupCounts]
 }
 
 type names struct{ group, topic string }
@@ -78,7 +78,7 @@ func (c *Consumer) count(p *part, bytes int) {
 	if p.handed == 0 && bytes == 0 {
 		return
 	}
-	t := c.cfg.Counts.topics.At(names{c.cfg.Group, p.place.Topic}, names{produce.Other, produce.Other})
+	t := c.cfg.Counts.topics.At(names{c.cfg.Group, p.place.Topic}, names{metrics.Other, metrics.Other})
 	t.records.Add(p.handed)
 	t.bytes.Add(int64(bytes))
 	p.handed = 0
@@ -86,12 +86,12 @@ func (c *Consumer) count(p *part, bytes int) {
 
 // countChange counts a change of the consumer's partitions.
 func (c *Consumer) countChange() {
-	c.cfg.Counts.groups.At(c.cfg.Group, produce.Other).rebalances.Add(1)
+	c.cfg.Counts.groups.At(c.cfg.Group, metrics.Other).rebalances.Add(1)
 }
 
 // countCommit counts a commit that has ended with err.
 func (c *Consumer) countCommit(err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
-		c.cfg.Counts.groups.At(c.cfg.Group, produce.Other).commitErrors.Add(1)
+		c.cfg.Counts.groups.At(c.cfg.Group, metrics.Other).commitErrors.Add(1)
 	}
 }

@@ -5,7 +5,15 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/samsalog/samsa/internal/metrics"
 )
+
+// Other is the topic name under which statistics are counted once 200 topics have their own.
+const Other = metrics.Other
+
+// Durations is a latency histogram: Buckets[i] counts durations up to Bound(i), and Sum adds them up.
+type Durations = metrics.Durations
 
 // Stats is what producers have sent since they were made.
 type Stats struct {
@@ -25,8 +33,8 @@ type TopicStats struct {
 
 // Counts adds up what producers send. Several producers may share it. The zero value is empty.
 type Counts struct {
-	topics Table[string, topicCounts]
-	took   Timing
+	topics metrics.Table[string, topicCounts]
+	took   metrics.Timing
 
 	dropped    lossLedger // accepted records with a Receiver
 	unreported lossLedger // records without one

@@ -3,8 +3,6 @@ package produce
 import (
 	"context"
 	"errors"
-	"math"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,7 +60,7 @@ func TestRecordsCountByTheirResult(t *testing.T) {
 
 		took := Total(counts).Took
 		require.GreaterOrEqual(t, took.Sum, time.Minute)
-		require.EqualValues(t, 1, took.Buckets[len(bounds)], "the one without an answer")
+		require.EqualValues(t, 1, took.Buckets[len(took.Buckets)-1], "the one without an answer")
 	})
 }
 
@@ -78,28 +76,4 @@ func TestRecordsWithoutATopicCountTogether(t *testing.T) {
 		}
 		require.Equal(t, []TopicStats{{Failed: 2}}, Total(p.Counts()).Topics)
 	})
-}
-
-func TestADurationBelongsToTheBucketThatItFills(t *testing.T) {
-	var timing Timing
-	for _, took := range []time.Duration{0, 100 * time.Microsecond, 100*time.Microsecond + 1, 10 * time.Second, time.Hour} {
-		timing.Add(took)
-	}
-	var d Durations
-	timing.AddTo(&d)
-	timing.AddTo(&d)
-	require.Equal(t, Durations{Buckets: [17]int64{0: 4, 1: 2, 15: 2, 16: 2}, Sum: 2 * (time.Hour + 10*time.Second + 200*time.Microsecond + 1)}, d)
-	require.Equal(t, 100*time.Microsecond, d.Bound(0))
-	require.EqualValues(t, math.MaxInt64, d.Bound(16))
-}
-
-func TestATableKeepsTwoHundredNamesApart(t *testing.T) {
-	var table Table[string, int]
-	for i := range 250 {
-		*table.At(strconv.Itoa(i), Other)++
-	}
-	*table.At("0", Other)++
-	require.Len(t, table.All(), 201)
-	require.Equal(t, 2, *table.All()["0"])
-	require.Equal(t, 50, *table.All()[Other])
 }

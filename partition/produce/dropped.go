@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/samsalog/samsa/internal/metrics"
 )
 
 // A failureLog is the Receiver of records that were sent without one. It logs the first failure of
@@ -42,7 +44,7 @@ func (l *failureLog) Receive(_ Placed, err error) {
 		l.topics, l.timer = make(map[string]failures), time.AfterFunc(warnAgain, l.flush)
 	}
 	f, logged := l.topics[topic]
-	if !logged && len(l.topics) >= apart {
+	if !logged && len(l.topics) >= metrics.MaxKeys {
 		topic = Other
 		f, logged = l.topics[topic]
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/samsalog/samsa/internal/metrics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
@@ -76,6 +77,6 @@ func TestMissingTopicsTakeBoundedMemory(t *testing.T) {
 			p.Send(t.Context(), &Record{Topic: fmt.Sprint(i)}, nil)
 		}
 		require.Len(t, p.missing, maxMissing)
-		require.Len(t, p.failures.topics, apart+1)
+		require.Len(t, p.failures.topics, metrics.MaxKeys+1)
 	})
 }

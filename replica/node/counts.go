@@ -6,15 +6,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/metrics"
 	"github.com/samsalog/samsa/log"
-	producer "github.com/samsalog/samsa/partition/produce"
 )
 
 // Work is what a broker has written since it started.
 type Work struct {
-	Topics   []TopicWork        // in alphabetical order; after 200 topics, all others count as _other
-	Produced producer.Durations // of batches from producers, until the answer
-	Flushed  producer.Durations // of flushes to the disk
+	Topics   []TopicWork       // in alphabetical order; after 200 topics, all others count as _other
+	Produced metrics.Durations // of batches from producers, until the answer
+	Flushed  metrics.Durations // of flushes to the disk
 }
 
 // TopicWork is what a broker has written as the leader of a topic's partitions. The records of
@@ -28,8 +28,8 @@ type TopicWork struct {
 
 // counts are the numbers behind [Work]. The zero value is empty.
 type counts struct {
-	produced, flushed producer.Timing
-	topics            producer.Table[string, topicCounts]
+	produced, flushed metrics.Timing
+	topics            metrics.Table[string, topicCounts]
 
 	disk      atomic.Pointer[DiskUse] // nil: the disk was not asked, or has not answered
 	measuring atomic.Bool             // a worker asks it
@@ -39,14 +39,14 @@ type topicCounts struct{ records, bytes, read atomic.Int64 }
 
 // wrote counts a batch that a leader has appended.
 func (c *counts) wrote(topic string, b log.Batch) {
-	t := c.topics.At(topic, producer.Other)
+	t := c.topics.At(topic, metrics.Other)
 	t.records.Add(int64(b.Count()))
 	t.bytes.Add(int64(len(b)))
 }
 
 // sent counts records that a reader has got.
 func (c *counts) sent(topic string, bytes int) {
-	c.topics.At(topic, producer.Other).read.Add(int64(bytes))
+	c.topics.At(topic, metrics.Other).read.Add(int64(bytes))
 }
 
 // work returns the numbers of this moment, or nil if nothing was written.

@@ -1,4 +1,4 @@
-package produce
+package metrics
 
 import (
 	"math"
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// bounds are the longest durations of the buckets of [Durations]. The last bucket has none.
+// bounds are the inclusive upper bounds of the buckets of [Durations]. The last bucket is unbounded.
 var bounds = [...]time.Duration{
 	100 * time.Microsecond, 200 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2 * time.Millisecond, 5 * time.Millisecond,
@@ -15,13 +15,13 @@ var bounds = [...]time.Duration{
 	time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second,
 }
 
-// Durations counts events by how long they took, in buckets from 100 µs to 10 s.
+// Durations is a latency histogram with buckets from 100 µs to 10 s.
 type Durations struct {
-	Buckets [len(bounds) + 1]int64 // events that took longer than the bound before, up to Bound(i)
+	Buckets [len(bounds) + 1]int64 // Buckets[i] counts the durations in (Bound(i-1), Bound(i)]
 	Sum     time.Duration          // of all events
 }
 
-// Bound returns the longest duration of a bucket. The last bucket has the largest possible one.
+// Bound returns the inclusive upper bound of a bucket, or math.MaxInt64 for the last one.
 func (*Durations) Bound(bucket int) time.Duration {
 	if bucket >= len(bounds) {
 		return math.MaxInt64
@@ -29,13 +29,14 @@ func (*Durations) Bound(bucket int) time.Duration {
 	return bounds[bucket]
 }
 
-// A Timing counts durations. Its methods may be called at the same time. The zero value is empty.
+// A Timing records durations in a histogram. It is safe for concurrent use, and its zero value is
+// empty.
 type Timing struct {
 	buckets [len(bounds) + 1]atomic.Int64
 	sum     atomic.Int64
 }
 
-// Add counts one event.
+// Add records one duration.
 func (t *Timing) Add(took time.Duration) {
 	i := 0
 	for i < len(bounds) && took > bounds[i] {
@@ -45,7 +46,7 @@ func (t *Timing) Add(took time.Duration) {
 	t.sum.Add(int64(took))
 }
 
-// AddTo adds what was counted so far to d.
+// AddTo adds the recorded durations to d.
 func (t *Timing) AddTo(d *Durations) {
 	for i := range t.buckets {
 		d.Buckets[i] += t.buckets[i].Load()
