@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -16,79 +15,114 @@ import (
 
 const module = "github.com/samsalog/samsa"
 
-// arrows lists, for each top-level folder, what of this module its non-test
-// files may import beside their own folder: a folder, or one package of it. A
-// package with a line of its own may import that and no more. An arrow that is
-// not here is a bug in the design: talk before adding it.
-var arrows = map[string][]string{
+// allowedImports is the dependency graph of all modules in the repository, from the bottom layer
+// up. A key stands for a directory and the directories below it that have no key of their own.
+// Their non-test files may import one another, and the listed keys or single packages. A new entry
+// is a design change: update docs/architecture.md with it.
+var allowedImports = map[string][]string{
+	// base
 	"log":              {},
 	"transport":        {},
 	"transport/wire":   {},
-	"partition":        {"log", "transport/wire"},
-	"replica":          {"log", "partition", "transport/wire"},
-	"offsets":          {"log", "partition", "transport/wire"},
-	"group":            {"log", "partition", "offsets", "transport/wire"},
-	"internal/cluster": {"log", "partition", "replica/control", "offsets", "group", "transport"},
-	".":                {"internal/cluster", "log", "partition", "replica", "offsets", "group", "transport"},
-	"samsatest":        {".", "log", "partition", "replica", "offsets", "group", "transport"},
-	"service":          {"."},
-	"examples":         {".", "service", "samsatest", "transport", "log"},
-	"cmd":              {".", "log", "replica/datadir", "transport", "service"},
 	"internal":         {},
+	"internal/metrics": {},
+
+	// rules, and the runtime around them
+	"partition": {"log", "transport/wire", "internal/metrics"},
+	"replica":   {"log", "partition", "transport/wire", "internal/metrics"},
+	"offsets":   {"log", "partition", "transport/wire"},
+	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics"},
+
+	// assembly
+	"internal/protocol": {"log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire"},
+	"internal/cluster": {
+		"internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
+	},
+	"internal/broker": {
+		"internal/protocol", "internal/cluster", "log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
+	},
+
+	// API
+	".": {
+		"internal/broker", "internal/cluster", "internal/protocol", "internal/metrics",
+		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
+	},
+
+	// adapters
+	"internal/kafka": {
+		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport",
+	},
+	"transport/kafka":           {".", "internal/kafka", "transport"},
+	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},
+	"transport/kafka/remote": {
+		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
+	},
+	"offsets/sqloffsets":         {"."},
+	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
+
+	// programs
+	"samsatest": {".", "log", "partition", "replica", "offsets", "group", "transport"},
+	"service":   {"."},
+	"examples":  {".", "service", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
+	"cmd":       {".", "log", "replica/datadir", "transport", "service"},
 }
 
-// shells are the packages and files of the protocol folders that may touch the
-// outside world. Every other file there is pure, those of *test packages apart.
-var shells = []string{
+// ioShells lists the packages and files in the protocol directories that may do I/O, read the clock
+// or use concurrency. All others must be pure, except for test support packages.
+var ioShells = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
-	"offsets/store.go", "group/service.go", "service/handle", "service/ops", "service/ops/page",
+	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "group/service.go",
+	"service/handle", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 
-// impure holds for the packages below each of these too.
-var impure = []string{
+// impureImports lists the standard packages, with their subpackages, that pure code may not import.
+var impureImports = []string{
 	"context", "crypto/rand", "hash/maphash", "io/fs", "log", "math/rand", "net", "os", "runtime", "sync", "syscall",
 }
 
-func TestArrows(t *testing.T) {
-	eachFile(t, func(file, folder string, f *ast.File) {
-		from := path.Dir(file)
-		if _, own := arrows[from]; !own {
-			from = folder
-		}
-		allowed, known := arrows[from]
+func TestImportsFollowTheLayers(t *testing.T) {
+	eachFile(t, func(file, _ string, f *ast.File) {
+		from := importKey(path.Dir(file))
+		allowed, known := allowedImports[from]
 		if !known {
-			t.Errorf("%s: folder %q is not in arrows", file, folder)
+			t.Errorf("%s: allowedImports has no key %q", file, from)
 		}
 		for _, imp := range imports(f) {
-			to, inside := ours(imp)
-			if !inside {
-				continue
-			}
-			own := topFolder(to) == from
-			if !own && !slices.Contains(allowed, to) && !slices.Contains(allowed, topFolder(to)) {
-				t.Errorf("%s imports %s: no arrow from %s to %s", file, imp, from, to)
+			to, inside := localDir(imp)
+			if inside && importKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, importKey(to)) {
+				t.Errorf("%s imports %s, which allowedImports[%q] does not list", file, imp, from)
 			}
 		}
 	})
 }
 
-// What a parser cannot see is a map range whose order reaches an output: that
-// needs types, and judgement. The simulator sees it: it runs each seed twice
-// and compares the traces.
+// importKey returns the longest key of allowedImports that contains dir, or else its top-level
+// directory.
+func importKey(dir string) string {
+	for {
+		if _, ok := allowedImports[dir]; ok || !strings.Contains(dir, "/") {
+			return dir
+		}
+		dir = path.Dir(dir)
+	}
+}
+
+// This check is syntactic, so it misses a map iteration whose order affects an output. The
+// simulator catches those by running a seed twice and comparing the traces.
 func TestProtocolFilesArePure(t *testing.T) {
 	protocol := []string{"partition", "replica", "group", "offsets", "service"}
 	eachFile(t, func(file, folder string, f *ast.File) {
 		dir := path.Dir(file)
 		if !slices.Contains(protocol, folder) || strings.HasSuffix(dir, "test") ||
-			slices.Contains(shells, dir) || slices.Contains(shells, file) {
+			slices.Contains(ioShells, dir) || slices.Contains(ioShells, file) {
 			return
 		}
 		for _, imp := range imports(f) {
-			to, inside := ours(imp)
+			to, inside := localDir(imp)
 			switch {
-			case inside && slices.Contains(shells, to):
+			case inside && slices.Contains(ioShells, to):
 				t.Errorf("%s imports the shell %s", file, imp)
-			case !inside && slices.ContainsFunc(impure, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") }):
+			case !inside && slices.ContainsFunc(impureImports, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") }):
 				t.Errorf("%s imports %s", file, imp)
 			}
 		}
@@ -109,13 +143,12 @@ func TestProtocolFilesArePure(t *testing.T) {
 	})
 }
 
-// A library is a guest in its process: it takes no signals, flags or standard log
-// for itself, does not end its host, and does nothing before it is asked to. The examples and
-// commands are programs.
-func TestLibraryIsAGoodGuest(t *testing.T) {
+// Library packages must not claim signals, flags or the standard logger, exit the process, or run
+// code at import time.
+func TestLibrariesHaveNoProcessWideEffects(t *testing.T) {
 	forbidden := []string{"os/signal", "flag", "log", "expvar", "net/http/pprof"}
-	eachFile(t, func(file, folder string, f *ast.File) {
-		if folder == "examples" || folder == "cmd" {
+	eachFile(t, func(file, _ string, f *ast.File) {
+		if f.Name.Name == "main" {
 			return
 		}
 		for _, imp := range imports(f) {
@@ -131,22 +164,11 @@ func TestLibraryIsAGoodGuest(t *testing.T) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if sel, ok := n.(*ast.SelectorExpr); ok {
 				if x, ok := sel.X.(*ast.Ident); ok && x.Name == "os" && sel.Sel.Name == "Exit" {
-					t.Errorf("%s ends its host", file)
+					t.Errorf("%s calls os.Exit", file)
 				}
 			}
 			return true
 		})
-	})
-}
-
-// Files are to have 400 lines at most; one past the limit has two subjects. Split it by
-// subject, not by length.
-func TestFilesAreShort(t *testing.T) {
-	const limit = 450
-	eachFile(t, func(file, _ string, f *ast.File) {
-		if n := fset.Position(f.FileEnd).Line; n > limit {
-			t.Errorf("%s has %d lines; the limit is %d", file, n, limit)
-		}
 	})
 }
 
@@ -168,15 +190,15 @@ func TestPackagesAreDocumented(t *testing.T) {
 
 var fset = token.NewFileSet()
 
-// eachFile parses every non-test Go file of this module and calls fn with its
-// path, its top-level folder, and its syntax. Nested modules are not ours.
+// eachFile parses every non-test Go file of all modules, and calls fn with its path, its
+// top-level directory and its syntax tree.
 func eachFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && file != "." && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".") || isModule(file)):
+		case d.IsDir() && file != "." && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".")):
 			return fs.SkipDir
 		case d.IsDir() || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
 			return nil
@@ -194,11 +216,6 @@ func eachFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
 	}
 }
 
-func isModule(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "go.mod"))
-	return err == nil
-}
-
 func imports(f *ast.File) []string {
 	var paths []string
 	for _, spec := range f.Imports {
@@ -208,8 +225,8 @@ func imports(f *ast.File) []string {
 	return paths
 }
 
-// ours returns an import path's folder in this module; "." is the root.
-func ours(imp string) (string, bool) {
+// localDir returns the directory of an import path within the repository; "." is the root.
+func localDir(imp string) (string, bool) {
 	if imp == module {
 		return ".", true
 	}

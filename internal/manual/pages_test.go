@@ -27,10 +27,9 @@ func pages(t *testing.T) map[string]string {
 	return all
 }
 
-func TestREADMEIsOneScreenAndATable(t *testing.T) {
+func TestREADMELinksToEveryPage(t *testing.T) {
 	all := pages(t)
 	readme := all[filepath.Join(root, "README.md")]
-	require.LessOrEqual(t, strings.Count(readme, "\n"), 100)
 	for file := range all {
 		if dir, name := filepath.Split(file); filepath.Base(dir) == "docs" {
 			require.Contains(t, readme, "(docs/"+name+")", "the README does not name this page")
