@@ -1,0 +1,53 @@
+# Shared by the scripts in this directory. A script defines one function stage_NAME per stage, and
+# ends with: run_stages "${stages[*]}" "$@"
+# shellcheck shell=bash
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+# modules prints the directory of every module, the root first.
+modules() { find . -name go.mod -not -path '*/testdata/*' -exec dirname {} \; | LC_ALL=C sort; }
+
+# in_each_module runs a command in the directory of every module.
+in_each_module() {
+  local dir
+  for dir in $(modules); do
+    echo "-- $dir: $*"
+    (cd "$dir" && "$@")
+  done
+}
+
+# wait_all waits for the background jobs, and fails if one of them did.
+wait_all() {
+  local pid status=0
+  for pid in "$@"; do wait "$pid" || status=$?; done
+  return "$status"
+}
+
+# first_seed derives a seed from the commit: each commit explores new seeds, and a rerun repeats them.
+first_seed() {
+  local commit
+  commit=$(git rev-parse HEAD 2>/dev/null || echo "$RANDOM")
+  echo "$((16#${commit:0:8}))"
+}
+
+# run_stages runs the stages that are named after its first argument, or else all that it lists.
+run_stages() {
+  local all=$1 stage
+  shift
+  # shellcheck disable=SC2086 # all is a list of words
+  if [ $# -eq 0 ]; then set -- $all; fi
+  for stage in "$@"; do
+    if [[ " $all " != *" $stage "* ]]; then
+      printf 'usage: %s [STAGE...]\nstages: %s\n' "$0" "$all" >&2
+      exit 2
+    fi
+  done
+  for stage in "$@"; do
+    printf '\n== %s (%ss)\n' "$stage" "$SECONDS"
+    "stage_$stage"
+  done
+  printf '\n== passed (%ss)\n' "$SECONDS"
+}

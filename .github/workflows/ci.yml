@@ -1,0 +1,33 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    name: ${{ matrix.stages }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: # together, all stages of .ci/run
+          - test vet lint versions cross examples
+          - fuzz storage models simulator life
+          - mistakes processes benchmarks
+          - race
+          - sql kafka adapters interop
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility tests build earlier releases
+      - uses: actions/setup-go@v6
+        with:
+          go-version: '1.26'
+          cache-dependency-path: '**/go.sum'
+      - run: .ci/run ${{ matrix.stages }}
