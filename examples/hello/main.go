@@ -11,7 +11,7 @@ import (
 
 func main() {
 	ctx := context.Background()
-	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; Config{Dir: "data"} keeps it
+	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
 	check(err)
 	defer func() { check(broker.Close()) }()
 	client := broker.Client()
@@ -20,15 +20,15 @@ func main() {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)
 	rec, err := producer.Send(ctx, samsa.Record{Topic: "rides", Key: []byte("Soho"), Value: []byte("to the airport")})
-	check(err) // nil: the record is safe
+	check(err) // nil means that the record is committed
 	fmt.Printf("sent to partition %d at offset %d\n", rec.Partition, rec.Offset)
 
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "matching", Topics: []string{"rides"}})
 	check(err)
-	for rec, err := range consumer.Records(ctx) { // without end: it waits for more
+	for rec, err := range consumer.Records(ctx) { // blocks until there are more
 		check(err)
 		fmt.Printf("from %s: %s\n", rec.Key, rec.Value)
-		check(consumer.Commit(ctx, rec)) // done with this one
+		check(consumer.Commit(ctx, rec)) // mark it as processed
 		break
 	}
 }

@@ -9,18 +9,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The first Go block of the README is a program of its own: that of examples/hello.
-func TestREADMEBeginsWithAProgramThatRuns(t *testing.T) {
-	readme, err := os.ReadFile(root + "/README.md")
-	require.NoError(t, err)
-	_, rest, ok := strings.Cut(string(readme), "```go\n")
-	require.True(t, ok)
-	block, _, ok := strings.Cut(rest, "```")
-	require.True(t, ok)
-	program, err := os.ReadFile(root + "/examples/hello/main.go")
-	require.NoError(t, err)
-	require.Equal(t, string(program), block)
-	require.LessOrEqual(t, strings.Count(block, "\n"), 40)
+// The README's Go blocks are copies of files in examples/hello, which are compiled and run.
+func TestREADMECodeMatchesTheExample(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile(root + "/" + name)
+		require.NoError(t, err)
+		return string(text)
+	}
+	blocks := goBlock.FindAllStringSubmatch(read("README.md"), -1)
+	require.Len(t, blocks, 2)
+	test := read("examples/hello/failover_test.go")
+	require.Equal(t, test[strings.Index(test, "func Test"):], blocks[0][1])
+	require.Equal(t, read("examples/hello/main.go"), blocks[1][1])
+
 	out, err := exec.CommandContext(t.Context(), "go", "run", root+"/examples/hello").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Equal(t, "sent to partition 4 at offset 0\nfrom Soho: to the airport\n", string(out))
