@@ -11,35 +11,35 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// ChangeVoters lets a broker in among the voters, or takes one out, and returns the
-// index of the agreed change. A broker that does not lead asks the leader. One that is
-// let in gets its vote later, when it has the entries: see Status.Voters.
+// ChangeVoters adds or removes a voter, and returns the index of the committed change. A broker
+// that is not the leader forwards the request to the leader. An added broker becomes a voter later,
+// once it has caught up: see Status.Voters.
 //
-// The errors are those of [Engine.ChangeVoters]. One that matches [ErrOutcomeUnknown]
-// leaves open whether the change takes effect.
+// The errors are those of [Engine.ChangeVoters]. If the error matches [ErrOutcomeUnknown], the
+// change may or may not take effect.
 func (q *Quorum) ChangeVoters(ctx context.Context, c Change) (log.Offset, error) {
 	s := q.Status()
 	if s.Leader == partition.NoBroker || s.Leader == q.cfg.Self {
-		return q.changeVoters(ctx, c)
+		return q.changeVotersLocally(ctx, c)
 	}
-	answer, err := q.peers.Call(ctx, s.LeaderAddr, encodeOrder(s.Cluster, c))
-	out, err := readAnswer(kindOutcome, answer, err, decodeOutcome)
+	response, err := q.peers.Call(ctx, s.LeaderAddr, encodeChangeRequest(s.Cluster, c))
+	out, err := decodeResponse(kindChangeResponse, response, err, decodeChangeResponse)
 	if err != nil {
-		return 0, &unknownError{err}
+		return 0, &outcomeUnknownError{err}
 	}
 	return out.index, out.err
 }
 
-// changeVoters is ChangeVoters on the leader.
-func (q *Quorum) changeVoters(ctx context.Context, c Change) (log.Offset, error) {
-	return q.ask(ctx, q.requests, func(e *Engine) (Token, error) { return e.ChangeVoters(c) })
+// changeVotersLocally is like ChangeVoters, but does not forward the request.
+func (q *Quorum) changeVotersLocally(ctx context.Context, c Change) (log.Offset, error) {
+	return q.runRequest(ctx, q.requests, func(e *Engine) (Token, error) { return e.ChangeVoters(c) })
 }
 
-// Transfer hands the lead to another voter; NoBroker: to the one that has most
-// entries. It returns once this voter does not lead any more. If ctx ends before,
-// it may yet come to that.
+// Transfer transfers leadership to the given voter, or to the most up-to-date active voter if to is
+// NoBroker. It returns once this voter is no longer the leader. If ctx is done first, the transfer
+// may still complete.
 func (q *Quorum) Transfer(ctx context.Context, to partition.BrokerID) error {
-	if _, err := q.ask(ctx, q.requests, func(e *Engine) (Token, error) { return 0, e.Transfer(to) }); err != nil {
+	if _, err := q.runRequest(ctx, q.requests, func(e *Engine) (Token, error) { return 0, e.Transfer(to) }); err != nil {
 		return err
 	}
 	for {
@@ -49,7 +49,7 @@ func (q *Quorum) Transfer(ctx context.Context, to partition.BrokerID) error {
 		}
 		select {
 		case <-changed:
-		case <-q.ended:
+		case <-q.stopped:
 			return ErrClosed
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -57,9 +57,9 @@ func (q *Quorum) Transfer(ctx context.Context, to partition.BrokerID) error {
 	}
 }
 
-// StepAside hands the lead to another voter, if this one has it and another takes it
-// within an election's time. It is for a voter that is about to go: the others need not
-// miss it first.
+// StepAside tries to transfer leadership to another voter, waiting at most one election timeout. It
+// does nothing if this voter is not the leader. Call it before shutting down, so that the other
+// voters do not have to wait for an election timeout.
 func (q *Quorum) StepAside(ctx context.Context) {
 	if q.Status().Role != Leader {
 		return
@@ -71,78 +71,78 @@ func (q *Quorum) StepAside(ctx context.Context) {
 	}
 }
 
-// ReadBarrier returns once it is sure that this voter leads, and has applied all that
-// anybody was told to be agreed on before the call; see [Engine.ReadBarrier].
+// ReadBarrier returns once a majority has confirmed that this voter is the leader, and it has
+// applied every entry that was reported as committed before the call. See [Engine.ReadBarrier].
 func (q *Quorum) ReadBarrier(ctx context.Context) error {
-	_, err := q.ask(ctx, q.requests, (*Engine).ReadBarrier)
+	_, err := q.runRequest(ctx, q.requests, (*Engine).ReadBarrier)
 	return err
 }
 
-// handleOrder changes the voters for another broker.
-func (q *Quorum) handleOrder(ctx context.Context, body []byte) ([]byte, error) {
-	cluster, c, err := decodeOrder(body)
+// handleChangeRequest serves a ChangeVoters call that another broker has forwarded.
+func (q *Quorum) handleChangeRequest(ctx context.Context, body []byte) ([]byte, error) {
+	cluster, c, err := decodeChangeRequest(body)
 	if err != nil {
 		return nil, err
 	}
-	if s := q.Status(); !s.formed() || s.Cluster != cluster {
-		return encodeReceipt(refused), nil
+	if s := q.Status(); !s.hasCluster() || s.Cluster != cluster {
+		return encodeAck(ackRejected), nil
 	}
-	index, err := q.changeVoters(ctx, c)
-	return encodeOutcome(outcome{index, err}), nil
+	index, err := q.changeVotersLocally(ctx, c)
+	return encodeChangeResponse(requestResult{index, err}), nil
 }
 
-func encodeOrder(cluster partition.UUID, c Change) []byte {
-	w := envelope(kindOrder)
+func encodeChangeRequest(cluster partition.UUID, c Change) []byte {
+	w := newEnvelope(kindChangeRequest)
 	w.ID(cluster)
 	encodeMember(w, c.Add)
 	w.Int32(int32(c.Remove))
 	return w.Bytes()
 }
 
-func decodeOrder(body []byte) (partition.UUID, Change, error) {
+func decodeChangeRequest(body []byte) (partition.UUID, Change, error) {
 	r := wire.NewReader(body)
 	cluster := partition.UUID(r.ID())
 	c := Change{Add: decodeMember(r), Remove: partition.BrokerID(r.Int32())}
 	if err := r.Rest(nil); err != nil {
-		return cluster, c, malformed(err)
+		return cluster, c, malformedError(err)
 	}
 	return cluster, c, nil
 }
 
-// refusals are the errors that an outcome tells apart; the numbers are on the wire. Any
-// other is taken for an unknown outcome.
-var refusals = []error{nil, ErrNotLeader, ErrBusy, ErrBadChange, ErrDropped, ErrClosed, ErrNoChange}
+// changeResponseErrors lists the errors that a change response can identify. An error's position is
+// its code on the wire. Any other error is reported as an unknown outcome.
+var changeResponseErrors = []error{nil, ErrNotLeader, ErrBusy, ErrBadChange, ErrDropped, ErrClosed, ErrNoChange}
 
-func encodeOutcome(o outcome) []byte {
-	code, text := uint8(len(refusals)), ""
-	for i, known := range refusals {
-		if errors.Is(o.err, known) && !errors.Is(o.err, ErrOutcomeUnknown) {
+func encodeChangeResponse(result requestResult) []byte {
+	code, text := uint8(len(changeResponseErrors)), ""
+	for i, known := range changeResponseErrors {
+		if errors.Is(result.err, known) && !errors.Is(result.err, ErrOutcomeUnknown) {
 			code = uint8(i)
 		}
 	}
-	if o.err != nil {
-		text = o.err.Error()
+	if result.err != nil {
+		text = result.err.Error()
 	}
-	w := envelope(kindOutcome)
+	w := newEnvelope(kindChangeResponse)
 	w.Uint8(code)
-	w.Int64(int64(o.index))
-	w.String(text[:min(len(text), maxAddr)])
+	w.Int64(int64(result.index))
+	w.String(text[:min(len(text), maxAddrLen)])
 	return w.Bytes()
 }
 
-func decodeOutcome(body []byte) (outcome, error) {
+func decodeChangeResponse(body []byte) (requestResult, error) {
 	r := wire.NewReader(body)
-	code, index, text := r.Uint8(), log.Offset(r.Int64()), r.String(maxAddr)
+	code, index, text := r.Uint8(), log.Offset(r.Int64()), r.String(maxAddrLen)
 	if err := r.Rest(nil); err != nil || index < 0 {
-		return outcome{}, malformed(err)
+		return requestResult{}, malformedError(err)
 	}
 	switch {
 	case code == 0:
-		return outcome{index: index}, nil
-	case int(code) >= len(refusals):
-		return outcome{err: &unknownError{errors.New(text)}}, nil
-	case text == refusals[code].Error():
-		return outcome{err: refusals[code]}, nil
+		return requestResult{index: index}, nil
+	case int(code) >= len(changeResponseErrors):
+		return requestResult{err: &outcomeUnknownError{errors.New(text)}}, nil
+	case text == changeResponseErrors[code].Error():
+		return requestResult{err: changeResponseErrors[code]}, nil
 	}
-	return outcome{err: fmt.Errorf("%w: the leader says %q", refusals[code], text)}, nil
+	return requestResult{err: fmt.Errorf("%w: the leader says %q", changeResponseErrors[code], text)}, nil
 }

@@ -8,124 +8,124 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A former decides how a cluster is formed, once. It is pure: it is told what is
-// heard, and returns what must be done about it.
+// A bootstrapper is the state machine that forms a new cluster. It does no I/O: it consumes hellos
+// and call errors, and returns the actions to perform.
 //
-// A cluster is founded by the configured voter of lowest id, when all configured
-// voters have said that they are new, each in an answer to a question asked after
-// the last of them had come up. So at most one founder acts; what it fixes it has
-// kept durably before it tells anybody; and a voter keeps at most one formation.
-type former struct {
-	self    Member
-	fresh   partition.UUID       // the id of the cluster, should this voter found one
-	ids     []partition.BrokerID // of the configured voters, rising
-	peers   []candidate          // the others of them, by rising id
-	formed  formation            // zero: none yet
-	strange partition.UUID       // the cluster that exists without this voter; zero: none known
+// The configured voter with the lowest ID founds the cluster. It does so only when every other
+// configured voter has reported that it is new, in response to a hello that was sent after all of
+// them were up. So at most one founder acts. The founder persists the initial cluster before
+// announcing it, and a voter persists at most one initial cluster.
+type bootstrapper struct {
+	self            Member
+	newClusterID    partition.UUID       // the cluster ID to use if this voter becomes the founder
+	voterIDs        []partition.BrokerID // IDs of all configured voters, ascending
+	peers           []bootstrapPeer      // the other configured voters, sorted by ID
+	initial         initialCluster       // zero until this voter has founded or joined a cluster
+	existingCluster partition.UUID       // a cluster known to exist without this voter, or zero
 
-	round      int  // of questions; see candidate
-	confirming bool // all peers are known: they are asked once more
-	campaign   bool // this voter has founded the cluster and shall lead it first
+	round           int  // number of the current round of hellos
+	confirming      bool // all peers have been seen, and a confirmation round has started
+	campaignPending bool // this voter is the founder and has yet to start the first campaign
 }
 
-// A candidate is what one voter knows of another while the cluster is formed.
-type candidate struct {
-	id        partition.BrokerID
-	addr      string
-	directory partition.UUID // zero: not heard of, or lost again
-	round     int            // the newest round of questions that it has answered
-	joined    bool           // it has kept the formation that this voter has
-	other     bool           // it is configured with other voters
-	failure   string         // the error of the last call to it, on one line; empty: there was none
+// A bootstrapPeer is a bootstrapper's knowledge of another configured voter.
+type bootstrapPeer struct {
+	id             partition.BrokerID
+	addr           string
+	directory      partition.UUID // zero if the peer has not been seen, or the last call to it failed
+	round          int            // the latest round to which the peer has responded
+	joined         bool           // the peer has persisted the same initial cluster as this voter
+	configMismatch bool           // the peer is configured with a different list of voters
+	lastError      string         // error of the last call to the peer, on one line, or empty
 }
 
-// A step is what a former wants done, in the order of the fields.
-type step struct {
-	Keep     bool   // keep the formation durably, now, before anything is answered
-	Ask      bool   // greet all peers at once
-	Campaign bool   // a majority is there: campaign
-	Problem  string // what is in the way; empty: nothing known
+// bootstrapActions lists the actions that the caller must perform, in field order.
+type bootstrapActions struct {
+	Persist    bool   // persist the initial cluster before sending any response
+	SendHellos bool   // send a hello to every peer
+	Campaign   bool   // campaign, because a majority has joined
+	Problem    string // the reason why the cluster cannot form yet, or empty
 }
 
-// newFormer returns the former of a voter that has kept formed, which is zero if
-// it is new. All directories of peers are unknown.
-func newFormer(self Member, voters []Voter, fresh partition.UUID, formed formation) *former {
-	f := &former{self: self, fresh: fresh, formed: formed}
+// newBootstrapper returns the bootstrapper for a voter that has persisted initial, which is zero
+// for a new voter. The peers' directory IDs start out unknown.
+func newBootstrapper(self Member, voters []Voter, newClusterID partition.UUID, initial initialCluster) *bootstrapper {
+	b := &bootstrapper{self: self, newClusterID: newClusterID, initial: initial}
 	for _, v := range voters {
-		f.ids = append(f.ids, v.ID)
+		b.voterIDs = append(b.voterIDs, v.ID)
 		if v.ID == self.ID {
-			f.self.Addr = v.Addr
+			b.self.Addr = v.Addr
 			continue
 		}
-		f.peers = append(f.peers, candidate{id: v.ID, addr: v.Addr})
+		b.peers = append(b.peers, bootstrapPeer{id: v.ID, addr: v.Addr})
 	}
-	return f
+	return b
 }
 
 // isFormed reports whether this voter belongs to a cluster.
-func (f *former) isFormed() bool { return f.formed.Cluster != (partition.UUID{}) }
+func (b *bootstrapper) isFormed() bool { return b.initial.Cluster != (partition.UUID{}) }
 
-// isStranger reports whether a cluster exists to which this voter cannot belong.
-func (f *former) isStranger() bool { return f.strange != (partition.UUID{}) }
+// isExcluded reports whether a cluster is known to have been formed without this voter.
+func (b *bootstrapper) isExcluded() bool { return b.existingCluster != (partition.UUID{}) }
 
-// greeting is what the others are to be told.
-func (f *former) greeting() hello {
-	return hello{ID: f.self.ID, Directory: f.self.Directory, Voters: f.ids, formation: f.formed}
+// ownHello returns the hello that this voter sends to its peers.
+func (b *bootstrapper) ownHello() hello {
+	return hello{ID: b.self.ID, Directory: b.self.Directory, Voters: b.voterIDs, initialCluster: b.initial}
 }
 
-// begin returns the first step of all.
-func (f *former) begin() step {
-	if f.isFormed() {
-		return step{}
+// begin returns the actions to perform at startup.
+func (b *bootstrapper) begin() bootstrapActions {
+	if b.isFormed() {
+		return bootstrapActions{}
 	}
-	if len(f.peers) == 0 {
-		return f.found()
+	if len(b.peers) == 0 {
+		return b.foundCluster()
 	}
-	return step{Ask: true, Problem: f.missing()}
+	return bootstrapActions{SendHellos: true, Problem: b.problem()}
 }
 
-// heard takes a peer's hello. Round is that of the question which it answers;
-// zero: it came unasked.
-func (f *former) heard(h hello, round int) step {
-	p := f.peer(h.ID)
+// onHello processes a peer's hello. If the hello is a response, round is the round of the request;
+// otherwise round is zero.
+func (b *bootstrapper) onHello(h hello, round int) bootstrapActions {
+	p := b.findPeer(h.ID)
 	if p == nil {
-		return step{Problem: f.missing()} // a stranger to the configuration has no say
+		return bootstrapActions{Problem: b.problem()} // ignore brokers that are not configured as voters
 	}
 	if p.directory != h.Directory {
-		p.directory = h.Directory // it is another one now: its answers count again
-		f.confirming = false
+		p.directory = h.Directory // the peer has a new identity, so confirmation starts over
+		b.confirming = false
 	}
-	p.failure = ""
+	p.lastError = ""
 	p.round = max(p.round, round)
-	p.other = !slices.Equal(h.Voters, f.ids)
-	p.joined = f.isFormed() && h.Cluster == f.formed.Cluster && f.formed.holds(Member{ID: h.ID, Directory: h.Directory})
+	p.configMismatch = !slices.Equal(h.Voters, b.voterIDs)
+	p.joined = b.isFormed() && h.Cluster == b.initial.Cluster && b.initial.contains(Member{ID: h.ID, Directory: h.Directory})
 	switch {
-	case f.isFormed():
-		return f.mayCampaign()
+	case b.isFormed():
+		return b.maybeCampaign()
 	case h.Cluster != (partition.UUID{}):
-		return f.join(h.formation)
+		return b.join(h.initialCluster)
 	}
-	return f.mayFound()
+	return b.maybeFoundCluster()
 }
 
-// lost takes the error of a call to a peer.
-func (f *former) lost(id partition.BrokerID, err error) step {
-	if p := f.peer(id); p != nil && !f.isFormed() {
+// onCallError processes the failure of a call to a peer.
+func (b *bootstrapper) onCallError(id partition.BrokerID, err error) bootstrapActions {
+	if p := b.findPeer(id); p != nil && !b.isFormed() {
 		p.directory = partition.UUID{}
-		f.confirming = false
-		if failure := oneLine(err); withoutDigits(failure) != withoutDigits(p.failure) { // each connection has another port
-			p.failure = failure
+		b.confirming = false
+		if failure := oneLine(err); withoutDigits(failure) != withoutDigits(p.lastError) { // ignore digits, because each connection has a different port
+			p.lastError = failure
 		}
 	}
-	return step{Problem: f.missing()}
+	return bootstrapActions{Problem: b.problem()}
 }
 
-// oneLine returns the text of an error on one line, and at most 300 bytes of it.
+// oneLine returns the text of err on a single line, truncated to 300 bytes.
 func oneLine(err error) string {
-	const most = 300
+	const maxLen = 300
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + "..."
+	if len(text) > maxLen {
+		text = strings.ToValidUTF8(text[:maxLen], "") + "..."
 	}
 	return text
 }
@@ -139,104 +139,106 @@ func withoutDigits(s string) string {
 	}, s)
 }
 
-// exists takes the word of anybody that there is a cluster, which this voter may be
-// part of all the same.
-func (f *former) exists(cluster partition.UUID) step {
-	if !f.isFormed() && !f.isStranger() {
-		f.strange = cluster
+// onClusterExists records a report from any broker that a cluster exists. This voter may still turn
+// out to be one of its initial voters.
+func (b *bootstrapper) onClusterExists(cluster partition.UUID) bootstrapActions {
+	if !b.isFormed() && !b.isExcluded() {
+		b.existingCluster = cluster
 	}
-	return step{Problem: f.missing()}
+	return bootstrapActions{Problem: b.problem()}
 }
 
-// join takes what another has kept, if this voter is part of it.
-func (f *former) join(formed formation) step {
-	if !formed.holds(f.self) {
-		return f.exists(formed.Cluster)
+// join adopts the initial cluster reported by a peer, if it includes this voter.
+func (b *bootstrapper) join(initial initialCluster) bootstrapActions {
+	if !initial.contains(b.self) {
+		return b.onClusterExists(initial.Cluster)
 	}
-	f.formed, f.strange = formed, partition.UUID{}
-	return step{Keep: true, Ask: true} // the founder waits to hear of a majority
+	b.initial, b.existingCluster = initial, partition.UUID{}
+	return bootstrapActions{Persist: true, SendHellos: true} // the founder is waiting to hear from a majority
 }
 
-func (f *former) mayFound() step {
-	if f.missing() != "" || f.self.ID != f.ids[0] {
-		return step{Problem: f.missing()}
+// maybeFoundCluster founds the cluster if this voter has the lowest ID and all peers have confirmed
+// that they are new. It starts the confirmation round if necessary.
+func (b *bootstrapper) maybeFoundCluster() bootstrapActions {
+	if b.problem() != "" || b.self.ID != b.voterIDs[0] {
+		return bootstrapActions{Problem: b.problem()}
 	}
-	if !f.confirming {
-		f.confirming = true
-		f.round++
-		return step{Ask: true}
+	if !b.confirming {
+		b.confirming = true
+		b.round++
+		return bootstrapActions{SendHellos: true}
 	}
-	for _, p := range f.peers {
-		if p.round < f.round {
-			return step{}
+	for _, p := range b.peers {
+		if p.round < b.round {
+			return bootstrapActions{}
 		}
 	}
-	return f.found()
+	return b.foundCluster()
 }
 
-func (f *former) found() step {
-	members := []Member{f.self}
-	for _, p := range f.peers {
+func (b *bootstrapper) foundCluster() bootstrapActions {
+	members := []Member{b.self}
+	for _, p := range b.peers {
 		members = append(members, Member{ID: p.id, Directory: p.directory, Addr: p.addr})
 	}
 	slices.SortFunc(members, func(a, b Member) int { return int(a.ID) - int(b.ID) })
-	formed := formation{Cluster: f.fresh, Members: members}
-	if err := formed.check(); err != nil {
-		return step{Problem: err.Error()}
+	initial := initialCluster{Cluster: b.newClusterID, Members: members}
+	if err := initial.validate(); err != nil {
+		return bootstrapActions{Problem: err.Error()}
 	}
-	f.formed, f.campaign = formed, true
-	s := f.mayCampaign()
-	s.Keep, s.Ask = true, true
-	return s
+	b.initial, b.campaignPending = initial, true
+	actions := b.maybeCampaign()
+	actions.Persist, actions.SendHellos = true, true
+	return actions
 }
 
-// mayCampaign lets the founder campaign, once, when enough voters have kept the formation to
-// elect it. Voters that have not kept it would refuse an earlier campaign.
-func (f *former) mayCampaign() step {
+// maybeCampaign lets the founder campaign, once, when a majority has persisted the initial cluster.
+// Voters that have not persisted it would reject an earlier campaign.
+func (b *bootstrapper) maybeCampaign() bootstrapActions {
 	joined := 1
-	for _, p := range f.peers {
+	for _, p := range b.peers {
 		if p.joined {
 			joined++
 		}
 	}
-	if !f.campaign || joined <= len(f.formed.Members)/2 {
-		return step{}
+	if !b.campaignPending || joined <= len(b.initial.Members)/2 {
+		return bootstrapActions{}
 	}
-	f.campaign = false
-	return step{Campaign: true}
+	b.campaignPending = false
+	return bootstrapActions{Campaign: true}
 }
 
-// missing says what keeps the cluster from being formed. It returns "" if the cluster is
-// formed.
-func (f *former) missing() string {
-	if f.isFormed() {
+// problem describes why the cluster cannot be formed yet. It returns "" if the cluster is formed or
+// nothing prevents it.
+func (b *bootstrapper) problem() string {
+	if b.isFormed() {
 		return ""
 	}
-	if f.isStranger() {
+	if b.isExcluded() {
 		return fmt.Sprintf("cluster %s was formed without this directory: "+
-			"it has no vote until an operator lets it in", f.strange)
+			"it has no vote until an operator lets it in", b.existingCluster)
 	}
-	for _, p := range f.peers {
+	for _, p := range b.peers {
 		if p.directory == (partition.UUID{}) {
 			problem := fmt.Sprintf("voter %d has not been heard of yet", p.id)
-			if p.failure != "" {
-				problem += ": " + p.failure
+			if p.lastError != "" {
+				problem += ": " + p.lastError
 			}
 			return problem
 		}
 	}
-	for _, p := range f.peers {
-		if p.other {
+	for _, p := range b.peers {
+		if p.configMismatch {
 			return fmt.Sprintf("voter %d is configured with other voters", p.id)
 		}
 	}
 	return ""
 }
 
-func (f *former) peer(id partition.BrokerID) *candidate {
-	for i := range f.peers {
-		if f.peers[i].id == id {
-			return &f.peers[i]
+func (b *bootstrapper) findPeer(id partition.BrokerID) *bootstrapPeer {
+	for i := range b.peers {
+		if b.peers[i].id == id {
+			return &b.peers[i]
 		}
 	}
 	return nil

@@ -5,51 +5,53 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Gone says that a broker's address no longer answers; see [Quorum.Gone]. The followers of a
-// leader that is gone campaign one after another, in the order of their ids, because two
-// candidates at once would share the votes.
+// Gone reports that a broker's process has exited; see [Quorum.Gone]. The followers of a dead
+// leader campaign one after another, in ID order, because simultaneous candidates would split the
+// vote.
 func (e *Engine) Gone(id partition.BrokerID) {
-	if e.err == nil && e.follow != nil && e.isOutsider() {
+	if e.err == nil && e.observer != nil && e.isNonMember() {
 		if e.status.Leader == id {
 			e.status.Leader, e.status.LeaderAddr = partition.NoBroker, ""
 		}
-		if e.follow.source().ID == id {
-			e.nextSource()
+		if e.observer.currentSource().ID == id {
+			e.tryNextSource()
 		}
 	}
-	if !e.works() || e.status.Role != Follower || e.status.Leader != id {
+	if !e.raftRunning() || e.status.Role != Follower || e.status.Leader != id {
 		return
 	}
-	// It may vote then, before the leader has been silent for an election's time.
-	if !e.fenced(func(n *raft.RawNode) { e.fail(n.ForgetLeader()) }) {
+	// Forgetting the leader lets this voter grant votes before the election timeout has passed.
+	if !e.callRaft(func(n *raft.RawNode) { e.fail(n.ForgetLeader()) }) {
 		return
 	}
-	wait := firstStand * e.cfg.Tick / 100 // the others have to find out too
+	wait := campaignDelayPercent * e.cfg.Tick / 100 // give the other voters time to notice too
 	for _, v := range e.status.Voters {
 		if v.ID < e.cfg.Self && v.ID != id {
-			wait += nextStand * e.cfg.Tick / 100
+			wait += campaignStaggerPercent * e.cfg.Tick / 100
 		}
 	}
-	e.stands = true
+	e.campaignScheduled = true
 	e.host.Wake(wait)
 }
 
-// How long a follower of a dead leader waits before it stands, and for each that
-// stands before it: in hundredths of a tick.
+// A follower of a dead leader waits campaignDelayPercent before it campaigns, plus
+// campaignStaggerPercent for each other voter that campaigns before it. Both are percentages of a
+// tick.
 const (
-	firstStand = 5
-	nextStand  = 50
+	campaignDelayPercent   = 5
+	campaignStaggerPercent = 50
 )
 
-// stand campaigns, if no leader has been elected meanwhile.
-func (e *Engine) stand() {
-	stands := e.stands
-	e.stands = false
-	if stands && e.works() && e.status.Role == Follower && e.status.Leader == partition.NoBroker {
+// runScheduledCampaign starts the campaign that Gone scheduled, unless a leader has been elected in
+// the meantime.
+func (e *Engine) runScheduledCampaign() {
+	scheduled := e.campaignScheduled
+	e.campaignScheduled = false
+	if scheduled && e.raftRunning() && e.status.Role == Follower && e.status.Leader == partition.NoBroker {
 		e.campaign()
 	}
 }
 
 func (e *Engine) campaign() {
-	e.fenced(func(n *raft.RawNode) { e.fail(n.Campaign()) })
+	e.callRaft(func(n *raft.RawNode) { e.fail(n.Campaign()) })
 }

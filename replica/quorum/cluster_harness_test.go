@@ -14,123 +14,123 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var errRefused = errors.New("refused")
+var errConnectionRefused = errors.New("refused")
 
-// A network joins the voters of one test, each at its own address.
-type network struct {
-	mu    sync.Mutex
-	nodes map[string]*Quorum
-	cut   map[[2]string]bool // from, to: what is sent is lost
+// A fakeNetwork connects the quorums of one test by address.
+type fakeNetwork struct {
+	mu       sync.Mutex
+	nodes    map[string]*Quorum
+	cutLinks map[[2]string]bool // {from, to} links that drop all messages
 
-	// lose says which requests and answers are lost besides; nil: none.
-	lose func(from, to string, msg []byte) bool
+	// dropFilter, if not nil, selects further requests and responses to drop.
+	dropFilter func(from, to string, msg []byte) bool
 }
 
-func newNetwork() *network {
-	return &network{nodes: make(map[string]*Quorum), cut: make(map[[2]string]bool)}
+func newFakeNetwork() *fakeNetwork {
+	return &fakeNetwork{nodes: make(map[string]*Quorum), cutLinks: make(map[[2]string]bool)}
 }
 
-func (n *network) join(addr string, q *Quorum) {
+func (n *fakeNetwork) register(addr string, q *Quorum) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.nodes[addr] = q
 }
 
-func (n *network) leave(addr string) { n.join(addr, nil) }
+func (n *fakeNetwork) unregister(addr string) { n.register(addr, nil) }
 
-// isolate cuts, or heals, all links of addr in both directions.
-func (n *network) isolate(addr string, on bool) {
+// isolate cuts or restores all links of addr, in both directions.
+func (n *fakeNetwork) isolate(addr string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for other := range n.nodes {
-		n.cut[[2]string{addr, other}] = on
-		n.cut[[2]string{other, addr}] = on
+		n.cutLinks[[2]string{addr, other}] = on
+		n.cutLinks[[2]string{other, addr}] = on
 	}
 }
 
-func (n *network) losing(lose func(from, to string, msg []byte) bool) {
+func (n *fakeNetwork) setDropFilter(filter func(from, to string, msg []byte) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lose = lose
+	n.dropFilter = filter
 }
 
-// carry returns who lives at an address, and whether msg is lost on the way there.
-func (n *network) carry(from, to string, msg []byte) (q *Quorum, lost bool) {
+// route returns the quorum at the address to, and whether msg is dropped before it gets there.
+func (n *fakeNetwork) route(from, to string, msg []byte) (q *Quorum, lost bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.nodes[to], n.cut[[2]string{from, to}] || n.lose != nil && n.lose(from, to, msg)
+	return n.nodes[to], n.cutLinks[[2]string{from, to}] || n.dropFilter != nil && n.dropFilter(from, to, msg)
 }
 
-// An end is the network as one voter sees it.
-type end struct {
-	net  *network
+// An endpoint implements [Peers] for the voter at addr.
+type endpoint struct {
+	net  *fakeNetwork
 	addr string
 }
 
-func (e end) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
-	q, lost := e.net.carry(e.addr, addr, msg)
+func (e endpoint) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
+	q, lost := e.net.route(e.addr, addr, msg)
 	if lost {
 		<-ctx.Done()
 		return nil, context.Cause(ctx)
 	}
 	if q == nil {
-		return nil, errRefused
+		return nil, errConnectionRefused
 	}
-	answer, err := q.Handle(ctx, msg)
-	if _, lost := e.net.carry(addr, e.addr, answer); lost {
+	response, err := q.Handle(ctx, msg)
+	if _, lost := e.net.route(addr, e.addr, response); lost {
 		<-ctx.Done()
 		return nil, context.Cause(ctx)
 	}
-	return answer, err
+	return response, err
 }
 
-// A machineRoom is a set of voters with their disks, which outlive them.
-type machineRoom struct {
+// A testCluster is a set of voters that run as real Quorums. Their disks survive restarts.
+type testCluster struct {
 	t      *testing.T
-	net    *network
+	net    *fakeNetwork
 	voters []Voter
-	rooms  map[partition.BrokerID]*room
+	nodes  map[partition.BrokerID]*testVoter
 }
 
-// A room is one voter's place.
-type room struct {
+// A testVoter is one voter of a testCluster.
+type testVoter struct {
 	id        partition.BrokerID
 	fs        log.FS
 	directory partition.UUID
 	q         *Quorum
 	cancel    context.CancelFunc
-	ended     chan error
+	runResult chan error
 
-	mu      sync.Mutex
-	applied []string // since the start; an empty entry is "-"
-	senders int      // as of the newest entry
+	mu          sync.Mutex
+	applied     []string // entries applied since the last start; "-" stands for an internal entry
+	senderCount int      // number of senders when the last entry was applied
 }
 
-func newMachineRoom(t *testing.T, n int) *machineRoom {
-	m := &machineRoom{t: t, net: newNetwork(), rooms: make(map[partition.BrokerID]*room)}
+func newTestCluster(t *testing.T, n int) *testCluster {
+	m := &testCluster{t: t, net: newFakeNetwork(), nodes: make(map[partition.BrokerID]*testVoter)}
 	for i := 1; i <= n; i++ {
 		id := partition.BrokerID(i)
 		m.voters = append(m.voters, Voter{ID: id, Addr: fmt.Sprintf("voter-%d", i)})
-		m.rooms[id] = &room{id: id, fs: log.NewMemFS(), directory: partition.UUID{15: byte(i)}}
+		m.nodes[id] = &testVoter{id: id, fs: log.NewMemFS(), directory: partition.UUID{15: byte(i)}}
 	}
 	return m
 }
 
-func (m *machineRoom) addr(id partition.BrokerID) string { return fmt.Sprintf("voter-%d", id) }
+func (m *testCluster) addr(id partition.BrokerID) string { return fmt.Sprintf("voter-%d", id) }
 
-func (m *machineRoom) start(ids ...partition.BrokerID) {
+func (m *testCluster) start(ids ...partition.BrokerID) {
 	m.t.Helper()
 	for _, id := range ids {
-		m.startOne(m.rooms[id])
+		m.startOne(m.nodes[id])
 	}
 }
 
-func (m *machineRoom) startOne(r *room) {
+func (m *testCluster) startOne(r *testVoter) {
 	m.t.Helper()
 	id := r.id
 	r.applied = nil
 	cfg := Config{Self: id, Directory: r.directory, Dir: "quorum", FS: r.fs, Voters: m.voters}
-	q, err := Open(cfg, end{m.net, m.addr(id)}, applyFunc(func(index log.Offset, data []byte) {
+	q, err := Open(cfg, endpoint{m.net, m.addr(id)}, applyFunc(func(index log.Offset, data []byte) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if want := log.Offset(len(r.applied) + 1); index != want {
@@ -141,62 +141,63 @@ func (m *machineRoom) startOne(r *room) {
 			text = string(data)
 		}
 		r.applied = append(r.applied, text)
-		r.senders = len(r.q.runner.senders) // this is the goroutine that they belong to
+		r.senderCount = len(r.q.runner.senders) // safe, because Apply runs on the Run goroutine
 	}))
 	require.NoError(m.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.net.mu.Lock()
 	r.q = q
 	m.net.mu.Unlock()
-	r.cancel, r.ended = cancel, make(chan error, 1)
-	m.net.join(m.addr(id), q)
-	go func() { r.ended <- q.Run(ctx) }()
+	r.cancel, r.runResult = cancel, make(chan error, 1)
+	m.net.register(m.addr(id), q)
+	go func() { r.runResult <- q.Run(ctx) }()
 }
 
-// at returns the newest life of a voter.
-func (m *machineRoom) at(id partition.BrokerID) *Quorum {
+// quorum returns the voter's most recently started Quorum.
+func (m *testCluster) quorum(id partition.BrokerID) *Quorum {
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
-	return m.rooms[id].q
+	return m.nodes[id].q
 }
 
-// stop ends a voter and returns what its Run said.
-func (m *machineRoom) stop(id partition.BrokerID) error {
-	r := m.rooms[id]
-	m.net.leave(m.addr(id))
+// stop stops a voter and returns the result of its Run.
+func (m *testCluster) stop(id partition.BrokerID) error {
+	r := m.nodes[id]
+	m.net.unregister(m.addr(id))
 	r.cancel()
-	return <-r.ended
+	return <-r.runResult
 }
 
-func (m *machineRoom) stopAll(ids ...partition.BrokerID) {
+func (m *testCluster) stopAll(ids ...partition.BrokerID) {
 	for _, id := range ids {
 		require.NoError(m.t, m.stop(id))
 	}
 }
 
-// leading waits until one of the voters may act as controller.
-func (m *machineRoom) leading(ids ...partition.BrokerID) partition.BrokerID {
+// awaitLeader waits until one of the given voters reports Status.Leading, and returns its ID.
+func (m *testCluster) awaitLeader(ids ...partition.BrokerID) partition.BrokerID {
 	m.t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for time.Now().Before(deadline) {
 		for _, id := range ids {
-			if m.rooms[id].q.Status().Leading {
+			if m.nodes[id].q.Status().Leading {
 				return id
 			}
 		}
 		time.Sleep(time.Millisecond)
 	}
 	for _, id := range ids {
-		m.t.Logf("voter %d: %+v", id, m.rooms[id].q.Status())
+		m.t.Logf("voter %d: %+v", id, m.nodes[id].q.Status())
 	}
 	require.FailNow(m.t, "nobody leads")
 	return partition.NoBroker
 }
 
-// history waits until the voter has applied want entries beside the empty ones.
-func (m *machineRoom) history(id partition.BrokerID, want int) []string {
+// awaitEntries waits until the voter has applied at least want non-internal entries, and returns
+// them.
+func (m *testCluster) awaitEntries(id partition.BrokerID, want int) []string {
 	m.t.Helper()
-	r := m.rooms[id]
+	r := m.nodes[id]
 	deadline := time.Now().Add(time.Minute)
 	for {
 		r.mu.Lock()
@@ -212,25 +213,25 @@ func (m *machineRoom) history(id partition.BrokerID, want int) []string {
 	}
 }
 
-// applied returns all that the voter has applied in this life.
-func (m *machineRoom) applied(id partition.BrokerID) []string {
-	r := m.rooms[id]
+// applied returns all entries that the voter has applied since its last start.
+func (m *testCluster) applied(id partition.BrokerID) []string {
+	r := m.nodes[id]
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.applied)
 }
 
-// propose proposes at whoever leads, until it is known to be applied.
-func (m *machineRoom) propose(at partition.BrokerID, text string) log.Offset {
+// propose proposes text on the given voter, requires it to succeed, and returns its index.
+func (m *testCluster) propose(at partition.BrokerID, text string) log.Offset {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	index, err := m.rooms[at].q.Propose(ctx, log.NoEpoch, []byte(text))
+	index, err := m.nodes[at].q.Propose(ctx, log.NoEpoch, []byte(text))
 	require.NoError(m.t, err)
 	return index
 }
 
-// An applyFunc is an applier of which no snapshot is ever taken.
+// An applyFunc is an [Applier] that does not support snapshots.
 type applyFunc func(index log.Offset, data []byte)
 
 func (f applyFunc) Apply(index log.Offset, data []byte) { f(index, data) }

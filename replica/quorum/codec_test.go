@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The bytes below are a promise to files already on users' disks. If this test
-// fails, bump stateVersion; do not edit want.
+// The bytes below match files that are already on users' disks. If this test fails, bump
+// stateVersion; do not edit want.
 func TestStateGolden(t *testing.T) {
-	k := kept{
-		formation: formation{
+	k := durableState{
+		initialCluster: initialCluster{
 			Cluster: partition.UUID{0: 0xAA, 15: 1},
 			Members: []Member{
 				{ID: 1, Directory: partition.UUID{0: 0xBB, 15: 2}, Addr: "a:1"},
@@ -32,86 +32,86 @@ func TestStateGolden(t *testing.T) {
 		"02" + // voters
 		"00000001" + "bb000000000000000000000000000002" + "03" + "613a31" +
 		"00000002" + "cc000000000000000000000000000003" + "00"
-	require.Equal(t, want, hex.EncodeToString(encodeKept(k)))
-	back, err := decodeKept(encodeKept(k))
+	require.Equal(t, want, hex.EncodeToString(encodeState(k)))
+	back, err := decodeState(encodeState(k))
 	require.NoError(t, err)
 	require.Equal(t, k, back)
 	require.EqualValues(t, 1, k.version())
 
 	for _, later := range []struct {
-		joined  bool
-		outside bool
-		lives   uint64
-		version uint16
-		tail    string
+		addedLater  bool
+		observer    bool
+		incarnation uint64
+		version     uint16
+		tail        string
 	}{
 		{true, false, 0, 2, "01"},
 		{false, false, 3, 3, "00" + "0000000000000003"},
 		{true, false, 3, 3, "01" + "0000000000000003"},
 		{false, true, 3, 3, "02" + "0000000000000003"},
 	} {
-		k.Joined, k.Observes, k.Lives = later.joined, later.outside, later.lives
-		require.Equal(t, want+later.tail, hex.EncodeToString(encodeKept(k)))
+		k.AddedLater, k.IsObserver, k.Incarnation = later.addedLater, later.observer, later.incarnation
+		require.Equal(t, want+later.tail, hex.EncodeToString(encodeState(k)))
 		require.Equal(t, later.version, k.version())
-		back, err := decodeKept(encodeKept(k))
+		back, err := decodeState(encodeState(k))
 		require.NoError(t, err)
 		require.Equal(t, k, back)
 	}
 }
 
-// The name of a voter goes into kept votes: it must never change.
+// Raft IDs are stored in persisted votes, so their derivation must never change.
 func TestRaftIDGolden(t *testing.T) {
 	require.Equal(t, uint64(0x5553a56f6c51e499), raftID(1, partition.UUID{15: 1}))
 	require.NotEqual(t, raftID(1, partition.UUID{15: 1}), raftID(1, partition.UUID{15: 2}))
 	require.NotEqual(t, raftID(1, partition.UUID{15: 1}), raftID(2, partition.UUID{15: 1}))
 }
 
-func TestDecodeKeptRefuses(t *testing.T) {
-	good := func() kept {
-		return kept{
-			formation: formation{Cluster: partition.UUID{1}, Members: []Member{{ID: 1, Directory: partition.UUID{1}}, {ID: 2, Directory: partition.UUID{2}}}},
-			Self:      1, Directory: partition.UUID{1},
+func TestDecodeStateRejectsInvalidState(t *testing.T) {
+	good := func() durableState {
+		return durableState{
+			initialCluster: initialCluster{Cluster: partition.UUID{1}, Members: []Member{{ID: 1, Directory: partition.UUID{1}}, {ID: 2, Directory: partition.UUID{2}}}},
+			Self:           1, Directory: partition.UUID{1},
 		}
 	}
 	tests := []struct {
 		name   string
-		damage func(*kept)
+		damage func(*durableState)
 	}{
-		{"no cluster", func(k *kept) { k.Cluster = partition.UUID{} }},
-		{"no voters", func(k *kept) { k.Members = nil }},
-		{"voters out of order", func(k *kept) { k.Members[0].ID = 3 }},
-		{"a voter twice", func(k *kept) { k.Members[1].ID = 1 }},
-		{"voter without directory", func(k *kept) { k.Members[1].Directory = partition.UUID{} }},
-		{"term that no log can hold", func(k *kept) { k.Term = maxTerm + 1 }},
-		{"negative commit", func(k *kept) { k.Commit = 1 << 63 }},
+		{"no cluster", func(k *durableState) { k.Cluster = partition.UUID{} }},
+		{"no voters", func(k *durableState) { k.Members = nil }},
+		{"voters out of order", func(k *durableState) { k.Members[0].ID = 3 }},
+		{"a voter twice", func(k *durableState) { k.Members[1].ID = 1 }},
+		{"voter without directory", func(k *durableState) { k.Members[1].Directory = partition.UUID{} }},
+		{"term that no log can hold", func(k *durableState) { k.Term = maxTerm + 1 }},
+		{"negative commit", func(k *durableState) { k.Commit = 1 << 63 }},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			k := good()
-			_, err := decodeKept(encodeKept(k))
+			_, err := decodeState(encodeState(k))
 			require.NoError(t, err)
 			tt.damage(&k)
-			_, err = decodeKept(encodeKept(k))
+			_, err = decodeState(encodeState(k))
 			require.Error(t, err)
 		})
 	}
-	_, err := decodeKept(append(encodeKept(good()), 0))
+	_, err := decodeState(append(encodeState(good()), 0))
 	require.Error(t, err, "neither joined nor counted")
-	_, err = decodeKept(append(encodeKept(good()), make([]byte, 9)...))
+	_, err = decodeState(append(encodeState(good()), make([]byte, 9)...))
 	require.Error(t, err, "no life")
 	k := good()
-	k.Lives = 1
-	_, err = decodeKept(append(encodeKept(k), 0))
+	k.Incarnation = 1
+	_, err = decodeState(append(encodeState(k), 0))
 	require.Error(t, err, "bytes left over")
-	_, err = decodeKept(append(encodeKept(good()), 3, 0, 0, 0, 0, 0, 0, 0, 1))
+	_, err = decodeState(append(encodeState(good()), 3, 0, 0, 0, 0, 0, 0, 0, 1))
 	require.Error(t, err, "a standing of a newer release")
 }
 
-func message(kind pb.MessageType, entries ...*pb.Entry) *pb.Message {
+func newRaftMessage(kind pb.MessageType, entries ...*pb.Entry) *pb.Message {
 	return &pb.Message{Type: kind.Enum(), To: new(uint64(9)), From: new(uint64(8)), Term: new(uint64(5)), Index: new(uint64(3)), Entries: entries}
 }
 
-func entry(index, term uint64, text string) *pb.Entry {
+func newEntry(index, term uint64, text string) *pb.Entry {
 	e := &pb.Entry{Index: new(index), Term: new(term), Type: pb.EntryNormal.Enum()}
 	if text != "" {
 		e.Data = []byte(text)
@@ -119,40 +119,40 @@ func entry(index, term uint64, text string) *pb.Entry {
 	return e
 }
 
-func posted(t testing.TB, messages ...*pb.Message) []byte {
+func encodeTestBatch(t testing.TB, messages ...*pb.Message) []byte {
 	var encoded [][]byte
 	for _, m := range messages {
 		b, err := proto.Marshal(m)
 		require.NoError(t, err)
 		encoded = append(encoded, b)
 	}
-	return encodePost(partition.UUID{1}, 9, Member{ID: 1, Directory: directoryOf(1)}, encoded)
+	return encodeRaftBatch(partition.UUID{1}, 9, Member{ID: 1, Directory: testDirectoryID(1)}, encoded)
 }
 
-func TestPostTakesOnlyWhatPeersSend(t *testing.T) {
+func TestDecodeRaftBatchRejectsInvalidMessages(t *testing.T) {
 	tests := []struct {
 		name string
 		m    *pb.Message
 		ok   bool
 	}{
-		{"entries", message(pb.MsgApp, entry(4, 4, "a"), entry(5, 5, "")), true},
-		{"vote", message(pb.MsgVote), true},
-		{"heartbeat", message(pb.MsgHeartbeat), true},
-		{"proposal", message(pb.MsgProp), false},
-		{"snapshot", message(pb.MsgSnap), false},
-		{"local message", message(pb.MsgHup), false},
-		{"message to storage", message(pb.MsgStorageAppendResp), false},
-		{"gap before the entries", message(pb.MsgApp, entry(5, 4, "a")), false},
-		{"gap within the entries", message(pb.MsgApp, entry(4, 4, "a"), entry(6, 4, "b")), false},
-		{"entry of a later term", message(pb.MsgApp, entry(4, 6, "a")), false},
-		{"entry of no term", message(pb.MsgApp, entry(4, 0, "a")), false},
+		{"entries", newRaftMessage(pb.MsgApp, newEntry(4, 4, "a"), newEntry(5, 5, "")), true},
+		{"vote", newRaftMessage(pb.MsgVote), true},
+		{"heartbeat", newRaftMessage(pb.MsgHeartbeat), true},
+		{"proposal", newRaftMessage(pb.MsgProp), false},
+		{"snapshot", newRaftMessage(pb.MsgSnap), false},
+		{"local message", newRaftMessage(pb.MsgHup), false},
+		{"message to storage", newRaftMessage(pb.MsgStorageAppendResp), false},
+		{"gap before the entries", newRaftMessage(pb.MsgApp, newEntry(5, 4, "a")), false},
+		{"gap within the entries", newRaftMessage(pb.MsgApp, newEntry(4, 4, "a"), newEntry(6, 4, "b")), false},
+		{"entry of a later term", newRaftMessage(pb.MsgApp, newEntry(4, 6, "a")), false},
+		{"entry of no term", newRaftMessage(pb.MsgApp, newEntry(4, 0, "a")), false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			kind, body, err := openEnvelope(posted(t, message(pb.MsgHeartbeat), tt.m))
+			kind, body, err := parseEnvelope(encodeTestBatch(t, newRaftMessage(pb.MsgHeartbeat), tt.m))
 			require.NoError(t, err)
-			require.EqualValues(t, kindPost, kind)
-			p, err := decodePost(body)
+			require.EqualValues(t, kindRaftBatch, kind)
+			p, err := decodeRaftBatch(body)
 			if !tt.ok {
 				require.ErrorIs(t, err, errMalformed)
 				return
@@ -165,8 +165,8 @@ func TestPostTakesOnlyWhatPeersSend(t *testing.T) {
 }
 
 func TestHelloRoundTrip(t *testing.T) {
-	for _, h := range []hello{fresh(2, 2), joined(3, 1, 1, 2, 3)} {
-		kind, body, err := openEnvelope(encodeHello(h))
+	for _, h := range []hello{newVoterHello(2, 2), memberHello(3, 1, 1, 2, 3)} {
+		kind, body, err := parseEnvelope(encodeHello(h))
 		require.NoError(t, err)
 		require.EqualValues(t, kindHello, kind)
 		back, err := decodeHello(body)
@@ -175,103 +175,105 @@ func TestHelloRoundTrip(t *testing.T) {
 	}
 }
 
-func TestEnvelopeOfANewerRelease(t *testing.T) {
-	_, _, err := openEnvelope([]byte{messageVersion + 1, kindHello, 0})
-	require.ErrorIs(t, err, errNewer)
-	_, _, err = openEnvelope([]byte{1})
+func TestParseEnvelopeRejectsNewerVersion(t *testing.T) {
+	_, _, err := parseEnvelope([]byte{messageVersion + 1, kindHello, 0})
+	require.ErrorIs(t, err, errNewerVersion)
+	_, _, err = parseEnvelope([]byte{1})
 	require.ErrorIs(t, err, errMalformed)
-	require.False(t, wasTaken(encodeReceipt(refused)))
-	require.True(t, wasTaken(encodeReceipt(taken)))
-	require.False(t, wasTaken(nil))
+	require.False(t, isAccepted(encodeAck(ackRejected)))
+	require.True(t, isAccepted(encodeAck(ackAccepted)))
+	require.False(t, isAccepted(nil))
 }
 
 func FuzzMessages(f *testing.F) {
-	f.Add(encodeHello(fresh(1, 1)))
-	f.Add(encodeHello(joined(1, 1, 1, 2, 3)))
-	f.Add(posted(f, message(pb.MsgApp, entry(4, 4, "a"), entry(5, 5, ""))))
-	f.Add(encodeReceipt(taken))
-	for _, b := range others() {
+	f.Add(encodeHello(newVoterHello(1, 1)))
+	f.Add(encodeHello(memberHello(1, 1, 1, 2, 3)))
+	f.Add(encodeTestBatch(f, newRaftMessage(pb.MsgApp, newEntry(4, 4, "a"), newEntry(5, 5, ""))))
+	f.Add(encodeAck(ackAccepted))
+	for _, b := range sampleMessages() {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		kind, body, err := openEnvelope(b)
+		kind, body, err := parseEnvelope(b)
 		if err != nil {
 			return
 		}
-		wasTaken(b)
+		isAccepted(b)
 		if h, err := decodeHello(body); err == nil && kind == kindHello {
-			_, body, _ = openEnvelope(encodeHello(h))
+			_, body, _ = parseEnvelope(encodeHello(h))
 			back, err := decodeHello(body)
 			require.NoError(t, err)
 			require.Equal(t, h, back)
 		}
 		for _, again := range [][]byte{
-			redoFixed[chunk](body, kindChunk), redo(body, decodePiece, encodePiece), redoFixed[failure](body, kindFailure),
-			redo(body, decodeFetch, encodeFetch), redo(body, decodeNews, encodeNews), redoFixed[have](body, kindHave),
-			redo(body, decodeOrdered, encodeOrdered), redo(body, decodeOutcome, encodeOutcome),
+			reencodeFixed[chunkRequest](body, kindChunkRequest), reencode(body, decodeChunkResponse, encodeChunkResponse), reencodeFixed[snapshotFailure](body, kindSnapshotFailure),
+			reencode(body, decodeFetchRequest, encodeFetchRequest), reencode(body, decodeUpdate, encodeUpdate), reencodeFixed[updateAck](body, kindUpdateAck),
+			reencode(body, decodeChangeRequestStruct, encodeChangeRequestStruct), reencode(body, decodeChangeResponse, encodeChangeResponse),
 		} {
 			require.NotEqual(t, []byte{}, again)
 		}
-		if p, err := decodePost(body); err == nil {
+		if p, err := decodeRaftBatch(body); err == nil {
 			for _, m := range p.messages {
-				require.True(t, welcome(m))
+				require.True(t, isValidPeerMessage(m))
 			}
 		}
 	})
 }
 
 func FuzzState(f *testing.F) {
-	f.Add(encodeKept(kept{formation: joined(1, 1, 1, 2, 3).formation, Self: 1, Directory: directoryOf(1), Term: 3, Vote: 4, Commit: 5}))
+	f.Add(encodeState(durableState{initialCluster: memberHello(1, 1, 1, 2, 3).initialCluster, Self: 1, Directory: testDirectoryID(1), Term: 3, Vote: 4, Commit: 5}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		k, err := decodeKept(b)
+		k, err := decodeState(b)
 		if err != nil {
 			return
 		}
-		back, err := decodeKept(encodeKept(k))
+		back, err := decodeState(encodeState(k))
 		require.NoError(t, err)
 		require.Equal(t, k, back)
 	})
 }
 
-// others are the messages that are neither hello nor post.
-func others() [][]byte {
-	f := joined(1, 1, 1, 2, 3).formation
+// sampleMessages returns an encoded message of each kind except hello, raft batch and ack.
+func sampleMessages() [][]byte {
+	f := memberHello(1, 1, 1, 2, 3).initialCluster
 	return [][]byte{
-		encodeFixed(kindChunk, chunk{Cluster: f.Cluster, Index: 5, Term: 2, From: 7, At: 9}),
-		encodePiece(piece{total: 10, sum: 3, data: []byte("piece")}),
-		encodeFixed(kindFailure, failure{Cluster: f.Cluster, To: 1, From: 2}),
-		encodeFetch(fetch{cluster: f.Cluster, self: f.Members[0], after: 12}),
-		encodeNews(news{
-			formation: f, roster: rosterOf(f), term: 3, leader: Voter{ID: 2, Addr: "b"}, commit: 9, snapshot: mark{4, 2},
-			first: 8, entries: []newsEntry{{data: []byte("a")}, {own: true}},
+		encodeFixed(kindChunkRequest, chunkRequest{Cluster: f.Cluster, Index: 5, Term: 2, From: 7, Offset: 9}),
+		encodeChunkResponse(chunkResponse{totalSize: 10, checksum: 3, data: []byte("piece")}),
+		encodeFixed(kindSnapshotFailure, snapshotFailure{Cluster: f.Cluster, To: 1, From: 2}),
+		encodeFetchRequest(fetchRequest{cluster: f.Cluster, from: f.Members[0], after: 12}),
+		encodeUpdate(update{
+			initialCluster: f, membership: initialMembership(f), term: 3, leader: Voter{ID: 2, Addr: "b"}, commit: 9, snapshot: entryID{4, 2},
+			firstIndex: 8, entries: []updateEntry{{data: []byte("a")}, {internal: true}},
 		}),
-		encodeFixed(kindHave, have{Cluster: f.Cluster, Index: 4}),
-		encodeOrdered(ordered{f.Cluster, Change{Add: f.Members[1]}}),
-		encodeOutcome(outcome{index: 4}),
+		encodeFixed(kindUpdateAck, updateAck{Cluster: f.Cluster, Index: 4}),
+		encodeChangeRequestStruct(changeRequest{f.Cluster, Change{Add: f.Members[1]}}),
+		encodeChangeResponse(requestResult{index: 4}),
 	}
 }
 
-// An ordered is an order with the cluster that it is for.
-type ordered struct {
+// A changeRequest holds the fields of a kindChangeRequest message, so that reencode can handle it.
+type changeRequest struct {
 	cluster partition.UUID
 	change  Change
 }
 
-func encodeOrdered(o ordered) []byte { return encodeOrder(o.cluster, o.change) }
-
-func decodeOrdered(body []byte) (ordered, error) {
-	cluster, c, err := decodeOrder(body)
-	return ordered{cluster, c}, err
+func encodeChangeRequestStruct(o changeRequest) []byte {
+	return encodeChangeRequest(o.cluster, o.change)
 }
 
-// redo decodes and encodes; what comes out decodes again. Nil: it does not decode; empty:
-// it does not decode again.
-func redo[T any](body []byte, decode func([]byte) (T, error), encode func(T) []byte) []byte {
+func decodeChangeRequestStruct(body []byte) (changeRequest, error) {
+	cluster, c, err := decodeChangeRequest(body)
+	return changeRequest{cluster, c}, err
+}
+
+// reencode decodes body and returns the body of its new encoding. The result is nil if body does
+// not decode, and empty if the new encoding does not decode.
+func reencode[T any](body []byte, decode func([]byte) (T, error), encode func(T) []byte) []byte {
 	v, err := decode(body)
 	if err != nil {
 		return nil
 	}
-	_, inner, err := openEnvelope(encode(v))
+	_, inner, err := parseEnvelope(encode(v))
 	if err != nil {
 		return []byte{}
 	}
@@ -281,38 +283,38 @@ func redo[T any](body []byte, decode func([]byte) (T, error), encode func(T) []b
 	return inner
 }
 
-func redoFixed[T any](body []byte, kind uint8) []byte {
-	return redo(body, decodeFixed[T], func(m T) []byte { return encodeFixed(kind, m) })
+func reencodeFixed[T any](body []byte, kind uint8) []byte {
+	return reencode(body, decodeFixed[T], func(m T) []byte { return encodeFixed(kind, m) })
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	for _, b := range others() {
-		kind, body, err := openEnvelope(b)
+	for _, b := range sampleMessages() {
+		kind, body, err := parseEnvelope(b)
 		require.NoError(t, err)
 		var again []byte
 		switch kind {
-		case kindChunk:
-			again = redoFixed[chunk](body, kindChunk)
-		case kindPiece:
-			again = redo(body, decodePiece, encodePiece)
-		case kindFailure:
-			again = redoFixed[failure](body, kindFailure)
-		case kindFetch:
-			again = redo(body, decodeFetch, encodeFetch)
-		case kindNews:
-			again = redo(body, decodeNews, encodeNews)
-		case kindHave:
-			again = redoFixed[have](body, kindHave)
-		case kindOrder:
-			again = redo(body, decodeOrdered, encodeOrdered)
-		case kindOutcome:
-			again = redo(body, decodeOutcome, encodeOutcome)
+		case kindChunkRequest:
+			again = reencodeFixed[chunkRequest](body, kindChunkRequest)
+		case kindChunkResponse:
+			again = reencode(body, decodeChunkResponse, encodeChunkResponse)
+		case kindSnapshotFailure:
+			again = reencodeFixed[snapshotFailure](body, kindSnapshotFailure)
+		case kindFetchRequest:
+			again = reencode(body, decodeFetchRequest, encodeFetchRequest)
+		case kindUpdate:
+			again = reencode(body, decodeUpdate, encodeUpdate)
+		case kindUpdateAck:
+			again = reencodeFixed[updateAck](body, kindUpdateAck)
+		case kindChangeRequest:
+			again = reencode(body, decodeChangeRequestStruct, encodeChangeRequestStruct)
+		case kindChangeResponse:
+			again = reencode(body, decodeChangeResponse, encodeChangeResponse)
 		}
 		require.Equal(t, body, again, "kind %d", kind)
 	}
-	for _, err := range append([]error{nil, &unknownError{ErrClosed}, errDisk}, refusals[1:]...) {
-		_, body, _ := openEnvelope(encodeOutcome(outcome{err: err}))
-		out, e := decodeOutcome(body)
+	for _, err := range append([]error{nil, &outcomeUnknownError{ErrClosed}, errDisk}, changeResponseErrors[1:]...) {
+		_, body, _ := parseEnvelope(encodeChangeResponse(requestResult{err: err}))
+		out, e := decodeChangeResponse(body)
 		require.NoError(t, e)
 		switch {
 		case err == nil:
@@ -326,33 +328,34 @@ func TestMessagesRoundTrip(t *testing.T) {
 	}
 }
 
-// A change of the voters lies in the log as an entry: a record whose header "t" holds the
-// kind of the entry, and whose value is raft's message with our own bytes as its context.
-// Nothing of that may change.
-func TestChangeGolden(t *testing.T) {
-	change := rosterChange{kind: promote, member: Member{ID: 5, Directory: partition.UUID{0: 0xDD, 15: 4}, Addr: "e:1"}}
+// A configuration change is stored as a record whose header "t" holds the entry type, and whose
+// value is raft's ConfChangeV2 with this package's encoding as its context. This format must not
+// change.
+func TestConfChangeGolden(t *testing.T) {
+	change := confChange{kind: confPromote, member: Member{ID: 5, Directory: partition.UUID{0: 0xDD, 15: 4}, Addr: "e:1"}}
 	const context = "01" + "02" + "00000005" + "dd000000000000000000000000000004" + "03" + "653a31" // version, kind, id, directory, addr
 	require.Equal(t, context, hex.EncodeToString(change.encode().GetContext()))
 
-	// One change (field 2) that adds (0) the voter of that raft id, and the context (field 3).
+	// The bytes hold one change (field 2) of type AddNode (0) for the member's raft ID, and the
+	// context (field 3).
 	written, err := hex.DecodeString("120d080010a68094fde5a2a4ec9a011a1a010200000005dd00000000000000000000000000000403653a31")
 	require.NoError(t, err)
 	read := new(pb.ConfChangeV2)
 	require.NoError(t, proto.Unmarshal(written, read))
 	require.True(t, proto.Equal(change.encode(), read))
-	back, err := decodeChange(read.GetContext())
+	back, err := decodeConfChange(read.GetContext())
 	require.NoError(t, err)
 	require.Equal(t, change, back)
 
 	var b log.Builder
 	e := &pb.Entry{Term: new(uint64(3)), Index: new(uint64(8)), Type: pb.EntryConfChangeV2.Enum(), Data: written}
-	b.Append(0, nil, e.GetData(), headersOf(e))
+	b.Append(0, nil, e.GetData(), entryHeaders(e))
 	batch := b.Build()
 	batch.Place(8, 3)
 	for r, err := range batch.Records() {
 		require.NoError(t, err)
 		require.Equal(t, []log.Header{{Key: "t", Value: []byte{2}}}, r.Headers)
-		got, err := entryOf(batch.Epoch(), r)
+		got, err := entryFromRecord(batch.Epoch(), r)
 		require.NoError(t, err)
 		require.True(t, proto.Equal(e, got))
 	}

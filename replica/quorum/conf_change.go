@@ -11,26 +11,27 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// promoteLag is how many entries a learner may lack when it gets its vote.
-const promoteLag = 64
+// maxPromotionLag is the number of entries by which a learner may lag and still be promoted.
+const maxPromotionLag = 64
 
-// A Change is one change of the voters. Exactly one of its fields is set.
+// A Change is a request to add or remove one voter. Exactly one field must be set.
 type Change struct {
-	// Add lets in a broker, which may be one that Status.Strangers has. It gets all
-	// entries first, as a learner, and its vote once it has them. If a voter of the same
-	// ID is there under another directory, that one is removed then: its disk is lost.
+	// Add is the broker to add, for example one from Status.Strangers. It joins as a learner and is
+	// promoted once it has caught up. If a voter has the same ID and a different directory, that
+	// voter's disk is assumed lost, and it is removed after the promotion.
 	Add Member
 
-	// Remove takes a broker out: it goes on as one without a vote. With three voters
-	// remove one, rather than add another first, only if it is truly dead.
+	// Remove is the broker to remove, which continues as an observer. To replace one of three
+	// voters, add the new voter first, unless the old one is permanently dead.
 	Remove partition.BrokerID
 }
 
-// ChangeVoters asks for one change of the voters, on the leader. [Host.Decided] tells
-// when it is agreed on; that a broker which was added has its vote is seen in
-// Status.Voters. After an error nothing was proposed, unless it matches
-// [ErrOutcomeUnknown]. It is [ErrNotLeader], [ErrBusy] while another change is under
-// way, or matches [ErrBadChange], which one that matches [ErrNoChange] does.
+// ChangeVoters proposes a configuration change on the leader. [Host.Decided] reports when the
+// change is applied. An added broker appears in Status.Voters later, when it is promoted.
+//
+// After an error nothing was proposed, unless the error matches [ErrOutcomeUnknown]. The other
+// errors are [ErrNotLeader], [ErrClosed], [ErrBusy] while another change is in progress, and errors
+// that match [ErrBadChange], which include [ErrNoChange].
 func (e *Engine) ChangeVoters(c Change) (Token, error) {
 	if e.err != nil {
 		return 0, ErrClosed
@@ -38,23 +39,23 @@ func (e *Engine) ChangeVoters(c Change) (Token, error) {
 	if e.node == nil || e.status.Role != Leader {
 		return 0, ErrNotLeader
 	}
-	change, err := e.roster.resolve(c)
+	change, err := e.membership.resolveChange(c)
 	if err != nil {
 		return 0, err
 	}
-	e.tokens++
-	return e.tokens, e.proposeChange(change, e.tokens)
+	e.lastToken++
+	return e.lastToken, e.proposeConfChange(change, e.lastToken)
 }
 
-// resolve says what a change comes to.
-func (r roster) resolve(c Change) (rosterChange, error) {
-	change := rosterChange{kind: addLearner, member: c.Add}
+// resolveChange validates c against the membership, and translates it into a confChange.
+func (ms membership) resolveChange(c Change) (confChange, error) {
+	change := confChange{kind: confAddLearner, member: c.Add}
 	switch {
 	case (c.Add == Member{}) == (c.Remove == partition.NoBroker):
 		return change, fmt.Errorf("%w: it adds a broker or removes one", ErrBadChange)
 	case c.Remove != partition.NoBroker:
-		change.kind = remove
-		all := slices.Concat(r.learners, r.voters) // a learner leaves first
+		change.kind = confRemove
+		all := slices.Concat(ms.learners, ms.voters) // if a learner and a voter share the ID, remove the learner
 		i := slices.IndexFunc(all, func(m Member) bool { return m.ID == c.Remove })
 		if i < 0 {
 			return change, fmt.Errorf("%w: broker %d is no voter", ErrNoChange, c.Remove)
@@ -62,155 +63,160 @@ func (r roster) resolve(c Change) (rosterChange, error) {
 		change.member = all[i]
 	case c.Add.Addr == "":
 		return change, fmt.Errorf("%w: broker %d has no address", ErrBadChange, c.Add.ID)
-	case indexOf(r.all(), c.Add) >= 0:
+	case memberIndex(ms.members(), c.Add) >= 0:
 		return change, fmt.Errorf("%w: broker %d votes, or is on the way to", ErrNoChange, c.Add.ID)
 	}
-	if _, err := r.apply(change); err != nil {
+	if _, err := ms.apply(change); err != nil {
 		return change, fmt.Errorf("%w: %w", ErrBadChange, err)
 	}
 	return change, nil
 }
 
-// proposeChange proposes a change. If token is 0, no caller waits for it.
-func (e *Engine) proposeChange(c rosterChange, token Token) error {
-	// raft puts an empty entry in the place of a second change; before this leader has
-	// applied an entry of its own there may be one that it does not know.
-	if e.changing || !e.status.Leading {
+// proposeConfChange proposes c. The token is 0 if no caller waits for the result.
+func (e *Engine) proposeConfChange(c confChange, token Token) error {
+	// Raft replaces a second pending configuration change with an empty entry. Until this leader
+	// has applied an entry of its own term, its log may hold a pending change from an earlier one.
+	if e.confChangePending || !e.status.Leading {
 		return ErrBusy
 	}
-	err := e.submit(proposal{token: token, change: true}, log.NoEpoch, func(n *raft.RawNode) error {
+	err := e.submitProposal(proposal{token: token, isConfChange: true}, log.NoEpoch, func(n *raft.RawNode) error {
 		return n.ProposeConfChange(c.encode())
 	})
-	e.changing = err == nil
+	e.confChangePending = err == nil
 	return err
 }
 
-// tend does, on a leader, what follows from a change. A learner that has the entries gets its
-// vote. A voter leaves if another member has taken its place.
-func (e *Engine) tend() {
-	if !e.works() || !e.status.Leading || e.changing {
+// advanceMembership proposes the automatic changes that follow an added learner, if this voter is
+// the leader. It promotes a learner that has caught up, and removes a voter that has been replaced
+// by one with the same broker ID.
+func (e *Engine) advanceMembership() {
+	if !e.raftRunning() || !e.status.Leading || e.confChangePending {
 		return
 	}
-	if m, ok := e.roster.superseded(); ok {
-		_ = e.proposeChange(rosterChange{kind: remove, member: m}, 0) // or else at the next tick
+	if m, ok := e.membership.supersededVoter(); ok {
+		_ = e.proposeConfChange(confChange{kind: confRemove, member: m}, 0) // retried on the next tick if it fails
 		return
 	}
-	if len(e.roster.learners) == 0 {
+	if len(e.membership.learners) == 0 {
 		return
 	}
 	progress := e.node.Status().Progress
-	for _, m := range e.roster.learners {
-		if p := progress[m.raftID()]; p.RecentActive && p.Match+promoteLag >= e.disk.last() {
-			_ = e.proposeChange(rosterChange{kind: promote, member: m}, 0)
+	for _, m := range e.membership.learners {
+		if p := progress[m.raftID()]; p.RecentActive && p.Match+maxPromotionLag >= e.storage.lastIndex() {
+			_ = e.proposeConfChange(confChange{kind: confPromote, member: m}, 0)
 			return
 		}
 	}
 }
 
-// applyChange makes an agreed change of the voters count.
-func (e *Engine) applyChange(entry *pb.Entry) error {
+// applyConfChange applies a committed configuration change to the membership and to raft.
+func (e *Engine) applyConfChange(entry *pb.Entry) error {
 	raw := new(pb.ConfChangeV2)
 	if err := proto.Unmarshal(entry.GetData(), raw); err != nil {
 		return fmt.Errorf("metadata entry %d: change of the voters: %w", entry.GetIndex(), err)
 	}
-	c, err := decodeChange(raw.GetContext())
+	c, err := decodeConfChange(raw.GetContext())
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", entry.GetIndex(), err)
 	}
 	change := c.encode()
-	next, err := e.roster.apply(c)
+	next, err := e.membership.apply(c)
 	if err != nil {
 		e.cfg.Logger.Warn("voter change refused", "index", entry.GetIndex(), "error", err)
-		change.Changes[0].NodeId = new(uint64(0)) // so raft goes on without it
+		change.Changes[0].NodeId = new(uint64(0)) // raft treats a change for node 0 as a no-op
 	} else {
-		e.roster, e.disk.stale = next, true
-		e.noteRoster()
+		e.membership, e.storage.snapshotStale = next, true
+		e.onMembershipChanged()
 		e.cfg.Logger.Info("voters changed", "index", entry.GetIndex(), "broker", c.member.ID,
 			"directory", c.member.Directory.String(), "voters", len(next.voters), "learners", len(next.learners))
 	}
-	e.fenced(func(n *raft.RawNode) { n.ApplyConfChange(change) })
+	e.callRaft(func(n *raft.RawNode) { n.ApplyConfChange(change) })
 	return e.err
 }
 
-// noteRoster makes names and status follow the roster.
-func (e *Engine) noteRoster() {
-	e.names = make(map[uint64]Member)
-	for _, m := range located(e.roster.all(), e.cfg.Voters) {
-		e.names[m.raftID()] = m
+// onMembershipChanged rebuilds membersByRaftID and the status lists from the membership.
+func (e *Engine) onMembershipChanged() {
+	e.membersByRaftID = make(map[uint64]Member)
+	for _, m := range withConfiguredAddrs(e.membership.members(), e.cfg.Voters) {
+		e.membersByRaftID[m.raftID()] = m
 	}
-	e.status.Voters = votersByID(located(e.roster.voters, e.cfg.Voters))
-	e.status.Learners = votersByID(located(e.roster.learners, e.cfg.Voters))
-	e.noteStrangers()
+	e.status.Voters = votersByID(withConfiguredAddrs(e.membership.voters, e.cfg.Voters))
+	e.status.Learners = votersByID(withConfiguredAddrs(e.membership.learners, e.cfg.Voters))
+	e.refreshUnadmitted()
 }
 
-// Transfer hands the lead to another voter; NoBroker: to the one that has most
-// entries. It is over when the status names another leader. If none takes it
-// within an election's time this voter goes on; until then it takes no proposals. The
-// error is [ErrNotLeader], or matches [ErrBadChange].
+// Transfer starts transferring leadership to the given voter, or to the most up-to-date active
+// voter if to is NoBroker. The transfer is complete when the status names another leader. If that
+// does not happen within an election timeout, this voter remains the leader; until then it rejects
+// proposals. The error is [ErrNotLeader], or matches [ErrBadChange].
 func (e *Engine) Transfer(to partition.BrokerID) error {
-	if !e.works() || e.status.Role != Leader {
+	if !e.raftRunning() || e.status.Role != Leader {
 		return ErrNotLeader
 	}
-	var heir, most uint64
+	var target, bestMatch uint64
 	progress := e.node.Status().Progress
-	for _, m := range e.roster.voters {
+	for _, m := range e.membership.voters {
 		p := progress[m.raftID()]
 		switch {
-		case m.is(e.self) || to != partition.NoBroker && m.ID != to:
+		case m.sameIdentity(e.self) || to != partition.NoBroker && m.ID != to:
 		case to == partition.NoBroker && !p.RecentActive:
-		case heir == 0 || p.Match > most:
-			heir, most = m.raftID(), p.Match
+		case target == 0 || p.Match > bestMatch:
+			target, bestMatch = m.raftID(), p.Match
 		}
 	}
-	if heir == 0 {
+	if target == 0 {
 		return fmt.Errorf("%w: there is no other voter %d to lead", ErrBadChange, to)
 	}
-	e.fenced(func(n *raft.RawNode) { n.TransferLeader(heir) })
+	e.callRaft(func(n *raft.RawNode) { n.TransferLeader(target) })
 	return nil
 }
 
-// A stranger is a broker that is configured as a voter, and is none.
-type stranger struct {
+// An unadmittedVoter is a broker that is configured as a voter but is not a member. The exported
+// API calls it a [Stranger].
+type unadmittedVoter struct {
 	Member
-	heard int // the tick at which it was
+	lastSeenTick int // tick at which its last hello arrived
 }
 
-// strangerTicks is for how long a stranger is remembered.
-const strangerTicks = 50
+// unadmittedExpiryTicks is how long an unadmitted voter is remembered after its last hello.
+const unadmittedExpiryTicks = 50
 
-// meet remembers a stranger that has introduced itself.
-func (e *Engine) meet(h hello) {
-	other := h.Cluster != (partition.UUID{}) && h.Cluster != e.status.Cluster
-	if e.node == nil || other || e.roster.holds(Member{ID: h.ID, Directory: h.Directory}) {
+// trackUnadmitted records the sender of h as an unadmitted voter, unless it is a member or belongs
+// to another cluster.
+func (e *Engine) trackUnadmitted(h hello) {
+	otherCluster := h.Cluster != (partition.UUID{}) && h.Cluster != e.status.Cluster
+	if e.node == nil || otherCluster || e.membership.contains(Member{ID: h.ID, Directory: h.Directory}) {
 		return
 	}
-	e.strangers = slices.DeleteFunc(e.strangers, func(s stranger) bool { return s.ID == h.ID })
-	if len(e.strangers) < maxVoters {
-		m := located([]Member{{ID: h.ID, Directory: h.Directory}}, e.cfg.Voters)[0]
-		e.strangers = append(e.strangers, stranger{m, e.tickNo})
+	e.unadmitted = slices.DeleteFunc(e.unadmitted, func(s unadmittedVoter) bool { return s.ID == h.ID })
+	if len(e.unadmitted) < maxVoters {
+		m := withConfiguredAddrs([]Member{{ID: h.ID, Directory: h.Directory}}, e.cfg.Voters)[0]
+		e.unadmitted = append(e.unadmitted, unadmittedVoter{m, e.ticks})
 	}
-	e.noteStrangers()
+	e.refreshUnadmitted()
 }
 
-func (e *Engine) noteStrangers() {
-	e.strangers = slices.DeleteFunc(e.strangers, func(s stranger) bool {
-		return e.tickNo-s.heard > strangerTicks || e.roster.holds(s.Member)
+// refreshUnadmitted drops the unadmitted voters that have expired or become members, and lists the
+// rest in the status.
+func (e *Engine) refreshUnadmitted() {
+	e.unadmitted = slices.DeleteFunc(e.unadmitted, func(s unadmittedVoter) bool {
+		return e.ticks-s.lastSeenTick > unadmittedExpiryTicks || e.membership.contains(s.Member)
 	})
 	var all []Member
-	for _, s := range e.strangers {
+	for _, s := range e.unadmitted {
 		all = append(all, s.Member)
 	}
 	slices.SortFunc(all, func(a, b Member) int { return int(a.ID) - int(b.ID) })
 	e.status.Strangers = all
 }
 
-// roleNow is this member's role, given what raft says of it.
-func (e *Engine) roleNow(state Role) Role {
+// effectiveRole returns this broker's role, given its raft role and the membership.
+func (e *Engine) effectiveRole(raftRole Role) Role {
 	switch {
-	case indexOf(e.roster.learners, e.self) >= 0:
+	case memberIndex(e.membership.learners, e.self) >= 0:
 		return Learner
-	case e.outside || !e.roster.holds(e.self):
+	case e.removalReported || !e.membership.contains(e.self):
 		return Stranger
 	}
-	return state
+	return raftRole
 }

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// entriesOf parses a log such as "1a 2 2b": each entry is a term of one digit, then its data.
-func entriesOf(text string) []*pb.Entry {
+// parseEntries parses a log such as "1a 2 2b": each entry is a term of one digit, then its data.
+func parseEntries(text string) []*pb.Entry {
 	var entries []*pb.Entry
 	for i, word := range strings.Fields(text) {
 		entries = append(entries, &pb.Entry{Index: new(uint64(i + 1)), Term: new(uint64(word[0] - '0')), Data: []byte(word[1:])})
@@ -19,15 +19,15 @@ func entriesOf(text string) []*pb.Entry {
 	return entries
 }
 
-// historyOf returns the history of a log that is compacted up to base.
-func historyOf(base, commit uint64, text string) history {
+// parseHistory returns the history of a log that is compacted up to base.
+func parseHistory(base, commit uint64, text string) logHistory {
 	terms, sums := []uint64{0}, new(checksums)
-	for _, e := range entriesOf(text) {
+	for _, e := range parseEntries(text) {
 		terms = append(terms, e.GetTerm())
 		sums.add(e)
 	}
 	sums.compact(base)
-	return history{base: mark{base, terms[base]}, commit: commit, sums: sums, termAt: func(index uint64) (uint64, error) {
+	return logHistory{base: entryID{base, terms[base]}, commit: commit, sums: sums, termAt: func(index uint64) (uint64, error) {
 		if index < base || index >= uint64(len(terms)) {
 			return 0, raft.ErrUnavailable
 		}
@@ -35,16 +35,16 @@ func historyOf(base, commit uint64, text string) history {
 	}}
 }
 
-func (h history) fingerprint(index uint64, committed bool) fingerprint {
+func (h logHistory) fingerprint(index uint64, committed bool) fingerprint {
 	term, _ := h.termAt(index)
-	return fingerprint{mark{index, term}, committed, h.sums.rangesTo(index)}
+	return fingerprint{entryID{index, term}, committed, h.sums.rangesTo(index)}
 }
 
 func TestHistoryContradictsFingerprint(t *testing.T) {
 	for name, tt := range map[string]struct {
 		own          string
 		base, commit uint64
-		leader       string // the fingerprint is of its last entry
+		leader       string // the leader's log, whose last entry is fingerprinted
 		leaderBase   uint64
 		deposed      bool
 		committed    bool
@@ -72,8 +72,8 @@ func TestHistoryContradictsFingerprint(t *testing.T) {
 		"lower term after committed ones": {own: "1a 3", commit: 2, leader: "1a 2 2b", deposed: true, committed: true, want: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := historyOf(tt.leaderBase, 0, tt.leader).fingerprint(uint64(len(entriesOf(tt.leader))), tt.committed)
-			require.Equal(t, tt.want, historyOf(tt.base, tt.commit, tt.own).contradicts(f, !tt.deposed))
+			f := parseHistory(tt.leaderBase, 0, tt.leader).fingerprint(uint64(len(parseEntries(tt.leader))), tt.committed)
+			require.Equal(t, tt.want, parseHistory(tt.base, tt.commit, tt.own).contradicts(f, !tt.deposed))
 		})
 	}
 }
@@ -81,15 +81,15 @@ func TestHistoryContradictsFingerprint(t *testing.T) {
 // A leader of an older release sends no fingerprints.
 func TestHistoryConflictsWithPlainRaftMessages(t *testing.T) {
 	appendAfter := func(term uint64, prev int, text string) *pb.Message {
-		entries := entriesOf(text)
+		entries := parseEntries(text)
 		return &pb.Message{Type: pb.MsgApp.Enum(), Term: &term, Index: entries[prev-1].Index, LogTerm: entries[prev-1].Term, Entries: entries[prev:]}
 	}
 	snap := func(index, term uint64) *pb.Message {
-		return &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(3)), Snapshot: snapshot{mark: mark{index, term}}.metadata()}
+		return &pb.Message{Type: pb.MsgSnap.Enum(), Term: new(uint64(3)), Snapshot: snapshot{entryID: entryID{index, term}}.metadata()}
 	}
 	for name, tt := range map[string]struct {
 		m    *pb.Message
-		want uint64 // 0: no conflict
+		want uint64 // index of the conflict, or 0 for none
 	}{
 		"repeated entries":         {appendAfter(2, 1, "1a 2 2b 2c"), 0},
 		"uncommitted entry":        {appendAfter(3, 1, "1a 2 2b 3"), 0},
@@ -102,7 +102,7 @@ func TestHistoryConflictsWithPlainRaftMessages(t *testing.T) {
 		"snapshot of another term": {snap(3, 3), 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			index, ok := historyOf(0, 3, "1a 2 2b 2c").conflict(post{messages: []*pb.Message{tt.m}}, 2)
+			index, ok := parseHistory(0, 3, "1a 2 2b 2c").findConflict(raftBatch{messages: []*pb.Message{tt.m}}, 2)
 			require.Equal(t, tt.want, index)
 			require.Equal(t, tt.want != 0, ok)
 		})
@@ -111,11 +111,11 @@ func TestHistoryConflictsWithPlainRaftMessages(t *testing.T) {
 
 func TestChecksumsFollowTruncationAndCompaction(t *testing.T) {
 	prefix := strings.Repeat("1a ", 20)
-	want := historyOf(0, 0, prefix+"2 2b").sums
-	got := historyOf(0, 0, prefix+"1x 1y 1z").sums
+	want := parseHistory(0, 0, prefix+"2 2b").sums
+	got := parseHistory(0, 0, prefix+"1x 1y 1z").sums
 	got.truncate(21)
 	require.Empty(t, got.rangesTo(21))
-	for _, e := range entriesOf(prefix + "2 2b")[20:] {
+	for _, e := range parseEntries(prefix + "2 2b")[20:] {
 		got.add(e)
 	}
 	require.Len(t, want.rangesTo(22), 3)
@@ -129,27 +129,27 @@ func TestChecksumsFollowTruncationAndCompaction(t *testing.T) {
 	require.Empty(t, got.rangesTo(7))
 }
 
-func TestSenderGathersFingerprints(t *testing.T) {
-	h := historyOf(0, 0, "1a 1b")
+func TestSenderCoalescesFingerprints(t *testing.T) {
+	h := parseHistory(0, 0, "1a 1b")
 	want := []fingerprint{h.fingerprint(1, true), h.fingerprint(2, false)}
 	data, err := proto.Marshal(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(uint64(9))})
 	require.NoError(t, err)
 	s := sender{queue: make(chan Message, 1)}
-	s.queue <- Message{letters: []letter{{data, want[1:]}}}
-	m := Message{kind: kindPost, raft: 9, letters: []letter{{data, want[:1]}}}
-	s.gather(&m)
-	p, err := decodePost(m.Bytes()[2:])
+	s.queue <- Message{raftMessages: []encodedRaftMessage{{data, want[1:]}}}
+	m := Message{kind: kindRaftBatch, toRaftID: 9, raftMessages: []encodedRaftMessage{{data, want[:1]}}}
+	s.coalesce(&m)
+	p, err := decodeRaftBatch(m.Bytes()[2:])
 	require.NoError(t, err)
 	require.Equal(t, want, p.fingerprints)
 }
 
 func TestLeaderIgnoresAcknowledgementBeyondItsLog(t *testing.T) {
-	r := newRig(t, 1, 3)
+	r := newEngineSim(t, 1, 3)
 	r.startAll()
-	r.say("a")
+	r.commit("a")
 	leader := r.leader()
 	e, from := leader.engine, r.hosts[leader.cfg.Self%3].engine
-	ack := &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from.me, To: &e.me, Term: new(e.disk.kept.Term), Index: new(e.disk.last() + 5)}
-	leader.do(func() { e.receive(post{from: from.self, messages: []*pb.Message{ack}}) })
-	require.LessOrEqual(t, e.node.Status().Progress[from.me].Match, e.disk.last())
+	ack := &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from.selfRaftID, To: &e.selfRaftID, Term: new(e.storage.state.Term), Index: new(e.storage.lastIndex() + 5)}
+	leader.do(func() { e.handleRaftBatch(raftBatch{from: from.self, messages: []*pb.Message{ack}}) })
+	require.LessOrEqual(t, e.node.Status().Progress[from.selfRaftID].Match, e.storage.lastIndex())
 }

@@ -1,78 +1,81 @@
-// Package quorum lets the controllers agree on one log of entries, the cluster's metadata.
-// Applications should not import this package, because only what package samsa names from it is
-// stable.
+// Package quorum replicates the cluster's metadata log among the controllers, using Raft.
+// Applications should not import this package, because only the names that package samsa re-exports
+// are stable.
 //
-// A few brokers vote. Each of them receives every committed entry in order.
+// A few brokers are voters. Every broker, whether it votes or not, applies the committed entries in
+// order.
 //
-// An [Engine] is one voter, and a [Quorum] runs an Engine. The engine connects
-// go.etcd.io/raft/v3 to a [log.Log]. Raft chooses the leader and decides what is committed. The
-// log has the entries: the offset is an entry's index, from 1, and the epoch of its batch is
-// its term. The types of raft are not visible outside the package.
+// An [Engine] is one broker's state machine, and a [Quorum] runs an Engine. The engine connects
+// go.etcd.io/raft/v3 to a [log.Log]. Raft elects the leader and decides which entries are
+// committed. The log stores the entries: an entry's index is its offset, starting at 1, and its
+// term is the epoch of its batch. The raft library's types are not visible outside this package.
 //
-// The engine has no goroutine and no clock, so a simulator can run many of them. The quorum has
-// both, and makes no decisions. A quorum of one voter runs the same code without a timer.
+// The Engine has no goroutine and no clock, so a simulator can run many of them. The Quorum has
+// both, and makes no protocol decisions. A quorum with a single voter runs the same code without a
+// ticker.
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - Entries are applied in the order of their index, on the goroutine of [Quorum.Run]. Each
-//     entry is applied once in a run. After a restart, entries are applied again, from the
-//     newest snapshot or from the first entry.
-//   - When [Quorum.Propose] returns nil, the entry is committed, durable on a majority of
-//     voters, and applied here.
-//   - If an error of Propose matches [ErrOutcomeUnknown], the entry may still be applied. After
+//   - Entries are applied in index order, on the goroutine of [Quorum.Run], and each is applied
+//     once per run. After a restart they are applied again, starting from the latest snapshot or
+//     from the first entry.
+//   - When [Quorum.Propose] returns nil, the entry is committed, durable on a majority of the
+//     voters, and applied locally.
+//   - If an error from Propose matches [ErrOutcomeUnknown], the entry may still be applied. After
 //     any other error it never will be.
-//   - A voter syncs its state before it answers a vote or an append.
-//   - [Status.Leading] is true only if this voter leads and has applied an entry of its own
-//     term. Then it knows everything that was committed before.
+//   - A voter syncs its hard state and entries before it responds to a vote request or an append.
+//   - [Status.Leading] is true only if this voter is the leader and has applied an entry of its own
+//     term, and therefore every entry committed before that term.
 //
-// # First start
+// # Bootstrap
 //
-// A voter without configured peers forms a cluster alone. Otherwise each voter asks all others.
-// If all are new, the voter with the lowest id chooses the cluster's id and its voters. It
-// stores them durably, and tells the other voters. These store them before they answer. When a
-// majority has stored them, the first voter campaigns. From then on the stored list counts, and
-// the configuration does not.
+// A voter without configured peers forms a cluster on its own. Otherwise each voter sends a hello
+// to all the others. If all of them are new, the voter with the lowest ID, the founder, chooses the
+// cluster ID and the initial voters, persists them, and announces them. The other voters persist
+// them before they respond. Once a majority has done so, the founder campaigns. From then on the
+// stored membership is authoritative, and the configured list is not.
 //
-// The identity of a voter is its broker id together with the id of its directory. So a voter
-// that has lost its disk cannot vote a second time under its old name. It is a non-member then,
-// and [Status] says so (Stranger).
+// A voter's identity is its broker ID together with its directory ID, so a voter that has lost its
+// disk cannot vote a second time under its old identity. It is then an unadmitted voter: it is
+// configured as a voter but is not a member. [Status] reports this as the role [Stranger].
 //
-// If a voter has its identity, but its votes are lost or come from an old copy, [Open] refuses
-// to start. The file twin.go describes this, and the cases that it cannot detect. In those, the
-// leader may notice that entries are missing: see [LostEntriesError]. If such a voter has helped to
-// commit a second history, a voter of one history stops when it meets a leader of the other: see
-// diverge.go.
+// If a voter still has its identity, but its hard state is lost or was restored from an old copy,
+// [Open] fails. See state_backup.go for this check and the cases that it cannot detect. In those
+// cases a heartbeat from the leader may reveal that entries are missing: see [LostEntriesError]. If
+// such a voter has helped to commit a second, divergent history, a voter with one history stops
+// when it meets a leader with the other: see divergence.go.
 //
-// # Brokers without a vote
+// # Observers
 //
-// Three kinds of brokers follow the committed entries without a vote: brokers that are not
-// configured as voters, non-members, and removed voters. See observe.go.
+// Three kinds of brokers follow the committed entries without voting: brokers that are not
+// configured as voters, unadmitted voters, and removed voters. See observer.go.
 //
-// Such a broker stays with the cluster that it has followed, even after a restart, and follows
-// no other. The file foreign.go describes this, and when a second cluster can form beside a
+// An observer persists the ID of the cluster that it follows and never follows another, even after
+// a restart. See foreign_cluster.go, which also explains when a second cluster can form alongside a
 // running one.
 //
-// An operator gives a broker a vote with [Quorum.ChangeVoters]. The broker first receives all
-// entries as a learner, and then its vote. It may replace a voter with the same id that has
-// lost its directory. That voter is removed at the same moment.
+// An operator makes a broker a voter with [Quorum.ChangeVoters]. The broker first catches up as a
+// learner, and is then promoted. It may replace a voter with the same broker ID that has lost its
+// directory. The leader removes that voter right after the promotion.
 //
 // # Snapshots
 //
-// When enough entries are applied, the [Applier] returns its state, and the voter stores it in
-// a file. Then it drops old entries, but keeps some for voters that lag. A voter that is new or
-// lags further fetches the file in pieces. Its format is described in snapshot.go.
+// When enough entries have been applied, the voter obtains the state from the [Applier] and stores
+// it in a file, whose format is described in snapshot.go. It then deletes old entries, but retains
+// some for lagging voters. A voter that is new or lags further downloads the snapshot in chunks.
 //
-// If the disk has no room for a snapshot, the voter keeps the entries and goes on voting. It
-// tries again from time to time.
+// If there is no disk space for a snapshot, the voter keeps its entries, continues to vote, and
+// retries periodically.
 //
-// # Disks that refuse or do not answer
+// # Full and unresponsive disks
 //
-// If the disk is full, the voter keeps what it has to write, and tries again at each tick.
-// Meanwhile it sends nothing, so the other voters elect another leader: see stall.go. If a sync
-// does not return for 6 s, [Quorum.Status] says that this voter no longer leads.
+// If the disk is full, the voter holds on to the failed write and retries it on every tick. It
+// sends nothing meanwhile, so the other voters elect another leader: see write_stall.go. If a sync
+// does not return for 6 s, [Quorum.Status] reports that this voter is no longer the leader.
 //
-// # Words
+// # Terminology
 //
-// The words are those of Raft: voter, leader, term, entry, index, commit. The format of the
-// file quorum-state is described in state.go.
+// Voter, learner, leader, term, entry, index, commit and hard state have their Raft meanings, and
+// observer has its KRaft meaning. A member is a voter or a learner. The hard state is stored in the
+// file quorum-state, whose format is described in state.go.
 package quorum

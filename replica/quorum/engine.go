@@ -11,82 +11,82 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// While a cluster is being formed, a voter asks absent peers again. It needs this only after a
-// lost message, because a voter that starts greets all others.
+// These bound the backoff with which a bootstrapping voter resends its hello. Resending is needed
+// only after a lost message, because every voter sends a hello to all others when it starts.
 const (
-	firstRetry = 10 * time.Millisecond
-	lastRetry  = time.Second
+	minRetryBackoff = 10 * time.Millisecond
+	maxRetryBackoff = time.Second
 )
 
-// An Engine is one voter: raft, its storage, and how a cluster is formed. It has no goroutine,
-// channel, timer or clock. Its only randomness is crypto/rand, from which it makes the id of a
-// cluster, and raft the length of an election. [Quorum] drives one for a broker. A simulator
-// may drive many from one goroutine.
+// An Engine is one broker's quorum state machine: the raft node, its storage and the bootstrap
+// protocol. It has no goroutine, channel, timer or clock. Its only source of randomness is
+// crypto/rand, which supplies the cluster ID, read index request IDs and raft's election timeouts.
+// A [Quorum] drives one engine for a broker, and a simulator may drive many from one goroutine.
 //
-// The methods must not overlap. The caller calls [Engine.Begin] first. After any other input it
-// calls [Engine.Work] until Work reports that nothing is left. Before that, several messages of
-// raft and proposals may come in a row, also behind another input. An input may make the engine
-// promise something, such as a vote. The promise leaves the engine only from Work, once it is
-// durable. After a fault of the disk or a broken invariant no input does anything, and Work
-// returns that fault.
+// Its methods must not be called concurrently. The caller calls [Engine.Begin] first. After any
+// other input it calls [Engine.Work] until Work reports that there is nothing left to do. Any input
+// may be followed by several raft messages and proposals before the next call of Work.
+//
+// An input may cause the engine to grant a vote or accept entries. The corresponding response is
+// sent only by Work, once that state is durable. After a disk error or a violated invariant, inputs
+// have no effect and Work returns the error.
 type Engine struct {
-	cfg  Config
-	host Host
-	self Member // this broker as others are to know it
-	me   uint64 // its raft id
-	disk *storage
-	form *former
-	node *raft.RawNode // nil until this voter belongs to a cluster
+	cfg        Config
+	host       Host
+	self       Member // this broker's identity and advertised address
+	selfRaftID uint64
+	storage    *storage
+	bootstrap  *bootstrapper
+	node       *raft.RawNode // nil until this broker has joined a cluster as a member
 
-	status  Status
-	roster  roster            // as of the newest entry that this member has applied
-	names   map[uint64]Member // its members by raft id
-	known   map[uint64]Member // others that have sent raft messages, and where they are
-	wait    time.Duration     // between two rounds of greetings
-	tickNo  int
-	silent  int    // ticks without a leader
-	eager   bool   // this voter may be alone, without followers: it campaigns once it has applied what it has
-	stands  bool   // it waits for its turn to take a dead leader's place
-	stall   *stall // nil: the disk takes what is written
-	unkept  *step  // of the formation, which the disk has refused; nil: none
-	state   Role   // what raft does
-	led     bool   // it has heard of a leader, or is it
-	outside bool   // another has said that this member was removed
-	err     error
+	status              Status
+	membership          membership        // as of the entry at appliedIndex
+	membersByRaftID     map[uint64]Member // index of membership, with configured addresses
+	recentPeers         map[uint64]Member // senders of raft messages by raft ID, with their latest addresses
+	helloBackoff        time.Duration     // delay until the next round of hellos
+	ticks               int
+	leaderlessTicks     int               // ticks since this member last knew a leader
+	campaignIfSoleVoter bool              // once all stored entries are applied, campaign if there is no other voter
+	campaignScheduled   bool              // the wake timer is set for a campaign to replace a dead leader
+	stall               *writeStall       // nil unless the disk is rejecting a write
+	deferredActions     *bootstrapActions // actions whose Persist step the disk rejected, or nil
+	raftRole            Role              // raft's own state: Follower, Candidate or Leader
+	hasLeader           bool              // raft knows the current leader, which may be this voter
+	removalReported     bool              // another broker has reported that this member was removed
+	err                 error
 
-	rejected mark   // index and term of the last message sent, if it rejected an append
-	shown    uint64 // index of the newest entry that the host has been given
-	applied  uint64 // index and term of the newest entry that raft has had applied
-	termOf   uint64
-	since    int64 // bytes of entries applied since the newest snapshot
-	tokens   Token
-	unplaced []proposal // taken by raft, index not known yet; in order
-	placed   []proposal // in rising order of term and index
-	changing bool       // one of the proposals is a change of the voters
-	barriers []barrier  // in the order of their calls
+	lastRejection      entryID // index and term of the last message sent, if it rejected an append
+	hostIndex          uint64  // index of the last entry given to the host, by raft or by an update
+	appliedIndex       uint64  // index of the last entry applied through raft
+	appliedTerm        uint64
+	bytesSinceSnapshot int64 // size of the entries applied since the latest snapshot
+	lastToken          Token
+	unindexedProposals []proposal    // accepted by raft but not yet seen in a Ready, in order
+	indexedProposals   []proposal    // appended but not yet resolved, in term and index order
+	confChangePending  bool          // one of the unresolved proposals is a configuration change
+	readBarriers       []readBarrier // unresolved ReadBarrier calls, in call order
 
-	strangers []stranger
-	watchers  []*watcher
-	foreign   map[foreigner]bool // of which it was told
-	shipments map[uint64]int     // snapshots on the way from this leader: for how many ticks each receiver was silent
-	notBefore int                // the tick before which no snapshot is tried again that there was no room for
-	unserved  int                // ticks since a piece of a snapshot was asked for
-	follow    *observer
-	hearsay   news // what this broker knows of the voters without being one
-	pulling   *pull
-	arrived   snapshot // fetched, for raft to go on from
+	unadmitted             []unadmittedVoter
+	subscribers            []*subscriber
+	loggedForeignBrokers   map[foreignBroker]bool // brokers of other clusters that have been logged
+	snapshotTransfers      map[uint64]int         // outgoing snapshots: ticks without progress, by the receiver's raft ID
+	nextSnapshotTick       int                    // after a failure, the first tick at which a snapshot may be retried
+	snapshotCacheIdleTicks int                    // ticks since the last chunk request
+	observer               *observer
+	votersHint             update // the last known voters, served to fetchers while this broker is not a member
+	download               *snapshotDownload
+	downloadedSnapshot     snapshot // a complete download that raft is about to restore
 }
 
-// A proposal is an entry that a caller may wait for.
+// A proposal is an entry that this leader has proposed and whose result is not known yet.
 type proposal struct {
-	token       Token // 0: no caller waits
-	term, index uint64
-	change      bool // of the voters
+	token        Token // 0 if no caller is waiting
+	term, index  uint64
+	isConfChange bool
 }
 
-// OpenEngine recovers what the voter has kept, and sends nothing yet. The errors
-// are those of [Open]. Tick in cfg is how long the host lets pass between two calls of
-// [Engine.Tick].
+// OpenEngine recovers the voter's stored state. It sends no messages, and returns the same errors
+// as [Open]. cfg.Tick is the interval at which the host will call [Engine.Tick].
 func OpenEngine(cfg Config, host Host) (*Engine, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -96,101 +96,102 @@ func OpenEngine(cfg Config, host Host) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	self := located([]Member{{ID: cfg.Self, Directory: cfg.Directory, Addr: cfg.Addr}}, cfg.Voters)[0]
+	self := withConfiguredAddrs([]Member{{ID: cfg.Self, Directory: cfg.Directory, Addr: cfg.Addr}}, cfg.Voters)[0]
 	return &Engine{
-		cfg:   cfg,
-		host:  host,
-		self:  self,
-		me:    self.raftID(),
-		disk:  disk,
-		known: make(map[uint64]Member), foreign: make(map[foreigner]bool), shipments: make(map[uint64]int),
+		cfg:         cfg,
+		host:        host,
+		self:        self,
+		selfRaftID:  self.raftID(),
+		storage:     disk,
+		recentPeers: make(map[uint64]Member), loggedForeignBrokers: make(map[foreignBroker]bool), snapshotTransfers: make(map[uint64]int),
 		status: Status{Self: cfg.Self, Voters: cfg.Voters, Term: log.NoEpoch},
 	}, nil
 }
 
-// Begin takes part: a member of a cluster goes on in it, another broker that is
-// configured as a voter begins to form one, and one that is not follows the voters. It
-// is called once, before any other input.
+// Begin starts the engine. A member resumes its role in its cluster, a new broker that is
+// configured as a voter starts the bootstrap protocol, and any other broker becomes an observer.
+// Begin must be called once, before any other input.
 func (e *Engine) Begin() {
-	var fresh partition.UUID
-	rand.Read(fresh[:]) // never fails
-	known, formed := e.disk.kept, formation{}
-	if known.isMember() {
-		formed = known.formation
+	var newClusterID partition.UUID
+	rand.Read(newClusterID[:]) // never fails
+	state, initial := e.storage.state, initialCluster{}
+	if state.isMember() {
+		initial = state.initialCluster
 	}
-	e.form = newFormer(e.self, e.cfg.Voters, fresh, formed)
+	e.bootstrap = newBootstrapper(e.self, e.cfg.Voters, newClusterID, initial)
 	switch {
-	case e.form.isFormed():
-		if snap := e.disk.snap; snap.index > 0 {
-			e.restore(snap)
-			e.disk.snap.state = nil
+	case e.bootstrap.isFormed():
+		if snap := e.storage.snap; snap.index > 0 {
+			e.restoreSnapshot(snap)
+			e.storage.snap.state = nil
 		}
-		e.join()
-	case known.Observes && e.isConfigured():
-		e.take(e.form.exists(known.Cluster))
-	case known.Observes:
-		e.status.Role, e.status.Cluster = Observer, known.Cluster
-		e.observe()
-	case e.isConfigured():
-		e.wait = firstRetry
-		e.host.Wake(e.wait)
-		e.take(e.form.begin())
+		e.joinCluster()
+	case state.IsObserver && e.isConfiguredVoter():
+		e.runBootstrapActions(e.bootstrap.onClusterExists(state.Cluster))
+	case state.IsObserver:
+		e.status.Role, e.status.Cluster = Observer, state.Cluster
+		e.startObserving()
+	case e.isConfiguredVoter():
+		e.helloBackoff = minRetryBackoff
+		e.host.Wake(e.helloBackoff)
+		e.runBootstrapActions(e.bootstrap.begin())
 	default:
 		e.status.Role = Observer
-		e.observe()
+		e.startObserving()
 	}
 }
 
-// Tick says that another of Config.Tick has passed. See [Engine.NeedsTicks].
+// Tick advances the engine's logical clock by one Config.Tick. See [Engine.NeedsTicks].
 func (e *Engine) Tick() {
 	if e.stall != nil {
 		e.stall.ticks++
-		e.stall.due = true
+		e.stall.retryDue = true
 		return
 	}
-	if !e.works() || !e.fenced((*raft.RawNode).Tick) {
+	if !e.raftRunning() || !e.callRaft((*raft.RawNode).Tick) {
 		return
 	}
-	e.tickNo++
-	e.watchShipments()
-	e.forgetWatchers()
-	e.noteStrangers()
-	e.tellOutsiders()
-	e.miss()
-	e.tend()
+	e.ticks++
+	e.tickSnapshotTransfers()
+	e.expireSubscribers()
+	e.refreshUnadmitted()
+	e.subscribeAbsentVoters()
+	e.tickLeaderless()
+	e.advanceMembership()
 }
 
-// NeedsTicks reports whether time has a meaning for this broker now. It has none for a voter
-// that deals with no other broker, and for a broker that is no member. A tick does no harm.
+// NeedsTicks reports whether the host currently has to call Tick. Ticks are not needed by a sole
+// voter that communicates with no other broker, or by a broker without a raft node. Extra ticks are
+// harmless.
 func (e *Engine) NeedsTicks() bool {
-	return e.works() && (e.stall != nil || len(e.names) > 1 || len(e.watchers) > 0 || len(e.strangers) > 0 || !e.roster.alone(e.self))
+	return e.raftRunning() && (e.stall != nil || len(e.membersByRaftID) > 1 || len(e.subscribers) > 0 || len(e.unadmitted) > 0 || !e.membership.isSoleVoter(e.self))
 }
 
-// Wake says that the time has passed which the host was asked for.
+// Wake notifies the engine that the delay requested with [Host.Wake] has elapsed.
 func (e *Engine) Wake() {
 	switch {
 	case e.err != nil:
 		return
-	case e.unkept != nil:
-		s := *e.unkept
-		e.unkept = nil
-		e.take(s)
+	case e.deferredActions != nil:
+		actions := *e.deferredActions
+		e.deferredActions = nil
+		e.runBootstrapActions(actions)
 		return
-	case e.follow != nil:
+	case e.observer != nil:
 		e.pollSource()
-	case !e.form.isFormed():
-		e.greetAll()
-		e.wait = min(2*e.wait, lastRetry)
-		e.host.Wake(e.wait)
+	case !e.bootstrap.isFormed():
+		e.sendHellos()
+		e.helloBackoff = min(2*e.helloBackoff, maxRetryBackoff)
+		e.host.Wake(e.helloBackoff)
 	}
-	e.stand()
+	e.runScheduledCampaign()
 }
 
-// Step takes a message of another broker and returns the answer to it, which may
-// be sent at once. An error means that the message is malformed or of a newer
-// release, or that this voter takes nothing any more.
-func (e *Engine) Step(msg []byte) (answer []byte, err error) {
-	kind, body, err := openEnvelope(msg)
+// Step processes a message from another broker and returns the response, which may be sent
+// immediately. It returns an error if the message is malformed or comes from a newer release, or if
+// the engine has failed.
+func (e *Engine) Step(msg []byte) (response []byte, err error) {
+	kind, body, err := parseEnvelope(msg)
 	if err != nil {
 		return nil, err
 	}
@@ -200,120 +201,121 @@ func (e *Engine) Step(msg []byte) (answer []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		return e.greeted(h)
-	case kindPost:
-		p, err := decodePost(body)
+		return e.handleHello(h)
+	case kindRaftBatch:
+		batch, err := decodeRaftBatch(body)
 		if err != nil {
 			return nil, err
 		}
-		if p.cluster != e.status.Cluster || !e.status.formed() || p.to != e.me {
-			return e.refuse(p.from, p.cluster, p.to == e.me), e.err
+		if batch.cluster != e.status.Cluster || !e.status.hasCluster() || batch.to != e.selfRaftID {
+			return e.rejectMisaddressed(batch.from, batch.cluster, batch.to == e.selfRaftID), e.err
 		}
-		e.receive(p)
-		return encodeReceipt(taken), e.err
-	case kindChunk:
-		return e.serveChunk(body)
-	case kindFailure:
-		return e.serveFailure(body)
-	case kindFetch:
-		return e.serveFetch(body)
-	case kindNews:
-		return e.hearNews(body)
+		e.handleRaftBatch(batch)
+		return encodeAck(ackAccepted), e.err
+	case kindChunkRequest:
+		return e.handleChunkRequest(body)
+	case kindSnapshotFailure:
+		return e.handleSnapshotFailure(body)
+	case kindFetchRequest:
+		return e.handleFetch(body)
+	case kindUpdate:
+		return e.handlePushedUpdate(body)
 	}
 	return nil, fmt.Errorf("%w: kind %d", errMalformed, kind)
 }
 
-// greeted takes a peer's hello, and returns this voter's. What that says is durable.
-func (e *Engine) greeted(h hello) ([]byte, error) {
+// handleHello processes a peer's hello and returns this broker's own, which reports only durable
+// state.
+func (e *Engine) handleHello(h hello) ([]byte, error) {
 	if e.err == nil {
-		e.noteForeign(h)
-		e.meet(h)
-		if e.isConfigured() {
-			e.take(e.form.heard(h, 0))
+		e.checkHelloCluster(h)
+		e.trackUnadmitted(h)
+		if e.isConfiguredVoter() {
+			e.runBootstrapActions(e.bootstrap.onHello(h, 0))
 		}
 	}
-	return encodeHello(e.greeting()), e.err
+	return encodeHello(e.ownHello()), e.err
 }
 
-// receive hands raft the messages of another member, which this one may not know of
-// yet: the entry that brought it in may be among them.
-func (e *Engine) receive(p post) {
-	if p.from.check() != nil || !e.works() || e.stall != nil || e.fail(e.checkHistory(p)) {
+// handleRaftBatch passes another member's messages to raft. The sender may not be in the local
+// membership yet, because the entry that added it may be in this very batch.
+func (e *Engine) handleRaftBatch(batch raftBatch) {
+	if batch.from.validate() != nil || !e.raftRunning() || e.stall != nil || e.fail(e.checkHistory(batch)) {
 		return
 	}
-	from := p.from.raftID()
-	if len(e.known) > 4*maxVoters {
-		clear(e.known) // each is learned again by its next message
+	from := batch.from.raftID()
+	if len(e.recentPeers) > 4*maxVoters {
+		clear(e.recentPeers) // bound the map; each peer is added again by its next message
 	}
-	e.known[from] = p.from
-	for _, m := range p.messages {
+	e.recentPeers[from] = batch.from
+	for _, m := range batch.messages {
 		switch {
-		case m.GetFrom() != from || !e.works(): // raft would believe anybody
+		case m.GetFrom() != from || !e.raftRunning(): // raft itself does not verify the sender
 		case m.GetType() == pb.MsgSnap:
-			e.pullSnapshot(pull{mark: mark{m.GetSnapshot().GetMetadata().GetIndex(), m.GetSnapshot().GetMetadata().GetTerm()}, from: p.from, msg: m})
+			e.startDownload(snapshotDownload{entryID: entryID{m.GetSnapshot().GetMetadata().GetIndex(), m.GetSnapshot().GetMetadata().GetTerm()}, from: batch.from, msg: m})
 		default:
-			e.step(m)
+			e.stepRaft(m)
 		}
 	}
 }
 
-// step hands raft a message of another member.
-func (e *Engine) step(m *pb.Message) {
+// stepRaft passes one message from another member to raft.
+func (e *Engine) stepRaft(m *pb.Message) {
 	if e.fail(e.checkHeartbeat(m)) || e.acknowledgesUnsent(m) {
 		return
 	}
-	e.fenced(func(n *raft.RawNode) {
-		_ = n.Step(m) // only ever says that raft had no use for the message
+	e.callRaft(func(n *raft.RawNode) {
+		_ = n.Step(m) // an error only means that raft ignored the message
 	})
 }
 
-// Answered says what became of a message: its answer, or why there is none.
-func (e *Engine) Answered(m Message, answer []byte, err error) {
+// Answered reports the result of sending m: either the response or the error of the call.
+func (e *Engine) Answered(m Message, response []byte, err error) {
 	if e.err != nil {
 		return
 	}
 	switch m.kind {
 	case kindHello:
-		h, err := readAnswer(kindHello, answer, err, decodeHello)
+		h, err := decodeResponse(kindHello, response, err, decodeHello)
 		if err == nil && h.ID != m.To {
 			err = fmt.Errorf("broker %d answers at %q", h.ID, m.Addr)
 		}
 		if err != nil {
-			e.take(e.form.lost(m.To, err))
+			e.runBootstrapActions(e.bootstrap.onCallError(m.To, err))
 			return
 		}
-		e.noteForeign(h)
-		e.take(e.form.heard(h, m.round))
-	case kindPost:
-		if err != nil || !wasTaken(answer) {
-			e.heardInstead(answer, err)
-			e.unreachable(m)
+		e.checkHelloCluster(h)
+		e.runBootstrapActions(e.bootstrap.onHello(h, m.round))
+	case kindRaftBatch:
+		if err != nil || !isAccepted(response) {
+			e.checkRejectionCluster(response, err)
+			e.reportUnreachable(m)
 		}
-	case kindChunk:
-		e.gotPiece(m, answer, err)
-	case kindFetch:
-		e.gotNews(m, answer, err)
-	case kindNews:
-		e.newsTold(m, answer, err)
+	case kindChunkRequest:
+		e.handleChunkResponse(m, response, err)
+	case kindFetchRequest:
+		e.handleFetchResponse(m, response, err)
+	case kindUpdate:
+		e.handleUpdateAck(m, response, err)
 	}
 }
 
-// unreachable tells raft that a post did not arrive.
-func (e *Engine) unreachable(m Message) {
-	if !e.works() {
+// reportUnreachable notifies raft that the batch in m was not delivered.
+func (e *Engine) reportUnreachable(m Message) {
+	if !e.raftRunning() {
 		return
 	}
-	e.fenced(func(n *raft.RawNode) { n.ReportUnreachable(m.raft) })
-	if m.snap {
-		e.lose(m.raft)
+	e.callRaft(func(n *raft.RawNode) { n.ReportUnreachable(m.toRaftID) })
+	if m.hasSnapshot {
+		e.failSnapshotTransfer(m.toRaftID)
 	}
 }
 
-// Propose asks for one entry to be agreed on in a term, as [Quorum.Propose] has it;
-// [Host.Decided] tells what becomes of it. Data is kept. After an error, which is one
-// of [Quorum.Propose], nothing was proposed, unless it matches [ErrOutcomeUnknown].
+// Propose proposes an entry in the given term, like [Quorum.Propose], and later reports the result
+// through [Host.Decided]. The engine retains data. The errors are those of [Quorum.Propose]. After
+// an error nothing was proposed, unless the error matches [ErrOutcomeUnknown].
 func (e *Engine) Propose(term log.Epoch, data []byte) (Token, error) {
-	if err := checkEntry(data); err != nil {
+	if err := validateEntry(data); err != nil {
 		return 0, err
 	}
 	if e.err != nil {
@@ -322,14 +324,14 @@ func (e *Engine) Propose(term log.Epoch, data []byte) (Token, error) {
 	if e.node == nil {
 		return 0, ErrNotLeader
 	}
-	e.tokens++
-	return e.tokens, e.submit(proposal{token: e.tokens}, term, func(n *raft.RawNode) error { return n.Propose(data) })
+	e.lastToken++
+	return e.lastToken, e.submitProposal(proposal{token: e.lastToken}, term, func(n *raft.RawNode) error { return n.Propose(data) })
 }
 
-// ReadBarrier asks whether this voter still leads: [Host.Decided] tells, with an index
-// that has been applied here, once a majority has confirmed it since. Whatever any voter
-// was told to be agreed on before the call is known here then. The error, at once or
-// then, is [ErrNotLeader] or [ErrClosed].
+// ReadBarrier starts a read index request, which confirms that this voter is still the leader. Once
+// a majority has confirmed that after the call, [Host.Decided] reports a locally applied index. By
+// then, every entry that any voter reported as committed before the call has been applied locally.
+// The error, whether returned or passed to Decided, is [ErrNotLeader] or [ErrClosed].
 func (e *Engine) ReadBarrier() (Token, error) {
 	if e.err != nil {
 		return 0, ErrClosed
@@ -337,37 +339,37 @@ func (e *Engine) ReadBarrier() (Token, error) {
 	if e.node == nil || !e.status.Leading {
 		return 0, ErrNotLeader
 	}
-	var name [16]byte
-	rand.Read(name[:]) // never fails; an answer to an earlier barrier must not fit this one
-	if !e.fenced(func(n *raft.RawNode) { n.ReadIndex(name[:]) }) {
+	var requestID [16]byte
+	rand.Read(requestID[:]) // never fails; random, so that a response to an earlier request cannot match
+	if !e.callRaft(func(n *raft.RawNode) { n.ReadIndex(requestID[:]) }) {
 		return 0, ErrClosed
 	}
-	e.tokens++
-	e.barriers = append(e.barriers, barrier{token: e.tokens, name: name})
-	return e.tokens, nil
+	e.lastToken++
+	e.readBarriers = append(e.readBarriers, readBarrier{token: e.lastToken, requestID: requestID})
+	return e.lastToken, nil
 }
 
-// Close frees the files. An engine that has not failed leaves a note of how much
-// is committed, so that its next life has less to wait for. To drop an engine without
-// Close is what a crash does.
+// Close closes the engine's files. Unless the engine has failed, it first persists the commit
+// index, so that after a restart more entries can be applied without waiting for a leader.
+// Abandoning an engine without calling Close is equivalent to a crash.
 func (e *Engine) Close() error {
 	var err error
 	if e.err == nil {
-		err = e.disk.hint(e.applied) // not what the status says: that may be hearsay
+		err = e.storage.persistCommit(e.appliedIndex) // not status.Commit, which may come from an update and cover entries absent from this log
 	}
 	if log.Transient(err) {
-		err = nil // the next life has more to wait for
+		err = nil // harmless: the next start only waits for the leader to commit more
 	}
-	if closing := e.disk.close(); err == nil {
+	if closing := e.storage.close(); err == nil {
 		err = closing
 	}
 	return err
 }
 
-// works reports whether the machine runs.
-func (e *Engine) works() bool { return e.err == nil && e.node != nil }
+// raftRunning reports whether the raft node has been started and the engine has not failed.
+func (e *Engine) raftRunning() bool { return e.err == nil && e.node != nil }
 
-// fail keeps the first fault, and reports whether there is one.
+// fail records err if it is the first error, and reports whether the engine has failed.
 func (e *Engine) fail(err error) bool {
 	if e.err == nil {
 		e.err = err

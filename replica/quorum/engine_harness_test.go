@@ -16,20 +16,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A rig drives engines from one goroutine: events happen at virtual times, those of
-// one time in the order in which they were planned.
-type rig struct {
-	t      testing.TB
-	rng    *rand.Rand
-	now    time.Duration
-	events []event
-	hosts  []*rigHost
-	trace  uint64 // of all that has happened
-	loss   int    // of how many messages one is lost; 0: none
-	lazy   int    // of how many inputs one is not worked on at once; 0: none
-	cut    map[partition.BrokerID]bool
-	sever  func(from, to partition.BrokerID) bool
-	watch  func() // called after every event
+// An engineSim drives several engines from one goroutine in virtual time. Events with the same time
+// run in the order in which they were scheduled.
+type engineSim struct {
+	t              testing.TB
+	rng            *rand.Rand
+	now            time.Duration
+	events         []event
+	hosts          []*simHost
+	trace          uint64 // hash of all sends, applies and restores so far
+	dropOneIn      int    // one in this many messages is lost; 0 disables loss
+	delayWorkOneIn int    // Work is delayed after one in this many inputs; 0 disables delays
+	isolated       map[partition.BrokerID]bool
+	linkDown       func(from, to partition.BrokerID) bool
+	afterEvent     func() // called after every event
 }
 
 type event struct {
@@ -37,58 +37,59 @@ type event struct {
 	do func()
 }
 
-// A rigHost is one voter's place: its disk, and the engine that lives there now.
-type rigHost struct {
-	rig      *rig
-	cfg      Config
-	disk     *logtest.Disk
-	engine   *Engine // nil: down
-	wake     int     // the newest alarm; older ones do not ring
-	applied  []string
-	restored int // snapshots, in this life
-	decided  map[Token]error
-	places   map[Token]log.Offset
-	texts    map[Token]string // of proposals under way
-	checked  int              // of applied
+// A simHost is one simulated broker: its disk and the engine currently running on it.
+type simHost struct {
+	sim            *engineSim
+	cfg            Config
+	disk           *logtest.Disk
+	engine         *Engine // nil while the broker is down
+	wakeGeneration int     // generation of the latest Wake timer; older timers are ignored
+	applied        []string
+	restoreCount   int // snapshots restored since the last start
+	results        map[Token]error
+	resultIndexes  map[Token]log.Offset
+	pendingData    map[Token]string // data of the unresolved proposals
+	checkedEntries int              // number of applied entries that checkInvariants has verified
 }
 
-func newRig(t testing.TB, seed uint64, n int) *rig {
-	r := &rig{t: t, watch: func() {}, sever: func(_, _ partition.BrokerID) bool { return false }, rng: rand.New(rand.NewPCG(seed, 7)), cut: make(map[partition.BrokerID]bool)}
-	for _, v := range votersOf(n) {
-		h := &rigHost{rig: r, disk: logtest.NewDisk(log.NewMemFS())}
-		h.cfg = Config{Self: v.ID, Directory: directoryOf(byte(v.ID)), Dir: "quorum", FS: h.disk, Voters: votersOf(n)}
+func newEngineSim(t testing.TB, seed uint64, n int) *engineSim {
+	r := &engineSim{t: t, afterEvent: func() {}, linkDown: func(_, _ partition.BrokerID) bool { return false }, rng: rand.New(rand.NewPCG(seed, 7)), isolated: make(map[partition.BrokerID]bool)}
+	for _, v := range testVoters(n) {
+		h := &simHost{sim: r, disk: logtest.NewDisk(log.NewMemFS())}
+		h.cfg = Config{Self: v.ID, Directory: testDirectoryID(byte(v.ID)), Dir: "quorum", FS: h.disk, Voters: testVoters(n)}
 		r.hosts = append(r.hosts, h)
 	}
 	return r
 }
 
-// add makes room for a broker that is no voter; it knows where the first n are.
-func (r *rig) add(n int) *rigHost {
+// addObserver adds a host that is not a voter and is configured with the first n hosts as voters.
+// It does not start the host.
+func (r *engineSim) addObserver(n int) *simHost {
 	id := partition.BrokerID(len(r.hosts) + 1)
-	h := &rigHost{rig: r, disk: logtest.NewDisk(log.NewMemFS())}
-	h.cfg = Config{Self: id, Addr: fmt.Sprint("addr-", id), Directory: directoryOf(byte(id)), Dir: "quorum", FS: h.disk, Voters: votersOf(n)}
+	h := &simHost{sim: r, disk: logtest.NewDisk(log.NewMemFS())}
+	h.cfg = Config{Self: id, Addr: fmt.Sprint("addr-", id), Directory: testDirectoryID(byte(id)), Dir: "quorum", FS: h.disk, Voters: testVoters(n)}
 	r.hosts = append(r.hosts, h)
 	return h
 }
 
-// compact lets all voters to come take snapshots often.
-func (r *rig) compact(bytes int64, keep int) {
+// setSnapshotLimits sets SnapshotBytes and KeepEntries for all hosts, from their next start.
+func (r *engineSim) setSnapshotLimits(bytes int64, keep int) {
 	for _, h := range r.hosts {
 		h.cfg.SnapshotBytes, h.cfg.KeepEntries = bytes, keep
 	}
 }
 
-func (r *rig) startAll() {
+func (r *engineSim) startAll() {
 	for _, h := range r.hosts {
 		h.start()
 	}
 }
 
-// alike waits until all that run have applied the same, and returns it.
-func (r *rig) alike(limit time.Duration) []string {
+// awaitConvergence waits until all running hosts have applied the same entries, and returns them.
+func (r *engineSim) awaitConvergence(limit time.Duration) []string {
 	r.t.Helper()
 	var all []string
-	r.run(limit, func() bool {
+	r.runUntil(limit, func() bool {
 		all = nil
 		for _, h := range r.hosts {
 			if h.engine == nil {
@@ -106,15 +107,15 @@ func (r *rig) alike(limit time.Duration) []string {
 	return all
 }
 
-func (r *rig) note(format string, args ...any) {
+func (r *engineSim) addToTrace(format string, args ...any) {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%d %d ", r.trace, r.now)
 	fmt.Fprintf(h, format, args...)
 	r.trace = h.Sum64()
 }
 
-// after plans something; what is planned for the same time keeps its order.
-func (r *rig) after(d time.Duration, do func()) {
+// schedule runs do after the delay d. Events with the same time keep their order.
+func (r *engineSim) schedule(d time.Duration, do func()) {
 	at := r.now + d
 	i := len(r.events)
 	for i > 0 && r.events[i-1].at > at {
@@ -123,10 +124,10 @@ func (r *rig) after(d time.Duration, do func()) {
 	r.events = append(r.events[:i], append([]event{{at, do}}, r.events[i:]...)...)
 }
 
-// run lets time pass until good, or fails at the deadline.
-func (r *rig) run(limit time.Duration, good func() bool) {
+// runUntil runs events until done returns true, and fails the test if that takes longer than limit.
+func (r *engineSim) runUntil(limit time.Duration, done func() bool) {
 	r.t.Helper()
-	for end := r.now + limit; !good(); {
+	for end := r.now + limit; !done(); {
 		require.NotEmpty(r.t, r.events)
 		e := r.events[0]
 		r.events = r.events[1:]
@@ -140,190 +141,191 @@ func (r *rig) run(limit time.Duration, good func() bool) {
 		}
 		r.now = e.at
 		e.do()
-		r.watch()
+		r.afterEvent()
 	}
 }
 
-func (r *rig) pass(d time.Duration) {
+func (r *engineSim) advance(d time.Duration) {
 	end := r.now + d
-	r.after(d, func() {})
-	r.run(d, func() bool { return r.now >= end })
+	r.schedule(d, func() {})
+	r.runUntil(d, func() bool { return r.now >= end })
 }
 
-func (h *rigHost) start() {
-	h.applied, h.restored, h.checked = nil, 0, 0
-	h.decided, h.places, h.texts = make(map[Token]error), make(map[Token]log.Offset), make(map[Token]string)
+func (h *simHost) start() {
+	h.applied, h.restoreCount, h.checkedEntries = nil, 0, 0
+	h.results, h.resultIndexes, h.pendingData = make(map[Token]error), make(map[Token]log.Offset), make(map[Token]string)
 	engine, err := OpenEngine(h.cfg, h)
-	require.NoError(h.rig.t, err)
+	require.NoError(h.sim.t, err)
 	h.engine = engine
 	h.do(func() { engine.Begin() })
-	h.tick(engine)
+	h.scheduleTick(engine)
 }
 
-// crash ends an engine as the death of its process does, or a power cut.
-func (h *rigHost) crash(power bool) {
+// crash simulates a process crash or, if powerLoss is set, a power failure.
+func (h *simHost) crash(powerLoss bool) {
 	h.engine = nil
 	h.disk.Fail(errDisk)
-	if power {
-		require.NoError(h.rig.t, h.disk.PowerFail(nil))
+	if powerLoss {
+		require.NoError(h.sim.t, h.disk.PowerFail(nil))
 	}
 	h.disk.Revive()
 }
 
-func (h *rigHost) tick(engine *Engine) {
-	h.rig.after(100*time.Millisecond, func() {
+func (h *simHost) scheduleTick(engine *Engine) {
+	h.sim.schedule(100*time.Millisecond, func() {
 		if h.engine != engine {
 			return
 		}
 		if engine.NeedsTicks() {
-			h.take(false, engine.Tick)
+			h.deliver(false, engine.Tick)
 		}
-		h.tick(engine)
+		h.scheduleTick(engine)
 	})
 }
 
-func (h *rigHost) do(input func()) {
-	h.work()
+// do calls input, and runs all of the engine's pending work before and after it.
+func (h *simHost) do(input func()) {
+	h.drainWork()
 	input()
-	h.work()
+	h.drainWork()
 }
 
-// take is do of what comes by itself. As in a broker, messages of raft that come behind it
-// may be taken along with it, before any of them is worked on.
-func (h *rigHost) take(post bool, input func()) {
-	if !post {
-		h.work()
+// deliver is like do, for ticks and network input. As in a real broker, the work may be delayed, so
+// that raft batches that arrive next are processed together with this input.
+func (h *simHost) deliver(isRaftBatch bool, input func()) {
+	if !isRaftBatch {
+		h.drainWork()
 	}
 	input()
-	if r, engine := h.rig, h.engine; r.lazy > 0 && r.rng.IntN(r.lazy) == 0 {
-		r.after(time.Duration(r.rng.IntN(4))*time.Millisecond, func() {
+	if r, engine := h.sim, h.engine; r.delayWorkOneIn > 0 && r.rng.IntN(r.delayWorkOneIn) == 0 {
+		r.schedule(time.Duration(r.rng.IntN(4))*time.Millisecond, func() {
 			if h.engine == engine {
-				h.work()
+				h.drainWork()
 			}
 		})
 		return
 	}
-	h.work()
+	h.drainWork()
 }
 
-func (h *rigHost) work() {
+func (h *simHost) drainWork() {
 	for {
 		worked, err := h.engine.Work()
-		require.NoError(h.rig.t, err)
+		require.NoError(h.sim.t, err)
 		if !worked {
 			return
 		}
 	}
 }
 
-func (h *rigHost) Send(m Message) bool {
-	r, from := h.rig, h.engine
-	lost := r.loss > 0 && r.rng.IntN(r.loss) == 0 || r.cut[h.cfg.Self] || r.cut[m.To] || r.sever(h.cfg.Self, m.To)
-	r.note("send %d %d %x", h.cfg.Self, m.To, m.Bytes())
-	r.after(time.Duration(1+r.rng.IntN(5))*time.Millisecond, func() {
-		var answer []byte
+func (h *simHost) Send(m Message) bool {
+	r, from := h.sim, h.engine
+	lost := r.dropOneIn > 0 && r.rng.IntN(r.dropOneIn) == 0 || r.isolated[h.cfg.Self] || r.isolated[m.To] || r.linkDown(h.cfg.Self, m.To)
+	r.addToTrace("send %d %d %x", h.cfg.Self, m.To, m.Bytes())
+	r.schedule(time.Duration(1+r.rng.IntN(5))*time.Millisecond, func() {
+		var response []byte
 		err := errors.New("lost")
 		if to := r.hosts[m.To-1]; to.engine != nil && !lost {
-			to.take(m.kind == kindPost, func() { answer, err = to.engine.Step(m.Bytes()) })
+			to.deliver(m.kind == kindRaftBatch, func() { response, err = to.engine.Step(m.Bytes()) })
 		}
-		r.after(time.Millisecond, func() {
+		r.schedule(time.Millisecond, func() {
 			if h.engine == from {
-				h.take(false, func() { from.Answered(m, answer, err) })
+				h.deliver(false, func() { from.Answered(m, response, err) })
 			}
 		})
 	})
 	return true
 }
 
-func (h *rigHost) Apply(index log.Offset, data []byte) {
-	h.rig.note("apply %d %d %s", h.cfg.Self, index, data)
-	require.EqualValues(h.rig.t, len(h.applied)+1, index)
+func (h *simHost) Apply(index log.Offset, data []byte) {
+	h.sim.addToTrace("apply %d %d %s", h.cfg.Self, index, data)
+	require.EqualValues(h.sim.t, len(h.applied)+1, index)
 	h.applied = append(h.applied, string(data))
 }
 
-func (h *rigHost) Snapshot() ([]byte, error) { return []byte(strings.Join(h.applied, "\n")), nil }
+func (h *simHost) Snapshot() ([]byte, error) { return []byte(strings.Join(h.applied, "\n")), nil }
 
-func (h *rigHost) Restore(index log.Offset, state []byte) error {
-	h.rig.note("restore %d %d", h.cfg.Self, index)
+func (h *simHost) Restore(index log.Offset, state []byte) error {
+	h.sim.addToTrace("restore %d %d", h.cfg.Self, index)
 	h.applied = strings.Split(string(state), "\n")
-	require.EqualValues(h.rig.t, len(h.applied), index)
-	h.restored++
+	require.EqualValues(h.sim.t, len(h.applied), index)
+	h.restoreCount++
 	return nil
 }
 
-func (h *rigHost) Decided(token Token, index log.Offset, err error) {
-	h.decided[token], h.places[token] = err, index
+func (h *simHost) Decided(token Token, index log.Offset, err error) {
+	h.results[token], h.resultIndexes[token] = err, index
 }
 
-func (h *rigHost) Wake(after time.Duration) {
-	h.wake++
-	mine, engine := h.wake, h.engine
+func (h *simHost) Wake(after time.Duration) {
+	h.wakeGeneration++
+	generation, engine := h.wakeGeneration, h.engine
 	if after < 0 {
 		return
 	}
-	h.rig.after(after, func() {
-		if h.wake == mine && h.engine == engine {
+	h.sim.schedule(after, func() {
+		if h.wakeGeneration == generation && h.engine == engine {
 			h.do(engine.Wake)
 		}
 	})
 }
 
-func (r *rig) leader() *rigHost {
+func (r *engineSim) leader() *simHost {
 	for _, h := range r.hosts {
-		if h.engine != nil && h.engine.Status().Leading && !r.cut[h.cfg.Self] {
+		if h.engine != nil && h.engine.Status().Leading && !r.isolated[h.cfg.Self] {
 			return h
 		}
 	}
 	return nil
 }
 
-func (r *rig) elect(limit time.Duration) *rigHost {
+func (r *engineSim) awaitLeader(limit time.Duration) *simHost {
 	r.t.Helper()
-	r.run(limit, func() bool { return r.leader() != nil })
+	r.runUntil(limit, func() bool { return r.leader() != nil })
 	return r.leader()
 }
 
-// say has an entry agreed on, at whoever leads, at the first attempt that is taken.
-func (r *rig) say(text string) {
+// commit proposes text on the current leader, and retries until it is committed.
+func (r *engineSim) commit(text string) {
 	r.t.Helper()
-	for range 200 { // who hands the lead over takes nothing for more than a second
-		h := r.elect(time.Minute)
+	for range 200 { // a leader rejects proposals for over a second during a leadership transfer
+		h := r.awaitLeader(time.Minute)
 		var token Token
 		var err error
 		h.do(func() { token, err = h.engine.Propose(log.NoEpoch, []byte(text)) })
-		if err != nil { // it hands the lead over, or has lost it
-			r.pass(10 * time.Millisecond)
+		if err != nil { // the leader is transferring leadership or has been deposed
+			r.advance(10 * time.Millisecond)
 			continue
 		}
-		r.run(time.Minute, func() bool { _, ok := h.decided[token]; return ok })
-		if h.decided[token] == nil {
+		r.runUntil(time.Minute, func() bool { _, ok := h.results[token]; return ok })
+		if h.results[token] == nil {
 			return
 		}
 	}
 	require.FailNow(r.t, "not agreed on", text)
 }
 
-// settled waits until it is decided what becomes of a proposal, for good.
-func (h *rigHost) settled(token Token) {
-	h.rig.t.Helper()
-	h.rig.run(time.Minute, func() bool { _, ok := h.decided[token]; return ok })
-	require.NoError(h.rig.t, h.decided[token])
+// awaitSuccess waits for the result of token and requires it to be nil.
+func (h *simHost) awaitSuccess(token Token) {
+	h.sim.t.Helper()
+	h.sim.runUntil(time.Minute, func() bool { _, ok := h.results[token]; return ok })
+	require.NoError(h.sim.t, h.results[token])
 }
 
-func (h *rigHost) change(c Change) {
-	h.rig.t.Helper()
+func (h *simHost) changeVoters(c Change) {
+	h.sim.t.Helper()
 	var token Token
 	h.do(func() {
 		var err error
 		token, err = h.engine.ChangeVoters(c)
-		require.NoError(h.rig.t, err)
+		require.NoError(h.sim.t, err)
 	})
-	h.settled(token)
+	h.awaitSuccess(token)
 }
 
-func (h *rigHost) member() Member { return h.engine.self }
+func (h *simHost) member() Member { return h.engine.self }
 
-func (h *rigHost) voters() []partition.BrokerID {
+func (h *simHost) voterIDs() []partition.BrokerID {
 	var ids []partition.BrokerID
 	for _, v := range h.engine.Status().Voters {
 		ids = append(ids, v.ID)
@@ -331,12 +333,12 @@ func (h *rigHost) voters() []partition.BrokerID {
 	return ids
 }
 
-func (h *rigHost) propose(text string) Token {
+func (h *simHost) propose(text string) Token {
 	var token Token
 	h.do(func() {
 		var err error
 		token, err = h.engine.Propose(log.NoEpoch, []byte(text))
-		require.NoError(h.rig.t, err)
+		require.NoError(h.sim.t, err)
 	})
 	return token
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEnginesInOneGoroutine(t *testing.T) {
+func TestEnginesReplicateOnOneGoroutine(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(n, " voters"), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 1)
-			r := newRig(t, 1, n)
+			r := newEngineSim(t, 1, n)
 			for _, h := range r.hosts {
 				h.start()
 			}
-			leader := r.elect(100 * time.Millisecond)
+			leader := r.awaitLeader(100 * time.Millisecond)
 			require.Equal(t, n > 1, leader.engine.NeedsTicks())
 			token := leader.propose("a")
-			r.run(time.Second, func() bool { _, ok := leader.decided[token]; return ok })
-			require.NoError(t, leader.decided[token])
-			r.run(time.Second, func() bool {
+			r.runUntil(time.Second, func() bool { _, ok := leader.results[token]; return ok })
+			require.NoError(t, leader.results[token])
+			r.runUntil(time.Second, func() bool {
 				for _, h := range r.hosts {
 					if len(h.applied) != 2 {
 						return false
@@ -40,12 +40,12 @@ func TestEnginesInOneGoroutine(t *testing.T) {
 	}
 }
 
-// riotIn lets voters of a seed crash, lose power and messages, and returns the
-// digest of all that happened.
-func riotIn(t *testing.T, seed uint64) uint64 {
+// runCrashScenario subjects three voters to the crashes, power failures and message loss selected
+// by seed, and returns the trace hash.
+func runCrashScenario(t *testing.T, seed uint64) uint64 {
 	cryptotest.SetGlobalRandom(t, seed)
-	r := newRig(t, seed, 3)
-	r.loss = 8
+	r := newEngineSim(t, seed, 3)
+	r.dropOneIn = 8
 	for _, h := range r.hosts {
 		h.start()
 	}
@@ -54,20 +54,20 @@ func riotIn(t *testing.T, seed uint64) uint64 {
 		h := r.hosts[r.rng.IntN(3)]
 		if r.rng.IntN(3) == 0 {
 			h.crash(r.rng.IntN(2) == 0)
-			r.pass(time.Duration(r.rng.IntN(3000)) * time.Millisecond)
+			r.advance(time.Duration(r.rng.IntN(3000)) * time.Millisecond)
 			h.start()
 		}
-		r.pass(time.Duration(r.rng.IntN(1000)) * time.Millisecond)
+		r.advance(time.Duration(r.rng.IntN(1000)) * time.Millisecond)
 		if l := r.leader(); l != nil {
 			proposals++
 			l.propose(fmt.Sprint("entry ", proposals))
 		}
 	}
-	r.loss = 0
-	leader := r.elect(time.Minute)
+	r.dropOneIn = 0
+	leader := r.awaitLeader(time.Minute)
 	last := leader.propose("last")
-	r.run(time.Minute, func() bool { _, ok := leader.decided[last]; return ok })
-	r.pass(5 * time.Second)
+	r.runUntil(time.Minute, func() bool { _, ok := leader.results[last]; return ok })
+	r.advance(5 * time.Second)
 	for _, h := range r.hosts {
 		require.Equal(t, leader.applied, h.applied)
 	}
@@ -75,20 +75,20 @@ func riotIn(t *testing.T, seed uint64) uint64 {
 	return r.trace
 }
 
-func TestSameSeedSameTrace(t *testing.T) {
+func TestEngineIsDeterministicForSeed(t *testing.T) {
 	traces := make(map[uint64]bool)
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			first := riotIn(t, seed)
-			require.Equal(t, first, riotIn(t, seed))
+			first := runCrashScenario(t, seed)
+			require.Equal(t, first, runCrashScenario(t, seed))
 			traces[first] = true
 		})
 	}
 	require.Greater(t, len(traces), 9, "the seed must matter")
 }
 
-func TestEngineAfterAFault(t *testing.T) {
-	r := newRig(t, 1, 1)
+func TestEngineRejectsInputAfterDiskFailure(t *testing.T) {
+	r := newEngineSim(t, 1, 1)
 	h := r.hosts[0]
 	h.start()
 	h.disk.FailNth(logtest.Sync, 1, errDisk)
@@ -98,7 +98,7 @@ func TestEngineAfterAFault(t *testing.T) {
 	require.ErrorIs(t, err, errDisk)
 	_, err = h.engine.Propose(log.NoEpoch, []byte("b"))
 	require.ErrorIs(t, err, ErrClosed)
-	_, err = h.engine.Step(encodeHello(fresh(2, 2)))
+	_, err = h.engine.Step(encodeHello(newVoterHello(2, 2)))
 	require.ErrorIs(t, err, errDisk)
 	h.engine.Tick()
 	h.engine.Wake()
@@ -106,5 +106,5 @@ func TestEngineAfterAFault(t *testing.T) {
 	worked, err := h.engine.Work()
 	require.False(t, worked)
 	require.ErrorIs(t, err, errDisk)
-	require.Empty(t, h.decided)
+	require.Empty(t, h.results)
 }

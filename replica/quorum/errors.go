@@ -8,36 +8,39 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Conditions a caller may test for with [errors.Is].
+// These errors can be tested for with [errors.Is].
 var (
-	// ErrNotLeader: this voter does not lead; the entry was not proposed.
+	// ErrNotLeader means that this broker is not the leader. The entry was not proposed.
 	ErrNotLeader = errors.New("this broker does not lead the quorum")
-	// ErrBusy: too much is under way, or the disk refuses to write. The entry was not
-	// proposed. Try again later.
+	// ErrBusy means that too many proposals are in flight, or that the disk is rejecting writes.
+	// The entry was not proposed, and the caller may retry later.
 	ErrBusy = errors.New("the quorum can take no change now")
-	// ErrTooLarge: the entry is above [MaxEntryBytes]; it was not proposed.
+	// ErrTooLarge means that the entry exceeds [MaxEntryBytes]. It was not proposed.
 	ErrTooLarge = errors.New("the change is too large for one metadata entry")
-	// ErrEmpty: an entry needs at least one byte; it was not proposed.
+	// ErrEmpty means that the entry has no data. It was not proposed.
 	ErrEmpty = errors.New("an empty metadata entry")
-	// ErrDropped: another entry took the place of the proposed one, which will
-	// never be applied anywhere.
+	// ErrDropped means that a later leader overwrote the proposed entry, which will never be
+	// applied anywhere.
 	ErrDropped = errors.New("another leader of the quorum has overwritten the change")
-	// ErrBadChange: the voters cannot be changed like that; nothing was proposed.
+	// ErrBadChange means that the requested change of the voters is invalid. Nothing was proposed.
 	ErrBadChange = errors.New("the voters cannot be changed like that")
-	// ErrNoChange: the voters are so already. It matches [ErrBadChange].
+	// ErrNoChange means that the requested change of the voters is already in effect. It matches
+	// [ErrBadChange].
 	ErrNoChange = fmt.Errorf("%w: they are so already", ErrBadChange)
-	// ErrOutcomeUnknown: the entry may be applied, now or later, or never.
+	// ErrOutcomeUnknown means that the entry may have been applied, may be applied later, or may
+	// never be applied.
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
-	// ErrClosed: Run has ended. Nothing was proposed.
+	// ErrClosed means that Run has stopped. Nothing was proposed, unless the error also matches
+	// [ErrOutcomeUnknown].
 	ErrClosed = errors.New("this broker's part in the quorum has ended")
-	// ErrCorrupt: what the voter kept contradicts itself. It must not vote.
+	// ErrCorrupt means that the voter's files are damaged or inconsistent. It must not vote.
 	ErrCorrupt = errors.New("the quorum's files are damaged")
-	// ErrIdentity: the files belong to another broker or another directory.
+	// ErrIdentity means that the files were written under another broker ID or directory ID.
 	ErrIdentity = errors.New("the quorum's files belong to another voter")
 )
 
-// checkEntry reports whether data can be one entry.
-func checkEntry(data []byte) error {
+// validateEntry returns an error if data is empty or too large for one entry.
+func validateEntry(data []byte) error {
 	switch {
 	case len(data) == 0:
 		return ErrEmpty
@@ -47,38 +50,41 @@ func checkEntry(data []byte) error {
 	return nil
 }
 
-// A CorruptError says why a voter's files cannot be trusted. It matches
-// [ErrCorrupt] and [log.ErrCorrupt]. Such a voter must not vote, or it could take back a
-// promise; it may come back only under another directory id, which makes it a new voter.
+// A CorruptError describes why a voter's files cannot be trusted. It matches [ErrCorrupt] and
+// [log.ErrCorrupt]. The voter must not vote, because it could contradict a vote or an
+// acknowledgement that it has sent. It may rejoin only with a new directory ID, which makes it a
+// new voter.
 type CorruptError struct {
 	Reason string
-	Err    error // what the log reported, or nil
+	Err    error // the underlying error, or nil
 }
 
 func (e *CorruptError) Error() string {
-	what := e.Reason
+	reason := e.Reason
 	if e.Err != nil {
-		what = fmt.Sprintf("%s: %v", e.Reason, e.Err)
+		reason = fmt.Sprintf("%s: %v", e.Reason, e.Err)
 	}
 	return fmt.Sprintf("the quorum's files are damaged: %s; if most of the other voters run, start this broker "+
-		"with an empty directory, and let it in by Client.AddVoter; keep the old directory, which may hold the only replica of a partition", what)
+		"with an empty directory, and let it in by Client.AddVoter; keep the old directory, which may hold the only replica of a partition", reason)
 }
 
-// Is makes errors.Is true of ErrCorrupt and of log.ErrCorrupt.
+// Is reports whether target is [ErrCorrupt] or [log.ErrCorrupt].
 func (e *CorruptError) Is(target error) bool {
 	return target == ErrCorrupt || target == log.ErrCorrupt
 }
 
 func (e *CorruptError) Unwrap() error { return e.Err }
 
-// An unknownError matches [ErrOutcomeUnknown], and the reason for it.
-type unknownError struct{ cause error }
+// An outcomeUnknownError matches both [ErrOutcomeUnknown] and its cause.
+type outcomeUnknownError struct{ cause error }
 
-func (e *unknownError) Error() string        { return ErrOutcomeUnknown.Error() + ": " + e.cause.Error() }
-func (e *unknownError) Is(target error) bool { return target == ErrOutcomeUnknown }
-func (e *unknownError) Unwrap() error        { return e.cause }
+func (e *outcomeUnknownError) Error() string {
+	return ErrOutcomeUnknown.Error() + ": " + e.cause.Error()
+}
+func (e *outcomeUnknownError) Is(target error) bool { return target == ErrOutcomeUnknown }
+func (e *outcomeUnknownError) Unwrap() error        { return e.cause }
 
-// unknownEntry reports an entry of a kind that this release does not know.
-func unknownEntry(index log.Offset, kind int32) error {
+// unsupportedEntryError returns the error for an entry type that this release does not support.
+func unsupportedEntryError(index log.Offset, kind int32) error {
 	return fmt.Errorf("metadata entry %d of kind %d: %w", index, kind, partition.Unsupported)
 }

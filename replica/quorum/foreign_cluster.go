@@ -7,98 +7,100 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// The functions in this file keep clusters apart. Once the voters of a cluster have told a
-// broker of it, the broker keeps the cluster's id, durably, and follows no other cluster. It
-// does so even without a vote.
+// This file keeps separate clusters from mixing. Once a broker has learned a cluster's ID from its
+// voters, it persists the ID and never follows another cluster, even if it is only an observer.
 //
-// A broker that belongs to no cluster stops founding one as soon as any other broker counts on
-// a cluster. That may be another configured voter, or any broker that sends what only members
-// and their followers send. The voters may have changed since the configuration was written.
-// Then all configured voters may be new, and the cluster may live without them. Its leader
-// tells them so, unless it votes alone and so has no timer.
+// A broker that belongs to no cluster abandons bootstrapping as soon as it sees evidence that one
+// exists. The evidence may be a hello from another configured voter, or any message that only
+// members and observers send. This matters because the voters may have changed since the
+// configuration was written, so the cluster may be running even though all configured voters are
+// new. Its leader then notifies them, unless it is the sole voter and therefore has no ticker.
 //
-// One case is left: all configured voters are new, and no broker of the cluster reaches them
-// before they found another. The brokers of the two clusters then refuse each other, and both
-// sides say so.
+// One case remains: all configured voters are new, and no broker of the existing cluster reaches
+// them before they found a second one. The brokers of the two clusters then reject each other's
+// messages, and both sides log an error.
 
-// refuse answers a message of a broker that belongs to a cluster, or means another than
-// this one. Mine: it means this very voter, which has not heard of the cluster yet.
-func (e *Engine) refuse(from Member, cluster partition.UUID, mine bool) []byte {
+// rejectMisaddressed returns the response to a message that is meant for another cluster or another
+// recipient. If this broker belongs to a different cluster, the response is a hello, so that the
+// sender learns of the mismatch too. addressedToSelf is true if the message names this very voter,
+// which then must be an initial voter that has not heard of its cluster yet.
+func (e *Engine) rejectMisaddressed(from Member, cluster partition.UUID, addressedToSelf bool) []byte {
 	switch {
 	case cluster == partition.UUID{} || cluster == e.status.Cluster:
-		return encodeReceipt(refused)
-	case e.status.formed():
-		e.warnForeign(from.ID, cluster)
-		return encodeHello(e.greeting())
-	case e.isConfigured() && !mine:
-		e.take(e.form.exists(cluster))
-		if e.follow != nil && e.err == nil {
-			e.follow.hints = []Voter{{ID: from.ID, Addr: from.Addr}}
-			e.noteSources()
+		return encodeAck(ackRejected)
+	case e.status.hasCluster():
+		e.reportForeignBroker(from.ID, cluster)
+		return encodeHello(e.ownHello())
+	case e.isConfiguredVoter() && !addressedToSelf:
+		e.runBootstrapActions(e.bootstrap.onClusterExists(cluster))
+		if e.observer != nil && e.err == nil {
+			e.observer.hints = []Voter{{ID: from.ID, Addr: from.Addr}}
+			e.refreshSources()
 		}
 	}
-	return encodeReceipt(refused)
+	return encodeAck(ackRejected)
 }
 
-// noteForeign looks whether another broker is of another cluster.
-func (e *Engine) noteForeign(h hello) {
-	if h.Cluster != (partition.UUID{}) && h.Cluster != e.status.Cluster && e.status.formed() {
-		e.warnForeign(h.ID, h.Cluster)
+// checkHelloCluster logs an error if h comes from a broker of another cluster.
+func (e *Engine) checkHelloCluster(h hello) {
+	if h.Cluster != (partition.UUID{}) && h.Cluster != e.status.Cluster && e.status.hasCluster() {
+		e.reportForeignBroker(h.ID, h.Cluster)
 	}
 }
 
-// heardInstead looks at the answer to a message that was not taken: it may be the hello
-// of a broker of another cluster.
-func (e *Engine) heardInstead(answer []byte, err error) {
-	if h, ok := readHello(answer, err); ok {
-		e.noteForeign(h)
+// checkRejectionCluster inspects the response to a rejected message, which may be a hello from a
+// broker of another cluster.
+func (e *Engine) checkRejectionCluster(response []byte, err error) {
+	if h, ok := decodeHelloResponse(response, err); ok {
+		e.checkHelloCluster(h)
 	}
 }
 
-// warnForeign tells, once, that a broker was met which is of another cluster.
-func (e *Engine) warnForeign(id partition.BrokerID, cluster partition.UUID) {
-	met := foreigner{id, cluster}
+// reportForeignBroker logs contact with a broker of another cluster, once per broker and cluster.
+func (e *Engine) reportForeignBroker(id partition.BrokerID, cluster partition.UUID) {
+	broker := foreignBroker{id, cluster}
 	if e.node == nil {
 		e.status.Problem = fmt.Sprintf("broker %d is of cluster %s, and this one of cluster %s", id, cluster, e.status.Cluster)
 	}
-	if e.foreign[met] {
+	if e.loggedForeignBrokers[broker] {
 		return
 	}
-	if len(e.foreign) >= 4*maxVoters {
-		clear(e.foreign)
+	if len(e.loggedForeignBrokers) >= 4*maxVoters {
+		clear(e.loggedForeignBrokers)
 	}
-	e.foreign[met] = true
+	e.loggedForeignBrokers[broker] = true
 	e.cfg.Logger.Error("broker of another cluster met; check the addresses in Config.Voters", "broker", id, "cluster", cluster.String(), "own_cluster", e.status.Cluster.String())
 }
 
-// keepCluster makes durable which cluster this broker follows, if it is no member.
-func (e *Engine) keepCluster(formed formation) bool {
-	if e.node != nil || e.disk.kept.Cluster != (partition.UUID{}) {
+// persistObservedCluster durably records the cluster that this observer follows, unless one is
+// already recorded. It returns false if the write failed.
+func (e *Engine) persistObservedCluster(initial initialCluster) bool {
+	if e.node != nil || e.storage.state.Cluster != (partition.UUID{}) {
 		return true
 	}
-	k := kept{formation: formed, Self: e.cfg.Self, Directory: e.cfg.Directory, Observes: true}
-	return e.keep(k)
+	state := durableState{initialCluster: initial, Self: e.cfg.Self, Directory: e.cfg.Directory, IsObserver: true}
+	return e.tryPersistState(state)
 }
 
-// tellOutsiders makes a leader send the news, now and then, to brokers that are configured as
-// voters, but are no members and have not been heard of. They may be new and know of no
-// cluster. A broker that answers becomes a watcher.
-func (e *Engine) tellOutsiders() {
-	if !e.status.Leading || e.tickNo%watcherTicks != 0 {
+// subscribeAbsentVoters makes the leader periodically send an update to brokers that are configured
+// as voters, but are not members and have not made contact. Such a broker may be new and unaware of
+// the cluster. It stays subscribed if it acknowledges the update.
+func (e *Engine) subscribeAbsentVoters() {
+	if !e.status.Leading || e.ticks%subscriberExpiryTicks != 0 {
 		return
 	}
 	for _, v := range e.cfg.Voters {
-		is := func(m Member) bool { return m.ID == v.ID }
-		known := v.ID == e.cfg.Self || e.watcher(v.ID, v.Addr) != nil || slices.ContainsFunc(e.roster.all(), is) ||
-			slices.ContainsFunc(e.status.Strangers, is)
-		if !known && len(e.watchers) < maxWatchers {
-			e.watchers = append(e.watchers, &watcher{id: v.ID, addr: v.Addr, have: e.applied, heard: e.tickNo})
+		hasID := func(m Member) bool { return m.ID == v.ID }
+		known := v.ID == e.cfg.Self || e.findSubscriber(v.ID, v.Addr) != nil || slices.ContainsFunc(e.membership.members(), hasID) ||
+			slices.ContainsFunc(e.status.Strangers, hasID)
+		if !known && len(e.subscribers) < maxSubscribers {
+			e.subscribers = append(e.subscribers, &subscriber{id: v.ID, addr: v.Addr, matchIndex: e.appliedIndex, lastSeenTick: e.ticks})
 		}
 	}
 }
 
-// A foreigner is a broker of another cluster.
-type foreigner struct {
+// A foreignBroker is a broker of another cluster.
+type foreignBroker struct {
 	id      partition.BrokerID
 	cluster partition.UUID
 }

@@ -14,50 +14,50 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// wipe puts an empty disk in the place of a host's that is down.
-func (h *rigHost) wipe() {
+// wipeDisk gives a stopped host an empty disk and a new directory ID.
+func (h *simHost) wipeDisk() {
 	h.disk = logtest.NewDisk(log.NewMemFS())
-	h.cfg.FS, h.cfg.Directory = h.disk, directoryOf(byte(h.cfg.Self)+100)
+	h.cfg.FS, h.cfg.Directory = h.disk, testDirectoryID(byte(h.cfg.Self)+100)
 }
 
-// listen returns what a host logs from its next start on.
-func (h *rigHost) listen() *strings.Builder {
+// captureLog returns a buffer that receives the host's log output from its next start onwards.
+func (h *simHost) captureLog() *strings.Builder {
 	text := new(strings.Builder)
 	h.cfg.Logger = slog.New(slog.NewTextHandler(text, nil))
 	return text
 }
 
-// moved is a cluster that was founded by brokers 1 to 3 and is now the others'; all are
-// configured with its founders.
-func moved(t *testing.T, seed uint64, others int) (r *rig, founders, now []*rigHost, cluster partition.UUID) {
+// newMigratedCluster returns a cluster that brokers 1 to 3 founded, and whose voters were then all
+// replaced by other brokers. Every broker's configuration still lists the founders.
+func newMigratedCluster(t *testing.T, seed uint64, others int) (r *engineSim, founders, successors []*simHost, cluster partition.UUID) {
 	cryptotest.SetGlobalRandom(t, seed)
-	r = newRig(t, seed, 3)
+	r = newEngineSim(t, seed, 3)
 	for range others {
-		r.add(3)
+		r.addObserver(3)
 	}
 	r.startAll()
-	r.say("a")
-	founders, now = r.hosts[:3], r.hosts[3:]
-	for _, h := range now {
-		r.elect(time.Minute).change(Change{Add: h.member()})
-		r.run(time.Minute, func() bool { return h.engine.Status().Role == Follower })
+	r.commit("a")
+	founders, successors = r.hosts[:3], r.hosts[3:]
+	for _, h := range successors {
+		r.awaitLeader(time.Minute).changeVoters(Change{Add: h.member()})
+		r.runUntil(time.Minute, func() bool { return h.engine.Status().Role == Follower })
 	}
 	for _, h := range founders {
-		r.run(time.Minute, func() bool { return r.leader() != nil && !r.leader().engine.changing })
+		r.runUntil(time.Minute, func() bool { return r.leader() != nil && !r.leader().engine.confChangePending })
 		if r.leader() == h {
-			h.do(func() { require.NoError(t, h.engine.Transfer(now[0].cfg.Self)) })
-			r.run(time.Minute, func() bool { return r.leader() == now[0] })
+			h.do(func() { require.NoError(t, h.engine.Transfer(successors[0].cfg.Self)) })
+			r.runUntil(time.Minute, func() bool { return r.leader() == successors[0] })
 		}
-		r.leader().change(Change{Remove: h.cfg.Self})
+		r.leader().changeVoters(Change{Remove: h.cfg.Self})
 	}
-	r.say("b")
-	return r, founders, now, now[0].engine.Status().Cluster
+	r.commit("b")
+	return r, founders, successors, successors[0].engine.Status().Cluster
 }
 
-// requireOf waits until all of them are of that cluster, and of no other meanwhile.
-func (r *rig) requireOf(cluster partition.UUID, hosts ...*rigHost) {
+// awaitCluster waits until all hosts belong to cluster, and fails if one joins another cluster.
+func (r *engineSim) awaitCluster(cluster partition.UUID, hosts ...*simHost) {
 	r.t.Helper()
-	r.run(time.Minute, func() bool {
+	r.runUntil(time.Minute, func() bool {
 		all := true
 		for _, h := range hosts {
 			s := h.engine.Status()
@@ -68,16 +68,16 @@ func (r *rig) requireOf(cluster partition.UUID, hosts ...*rigHost) {
 	})
 }
 
-// The founders' disks were lost one after the other. As strangers they know of the
-// cluster, and do so when all of them start again and nobody else is there.
-func TestStrangersDoNotForgetTheirCluster(t *testing.T) {
-	r, founders, now, cluster := moved(t, 21, 3)
+// The founders lose their disks one after another, and learn of the cluster as unadmitted voters.
+// They must remember it when they all restart while no member is running.
+func TestUnadmittedVotersRememberClusterAcrossRestart(t *testing.T) {
+	r, founders, successors, cluster := newMigratedCluster(t, 21, 3)
 	for _, h := range founders {
 		h.crash(true)
-		h.wipe()
+		h.wipeDisk()
 		h.start()
-		r.requireOf(cluster, h)
-		r.run(time.Minute, func() bool { return len(h.applied) > 0 })
+		r.awaitCluster(cluster, h)
+		r.runUntil(time.Minute, func() bool { return len(h.applied) > 0 })
 	}
 	for _, h := range r.hosts {
 		h.crash(true)
@@ -87,107 +87,107 @@ func TestStrangersDoNotForgetTheirCluster(t *testing.T) {
 		require.Equal(t, cluster, h.engine.Status().Cluster)
 		require.Equal(t, Stranger, h.engine.Status().Role)
 	}
-	r.pass(20 * time.Second)
-	r.requireOf(cluster, founders...)
-	for _, h := range now {
+	r.advance(20 * time.Second)
+	r.awaitCluster(cluster, founders...)
+	for _, h := range successors {
 		h.start()
 	}
-	r.say("c")
-	r.alike(time.Minute)
-	r.requireOf(cluster, r.hosts...)
+	r.commit("c")
+	r.awaitConvergence(time.Minute)
+	r.awaitCluster(cluster, r.hosts...)
 }
 
-// The founders' disks are lost all at once. As they come back one by one, the cluster that
-// lives without them finds them before they found another.
-func TestALivingClusterIsHeardOfBeforeAnotherIsFounded(t *testing.T) {
+// All founders lose their disks at once. As they restart one by one, the running cluster contacts
+// each of them before they can found a second one.
+func TestWipedFoundersDiscoverRunningCluster(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		others int
 		remove bool
 	}{{"a leader tells the news", 3, true}, {"voters who lack a leader ask for votes", 2, false}} {
 		t.Run(tt.name, func(t *testing.T) {
-			var r *rig
-			var founders []*rigHost
+			var r *engineSim
+			var founders []*simHost
 			var cluster partition.UUID
 			if tt.remove {
-				r, founders, _, cluster = moved(t, 22, tt.others)
+				r, founders, _, cluster = newMigratedCluster(t, 22, tt.others)
 			} else {
 				cryptotest.SetGlobalRandom(t, 22)
-				r = newRig(t, 22, 3)
-				now := []*rigHost{r.add(3), r.add(3)}
+				r = newEngineSim(t, 22, 3)
+				successors := []*simHost{r.addObserver(3), r.addObserver(3)}
 				founders = r.hosts[:3]
 				r.startAll()
-				r.say("a")
-				for _, h := range now {
-					r.leader().change(Change{Add: h.member()})
-					r.run(time.Minute, func() bool { return h.engine.Status().Role == Follower })
+				r.commit("a")
+				for _, h := range successors {
+					r.leader().changeVoters(Change{Add: h.member()})
+					r.runUntil(time.Minute, func() bool { return h.engine.Status().Role == Follower })
 				}
-				cluster = now[0].engine.Status().Cluster
+				cluster = successors[0].engine.Status().Cluster
 			}
 			for _, h := range founders {
 				h.crash(true)
-				h.wipe()
+				h.wipeDisk()
 			}
 			for _, h := range founders {
 				h.start()
 				require.Zero(t, h.engine.Status().Cluster)
 				begin := r.now
-				r.requireOf(cluster, h)
+				r.awaitCluster(cluster, h)
 				if !tt.remove {
 					require.Less(t, r.now-begin, 2500*time.Millisecond, "they ask around later, and for votes first")
 				}
 			}
-			r.pass(10 * time.Second)
-			r.requireOf(cluster, r.hosts...)
+			r.advance(10 * time.Second)
+			r.awaitCluster(cluster, r.hosts...)
 			if tt.remove {
-				r.say("c")
-				r.alike(time.Minute)
+				r.commit("c")
+				r.awaitConvergence(time.Minute)
 				require.Len(t, r.leader().engine.Status().Strangers, 3)
 			}
 		})
 	}
 }
 
-// A second cluster is founded while nobody of the first is there. When they meet, each
-// says that the other is another, and nobody changes sides, whether a voter or none.
-func TestClustersStayApart(t *testing.T) {
+// A second cluster is founded while all brokers of the first are down. When the two meet, both
+// sides log the mismatch, and no voter or observer switches clusters.
+func TestBrokersOfDifferentClustersRejectEachOther(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 23)
-	r := newRig(t, 23, 3)
-	fourth, fifth, observer := r.add(3), r.add(3), r.add(3)
+	r := newEngineSim(t, 23, 3)
+	fourth, fifth, observer := r.addObserver(3), r.addObserver(3), r.addObserver(3)
 	founders := r.hosts[:3]
 	r.startAll()
-	r.say("a")
-	for _, h := range []*rigHost{fourth, fifth} {
-		r.leader().change(Change{Add: h.member()})
-		r.run(time.Minute, func() bool { return h.engine.Status().Role == Follower })
+	r.commit("a")
+	for _, h := range []*simHost{fourth, fifth} {
+		r.leader().changeVoters(Change{Add: h.member()})
+		r.runUntil(time.Minute, func() bool { return h.engine.Status().Role == Follower })
 	}
-	r.alike(time.Minute)
+	r.awaitConvergence(time.Minute)
 	first := r.leader().engine.Status().Cluster
 	for _, h := range r.hosts {
 		h.crash(true)
 	}
-	r.pass(time.Second) // what is on its way would tell
+	r.advance(time.Second) // let the messages in flight drain, as they would reveal the first cluster
 	var logs []*strings.Builder
 	for _, h := range founders {
-		h.wipe()
-		logs = append(logs, h.listen())
+		h.wipeDisk()
+		logs = append(logs, h.captureLog())
 		h.start()
 	}
-	r.say("another a")
+	r.commit("another a")
 	second := founders[0].engine.Status().Cluster
 	require.NotEqual(t, first, second)
 
-	said := []*strings.Builder{fourth.listen(), observer.listen()}
+	firstClusterLogs := []*strings.Builder{fourth.captureLog(), observer.captureLog()}
 	fourth.start()
 	fifth.start()
 	observer.start()
-	r.pass(20 * time.Second)
-	r.requireOf(first, fourth, fifth, observer)
-	r.requireOf(second, founders...)
+	r.advance(20 * time.Second)
+	r.awaitCluster(first, fourth, fifth, observer)
+	r.awaitCluster(second, founders...)
 	require.Equal(t, Observer, observer.engine.Status().Role)
 	require.Empty(t, observer.applied)
 	require.Regexp(t, fmt.Sprintf(`^broker \d is of cluster %s, and this one of cluster %s$`, second, first), observer.engine.Status().Problem)
-	for _, text := range said {
+	for _, text := range firstClusterLogs {
 		require.Equal(t, 3, strings.Count(text.String(), fmt.Sprintf("cluster=%s own_cluster=%s", second, first)), "once of each: %s", text)
 	}
 	for i, text := range logs {
@@ -196,15 +196,16 @@ func TestClustersStayApart(t *testing.T) {
 	}
 }
 
-// A broker without a vote that has lost its directory, or has it again as it was, has
-// promised nothing; but it is still of its cluster.
-func TestAnObserverKeepsItsCluster(t *testing.T) {
+// An observer has no hard state, so it may lose its quorum directory and still remember its
+// cluster. Once it has become a voter, a copy of the directory from its time as an observer is
+// rejected.
+func TestObserverRemembersClusterAfterDirectoryLoss(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 24)
-	r := newRig(t, 24, 3)
-	o := r.add(3)
+	r := newEngineSim(t, 24, 3)
+	o := r.addObserver(3)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
 	cluster := o.engine.Status().Cluster
 	o.crash(true)
 	require.NoError(t, logtest.RemoveTree(o.disk, "quorum"))
@@ -219,8 +220,8 @@ func TestAnObserverKeepsItsCluster(t *testing.T) {
 	for _, h := range r.hosts[:3] {
 		h.start()
 	}
-	r.elect(time.Minute).change(Change{Add: o.member()})
-	r.run(time.Minute, func() bool { return o.engine.Status().Role == Follower })
+	r.awaitLeader(time.Minute).changeVoters(Change{Add: o.member()})
+	r.runUntil(time.Minute, func() bool { return o.engine.Status().Role == Follower })
 	o.crash(true)
 	require.NoError(t, logtest.RemoveTree(o.disk, "quorum"))
 	copyTree(t, o.disk, before, "quorum")

@@ -7,83 +7,83 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Applier is what the entries are for. What it makes of them depends on the
-// entries alone, so that all members make the same of them.
+// An Applier is the replicated state machine. Its state must depend only on the entries, so that
+// all brokers reach the same state.
 type Applier interface {
-	// Apply takes one committed entry, in the order of index. The first has index 1, or
-	// follows a snapshot. Data is nil for an entry that is the quorum's own, such as the one with
-	// which a leader begins its term. It may be kept, and not written to.
+	// Apply applies one committed entry. Entries arrive in index order, starting at index 1 or just
+	// after a restored snapshot. data is nil for the quorum's internal entries, such as the one
+	// with which a leader begins its term. The applier may retain data but must not modify it.
 	Apply(index log.Offset, data []byte)
 
-	// Snapshot returns what has been made of all entries applied so far, in bytes that
-	// are not written to any more. An error puts the snapshot off.
+	// Snapshot returns the encoded state after all entries applied so far. The applier must not
+	// modify the result afterwards. An error postpones the snapshot.
 	Snapshot() ([]byte, error)
 
-	// Restore puts what another Snapshot returned, after the entry at that index, in the
-	// place of everything. An error is final for this member.
+	// Restore replaces the whole state with the result of a Snapshot call that was made after the
+	// entry at index. An error permanently stops this broker's engine.
 	Restore(index log.Offset, state []byte) error
 }
 
-// A Host is what an [Engine] works for, and what its orders go to. It is called
-// from within the engine's own methods, in an order that is part of the protocol. It
-// neither waits nor calls the engine.
+// A Host provides an [Engine] with its state machine, transport and timer. The engine calls it
+// synchronously from its own methods, in an order that is part of the protocol. A Host must not
+// block or call back into the engine.
 type Host interface {
 	Applier
 
-	// Send takes a message on its way. When the receiver's answer comes back, or it
-	// is known that none will, the engine hears of it by [Engine.Answered]. False: the
-	// message is lost already, and nothing more is said of it.
+	// Send starts sending m. When the response arrives or the call fails, the host reports that
+	// with [Engine.Answered]. Send returns false if it has dropped the message, in which case
+	// Answered is not called.
 	//
-	// Messages to one broker should arrive in the order of their sending. Any may be
-	// lost, late or repeated.
+	// Messages to one broker should arrive in the order in which they were sent, but any message
+	// may be lost, delayed or duplicated.
 	Send(m Message) bool
 
-	// Decided tells, once, what became of a proposal: the index at which it has been
-	// applied here, or an error as [Quorum.Propose] has them. The status already
-	// agrees with it when Work returns.
+	// Decided is called once per token with the result of the operation: the index at which it was
+	// applied locally, or one of the errors of [Quorum.Propose]. By the time Work returns, the
+	// engine's status reflects the result.
 	Decided(token Token, index log.Offset, err error)
 
-	// Wake asks that [Engine.Wake] be called once that time has passed, in place of
-	// what was asked for before. Below zero: not at all.
+	// Wake schedules a call of [Engine.Wake] after the given delay, replacing any call that is
+	// already scheduled. A negative delay only cancels the scheduled call.
 	Wake(after time.Duration)
 }
 
-// A Token names one proposal among those of one engine.
+// A Token identifies a proposal or read barrier within one engine.
 type Token uint64
 
-// A Message is a call of another broker: its [Engine.Step] takes the bytes and
-// returns the answer.
+// A Message is a request to another broker. The receiver passes its bytes to [Engine.Step], which
+// returns the response.
 type Message struct {
 	To   partition.BrokerID
-	Addr string // where To is to be found
+	Addr string // address of broker To
 
-	kind    uint8
-	round   int            // of a hello
-	body    []byte         // of all but a post
-	mark    mark           // of a chunk: the snapshot
-	at      int64          // of a chunk: where it begins
-	cluster partition.UUID // of a post
-	from    Member         // of a post
-	raft    uint64         // the voter that a post is for
-	letters []letter       // of a post
-	snap    bool           // one of them announces a snapshot
+	kind         uint8
+	round        int                  // kindHello: the bootstrap round
+	body         []byte               // the encoded message, for all kinds except kindRaftBatch
+	snapshotID   entryID              // kindChunkRequest: the requested snapshot
+	offset       int64                // kindChunkRequest: the offset in the snapshot's payload
+	cluster      partition.UUID       // kindRaftBatch: the sender's cluster
+	from         Member               // kindRaftBatch: the sender
+	toRaftID     uint64               // kindRaftBatch: the receiver's raft ID
+	raftMessages []encodedRaftMessage // kindRaftBatch: the messages, in order
+	hasSnapshot  bool                 // kindRaftBatch: one of the messages is a MsgSnap
 }
 
-// A letter is an encoded raft message with its fingerprint, if it has one.
-type letter struct {
+// An encodedRaftMessage is a marshaled raft message with its fingerprint, if it has one.
+type encodedRaftMessage struct {
 	data         []byte
 	fingerprints []fingerprint
 }
 
-// Bytes returns what the receiver is to be given.
+// Bytes returns the wire encoding of m.
 func (m Message) Bytes() []byte {
-	if m.kind != kindPost {
+	if m.kind != kindRaftBatch {
 		return m.body
 	}
-	messages := make([][]byte, len(m.letters))
+	messages := make([][]byte, len(m.raftMessages))
 	var fingerprints []fingerprint
-	for i, l := range m.letters {
-		messages[i], fingerprints = l.data, append(fingerprints, l.fingerprints...)
+	for i, encoded := range m.raftMessages {
+		messages[i], fingerprints = encoded.data, append(fingerprints, encoded.fingerprints...)
 	}
-	return encodePost(m.cluster, m.raft, m.from, messages, fingerprints...)
+	return encodeRaftBatch(m.cluster, m.toRaftID, m.from, messages, fingerprints...)
 }

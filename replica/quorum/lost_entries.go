@@ -8,11 +8,11 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A LostEntriesError says that a voter lacks committed entries that it had synced and acknowledged.
-// It matches [replica.ErrOldDirectory].
+// A LostEntriesError reports that a voter lacks committed entries that it had synced and
+// acknowledged. It matches [replica.ErrOldDirectory].
 type LostEntriesError struct {
 	Last         uint64 // index of the voter's last entry
-	Acknowledged uint64 // index that it had acknowledged to the leader
+	Acknowledged uint64 // index that the voter had acknowledged to the leader
 }
 
 func (e *LostEntriesError) Error() string {
@@ -21,7 +21,7 @@ func (e *LostEntriesError) Error() string {
 		"delete its file old-copy, restart the controller's broker, and start this broker again"
 }
 
-// Unwrap returns the finding without the remedy.
+// Unwrap returns an error that describes the problem without the advice on how to fix it.
 func (e *LostEntriesError) Unwrap() error {
 	return fmt.Errorf("%w: its metadata log ends with entry %d, but this voter had acknowledged entry %d",
 		replica.ErrOldDirectory, e.Last, e.Acknowledged)
@@ -31,22 +31,23 @@ func (e *LostEntriesError) Unwrap() error {
 // commit index of a heartbeat at the index that the receiver has acknowledged. A voter acknowledges
 // only synced entries and never truncates committed ones, so the proof holds however late m arrives.
 func (e *Engine) checkHeartbeat(m *pb.Message) error {
-	if m.GetType() != pb.MsgHeartbeat || m.GetTerm() < e.disk.kept.Term || m.GetCommit() <= e.disk.last() {
+	if m.GetType() != pb.MsgHeartbeat || m.GetTerm() < e.storage.state.Term || m.GetCommit() <= e.storage.lastIndex() {
 		return nil
 	}
-	return &LostEntriesError{Last: e.disk.last(), Acknowledged: m.GetCommit()}
+	return &LostEntriesError{Last: e.storage.lastIndex(), Acknowledged: m.GetCommit()}
 }
 
-// repeatsRejection reports whether the outgoing message m rejects the same append as the one before it,
-// with no heartbeat in between. Such a message is dropped. A leader never probes below the index that
-// a voter has acknowledged. If the voter has lost that entry, the two would spin until the next
-// heartbeat, which in virtual time never comes.
+// repeatsRejection reports whether the outgoing message m rejects the same append as the previous
+// message did, with no heartbeat response in between. The caller drops such a message. A leader
+// never probes below the index that a voter has acknowledged, so if the voter has lost that entry,
+// the two would exchange appends and rejections until the next heartbeat. In virtual time that
+// heartbeat would never come.
 func (e *Engine) repeatsRejection(m *pb.Message) bool {
-	last := e.rejected
-	e.rejected = mark{}
+	last := e.lastRejection
+	e.lastRejection = entryID{}
 	if m.GetType() != pb.MsgAppResp || !m.GetReject() {
 		return false
 	}
-	e.rejected = mark{m.GetIndex(), m.GetTerm()}
-	return e.rejected == last
+	e.lastRejection = entryID{m.GetIndex(), m.GetTerm()}
+	return e.lastRejection == last
 }

@@ -11,103 +11,109 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A Member is a broker together with the directory that it keeps its promises in,
-// which is part of its identity: after the loss of a disk the broker is another member.
+// A Member identifies a voter or learner by its broker ID and the ID of the directory that holds
+// its hard state. A broker that has lost its disk is therefore a different member.
 type Member struct {
 	ID        partition.BrokerID
 	Directory partition.UUID
-	Addr      string // where it is to be found
+	Addr      string // the broker's address, which is not part of its identity
 }
 
 func (m Member) raftID() uint64 { return raftID(m.ID, m.Directory) }
 
-// is reports whether m and other are the same member, wherever they are.
-func (m Member) is(other Member) bool {
+// sameIdentity reports whether m and other are the same member, ignoring their addresses.
+func (m Member) sameIdentity(other Member) bool {
 	return m.ID == other.ID && m.Directory == other.Directory
 }
 
-// check reports what makes a member impossible.
-func (m Member) check() error {
+// validate returns an error if m has an invalid ID, directory or address.
+func (m Member) validate() error {
 	switch {
 	case m.ID < 1:
 		return fmt.Errorf("quorum member has id %d; broker ids begin at 1", m.ID)
 	case m.Directory == (partition.UUID{}):
 		return fmt.Errorf("quorum member %d has no directory", m.ID)
-	case len(m.Addr) > maxAddr:
+	case len(m.Addr) > maxAddrLen:
 		return fmt.Errorf("quorum member %d has an address of %d bytes", m.ID, len(m.Addr))
 	}
 	return nil
 }
 
-// A roster lists the members of the quorum as of some entry. It is a value: a change makes a
-// new one. Both lists are in the order in which their members came.
-type roster struct {
+// A membership lists the members of the quorum as of some entry. It is immutable: a change produces
+// a new value. Both lists are in the order in which the members were added.
+type membership struct {
 	voters   []Member
-	learners []Member // they get all entries and have no vote, until they are promoted
+	learners []Member // receive all entries, but do not vote until they are promoted
 }
 
-// The changes of a roster. The numbers lie in the log.
+// These are the kinds of confChange. The values are stored in the log.
 const (
-	addLearner = 1
-	promote    = 2
-	remove     = 3
+	confAddLearner = 1
+	confPromote    = 2
+	confRemove     = 3
 )
 
-// A rosterChange is one change, as an entry of the log holds it.
-type rosterChange struct {
+// A confChange is one configuration change, as stored in a log entry.
+type confChange struct {
 	kind   uint8
 	member Member
 }
 
-// rosterOf is the roster of a cluster before its first entry.
-func rosterOf(f formation) roster { return roster{voters: slices.Clone(f.Members)} }
-
-func indexOf(members []Member, m Member) int { return slices.IndexFunc(members, m.is) }
-
-func (r roster) all() []Member { return slices.Concat(r.voters, r.learners) }
-
-func (r roster) holds(m Member) bool { return indexOf(r.voters, m) >= 0 || indexOf(r.learners, m) >= 0 }
-
-// alone reports whether m is the only voter, so that no other can object.
-func (r roster) alone(m Member) bool { return len(r.voters) == 1 && r.voters[0].is(m) }
-
-// apply returns the roster after a change, or why there can be no such change.
-func (r roster) apply(c rosterChange) (roster, error) {
-	m := c.member
-	if err := m.check(); err != nil {
-		return r, err
-	}
-	voter, learner := indexOf(r.voters, m), indexOf(r.learners, m)
-	without := func(list []Member, i int) []Member { return slices.Delete(slices.Clone(list), i, i+1) }
-	switch {
-	case c.kind == addLearner && voter < 0 && learner < 0:
-		for _, other := range r.all() {
-			if other.raftID() == m.raftID() {
-				return r, fmt.Errorf("broker %d in directory %s would share the name of broker %d", m.ID, m.Directory, other.ID)
-			}
-		}
-		if len(r.voters)+len(r.learners) >= maxVoters {
-			return r, fmt.Errorf("there are %d voters and learners already", maxVoters)
-		}
-		r.learners = append(slices.Clone(r.learners), m)
-	case c.kind == promote && learner >= 0:
-		r.voters = append(slices.Clone(r.voters), r.learners[learner])
-		r.learners = without(r.learners, learner)
-	case c.kind == remove && learner >= 0:
-		r.learners = without(r.learners, learner)
-	case c.kind == remove && voter >= 0 && len(r.voters) > 1:
-		r.voters = without(r.voters, voter)
-	default:
-		return r, fmt.Errorf("change %d of broker %d in directory %s does not fit the voters", c.kind, m.ID, m.Directory)
-	}
-	return r, nil
+// initialMembership returns the membership of a cluster before its first entry.
+func initialMembership(initial initialCluster) membership {
+	return membership{voters: slices.Clone(initial.Members)}
 }
 
-// superseded returns a voter that a later one has replaced: it has the same broker
-// id, and a directory that is no more.
-func (r roster) superseded() (Member, bool) {
-	for i, m := range r.voters {
-		for _, later := range r.voters[i+1:] {
+func memberIndex(members []Member, m Member) int { return slices.IndexFunc(members, m.sameIdentity) }
+
+func (ms membership) members() []Member { return slices.Concat(ms.voters, ms.learners) }
+
+func (ms membership) contains(m Member) bool {
+	return memberIndex(ms.voters, m) >= 0 || memberIndex(ms.learners, m) >= 0
+}
+
+// isSoleVoter reports whether m is the only voter.
+func (ms membership) isSoleVoter(m Member) bool {
+	return len(ms.voters) == 1 && ms.voters[0].sameIdentity(m)
+}
+
+// apply returns the membership after c, or an error if c is not valid for this membership.
+func (ms membership) apply(c confChange) (membership, error) {
+	m := c.member
+	if err := m.validate(); err != nil {
+		return ms, err
+	}
+	voter, learner := memberIndex(ms.voters, m), memberIndex(ms.learners, m)
+	without := func(list []Member, i int) []Member { return slices.Delete(slices.Clone(list), i, i+1) }
+	switch {
+	case c.kind == confAddLearner && voter < 0 && learner < 0:
+		for _, other := range ms.members() {
+			if other.raftID() == m.raftID() {
+				return ms, fmt.Errorf("broker %d in directory %s would share the name of broker %d", m.ID, m.Directory, other.ID)
+			}
+		}
+		if len(ms.voters)+len(ms.learners) >= maxVoters {
+			return ms, fmt.Errorf("there are %d voters and learners already", maxVoters)
+		}
+		ms.learners = append(slices.Clone(ms.learners), m)
+	case c.kind == confPromote && learner >= 0:
+		ms.voters = append(slices.Clone(ms.voters), ms.learners[learner])
+		ms.learners = without(ms.learners, learner)
+	case c.kind == confRemove && learner >= 0:
+		ms.learners = without(ms.learners, learner)
+	case c.kind == confRemove && voter >= 0 && len(ms.voters) > 1:
+		ms.voters = without(ms.voters, voter)
+	default:
+		return ms, fmt.Errorf("change %d of broker %d in directory %s does not fit the voters", c.kind, m.ID, m.Directory)
+	}
+	return ms, nil
+}
+
+// supersededVoter returns a voter that has been replaced by a later voter with the same broker ID
+// and a new directory.
+func (ms membership) supersededVoter() (Member, bool) {
+	for i, m := range ms.voters {
+		for _, later := range ms.voters[i+1:] {
 			if later.ID == m.ID {
 				return m, true
 			}
@@ -116,43 +122,44 @@ func (r roster) superseded() (Member, bool) {
 	return Member{}, false
 }
 
-// confState is the roster in raft's words.
-func (r roster) confState() *pb.ConfState {
+// confState converts the membership to raft's representation.
+func (ms membership) confState() *pb.ConfState {
 	conf := &pb.ConfState{}
-	for _, m := range r.voters {
+	for _, m := range ms.voters {
 		conf.Voters = append(conf.Voters, m.raftID())
 	}
-	for _, m := range r.learners {
+	for _, m := range ms.learners {
 		conf.Learners = append(conf.Learners, m.raftID())
 	}
 	return conf
 }
 
-// check reports what makes a roster impossible.
-func (r roster) check() error {
-	if len(r.voters) == 0 {
+// validate returns an error if there are no voters, a member is invalid, or two members share a
+// raft ID.
+func (ms membership) validate() error {
+	if len(ms.voters) == 0 {
 		return fmt.Errorf("a roster without voters")
 	}
-	names := make(map[uint64]bool)
-	for _, m := range r.all() {
-		if err := m.check(); err != nil {
+	raftIDs := make(map[uint64]bool)
+	for _, m := range ms.members() {
+		if err := m.validate(); err != nil {
 			return err
 		}
-		if names[m.raftID()] {
+		if raftIDs[m.raftID()] {
 			return fmt.Errorf("two members share a name, one is broker %d", m.ID)
 		}
-		names[m.raftID()] = true
+		raftIDs[m.raftID()] = true
 	}
 	return nil
 }
 
-func (r roster) encode(w *wire.Writer) {
-	encodeMembers(w, r.voters)
-	encodeMembers(w, r.learners)
+func (ms membership) encode(w *wire.Writer) {
+	encodeMembers(w, ms.voters)
+	encodeMembers(w, ms.learners)
 }
 
-func decodeRoster(r *wire.Reader) roster {
-	return roster{voters: decodeMembers(r), learners: decodeMembers(r)}
+func decodeMembership(r *wire.Reader) membership {
+	return membership{voters: decodeMembers(r), learners: decodeMembers(r)}
 }
 
 func encodeMember(w *wire.Writer, m Member) {
@@ -162,25 +169,25 @@ func encodeMember(w *wire.Writer, m Member) {
 }
 
 func decodeMember(r *wire.Reader) Member {
-	return Member{ID: partition.BrokerID(r.Int32()), Directory: r.ID(), Addr: r.String(maxAddr)}
+	return Member{ID: partition.BrokerID(r.Int32()), Directory: r.ID(), Addr: r.String(maxAddrLen)}
 }
 
-// encode returns the change as raft carries it: what raft needs, and beside it, as
-// context, what only we do.
+// encode returns the change as a raft ConfChangeV2. Its context holds the fields that raft does not
+// know about:
 //
 //	version  1 byte, 1
 //	kind     1 byte
 //	member   id int32, directory 16 bytes, addr string
-func (c rosterChange) encode() *pb.ConfChangeV2 {
+func (c confChange) encode() *pb.ConfChangeV2 {
 	var w wire.Writer
 	w.Uint8(1)
 	w.Uint8(c.kind)
 	encodeMember(&w, c.member)
 	kind := pb.ConfChangeRemoveNode
 	switch c.kind {
-	case addLearner:
+	case confAddLearner:
 		kind = pb.ConfChangeAddLearnerNode
-	case promote:
+	case confPromote:
 		kind = pb.ConfChangeAddNode
 	}
 	return &pb.ConfChangeV2{
@@ -189,21 +196,21 @@ func (c rosterChange) encode() *pb.ConfChangeV2 {
 	}
 }
 
-// decodeChange is the inverse of encode.
-func decodeChange(context []byte) (rosterChange, error) {
+// decodeConfChange decodes the context written by confChange.encode.
+func decodeConfChange(context []byte) (confChange, error) {
 	r := wire.NewReader(context)
 	version := r.Uint8()
-	c := rosterChange{kind: r.Uint8(), member: decodeMember(r)}
+	c := confChange{kind: r.Uint8(), member: decodeMember(r)}
 	if err := r.Done(); err != nil {
-		return rosterChange{}, fmt.Errorf("change of the voters: %w", err)
+		return confChange{}, fmt.Errorf("change of the voters: %w", err)
 	}
-	if version != 1 || c.kind < addLearner || c.kind > remove {
-		return rosterChange{}, fmt.Errorf("change of the voters of version %d, kind %d: %w", version, c.kind, partition.Unsupported)
+	if version != 1 || c.kind < confAddLearner || c.kind > confRemove {
+		return confChange{}, fmt.Errorf("change of the voters of version %d, kind %d: %w", version, c.kind, partition.Unsupported)
 	}
 	return c, nil
 }
 
-// votersByID lists members for a status: by rising id, then by directory.
+// votersByID converts members for use in a Status, sorted by ID and then by directory.
 func votersByID(members []Member) []Voter {
 	sorted := slices.SortedFunc(slices.Values(members), func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), bytes.Compare(a.Directory[:], b.Directory[:]))
@@ -215,9 +222,9 @@ func votersByID(members []Member) []Voter {
 	return voters
 }
 
-// located returns the members where they are to be found: a configured address is
-// newer than the one that was kept.
-func located(members []Member, configured []Voter) []Member {
+// withConfiguredAddrs returns a copy of members in which configured addresses replace the stored
+// ones, which may be out of date.
+func withConfiguredAddrs(members []Member, configured []Voter) []Member {
 	members = slices.Clone(members)
 	for i := range members {
 		for _, c := range configured {

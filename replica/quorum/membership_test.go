@@ -12,28 +12,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRoster(t *testing.T) {
+func TestMembershipApplyValidatesChanges(t *testing.T) {
 	m := func(id partition.BrokerID, d byte) Member {
-		return Member{ID: id, Directory: directoryOf(d), Addr: "a"}
+		return Member{ID: id, Directory: testDirectoryID(d), Addr: "a"}
 	}
-	base := roster{voters: []Member{m(1, 1), m(2, 2)}, learners: []Member{m(3, 3)}}
+	base := membership{voters: []Member{m(1, 1), m(2, 2)}, learners: []Member{m(3, 3)}}
 	tests := []struct {
 		name   string
-		from   roster
-		change rosterChange
-		want   roster // empty: refused
+		from   membership
+		change confChange
+		want   membership // zero if the change is rejected
 	}{
-		{"learner", base, rosterChange{addLearner, m(4, 4)}, roster{base.voters, []Member{m(3, 3), m(4, 4)}}},
-		{"learner in the place of a voter", base, rosterChange{addLearner, m(2, 9)}, roster{base.voters, []Member{m(3, 3), m(2, 9)}}},
-		{"learner again", base, rosterChange{addLearner, m(3, 3)}, roster{}},
-		{"voter as learner", base, rosterChange{addLearner, m(1, 1)}, roster{}},
-		{"learner without directory", base, rosterChange{addLearner, Member{ID: 4, Addr: "a"}}, roster{}},
-		{"promote", base, rosterChange{promote, m(3, 3)}, roster{[]Member{m(1, 1), m(2, 2), m(3, 3)}, []Member{}}},
-		{"promote a stranger", base, rosterChange{promote, m(3, 4)}, roster{}},
-		{"remove a learner", base, rosterChange{remove, m(3, 3)}, roster{base.voters, []Member{}}},
-		{"remove a voter", base, rosterChange{remove, m(1, 1)}, roster{[]Member{m(2, 2)}, base.learners}},
-		{"remove by another directory", base, rosterChange{remove, m(1, 2)}, roster{}},
-		{"remove the last voter", roster{voters: base.voters[:1]}, rosterChange{remove, m(1, 1)}, roster{}},
+		{"learner", base, confChange{confAddLearner, m(4, 4)}, membership{base.voters, []Member{m(3, 3), m(4, 4)}}},
+		{"learner in the place of a voter", base, confChange{confAddLearner, m(2, 9)}, membership{base.voters, []Member{m(3, 3), m(2, 9)}}},
+		{"learner again", base, confChange{confAddLearner, m(3, 3)}, membership{}},
+		{"voter as learner", base, confChange{confAddLearner, m(1, 1)}, membership{}},
+		{"learner without directory", base, confChange{confAddLearner, Member{ID: 4, Addr: "a"}}, membership{}},
+		{"promote", base, confChange{confPromote, m(3, 3)}, membership{[]Member{m(1, 1), m(2, 2), m(3, 3)}, []Member{}}},
+		{"promote a stranger", base, confChange{confPromote, m(3, 4)}, membership{}},
+		{"remove a learner", base, confChange{confRemove, m(3, 3)}, membership{base.voters, []Member{}}},
+		{"remove a voter", base, confChange{confRemove, m(1, 1)}, membership{[]Member{m(2, 2)}, base.learners}},
+		{"remove by another directory", base, confChange{confRemove, m(1, 2)}, membership{}},
+		{"remove the last voter", membership{voters: base.voters[:1]}, confChange{confRemove, m(1, 1)}, membership{}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -45,174 +45,177 @@ func TestRoster(t *testing.T) {
 			}
 			require.NoError(t, err)
 			require.Equal(t, tt.want, got)
-			back, err := decodeChange(tt.change.encode().GetContext())
+			back, err := decodeConfChange(tt.change.encode().GetContext())
 			require.NoError(t, err)
 			require.Equal(t, tt.change, back)
 		})
 	}
-	replaced := roster{voters: []Member{m(1, 1), m(2, 2), m(2, 9)}}
-	old, ok := replaced.superseded()
+	replaced := membership{voters: []Member{m(1, 1), m(2, 2), m(2, 9)}}
+	old, ok := replaced.supersededVoter()
 	require.True(t, ok)
 	require.Equal(t, m(2, 2), old)
-	_, ok = base.superseded()
+	_, ok = base.supersededVoter()
 	require.False(t, ok)
 }
 
-// One voter alone becomes three, one at a time, and each of them can be lost then.
-func TestOneVoterBecomesThree(t *testing.T) {
-	for _, keep := range []int{1, 1000} { // by snapshot, and by entries
+// A sole voter grows into three, one voter at a time. Afterwards the quorum survives the loss of
+// any one of them.
+func TestQuorumGrowsFromOneVoterToThree(t *testing.T) {
+	for _, keep := range []int{1, 1000} { // catch up from a snapshot, and from the log
 		t.Run(fmt.Sprint("keep ", keep), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 5)
-			r := newRig(t, 5, 1)
+			r := newEngineSim(t, 5, 1)
 			r.hosts[0].cfg.Voters, r.hosts[0].cfg.Addr = nil, "addr-1"
-			r.add(1)
-			r.add(1)
-			r.compact(300, keep)
+			r.addObserver(1)
+			r.addObserver(1)
+			r.setSnapshotLimits(300, keep)
 			r.startAll()
 			for i := range 30 {
-				r.say(fmt.Sprint("entry ", i))
+				r.commit(fmt.Sprint("entry ", i))
 			}
 			one := r.hosts[0]
 			for _, h := range r.hosts[1:] {
 				require.Equal(t, Observer, h.engine.Status().Role)
-				one.change(Change{Add: h.member()})
+				one.changeVoters(Change{Add: h.member()})
 				require.NotEmpty(t, one.engine.Status().Learners)
-				r.run(time.Minute, func() bool { return len(one.voters()) == int(h.cfg.Self) })
+				r.runUntil(time.Minute, func() bool { return len(one.voterIDs()) == int(h.cfg.Self) })
 				require.Empty(t, one.engine.Status().Learners)
 			}
-			r.say("three")
-			r.alike(time.Minute)
+			r.commit("three")
+			r.awaitConvergence(time.Minute)
 			for _, h := range r.hosts {
-				require.Equal(t, []partition.BrokerID{1, 2, 3}, h.voters())
+				require.Equal(t, []partition.BrokerID{1, 2, 3}, h.voterIDs())
 				require.NotEqual(t, Observer, h.engine.Status().Role)
 			}
 			for _, h := range r.hosts {
 				h.crash(true)
-				r.say(fmt.Sprint("without ", h.cfg.Self))
+				r.commit(fmt.Sprint("without ", h.cfg.Self))
 				h.start()
-				r.alike(time.Minute)
+				r.awaitConvergence(time.Minute)
 			}
 			for _, h := range r.hosts {
 				h.crash(true)
 			}
 			r.startAll()
-			r.say("all were gone")
-			r.alike(time.Minute)
-			require.Equal(t, []partition.BrokerID{1, 2, 3}, r.leader().voters())
+			r.commit("all were gone")
+			r.awaitConvergence(time.Minute)
+			require.Equal(t, []partition.BrokerID{1, 2, 3}, r.leader().voterIDs())
 		})
 	}
 }
 
-// A voter that lost its disk is a stranger. It follows, and when it has been let in it
-// takes the place of the one that it was, who cannot vote a second time.
-func TestWipedVoterIsLetInAgain(t *testing.T) {
+// A voter that has lost its disk follows as an unadmitted voter. Once added, it replaces its old
+// identity, which can never vote again.
+func TestWipedVoterReplacesOldIdentityWhenAdded(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 6)
-	r := newRig(t, 6, 3)
+	r := newEngineSim(t, 6, 3)
 	r.startAll()
-	r.say("a")
+	r.commit("a")
 	leader := r.leader()
 	wiped := r.hosts[leader.cfg.Self%3]
 	old := wiped.member()
 	wiped.crash(false)
 	wiped.disk = logtest.NewDisk(log.NewMemFS())
-	wiped.cfg.FS, wiped.cfg.Directory = wiped.disk, directoryOf(99)
+	wiped.cfg.FS, wiped.cfg.Directory = wiped.disk, testDirectoryID(99)
 	wiped.start()
-	r.run(time.Minute, func() bool { return len(leader.engine.Status().Strangers) == 1 })
-	stranger := leader.engine.Status().Strangers[0]
-	require.Equal(t, wiped.member(), stranger)
+	r.runUntil(time.Minute, func() bool { return len(leader.engine.Status().Strangers) == 1 })
+	unadmitted := leader.engine.Status().Strangers[0]
+	require.Equal(t, wiped.member(), unadmitted)
 	require.Equal(t, Stranger, wiped.engine.Status().Role)
-	r.say("b")
-	r.alike(time.Minute)
-	require.NotEqual(t, old.raftID(), stranger.raftID())
+	r.commit("b")
+	r.awaitConvergence(time.Minute)
+	require.NotEqual(t, old.raftID(), unadmitted.raftID())
 
-	leader.change(Change{Add: stranger})
-	r.run(time.Minute, func() bool {
+	leader.changeVoters(Change{Add: unadmitted})
+	r.runUntil(time.Minute, func() bool {
 		s := wiped.engine.Status()
 		return s.Role == Follower && len(s.Voters) == 3 && len(s.Learners) == 0
 	})
 	require.Empty(t, leader.engine.Status().Strangers)
-	require.Equal(t, []partition.BrokerID{1, 2, 3}, leader.voters())
-	require.Negative(t, indexOf(leader.engine.roster.voters, old))
-	require.GreaterOrEqual(t, indexOf(leader.engine.roster.voters, stranger), 0)
-	leader.crash(false) // its vote counts
-	r.say("c")
+	require.Equal(t, []partition.BrokerID{1, 2, 3}, leader.voterIDs())
+	require.Negative(t, memberIndex(leader.engine.membership.voters, old))
+	require.GreaterOrEqual(t, memberIndex(leader.engine.membership.voters, unadmitted), 0)
+	leader.crash(false) // the next commit needs the new voter
+	r.commit("c")
 	wiped.crash(true)
 	wiped.start()
 	leader.start()
-	r.say("d")
-	r.alike(time.Minute)
+	r.commit("d")
+	r.awaitConvergence(time.Minute)
 }
 
-// A leader that removes itself steps down once that is agreed on, and follows.
-func TestRemovedVoterFollows(t *testing.T) {
+// A removed voter continues as an observer. A leader that removes itself steps down once the change
+// is committed.
+func TestRemovedVoterContinuesAsObserver(t *testing.T) {
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 7)
-			r := newRig(t, 7, 3)
+			r := newEngineSim(t, 7, 3)
 			r.startAll()
-			r.say("a")
+			r.commit("a")
 			leader := r.leader()
-			gone := leader
+			removed := leader
 			if who == "follower" {
-				gone = r.hosts[leader.cfg.Self%3]
+				removed = r.hosts[leader.cfg.Self%3]
 			}
-			leader.change(Change{Remove: gone.cfg.Self})
-			r.run(time.Minute, func() bool { l := r.leader(); return l != nil && l != gone })
-			r.say("b")
-			r.run(time.Minute, func() bool { return gone.engine.Status().Role == Stranger })
-			require.Contains(t, gone.engine.Status().Problem, "removed")
-			require.Len(t, r.leader().voters(), 2)
-			r.say("c")
-			r.alike(time.Minute)
-			s := gone.engine.Status()
+			leader.changeVoters(Change{Remove: removed.cfg.Self})
+			r.runUntil(time.Minute, func() bool { l := r.leader(); return l != nil && l != removed })
+			r.commit("b")
+			r.runUntil(time.Minute, func() bool { return removed.engine.Status().Role == Stranger })
+			require.Contains(t, removed.engine.Status().Problem, "removed")
+			require.Len(t, r.leader().voterIDs(), 2)
+			r.commit("c")
+			r.awaitConvergence(time.Minute)
+			s := removed.engine.Status()
 			require.Equal(t, r.leader().cfg.Self, s.Leader)
 			require.Len(t, s.Voters, 2)
 
-			// It does not disturb the others, and can be let in again, also with its old name.
-			gone.crash(true)
-			gone.start()
-			r.say("d")
-			r.alike(2 * time.Minute)
+			// The removed voter does not disrupt the others, and can be added again under the same
+			// identity.
+			removed.crash(true)
+			removed.start()
+			r.commit("d")
+			r.awaitConvergence(2 * time.Minute)
 			term := r.leader().engine.Status().Term
-			r.pass(30 * time.Second)
+			r.advance(30 * time.Second)
 			require.Equal(t, term, r.leader().engine.Status().Term)
-			r.leader().change(Change{Add: gone.member()})
-			r.run(time.Minute, func() bool { return len(r.leader().voters()) == 3 && gone.engine.Status().Role == Follower })
-			r.say("e")
-			r.alike(time.Minute)
+			r.leader().changeVoters(Change{Add: removed.member()})
+			r.runUntil(time.Minute, func() bool { return len(r.leader().voterIDs()) == 3 && removed.engine.Status().Role == Follower })
+			r.commit("e")
+			r.awaitConvergence(time.Minute)
 		})
 	}
 }
 
-// A leader of two removes itself, and dies: the one that is left leads, though it has
-// nobody to wait for and so no use for the time.
-func TestTheOneThatIsLeftLeads(t *testing.T) {
+// The leader of two voters removes itself and crashes. The remaining voter must become the leader,
+// even though a sole voter gets no ticks and so never reaches an election timeout.
+func TestLastRemainingVoterBecomesLeader(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 18)
-	r := newRig(t, 18, 2)
+	r := newEngineSim(t, 18, 2)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
 	leader := r.leader()
-	left := r.hosts[leader.cfg.Self%2]
-	leader.change(Change{Remove: leader.cfg.Self})
-	r.run(time.Minute, func() bool { return left.engine.roster.alone(left.member()) })
+	remaining := r.hosts[leader.cfg.Self%2]
+	leader.changeVoters(Change{Remove: leader.cfg.Self})
+	r.runUntil(time.Minute, func() bool { return remaining.engine.membership.isSoleVoter(remaining.member()) })
 	leader.crash(false)
-	r.pass(10 * time.Millisecond)
-	left.engine.watchers = nil // as if all that it said since had been lost
-	r.run(time.Minute, func() bool { return left.engine.Status().Leading })
-	require.False(t, left.engine.NeedsTicks())
-	r.say("b")
-	left.crash(true)
-	left.start()
-	require.True(t, left.engine.Status().Leading, "it was not alone when the cluster was formed")
+	r.advance(10 * time.Millisecond)
+	remaining.engine.subscribers = nil // as if the old leader's fetches had all been lost
+	r.runUntil(time.Minute, func() bool { return remaining.engine.Status().Leading })
+	require.False(t, remaining.engine.NeedsTicks())
+	r.commit("b")
+	remaining.crash(true)
+	remaining.start()
+	require.True(t, remaining.engine.Status().Leading, "it was not alone when the cluster was formed")
 }
 
-func TestChangesThatCannotBe(t *testing.T) {
+func TestChangeVotersAndTransferRejectInvalidRequests(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 8)
-	r := newRig(t, 8, 3)
+	r := newEngineSim(t, 8, 3)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
 	leader := r.leader()
 	follower := r.hosts[leader.cfg.Self%3]
 	_, err := follower.engine.ChangeVoters(Change{Remove: 1})
@@ -220,10 +223,10 @@ func TestChangesThatCannotBe(t *testing.T) {
 	require.ErrorIs(t, follower.engine.Transfer(0), ErrNotLeader)
 	for name, c := range map[string]Change{
 		"nothing":           {},
-		"both":              {Add: Member{ID: 9, Directory: directoryOf(9), Addr: "a"}, Remove: 1},
+		"both":              {Add: Member{ID: 9, Directory: testDirectoryID(9), Addr: "a"}, Remove: 1},
 		"nobody":            {Remove: 9},
 		"a voter":           {Add: follower.member()},
-		"without address":   {Add: Member{ID: 9, Directory: directoryOf(9)}},
+		"without address":   {Add: Member{ID: 9, Directory: testDirectoryID(9)}},
 		"without directory": {Add: Member{ID: 9, Addr: "a"}},
 	} {
 		_, err := leader.engine.ChangeVoters(c)
@@ -237,36 +240,36 @@ func TestChangesThatCannotBe(t *testing.T) {
 	require.ErrorIs(t, err, ErrBusy)
 }
 
-func TestTransfer(t *testing.T) {
+func TestTransferMovesLeadershipWithoutElectionTimeout(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 9)
-	r := newRig(t, 9, 5)
+	r := newEngineSim(t, 9, 5)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
-	heir := r.hosts[r.leader().cfg.Self%5]
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
+	target := r.hosts[r.leader().cfg.Self%5]
 	begin := r.now
 	leader := r.leader()
-	leader.do(func() { require.NoError(t, leader.engine.Transfer(heir.cfg.Self)) })
-	r.run(time.Second, func() bool { return heir.engine.Status().Leading })
+	leader.do(func() { require.NoError(t, leader.engine.Transfer(target.cfg.Self)) })
+	r.runUntil(time.Second, func() bool { return target.engine.Status().Leading })
 	require.Less(t, r.now-begin, 200*time.Millisecond, "nobody waits for an election")
-	heir.do(func() { require.NoError(t, heir.engine.Transfer(partition.NoBroker)) })
-	r.run(time.Second, func() bool { return !heir.engine.Status().Leading && r.leader() != nil })
-	r.say("b")
-	r.alike(time.Minute)
+	target.do(func() { require.NoError(t, target.engine.Transfer(partition.NoBroker)) })
+	r.runUntil(time.Second, func() bool { return !target.engine.Status().Leading && r.leader() != nil })
+	r.commit("b")
+	r.awaitConvergence(time.Minute)
 }
 
-// A change of the voters that was known to be committed is known after a crash, before
-// any other entry is: quorums of two changes ago need not overlap with those of now.
-func TestCommittedChangeIsNotForgotten(t *testing.T) {
-	s := formedStorage(t, log.NewMemFS())
-	first := entry(1, 1, "a")
-	change := entry(2, 1, "change")
+// The commit of a configuration change must be persisted before later entries are acknowledged,
+// because majorities that are two changes apart need not overlap.
+func TestStoragePersistsCommitOfConfChange(t *testing.T) {
+	s := newMemberStorage(t, log.NewMemFS())
+	first := newEntry(1, 1, "a")
+	change := newEntry(2, 1, "change")
 	change.Type = typeOfChange.Enum()
 	require.NoError(t, s.save(hardState(1, 1, 0), []*pbEntry{first, change}))
-	require.NoError(t, s.save(hardState(1, 1, 1), []*pbEntry{entry(3, 1, "b")}))
-	require.EqualValues(t, 1, s.kept.Commit)
-	require.NoError(t, s.save(hardState(1, 1, 2), []*pbEntry{entry(4, 1, "c")}))
-	require.EqualValues(t, 2, s.kept.Commit, "the next entry is answered for only then")
+	require.NoError(t, s.save(hardState(1, 1, 1), []*pbEntry{newEntry(3, 1, "b")}))
+	require.EqualValues(t, 1, s.state.Commit)
+	require.NoError(t, s.save(hardState(1, 1, 2), []*pbEntry{newEntry(4, 1, "c")}))
+	require.EqualValues(t, 2, s.state.Commit, "the next entry is answered for only then")
 	require.NoError(t, s.save(hardState(1, 1, 4), nil))
-	require.EqualValues(t, 2, s.kept.Commit)
+	require.EqualValues(t, 2, s.state.Commit)
 }

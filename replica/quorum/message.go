@@ -11,90 +11,91 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Messages between voters, version 1. Each begins with the version and its kind;
-// raft's own messages are opaque bytes within a post.
+// messageVersion is the version of the messages between brokers. Every message starts with one byte
+// each for the version and the kind. Raft's own messages are opaque bytes inside a raftBatch.
 const messageVersion = 1
 
 const (
-	kindHello   = 1  // asked and answered with
-	kindPost    = 2  // raft messages, in order
-	kindReceipt = 3  // the answer to a post, and to a failure
-	kindChunk   = 4  // asks for a piece of a snapshot
-	kindPiece   = 5  // the answer to a chunk
-	kindFailure = 6  // a snapshot that was announced cannot be had
-	kindFetch   = 7  // asks for committed entries
-	kindNews    = 8  // the answer to a fetch, and sent unasked to earlier callers
-	kindHave    = 9  // the answer to news
-	kindOrder   = 10 // asks the leader to change the voters
-	kindOutcome = 11 // the answer to an order
+	kindHello           = 1  // bootstrap and discovery; both request and response
+	kindRaftBatch       = 2  // raft messages, in order
+	kindAck             = 3  // response to kindRaftBatch and kindSnapshotFailure; also a generic rejection
+	kindChunkRequest    = 4  // requests one chunk of a snapshot
+	kindChunkResponse   = 5  // response to kindChunkRequest
+	kindSnapshotFailure = 6  // reports that an announced snapshot could not be downloaded
+	kindFetchRequest    = 7  // requests committed entries
+	kindUpdate          = 8  // response to kindFetchRequest; also pushed to subscribers
+	kindUpdateAck       = 9  // response to a pushed kindUpdate
+	kindChangeRequest   = 10 // asks the leader to change the voters
+	kindChangeResponse  = 11 // response to kindChangeRequest
 )
 
-// What a receipt says.
+// These are the codes of a kindAck message.
 const (
-	taken   = 0
-	refused = 1 // of another cluster, or meant for another voter than this one
+	ackAccepted = 0
+	ackRejected = 1 // the message was meant for another cluster or another recipient
 )
 
-// Bounds of what is taken from a peer. A raft message of ours is at most
-// maxMessage bytes of entries, or one entry, and a frame.
+// These limits apply to messages from peers. A raft message holds either one entry or at most
+// maxRaftMessageBytes of entries, plus framing.
 const (
-	maxMessage  = 1 << 20
-	maxPosted   = 256
-	maxPostSize = 4*maxMessage + MaxEntryBytes
-	maxNews     = 1 << 16 // entries
+	maxRaftMessageBytes    = 1 << 20
+	maxBatchMessages       = 256
+	maxEncodedMessageBytes = 4*maxRaftMessageBytes + MaxEntryBytes
+	maxUpdateEntries       = 1 << 16
 
-	// Of a snapshot, and of the entries of news unless one is longer: a slow link must bring
-	// it before the next poll, or within the time of a call.
-	pieceSize = 256 << 10
+	// chunkSize limits a snapshot chunk, and the entries of an update unless a single entry is
+	// larger. It is small enough for a slow link to deliver before the next poll or the call
+	// timeout.
+	chunkSize = 256 << 10
 )
 
-// errMalformed is of a message that does not parse.
+// errMalformed is returned for a message that cannot be decoded.
 var errMalformed = errors.New("malformed message of the quorum")
 
-// errNewer is of a message of a release that is newer than this one.
-var errNewer = errors.New("quorum message of a newer release")
+// errNewerVersion is returned for a message from a newer release.
+var errNewerVersion = errors.New("quorum message of a newer release")
 
-// A hello is how a voter introduces itself, and what it answers to a hello.
+// A hello describes its sender during bootstrap. It serves as both request and response.
 type hello struct {
-	ID        partition.BrokerID
-	Directory partition.UUID
-	Voters    []partition.BrokerID // as configured, rising
-	formation                      // zero: none yet
+	ID             partition.BrokerID
+	Directory      partition.UUID
+	Voters         []partition.BrokerID // the sender's configured voters, ascending
+	initialCluster                      // zero if the sender belongs to no cluster
 }
 
-// A post carries raft messages from one voter to another.
-type post struct {
+// A raftBatch carries raft messages from one member to another.
+type raftBatch struct {
 	cluster  partition.UUID
 	to       uint64
 	from     Member
 	messages []*pb.Message
 
-	fingerprints []fingerprint // optional field 1
+	fingerprints []fingerprint // optional wire field 1
 }
 
 const (
 	fieldFingerprints = 1
-	maxRanges         = 32 // of one fingerprint
+	maxRanges         = 32 // per fingerprint
 )
 
-func envelope(kind uint8) *wire.Writer {
+func newEnvelope(kind uint8) *wire.Writer {
 	var w wire.Writer
 	w.Uint8(messageVersion)
 	w.Uint8(kind)
 	return &w
 }
 
-func openEnvelope(msg []byte) (kind uint8, body []byte, err error) {
+func parseEnvelope(msg []byte) (kind uint8, body []byte, err error) {
 	if len(msg) < 2 {
 		return 0, nil, errMalformed
 	}
 	if msg[0] > messageVersion {
-		return 0, nil, fmt.Errorf("%w: version %d", errNewer, msg[0])
+		return 0, nil, fmt.Errorf("%w: version %d", errNewerVersion, msg[0])
 	}
 	return msg[1], msg[2:], nil
 }
 
-// encodeFixed returns a message whose fields all have a fixed size.
+// encodeFixed encodes a message whose fields all have a fixed size.
 func encodeFixed(kind uint8, m any) []byte {
 	b, _ := binary.Append([]byte{messageVersion, kind}, binary.BigEndian, m)
 	return b
@@ -106,13 +107,13 @@ func decodeFixed[T any](body []byte) (m T, err error) {
 		err = wire.NewReader(body[n:]).Rest(nil)
 	}
 	if err != nil {
-		return m, malformed(err)
+		return m, malformedError(err)
 	}
 	return m, nil
 }
 
 func encodeHello(h hello) []byte {
-	w := envelope(kindHello)
+	w := newEnvelope(kindHello)
 	w.Int32(int32(h.ID))
 	w.ID(h.Directory)
 	w.Count(len(h.Voters))
@@ -133,7 +134,7 @@ func decodeHello(body []byte) (hello, error) {
 	h.Cluster = r.ID()
 	h.Members = decodeMembers(r)
 	if err := r.Rest(nil); err != nil {
-		return hello{}, malformed(err)
+		return hello{}, malformedError(err)
 	}
 	if h.ID < 1 || h.Directory == (partition.UUID{}) {
 		return hello{}, fmt.Errorf("%w: hello of nobody", errMalformed)
@@ -141,21 +142,21 @@ func decodeHello(body []byte) (hello, error) {
 	if h.Cluster == (partition.UUID{}) && len(h.Members) == 0 {
 		return h, nil
 	}
-	if err := h.formation.check(); err != nil {
-		return hello{}, malformed(err)
+	if err := h.initialCluster.validate(); err != nil {
+		return hello{}, malformedError(err)
 	}
 	return h, nil
 }
 
-// encodePost wraps raft messages that have been encoded one by one.
-func encodePost(cluster partition.UUID, to uint64, from Member, messages [][]byte, fingerprints ...fingerprint) []byte {
+// encodeRaftBatch encodes a batch of individually marshaled raft messages.
+func encodeRaftBatch(cluster partition.UUID, to uint64, from Member, messages [][]byte, fingerprints ...fingerprint) []byte {
 	size := 128
 	for _, m := range messages {
 		size += len(m) + 10
 	}
 	w := wire.NewWriter(make([]byte, 0, size))
 	w.Uint8(messageVersion)
-	w.Uint8(kindPost)
+	w.Uint8(kindRaftBatch)
 	w.ID(cluster)
 	w.Int64(int64(to))
 	encodeMember(w, from)
@@ -185,8 +186,8 @@ func encodeFingerprints(w *wire.Writer, fingerprints []fingerprint) {
 
 func decodeFingerprints(r *wire.Reader) []fingerprint {
 	var fingerprints []fingerprint
-	for range r.Count(maxPosted, 8+8+1+1) {
-		f := fingerprint{mark: mark{uint64(r.Int64()), uint64(r.Int64())}, committed: r.Bool()}
+	for range r.Count(maxBatchMessages, 8+8+1+1) {
+		f := fingerprint{entryID: entryID{uint64(r.Int64()), uint64(r.Int64())}, committed: r.Bool()}
 		for range r.Count(maxRanges, 8+8) {
 			f.ranges = append(f.ranges, rangeSum{uint64(r.Int64()), uint64(r.Int64())})
 		}
@@ -195,37 +196,38 @@ func decodeFingerprints(r *wire.Reader) []fingerprint {
 	return fingerprints
 }
 
-func decodePost(body []byte) (post, error) {
+func decodeRaftBatch(body []byte) (raftBatch, error) {
 	r := wire.NewReader(body)
-	p := post{cluster: r.ID(), to: uint64(r.Int64()), from: decodeMember(r)}
-	for range r.Count(maxPosted, 1) {
+	batch := raftBatch{cluster: r.ID(), to: uint64(r.Int64()), from: decodeMember(r)}
+	for range r.Count(maxBatchMessages, 1) {
 		m := new(pb.Message)
-		if err := proto.Unmarshal(r.Blob(maxPostSize), m); err != nil {
-			return post{}, malformed(err)
+		if err := proto.Unmarshal(r.Blob(maxEncodedMessageBytes), m); err != nil {
+			return raftBatch{}, malformedError(err)
 		}
-		if !welcome(m) || m.GetTo() != p.to {
-			return post{}, fmt.Errorf("%w: raft message of type %s", errMalformed, m.GetType())
+		if !isValidPeerMessage(m) || m.GetTo() != batch.to {
+			return raftBatch{}, fmt.Errorf("%w: raft message of type %s", errMalformed, m.GetType())
 		}
-		p.messages = append(p.messages, m)
+		batch.messages = append(batch.messages, m)
 	}
 	err := r.Rest(func(field int, content *wire.Reader) {
 		if field == fieldFingerprints {
-			p.fingerprints = decodeFingerprints(content)
+			batch.fingerprints = decodeFingerprints(content)
 		}
 	})
 	if err != nil {
-		return post{}, malformed(err)
+		return raftBatch{}, malformedError(err)
 	}
-	return p, nil
+	return batch, nil
 }
 
-// welcome reports whether a peer may send such a message. Proposals and raft's
-// messages to itself never come from outside, and snapshots without their state.
-func welcome(m *pb.Message) bool {
+// isValidPeerMessage reports whether m is a well-formed message of a type that a peer may send.
+// Proposals and raft's local messages never come from a peer, and a snapshot message carries only
+// metadata.
+func isValidPeerMessage(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgSnap:
 		meta := m.GetSnapshot().GetMetadata()
-		if meta.GetIndex() < firstOf || meta.GetIndex() > maxIndex-maxMessage || meta.GetTerm() < 1 ||
+		if meta.GetIndex() < firstEntryIndex || meta.GetIndex() > maxIndex-maxRaftMessageBytes || meta.GetTerm() < 1 ||
 			meta.GetTerm() > m.GetTerm() || len(m.GetSnapshot().GetData()) > 0 {
 			return false
 		}
@@ -234,7 +236,7 @@ func welcome(m *pb.Message) bool {
 	default:
 		return false
 	}
-	if m.GetTerm() > maxTerm || m.GetIndex() > maxIndex-maxMessage || m.GetCommit() > maxIndex {
+	if m.GetTerm() > maxTerm || m.GetIndex() > maxIndex-maxRaftMessageBytes || m.GetCommit() > maxIndex {
 		return false
 	}
 	next := m.GetIndex()
@@ -247,10 +249,10 @@ func welcome(m *pb.Message) bool {
 	return true
 }
 
-func encodeReceipt(code uint8) []byte { return []byte{messageVersion, kindReceipt, code} }
+func encodeAck(code uint8) []byte { return []byte{messageVersion, kindAck, code} }
 
-// wasTaken reads the answer to a post.
-func wasTaken(answer []byte) bool {
-	kind, body, err := openEnvelope(answer)
-	return err == nil && kind == kindReceipt && len(body) > 0 && body[0] == taken
+// isAccepted reports whether response is an ack with the code ackAccepted.
+func isAccepted(response []byte) bool {
+	kind, body, err := parseEnvelope(response)
+	return err == nil && kind == kindAck && len(body) > 0 && body[0] == ackAccepted
 }

@@ -7,255 +7,260 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A broker that is no voter follows the committed entries. It fetches from one of the voters,
-// which then sends it the news as they come. It keeps only the identity of the cluster. After a
-// restart it begins with the snapshot of the first voter that it asks. Only committed entries
-// are served, so nothing that the broker has been told is ever taken back. A source that lags,
-// or is cut off, is only late. If a source says nothing, the broker asks another.
+// A broker that is not a member follows the committed entries as an observer. It fetches from one
+// voter, its source, which then pushes further updates as entries are committed. An observer
+// persists only the identity of its cluster, so after a restart it starts over from its source's
+// snapshot or first entry. Only committed entries are served, so an observer never has to truncate.
+// A source that lags or is partitioned merely delays it. If the source does not respond, the
+// observer switches to another.
 
-// An observer knows the sources from which a broker without a vote fetches.
+// An observer tracks the sources from which a non-member fetches.
 type observer struct {
-	sources []Member // to be asked in turn
-	at      int
-	heard   bool    // of the source, since the last time that it was asked
-	failed  int     // how many in a row could not be asked
-	hints   []Voter // where the voters were, from a broker without a vote
-	hinted  uint64  // as of that entry
+	sources       []Member // tried in round-robin order
+	sourceIndex   int
+	sourceHealthy bool    // the current source has responded, and named a leader, since the last poll
+	failures      int     // number of consecutive sources that have failed
+	hints         []Voter // voters' addresses learned from a non-member
+	hintsIndex    uint64  // commit index at which hints were current
 }
 
-// observeEvery is how often a source is asked whether there is any news, in ticks. It
-// bounds how long news that were lost stay unknown.
-const observeEvery = 5
+// observerPollTicks is the interval at which an observer polls its source. It bounds the delay
+// caused by a lost update.
+const observerPollTicks = 5
 
-// observe begins to follow the voters that are known.
-func (e *Engine) observe() {
-	if e.follow != nil {
+// startObserving starts fetching from the known voters, unless this broker already does.
+func (e *Engine) startObserving() {
+	if e.observer != nil {
 		return
 	}
-	e.follow = &observer{heard: true}
-	e.noteSources()
+	e.observer = &observer{sourceHealthy: true}
+	e.refreshSources()
 	e.pollSource()
 }
 
-// noteSources makes the sources follow what is known of the voters. Those that are
-// configured stay among them: all that were known may be gone.
-func (e *Engine) noteSources() {
+// refreshSources rebuilds the list of sources from the known voters. The configured voters always
+// stay in the list, because all the others may have disappeared.
+func (e *Engine) refreshSources() {
 	var sources []Member
-	for _, v := range slices.Concat(e.status.Voters, e.follow.hints, e.cfg.Voters) {
+	for _, v := range slices.Concat(e.status.Voters, e.observer.hints, e.cfg.Voters) {
 		m := Member{ID: v.ID, Addr: v.Addr}
 		if v.ID != e.cfg.Self && v.Addr != "" && !slices.Contains(sources, m) {
 			sources = append(sources, m)
 		}
 	}
-	o := e.follow
+	o := e.observer
 	if len(sources) == 0 || slices.Equal(sources, o.sources) {
 		return
 	}
-	now := o.source()
+	current := o.currentSource()
 	o.sources = sources
-	o.at = max(0, slices.Index(sources, now))
+	o.sourceIndex = max(0, slices.Index(sources, current))
 }
 
-// pollSource asks for the news, at another source if this one has said nothing.
+// pollSource sends a fetch, first switching to the next source if the current one has been
+// unresponsive since the last poll.
 func (e *Engine) pollSource() {
-	o := e.follow
+	o := e.observer
 	if o == nil {
 		return
 	}
-	if !o.heard {
-		e.turnSource()
+	if !o.sourceHealthy {
+		e.rotateSource()
 	}
-	o.heard = false
-	e.host.Wake(observeEvery * e.cfg.Tick)
-	if e.isConfigured() && e.node == nil {
-		e.greetAll() // so that the voters know that it would be one
+	o.sourceHealthy = false
+	e.host.Wake(observerPollTicks * e.cfg.Tick)
+	if e.isConfiguredVoter() && e.node == nil {
+		e.sendHellos() // let the voters know that this broker is waiting to be admitted
 	}
-	e.fetchNews()
+	e.sendFetch()
 }
 
-func (e *Engine) fetchNews() {
-	o := e.follow
-	if len(o.sources) == 0 || e.pulling != nil {
+func (e *Engine) sendFetch() {
+	o := e.observer
+	if len(o.sources) == 0 || e.download != nil {
 		return
 	}
-	s := o.sources[o.at]
-	f := fetch{cluster: e.status.Cluster, self: e.self, after: e.shown}
-	e.host.Send(Message{To: s.ID, Addr: s.Addr, kind: kindFetch, body: encodeFetch(f)})
+	s := o.sources[o.sourceIndex]
+	f := fetchRequest{cluster: e.status.Cluster, from: e.self, after: e.hostIndex}
+	e.host.Send(Message{To: s.ID, Addr: s.Addr, kind: kindFetchRequest, body: encodeFetchRequest(f)})
 }
 
-func (e *Engine) turnSource() {
-	if o := e.follow; len(o.sources) > 0 {
-		o.at = (o.at + 1) % len(o.sources)
+func (e *Engine) rotateSource() {
+	if o := e.observer; len(o.sources) > 0 {
+		o.sourceIndex = (o.sourceIndex + 1) % len(o.sources)
 	}
 }
 
-// nextSource asks another source: at once, unless all have been asked in vain.
-func (e *Engine) nextSource() {
-	o := e.follow
+// tryNextSource switches to the next source after a failure. It fetches immediately, unless all
+// sources have failed in a row, in which case it backs off.
+func (e *Engine) tryNextSource() {
+	o := e.observer
 	if o == nil {
 		return
 	}
-	e.turnSource()
-	if o.failed++; o.failed < len(o.sources) {
-		e.fetchNews()
+	e.rotateSource()
+	if o.failures++; o.failures < len(o.sources) {
+		e.sendFetch()
 		return
 	}
-	o.failed = 0
-	if !e.status.formed() {
+	o.failures = 0
+	if !e.status.hasCluster() {
 		e.status.Problem = "none of the voters has answered as a member of a cluster yet"
 	}
-	o.heard = true // there is no need to go on from this one
-	e.host.Wake(max(firstRetry, e.cfg.Tick))
+	o.sourceHealthy = true // keep the next poll from skipping this source
+	e.host.Wake(max(minRetryBackoff, e.cfg.Tick))
 }
 
-// gotNews takes the answer to a fetch.
-func (e *Engine) gotNews(m Message, answer []byte, err error) {
-	o := e.follow
-	if o == nil || o.source().ID != m.To {
-		return // another is asked now
+// handleFetchResponse processes the response to a fetchRequest.
+func (e *Engine) handleFetchResponse(m Message, response []byte, err error) {
+	o := e.observer
+	if o == nil || o.currentSource().ID != m.To {
+		return // the response is from a previous source
 	}
-	n, err := readAnswer(kindNews, answer, err, decodeNews)
+	u, err := decodeResponse(kindUpdate, response, err, decodeUpdate)
 	if err != nil {
-		e.heardInstead(answer, nil)
-		e.nextSource()
+		e.checkRejectionCluster(response, nil)
+		e.tryNextSource()
 		return
 	}
-	if e.status.formed() && n.Cluster != e.status.Cluster {
-		e.warnForeign(m.To, n.Cluster)
-		e.nextSource()
+	if e.status.hasCluster() && u.Cluster != e.status.Cluster {
+		e.reportForeignBroker(m.To, u.Cluster)
+		e.tryNextSource()
 		return
 	}
-	if n.hearsay {
-		if n.commit > o.hinted { // otherwise two brokers that know different voters could be asked in turn for ever
-			o.hints, o.hinted = votersByID(n.roster.voters), n.commit
-			e.noteSources()
+	if u.hintOnly {
+		if u.commit > o.hintsIndex { // accept only newer hints, or two non-members could redirect to each other forever
+			o.hints, o.hintsIndex = votersByID(u.membership.voters), u.commit
+			e.refreshSources()
 		}
-		e.nextSource()
+		e.tryNextSource()
 		return
 	}
-	o.failed = 0
-	before := e.shown
-	e.learn(n)
-	if e.follow != nil && e.pulling == nil && e.shown > before && e.shown < n.commit {
-		e.fetchNews()
+	o.failures = 0
+	before := e.hostIndex
+	e.applyUpdate(u)
+	if e.observer != nil && e.download == nil && e.hostIndex > before && e.hostIndex < u.commit {
+		e.sendFetch()
 	}
 }
 
-// hearNews takes news that were sent unasked, and answers them.
-func (e *Engine) hearNews(body []byte) ([]byte, error) {
-	n, err := decodeNews(body)
+// handlePushedUpdate applies an update that a member has pushed, and returns the ack.
+func (e *Engine) handlePushedUpdate(body []byte) ([]byte, error) {
+	u, err := decodeUpdate(body)
 	if err != nil {
 		return nil, err
 	}
-	if e.err != nil || e.follow == nil || n.hearsay || n.Cluster != e.status.Cluster {
-		return e.refuse(Member{ID: n.leader.ID, Addr: n.leader.Addr}, n.Cluster, false), e.err // the sender need not go on
+	if e.err != nil || e.observer == nil || u.hintOnly || u.Cluster != e.status.Cluster {
+		return e.rejectMisaddressed(Member{ID: u.leader.ID, Addr: u.leader.Addr}, u.Cluster, false), e.err // the rejection ends the subscription
 	}
-	e.learn(n)
-	return encodeFixed(kindHave, have{e.status.Cluster, e.shown}), e.err
+	e.applyUpdate(u)
+	return encodeFixed(kindUpdateAck, updateAck{e.status.Cluster, e.hostIndex}), e.err
 }
 
-// source returns the broker that is asked now, or nothing.
-func (o *observer) source() Member {
+// currentSource returns the broker that is being polled, or the zero Member if there is none.
+func (o *observer) currentSource() Member {
 	if len(o.sources) == 0 {
 		return Member{}
 	}
-	return o.sources[o.at]
+	return o.sources[o.sourceIndex]
 }
 
-// learn takes what a voter says of the quorum, and the entries.
-func (e *Engine) learn(n news) {
-	if !e.keepCluster(n.formation) {
+// applyUpdate applies the entries and the membership in an update from a member.
+func (e *Engine) applyUpdate(u update) {
+	if !e.persistObservedCluster(u.initialCluster) {
 		return
 	}
-	from := e.follow.source()
-	e.follow.heard = n.leader.ID != partition.NoBroker // else it may be cut off: another is asked next
-	for i, entry := range n.entries {
-		index := n.first + uint64(i)
-		if index != e.shown+1 {
-			continue // it is known, or something between is not
+	from := e.observer.currentSource()
+	e.observer.sourceHealthy = u.leader.ID != partition.NoBroker // a source without a leader may be partitioned, so the next poll skips it
+	for i, entry := range u.entries {
+		index := u.firstIndex + uint64(i)
+		if index != e.hostIndex+1 {
+			continue // already applied, or not contiguous with the applied entries
 		}
-		e.show(index, entry.data)
+		e.applyToHost(index, entry.data)
 	}
-	if e.isOutsider() {
-		e.noteNews(n)
+	if e.isNonMember() {
+		e.updateStatusFrom(u)
 	}
-	e.noteSources()
+	e.refreshSources()
 	switch {
-	case e.node == nil && n.roster.holds(e.self):
-		e.enter(n.formation)
-	case n.snapshot.index > e.shown:
-		e.pullSnapshot(pull{mark: n.snapshot, from: from})
-	case e.node != nil && !n.roster.holds(e.self) && n.commit >= e.applied && !e.led && !e.outside:
-		e.expelled(n)
+	case e.node == nil && u.membership.contains(e.self):
+		e.becomeMember(u.initialCluster)
+	case u.snapshot.index > e.hostIndex:
+		e.startDownload(snapshotDownload{entryID: u.snapshot, from: from})
+	case e.node != nil && !u.membership.contains(e.self) && u.commit >= e.appliedIndex && !e.hasLeader && !e.removalReported:
+		e.handleRemoval(u)
 	}
 }
 
-// noteNews makes the status follow the news. It ignores news of a term older than that of the
-// last news. It does not look at this member's own term, because a term in which this member
-// campaigned in vain is known to no other.
-func (e *Engine) noteNews(n news) {
+// updateStatusFrom copies the quorum's state from u to the status, unless u has an older term or
+// commit index than an earlier update. It ignores this member's own raft term, because no other
+// broker knows of a term in which this member campaigned unsuccessfully.
+func (e *Engine) updateStatusFrom(u update) {
 	s := &e.status
-	if n.term < e.hearsay.term || n.commit < uint64(max(s.Commit, 0)) {
+	if u.term < e.votersHint.term || u.commit < uint64(max(s.Commit, 0)) {
 		return
 	}
-	e.hearsay = news{hearsay: true, formation: n.formation, roster: n.roster, term: n.term, commit: n.commit}
-	s.Cluster, s.Term = n.Cluster, log.Epoch(n.term)
-	s.Leader, s.LeaderAddr = n.leader.ID, n.leader.Addr
-	s.Commit, s.Applied = log.Offset(n.commit), log.Offset(e.shown)
-	s.Voters, s.Learners = votersByID(n.roster.voters), votersByID(n.roster.learners)
+	e.votersHint = update{hintOnly: true, initialCluster: u.initialCluster, membership: u.membership, term: u.term, commit: u.commit}
+	s.Cluster, s.Term = u.Cluster, log.Epoch(u.term)
+	s.Leader, s.LeaderAddr = u.leader.ID, u.leader.Addr
+	s.Commit, s.Applied = log.Offset(u.commit), log.Offset(e.hostIndex)
+	s.Voters, s.Learners = votersByID(u.membership.voters), votersByID(u.membership.learners)
 	switch {
 	case s.Role == Observer:
 		s.Problem = ""
 	case e.node == nil:
-		s.Problem = e.form.missing()
+		s.Problem = e.bootstrap.problem()
 	}
 }
 
-// enter makes a member of an observer that has been let in. Its promises begin here,
-// with an empty log: the leader sends it all, or a snapshot.
-func (e *Engine) enter(formed formation) {
-	k := kept{formation: formed, Self: e.cfg.Self, Directory: e.cfg.Directory}
-	k.Joined = !formed.holds(e.self)
-	if !e.keep(k) {
+// becomeMember turns an observer that has been added to the membership into a member. It starts
+// with an empty log and hard state, and the leader sends it all entries or a snapshot.
+func (e *Engine) becomeMember(initial initialCluster) {
+	state := durableState{initialCluster: initial, Self: e.cfg.Self, Directory: e.cfg.Directory}
+	state.AddedLater = !initial.contains(e.self)
+	if !e.tryPersistState(state) {
 		return
 	}
-	e.cfg.Logger.Info("vote received", "cluster", formed.Cluster.String())
-	e.form.formed, e.form.strange = formed, partition.UUID{}
-	e.join()
+	e.cfg.Logger.Info("vote received", "cluster", initial.Cluster.String())
+	e.bootstrap.initial, e.bootstrap.existingCluster = initial, partition.UUID{}
+	e.joinCluster()
 }
 
-// expelled acts on another broker's word that this one is no longer a member, because the
-// leader does not tell a removed member. This broker stays silent, and follows as an observer.
-func (e *Engine) expelled(n news) {
-	e.cfg.Logger.Warn("vote removed", "cluster", n.Cluster.String(), "broker", e.cfg.Self)
-	e.outside = true
+// handleRemoval reacts to an update which shows that this broker is no longer a member. It may
+// learn this no other way, because the leader stops replicating to a removed member. The broker
+// continues as an observer.
+func (e *Engine) handleRemoval(u update) {
+	e.cfg.Logger.Warn("vote removed", "cluster", u.Cluster.String(), "broker", e.cfg.Self)
+	e.removalReported = true
 	e.status.Role, e.status.Problem = Stranger, "this broker was removed from the quorum"
-	e.noteNews(n)
+	e.updateStatusFrom(u)
 }
 
-// isOutsider reports whether this broker is no member, as far as it knows, so that the news
-// are all that it is told.
-func (e *Engine) isOutsider() bool {
-	return e.node == nil || e.outside || !e.roster.holds(e.self)
+// isNonMember reports whether this broker, as far as it knows, is not a member, and so depends on
+// updates instead of raft.
+func (e *Engine) isNonMember() bool {
+	return e.node == nil || e.removalReported || !e.membership.contains(e.self)
 }
 
-// isConfigured reports whether the configuration names this broker as a voter.
-func (e *Engine) isConfigured() bool {
+// isConfiguredVoter reports whether Config.Voters includes this broker.
+func (e *Engine) isConfiguredVoter() bool {
 	return slices.ContainsFunc(e.cfg.Voters, func(v Voter) bool { return v.ID == e.cfg.Self })
 }
 
-// miss counts the ticks for which a member has heard of no leader. In the end it asks
-// around: it may have been removed.
-func (e *Engine) miss() {
+// tickLeaderless counts the ticks for which this member has had no leader. After three election
+// timeouts it also starts fetching as an observer, to find out whether it has been removed. It
+// stops fetching once it has a leader again.
+func (e *Engine) tickLeaderless() {
 	switch {
-	case e.led && e.follow != nil && e.roster.holds(e.self):
-		e.follow, e.silent = nil, 0
+	case e.hasLeader && e.observer != nil && e.membership.contains(e.self):
+		e.observer, e.leaderlessTicks = nil, 0
 		e.host.Wake(-1)
-	case e.led:
-		e.silent = 0
+	case e.hasLeader:
+		e.leaderlessTicks = 0
 	default:
-		if e.silent++; e.silent > 3*e.cfg.ElectionTicks {
-			e.observe()
+		if e.leaderlessTicks++; e.leaderlessTicks > 3*e.cfg.ElectionTicks {
+			e.startObserving()
 		}
 	}
 }

@@ -17,20 +17,20 @@ type pbEntry = pb.Entry
 
 const typeOfChange = pb.EntryConfChangeV2
 
-// A broker that is no voter follows within a message's time, and knows who leads.
-func TestObserverFollows(t *testing.T) {
+// An observer receives committed entries without waiting for a poll, and knows the leader.
+func TestObserverReceivesCommittedEntriesPromptly(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(n, " voters"), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 10)
-			r := newRig(t, 10, n)
-			o := r.add(n)
+			r := newEngineSim(t, 10, n)
+			o := r.addObserver(n)
 			r.startAll()
-			r.say("a")
-			r.alike(time.Minute)
+			r.commit("a")
+			r.awaitConvergence(time.Minute)
 			for i := range 20 {
-				r.say(fmt.Sprint("entry ", i))
+				r.commit(fmt.Sprint("entry ", i))
 				begin := r.now
-				r.run(time.Second, func() bool { return len(o.applied) == len(r.leader().applied) })
+				r.runUntil(time.Second, func() bool { return len(o.applied) == len(r.leader().applied) })
 				require.Less(t, r.now-begin, 150*time.Millisecond, "it was not woken")
 			}
 			s := o.engine.Status()
@@ -46,82 +46,82 @@ func TestObserverFollows(t *testing.T) {
 
 			o.crash(true)
 			o.start()
-			r.alike(time.Minute)
+			r.awaitConvergence(time.Minute)
 		})
 	}
 }
 
-func TestObserverBehindTheLogGetsASnapshot(t *testing.T) {
+func TestLaggingObserverDownloadsSnapshot(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 11)
-	r := newRig(t, 11, 3)
-	o := r.add(3)
-	r.compact(300, 2)
+	r := newEngineSim(t, 11, 3)
+	o := r.addObserver(3)
+	r.setSnapshotLimits(300, 2)
 	for _, h := range r.hosts[:3] {
 		h.start()
 	}
 	for i := range 50 {
-		r.say(fmt.Sprint("entry ", i))
+		r.commit(fmt.Sprint("entry ", i))
 	}
 	o.start()
-	r.alike(time.Minute)
-	require.Equal(t, 1, o.restored)
-	r.say("more")
-	r.alike(time.Minute)
-	require.Equal(t, 1, o.restored)
+	r.awaitConvergence(time.Minute)
+	require.Equal(t, 1, o.restoreCount)
+	r.commit("more")
+	r.awaitConvergence(time.Minute)
+	require.Equal(t, 1, o.restoreCount)
 }
 
-// Whoever an observer follows may die, be cut off, or lag.
-func TestObserverTurnsToAnotherVoter(t *testing.T) {
+// An observer's source may crash or be partitioned.
+func TestObserverSwitchesSourceAfterFailure(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 12)
-	r := newRig(t, 12, 3)
-	o := r.add(3)
+	r := newEngineSim(t, 12, 3)
+	o := r.addObserver(3)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
 	for round := range 6 {
-		source := r.hosts[o.engine.follow.source().ID-1]
+		source := r.hosts[o.engine.observer.currentSource().ID-1]
 		if round%2 == 0 {
 			source.crash(false)
 		} else {
-			r.cut[source.cfg.Self] = true
+			r.isolated[source.cfg.Self] = true
 		}
-		r.pass(4 * time.Second) // another leads, if it was the leader
+		r.advance(4 * time.Second) // allow time for an election, in case the source was the leader
 		begin := r.now
-		r.say(fmt.Sprint("round ", round))
-		r.run(5*time.Second, func() bool { return o.applied[len(o.applied)-1] == fmt.Sprint("round ", round) })
+		r.commit(fmt.Sprint("round ", round))
+		r.runUntil(5*time.Second, func() bool { return o.applied[len(o.applied)-1] == fmt.Sprint("round ", round) })
 		require.Less(t, r.now-begin, 2*time.Second)
-		r.cut[source.cfg.Self] = false
+		r.isolated[source.cfg.Self] = false
 		if source.engine == nil {
 			source.start()
 		}
-		r.alike(time.Minute)
+		r.awaitConvergence(time.Minute)
 	}
-	o.do(func() { o.engine.Gone(o.engine.follow.source().ID) })
-	require.NotZero(t, o.engine.follow.source().ID)
+	o.do(func() { o.engine.Gone(o.engine.observer.currentSource().ID) })
+	require.NotZero(t, o.engine.observer.currentSource().ID)
 }
 
-// News that are lost come with the next poll.
+// The next poll recovers the entries of a lost update.
 func TestObserverLagIsBounded(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 13)
-	r := newRig(t, 13, 3)
-	o := r.add(3)
+	r := newEngineSim(t, 13, 3)
+	o := r.addObserver(3)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
-	r.cut[o.cfg.Self] = true
-	r.say("b")
-	r.pass(300 * time.Millisecond)
-	r.cut[o.cfg.Self] = false
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
+	r.isolated[o.cfg.Self] = true
+	r.commit("b")
+	r.advance(300 * time.Millisecond)
+	r.isolated[o.cfg.Self] = false
 	begin := r.now
-	r.alike(time.Minute)
+	r.awaitConvergence(time.Minute)
 	require.Less(t, r.now-begin, time.Second)
 }
 
-func TestObserverNamesTheVotersThatItWaitsFor(t *testing.T) {
-	r := newRig(t, 14, 3)
-	o := r.add(3)
+func TestObserverReportsUnreachableVoters(t *testing.T) {
+	r := newEngineSim(t, 14, 3)
+	o := r.addObserver(3)
 	o.start()
-	r.pass(3 * time.Second)
+	r.advance(3 * time.Second)
 	s := o.engine.Status()
 	require.Equal(t, Observer, s.Role)
 	require.Contains(t, s.Problem, "none of the voters")
@@ -130,185 +130,184 @@ func TestObserverNamesTheVotersThatItWaitsFor(t *testing.T) {
 	for _, h := range r.hosts[:3] {
 		h.start()
 	}
-	r.say("a")
-	r.alike(time.Minute)
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
 	require.Empty(t, o.engine.Status().Problem)
 }
 
-// A voter that is cut off from the others, and not from the observer, knows nothing new.
-func TestObserverLeavesAVoterThatIsCutOff(t *testing.T) {
+// A voter that can reach the observer but not the other voters has no new entries to serve.
+func TestObserverAbandonsPartitionedSource(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 16)
-	r := newRig(t, 16, 3)
-	o := r.add(3)
+	r := newEngineSim(t, 16, 3)
+	o := r.addObserver(3)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
-	source := o.engine.follow.source().ID
-	r.sever = func(from, to partition.BrokerID) bool {
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
+	source := o.engine.observer.currentSource().ID
+	r.linkDown = func(from, to partition.BrokerID) bool {
 		return (from == source || to == source) && from != o.cfg.Self && to != o.cfg.Self
 	}
-	r.pass(10 * time.Second)
-	require.NotEqual(t, source, o.engine.follow.source().ID)
+	r.advance(10 * time.Second)
+	require.NotEqual(t, source, o.engine.observer.currentSource().ID)
 	for r.leader() == nil || r.leader().cfg.Self == source {
-		r.pass(100 * time.Millisecond)
+		r.advance(100 * time.Millisecond)
 	}
-	r.say("b")
+	r.commit("b")
 	begin := r.now
-	r.run(5*time.Second, func() bool { return o.applied[len(o.applied)-1] == "b" })
+	r.runUntil(5*time.Second, func() bool { return o.applied[len(o.applied)-1] == "b" })
 	require.Less(t, r.now-begin, time.Second)
 }
 
-// The host of a broker that was let in has come further than its log: its state is not
-// that of the newest entry that this member has applied.
-func TestNoSnapshotOfAStateThatIsAhead(t *testing.T) {
-	r := newRig(t, 17, 1)
-	r.compact(300, 2)
+// After an observer becomes a member, its host is ahead of its raft log. No snapshot may be taken
+// until the log catches up, because the host's state would not match the snapshot's index.
+func TestEngineDefersSnapshotWhileHostIsAheadOfLog(t *testing.T) {
+	r := newEngineSim(t, 17, 1)
+	r.setSnapshotLimits(300, 2)
 	h := r.hosts[0]
 	h.start()
-	r.say("a")
-	ahead := h.engine.applied + 20
-	h.engine.shown = ahead
-	for h.engine.applied < ahead {
-		h.settled(h.propose("an entry that the host has had before"))
-		if h.engine.applied < ahead {
-			require.Zero(t, h.engine.disk.snap.index)
+	r.commit("a")
+	ahead := h.engine.appliedIndex + 20
+	h.engine.hostIndex = ahead
+	for h.engine.appliedIndex < ahead {
+		h.awaitSuccess(h.propose("an entry that the host has had before"))
+		if h.engine.appliedIndex < ahead {
+			require.Zero(t, h.engine.storage.snap.index)
 		}
 	}
-	require.Equal(t, ahead, h.engine.disk.snap.index, "of all that it has")
+	require.Equal(t, ahead, h.engine.storage.snap.index, "of all that it has")
 }
 
-// A leader that was cut off, and removed meanwhile, follows what the others have agreed
-// on; what it had proposed in vain stays void, also when it stops and comes back.
-func TestWhatARemovedLeaderHadProposedStaysVoid(t *testing.T) {
+// A leader is partitioned and then removed. It must apply the entries that the others committed,
+// and never its own uncommitted proposals, even after a restart.
+func TestRemovedLeaderNeverAppliesUncommittedProposals(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 16)
-	r := newRig(t, 16, 3)
+	r := newEngineSim(t, 16, 3)
 	r.startAll()
-	r.say("a")
+	r.commit("a")
 	old := r.leader()
-	r.alike(time.Minute)
-	r.cut[old.cfg.Self] = true
+	r.awaitConvergence(time.Minute)
+	r.isolated[old.cfg.Self] = true
 	for i := range 5 {
 		old.propose(fmt.Sprint("void ", i))
 	}
-	r.elect(time.Minute).change(Change{Remove: old.cfg.Self})
+	r.awaitLeader(time.Minute).changeVoters(Change{Remove: old.cfg.Self})
 	for i := range 10 {
-		r.say(fmt.Sprint("entry ", i))
+		r.commit(fmt.Sprint("entry ", i))
 	}
-	delete(r.cut, old.cfg.Self)
-	r.run(time.Minute, func() bool { return old.engine.outside })
-	before := r.alike(time.Minute)
-	require.Greater(t, uint64(len(before)), old.engine.disk.last())
+	delete(r.isolated, old.cfg.Self)
+	r.runUntil(time.Minute, func() bool { return old.engine.removalReported })
+	before := r.awaitConvergence(time.Minute)
+	require.Greater(t, uint64(len(before)), old.engine.storage.lastIndex())
 
 	require.NoError(t, old.engine.Close())
 	old.start()
-	r.run(time.Minute, func() bool { return len(old.applied) >= len(before) })
+	r.runUntil(time.Minute, func() bool { return len(old.applied) >= len(before) })
 	require.Equal(t, before, old.applied[:len(before)])
 }
 
-// A voter that has applied that it was removed is told nothing more by raft: who leads, and
-// how far things are, it knows from the news.
-func TestStatusOfARemovedVoterFollowsToo(t *testing.T) {
+// Raft stops sending to a voter that has applied its own removal, so the voter must learn the
+// leader and the applied index from updates.
+func TestRemovedVoterStatusTracksLeader(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 17)
-	r := newRig(t, 17, 4)
+	r := newEngineSim(t, 17, 4)
 	r.startAll()
-	r.say("a")
-	r.alike(time.Minute)
-	gone := r.hosts[r.leader().cfg.Self%4]
-	r.leader().change(Change{Remove: gone.cfg.Self})
-	r.run(time.Minute, func() bool { return !gone.engine.roster.holds(gone.member()) })
-	require.False(t, gone.engine.outside, "nobody had to tell it")
+	r.commit("a")
+	r.awaitConvergence(time.Minute)
+	removed := r.hosts[r.leader().cfg.Self%4]
+	r.leader().changeVoters(Change{Remove: removed.cfg.Self})
+	r.runUntil(time.Minute, func() bool { return !removed.engine.membership.contains(removed.member()) })
+	require.False(t, removed.engine.removalReported, "nobody had to tell it")
 	for range 3 {
 		before := r.leader()
 		before.do(func() { require.NoError(t, before.engine.Transfer(partition.NoBroker)) })
-		r.run(time.Minute, func() bool { return r.leader() != nil && r.leader() != before })
-		r.say("b")
-		r.run(time.Second, func() bool {
-			s, want := gone.engine.Status(), r.leader().engine.Status()
+		r.runUntil(time.Minute, func() bool { return r.leader() != nil && r.leader() != before })
+		r.commit("b")
+		r.runUntil(time.Second, func() bool {
+			s, want := removed.engine.Status(), r.leader().engine.Status()
 			return s.Leader == want.Leader && s.LeaderAddr == want.LeaderAddr && s.Term == want.Term && s.Applied == want.Applied
 		})
-		require.Equal(t, Stranger, gone.engine.Status().Role)
+		require.Equal(t, Stranger, removed.engine.Status().Role)
 	}
 	id := r.leader().cfg.Self
 	r.leader().crash(false)
-	gone.do(func() { gone.engine.Gone(id) })
-	require.Equal(t, partition.NoBroker, gone.engine.Status().Leader)
-	r.say("c")
-	r.run(time.Second, func() bool { return gone.engine.Status().Leader == r.leader().cfg.Self })
+	removed.do(func() { removed.engine.Gone(id) })
+	require.Equal(t, partition.NoBroker, removed.engine.Status().Leader)
+	r.commit("c")
+	r.runUntil(time.Second, func() bool { return removed.engine.Status().Leader == r.leader().cfg.Self })
 }
 
-// News come in pieces that a slow link carries before the next poll, which would give them
-// up.
-func TestNewsComeInPieces(t *testing.T) {
+// An update must be small enough for a slow link to deliver before the next poll supersedes it.
+func TestBuildUpdateLimitsSize(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 19)
-	r := newRig(t, 19, 1)
+	r := newEngineSim(t, 19, 1)
 	r.startAll()
 	long := strings.Repeat("x", 100<<10)
 	for range 10 {
-		r.say(long)
+		r.commit(long)
 	}
-	r.say(strings.Repeat("x", MaxEntryBytes))
+	r.commit(strings.Repeat("x", MaxEntryBytes))
 	e := r.hosts[0].engine
-	for after := e.disk.base.index; after < e.applied; {
-		n, err := e.newsAfter(after)
+	for after := e.storage.base.index; after < e.appliedIndex; {
+		n, err := e.buildUpdate(after)
 		require.NoError(t, err)
 		require.NotEmpty(t, n.entries)
 		if len(n.entries) > 1 {
-			require.LessOrEqual(t, len(encodeNews(n)), pieceSize+2048)
+			require.LessOrEqual(t, len(encodeUpdate(n)), chunkSize+2048)
 		}
-		after = n.reaches(after)
+		after = n.lastIndex(after)
 	}
 }
 
-// An askedHost notes who is asked for news.
-type askedHost struct {
-	rigHost
-	asked []Message
+// A fetchRecorder is a host that records fetch requests and drops all messages.
+type fetchRecorder struct {
+	simHost
+	fetches []Message
 }
 
-func (h *askedHost) Send(m Message) bool {
-	if m.kind == kindFetch {
-		h.asked = append(h.asked, m)
+func (h *fetchRecorder) Send(m Message) bool {
+	if m.kind == kindFetchRequest {
+		h.fetches = append(h.fetches, m)
 	}
 	return true
 }
 
-func (h *askedHost) Wake(time.Duration) {}
+func (h *fetchRecorder) Wake(time.Duration) {}
 
-// Two who are no voters, and remember different ones, do not send a third to each other
-// for ever.
-func TestHearsayLeadsBackToTheVoters(t *testing.T) {
+// Two non-members that remember different voters must not redirect an observer to each other
+// forever.
+func TestObserverKeepsTryingAllVotersDespiteStaleHints(t *testing.T) {
 	member := func(id byte) Member {
-		return Member{ID: partition.BrokerID(id), Directory: directoryOf(id), Addr: fmt.Sprint("addr-", id)}
+		return Member{ID: partition.BrokerID(id), Directory: testDirectoryID(id), Addr: fmt.Sprint("addr-", id)}
 	}
-	told := func(commit uint64, hearsay bool, ids ...byte) []byte {
-		n := news{hearsay: hearsay, formation: formationOf3(), term: 1, commit: commit}
+	updateWith := func(commit uint64, hintOnly bool, ids ...byte) []byte {
+		n := update{hintOnly: hintOnly, initialCluster: threeVoterCluster(), term: 1, commit: commit}
 		for _, id := range ids {
-			n.roster.voters = append(n.roster.voters, member(id))
+			n.membership.voters = append(n.membership.voters, member(id))
 		}
-		return encodeNews(n)
+		return encodeUpdate(n)
 	}
-	h := &askedHost{}
-	e, err := OpenEngine(Config{Self: 9, Directory: directoryOf(9), Addr: "addr-9", Dir: "q", Voters: votersOf(3)}, h)
+	h := &fetchRecorder{}
+	e, err := OpenEngine(Config{Self: 9, Directory: testDirectoryID(9), Addr: "addr-9", Dir: "q", Voters: testVoters(3)}, h)
 	require.NoError(t, err)
 	e.Begin()
-	e.Answered(h.asked[0], told(7, false, 2, 5), nil)
-	asked := map[partition.BrokerID]int{}
+	e.Answered(h.fetches[0], updateWith(7, false, 2, 5), nil)
+	fetchCounts := map[partition.BrokerID]int{}
 	for i := 1; i < 80; i++ {
-		if i == len(h.asked) { // all that were asked have answered
+		if i == len(h.fetches) { // no fetch is in flight, so the observer is backing off
 			e.Wake()
 		}
-		m := h.asked[i]
-		asked[m.To]++
+		m := h.fetches[i]
+		fetchCounts[m.To]++
 		switch m.To {
 		case 1:
-			e.Answered(m, told(5, true, 1, 2, 5), nil)
+			e.Answered(m, updateWith(5, true, 1, 2, 5), nil)
 		case 3:
-			e.Answered(m, told(6, true, 2, 3, 5), nil)
-		default: // lost
+			e.Answered(m, updateWith(6, true, 2, 3, 5), nil)
+		default: // the request is lost
 			e.Answered(m, nil, errDisk)
 		}
 	}
 	for _, id := range []partition.BrokerID{1, 2, 3, 5} {
-		require.Greater(t, asked[id], 3, "%v", asked)
+		require.Greater(t, fetchCounts[id], 3, "%v", fetchCounts)
 	}
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// alone runs a voter alone until the test ends or stop is called.
-func alone(tb testing.TB, cfg Config, apply func(log.Offset, []byte)) (q *Quorum, stop func()) {
+// startSoleVoter starts a single-voter quorum and waits until it is the leader. The caller must
+// call stop.
+func startSoleVoter(tb testing.TB, cfg Config, apply func(log.Offset, []byte)) (q *Quorum, stop func()) {
 	cfg.Self, cfg.Directory = 1, partition.UUID{1}
 	q, err := Open(cfg, nil, applyFunc(apply))
 	require.NoError(tb, err)
@@ -31,15 +32,15 @@ func alone(tb testing.TB, cfg Config, apply func(log.Offset, []byte)) (q *Quorum
 	}
 }
 
-func TestOnTheRealDisk(t *testing.T) {
+func TestQuorumRestartsOnOSFileSystem(t *testing.T) {
 	cfg := Config{Dir: filepath.Join(t.TempDir(), "a", "quorum"), FS: log.OS()}
-	q, stop := alone(t, cfg, func(log.Offset, []byte) {})
+	q, stop := startSoleVoter(t, cfg, func(log.Offset, []byte) {})
 	index, err := q.Propose(t.Context(), log.NoEpoch, []byte("a"))
 	require.NoError(t, err)
 	cluster := q.Status().Cluster
 	stop()
 	var got []byte
-	q, stop = alone(t, cfg, func(i log.Offset, data []byte) {
+	q, stop = startSoleVoter(t, cfg, func(i log.Offset, data []byte) {
 		if i == index {
 			got = data
 		}
@@ -55,7 +56,7 @@ func BenchmarkProposeAlone(b *testing.B) {
 		"disk":   {Dir: filepath.Join(b.TempDir(), "quorum"), FS: log.OS()},
 	} {
 		b.Run(name, func(b *testing.B) {
-			q, stop := alone(b, cfg, func(log.Offset, []byte) {})
+			q, stop := startSoleVoter(b, cfg, func(log.Offset, []byte) {})
 			defer stop()
 			data := make([]byte, 200)
 			b.ReportAllocs()

@@ -15,78 +15,78 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// MaxEntryBytes is the size of the largest entry that may be proposed.
+// MaxEntryBytes is the maximum size of a proposed entry.
 const MaxEntryBytes = 1 << 20
 
-// A Voter is one member of the quorum, as it is configured.
+// A Voter is the broker ID and address of a quorum member.
 type Voter struct {
 	ID   partition.BrokerID
 	Addr string
 }
 
-// Peers is how a quorum reaches the other voters: msg is handed to the
-// [Quorum.Handle] of the voter at addr, and its answer comes back. Calls
-// overlap. An error means that msg may or may not have arrived. Neither side
-// writes to the bytes once they are handed over.
+// Peers is the transport to the other brokers. Call delivers msg to [Quorum.Handle] on the broker
+// at addr and returns the response. It is called concurrently. After an error, msg may or may not
+// have been delivered. Neither side may modify the bytes after passing them on.
 type Peers interface {
 	Call(ctx context.Context, addr string, msg []byte) ([]byte, error)
 }
 
-// A Config identifies a voter and says what it works with. Self and Directory have no default.
+// Config configures one broker's part in the quorum. Self and Directory are required.
 type Config struct {
-	// Self is this voter's broker id.
+	// Self is this broker's ID.
 	Self partition.BrokerID
 
-	// Directory identifies the data directory. The caller makes it at random once
-	// and keeps it there, durably, before Open. With Self it is the identity under
-	// which this voter votes.
+	// Directory is the ID of the data directory. The caller generates it randomly once, and stores
+	// it durably in that directory before calling Open. Self and Directory together are this
+	// voter's identity.
 	Directory partition.UUID
 
-	// Dir is the directory for the quorum's files; it is made if absent.
+	// Dir is the directory for the quorum's files. It is created if it does not exist.
 	Dir string
 
-	// FS is the disk.
+	// FS is the file system that holds Dir.
 	//
-	// Nil means memory: a new one, which ends with the value.
+	// Nil means a new in-memory file system, which is discarded with the quorum.
 	FS log.FS
 
-	// Addr is where the others reach this broker.
+	// Addr is the address at which other brokers reach this one.
 	//
-	// Empty means what Voters says; a quorum of one may have none.
+	// Empty means this broker's address in Voters. A sole voter needs no address.
 	Addr string
 
-	// Voters lists all voters, and is the same on each. It counts until the cluster is
-	// formed; after that it only says where a voter is to be found. A broker that is not
-	// in it follows the voters, and has no vote until it is let in.
+	// Voters lists the initial voters, and must be the same on all of them. It defines the
+	// membership only until the cluster is formed; after that it only supplies addresses. A broker
+	// that is not listed is an observer until an operator adds it.
 	//
-	// Empty means a quorum of this voter alone.
+	// Empty means that this broker is the sole voter.
 	Voters []Voter
 
-	// Tick is the unit of the quorum's time: a leader is heard of once a tick.
+	// Tick is the quorum's unit of time. The leader sends one heartbeat per tick.
 	//
 	// Zero means 100 ms.
 	Tick time.Duration
 
-	// ElectionTicks is how many ticks of silence make a follower campaign. Each follower draws
-	// a new time for each election, between this and twice as much.
+	// ElectionTicks is the election timeout: the number of ticks without hearing from a leader
+	// after which a follower campaigns. For each election, a follower picks a random timeout
+	// between this value and twice this value.
 	//
 	// Zero means 10.
 	ElectionTicks int
 
-	// SnapshotBytes is how many bytes of entries are applied between two snapshots.
+	// SnapshotBytes is the total size of the entries applied between two snapshots.
 	//
 	// Zero means 64 MiB.
 	SnapshotBytes int64
 
-	// KeepEntries is how many entries a snapshot leaves in the log, so that a voter that
-	// is that far behind need not fetch a snapshot.
+	// KeepEntries is the number of entries retained in the log after a snapshot, so that a voter
+	// that lags by no more than this does not have to download a snapshot.
 	//
 	// Zero means 10,000.
 	KeepEntries int
 
-	// Logger takes what an operator may want to know.
+	// Logger receives events of interest to an operator.
 	//
-	// Nil is silent.
+	// Nil disables logging.
 	Logger *slog.Logger
 }
 
@@ -108,7 +108,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate reports every problem of a complete config at once.
+// validate reports all problems of c in one error. The defaults must already be applied.
 func (c Config) validate() error {
 	var errs []error
 	if c.Self < 1 {
@@ -138,11 +138,11 @@ func (c Config) validate() error {
 		if i > 0 && c.Voters[i-1].ID == v.ID {
 			errs = append(errs, fmt.Errorf("Voters has id %d twice", v.ID))
 		}
-		if v.Addr == "" && v.ID != c.Self || len(v.Addr) > maxAddr {
+		if v.Addr == "" && v.ID != c.Self || len(v.Addr) > maxAddrLen {
 			errs = append(errs, fmt.Errorf("Voters has a bad address for %d: %q", v.ID, v.Addr))
 		}
 	}
-	if !self && c.Addr == "" || len(c.Addr) > maxAddr {
+	if !self && c.Addr == "" || len(c.Addr) > maxAddrLen {
 		errs = append(errs, fmt.Errorf("Voters does not hold Self, %d, and Addr is %q", c.Self, c.Addr))
 	}
 	if len(errs) > 0 {
@@ -151,204 +151,208 @@ func (c Config) validate() error {
 	return nil
 }
 
-// A Quorum is one voter, and the goroutines that drive its [Engine]. Its methods
-// may be called from any goroutine.
+// A Quorum is one broker's [Engine] together with the goroutines that drive it. Its methods are
+// safe for concurrent use.
 type Quorum struct {
-	cfg    Config
-	peers  Peers
-	me     uint64  // this voter's raft id
-	runner *runner // of Run, once it has begun
+	cfg        Config
+	peers      Peers
+	selfRaftID uint64
+	runner     *runner // state of the Run goroutine
 
-	inbox     chan post
-	proposals chan request            // of entries: many may come between two syncs
-	requests  chan request            // of all else
-	gone      chan partition.BrokerID // room for one: a voter that was found dead
-	ended     chan struct{}           // closed when Run takes nothing any more: it ends, or is about to
-	end       func()                  // closes ended, once
+	inbox       chan raftBatch
+	proposals   chan request            // entry proposals, which Run batches into one sync
+	requests    chan request            // all other requests
+	deadBrokers chan partition.BrokerID // brokers reported to Gone; capacity 1
+	stopped     chan struct{}           // closed when Run stops accepting requests
+	markStopped func()                  // closes the stopped channel; idempotent
 
-	running atomic.Bool
+	started atomic.Bool
 
-	mu      sync.Mutex // guards all below; held for a few instructions only
-	status  Status
-	changed chan struct{}
-	working bool // a sync is under way
+	mu            sync.Mutex // guards the fields below; never held across I/O
+	status        Status
+	statusChanged chan struct{}
+	syncing       bool // a disk sync is in progress
 }
 
-// A request is something that a caller wants of the engine, and waits for.
+// A request is an engine operation that Run performs for a waiting caller.
 type request struct {
-	start func(*Engine) (Token, error) // without a token it is done by then
-	done  chan outcome                 // has room for one
+	start func(*Engine) (Token, error) // returns token 0 if the operation is already complete
+	done  chan requestResult           // has capacity 1, so Run never blocks on it
 }
 
-type outcome struct {
+// A requestResult is the result of a request. If the request appended an entry, index is the index
+// of that entry.
+type requestResult struct {
 	index log.Offset
 	err   error
 }
 
-// Open recovers what the voter has kept and starts nothing. Damage below what
-// was synced is an error that matches [ErrCorrupt]: the voter must not vote.
+// Open recovers the voter's stored state. It starts no goroutines. If synced data is damaged, the
+// error matches [ErrCorrupt], and the voter must not vote.
 //
-// Once Run has begun, it calls the applier on its goroutine, which must not wait for
-// anything that waits for Run, such as Propose.
+// Run calls the applier on its own goroutine, so the applier must not wait for anything that waits
+// for Run, such as Propose.
 func Open(cfg Config, peers Peers, applier Applier) (*Quorum, error) {
 	cfg = cfg.withDefaults()
-	ended := make(chan struct{})
+	stopped := make(chan struct{})
 	q := &Quorum{
-		peers:     peers,
-		inbox:     make(chan post, 64), // so that peers rarely wait for a sync of ours
-		proposals: make(chan request),
-		requests:  make(chan request),
-		gone:      make(chan partition.BrokerID, 1),
-		ended:     ended,
-		end:       sync.OnceFunc(func() { close(ended) }),
-		changed:   make(chan struct{}),
+		peers:         peers,
+		inbox:         make(chan raftBatch, 64), // buffered, so that peers rarely wait for a local sync
+		proposals:     make(chan request),
+		requests:      make(chan request),
+		deadBrokers:   make(chan partition.BrokerID, 1),
+		stopped:       stopped,
+		markStopped:   sync.OnceFunc(func() { close(stopped) }),
+		statusChanged: make(chan struct{}),
 	}
-	r := &runner{Applier: applier, q: q, lapse: time.AfterFunc(time.Hour, q.lapse)}
-	r.lapse.Stop()
-	cfg.FS = &watchedDisk{cfg.FS, r.watch}
+	r := &runner{Applier: applier, q: q, syncWatchdog: time.AfterFunc(time.Hour, q.onSyncHung)}
+	r.syncWatchdog.Stop()
+	cfg.FS = &watchedFS{cfg.FS, r.watchSync}
 	engine, err := OpenEngine(cfg, r)
 	if err != nil {
 		return nil, err
 	}
 	r.engine, q.runner = engine, r
-	q.cfg, q.me, q.status = engine.cfg, engine.me, engine.Status()
+	q.cfg, q.selfRaftID, q.status = engine.cfg, engine.selfRaftID, engine.Status()
 	return q, nil
 }
 
-// Close frees the files of a quorum if Run has not been called. Otherwise Run does so itself,
-// and Close has no effect.
+// Close closes the quorum's files if Run has not been called. Otherwise Run closes them, and Close
+// has no effect.
 func (q *Quorum) Close() error {
-	if !q.running.CompareAndSwap(false, true) {
+	if !q.started.CompareAndSwap(false, true) {
 		return nil
 	}
-	q.end()
+	q.markStopped()
 	return q.runner.engine.Close()
 }
 
-// Status returns what is known now.
+// Status returns the current status.
 func (q *Quorum) Status() Status {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.status
 }
 
-// Watch returns what is known now, and a channel that is closed when anything of
-// it but Applied and Commit changes.
+// Watch returns the current status, and a channel that is closed when any field other than Applied
+// and Commit changes.
 func (q *Quorum) Watch() (Status, <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.status, q.changed
+	return q.status, q.statusChanged
 }
 
-// Gone says that a voter's address no longer answers, because its process has ended. If that
-// voter was the leader, its followers need not wait for an election's time. They forget it and
-// vote again, one candidate after another. Call Gone only when the address refused a
-// connection. Silence is not enough, and neither is another broker's word. A call too many is
-// harmless, because a leader that lives goes on, or another is elected.
+// Gone reports that a voter's process has exited. If that voter was the leader, its followers do
+// not wait for the election timeout: they forget the leader and campaign one after another.
+//
+// Call Gone only when the voter's address has refused a connection. A timeout is not enough, and
+// neither is a report from another broker. A spurious call is harmless, because either the live
+// leader continues or another is elected.
 func (q *Quorum) Gone(id partition.BrokerID) {
 	select {
-	case q.gone <- id:
-	default: // it has not dealt with the last one yet
+	case q.deadBrokers <- id:
+	default: // Run has not consumed the previous report yet
 	}
 }
 
-// publish makes s known, and wakes the callers that wait for a change.
-func (q *Quorum) publish(s Status) {
+// publishStatus sets the current status, and wakes the callers of Watch if it has changed.
+func (q *Quorum) publishStatus(s Status) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.tell(s)
+	q.publishStatusLocked(s)
 }
 
-// tell is publish with q.mu held.
-func (q *Quorum) tell(s Status) {
-	if !q.status.alike(s) {
-		close(q.changed)
-		q.changed = make(chan struct{})
+// publishStatusLocked is like publishStatus, but requires q.mu to be held.
+func (q *Quorum) publishStatusLocked(s Status) {
+	if !q.status.equalIgnoringIndexes(s) {
+		close(q.statusChanged)
+		q.statusChanged = make(chan struct{})
 	}
 	q.status = s
 }
 
-// Propose asks for one entry to be agreed on, and returns its index once it is
-// applied here. Data is copied. It succeeds only on the leader, and in the given term
-// alone: what was decided in one may be wrong in the next, before which others have led.
-// Log.NoEpoch stands for whichever term it is.
+// Propose appends an entry with a copy of data to the replicated log, and returns its index once it
+// has been applied locally. It succeeds only on the leader, and only in the given term, because a
+// decision made in one term may be invalid in a later one, after other leaders have made changes.
+// Pass [log.NoEpoch] to accept any term.
 //
-// An error that matches [ErrOutcomeUnknown] leaves open what becomes of the
-// entry; that is so when ctx or Run ends after the entry was taken. Any other
-// error means that the entry is not applied anywhere, ever. A leader that is
-// deposed meanwhile finds out as soon as it hears of its successor's first entry.
+// If the error matches [ErrOutcomeUnknown], the entry may or may not be applied. This happens when
+// ctx is done or Run stops after the proposal was accepted. After any other error, the entry is
+// never applied anywhere. A leader that is deposed while it waits learns the outcome when it
+// applies its successor's first entry.
 func (q *Quorum) Propose(ctx context.Context, term log.Epoch, data []byte) (log.Offset, error) {
 	data = slices.Clone(data)
-	return q.ask(ctx, q.proposals, func(e *Engine) (Token, error) { return e.Propose(term, data) })
+	return q.runRequest(ctx, q.proposals, func(e *Engine) (Token, error) { return e.Propose(term, data) })
 }
 
-// ask has Run start something, and returns the outcome. The errors are as those of Propose.
-func (q *Quorum) ask(ctx context.Context, run chan<- request, start func(*Engine) (Token, error)) (log.Offset, error) {
-	r := request{start, make(chan outcome, 1)}
+// runRequest has the Run goroutine call start, and waits for the result. It returns the same errors
+// as Propose.
+func (q *Quorum) runRequest(ctx context.Context, queue chan<- request, start func(*Engine) (Token, error)) (log.Offset, error) {
+	r := request{start, make(chan requestResult, 1)}
 	select {
-	case run <- r:
-	case <-q.ended:
+	case queue <- r:
+	case <-q.stopped:
 		return 0, ErrClosed
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	}
 	select {
-	case o := <-r.done:
-		return o.index, o.err
+	case result := <-r.done:
+		return result.index, result.err
 	case <-ctx.Done():
-		return 0, &unknownError{context.Cause(ctx)}
-	case <-q.ended:
+		return 0, &outcomeUnknownError{context.Cause(ctx)}
+	case <-q.stopped:
 	}
 	select {
-	case o := <-r.done: // Run has answered before it ended
-		return o.index, o.err
+	case result := <-r.done: // Run delivered the result before it stopped
+		return result.index, result.err
 	default:
-		return 0, &unknownError{ErrClosed}
+		return 0, &outcomeUnknownError{ErrClosed}
 	}
 }
 
-// Handle takes a message that a peer has sent by [Peers], and returns the answer
-// to it. It waits while Run is busy; before Run it waits until ctx ends.
+// Handle processes a message that another broker sent through [Peers], and returns the response. It
+// blocks while Run is busy or has not started yet, until ctx is done.
 func (q *Quorum) Handle(ctx context.Context, msg []byte) ([]byte, error) {
-	kind, body, err := openEnvelope(msg)
+	kind, body, err := parseEnvelope(msg)
 	if err != nil {
 		return nil, err
 	}
 	switch kind {
-	case kindPost:
-		post, err := decodePost(body)
+	case kindRaftBatch:
+		batch, err := decodeRaftBatch(body)
 		if err != nil {
 			return nil, err
 		}
-		if s := q.Status(); s.Cluster == post.cluster && s.formed() && post.to == q.me {
-			return q.handleRaft(ctx, post)
+		if s := q.Status(); s.Cluster == batch.cluster && s.hasCluster() && batch.to == q.selfRaftID {
+			return q.enqueueRaftBatch(ctx, batch)
 		}
-	case kindOrder:
-		return q.handleOrder(ctx, body)
+	case kindChangeRequest:
+		return q.handleChangeRequest(ctx, body)
 	}
-	var answer []byte // it may need a sync: what it says is durable
-	_, err = q.ask(ctx, q.requests, func(e *Engine) (Token, error) {
+	var response []byte // the engine syncs any state that the response reports
+	_, err = q.runRequest(ctx, q.requests, func(e *Engine) (Token, error) {
 		var err error
-		answer, err = e.Step(msg)
+		response, err = e.Step(msg)
 		return 0, err
 	})
 	if err != nil {
-		return nil, err // the engine may be writing the answer yet
+		return nil, err // the engine may still be writing to response
 	}
-	return answer, nil
+	return response, nil
 }
 
-// handleRaft leaves messages of raft to this voter with Run.
-func (q *Quorum) handleRaft(ctx context.Context, post post) ([]byte, error) {
+// enqueueRaftBatch queues a batch of raft messages for the Run goroutine.
+func (q *Quorum) enqueueRaftBatch(ctx context.Context, batch raftBatch) ([]byte, error) {
 	select {
-	case <-q.ended:
-		return nil, ErrClosed // though the inbox may have room
+	case <-q.stopped:
+		return nil, ErrClosed // checked first, because the inbox may have free capacity
 	default:
 	}
 	select {
-	case q.inbox <- post:
-		return encodeReceipt(taken), nil
-	case <-q.ended:
+	case q.inbox <- batch:
+		return encodeAck(ackAccepted), nil
+	case <-q.stopped:
 		return nil, ErrClosed
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)

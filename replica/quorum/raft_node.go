@@ -11,31 +11,31 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Bounds of what raft keeps under way.
+// These are raft's flow control limits.
 const (
-	maxInflight      = 64       // messages to one voter
-	maxInflightBytes = 16 << 20 // of entries to one voter
-	maxUncommitted   = 64 << 20 // of entries that a leader has taken; then ErrBusy
+	maxInflightMessages = 64       // append messages in flight to one member
+	maxInflightBytes    = 16 << 20 // bytes of entries in flight to one member
+	maxUncommittedBytes = 64 << 20 // bytes of uncommitted entries on the leader; beyond this, ErrBusy
 )
 
-// startRaft starts the state machine of this member.
+// startRaft creates this member's raft node.
 func (e *Engine) startRaft() {
-	e.fenced(func(*raft.RawNode) {
+	e.callRaft(func(*raft.RawNode) {
 		node, err := raft.NewRawNode(&raft.Config{
-			ID:                        e.me,
-			Applied:                   e.disk.snap.index,
+			ID:                        e.selfRaftID,
+			Applied:                   e.storage.snap.index,
 			ElectionTick:              e.cfg.ElectionTicks,
 			HeartbeatTick:             1,
-			Storage:                   e.disk,
-			MaxSizePerMsg:             maxMessage,
-			MaxInflightMsgs:           maxInflight,
+			Storage:                   e.storage,
+			MaxSizePerMsg:             maxRaftMessageBytes,
+			MaxInflightMsgs:           maxInflightMessages,
 			MaxInflightBytes:          maxInflightBytes,
-			MaxUncommittedEntriesSize: maxUncommitted,
+			MaxUncommittedEntriesSize: maxUncommittedBytes,
 			CheckQuorum:               true,
 			PreVote:                   true,
-			DisableProposalForwarding: true, // so that the proposer learns the outcome
+			DisableProposalForwarding: true, // a forwarded proposal's outcome would be unknown to its proposer
 			StepDownOnRemoval:         true,
-			Logger:                    newLogger(e.cfg.Logger),
+			Logger:                    newRaftLogger(e.cfg.Logger),
 		})
 		if !e.fail(err) {
 			e.node = node
@@ -43,16 +43,16 @@ func (e *Engine) startRaft() {
 	})
 }
 
-// fenced lets raft do something, and reports whether this voter has not failed. Raft panics in
-// here and nowhere else, and that ends the voter, not the process. A panic that stems from the
-// disk is told as the disk's own error.
-func (e *Engine) fenced(do func(*raft.RawNode)) bool {
+// callRaft calls do with the raft node, and reports whether the engine is still healthy. It
+// recovers raft's panics, so that they stop the voter and not the process; every call that may
+// panic must go through it. A panic caused by a storage error is reported as that error.
+func (e *Engine) callRaft(do func(*raft.RawNode)) bool {
 	defer func() {
 		r := recover()
 		switch {
 		case r == nil:
-		case e.disk.err != nil:
-			e.fail(e.disk.err)
+		case e.storage.err != nil:
+			e.fail(e.storage.err)
 		default:
 			e.cfg.Logger.Error("quorum invariant broken", "broker", e.cfg.Self, "error", r, "stack", string(debug.Stack()))
 			e.fail(fmt.Errorf("the quorum's voter stopped itself: %v", r))
@@ -62,38 +62,38 @@ func (e *Engine) fenced(do func(*raft.RawNode)) bool {
 	return e.err == nil
 }
 
-// submit has raft take an entry, if this voter leads in the wanted term. NoEpoch stands for any
-// term. The errors are those of [Quorum.Propose].
-func (e *Engine) submit(p proposal, wanted log.Epoch, enter func(*raft.RawNode) error) error {
+// submitProposal calls propose and tracks p, provided that this voter is the leader in wantTerm.
+// NoEpoch matches any term. The errors are those of [Quorum.Propose].
+func (e *Engine) submitProposal(p proposal, wantTerm log.Epoch, propose func(*raft.RawNode) error) error {
 	if e.stall != nil {
-		return fmt.Errorf("%w: %w", ErrBusy, e.stall.why)
+		return fmt.Errorf("%w: %w", ErrBusy, e.stall.cause)
 	}
-	refusal := ErrNotLeader
-	alive := e.fenced(func(n *raft.RawNode) {
+	err := ErrNotLeader
+	alive := e.callRaft(func(n *raft.RawNode) {
 		status := n.BasicStatus()
 		p.term = status.GetTerm()
-		if status.RaftState != raft.StateLeader || wanted != log.NoEpoch && wanted != log.Epoch(p.term) {
+		if status.RaftState != raft.StateLeader || wantTerm != log.NoEpoch && wantTerm != log.Epoch(p.term) {
 			return
 		}
-		if refusal = enter(n); refusal != nil {
-			refusal = ErrBusy
+		if err = propose(n); err != nil {
+			err = ErrBusy
 		}
 	})
 	if !alive {
-		return &unknownError{e.err}
+		return &outcomeUnknownError{e.err}
 	}
-	if refusal == nil {
-		e.unplaced = append(e.unplaced, p)
+	if err == nil {
+		e.unindexedProposals = append(e.unindexedProposals, p)
 	}
-	return refusal
+	return err
 }
 
-// A logger hands raft's own words to slog, all at debug level: what an operator
-// should know is logged by the shell.
-type logger struct{ *raft.DefaultLogger }
+// A raftLogger forwards the raft library's log messages to slog, all at debug level. The engine
+// itself logs the events that an operator needs.
+type raftLogger struct{ *raft.DefaultLogger }
 
-func newLogger(to *slog.Logger) logger {
-	l := logger{&raft.DefaultLogger{Logger: slog.NewLogLogger(to.Handler(), slog.LevelDebug)}}
+func newRaftLogger(to *slog.Logger) raftLogger {
+	l := raftLogger{&raft.DefaultLogger{Logger: slog.NewLogLogger(to.Handler(), slog.LevelDebug)}}
 	l.SetPrefix("raft: ")
 	if to.Enabled(context.Background(), slog.LevelDebug) {
 		l.EnableDebug()
@@ -101,6 +101,6 @@ func newLogger(to *slog.Logger) logger {
 	return l
 }
 
-// Fatal and Fatalf stop the voter, at the fence, and not the process.
-func (l logger) Fatal(v ...any)                 { l.Panic(v...) }
-func (l logger) Fatalf(format string, v ...any) { l.Panicf(format, v...) }
+// Fatal and Fatalf panic instead of exiting, so that callRaft stops only the voter.
+func (l raftLogger) Fatal(v ...any)                 { l.Panic(v...) }
+func (l raftLogger) Fatalf(format string, v ...any) { l.Panicf(format, v...) }

@@ -7,28 +7,29 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A barrier is a read that waits for the confirmation that this voter leads.
-type barrier struct {
-	token Token
-	name  [16]byte
-	index uint64 // confirmed up to there; 0: not yet
+// A readBarrier is a pending read index request, which waits for a majority to confirm that this
+// voter is the leader.
+type readBarrier struct {
+	token     Token
+	requestID [16]byte
+	index     uint64 // the confirmed read index; 0 until confirmed
 }
 
-// passBarriers decides the barriers that are confirmed and applied. Once this voter does not
-// lead any more, it decides all of them, because they would never be confirmed.
-func (e *Engine) passBarriers(confirmed []raft.ReadState) {
+// resolveReadBarriers completes the barriers whose read index is confirmed and applied. If this
+// voter is no longer the leader, it fails all the others, because they would never be confirmed.
+func (e *Engine) resolveReadBarriers(confirmed []raft.ReadState) {
 	for _, r := range confirmed {
-		for i := range e.barriers {
-			if string(e.barriers[i].name[:]) == string(r.RequestCtx) {
-				e.barriers[i].index = r.Index
+		for i := range e.readBarriers {
+			if string(e.readBarriers[i].requestID[:]) == string(r.RequestCtx) {
+				e.readBarriers[i].index = r.Index
 			}
 		}
 	}
-	leads := e.state == Leader
-	e.barriers = slices.DeleteFunc(e.barriers, func(b barrier) bool {
+	leads := e.raftRole == Leader
+	e.readBarriers = slices.DeleteFunc(e.readBarriers, func(b readBarrier) bool {
 		switch {
-		case b.index > 0 && b.index <= e.applied:
-			e.host.Decided(b.token, log.Offset(e.applied), nil)
+		case b.index > 0 && b.index <= e.appliedIndex:
+			e.host.Decided(b.token, log.Offset(e.appliedIndex), nil)
 		case !leads:
 			e.host.Decided(b.token, 0, ErrNotLeader)
 		default:

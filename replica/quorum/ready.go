@@ -11,19 +11,19 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Work carries out some of what the inputs have made necessary: it writes and
-// syncs, sends, and applies. It reports whether there was anything to do, and so may
-// be again. The error is the engine's first fault, which is final.
+// Work performs the next unit of pending work: it writes and syncs, sends messages, and applies
+// committed entries. It reports whether it did anything, in which case the caller must call it
+// again. The error is the engine's first failure, which is permanent.
 func (e *Engine) Work() (worked bool, err error) {
-	if !e.works() {
+	if !e.raftRunning() {
 		return false, e.err
 	}
 	if e.stall != nil {
-		return e.resume(), e.err
+		return e.retryStalledWrite(), e.err
 	}
 	var rd raft.Ready
 	ok := false
-	alive := e.fenced(func(n *raft.RawNode) {
+	alive := e.callRaft(func(n *raft.RawNode) {
 		if ok = n.HasReady(); ok {
 			rd = n.Ready()
 		}
@@ -31,274 +31,276 @@ func (e *Engine) Work() (worked bool, err error) {
 	switch {
 	case !alive:
 	case ok:
-		e.carry(rd)
-	case e.eager:
-		// Only now: what it has may say that there are other voters.
-		e.eager, ok = false, true
-		if e.roster.alone(e.self) {
+		e.handleReady(rd)
+	case e.campaignIfSoleVoter:
+		// Check this only after all stored entries are applied, because they may add voters.
+		e.campaignIfSoleVoter, ok = false, true
+		if e.membership.isSoleVoter(e.self) {
 			e.campaign()
 		}
 	default:
-		if e.disk.wanted {
-			e.fail(e.maySnapshot())
+		if e.storage.snapshotWanted {
+			e.fail(e.maybeSnapshot())
 		}
-		e.tellNews()
+		e.pushUpdates()
 	}
 	return ok && e.err == nil, e.err
 }
 
-// carry does one Ready. The order is part of the protocol: first the disk, then the messages,
-// then the committed entries, then the callers that wait for these entries.
-func (e *Engine) carry(rd raft.Ready) {
-	first, rest := e.split(rd)
-	e.send(first)
-	snap, err := e.takeArrived(rd.Snapshot)
+// handleReady processes one Ready. The order is part of the protocol: persist the state and the
+// entries, send the messages that depend on them, apply the committed entries, and notify the
+// callers that wait for those entries.
+func (e *Engine) handleReady(rd raft.Ready) {
+	early, afterWrite := e.splitMessages(rd)
+	e.sendRaftMessages(early)
+	snap, err := e.takeDownloadedSnapshot(rd.Snapshot)
 	if !e.fail(err) {
-		e.save(batch{rd, rest, snap})
+		e.persistAndAdvance(readyBatch{rd, afterWrite, snap})
 	}
 }
 
-// save makes a batch durable, and does what follows from that. If the disk refuses the
-// batch for now, the engine stalls.
-func (e *Engine) save(b batch) {
-	rd := b.ready
-	err := e.disk.saveAll(rd.HardState, b.snap, rd.Entries)
+// persistAndAdvance makes b durable and then performs the remaining steps of its Ready. If the disk
+// rejects the write with a transient error, the engine stalls.
+func (e *Engine) persistAndAdvance(batch readyBatch) {
+	rd := batch.ready
+	err := e.storage.saveAll(rd.HardState, batch.snap, rd.Entries)
 	if log.Transient(err) {
-		e.stalls(b, err)
+		e.stallOn(batch, err)
 		return
 	}
 	if e.fail(err) {
 		return
 	}
 	e.stall = nil
-	if b.snap != nil {
-		e.leap(*b.snap)
+	if batch.snap != nil {
+		e.applySnapshot(*batch.snap)
 	}
-	e.place(rd.Entries)
-	e.send(b.rest)
-	if e.fail(e.applyAll(rd.CommittedEntries)) {
+	e.assignProposalIndexes(rd.Entries)
+	e.sendRaftMessages(batch.sendAfterWrite)
+	if e.fail(e.applyCommitted(rd.CommittedEntries)) {
 		return
 	}
-	e.note(rd)
-	e.passBarriers(rd.ReadStates)
-	e.fenced(func(n *raft.RawNode) { n.Advance(rd) })
+	e.updateStatus(rd)
+	e.resolveReadBarriers(rd.ReadStates)
+	e.callRaft(func(n *raft.RawNode) { n.Advance(rd) })
 }
 
-// leap goes on from a snapshot in the place of entries. Proposals of earlier reigns
-// may be in it, or not.
-func (e *Engine) leap(snap snapshot) {
-	for len(e.placed) > 0 && e.placed[0].index <= snap.index {
-		e.decide(e.placed[0], 0, &unknownError{errDeposed})
-		e.placed = e.placed[1:]
+// applySnapshot restores a snapshot received from the leader. The outcome of any pending proposal
+// at an index that the snapshot covers is unknown, because the snapshot may or may not include it.
+func (e *Engine) applySnapshot(snap snapshot) {
+	for len(e.indexedProposals) > 0 && e.indexedProposals[0].index <= snap.index {
+		e.completeProposal(e.indexedProposals[0], 0, &outcomeUnknownError{errDeposed})
+		e.indexedProposals = e.indexedProposals[1:]
 	}
-	e.restore(snap)
-	e.noteRoster()
+	e.restoreSnapshot(snap)
+	e.onMembershipChanged()
 }
 
-// split returns the messages that may leave before the disk has been written to,
-// and those that may not. Entries of a leader may: it does not count its own copy
-// before that is synced, and its term and vote were durable before it led.
-func (e *Engine) split(rd raft.Ready) (first, rest []*pb.Message) {
-	kept := e.disk.kept
+// splitMessages separates the messages that may be sent before rd is persisted from those that must
+// wait. A leader's appends may be sent early, because the leader does not count its own copy until
+// it is synced, and its term and vote were durable before it became leader.
+func (e *Engine) splitMessages(rd raft.Ready) (early, afterWrite []*pb.Message) {
+	state := e.storage.state
 	hard := rd.HardState
-	if hard != nil && (hard.GetTerm() != kept.Term || hard.GetVote() != kept.Vote) {
+	if hard != nil && (hard.GetTerm() != state.Term || hard.GetVote() != state.Vote) {
 		return nil, rd.Messages
 	}
 	for _, m := range rd.Messages {
-		if m.GetType() == pb.MsgApp && m.GetTerm() == kept.Term {
-			first = append(first, m)
+		if m.GetType() == pb.MsgApp && m.GetTerm() == state.Term {
+			early = append(early, m)
 		} else {
-			rest = append(rest, m)
+			afterWrite = append(afterWrite, m)
 		}
 	}
-	return first, rest
+	return early, afterWrite
 }
 
-// send hands messages to the host. One that it loses is lost, as it could be on the
-// way, and raft hears of it.
-func (e *Engine) send(messages []*pb.Message) {
+// sendRaftMessages passes messages to the host. If the host drops one, raft is notified as it would
+// be of a loss in the network.
+func (e *Engine) sendRaftMessages(messages []*pb.Message) {
 	for _, m := range messages {
 		data, err := proto.Marshal(m)
 		if err != nil {
-			continue // no message of raft's can do that
+			continue // cannot happen for a message created by raft
 		}
-		to, known := e.memberOf(m.GetTo())
+		to, known := e.memberByRaftID(m.GetTo())
 		if !known || e.repeatsRejection(m) {
 			continue
 		}
 		out := Message{
-			To: to.ID, Addr: to.Addr, kind: kindPost, cluster: e.status.Cluster, from: e.self,
-			raft: m.GetTo(), letters: []letter{{data, e.fingerprintsFor(m)}}, snap: m.GetType() == pb.MsgSnap,
+			To: to.ID, Addr: to.Addr, kind: kindRaftBatch, cluster: e.status.Cluster, from: e.self,
+			toRaftID: m.GetTo(), raftMessages: []encodedRaftMessage{{data, e.fingerprintsFor(m)}}, hasSnapshot: m.GetType() == pb.MsgSnap,
 		}
-		if out.snap {
-			e.shipments[out.raft] = 0
+		if out.hasSnapshot {
+			e.snapshotTransfers[out.toRaftID] = 0
 		}
 		if !e.host.Send(out) {
-			e.unreachable(out)
+			e.reportUnreachable(out)
 		}
 	}
 }
 
-// memberOf returns the member with that raft id, and the address at which it was last heard of.
-func (e *Engine) memberOf(id uint64) (Member, bool) {
-	if m, ok := e.known[id]; ok && m.Addr != "" {
+// memberByRaftID returns the member with the given raft ID, preferring the address from its latest
+// message.
+func (e *Engine) memberByRaftID(id uint64) (Member, bool) {
+	if m, ok := e.recentPeers[id]; ok && m.Addr != "" {
 		return m, true
 	}
-	m, ok := e.names[id]
+	m, ok := e.membersByRaftID[id]
 	return m, ok
 }
 
-// place finds the index of each proposal among the entries that raft has made of
-// them. A leader's entries of its term are its own proposals, in order.
-func (e *Engine) place(entries []*pb.Entry) {
+// assignProposalIndexes matches the unindexed proposals to the entries that raft created for them.
+// This relies on a leader's non-empty entries of its own term being its proposals, in order.
+func (e *Engine) assignProposalIndexes(entries []*pb.Entry) {
 	for _, entry := range entries {
-		if len(e.unplaced) == 0 {
+		if len(e.unindexedProposals) == 0 {
 			return
 		}
-		p := e.unplaced[0]
-		if entry.GetTerm() != p.term || len(entry.GetData()) == 0 && !p.change {
+		p := e.unindexedProposals[0]
+		if entry.GetTerm() != p.term || len(entry.GetData()) == 0 && !p.isConfChange {
 			continue
 		}
-		if p.change && entry.GetType() != pb.EntryConfChangeV2 { // raft has refused it
-			e.decide(p, 0, ErrBusy)
-			e.unplaced = e.unplaced[1:]
+		if p.isConfChange && entry.GetType() != pb.EntryConfChangeV2 { // raft replaced the change with an empty entry
+			e.completeProposal(p, 0, ErrBusy)
+			e.unindexedProposals = e.unindexedProposals[1:]
 			continue
 		}
 		p.index = entry.GetIndex()
-		e.placed = append(e.placed, p)
-		e.unplaced = e.unplaced[1:]
+		e.indexedProposals = append(e.indexedProposals, p)
+		e.unindexedProposals = e.unindexedProposals[1:]
 	}
-	// What is left was overwritten before it had a place, but perhaps not before
-	// it was sent.
-	for _, p := range e.unplaced {
-		e.decide(p, 0, &unknownError{errDeposed})
+	// The remaining proposals were overwritten before they reached the local log, but they may
+	// already have been sent to other voters.
+	for _, p := range e.unindexedProposals {
+		e.completeProposal(p, 0, &outcomeUnknownError{errDeposed})
 	}
-	e.unplaced = nil
+	e.unindexedProposals = nil
 }
 
-// errDeposed: another has taken the lead meanwhile.
+// errDeposed is the cause of an unknown outcome when another voter has become the leader.
 var errDeposed = errors.New("another broker has taken the lead of the quorum")
 
-// applyAll tells the host of entries that are committed and durable here.
-func (e *Engine) applyAll(entries []*pb.Entry) error {
+// applyCommitted applies entries that are committed and locally durable.
+func (e *Engine) applyCommitted(entries []*pb.Entry) error {
 	changed := false
 	for _, entry := range entries {
 		index, data := entry.GetIndex(), entry.GetData()
 		switch entry.GetType() {
 		case pb.EntryNormal:
 		case pb.EntryConfChangeV2:
-			if err := e.applyChange(entry); err != nil {
+			if err := e.applyConfChange(entry); err != nil {
 				return err
 			}
 			data, changed = nil, true
 		default:
-			return unknownEntry(log.Offset(index), int32(entry.GetType()))
+			return unsupportedEntryError(log.Offset(index), int32(entry.GetType()))
 		}
-		e.show(index, data)
-		e.applied, e.termOf = index, entry.GetTerm()
-		e.since += int64(sizeOf(entry))
-		e.settle(index, entry.GetTerm())
+		e.applyToHost(index, data)
+		e.appliedIndex, e.appliedTerm = index, entry.GetTerm()
+		e.bytesSinceSnapshot += int64(entrySize(entry))
+		e.resolveProposals(index, entry.GetTerm())
 	}
 	if changed {
-		e.changeNoted()
+		e.afterConfChange()
 	}
-	return e.maySnapshot()
+	return e.maybeSnapshot()
 }
 
-// changeNoted lets this voter's own role follow a change of the voters.
-func (e *Engine) changeNoted() {
-	if e.roster.holds(e.self) {
-		e.outside = false
-		e.eager = e.state != Leader && e.roster.alone(e.self) // no other voter is left to wait for
+// afterConfChange updates this member's own role after a configuration change.
+func (e *Engine) afterConfChange() {
+	if e.membership.contains(e.self) {
+		e.removalReported = false
+		e.campaignIfSoleVoter = e.raftRole != Leader && e.membership.isSoleVoter(e.self) // there is no other voter to wait for
 		return
 	}
 	e.status.Problem = "this broker was removed from the quorum"
-	e.observe()
+	e.startObserving()
 }
 
-// maySnapshot takes a snapshot when enough has been applied since the last one, or a
-// member waits for one that knows it. For want of room it is put off, and the log stays
-// as long as it is.
-func (e *Engine) maySnapshot() error {
-	wanted := e.disk.wanted && e.tickNo >= e.notBefore
-	if e.since < e.cfg.SnapshotBytes && !wanted || e.shown > e.applied {
+// maybeSnapshot takes a snapshot if enough bytes have been applied since the last one, or if raft
+// needs one with the current membership. If the snapshot fails, for example for lack of disk space,
+// it is retried later and the log keeps growing.
+func (e *Engine) maybeSnapshot() error {
+	wanted := e.storage.snapshotWanted && e.ticks >= e.nextSnapshotTick
+	if e.bytesSinceSnapshot < e.cfg.SnapshotBytes && !wanted || e.hostIndex > e.appliedIndex {
 		return nil
 	}
-	e.since = 0
+	e.bytesSinceSnapshot = 0
 	state, err := e.host.Snapshot()
-	if err == nil && len(state) > maxSnapshot-1<<16 {
+	if err == nil && len(state) > maxSnapshotBytes-1<<16 {
 		err = fmt.Errorf("%d bytes are too many", len(state))
 	}
 	if err == nil {
-		snap := snapshot{mark: mark{e.applied, e.termOf}, cluster: e.status.Cluster, roster: e.roster, state: state}
-		err = e.disk.saveSnapshot(snap, uint64(e.cfg.KeepEntries))
+		snap := snapshot{entryID: entryID{e.appliedIndex, e.appliedTerm}, cluster: e.status.Cluster, membership: e.membership, state: state}
+		err = e.storage.saveSnapshot(snap, uint64(e.cfg.KeepEntries))
 	}
 	if err != nil {
-		e.since = e.cfg.SnapshotBytes - max(e.cfg.SnapshotBytes/retryPart, 1)
-		e.notBefore = e.tickNo + retryTicks
-		e.cfg.Logger.Warn("metadata snapshot failed, tried again", "index", e.applied, "error", err)
-		return e.disk.err
+		e.bytesSinceSnapshot = e.cfg.SnapshotBytes - max(e.cfg.SnapshotBytes/snapshotRetryDivisor, 1)
+		e.nextSnapshotTick = e.ticks + snapshotRetryTicks
+		e.cfg.Logger.Warn("metadata snapshot failed, tried again", "index", e.appliedIndex, "error", err)
+		return e.storage.err
 	}
-	e.cfg.Logger.Info("metadata snapshot taken", "index", e.applied, "bytes", len(state), "from", e.disk.base.index+1)
+	e.cfg.Logger.Info("metadata snapshot taken", "index", e.appliedIndex, "bytes", len(state), "from", e.storage.base.index+1)
 	return nil
 }
 
-// How often a snapshot is tried again that came to nothing: each time that this part of
-// SnapshotBytes has been applied, or so many ticks have passed while a member waits.
+// A failed snapshot is retried after another SnapshotBytes/snapshotRetryDivisor bytes have been
+// applied, or after snapshotRetryTicks if a member is waiting for it.
 const (
-	retryPart  = 16
-	retryTicks = 50
+	snapshotRetryDivisor = 16
+	snapshotRetryTicks   = 50
 )
 
-// settle decides proposals by a committed entry. Behind an entry of a later term
-// no entry of an earlier one can follow, so those that wait with an earlier term
-// are certainly lost.
-func (e *Engine) settle(index, term uint64) {
-	for len(e.placed) > 0 {
-		p := e.placed[0]
+// resolveProposals resolves the proposals whose outcome follows from a committed entry. An entry of
+// an earlier term can never follow one of a later term, so pending proposals of earlier terms are
+// certain to have been dropped.
+func (e *Engine) resolveProposals(index, term uint64) {
+	for len(e.indexedProposals) > 0 {
+		p := e.indexedProposals[0]
 		switch {
 		case p.term == term && p.index == index:
-			e.decide(p, log.Offset(index), nil)
+			e.completeProposal(p, log.Offset(index), nil)
 		case p.term < term:
-			e.decide(p, 0, ErrDropped)
+			e.completeProposal(p, 0, ErrDropped)
 		default:
 			return
 		}
-		e.placed = e.placed[1:]
+		e.indexedProposals = e.indexedProposals[1:]
 	}
 }
 
-func (e *Engine) decide(p proposal, index log.Offset, err error) {
-	if p.change {
-		e.changing = false
+func (e *Engine) completeProposal(p proposal, index log.Offset, err error) {
+	if p.isConfChange {
+		e.confChangePending = false
 	}
 	if p.token != 0 {
 		e.host.Decided(p.token, index, err)
 	}
 }
 
-// note makes the status follow the machine.
-func (e *Engine) note(rd raft.Ready) {
+// updateStatus updates the status from a processed Ready.
+func (e *Engine) updateStatus(rd raft.Ready) {
 	s := &e.status
 	if rd.SoftState != nil {
-		e.state, e.led = roleOf(rd.RaftState), rd.Lead != raft.None
-		if e.led || !e.outside {
-			leader, _ := e.memberOf(rd.Lead)
-			s.Leader, s.LeaderAddr, e.outside = leader.ID, leader.Addr, false
+		e.raftRole, e.hasLeader = roleFromRaftState(rd.RaftState), rd.Lead != raft.None
+		if e.hasLeader || !e.removalReported {
+			leader, _ := e.memberByRaftID(rd.Lead)
+			s.Leader, s.LeaderAddr, e.removalReported = leader.ID, leader.Addr, false
 		}
 	}
-	if s.Role = e.roleNow(e.state); s.Role != Stranger {
+	if s.Role = e.effectiveRole(e.raftRole); s.Role != Stranger {
 		s.Problem = ""
 	}
 	if rd.HardState != nil {
 		s.Term = log.Epoch(rd.HardState.GetTerm())
 		s.Commit = log.Offset(rd.HardState.GetCommit())
 	}
-	s.Applied = log.Offset(e.shown)
-	s.Leading = s.Role == Leader && log.Epoch(e.termOf) == s.Term
+	s.Applied = log.Offset(e.hostIndex)
+	s.Leading = s.Role == Leader && log.Epoch(e.appliedTerm) == s.Term
 }
 
-func roleOf(state raft.StateType) Role {
+func roleFromRaftState(state raft.StateType) Role {
 	switch state {
 	case raft.StateLeader:
 		return Leader
@@ -309,8 +311,9 @@ func roleOf(state raft.StateType) Role {
 	return Follower
 }
 
-// retired is the status of a voter that takes part no more.
-func (s Status) retired() Status {
+// withoutLeader returns s as it appears for a voter that has stopped taking part: it is neither
+// leader nor candidate, and knows no leader.
+func (s Status) withoutLeader() Status {
 	s.Leading, s.Leader, s.LeaderAddr = false, partition.NoBroker, ""
 	if s.Role == Leader || s.Role == Candidate {
 		s.Role = Follower

@@ -11,83 +11,84 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// inARow is how many messages and proposals are taken before their entries are
-// synced, all at once.
-const inARow = 256
+// maxBatchedInputs is the number of additional raft batches and proposals that Run passes to the
+// engine before it syncs their entries together.
+const maxBatchedInputs = 256
 
-// A runner is what Run owns: the engine, and what this needs of its [Host]. Only Run touches it.
+// A runner is the state of the Run goroutine, which alone may access it. It owns the engine and is
+// its [Host].
 type runner struct {
 	Applier
-	q       *Quorum
-	ctx     context.Context
-	engine  *Engine
-	senders []*sender
-	running sync.WaitGroup // the senders
-	reports chan report
-	ticker  *time.Ticker // stopped while time has no meaning
-	ticking bool
-	wake    *time.Timer
+	q           *Quorum
+	ctx         context.Context
+	engine      *Engine
+	senders     []*sender
+	senderGroup sync.WaitGroup // counts the sender goroutines
+	sendResults chan sendResult
+	ticker      *time.Ticker // stopped while the engine needs no ticks
+	ticking     bool
+	wakeTimer   *time.Timer
 
-	lapse *time.Timer // runs while a sync does
-	hung  bool        // a sync has taken longer than hangs since the engine was told
+	syncWatchdog *time.Timer // armed for the duration of each sync
+	syncHung     bool        // a sync exceeded hungSyncThreshold, and the engine has not been notified yet
 
-	waiting map[Token]chan<- outcome
-	decided []decision // to be told once the status is published
+	pending     map[Token]chan<- requestResult
+	completions []completion // results to deliver after the status has been published
 }
 
 var _ Host = (*runner)(nil)
 
-// A decision is what became of a request.
-type decision struct {
+// A completion is the result of the request with the given token.
+type completion struct {
 	token Token
-	outcome
+	requestResult
 }
 
-// Run takes part in the quorum until ctx ends, and then returns nil. It returns
-// an error if the disk fails or an invariant breaks: this voter is then offline.
-// When it returns, all that it started has ended, and the files are closed. It is
-// called once.
+// Run takes part in the quorum until ctx is done, and then returns nil. It returns an error if the
+// disk fails or an invariant is violated, which takes this voter offline. By the time it returns,
+// all its goroutines have exited and the files are closed. Run may be called only once.
 //
-// If the disk does not answer when ctx ends, Run waits for it. Callers of the quorum do not
-// wait: they get an error at once.
+// If a disk operation is hung when ctx is done, Run waits for it. The quorum's other methods do
+// not: they return an error immediately.
 func (q *Quorum) Run(ctx context.Context) error {
-	if !q.running.CompareAndSwap(false, true) {
+	if !q.started.CompareAndSwap(false, true) {
 		return ErrClosed
 	}
-	defer context.AfterFunc(ctx, q.end)()
+	defer context.AfterFunc(ctx, q.markStopped)()
 	return q.runner.run(ctx)
 }
 
 func (r *runner) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	r.ctx, r.reports, r.waiting = ctx, make(chan report), make(map[Token]chan<- outcome)
-	r.wake, r.ticker = time.NewTimer(time.Hour), time.NewTicker(time.Hour)
-	r.wake.Stop()
+	r.ctx, r.sendResults, r.pending = ctx, make(chan sendResult), make(map[Token]chan<- requestResult)
+	r.wakeTimer, r.ticker = time.NewTimer(time.Hour), time.NewTicker(time.Hour)
+	r.wakeTimer.Stop()
 	r.ticker.Stop()
 	r.engine.Begin()
-	err := r.work()
+	err := r.drainWork()
 	for err == nil && ctx.Err() == nil {
-		dead := r.turn()
-		err = r.work()
+		dead := r.awaitInput()
+		err = r.drainWork()
 		if err == nil && dead != partition.NoBroker {
-			// The last messages of the dead leader come first. After this call they would
-			// bring the leader back, and this voter would refuse its vote to the others.
+			// Process the dead leader's last messages before calling Gone. Processed later, they
+			// would make it the leader again, and this voter would reject the others' vote
+			// requests.
 			r.engine.Gone(dead)
-			err = r.work()
+			err = r.drainWork()
 		}
 	}
 	cancel()
-	r.end(err)
-	r.q.end()
-	r.running.Wait()
+	r.shutdown(err)
+	r.q.markStopped()
+	r.senderGroup.Wait()
 	return errors.Join(err, r.engine.Close())
 }
 
-// turn waits for something to happen, and hands it to the engine with all that has
-// come with it, so that one sync serves all of it. It returns a voter that was found dead, of
-// which the engine does not know yet, or NoBroker.
-func (r *runner) turn() (dead partition.BrokerID) {
-	defer r.sweep()
+// awaitInput waits for one input and passes it to the engine, followed by any queued raft batches
+// and proposals, so that one sync covers them all. It returns the ID of a broker that was reported
+// to Gone, which the caller must pass to the engine, or NoBroker.
+func (r *runner) awaitInput() (dead partition.BrokerID) {
+	defer r.stopIdleSenders()
 	dead = partition.NoBroker
 	select {
 	case <-r.ctx.Done():
@@ -95,24 +96,24 @@ func (r *runner) turn() (dead partition.BrokerID) {
 	case <-r.ticker.C:
 		r.engine.Tick()
 		r.engine.checkpointCommit()
-	case <-r.wake.C:
+	case <-r.wakeTimer.C:
 		r.engine.Wake()
-	case p := <-r.q.inbox:
-		r.engine.receive(p)
+	case batch := <-r.q.inbox:
+		r.engine.handleRaftBatch(batch)
 	case req := <-r.q.proposals:
-		r.start(req)
+		r.startRequest(req)
 	case req := <-r.q.requests:
-		r.start(req)
-	case rep := <-r.reports:
-		r.engine.Answered(rep.message, rep.answer, rep.err)
-	case dead = <-r.q.gone:
+		r.startRequest(req)
+	case result := <-r.sendResults:
+		r.engine.Answered(result.message, result.response, result.err)
+	case dead = <-r.q.deadBrokers:
 	}
-	for range inARow {
+	for range maxBatchedInputs {
 		select {
-		case p := <-r.q.inbox:
-			r.engine.receive(p)
+		case batch := <-r.q.inbox:
+			r.engine.handleRaftBatch(batch)
 		case req := <-r.q.proposals:
-			r.start(req)
+			r.startRequest(req)
 		default:
 			return dead
 		}
@@ -120,23 +121,23 @@ func (r *runner) turn() (dead partition.BrokerID) {
 	return dead
 }
 
-// start hands the engine a request.
-func (r *runner) start(req request) {
+// startRequest passes req to the engine, and registers its caller if the result is pending.
+func (r *runner) startRequest(req request) {
 	token, err := req.start(r.engine)
 	if err != nil || token == 0 {
-		req.done <- outcome{err: err}
+		req.done <- requestResult{err: err}
 		return
 	}
-	r.waiting[token] = req.done
+	r.pending[token] = req.done
 }
 
-// work has the engine do what is to be done. The status is published before
-// anybody is told of what it follows from.
-func (r *runner) work() error {
+// drainWork calls Engine.Work until there is nothing left to do. It publishes the status before it
+// delivers results, so that a caller never sees a status older than its result.
+func (r *runner) drainWork() error {
 	for {
 		worked, err := r.engine.Work()
-		if r.hung && err == nil {
-			r.hung, worked = false, true
+		if r.syncHung && err == nil {
+			r.syncHung, worked = false, true
 			r.engine.Late()
 		}
 		if needs := r.engine.NeedsTicks(); needs != r.ticking {
@@ -146,41 +147,42 @@ func (r *runner) work() error {
 				r.ticker.Reset(r.engine.cfg.Tick)
 			}
 		}
-		r.q.publish(r.engine.Status())
-		for _, d := range r.decided {
-			r.waiting[d.token] <- d.outcome
-			delete(r.waiting, d.token)
+		r.q.publishStatus(r.engine.Status())
+		for _, c := range r.completions {
+			r.pending[c.token] <- c.requestResult
+			delete(r.pending, c.token)
 		}
-		r.decided = r.decided[:0]
+		r.completions = r.completions[:0]
 		if err != nil || !worked {
 			return err
 		}
 	}
 }
 
-// end tells all waiting callers that Run is over.
-func (r *runner) end(err error) {
+// shutdown fails all pending requests with an unknown outcome, stops the timers and publishes the
+// final status.
+func (r *runner) shutdown(err error) {
 	if err == nil {
 		err = ErrClosed
 	}
-	for _, done := range r.waiting {
-		done <- outcome{err: &unknownError{err}}
+	for _, done := range r.pending {
+		done <- requestResult{err: &outcomeUnknownError{err}}
 	}
-	r.wake.Stop()
+	r.wakeTimer.Stop()
 	r.ticker.Stop()
-	r.q.publish(r.engine.Status().retired())
+	r.q.publishStatus(r.engine.Status().withoutLeader())
 }
 
-// Send implements [Host]. It leaves a message with a sender, and starts one if there is none yet.
+// Send implements [Host]. It queues m on the peer's sender, starting one if necessary.
 func (r *runner) Send(m Message) bool {
-	at := slices.IndexFunc(r.senders, func(s *sender) bool { return s.id == m.To && s.addr == m.Addr && s.voter == m.raft })
+	at := slices.IndexFunc(r.senders, func(s *sender) bool { return s.id == m.To && s.addr == m.Addr && s.raftID == m.toRaftID })
 	if at < 0 {
 		at = len(r.senders)
-		s := &sender{id: m.To, addr: m.Addr, voter: m.raft, queue: make(chan Message, queueLength)}
+		s := &sender{id: m.To, addr: m.Addr, raftID: m.toRaftID, queue: make(chan Message, sendQueueLength)}
 		r.senders = append(r.senders, s)
-		r.running.Go(func() { r.q.deliver(r.ctx, s, r.reports) })
+		r.senderGroup.Go(func() { r.q.runSender(r.ctx, s, r.sendResults) })
 	}
-	r.senders[at].used = time.Now()
+	r.senders[at].lastUsed = time.Now()
 	select {
 	case r.senders[at].queue <- m:
 		return true
@@ -189,11 +191,11 @@ func (r *runner) Send(m Message) bool {
 	}
 }
 
-// sweep ends the senders that are of no use any more.
-func (r *runner) sweep() {
+// stopIdleSenders stops the senders that have been unused for senderIdleTimeout.
+func (r *runner) stopIdleSenders() {
 	now := time.Now()
 	r.senders = slices.DeleteFunc(r.senders, func(s *sender) bool {
-		idle := now.Sub(s.used) > idleSender && len(s.queue) == 0
+		idle := now.Sub(s.lastUsed) > senderIdleTimeout && len(s.queue) == 0
 		if idle {
 			close(s.queue)
 		}
@@ -203,14 +205,14 @@ func (r *runner) sweep() {
 
 // Decided implements [Host].
 func (r *runner) Decided(token Token, index log.Offset, err error) {
-	r.decided = append(r.decided, decision{token, outcome{index, err}})
+	r.completions = append(r.completions, completion{token, requestResult{index, err}})
 }
 
 // Wake implements [Host].
 func (r *runner) Wake(after time.Duration) {
 	if after < 0 {
-		r.wake.Stop()
+		r.wakeTimer.Stop()
 		return
 	}
-	r.wake.Reset(max(after, 1)) // one that has run out when it is set is no wait
+	r.wakeTimer.Reset(max(after, 1)) // use a positive delay, so that the timer has not already expired when it is set
 }

@@ -7,36 +7,36 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// queueLength is how many messages wait for one peer; more are dropped, and
-// raft sends again what it needs to.
-const queueLength = 128
+// sendQueueLength is the number of messages that may be queued for one sender. Further messages are
+// dropped, and raft retransmits as necessary.
+const sendQueueLength = 128
 
-// A sender takes messages to one peer, one call after another, so that they arrive in order. A
-// caller that leaves a message never waits. Posts have a sender of their own for each voter, so
-// that nothing large stands in the way of a heartbeat.
+// A sender delivers messages to one peer, one call at a time, so that they arrive in order.
+// Queueing a message never blocks. Each member has a dedicated sender for raft batches, so that a
+// large snapshot chunk or update cannot delay a heartbeat.
 type sender struct {
-	id    partition.BrokerID
-	addr  string
-	voter uint64       // as raft names it; 0: it takes all but posts
-	queue chan Message // closed when nothing will be left with it any more
+	id     partition.BrokerID
+	addr   string
+	raftID uint64       // the peer's raft ID, or 0 for the sender of non-raft messages
+	queue  chan Message // closed to stop the sender
 
-	used time.Time // when a message was; of Run
+	lastUsed time.Time // time of the last Send; accessed only by Run
 }
 
-// idleSender is for how long a sender waits for a message: its peer may have moved, or be
-// gone for good.
-const idleSender = time.Minute
+// senderIdleTimeout is the time after which an unused sender is stopped, because its peer may have
+// changed address or left permanently.
+const senderIdleTimeout = time.Minute
 
-// A report is what a sender tells Run: what became of a message.
-type report struct {
-	message Message
-	answer  []byte
-	err     error
+// A sendResult is the response to a message, or the error of the call, as reported to Run.
+type sendResult struct {
+	message  Message
+	response []byte
+	err      error
 }
 
-// deliver runs a sender until its queue is closed, or ctx ends. Of posts it reports only those
-// that have not arrived.
-func (q *Quorum) deliver(ctx context.Context, s *sender, reports chan<- report) {
+// runSender delivers the messages of s until its queue is closed or ctx is done. It reports the
+// result of every call, except for raft batches that were accepted.
+func (q *Quorum) runSender(ctx context.Context, s *sender, results chan<- sendResult) {
 	for {
 		var m Message
 		var more bool
@@ -47,40 +47,41 @@ func (q *Quorum) deliver(ctx context.Context, s *sender, reports chan<- report) 
 		if !more {
 			return
 		}
-		if m.kind == kindPost {
-			s.gather(&m)
+		if m.kind == kindRaftBatch {
+			s.coalesce(&m)
 		}
-		answer, err := q.call(ctx, s.addr, m.Bytes())
-		if m.kind == kindPost && err == nil && wasTaken(answer) {
+		response, err := q.callWithTimeout(ctx, s.addr, m.Bytes())
+		if m.kind == kindRaftBatch && err == nil && isAccepted(response) {
 			continue
 		}
 		select {
-		case reports <- report{m, answer, err}:
+		case results <- sendResult{m, response, err}:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// gather takes the raft messages that wait along with the first, within bounds.
-func (s *sender) gather(m *Message) {
-	size := len(m.letters[0].data)
-	for len(m.letters) < maxPosted && size < maxMessage && len(s.queue) > 0 {
+// coalesce appends queued raft messages to the batch m, up to the limits on count and size.
+func (s *sender) coalesce(m *Message) {
+	size := len(m.raftMessages[0].data)
+	for len(m.raftMessages) < maxBatchMessages && size < maxRaftMessageBytes && len(s.queue) > 0 {
 		more := <-s.queue
-		m.letters = append(m.letters, more.letters...)
-		m.snap = m.snap || more.snap
-		size += len(more.letters[0].data)
+		m.raftMessages = append(m.raftMessages, more.raftMessages...)
+		m.hasSnapshot = m.hasSnapshot || more.hasSnapshot
+		size += len(more.raftMessages[0].data)
 	}
 }
 
-// call bounds a call: half an election, and time for the bytes on a slow link.
-func (q *Quorum) call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
-	limit := q.cfg.Tick*time.Duration(q.cfg.ElectionTicks)/2 + time.Duration(len(msg)/1024)*time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// callWithTimeout calls a peer with a timeout of half an election timeout, plus 1 ms per KiB to
+// allow for a slow link.
+func (q *Quorum) callWithTimeout(ctx context.Context, addr string, msg []byte) ([]byte, error) {
+	timeout := q.cfg.Tick*time.Duration(q.cfg.ElectionTicks)/2 + time.Duration(len(msg)/1024)*time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return q.peers.Call(ctx, addr, msg)
 }
 
-func readHello(answer []byte, err error) (hello, bool) {
-	h, err := readAnswer(kindHello, answer, err, decodeHello)
+func decodeHelloResponse(response []byte, err error) (hello, bool) {
+	h, err := decodeResponse(kindHello, response, err, decodeHello)
 	return h, err == nil
 }

@@ -11,42 +11,42 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A voter moves from address to address. Whoever sent to the old ones stops, and with it
-// the goroutine that it took.
-func TestNobodyIsLeftAtAddressesThatPeersHaveLeft(t *testing.T) {
+// A voter repeatedly changes its address. The senders for the old addresses, and their goroutines,
+// must stop.
+func TestSendersForOldAddressesAreStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachineRoom(t, 3)
+		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
-		leader := m.leading(1, 2, 3)
+		leader := m.awaitLeader(1, 2, 3)
 		voters := slices.Clone(m.voters)
-		moves := leader%3 + 1
+		mover := leader%3 + 1
 		m.propose(leader, "a")
 		for i := range 6 {
 			addr := fmt.Sprint("moved-", i)
-			require.NoError(t, m.stop(moves))
+			require.NoError(t, m.stop(mover))
 			m.voters = slices.Clone(voters)
-			m.voters[moves-1].Addr = addr // the others hear of it from the voter itself
-			m.start(moves)
-			m.net.join(addr, m.rooms[moves].q)
-			leader = m.leading(1, 2, 3)
+			m.voters[mover-1].Addr = addr // the others learn the new address from the voter's messages
+			m.start(mover)
+			m.net.register(addr, m.nodes[mover].q)
+			leader = m.awaitLeader(1, 2, 3)
 			m.propose(leader, fmt.Sprint(i))
-			m.history(moves, i+2)
+			m.awaitEntries(mover, i+2)
 		}
-		require.NotEqual(t, moves, leader)
-		require.Greater(t, m.senders(leader), 6)
+		require.NotEqual(t, mover, leader)
+		require.Greater(t, m.senderCount(leader), 6)
 		time.Sleep(2 * time.Minute)
 		m.propose(leader, "after")
-		m.history(moves, 8)
-		require.LessOrEqual(t, m.senders(leader), 2, "one a peer")
+		m.awaitEntries(mover, 8)
+		require.LessOrEqual(t, m.senderCount(leader), 2, "one a peer")
 		m.voters = voters
 		m.stopAll(1, 2, 3)
 	})
 }
 
-// senders returns how many there were when a voter applied the newest entry.
-func (m *machineRoom) senders(id partition.BrokerID) int {
-	r := m.rooms[id]
+// senderCount returns the number of senders that the voter had when it last applied an entry.
+func (m *testCluster) senderCount(id partition.BrokerID) int {
+	r := m.nodes[id]
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.senders
+	return r.senderCount
 }

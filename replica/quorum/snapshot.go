@@ -18,53 +18,55 @@ import (
 
 // Snapshot file format, version 1
 //
-// A snapshot stands for all entries up to one. Its file is named after the index
-// and the term of that entry, in 20 and in 10 digits: "%020d-%010d.snap". It is a
-// file of [log.WriteFile]: magic 0x5351534E ("SQSN"), version, checksum, and this
-// payload. Integers are big-endian; a count or a length is an unsigned varint.
+// A snapshot replaces all entries up to some entry. The file is named after that entry's index and
+// term: "%020d-%010d.snap". It is written by [log.WriteFile], with the magic number 0x5351534E
+// ("SQSN"), a version, a checksum, and the payload below. Integers are big-endian; counts and
+// lengths are unsigned varints.
 //
 //	cluster   16 bytes
 //	index     int64
 //	term      int64
-//	voters    count, then each as in quorum-state, in the order in which they came
+//	voters    count, then each as in quorum-state, in the order in which they were added
 //	learners  the same
-//	state     length + 1, bytes: what the applier made of the entries
+//	state     length + 1, bytes: the result of Applier.Snapshot
 //
-// It is durable before any entry that it stands for is dropped. So a log that
-// begins above 1 without a snapshot of what came before, or a snapshot that cannot be
-// read, is damage. Of two snapshots the older is to be removed.
+// A snapshot is durable before any entry that it covers is deleted. So an unreadable snapshot is
+// corruption, and so is a log that starts above index 1 without a snapshot of the earlier entries.
+// If there are two snapshots, the older one is removed.
 //
-// One that another member has sent lies under its name with ".new" behind it until
-// it is to take the place of the entries: whether there is room for it is known before
-// raft goes on from it. Such a file that is found at a start is removed.
+// A snapshot downloaded from another member is first staged under its name plus ".new", and renamed
+// when it is installed. This proves that there is disk space for it before raft restores it. A
+// staged file found at startup is removed.
 const (
-	snapMagic   = 0x5351534E
-	snapVersion = 1
-	snapSuffix  = ".snap"
-	newSuffix   = ".new"
+	snapshotMagic   = 0x5351534E
+	snapshotVersion = 1
+	snapshotSuffix  = ".snap"
+	stagedSuffix    = ".new"
 
-	maxSnapshot = 1<<30 - 1<<16 // bytes of a payload
+	maxSnapshotBytes = 1<<30 - 1<<16 // limit on the size of the payload
 )
 
-// A mark is the place of one entry.
-type mark struct{ index, term uint64 }
+// An entryID identifies a log entry by its index and term.
+type entryID struct{ index, term uint64 }
 
-// A snapshot is the state as of one entry.
+// A snapshot is the applier's state and the membership as of one entry.
 type snapshot struct {
-	mark
-	cluster partition.UUID
-	roster  roster
-	state   []byte
+	entryID
+	cluster    partition.UUID
+	membership membership
+	state      []byte
 }
 
-func (m mark) fileName() string { return fmt.Sprintf("%020d-%010d%s", m.index, m.term, snapSuffix) }
+func (id entryID) snapshotFileName() string {
+	return fmt.Sprintf("%020d-%010d%s", id.index, id.term, snapshotSuffix)
+}
 
 func encodeSnapshot(s snapshot) []byte {
 	w := wire.NewWriter(make([]byte, 0, len(s.state)+1024))
 	w.ID(s.cluster)
 	w.Int64(int64(s.index))
 	w.Int64(int64(s.term))
-	s.roster.encode(w)
+	s.membership.encode(w)
 	w.Blob(s.state)
 	return w.Bytes()
 }
@@ -73,38 +75,37 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 	r := wire.NewReader(b)
 	s := snapshot{cluster: r.ID()}
 	s.index, s.term = uint64(r.Int64()), uint64(r.Int64())
-	s.roster = decodeRoster(r)
-	s.state = r.Blob(maxSnapshot)
+	s.membership = decodeMembership(r)
+	s.state = r.Blob(maxSnapshotBytes)
 	if err := r.Done(); err != nil {
 		return snapshot{}, fmt.Errorf("metadata snapshot: %w", err)
 	}
-	if s.cluster == (partition.UUID{}) || s.index < firstOf || s.index >= maxIndex || s.term < 1 || s.term > maxTerm {
+	if s.cluster == (partition.UUID{}) || s.index < firstEntryIndex || s.index >= maxIndex || s.term < 1 || s.term > maxTerm {
 		return snapshot{}, fmt.Errorf("metadata snapshot of entry %d, term %d, cluster %s", s.index, s.term, s.cluster)
 	}
-	if err := s.roster.check(); err != nil {
+	if err := s.membership.validate(); err != nil {
 		return snapshot{}, fmt.Errorf("metadata snapshot: %w", err)
 	}
 	return s, nil
 }
 
-// readSnapshot finds the newest snapshot and removes what else there is of them:
-// older ones, and one that was never finished.
-func (s *storage) readSnapshot() error {
+// loadLatestSnapshot loads the latest snapshot, and removes older and incomplete snapshot files.
+func (s *storage) loadLatestSnapshot() error {
 	names, err := s.fs.ReadDir(s.dir)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", s.dir, err)
 	}
 	newest := ""
-	var gone []string
-	for _, name := range names { // rising
+	var obsolete []string
+	for _, name := range names { // sorted by name, and therefore by index
 		switch {
-		case strings.HasSuffix(name, snapSuffix):
+		case strings.HasSuffix(name, snapshotSuffix):
 			if newest != "" {
-				gone = append(gone, newest)
+				obsolete = append(obsolete, newest)
 			}
 			newest = name
-		case strings.Contains(name, snapSuffix+"."): // it was never finished
-			gone = append(gone, name)
+		case strings.Contains(name, snapshotSuffix+"."): // a temporary or staged file
+			obsolete = append(obsolete, name)
 		}
 	}
 	if newest != "" {
@@ -112,7 +113,7 @@ func (s *storage) readSnapshot() error {
 			return err
 		}
 	}
-	for _, name := range gone {
+	for _, name := range obsolete {
 		if err := s.fs.Remove(filepath.Join(s.dir, name)); err != nil {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
@@ -121,7 +122,7 @@ func (s *storage) readSnapshot() error {
 }
 
 func (s *storage) loadSnapshot(name string) error {
-	b, err := log.ReadFile(s.fs, filepath.Join(s.dir, name), snapMagic, snapVersion)
+	b, err := log.ReadFile(s.fs, filepath.Join(s.dir, name), snapshotMagic, snapshotVersion)
 	switch {
 	case errors.Is(err, log.ErrCorrupt):
 		return &CorruptError{Reason: name, Err: err}
@@ -132,21 +133,20 @@ func (s *storage) loadSnapshot(name string) error {
 	switch {
 	case err != nil:
 		return &CorruptError{Reason: name, Err: err}
-	case snap.fileName() != name:
+	case snap.snapshotFileName() != name:
 		return &CorruptError{Reason: fmt.Sprintf("%s is a snapshot of entry %d, term %d", name, snap.index, snap.term)}
-	case snap.cluster != s.kept.Cluster:
-		return &CorruptError{Reason: fmt.Sprintf("%s is of cluster %s, and %s of cluster %s", name, snap.cluster, stateName, s.kept.Cluster)}
-	case snap.term > s.kept.Term:
-		return &CorruptError{Reason: fmt.Sprintf("%s is of term %d, but no term above %d is known", name, snap.term, s.kept.Term)}
+	case snap.cluster != s.state.Cluster:
+		return &CorruptError{Reason: fmt.Sprintf("%s is of cluster %s, and %s of cluster %s", name, snap.cluster, stateFileName, s.state.Cluster)}
+	case snap.term > s.state.Term:
+		return &CorruptError{Reason: fmt.Sprintf("%s is of term %d, but no term above %d is known", name, snap.term, s.state.Term)}
 	}
 	s.snap = snap
 	return nil
 }
 
-// saveSnapshot makes snap durable, which stands for all entries up to its own. This voter has
-// these entries. saveSnapshot forgets those that are no longer needed, which are all but keep
-// of them. If there was no room, see [log.Transient], nothing is lost, and the caller may try
-// again.
+// saveSnapshot persists a snapshot of entries that this voter has in its log, and then deletes the
+// covered entries except for the last keep entries of the log. After a transient error (see
+// [log.Transient]) nothing is lost, and the caller may retry.
 func (s *storage) saveSnapshot(snap snapshot, keep uint64) error {
 	if s.err != nil {
 		return s.err
@@ -154,8 +154,8 @@ func (s *storage) saveSnapshot(snap snapshot, keep uint64) error {
 	if err := s.writeSnapshot(snap); err != nil {
 		return s.failUnlessTransient(err)
 	}
-	// The entry at base is of no use but for its term.
-	base := min(snap.index, s.last()-min(keep, s.last()))
+	// The entry at base stays in the log only so that its term can be recovered.
+	base := min(snap.index, s.lastIndex()-min(keep, s.lastIndex()))
 	if base <= s.base.index {
 		return nil
 	}
@@ -164,23 +164,25 @@ func (s *storage) saveSnapshot(snap snapshot, keep uint64) error {
 		return s.fail(fmt.Errorf("term of entry %d: %w", base, err))
 	}
 	start := s.log.Start()
-	left := s.log.DeleteBefore(log.Offset(base))
-	if left != nil {
-		left = s.failUnlessTransient(fmt.Errorf("shorten the quorum's log: %w", left))
+	deleteErr := s.log.DeleteBefore(log.Offset(base))
+	if deleteErr != nil {
+		deleteErr = s.failUnlessTransient(fmt.Errorf("shorten the quorum's log: %w", deleteErr))
 		if s.err != nil || s.log.Start() == start {
-			return left
+			return deleteErr
 		}
 	}
 	if s.log.Start() != log.Offset(base) {
-		// Each entry is a batch of its own: one that covers another is not what was written.
+		// Each entry is written as a separate batch, so the log can start at any index unless it is
+		// corrupt.
 		return s.fail(&CorruptError{Reason: fmt.Sprintf("its log was shortened to begin at %d, not at %d", s.log.Start(), base)})
 	}
-	s.base = mark{base, term}
+	s.base = entryID{base, term}
 	s.sums.compact(base)
-	return left
+	return deleteErr
 }
 
-// failUnlessTransient is fail of what may be tried again if the disk refused it for now.
+// failUnlessTransient is like fail, but returns a transient error without recording it, so that the
+// operation can be retried.
 func (s *storage) failUnlessTransient(err error) error {
 	if log.Transient(err) {
 		return err
@@ -188,42 +190,44 @@ func (s *storage) failUnlessTransient(err error) error {
 	return s.fail(err)
 }
 
-// stage writes a snapshot that is going to take the place of all entries. If there is no
-// room it may be tried again.
-func (s *storage) stage(snap snapshot) error {
-	if err := errors.Join(s.err, s.unstage()); err != nil {
+// stageSnapshot writes a downloaded snapshot to its staging file, ready for installSnapshot. It may
+// be retried after a transient error.
+func (s *storage) stageSnapshot(snap snapshot) error {
+	if err := errors.Join(s.err, s.removeStagedSnapshot()); err != nil {
 		return err
 	}
-	s.staged = snap.mark
-	err := log.WriteFile(s.fs, s.stagedName(), snapMagic, snapVersion, encodeSnapshot(snap))
+	s.staged = snap.entryID
+	err := log.WriteFile(s.fs, s.stagedPath(), snapshotMagic, snapshotVersion, encodeSnapshot(snap))
 	if err != nil {
-		return errors.Join(s.failUnlessTransient(fmt.Errorf("write %s: %w", snap.fileName(), err)), s.unstage())
+		return errors.Join(s.failUnlessTransient(fmt.Errorf("write %s: %w", snap.snapshotFileName(), err)), s.removeStagedSnapshot())
 	}
 	return nil
 }
 
-// unstage removes a snapshot that was staged for nothing.
-func (s *storage) unstage() error {
-	if s.staged == (mark{}) {
+// removeStagedSnapshot removes the staging file, if there is one.
+func (s *storage) removeStagedSnapshot() error {
+	if s.staged == (entryID{}) {
 		return nil
 	}
-	name := s.stagedName()
-	s.staged = mark{}
+	name := s.stagedPath()
+	s.staged = entryID{}
 	if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return s.failUnlessTransient(fmt.Errorf("remove %s: %w", name, err))
 	}
 	return nil
 }
 
-func (s *storage) stagedName() string { return filepath.Join(s.dir, s.staged.fileName()+newSuffix) }
+func (s *storage) stagedPath() string {
+	return filepath.Join(s.dir, s.staged.snapshotFileName()+stagedSuffix)
+}
 
-// installSnapshot puts a snapshot in the place of all entries. After a crash within
-// it the snapshot counts if it is there: see check.
+// installSnapshot replaces the whole log with snap. If a crash interrupts it after the snapshot
+// file is in place, reconcileLog completes the installation.
 func (s *storage) installSnapshot(snap snapshot) error {
-	if snap.cluster != s.kept.Cluster || snap.index <= s.kept.Commit || snap.index <= s.base.index {
-		return s.fail(fmt.Errorf("metadata snapshot of entry %d does not fit a log committed up to %d", snap.index, s.kept.Commit))
+	if snap.cluster != s.state.Cluster || snap.index <= s.state.Commit || snap.index <= s.base.index {
+		return s.fail(fmt.Errorf("metadata snapshot of entry %d does not fit a log committed up to %d", snap.index, s.state.Commit))
 	}
-	if s.snap.mark != snap.mark { // otherwise an earlier attempt came this far
+	if s.snap.entryID != snap.entryID { // otherwise an earlier attempt has already written the file
 		if err := s.writeSnapshot(snap); err != nil {
 			return s.failUnlessTransient(err)
 		}
@@ -231,84 +235,88 @@ func (s *storage) installSnapshot(snap snapshot) error {
 	if err := s.log.Reset(log.Offset(snap.index + 1)); err != nil {
 		return s.failUnlessTransient(fmt.Errorf("reset the quorum's log: %w", err))
 	}
-	s.base, s.tail, s.bytes, s.changes = snap.mark, nil, 0, nil
+	s.base, s.tail, s.tailBytes, s.confChanges = snap.entryID, nil, 0, nil
 	s.sums = checksums{}
 	return nil
 }
 
-// writeSnapshot makes snap the newest one. Its error may be of a disk without room: then
-// the newest is what it was.
+// writeSnapshot makes snap the latest snapshot and removes the previous one. After a transient
+// error the previous snapshot is still the latest.
 func (s *storage) writeSnapshot(snap snapshot) error {
 	payload := encodeSnapshot(snap)
-	if err := s.placeSnapshot(snap.mark, payload); err != nil {
-		return fmt.Errorf("write %s: %w", snap.fileName(), err)
+	if err := s.writeSnapshotFile(snap.entryID, payload); err != nil {
+		return fmt.Errorf("write %s: %w", snap.snapshotFileName(), err)
 	}
-	old := s.snap.mark
+	old := s.snap.entryID
 	s.snap = snap
 	s.snap.state = nil
-	s.stale, s.wanted = false, false
-	if s.served.index != 0 {
-		s.served = serving(snap.mark, payload) // a broker is reading it, or the last one
+	s.snapshotStale, s.snapshotWanted = false, false
+	if s.snapshotCache.index != 0 {
+		s.snapshotCache = newCachedSnapshot(snap.entryID, payload) // a broker is downloading the previous snapshot, and will need this one
 	}
-	if old.index == 0 || old == snap.mark {
+	if old.index == 0 || old == snap.entryID {
 		return nil
 	}
-	err := s.fs.Remove(filepath.Join(s.dir, old.fileName()))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !log.Transient(err) { // the next start removes it, too
-		return s.fail(fmt.Errorf("remove %s: %w", old.fileName(), err))
+	err := s.fs.Remove(filepath.Join(s.dir, old.snapshotFileName()))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !log.Transient(err) { // a leftover file is removed at the next start
+		return s.fail(fmt.Errorf("remove %s: %w", old.snapshotFileName(), err))
 	}
 	return nil
 }
 
-// placeSnapshot puts a snapshot's file where it belongs.
-func (s *storage) placeSnapshot(m mark, payload []byte) error {
-	name := filepath.Join(s.dir, m.fileName())
-	if s.staged != m {
-		return log.WriteFile(s.fs, name, snapMagic, snapVersion, payload)
+// writeSnapshotFile durably creates a snapshot's file, by renaming the staging file if it holds
+// this snapshot.
+func (s *storage) writeSnapshotFile(id entryID, payload []byte) error {
+	name := filepath.Join(s.dir, id.snapshotFileName())
+	if s.staged != id {
+		return log.WriteFile(s.fs, name, snapshotMagic, snapshotVersion, payload)
 	}
-	if err := s.fs.Rename(s.stagedName(), name); err != nil {
+	if err := s.fs.Rename(s.stagedPath(), name); err != nil {
 		return err
 	}
-	s.staged = mark{}
+	s.staged = entryID{}
 	return log.SyncDir(s.fs, s.dir)
 }
 
-// A served snapshot is kept in memory while others ask for it.
-type served struct {
-	mark
-	payload []byte
-	sum     uint64 // of the payload
+// A cachedSnapshot is an encoded snapshot that is kept in memory while other brokers download it.
+type cachedSnapshot struct {
+	entryID
+	payload  []byte
+	checksum uint64 // xxhash of payload
 }
 
-func serving(m mark, payload []byte) served { return served{m, payload, xxhash.Sum64(payload)} }
+func newCachedSnapshot(id entryID, payload []byte) cachedSnapshot {
+	return cachedSnapshot{id, payload, xxhash.Sum64(payload)}
+}
 
-// serve returns a snapshot to be served; without a payload: there is no such one any more.
-func (s *storage) serve(m mark) (served, error) {
+// snapshotForTransfer returns the given snapshot from the cache or from disk. The payload is nil if
+// the snapshot is not available.
+func (s *storage) snapshotForTransfer(id entryID) (cachedSnapshot, error) {
 	switch {
-	case m.index > 0 && s.served.mark == m:
-		return s.served, nil
-	case m.index == 0 || s.snap.mark != m:
-		return served{}, nil
+	case id.index > 0 && s.snapshotCache.entryID == id:
+		return s.snapshotCache, nil
+	case id.index == 0 || s.snap.entryID != id:
+		return cachedSnapshot{}, nil
 	}
-	b, err := log.ReadFile(s.fs, filepath.Join(s.dir, m.fileName()), snapMagic, snapVersion)
+	b, err := log.ReadFile(s.fs, filepath.Join(s.dir, id.snapshotFileName()), snapshotMagic, snapshotVersion)
 	if log.Transient(err) {
-		return served{}, nil // the caller will ask again
+		return cachedSnapshot{}, nil // the requester will retry
 	}
 	if err != nil {
-		return served{}, s.fail(fmt.Errorf("read %s: %w", m.fileName(), err))
+		return cachedSnapshot{}, s.fail(fmt.Errorf("read %s: %w", id.snapshotFileName(), err))
 	}
-	s.served = serving(m, b)
-	return s.served, nil
+	s.snapshotCache = newCachedSnapshot(id, b)
+	return s.snapshotCache, nil
 }
 
-// Snapshot tells raft of the newest snapshot. The state is not in it. The member that gets the
-// message fetches the state by the index and the term.
+// Snapshot returns the metadata of the latest snapshot for raft to send. The receiver downloads the
+// state separately, by index and term.
 //
-// A snapshot from before the newest change of the voters may not know the member that it is
-// for. So the engine takes another then.
+// A snapshot that predates the latest configuration change may not list the receiver as a member.
+// In that case Snapshot asks the engine for a new one, and reports that none is available yet.
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
-	if s.stale {
-		s.wanted = true
+	if s.snapshotStale {
+		s.snapshotWanted = true
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return s.snap.metadata(), nil
@@ -316,6 +324,6 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 
 func (s snapshot) metadata() *pb.Snapshot {
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{
-		ConfState: s.roster.confState(), Index: proto.Uint64(s.index), Term: proto.Uint64(s.term),
+		ConfState: s.membership.confState(), Index: proto.Uint64(s.index), Term: proto.Uint64(s.term),
 	}}
 }

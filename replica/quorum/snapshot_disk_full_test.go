@@ -16,16 +16,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// There is no room at one call after another while a snapshot is taken. Unless that was a
-// sync, the voter has its whole log, promises more, and takes the snapshot later.
-func TestNoRoomForASnapshotIsNoFailure(t *testing.T) {
+// Each disk operation of a snapshot in turn, other than a sync, fails with ENOSPC. The voter must
+// keep its log, continue to save state and entries, and be able to take a snapshot later.
+func TestSaveSnapshotRecoversFromFullDisk(t *testing.T) {
 	passed := 0
 	for n := 1; n <= 20; n++ {
 		disk := logtest.NewDisk(log.NewMemFS())
-		s := formedStorage(t, disk)
+		s := newMemberStorage(t, disk)
 		var entries []*pb.Entry
 		for i := uint64(1); i <= 30; i++ {
-			entries = append(entries, entry(i, 1, fmt.Sprint("entry ", i)))
+			entries = append(entries, newEntry(i, 1, fmt.Sprint("entry ", i)))
 		}
 		require.NoError(t, s.save(hardState(1, 0, 10), entries[:20]))
 		require.NoError(t, s.saveSnapshot(snapshotAt(5, 1), 12))
@@ -37,7 +37,7 @@ func TestNoRoomForASnapshotIsNoFailure(t *testing.T) {
 			passed++
 		}
 		require.NoError(t, s.err)
-		require.NoError(t, s.save(hardState(2, 3, 15), []*pb.Entry{entry(21, 2, "entry 21")}))
+		require.NoError(t, s.save(hardState(2, 3, 15), []*pb.Entry{newEntry(21, 2, "entry 21")}))
 		first, _ := s.FirstIndex()
 		for i := first; i <= 21; i++ {
 			got, err := s.Entries(i, i+1, 1)
@@ -50,24 +50,24 @@ func TestNoRoomForASnapshotIsNoFailure(t *testing.T) {
 		require.NoError(t, disk.PowerFail(nil))
 		s, err = openStorage(storageConfig(disk))
 		require.NoError(t, err, "call %d", n)
-		require.Equal(t, mark{18, 1}, s.snap.mark)
-		require.EqualValues(t, 21, s.last())
+		require.Equal(t, entryID{18, 1}, s.snap.entryID)
+		require.EqualValues(t, 21, s.lastIndex())
 		require.NoError(t, s.close())
 	}
 	require.Greater(t, passed, 4)
 }
 
-func TestASyncWithoutRoomIsAFailure(t *testing.T) {
+func TestSyncFailureOnFullDiskIsPermanent(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	s := formedStorage(t, disk)
-	require.NoError(t, s.save(hardState(1, 0, 10), []*pb.Entry{entry(1, 1, "a"), entry(2, 1, "b")}))
+	s := newMemberStorage(t, disk)
+	require.NoError(t, s.save(hardState(1, 0, 10), []*pb.Entry{newEntry(1, 1, "a"), newEntry(2, 1, "b")}))
 	disk.FailNth(logtest.Sync, 1, syscall.ENOSPC)
 	require.ErrorIs(t, s.saveSnapshot(snapshotAt(1, 1), 0), log.ErrFailed)
 	require.ErrorIs(t, s.save(hardState(2, 0, 10), nil), log.ErrFailed)
 }
 
-// attempts counts how often a disk is asked to make a file of that name.
-func attempts(disk *logtest.Disk, pattern string) *int {
+// countCreates counts the attempts to create a file whose name matches pattern.
+func countCreates(disk *logtest.Disk, pattern string) *int {
 	n := new(int)
 	disk.Before(func(op logtest.Op, name string) {
 		if ok, _ := filepath.Match(pattern, filepath.Base(name)); ok && op == logtest.Create {
@@ -77,107 +77,107 @@ func attempts(disk *logtest.Disk, pattern string) *int {
 	return n
 }
 
-// full is a disk without room for files of that name, until ended.
-func full(disk *logtest.Disk, pattern string) (end func()) {
+// failWritesWithENOSPC fails all writes to files that match pattern, until end is called.
+func failWritesWithENOSPC(disk *logtest.Disk, pattern string) (end func()) {
 	return disk.Inject(logtest.Fault{Op: logtest.Write, Name: pattern, Every: 1, Err: syscall.ENOSPC})
 }
 
-// No voter has room for snapshots: the quorum goes on, its log grows, and it is tried again
-// now and then, until there is room.
-func TestAQuorumWithoutRoomForSnapshots(t *testing.T) {
+// No voter has disk space for snapshots. The quorum keeps working, its log grows, and snapshots are
+// retried at a limited rate until there is space.
+func TestQuorumRetriesSnapshotsOnFullDisk(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprint(n, " voters"), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 31)
-			r := newRig(t, 31, n)
-			r.compact(16<<10, 2)
+			r := newEngineSim(t, 31, n)
+			r.setSnapshotLimits(16<<10, 2)
 			var ends []func()
 			var tries []*int
 			var texts []*strings.Builder
 			for _, h := range r.hosts {
-				texts = append(texts, h.listen())
-				tries = append(tries, attempts(h.disk, "*.snap.tmp"))
-				ends = append(ends, full(h.disk, "*.snap.tmp"))
+				texts = append(texts, h.captureLog())
+				tries = append(tries, countCreates(h.disk, "*.snap.tmp"))
+				ends = append(ends, failWritesWithENOSPC(h.disk, "*.snap.tmp"))
 			}
 			r.startAll()
-			for i := range 200 { // 40 KiB
-				r.say(fmt.Sprintf("entry %d %0200d", i, i))
+			for i := range 200 { // 40 KiB in total
+				r.commit(fmt.Sprintf("entry %d %0200d", i, i))
 			}
-			r.alike(time.Minute)
+			r.awaitConvergence(time.Minute)
 			for i, h := range r.hosts {
-				require.Zero(t, h.engine.disk.base.index, "all of the log is there")
+				require.Zero(t, h.engine.storage.base.index, "all of the log is there")
 				require.Positive(t, *tries[i])
 				require.LessOrEqual(t, *tries[i], 1+32<<10/(1<<10), "not more often than that")
 				require.Equal(t, *tries[i], strings.Count(texts[i].String(), "level=WARN"), texts[i].String())
 				ends[i]()
 			}
-			for i := range 8 { // enough for the next attempt
-				r.say(fmt.Sprintf("entry %d %0200d", i, i))
+			for i := range 8 { // enough bytes to trigger the next attempt
+				r.commit(fmt.Sprintf("entry %d %0200d", i, i))
 			}
-			all := r.alike(time.Minute)
+			all := r.awaitConvergence(time.Minute)
 			for _, h := range r.hosts {
-				require.Greater(t, h.engine.disk.base.index, uint64(150))
+				require.Greater(t, h.engine.storage.base.index, uint64(150))
 				h.crash(true)
 			}
 			r.startAll()
-			r.say("after")
-			require.Equal(t, all, r.alike(time.Minute)[:len(all)])
+			r.commit("after")
+			require.Equal(t, all, r.awaitConvergence(time.Minute)[:len(all)])
 		})
 	}
 }
 
-// A voter that needs a snapshot has no room for it: it votes, asks for it now and then, and
-// has it as soon as there is room.
-func TestAVoterWithoutRoomForTheLeadersSnapshot(t *testing.T) {
+// A lagging voter has no disk space for the leader's snapshot. It remains a follower, retries the
+// download at a limited rate, and catches up once there is space.
+func TestVoterRetriesSnapshotDownloadOnFullDisk(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 32)
-	r := newRig(t, 32, 3)
-	r.compact(2<<10, 2)
+	r := newEngineSim(t, 32, 3)
+	r.setSnapshotLimits(2<<10, 2)
 	r.startAll()
-	r.say("first")
-	r.alike(time.Minute)
-	away := r.hosts[r.leader().cfg.Self%3]
-	away.crash(true)
+	r.commit("first")
+	r.awaitConvergence(time.Minute)
+	lagging := r.hosts[r.leader().cfg.Self%3]
+	lagging.crash(true)
 	for i := range 100 {
-		r.say(fmt.Sprintf("entry %d %0100d", i, i))
+		r.commit(fmt.Sprintf("entry %d %0100d", i, i))
 	}
-	text := away.listen()
-	tries := attempts(away.disk, "*.snap.new.tmp")
-	end := full(away.disk, "*.snap.new.tmp")
-	away.start()
-	r.pass(30 * time.Second)
-	require.NoError(t, away.engine.err)
-	require.Equal(t, Follower, away.engine.Status().Role)
+	text := lagging.captureLog()
+	tries := countCreates(lagging.disk, "*.snap.new.tmp")
+	end := failWritesWithENOSPC(lagging.disk, "*.snap.new.tmp")
+	lagging.start()
+	r.advance(30 * time.Second)
+	require.NoError(t, lagging.engine.err)
+	require.Equal(t, Follower, lagging.engine.Status().Role)
 	require.GreaterOrEqual(t, *tries, 3)
 	require.LessOrEqual(t, *tries, 7, "once in five seconds")
 	require.Contains(t, text.String(), `level=WARN msg="metadata snapshot refused by the disk`)
 	end()
-	r.say("more")
-	r.alike(time.Minute)
-	require.Equal(t, 1, away.restored)
-	names, err := away.disk.ReadDir("quorum")
+	r.commit("more")
+	r.awaitConvergence(time.Minute)
+	require.Equal(t, 1, lagging.restoreCount)
+	names, err := lagging.disk.ReadDir("quorum")
 	require.NoError(t, err)
 	for _, name := range names {
-		require.False(t, strings.Contains(name, newSuffix) || strings.Contains(name, ".tmp"), "%v", names)
+		require.False(t, strings.Contains(name, stagedSuffix) || strings.Contains(name, ".tmp"), "%v", names)
 	}
 }
 
-// A snapshot that was fetched and has come to nothing, as its receiver died, is removed.
-func TestAStagedSnapshotDoesNotOutliveItsProcess(t *testing.T) {
+// A snapshot that was staged but not installed before a crash is removed at the next start.
+func TestOpenRemovesStagedSnapshot(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	s := formedStorage(t, disk)
-	require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{entry(1, 1, "a")}))
-	require.NoError(t, s.stage(snapshotAt(9, 2)))
-	require.NoError(t, s.stage(snapshotAt(10, 2)), "in the place of the last")
+	s := newMemberStorage(t, disk)
+	require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{newEntry(1, 1, "a")}))
+	require.NoError(t, s.stageSnapshot(snapshotAt(9, 2)))
+	require.NoError(t, s.stageSnapshot(snapshotAt(10, 2)), "in the place of the last")
 	disk.Fail(errors.New("dead"))
 	disk.Revive()
 	names, err := disk.ReadDir(quorumPath)
 	require.NoError(t, err)
-	require.Contains(t, names, snapshotAt(10, 2).fileName()+newSuffix)
-	require.NotContains(t, names, snapshotAt(9, 2).fileName()+newSuffix)
+	require.Contains(t, names, snapshotAt(10, 2).snapshotFileName()+stagedSuffix)
+	require.NotContains(t, names, snapshotAt(9, 2).snapshotFileName()+stagedSuffix)
 	s, err = openStorage(storageConfig(disk))
 	require.NoError(t, err)
 	require.Zero(t, s.snap.index)
 	names, err = disk.ReadDir(quorumPath)
 	require.NoError(t, err)
-	require.NotContains(t, names, snapshotAt(10, 2).fileName()+newSuffix)
+	require.NotContains(t, names, snapshotAt(10, 2).snapshotFileName()+stagedSuffix)
 	require.NoError(t, s.close())
 }

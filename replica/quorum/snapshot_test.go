@@ -17,12 +17,12 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The bytes below are a promise to files already on users' disks. If this test
-// fails, bump snapVersion; do not edit want.
+// The bytes below match files that are already on users' disks. If this test fails, bump
+// snapshotVersion; do not edit want.
 func TestSnapshotGolden(t *testing.T) {
 	s := snapshot{
-		mark: mark{258, 7}, cluster: partition.UUID{0: 0xAA, 15: 1}, state: []byte("state"),
-		roster: roster{
+		entryID: entryID{258, 7}, cluster: partition.UUID{0: 0xAA, 15: 1}, state: []byte("state"),
+		membership: membership{
 			voters:   []Member{{ID: 2, Directory: partition.UUID{0: 0xBB}, Addr: "a:1"}, {ID: 1, Directory: partition.UUID{0: 0xCC}}},
 			learners: []Member{{ID: 3, Directory: partition.UUID{0: 0xDD}, Addr: "b"}},
 		},
@@ -33,7 +33,7 @@ func TestSnapshotGolden(t *testing.T) {
 		"01" + "00000003" + "dd000000000000000000000000000000" + "0162" +
 		"06" + "7374617465"
 	require.Equal(t, want, hex.EncodeToString(encodeSnapshot(s)))
-	require.Equal(t, "00000000000000000258-0000000007.snap", s.fileName())
+	require.Equal(t, "00000000000000000258-0000000007.snap", s.snapshotFileName())
 	back, err := decodeSnapshot(encodeSnapshot(s))
 	require.NoError(t, err)
 	require.Equal(t, s, back)
@@ -53,19 +53,19 @@ func FuzzSnapshot(f *testing.F) {
 }
 
 func snapshotAt(index, term uint64) snapshot {
-	f := formationOf3()
-	return snapshot{mark: mark{index, term}, cluster: f.Cluster, roster: rosterOf(f), state: []byte(fmt.Sprint("state at ", index))}
+	f := threeVoterCluster()
+	return snapshot{entryID: entryID{index, term}, cluster: f.Cluster, membership: initialMembership(f), state: []byte(fmt.Sprint("state at ", index))}
 }
 
-// Power fails at every call that changes the disk, while a voter appends, takes
-// snapshots, is given others in the place of its entries, and goes on. It comes back with the
-// snapshot before or after, and with all that it answered for.
+// Power fails at each disk operation in turn while a voter appends, takes snapshots and installs a
+// downloaded one. The voter must recover with the old or the new snapshot, and with every entry
+// that it has acknowledged.
 func TestSnapshotsSurvivePowerCuts(t *testing.T) {
 	at := 1
 	for ; ; at++ {
 		disk := logtest.NewDisk(log.NewMemFS())
 		disk.Crash(at)
-		done, err := snapshotScript(disk)
+		done, err := runSnapshotScript(disk)
 		if err == nil {
 			break
 		}
@@ -75,13 +75,13 @@ func TestSnapshotsSurvivePowerCuts(t *testing.T) {
 		require.NoError(t, err, "call %d, after step %d", at, done)
 		first, _ := s.FirstIndex()
 		require.LessOrEqual(t, first, s.snap.index+1, "call %d", at)
-		require.GreaterOrEqual(t, s.last(), s.snap.index)
+		require.GreaterOrEqual(t, s.lastIndex(), s.snap.index)
 		if done >= 0 {
 			want := snapshotSteps[done]
-			require.GreaterOrEqual(t, s.last(), want.last, "call %d: answered for", at)
+			require.GreaterOrEqual(t, s.lastIndex(), want.last, "call %d: answered for", at)
 			require.GreaterOrEqual(t, s.snap.index, want.snap, "call %d", at)
 		}
-		for i := first; i <= s.last(); i++ {
+		for i := first; i <= s.lastIndex(); i++ {
 			entries, err := s.Entries(i, i+1, 1<<20)
 			require.NoError(t, err)
 			term, err := s.Term(i)
@@ -99,17 +99,18 @@ func TestSnapshotsSurvivePowerCuts(t *testing.T) {
 		require.NoError(t, s.close())
 		names, err := disk.ReadDir(filepath.Join("data", "quorum"))
 		require.NoError(t, err)
-		require.LessOrEqual(t, strings.Count(strings.Join(names, " "), snapSuffix), 1, "%v", names)
+		require.LessOrEqual(t, strings.Count(strings.Join(names, " "), snapshotSuffix), 1, "%v", names)
 	}
 	require.Greater(t, at, 60)
 }
 
-// snapshotSteps says what a voter has answered for after each step of the script.
+// snapshotSteps lists the last index and the snapshot index that must be durable after each step of
+// runSnapshotScript.
 var snapshotSteps = []struct{ last, snap uint64 }{
 	{0, 0}, {20, 0}, {20, 12}, {30, 12}, {30, 25}, {100, 100}, {110, 100}, {110, 105},
 }
 
-func snapshotScript(fs log.FS) (done int, err error) {
+func runSnapshotScript(fs log.FS) (done int, err error) {
 	s, err := openStorage(storageConfig(fs))
 	if err != nil {
 		return -1, err
@@ -117,13 +118,13 @@ func snapshotScript(fs log.FS) (done int, err error) {
 	write := func(from, to, term uint64) error {
 		var entries []*pb.Entry
 		for i := from; i <= to; i++ {
-			entries = append(entries, entry(i, term, fmt.Sprint("entry ", i, " of ", term)))
+			entries = append(entries, newEntry(i, term, fmt.Sprint("entry ", i, " of ", term)))
 		}
 		return s.save(hardState(term, 1, from-1), entries)
 	}
 	steps := []func() error{
 		func() error {
-			return s.keep(kept{formation: formationOf3(), Self: 1, Directory: directoryOf(1)})
+			return s.persistState(durableState{initialCluster: threeVoterCluster(), Self: 1, Directory: testDirectoryID(1)})
 		},
 		func() error { return write(1, 20, 2) },
 		func() error { return s.saveSnapshot(snapshotAt(12, 2), 5) },
@@ -131,7 +132,7 @@ func snapshotScript(fs log.FS) (done int, err error) {
 		func() error { return s.saveSnapshot(snapshotAt(25, 2), 8) },
 		func() error {
 			snap := snapshotAt(100, 4)
-			return errors.Join(s.stage(snap), s.saveAll(hardState(4, 0, 100), &snap, nil))
+			return errors.Join(s.stageSnapshot(snap), s.saveAll(hardState(4, 0, 100), &snap, nil))
 		},
 		func() error { return write(101, 110, 5) },
 		func() error { return s.saveSnapshot(snapshotAt(105, 5), 1000) },
@@ -144,15 +145,15 @@ func snapshotScript(fs log.FS) (done int, err error) {
 	return len(steps) - 1, s.close()
 }
 
-// A snapshot comes with a higher term, in the place of entries that were never agreed on:
-// whenever power fails, none of them counts as committed afterwards.
-func TestASnapshotDoesNotVouchForWhatItReplaces(t *testing.T) {
+// A snapshot of a higher term replaces uncommitted entries. Wherever power fails, none of those
+// entries may be considered committed after recovery.
+func TestInterruptedSnapshotInstallDoesNotCommitReplacedEntries(t *testing.T) {
 	for at, crashed := 1, true; crashed; at++ {
 		disk := logtest.NewDisk(log.NewMemFS())
-		s := formedStorage(t, disk)
+		s := newMemberStorage(t, disk)
 		var entries []*pb.Entry
 		for i := uint64(1); i <= 30; i++ {
-			entries = append(entries, entry(i, 1, "entry"))
+			entries = append(entries, newEntry(i, 1, "entry"))
 		}
 		require.NoError(t, s.save(hardState(1, 0, 10), entries))
 		disk.Crash(at)
@@ -166,18 +167,18 @@ func TestASnapshotDoesNotVouchForWhatItReplaces(t *testing.T) {
 		s, err = openStorage(storageConfig(disk))
 		require.NoError(t, err)
 		if s.snap.index == 0 {
-			require.EqualValues(t, 10, s.kept.Commit, "call %d", at)
+			require.EqualValues(t, 10, s.state.Commit, "call %d", at)
 			continue
 		}
-		require.Equal(t, snap.mark, s.snap.mark)
-		require.EqualValues(t, 20, s.last())
+		require.Equal(t, snap.entryID, s.snap.entryID)
+		require.EqualValues(t, 20, s.lastIndex())
 	}
 }
 
-// Each case damages a voter that has a snapshot of entry 12 and the entries 16 to 20.
-func TestDamagedSnapshotIsRefused(t *testing.T) {
+// Each case damages the files of a voter that has a snapshot at index 12 and the entries 13 to 20.
+func TestOpenRejectsDamagedSnapshot(t *testing.T) {
 	dir := filepath.Join("data", "quorum")
-	name := filepath.Join(dir, snapshotAt(12, 2).fileName())
+	name := filepath.Join(dir, snapshotAt(12, 2).snapshotFileName())
 	tests := []struct {
 		name   string
 		damage func(*testing.T, log.FS)
@@ -185,45 +186,45 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 	}{
 		{"undamaged", func(*testing.T, log.FS) {}, nil},
 		{"lost", func(t *testing.T, fs log.FS) { require.NoError(t, fs.Remove(name)) }, ErrCorrupt},
-		{"bit flipped", func(t *testing.T, fs log.FS) { flip(t, fs, name, 40) }, ErrCorrupt},
+		{"bit flipped", func(t *testing.T, fs log.FS) { flipBit(t, fs, name, 40) }, ErrCorrupt},
 		{"renamed", func(t *testing.T, fs log.FS) {
-			require.NoError(t, fs.Rename(name, filepath.Join(dir, mark{13, 2}.fileName())))
+			require.NoError(t, fs.Rename(name, filepath.Join(dir, entryID{13, 2}.snapshotFileName())))
 		}, ErrCorrupt},
 		{"of another cluster", func(t *testing.T, fs log.FS) {
 			s := snapshotAt(12, 2)
 			s.cluster = partition.UUID{1}
-			require.NoError(t, log.WriteFile(fs, name, snapMagic, snapVersion, encodeSnapshot(s)))
+			require.NoError(t, log.WriteFile(fs, name, snapshotMagic, snapshotVersion, encodeSnapshot(s)))
 		}, ErrCorrupt},
 		{"of a newer release", func(t *testing.T, fs log.FS) {
-			require.NoError(t, log.WriteFile(fs, name, snapMagic, snapVersion+1, nil))
+			require.NoError(t, log.WriteFile(fs, name, snapshotMagic, snapshotVersion+1, nil))
 		}, log.ErrNewer},
 		{"of a term above the kept one", func(t *testing.T, fs log.FS) {
 			s := snapshotAt(12, 9)
-			require.NoError(t, log.WriteFile(fs, filepath.Join(dir, s.fileName()), snapMagic, snapVersion, encodeSnapshot(s)))
+			require.NoError(t, log.WriteFile(fs, filepath.Join(dir, s.snapshotFileName()), snapshotMagic, snapshotVersion, encodeSnapshot(s)))
 		}, ErrCorrupt},
 		{"all but the log", func(t *testing.T, fs log.FS) {
-			names, err := fs.ReadDir(filepath.Join(dir, logName))
+			names, err := fs.ReadDir(filepath.Join(dir, logDirName))
 			require.NoError(t, err)
 			for _, n := range names {
-				require.NoError(t, fs.Remove(filepath.Join(dir, logName, n)))
+				require.NoError(t, fs.Remove(filepath.Join(dir, logDirName, n)))
 			}
 		}, ErrCorrupt},
 		{"one that was not finished", func(t *testing.T, fs log.FS) {
-			_, err := fs.Create(filepath.Join(dir, mark{20, 2}.fileName()) + ".tmp")
+			_, err := fs.Create(filepath.Join(dir, entryID{20, 2}.snapshotFileName()) + ".tmp")
 			require.NoError(t, err)
 		}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			fs := log.NewMemFS()
-			s := formedStorage(t, fs)
+			s := newMemberStorage(t, fs)
 			var entries []*pb.Entry
 			for i := uint64(1); i <= 20; i++ {
-				entries = append(entries, entry(i, 2, "entry"))
+				entries = append(entries, newEntry(i, 2, "entry"))
 			}
 			require.NoError(t, s.save(hardState(2, 0, 0), entries))
 			require.NoError(t, s.saveSnapshot(snapshotAt(12, 2), 5))
-			require.Equal(t, mark{12, 2}, s.base)
+			require.Equal(t, entryID{12, 2}, s.base)
 			require.NoError(t, s.close())
 			tt.damage(t, fs)
 			s, err := openStorage(storageConfig(fs))
@@ -232,132 +233,132 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 				return
 			}
 			require.NoError(t, err)
-			require.Equal(t, mark{12, 2}, s.snap.mark)
+			require.Equal(t, entryID{12, 2}, s.snap.entryID)
 			require.NoError(t, s.close())
 		})
 	}
 }
 
-// A snapshot that cannot be read is damage if its bytes are wrong, and else the disk's fault:
-// who is damaged begins anew as another voter.
-func TestSnapshotThatCannotBeServed(t *testing.T) {
+// A failure to read a snapshot counts as corruption only if its bytes are wrong. The distinction
+// from an I/O error matters, because a corrupt voter has to rejoin under a new identity.
+func TestSnapshotForTransferDistinguishesCorruptionFromIOError(t *testing.T) {
 	for _, corrupt := range []bool{true, false} {
 		disk := logtest.NewDisk(log.NewMemFS())
-		s := formedStorage(t, disk)
-		require.NoError(t, s.save(hardState(2, 0, 1), []*pb.Entry{entry(1, 2, "entry")}))
+		s := newMemberStorage(t, disk)
+		require.NoError(t, s.save(hardState(2, 0, 1), []*pb.Entry{newEntry(1, 2, "entry")}))
 		require.NoError(t, s.saveSnapshot(snapshotAt(1, 2), 5))
-		snap, err := s.serve(mark{1, 1})
+		snap, err := s.snapshotForTransfer(entryID{1, 1})
 		require.NoError(t, err)
 		require.Nil(t, snap.payload, "there is none of that term")
 		if corrupt {
-			flip(t, disk, filepath.Join("data", "quorum", mark{1, 2}.fileName()), 40)
+			flipBit(t, disk, filepath.Join("data", "quorum", entryID{1, 2}.snapshotFileName()), 40)
 		} else {
 			disk.FailNth(logtest.Open, 1, errDisk)
 		}
-		_, err = s.serve(mark{1, 2})
+		_, err = s.snapshotForTransfer(entryID{1, 2})
 		require.Equal(t, corrupt, errors.Is(err, ErrCorrupt), "%v", err)
 		require.Equal(t, err, s.save(nil, nil), "the first error is final")
 	}
 }
 
-// A voter that was away while the entries that it lacks were dropped gets a snapshot,
-// of several pieces, and goes on from it, also over a restart.
-func TestVoterThatWasAwayGetsASnapshot(t *testing.T) {
+// A voter is offline while the entries that it lacks are deleted. It downloads a snapshot of
+// several chunks and continues from it, also after a restart.
+func TestLaggingVoterDownloadsSnapshot(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		for _, loss := range []int{0, 6} {
 			t.Run(fmt.Sprint(n, " voters, loss ", loss), func(t *testing.T) {
 				cryptotest.SetGlobalRandom(t, 3)
-				r := newRig(t, 3, n)
-				r.compact(200<<10, 3)
+				r := newEngineSim(t, 3, n)
+				r.setSnapshotLimits(200<<10, 3)
 				r.startAll()
-				r.say("first")
-				r.alike(time.Minute)
-				away := r.hosts[n-1]
-				away.crash(false)
+				r.commit("first")
+				r.awaitConvergence(time.Minute)
+				lagging := r.hosts[n-1]
+				lagging.crash(false)
 				long := strings.Repeat("x", 50<<10)
 				for i := range 20 {
-					r.say(fmt.Sprint(i, long))
+					r.commit(fmt.Sprint(i, long))
 				}
-				require.Greater(t, r.leader().engine.disk.base.index, uint64(10))
-				r.loss = loss
-				away.start()
-				r.say("second")
-				all := r.alike(5 * time.Minute)
+				require.Greater(t, r.leader().engine.storage.base.index, uint64(10))
+				r.dropOneIn = loss
+				lagging.start()
+				r.commit("second")
+				all := r.awaitConvergence(5 * time.Minute)
 				require.Len(t, all, len(r.leader().applied))
 				require.Equal(t, "second", all[len(all)-1])
-				require.Equal(t, 1, away.restored, "it got no snapshot")
-				r.loss = 0
-				away.crash(true)
-				away.start()
-				require.Equal(t, 1, away.restored, "its own")
-				r.say("third")
-				r.alike(time.Minute)
+				require.Equal(t, 1, lagging.restoreCount, "it got no snapshot")
+				r.dropOneIn = 0
+				lagging.crash(true)
+				lagging.start()
+				require.Equal(t, 1, lagging.restoreCount, "its own")
+				r.commit("third")
+				r.awaitConvergence(time.Minute)
 			})
 		}
 	}
 }
 
-// The whole quorum comes back from snapshots and what follows them.
+// All voters restart from their snapshots and the entries that follow them.
 func TestRestartFromSnapshots(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprint(n, " voters"), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 4)
-			r := newRig(t, 4, n)
-			r.compact(300, 2)
+			r := newEngineSim(t, 4, n)
+			r.setSnapshotLimits(300, 2)
 			r.startAll()
 			for i := range 60 {
-				r.say(fmt.Sprint("entry ", i))
+				r.commit(fmt.Sprint("entry ", i))
 			}
-			before := r.alike(time.Minute)
+			before := r.awaitConvergence(time.Minute)
 			for _, h := range r.hosts {
-				require.Greater(t, h.engine.disk.base.index, uint64(30))
+				require.Greater(t, h.engine.storage.base.index, uint64(30))
 				h.crash(true)
 			}
 			r.startAll()
-			r.say("after")
-			after := r.alike(time.Minute)
+			r.commit("after")
+			after := r.awaitConvergence(time.Minute)
 			require.Equal(t, before, after[:len(before)])
 			for _, h := range r.hosts {
-				require.Equal(t, 1, h.restored)
+				require.Equal(t, 1, h.restoreCount)
 			}
 		})
 	}
 }
 
-// The receiver of a snapshot dies while it comes, or the sender does, or nothing that
-// says so arrives: it gets one in the end.
-func TestSnapshotThatWasInterrupted(t *testing.T) {
+// During a snapshot transfer the receiver crashes, the sender crashes, or the network drops all
+// messages. The receiver must eventually get a snapshot.
+func TestInterruptedSnapshotTransferIsRetried(t *testing.T) {
 	for _, who := range []string{"receiver", "sender", "nobody"} {
 		t.Run(who, func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 15)
-			r := newRig(t, 15, 3)
-			r.compact(200<<10, 3)
+			r := newEngineSim(t, 15, 3)
+			r.setSnapshotLimits(200<<10, 3)
 			r.startAll()
-			r.say("first")
-			away := r.hosts[r.elect(time.Minute).cfg.Self%3]
-			away.crash(false)
+			r.commit("first")
+			lagging := r.hosts[r.awaitLeader(time.Minute).cfg.Self%3]
+			lagging.crash(false)
 			for i := range 30 {
-				r.say(fmt.Sprint(i, strings.Repeat("x", 50<<10)))
+				r.commit(fmt.Sprint(i, strings.Repeat("x", 50<<10)))
 			}
-			away.start()
-			r.run(time.Minute, func() bool { return away.engine.pulling != nil && len(away.engine.pulling.data) > 0 })
+			lagging.start()
+			r.runUntil(time.Minute, func() bool { return lagging.engine.download != nil && len(lagging.engine.download.data) > 0 })
 			sender := r.leader()
 			switch who {
 			case "receiver":
-				away.crash(true)
-				away.start()
+				lagging.crash(true)
+				lagging.start()
 			case "sender":
 				sender.crash(true)
-				r.pass(3 * time.Second)
+				r.advance(3 * time.Second)
 				sender.start()
-			case "nobody": // whatever tells of the failure is lost too
-				r.cut[away.cfg.Self] = true
-				r.pass(800 * time.Millisecond)
-				delete(r.cut, away.cfg.Self)
+			case "nobody": // the failure report is lost too
+				r.isolated[lagging.cfg.Self] = true
+				r.advance(800 * time.Millisecond)
+				delete(r.isolated, lagging.cfg.Self)
 			}
-			r.say("second")
-			r.alike(time.Minute)
-			require.Equal(t, 1, away.restored)
+			r.commit("second")
+			r.awaitConvergence(time.Minute)
+			require.Equal(t, 1, lagging.restoreCount)
 		})
 	}
 }

@@ -11,237 +11,244 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A leader announces a snapshot by index and term, in raft's own message. The
-// receiver fetches the state piece by piece, and only then hands raft the message.
+// A leader announces a snapshot with a MsgSnap that holds only its metadata. The receiver downloads
+// the snapshot in chunks, and only then passes the message to raft.
 
-// A chunk asks for a piece of a snapshot.
-type chunk struct {
+// A chunkRequest asks for the chunk of a snapshot's payload that starts at Offset.
+type chunkRequest struct {
 	Cluster     partition.UUID
 	Index, Term uint64
-	From        uint64 // the caller, as raft names it
-	At          int64
+	From        uint64 // the requester's raft ID
+	Offset      int64
 }
 
-// A piece is a part of a snapshot's payload.
-type piece struct {
-	total int64  // 0: there is no such snapshot any more
-	sum   uint64 // of the whole payload
-	data  []byte
+// A chunkResponse holds one chunk of a snapshot's payload.
+type chunkResponse struct {
+	totalSize int64  // size of the whole payload, or 0 if the snapshot is not available
+	checksum  uint64 // xxhash of the whole payload
+	data      []byte
 }
 
-func encodePiece(p piece) []byte {
-	w := envelope(kindPiece)
-	w.Int64(p.total)
-	w.Int64(int64(p.sum))
-	w.Blob(p.data)
+func encodeChunkResponse(c chunkResponse) []byte {
+	w := newEnvelope(kindChunkResponse)
+	w.Int64(c.totalSize)
+	w.Int64(int64(c.checksum))
+	w.Blob(c.data)
 	return w.Bytes()
 }
 
-func decodePiece(body []byte) (piece, error) {
+func decodeChunkResponse(body []byte) (chunkResponse, error) {
 	r := wire.NewReader(body)
-	p := piece{total: r.Int64(), sum: uint64(r.Int64()), data: r.Blob(pieceSize)}
-	if err := r.Rest(nil); err != nil || p.total < 0 || p.total > maxSnapshot+1<<16 {
-		return piece{}, malformed(err)
+	c := chunkResponse{totalSize: r.Int64(), checksum: uint64(r.Int64()), data: r.Blob(chunkSize)}
+	if err := r.Rest(nil); err != nil || c.totalSize < 0 || c.totalSize > maxSnapshotBytes+1<<16 {
+		return chunkResponse{}, malformedError(err)
 	}
-	return p, nil
+	return c, nil
 }
 
-// A failure says that an announced snapshot cannot be had.
-type failure struct {
+// A snapshotFailure notifies the leader that an announced snapshot could not be downloaded.
+type snapshotFailure struct {
 	Cluster  partition.UUID
 	To, From uint64
 }
 
-// lose tells raft, which waits for a snapshot to arrive, that it came to nothing.
-func (e *Engine) lose(to uint64) {
-	if _, ships := e.shipments[to]; ships && e.works() {
-		delete(e.shipments, to)
-		// Whether one has arrived is known by the entries that its receiver takes next.
-		e.fenced(func(n *raft.RawNode) { n.ReportSnapshot(to, raft.SnapshotFailure) })
+// failSnapshotTransfer notifies raft that the snapshot transfer to a member has failed, if one is
+// in progress.
+func (e *Engine) failSnapshotTransfer(to uint64) {
+	if _, inProgress := e.snapshotTransfers[to]; inProgress && e.raftRunning() {
+		delete(e.snapshotTransfers, to)
+		// Success is never reported, because raft infers it from the receiver's next append
+		// response.
+		e.callRaft(func(n *raft.RawNode) { n.ReportSnapshot(to, raft.SnapshotFailure) })
 	}
 }
 
-// watchShipments gives up those of which nothing was heard for as long as an
-// election may take: the receiver died, or its answer was lost.
-func (e *Engine) watchShipments() {
-	for to, ticks := range e.shipments {
+// tickSnapshotTransfers fails the transfers that have made no progress for two election timeouts,
+// because the receiver has died or its response was lost. It also evicts the cached snapshot once
+// that is idle.
+func (e *Engine) tickSnapshotTransfers() {
+	for to, ticks := range e.snapshotTransfers {
 		if ticks >= 2*e.cfg.ElectionTicks {
-			e.lose(to)
+			e.failSnapshotTransfer(to)
 		} else {
-			e.shipments[to]++
+			e.snapshotTransfers[to]++
 		}
 	}
-	if e.unserved++; e.unserved > 4*e.cfg.ElectionTicks {
-		e.disk.served = served{}
+	if e.snapshotCacheIdleTicks++; e.snapshotCacheIdleTicks > 4*e.cfg.ElectionTicks {
+		e.storage.snapshotCache = cachedSnapshot{}
 	}
 }
 
-// serveChunk answers a chunk.
-func (e *Engine) serveChunk(body []byte) ([]byte, error) {
-	c, err := decodeFixed[chunk](body)
+// handleChunkRequest returns the requested chunk of a snapshot.
+func (e *Engine) handleChunkRequest(body []byte) ([]byte, error) {
+	c, err := decodeFixed[chunkRequest](body)
 	if err != nil {
 		return nil, err
 	}
-	if e.err != nil || c.Cluster != e.status.Cluster || !e.status.formed() {
-		return encodePiece(piece{}), e.err
+	if e.err != nil || c.Cluster != e.status.Cluster || !e.status.hasCluster() {
+		return encodeChunkResponse(chunkResponse{}), e.err
 	}
-	snap, err := e.disk.serve(mark{c.Index, c.Term})
+	snap, err := e.storage.snapshotForTransfer(entryID{c.Index, c.Term})
 	if e.fail(err) {
 		return nil, err
 	}
 	total := int64(len(snap.payload))
-	if c.At < 0 || c.At > total {
-		return encodePiece(piece{}), nil
+	if c.Offset < 0 || c.Offset > total {
+		return encodeChunkResponse(chunkResponse{}), nil
 	}
-	e.unserved = 0
-	if _, ships := e.shipments[c.From]; ships {
-		e.shipments[c.From] = 0
+	e.snapshotCacheIdleTicks = 0
+	if _, inProgress := e.snapshotTransfers[c.From]; inProgress {
+		e.snapshotTransfers[c.From] = 0
 	}
-	end := min(total, c.At+pieceSize)
-	return encodePiece(piece{total, snap.sum, snap.payload[c.At:end]}), nil
+	end := min(total, c.Offset+chunkSize)
+	return encodeChunkResponse(chunkResponse{total, snap.checksum, snap.payload[c.Offset:end]}), nil
 }
 
-// serveFailure takes the word that a snapshot did not arrive.
-func (e *Engine) serveFailure(body []byte) ([]byte, error) {
-	f, err := decodeFixed[failure](body)
+// handleSnapshotFailure processes a member's report that it could not download a snapshot.
+func (e *Engine) handleSnapshotFailure(body []byte) ([]byte, error) {
+	f, err := decodeFixed[snapshotFailure](body)
 	if err != nil {
 		return nil, err
 	}
-	if f.Cluster != e.status.Cluster || f.To != e.me {
-		return encodeReceipt(refused), nil
+	if f.Cluster != e.status.Cluster || f.To != e.selfRaftID {
+		return encodeAck(ackRejected), nil
 	}
-	e.lose(f.From)
-	return encodeReceipt(taken), e.err
+	e.failSnapshotTransfer(f.From)
+	return encodeAck(ackAccepted), e.err
 }
 
-// A pull is a snapshot on its way to this member.
-type pull struct {
-	mark
-	from Member      // the voter that has it
-	msg  *pb.Message // to be handed to raft then; nil: an observer wants it
+// A snapshotDownload is a snapshot that this broker is downloading.
+type snapshotDownload struct {
+	entryID
+	from Member      // the member that serves the snapshot
+	msg  *pb.Message // the MsgSnap to pass to raft on completion; nil for an observer's download
 	data []byte
 }
 
-// pull begins to fetch a snapshot, in place of another. One under way goes on.
-func (e *Engine) pullSnapshot(p pull) {
-	if now := e.pulling; now != nil && now.mark == p.mark && now.from == p.from {
-		now.msg = p.msg // the newest of its kind
+// startDownload starts downloading a snapshot, replacing any other download. If the same snapshot
+// is already being downloaded from the same member, that download continues.
+func (e *Engine) startDownload(d snapshotDownload) {
+	if current := e.download; current != nil && current.entryID == d.entryID && current.from == d.from {
+		current.msg = d.msg // keep the latest announcement
 		return
 	}
-	if p.msg != nil && e.tickNo < e.notBefore {
-		return // there was no room; the leader announces it again when it has heard nothing
+	if d.msg != nil && e.ticks < e.nextSnapshotTick {
+		return // backing off after a failed snapshot; the leader announces it again after a timeout
 	}
-	e.pulling = &p
-	e.askPiece()
+	e.download = &d
+	e.requestNextChunk()
 }
 
-func (e *Engine) askPiece() {
-	p := e.pulling
-	c := chunk{Cluster: e.status.Cluster, Index: p.index, Term: p.term, From: e.me, At: int64(len(p.data))}
-	sent := e.host.Send(Message{To: p.from.ID, Addr: p.from.Addr, kind: kindChunk, mark: p.mark, at: c.At, body: encodeFixed(kindChunk, c)})
+func (e *Engine) requestNextChunk() {
+	d := e.download
+	c := chunkRequest{Cluster: e.status.Cluster, Index: d.index, Term: d.term, From: e.selfRaftID, Offset: int64(len(d.data))}
+	sent := e.host.Send(Message{To: d.from.ID, Addr: d.from.Addr, kind: kindChunkRequest, snapshotID: d.entryID, offset: c.Offset, body: encodeFixed(kindChunkRequest, c)})
 	if !sent {
-		e.dropPull()
+		e.abortDownload()
 	}
 }
 
-// dropPull gives a snapshot up, and tells the member that announced it. An observer asks its
-// next source instead.
-func (e *Engine) dropPull() {
-	p := e.pulling
-	e.pulling = nil
-	if p.msg != nil {
-		f := failure{Cluster: e.status.Cluster, To: p.msg.GetFrom(), From: e.me}
-		e.host.Send(Message{To: p.from.ID, Addr: p.from.Addr, kind: kindFailure, body: encodeFixed(kindFailure, f)})
+// abortDownload abandons the download and notifies the leader that announced the snapshot. An
+// observer tries its next source instead.
+func (e *Engine) abortDownload() {
+	d := e.download
+	e.download = nil
+	if d.msg != nil {
+		f := snapshotFailure{Cluster: e.status.Cluster, To: d.msg.GetFrom(), From: e.selfRaftID}
+		e.host.Send(Message{To: d.from.ID, Addr: d.from.Addr, kind: kindSnapshotFailure, body: encodeFixed(kindSnapshotFailure, f)})
 		return
 	}
-	e.nextSource()
+	e.tryNextSource()
 }
 
-// gotPiece takes the answer to a chunk.
-func (e *Engine) gotPiece(m Message, answer []byte, err error) {
-	p := e.pulling
-	if p == nil || p.mark != m.mark || p.from.ID != m.To || int64(len(p.data)) != m.at {
-		return // of an earlier pull
+// handleChunkResponse adds a chunk to the download, and then requests the next chunk or completes
+// the download.
+func (e *Engine) handleChunkResponse(m Message, response []byte, err error) {
+	d := e.download
+	if d == nil || d.entryID != m.snapshotID || d.from.ID != m.To || int64(len(d.data)) != m.offset {
+		return // the response belongs to an earlier download
 	}
-	got, err := readAnswer(kindPiece, answer, err, decodePiece)
-	if err != nil || got.total <= int64(len(p.data)) || len(got.data) == 0 {
-		e.dropPull()
+	chunk, err := decodeResponse(kindChunkResponse, response, err, decodeChunkResponse)
+	if err != nil || chunk.totalSize <= int64(len(d.data)) || len(chunk.data) == 0 {
+		e.abortDownload()
 		return
 	}
-	p.data = append(p.data, got.data...)
-	if int64(len(p.data)) < got.total {
-		e.askPiece()
+	d.data = append(d.data, chunk.data...)
+	if int64(len(d.data)) < chunk.totalSize {
+		e.requestNextChunk()
 		return
 	}
-	snap, err := decodeSnapshot(p.data)
-	if xxhash.Sum64(p.data) != got.sum || err != nil || snap.mark != p.mark || snap.cluster != e.status.Cluster {
-		e.cfg.Logger.Warn("metadata snapshot arrived incomplete, fetched again", "from", p.from.ID, "index", p.index, "error", err)
-		e.dropPull()
+	snap, err := decodeSnapshot(d.data)
+	if xxhash.Sum64(d.data) != chunk.checksum || err != nil || snap.entryID != d.entryID || snap.cluster != e.status.Cluster {
+		e.cfg.Logger.Warn("metadata snapshot arrived incomplete, fetched again", "from", d.from.ID, "index", d.index, "error", err)
+		e.abortDownload()
 		return
 	}
-	if p.msg == nil {
-		e.pulling = nil
-		e.reset(snap)
-		e.status.Applied = log.Offset(e.shown)
-		if e.follow != nil {
-			e.fetchNews()
+	if d.msg == nil {
+		e.download = nil
+		e.restoreHost(snap)
+		e.status.Applied = log.Offset(e.hostIndex)
+		if e.observer != nil {
+			e.sendFetch()
 		}
 		return
 	}
-	if err := e.disk.stage(snap); err != nil {
-		if e.disk.err != nil {
-			e.fail(e.disk.err)
+	if err := e.storage.stageSnapshot(snap); err != nil {
+		if e.storage.err != nil {
+			e.fail(e.storage.err)
 			return
 		}
-		e.notBefore = e.tickNo + retryTicks
-		e.cfg.Logger.Warn("metadata snapshot refused by the disk, fetched again", "from", p.from.ID, "index", p.index, "error", err)
-		e.dropPull()
+		e.nextSnapshotTick = e.ticks + snapshotRetryTicks
+		e.cfg.Logger.Warn("metadata snapshot refused by the disk, fetched again", "from", d.from.ID, "index", d.index, "error", err)
+		e.abortDownload()
 		return
 	}
-	e.pulling = nil
-	p.msg.Snapshot = snap.metadata() // the voters as the snapshot itself has them
-	e.arrived = snap
-	e.step(p.msg)
+	e.download = nil
+	d.msg.Snapshot = snap.metadata() // use the membership stored in the snapshot itself
+	e.downloadedSnapshot = snap
+	e.stepRaft(d.msg)
 }
 
-// errNotArrived: raft goes on from a snapshot that the engine did not give to it.
-var errNotArrived = errors.New("the metadata snapshot has not arrived")
+// errSnapshotNotDownloaded means that raft wants to restore a snapshot that the engine did not give
+// it.
+var errSnapshotNotDownloaded = errors.New("the metadata snapshot has not arrived")
 
-// takeArrived returns the snapshot that raft goes on from; nil: it does not, and has no
-// use for one that has arrived.
-func (e *Engine) takeArrived(announced *pb.Snapshot) (*snapshot, error) {
-	snap, meta := e.arrived, announced.GetMetadata()
-	e.arrived = snapshot{}
+// takeDownloadedSnapshot returns the downloaded snapshot if raft has decided to restore it. If raft
+// restores none, it discards any downloaded snapshot and returns nil.
+func (e *Engine) takeDownloadedSnapshot(announced *pb.Snapshot) (*snapshot, error) {
+	snap, meta := e.downloadedSnapshot, announced.GetMetadata()
+	e.downloadedSnapshot = snapshot{}
 	if meta.GetIndex() == 0 {
-		_ = e.disk.unstage() // the next start would
-		return nil, e.disk.err
+		_ = e.storage.removeStagedSnapshot() // a leftover file is removed at the next start
+		return nil, e.storage.err
 	}
-	if snap.mark != (mark{meta.GetIndex(), meta.GetTerm()}) {
-		return nil, errNotArrived
+	if snap.entryID != (entryID{meta.GetIndex(), meta.GetTerm()}) {
+		return nil, errSnapshotNotDownloaded
 	}
 	return &snap, nil
 }
 
-// malformed is the error for a message that does not parse, or says what cannot be.
-func malformed(err error) error {
+// malformedError returns errMalformed, joined with err if that is not nil.
+func malformedError(err error) error {
 	if err == nil {
 		return errMalformed
 	}
 	return errors.Join(errMalformed, err)
 }
 
-// readAnswer decodes an answer of that kind.
-func readAnswer[T any](kind uint8, answer []byte, err error, decode func([]byte) (T, error)) (T, error) {
-	var none T
+// decodeResponse decodes the result of a call, whose response must be of the given kind. If the
+// call failed, it returns err.
+func decodeResponse[T any](kind uint8, response []byte, err error, decode func([]byte) (T, error)) (T, error) {
+	var zero T
 	if err != nil {
-		return none, err
+		return zero, err
 	}
-	is, body, err := openEnvelope(answer)
+	gotKind, body, err := parseEnvelope(response)
 	if err != nil {
-		return none, err
+		return zero, err
 	}
-	if is != kind {
-		return none, errMalformed
+	if gotKind != kind {
+		return zero, errMalformed
 	}
 	return decode(body)
 }

@@ -7,104 +7,105 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// This file has how an engine comes to take part, and goes on from a snapshot.
+// This file contains the steps by which an engine joins a cluster and restores its state.
 
-// take does what the former wants, in its order.
-func (e *Engine) take(s step) {
+// runBootstrapActions performs the actions returned by the bootstrapper, in field order. If the
+// disk rejects the Persist step, the actions are deferred and retried by Wake.
+func (e *Engine) runBootstrapActions(actions bootstrapActions) {
 	logger := e.cfg.Logger
-	if e.unkept != nil {
-		e.unkept.Campaign = e.unkept.Campaign || s.Campaign
+	if e.deferredActions != nil {
+		e.deferredActions.Campaign = e.deferredActions.Campaign || actions.Campaign
 		return
 	}
-	if s.Keep {
-		k := kept{formation: e.form.formed, Self: e.cfg.Self, Directory: e.cfg.Directory}
-		if !e.keep(k) {
-			e.unkept = &s
-			e.host.Wake(lastRetry)
+	if actions.Persist {
+		state := durableState{initialCluster: e.bootstrap.initial, Self: e.cfg.Self, Directory: e.cfg.Directory}
+		if !e.tryPersistState(state) {
+			e.deferredActions = &actions
+			e.host.Wake(maxRetryBackoff)
 			return
 		}
-		logger.Info("quorum formed", "cluster", k.Cluster.String(), "voters", len(k.Members))
-		if e.join(); e.err != nil {
+		logger.Info("quorum formed", "cluster", state.Cluster.String(), "voters", len(state.Members))
+		if e.joinCluster(); e.err != nil {
 			return
 		}
 	}
-	if s.Ask {
-		e.greetAll()
+	if actions.SendHellos {
+		e.sendHellos()
 	}
-	if e.form.isStranger() && e.status.Role != Stranger {
-		e.status.Role, e.status.Cluster = Stranger, e.form.strange
-		logger.Warn("vote lost; call Client.AddVoter to give it back", "problem", s.Problem)
-		e.observe()
+	if e.bootstrap.isExcluded() && e.status.Role != Stranger {
+		e.status.Role, e.status.Cluster = Stranger, e.bootstrap.existingCluster
+		logger.Warn("vote lost; call Client.AddVoter to give it back", "problem", actions.Problem)
+		e.startObserving()
 	}
-	if !e.form.isFormed() && e.status.Problem != s.Problem {
-		e.status.Problem = s.Problem
-		logger.Info("quorum not formed yet", "problem", s.Problem)
+	if !e.bootstrap.isFormed() && e.status.Problem != actions.Problem {
+		e.status.Problem = actions.Problem
+		logger.Info("quorum not formed yet", "problem", actions.Problem)
 	}
-	if s.Campaign {
+	if actions.Campaign {
 		e.campaign()
 	}
 }
 
-// greeting returns what this broker tells other brokers. A broker that follows a cluster
-// without being a member says so, because no other cluster may be founded beside it.
-func (e *Engine) greeting() hello {
-	h := e.form.greeting()
-	if !e.form.isFormed() || e.unkept != nil {
-		h.formation = e.disk.kept.formation
+// ownHello returns the hello that this broker sends. An observer includes the cluster that it
+// follows, so that the receiver does not found a second one.
+func (e *Engine) ownHello() hello {
+	h := e.bootstrap.ownHello()
+	if !e.bootstrap.isFormed() || e.deferredActions != nil {
+		h.initialCluster = e.storage.state.initialCluster
 	}
 	return h
 }
 
-func (e *Engine) greetAll() {
-	hello := encodeHello(e.greeting())
+func (e *Engine) sendHellos() {
+	hello := encodeHello(e.ownHello())
 	for _, v := range e.status.Voters {
 		if v.ID != e.cfg.Self {
-			e.host.Send(Message{To: v.ID, Addr: v.Addr, kind: kindHello, round: e.form.round, body: hello})
+			e.host.Send(Message{To: v.ID, Addr: v.Addr, kind: kindHello, round: e.bootstrap.round, body: hello})
 		}
 	}
 }
 
-// join starts the machine, now that the founders are known.
-func (e *Engine) join() {
-	e.follow, e.pulling = nil, nil
-	e.roster = e.disk.roster()
-	e.noteRoster()
-	e.status.Cluster, e.status.Term = e.form.formed.Cluster, log.Epoch(e.disk.kept.Term)
-	e.status.Role, e.status.Problem = e.roleNow(Follower), ""
+// joinCluster starts this broker as a member, once the initial cluster has been persisted.
+func (e *Engine) joinCluster() {
+	e.observer, e.download = nil, nil
+	e.membership = e.storage.snapshotMembership()
+	e.onMembershipChanged()
+	e.status.Cluster, e.status.Term = e.bootstrap.initial.Cluster, log.Epoch(e.storage.state.Term)
+	e.status.Role, e.status.Problem = e.effectiveRole(Follower), ""
 	e.status.Leader, e.status.LeaderAddr = partition.NoBroker, ""
 	e.host.Wake(-1)
 	e.startRaft()
-	e.eager = e.roster.alone(e.self) // no other voter can object
+	e.campaignIfSoleVoter = e.membership.isSoleVoter(e.self) // a sole voter need not wait for an election timeout
 }
 
-// restore goes on from a snapshot of this member's own.
-func (e *Engine) restore(snap snapshot) {
-	e.roster = snap.roster
-	e.applied, e.termOf, e.since = snap.index, snap.term, 0
-	e.reset(snap)
+// restoreSnapshot resets the applied state to one of this member's stored snapshots.
+func (e *Engine) restoreSnapshot(snap snapshot) {
+	e.membership = snap.membership
+	e.appliedIndex, e.appliedTerm, e.bytesSinceSnapshot = snap.index, snap.term, 0
+	e.restoreHost(snap)
 }
 
-// reset gives the host a snapshot, unless it has come that far already.
-func (e *Engine) reset(snap snapshot) {
-	if snap.index <= e.shown {
+// restoreHost passes a snapshot to the host, unless the host has already applied that far.
+func (e *Engine) restoreHost(snap snapshot) {
+	if snap.index <= e.hostIndex {
 		return
 	}
 	if err := e.host.Restore(log.Offset(snap.index), snap.state); err != nil {
 		e.fail(fmt.Errorf("restore snapshot of entry %d: %w", snap.index, err))
 		return
 	}
-	e.shown = snap.index
+	e.hostIndex = snap.index
 }
 
-// show gives the host an entry, unless it has had it: as an observer, before this
-// broker was let in.
-func (e *Engine) show(index uint64, data []byte) {
-	if index <= e.shown {
+// applyToHost passes an entry to the host, unless the host already applied it while this broker was
+// an observer.
+func (e *Engine) applyToHost(index uint64, data []byte) {
+	if index <= e.hostIndex {
 		return
 	}
 	if len(data) == 0 {
 		data = nil
 	}
 	e.host.Apply(log.Offset(index), data)
-	e.shown = index
+	e.hostIndex = index
 }

@@ -9,166 +9,171 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// Quorum-state file format, version 1
+// Quorum-state file format, version 3
 //
-// The file "quorum-state" holds what a voter may never forget or take back. It
-// is a file of [log.WriteFile]: magic 0x53515253 ("SQRS"), version, checksum, and
-// this payload. Integers are big-endian; a count or a length is an unsigned varint.
+// The file "quorum-state" holds a voter's identity and hard state, which must never be lost or
+// rolled back. It is written by [log.WriteFile], with the magic number 0x53515253 ("SQRS"), a
+// version, a checksum, and the payload below. Integers are big-endian; counts and lengths are
+// unsigned varints.
 //
-//	cluster    16 bytes  id of the cluster; never zero
-//	self       int32     broker id of this voter
-//	directory  16 bytes  id of this voter's directory
-//	term       int64     the newest term that it has been part of
-//	vote       int64     the voter that it voted for in that term, as raft names
-//	                     it (see raftID); 0: none
-//	commit     int64     entries up to this index are committed, and lie in the log;
-//	                     others may be
-//	founders   count, then for each voter of the formation by rising id:
-//	  id         int32
-//	  directory  16 bytes
-//	  addr       string
-//	standing   1 byte, from version 2: 1 if this voter is none of the founders, but was
-//	           let in later; version 2 is of such a voter only. 2, from version 3: this
-//	           broker is no member. It has promised nothing, and follows no other cluster
-//	lives      int64, from version 3: the count of processes that have promised
-//	           something under this identity. See twin.go
+//	cluster      16 bytes  cluster ID; never zero
+//	self         int32     this voter's broker ID
+//	directory    16 bytes  this voter's directory ID
+//	term         int64     the latest term that this voter has seen
+//	vote         int64     raft ID of the candidate that it voted for in that term
+//	                       (see raftID), or 0
+//	commit       int64     entries up to this index are committed and stored locally;
+//	                       later entries may be committed too
+//	voters       count, then for each initial voter in ascending ID order:
+//	  id           int32
+//	  directory    16 bytes
+//	  addr         string
+//	standing     1 byte, since version 2:
+//	               0  an initial voter (since version 3)
+//	               1  a member that was added later; the only value in version 2
+//	               2  an observer, which has no hard state and follows no other cluster
+//	                  (since version 3)
+//	incarnation  int64, since version 3: the number of processes that have persisted
+//	             state or entries under this identity. See state_backup.go.
 //
-// The file is absent until the cluster is formed. It is written before the first
-// entry, before an entry of a higher term, before a vote is answered, and before the
-// first of these in each life. So a log that ends at or below commit, or has an entry
-// above term, is damaged.
+// The file is absent until the cluster is formed. It is written before the first entry, before an
+// entry of a higher term, before a vote is sent, and before the first of these in each incarnation.
+// So a log is corrupt if its last index is below commit, or if it has an entry whose term is above
+// term.
 const (
-	stateName    = "quorum-state"
-	stateMagic   = 0x53515253
-	stateVersion = 3
+	stateFileName = "quorum-state"
+	stateMagic    = 0x53515253
+	stateVersion  = 3
 
-	standsJoined   = 1
-	standsObserves = 2
+	standingAddedLater = 1
+	standingObserver   = 2
 
-	maxVoters = 15
-	maxAddr   = 1 << 10
+	maxVoters  = 15
+	maxAddrLen = 1 << 10
 )
 
-// A formation is what is agreed on once and for all when a cluster is formed. Its members are
-// the founders. The later voters follow from the log.
-type formation struct {
+// An initialCluster is the cluster ID and the initial voters, which are fixed when the cluster is
+// formed. Later membership changes are recorded in the log.
+type initialCluster struct {
 	Cluster partition.UUID
-	Members []Member // by rising ID
+	Members []Member // sorted by ID
 }
 
-// kept is the content of the quorum-state file.
-type kept struct {
-	formation
-	Self      partition.BrokerID
-	Directory partition.UUID
-	Term      uint64
-	Vote      uint64
-	Commit    uint64
-	Joined    bool   // this voter is no founder
-	Observes  bool   // this broker is no member, and has promised nothing
-	Lives     uint64 // the processes that have promised something; 0: they were not counted
+// durableState is the content of the quorum-state file.
+type durableState struct {
+	initialCluster
+	Self        partition.BrokerID
+	Directory   partition.UUID
+	Term        uint64
+	Vote        uint64
+	Commit      uint64
+	AddedLater  bool   // this member is not one of the initial voters
+	IsObserver  bool   // this broker is not a member and has no hard state
+	Incarnation uint64 // number of processes that have persisted state; 0 in files before version 3
 }
 
-// isMember reports whether k is of a member of a cluster.
-func (k kept) isMember() bool { return k.Cluster != (partition.UUID{}) && !k.Observes }
+// isMember reports whether the state belongs to a cluster member.
+func (state durableState) isMember() bool {
+	return state.Cluster != (partition.UUID{}) && !state.IsObserver
+}
 
-// version is that of the file which holds k: the oldest that can.
-func (k kept) version() uint16 {
+// version returns the oldest file version that can represent the state.
+func (state durableState) version() uint16 {
 	switch {
-	case k.Lives > 0:
+	case state.Incarnation > 0:
 		return stateVersion
-	case k.Joined:
+	case state.AddedLater:
 		return 2
 	}
 	return 1
 }
 
-// raftID is the name under which raft knows the voter: another directory gives
-// another name, so that a vote is never given twice.
+// raftID derives a member's raft node ID from its identity. A new directory yields a new ID, so a
+// broker that has lost its disk cannot vote twice as the same node.
 func raftID(id partition.BrokerID, directory partition.UUID) uint64 {
 	var b [20]byte
 	binary.BigEndian.PutUint32(b[:], uint32(id))
 	copy(b[4:], directory[:])
 	h := xxhash.Sum64(b[:])
-	const reserved = 2 // raft keeps 0 and the two highest for itself
+	const reserved = 2 // raft reserves 0 and the two highest IDs
 	if h < reserved || h >= ^uint64(0)-reserved {
 		h = 1 << 32
 	}
 	return h
 }
 
-func encodeKept(k kept) []byte {
+func encodeState(state durableState) []byte {
 	var w wire.Writer
-	w.ID(k.Cluster)
-	w.Int32(int32(k.Self))
-	w.ID(k.Directory)
-	w.Int64(int64(k.Term))
-	w.Int64(int64(k.Vote))
-	w.Int64(int64(k.Commit))
-	encodeMembers(&w, k.Members)
+	w.ID(state.Cluster)
+	w.Int32(int32(state.Self))
+	w.ID(state.Directory)
+	w.Int64(int64(state.Term))
+	w.Int64(int64(state.Vote))
+	w.Int64(int64(state.Commit))
+	encodeMembers(&w, state.Members)
 	switch {
-	case k.Observes:
-		w.Uint8(standsObserves)
-	case k.Joined || k.Lives > 0:
-		w.Bool(k.Joined)
+	case state.IsObserver:
+		w.Uint8(standingObserver)
+	case state.AddedLater || state.Incarnation > 0:
+		w.Bool(state.AddedLater)
 	}
-	if k.Lives > 0 {
-		w.Int64(int64(k.Lives))
+	if state.Incarnation > 0 {
+		w.Int64(int64(state.Incarnation))
 	}
 	return w.Bytes()
 }
 
-func decodeKept(b []byte) (kept, error) {
+func decodeState(b []byte) (durableState, error) {
 	r := wire.NewReader(b)
-	var k kept
-	k.Cluster = r.ID()
-	k.Self = partition.BrokerID(r.Int32())
-	k.Directory = r.ID()
-	k.Term = uint64(r.Int64())
-	k.Vote = uint64(r.Int64())
-	k.Commit = uint64(r.Int64())
-	k.Members = decodeMembers(r)
+	var state durableState
+	state.Cluster = r.ID()
+	state.Self = partition.BrokerID(r.Int32())
+	state.Directory = r.ID()
+	state.Term = uint64(r.Int64())
+	state.Vote = uint64(r.Int64())
+	state.Commit = uint64(r.Int64())
+	state.Members = decodeMembers(r)
 	if r.Err() == nil && r.Left() > 0 {
 		standing := r.Uint8()
-		k.Joined, k.Observes = standing == standsJoined, standing == standsObserves
-		counted := r.Left() > 0
-		if counted {
-			k.Lives = uint64(r.Int64())
+		state.AddedLater, state.IsObserver = standing == standingAddedLater, standing == standingObserver
+		hasIncarnation := r.Left() > 0
+		if hasIncarnation {
+			state.Incarnation = uint64(r.Int64())
 		}
-		if r.Err() == nil && (standing > standsObserves || counted && k.Lives == 0 || !counted && !k.Joined) {
-			return kept{}, fmt.Errorf("standing %d in life %d", standing, k.Lives)
+		if r.Err() == nil && (standing > standingObserver || hasIncarnation && state.Incarnation == 0 || !hasIncarnation && !state.AddedLater) {
+			return durableState{}, fmt.Errorf("standing %d in life %d", standing, state.Incarnation)
 		}
 	}
 	if err := r.Done(); err != nil {
-		return kept{}, err
+		return durableState{}, err
 	}
-	if k.Term > maxTerm || k.Commit > maxIndex || k.Lives > maxIndex {
-		return kept{}, fmt.Errorf("term %d, commit %d or life %d out of range", k.Term, k.Commit, k.Lives)
+	if state.Term > maxTerm || state.Commit > maxIndex || state.Incarnation > maxIndex {
+		return durableState{}, fmt.Errorf("term %d, commit %d or life %d out of range", state.Term, state.Commit, state.Incarnation)
 	}
-	return k, k.formation.check()
+	return state, state.initialCluster.validate()
 }
 
-// The limits of what our log can number.
+// These are the highest term and index that a [log.Log] can store.
 const (
 	maxTerm  = 1<<31 - 1
 	maxIndex = 1<<63 - 1
 )
 
-// check reports what makes a formation impossible.
-func (f formation) check() error {
-	if f.Cluster == (partition.UUID{}) {
+// validate returns an error if the cluster ID is zero, or the voters are invalid or unsorted.
+func (c initialCluster) validate() error {
+	if c.Cluster == (partition.UUID{}) {
 		return fmt.Errorf("quorum without a cluster id")
 	}
-	for i := 1; i < len(f.Members); i++ {
-		if f.Members[i-1].ID >= f.Members[i].ID {
-			return fmt.Errorf("voters of cluster %s are out of order", f.Cluster)
+	for i := 1; i < len(c.Members); i++ {
+		if c.Members[i-1].ID >= c.Members[i].ID {
+			return fmt.Errorf("voters of cluster %s are out of order", c.Cluster)
 		}
 	}
-	return roster{voters: f.Members}.check()
+	return membership{voters: c.Members}.validate()
 }
 
-// holds reports whether the voter is a member under this very directory.
-func (f formation) holds(m Member) bool { return indexOf(f.Members, m) >= 0 }
+// contains reports whether m, with this directory ID, is one of the initial voters.
+func (c initialCluster) contains(m Member) bool { return memberIndex(c.Members, m) >= 0 }
 
 func encodeMembers(w *wire.Writer, members []Member) {
 	w.Count(len(members))

@@ -11,107 +11,110 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Twin file format, version 3
+// State backup file format, version 3
 //
-// A voter's identity is the caller's to keep, and its promises lie in Dir. So that the
-// one does not outlive the other, a second copy of quorum-state lies beside Dir, in the
-// file of its name with "-state" behind it. It is a file of [log.WriteFile]: magic
-// 0x5351545A ("SQTZ"), and version and payload as quorum-state has them.
+// The caller stores a voter's identity, while its hard state is in Dir. To detect that the identity
+// has outlived the hard state, a backup copy of quorum-state is stored next to Dir, in a file named
+// Dir + "-state". It is written by [log.WriteFile], with the magic number 0x5351545A ("SQTZ") and
+// the same version and payload as quorum-state.
 //
-// It is written after quorum-state, before anything is answered. So it is never the
-// newer one: where it is, Dir was lost, or an old copy of it was put back, and the
-// voter could promise again what it has promised before. What it does not tell:
+// The backup is written after quorum-state and before any response is sent, so it is normally never
+// the newer of the two. If it is newer, Dir was lost or restored from an old copy, and the voter
+// could contradict its earlier votes and acknowledgements. The backup cannot detect:
 //
-//   - an old copy of both, as of a whole disk
-//   - a copy of Dir that was made in the life in which the voter promised last, and
-//     lacks entries, but neither term, vote nor as many entries as are told of
-//   - an old copy of the log alone that has as many entries as are told of
+//   - an old copy of both files, such as a restored image of the whole disk
+//   - a copy of Dir, made during the last incarnation that persisted anything, that lacks some
+//     entries but has the latest term, vote and stored commit index
+//   - an old copy of the log alone that still reaches the stored commit index
 const (
-	twinSuffix = "-state"
-	twinMagic  = 0x5351545A
+	backupSuffix = "-state"
+	backupMagic  = 0x5351545A
 )
 
-func twinName(dir string) string { return filepath.Clean(dir) + twinSuffix }
+func backupPath(dir string) string { return filepath.Clean(dir) + backupSuffix }
 
-// writeTwin makes the copy say what quorum-state does.
-func (s *storage) writeTwin() error {
-	name := twinName(s.dir)
-	if err := log.WriteFile(s.fs, name, twinMagic, s.kept.version(), encodeKept(s.kept)); err != nil {
+// writeBackup writes the current state to the backup file.
+func (s *storage) writeBackup() error {
+	name := backupPath(s.dir)
+	if err := log.WriteFile(s.fs, name, backupMagic, s.state.version(), encodeState(s.state)); err != nil {
 		return s.failUnlessTransient(fmt.Errorf("write %s: %w", name, err))
 	}
-	s.untold = false
+	s.backupStale = false
 	return nil
 }
 
-// readTwin refuses a quorum-state that is older than its twin, and brings the twin up to
-// one that is newer. Its name was synced with that of Dir.
-func (s *storage) readTwin(cfg Config) error {
-	name := twinName(s.dir)
-	known := s.kept.Cluster != partition.UUID{}
-	twin, err := readKept(s.fs, name, twinMagic)
+// reconcileBackup returns an error if quorum-state is older than its backup, and rewrites the
+// backup if quorum-state is newer. The backup's directory entry is already durable, because it was
+// synced together with that of Dir.
+func (s *storage) reconcileBackup(cfg Config) error {
+	name := backupPath(s.dir)
+	hasState := s.state.Cluster != partition.UUID{}
+	backup, err := readStateFile(s.fs, name, backupMagic)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-	case errors.Is(err, log.ErrCorrupt) && known:
+	case errors.Is(err, log.ErrCorrupt) && hasState:
 		cfg.Logger.Warn("second copy of quorum-state found damaged and rewritten", "file", name, "error", err)
 	case errors.Is(err, log.ErrCorrupt):
-		return &CorruptError{Reason: fmt.Sprintf("%s is damaged, and there is no %s in %s", name, stateName, s.dir), Err: err}
+		return &CorruptError{Reason: fmt.Sprintf("%s is damaged, and there is no %s in %s", name, stateFileName, s.dir), Err: err}
 	case err != nil:
 		return fmt.Errorf("read %s: %w", name, err)
 	}
-	if twin.Self != cfg.Self || twin.Directory != cfg.Directory {
-		twin = kept{} // of an identity that is no more
+	if backup.Self != cfg.Self || backup.Directory != cfg.Directory {
+		backup = durableState{} // the backup belongs to a previous identity
 	}
-	if lacks := s.kept.lacks(twin); lacks != "" {
+	if rollback := s.state.describeRollback(backup); rollback != "" {
 		return &CorruptError{Reason: fmt.Sprintf("%s is not what voter %d in directory %s kept there up to term %d: %s; "+
-			"put the newest directory back, if you have it", s.dir, twin.Self, twin.Directory, twin.Term, lacks)}
+			"put the newest directory back, if you have it", s.dir, backup.Self, backup.Directory, backup.Term, rollback)}
 	}
-	s.life = max(s.kept.Lives, twin.Lives) + 1
+	s.incarnation = max(s.state.Incarnation, backup.Incarnation) + 1
 	switch {
-	case !known && twin.Observes: // which cluster it is of need not be forgotten
-		return s.keep(twin)
-	case known && !s.kept.equal(twin): // a crash came between, or it is of a release without twins
-		return s.writeTwin()
+	case !hasState && backup.IsObserver: // an observer can recover its cluster from the backup
+		return s.persistState(backup)
+	case hasState && !s.state.equal(backup): // a crash came between the two writes, or an older release wrote no backup
+		return s.writeBackup()
 	}
 	return nil
 }
 
-// readKept reads quorum-state, or its twin.
-func readKept(fsys log.FS, name string, magic uint32) (kept, error) {
+// readStateFile reads quorum-state or its backup.
+func readStateFile(fsys log.FS, name string, magic uint32) (durableState, error) {
 	b, err := log.ReadFile(fsys, name, magic, stateVersion)
 	if err != nil {
-		return kept{}, err
+		return durableState{}, err
 	}
-	k, err := decodeKept(b)
+	state, err := decodeState(b)
 	if err != nil {
-		return kept{}, errors.Join(log.ErrCorrupt, err)
+		return durableState{}, errors.Join(log.ErrCorrupt, err)
 	}
-	return k, nil
+	return state, nil
 }
 
-// lacks says what of its twin's promises is not in k; empty: nothing.
-func (k kept) lacks(twin kept) string {
+// describeRollback describes how the state is older than backup, or returns "" if it is not.
+func (state durableState) describeRollback(backup durableState) string {
 	switch {
-	case twin.Cluster == partition.UUID{}:
+	case backup.Cluster == partition.UUID{}:
 		return ""
-	case k.Cluster == partition.UUID{} && twin.Observes:
+	case state.Cluster == partition.UUID{} && backup.IsObserver:
 		return ""
-	case k.Cluster == partition.UUID{}:
+	case state.Cluster == partition.UUID{}:
 		return "it is gone"
-	case k.Cluster != twin.Cluster:
-		return fmt.Sprintf("it is of cluster %s, not %s", k.Cluster, twin.Cluster)
-	case k.Observes && !twin.Observes:
+	case state.Cluster != backup.Cluster:
+		return fmt.Sprintf("it is of cluster %s, not %s", state.Cluster, backup.Cluster)
+	case state.IsObserver && !backup.IsObserver:
 		return "it is of the time before it was let in"
-	case k.Lives < twin.Lives:
-		return fmt.Sprintf("it is of its life %d, and there were %d", k.Lives, twin.Lives)
-	case k.Term < twin.Term:
-		return fmt.Sprintf("it knows of no term above %d", k.Term)
-	case k.Term == twin.Term && twin.Vote != 0 && k.Vote != twin.Vote:
+	case state.Incarnation < backup.Incarnation:
+		return fmt.Sprintf("it is of its life %d, and there were %d", state.Incarnation, backup.Incarnation)
+	case state.Term < backup.Term:
+		return fmt.Sprintf("it knows of no term above %d", state.Term)
+	case state.Term == backup.Term && backup.Vote != 0 && state.Vote != backup.Vote:
 		return "it lacks its vote in that term"
-	case k.Commit < twin.Commit:
-		return fmt.Sprintf("of the first %d entries, which were agreed on, it knows of %d", twin.Commit, k.Commit)
+	case state.Commit < backup.Commit:
+		return fmt.Sprintf("of the first %d entries, which were agreed on, it knows of %d", backup.Commit, state.Commit)
 	}
 	return ""
 }
 
-// equal reports whether both promise the same.
-func (k kept) equal(other kept) bool { return bytes.Equal(encodeKept(k), encodeKept(other)) }
+// equal reports whether both states have the same encoding.
+func (state durableState) equal(other durableState) bool {
+	return bytes.Equal(encodeState(state), encodeState(other))
+}

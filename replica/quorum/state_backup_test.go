@@ -14,11 +14,11 @@ import (
 )
 
 var (
-	quorumPath = filepath.Join("data", "quorum")
-	twinPath   = quorumPath + twinSuffix
+	quorumPath     = filepath.Join("data", "quorum")
+	testBackupPath = quorumPath + backupSuffix
 )
 
-// copyTree puts the files of one disk's directory onto another disk, durably.
+// copyTree durably copies the directory dir from one file system to another.
 func copyTree(t testing.TB, to, from log.FS, dir string) {
 	t.Helper()
 	names, err := from.ReadDir(dir)
@@ -51,21 +51,21 @@ func copyTree(t testing.TB, to, from log.FS, dir string) {
 	require.NoError(t, to.SyncDir(filepath.Dir(dir)))
 }
 
-// Each case is what a voter did between the making of an old copy of its directory and
-// the loss of the directory, in whose place the copy is put. Where it has promised
-// something it would promise otherwise now, so that it must not vote.
-func TestAnOldCopyOfAVotersDirectoryIsRefused(t *testing.T) {
+// In each case the quorum directory is copied, the voter does something, and the directory is
+// replaced with the copy. If the voter persisted anything in between, it could now contradict its
+// earlier messages, so it must not start.
+func TestOpenRejectsOldCopyOfQuorumDirectory(t *testing.T) {
 	reopen := func(t *testing.T, s *storage) *storage {
 		require.NoError(t, s.close())
 		again, err := openStorage(storageConfig(s.fs))
 		require.NoError(t, err)
 		return again
 	}
-	one := []*pb.Entry{entry(2, 2, "b")}
+	one := []*pb.Entry{newEntry(2, 2, "b")}
 	tests := []struct {
 		name string
 		do   func(*testing.T, *storage) *storage
-		want string // empty: it has promised nothing since
+		want string // part of the error text, or empty if the voter may start
 	}{
 		{"nothing", func(_ *testing.T, s *storage) *storage { return s }, ""},
 		{"was opened again", reopen, ""},
@@ -90,8 +90,8 @@ func TestAnOldCopyOfAVotersDirectoryIsRefused(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			disk, old := log.NewMemFS(), log.NewMemFS()
-			s := formedStorage(t, disk)
-			require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{entry(1, 2, "a")}))
+			s := newMemberStorage(t, disk)
+			require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{newEntry(1, 2, "a")}))
 			copyTree(t, old, disk, quorumPath)
 			require.NoError(t, tt.do(t, s).close())
 			require.NoError(t, logtest.RemoveTree(disk, quorumPath))
@@ -111,22 +111,22 @@ func TestAnOldCopyOfAVotersDirectoryIsRefused(t *testing.T) {
 	}
 }
 
-// The twin is a second copy: while the first is there, it is not missed.
-func TestATwinThatIsLostIsWrittenAnew(t *testing.T) {
-	for name, harm := range map[string]func(*testing.T, log.FS){
-		"lost":    func(t *testing.T, fsys log.FS) { require.NoError(t, fsys.Remove(twinPath)) },
-		"damaged": func(t *testing.T, fsys log.FS) { flip(t, fsys, twinPath, 30) },
+// A lost, damaged or outdated backup is harmless as long as the state file is intact.
+func TestOpenRewritesLostOrDamagedBackup(t *testing.T) {
+	for name, damage := range map[string]func(*testing.T, log.FS){
+		"lost":    func(t *testing.T, fsys log.FS) { require.NoError(t, fsys.Remove(testBackupPath)) },
+		"damaged": func(t *testing.T, fsys log.FS) { flipBit(t, fsys, testBackupPath, 30) },
 		"old": func(t *testing.T, fsys log.FS) {
-			old := kept{formation: formationOf3(), Self: 1, Directory: directoryOf(1)}
-			require.NoError(t, log.WriteFile(fsys, twinPath, twinMagic, 1, encodeKept(old)))
+			old := durableState{initialCluster: threeVoterCluster(), Self: 1, Directory: testDirectoryID(1)}
+			require.NoError(t, log.WriteFile(fsys, testBackupPath, backupMagic, 1, encodeState(old)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := log.NewMemFS()
-			s := formedStorage(t, disk)
-			require.NoError(t, s.save(hardState(2, 3, 0), []*pb.Entry{entry(1, 2, "a")}))
+			s := newMemberStorage(t, disk)
+			require.NoError(t, s.save(hardState(2, 3, 0), []*pb.Entry{newEntry(1, 2, "a")}))
 			require.NoError(t, s.close())
-			harm(t, disk)
+			damage(t, disk)
 			var text strings.Builder
 			cfg := storageConfig(disk)
 			cfg.Logger = slog.New(slog.NewTextHandler(&text, nil))
@@ -135,9 +135,9 @@ func TestATwinThatIsLostIsWrittenAnew(t *testing.T) {
 			require.NoError(t, s.close())
 			require.Equal(t, name == "damaged", strings.Contains(text.String(), "damaged and rewritten"), text.String())
 
-			twin, err := readKept(disk, twinPath, twinMagic)
+			backup, err := readStateFile(disk, testBackupPath, backupMagic)
 			require.NoError(t, err)
-			require.Equal(t, s.kept, twin)
+			require.Equal(t, s.state, backup)
 			require.NoError(t, logtest.RemoveTree(disk, quorumPath))
 			_, err = openStorage(storageConfig(disk))
 			require.ErrorContains(t, err, "up to term 2: it is gone")
@@ -145,29 +145,30 @@ func TestATwinThatIsLostIsWrittenAnew(t *testing.T) {
 	}
 }
 
-func TestATwinThatCannotBeReadIsNoSignOfANewVoter(t *testing.T) {
+func TestOpenRejectsUnreadableBackupWithoutStateFile(t *testing.T) {
 	disk := log.NewMemFS()
-	require.NoError(t, formedStorage(t, disk).close())
+	require.NoError(t, newMemberStorage(t, disk).close())
 	require.NoError(t, logtest.RemoveTree(disk, quorumPath))
-	flip(t, disk, twinPath, 30)
+	flipBit(t, disk, testBackupPath, 30)
 	_, err := openStorage(storageConfig(disk))
 	require.ErrorIs(t, err, ErrCorrupt)
-	require.ErrorContains(t, err, twinPath)
+	require.ErrorContains(t, err, testBackupPath)
 
-	require.NoError(t, log.WriteFile(disk, twinPath, twinMagic, stateVersion+1, nil))
+	require.NoError(t, log.WriteFile(disk, testBackupPath, backupMagic, stateVersion+1, nil))
 	_, err = openStorage(storageConfig(disk))
 	require.ErrorIs(t, err, log.ErrNewer)
 }
 
-// The identity is the caller's. If that is lost and the promises are not, they are nobody's.
-func TestPromisesWithoutTheirIdentityAreRefused(t *testing.T) {
+// The caller stores the directory ID. If that is lost while the quorum's files survive, the new
+// identity must not use those files.
+func TestOpenRejectsStateOfAnotherDirectoryID(t *testing.T) {
 	disk := log.NewMemFS()
-	require.NoError(t, formedStorage(t, disk).close())
+	require.NoError(t, newMemberStorage(t, disk).close())
 	cfg := storageConfig(disk)
-	cfg.Directory = directoryOf(9)
+	cfg.Directory = testDirectoryID(9)
 	_, err := openStorage(cfg)
 	require.ErrorIs(t, err, ErrIdentity)
-	require.ErrorContains(t, err, fmt.Sprint("directory ", directoryOf(1)))
+	require.ErrorContains(t, err, fmt.Sprint("directory ", testDirectoryID(1)))
 	require.ErrorContains(t, err, "or remove "+quorumPath)
 	require.NoError(t, logtest.RemoveTree(disk, quorumPath))
 	s, err := openStorage(cfg)
@@ -175,14 +176,14 @@ func TestPromisesWithoutTheirIdentityAreRefused(t *testing.T) {
 	require.NoError(t, s.close())
 }
 
-// A process dies before it has synced the twin's name. The next one sees it, and must not
-// promise anything while the power can take it.
-func TestATwinThatWasNotSyncedIsSyncedBeforeItCounts(t *testing.T) {
+// A process crashes before it has synced the backup's directory entry. The next process sees the
+// file, and must sync it before relying on it.
+func TestOpenSyncsBackupLeftUnsynced(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	s, err := openStorage(storageConfig(disk))
 	require.NoError(t, err)
 	disk.Inject(logtest.Fault{Op: logtest.SyncDir, Name: "data", Err: errDisk})
-	require.ErrorIs(t, s.keep(kept{formation: formationOf3(), Self: 1, Directory: directoryOf(1)}), errDisk)
+	require.ErrorIs(t, s.persistState(durableState{initialCluster: threeVoterCluster(), Self: 1, Directory: testDirectoryID(1)}), errDisk)
 	disk.Fail(errDisk)
 	disk.Revive()
 
@@ -190,7 +191,7 @@ func TestATwinThatWasNotSyncedIsSyncedBeforeItCounts(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.close())
 	require.NoError(t, disk.PowerFail(nil))
-	twin, err := readKept(disk, twinPath, twinMagic)
+	backup, err := readStateFile(disk, testBackupPath, backupMagic)
 	require.NoError(t, err)
-	require.Equal(t, formationOf3(), twin.formation)
+	require.Equal(t, threeVoterCluster(), backup.initialCluster)
 }

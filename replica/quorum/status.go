@@ -7,18 +7,18 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Role is what a voter does in the quorum.
+// A Role is a broker's current function in the quorum.
 type Role uint8
 
-// The roles. Zero is a voter that belongs to no cluster yet.
+// These are the roles. The zero value is a voter that does not belong to a cluster yet.
 const (
-	Forming   Role = iota // new: waits until all configured voters are there
-	Stranger              // configured as a voter, and none: it follows as an Observer does
-	Follower              // follows the leader, or waits for one
-	Candidate             // asks for votes
-	Leader                // leads
-	Learner               // gets all entries, and its vote once it has them
-	Observer              // not configured as a voter: follows what is committed
+	Forming   Role = iota // a new voter, waiting for all configured voters to come up
+	Stranger              // an unadmitted or removed voter; follows like an Observer
+	Follower              // a voter that follows the leader, or waits for one
+	Candidate             // a voter that is requesting votes
+	Leader                // the elected leader
+	Learner               // a member that is catching up before it becomes a voter
+	Observer              // not configured as a voter; follows the committed entries
 )
 
 func (r Role) String() string {
@@ -29,44 +29,43 @@ func (r Role) String() string {
 	return "unknown"
 }
 
-// A Status is the quorum as one voter sees it at one moment. Its slices are not
-// to be written to.
+// A Status is one broker's view of the quorum at one moment. Callers must not modify its slices.
 type Status struct {
 	Self    partition.BrokerID
 	Cluster partition.UUID // zero until the cluster is formed
-	Voters  []Voter        // by rising ID: the agreed ones, or the configured ones while Forming
+	Voters  []Voter        // sorted by ID; the committed voters, or the configured ones while Forming
 
-	// Learners are on the way to become voters, by rising ID. One of the ID of a voter is
-	// going to take its place.
+	// Learners lists the members that are catching up to become voters, sorted by ID. A learner
+	// with the same ID as a voter is going to replace that voter.
 	Learners []Voter
-	// Strangers are configured as voters and are none, as far as they were heard of lately,
-	// by rising ID. [Engine.ChangeVoters] lets them in.
+	// Strangers lists the brokers that are configured as voters but are not members, and that have
+	// recently contacted this broker. It is sorted by ID. [Engine.ChangeVoters] admits them.
 	Strangers []Member
 
 	Role Role
-	Term log.Epoch // -1 while nothing is known of a cluster
+	Term log.Epoch // -1 until this broker knows of a cluster
 
-	Leader     partition.BrokerID // NoBroker if none is known
-	LeaderAddr string             // empty if none is known
+	Leader     partition.BrokerID // NoBroker if the leader is unknown
+	LeaderAddr string             // empty if the leader is unknown
 
-	// Leading says that this voter leads and has applied an entry of its own term,
-	// and so everything that was committed before: it may act as controller.
+	// Leading reports that this voter is the leader and has applied an entry of its own term, and
+	// therefore all entries committed earlier. Only then may it act as the controller.
 	Leading bool
 
-	Applied log.Offset // index of the newest entry applied here; 0: none
-	Commit  log.Offset // index up to which entries are known to be committed; 0: none
+	Applied log.Offset // index of the last entry applied locally, or 0
+	Commit  log.Offset // highest index known to be committed, or 0
 
-	// Problem says, for people, what keeps the cluster from being formed, or this
-	// voter from taking part. Empty: nothing that is known.
+	// Problem is a human-readable reason why the cluster cannot be formed or why this broker cannot
+	// take part. It is empty if no problem is known.
 	Problem string
 }
 
-// formed reports whether the voter belongs to a cluster.
-func (s Status) formed() bool { return s.Cluster != (partition.UUID{}) }
+// hasCluster reports whether the broker belongs to a cluster.
+func (s Status) hasCluster() bool { return s.Cluster != (partition.UUID{}) }
 
-// alike reports whether a and b say the same to a caller that waits for a change. Indexes do
-// not count, because they move all the time.
-func (s Status) alike(b Status) bool {
+// equalIgnoringIndexes reports whether s and b are the same for a caller of [Quorum.Watch]. It
+// ignores Applied and Commit, because they change with every entry.
+func (s Status) equalIgnoringIndexes(b Status) bool {
 	return s.Cluster == b.Cluster && s.Role == b.Role && s.Term == b.Term && s.Leader == b.Leader &&
 		s.LeaderAddr == b.LeaderAddr && s.Leading == b.Leading && s.Problem == b.Problem && slices.Equal(s.Voters, b.Voters) &&
 		slices.Equal(s.Learners, b.Learners) && slices.Equal(s.Strangers, b.Strangers)

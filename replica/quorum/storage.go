@@ -12,43 +12,44 @@ import (
 )
 
 const (
-	logName  = "quorum-log"
-	firstOf  = 1       // the index of the first entry; raft keeps 0 for "before all"
-	readSize = 1 << 20 // how much is read at once
-	typeKey  = "t"     // header of a record whose entry is not a normal one
+	logDirName      = "quorum-log"
+	firstEntryIndex = 1       // raft reserves index 0 for the position before the first entry
+	maxReadBytes    = 1 << 20 // maximum bytes per read from the log
+	entryTypeHeader = "t"     // key of the record header that holds the type of a non-normal entry
 
-	hintEvery = 4096 // entries committed between two hints
+	commitPersistInterval = 4096 // persist the commit index at least once per this many entries
 
-	tailEntries = 1024    // how many entries are kept in memory, at least
-	tailBytes   = 4 << 20 // unless they are larger than this together
+	tailCacheEntries = 1024    // the cache is trimmed to this many entries...
+	tailCacheBytes   = 4 << 20 // ...or to this many bytes, whichever is less
 )
 
-// storage keeps a voter's promises and its entries. It is what raft reads from;
-// see [raft.Storage]. One goroutine at a time may use it.
+// storage holds a voter's hard state, log and snapshot, and implements [raft.Storage]. It is not
+// safe for concurrent use.
 //
-// What holds: the log's epochs are at most kept.Term; it holds all entries behind
-// base, and up to kept.Commit if that lies behind base; base is no later than the
-// newest snapshot.
+// It maintains these invariants:
+//   - No entry has a term above state.Term.
+//   - The log holds every entry after base, up to at least state.Commit.
+//   - base is not after the latest snapshot.
 type storage struct {
-	fs      log.FS
-	dir     string
-	log     *log.Log
-	kept    kept        // as on the disk; its Cluster is zero while there is no file
-	life    uint64      // this process is that one; kept.Lives from its first promise on
-	snap    snapshot    // the newest; its index is 0 if there is none, its state only read by Open
-	base    mark        // the entry before the first; the log may still hold it
-	tail    []*pb.Entry // the newest
-	bytes   int         // of the tail's entries
-	changes []uint64    // entries behind kept.Commit that change the voters, rising
-	sums    checksums   // of the entries behind base
-	builder log.Builder
-	stale   bool   // the voters have changed since the newest snapshot
-	wanted  bool   // raft waits for one that is not
-	served  served // its index is 0 while no broker asks
-	staged  mark   // of a snapshot that is to be installed; zero: none
-	untold  bool   // the second copy of kept is older than kept
-	again   bool   // the last saveAll was refused for now, perhaps with half of its work done
-	err     error  // the first failed call; nothing works after it
+	fs             log.FS
+	dir            string
+	log            *log.Log
+	state          durableState // content of the state file; Cluster is zero if there is no file
+	incarnation    uint64       // this process's number, which its first write stores in state.Incarnation
+	snap           snapshot     // the latest snapshot, or zero; its state field is set only just after opening
+	base           entryID      // the entry before the first available one; the log may still hold it
+	tail           []*pb.Entry  // cache of the most recent entries
+	tailBytes      int          // total size of the entries in tail
+	confChanges    []uint64     // indexes of the configuration changes after state.Commit, ascending
+	sums           checksums    // checksums of the entries after base
+	builder        log.Builder
+	snapshotStale  bool           // the membership has changed since the latest snapshot
+	snapshotWanted bool           // raft is waiting for a snapshot with the current membership
+	snapshotCache  cachedSnapshot // zero unless a broker has recently requested a chunk
+	staged         entryID        // the snapshot in the staging file, or zero
+	backupStale    bool           // the backup file is older than the state file
+	retrying       bool           // the last saveAll failed with a transient error, perhaps halfway
+	err            error          // the first permanent error, which fails all later writes
 }
 
 func (s *storage) close() error {
@@ -58,43 +59,43 @@ func (s *storage) close() error {
 	return nil
 }
 
-// last is the index of the newest entry.
-func (s *storage) last() uint64 { return uint64(s.log.End()) - 1 }
+// lastIndex returns the index of the last entry.
+func (s *storage) lastIndex() uint64 { return uint64(s.log.End()) - 1 }
 
-// keep makes k durable as the voter's state, and outside of Dir that it is so.
-func (s *storage) keep(k kept) error {
-	k.Lives = s.life
-	err := log.WriteFile(s.fs, filepath.Join(s.dir, stateName), stateMagic, k.version(), encodeKept(k))
+// persistState writes the state file, and then its backup outside Dir.
+func (s *storage) persistState(state durableState) error {
+	state.Incarnation = s.incarnation
+	err := log.WriteFile(s.fs, filepath.Join(s.dir, stateFileName), stateMagic, state.version(), encodeState(state))
 	if err != nil {
-		return s.failUnlessTransient(fmt.Errorf("write %s: %w", filepath.Join(s.dir, stateName), err))
+		return s.failUnlessTransient(fmt.Errorf("write %s: %w", filepath.Join(s.dir, stateFileName), err))
 	}
-	s.kept, s.untold = k, true
-	for len(s.changes) > 0 && s.changes[0] <= k.Commit {
-		s.changes = s.changes[1:]
+	s.state, s.backupStale = state, true
+	for len(s.confChanges) > 0 && s.confChanges[0] <= state.Commit {
+		s.confChanges = s.confChanges[1:]
 	}
-	return s.writeTwin()
+	return s.writeBackup()
 }
 
-// saveAll makes durable what raft asks for, in the order that recovery relies on: a
-// higher term before what is of it. A snapshot takes the place of all entries before.
-// When it returns nil all of it is synced. After an error that is log.Transient it is to be
-// called again with the same.
+// saveAll persists the contents of a Ready in the order on which recovery relies: a higher term is
+// written before any snapshot or entry of that term. A snapshot replaces all existing entries. If
+// saveAll returns nil, everything is synced. After a transient error, the caller must call it again
+// with the same arguments.
 func (s *storage) saveAll(hard *pb.HardState, snap *snapshot, entries []*pb.Entry) error {
-	err := s.saveEach(hard, snap, entries)
-	s.again = log.Transient(err)
+	err := s.trySaveAll(hard, snap, entries)
+	s.retrying = log.Transient(err)
 	return err
 }
 
-func (s *storage) saveEach(hard *pb.HardState, snap *snapshot, entries []*pb.Entry) error {
+func (s *storage) trySaveAll(hard *pb.HardState, snap *snapshot, entries []*pb.Entry) error {
 	if s.err != nil {
 		return s.err
 	}
-	if s.untold {
-		if err := s.writeTwin(); err != nil {
+	if s.backupStale {
+		if err := s.writeBackup(); err != nil {
 			return err
 		}
 	}
-	if err := s.promise(hard, snap, entries); err != nil {
+	if err := s.saveHardState(hard, snap, entries); err != nil {
 		return err
 	}
 	if snap != nil {
@@ -103,104 +104,107 @@ func (s *storage) saveEach(hard *pb.HardState, snap *snapshot, entries []*pb.Ent
 		}
 	}
 	if len(entries) > 0 {
-		if err := s.write(entries); err != nil {
+		if err := s.writeEntries(entries); err != nil {
 			return s.failUnlessTransient(err)
 		}
 		if _, err := s.log.Flush(); err != nil {
 			return s.fail(fmt.Errorf("flush the quorum's log: %w", err))
 		}
-		// What the log does not know to be synced would, damaged, pass for the torn end of a
-		// write, and be cut: a voter would forget what it has promised.
+		// Record in the log that these entries are synced. Otherwise recovery would mistake damage
+		// to them for a torn write and truncate them, losing entries that were acknowledged.
 		if err := s.log.Checkpoint(); err != nil {
 			return s.failUnlessTransient(fmt.Errorf("checkpoint of the quorum's log: %w", err))
 		}
 	}
 	commit := hard.GetCommit()
-	if s.mustHint(commit) {
-		return s.hint(commit)
+	if s.mustPersistCommit(commit) {
+		return s.persistCommit(commit)
 	}
 	return nil
 }
 
-// promise keeps another term or vote, and that this process has promised something.
-func (s *storage) promise(hard *pb.HardState, snap *snapshot, entries []*pb.Entry) error {
-	k := s.kept
-	if hard == nil || hard.GetTerm() == k.Term && hard.GetVote() == k.Vote {
-		if s.kept.Lives == s.life || snap == nil && len(entries) == 0 {
+// saveHardState persists a changed term or vote. It also writes the state file before the first
+// entry or snapshot of this incarnation, to record the incarnation.
+func (s *storage) saveHardState(hard *pb.HardState, snap *snapshot, entries []*pb.Entry) error {
+	state := s.state
+	if hard == nil || hard.GetTerm() == state.Term && hard.GetVote() == state.Vote {
+		if s.state.Incarnation == s.incarnation || snap == nil && len(entries) == 0 {
 			return nil
 		}
-		return s.keep(k)
+		return s.persistState(state)
 	}
-	k.Term, k.Vote = hard.GetTerm(), hard.GetVote()
-	if k.Term > maxTerm {
-		return s.fail(fmt.Errorf("term %d is above the last that a log can hold", k.Term))
+	state.Term, state.Vote = hard.GetTerm(), hard.GetVote()
+	if state.Term > maxTerm {
+		return s.fail(fmt.Errorf("term %d is above the last that a log can hold", state.Term))
 	}
-	// commit is the committed part that is here already. It leaves out entries that are about
-	// to be cut, and entries that a snapshot is about to replace.
-	commit := min(hard.GetCommit(), s.last())
+	// Persist only the part of the commit index that the log already covers, excluding entries that
+	// are about to be truncated or replaced by the snapshot.
+	commit := min(hard.GetCommit(), s.lastIndex())
 	switch {
 	case snap != nil:
 		commit = 0
 	case len(entries) > 0:
 		commit = min(commit, entries[0].GetIndex()-1)
 	}
-	k.Commit = max(k.Commit, commit)
-	return s.keep(k)
+	state.Commit = max(state.Commit, commit)
+	return s.persistState(state)
 }
 
-// mustHint reports whether the commit index must be kept durably. A voter must not forget that
-// a change of the voters is committed. Raft relies on this: a member that has the next change
-// knows that the one before it is committed. So two quorums of that time overlap.
-func (s *storage) mustHint(commit uint64) bool {
-	return s.kept.Commit == 0 && commit > 0 || commit >= s.kept.Commit+hintEvery ||
-		len(s.changes) > 0 && s.changes[0] <= commit
+// mustPersistCommit reports whether the commit index has to be written now: on the first commit,
+// every commitPersistInterval entries, and when it covers a configuration change. Raft relies on a
+// member that has one configuration change knowing that the previous change is committed, because
+// only then do the majorities in use at any time overlap.
+func (s *storage) mustPersistCommit(commit uint64) bool {
+	return s.state.Commit == 0 && commit > 0 || commit >= s.state.Commit+commitPersistInterval ||
+		len(s.confChanges) > 0 && s.confChanges[0] <= commit
 }
 
-// hint keeps how much is committed, now and then: a log that is lost as a whole
-// is told by it, and a voter that comes back need not wait to apply so much.
-func (s *storage) hint(commit uint64) error {
-	k := s.kept
-	k.Commit = min(commit, s.last())
-	if s.err != nil || k.Commit <= s.kept.Commit {
+// persistCommit writes the commit index to the state file if it has advanced. The stored index
+// reveals a log that has lost committed entries, and lets a restarted voter apply entries without
+// waiting for a leader.
+func (s *storage) persistCommit(commit uint64) error {
+	state := s.state
+	state.Commit = min(commit, s.lastIndex())
+	if s.err != nil || state.Commit <= s.state.Commit {
 		return s.err
 	}
-	return s.keep(k)
+	return s.persistState(state)
 }
 
-// write puts entries where they belong; those that were there, and all behind
-// them, are cut off first.
-func (s *storage) write(entries []*pb.Entry) error {
-	entries = s.unwritten(entries)
+// writeEntries appends entries to the log, first truncating any existing entries from the index of
+// the first one onwards.
+func (s *storage) writeEntries(entries []*pb.Entry) error {
+	entries = s.skipWritten(entries)
 	if len(entries) == 0 {
 		return nil
 	}
 	first := entries[0].GetIndex()
-	if first <= s.kept.Commit || first <= s.base.index || first > s.last()+1 {
-		return fmt.Errorf("metadata entry %d does not fit a log of %d, committed up to %d", first, s.last(), s.kept.Commit)
+	if first <= s.state.Commit || first <= s.base.index || first > s.lastIndex()+1 {
+		return fmt.Errorf("metadata entry %d does not fit a log of %d, committed up to %d", first, s.lastIndex(), s.state.Commit)
 	}
-	if first <= s.last() {
+	if first <= s.lastIndex() {
 		err := s.log.Truncate(log.Offset(first))
-		s.forget(s.last() + 1)
+		s.untrackFrom(s.lastIndex() + 1)
 		if err != nil {
 			return fmt.Errorf("truncate the quorum's log: %w", err)
 		}
 	}
-	if s.last()+1 != first {
-		return fmt.Errorf("the quorum's log was cut to %d entries, not before entry %d", s.last(), first)
+	if s.lastIndex()+1 != first {
+		return fmt.Errorf("the quorum's log was cut to %d entries, not before entry %d", s.lastIndex(), first)
 	}
 	for _, e := range entries {
 		if err := s.writeEntry(e); err != nil {
 			return err
 		}
-		s.remember(e)
+		s.trackEntries(e)
 	}
 	return nil
 }
 
-// unwritten drops the first entries if an earlier attempt has written them. An entry of the
-// same index and term is the same.
-func (s *storage) unwritten(entries []*pb.Entry) []*pb.Entry {
-	for s.again && len(entries) > 0 && entries[0].GetIndex() <= s.last() {
+// skipWritten drops the leading entries that a failed attempt has already written. Entries with the
+// same index and term are identical.
+func (s *storage) skipWritten(entries []*pb.Entry) []*pb.Entry {
+	for s.retrying && len(entries) > 0 && entries[0].GetIndex() <= s.lastIndex() {
 		if term, err := s.Term(entries[0].GetIndex()); err != nil || term != entries[0].GetTerm() {
 			break
 		}
@@ -209,15 +213,15 @@ func (s *storage) unwritten(entries []*pb.Entry) []*pb.Entry {
 	return entries
 }
 
-// writeEntry appends an entry as a batch of its own. A log is cut between batches
-// only, and what lies before a cut was answered for and must not be touched.
+// writeEntry appends an entry as a separate batch. The log can be truncated only between batches,
+// and acknowledged entries before the truncation point must not be rewritten.
 func (s *storage) writeEntry(e *pb.Entry) error {
 	term := e.GetTerm()
-	if term == 0 || term > s.kept.Term {
-		return fmt.Errorf("metadata entry %d of term %d, in term %d", e.GetIndex(), term, s.kept.Term)
+	if term == 0 || term > s.state.Term {
+		return fmt.Errorf("metadata entry %d of term %d, in term %d", e.GetIndex(), term, s.state.Term)
 	}
 	s.builder.Reset(nil)
-	s.builder.Append(0, nil, e.GetData(), headersOf(e))
+	s.builder.Append(0, nil, e.GetData(), entryHeaders(e))
 	at, err := s.log.Append(log.Epoch(term), s.builder.Build())
 	if err != nil {
 		return fmt.Errorf("append to the quorum's log: %w", err)
@@ -228,40 +232,41 @@ func (s *storage) writeEntry(e *pb.Entry) error {
 	return nil
 }
 
-// remember keeps written entries in memory, and lets go of old ones from time to time.
-// Slices that raft has been given stay as they are. It also notes the changes of the voters.
-func (s *storage) remember(entries ...*pb.Entry) {
+// trackEntries adds written entries to the tail cache, the checksums and the list of configuration
+// changes. It trims the cache when that reaches twice its limit, without modifying slices that raft
+// has been given.
+func (s *storage) trackEntries(entries ...*pb.Entry) {
 	s.tail = append(s.tail, entries...)
 	for _, e := range entries {
-		s.bytes += sizeOf(e)
+		s.tailBytes += entrySize(e)
 		s.sums.add(e)
-		if e.GetType() == pb.EntryConfChangeV2 && e.GetIndex() > s.kept.Commit {
-			s.changes = append(s.changes, e.GetIndex())
+		if e.GetType() == pb.EntryConfChangeV2 && e.GetIndex() > s.state.Commit {
+			s.confChanges = append(s.confChanges, e.GetIndex())
 		}
 	}
-	if len(s.tail) < 2*tailEntries && s.bytes < 2*tailBytes {
+	if len(s.tail) < 2*tailCacheEntries && s.tailBytes < 2*tailCacheBytes {
 		return
 	}
-	for len(s.tail) > tailEntries || s.bytes > tailBytes {
-		s.bytes -= sizeOf(s.tail[0])
+	for len(s.tail) > tailCacheEntries || s.tailBytes > tailCacheBytes {
+		s.tailBytes -= entrySize(s.tail[0])
 		s.tail = s.tail[1:]
 	}
 	s.tail = slices.Clone(s.tail)
 }
 
-// forget drops from memory the entries from index first on.
-func (s *storage) forget(first uint64) {
+// untrackFrom reverses trackEntries for the entries from index first onwards.
+func (s *storage) untrackFrom(first uint64) {
 	n := len(s.tail)
 	for ; n > 0 && s.tail[n-1].GetIndex() >= first; n-- {
-		s.bytes -= sizeOf(s.tail[n-1])
+		s.tailBytes -= entrySize(s.tail[n-1])
 	}
-	s.tail = s.tail[:n:n] // what is appended goes elsewhere
+	s.tail = s.tail[:n:n] // force the next append to reallocate, because raft may hold the old slice
 	s.sums.truncate(first)
-	s.changes = slices.DeleteFunc(s.changes, func(index uint64) bool { return index >= first })
+	s.confChanges = slices.DeleteFunc(s.confChanges, func(index uint64) bool { return index >= first })
 }
 
-// fail keeps the first error: an error of a disk is final, and damage that is come upon is
-// the voter's.
+// fail records and returns the first permanent error. It wraps corruption reported by the log in a
+// [CorruptError].
 func (s *storage) fail(err error) error {
 	if s.err == nil {
 		if errors.Is(err, log.ErrCorrupt) && !errors.Is(err, ErrCorrupt) {
@@ -272,27 +277,27 @@ func (s *storage) fail(err error) error {
 	return s.err
 }
 
-// sizeOf is about what an entry takes in a message.
-func sizeOf(e *pb.Entry) int { return len(e.GetData()) + 24 }
+// entrySize returns the approximate size of an entry in a message.
+func entrySize(e *pb.Entry) int { return len(e.GetData()) + 24 }
 
-func headersOf(e *pb.Entry) []log.Header {
+func entryHeaders(e *pb.Entry) []log.Header {
 	if e.GetType() == pb.EntryNormal {
 		return nil
 	}
-	return []log.Header{{Key: typeKey, Value: []byte{byte(e.GetType())}}}
+	return []log.Header{{Key: entryTypeHeader, Value: []byte{byte(e.GetType())}}}
 }
 
-// entryOf is the entry of a record in a batch of that epoch.
-func entryOf(epoch log.Epoch, r log.Record) (*pb.Entry, error) {
+// entryFromRecord converts a record, from a batch with the given epoch, to a raft entry.
+func entryFromRecord(epoch log.Epoch, r log.Record) (*pb.Entry, error) {
 	e := &pb.Entry{Term: new(uint64(epoch)), Index: new(uint64(r.Offset)), Data: r.Value}
 	kind := pb.EntryNormal
 	for _, h := range r.Headers {
-		if h.Key == typeKey && len(h.Value) == 1 {
+		if h.Key == entryTypeHeader && len(h.Value) == 1 {
 			kind = pb.EntryType(h.Value[0])
 		}
 	}
 	if _, known := pb.EntryType_name[int32(kind)]; !known {
-		return nil, unknownEntry(r.Offset, int32(kind))
+		return nil, unsupportedEntryError(r.Offset, int32(kind))
 	}
 	e.Type = kind.Enum()
 	return e, nil

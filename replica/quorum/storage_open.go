@@ -9,23 +9,24 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// openStorage recovers what a voter has kept, and refuses what it cannot trust.
+// openStorage recovers a voter's state, snapshot and log, and fails if they are damaged or
+// inconsistent.
 func openStorage(cfg Config) (*storage, error) {
 	s := &storage{fs: cfg.FS, dir: cfg.Dir}
 	if err := log.MakeDir(s.fs, s.dir); err != nil {
 		return nil, fmt.Errorf("make %s: %w", s.dir, err)
 	}
-	if err := s.readState(cfg); err != nil {
+	if err := s.loadState(cfg); err != nil {
 		return nil, err
 	}
-	if err := s.readTwin(cfg); err != nil {
+	if err := s.reconcileBackup(cfg); err != nil {
 		return nil, err
 	}
-	if err := s.readSnapshot(); err != nil {
+	if err := s.loadLatestSnapshot(); err != nil {
 		return nil, err
 	}
-	l, recovery, err := log.Open(s.fs, filepath.Join(s.dir, logName), log.Config{
-		MaxBatchBytes: 2 * MaxEntryBytes, SegmentBytes: cfg.SnapshotBytes / 4, // what is dropped leaves in segments
+	l, recovery, err := log.Open(s.fs, filepath.Join(s.dir, logDirName), log.Config{
+		MaxBatchBytes: 2 * MaxEntryBytes, SegmentBytes: cfg.SnapshotBytes / 4, // small segments, because the log is trimmed a segment at a time
 	})
 	if errors.Is(err, log.ErrCorrupt) {
 		return nil, &CorruptError{Reason: "its log is damaged", Err: err}
@@ -34,61 +35,62 @@ func openStorage(cfg Config) (*storage, error) {
 		return nil, fmt.Errorf("open the quorum's log: %w", err)
 	}
 	s.log = l
-	err = s.check()
+	err = s.reconcileLog()
 	if err == nil && recovery.Lost {
-		// Nothing that this voter ever answered for: answers wait for the sync.
+		// The lost entries were never acknowledged, because acknowledgements wait for the sync.
 		cfg.Logger.Info("unfinished write removed from the quorum log", "cut", int64(recovery.CutAt))
 		if err = l.Reported(); err != nil {
 			err = fmt.Errorf("note the loss in the quorum's log: %w", err)
 		}
 	}
 	if err != nil {
-		_ = l.Close() // the first error is the one to report
+		_ = l.Close() // report the original error
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *storage) readState(cfg Config) error {
-	k, err := readKept(s.fs, filepath.Join(s.dir, stateName), stateMagic)
+func (s *storage) loadState(cfg Config) error {
+	state, err := readStateFile(s.fs, filepath.Join(s.dir, stateFileName), stateMagic)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case errors.Is(err, log.ErrCorrupt):
-		return &CorruptError{Reason: stateName, Err: err}
+		return &CorruptError{Reason: stateFileName, Err: err}
 	case err != nil:
-		return fmt.Errorf("read %s: %w", stateName, err)
+		return fmt.Errorf("read %s: %w", stateFileName, err)
 	}
-	if k.Self != cfg.Self || k.Directory != cfg.Directory {
+	if state.Self != cfg.Self || state.Directory != cfg.Directory {
 		return fmt.Errorf("%w: %s was written by voter %d in directory %s; put the file \"broker\" of that directory back, "+
-			"or remove %s and let this broker in by Client.AddVoter", ErrIdentity, s.dir, k.Self, k.Directory, s.dir)
+			"or remove %s and let this broker in by Client.AddVoter", ErrIdentity, s.dir, state.Self, state.Directory, s.dir)
 	}
-	if !k.holds(Member{ID: k.Self, Directory: k.Directory}) && !k.Joined && !k.Observes {
-		return &CorruptError{Reason: stateName + " lists voters without this one"}
+	if !state.contains(Member{ID: state.Self, Directory: state.Directory}) && !state.AddedLater && !state.IsObserver {
+		return &CorruptError{Reason: stateFileName + " lists voters without this one"}
 	}
-	// A process that died while it wrote may have left a name that only it and this one
-	// have seen, and that the power could take: what is promised from here on would rest
-	// on a promise that is gone.
+	// A process that crashed in the middle of a write may have renamed the file without syncing the
+	// directory. Sync it now, or a power failure could undo state on which later votes and
+	// acknowledgements depend.
 	if err := log.SyncDir(s.fs, s.dir); err != nil {
 		return fmt.Errorf("sync %s: %w", s.dir, err)
 	}
-	s.kept = k
+	s.state = state
 	return nil
 }
 
-// check compares the log with the state and the snapshot. It makes a new log begin
-// at 1, and one that a snapshot was about to replace where that ends.
-func (s *storage) check() error {
-	member := s.kept.isMember()
-	snap := s.snap.mark
+// reconcileLog checks the log against the state file and the snapshot. It initializes a new log to
+// start at index 1. If a crash interrupted the installation of a snapshot, it resets the log to
+// start just after that snapshot.
+func (s *storage) reconcileLog() error {
+	member := s.state.isMember()
+	snap := s.snap.entryID
 	var begin uint64
 	switch at, has := s.log.EpochAt(log.Offset(snap.index)); {
 	case member && s.log.End() == 0:
-		return &CorruptError{Reason: "there is a " + stateName + ", but no log"} // that one was begun before
+		return &CorruptError{Reason: "there is a " + stateFileName + ", but no log"} // the log is always initialized before the state file is written
 	case snap.index == 0 && s.log.End() == 0:
-		begin = firstOf
+		begin = firstEntryIndex
 	case snap.index == 0:
-	case s.last() < snap.index || has && s.log.Start() <= log.Offset(snap.index) && uint64(at) != snap.term:
+	case s.lastIndex() < snap.index || has && s.log.Start() <= log.Offset(snap.index) && uint64(at) != snap.term:
 		begin = snap.index + 1
 	}
 	if begin > 0 {
@@ -96,44 +98,44 @@ func (s *storage) check() error {
 			return fmt.Errorf("begin the quorum's log: %w", err)
 		}
 	}
-	if !member && s.log.End() > firstOf {
-		return &CorruptError{Reason: "there are entries, but no " + stateName + " of a member"}
+	if !member && s.log.End() > firstEntryIndex {
+		return &CorruptError{Reason: "there are entries, but no " + stateFileName + " of a member"}
 	}
 	if err := s.findBase(); err != nil {
 		return err
 	}
-	if s.last() < s.kept.Commit {
-		return &CorruptError{Reason: fmt.Sprintf("its log ends with entry %d, but %d was committed", s.last(), s.kept.Commit)}
+	if s.lastIndex() < s.state.Commit {
+		return &CorruptError{Reason: fmt.Sprintf("its log ends with entry %d, but %d was committed", s.lastIndex(), s.state.Commit)}
 	}
-	if last := uint64(max(s.log.LastEpoch(), 0)); last > s.kept.Term {
-		return &CorruptError{Reason: fmt.Sprintf("it has an entry of term %d, but knows of none above %d", last, s.kept.Term)}
+	if last := uint64(max(s.log.LastEpoch(), 0)); last > s.state.Term {
+		return &CorruptError{Reason: fmt.Sprintf("it has an entry of term %d, but knows of none above %d", last, s.state.Term)}
 	}
-	return s.verify()
+	return s.verifyEntries()
 }
 
-// findBase tells behind which entry the log begins.
+// findBase sets s.base from the start of the log and the snapshot.
 func (s *storage) findBase() error {
 	start := uint64(s.log.Start())
 	switch epoch, ok := s.log.EpochAt(log.Offset(start)); {
-	case start == firstOf:
-		s.base = mark{}
+	case start == firstEntryIndex:
+		s.base = entryID{}
 	case start == s.snap.index+1:
-		s.base = s.snap.mark
-	case start > firstOf && start <= s.snap.index && ok:
-		s.base = mark{start, uint64(epoch)}
+		s.base = s.snap.entryID
+	case start > firstEntryIndex && start <= s.snap.index && ok:
+		s.base = entryID{start, uint64(epoch)}
 	case s.snap.index == 0:
-		return &CorruptError{Reason: fmt.Sprintf("its log begins at %d, not at %d", start, firstOf)}
+		return &CorruptError{Reason: fmt.Sprintf("its log begins at %d, not at %d", start, firstEntryIndex)}
 	default:
 		return &CorruptError{Reason: fmt.Sprintf("its log begins at %d, but its snapshot ends with entry %d", start, s.snap.index)}
 	}
 	return nil
 }
 
-// verify reads all entries once: a voter must know of a hole before it votes, and
-// recovery checks no more than the end of a log.
-func (s *storage) verify() error {
-	for next := s.base.index + 1; next <= s.last(); {
-		entries, err := s.read(next, s.last()+1, readSize)
+// verifyEntries reads every entry once. A voter must find any damage before it votes, and log
+// recovery checks only the end of the log.
+func (s *storage) verifyEntries() error {
+	for next := s.base.index + 1; next <= s.lastIndex(); {
+		entries, err := s.readEntries(next, s.lastIndex()+1, maxReadBytes)
 		if err != nil {
 			return err
 		}
@@ -142,7 +144,7 @@ func (s *storage) verify() error {
 				return &CorruptError{Reason: fmt.Sprintf("entry %d is of term %d, not %d", e.GetIndex(), e.GetTerm(), term)}
 			}
 		}
-		s.remember(entries...)
+		s.trackEntries(entries...)
 		next += uint64(len(entries))
 	}
 	return nil

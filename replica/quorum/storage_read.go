@@ -9,70 +9,72 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// This file has what raft asks of its storage. An error of the disk is kept in
-// s.err, because raft only panics about it.
+// This file implements [raft.Storage]. Disk errors are also recorded in s.err, because raft reacts
+// to them only by panicking.
 
-// InitialState returns the term and the vote that were kept, and the voters as of the
-// newest snapshot.
+// InitialState returns the persisted hard state, and the membership as of the latest snapshot.
 func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
-	commit := max(s.kept.Commit, s.snap.index)
-	hard := &pb.HardState{Term: new(s.kept.Term), Vote: new(s.kept.Vote), Commit: new(commit)}
-	return hard, s.roster().confState(), nil
+	commit := max(s.state.Commit, s.snap.index)
+	hard := &pb.HardState{Term: new(s.state.Term), Vote: new(s.state.Vote), Commit: new(commit)}
+	return hard, s.snapshotMembership().confState(), nil
 }
 
-// roster returns the members as of the newest snapshot.
-func (s *storage) roster() roster {
+// snapshotMembership returns the membership as of the latest snapshot, or the initial voters if
+// there is no snapshot.
+func (s *storage) snapshotMembership() membership {
 	if s.snap.index == 0 {
-		return rosterOf(s.kept.formation)
+		return initialMembership(s.state.initialCluster)
 	}
-	return s.snap.roster
+	return s.snap.membership
 }
 
-// FirstIndex returns the index of the first entry that can be had.
+// FirstIndex returns the index of the first available entry.
 func (s *storage) FirstIndex() (uint64, error) { return s.base.index + 1, nil }
 
-// LastIndex returns the index of the newest entry, 0 if there is none.
-func (s *storage) LastIndex() (uint64, error) { return s.last(), nil }
+// LastIndex returns the index of the last entry, or 0 if there has never been one.
+func (s *storage) LastIndex() (uint64, error) { return s.lastIndex(), nil }
 
-// Term returns the term of one entry, and of the one before the first: 0 for index 0.
+// Term returns the term of the entry at index, which may also be the entry just before the first
+// available one. The term of index 0 is 0.
 func (s *storage) Term(index uint64) (uint64, error) {
 	switch {
 	case index == s.base.index:
 		return s.base.term, nil
 	case index < s.base.index:
 		return 0, raft.ErrCompacted
-	case index > s.last():
+	case index > s.lastIndex():
 		return 0, raft.ErrUnavailable
 	}
 	epoch, _ := s.log.EpochAt(log.Offset(index))
 	return uint64(epoch), nil
 }
 
-// Entries returns entries from lo up to, not including, hi: at least one, and no
-// more than about maxSize bytes.
+// Entries returns a prefix of the entries in [lo, hi) of about maxSize bytes at most, but always at
+// least one entry.
 func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	if lo <= s.base.index {
 		return nil, raft.ErrCompacted
 	}
-	if hi > s.last()+1 {
+	if hi > s.lastIndex()+1 {
 		return nil, raft.ErrUnavailable
 	}
 	if len(s.tail) > 0 && lo >= s.tail[0].GetIndex() {
 		first := s.tail[0].GetIndex()
-		return limit(s.tail[lo-first:hi-first:hi-first], maxSize), nil
+		return limitSize(s.tail[lo-first:hi-first:hi-first], maxSize), nil
 	}
-	entries, err := s.read(lo, hi, maxSize)
+	entries, err := s.readEntries(lo, hi, maxSize)
 	if err != nil {
 		return nil, s.fail(err)
 	}
 	return entries, nil
 }
 
-// read decodes some entries from lo on, at least one. Each is a batch of its own.
-func (s *storage) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+// readEntries reads a non-empty prefix of the entries in [lo, hi) from the log. Each entry is
+// stored as a separate batch.
+func (s *storage) readEntries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	var data []byte
-	err := log.Patiently(func() (err error) { // raft takes no error
-		data, err = s.log.Read(log.Offset(lo), log.Offset(hi), int(min(maxSize, readSize)))
+	err := log.Patiently(func() (err error) { // retry transient errors here, because raft cannot handle any
+		data, err = s.log.Read(log.Offset(lo), log.Offset(hi), int(min(maxSize, maxReadBytes)))
 		return err
 	})
 	if errors.Is(err, log.ErrCorrupt) {
@@ -95,7 +97,7 @@ func (s *storage) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 			if next := log.Offset(lo) + log.Offset(len(entries)); r.Offset != next {
 				return nil, &CorruptError{Reason: fmt.Sprintf("entry %d follows entry %d", r.Offset, next-1)}
 			}
-			e, err := entryOf(batch.Epoch(), r)
+			e, err := entryFromRecord(batch.Epoch(), r)
 			if err != nil {
 				return nil, err
 			}
@@ -108,11 +110,11 @@ func (s *storage) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return entries, nil
 }
 
-// limit returns as many of the first entries as maxSize allows, at least one.
-func limit(entries []*pb.Entry, maxSize uint64) []*pb.Entry {
+// limitSize returns the longest prefix of entries that fits in maxSize, but at least one entry.
+func limitSize(entries []*pb.Entry, maxSize uint64) []*pb.Entry {
 	size := uint64(0)
 	for i, e := range entries {
-		size += uint64(sizeOf(e))
+		size += uint64(entrySize(e))
 		if i > 0 && size > maxSize {
 			return entries[:i:i]
 		}

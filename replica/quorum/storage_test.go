@@ -20,16 +20,16 @@ import (
 )
 
 func storageConfig(fs log.FS) Config {
-	return Config{Self: 1, Directory: directoryOf(1), Dir: filepath.Join("data", "quorum"), FS: fs, Logger: slog.New(slog.DiscardHandler)}
+	return Config{Self: 1, Directory: testDirectoryID(1), Dir: filepath.Join("data", "quorum"), FS: fs, Logger: slog.New(slog.DiscardHandler)}
 }
 
-func formationOf3() formation { return joined(1, 1, 1, 2, 3).formation }
+func threeVoterCluster() initialCluster { return memberHello(1, 1, 1, 2, 3).initialCluster }
 
-// formedStorage is the storage of voter 1 of 3, without entries.
-func formedStorage(t *testing.T, fs log.FS) *storage {
+// newMemberStorage returns the storage of voter 1 of 3, with an empty log.
+func newMemberStorage(t *testing.T, fs log.FS) *storage {
 	s, err := openStorage(storageConfig(fs))
 	require.NoError(t, err)
-	require.NoError(t, s.keep(kept{formation: formationOf3(), Self: 1, Directory: directoryOf(1)}))
+	require.NoError(t, s.persistState(durableState{initialCluster: threeVoterCluster(), Self: 1, Directory: testDirectoryID(1)}))
 	return s
 }
 
@@ -50,8 +50,8 @@ func requireEntries(t *testing.T, want, got []*pb.Entry) {
 	}
 }
 
-func TestStorageBeginsAtOne(t *testing.T) {
-	s := formedStorage(t, log.NewMemFS())
+func TestStorageStartsAtIndexOne(t *testing.T) {
+	s := newMemberStorage(t, log.NewMemFS())
 	first, _ := s.FirstIndex()
 	last, _ := s.LastIndex()
 	require.EqualValues(t, 1, first)
@@ -70,28 +70,28 @@ func TestStorageBeginsAtOne(t *testing.T) {
 	require.Len(t, conf.GetVoters(), 3)
 }
 
-// Of entries that were synced, and that the log does not know to be, a flipped bit would
-// make the torn end of a write.
-func TestDamageOfSyncedEntriesIsNoTornWrite(t *testing.T) {
+// If the log did not record that its entries are synced, recovery would mistake a flipped bit for a
+// torn write.
+func TestOpenDoesNotMistakeCorruptionForTornWrite(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	s := formedStorage(t, disk)
-	require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{entry(1, 1, "a")}))
-	require.NoError(t, s.save(nil, []*pb.Entry{entry(2, 1, "b")}))
+	s := newMemberStorage(t, disk)
+	require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{newEntry(1, 1, "a")}))
+	require.NoError(t, s.save(nil, []*pb.Entry{newEntry(2, 1, "b")}))
 	end, err := s.log.Size()
 	require.NoError(t, err)
 	require.NoError(t, disk.PowerFail(nil))
-	require.NoError(t, disk.FlipBit(filepath.Join("data", "quorum", logName, fmt.Sprintf("%020d.log", 1)), end-1, 0))
+	require.NoError(t, disk.FlipBit(filepath.Join("data", "quorum", logDirName, fmt.Sprintf("%020d.log", 1)), end-1, 0))
 	_, err = openStorage(storageConfig(disk))
 	require.ErrorIs(t, err, log.ErrCorrupt)
 }
 
-// A log is a slice: whatever is saved, cut and reopened, reads agree with it.
-func TestStorageAgainstASlice(t *testing.T) {
+// Random saves, truncations and reopens must leave the storage equal to a slice of entries.
+func TestStorageMatchesReferenceSlice(t *testing.T) {
 	for seed := range sample.Of(30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(uint64(seed), 2))
 			fs := log.NewMemFS()
-			s := formedStorage(t, fs)
+			s := newMemberStorage(t, fs)
 			var model []*pb.Entry
 			term, commit := uint64(1), uint64(0)
 			for range 150 {
@@ -105,8 +105,8 @@ func TestStorageAgainstASlice(t *testing.T) {
 					require.NoError(t, err)
 				case 2:
 					commit += rng.Uint64N(uint64(len(model)) - commit + 1)
-				case 3: // as if there had never been a memory
-					s.tail, s.bytes = nil, 0
+				case 3: // drop the cache, to force reads from disk
+					s.tail, s.tailBytes = nil, 0
 				}
 				from := uint64(len(model))
 				if rng.IntN(4) == 0 {
@@ -115,18 +115,18 @@ func TestStorageAgainstASlice(t *testing.T) {
 				model = model[:from:from]
 				var entries []*pb.Entry
 				for range rng.IntN(8) {
-					e := entry(uint64(len(model))+1, term, strings.Repeat("x", rng.IntN(3)*rng.IntN(2000)))
+					e := newEntry(uint64(len(model))+1, term, strings.Repeat("x", rng.IntN(3)*rng.IntN(2000)))
 					if rng.IntN(10) == 0 {
 						e.Type = pb.EntryConfChangeV2.Enum()
 					}
 					entries, model = append(entries, e), append(model, e)
 				}
-				if len(entries) == 0 && s.last() > from {
-					model = readAll(t, s) // nothing overwrites it
+				if len(entries) == 0 && s.lastIndex() > from {
+					model = readAll(t, s) // nothing was overwritten, so undo the model's truncation
 					continue
 				}
 				require.NoError(t, s.save(hardState(term, 0, commit), entries))
-				require.EqualValues(t, len(model), s.last())
+				require.EqualValues(t, len(model), s.lastIndex())
 				requireEntries(t, model, readAll(t, s))
 				for _, e := range model {
 					got, err := s.Term(e.GetIndex())
@@ -141,8 +141,8 @@ func TestStorageAgainstASlice(t *testing.T) {
 func readAll(t *testing.T, s *storage) []*pb.Entry {
 	t.Helper()
 	var all []*pb.Entry
-	for next := uint64(1); next <= s.last(); {
-		some, err := s.Entries(next, s.last()+1, 3000)
+	for next := uint64(1); next <= s.lastIndex(); {
+		some, err := s.Entries(next, s.lastIndex()+1, 3000)
 		require.NoError(t, err)
 		require.NotEmpty(t, some)
 		all = append(all, some...)
@@ -152,30 +152,30 @@ func readAll(t *testing.T, s *storage) []*pb.Entry {
 }
 
 func TestStorageKeepsOnlyTheTailInMemory(t *testing.T) {
-	s := formedStorage(t, log.NewMemFS())
+	s := newMemberStorage(t, log.NewMemFS())
 	var all []*pb.Entry
-	for i := uint64(1); i <= 5*tailEntries; i++ {
-		e := entry(i, 1, fmt.Sprint(i))
+	for i := uint64(1); i <= 5*tailCacheEntries; i++ {
+		e := newEntry(i, 1, fmt.Sprint(i))
 		all = append(all, e)
 		require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{e}))
 	}
-	require.LessOrEqual(t, len(s.tail), 2*tailEntries)
+	require.LessOrEqual(t, len(s.tail), 2*tailCacheEntries)
 	requireEntries(t, all, readAll(t, s))
 	big := strings.Repeat("x", MaxEntryBytes)
-	for i := uint64(5*tailEntries + 1); i <= 5*tailEntries+20; i++ {
-		require.NoError(t, s.save(nil, []*pb.Entry{entry(i, 1, big)}))
+	for i := uint64(5*tailCacheEntries + 1); i <= 5*tailCacheEntries+20; i++ {
+		require.NoError(t, s.save(nil, []*pb.Entry{newEntry(i, 1, big)}))
 	}
-	require.LessOrEqual(t, s.bytes, 2*tailBytes)
+	require.LessOrEqual(t, s.tailBytes, 2*tailCacheBytes)
 	size := 0
 	for _, e := range s.tail {
-		size += sizeOf(e)
+		size += entrySize(e)
 	}
-	require.Equal(t, size, s.bytes)
+	require.Equal(t, size, s.tailBytes)
 }
 
 func TestStorageReturnsAtLeastOneEntry(t *testing.T) {
-	s := formedStorage(t, log.NewMemFS())
-	require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{entry(1, 1, "aaaa"), entry(2, 1, "bbbb")}))
+	s := newMemberStorage(t, log.NewMemFS())
+	require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{newEntry(1, 1, "aaaa"), newEntry(2, 1, "bbbb")}))
 	for _, memory := range []bool{true, false} {
 		if !memory {
 			s.tail = nil
@@ -192,16 +192,16 @@ func TestStorageReturnsAtLeastOneEntry(t *testing.T) {
 	}
 }
 
-// Each case damages what a voter of three has kept, with ten entries of term 2 of
-// which five were committed. It must not vote any more.
-func TestDamagedVoterIsRefused(t *testing.T) {
-	state, logDir := filepath.Join("data", "quorum", stateName), filepath.Join("data", "quorum", logName)
-	keep := func(k kept) func(*testing.T, log.FS) {
+// Each case damages the files of a voter that has ten entries of term 2, five of them committed.
+// The voter must refuse to start.
+func TestOpenRejectsDamagedStateOrLog(t *testing.T) {
+	state, logDir := filepath.Join("data", "quorum", stateFileName), filepath.Join("data", "quorum", logDirName)
+	keep := func(k durableState) func(*testing.T, log.FS) {
 		return func(t *testing.T, fs log.FS) {
-			require.NoError(t, log.WriteFile(fs, state, stateMagic, stateVersion, encodeKept(k)))
+			require.NoError(t, log.WriteFile(fs, state, stateMagic, stateVersion, encodeState(k)))
 		}
 	}
-	base := kept{formation: formationOf3(), Self: 1, Directory: directoryOf(1), Term: 2, Commit: 5}
+	base := durableState{initialCluster: threeVoterCluster(), Self: 1, Directory: testDirectoryID(1), Term: 2, Commit: 5}
 	tests := []struct {
 		name   string
 		damage func(*testing.T, log.FS)
@@ -209,13 +209,13 @@ func TestDamagedVoterIsRefused(t *testing.T) {
 	}{
 		{"undamaged", func(*testing.T, log.FS) {}, nil},
 		{"state lost", func(t *testing.T, fs log.FS) { require.NoError(t, fs.Remove(state)) }, ErrCorrupt},
-		{"bit of the state flipped", func(t *testing.T, fs log.FS) { flip(t, fs, state, 20) }, ErrCorrupt},
+		{"bit of the state flipped", func(t *testing.T, fs log.FS) { flipBit(t, fs, state, 20) }, ErrCorrupt},
 		{"bit of an entry flipped", func(t *testing.T, fs log.FS) {
 			names, err := fs.ReadDir(logDir)
 			require.NoError(t, err)
 			for _, name := range names {
 				if strings.HasSuffix(name, ".log") {
-					flip(t, fs, filepath.Join(logDir, name), 70)
+					flipBit(t, fs, filepath.Join(logDir, name), 70)
 				}
 			}
 		}, ErrCorrupt},
@@ -226,11 +226,11 @@ func TestDamagedVoterIsRefused(t *testing.T) {
 				require.NoError(t, fs.Remove(filepath.Join(logDir, name)))
 			}
 		}, ErrCorrupt},
-		{"committed more than the log has", keep(kept{formation: base.formation, Self: 1, Directory: base.Directory, Term: 2, Commit: 11}), ErrCorrupt},
-		{"entries of a later term", keep(kept{formation: base.formation, Self: 1, Directory: base.Directory, Term: 1, Commit: 5}), ErrCorrupt},
-		{"state of a voter that is not listed", keep(kept{formation: formation{Cluster: base.Cluster, Members: base.Members[1:]}, Self: 1, Directory: base.Directory, Term: 2}), ErrCorrupt},
-		{"state of another directory", keep(kept{formation: base.formation, Self: 1, Directory: directoryOf(9), Term: 2}), ErrIdentity},
-		{"state of another broker", keep(kept{formation: base.formation, Self: 2, Directory: directoryOf(2), Term: 2}), ErrIdentity},
+		{"committed more than the log has", keep(durableState{initialCluster: base.initialCluster, Self: 1, Directory: base.Directory, Term: 2, Commit: 11}), ErrCorrupt},
+		{"entries of a later term", keep(durableState{initialCluster: base.initialCluster, Self: 1, Directory: base.Directory, Term: 1, Commit: 5}), ErrCorrupt},
+		{"state of a voter that is not listed", keep(durableState{initialCluster: initialCluster{Cluster: base.Cluster, Members: base.Members[1:]}, Self: 1, Directory: base.Directory, Term: 2}), ErrCorrupt},
+		{"state of another directory", keep(durableState{initialCluster: base.initialCluster, Self: 1, Directory: testDirectoryID(9), Term: 2}), ErrIdentity},
+		{"state of another broker", keep(durableState{initialCluster: base.initialCluster, Self: 2, Directory: testDirectoryID(2), Term: 2}), ErrIdentity},
 		{"state of a newer release", func(t *testing.T, fs log.FS) {
 			require.NoError(t, log.WriteFile(fs, state, stateMagic, stateVersion+1, []byte{1}))
 		}, log.ErrNewer},
@@ -238,10 +238,10 @@ func TestDamagedVoterIsRefused(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			fs := log.NewMemFS()
-			s := formedStorage(t, fs)
+			s := newMemberStorage(t, fs)
 			var entries []*pb.Entry
 			for i := uint64(1); i <= 10; i++ {
-				entries = append(entries, entry(i, 2, "entry"))
+				entries = append(entries, newEntry(i, 2, "entry"))
 			}
 			require.NoError(t, s.save(hardState(2, 0, 0), entries))
 			require.NoError(t, s.save(hardState(2, 0, 5), nil))
@@ -258,14 +258,15 @@ func TestDamagedVoterIsRefused(t *testing.T) {
 	}
 }
 
-// A log is begun before anything is promised. So one that is gone is not a new one, also
-// if nothing of it is known to have been committed yet: it may have been counted on.
-func TestLogThatIsLostBeforeItsFirstCommit(t *testing.T) {
+// The log is initialized before any state is persisted, so a member without a log has lost it. This
+// holds even if no entry is known to be committed, because the leader may have counted this voter's
+// acknowledgements.
+func TestOpenDetectsLogLostBeforeFirstCommit(t *testing.T) {
 	fs := log.NewMemFS()
-	s := formedStorage(t, fs)
-	require.NoError(t, s.save(hardState(1, 2, 0), []*pb.Entry{entry(1, 1, "")}))
+	s := newMemberStorage(t, fs)
+	require.NoError(t, s.save(hardState(1, 2, 0), []*pb.Entry{newEntry(1, 1, "")}))
 	require.NoError(t, s.close())
-	logDir := filepath.Join("data", "quorum", logName)
+	logDir := filepath.Join("data", "quorum", logDirName)
 	names, err := fs.ReadDir(logDir)
 	require.NoError(t, err)
 	for _, name := range names {
@@ -276,7 +277,7 @@ func TestLogThatIsLostBeforeItsFirstCommit(t *testing.T) {
 	require.ErrorContains(t, err, "no log")
 }
 
-func flip(t *testing.T, fs log.FS, name string, at int64) {
+func flipBit(t *testing.T, fs log.FS, name string, at int64) {
 	f, err := fs.Open(name)
 	require.NoError(t, err)
 	b := make([]byte, 1)
@@ -288,21 +289,21 @@ func flip(t *testing.T, fs log.FS, name string, at int64) {
 	require.NoError(t, f.Close())
 }
 
-func TestStorageRefusesWhatBreaksTheOrder(t *testing.T) {
+func TestStorageRejectsEntriesThatViolateInvariants(t *testing.T) {
 	tests := []struct {
 		name    string
 		entries []*pb.Entry
 	}{
-		{"gap", []*pb.Entry{entry(12, 2, "a")}},
-		{"overwrites what is committed", []*pb.Entry{entry(5, 2, "a")}},
-		{"entry above the term that was kept", []*pb.Entry{entry(11, 3, "a")}},
+		{"gap", []*pb.Entry{newEntry(12, 2, "a")}},
+		{"overwrites what is committed", []*pb.Entry{newEntry(5, 2, "a")}},
+		{"entry above the term that was kept", []*pb.Entry{newEntry(11, 3, "a")}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := formedStorage(t, log.NewMemFS())
+			s := newMemberStorage(t, log.NewMemFS())
 			var entries []*pb.Entry
 			for i := uint64(1); i <= 10; i++ {
-				entries = append(entries, entry(i, 2, "entry"))
+				entries = append(entries, newEntry(i, 2, "entry"))
 			}
 			require.NoError(t, s.save(hardState(2, 0, 0), entries))
 			require.NoError(t, s.save(hardState(2, 0, 5), nil))
@@ -315,7 +316,7 @@ func TestStorageRefusesWhatBreaksTheOrder(t *testing.T) {
 
 var errDisk = errors.New("disk on fire")
 
-// A brokenFS fails every call once it is broken.
+// A brokenFS fails every Create while broken is set.
 type brokenFS struct {
 	log.FS
 	broken bool
@@ -328,26 +329,26 @@ func (b *brokenFS) Create(name string) (log.File, error) {
 	return b.FS.Create(name)
 }
 
-func TestTermThatNoLogCanHold(t *testing.T) {
-	s := formedStorage(t, log.NewMemFS())
+func TestStorageRejectsTermAboveMaximum(t *testing.T) {
+	s := newMemberStorage(t, log.NewMemFS())
 	require.ErrorContains(t, s.save(hardState(maxTerm+1, 0, 0), nil), "term")
 }
 
-func TestStateThatCannotBeWrittenIsFinal(t *testing.T) {
+func TestStateWriteFailureIsPermanent(t *testing.T) {
 	fs := &brokenFS{FS: log.NewMemFS()}
-	s := formedStorage(t, fs)
+	s := newMemberStorage(t, fs)
 	fs.broken = true
 	require.ErrorIs(t, s.save(hardState(1, 1, 0), nil), errDisk)
 	fs.broken = false
 	require.ErrorIs(t, s.save(hardState(1, 1, 0), nil), errDisk)
-	require.Equal(t, partition.UUID{0: 0xC, 15: 1}, s.kept.Cluster)
-	require.Zero(t, s.kept.Vote, "it was not given")
+	require.Equal(t, partition.UUID{0: 0xC, 15: 1}, s.state.Cluster)
+	require.Zero(t, s.state.Vote, "it was not given")
 }
 
-// Damage that is met while the voter runs is told as damage that is met at its start.
-func TestDamageThatALiveVoterMeets(t *testing.T) {
+// Corruption found while the voter runs is reported in the same way as corruption found at startup.
+func TestStorageWrapsRuntimeCorruptionInCorruptError(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	s := formedStorage(t, disk)
+	s := newMemberStorage(t, disk)
 	err := s.fail(fmt.Errorf("shorten the log: %w", &log.CorruptError{File: "a.log", Offset: 30, Reason: "epoch"}))
 	require.ErrorIs(t, err, ErrCorrupt)
 	require.ErrorIs(t, err, log.ErrCorrupt)

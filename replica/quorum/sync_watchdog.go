@@ -6,61 +6,62 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// hangs is the shortest sync that counts as hanging, not merely as slow. A quorum works on
-// disks that take up to 5 s for a sync.
-const hangs = 6 * time.Second
+// hungSyncThreshold is the duration after which a sync counts as hung rather than slow. The quorum
+// supports disks that take up to 5 s per sync.
+const hungSyncThreshold = 6 * time.Second
 
-// watch runs a sync. If it takes longer than a slow disk does, the status says so.
-func (r *runner) watch(sync func() error) error {
-	r.q.setWorking(true)
+// watchSync calls sync under the watchdog timer, which calls onSyncHung if sync takes longer than
+// hungSyncThreshold.
+func (r *runner) watchSync(sync func() error) error {
+	r.q.setSyncing(true)
 	began := time.Now()
-	r.lapse.Reset(hangs)
+	r.syncWatchdog.Reset(hungSyncThreshold)
 	err := sync()
-	r.lapse.Stop()
-	r.q.setWorking(false)
-	r.hung = r.hung || time.Since(began) >= hangs
+	r.syncWatchdog.Stop()
+	r.q.setSyncing(false)
+	r.syncHung = r.syncHung || time.Since(began) >= hungSyncThreshold
 	return err
 }
 
-func (q *Quorum) setWorking(on bool) {
+func (q *Quorum) setSyncing(on bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.working = on
+	q.syncing = on
 }
 
-// lapse makes known that this voter neither leads nor follows any more: its disk has not
-// answered for that long.
-func (q *Quorum) lapse() {
+// onSyncHung publishes a status without a leader, because a voter that is blocked in a sync can
+// neither lead nor follow.
+func (q *Quorum) onSyncHung() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.working {
-		q.tell(q.status.retired())
+	if q.syncing {
+		q.publishStatusLocked(q.status.withoutLeader())
 	}
 }
 
-// A watchedDisk runs each sync by watch, because a sync may hang.
-type watchedDisk struct {
+// A watchedFS runs every file and directory sync through watchSync, to detect syncs that hang.
+type watchedFS struct {
 	log.FS
-	watch func(sync func() error) error
+	watchSync func(sync func() error) error
 }
 
-func (d *watchedDisk) Open(name string) (log.File, error)   { return d.file(d.FS.Open(name)) }
-func (d *watchedDisk) Create(name string) (log.File, error) { return d.file(d.FS.Create(name)) }
+func (d *watchedFS) Open(name string) (log.File, error)   { return d.wrapFile(d.FS.Open(name)) }
+func (d *watchedFS) Create(name string) (log.File, error) { return d.wrapFile(d.FS.Create(name)) }
 
-func (d *watchedDisk) file(f log.File, err error) (log.File, error) {
+func (d *watchedFS) wrapFile(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
 	}
 	return &watchedFile{f, d}, nil
 }
 
-func (d *watchedDisk) SyncDir(dir string) error {
-	return d.watch(func() error { return d.FS.SyncDir(dir) })
+func (d *watchedFS) SyncDir(dir string) error {
+	return d.watchSync(func() error { return d.FS.SyncDir(dir) })
 }
 
 type watchedFile struct {
 	log.File
-	disk *watchedDisk
+	fs *watchedFS
 }
 
-func (f *watchedFile) Sync() error { return f.disk.watch(f.File.Sync) }
+func (f *watchedFile) Sync() error { return f.fs.watchSync(f.File.Sync) }

@@ -9,139 +9,140 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A fetch asks a member for committed entries. From then on the member sends the news to the
-// broker that fetched, until it has heard nothing of that broker for a while.
-type fetch struct {
-	cluster partition.UUID // zero: any
-	self    Member
-	after   uint64 // the newest entry that it has
+// A fetchRequest asks a member for committed entries. It also subscribes the sender: the member
+// pushes updates to it until it has been silent for subscriberExpiryTicks.
+type fetchRequest struct {
+	cluster partition.UUID // zero accepts any cluster
+	from    Member
+	after   uint64 // index of the last entry that the sender has
 }
 
-// News is what is told to brokers that are no voters: how things stand, and what is
-// committed behind the entry that they have.
-type news struct {
-	hearsay bool // its sender is no member: only the voters' addresses count
-	formation
-	roster   roster
-	term     uint64
-	leader   Voter  // NoBroker: none is known
-	commit   uint64 // entries up to this one are committed, and applied by the sender
-	snapshot mark   // to be fetched first; index 0: need not
-	first    uint64 // index of the first entry
-	entries  []newsEntry
+// An update gives an observer the current membership and leader, and the committed entries that
+// follow the last one that it has.
+type update struct {
+	hintOnly bool // the sender is not a member, so only the voters' addresses are usable
+	initialCluster
+	membership membership
+	term       uint64
+	leader     Voter   // its ID is NoBroker if the leader is unknown
+	commit     uint64  // entries up to this index are committed and applied by the sender
+	snapshot   entryID // a snapshot that the receiver must download first, or zero
+	firstIndex uint64  // index of entries[0]
+	entries    []updateEntry
 }
 
-// A newsEntry is an entry without its place.
-type newsEntry struct {
-	own  bool // the quorum's own: nothing to apply
-	data []byte
+// An updateEntry is a committed entry in an update. Its position determines its index.
+type updateEntry struct {
+	internal bool // an entry of the quorum itself, with no data to apply
+	data     []byte
 }
 
-func encodeFetch(f fetch) []byte {
-	w := envelope(kindFetch)
+func encodeFetchRequest(f fetchRequest) []byte {
+	w := newEnvelope(kindFetchRequest)
 	w.ID(f.cluster)
-	encodeMember(w, f.self)
+	encodeMember(w, f.from)
 	w.Int64(int64(f.after))
 	return w.Bytes()
 }
 
-func decodeFetch(body []byte) (fetch, error) {
+func decodeFetchRequest(body []byte) (fetchRequest, error) {
 	r := wire.NewReader(body)
-	f := fetch{cluster: r.ID(), self: decodeMember(r), after: uint64(r.Int64())}
-	if err := r.Rest(nil); err != nil || f.after >= maxIndex || f.self.check() != nil {
-		return fetch{}, malformed(err)
+	f := fetchRequest{cluster: r.ID(), from: decodeMember(r), after: uint64(r.Int64())}
+	if err := r.Rest(nil); err != nil || f.after >= maxIndex || f.from.validate() != nil {
+		return fetchRequest{}, malformedError(err)
 	}
 	return f, nil
 }
 
-func encodeNews(n news) []byte {
+func encodeUpdate(u update) []byte {
 	size := 1024
-	for _, e := range n.entries {
+	for _, e := range u.entries {
 		size += len(e.data) + 8
 	}
 	w := wire.NewWriter(make([]byte, 0, size))
 	w.Uint8(messageVersion)
-	w.Uint8(kindNews)
-	w.Bool(n.hearsay)
-	w.ID(n.Cluster)
-	encodeMembers(w, n.Members)
-	n.roster.encode(w)
-	w.Int64(int64(n.term))
-	w.Int32(int32(n.leader.ID))
-	w.String(n.leader.Addr)
-	w.Int64(int64(n.commit))
-	w.Int64(int64(n.snapshot.index))
-	w.Int64(int64(n.snapshot.term))
-	w.Int64(int64(n.first))
-	w.Count(len(n.entries))
-	for _, e := range n.entries {
-		w.Bool(e.own)
+	w.Uint8(kindUpdate)
+	w.Bool(u.hintOnly)
+	w.ID(u.Cluster)
+	encodeMembers(w, u.Members)
+	u.membership.encode(w)
+	w.Int64(int64(u.term))
+	w.Int32(int32(u.leader.ID))
+	w.String(u.leader.Addr)
+	w.Int64(int64(u.commit))
+	w.Int64(int64(u.snapshot.index))
+	w.Int64(int64(u.snapshot.term))
+	w.Int64(int64(u.firstIndex))
+	w.Count(len(u.entries))
+	for _, e := range u.entries {
+		w.Bool(e.internal)
 		w.Blob(e.data)
 	}
 	return w.Bytes()
 }
 
-func decodeNews(body []byte) (news, error) {
+func decodeUpdate(body []byte) (update, error) {
 	r := wire.NewReader(body)
-	n := news{hearsay: r.Bool()}
-	n.Cluster = r.ID()
-	n.Members = decodeMembers(r)
-	n.roster = decodeRoster(r)
-	n.term = uint64(r.Int64())
-	n.leader = Voter{ID: partition.BrokerID(r.Int32()), Addr: r.String(maxAddr)}
-	n.commit = uint64(r.Int64())
-	n.snapshot = mark{uint64(r.Int64()), uint64(r.Int64())}
-	n.first = uint64(r.Int64())
-	for range r.Count(maxNews, 2) {
-		n.entries = append(n.entries, newsEntry{own: r.Bool(), data: r.Blob(2 * MaxEntryBytes)})
+	u := update{hintOnly: r.Bool()}
+	u.Cluster = r.ID()
+	u.Members = decodeMembers(r)
+	u.membership = decodeMembership(r)
+	u.term = uint64(r.Int64())
+	u.leader = Voter{ID: partition.BrokerID(r.Int32()), Addr: r.String(maxAddrLen)}
+	u.commit = uint64(r.Int64())
+	u.snapshot = entryID{uint64(r.Int64()), uint64(r.Int64())}
+	u.firstIndex = uint64(r.Int64())
+	for range r.Count(maxUpdateEntries, 2) {
+		u.entries = append(u.entries, updateEntry{internal: r.Bool(), data: r.Blob(2 * MaxEntryBytes)})
 	}
 	if err := r.Rest(nil); err != nil {
-		return news{}, malformed(err)
+		return update{}, malformedError(err)
 	}
-	if err := n.formation.check(); err != nil {
-		return news{}, malformed(err)
+	if err := u.initialCluster.validate(); err != nil {
+		return update{}, malformedError(err)
 	}
-	if err := n.roster.check(); err != nil {
-		return news{}, malformed(err)
+	if err := u.membership.validate(); err != nil {
+		return update{}, malformedError(err)
 	}
-	end := n.first + uint64(len(n.entries))
-	if n.term > maxTerm || n.commit >= maxIndex || n.snapshot.index >= maxIndex || n.first > maxIndex ||
-		len(n.entries) > 0 && (n.first < firstOf || end > n.commit+1) {
-		return news{}, fmt.Errorf("%w: news of entries %d to %d, committed up to %d", errMalformed, n.first, end, n.commit)
+	end := u.firstIndex + uint64(len(u.entries))
+	if u.term > maxTerm || u.commit >= maxIndex || u.snapshot.index >= maxIndex || u.firstIndex > maxIndex ||
+		len(u.entries) > 0 && (u.firstIndex < firstEntryIndex || end > u.commit+1) {
+		return update{}, fmt.Errorf("%w: news of entries %d to %d, committed up to %d", errMalformed, u.firstIndex, end, u.commit)
 	}
-	return n, nil
+	return u, nil
 }
 
-// A have says how far its sender has come.
-type have struct {
+// An updateAck reports the index of the last entry that its sender has applied.
+type updateAck struct {
 	Cluster partition.UUID
 	Index   uint64
 }
 
-// A watcher is a broker that is sent the news.
-type watcher struct {
-	id    partition.BrokerID
-	addr  string
-	have  uint64   // the newest entry that it is known to have
-	told  headline // of the last news
-	busy  bool     // news are under way
-	heard int      // the tick at which it was heard of
+// A subscriber is an observer to which this member pushes updates.
+type subscriber struct {
+	id           partition.BrokerID
+	addr         string
+	matchIndex   uint64        // index of the last entry that the subscriber is known to have
+	lastSent     termAndLeader // term and leader in the last update sent
+	inFlight     bool          // an update has been sent and not yet acknowledged
+	lastSeenTick int           // tick of the subscriber's last fetch or ack
 }
 
-// A headline is what watchers are told at once, besides the entries.
-type headline struct {
+// A termAndLeader identifies the current leadership. When it changes, subscribers get an update
+// even if there are no new entries.
+type termAndLeader struct {
 	term   uint64
 	leader partition.BrokerID
 }
 
 const (
-	maxWatchers  = 1 << 12
-	watcherTicks = 50 // for which one is remembered: it fetches ten times in that time
+	maxSubscribers        = 1 << 12
+	subscriberExpiryTicks = 50 // a live subscriber polls ten times in this period
 )
 
-// serveFetch answers a fetch.
-func (e *Engine) serveFetch(body []byte) ([]byte, error) {
-	f, err := decodeFetch(body)
+// handleFetch responds to a fetchRequest with an update, and subscribes the sender.
+func (e *Engine) handleFetch(body []byte) ([]byte, error) {
+	f, err := decodeFetchRequest(body)
 	if err != nil {
 		return nil, err
 	}
@@ -149,117 +150,117 @@ func (e *Engine) serveFetch(body []byte) ([]byte, error) {
 	case e.err != nil:
 		return nil, e.err
 	case f.cluster != e.status.Cluster && f.cluster != (partition.UUID{}):
-		return e.refuse(f.self, f.cluster, false), e.err
-	case e.isOutsider():
-		if len(e.hearsay.roster.voters) == 0 {
-			return encodeReceipt(refused), nil
+		return e.rejectMisaddressed(f.from, f.cluster, false), e.err
+	case e.isNonMember():
+		if len(e.votersHint.membership.voters) == 0 {
+			return encodeAck(ackRejected), nil
 		}
-		return encodeNews(e.hearsay), nil
+		return encodeUpdate(e.votersHint), nil
 	}
-	n, err := e.newsAfter(f.after)
+	u, err := e.buildUpdate(f.after)
 	if e.fail(err) {
 		return nil, err
 	}
-	w := e.watcher(f.self.ID, f.self.Addr)
-	if w == nil && len(e.watchers) < maxWatchers {
-		w = &watcher{id: f.self.ID, addr: f.self.Addr}
-		e.watchers = append(e.watchers, w)
+	sub := e.findSubscriber(f.from.ID, f.from.Addr)
+	if sub == nil && len(e.subscribers) < maxSubscribers {
+		sub = &subscriber{id: f.from.ID, addr: f.from.Addr}
+		e.subscribers = append(e.subscribers, sub)
 	}
-	if w != nil {
-		// What it has not got by now it fetches itself.
-		w.have, w.told, w.heard, w.busy = n.reaches(f.after), e.headline(), e.tickNo, false
+	if sub != nil {
+		// Stop waiting for any update in flight. If it was lost, the subscriber fetches those
+		// entries itself.
+		sub.matchIndex, sub.lastSent, sub.lastSeenTick, sub.inFlight = u.lastIndex(f.after), e.currentTermAndLeader(), e.ticks, false
 	}
-	return encodeNews(n), nil
+	return encodeUpdate(u), nil
 }
 
-// watcher returns the watcher at an address, or nil.
-func (e *Engine) watcher(id partition.BrokerID, addr string) *watcher {
-	for _, w := range e.watchers {
-		if w.id == id && w.addr == addr {
-			return w
+// findSubscriber returns the subscriber with the given ID and address, or nil.
+func (e *Engine) findSubscriber(id partition.BrokerID, addr string) *subscriber {
+	for _, sub := range e.subscribers {
+		if sub.id == id && sub.addr == addr {
+			return sub
 		}
 	}
 	return nil
 }
 
-// reaches returns the newest entry that a broker has which had the entries up to after, and
-// gets n.
-func (n news) reaches(after uint64) uint64 {
-	if len(n.entries) == 0 {
-		return max(after, n.snapshot.index)
+// lastIndex returns the index that a broker reaches by applying u, if its last index was after.
+func (u update) lastIndex(after uint64) uint64 {
+	if len(u.entries) == 0 {
+		return max(after, u.snapshot.index)
 	}
-	return n.first + uint64(len(n.entries)) - 1
+	return u.firstIndex + uint64(len(u.entries)) - 1
 }
 
-func (e *Engine) headline() headline {
-	return headline{uint64(max(e.status.Term, 0)), e.status.Leader}
+func (e *Engine) currentTermAndLeader() termAndLeader {
+	return termAndLeader{uint64(max(e.status.Term, 0)), e.status.Leader}
 }
 
-// newsAfter returns the news for a broker that has the entries up to after.
-func (e *Engine) newsAfter(after uint64) (news, error) {
-	n := news{
-		formation: e.disk.kept.formation,
-		roster:    roster{located(e.roster.voters, e.cfg.Voters), located(e.roster.learners, e.cfg.Voters)},
-		term:      uint64(max(e.status.Term, 0)),
-		leader:    Voter{e.status.Leader, e.status.LeaderAddr},
-		commit:    e.applied,
+// buildUpdate returns the update for a broker whose last entry has the index after.
+func (e *Engine) buildUpdate(after uint64) (update, error) {
+	u := update{
+		initialCluster: e.storage.state.initialCluster,
+		membership:     membership{withConfiguredAddrs(e.membership.voters, e.cfg.Voters), withConfiguredAddrs(e.membership.learners, e.cfg.Voters)},
+		term:           uint64(max(e.status.Term, 0)),
+		leader:         Voter{e.status.Leader, e.status.LeaderAddr},
+		commit:         e.appliedIndex,
 	}
-	if after >= e.applied {
-		return n, nil
+	if after >= e.appliedIndex {
+		return u, nil
 	}
-	if after < e.disk.base.index {
-		n.snapshot = e.disk.snap.mark
-		return n, nil
+	if after < e.storage.base.index {
+		u.snapshot = e.storage.snap.entryID
+		return u, nil
 	}
-	entries, err := e.disk.Entries(after+1, e.applied+1, pieceSize)
+	entries, err := e.storage.Entries(after+1, e.appliedIndex+1, chunkSize)
 	if err != nil {
-		return n, err
+		return u, err
 	}
-	n.first = after + 1
-	for _, entry := range entries[:min(len(entries), maxNews)] {
-		own := entry.GetType() != pb.EntryNormal || len(entry.GetData()) == 0
-		told := newsEntry{own: own}
-		if !own {
-			told.data = entry.GetData()
+	u.firstIndex = after + 1
+	for _, entry := range entries[:min(len(entries), maxUpdateEntries)] {
+		internal := entry.GetType() != pb.EntryNormal || len(entry.GetData()) == 0
+		out := updateEntry{internal: internal}
+		if !internal {
+			out.data = entry.GetData()
 		}
-		n.entries = append(n.entries, told)
+		u.entries = append(u.entries, out)
 	}
-	return n, nil
+	return u, nil
 }
 
-// tellNews sends the news to the watchers that lack them.
-func (e *Engine) tellNews() {
-	now := e.headline()
-	for _, w := range e.watchers {
-		if w.busy || w.have >= e.applied && w.told == now {
+// pushUpdates sends an update to every subscriber that is behind and has none in flight.
+func (e *Engine) pushUpdates() {
+	current := e.currentTermAndLeader()
+	for _, sub := range e.subscribers {
+		if sub.inFlight || sub.matchIndex >= e.appliedIndex && sub.lastSent == current {
 			continue
 		}
-		n, err := e.newsAfter(w.have)
+		u, err := e.buildUpdate(sub.matchIndex)
 		if e.fail(err) {
 			return
 		}
-		w.told = now
-		w.busy = e.host.Send(Message{To: w.id, Addr: w.addr, kind: kindNews, body: encodeNews(n)})
+		sub.lastSent = current
+		sub.inFlight = e.host.Send(Message{To: sub.id, Addr: sub.addr, kind: kindUpdate, body: encodeUpdate(u)})
 	}
 }
 
-// newsTold takes the answer to news. A watcher that does not answer fetches, if it
-// lives.
-func (e *Engine) newsTold(m Message, answer []byte, err error) {
-	w := e.watcher(m.To, m.Addr)
-	if w == nil {
+// handleUpdateAck processes the response to a pushed update. A subscriber that fails to acknowledge
+// is dropped; if it is alive, its next fetch subscribes it again.
+func (e *Engine) handleUpdateAck(m Message, response []byte, err error) {
+	sub := e.findSubscriber(m.To, m.Addr)
+	if sub == nil {
 		return
 	}
-	h, err := readAnswer(kindHave, answer, err, decodeFixed[have])
-	if err != nil || h.Cluster != e.status.Cluster || h.Index >= maxIndex {
-		e.heardInstead(answer, nil)
-		e.watchers = slices.DeleteFunc(e.watchers, func(other *watcher) bool { return other == w })
+	ack, err := decodeResponse(kindUpdateAck, response, err, decodeFixed[updateAck])
+	if err != nil || ack.Cluster != e.status.Cluster || ack.Index >= maxIndex {
+		e.checkRejectionCluster(response, nil)
+		e.subscribers = slices.DeleteFunc(e.subscribers, func(other *subscriber) bool { return other == sub })
 		return
 	}
-	w.have, w.busy, w.heard = h.Index, false, e.tickNo
+	sub.matchIndex, sub.inFlight, sub.lastSeenTick = ack.Index, false, e.ticks
 }
 
-// forgetWatchers drops those that were not heard of for long.
-func (e *Engine) forgetWatchers() {
-	e.watchers = slices.DeleteFunc(e.watchers, func(w *watcher) bool { return e.tickNo-w.heard > watcherTicks })
+// expireSubscribers drops the subscribers that have been silent for subscriberExpiryTicks.
+func (e *Engine) expireSubscribers() {
+	e.subscribers = slices.DeleteFunc(e.subscribers, func(sub *subscriber) bool { return e.ticks-sub.lastSeenTick > subscriberExpiryTicks })
 }

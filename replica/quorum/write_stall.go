@@ -6,43 +6,43 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A disk that is full, or a process without file descriptors, refuses what a voter has to
-// write. Nothing is lost by that. The voter keeps what it could not write, and tries again
-// at each tick. Meanwhile it is as silent as one whose machine stands still: it sends
-// nothing, because all that it would say has to be durable first, and drops what it is told.
-// So the others elect another leader after an election's time.
+// A write fails with a transient error if the disk is full or the process is out of file
+// descriptors. No data is lost: the voter holds on to the write and retries it on every tick.
+// Meanwhile it behaves like a paused machine. It sends no raft messages, because they depend on
+// state that must be durable first, and it drops incoming ones. So the other voters elect another
+// leader after an election timeout.
 
-// A batch is what raft wants to be written, and said after that.
-type batch struct {
-	ready raft.Ready
-	rest  []*pb.Message // that may leave only then
-	snap  *snapshot     // that takes the place of all entries; nil: none
+// A readyBatch is a Ready that has yet to be persisted.
+type readyBatch struct {
+	ready          raft.Ready
+	sendAfterWrite []*pb.Message // messages that may be sent only after the write
+	snap           *snapshot     // a snapshot that replaces the log, or nil
 }
 
-// A stall is a batch that the disk refuses.
-type stall struct {
-	batch
-	why   error
-	ticks int  // since the disk refused it for the first time
-	due   bool // to be tried again
+// A writeStall is a readyBatch whose write has failed with a transient error.
+type writeStall struct {
+	readyBatch
+	cause    error
+	ticks    int  // ticks since the first failed attempt
+	retryDue bool // a tick has passed since the last attempt
 }
 
-// stalls keeps a batch that the disk has refused.
-func (e *Engine) stalls(b batch, why error) {
+// stallOn records that writing b failed with a transient error, so that it is retried.
+func (e *Engine) stallOn(b readyBatch, cause error) {
 	if e.stall == nil {
-		e.stall = &stall{batch: b}
-		e.cfg.Logger.Warn("quorum disk refused a write, tried again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "error", why)
+		e.stall = &writeStall{readyBatch: b}
+		e.cfg.Logger.Warn("quorum disk refused a write, tried again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "error", cause)
 	}
-	e.stall.why, e.stall.due = why, false
+	e.stall.cause, e.stall.retryDue = cause, false
 }
 
-// resume tries to write a refused batch again, if a tick has passed.
-func (e *Engine) resume() (worked bool) {
+// retryStalledWrite retries the stalled write if a tick has passed since the last attempt.
+func (e *Engine) retryStalledWrite() (worked bool) {
 	s := e.stall
-	if !s.due {
+	if !s.retryDue {
 		return false
 	}
-	if e.save(s.batch); e.err != nil || e.stall != nil {
+	if e.persistAndAdvance(s.readyBatch); e.err != nil || e.stall != nil {
 		return false
 	}
 	e.cfg.Logger.Info("quorum disk accepted writes again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "ticks", s.ticks)
@@ -52,34 +52,34 @@ func (e *Engine) resume() (worked bool) {
 	return true
 }
 
-// Late says that this voter has done nothing for twice ElectionTicks or more, because its disk
-// did not answer. Another voter may lead by now. So a leader steps down unless it is the only
-// voter. It does so by making up for the ticks in which it has heard of no other voter.
+// Late notifies the engine that it was blocked on its disk for at least two election timeouts.
+// Another voter may have been elected meanwhile, so a leader steps down unless it is the sole
+// voter. It does so by replaying the missed ticks, during which it heard from no other voter.
 func (e *Engine) Late() {
-	if !e.works() || e.state != Leader || e.roster.alone(e.self) {
+	if !e.raftRunning() || e.raftRole != Leader || e.membership.isSoleVoter(e.self) {
 		return
 	}
-	for range 2 * e.cfg.ElectionTicks { // once in ElectionTicks raft looks which voters were heard of since the last look
-		if !e.fenced((*raft.RawNode).Tick) {
+	for range 2 * e.cfg.ElectionTicks { // raft checks for an active quorum once per ElectionTicks, so two periods include a fully silent one
+		if !e.callRaft((*raft.RawNode).Tick) {
 			return
 		}
 	}
-	e.status = e.status.retired()
+	e.status = e.status.withoutLeader()
 }
 
-// Status returns what is known now. While the disk has refused to write for twice
-// ElectionTicks, this voter does not lead, and does not know the leader.
+// Status returns the current status. Once writes have been stalled for two election timeouts, it
+// reports that this voter is not the leader and knows no leader.
 func (e *Engine) Status() Status {
 	if e.stall != nil && e.stall.ticks >= 2*e.cfg.ElectionTicks {
-		return e.status.retired()
+		return e.status.withoutLeader()
 	}
 	return e.status
 }
 
-// keep makes k durable. If the disk refuses that for now, it returns false, and the caller
-// tries again when it has another reason to.
-func (e *Engine) keep(k kept) bool {
-	err := e.disk.keep(k)
+// tryPersistState persists state and reports whether it succeeded. A transient error is only
+// logged, and it is up to the caller to retry. Any other error fails the engine.
+func (e *Engine) tryPersistState(state durableState) bool {
+	err := e.storage.persistState(state)
 	if log.Transient(err) {
 		e.cfg.Logger.Warn("quorum state refused by the disk, tried again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "error", err)
 		return false
