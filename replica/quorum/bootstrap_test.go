@@ -62,48 +62,48 @@ func TestBootstrapperActions(t *testing.T) {
 		in   []any
 		want bootstrapActions // the actions returned for the last input
 	}{{
-		name: "begins by asking everybody",
+		name: "starts by sending hellos",
 		self: 1, want: bootstrapActions{SendHellos: true, Problem: waits2},
 	}, {
 		name: "waits for the last voter",
 		self: 1, in: []any{newVoterHello(2, 2)},
 		want: bootstrapActions{Problem: waits3},
 	}, {
-		name: "asks once more when all are known",
+		name: "starts a confirmation round when all peers are known",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3)},
 		want: bootstrapActions{SendHellos: true},
 	}, {
-		name: "an answer that was given before the last came up founds nothing",
+		name: "ignores responses from before the confirmation round",
 		self: 1, in: []any{helloResponse{newVoterHello(2, 2), 0}, newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 0}, helloResponse{newVoterHello(3, 3), 1}},
 	}, {
-		name: "founds when all have answered that they are new",
+		name: "founds the cluster when all peers confirm that they are new",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 1}},
 		want: bootstrapActions{Persist: true, SendHellos: true},
 	}, {
 		name: "does not found unless it has the lowest id",
 		self: 2, in: []any{newVoterHello(1, 1), newVoterHello(3, 3), helloResponse{newVoterHello(1, 1), 1}, helloResponse{newVoterHello(3, 3), 1}},
 	}, {
-		name: "a voter that is lost is waited for again",
+		name: "waits again for a voter that became unreachable",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, callFailure{2, "refused"}, helloResponse{newVoterHello(3, 3), 1}},
 		want: bootstrapActions{Problem: waits2 + ": refused"},
 	}, {
-		name: "the last error of a voter is told on one line",
+		name: "reports a voter's last error on one line",
 		self: 1, in: []any{callFailure{2, "port 12 refused"}, callFailure{3, "no route"}, callFailure{2, "two\n lines"}},
 		want: bootstrapActions{Problem: waits2 + ": two lines"},
 	}, {
-		name: "an error that differs in numbers alone is no news",
+		name: "ignores an error that differs only in digits",
 		self: 1, in: []any{callFailure{2, "port 12 refused"}, callFailure{2, "port 345 refused"}},
 		want: bootstrapActions{Problem: waits2 + ": port 12 refused"},
 	}, {
-		name: "a long error is cut",
+		name: "truncates a long error",
 		self: 1, in: []any{callFailure{2, strings.Repeat("x", 299) + "\u00fc and more"}},
 		want: bootstrapActions{Problem: waits2 + ": " + strings.Repeat("x", 299) + "..."},
 	}, {
-		name: "a voter that was heard and has gone is not blamed for an old error",
+		name: "forgets an error once the voter has responded",
 		self: 1, in: []any{callFailure{2, "refused"}, newVoterHello(2, 2), callFailure{2, "no route"}},
 		want: bootstrapActions{Problem: waits2 + ": no route"},
 	}, {
-		name: "a voter that came back with another directory is asked again",
+		name: "restarts confirmation when a voter's directory changes",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 0}, newVoterHello(2, 8)},
 		want: bootstrapActions{SendHellos: true},
 	}, {
@@ -117,30 +117,30 @@ func TestBootstrapperActions(t *testing.T) {
 		name: "does not campaign for a voter of another cluster",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 1}, memberHello(3, 7, 1, 2, 3)},
 	}, {
-		name: "joins the cluster that lists it, and says so",
+		name: "joins a cluster that lists it and announces that",
 		self: 3, in: []any{memberHello(1, 1, 1, 2, 3)},
 		want: bootstrapActions{Persist: true, SendHellos: true},
 	}, {
-		name: "joins at the word of any member",
+		name: "joins after a hello from any member",
 		self: 1, in: []any{memberHello(2, 1, 1, 2, 3)},
 		want: bootstrapActions{Persist: true, SendHellos: true},
 	}, {
 		name: "keeps the first cluster that it joined",
 		self: 3, in: []any{memberHello(1, 1, 1, 2, 3), memberHello(2, 7, 1, 2, 3)},
 	}, {
-		name: "is a stranger to a cluster that knows it by another directory",
+		name: "is excluded from a cluster that lists another directory",
 		self: 3, in: []any{memberHello(1, 1, 1, 2, 9)},
 		want: bootstrapActions{Problem: "cluster 0c000000000000000000000000000001 was formed without this directory: it has no vote until an operator lets it in"},
 	}, {
-		name: "a stranger founds nothing",
+		name: "an excluded voter does not found a cluster",
 		self: 1, in: []any{memberHello(3, 1, 9, 2, 3), newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 1}},
 		want: bootstrapActions{Problem: "cluster 0c000000000000000000000000000001 was formed without this directory: it has no vote until an operator lets it in"},
 	}, {
-		name: "forms nothing with a voter that is configured otherwise",
+		name: "does not found a cluster if the voter lists differ",
 		self: 1, in: []any{newVoterHello(2, 2), hello{ID: 3, Directory: testDirectoryID(3), Voters: []partition.BrokerID{1, 3}}},
 		want: bootstrapActions{Problem: "voter 3 is configured with other voters"},
 	}, {
-		name: "a broker that is no voter has no say",
+		name: "ignores a broker that is not a configured voter",
 		self: 2, in: []any{helloFromUnconfiguredBroker()},
 		want: bootstrapActions{Problem: waits1},
 	}}
@@ -203,7 +203,7 @@ func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
 	do := func(i int, s bootstrapActions) {
 		f := bootstrappers[i]
 		if s.Persist {
-			require.Zero(t, persisted[i].Cluster, "kept twice")
+			require.Zero(t, persisted[i].Cluster, "persisted a second cluster")
 			persisted[i] = f.initial
 			if was, ok := agreed[f.initial.Cluster]; ok {
 				require.Equal(t, was, f.initial)

@@ -189,7 +189,7 @@ func (m *testCluster) awaitLeader(ids ...partition.BrokerID) partition.BrokerID 
 	for _, id := range ids {
 		m.t.Logf("voter %d: %+v", id, m.nodes[id].q.Status())
 	}
-	require.FailNow(m.t, "nobody leads")
+	require.FailNow(m.t, "no leader was elected")
 	return partition.NoBroker
 }
 

@@ -82,7 +82,7 @@ func TestDecodeStateRejectsInvalidState(t *testing.T) {
 		{"voters out of order", func(k *durableState) { k.Members[0].ID = 3 }},
 		{"a voter twice", func(k *durableState) { k.Members[1].ID = 1 }},
 		{"voter without directory", func(k *durableState) { k.Members[1].Directory = partition.UUID{} }},
-		{"term that no log can hold", func(k *durableState) { k.Term = maxTerm + 1 }},
+		{"term above the maximum", func(k *durableState) { k.Term = maxTerm + 1 }},
 		{"negative commit", func(k *durableState) { k.Commit = 1 << 63 }},
 	}
 	for _, tt := range tests {
@@ -96,15 +96,15 @@ func TestDecodeStateRejectsInvalidState(t *testing.T) {
 		})
 	}
 	_, err := decodeState(append(encodeState(good()), 0))
-	require.Error(t, err, "neither joined nor counted")
+	require.Error(t, err, "standing 0 without an incarnation")
 	_, err = decodeState(append(encodeState(good()), make([]byte, 9)...))
-	require.Error(t, err, "no life")
+	require.Error(t, err, "incarnation 0")
 	k := good()
 	k.Incarnation = 1
 	_, err = decodeState(append(encodeState(k), 0))
 	require.Error(t, err, "bytes left over")
 	_, err = decodeState(append(encodeState(good()), 3, 0, 0, 0, 0, 0, 0, 0, 1))
-	require.Error(t, err, "a standing of a newer release")
+	require.Error(t, err, "unknown standing")
 }
 
 func newRaftMessage(kind pb.MessageType, entries ...*pb.Entry) *pb.Message {
@@ -145,7 +145,7 @@ func TestDecodeRaftBatchRejectsInvalidMessages(t *testing.T) {
 		{"gap before the entries", newRaftMessage(pb.MsgApp, newEntry(5, 4, "a")), false},
 		{"gap within the entries", newRaftMessage(pb.MsgApp, newEntry(4, 4, "a"), newEntry(6, 4, "b")), false},
 		{"entry of a later term", newRaftMessage(pb.MsgApp, newEntry(4, 6, "a")), false},
-		{"entry of no term", newRaftMessage(pb.MsgApp, newEntry(4, 0, "a")), false},
+		{"entry of term 0", newRaftMessage(pb.MsgApp, newEntry(4, 0, "a")), false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

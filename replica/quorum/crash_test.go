@@ -94,7 +94,7 @@ func crashOnce(t *testing.T, script []saveStep, at int, rng *rand.Rand) bool {
 	require.ErrorIs(t, err, logtest.ErrCrashed)
 	require.NoError(t, disk.PowerFail(rng))
 	s, err := openStorage(storageConfig(disk))
-	require.NoError(t, err, "after %d savings", done)
+	require.NoError(t, err, "after %d saves", done)
 	got := readAll(t, s)
 	var before []*pb.Entry
 	if done > 0 {
@@ -111,10 +111,10 @@ func crashOnce(t *testing.T, script []saveStep, at int, rng *rand.Rand) bool {
 		return true
 	}
 	next := script[done]
-	require.GreaterOrEqual(t, len(got), next.retained, "the save under way leaves these alone")
-	require.True(t, isPrefix(got, before) || isPrefix(got, next.wantLog), "neither the old nor the new")
+	require.GreaterOrEqual(t, len(got), next.retained, "entries before the interrupted save must survive")
+	require.True(t, isPrefix(got, before) || isPrefix(got, next.wantLog), "the log is a prefix of neither the old log nor the new one")
 
-	require.True(t, isPrefix(got[:s.state.Commit], next.wantLog), "counts as committed what was overwritten")
+	require.True(t, isPrefix(got[:s.state.Commit], next.wantLog), "the commit index covers overwritten entries")
 	if s.state.Commit > uint64(next.retained) {
 		requireEntries(t, next.wantLog, got)
 		return true // the save was complete, although it returned an error
@@ -320,7 +320,7 @@ func TestOpenSyncsStateFileLeftUnsynced(t *testing.T) {
 	s, err := openStorage(storageConfig(disk))
 	require.NoError(t, err)
 	require.EqualValues(t, 3, s.state.Term)
-	require.NoError(t, s.save(hardState(3, 2, 0), []*pb.Entry{newEntry(2, 3, "b")}), "the term and the vote are there already")
+	require.NoError(t, s.save(hardState(3, 2, 0), []*pb.Entry{newEntry(2, 3, "b")}), "the term and the vote are unchanged")
 	require.NoError(t, disk.PowerFail(nil))
 	s, err = openStorage(storageConfig(disk))
 	require.NoError(t, err)

@@ -179,7 +179,7 @@ func TestSentVotesAndAcksSurvivePowerFailure(t *testing.T) {
 						votes++
 					}
 				}
-				require.Equal(t, 3, votes, "the script is of no use")
+				require.Equal(t, 3, votes, "the scenario must grant three votes")
 			} else {
 				require.ErrorIs(t, err, logtest.ErrCrashed)
 			}

@@ -41,7 +41,7 @@ type Engine struct {
 
 	status              Status
 	membership          membership        // as of the entry at appliedIndex
-	membersByRaftID     map[uint64]Member // index of membership, with configured addresses
+	membersByRaftID     map[uint64]Member // all members, with configured addresses overriding stored ones
 	recentPeers         map[uint64]Member // senders of raft messages by raft ID, with their latest addresses
 	helloBackoff        time.Duration     // delay until the next round of hellos
 	ticks               int
@@ -98,13 +98,16 @@ func OpenEngine(cfg Config, host Host) (*Engine, error) {
 	}
 	self := withConfiguredAddrs([]Member{{ID: cfg.Self, Directory: cfg.Directory, Addr: cfg.Addr}}, cfg.Voters)[0]
 	return &Engine{
-		cfg:         cfg,
-		host:        host,
-		self:        self,
-		selfRaftID:  self.raftID(),
-		storage:     disk,
-		recentPeers: make(map[uint64]Member), loggedForeignBrokers: make(map[foreignBroker]bool), snapshotTransfers: make(map[uint64]int),
-		status: Status{Self: cfg.Self, Voters: cfg.Voters, Term: log.NoEpoch},
+		cfg:        cfg,
+		host:       host,
+		self:       self,
+		selfRaftID: self.raftID(),
+		storage:    disk,
+		status:     Status{Self: cfg.Self, Voters: cfg.Voters, Term: log.NoEpoch},
+
+		recentPeers:          make(map[uint64]Member),
+		loggedForeignBrokers: make(map[foreignBroker]bool),
+		snapshotTransfers:    make(map[uint64]int),
 	}, nil
 }
 
@@ -164,7 +167,8 @@ func (e *Engine) Tick() {
 // voter that communicates with no other broker, or by a broker without a raft node. Extra ticks are
 // harmless.
 func (e *Engine) NeedsTicks() bool {
-	return e.raftRunning() && (e.stall != nil || len(e.membersByRaftID) > 1 || len(e.subscribers) > 0 || len(e.unadmitted) > 0 || !e.membership.isSoleVoter(e.self))
+	return e.raftRunning() && (e.stall != nil || len(e.membersByRaftID) > 1 || len(e.subscribers) > 0 ||
+		len(e.unadmitted) > 0 || !e.membership.isSoleVoter(e.self))
 }
 
 // Wake notifies the engine that the delay requested with [Host.Wake] has elapsed.
@@ -252,7 +256,8 @@ func (e *Engine) handleRaftBatch(batch raftBatch) {
 		switch {
 		case m.GetFrom() != from || !e.raftRunning(): // raft itself does not verify the sender
 		case m.GetType() == pb.MsgSnap:
-			e.startDownload(snapshotDownload{entryID: entryID{m.GetSnapshot().GetMetadata().GetIndex(), m.GetSnapshot().GetMetadata().GetTerm()}, from: batch.from, msg: m})
+			meta := m.GetSnapshot().GetMetadata()
+			e.startDownload(snapshotDownload{entryID: entryID{meta.GetIndex(), meta.GetTerm()}, from: batch.from, msg: m})
 		default:
 			e.stepRaft(m)
 		}
@@ -328,25 +333,13 @@ func (e *Engine) Propose(term log.Epoch, data []byte) (Token, error) {
 	return e.lastToken, e.submitProposal(proposal{token: e.lastToken}, term, func(n *raft.RawNode) error { return n.Propose(data) })
 }
 
-// ReadBarrier starts a read index request, which confirms that this voter is still the leader. Once
-// a majority has confirmed that after the call, [Host.Decided] reports a locally applied index. By
-// then, every entry that any voter reported as committed before the call has been applied locally.
-// The error, whether returned or passed to Decided, is [ErrNotLeader] or [ErrClosed].
-func (e *Engine) ReadBarrier() (Token, error) {
-	if e.err != nil {
-		return 0, ErrClosed
+// Status returns the current status. Once writes have been stalled for two election timeouts, it
+// reports that this voter is not the leader and knows no leader.
+func (e *Engine) Status() Status {
+	if e.stall != nil && e.stall.ticks >= 2*e.cfg.ElectionTicks {
+		return e.status.withoutLeader()
 	}
-	if e.node == nil || !e.status.Leading {
-		return 0, ErrNotLeader
-	}
-	var requestID [16]byte
-	rand.Read(requestID[:]) // never fails; random, so that a response to an earlier request cannot match
-	if !e.callRaft(func(n *raft.RawNode) { n.ReadIndex(requestID[:]) }) {
-		return 0, ErrClosed
-	}
-	e.lastToken++
-	e.readBarriers = append(e.readBarriers, readBarrier{token: e.lastToken, requestID: requestID})
-	return e.lastToken, nil
+	return e.status
 }
 
 // Close closes the engine's files. Unless the engine has failed, it first persists the commit
@@ -355,7 +348,9 @@ func (e *Engine) ReadBarrier() (Token, error) {
 func (e *Engine) Close() error {
 	var err error
 	if e.err == nil {
-		err = e.storage.persistCommit(e.appliedIndex) // not status.Commit, which may come from an update and cover entries absent from this log
+		// Do not use status.Commit, which may come from an update and cover entries that are not
+		// in this log.
+		err = e.storage.persistCommit(e.appliedIndex)
 	}
 	if log.Transient(err) {
 		err = nil // harmless: the next start only waits for the leader to commit more

@@ -137,7 +137,7 @@ func (r *engineSim) runUntil(limit time.Duration, done func() bool) {
 					r.t.Logf("%+v", h.engine.Status())
 				}
 			}
-			require.FailNow(r.t, "out of time")
+			require.FailNow(r.t, "timed out")
 		}
 		r.now = e.at
 		e.do()
@@ -302,7 +302,7 @@ func (r *engineSim) commit(text string) {
 			return
 		}
 	}
-	require.FailNow(r.t, "not agreed on", text)
+	require.FailNow(r.t, "not committed", text)
 }
 
 // awaitSuccess waits for the result of token and requires it to be nil.

@@ -104,7 +104,7 @@ func TestWipedFoundersDiscoverRunningCluster(t *testing.T) {
 		name   string
 		others int
 		remove bool
-	}{{"a leader tells the news", 3, true}, {"voters who lack a leader ask for votes", 2, false}} {
+	}{{"the leader pushes an update", 3, true}, {"leaderless voters request votes", 2, false}} {
 		t.Run(tt.name, func(t *testing.T) {
 			var r *engineSim
 			var founders []*simHost
@@ -134,7 +134,7 @@ func TestWipedFoundersDiscoverRunningCluster(t *testing.T) {
 				begin := r.now
 				r.awaitCluster(cluster, h)
 				if !tt.remove {
-					require.Less(t, r.now-begin, 2500*time.Millisecond, "they ask around later, and for votes first")
+					require.Less(t, r.now-begin, 2500*time.Millisecond, "vote requests must reveal the cluster before the voters start fetching")
 				}
 			}
 			r.advance(10 * time.Second)
@@ -188,7 +188,7 @@ func TestBrokersOfDifferentClustersRejectEachOther(t *testing.T) {
 	require.Empty(t, observer.applied)
 	require.Regexp(t, fmt.Sprintf(`^broker \d is of cluster %s, and this one of cluster %s$`, second, first), observer.engine.Status().Problem)
 	for _, text := range firstClusterLogs {
-		require.Equal(t, 3, strings.Count(text.String(), fmt.Sprintf("cluster=%s own_cluster=%s", second, first)), "once of each: %s", text)
+		require.Equal(t, 3, strings.Count(text.String(), fmt.Sprintf("cluster=%s own_cluster=%s", second, first)), "want one log line per foreign broker: %s", text)
 	}
 	for i, text := range logs {
 		require.Equal(t, 1, strings.Count(text.String(), fmt.Sprintf("broker=4 cluster=%s own_cluster=%s", first, second)), "broker %d: %s", i+1, text)

@@ -32,9 +32,9 @@ func TestHandleRejectsMisaddressedMessages(t *testing.T) {
 		cluster, me := q.Status().Cluster, q.selfRaftID
 		one := raftID(1, m.nodes[1].directory)
 		for name, msg := range map[string][]byte{
-			"another cluster":             encodeHeartbeat(t, partition.UUID{1}, one, me, 0),
-			"no cluster":                  encodeHeartbeat(t, partition.UUID{}, one, me, 0),
-			"who had this address before": encodeHeartbeat(t, cluster, one, me+1, 0),
+			"another cluster":               encodeHeartbeat(t, partition.UUID{1}, one, me, 0),
+			"no cluster":                    encodeHeartbeat(t, partition.UUID{}, one, me, 0),
+			"previous owner of the address": encodeHeartbeat(t, cluster, one, me+1, 0),
 		} {
 			response, err := q.Handle(t.Context(), msg)
 			require.NoError(t, err, name)
@@ -42,14 +42,14 @@ func TestHandleRejectsMisaddressedMessages(t *testing.T) {
 			h, gotHello := decodeHelloResponse(response, nil)
 			require.Equal(t, name == "another cluster", gotHello, name)
 			if gotHello {
-				require.Equal(t, cluster, h.Cluster, "the sender learns whom it met")
+				require.Equal(t, cluster, h.Cluster, "the response names the receiver's cluster")
 			}
 		}
 		response, err := q.Handle(t.Context(), encodeHeartbeat(t, cluster, one+1, me, 0))
 		require.NoError(t, err)
 		require.True(t, isAccepted(response))
 		synctest.Wait()
-		require.Less(t, q.Status().Term, log.Epoch(1000), "nobody knows the sender")
+		require.Less(t, q.Status().Term, log.Epoch(1000), "a message with a mismatched sender must be ignored")
 		for _, garbage := range [][]byte{nil, {1}, {2, 1}, {1, 77, 3}, {1, kindHello}, {1, kindRaftBatch, 1, 2, 3}} {
 			_, err := q.Handle(t.Context(), garbage)
 			require.Error(t, err)

@@ -24,12 +24,12 @@ func TestMembershipApplyValidatesChanges(t *testing.T) {
 		want   membership // zero if the change is rejected
 	}{
 		{"learner", base, confChange{confAddLearner, m(4, 4)}, membership{base.voters, []Member{m(3, 3), m(4, 4)}}},
-		{"learner in the place of a voter", base, confChange{confAddLearner, m(2, 9)}, membership{base.voters, []Member{m(3, 3), m(2, 9)}}},
+		{"learner that replaces a voter", base, confChange{confAddLearner, m(2, 9)}, membership{base.voters, []Member{m(3, 3), m(2, 9)}}},
 		{"learner again", base, confChange{confAddLearner, m(3, 3)}, membership{}},
 		{"voter as learner", base, confChange{confAddLearner, m(1, 1)}, membership{}},
 		{"learner without directory", base, confChange{confAddLearner, Member{ID: 4, Addr: "a"}}, membership{}},
 		{"promote", base, confChange{confPromote, m(3, 3)}, membership{[]Member{m(1, 1), m(2, 2), m(3, 3)}, []Member{}}},
-		{"promote a stranger", base, confChange{confPromote, m(3, 4)}, membership{}},
+		{"promote a non-member", base, confChange{confPromote, m(3, 4)}, membership{}},
 		{"remove a learner", base, confChange{confRemove, m(3, 3)}, membership{base.voters, []Member{}}},
 		{"remove a voter", base, confChange{confRemove, m(1, 1)}, membership{[]Member{m(2, 2)}, base.learners}},
 		{"remove by another directory", base, confChange{confRemove, m(1, 2)}, membership{}},
@@ -38,7 +38,7 @@ func TestMembershipApplyValidatesChanges(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := tt.from.apply(tt.change)
-			require.Equal(t, []Member{m(1, 1), m(2, 2)}, base.voters, "a roster is a value")
+			require.Equal(t, []Member{m(1, 1), m(2, 2)}, base.voters, "apply must not modify its receiver")
 			if tt.want.voters == nil {
 				require.Error(t, err)
 				return
@@ -207,7 +207,7 @@ func TestLastRemainingVoterBecomesLeader(t *testing.T) {
 	r.commit("b")
 	remaining.crash(true)
 	remaining.start()
-	require.True(t, remaining.engine.Status().Leading, "it was not alone when the cluster was formed")
+	require.True(t, remaining.engine.Status().Leading, "a sole voter leads immediately, even if the initial cluster had two")
 }
 
 func TestChangeVotersAndTransferRejectInvalidRequests(t *testing.T) {
@@ -251,7 +251,7 @@ func TestTransferMovesLeadershipWithoutElectionTimeout(t *testing.T) {
 	leader := r.leader()
 	leader.do(func() { require.NoError(t, leader.engine.Transfer(target.cfg.Self)) })
 	r.runUntil(time.Second, func() bool { return target.engine.Status().Leading })
-	require.Less(t, r.now-begin, 200*time.Millisecond, "nobody waits for an election")
+	require.Less(t, r.now-begin, 200*time.Millisecond, "the transfer must not wait for an election timeout")
 	target.do(func() { require.NoError(t, target.engine.Transfer(partition.NoBroker)) })
 	r.runUntil(time.Second, func() bool { return !target.engine.Status().Leading && r.leader() != nil })
 	r.commit("b")
@@ -269,7 +269,7 @@ func TestStoragePersistsCommitOfConfChange(t *testing.T) {
 	require.NoError(t, s.save(hardState(1, 1, 1), []*pbEntry{newEntry(3, 1, "b")}))
 	require.EqualValues(t, 1, s.state.Commit)
 	require.NoError(t, s.save(hardState(1, 1, 2), []*pbEntry{newEntry(4, 1, "c")}))
-	require.EqualValues(t, 2, s.state.Commit, "the next entry is answered for only then")
+	require.EqualValues(t, 2, s.state.Commit, "the commit must be persisted before the next entry is acknowledged")
 	require.NoError(t, s.save(hardState(1, 1, 4), nil))
 	require.EqualValues(t, 2, s.state.Commit)
 }

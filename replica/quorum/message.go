@@ -256,3 +256,34 @@ func isAccepted(response []byte) bool {
 	kind, body, err := parseEnvelope(response)
 	return err == nil && kind == kindAck && len(body) > 0 && body[0] == ackAccepted
 }
+
+// malformedError returns errMalformed, joined with err if that is not nil.
+func malformedError(err error) error {
+	if err == nil {
+		return errMalformed
+	}
+	return errors.Join(errMalformed, err)
+}
+
+// decodeResponse decodes the result of a call, whose response must be of the given kind. If the
+// call failed, it returns err.
+func decodeResponse[T any](kind uint8, response []byte, err error, decode func([]byte) (T, error)) (T, error) {
+	var zero T
+	if err != nil {
+		return zero, err
+	}
+	gotKind, body, err := parseEnvelope(response)
+	if err != nil {
+		return zero, err
+	}
+	if gotKind != kind {
+		return zero, errMalformed
+	}
+	return decode(body)
+}
+
+// decodeHelloResponse decodes the result of a call as a hello, and reports whether it is one.
+func decodeHelloResponse(response []byte, err error) (hello, bool) {
+	h, err := decodeResponse(kindHello, response, err, decodeHello)
+	return h, err == nil
+}

@@ -129,7 +129,9 @@ func (e *Engine) handleFetchResponse(m Message, response []byte, err error) {
 		return
 	}
 	if u.hintOnly {
-		if u.commit > o.hintsIndex { // accept only newer hints, or two non-members could redirect to each other forever
+		// Accept only newer hints. Otherwise two non-members that remember different voters could
+		// redirect this broker to each other forever.
+		if u.commit > o.hintsIndex {
 			o.hints, o.hintsIndex = votersByID(u.membership.voters), u.commit
 			e.refreshSources()
 		}
@@ -151,7 +153,8 @@ func (e *Engine) handlePushedUpdate(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if e.err != nil || e.observer == nil || u.hintOnly || u.Cluster != e.status.Cluster {
-		return e.rejectMisaddressed(Member{ID: u.leader.ID, Addr: u.leader.Addr}, u.Cluster, false), e.err // the rejection ends the subscription
+		// The rejection makes the sender drop this subscription.
+		return e.rejectMisaddressed(Member{ID: u.leader.ID, Addr: u.leader.Addr}, u.Cluster, false), e.err
 	}
 	e.applyUpdate(u)
 	return encodeFixed(kindUpdateAck, updateAck{e.status.Cluster, e.hostIndex}), e.err
@@ -171,7 +174,8 @@ func (e *Engine) applyUpdate(u update) {
 		return
 	}
 	from := e.observer.currentSource()
-	e.observer.sourceHealthy = u.leader.ID != partition.NoBroker // a source without a leader may be partitioned, so the next poll skips it
+	// A source that knows no leader may be partitioned, so the next poll skips it.
+	e.observer.sourceHealthy = u.leader.ID != partition.NoBroker
 	for i, entry := range u.entries {
 		index := u.firstIndex + uint64(i)
 		if index != e.hostIndex+1 {

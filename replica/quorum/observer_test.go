@@ -31,7 +31,7 @@ func TestObserverReceivesCommittedEntriesPromptly(t *testing.T) {
 				r.commit(fmt.Sprint("entry ", i))
 				begin := r.now
 				r.runUntil(time.Second, func() bool { return len(o.applied) == len(r.leader().applied) })
-				require.Less(t, r.now-begin, 150*time.Millisecond, "it was not woken")
+				require.Less(t, r.now-begin, 150*time.Millisecond, "the update was not pushed")
 			}
 			s := o.engine.Status()
 			require.Equal(t, Observer, s.Role)
@@ -174,7 +174,7 @@ func TestEngineDefersSnapshotWhileHostIsAheadOfLog(t *testing.T) {
 			require.Zero(t, h.engine.storage.snap.index)
 		}
 	}
-	require.Equal(t, ahead, h.engine.storage.snap.index, "of all that it has")
+	require.Equal(t, ahead, h.engine.storage.snap.index, "the snapshot is taken once the log has caught up")
 }
 
 // A leader is partitioned and then removed. It must apply the entries that the others committed,
@@ -216,7 +216,7 @@ func TestRemovedVoterStatusTracksLeader(t *testing.T) {
 	removed := r.hosts[r.leader().cfg.Self%4]
 	r.leader().changeVoters(Change{Remove: removed.cfg.Self})
 	r.runUntil(time.Minute, func() bool { return !removed.engine.membership.contains(removed.member()) })
-	require.False(t, removed.engine.removalReported, "nobody had to tell it")
+	require.False(t, removed.engine.removalReported, "the voter applied its own removal")
 	for range 3 {
 		before := r.leader()
 		before.do(func() { require.NoError(t, before.engine.Transfer(partition.NoBroker)) })

@@ -40,7 +40,7 @@ func TestSoleVoterLeadsImmediatelyAndRecoversEntries(t *testing.T) {
 		require.Equal(t, s.Cluster, again.Cluster)
 		require.Equal(t, s.Term+1, again.Term)
 		require.Equal(t, []string{"a", "b"}, m.awaitEntries(1, 2))
-		require.Equal(t, begin, time.Now(), "a voter alone waits for nothing")
+		require.Equal(t, begin, time.Now(), "a sole voter must not wait for a timer")
 		m.stopAll(1)
 	})
 }
@@ -188,12 +188,12 @@ func TestDeposedLeaderLearnsThatItsEntryWasDropped(t *testing.T) {
 		next := m.awaitLeader(2, 3)
 		m.propose(next, "b")
 		time.Sleep(3 * time.Second)
-		require.False(t, m.nodes[1].q.Status().Leading, "a leader that hears of nobody steps down")
-		require.Empty(t, lost, "nobody can tell yet")
+		require.False(t, m.nodes[1].q.Status().Leading, "an isolated leader steps down")
+		require.Empty(t, lost, "the outcome is not known yet")
 		m.net.isolate("voter-1", false)
 		require.ErrorIs(t, <-lost, ErrDropped)
 		require.Equal(t, []string{"a", "b"}, m.awaitEntries(1, 2))
-		require.Equal(t, next, m.awaitLeader(1, 2, 3), "who comes back does not disturb")
+		require.Equal(t, next, m.awaitLeader(1, 2, 3), "the returning voter must not disrupt the leader")
 		m.stopAll(1, 2, 3)
 	})
 }
@@ -276,7 +276,7 @@ func TestWipedVoterFollowsWithoutVoting(t *testing.T) {
 		s := m.nodes[3].q.Status()
 		require.Equal(t, Stranger, s.Role)
 		require.Contains(t, s.Problem, "formed without this directory")
-		require.Equal(t, m.nodes[1].q.Status().Cluster, s.Cluster, "it follows")
+		require.Equal(t, m.nodes[1].q.Status().Cluster, s.Cluster, "the wiped voter follows the cluster")
 		require.Equal(t, []string{"a"}, m.awaitEntries(3, 1))
 		// The wiped voter's vote does not count, so no leader is elected if one more voter stops.
 		leader := m.awaitLeader(1, 2)
@@ -323,7 +323,7 @@ func TestLeadingRequiresAppliedEntryOfCurrentTerm(t *testing.T) {
 		s, changed := m.nodes[1].q.Watch()
 		require.Equal(t, Leader, s.Role)
 		require.Equal(t, partition.BrokerID(1), s.Leader)
-		require.False(t, s.Leading, "nobody has its entry yet")
+		require.False(t, s.Leading, "the leader's first entry is not committed yet")
 		m.net.setDropFilter(nil)
 		<-changed
 		require.Equal(t, partition.BrokerID(1), m.awaitLeader(1, 2, 3))

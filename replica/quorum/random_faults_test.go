@@ -73,7 +73,7 @@ func runRandomFaults(t *testing.T, seed uint64) (trace uint64) {
 	r.heal()
 	last := r.awaitConvergence(time.Minute)
 	for text, index := range r.acknowledged {
-		require.Equal(t, text, last[index-1], "agreed on at %d", index)
+		require.Equal(t, text, last[index-1], "acknowledged at index %d", index)
 	}
 	require.Greater(t, len(r.acknowledged), 30)
 	require.Equal(t, r.history[log.Offset(len(last))], last[len(last)-1])
@@ -95,7 +95,7 @@ func (r *faultSim) checkInvariants() {
 		for ; h.checkedEntries < len(h.applied); h.checkedEntries++ {
 			index, text := log.Offset(h.checkedEntries+1), h.applied[h.checkedEntries]
 			was, ok := r.history[index]
-			require.True(r.t, !ok || was == text, "broker %d was given %q at %d, another %q", s.Self, text, index, was)
+			require.True(r.t, !ok || was == text, "broker %d applied %q at %d, but another applied %q", s.Self, text, index, was)
 			r.history[index] = text
 		}
 		for token, text := range h.pendingData {
@@ -220,12 +220,12 @@ func (r *faultSim) rollBack(h *simHost) {
 	engine, err := OpenEngine(h.cfg, h)
 	if err != nil {
 		require.ErrorIs(r.t, err, ErrCorrupt)
-		require.NotEmpty(r.t, before, "it has promised nothing")
+		require.NotEmpty(r.t, before, "a non-member must not be rejected")
 		r.restartWithNewDisk(h, wasVoter)
 		return
 	}
 	require.NoError(r.t, engine.Close())
-	require.Equal(r.t, before, h.describeDurableState(), "it has promised something else")
+	require.Equal(r.t, before, h.describeDurableState(), "the voter started with rolled-back state")
 	h.start()
 }
 

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"crypto/rand"
 	"slices"
 
 	"github.com/samsalog/samsa/log"
@@ -13,6 +14,28 @@ type readBarrier struct {
 	token     Token
 	requestID [16]byte
 	index     uint64 // the confirmed read index; 0 until confirmed
+}
+
+// ReadBarrier starts a read index request, which confirms that this voter is still the leader. Once
+// a majority has confirmed that after the call, [Host.Decided] reports a locally applied index. By
+// then, every entry that any voter reported as committed before the call has been applied locally.
+// The error, whether returned or passed to Decided, is [ErrNotLeader] or [ErrClosed].
+func (e *Engine) ReadBarrier() (Token, error) {
+	if e.err != nil {
+		return 0, ErrClosed
+	}
+	if e.node == nil || !e.status.Leading {
+		return 0, ErrNotLeader
+	}
+	var requestID [16]byte
+	// The ID is random, so that the response to an earlier request cannot match. Read never fails.
+	rand.Read(requestID[:])
+	if !e.callRaft(func(n *raft.RawNode) { n.ReadIndex(requestID[:]) }) {
+		return 0, ErrClosed
+	}
+	e.lastToken++
+	e.readBarriers = append(e.readBarriers, readBarrier{token: e.lastToken, requestID: requestID})
+	return e.lastToken, nil
 }
 
 // resolveReadBarriers completes the barriers whose read index is confirmed and applied. If this

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/partition"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -59,7 +58,7 @@ func (e *Engine) handleReady(rd raft.Ready) {
 	}
 }
 
-// persistAndAdvance makes b durable and then performs the remaining steps of its Ready. If the disk
+// persistAndAdvance makes batch durable and then performs the remaining steps of its Ready. If the disk
 // rejects the write with a transient error, the engine stalls.
 func (e *Engine) persistAndAdvance(batch readyBatch) {
 	rd := batch.ready
@@ -211,7 +210,8 @@ func (e *Engine) applyCommitted(entries []*pb.Entry) error {
 func (e *Engine) afterConfChange() {
 	if e.membership.contains(e.self) {
 		e.removalReported = false
-		e.campaignIfSoleVoter = e.raftRole != Leader && e.membership.isSoleVoter(e.self) // there is no other voter to wait for
+		// A voter that is left alone gets no ticks, so it must not wait for an election timeout.
+		e.campaignIfSoleVoter = e.raftRole != Leader && e.membership.isSoleVoter(e.self)
 		return
 	}
 	e.status.Problem = "this broker was removed from the quorum"
@@ -270,6 +270,7 @@ func (e *Engine) resolveProposals(index, term uint64) {
 	}
 }
 
+// completeProposal reports the result of p to the host, if a caller is waiting for it.
 func (e *Engine) completeProposal(p proposal, index log.Offset, err error) {
 	if p.isConfChange {
 		e.confChangePending = false
@@ -309,14 +310,4 @@ func roleFromRaftState(state raft.StateType) Role {
 	case raft.StateFollower:
 	}
 	return Follower
-}
-
-// withoutLeader returns s as it appears for a voter that has stopped taking part: it is neither
-// leader nor candidate, and knows no leader.
-func (s Status) withoutLeader() Status {
-	s.Leading, s.Leader, s.LeaderAddr = false, partition.NoBroker, ""
-	if s.Role == Leader || s.Role == Candidate {
-		s.Role = Follower
-	}
-	return s
 }

@@ -48,8 +48,8 @@ type completion struct {
 // disk fails or an invariant is violated, which takes this voter offline. By the time it returns,
 // all its goroutines have exited and the files are closed. Run may be called only once.
 //
-// If a disk operation is hung when ctx is done, Run waits for it. The quorum's other methods do
-// not: they return an error immediately.
+// If a disk operation is hung when ctx is done, Run waits for it. Pending and new requests do not
+// wait: they fail immediately.
 func (q *Quorum) Run(ctx context.Context) error {
 	if !q.started.CompareAndSwap(false, true) {
 		return ErrClosed

@@ -80,8 +80,3 @@ func (q *Quorum) callWithTimeout(ctx context.Context, addr string, msg []byte) (
 	defer cancel()
 	return q.peers.Call(ctx, addr, msg)
 }
-
-func decodeHelloResponse(response []byte, err error) (hello, bool) {
-	h, err := decodeResponse(kindHello, response, err, decodeHello)
-	return h, err == nil
-}

@@ -37,7 +37,7 @@ func TestSendersForOldAddressesAreStopped(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		m.propose(leader, "after")
 		m.awaitEntries(mover, 8)
-		require.LessOrEqual(t, m.senderCount(leader), 2, "one a peer")
+		require.LessOrEqual(t, m.senderCount(leader), 2, "want at most one sender per peer")
 		m.voters = voters
 		m.stopAll(1, 2, 3)
 	})

@@ -104,9 +104,9 @@ func TestQuorumRetriesSnapshotsOnFullDisk(t *testing.T) {
 			}
 			r.awaitConvergence(time.Minute)
 			for i, h := range r.hosts {
-				require.Zero(t, h.engine.storage.base.index, "all of the log is there")
+				require.Zero(t, h.engine.storage.base.index, "no entries may be deleted")
 				require.Positive(t, *tries[i])
-				require.LessOrEqual(t, *tries[i], 1+32<<10/(1<<10), "not more often than that")
+				require.LessOrEqual(t, *tries[i], 1+32<<10/(1<<10), "retries must be rate limited")
 				require.Equal(t, *tries[i], strings.Count(texts[i].String(), "level=WARN"), texts[i].String())
 				ends[i]()
 			}
@@ -147,7 +147,7 @@ func TestVoterRetriesSnapshotDownloadOnFullDisk(t *testing.T) {
 	require.NoError(t, lagging.engine.err)
 	require.Equal(t, Follower, lagging.engine.Status().Role)
 	require.GreaterOrEqual(t, *tries, 3)
-	require.LessOrEqual(t, *tries, 7, "once in five seconds")
+	require.LessOrEqual(t, *tries, 7, "want one attempt per five seconds")
 	require.Contains(t, text.String(), `level=WARN msg="metadata snapshot refused by the disk`)
 	end()
 	r.commit("more")
@@ -166,7 +166,7 @@ func TestOpenRemovesStagedSnapshot(t *testing.T) {
 	s := newMemberStorage(t, disk)
 	require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{newEntry(1, 1, "a")}))
 	require.NoError(t, s.stageSnapshot(snapshotAt(9, 2)))
-	require.NoError(t, s.stageSnapshot(snapshotAt(10, 2)), "in the place of the last")
+	require.NoError(t, s.stageSnapshot(snapshotAt(10, 2)), "replaces the previously staged snapshot")
 	disk.Fail(errors.New("dead"))
 	disk.Revive()
 	names, err := disk.ReadDir(quorumPath)

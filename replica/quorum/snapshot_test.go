@@ -78,7 +78,7 @@ func TestSnapshotsSurvivePowerCuts(t *testing.T) {
 		require.GreaterOrEqual(t, s.lastIndex(), s.snap.index)
 		if done >= 0 {
 			want := snapshotSteps[done]
-			require.GreaterOrEqual(t, s.lastIndex(), want.last, "call %d: answered for", at)
+			require.GreaterOrEqual(t, s.lastIndex(), want.last, "call %d: acknowledged entries were lost", at)
 			require.GreaterOrEqual(t, s.snap.index, want.snap, "call %d", at)
 		}
 		for i := first; i <= s.lastIndex(); i++ {
@@ -198,18 +198,18 @@ func TestOpenRejectsDamagedSnapshot(t *testing.T) {
 		{"of a newer release", func(t *testing.T, fs log.FS) {
 			require.NoError(t, log.WriteFile(fs, name, snapshotMagic, snapshotVersion+1, nil))
 		}, log.ErrNewer},
-		{"of a term above the kept one", func(t *testing.T, fs log.FS) {
+		{"of a term above the persisted term", func(t *testing.T, fs log.FS) {
 			s := snapshotAt(12, 9)
 			require.NoError(t, log.WriteFile(fs, filepath.Join(dir, s.snapshotFileName()), snapshotMagic, snapshotVersion, encodeSnapshot(s)))
 		}, ErrCorrupt},
-		{"all but the log", func(t *testing.T, fs log.FS) {
+		{"log lost", func(t *testing.T, fs log.FS) {
 			names, err := fs.ReadDir(filepath.Join(dir, logDirName))
 			require.NoError(t, err)
 			for _, n := range names {
 				require.NoError(t, fs.Remove(filepath.Join(dir, logDirName, n)))
 			}
 		}, ErrCorrupt},
-		{"one that was not finished", func(t *testing.T, fs log.FS) {
+		{"leftover temporary file", func(t *testing.T, fs log.FS) {
 			_, err := fs.Create(filepath.Join(dir, entryID{20, 2}.snapshotFileName()) + ".tmp")
 			require.NoError(t, err)
 		}, nil},
@@ -249,7 +249,7 @@ func TestSnapshotForTransferDistinguishesCorruptionFromIOError(t *testing.T) {
 		require.NoError(t, s.saveSnapshot(snapshotAt(1, 2), 5))
 		snap, err := s.snapshotForTransfer(entryID{1, 1})
 		require.NoError(t, err)
-		require.Nil(t, snap.payload, "there is none of that term")
+		require.Nil(t, snap.payload, "there is no snapshot of that term")
 		if corrupt {
 			flipBit(t, disk, filepath.Join("data", "quorum", entryID{1, 2}.snapshotFileName()), 40)
 		} else {
@@ -286,11 +286,11 @@ func TestLaggingVoterDownloadsSnapshot(t *testing.T) {
 				all := r.awaitConvergence(5 * time.Minute)
 				require.Len(t, all, len(r.leader().applied))
 				require.Equal(t, "second", all[len(all)-1])
-				require.Equal(t, 1, lagging.restoreCount, "it got no snapshot")
+				require.Equal(t, 1, lagging.restoreCount, "the voter must restore the leader's snapshot")
 				r.dropOneIn = 0
 				lagging.crash(true)
 				lagging.start()
-				require.Equal(t, 1, lagging.restoreCount, "its own")
+				require.Equal(t, 1, lagging.restoreCount, "the voter must restore its stored snapshot")
 				r.commit("third")
 				r.awaitConvergence(time.Minute)
 			})

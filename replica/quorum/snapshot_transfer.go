@@ -142,7 +142,10 @@ func (e *Engine) startDownload(d snapshotDownload) {
 func (e *Engine) requestNextChunk() {
 	d := e.download
 	c := chunkRequest{Cluster: e.status.Cluster, Index: d.index, Term: d.term, From: e.selfRaftID, Offset: int64(len(d.data))}
-	sent := e.host.Send(Message{To: d.from.ID, Addr: d.from.Addr, kind: kindChunkRequest, snapshotID: d.entryID, offset: c.Offset, body: encodeFixed(kindChunkRequest, c)})
+	sent := e.host.Send(Message{
+		To: d.from.ID, Addr: d.from.Addr, kind: kindChunkRequest,
+		snapshotID: d.entryID, offset: c.Offset, body: encodeFixed(kindChunkRequest, c),
+	})
 	if !sent {
 		e.abortDownload()
 	}
@@ -226,29 +229,4 @@ func (e *Engine) takeDownloadedSnapshot(announced *pb.Snapshot) (*snapshot, erro
 		return nil, errSnapshotNotDownloaded
 	}
 	return &snap, nil
-}
-
-// malformedError returns errMalformed, joined with err if that is not nil.
-func malformedError(err error) error {
-	if err == nil {
-		return errMalformed
-	}
-	return errors.Join(errMalformed, err)
-}
-
-// decodeResponse decodes the result of a call, whose response must be of the given kind. If the
-// call failed, it returns err.
-func decodeResponse[T any](kind uint8, response []byte, err error, decode func([]byte) (T, error)) (T, error) {
-	var zero T
-	if err != nil {
-		return zero, err
-	}
-	gotKind, body, err := parseEnvelope(response)
-	if err != nil {
-		return zero, err
-	}
-	if gotKind != kind {
-		return zero, errMalformed
-	}
-	return decode(body)
 }

@@ -77,11 +77,11 @@ func TestOpenRejectsOldCopyOfQuorumDirectory(t *testing.T) {
 			require.NoError(t, s.save(hardState(2, 7, 0), nil))
 			return s
 		}, "lacks its vote"},
-		{"heard that much is agreed on", func(t *testing.T, s *storage) *storage {
+		{"advanced its commit index", func(t *testing.T, s *storage) *storage {
 			require.NoError(t, s.save(hardState(2, 0, 1), nil))
 			return s
 		}, "of the first 1 entries"},
-		{"took entries of the same term in another life", func(t *testing.T, s *storage) *storage {
+		{"appended entries of the same term after a restart", func(t *testing.T, s *storage) *storage {
 			s = reopen(t, s)
 			require.NoError(t, s.save(nil, one))
 			return s

@@ -70,3 +70,13 @@ func (s Status) equalIgnoringIndexes(b Status) bool {
 		s.LeaderAddr == b.LeaderAddr && s.Leading == b.Leading && s.Problem == b.Problem && slices.Equal(s.Voters, b.Voters) &&
 		slices.Equal(s.Learners, b.Learners) && slices.Equal(s.Strangers, b.Strangers)
 }
+
+// withoutLeader returns s as it appears for a voter that has stopped taking part: it is neither
+// leader nor candidate, and knows no leader.
+func (s Status) withoutLeader() Status {
+	s.Leading, s.Leader, s.LeaderAddr = false, partition.NoBroker, ""
+	if s.Role == Leader || s.Role == Candidate {
+		s.Role = Follower
+	}
+	return s
+}

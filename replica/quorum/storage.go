@@ -19,8 +19,9 @@ const (
 
 	commitPersistInterval = 4096 // persist the commit index at least once per this many entries
 
-	tailCacheEntries = 1024    // the cache is trimmed to this many entries...
-	tailCacheBytes   = 4 << 20 // ...or to this many bytes, whichever is less
+	// The cache of recent entries is trimmed until it is within both of these limits.
+	tailCacheEntries = 1024
+	tailCacheBytes   = 4 << 20
 )
 
 // storage holds a voter's hard state, log and snapshot, and implements [raft.Storage]. It is not

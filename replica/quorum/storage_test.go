@@ -295,8 +295,8 @@ func TestStorageRejectsEntriesThatViolateInvariants(t *testing.T) {
 		entries []*pb.Entry
 	}{
 		{"gap", []*pb.Entry{newEntry(12, 2, "a")}},
-		{"overwrites what is committed", []*pb.Entry{newEntry(5, 2, "a")}},
-		{"entry above the term that was kept", []*pb.Entry{newEntry(11, 3, "a")}},
+		{"overwrites a committed entry", []*pb.Entry{newEntry(5, 2, "a")}},
+		{"entry above the persisted term", []*pb.Entry{newEntry(11, 3, "a")}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -342,7 +342,7 @@ func TestStateWriteFailureIsPermanent(t *testing.T) {
 	fs.broken = false
 	require.ErrorIs(t, s.save(hardState(1, 1, 0), nil), errDisk)
 	require.Equal(t, partition.UUID{0: 0xC, 15: 1}, s.state.Cluster)
-	require.Zero(t, s.state.Vote, "it was not given")
+	require.Zero(t, s.state.Vote, "the vote must not be recorded")
 }
 
 // Corruption found while the voter runs is reported in the same way as corruption found at startup.

@@ -36,7 +36,7 @@ func TestLeaderStepsDownWhenSyncHangs(t *testing.T) {
 			time.Sleep(time.Minute)
 			release()
 			synctest.Wait()
-			require.False(t, m.nodes[1].q.Status().Leading, "not for one moment")
+			require.False(t, m.nodes[1].q.Status().Leading, "the old leader must not report Leading after the sync returns")
 			time.Sleep(3 * time.Second)
 			require.Equal(t, next, m.nodes[1].q.Status().Leader)
 			require.NoError(t, m.nodes[next].q.Transfer(t.Context(), 1))

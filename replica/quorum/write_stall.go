@@ -59,21 +59,14 @@ func (e *Engine) Late() {
 	if !e.raftRunning() || e.raftRole != Leader || e.membership.isSoleVoter(e.self) {
 		return
 	}
-	for range 2 * e.cfg.ElectionTicks { // raft checks for an active quorum once per ElectionTicks, so two periods include a fully silent one
+	// Raft checks for an active quorum once per ElectionTicks, so two such periods include one in
+	// which no voter was heard from.
+	for range 2 * e.cfg.ElectionTicks {
 		if !e.callRaft((*raft.RawNode).Tick) {
 			return
 		}
 	}
 	e.status = e.status.withoutLeader()
-}
-
-// Status returns the current status. Once writes have been stalled for two election timeouts, it
-// reports that this voter is not the leader and knows no leader.
-func (e *Engine) Status() Status {
-	if e.stall != nil && e.stall.ticks >= 2*e.cfg.ElectionTicks {
-		return e.status.withoutLeader()
-	}
-	return e.status
 }
 
 // tryPersistState persists state and reports whether it succeeded. A transient error is only
