@@ -5,77 +5,82 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// What an operator asks of the controller. All are answered with a
-// [ChangeResponse], and asking again for what has been done is a success. Seen is the
-// offset of the newest metadata that the asker has: a controller that has less has
-// been deposed.
+// Admin requests, which are sent to the controller. The response to each is a [ChangeResponse]. The
+// requests are idempotent: requesting a change that has already been made succeeds. Seen is the
+// offset of the newest metadata known to the sender; a controller whose metadata is older has been
+// deposed.
 type (
-	// DeleteTopicRequest removes a topic: the one of that id, or, if that is zero, the
-	// one of that name.
+	// DeleteTopicRequest deletes the topic with the ID Topic or, if that is zero, the topic called
+	// Name.
 	DeleteTopicRequest struct {
 		Seen  log.Offset
 		Name  string
 		Topic UUID
 	}
 
-	// AddPartitionsRequest gives a topic more partitions, so that it has Total.
+	// AddPartitionsRequest increases a topic's number of partitions to Total.
 	AddPartitionsRequest struct {
 		Seen  log.Offset
 		Topic UUID
 		Total int
 	}
 
-	// AlterTopicRequest changes the configuration of a topic; zero fields stay. The message has
-	// no KeyHash, because that never changes: a client compares it with its metadata.
+	// AlterTopicRequest changes a topic's configuration. Zero fields are left unchanged. KeyHash is
+	// not encoded, because it cannot change; the client checks it against its own metadata.
 	AlterTopicRequest struct {
 		Seen   log.Offset
 		Topic  UUID
 		Config TopicConfig
 	}
 
-	// ReassignRequest moves a partition to other replicas, in order of preference.
-	// None: what is under way is cancelled.
+	// ReassignRequest moves a partition to Replicas, given in order of preference. An empty list
+	// cancels the ongoing reassignment.
 	ReassignRequest struct {
 		Seen     log.Offset
 		ID       ID
 		Replicas []BrokerID
 	}
 
-	// TransferRequest makes another replica the leader. NoBroker: the preferred one.
+	// TransferRequest transfers leadership to replica To, or to the preferred replica if To is
+	// NoBroker.
 	TransferRequest struct {
 		Seen log.Offset
 		ID   ID
 		To   BrokerID
 	}
 
-	// ElectRequest has a replica elected that may be incomplete, where no other can be.
-	// NoBroker: the most complete of those that are there.
+	// ElectRequest forces an unclean election of replica To, which may be incomplete, in a
+	// partition that has no other eligible leader. If To is NoBroker, the most complete available
+	// replica is elected.
 	ElectRequest struct {
 		Seen log.Offset
 		ID   ID
 		To   BrokerID
 	}
 
-	// RemoveBrokerRequest forgets a broker that is gone for good. It was registered under Epoch.
+	// RemoveBrokerRequest unregisters a broker that has left permanently. Epoch is the broker epoch
+	// of its registration.
 	RemoveBrokerRequest struct {
 		Seen   log.Offset
 		Broker BrokerID
 		Epoch  BrokerEpoch
 	}
 
-	// VoterRequest gives a broker a vote, or takes it: one of Add and Remove is set.
+	// VoterRequest adds a voter to the metadata quorum or removes one. Exactly one of Add and
+	// Remove is set.
 	VoterRequest struct {
 		Seen        log.Offset
 		Add, Remove BrokerID
 	}
 
-	// ChangeResponse: with OK, the metadata offset at which it is done. Text says more
-	// of a refusal; with OK of an election it says what may be lost.
+	// ChangeResponse is the response to an admin request. With OK, Offset is a metadata offset at
+	// which the change is in effect. Text gives the reason for a rejection or, after a successful
+	// election, describes the records that may have been lost.
 	ChangeResponse struct {
 		Code       Code
 		Text       string
 		Offset     log.Offset
-		Controller BrokerID // with NotController: the controller, or NoBroker
+		Controller BrokerID // set with NotController; NoBroker if the controller is unknown
 	}
 )
 
@@ -89,7 +94,7 @@ func (m *DeleteTopicRequest) Encode(w *wire.Writer) {
 // DecodeDeleteTopicRequest is the inverse of Encode.
 func DecodeDeleteTopicRequest(b []byte) (DeleteTopicRequest, error) {
 	d := newDecoder(b)
-	m := DeleteTopicRequest{Seen: d.offset(), Name: d.String(limitText), Topic: d.ID()}
+	m := DeleteTopicRequest{Seen: d.offset(), Name: d.String(maxTextLength), Topic: d.ID()}
 	return m, d.Rest()
 }
 
@@ -112,7 +117,7 @@ func (m *AlterTopicRequest) Encode(w *wire.Writer) {
 	w.Int64(int64(m.Seen))
 	w.ID(m.Topic)
 	m.Config.encode(w)
-	w.Field(1, m.Config.lifecycleField)
+	w.Field(1, m.Config.encodeLifecycleField)
 }
 
 // DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
@@ -197,10 +202,10 @@ func DecodeElectRequest(b []byte) (ElectRequest, error) {
 	return m, d.Rest()
 }
 
-// Encode appends m to a message. A long Text is cut.
+// Encode appends m to a message. It truncates a long Text.
 func (m *ChangeResponse) Encode(w *wire.Writer) {
 	w.Int16(int16(m.Code))
-	w.String(m.Text[:min(len(m.Text), limitText)])
+	w.String(m.Text[:min(len(m.Text), maxTextLength)])
 	w.Int64(int64(m.Offset))
 	w.Int32(int32(m.Controller))
 }
@@ -208,6 +213,6 @@ func (m *ChangeResponse) Encode(w *wire.Writer) {
 // DecodeChangeResponse is the inverse of Encode.
 func DecodeChangeResponse(b []byte) (ChangeResponse, error) {
 	d := newDecoder(b)
-	m := ChangeResponse{Code: d.code(), Text: d.String(limitText), Offset: d.offset(), Controller: d.brokerID()}
+	m := ChangeResponse{Code: d.code(), Text: d.String(maxTextLength), Offset: d.offset(), Controller: d.brokerID()}
 	return m, d.Rest()
 }

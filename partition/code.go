@@ -6,8 +6,8 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Error returns what is wrong, without the object that it is about. The error that wraps the
-// code names the object.
+// Error describes the problem without naming the topic, partition or group that it concerns. The
+// error that wraps the code adds that.
 func (c Code) Error() string {
 	if text, ok := codeText[c]; ok {
 		return text
@@ -15,8 +15,9 @@ func (c Code) Error() string {
 	return "unknown error code " + strconv.Itoa(int(c)) + " (a newer release may know it)"
 }
 
-// Is makes some codes match a wider condition too: a deleted topic does not exist, a
-// corrupt batch or replica is what [log.ErrCorrupt] stands for, and a time may be too old as well as too far ahead.
+// Is makes some codes match a more general error as well: TopicDeleted matches UnknownTopic,
+// CorruptBatch and ReplicaDamaged match [log.ErrCorrupt], and TimestampTooOld matches
+// InvalidTimestamp.
 func (c Code) Is(target error) bool {
 	return c == TopicDeleted && target == UnknownTopic || (c == CorruptBatch || c == ReplicaDamaged) && target == log.ErrCorrupt ||
 		c == TimestampTooOld && target == InvalidTimestamp
@@ -30,8 +31,8 @@ func (c Code) Err() error {
 	return c
 }
 
-// Retriable reports whether the same intent may succeed later: unchanged, or
-// with newer metadata where the code says that what the sender knew is old.
+// Retriable reports whether the operation may succeed if it is retried, either unchanged or, if the
+// code indicates stale metadata, after a refresh.
 func (c Code) Retriable() bool {
 	switch c {
 	case Internal, UnknownTopic, UnknownPartition, NotLeader, FencedEpoch, UnknownEpoch, NotAvailable,
@@ -44,8 +45,8 @@ func (c Code) Retriable() bool {
 	}
 }
 
-// OutcomeUnknown reports whether a write answered with c may yet take effect, or
-// have taken it. A code of a newer release counts as one: it may mean anything.
+// OutcomeUnknown reports whether a write that failed with c may have taken effect, or may still do
+// so. It returns true for codes that this release does not know, because they could mean anything.
 func (c Code) OutcomeUnknown() bool {
 	switch c {
 	case NotEnoughAfterAppend, TimedOut, Resigned, StorageFailed, Internal:
@@ -56,10 +57,10 @@ func (c Code) OutcomeUnknown() bool {
 	}
 }
 
-// An Error is a [Code] with more to say than its name. It matches its Code.
+// An Error is a [Code] with a detail message. It matches its Code with errors.Is.
 type Error struct {
 	Code Code
-	Text string // what exactly is wrong; empty: the code says it all
+	Text string // details; may be empty
 }
 
 func (e *Error) Error() string {
@@ -69,5 +70,5 @@ func (e *Error) Error() string {
 	return e.Code.Error() + ": " + e.Text
 }
 
-// Unwrap returns the code, so that e matches all that its code matches.
+// Unwrap returns the code, so that e matches every error that the code matches.
 func (e *Error) Unwrap() error { return e.Code }

@@ -8,7 +8,7 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// An entry of the metadata log holds records:
+// An entry of the metadata log is a list of records:
 //
 //	version  1 byte, 1
 //	count    uvarint
@@ -17,7 +17,7 @@ import (
 //	  fields in the order of the struct
 //
 //	type 1 RegisterBroker   broker, ids
-//	     2 ChangeBroker     id int32, epoch int64, fenced bool, standing
+//	     2 ChangeBroker     id int32, epoch int64, fenced bool, status
 //	     3 CreateTopic      topic, members
 //	     4 ChangeTopic      id 16 bytes, config, config
 //	     5 ChangePartition  id, state, members
@@ -31,8 +31,8 @@ import (
 //	    13 ChangeTopic      as type 4, then an extension for each config; likewise
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
-//	         incarnation 16 bytes, fenced bool, standing, voter only bool
-//	standing 1 byte: bit 0 stopping, bit 1 full
+//	         incarnation 16 bytes, fenced bool, status, voter only bool
+//	status   1 byte: bit 0 stopping, bit 1 full
 //	topic    id 16 bytes, config, uvarint and that many states
 //	config   name string, partitions int64, replicas int64, min ISR int64, retention
 //	         int64 of nanoseconds, retention bytes int64, segment bytes int64, max batch
@@ -47,8 +47,8 @@ import (
 //	ids      uvarint and that many of id
 //	members  uvarint and that many of id int32, epoch int64
 //
-// A record type is kept for ever once it is released. A change of its fields is a
-// new type; the version stands for this frame around them.
+// A released record type is supported forever, and changing its fields requires a new type. The
+// version covers only the framing around the records.
 const recordsVersion = 1
 
 const (
@@ -60,26 +60,27 @@ const (
 	typeDeleteTopic
 	typeAddPartitions
 	typeSetLevel
-	typeCreateHashed
-	typeChangeHashed
+	typeCreateTopicWithHash
+	typeChangeTopicWithHash
 	typeRemoveBroker
-	typeCreateExtended
-	typeChangeExtended
+	typeCreateTopicExtended
+	typeChangeTopicExtended
 )
 
-// Bounds of what is decoded. They are far above what is ever written.
+// Decoding limits, which are far above anything that is written, and the minimum encoded sizes of
+// list elements.
 const (
-	limitText    = 4 << 10
-	limitList    = 1 << 20
-	limitMembers = 1 << 12 // replicas of a partition, and what is a set of them
-	leastState   = 6 + 3*4 + 1 + 4
-	leastBroker  = 4 + 8 + 1 + 1 + 16 + 16 + 1 + 1 + 1
-	leastID      = 16 + 4
-	leastMember  = 4 + 8
-	leastTopic   = 16 + 1 + 7*8 + 1 + 1 + 1
+	maxTextLength        = 4 << 10
+	maxListLength        = 1 << 20
+	maxReplicaListLength = 1 << 12 // length of a replica list or of a subset such as the ISR
+	minStateSize         = 6 + 3*4 + 1 + 4
+	minBrokerSize        = 4 + 8 + 1 + 1 + 16 + 16 + 1 + 1 + 1
+	minIDSize            = 16 + 4
+	minMemberSize        = 4 + 8
+	minTopicSize         = 16 + 1 + 7*8 + 1 + 1 + 1
 )
 
-// EncodeRecords returns what an entry of the metadata log says.
+// EncodeRecords encodes recs as one entry of the metadata log.
 func EncodeRecords(recs []Record) []byte {
 	var w wire.Writer
 	w.Uint8(recordsVersion)
@@ -95,7 +96,7 @@ func EncodeRecords(recs []Record) []byte {
 			w.Int32(int32(r.ID))
 			w.Int64(int64(r.Epoch))
 			w.Bool(r.Fenced)
-			w.Uint8(standing(r.Stopping, r.Full))
+			w.Uint8(statusFlags(r.Stopping, r.Full))
 		case CreateTopic:
 			r.encode(&w)
 		case ChangeTopic:
@@ -126,14 +127,14 @@ func EncodeRecords(recs []Record) []byte {
 	return w.Bytes()
 }
 
-// DecodeRecords is the inverse of [EncodeRecords]. A version or a type that this
-// release does not know gives an error that matches [Unsupported].
+// DecodeRecords is the inverse of [EncodeRecords]. If the entry has a version or record type that
+// this release does not know, the error matches [Unsupported].
 func DecodeRecords(b []byte) ([]Record, error) {
 	d := newDecoder(b)
 	if v := d.Uint8(); d.Err() == nil && v != recordsVersion {
 		return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata entry of version %d", v)}
 	}
-	n := d.Count(limitList, 1)
+	n := d.Count(maxListLength, 1)
 	recs := make([]Record, 0, min(n, 1024))
 	for range n {
 		kind := d.Uint8()
@@ -155,36 +156,36 @@ func DecodeRecords(b []byte) ([]Record, error) {
 func (d *decoder) record(kind uint8) (Record, bool) {
 	switch kind {
 	case typeRegisterBroker:
-		return RegisterBroker{Broker: DecodeBroker(&d.Reader), Suspect: decodeList(d, limitList, leastID, DecodeID)}, true
+		return RegisterBroker{Broker: DecodeBroker(&d.Reader), Suspect: decodeList(d, maxListLength, minIDSize, DecodeID)}, true
 	case typeChangeBroker:
 		r := ChangeBroker{ID: BrokerID(d.Int32()), Epoch: BrokerEpoch(d.Int64()), Fenced: d.Bool()}
-		r.Stopping, r.Full = readStanding(&d.Reader)
+		r.Stopping, r.Full = readStatusFlags(&d.Reader)
 		return r, true
-	case typeCreateTopic, typeCreateHashed:
-		d.hashIf(kind == typeCreateHashed)
-		return CreateTopic{Topic: d.topic(), Members: decodeList(d, limitList, leastMember, DecodeMember)}, true
-	case typeChangeTopic, typeChangeHashed:
-		d.hashIf(kind == typeChangeHashed)
+	case typeCreateTopic, typeCreateTopicWithHash:
+		d.readKeyHash(kind == typeCreateTopicWithHash)
+		return CreateTopic{Topic: d.topic(), Members: decodeList(d, maxListLength, minMemberSize, DecodeMember)}, true
+	case typeChangeTopic, typeChangeTopicWithHash:
+		d.readKeyHash(kind == typeChangeTopicWithHash)
 		return ChangeTopic{Topic: d.ID(), Expect: d.config(), Config: d.config()}, true
-	case typeCreateExtended:
-		r := CreateTopic{Topic: d.topic(), Members: decodeList(d, limitList, leastMember, DecodeMember)}
+	case typeCreateTopicExtended:
+		r := CreateTopic{Topic: d.topic(), Members: decodeList(d, maxListLength, minMemberSize, DecodeMember)}
 		d.extensions(&r.Topic.Config)
 		return r, true
-	case typeChangeExtended:
+	case typeChangeTopicExtended:
 		r := ChangeTopic{Topic: d.ID(), Expect: d.config(), Config: d.config()}
 		d.extensions(&r.Expect, &r.Config)
 		return r, true
 	case typeChangePartition:
 		return ChangePartition{
 			ID: DecodeID(&d.Reader), State: DecodeState(&d.Reader),
-			Members: decodeList(d, limitMembers, leastMember, DecodeMember),
+			Members: decodeList(d, maxReplicaListLength, minMemberSize, DecodeMember),
 		}, true
 	case typeDeleteTopic:
 		return DeleteTopic{Topic: d.ID()}, true
 	case typeAddPartitions:
 		return AddPartitions{
 			Topic: d.ID(), Expect: d.integer(), Partitions: d.states(),
-			Members: decodeList(d, limitList, leastMember, DecodeMember),
+			Members: decodeList(d, maxListLength, minMemberSize, DecodeMember),
 		}, true
 	case typeSetLevel:
 		return SetLevel{Level: d.level()}, true
@@ -201,7 +202,7 @@ func (id ID) Encode(w *wire.Writer) {
 	w.Int32(int32(id.Partition))
 }
 
-// DecodeID takes an [ID] off the front of a message.
+// DecodeID reads an [ID] from r.
 func DecodeID(r *wire.Reader) ID {
 	return ID{Topic: r.ID(), Partition: PartitionID(r.Int32())}
 }
@@ -209,9 +210,9 @@ func DecodeID(r *wire.Reader) ID {
 // EncodeIDs appends a list of ids to a message.
 func EncodeIDs(w *wire.Writer, ids []ID) { encodeList(w, ids, ID.Encode) }
 
-// DecodeIDs takes a list of at most limit ids off the front of a message.
+// DecodeIDs reads a list of at most limit IDs from r.
 func DecodeIDs(r *wire.Reader, limit int) []ID {
-	return wire.List(r, limit, leastID, func() ID { return DecodeID(r) })
+	return wire.List(r, limit, minIDSize, func() ID { return DecodeID(r) })
 }
 
 // Encode appends m to a message.
@@ -220,7 +221,7 @@ func (m Member) Encode(w *wire.Writer) {
 	w.Int64(int64(m.Epoch))
 }
 
-// DecodeMember takes a [Member] off the front of a message.
+// DecodeMember reads a [Member] from r.
 func DecodeMember(r *wire.Reader) Member {
 	return Member{ID: BrokerID(r.Int32()), Epoch: BrokerEpoch(r.Int64())}
 }
@@ -237,7 +238,7 @@ func (s State) Encode(w *wire.Writer) {
 	w.Int32(int32(s.LossyEpoch))
 }
 
-// DecodeState takes a [State] off the front of a message. It is not validated.
+// DecodeState reads a [State] from r, without validating it.
 func DecodeState(r *wire.Reader) State {
 	return State{
 		Replicas:       decodeBrokerIDs(r),
@@ -262,7 +263,7 @@ func encodeBrokerIDs(w *wire.Writer, ids []BrokerID) {
 }
 
 func decodeBrokerIDs(r *wire.Reader) []BrokerID {
-	n := r.Count(limitMembers, 4)
+	n := r.Count(maxReplicaListLength, 4)
 	if n == 0 {
 		return nil
 	}
@@ -282,22 +283,22 @@ func (b Broker) Encode(w *wire.Writer) {
 	w.ID(b.Directory)
 	w.ID(b.Incarnation)
 	w.Bool(b.Fenced)
-	w.Uint8(standing(b.Stopping, b.Full))
+	w.Uint8(statusFlags(b.Stopping, b.Full))
 	w.Bool(b.VoterOnly)
 }
 
-// DecodeBroker takes a [Broker] off the front of a message.
+// DecodeBroker reads a [Broker] from r.
 func DecodeBroker(r *wire.Reader) Broker {
 	b := Broker{
 		ID:          BrokerID(r.Int32()),
 		Epoch:       BrokerEpoch(r.Int64()),
-		Addr:        r.String(limitText),
-		Rack:        r.String(limitText),
+		Addr:        r.String(maxTextLength),
+		Rack:        r.String(maxTextLength),
 		Directory:   r.ID(),
 		Incarnation: r.ID(),
 		Fenced:      r.Bool(),
 	}
-	b.Stopping, b.Full = readStanding(r)
+	b.Stopping, b.Full = readStatusFlags(r)
 	b.VoterOnly = r.Bool()
 	return b
 }
@@ -307,8 +308,8 @@ const (
 	flagFull
 )
 
-// standing packs what a broker that is not fenced may yet lack.
-func standing(stopping, full bool) (v uint8) {
+// statusFlags packs a broker's Stopping and Full flags into one byte.
+func statusFlags(stopping, full bool) (v uint8) {
 	if stopping {
 		v |= flagStopping
 	}
@@ -318,7 +319,7 @@ func standing(stopping, full bool) (v uint8) {
 	return v
 }
 
-func readStanding(r *wire.Reader) (stopping, full bool) {
+func readStatusFlags(r *wire.Reader) (stopping, full bool) {
 	v := r.Flags(flagStopping | flagFull)
 	return v&flagStopping != 0, v&flagFull != 0
 }
@@ -334,7 +335,7 @@ func (d *decoder) topic() Topic {
 }
 
 func (d *decoder) states() []*State {
-	return decodeList(d, limitList, leastState, func(r *wire.Reader) *State {
+	return decodeList(d, maxListLength, minStateSize, func(r *wire.Reader) *State {
 		s := DecodeState(r)
 		return &s
 	})
@@ -355,7 +356,7 @@ func (c TopicConfig) encode(w *wire.Writer) {
 
 func (d *decoder) config() TopicConfig {
 	return TopicConfig{
-		Name:           d.String(limitText),
+		Name:           d.String(maxTextLength),
 		Partitions:     d.integer(),
 		Replicas:       d.integer(),
 		MinISR:         d.integer(),
@@ -369,25 +370,25 @@ func (d *decoder) config() TopicConfig {
 	}
 }
 
-// A decoder is a reader that can also find fault with a value.
+// A decoder is a wire.Reader that also records errors for invalid values.
 type decoder struct {
 	wire.Reader
 	err  error
-	hash KeyHash // of the configurations that follow
+	hash KeyHash // applies to the configurations decoded next
 }
 
 func newDecoder(b []byte) *decoder { return &decoder{Reader: *wire.NewReader(b)} }
 
 func (d *decoder) failed() bool { return d.err != nil || d.Err() != nil }
 
-// refuse notes a value that may not be; the first one counts.
-func (d *decoder) refuse(format string, args ...any) {
+// malformedf records an error that matches wire.ErrMalformed, unless decoding has already failed.
+func (d *decoder) malformedf(format string, args ...any) {
 	if !d.failed() {
 		d.err = fmt.Errorf("%w: %s", wire.ErrMalformed, fmt.Sprintf(format, args...))
 	}
 }
 
-// Done hides the reader's: it reports the first fault of either kind.
+// Done overrides the Reader's method to report invalid values as well.
 func (d *decoder) Done() error {
 	if d.err != nil {
 		return d.err
@@ -395,10 +396,11 @@ func (d *decoder) Done() error {
 	return d.Reader.Done()
 }
 
-// Rest skips the fields that newer releases add to a message, and reports the first fault.
+// Rest skips any optional fields that newer releases have added to a message, and returns the first
+// decoding error.
 func (d *decoder) Rest() error { return d.Fields(nil) }
 
-// Fields is Rest for a message with optional fields of its own.
+// Fields is like Rest, but passes each optional field to known.
 func (d *decoder) Fields(known func(field int, content *wire.Reader)) error {
 	if d.err != nil {
 		return d.err
@@ -406,11 +408,11 @@ func (d *decoder) Fields(known func(field int, content *wire.Reader)) error {
 	return d.Reader.Rest(known)
 }
 
-// integer takes eight bytes that must fit an int, which has four on some machines.
+// integer decodes an int64 that must fit in an int, which has only 32 bits on some platforms.
 func (d *decoder) integer() int {
 	v := d.Int64()
 	if int64(int(v)) != v {
-		d.refuse("%d is too large", v)
+		d.malformedf("%d is too large", v)
 	}
 	return int(v)
 }
@@ -422,10 +424,10 @@ func encodeList[T any](w *wire.Writer, list []T, encode func(T, *wire.Writer)) {
 	}
 }
 
-// decodeList takes a list of elements of at least that many bytes each. An empty
-// one is nil.
-func decodeList[T any](d *decoder, limit, least int, decode func(*wire.Reader) T) []T {
-	n := d.Count(limit, least)
+// decodeList decodes a list of at most limit elements, each of at least minSize bytes. It returns
+// nil for an empty list.
+func decodeList[T any](d *decoder, limit, minSize int, decode func(*wire.Reader) T) []T {
+	n := d.Count(limit, minSize)
 	if n == 0 {
 		return nil
 	}

@@ -2,12 +2,13 @@ package partition
 
 import "github.com/samsalog/samsa/transport/wire"
 
-// Earlier releases know configurations without a KeyHash. So it stands in front of them, in
-// records of types of their own, and behind all topics of an image. XXHash64 is never written.
+// The original encoding of a topic configuration has no KeyHash. To stay compatible with earlier
+// releases, the hash is written as a prefix in separate record types, and after all topics in an
+// image. The default, XXHash64, is never written there.
 
-// encodeHash begins a record: with the type plain if the hash is XXHash64, and otherwise with the
-// type hashed and the hash.
-func encodeHash(w *wire.Writer, h KeyHash, plain, hashed uint8) {
+// encodeTypeAndHash starts a record. It writes the type plain if h is XXHash64, and otherwise the
+// type hashed followed by h.
+func encodeTypeAndHash(w *wire.Writer, h KeyHash, plain, hashed uint8) {
 	if h == XXHash64 {
 		w.Uint8(plain)
 		return
@@ -16,9 +17,10 @@ func encodeHash(w *wire.Writer, h KeyHash, plain, hashed uint8) {
 	w.Uint8(uint8(h))
 }
 
-// hashIf takes the hash of the configurations that follow, if there is one.
-func (d *decoder) hashIf(there bool) {
-	if d.hash = XXHash64; !there {
+// readKeyHash sets the hash for the configurations that follow. It decodes the hash if present is
+// true, and uses XXHash64 otherwise.
+func (d *decoder) readKeyHash(present bool) {
+	if d.hash = XXHash64; !present {
 		return
 	}
 	d.hash = KeyHash(d.Uint8())
@@ -26,12 +28,11 @@ func (d *decoder) hashIf(there bool) {
 		d.err = err
 	}
 	if d.hash == XXHash64 {
-		d.refuse("%v is written for a topic", d.hash)
+		d.malformedf("%v is written for a topic", d.hash)
 	}
 }
 
-// encodeHashes writes the hashes of those topics that do not have XXHash64: the place in the list
-// as int32, and the hash.
+// encodeHashes writes the index (int32) and the hash of each topic that does not use XXHash64.
 func encodeHashes(w *wire.Writer, topics []Topic) {
 	for i, t := range topics {
 		if t.Config.KeyHash != XXHash64 {
@@ -41,8 +42,8 @@ func encodeHashes(w *wire.Writer, topics []Topic) {
 	}
 }
 
-// decodeHashes is the inverse of encodeHashes. A client of an earlier release may meet a hash that
-// it does not know: see [KeyHash.Check].
+// decodeHashes is the inverse of encodeHashes. It accepts unknown hashes, which an older client may
+// receive from a newer broker; see [KeyHash.Check].
 func decodeHashes(r *wire.Reader, topics []Topic) {
 	for r.Left() > 0 && r.Err() == nil {
 		i, h := r.Int32(), KeyHash(r.Uint8())

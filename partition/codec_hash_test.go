@@ -9,17 +9,17 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-func hashed(h KeyHash) Topic {
+func topicWithHash(h KeyHash) Topic {
 	topic := allRecords()[2].(CreateTopic).Topic
 	topic.Config.KeyHash = h
 	return topic
 }
 
-// Topics with XXHash64 have the bytes that earlier releases read. The hash of another topic stands
-// in front of it.
-func TestASnapshotHasTheKeyHash(t *testing.T) {
+// A topic with XXHash64 is encoded as in earlier releases. Any other hash is written before the
+// topic.
+func TestSnapshotPreservesKeyHash(t *testing.T) {
 	snapshot := func(h KeyHash) string {
-		table, err := Restore(Image{Topics: []Topic{hashed(h)}})
+		table, err := Restore(Image{Topics: []Topic{topicWithHash(h)}})
 		require.NoError(t, err)
 		b := table.Snapshot()
 		again, err := DecodeSnapshot(b)
@@ -33,8 +33,8 @@ func TestASnapshotHasTheKeyHash(t *testing.T) {
 	require.Equal(t, front+"05"+"01"+plain[len(front)+2:], snapshot(Murmur2))
 }
 
-func TestMessagesHaveTheKeyHash(t *testing.T) {
-	im := Image{Cluster: UUID{1}, Topics: []Topic{hashed(XXHash64), hashed(Murmur2)}}
+func TestMessagesCarryKeyHash(t *testing.T) {
+	im := Image{Cluster: UUID{1}, Topics: []Topic{topicWithHash(XXHash64), topicWithHash(Murmur2)}}
 	var w, create wire.Writer
 	im.Encode(&w)
 	got, err := DecodeImage(w.Bytes())
@@ -42,16 +42,16 @@ func TestMessagesHaveTheKeyHash(t *testing.T) {
 	require.Equal(t, im, got)
 	require.Equal(t, "02"+"05"+"00000001"+"01", hex.EncodeToString(w.Bytes()[len(w.Bytes())-7:]), "an optional field")
 
-	req := CreateTopicRequest{Config: hashed(Murmur2).Config}
+	req := CreateTopicRequest{Config: topicWithHash(Murmur2).Config}
 	req.Encode(&create)
 	made, err := DecodeCreateTopicRequest(create.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, req, made)
 }
 
-func TestUnknownKeyHashes(t *testing.T) {
-	good := EncodeRecords([]Record{CreateTopic{Topic: hashed(Murmur2)}})
-	require.EqualValues(t, typeCreateHashed, good[2])
+func TestUnknownKeyHashIsRejected(t *testing.T) {
+	good := EncodeRecords([]Record{CreateTopic{Topic: topicWithHash(Murmur2)}})
+	require.EqualValues(t, typeCreateTopicWithHash, good[2])
 	for hash, want := range map[byte]error{0: wire.ErrMalformed, 2: Unsupported} {
 		good[3] = hash
 		_, err := DecodeRecords(good)

@@ -25,8 +25,8 @@ func (c *TopicConfig) decodeLifecycle(r *wire.Reader) {
 	c.CompactAndDelete = r.Bool()
 }
 
-// lifecycleField writes the content of a request's optional field.
-func (c TopicConfig) lifecycleField(w *wire.Writer) {
+// encodeLifecycleField writes the lifecycle settings, if any, as an optional field of a request.
+func (c TopicConfig) encodeLifecycleField(w *wire.Writer) {
 	if c.hasLifecycle() {
 		c.encodeLifecycle(w)
 	}
@@ -36,9 +36,9 @@ func (c TopicConfig) lifecycleField(w *wire.Writer) {
 func (r CreateTopic) encode(w *wire.Writer) {
 	extended := r.Topic.Config.hasLifecycle()
 	if extended {
-		w.Uint8(typeCreateExtended)
+		w.Uint8(typeCreateTopicExtended)
 	} else {
-		encodeHash(w, r.Topic.Config.KeyHash, typeCreateTopic, typeCreateHashed)
+		encodeTypeAndHash(w, r.Topic.Config.KeyHash, typeCreateTopic, typeCreateTopicWithHash)
 	}
 	r.Topic.encode(w)
 	encodeList(w, r.Members, Member.Encode)
@@ -51,9 +51,9 @@ func (r CreateTopic) encode(w *wire.Writer) {
 func (r ChangeTopic) encode(w *wire.Writer) {
 	extended := r.Expect.hasLifecycle() || r.Config.hasLifecycle()
 	if extended {
-		w.Uint8(typeChangeExtended)
+		w.Uint8(typeChangeTopicExtended)
 	} else {
-		encodeHash(w, r.Config.KeyHash, typeChangeTopic, typeChangeHashed)
+		encodeTypeAndHash(w, r.Config.KeyHash, typeChangeTopic, typeChangeTopicWithHash)
 	}
 	w.ID(r.Topic)
 	r.Expect.encode(w)
@@ -83,7 +83,7 @@ func (d *decoder) extensions(configs ...*TopicConfig) {
 		needed = needed || c.hasLifecycle()
 	}
 	if !needed {
-		d.refuse("extended topic record without a lifecycle setting")
+		d.malformedf("extended topic record without a lifecycle setting")
 	}
 }
 

@@ -5,32 +5,32 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A message is its fields in the order of the struct: the named integers in the
-// bytes of their types, lists behind a uvarint, the rest as in codec.go.
+// A message is encoded as its fields in declaration order. Integers have the width of their types,
+// lists are prefixed with a uvarint length, and everything else is encoded as in codec.go.
 
-// Least bytes of the elements of lists.
+// Minimum encoded sizes of list elements.
 const (
-	leastReadPartition = leastID + 4 + 8 + 4
-	leastReadAnswer    = 2 + 8 + 8 + 4 + 4
-	leastFollower      = 4 + 8
+	minReadPartitionSize = minIDSize + 4 + 8 + 4
+	minReadAnswerSize    = 2 + 8 + 8 + 4 + 4
+	minFollowerSize      = 4 + 8
 )
 
 // Encode appends m to a message.
 func (m *ProduceRequest) Encode(w *wire.Writer) {
-	w.Grow(leastID + 4 + 1 + 4)
+	w.Grow(minIDSize + 4 + 1 + 4)
 	m.ID.Encode(w)
 	w.Int32(int32(m.Epoch))
 	w.Uint8(uint8(m.Acks))
 	w.Int32(m.TimeoutMs)
 }
 
-// DecodeProduceRequest is the inverse of Encode, as are all functions of its kind.
-// Their errors match [wire.ErrMalformed].
+// DecodeProduceRequest is the inverse of Encode. As with all message decoders in this package, its
+// errors match [wire.ErrMalformed].
 func DecodeProduceRequest(b []byte) (ProduceRequest, error) {
 	d := newDecoder(b)
 	m := ProduceRequest{ID: DecodeID(&d.Reader), Epoch: d.epoch(), Acks: Acks(d.Uint8()), TimeoutMs: d.Int32()}
 	if m.Acks < AcksAll || m.Acks > AcksNone {
-		d.refuse("%v", m.Acks)
+		d.malformedf("%v", m.Acks)
 	}
 	return m, d.Rest()
 }
@@ -63,7 +63,7 @@ func (m *ReadRequest) Encode(w *wire.Writer) {
 func DecodeReadRequest(b []byte) (ReadRequest, error) {
 	d := newDecoder(b)
 	m := ReadRequest{MaxWaitMs: d.Int32(), MinBytes: d.Int32(), MaxBytes: d.Int32()}
-	m.Partitions = decodeList(d, limitList, leastReadPartition, func(*wire.Reader) ReadPartition { return d.readPartition() })
+	m.Partitions = decodeList(d, maxListLength, minReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartition() })
 	return m, d.Rest()
 }
 
@@ -74,7 +74,7 @@ func (m *ReadResponse) Encode(w *wire.Writer) { encodeList(w, m.Partitions, Read
 func DecodeReadResponse(b []byte) (ReadResponse, error) {
 	d := newDecoder(b)
 	var m ReadResponse
-	m.Partitions = decodeList(d, limitList, leastReadAnswer, func(*wire.Reader) ReadAnswer { return d.readAnswer() })
+	m.Partitions = decodeList(d, maxListLength, minReadAnswerSize, func(*wire.Reader) ReadAnswer { return d.readAnswer() })
 	return m, d.Rest()
 }
 
@@ -109,7 +109,7 @@ func (m *InfoResponse) Encode(w *wire.Writer) {
 		w.Int32(int32(f.ID))
 		w.Int64(int64(f.Held))
 	}
-	w.String(m.Damage[:min(len(m.Damage), limitText)])
+	w.String(m.Damage[:min(len(m.Damage), maxTextLength)])
 	w.Field(1, func(w *wire.Writer) {
 		if m.Size > 0 {
 			w.Int64(m.Size)
@@ -124,10 +124,10 @@ func DecodeInfoResponse(b []byte) (InfoResponse, error) {
 		Code: d.code(), Epoch: d.epoch(), Leader: d.brokerID(),
 		Start: d.offset(), HighWatermark: d.offset(), End: d.offset(),
 	}
-	m.Followers = decodeList(d, limitMembers, leastFollower, func(*wire.Reader) FollowerAnswer {
+	m.Followers = decodeList(d, maxReplicaListLength, minFollowerSize, func(*wire.Reader) FollowerAnswer {
 		return FollowerAnswer{ID: d.brokerID(), Held: d.offset()}
 	})
-	m.Damage = d.String(limitText)
+	m.Damage = d.String(maxTextLength)
 	err := d.Fields(func(field int, r *wire.Reader) {
 		if field == 1 {
 			m.Size = r.Int64()
@@ -229,8 +229,8 @@ func (m *Image) Encode(w *wire.Writer) {
 func DecodeImage(b []byte) (Image, error) {
 	d := newDecoder(b)
 	m := Image{Cluster: d.ID(), Offset: d.offset(), Controller: d.brokerID(), Voters: decodeBrokerIDs(&d.Reader)}
-	m.Brokers = decodeList(d, limitList, leastBroker, DecodeBroker)
-	m.Topics = decodeList(d, limitList, leastTopic, func(*wire.Reader) Topic { return d.topic() })
+	m.Brokers = decodeList(d, maxListLength, minBrokerSize, DecodeBroker)
+	m.Topics = decodeList(d, maxListLength, minTopicSize, func(*wire.Reader) Topic { return d.topic() })
 	err := d.Fields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
@@ -253,7 +253,7 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 			w.Uint8(uint8(m.Config.KeyHash))
 		}
 	})
-	w.Field(2, m.Config.lifecycleField)
+	w.Field(2, m.Config.encodeLifecycleField)
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
@@ -271,10 +271,10 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 	return m, err
 }
 
-// Encode appends m to a message. A long Text is cut.
+// Encode appends m to a message. It truncates a long Text.
 func (m *CreateTopicResponse) Encode(w *wire.Writer) {
 	w.Int16(int16(m.Code))
-	w.String(m.Text[:min(len(m.Text), limitText)])
+	w.String(m.Text[:min(len(m.Text), maxTextLength)])
 	w.ID(m.Topic)
 	w.Int64(int64(m.Offset))
 	w.Int32(int32(m.Controller))
@@ -284,7 +284,7 @@ func (m *CreateTopicResponse) Encode(w *wire.Writer) {
 func DecodeCreateTopicResponse(b []byte) (CreateTopicResponse, error) {
 	d := newDecoder(b)
 	m := CreateTopicResponse{
-		Code: d.code(), Text: d.String(limitText), Topic: d.ID(), Offset: d.offset(), Controller: d.brokerID(),
+		Code: d.code(), Text: d.String(maxTextLength), Topic: d.ID(), Offset: d.offset(), Controller: d.brokerID(),
 	}
 	return m, d.Rest()
 }

@@ -22,12 +22,12 @@ func allRecords() []Record {
 			Broker: Broker{
 				ID: 1, Epoch: 2, Addr: "a:1", Rack: "r", Directory: UUID{3}, Incarnation: UUID{4}, Fenced: true,
 			},
-			Suspect: []ID{{rides, 5}},
+			Suspect: []ID{{ridesTopicID, 5}},
 		},
 		ChangeBroker{ID: 1, Epoch: 2, Stopping: true},
 		CreateTopic{
 			Topic: Topic{
-				ID: rides,
+				ID: ridesTopicID,
 				Config: TopicConfig{
 					Name: "rides", Partitions: 1, Replicas: 4, MinISR: 2, Retention: -1, RetentionBytes: 6,
 					SegmentBytes: 7, MaxBatchBytes: 8, Compact: true, Durability: Replicated,
@@ -36,17 +36,17 @@ func allRecords() []Record {
 			},
 			Members: []Member{{1, 2}},
 		},
-		ChangeTopic{Topic: rides, Expect: TopicConfig{Name: "a", MinISR: 1}, Config: TopicConfig{Name: "a", MinISR: 2}},
-		ChangePartition{ID: ID{rides, 5}, State: state, Members: []Member{{1, 2}, {3, 4}}},
-		DeleteTopic{Topic: rides},
-		AddPartitions{Topic: rides, Expect: 3, Partitions: []*State{{
+		ChangeTopic{Topic: ridesTopicID, Expect: TopicConfig{Name: "a", MinISR: 1}, Config: TopicConfig{Name: "a", MinISR: 2}},
+		ChangePartition{ID: ID{ridesTopicID, 5}, State: state, Members: []Member{{1, 2}, {3, 4}}},
+		DeleteTopic{Topic: ridesTopicID},
+		AddPartitions{Topic: ridesTopicID, Expect: 3, Partitions: []*State{{
 			Replicas: ids(5, 6, 7), Origin: ids(6, 7), Target: ids(5, 6), ISR: ids(7), Leader: 7, Recovering: true,
 		}}, Members: []Member{{7, 8}}},
 	}
 }
 
-// The bytes are spelled out by hand after the format comment in codec.go.
-func TestRecordsHaveTheirFormat(t *testing.T) {
+// The expected bytes were written by hand from the format description in codec.go.
+func TestRecordEncodingMatchesDocumentedFormat(t *testing.T) {
 	zeros := func(n int) string { return strings.Repeat("00", n) }
 	state := "0400000003000000010000000200000004" + "00" + "00" + "0100000001" + "020000000200000003" + "0100000004" +
 		"00000001" + "00000007" + "00000009" + "00" + "00000005"
@@ -74,7 +74,7 @@ func TestRecordsHaveTheirFormat(t *testing.T) {
 	require.Equal(t, allRecords(), recs)
 }
 
-func TestRecordsThatDoNotDecode(t *testing.T) {
+func TestDecodeRecordsRejectsInvalidInput(t *testing.T) {
 	good := EncodeRecords(allRecords())
 	for n := range good {
 		_, err := DecodeRecords(good[:n])
@@ -91,12 +91,12 @@ func TestRecordsThatDoNotDecode(t *testing.T) {
 	require.Empty(t, recs)
 }
 
-// A message and its two halves, made alike for all kinds.
+// A messageCodec gives uniform access to one message type's encoder and decoder.
 type messageCodec struct {
 	name   string
-	sample any                               // a pointer to one with every field set
-	encode func(m any, w *wire.Writer)       // of a pointer
-	decode func(b []byte) (m any, err error) // a pointer
+	sample any                               // pointer to a message with every field set
+	encode func(m any, w *wire.Writer)       // takes a pointer to the message
+	decode func(b []byte) (m any, err error) // returns a pointer to the message
 }
 
 func codecOf[T any, P interface {
@@ -115,20 +115,20 @@ func codecOf[T any, P interface {
 }
 
 func allMessages() []messageCodec {
-	id := ID{rides, 5}
+	id := ID{ridesTopicID, 5}
 	create := allRecords()[2].(CreateTopic).Topic
 	return []messageCodec{
 		codecOf(ProduceRequest{ID: id, Epoch: -1, Acks: AcksNone, TimeoutMs: 3}, DecodeProduceRequest),
 		codecOf(ProduceResponse{Code: NotLeader, First: 1, Epoch: 2, Leader: 3}, DecodeProduceResponse),
 		codecOf(ReadRequest{MaxWaitMs: 1, MinBytes: 2, MaxBytes: 3, Partitions: []ReadPartition{
-			{ID: id, Epoch: -1, From: 4, MaxBytes: 5}, {ID: ID{rides, 6}, Epoch: 7, From: 8, MaxBytes: 9},
+			{ID: id, Epoch: -1, From: 4, MaxBytes: 5}, {ID: ID{ridesTopicID, 6}, Epoch: 7, From: 8, MaxBytes: 9},
 		}}, DecodeReadRequest),
 		codecOf(ReadResponse{Partitions: []ReadAnswer{
 			{Code: OutOfRange, HighWatermark: 1, Start: 2, Epoch: 3, Leader: 4}, {HighWatermark: 5},
 		}}, DecodeReadResponse),
 		codecOf(SessionRequest{Session: 1, Epoch: 2, MaxWaitMs: 3, MaxBytes: 4, Partitions: []ReadPartition{
 			{ID: id, Epoch: -1, From: 5, MaxBytes: 6},
-		}, Forgotten: []ID{{rides, 7}}}, DecodeSessionRequest),
+		}, Forgotten: []ID{{ridesTopicID, 7}}}, DecodeSessionRequest),
 		codecOf(SessionResponse{Session: 1, Lost: true, Partitions: []SessionAnswer{
 			{id, ReadAnswer{Code: OutOfRange, HighWatermark: 2, Start: 3, Epoch: 4, Leader: 5}},
 		}}, DecodeSessionResponse),
@@ -144,10 +144,10 @@ func allMessages() []messageCodec {
 			Brokers: []Broker{{ID: 6, Addr: "x"}, {ID: 7, Fenced: true}}, Topics: []Topic{create},
 		}, DecodeImage),
 		codecOf(CreateTopicRequest{Config: create.Config}, DecodeCreateTopicRequest),
-		codecOf(CreateTopicResponse{Code: InvalidTopic, Text: "no", Topic: rides, Offset: 1, Controller: 2}, DecodeCreateTopicResponse),
-		codecOf(DeleteTopicRequest{Seen: 1, Name: "a", Topic: rides}, DecodeDeleteTopicRequest),
-		codecOf(AddPartitionsRequest{Seen: 1, Topic: rides, Total: 2}, DecodeAddPartitionsRequest),
-		codecOf(AlterTopicRequest{Seen: 1, Topic: rides, Config: create.Config}, DecodeAlterTopicRequest),
+		codecOf(CreateTopicResponse{Code: InvalidTopic, Text: "no", Topic: ridesTopicID, Offset: 1, Controller: 2}, DecodeCreateTopicResponse),
+		codecOf(DeleteTopicRequest{Seen: 1, Name: "a", Topic: ridesTopicID}, DecodeDeleteTopicRequest),
+		codecOf(AddPartitionsRequest{Seen: 1, Topic: ridesTopicID, Total: 2}, DecodeAddPartitionsRequest),
+		codecOf(AlterTopicRequest{Seen: 1, Topic: ridesTopicID, Config: create.Config}, DecodeAlterTopicRequest),
 		codecOf(ReassignRequest{Seen: 1, ID: id, Replicas: ids(2, 3)}, DecodeReassignRequest),
 		codecOf(TransferRequest{Seen: 1, ID: id, To: 2}, DecodeTransferRequest),
 		codecOf(VoterRequest{Seen: 1, Add: 2, Remove: 3}, DecodeVoterRequest),
@@ -157,9 +157,9 @@ func allMessages() []messageCodec {
 	}
 }
 
-// A leader does not check the records of a batch that its own process has made. A message must not
-// be able to say so.
-func TestNoMessageSaysThatItsBatchIsBuiltHere(t *testing.T) {
+// A leader skips validating a batch that was built in its own process, so a remote sender must not
+// be able to set Built.
+func TestProduceRequestDoesNotEncodeBuilt(t *testing.T) {
 	var w, plain wire.Writer
 	(&ProduceRequest{Built: 100}).Encode(&w)
 	(&ProduceRequest{}).Encode(&plain)
@@ -169,7 +169,7 @@ func TestNoMessageSaysThatItsBatchIsBuiltHere(t *testing.T) {
 	require.Zero(t, got.Built)
 }
 
-func TestMessagesComeBackAsTheyWere(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	for _, c := range allMessages() {
 		t.Run(c.name, func(t *testing.T) {
 			var w wire.Writer
@@ -188,7 +188,7 @@ func TestMessagesComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
-func TestAcksThatDoNotExistDoNotDecode(t *testing.T) {
+func TestDecodeProduceRequestRejectsUnknownAcks(t *testing.T) {
 	for _, acks := range []Acks{AcksAll - 1, AcksNone + 1} {
 		var w wire.Writer
 		(&ProduceRequest{Acks: acks}).Encode(&w)
@@ -197,12 +197,12 @@ func TestAcksThatDoNotExistDoNotDecode(t *testing.T) {
 	}
 }
 
-func TestLongTextIsCut(t *testing.T) {
+func TestEncodeTruncatesLongErrorText(t *testing.T) {
 	var w wire.Writer
 	(&CreateTopicResponse{Text: strings.Repeat("x", 1<<20)}).Encode(&w)
 	m, err := DecodeCreateTopicResponse(w.Bytes())
 	require.NoError(t, err)
-	require.Len(t, m.Text, limitText)
+	require.Len(t, m.Text, maxTextLength)
 }
 
 func FuzzDecodeRecords(f *testing.F) {
@@ -217,7 +217,7 @@ func FuzzDecodeRecords(f *testing.F) {
 		again, err := DecodeRecords(EncodeRecords(recs))
 		require.NoError(t, err)
 		require.Equal(t, recs, again)
-		// What decodes may be applied, whatever it says.
+		// Any records that decode must be safe to apply.
 		table := newCluster(t)
 		table.Apply(6, recs)
 		_, err = Restore(table.Image(UUID{}, 0, nil))
@@ -246,8 +246,8 @@ func FuzzDecodeMessages(f *testing.F) {
 	})
 }
 
-// What a broker lacks is one byte, and a bit of it that means nothing yet is refused.
-func TestStandingIsOneByte(t *testing.T) {
+// The Stopping and Full flags share one byte, and a byte with an undefined bit set is rejected.
+func TestBrokerStatusFlagsEncodeInOneByte(t *testing.T) {
 	for want, r := range []ChangeBroker{
 		{ID: 1, Epoch: 2},
 		{ID: 1, Epoch: 2, Stopping: true},
@@ -271,7 +271,7 @@ func TestStandingIsOneByte(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestHeldOfAReplicaThatTheLeaderDoesNotKnowYet(t *testing.T) {
+func TestInfoResponseHeldIsMinusOneForUnknownFollower(t *testing.T) {
 	info := InfoResponse{Followers: []FollowerAnswer{{ID: 2, Held: 7}, {ID: 3, Held: -1}}}
 	for id, want := range map[BrokerID]int64{2: 7, 3: -1, 4: -1} {
 		require.EqualValues(t, want, info.Held(id))

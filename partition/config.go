@@ -6,151 +6,166 @@ import (
 	"time"
 )
 
-// The defaults that depend on nothing, and the bounds.
+// Fixed defaults and limits of [TopicConfig].
 const (
 	defaultRetention     = 7 * 24 * time.Hour
-	defaultMemoryBytes   = 256 << 20 // RetentionBytes of a broker in memory
+	defaultMemoryBytes   = 256 << 20 // RetentionBytes on an in-memory broker
 	defaultSegmentBytes  = 64 << 20
 	defaultMaxBatchBytes = 1 << 20
 
-	maxName       = 249 // with a partition's number behind it, a file name
-	maxPartitions = 10_000
-	minSegment    = 1 << 10
-	maxSegment    = 1 << 30 // an index has 31 bits for a position
-	minBatch      = 256
+	maxNameLength   = 249 // the name plus a partition number must fit in a file name
+	maxPartitions   = 10_000
+	minSegmentBytes = 1 << 10
+	maxSegmentBytes = 1 << 30 // index entries store file positions in 31 bits
+	minBatchBytes   = 256
 )
 
-// LargestBatch bounds the MaxBatchBytes of all topics.
+// LargestBatch is the largest MaxBatchBytes that a topic may have.
 const LargestBatch = 64 << 20
 
-// MaxAhead is how far a record's time may lie in the future, by its leader's clock:
-// retention by age would keep it, and all in one segment with it, until then.
+// MaxAhead is how far a record's timestamp may be ahead of the leader's clock. The limit exists
+// because time-based retention keeps the record, and with it the whole segment, until that
+// timestamp has expired.
 const MaxAhead = time.Hour
 
-// MaxReplicas is how many copies of a partition there may be.
+// MaxReplicas is the maximum number of replicas of a partition.
 const MaxReplicas = 64
 
-// Durability says what an acks=all reply promises.
+// Durability selects how safely a record is stored by the time a write with [AcksAll] is
+// acknowledged.
 type Durability uint8
 
 const (
-	// Synced: fsynced on every in-sync replica, and on at least MinISR of them.
+	// Synced means that the record has been fsynced on every in-sync replica, of which there are at
+	// least MinISR. It is the default.
 	Synced Durability = iota
-	// Replicated: written to the file (page cache) of every in-sync replica. It
-	// survives the death of processes, and MinISR-1 power cuts. It needs Replicas
+	// Replicated means that the record has been written to the page cache of every in-sync replica.
+	// It survives process crashes, and power loss on up to MinISR-1 brokers. It requires Replicas
 	// of at least 3 and MinISR of at least 2.
 	Replicated
-	// Unsynced: as Replicated, at any number of replicas. For tests and caches.
+	// Unsynced is like Replicated, but allows any number of replicas. Use it for tests and caches.
 	Unsynced
 )
 
-// A TopicConfig says how a topic is kept. Name apart, the zero value is safe and
-// complete: it keeps data before speed, for seven days.
+// A TopicConfig is the configuration of a topic. Only Name is required. The defaults favor
+// durability over speed and retain records for seven days.
+//
+// When a TopicConfig is used to alter a topic, zero fields leave the current settings unchanged.
 type TopicConfig struct {
-	// Name is 1 to 249 of the characters a-z A-Z 0-9 . _ -, is not "." or "..", and
-	// differs from any other topic's by more than case. It has no default.
+	// Name is the name of the topic, and is required. It consists of 1 to 249 of the characters a-z
+	// A-Z 0-9 . _ - and must not be "." or "..". The names of two topics must differ in more than
+	// case.
 	Name string
 
-	// Partitions is how many ways the topic is split; order holds within one.
+	// Partitions is the number of partitions, at most 10,000. Records are ordered only within a
+	// partition. Client.AddPartitions increases the number later; it cannot be reduced.
 	//
 	// Zero means 1.
 	Partitions int
 
-	// Replicas is how many brokers keep a copy of each partition.
+	// Replicas is the replication factor: the number of brokers that store each partition.
 	//
-	// Zero means one for each broker that keeps copies, or for each such voter if they
-	// are more, up to 3. The number is settled when the topic is created. If brokers join
-	// later, Client.Reassign gives each partition more replicas.
+	// Zero means one replica per broker that stores partitions (or per such voter, if there are
+	// more of those), up to 3. The default is resolved when the topic is created. If brokers join
+	// later, use Client.Reassign to add replicas to each partition.
 	Replicas int
 
-	// MinISR is how many in-sync copies an acks=all write needs. One more broker
-	// lost than Replicas - MinISR stops such writes, until one is back.
+	// MinISR is the minimum number of in-sync replicas that a write with AcksAll requires (Kafka's
+	// min.insync.replicas). Such writes tolerate the loss of Replicas - MinISR brokers. If more are
+	// lost, they stop until enough replicas are in sync again.
 	//
-	// Zero means 2, or 1 if Replicas is 1. The number is settled when the topic is
-	// created. After Replicas has grown, Client.AlterTopic raises MinISR.
+	// Zero means 2, or 1 if Replicas is 1. The default is resolved when the topic is created. After
+	// adding replicas, use Client.AlterTopic to raise MinISR.
 	MinISR int
 
-	// Retention is how long a record is kept, counted from the later of its timestamp and its
-	// arrival. An expired record is deleted within a tenth of Retention, or within a minute if
-	// that is longer. The commits of consumer groups stay for as long as the topic exists.
+	// Retention is how long a record is kept (retention.ms), measured from its timestamp or its
+	// arrival at the broker, whichever is later. An expired record is deleted within a tenth of
+	// Retention, or within a minute if that is longer. Retention does not apply to the committed
+	// offsets of consumer groups, which are kept as long as the topic exists.
 	//
-	// Zero means 7 days. -1 means for ever.
+	// Zero means 7 days. -1 means forever.
 	Retention time.Duration
 
-	// RetentionBytes is how much of a partition is kept, at least.
+	// RetentionBytes limits the size of each partition (retention.bytes). The oldest segments are
+	// deleted as long as at least this many bytes remain, so a partition can be somewhat larger.
 	//
-	// Zero means no limit, or 256 MiB for a broker in memory. Such a broker keeps less if its
-	// memory is full. -1 means no limit.
+	// Zero means no limit, except on an in-memory broker, where it means 256 MiB, or less if the
+	// broker's memory is full. -1 means no limit.
 	RetentionBytes int64
 
-	// SegmentBytes is the size at which a new segment file is begun. A batch is
-	// never split.
+	// SegmentBytes is the size at which a partition starts a new segment file (segment.bytes), from
+	// 1 KiB to 1 GiB. A batch is never split between segments. It cannot be changed later.
 	//
 	// Zero means 64 MiB.
 	SegmentBytes int64
 
-	// MaxBatchBytes is the largest batch that the topic takes, as it travels. The
-	// records of a compressed one may inflate to 16 times as much, and to 64 MiB. It
-	// can be raised later, but not lowered.
+	// MaxBatchBytes is the size of the largest batch that the topic accepts, after compression
+	// (max.message.bytes), from 256 bytes to 64 MiB. A compressed batch may expand to 16 times this
+	// size, but to no more than 64 MiB. The limit can be raised later, but not lowered.
 	//
 	// Zero means 1 MiB.
 	MaxBatchBytes int
 
-	// Compact keeps the newest record of each key instead of dropping by age. A topic
-	// that is there can be made to, and then stays so: off would have what is kept for
-	// ever go by age.
+	// Compact enables log compaction (cleanup.policy=compact): the topic keeps the newest record of
+	// each key, and Retention and RetentionBytes do not apply. Every record must have a key.
+	// Compaction can be enabled on an existing topic, but never disabled, because records that were
+	// meant to be kept forever would then expire.
 	//
-	// Zero is off, and, of a change, leaves it as it is.
+	// The default is off.
 	Compact bool
 
-	// Durability says what an acks=all reply promises.
+	// Durability selects how safely a record is stored by the time a write with AcksAll is
+	// acknowledged. It cannot be changed later.
 	//
-	// Zero is Synced: fsynced on every in-sync replica, and on at least MinISR.
+	// Zero is Synced: the record has been fsynced on every in-sync replica, of which there are at
+	// least MinISR.
 	Durability Durability
 
-	// KeyHash is the function from a record's key to its partition. It is settled when the
-	// topic is created. If clients of Kafka write to the topic too, it must be Murmur2:
-	// otherwise they put a key into another partition than Samsa's producers.
+	// KeyHash is the hash function that maps a record's key to a partition. It cannot be changed
+	// later. If Kafka clients also write to the topic, it must be Murmur2, or they would send a key
+	// to a different partition than Samsa's producers do.
 	//
-	// Zero is XXHash64. It matches a topic that exists with any function.
+	// Zero is XXHash64. When the topic already exists, zero matches any hash function.
 	KeyHash KeyHash
 
-	// SegmentAge is the longest time for which a segment takes new records (Kafka's segment.ms).
-	// Segments also roll as often as Retention and MaxCompactionLag require.
+	// SegmentAge is the maximum time for which a segment accepts new records before a new one is
+	// started (segment.ms). Independently of it, segments roll as often as Retention and
+	// MaxCompactionLag require.
 	//
-	// Zero and -1 mean no further limit.
+	// Zero and -1 mean no additional limit.
 	SegmentAge time.Duration
 
-	// MinCompactionLag is how long a record is safe from compaction, counted like Retention
-	// (min.compaction.lag.ms). A reader that lags by less sees every record.
+	// MinCompactionLag is how long a record is protected from compaction (min.compaction.lag.ms),
+	// measured like Retention. A consumer that lags by less than this sees every record.
 	//
-	// Zero and -1 mean none.
+	// Zero and -1 mean no protection.
 	MinCompactionLag time.Duration
 
-	// MaxCompactionLag is the time within which an overwritten or deleted value is removed
-	// (max.compaction.lag.ms). Values below a minute may take a minute.
+	// MaxCompactionLag is the time within which compaction removes an overwritten or deleted value
+	// (max.compaction.lag.ms). If it is less than a minute, removal may still take a minute.
 	//
-	// Zero means a day, added to MinCompactionLag. -1 means no limit: a partition is compacted
-	// only when half of the bytes in its full segments are new.
+	// Zero means MinCompactionLag plus one day. -1 means no limit: a partition is compacted only
+	// when half of the bytes in its closed segments have not been compacted yet.
 	MaxCompactionLag time.Duration
 
-	// TombstoneRetention is how long a tombstone stays after compaction has removed the values
-	// that it deletes (delete.retention.ms). A reader that takes longer may miss the deletion.
+	// TombstoneRetention is how long a tombstone is kept after compaction has removed the values
+	// that it deletes (delete.retention.ms). A consumer that lags by more than this may miss the
+	// deletion.
 	//
-	// Zero means a day. -1 means for ever.
+	// Zero means one day. -1 means forever.
 	TombstoneRetention time.Duration
 
-	// CompactAndDelete implies Compact, and applies Retention and RetentionBytes as well, even to
-	// the newest record of a key (cleanup.policy=compact,delete). To stop the deletion later, set
-	// both to -1.
+	// CompactAndDelete enables compaction, like Compact, but also applies Retention and
+	// RetentionBytes, even to the newest record of a key (cleanup.policy=compact,delete). It cannot
+	// be turned off; to stop the deletion later, set Retention and RetentionBytes to -1.
 	//
-	// Zero is off, and in a change leaves the setting as it is.
+	// The default is off.
 	CompactAndDelete bool
 }
 
-// WithDefaults returns c with each zero field replaced by its default, in a
-// cluster of that many brokers, or voters if they are more. SegmentAge, the compaction lags and
-// TombstoneRetention stay zero.
+// WithDefaults returns c with each zero field replaced by its default. brokers is the number of
+// brokers in the cluster, or of voters if that is larger, and inMemory selects the defaults of an
+// in-memory broker. SegmentAge, the compaction lags and TombstoneRetention stay zero.
 func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	if c.Partitions == 0 {
 		c.Partitions = 1
@@ -180,15 +195,15 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	return c
 }
 
-// HasDefaultSize reports whether RetentionBytes of a topic in memory is the default, 256 MiB.
-// Such a topic keeps less if the memory of its brokers is full. The number alone is stored, so a
-// topic that was created with 256 MiB counts too.
+// HasDefaultSize reports whether the topic is not compacted and RetentionBytes is 256 MiB, the
+// default on in-memory brokers. Such a topic retains less when a broker's memory is full. Only the
+// value is stored, so a topic that explicitly set 256 MiB also counts.
 func (c TopicConfig) HasDefaultSize() bool {
 	return c.RetentionBytes == defaultMemoryBytes && !c.Compact
 }
 
-// Validate reports every problem of a complete config at once, so that a user
-// fixes them in one go. The error matches [InvalidTopic].
+// Validate checks a configuration whose defaults have been applied. It reports all problems in one
+// error, which matches [InvalidTopic].
 func (c TopicConfig) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -197,8 +212,8 @@ func (c TopicConfig) Validate() error {
 			bad("%s is %d; it may be %d to %d", field, v, low, high)
 		}
 	}
-	if !nameIsLegal(c.Name) {
-		bad("%s", illegal(c.Name))
+	if !validName(c.Name) {
+		bad("%s", invalidNameText(c.Name))
 	}
 	within("Partitions", int64(c.Partitions), 1, maxPartitions)
 	within("Replicas", int64(c.Replicas), 1, MaxReplicas)
@@ -211,8 +226,8 @@ func (c TopicConfig) Validate() error {
 	if c.RetentionBytes != -1 && c.RetentionBytes < 1 {
 		bad("RetentionBytes is %d; it may be 1 or more, or -1 for no limit", c.RetentionBytes)
 	}
-	within("SegmentBytes", c.SegmentBytes, minSegment, maxSegment)
-	within("MaxBatchBytes", int64(c.MaxBatchBytes), minBatch, LargestBatch)
+	within("SegmentBytes", c.SegmentBytes, minSegmentBytes, maxSegmentBytes)
+	within("MaxBatchBytes", int64(c.MaxBatchBytes), minBatchBytes, LargestBatch)
 	if c.Durability > Unsynced {
 		bad("Durability has no level %d", uint8(c.Durability))
 	}
@@ -224,18 +239,18 @@ func (c TopicConfig) Validate() error {
 	}
 	errs = append(errs, c.validateLifecycle()...)
 	if len(errs) > 0 {
-		return &Error{Code: InvalidTopic, Text: oneLine(errs)}
+		return &Error{Code: InvalidTopic, Text: joinOneLine(errs)}
 	}
 	return nil
 }
 
-// succeeds reports whether a topic of the configuration before may have c from now
-// on: what c may not change is the same.
-func (c TopicConfig) succeeds(before TopicConfig) bool {
+// canReplace reports whether c may replace the configuration before, that is, whether it keeps the
+// fields that a [ChangeTopic] record cannot change.
+func (c TopicConfig) canReplace(before TopicConfig) bool {
 	return c.Name == before.Name && c.Partitions == before.Partitions && c.Durability == before.Durability && c.KeyHash == before.KeyHash
 }
 
-// String returns the level's name.
+// String returns the name of the durability level.
 func (d Durability) String() string {
 	switch d {
 	case Synced:
@@ -249,8 +264,8 @@ func (d Durability) String() string {
 	}
 }
 
-func nameIsLegal(name string) bool {
-	if name == "" || len(name) > maxName || name == "." || name == ".." {
+func validName(name string) bool {
+	if name == "" || len(name) > maxNameLength || name == "." || name == ".." {
 		return false
 	}
 	for _, r := range name {
@@ -263,24 +278,24 @@ func nameIsLegal(name string) bool {
 	return true
 }
 
-// CheckName returns nil if a topic may have that name. If not, the error matches
+// CheckName returns nil if name is a valid topic name, and otherwise an error that matches
 // [InvalidTopic].
 func CheckName(name string) error {
-	if nameIsLegal(name) {
+	if validName(name) {
 		return nil
 	}
-	return &Error{Code: InvalidTopic, Text: illegal(name)}
+	return &Error{Code: InvalidTopic, Text: invalidNameText(name)}
 }
 
-func illegal(name string) string {
-	return fmt.Sprintf("Name %.300q is not 1 to %d of a-z A-Z 0-9 . _ -, or is . or ..", name, maxName)
+func invalidNameText(name string) string {
+	return fmt.Sprintf("Name %.300q is not 1 to %d of a-z A-Z 0-9 . _ -, or is . or ..", name, maxNameLength)
 }
 
-// foldName is what two names have in common that differ by case alone.
+// foldName returns the case-insensitive form of a topic name.
 func foldName(name string) string { return strings.ToLower(name) }
 
-// oneLine joins what is wrong, so that a log shows it in one line.
-func oneLine[T any](all []T) string {
+// joinOneLine joins the items with semicolons, so that they fit on one log line.
+func joinOneLine[T any](all []T) string {
 	text := make([]string, len(all))
 	for i, v := range all {
 		text[i] = fmt.Sprint(v)

@@ -25,13 +25,13 @@ func TestTopicConfigWithDefaults(t *testing.T) {
 		inMemory bool
 		want     TopicConfig
 	}{
-		{"one broker keeps one copy", TopicConfig{Name: "rides"}, 1, false, whole},
-		{"nobody registered counts as one", TopicConfig{Name: "rides"}, 0, false, whole},
-		{"two brokers keep two, both in sync", TopicConfig{Name: "rides"}, 2, false, with(func(c *TopicConfig) { c.Replicas, c.MinISR = 2, 2 })},
-		{"three keep three, two in sync", TopicConfig{Name: "rides"}, 3, false, with(func(c *TopicConfig) { c.Replicas, c.MinISR = 3, 2 })},
-		{"more do not keep more", TopicConfig{Name: "rides"}, 9, false, with(func(c *TopicConfig) { c.Replicas, c.MinISR = 3, 2 })},
+		{"one broker gives one replica", TopicConfig{Name: "rides"}, 1, false, whole},
+		{"zero brokers count as one", TopicConfig{Name: "rides"}, 0, false, whole},
+		{"two brokers give two replicas and MinISR 2", TopicConfig{Name: "rides"}, 2, false, with(func(c *TopicConfig) { c.Replicas, c.MinISR = 2, 2 })},
+		{"three brokers give three replicas and MinISR 2", TopicConfig{Name: "rides"}, 3, false, with(func(c *TopicConfig) { c.Replicas, c.MinISR = 3, 2 })},
+		{"replicas are capped at three", TopicConfig{Name: "rides"}, 9, false, with(func(c *TopicConfig) { c.Replicas, c.MinISR = 3, 2 })},
 		{"memory is bounded", TopicConfig{Name: "rides"}, 1, true, with(func(c *TopicConfig) { c.RetentionBytes = 256 << 20 })},
-		{"what is set stays", with(func(c *TopicConfig) { c.Partitions, c.Retention, c.MinISR = 7, -1, -3 }), 3, true,
+		{"non-zero fields are kept", with(func(c *TopicConfig) { c.Partitions, c.Retention, c.MinISR = 7, -1, -3 }), 3, true,
 			with(func(c *TopicConfig) { c.Partitions, c.Retention, c.MinISR = 7, -1, -3 })},
 	}
 	for _, tt := range tests {
@@ -64,15 +64,15 @@ func TestTopicConfigValidate(t *testing.T) {
 		{"too many replicas", func(c *TopicConfig) { c.Replicas = 65 }, "Replicas is 65"},
 		{"MinISR below one", func(c *TopicConfig) { c.MinISR = -1 }, "MinISR is -1; it may be 1 to Replicas, which is 3"},
 		{"MinISR above the replicas", func(c *TopicConfig) { c.MinISR = 4 }, "MinISR is 4; it may be 1 to Replicas, which is 3"},
-		{"retention of less than nothing", func(c *TopicConfig) { c.Retention = -time.Second }, "Retention is -1s"},
-		{"retention of too little to mean", func(c *TopicConfig) { c.Retention = 7 }, "Retention is 7ns"},
-		{"bytes of less than nothing", func(c *TopicConfig) { c.RetentionBytes = -2 }, "RetentionBytes is -2"},
+		{"negative retention", func(c *TopicConfig) { c.Retention = -time.Second }, "Retention is -1s"},
+		{"retention below a millisecond", func(c *TopicConfig) { c.Retention = 7 }, "Retention is 7ns"},
+		{"negative RetentionBytes", func(c *TopicConfig) { c.RetentionBytes = -2 }, "RetentionBytes is -2"},
 		{"a tiny segment", func(c *TopicConfig) { c.SegmentBytes = 1023 }, "SegmentBytes is 1023"},
-		{"a segment past the index", func(c *TopicConfig) { c.SegmentBytes = 1<<30 + 1 }, "SegmentBytes is 1073741825"},
+		{"a segment too large for the index", func(c *TopicConfig) { c.SegmentBytes = 1<<30 + 1 }, "SegmentBytes is 1073741825"},
 		{"a tiny batch", func(c *TopicConfig) { c.MaxBatchBytes = -1 }, "MaxBatchBytes is -1"},
 		{"a huge batch", func(c *TopicConfig) { c.MaxBatchBytes = 64<<20 + 1 }, "MaxBatchBytes is 67108865"},
 		{"a durability that does not exist", func(c *TopicConfig) { c.Durability = 3 }, "Durability has no level 3"},
-		{"Replicated on two", func(c *TopicConfig) { c.Durability, c.Replicas = Replicated, 2 }, "they are 2 and 2"},
+		{"Replicated with two replicas", func(c *TopicConfig) { c.Durability, c.Replicas = Replicated, 2 }, "they are 2 and 2"},
 		{"Replicated with one in sync", func(c *TopicConfig) { c.Durability, c.MinISR = Replicated, 1 }, "they are 3 and 1"},
 	}
 	for _, tt := range tests {
@@ -98,7 +98,7 @@ func TestTopicConfigValidate(t *testing.T) {
 	}
 }
 
-func TestTopicConfigReportsEverythingAtOnce(t *testing.T) {
+func TestTopicConfigValidateReportsAllProblems(t *testing.T) {
 	err := TopicConfig{Name: "a b", Partitions: -1, Replicas: -2, MinISR: -3, Retention: -4, RetentionBytes: -5,
 		SegmentBytes: -6, MaxBatchBytes: -7, Durability: 8}.Validate()
 	for _, field := range []string{"Name", "Partitions", "Replicas", "MinISR", "Retention ", "RetentionBytes", "SegmentBytes", "MaxBatchBytes", "Durability"} {
@@ -130,15 +130,15 @@ func TestTopicConfigMatches(t *testing.T) {
 	require.False(t, have.Matches(TopicConfig{Compact: true}))
 }
 
-func TestNamesOfSettings(t *testing.T) {
+func TestDurabilityAndAcksString(t *testing.T) {
 	require.Equal(t, "synced replicated unsynced durability 9",
 		strings.Join([]string{Synced.String(), Replicated.String(), Unsynced.String(), Durability(9).String()}, " "))
 	require.Equal(t, "all leader none acks -1",
 		strings.Join([]string{AcksAll.String(), AcksLeader.String(), AcksNone.String(), Acks(-1).String()}, " "))
 }
 
-// What a change leaves at zero stays: a topic that is compacted stays so.
-func TestCompactIsSwitchedOnAndNotOff(t *testing.T) {
+// Zero fields of a change are ignored, so a compacted topic stays compacted.
+func TestCompactCanBeEnabledButNotDisabled(t *testing.T) {
 	plain := TopicConfig{Name: "rides"}.WithDefaults(3, false)
 	on, err := plain.With(TopicConfig{Compact: true})
 	require.NoError(t, err)

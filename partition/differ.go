@@ -5,89 +5,89 @@ import (
 	"fmt"
 )
 
-// The calls of a client that change a topic, for the texts of errors.
+// Remedies that error messages give for a field that differs.
 const (
-	byAlter    = "change it with Client.AlterTopic"
-	byReassign = "change it with Client.Reassign, one partition after another"
-	byAdding   = "add partitions with Client.AddPartitions"
-	notFewer   = "partitions cannot be taken away"
-	notLower   = "it can be raised, but not lowered"
-	never      = "it cannot be changed"
+	remedyAlterTopic    = "change it with Client.AlterTopic"
+	remedyReassign      = "change it with Client.Reassign, one partition after another"
+	remedyAddPartitions = "add partitions with Client.AddPartitions"
+	remedyCannotShrink  = "partitions cannot be taken away"
+	remedyCannotLower   = "it can be raised, but not lowered"
+	remedyImmutable     = "it cannot be changed"
 )
 
-// A difference is one field in which the configuration of a topic is not as wanted.
-type difference struct {
+// A configDiff describes one field in which a topic's configuration differs from the requested one.
+type configDiff struct {
 	field      string
 	have, want any
-	remedy     string // the call that changes the field, or that there is none
+	remedy     string // how to change the field, or why that is impossible
 }
 
-func (d difference) String() string {
+func (d configDiff) String() string {
 	return fmt.Sprintf("%s is %v, not %v (%s)", d.field, d.have, d.want, d.remedy)
 }
 
-// differences returns the fields of want that are neither zero nor as in c.
-func (c TopicConfig) differences(want TopicConfig) []difference {
-	var all []difference
+// differences returns the non-zero fields of want that differ from c.
+func (c TopicConfig) differences(want TopicConfig) []configDiff {
+	var all []configDiff
 	add := func(matches bool, field string, have, want any, remedy string) {
 		if !matches {
-			all = append(all, difference{field, have, want, remedy})
+			all = append(all, configDiff{field, have, want, remedy})
 		}
 	}
-	partitions := byAdding
+	partitions := remedyAddPartitions
 	if want.Partitions < c.Partitions {
-		partitions = notFewer
+		partitions = remedyCannotShrink
 	}
-	maxBatch := byAlter
+	maxBatch := remedyAlterTopic
 	if want.MaxBatchBytes < c.MaxBatchBytes {
-		maxBatch = notLower // batches on their way would be refused
+		maxBatch = remedyCannotLower // batches in flight would be rejected
 	}
-	add(matches(c.Name, want.Name), "Name", c.Name, want.Name, never)
-	add(matches(c.Partitions, want.Partitions), "Partitions", c.Partitions, want.Partitions, partitions)
-	add(matches(c.Replicas, want.Replicas), "Replicas", c.Replicas, want.Replicas, byReassign)
-	add(matches(c.MinISR, want.MinISR), "MinISR", c.MinISR, want.MinISR, byAlter)
-	add(matches(c.Retention, want.Retention), "Retention", c.Retention, want.Retention, byAlter)
-	add(matches(c.RetentionBytes, want.RetentionBytes), "RetentionBytes", c.RetentionBytes, want.RetentionBytes, byAlter)
-	add(matches(c.SegmentBytes, want.SegmentBytes), "SegmentBytes", c.SegmentBytes, want.SegmentBytes, never)
-	add(matches(c.MaxBatchBytes, want.MaxBatchBytes), "MaxBatchBytes", c.MaxBatchBytes, want.MaxBatchBytes, maxBatch)
-	add(matches(c.Compact, want.Compact), "Compact", c.Compact, want.Compact, byAlter)
-	add(matches(c.Durability, want.Durability), "Durability", c.Durability, want.Durability, never)
-	add(matches(c.KeyHash, want.KeyHash), "KeyHash", c.KeyHash, want.KeyHash, never)
+	add(fieldMatches(c.Name, want.Name), "Name", c.Name, want.Name, remedyImmutable)
+	add(fieldMatches(c.Partitions, want.Partitions), "Partitions", c.Partitions, want.Partitions, partitions)
+	add(fieldMatches(c.Replicas, want.Replicas), "Replicas", c.Replicas, want.Replicas, remedyReassign)
+	add(fieldMatches(c.MinISR, want.MinISR), "MinISR", c.MinISR, want.MinISR, remedyAlterTopic)
+	add(fieldMatches(c.Retention, want.Retention), "Retention", c.Retention, want.Retention, remedyAlterTopic)
+	add(fieldMatches(c.RetentionBytes, want.RetentionBytes), "RetentionBytes", c.RetentionBytes, want.RetentionBytes, remedyAlterTopic)
+	add(fieldMatches(c.SegmentBytes, want.SegmentBytes), "SegmentBytes", c.SegmentBytes, want.SegmentBytes, remedyImmutable)
+	add(fieldMatches(c.MaxBatchBytes, want.MaxBatchBytes), "MaxBatchBytes", c.MaxBatchBytes, want.MaxBatchBytes, maxBatch)
+	add(fieldMatches(c.Compact, want.Compact), "Compact", c.Compact, want.Compact, remedyAlterTopic)
+	add(fieldMatches(c.Durability, want.Durability), "Durability", c.Durability, want.Durability, remedyImmutable)
+	add(fieldMatches(c.KeyHash, want.KeyHash), "KeyHash", c.KeyHash, want.KeyHash, remedyImmutable)
 	c = c.withLifecycleDefaults()
-	add(matches(c.SegmentAge, want.SegmentAge), "SegmentAge", c.SegmentAge, want.SegmentAge, byAlter)
-	add(matches(c.MinCompactionLag, want.MinCompactionLag), "MinCompactionLag", c.MinCompactionLag, want.MinCompactionLag, byAlter)
-	add(matches(c.MaxCompactionLag, want.MaxCompactionLag), "MaxCompactionLag", c.MaxCompactionLag, want.MaxCompactionLag, byAlter)
-	add(matches(c.TombstoneRetention, want.TombstoneRetention), "TombstoneRetention", c.TombstoneRetention, want.TombstoneRetention, byAlter)
-	add(matches(c.CompactAndDelete, want.CompactAndDelete), "CompactAndDelete", c.CompactAndDelete, want.CompactAndDelete, byAlter)
+	add(fieldMatches(c.SegmentAge, want.SegmentAge), "SegmentAge", c.SegmentAge, want.SegmentAge, remedyAlterTopic)
+	add(fieldMatches(c.MinCompactionLag, want.MinCompactionLag), "MinCompactionLag", c.MinCompactionLag, want.MinCompactionLag, remedyAlterTopic)
+	add(fieldMatches(c.MaxCompactionLag, want.MaxCompactionLag), "MaxCompactionLag", c.MaxCompactionLag, want.MaxCompactionLag, remedyAlterTopic)
+	add(fieldMatches(c.TombstoneRetention, want.TombstoneRetention), "TombstoneRetention", c.TombstoneRetention, want.TombstoneRetention, remedyAlterTopic)
+	add(fieldMatches(c.CompactAndDelete, want.CompactAndDelete), "CompactAndDelete", c.CompactAndDelete, want.CompactAndDelete, remedyAlterTopic)
 	return all
 }
 
-func matches[T comparable](have, want T) bool {
+func fieldMatches[T comparable](have, want T) bool {
 	var zero T
 	return want == zero || want == have
 }
 
-// Matches reports whether a topic that is kept as c says satisfies a caller that asks
-// for want. A zero field of want matches anything.
+// Matches reports whether a topic with configuration c satisfies a request for want. A zero field
+// of want matches any value.
 func (c TopicConfig) Matches(want TopicConfig) bool { return len(c.differences(want)) == 0 }
 
-// Mismatch returns nil if c matches want. If not, the error matches [TopicExists]. It
-// names each field that differs, both values, and the call that changes the field.
+// Mismatch returns nil if c matches want. Otherwise it returns an error that matches [TopicExists]
+// and lists each differing field with both values and the way to change it.
 func (c TopicConfig) Mismatch(want TopicConfig) error {
-	return refuse(TopicExists, c.differences(want))
+	return diffError(TopicExists, c.differences(want))
 }
 
-// With returns c with the fields of change that are not zero, for a topic that exists.
-// If change has a field that such a topic cannot change, the error matches
-// [InvalidTopic] and says which call changes it.
+// With returns c, the configuration of an existing topic, with the non-zero fields of change
+// applied. If change modifies a field that Client.AlterTopic cannot change, the error matches
+// [InvalidTopic] and names the call to use instead, if there is one.
 func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
-	var others []difference
+	var others []configDiff
 	for _, d := range c.differences(change) {
-		if d.remedy != byAlter {
+		if d.remedy != remedyAlterTopic {
 			others = append(others, d)
 		}
 	}
-	if err := refuse(InvalidTopic, others); err != nil {
+	if err := diffError(InvalidTopic, others); err != nil {
 		return c, err
 	}
 	c.MinISR = cmp.Or(change.MinISR, c.MinISR)
@@ -103,10 +103,11 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 	return c, nil
 }
 
-// refuse returns an error of that code which lists all differences; nil: there is none.
-func refuse(code Code, all []difference) error {
+// diffError returns an error with the given code that lists all differences, or nil if there are
+// none.
+func diffError(code Code, all []configDiff) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return &Error{Code: code, Text: oneLine(all)}
+	return &Error{Code: code, Text: joinOneLine(all)}
 }

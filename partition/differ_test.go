@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A topic that exists differs in one field from the one that is asked for. The error
-// names the field, both values, and the call that brings them together.
-func TestMismatchSaysWhatDiffersAndWhatToCall(t *testing.T) {
+// If an existing topic differs from the requested one in a field, the error names the field, both
+// values, and the call that changes the field.
+func TestMismatchNamesFieldAndRemedy(t *testing.T) {
 	have := TopicConfig{Name: "rides", Partitions: 6}.WithDefaults(3, false)
 	for _, tt := range []struct {
 		want TopicConfig
@@ -38,8 +38,8 @@ func TestMismatchSaysWhatDiffersAndWhatToCall(t *testing.T) {
 	require.NoError(t, have.Mismatch(have))
 }
 
-// Every field of a configuration can differ, also one that a later release adds.
-func TestMismatchKnowsEveryField(t *testing.T) {
+// Mismatch must compare every field of TopicConfig, including fields that are added later.
+func TestMismatchComparesEveryField(t *testing.T) {
 	var want TopicConfig
 	v := reflect.ValueOf(&want).Elem()
 	for _, field := range v.Fields() {

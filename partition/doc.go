@@ -1,36 +1,33 @@
-// Package partition describes partitions, and decides which replica leads each of them.
-// Applications should not import this package, because only what package samsa names from it is
-// stable.
+// Package partition defines the cluster metadata (brokers, topics and partitions) and the rules for
+// electing partition leaders. Applications should not import this package, because only the names
+// that package samsa re-exports are stable.
 //
-// A partition is one ordered log. A few brokers, its replicas, keep a copy each. One of them
-// leads. The replicas that hold every committed record form the ISR.
+// A partition is an ordered log that is replicated on several brokers, one of which is the leader.
+// The in-sync replicas (ISR) hold every committed record.
 //
-// All of this stands in the cluster's metadata. The controllers agree on the metadata one
-// [Record] after another. Every broker applies the records in that order to a [Table]. A
-// [State] is what the table says about one partition.
+// The controllers agree on a sequence of metadata changes, each described by a [Record]. Every
+// broker applies the records in that order to a [Table], which holds a [State] for each partition.
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - Everything here is pure: no clock, disk, goroutine or random number. The same records
-//     give the same table on every machine. [Table.Hash] compares tables.
-//   - Each record describes a result and the conditions under which it holds. A record may come
-//     late, twice, or from a deposed controller. Then its conditions fail, and it changes
-//     nothing.
-//   - The leader epoch and the partition epoch of a partition only rise. The leader epoch rises
-//     with every change of the leader. So no two brokers ever lead in the same epoch.
-//   - Only [State.Change] chooses a leader. It chooses from the ISR. If the ISR is empty, it
-//     chooses from the ELR (KIP-966). The ELR has replicas outside the ISR that are provably
-//     complete. When they left, fewer than MinISR replicas remained, and nothing has been
-//     committed since.
-//   - States and topics from a table never change. A caller may keep them, and share them with
-//     other goroutines.
+//   - The package is deterministic: it uses no clock, disk, goroutine or random number. The same
+//     records produce the same table on every machine, which [Table.Hash] can verify.
+//   - Each record describes a result and its preconditions. If a record arrives late, twice, or
+//     from a deposed controller, its preconditions fail and it changes nothing.
+//   - The leader epoch and the partition epoch never decrease. The leader epoch increases with
+//     every change of leader, so two brokers are never the leader in the same epoch.
+//   - Only [State.Change] elects a leader. It chooses from the ISR or, if the ISR is empty, from
+//     the eligible leader replicas (ELR, KIP-966). These are replicas outside the ISR that provably
+//     hold every committed record: when they left the ISR, fewer than MinISR replicas remained, and
+//     nothing has been committed since.
+//   - States and topics returned by a table are immutable. A caller may retain them and share them
+//     with other goroutines.
 //
-// # What this package does not do
+// # Scope
 //
-// It does not decide when a broker is dead, or when a replica is in sync. The controller
-// decides the first, and the leader of the partition the second. This package computes what
-// follows from it.
+// The controller decides when a broker is dead, and the partition leader decides when a replica is
+// in sync. This package only computes the consequences of those decisions.
 //
-// The file message.go has the messages about partitions that clients and brokers exchange. Each
-// format is described beside its codec.
+// The package also defines the partition and admin messages that clients and brokers exchange
+// (message.go, session.go and admin.go). Each format is documented next to its codec.
 package partition

@@ -6,64 +6,66 @@ import (
 	"slices"
 )
 
-// A Change is what the controller wants of a partition's ISR, and what it knows
-// of the brokers. [State.Change] works out what follows.
+// A Change holds the controller's desired ISR for a partition, together with its knowledge of the
+// brokers. [State.Change] computes the resulting state.
 type Change struct {
-	// ISR is the set that it shall be. Those that are no replicas are left out.
+	// ISR is the desired ISR. Brokers that are not replicas are ignored.
 	ISR []BrokerID
 
-	// MinISR is the topic's. It counts as the number of replicas if it is more.
+	// MinISR is the topic's MinISR. It is capped at the number of replicas.
 	MinISR int
 
-	// Active reports whether a broker may lead: registered, unfenced, not stopping.
-	// Nil: none is.
+	// Active reports whether a broker may be a leader, that is, whether it is registered, unfenced
+	// and not stopping. If Active is nil, no broker may.
 	Active func(BrokerID) bool
 
-	// Suspect are replicas that may have lost records. They cannot enter the ELR.
+	// Suspect lists replicas that may have lost records. They cannot enter the ELR.
 	Suspect []BrokerID
 
-	// Discard are replicas that are about to discard their copies. They may already have
-	// reported what these copies hold. So they leave ISR and ELR, and the leader epoch rises.
-	// Then no earlier acknowledgement and no earlier proposal counts for the rebuilt copy.
+	// Discard lists replicas that are about to discard their logs. They may already have
+	// acknowledged records in those logs, so they leave the ISR and ELR and the leader epoch is
+	// incremented. As a result, no earlier acknowledgement or ISR proposal counts for the rebuilt
+	// replica.
 	Discard []BrokerID
 
-	// Replicas is the new list of replicas, in order of preference, from now on. Nil:
-	// the same.
+	// Replicas, if not nil, immediately replaces the list of replicas. It is in order of
+	// preference.
 	Replicas []BrokerID
 
-	// Target is the list of replicas that it shall be once those that it adds are in
-	// sync: a reassignment, which replaces one that is under way. Nil: as it is.
+	// Target, if not nil, starts a reassignment to these replicas, replacing any ongoing one. The
+	// reassignment completes once the added replicas are in sync.
 	Target []BrokerID
 
-	// Prefer is elected if it may lead, even if another broker leads now. NoBroker: no broker
-	// is preferred.
+	// Prefer is elected if it is eligible, even if the partition already has a leader. NoBroker
+	// means no preference.
 	Prefer BrokerID
 
-	// Balanced says that ISR has been chosen by comparing the logs of all that was
-	// in LastKnownELR, or by an operator: what was known of ELR and LastKnownELR is void.
+	// Balanced indicates that ISR was chosen by comparing the logs of all members of LastKnownELR,
+	// or by an operator. The ELR and LastKnownELR are cleared.
 	Balanced bool
 
-	// Unclean says that an operator has chosen ISR, one replica, which may be
-	// incomplete. It is Balanced too.
+	// Unclean indicates that an operator chose ISR, a single replica that may be incomplete. It
+	// implies Balanced.
 	Unclean bool
 
-	// Recovered says that the leader reports that it has taken over after an unclean
-	// election.
+	// Recovered indicates that the leader has reported taking over after an unclean election.
 	Recovered bool
 }
 
-// Change returns the state that follows s when c is carried out, and the brokers
-// that it adds to the ISR or elects, in rising order: the change holds only while
-// each of them is what it was.
+// Change returns the state that results from applying c to s. It also returns the brokers that the
+// change adds to the ISR or elects, in ascending order. The change is valid only as long as those
+// brokers stay unfenced and keep their broker epochs.
 //
-// A reassignment is completed first, if that is possible now; then follow the ELR,
-// the election and the epoch, each from what came before it.
+// Change first completes a reassignment if possible, then updates the ELR, elects a leader and sets
+// the leader epoch. Each step uses the result of the previous one.
 //
-// The present leader stays if it may; otherwise the first replica that may lead
-// is elected: an active member of the ISR, or, if the ISR is empty, of the ELR,
-// which then makes up the ISR alone. If there is none the partition has no leader.
-// The epoch rises if the leader changes, a replica is dropped or one discards its
-// copy, the partition epoch in any case.
+// Unless c.Prefer is eligible, the current leader stays if it is eligible, and otherwise the first
+// eligible replica is elected. A replica is eligible if it is active and in the ISR or, if the ISR
+// is empty, in the ELR; a leader from the ELR becomes the only member of the ISR. If no replica is
+// eligible, the partition has no leader.
+//
+// The partition epoch is always incremented. The leader epoch is incremented if the leader changes,
+// a replica is removed, or a replica discards its log.
 func (s State) Change(c Change) (State, []BrokerID) {
 	next := s
 	c.ISR, c.Suspect = minus(c.ISR, c.Discard), union(c.Suspect, c.Discard)
@@ -73,7 +75,7 @@ func (s State) Change(c Change) (State, []BrokerID) {
 	if c.Target != nil {
 		next = next.reassign(c.Target)
 	}
-	next = next.complete(c.ISR, c.MinISR)
+	next = next.completeReassignment(c.ISR, c.MinISR)
 	next = next.withISR(c.ISR, c.MinISR, c.Suspect)
 	if c.Balanced || c.Unclean {
 		next.ELR, next.LastKnownELR = nil, nil
@@ -88,7 +90,7 @@ func (s State) Change(c Change) (State, []BrokerID) {
 	return next, next.newMembers(s)
 }
 
-// newMembers returns those that s has in the ISR, or leading, and old has not.
+// newMembers returns the brokers that joined the ISR or became the leader between old and s.
 func (s State) newMembers(old State) []BrokerID {
 	added := minus(s.ISR, old.ISR)
 	if s.Leader != NoBroker && s.Leader != old.Leader {
@@ -97,16 +99,17 @@ func (s State) newMembers(old State) []BrokerID {
 	return added
 }
 
-// withISR returns s with that ISR, without an election.
+// withISR returns s with the given ISR and the ELR that follows from it. It does not elect a
+// leader.
 //
-// If the ISR has MinISR members or more, the high watermark moves. Then the replicas outside
-// the ISR fall behind, and none of them is known to be complete. If the ISR is smaller, the
-// high watermark is frozen. So a replica that leaves the ISR then is still complete (KIP-966).
+// If the ISR has at least MinISR members, the high watermark can advance, so no replica outside the
+// ISR is known to be complete. If the ISR is smaller, the high watermark is frozen, so a replica
+// that leaves the ISR still holds every committed record (KIP-966).
 func (s State) withISR(isr []BrokerID, minISR int, suspect []BrokerID) State {
 	next := s
 	next.PartitionEpoch++
 	next.ISR = intersect(isr, s.Replicas)
-	if len(next.ISR) >= s.effective(minISR) {
+	if len(next.ISR) >= s.effectiveMinISR(minISR) {
 		next.ELR, next.LastKnownELR = nil, nil
 		return next
 	}
@@ -123,15 +126,15 @@ func (s State) elect(minISR int, prefer BrokerID, active func(BrokerID) bool) St
 	if len(s.ISR) == 0 {
 		candidates = s.ELR
 	}
-	may := func(id BrokerID) bool {
+	eligible := func(id BrokerID) bool {
 		return id != NoBroker && active != nil && slices.Contains(candidates, id) && active(id)
 	}
 	switch {
-	case may(prefer):
+	case eligible(prefer):
 		s.Leader = prefer
-	case !may(s.Leader):
+	case !eligible(s.Leader):
 		s.Leader = NoBroker
-		if i := slices.IndexFunc(s.Replicas, may); i >= 0 {
+		if i := slices.IndexFunc(s.Replicas, eligible); i >= 0 {
 			s.Leader = s.Replicas[i]
 		}
 	}
@@ -140,23 +143,22 @@ func (s State) elect(minISR int, prefer BrokerID, active func(BrokerID) bool) St
 	}
 	s.ISR = []BrokerID{s.Leader}
 	s.ELR = minus(s.ELR, s.ISR)
-	if s.effective(minISR) <= 1 { // the high watermark may move again
+	if s.effectiveMinISR(minISR) <= 1 { // the high watermark can advance again
 		s.ELR, s.LastKnownELR = nil, nil
 	}
 	return s
 }
 
-// SoleSuspect reports whether the partition has a single replica, which may have lost records and
-// so does not lead. It leads again in a moment, unless it is damaged.
+// SoleSuspect reports whether the partition is leaderless because its only replica may have lost
+// records. That replica is re-elected shortly, unless it is damaged.
 func (s State) SoleSuspect() bool { return len(s.ISR) == 0 && len(s.ELR) == 0 && len(s.Replicas) == 1 }
 
-// effective returns how many in-sync copies a committed record of s has at
-// least, given the topic's MinISR.
-func (s State) effective(minISR int) int { return max(1, min(minISR, len(s.Replicas))) }
+// effectiveMinISR returns the topic's MinISR capped at the number of replicas, and at least 1.
+func (s State) effectiveMinISR(minISR int) int { return max(1, min(minISR, len(s.Replicas))) }
 
-// resign returns s after broker id has registered again and cannot vouch for its copy. It
-// elects no leader, because the controller does that in a record of its own.
-func (s State) resign(id BrokerID, minISR int) State {
+// withSuspect returns s after broker id has re-registered and may have lost records. It does not
+// elect a new leader; the controller does that in a separate record.
+func (s State) withSuspect(id BrokerID, minISR int) State {
 	next := s.withISR(minus(s.ISR, []BrokerID{id}), minISR, []BrokerID{id})
 	if next.Leader == id {
 		next.Leader = NoBroker
@@ -165,23 +167,25 @@ func (s State) resign(id BrokerID, minISR int) State {
 	return next
 }
 
-// withMinISR returns s after its topic's MinISR has become minISR. The ELR was true only under
-// the old value (KAFKA-16540). Unless the ISR suffices now, its members move to LastKnownELR,
-// and are asked if no other replica is left. The partition epoch rises. So if a leader does not
-// know the new value, its change of the ISR is refused.
+// withMinISR returns s after the topic's MinISR has changed to minISR. The ELR was only valid for
+// the old value (KAFKA-16540), so it is cleared. Unless the ISR satisfies the new value, the ELR
+// members move to LastKnownELR, whose logs are compared if no other candidate remains. The
+// partition epoch is incremented, so that ISR changes from a leader that does not know the new
+// value are rejected.
 func (s State) withMinISR(minISR int) State {
 	next := s
 	next.PartitionEpoch++
 	next.LastKnownELR = union(s.ELR, s.LastKnownELR)
 	next.ELR = nil
-	if len(s.ISR) >= s.effective(minISR) {
+	if len(s.ISR) >= s.effectiveMinISR(minISR) {
 		next.LastKnownELR = nil
 	}
 	return next
 }
 
-// Validate reports what makes s impossible, all at once, or nil. It is part of
-// what a [Table] does with a record, so that it may not become stricter.
+// Validate returns an error that lists every invariant that s violates, or nil. [Table.Apply] uses
+// it to decide whether to skip a record, so it must never become stricter: existing metadata logs
+// would replay differently.
 func (s State) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -198,7 +202,7 @@ func (s State) Validate() error {
 	if len(s.Replicas) == 0 {
 		bad("Replicas is empty")
 	}
-	held := make(map[BrokerID]string, len(s.Replicas))
+	memberOf := make(map[BrokerID]string, len(s.Replicas))
 	for _, set := range []struct {
 		name string
 		ids  []BrokerID
@@ -210,13 +214,13 @@ func (s State) Validate() error {
 			if !seen[id] {
 				bad("%s has %d, which is no replica", set.name, id)
 			}
-			if other := held[id]; other != "" && other != set.name {
+			if other := memberOf[id]; other != "" && other != set.name {
 				bad("%d is in %s and in %s", id, other, set.name)
 			}
-			held[id] = set.name
+			memberOf[id] = set.name
 		}
 	}
-	if (s.Origin == nil) != (s.Target == nil) || s.Target != nil && len(minus(union(s.Origin, s.Target), s.Replicas)) > 0 || hasTwice(s.Origin) || hasTwice(s.Target) {
+	if (s.Origin == nil) != (s.Target == nil) || s.Target != nil && len(minus(union(s.Origin, s.Target), s.Replicas)) > 0 || hasDuplicates(s.Origin) || hasDuplicates(s.Target) {
 		bad("Replicas %v are not those of a reassignment from %v to %v", s.Replicas, s.Origin, s.Target)
 	}
 	if s.Recovering && len(s.ISR) > 1 {
@@ -240,9 +244,9 @@ func (s State) Validate() error {
 	return nil
 }
 
-// follows reports whether s may come directly after before: both epochs only rise,
-// and two leaders never share one.
-func (s State) follows(before State) bool {
+// canFollow reports whether s is a valid direct successor of before: the partition epoch increases
+// by one, and the leader epoch either increases by one or stays the same with the same leader.
+func (s State) canFollow(before State) bool {
 	if s.PartitionEpoch-1 != before.PartitionEpoch || s.Validate() != nil {
 		return false
 	}

@@ -1,65 +1,65 @@
 package partition
 
-// A Code is an error as it travels between brokers and clients. The list is
-// closed and its numbers are kept for ever. A Code is comparable, so that
-// errors.Is(err, partition.NotLeader) works on both sides of a link. Zero, OK, is no error:
-// [Code.Err] turns it into nil.
+// A Code is an error code in the protocol between brokers and clients. The numbers are part of the
+// wire format and never change. Code implements error and is comparable, so errors.Is(err,
+// partition.NotLeader) works on both ends of a connection. The zero value, OK, is not an error;
+// [Code.Err] converts it to nil.
 type Code int16
 
-// The codes. Behind each: what its receiver does.
+// The error codes. The comments give the meaning of each code and how the recipient should react.
 const (
 	OK                   Code = 0
-	Internal             Code = 1  // the other side met a fault of its own: retry elsewhere or later
-	Malformed            Code = 2  // the request does not parse or contradicts itself: a bug, do not retry
-	Unsupported          Code = 3  // this release cannot do that
-	Denied               Code = 4  // definite: the broker's program does not allow it
-	UnknownTopic         Code = 10 // retry until the metadata has it, or the deadline
-	UnknownPartition     Code = 11 // likewise
-	TopicExists          Code = 12 // definite
-	InvalidTopic         Code = 13 // definite: a bad name or configuration
-	TopicDeleted         Code = 14 // definite: there will never be a topic of that id again; it matches UnknownTopic
-	NotLeader            Code = 20 // refresh the metadata, ask the leader
+	Internal             Code = 1  // the peer had an internal error; retry elsewhere or later
+	Malformed            Code = 2  // the request is unparsable or inconsistent, which is a bug; do not retry
+	Unsupported          Code = 3  // this release does not support the request
+	Denied               Code = 4  // permanent: the broker's authorizer rejected the request
+	UnknownTopic         Code = 10 // retry until the topic appears in the metadata or the deadline passes
+	UnknownPartition     Code = 11 // retry as for UnknownTopic
+	TopicExists          Code = 12 // permanent: the topic exists with a different configuration
+	InvalidTopic         Code = 13 // permanent: invalid name or configuration
+	TopicDeleted         Code = 14 // permanent, because topic IDs are never reused; matches UnknownTopic
+	NotLeader            Code = 20 // refresh the metadata and retry at the leader
 	FencedEpoch          Code = 21 // the request's leader epoch is older than the leader's
-	UnknownEpoch         Code = 22 // the request's leader epoch is newer than the answerer's: it is behind
-	StaleBroker          Code = 23 // the sender's broker epoch is not its newest
-	OutOfRange           Code = 24 // the offset is below the log start or above its end
-	NotAvailable         Code = 25 // a new leader does not know its high watermark yet: retry
-	SnapshotRequired     Code = 26 // tombstones that the follower has not seen are gone: it must rebuild its copy
-	ReplicaDamaged       Code = 27 // definite until an operator acts: the only replica is damaged and cannot lead; it matches log.ErrCorrupt
-	TimestampTooOld      Code = 28 // retention would remove the records at once; nothing was written; it matches InvalidTimestamp
-	OutOfResources       Code = 29 // the broker has no file descriptor or memory left; nothing was written: retry
-	NotEnoughReplicas    Code = 30 // fewer in the ISR than MinISR; nothing was written: retry
-	NotEnoughAfterAppend Code = 31 // it became so after the write: the outcome is unknown
-	CorruptBatch         Code = 32 // the batch does not pass its checks; nothing was written
-	BatchTooLarge        Code = 33 // above the topic's MaxBatchBytes, or inflates to too much; nothing was written
-	TimedOut             Code = 34 // not committed within the request's timeout: the outcome is unknown
-	Resigned             Code = 35 // the leader lost its place while the write was under way: the outcome is unknown
-	StorageFailed        Code = 36 // the broker's disk failed: the outcome is unknown
-	DiskFull             Code = 37 // nothing was written
-	InvalidTimestamp     Code = 38 // a record is of more than an hour ahead; nothing was written
-	MissingKey           Code = 39 // a record without a key, in a topic that is compacted; nothing was written
-	NotController        Code = 40 // ask the controller
-	StalePartitionEpoch  Code = 41 // the proposal is based on an older state
-	IneligibleReplica    Code = 42 // a proposed member is fenced, unknown or of another broker epoch: nothing was applied
-	NotAttempted         Code = 43 // nothing was applied
-	NewLeaderElected     Code = 44 // applied, and the leader epoch has ended with it
-	UnknownBroker        Code = 45 // not registered: register
-	DuplicateBroker      Code = 46 // the id is held by a live broker of another directory
-	InvalidReplicas      Code = 47 // the brokers named, or there, cannot keep the replicas
-	InvalidVoters        Code = 48 // the voters cannot be changed like that
-	BrokerInUse          Code = 49 // it runs, or it has partitions or a vote
+	UnknownEpoch         Code = 22 // the request's leader epoch is newer than the broker's, whose metadata is behind
+	StaleBroker          Code = 23 // the sender's broker epoch is outdated
+	OutOfRange           Code = 24 // the offset is before the start of the log or past its end
+	NotAvailable         Code = 25 // a new leader does not know its high watermark yet; retry
+	SnapshotRequired     Code = 26 // compaction removed tombstones that the follower has not seen; it must rebuild its replica
+	ReplicaDamaged       Code = 27 // the only replica is damaged and cannot lead until an operator acts; matches log.ErrCorrupt
+	TimestampTooOld      Code = 28 // retention would delete the records immediately; nothing was written; matches InvalidTimestamp
+	OutOfResources       Code = 29 // the broker is out of file descriptors or memory; nothing was written; retry
+	NotEnoughReplicas    Code = 30 // the ISR is smaller than MinISR; nothing was written; retry
+	NotEnoughAfterAppend Code = 31 // the ISR shrank below MinISR after the append; the outcome is unknown
+	CorruptBatch         Code = 32 // the batch failed validation; nothing was written
+	BatchTooLarge        Code = 33 // exceeds MaxBatchBytes or the decompression limit; nothing was written
+	TimedOut             Code = 34 // not committed within the request's timeout; the outcome is unknown
+	Resigned             Code = 35 // the broker lost leadership during the write; the outcome is unknown
+	StorageFailed        Code = 36 // the broker's disk failed; the outcome is unknown
+	DiskFull             Code = 37 // the broker's disk is full; nothing was written
+	InvalidTimestamp     Code = 38 // a timestamp is more than MaxAhead in the future; nothing was written
+	MissingKey           Code = 39 // a record for a compacted topic has no key; nothing was written
+	NotController        Code = 40 // retry at the controller
+	StalePartitionEpoch  Code = 41 // the ISR proposal is based on an outdated partition state
+	IneligibleReplica    Code = 42 // a proposed member is fenced, unknown or has another broker epoch; nothing was applied
+	NotAttempted         Code = 43 // the controller did not attempt the change; nothing was applied
+	NewLeaderElected     Code = 44 // the change was applied and ended the leader epoch
+	UnknownBroker        Code = 45 // the broker is not registered and must register
+	DuplicateBroker      Code = 46 // a live broker with a different data directory has the same ID
+	InvalidReplicas      Code = 47 // the named or available brokers cannot host the replicas
+	InvalidVoters        Code = 48 // the requested change of the voters is not possible
+	BrokerInUse          Code = 49 // the broker is running, hosts replicas or is a voter
 	NotCoordinator       Code = 50 // find the group's coordinator again
-	CoordinatorLoading   Code = 51 // retry soon
-	UnknownMember        Code = 52 // drop all partitions, join again with epoch 0
-	FencedMember         Code = 53 // likewise
+	CoordinatorLoading   Code = 51 // the coordinator is still loading its state; retry soon
+	UnknownMember        Code = 52 // give up all partitions and rejoin with epoch 0
+	FencedMember         Code = 53 // react as for UnknownMember
 	StaleMember          Code = 54 // the commit's member epoch does not cover that partition
-	UnknownGroup         Code = 55 // definite
-	GroupNotEmpty        Code = 56 // definite
-	FencedInstance       Code = 57 // another member holds the instance id: stop
-	UnreleasedInstance   Code = 58 // likewise: retry after its session has ended
-	OutOfSequence        Code = 60 // the producer's last batch is missing; nothing was written
-	UnknownProducer      Code = 61 // the log may have forgotten the producer; nothing was written
-	StaleProducer        Code = 62 // the log knows a newer epoch of the producer; nothing was written
+	UnknownGroup         Code = 55 // permanent: the group does not exist
+	GroupNotEmpty        Code = 56 // permanent: the group still has members
+	FencedInstance       Code = 57 // another member has taken over the instance ID; stop
+	UnreleasedInstance   Code = 58 // another member holds the instance ID; retry after its session has ended
+	OutOfSequence        Code = 60 // the producer's previous batch is missing; nothing was written
+	UnknownProducer      Code = 61 // the log may have expired the producer's state; nothing was written
+	StaleProducer        Code = 62 // the log has a newer epoch of the producer; nothing was written
 )
 
 var codeText = map[Code]string{

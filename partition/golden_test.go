@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testdata/golden/records-1.txt pins the bytes of every type of record in the metadata
-// log, and snapshot-1.txt those of a snapshot. Users have such bytes on their disks: if a
-// test here fails, the format has changed. Add a type of record; do not edit a line.
+// testdata/golden/records-1.txt pins the encoding of the metadata record types, and snapshot-1.txt
+// that of a snapshot. These bytes are stored on users' disks, so a failure here means that the
+// format has changed. Add a new record type instead of editing the files.
 //
-// No two fields of a sample have the same value, and each flag is set in a sample of its
-// own. So a codec that exchanges two fields, in both directions, fails too.
+// All fields of a sample have distinct values, and each flag is set in a separate sample, so the
+// tests also catch an encoder and decoder that swap the same two fields.
 
 func goldenPrototypes() []Record {
 	return []Record{
@@ -24,24 +24,25 @@ func goldenPrototypes() []Record {
 	}
 }
 
-// A filler gives each field that it meets the next number, as a value of the field's type.
-type filler struct {
-	last  uint64
-	flags int // met so far
-	set   int // the only flag that is true, from 1
-	hash  KeyHash
+// A sampleFiller sets each field that it visits to the next number in a sequence, converted to the
+// field's type.
+type sampleFiller struct {
+	last      uint64
+	flagCount int // number of bool fields visited so far
+	trueFlag  int // 1-based index of the only bool field to set
+	hash      KeyHash
 }
 
-func (f *filler) fill(v reflect.Value) {
+func (f *sampleFiller) fill(v reflect.Value) {
 	if v.Type() == reflect.TypeFor[KeyHash]() {
-		v.Set(reflect.ValueOf(f.hash)) // records with one have types of their own
+		v.Set(reflect.ValueOf(f.hash)) // a non-default hash selects a different record type
 		return
 	}
 	switch v.Kind() {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
 			if declared.Name == "SegmentAge" {
-				break // the lifecycle settings have their own record types; see lifecycle_test.go
+				break // the lifecycle settings have their own record types; see config_lifecycle_test.go
 			}
 			f.fill(field)
 		}
@@ -53,15 +54,15 @@ func (f *filler) fill(v reflect.Value) {
 		f.fill(v.Index(0))
 		f.fill(v.Index(1))
 	case reflect.Bool:
-		f.flags++
-		v.SetBool(f.flags == f.set)
+		f.flagCount++
+		v.SetBool(f.flagCount == f.trueFlag)
 	default:
 		f.last++
-		f.number(v)
+		f.setNumber(v)
 	}
 }
 
-func (f *filler) number(v reflect.Value) {
+func (f *sampleFiller) setNumber(v reflect.Value) {
 	switch {
 	case v.CanInt():
 		v.SetInt(int64(f.last))
@@ -69,31 +70,31 @@ func (f *filler) number(v reflect.Value) {
 		v.SetUint(f.last)
 	case v.Kind() == reflect.String:
 		v.SetString(fmt.Sprint("s", f.last))
-	default: // a UUID; others panic
+	default: // a UUID; any other type panics
 		v.Set(reflect.ValueOf(UUID{0: byte(f.last), 15: 0xFF}))
 	}
 }
 
-// samples returns a record like prototype with no flag set, and one for each of its flags.
-func samples(prototype Record, hash KeyHash) (all []Record) {
+// recordSamples returns a record like prototype with no flag set, and one for each of its flags.
+func recordSamples(prototype Record, hash KeyHash) (all []Record) {
 	for set := 0; ; set++ {
-		f := filler{set: set, hash: hash}
+		f := sampleFiller{trueFlag: set, hash: hash}
 		v := reflect.New(reflect.TypeOf(prototype)).Elem()
 		f.fill(v)
-		if set > f.flags {
+		if set > f.flagCount {
 			return all
 		}
 		all = append(all, v.Interface().(Record))
 	}
 }
 
-func TestRecordsAreAsOnDisk(t *testing.T) {
+func TestRecordEncodingMatchesGoldenFile(t *testing.T) {
 	golden, err := os.ReadFile("testdata/golden/records-1.txt")
 	require.NoError(t, err)
 	want := strings.Fields(string(golden))
 	var got []string
 	pin := func(prototype Record, hash KeyHash) {
-		for _, rec := range samples(prototype, hash) {
+		for _, rec := range recordSamples(prototype, hash) {
 			b := EncodeRecords([]Record{rec})
 			got = append(got, hex.EncodeToString(b))
 			recs, err := DecodeRecords(b)
@@ -108,10 +109,10 @@ func TestRecordsAreAsOnDisk(t *testing.T) {
 	pin(ChangeTopic{}, Murmur2)
 	require.Equal(t, want, got)
 	_, err = DecodeRecords([]byte{recordsVersion, 1, byte(len(goldenPrototypes()) + 4 + 1)})
-	require.ErrorIs(t, err, Unsupported, "a type of record has no sample")
+	require.ErrorIs(t, err, Unsupported, "a record type has no golden sample")
 }
 
-func TestASnapshotIsAsOnDisk(t *testing.T) {
+func TestSnapshotEncodingMatchesGoldenFile(t *testing.T) {
 	golden, err := os.ReadFile("testdata/golden/snapshot-1.txt")
 	require.NoError(t, err)
 	topic := Topic{

@@ -10,60 +10,63 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A BrokerID names a broker for good, over all its restarts: 1 or more.
+// A BrokerID identifies a broker and stays the same across restarts. Valid IDs start at 1.
 type BrokerID int32
 
-// NoBroker stands for none, as in a partition without a leader.
+// NoBroker is the zero BrokerID. It means "no broker", as in the Leader field of a leaderless
+// partition.
 const NoBroker BrokerID = 0
 
-// A BrokerEpoch numbers one incarnation of a broker: the offset, in the metadata
-// log, of the record that registered it. It only rises.
+// A BrokerEpoch identifies one incarnation of a broker. It is the metadata log offset of the record
+// that registered the incarnation, so it increases with every registration.
 type BrokerEpoch int64
 
-// UnknownBrokerEpoch stands in a proposed ISR for a member that has not been heard of yet.
+// UnknownBrokerEpoch is used in a proposed ISR for a member whose broker epoch the leader does not
+// know yet.
 const UnknownBrokerEpoch BrokerEpoch = -1
 
 // Epoch is a partition's leader epoch.
 type Epoch = log.Epoch
 
-// A PartitionEpoch numbers the changes of one partition's state.
+// A PartitionEpoch is the version of a partition's [State]. It increases with every change.
 type PartitionEpoch int32
 
-// A UUID identifies a topic, a directory, an incarnation of a broker, or a
-// cluster, for ever. The zero UUID is none.
+// A UUID permanently identifies a topic, a data directory, a broker incarnation or a cluster. The
+// zero UUID means "none".
 type UUID [16]byte
 
 func (u UUID) String() string { return hex.EncodeToString(u[:]) }
 
-// WithLife returns u as the incarnation of the life-th process in a directory, from 1: its
-// last eight bytes count. What a process has sent may arrive after it has died and the
-// next one has registered, and must be told from that one's.
-func (u UUID) WithLife(life uint64) UUID {
-	binary.BigEndian.PutUint64(u[8:], life)
+// WithStartCount returns the incarnation ID u with its last eight bytes replaced by n, the number
+// of times that a broker has been started in its data directory (from 1). The count orders
+// incarnations: a message from a dead process may arrive after its successor has registered, and
+// must be recognized as stale.
+func (u UUID) WithStartCount(n uint64) UUID {
+	binary.BigEndian.PutUint64(u[8:], n)
 	return u
 }
 
-// Life returns the count that [UUID.WithLife] has put into u.
-func (u UUID) Life() uint64 { return binary.BigEndian.Uint64(u[8:]) }
+// StartCount returns the count that [UUID.WithStartCount] stored in u.
+func (u UUID) StartCount() uint64 { return binary.BigEndian.Uint64(u[8:]) }
 
-// Before reports whether u is an earlier life of the same directory than other. If u does not
-// count its lives, the result is false.
+// Before reports whether u is an earlier incarnation than other, which must be from the same data
+// directory. It returns false if u has no start count.
 func (u UUID) Before(other UUID) bool {
-	return u.Life() != 0 && u.Life() < other.Life()
+	return u.StartCount() != 0 && u.StartCount() < other.StartCount()
 }
 
-// A PartitionID is a partition's number within its topic: 0 or more.
+// A PartitionID is the index of a partition within its topic, starting at 0.
 type PartitionID int32
 
-// An ID names a partition for good: a topic created again under the same name
-// has another Topic.
+// An ID permanently identifies a partition. A topic that is deleted and created again under the
+// same name has a different Topic UUID.
 type ID struct {
 	Topic     UUID
 	Partition PartitionID
 }
 
-// Compare orders by topic, then by partition: below, equal to or above zero as id
-// comes before, is, or comes after other.
+// Compare orders IDs by topic, then by partition. It returns a negative number, zero or a positive
+// number if id is less than, equal to or greater than other.
 func (id ID) Compare(other ID) int {
 	return cmp.Or(bytes.Compare(id.Topic[:], other.Topic[:]), cmp.Compare(id.Partition, other.Partition))
 }

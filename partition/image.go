@@ -10,11 +10,11 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// All yields every partition, by its topic's name and then its number. The table
-// may not change meanwhile.
+// All iterates over all partitions, ordered by topic name and partition number. The table must not
+// be modified during the iteration.
 func (t *Table) All() iter.Seq2[ID, *State] {
 	return func(yield func(ID, *State) bool) {
-		for _, topic := range t.order {
+		for _, topic := range t.sortedIDs {
 			for i, s := range t.topics[topic].Partitions {
 				if !yield(ID{topic, PartitionID(i)}, s) {
 					return
@@ -24,8 +24,8 @@ func (t *Table) All() iter.Seq2[ID, *State] {
 	}
 }
 
-// Image returns the table as others may have it. What no record says comes from
-// the caller; voters is kept.
+// Image returns an immutable view of the table. The caller supplies the fields that are not stored
+// in records. The image retains voters.
 func (t *Table) Image(cluster UUID, controller BrokerID, voters []BrokerID) Image {
 	return Image{
 		Cluster:    cluster,
@@ -38,12 +38,14 @@ func (t *Table) Image(cluster UUID, controller BrokerID, voters []BrokerID) Imag
 	}
 }
 
-// News reports whether m is newer than now, the image of an earlier answer. Before the first
-// answer, now is zero except for an Offset of -1. The controller and the voters may change
-// without a record. So an image with the same offset may be news. A broker that is in no
-// cluster yet has no news. If m is of another cluster, News returns an error, because the
-// offsets of two clusters cannot be compared.
-func (m *Image) News(now Image) (bool, error) {
+// Supersedes reports whether m should replace now, the image from an earlier response. Before the
+// first response, now is zero except for an Offset of -1.
+//
+// The controller and the voters can change without a record, so an image with the same offset may
+// still supersede now. An image from a broker that has not joined a cluster never does. If m is
+// from a different cluster, Supersedes returns an error, because offsets of different clusters are
+// not comparable.
+func (m *Image) Supersedes(now Image) (bool, error) {
 	switch {
 	case m.Cluster == UUID{}:
 		return false, nil
@@ -56,8 +58,9 @@ func (m *Image) News(now Image) (bool, error) {
 	return m.Offset > now.Offset || m.Offset == now.Offset && !same, nil
 }
 
-// Restore returns the table that im is an image of: applying what follows
-// im.Offset then gives what applying everything would have.
+// Restore builds a table from an image. Applying the entries after im.Offset to it gives the same
+// image as applying all entries to an empty table. Unlike a snapshot, an image does not carry the
+// offsets behind [Table.CreatedAt] and [Table.PredatesLifecycle].
 func Restore(im Image) (*Table, error) {
 	t := NewTable()
 	t.offset, t.level = im.Offset, im.Level
@@ -91,8 +94,8 @@ func Restore(im Image) (*Table, error) {
 	return t, nil
 }
 
-// Hash returns a digest of all that the table holds. Tables of the same records
-// have the same one.
+// Hash returns a digest of the table's [Image]. Tables built from the same records have the same
+// hash.
 func (t *Table) Hash() uint64 {
 	im := t.Image(UUID{}, NoBroker, nil)
 	var w wire.Writer

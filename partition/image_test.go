@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatIsNewsOfAnImage(t *testing.T) {
+func TestImageSupersedes(t *testing.T) {
 	known := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 2, Voters: []partition.BrokerID{1, 2}}
 	for _, tt := range []struct {
 		name   string
@@ -28,8 +28,8 @@ func TestWhatIsNewsOfAnImage(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			im := known
 			tt.change(&im)
-			news, err := im.News(known)
-			require.Equal(t, tt.want, news)
+			supersedes, err := im.Supersedes(known)
+			require.Equal(t, tt.want, supersedes)
 			if tt.err != "" {
 				require.ErrorContains(t, err, tt.err)
 				return
@@ -37,7 +37,7 @@ func TestWhatIsNewsOfAnImage(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
-	news, err := known.News(partition.Image{Offset: -1})
+	supersedes, err := known.Supersedes(partition.Image{Offset: -1})
 	require.NoError(t, err)
-	require.True(t, news, "nothing was known")
+	require.True(t, supersedes, "the first image supersedes the initial one")
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// The size of a copy is in optional fields. Without it, the messages are those of earlier releases.
-func TestInfoHasTheSize(t *testing.T) {
+// The replica size is carried in optional fields. Without it, the messages are encoded as in
+// earlier releases.
+func TestInfoMessagesCarryOptionalSize(t *testing.T) {
 	id := ID{Topic: UUID{1}, Partition: 5}
 	for _, want := range []InfoRequest{{ID: id}, {ID: id, Size: true}} {
 		var w wire.Writer
@@ -17,7 +18,7 @@ func TestInfoHasTheSize(t *testing.T) {
 		got, err := DecodeInfoRequest(w.Bytes())
 		require.NoError(t, err)
 		require.Equal(t, want, got)
-		require.Equal(t, want.Size, len(w.Bytes()) > leastID)
+		require.Equal(t, want.Size, len(w.Bytes()) > minIDSize)
 	}
 	want := InfoResponse{Epoch: 1, Followers: []FollowerAnswer{{6, -1}}, Damage: "a bit", Size: 1 << 40}
 	var w wire.Writer

@@ -7,16 +7,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A KeyHash is the function from the keys of a topic to its partitions. [ByKey] uses that of the
-// topic. A KeyHash is also a [Partitioner] itself, which ignores the topic's.
+// A KeyHash is a hash function that maps record keys to partitions. Each topic has one, which
+// [ByKey] uses. A KeyHash is also a [Partitioner]; used as one, it overrides the topic's function.
 type KeyHash uint8
 
 const (
-	// XXHash64 divides the xxhash64 of a key by the number of partitions. The remainder is the
-	// partition.
+	// XXHash64 selects the partition as the xxhash64 of the key modulo the number of partitions. It
+	// is the default.
 	XXHash64 KeyHash = iota
-	// Murmur2 is the function of Kafka's clients: murmur2 without its sign bit, divided in the
-	// same way.
+	// Murmur2 selects the same partition as Kafka's clients: the murmur2 hash of the key, without
+	// its sign bit, modulo the number of partitions.
 	Murmur2
 )
 
@@ -32,7 +32,7 @@ func (h KeyHash) Partition(key []byte, partitions int) (PartitionID, bool) {
 	}
 }
 
-// Check returns nil if this release knows h. If not, the error matches [Unsupported].
+// Check returns nil if this release supports h, and otherwise an error that matches [Unsupported].
 func (h KeyHash) Check() error {
 	if h <= Murmur2 {
 		return nil
@@ -52,7 +52,7 @@ func (h KeyHash) String() string {
 	}
 }
 
-// murmur2 is MurmurHash2 with the seed of Kafka's clients.
+// murmur2 computes MurmurHash2 with the seed that Kafka's clients use.
 func murmur2(key []byte) uint32 {
 	const m = 0x5bd1e995
 	h := 0x9747b28c ^ uint32(len(key))

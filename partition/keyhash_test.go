@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The values come from the Java client 4.4.0. Kafka's clients and Samsa's programs must put a
-// key into the same partition.
-func TestMurmur2IsThatOfKafka(t *testing.T) {
+// The expected values come from the Java client 4.4.0. Kafka clients and Samsa producers must map a
+// key to the same partition.
+func TestMurmur2MatchesKafka(t *testing.T) {
 	for _, tt := range []struct {
 		key         string
 		hash        int32
@@ -30,11 +30,11 @@ func TestMurmur2IsThatOfKafka(t *testing.T) {
 	}
 }
 
-func TestKeyHashes(t *testing.T) {
+func TestKeyHashMethods(t *testing.T) {
 	for _, h := range []KeyHash{XXHash64, Murmur2} {
 		require.NoError(t, h.Check())
 		_, ok := h.Partition(nil, 6)
-		require.False(t, ok, "no key, no opinion")
+		require.False(t, ok, "a nil key selects no partition")
 		_, ok = h.Partition([]byte("k"), 0)
 		require.False(t, ok)
 	}

@@ -2,23 +2,24 @@ package partition
 
 import "fmt"
 
-// NewestLevel is the highest level of the metadata that this release reads and writes.
+// NewestLevel is the highest metadata level that this release can read and write.
 //
-// A broker that meets a record of an unknown type stops, because it cannot know what the record
-// changes. Brokers of several releases share the metadata log while a cluster is upgraded. So
-// each type of record has a level. The table holds the level of the cluster, which the controller
-// raises with [SetLevel] once every broker reads it. Before that, no broker writes a record of it.
+// A broker that encounters a record of an unknown type stops, because it cannot know what the
+// record changes. Since brokers of different releases share the metadata log during an upgrade,
+// each record type belongs to a level. The table holds the cluster's level, which the controller
+// raises with [SetLevel] once every broker supports the new one. Until then, no records of that
+// level are written.
 //
 //	level 1  records 1 to 7, snapshot records 1 to 3
 //	level 2  records 8 to 10, snapshot records 4 and 5
 //	level 3  record 11
 //	level 4  records 12 and 13, snapshot records 6 and 7, and new files in a partition's directory
 //
-// To add a type of record, write a line here, raise NewestLevel, and write the record only if
-// [Table.Level] has that level.
+// To add a record type, add a line here, raise NewestLevel, and write the record only if
+// [Table.Level] has reached that level.
 const NewestLevel = 4
 
-// LevelOfKeyHash is the lowest level at which a topic may have another KeyHash than XXHash64.
+// LevelOfKeyHash is the lowest level at which a topic may have a KeyHash other than XXHash64.
 const LevelOfKeyHash = 2
 
 // LevelOfRemoveBroker is the lowest level at which a broker may be removed.
@@ -35,7 +36,7 @@ func (t *Table) PredatesLifecycle(id ID) bool {
 	return t.Level() < LevelOfLifecycle || created < t.lifecycleSince
 }
 
-// Level returns the level up to which records may be written.
+// Level returns the cluster's metadata level. Records of higher levels must not be written.
 func (t *Table) Level() int32 { return max(t.level, 1) }
 
 func (t *Table) setLevel(r SetLevel) bool {
@@ -49,7 +50,7 @@ func (t *Table) setLevel(r SetLevel) bool {
 	return true
 }
 
-// level reads a level. This release must know it.
+// level decodes a metadata level, and fails with [Unsupported] if it is above NewestLevel.
 func (d *decoder) level() int32 {
 	level := d.Int32()
 	if level > NewestLevel && !d.failed() {

@@ -7,13 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLevelOfTheMetadata(t *testing.T) {
+func TestMetadataLevelOnlyIncreases(t *testing.T) {
 	table := NewTable()
 	require.EqualValues(t, 1, table.Level())
 	before := table.Hash()
 	require.Equal(t, []bool{false, true, false, false}, table.Apply(1, []Record{
 		SetLevel{Level: 1}, SetLevel{Level: 3}, SetLevel{Level: 2}, SetLevel{Level: 3},
-	}).Applied, "it only rises")
+	}).Applied, "the level only increases")
 	require.EqualValues(t, 3, table.Level())
 	require.NotEqual(t, before, table.Hash())
 
@@ -22,8 +22,8 @@ func TestLevelOfTheMetadata(t *testing.T) {
 	require.EqualValues(t, 3, restored.Level())
 }
 
-// A broker that cannot read the cluster's metadata says what to do.
-func TestMetadataOfANewerLevelIsRefused(t *testing.T) {
+// The error for metadata of an unsupported level tells the operator to start a newer release.
+func TestDecodeRejectsNewerMetadataLevel(t *testing.T) {
 	entry := EncodeRecords([]Record{SetLevel{Level: NewestLevel + 1}})
 	require.Equal(t, "01"+"01"+"08"+"00000005", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// The values that zero stands for in a [TopicConfig]. Unlike the other defaults they are not stored
-// with the topic, so that a topic without lifecycle settings needs no [LevelOfLifecycle].
+// Defaults for the zero values of the [TopicConfig] lifecycle settings. Unlike the other defaults,
+// they are not stored with the topic, so a topic without lifecycle settings does not require
+// [LevelOfLifecycle].
 const (
 	DefaultMaxCompactionLag   = 24 * time.Hour
 	DefaultTombstoneRetention = 24 * time.Hour
@@ -24,6 +25,8 @@ func (c TopicConfig) Level() int32 {
 	return 1
 }
 
+// hasLifecycle reports whether any lifecycle setting is set. These are the settings that were added
+// in [LevelOfLifecycle].
 func (c TopicConfig) hasLifecycle() bool {
 	return c.SegmentAge != 0 || c.MinCompactionLag != 0 || c.MaxCompactionLag != 0 || c.TombstoneRetention != 0 || c.CompactAndDelete
 }

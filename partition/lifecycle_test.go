@@ -11,7 +11,7 @@ import (
 )
 
 func lifecycleTopic() Topic {
-	topic := hashed(Murmur2)
+	topic := topicWithHash(Murmur2)
 	c := &topic.Config
 	c.SegmentAge, c.MinCompactionLag, c.MaxCompactionLag, c.TombstoneRetention, c.CompactAndDelete = 2, 3, 4, 5, true
 	return topic
@@ -29,14 +29,14 @@ func TestLifecycleSettingsAreStoredAfterTheOlderFields(t *testing.T) {
 		require.Equal(t, []Record{rec}, decoded)
 		return hex.EncodeToString(b)
 	}
-	plain, topic := hashed(XXHash64), lifecycleTopic()
+	plain, topic := topicWithHash(XXHash64), lifecycleTopic()
 	require.Equal(t, "01010c"+encode(CreateTopic{Topic: plain})[6:]+set, encode(CreateTopic{Topic: topic}))
 	require.Equal(t, "01010d"+encode(ChangeTopic{Expect: plain.Config, Config: plain.Config})[6:]+unset+set,
-		encode(ChangeTopic{Expect: hashed(Murmur2).Config, Config: topic.Config}))
+		encode(ChangeTopic{Expect: topicWithHash(Murmur2).Config, Config: topic.Config}))
 }
 
 func TestSnapshotKeepsSettingsOfAdjacentTopicsApart(t *testing.T) {
-	topics := []Topic{hashed(Murmur2), hashed(XXHash64), lifecycleTopic(), hashed(XXHash64)}
+	topics := []Topic{topicWithHash(Murmur2), topicWithHash(XXHash64), lifecycleTopic(), topicWithHash(XXHash64)}
 	for i := range topics {
 		topics[i].ID, topics[i].Config.Name = UUID{byte(i + 1)}, string(rune('a'+i))
 	}
@@ -55,7 +55,7 @@ func TestMessagesCarryLifecycleSettings(t *testing.T) {
 		m.Encode(&w)
 		return w.Bytes()
 	}
-	im := Image{Topics: []Topic{hashed(XXHash64), lifecycleTopic()}}
+	im := Image{Topics: []Topic{topicWithHash(XXHash64), lifecycleTopic()}}
 	gotImage, err := DecodeImage(encode(&im))
 	require.NoError(t, err)
 	require.Equal(t, im, gotImage)

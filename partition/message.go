@@ -7,25 +7,27 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// The messages between a client and brokers that concern partitions. A batch
-// travels as the Data of the frame, never inside the message.
+// Partition-level messages between clients and brokers. Batches are carried in the Data of the
+// transport frame, never inside the message.
 type (
-	// ProduceRequest appends one batch, the frame's only Data, to one partition.
+	// ProduceRequest appends one batch to one partition. The batch is the only element of the
+	// frame's Data.
 	ProduceRequest struct {
 		ID        ID
-		Epoch     Epoch // the leader epoch that the sender knows; log.NoEpoch: any
+		Epoch     Epoch // leader epoch known to the sender; log.NoEpoch accepts any
 		Acks      Acks
 		TimeoutMs int32 // how long the leader may wait for the ISR
 
-		// Built is the size of the batch before compression, if a [log.Builder] of this process has
-		// made the batch and only its producer has had it since. The leader need not check the
-		// records of such a batch. No message has this field: a batch that arrives in one has 0, and
-		// is checked.
+		// Built is the uncompressed size of the batch if a [log.Builder] in this process built it
+		// and only its producer has had access to it since. The leader may skip validating the
+		// records of such a batch. The field is never encoded, so a batch received over the network
+		// has Built 0 and is validated.
 		Built int
 	}
 
-	// ProduceResponse: with OK, the batch's first offset and the epoch it has there.
-	// With NotLeader and FencedEpoch, the leader and epoch known to the answerer.
+	// ProduceResponse is the response to a [ProduceRequest]. With OK, First and Epoch are the
+	// batch's first offset and leader epoch. With NotLeader and FencedEpoch, Leader and Epoch are
+	// the leader and epoch known to the responding broker.
 	ProduceResponse struct {
 		Code   Code
 		First  log.Offset
@@ -33,41 +35,45 @@ type (
 		Leader BrokerID
 	}
 
-	// ReadRequest reads committed records of partitions led by one broker. It is
-	// parked until MinBytes are there, an error is to be told, or MaxWaitMs is over.
+	// ReadRequest fetches committed records from partitions that have the same leader. The broker
+	// delays the response until MinBytes are available, a partition has an error, or MaxWaitMs has
+	// passed.
 	ReadRequest struct {
 		MaxWaitMs  int32
 		MinBytes   int32
 		MaxBytes   int32
 		Partitions []ReadPartition
 	}
-	// ReadPartition asks for whole batches from the one that holds From.
+	// ReadPartition requests whole batches of one partition, starting with the batch that contains
+	// offset From.
 	ReadPartition struct {
 		ID       ID
-		Epoch    Epoch // the leader epoch that the reader knows; log.NoEpoch: any
+		Epoch    Epoch // leader epoch known to the reader; log.NoEpoch accepts any
 		From     log.Offset
-		MaxBytes int32 // the first batch comes whole even if it is larger
+		MaxBytes int32 // the first batch is returned even if it is larger
 	}
 
-	// ReadResponse answers each partition in the order of the request; Data[i] of
-	// the frame holds the batches of Partitions[i].
+	// ReadResponse has one result per partition, in the order of the request. Data[i] of the frame
+	// holds the batches of Partitions[i].
 	ReadResponse struct{ Partitions []ReadAnswer }
-	// ReadAnswer: HighWatermark and Start also stand beside OutOfRange.
+	// ReadAnswer is the result of a read for one partition. HighWatermark and Start are also set if
+	// Code is OutOfRange.
 	ReadAnswer struct {
 		Code          Code
 		HighWatermark log.Offset
 		Start         log.Offset
-		Epoch         Epoch // as in ProduceResponse
+		Epoch         Epoch // Epoch and Leader are set as in ProduceResponse
 		Leader        BrokerID
 	}
 
-	// InfoRequest asks a partition's leader for its offsets, and any replica what is
-	// wrong with its copy.
+	// InfoRequest queries a partition's leader for its offsets, or any replica for damage to its
+	// log.
 	InfoRequest struct {
 		ID   ID
-		Size bool // the answer shall have the size of the copy, which takes longer
+		Size bool // also return the replica's size, which takes longer
 	}
-	// InfoResponse is answered with NotAvailable until the leader knows its high watermark.
+	// InfoResponse is the response to an [InfoRequest]. Code is NotAvailable until the leader knows
+	// its high watermark.
 	InfoResponse struct {
 		Code          Code
 		Epoch         Epoch
@@ -75,82 +81,87 @@ type (
 		Start         log.Offset
 		HighWatermark log.Offset
 		End           log.Offset
-		Followers     []FollowerAnswer // the other replicas, by rising ID
-		Damage        string           // what is wrong with the answerer's copy, whether it leads or not; empty: nothing
-		Size          int64            // of that copy in bytes; 0: empty, not asked for, or the broker is of an earlier release
+		Followers     []FollowerAnswer // the other replicas, sorted by ID
+		Damage        string           // damage to the responder's replica, leader or not; empty if none
+		Size          int64            // replica size in bytes; 0 if empty, not requested, or unsupported by the broker
 	}
-	// FollowerAnswer is how far one follower has come, as its leader knows.
+	// FollowerAnswer is the replication progress of one follower, as seen by the leader.
 	FollowerAnswer struct {
 		ID   BrokerID
-		Held log.Offset // all below it counts as held there; -1: not heard of in this epoch
+		Held log.Offset // the follower has all records below it; -1 if unknown in this epoch
 	}
 
-	// FindTimeRequest asks a partition's leader for the first committed record at or
-	// after Time, in milliseconds since the Unix epoch.
+	// FindTimeRequest looks up the first committed record whose timestamp is at or after Time, in
+	// milliseconds since the Unix epoch. It is sent to the partition's leader.
 	FindTimeRequest struct {
 		ID   ID
 		Time int64
 	}
-	// FindTimeResponse: Found is false if no committed record is as late; then Offset is
-	// the high watermark. It is answered with NotAvailable until the leader knows that.
+	// FindTimeResponse is the response to a [FindTimeRequest]. If there is no such record, Found is
+	// false and Offset is the high watermark. Code is NotAvailable until the leader knows its high
+	// watermark.
 	FindTimeResponse struct {
 		Code   Code
-		Epoch  Epoch // as in ProduceResponse
+		Epoch  Epoch // Epoch and Leader are set as in ProduceResponse
 		Leader BrokerID
 		Found  bool
 		Offset log.Offset
 	}
 
-	// DeleteBeforeRequest asks a partition's leader to remove the records below Before;
-	// -1 means all that are committed.
+	// DeleteBeforeRequest asks a partition's leader to delete the records below offset Before. A
+	// Before of -1 deletes all committed records.
 	DeleteBeforeRequest struct {
 		ID     ID
 		Before log.Offset
 	}
-	// DeleteBeforeResponse: where the log starts now or, if the leader could not remove
-	// what it was asked to, where it would. OutOfRange: Before is above the high watermark.
+	// DeleteBeforeResponse is the response to a [DeleteBeforeRequest]. Start is the new log start
+	// offset or, if the deletion failed, the offset at which the log would have started. Code is
+	// OutOfRange if Before is above the high watermark.
 	DeleteBeforeResponse struct {
 		Code   Code
-		Epoch  Epoch // as in ProduceResponse
+		Epoch  Epoch // Epoch and Leader are set as in ProduceResponse
 		Leader BrokerID
 		Start  log.Offset
 	}
 
-	// MetadataRequest asks a broker for its image of the cluster. It is parked until that
-	// is newer than After, or as new and of another controller, or MaxWaitMs is over.
+	// MetadataRequest long-polls a broker for its [Image]. The broker delays the response until its
+	// image is newer than After, or has the same offset but a different controller, or until
+	// MaxWaitMs has passed.
 	MetadataRequest struct {
-		After      log.Offset // an Image's Offset; -1: answer at once
-		Controller BrokerID   // of that image
+		After      log.Offset // Offset of the caller's image; -1 requests an immediate response
+		Controller BrokerID   // Controller of the caller's image
 		MaxWaitMs  int32
-		Cluster    UUID // of that image
+		Cluster    UUID // Cluster of the caller's image
 	}
-	// Image is the whole metadata as one broker knows it: the answer to MetadataRequest.
-	// If no record has followed the caller's image, the answer has no Brokers and no Topics.
+	// Image is one broker's view of the complete cluster metadata, and the response to a
+	// [MetadataRequest]. The response omits Brokers and Topics if there has been no record since
+	// the caller's image.
 	Image struct {
 		Cluster    UUID
-		Offset     log.Offset // of the newest metadata record in it
-		Controller BrokerID   // as far as the answerer knows
+		Offset     log.Offset // offset of the last metadata entry included
+		Controller BrokerID   // as known to the responding broker
 		Voters     []BrokerID
-		Brokers    []Broker // by rising ID
-		Topics     []Topic  // by rising name
-		Level      int32    // of the records that may be written; 0 counts as 1
+		Brokers    []Broker // sorted by ID
+		Topics     []Topic  // sorted by name
+		Level      int32    // metadata level; 0 means 1
 	}
 
-	// CreateTopicRequest goes to the controller.
+	// CreateTopicRequest asks the controller to create a topic.
 	CreateTopicRequest struct{ Config TopicConfig }
-	// CreateTopicResponse: with OK or TopicExists, the topic's id and the metadata offset at
-	// which it is there. Text says what is wrong if Code is a refusal.
+	// CreateTopicResponse is the response to a [CreateTopicRequest]. With OK or TopicExists, Topic
+	// is the topic's ID and Offset is a metadata offset at which the topic exists. If the request
+	// was rejected, Text gives the reason.
 	CreateTopicResponse struct {
 		Code       Code
 		Text       string
 		Topic      UUID
 		Offset     log.Offset
-		Controller BrokerID // with NotController: the controller, or NoBroker
+		Controller BrokerID // set with NotController; NoBroker if the controller is unknown
 	}
 )
 
-// Held returns how far a follower has come, or -1: its leader may be about to hear that it
-// is one.
+// Held returns the offset below which follower id has all records. It returns -1 if that is
+// unknown, for example because the leader has not learned of the follower yet.
 func (m *InfoResponse) Held(id BrokerID) log.Offset {
 	i := slices.IndexFunc(m.Followers, func(f FollowerAnswer) bool { return f.ID == id })
 	if i < 0 {
@@ -159,14 +170,14 @@ func (m *InfoResponse) Held(id BrokerID) log.Offset {
 	return m.Followers[i].Held
 }
 
-// Acks says when a produce request is answered.
+// Acks selects when the leader acknowledges a write, like Kafka's acks setting.
 type Acks int8
 
-// The acks. Zero is the safest.
+// The acknowledgement modes. The zero value is the safest.
 const (
-	AcksAll    Acks = iota // committed: see Durability
-	AcksLeader             // written by the leader, and synced there if the topic is Synced
-	AcksNone               // not at all: the answer comes once the leader has taken it
+	AcksAll    Acks = iota // once the records are committed; see Durability
+	AcksLeader             // once the leader has written the records, and fsynced them if the topic is Synced
+	AcksNone               // once the leader has received the records, without waiting for the write
 )
 
 // String returns the setting's name.

@@ -13,32 +13,31 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A world is one partition with the logs of its replicas, of which only the
-// ends count, and a controller and a leader that know everything at once. What it
-// tests is the rule of ISR and ELR: each replica in either has all committed records,
-// and an election loses none.
-type world struct {
-	t         *testing.T
-	rng       *rand.Rand
-	table     *Table
-	id        ID
-	ends      map[BrokerID]int // of each replica's log
-	committed int
-	lost      map[BrokerID]bool // a crash took committed records of that replica
-	seed      uint64
-	trail     []string   // what happened last
-	records   [][]Record // of each entry
+// An electionModel simulates one partition, with each replica's log reduced to its end offset, and
+// with a controller and a leader that learn of every event immediately. It tests the invariant of
+// the ISR and ELR: every member of either has all committed records, so an election loses none.
+type electionModel struct {
+	t            *testing.T
+	rng          *rand.Rand
+	table        *Table
+	id           ID
+	logEnds      map[BrokerID]int // log end offset of each replica
+	committed    int
+	lostRecords  map[BrokerID]bool // replicas that lost committed records in a crash
+	seed         uint64
+	recentEvents []string   // most recent events, for failure messages
+	entries      [][]Record // the records of each applied entry
 }
 
-const worldBrokers = 4
+const modelBrokers = 4
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{
-		t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), table: NewTable(), id: ID{rides, 0},
-		ends: make(map[BrokerID]int), lost: make(map[BrokerID]bool),
+func newElectionModel(t *testing.T, seed uint64) *electionModel {
+	w := &electionModel{
+		t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), table: NewTable(), id: ID{ridesTopicID, 0},
+		logEnds: make(map[BrokerID]int), lostRecords: make(map[BrokerID]bool),
 	}
 	var members []Member
-	for id := BrokerID(1); id <= worldBrokers; id++ {
+	for id := BrokerID(1); id <= modelBrokers; id++ {
 		w.apply(RegisterBroker{Broker: Broker{ID: id}})
 		b, _ := w.table.Broker(id)
 		w.apply(ChangeBroker{ID: id, Epoch: b.Epoch})
@@ -46,7 +45,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	}
 	w.apply(CreateTopic{
 		Topic: Topic{
-			ID: rides, Config: TopicConfig{Name: "rides", MinISR: 1 + w.rng.IntN(3)},
+			ID: ridesTopicID, Config: TopicConfig{Name: "rides", MinISR: 1 + w.rng.IntN(3)},
 			Partitions: []*State{{Replicas: ids(3, 1, 4, 2), ISR: ids(1, 2, 3, 4), Leader: 3}},
 		},
 		Members: members,
@@ -54,33 +53,33 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-func (w *world) note(format string, args ...any) {
-	w.trail = append(w.trail[max(0, len(w.trail)-20):], fmt.Sprintf(format, args...))
+func (w *electionModel) logEvent(format string, args ...any) {
+	w.recentEvents = append(w.recentEvents[max(0, len(w.recentEvents)-20):], fmt.Sprintf(format, args...))
 }
 
-// String says what led to a failure, and how to have it again.
-func (w *world) String() string {
-	return fmt.Sprintf("seed %d, ends %v, committed %d\n%s", w.seed, w.ends, w.committed, strings.Join(w.trail, "\n"))
+// String returns the seed that reproduces a failure and the events that led to it.
+func (w *electionModel) String() string {
+	return fmt.Sprintf("seed %d, ends %v, committed %d\n%s", w.seed, w.logEnds, w.committed, strings.Join(w.recentEvents, "\n"))
 }
 
-func (w *world) state() *State {
+func (w *electionModel) state() *State {
 	s, ok := w.table.Partition(w.id)
 	require.True(w.t, ok)
 	return s
 }
 
-func (w *world) apply(recs ...Record) []bool {
-	w.records = append(w.records, recs)
+func (w *electionModel) apply(recs ...Record) []bool {
+	w.entries = append(w.entries, recs)
 	return w.table.Apply(w.table.Offset()+1, recs).Applied
 }
 
-func (w *world) active(id BrokerID) bool {
+func (w *electionModel) active(id BrokerID) bool {
 	b, ok := w.table.Broker(id)
 	return ok && !b.Fenced && !b.Stopping
 }
 
-// change carries out what a controller would of c.
-func (w *world) change(c Change) {
+// change applies c as a controller would.
+func (w *electionModel) change(c Change) {
 	c.MinISR, c.Active = w.table.MinISR(w.id), w.active
 	next, added := w.state().Change(c)
 	var members []Member
@@ -91,11 +90,12 @@ func (w *world) change(c Change) {
 	require.Equal(w.t, []bool{true}, w.apply(ChangePartition{ID: w.id, State: next, Members: members}), "%v", w)
 }
 
-// settle does what a controller does after each entry, until there is no more.
-func (w *world) settle() {
+// runController makes the changes that a controller makes after each entry, until none is left to
+// make.
+func (w *electionModel) runController() {
 	for {
 		s := w.state()
-		fenced := keep(s.ISR, func(id BrokerID) bool { b, _ := w.table.Broker(id); return b.Fenced })
+		fenced := filterSet(s.ISR, func(id BrokerID) bool { b, _ := w.table.Broker(id); return b.Fenced })
 		candidates := s.ISR
 		if len(candidates) == 0 {
 			candidates = s.ELR
@@ -106,8 +106,8 @@ func (w *world) settle() {
 		case s.Leader == NoBroker && slices.ContainsFunc(candidates, w.active):
 			w.change(Change{ISR: s.ISR})
 		case len(s.ISR)+len(s.ELR) == 0 && !slices.ContainsFunc(s.LastKnownELR, func(id BrokerID) bool { return !w.active(id) }):
-			w.balance(s)
-		case s.Target != nil && s.complete(s.ISR, w.table.MinISR(w.id)).Target == nil:
+			w.electLongestLog(s)
+		case s.Target != nil && s.completeReassignment(s.ISR, w.table.MinISR(w.id)).Target == nil:
 			w.change(Change{ISR: s.ISR})
 		default:
 			return
@@ -115,95 +115,95 @@ func (w *world) settle() {
 	}
 }
 
-func (w *world) balance(s *State) {
-	chosen := slices.MaxFunc(s.LastKnownELR, func(a, b BrokerID) int { return w.ends[a] - w.ends[b] })
-	w.note("balanced election of %d", chosen)
-	if w.ends[chosen] < w.committed {
+func (w *electionModel) electLongestLog(s *State) {
+	chosen := slices.MaxFunc(s.LastKnownELR, func(a, b BrokerID) int { return w.logEnds[a] - w.logEnds[b] })
+	w.logEvent("balanced election of %d", chosen)
+	if w.logEnds[chosen] < w.committed {
 		for _, id := range s.LastKnownELR {
-			require.True(w.t, w.lost[id], "%d of %v lost nothing, yet the records are gone: %v", id, s.LastKnownELR, w)
+			require.True(w.t, w.lostRecords[id], "%d of %v lost nothing, yet the records are gone: %v", id, s.LastKnownELR, w)
 		}
-		w.committed = w.ends[chosen]
+		w.committed = w.logEnds[chosen]
 	}
 	w.change(Change{ISR: []BrokerID{chosen}, Balanced: true})
 }
 
-// step lets one thing happen.
-func (w *world) step() {
-	s, who := w.state(), BrokerID(1+w.rng.IntN(worldBrokers))
-	b, _ := w.table.Broker(who)
-	leads := s.Leader != NoBroker
-	var did string
+// step performs one random event.
+func (w *electionModel) step() {
+	s, broker := w.state(), BrokerID(1+w.rng.IntN(modelBrokers))
+	b, _ := w.table.Broker(broker)
+	hasLeader := s.Leader != NoBroker
+	var event string
 	switch w.rng.IntN(11) {
-	case 0: // the leader appends, and the ISR follows: committed if it is large enough
-		if !leads {
+	case 0: // the leader appends and the ISR replicates; commits if the ISR is large enough
+		if !hasLeader {
 			return
 		}
-		w.ends[s.Leader] += 1 + w.rng.IntN(3)
+		w.logEnds[s.Leader] += 1 + w.rng.IntN(3)
 		for _, id := range s.ISR {
-			w.ends[id] = w.ends[s.Leader]
+			w.logEnds[id] = w.logEnds[s.Leader]
 		}
 		if len(s.ISR) >= w.table.MinISR(w.id) {
-			w.committed = w.ends[s.Leader]
+			w.committed = w.logEnds[s.Leader]
 		}
-		did = "append"
-	case 1, 2: // a replica catches up and joins
-		if !leads || slices.Contains(s.ISR, who) || !w.active(who) {
+		event = "append"
+	case 1, 2: // a replica catches up and joins the ISR
+		if !hasLeader || slices.Contains(s.ISR, broker) || !w.active(broker) {
 			return
 		}
-		w.ends[who], w.lost[who] = w.ends[s.Leader], false
-		w.change(Change{ISR: append(ids(who), s.ISR...)})
-		did = "join"
-	case 3: // the leader drops a follower
-		if !slices.Contains(s.ISR, who) || who == s.Leader || !leads {
+		w.logEnds[broker], w.lostRecords[broker] = w.logEnds[s.Leader], false
+		w.change(Change{ISR: append(ids(broker), s.ISR...)})
+		event = "join"
+	case 3: // the leader removes a follower from the ISR
+		if !slices.Contains(s.ISR, broker) || broker == s.Leader || !hasLeader {
 			return
 		}
-		w.change(Change{ISR: minus(s.ISR, ids(who))})
-		did = "shrink"
+		w.change(Change{ISR: minus(s.ISR, ids(broker))})
+		event = "shrink"
 	case 4:
-		w.apply(ChangeBroker{ID: who, Epoch: b.Epoch, Fenced: true})
-		did = "fence"
+		w.apply(ChangeBroker{ID: broker, Epoch: b.Epoch, Fenced: true})
+		event = "fence"
 	case 5:
-		w.apply(ChangeBroker{ID: who, Epoch: b.Epoch})
-		did = "unfence"
-	case 6: // it comes back, perhaps with less than it had
+		w.apply(ChangeBroker{ID: broker, Epoch: b.Epoch})
+		event = "unfence"
+	case 6: // a broker restarts, possibly after losing records
 		register := RegisterBroker{Broker: b}
 		if w.rng.IntN(2) == 0 {
 			register.Suspect = []ID{w.id}
-			w.ends[who] = w.rng.IntN(w.ends[who] + 1)
-			w.lost[who] = w.ends[who] < w.committed
+			w.logEnds[broker] = w.rng.IntN(w.logEnds[broker] + 1)
+			w.lostRecords[broker] = w.logEnds[broker] < w.committed
 		}
 		w.apply(register)
-		did = fmt.Sprintf("register, suspect %v", register.Suspect)
+		event = fmt.Sprintf("register, suspect %v", register.Suspect)
 	case 7:
-		topic, _ := w.table.TopicByID(rides)
+		topic, _ := w.table.TopicByID(ridesTopicID)
 		other := topic.Config
 		other.MinISR = 1 + w.rng.IntN(3)
-		w.apply(ChangeTopic{Topic: rides, Expect: topic.Config, Config: other})
-		did = "MinISR"
-	case 8: // an operator moves it, or takes that back
-		target := brokerIDs(w.rng.Perm(worldBrokers))[:1+w.rng.IntN(worldBrokers)]
+		w.apply(ChangeTopic{Topic: ridesTopicID, Expect: topic.Config, Config: other})
+		event = "MinISR"
+	case 8: // an operator starts or cancels a reassignment
+		target := brokerIDs(w.rng.Perm(modelBrokers))[:1+w.rng.IntN(modelBrokers)]
 		if s.Target != nil && w.rng.IntN(3) == 0 && s.CanCancel(w.table.MinISR(w.id)) {
 			target = s.Origin
 		}
 		w.change(Change{ISR: s.ISR, Target: target})
-		did = fmt.Sprintf("reassign to %v", target)
+		event = fmt.Sprintf("reassign to %v", target)
 	case 9:
-		w.change(Change{ISR: s.ISR, Prefer: who})
-		did = "transfer"
-	case 10: // an operator gives up what the other replicas may have
-		if leads || !w.active(who) || !slices.Contains(s.Replicas, who) || len(s.ISR) > 0 || slices.ContainsFunc(s.ELR, w.active) {
+		w.change(Change{ISR: s.ISR, Prefer: broker})
+		event = "transfer"
+	case 10: // an operator forces an unclean election
+		if hasLeader || !w.active(broker) || !slices.Contains(s.Replicas, broker) || len(s.ISR) > 0 || slices.ContainsFunc(s.ELR, w.active) {
 			return
 		}
-		w.committed = min(w.committed, w.ends[who])
-		w.change(Change{ISR: ids(who), Unclean: true})
+		w.committed = min(w.committed, w.logEnds[broker])
+		w.change(Change{ISR: ids(broker), Unclean: true})
 		require.True(w.t, w.state().Recovering)
-		w.change(Change{ISR: ids(who), Recovered: true})
-		did = "unclean election"
+		w.change(Change{ISR: ids(broker), Recovered: true})
+		event = "unclean election"
 	}
-	w.note("%s %d -> %+v", did, who, *w.state())
+	w.logEvent("%s %d -> %+v", event, broker, *w.state())
 }
 
-// brokerIDs makes ids of what counts from 0.
+// brokerIDs converts zero-based indexes to broker IDs.
 func brokerIDs(list []int) []BrokerID {
 	ids := make([]BrokerID, len(list))
 	for i, n := range list {
@@ -212,7 +212,7 @@ func brokerIDs(list []int) []BrokerID {
 	return ids
 }
 
-func (w *world) check(before State) {
+func (w *electionModel) checkInvariants(before State) {
 	s := w.state()
 	require.NoError(w.t, s.Validate(), "%v", w)
 	require.GreaterOrEqual(w.t, s.PartitionEpoch, before.PartitionEpoch, "%v", w)
@@ -221,47 +221,48 @@ func (w *world) check(before State) {
 		require.Greater(w.t, s.Epoch, before.Epoch, "%v have gone: %v", gone, w)
 	}
 	if s.Epoch == before.Epoch {
-		require.Equal(w.t, before.Leader, s.Leader, "one leader an epoch: %v", w)
+		require.Equal(w.t, before.Leader, s.Leader, "one leader per epoch: %v", w)
 	}
 	if len(s.ISR) >= w.table.MinISR(w.id) {
 		require.Empty(w.t, s.ELR, "a leader that commits has every candidate in its ISR: %v", w)
 	}
 	for _, id := range union(s.ISR, s.ELR) {
-		require.GreaterOrEqual(w.t, w.ends[id], w.committed, "candidate %d lacks committed records: %v", id, w)
+		require.GreaterOrEqual(w.t, w.logEnds[id], w.committed, "candidate %d lacks committed records: %v", id, w)
 	}
 }
 
-func TestCandidatesHaveAllThatIsCommitted(t *testing.T) {
+func TestElectionCandidatesHaveAllCommittedRecords(t *testing.T) {
 	for seed := range uint64(sample.Of(1000)) {
-		w := newWorld(t, seed)
+		w := newElectionModel(t, seed)
 		for range 300 {
 			before := *w.state()
 			w.step()
-			w.check(before)
-			w.settle()
-			w.check(before)
+			w.checkInvariants(before)
+			w.runController()
+			w.checkInvariants(before)
 			for _, id := range w.state().ISR {
 				require.True(t, w.active(id), "%d is fenced and in the ISR: %v", id, w)
 			}
 		}
-		w.replay()
+		w.checkReplay()
 	}
 }
 
-// replay folds the same entries again: from the first, and from an image.
-func (w *world) replay() {
+// checkReplay applies the same entries to a new table, restores that from an image at a random
+// point, and checks that the result equals the original table.
+func (w *electionModel) checkReplay() {
 	again := NewTable()
-	cut := w.rng.IntN(len(w.records))
-	for i, recs := range w.records {
+	restoreAt := w.rng.IntN(len(w.entries))
+	for i, recs := range w.entries {
 		decoded, err := DecodeRecords(EncodeRecords(recs))
 		require.NoError(w.t, err)
 		again.Apply(log.Offset(i+1), decoded)
-		if i == cut {
+		if i == restoreAt {
 			im := again.Image(UUID{}, NoBroker, nil)
 			again, err = Restore(im)
 			require.NoError(w.t, err)
 		}
 	}
-	require.Equal(w.t, w.table.Hash(), again.Hash(), "cut after %d", cut)
+	require.Equal(w.t, w.table.Hash(), again.Hash(), "restored after entry %d", restoreAt)
 	require.Equal(w.t, w.table.Topics(), again.Topics())
 }

@@ -1,33 +1,35 @@
 package partition
 
-// A Partitioner says which partition of a topic a record goes to.
+// A Partitioner chooses the partition to which a producer sends a record.
 type Partitioner interface {
-	// Partition returns the partition, of that many, for a record with that key.
-	// False says that any will do: the producer then stays on one until its batch
-	// has left. It must not keep the key. Calls may overlap.
+	// Partition returns the partition, from 0 to partitions-1, for a record with the given key. It
+	// returns false if any partition will do; the producer then fills a batch for one partition
+	// before it moves on to the next. Partition must not retain key, and must be safe for
+	// concurrent use.
 	Partition(key []byte, partitions int) (PartitionID, bool)
 }
 
 var (
-	// ByKey sends records of the same key to the same partition, as long as the
-	// topic has the same number of them. A nil key goes anywhere; an empty one is a key.
+	// ByKey sends records with the same key to the same partition, as long as the number of
+	// partitions does not change. A record with a nil key may go to any partition. An empty key is
+	// hashed like any other.
 	//
-	// A producer uses the KeyHash of the topic. A direct call knows no topic, and uses
-	// [XXHash64]: call the Partition of the topic's KeyHash instead.
+	// A producer uses the topic's KeyHash. Calling ByKey.Partition directly always uses [XXHash64],
+	// because no topic is known; call Partition on the topic's KeyHash instead.
 	ByKey Partitioner = byKey{}
 
-	// Manual sends each record to the partition that it names.
+	// Manual sends each record to the partition given in its Partition field.
 	Manual Partitioner = manual{}
 )
 
-// byKey is told apart by its identity: a producer puts the topic's KeyHash in its place.
+// byKey is a sentinel: the producer recognizes it and uses the topic's KeyHash instead.
 type byKey struct{}
 
 func (byKey) Partition(key []byte, partitions int) (PartitionID, bool) {
 	return XXHash64.Partition(key, partitions)
 }
 
-// manual is told apart by its identity: it never sees the record.
+// manual is a sentinel: the producer recognizes it and never calls its Partition method.
 type manual struct{}
 
 func (manual) Partition([]byte, int) (PartitionID, bool) { return 0, false }

@@ -8,20 +8,20 @@ import (
 
 func TestByKey(t *testing.T) {
 	_, ok := ByKey.Partition(nil, 6)
-	require.False(t, ok, "no key, no opinion")
+	require.False(t, ok, "a nil key selects no partition")
 	_, ok = ByKey.Partition([]byte("k"), 0)
 	require.False(t, ok)
 
-	// xxhash64 of the empty input is ef46db3751d8e999, of "a" d24ec4f1a98c6e5b.
+	// The xxhash64 of the empty input is ef46db3751d8e999, and that of "a" is d24ec4f1a98c6e5b.
 	p, ok := ByKey.Partition([]byte{}, 7)
-	require.True(t, ok, "an empty key is one")
+	require.True(t, ok, "an empty key is hashed")
 	require.Equal(t, PartitionID(0xef46db3751d8e999%7), p)
 	p, ok = ByKey.Partition([]byte("a"), 1000)
 	require.True(t, ok)
 	require.Equal(t, PartitionID(0xd24ec4f1a98c6e5b%1000), p)
 }
 
-func TestManualIsKnownByItsIdentity(t *testing.T) {
+func TestManualPartitionerIsComparableSentinel(t *testing.T) {
 	chosen := Manual
 	require.True(t, chosen == Manual)
 	require.False(t, ByKey == Manual)

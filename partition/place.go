@@ -6,25 +6,24 @@ import (
 	"slices"
 )
 
-// Place chooses the replicas of a new topic's partitions, each list in order of
-// preference: its first is the leader that it shall have. start is any number
-// from 0 on; other numbers begin with other brokers. Equal arguments give equal
-// lists, whatever the order of the brokers.
+// Place assigns replicas to the partitions of a new topic. Each returned list is in order of
+// preference, with the preferred leader first. start is any non-negative number and selects the
+// broker at which the assignment begins. The result is deterministic and does not depend on the
+// order of brokers.
 //
-// Leaders are spread evenly over the brokers that are active, and replicas over
-// all that are given, with those of one leader spread over the others, so that the
-// load of one that dies is shared. If a broker names a rack, replicas go to as many
-// racks as there are; a broker without one counts as a rack of its own. A fenced or
-// stopping broker comes first only if there is no active one. One that keeps no
-// copies gets none.
+// Leaders are spread evenly over the active brokers, and replicas over all given brokers. The
+// followers of each leader's partitions are spread over the other brokers, so that they share its
+// load if it fails. Each partition uses as many racks as possible; a broker without a rack counts
+// as a separate rack. A fenced or stopping broker is a preferred leader only if no broker is
+// active. Voter-only brokers get no replicas.
 //
 // The error matches [InvalidReplicas].
 func Place(brokers []Broker, partitions, replicas, start int) ([][]BrokerID, error) {
 	return PlaceMore(brokers, nil, partitions, replicas, start)
 }
 
-// PlaceMore is [Place] for a topic that has partitions already: what they have been
-// given counts.
+// PlaceMore is like [Place] for a topic that already has partitions. It takes their replica lists,
+// present, into account when balancing.
 func PlaceMore(brokers []Broker, present [][]BrokerID, partitions, replicas, start int) ([][]BrokerID, error) {
 	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b Broker) bool { return b.VoterOnly })
 	if partitions < 0 || replicas < 1 || start < 0 {
@@ -36,43 +35,43 @@ func PlaceMore(brokers []Broker, present [][]BrokerID, partitions, replicas, sta
 		return nil, &Error{Code: InvalidReplicas, Text: text}
 	}
 	p := newPlacement(brokers)
-	p.count(present)
-	leaders := p.leaders(partitions, start)
+	p.countExisting(present)
+	leaders := p.chooseLeaders(partitions, start)
 	placed := make([][]int, partitions)
 	for i, leader := range leaders {
-		placed[i] = p.place(leader, replicas, i)
+		placed[i] = p.chooseReplicas(leader, replicas, i)
 	}
-	p.level(placed)
+	p.rebalance(placed)
 	lists := make([][]BrokerID, partitions)
 	for i, list := range placed {
-		lists[i] = p.inOrder(list)
+		lists[i] = p.orderReplicas(list)
 	}
 	return lists, nil
 }
 
-// A placement counts what each broker has been given. Brokers are known by their
-// index in rising order of their ids.
+// A placement tracks the replicas assigned to each broker so far. Brokers are referred to by their
+// index in brokers, which is sorted by ID.
 type placement struct {
-	brokers []Broker
-	racks   []int   // of each broker, a number
-	leads   []int   // how many partitions each comes first in
-	holds   []int   // how many partitions each is a replica of
-	pairs   [][]int // how many that the first leads have the second as a replica
-	heirs   [][]int // how many that the first leads have the second next to it
-	crowd   []int   // how many replicas of the partition at hand are in each rack
+	brokers        []Broker
+	racks          []int   // rack number of each broker
+	leaderCount    []int   // number of partitions for which each broker is the preferred leader
+	replicaCount   []int   // number of replicas on each broker
+	followerCount  [][]int // [l][f] counts the partitions with leader l and follower f
+	successorCount [][]int // [l][f] counts the partitions with leader l and f as second choice
+	rackCount      []int   // number of replicas of the current partition in each rack
 }
 
 func newPlacement(brokers []Broker) *placement {
 	n := len(brokers)
 	p := &placement{
-		brokers: slices.Clone(brokers), racks: make([]int, n), leads: make([]int, n), holds: make([]int, n),
-		pairs: make([][]int, n), heirs: make([][]int, n),
+		brokers: slices.Clone(brokers), racks: make([]int, n), leaderCount: make([]int, n), replicaCount: make([]int, n),
+		followerCount: make([][]int, n), successorCount: make([][]int, n),
 	}
 	slices.SortFunc(p.brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	byName := make(map[string]int)
 	racks := 0
 	for i, b := range p.brokers {
-		p.pairs[i], p.heirs[i] = make([]int, n), make([]int, n)
+		p.followerCount[i], p.successorCount[i] = make([]int, n), make([]int, n)
 		number, known := byName[b.Rack]
 		if !known || b.Rack == "" {
 			number = racks
@@ -81,94 +80,94 @@ func newPlacement(brokers []Broker) *placement {
 		}
 		p.racks[i] = number
 	}
-	p.crowd = make([]int, racks)
+	p.rackCount = make([]int, racks)
 	return p
 }
 
-// count takes in what there is already.
-func (p *placement) count(present [][]BrokerID) {
+// countExisting adds the topic's existing partitions to the counts.
+func (p *placement) countExisting(present [][]BrokerID) {
 	for _, list := range present {
 		for i, id := range list {
 			b, ok := slices.BinarySearchFunc(p.brokers, id, func(b Broker, id BrokerID) int { return cmp.Compare(b.ID, id) })
 			if !ok {
-				continue // it is not there any more
+				continue // the broker is not among the candidates
 			}
-			p.holds[b]++
+			p.replicaCount[b]++
 			if i == 0 {
-				p.leads[b]++
+				p.leaderCount[b]++
 			}
 		}
 	}
 }
 
-// leaders returns the first replica of each partition. It counts them all before
-// the others are chosen, so that these fill up what the leaders leave uneven.
-func (p *placement) leaders(partitions, start int) []int {
-	var able []int
+// chooseLeaders returns the preferred leader of each new partition. All leaders are counted before
+// any follower is chosen, so that the followers can even out the imbalance.
+func (p *placement) chooseLeaders(partitions, start int) []int {
+	var eligible []int
 	for i, b := range p.brokers {
 		if !b.Fenced && !b.Stopping {
-			able = append(able, i)
+			eligible = append(eligible, i)
 		}
 	}
-	if len(able) == 0 {
+	if len(eligible) == 0 {
 		for i := range p.brokers {
-			able = append(able, i)
+			eligible = append(eligible, i)
 		}
 	}
 	leaders := make([]int, partitions)
 	for i := range leaders {
-		next := able[(i+start)%len(able)]
-		for j := range able {
-			if c := able[(i+start+j)%len(able)]; p.leads[c] < p.leads[next] {
+		next := eligible[(i+start)%len(eligible)]
+		for j := range eligible {
+			if c := eligible[(i+start+j)%len(eligible)]; p.leaderCount[c] < p.leaderCount[next] {
 				next = c
 			}
 		}
-		p.leads[next]++
-		p.holds[next]++
+		p.leaderCount[next]++
+		p.replicaCount[next]++
 		leaders[i] = next
 	}
 	return leaders
 }
 
-// place returns the replicas of one partition, the turn-th. Ties are broken alike
-// for as many turns as there are brokers, so that one round comes out even.
-func (p *placement) place(leader, replicas, turn int) []int {
-	clear(p.crowd)
-	p.crowd[p.racks[leader]]++
+// chooseReplicas returns the replicas of the new partition with index turn. Ties are broken the
+// same way for len(p.brokers) consecutive partitions, so that each full round is balanced.
+func (p *placement) chooseReplicas(leader, replicas, turn int) []int {
+	clear(p.rackCount)
+	p.rackCount[p.racks[leader]]++
 	chosen := []int{leader}
 	for len(chosen) < replicas {
-		next := p.best(chosen, turn)
-		p.holds[next]++
-		p.pairs[leader][next]++
-		p.crowd[p.racks[next]]++
+		next := p.bestFollower(chosen, turn)
+		p.replicaCount[next]++
+		p.followerCount[leader][next]++
+		p.rackCount[p.racks[next]]++
 		chosen = append(chosen, next)
 	}
 	return chosen
 }
 
-// level moves followers from those that hold most to those that hold least, as long
-// as that makes it more even and no rack more crowded: choosing one partition after
-// another cannot see what the last ones will need.
-func (p *placement) level(placed [][]int) {
-	for p.levelOne(placed) {
+// rebalance moves followers from more loaded to less loaded brokers, as long as that improves the
+// balance without reducing rack diversity. It is needed because the greedy assignment cannot
+// anticipate the constraints of later partitions.
+func (p *placement) rebalance(placed [][]int) {
+	for p.moveOneFollower(placed) {
 	}
 }
 
-// levelOne makes one move, if there is any to be made. Each brings the counts
-// nearer together, so that they come to an end.
-func (p *placement) levelOne(placed [][]int) bool {
+// moveOneFollower makes one such move and reports whether it found any. Every move reduces the
+// imbalance, so rebalance terminates.
+func (p *placement) moveOneFollower(placed [][]int) bool {
 	for _, list := range placed {
 		for i, from := range list {
 			if i == 0 {
 				continue
 			}
 			for to := range p.brokers {
-				if p.holds[from]-p.holds[to] < 2 || slices.Contains(list, to) || !p.roomFor(list, from, to) {
+				if p.replicaCount[from]-p.replicaCount[to] < 2 || slices.Contains(list, to) || !p.keepsRackSpread(list, from, to) {
 					continue
 				}
 				list[i] = to
-				p.holds[from]--
-				p.holds[to]++
+				p.replicaCount[from]--
+				p.replicaCount[to]++
 				return true
 			}
 		}
@@ -176,9 +175,9 @@ func (p *placement) levelOne(placed [][]int) bool {
 	return false
 }
 
-// roomFor reports whether the list is spread over racks as well with to in the place
-// of from.
-func (p *placement) roomFor(list []int, from, to int) bool {
+// keepsRackSpread reports whether replacing broker from with broker to leaves list spread over the
+// racks at least as well.
+func (p *placement) keepsRackSpread(list []int, from, to int) bool {
 	leaves, enters := 0, 0
 	for _, c := range list {
 		if p.racks[c] == p.racks[from] {
@@ -191,13 +190,13 @@ func (p *placement) roomFor(list []int, from, to int) bool {
 	return p.racks[from] == p.racks[to] || enters < leaves
 }
 
-// inOrder returns the ids of one partition's replicas: behind the leader the one
-// that has followed it least often as the next in line.
-func (p *placement) inOrder(list []int) []BrokerID {
-	heirs := p.heirs[list[0]]
-	slices.SortStableFunc(list[1:], func(a, b int) int { return cmp.Compare(heirs[a], heirs[b]) })
+// orderReplicas returns the broker IDs of one partition's replicas. The leader comes first, and the
+// followers are ordered by how rarely they have been that leader's second choice.
+func (p *placement) orderReplicas(list []int) []BrokerID {
+	successors := p.successorCount[list[0]]
+	slices.SortStableFunc(list[1:], func(a, b int) int { return cmp.Compare(successors[a], successors[b]) })
 	if len(list) > 1 {
-		heirs[list[1]]++
+		successors[list[1]]++
 	}
 	ids := make([]BrokerID, len(list))
 	for i, c := range list {
@@ -206,10 +205,11 @@ func (p *placement) inOrder(list []int) []BrokerID {
 	return ids
 }
 
-// best returns the broker to add to those chosen: in the rack that has fewest of
-// them, then with the least to hold, then least often together with this leader.
-func (p *placement) best(chosen []int, turn int) int {
-	leader := p.pairs[chosen[0]]
+// bestFollower returns the next broker to add to chosen. It prefers the rack with the fewest
+// replicas of this partition, then the broker with the fewest replicas, then the broker that
+// follows this leader least often.
+func (p *placement) bestFollower(chosen []int, turn int) int {
+	leader := p.followerCount[chosen[0]]
 	best := -1
 	for i := range p.brokers {
 		c := (i + chosen[0] + 1 + turn/len(p.brokers)) % len(p.brokers)
@@ -217,8 +217,8 @@ func (p *placement) best(chosen []int, turn int) int {
 			continue
 		}
 		if best < 0 || cmp.Or(
-			cmp.Compare(p.crowd[p.racks[c]], p.crowd[p.racks[best]]),
-			cmp.Compare(p.holds[c], p.holds[best]),
+			cmp.Compare(p.rackCount[p.racks[c]], p.rackCount[p.racks[best]]),
+			cmp.Compare(p.replicaCount[c], p.replicaCount[best]),
 			cmp.Compare(leader[c], leader[best]),
 		) < 0 {
 			best = c

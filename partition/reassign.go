@@ -2,15 +2,15 @@ package partition
 
 import "slices"
 
-// A reassignment moves a partition to other replicas and loses nothing on the way. At first the
-// partition has both the old and the new replicas. The new ones catch up and join the ISR like
-// any other. When the last of them joins, and enough of the ISR stays, the same change removes
-// the replicas that are no longer wanted. The leader epoch rises with that change, so that no
-// fetch of a removed replica counts any more.
+// A reassignment moves a partition to other replicas without losing records. At first the partition
+// has both the old and the new replicas. The new ones catch up and join the ISR like any other
+// follower. Once all of them have joined, and enough target replicas are in the ISR, the same
+// change removes the old replicas. That change increments the leader epoch, which fences any fetch
+// from a removed replica.
 
-// reassign returns s with a reassignment to target under way. One that was under
-// way before is replaced: its origin stays, and those that it was to add and target
-// does not name go like the others.
+// reassign returns s with an ongoing reassignment to target. If it replaces an earlier
+// reassignment, Origin is preserved, and replicas that the earlier one added but target omits are
+// removed on completion like the others.
 func (s State) reassign(target []BrokerID) State {
 	if s.Origin == nil {
 		s.Origin = s.Replicas
@@ -22,25 +22,25 @@ func (s State) reassign(target []BrokerID) State {
 	return s
 }
 
-// complete ends the reassignment under way if with that ISR all that it adds are in
-// sync, and enough of those that stay.
-func (s State) complete(isr []BrokerID, minISR int) State {
+// completeReassignment completes the ongoing reassignment if isr contains all added replicas and at
+// least MinISR target replicas. Otherwise it returns s unchanged.
+func (s State) completeReassignment(isr []BrokerID, minISR int) State {
 	if s.Target == nil {
 		return s
 	}
 	done := s
 	done.Replicas, done.Origin, done.Target = s.Target, nil, nil
 	stays := intersect(isr, s.Target)
-	if len(stays) < done.effective(minISR) || len(minus(s.Adding(), stays)) > 0 {
+	if len(stays) < done.effectiveMinISR(minISR) || len(minus(s.Adding(), stays)) > 0 {
 		return s
 	}
 	return done
 }
 
-// CanCancel reports whether the reassignment under way could be taken back at once:
-// enough of the ISR were replicas before it. It does not matter whether those that
-// it adds are.
+// CanCancel reports whether the ongoing reassignment can be reverted immediately, which requires at
+// least MinISR of the original replicas to be in the ISR. The state of the added replicas is
+// irrelevant.
 func (s State) CanCancel(minISR int) bool {
 	before := State{Replicas: s.Origin}
-	return len(intersect(s.ISR, s.Origin)) >= before.effective(minISR)
+	return len(intersect(s.ISR, s.Origin)) >= before.effectiveMinISR(minISR)
 }

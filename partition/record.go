@@ -1,23 +1,24 @@
 package partition
 
-// A Record is one change of the cluster's metadata, as the controllers agree on it. The set is
-// closed. Records are outcomes, not commands. Applying a record is a pure fold over a [Table].
-// If the record's condition no longer holds, it changes nothing.
+// A Record is one change to the cluster metadata, as agreed by the controllers. All record types
+// are defined in this package. A record describes a result rather than a command, so applying it to
+// a [Table] is deterministic. A record whose preconditions no longer hold is skipped.
 type Record interface{ record() }
 
 type (
-	// RegisterBroker registers Broker as fenced. It replaces the broker that had the same ID.
-	// The broker's Epoch is the offset of the entry that holds this record, whatever the field
-	// says. In every partition of Suspect, the broker leaves ISR and ELR, and stays in
-	// LastKnownELR. If it led such a partition, the partition has no leader now. If the same
-	// entry has registered that broker before, the record is skipped.
+	// RegisterBroker registers Broker as fenced, replacing any registration with the same ID.
+	// Broker.Epoch is ignored: the epoch is the offset of the entry that contains the record. In
+	// each partition listed in Suspect, the broker may have lost records, so it leaves the ISR and
+	// ELR and is kept only in LastKnownELR. If it was the leader of such a partition, the partition
+	// becomes leaderless. The record is skipped if the same entry has already registered the
+	// broker.
 	RegisterBroker struct {
 		Broker  Broker
 		Suspect []ID
 	}
 
-	// ChangeBroker sets the standing of one incarnation of a broker. It is skipped
-	// if the broker is not registered under Epoch.
+	// ChangeBroker sets the status flags of one incarnation of a broker. It is skipped if the
+	// broker is not registered with Epoch.
 	ChangeBroker struct {
 		ID       BrokerID
 		Epoch    BrokerEpoch
@@ -26,60 +27,62 @@ type (
 		Full     bool
 	}
 
-	// CreateTopic makes a topic with all its partitions. It is skipped if its name,
-	// but for case, or its id is taken, if a member is not as named, if a replica is
-	// not registered, or if one that stands in an ISR is fenced or not among Members.
+	// CreateTopic creates a topic and its partitions. It is skipped if the ID or the name (ignoring
+	// case) is taken, if a member is not registered with the given epoch, if a replica is not
+	// registered, or if an ISR member is fenced or missing from Members.
 	CreateTopic struct {
 		Topic   Topic
-		Members []Member // every replica
+		Members []Member // the brokers of all replicas
 	}
 
-	// ChangeTopic gives a topic another configuration of the same name, number of partitions
-	// and durability. If MinISR changes, the ELR of each partition is cleared. Its members go
-	// to LastKnownELR, unless the ISR suffices now. The partition epoch of each partition rises
-	// too. So a broker that knows the new epoch knows the new value.
+	// ChangeTopic replaces a topic's configuration. The name, number of partitions, durability and
+	// key hash must stay the same. If MinISR changes, the ELR of each partition is cleared, and its
+	// members move to LastKnownELR unless the ISR satisfies the new value. Each partition epoch is
+	// then incremented too, so a broker that knows the new epoch also knows the new MinISR.
 	//
-	// The record is skipped if the topic does not exist, or if Expect is not its present
-	// configuration. It is also skipped if MinISR would rise above the ISR of a partition.
+	// The record is skipped if the topic does not exist, if Expect is not its current
+	// configuration, or if MinISR would be raised above the ISR size of any partition.
 	ChangeTopic struct {
 		Topic  UUID
 		Expect TopicConfig
 		Config TopicConfig
 	}
 
-	// DeleteTopic removes a topic with all its partitions; its id is never used again.
-	// It is skipped if the topic is not there.
+	// DeleteTopic removes a topic and its partitions. The topic ID is never reused. The record is
+	// skipped if the topic does not exist.
 	DeleteTopic struct{ Topic UUID }
 
-	// AddPartitions gives a topic that has Expect partitions more of them, behind those.
-	// It is skipped if the topic is not there or has another number, or for what would
-	// skip a CreateTopic of the same partitions.
+	// AddPartitions appends partitions to a topic that has Expect partitions. It is skipped if the
+	// topic does not exist or has a different number of partitions, or if the new partitions fail
+	// the checks of [CreateTopic].
 	AddPartitions struct {
 		Topic      UUID
 		Expect     int
 		Partitions []*State
-		Members    []Member // every replica
+		Members    []Member // the brokers of all replicas
 	}
 
-	// RemoveBroker forgets a broker that is gone for good. It is skipped if the broker is not
-	// registered under Epoch, if it is not fenced, or if a partition names it.
+	// RemoveBroker unregisters a broker that has left permanently. It is skipped if the broker is
+	// not registered with Epoch, is not fenced, or is still a replica of a partition.
 	RemoveBroker struct {
 		ID    BrokerID
 		Epoch BrokerEpoch
 	}
 
-	// SetLevel raises the level of the metadata. It is skipped if the table has that level.
+	// SetLevel raises the metadata level; see [NewestLevel]. It is skipped if the table is already
+	// at or above that level.
 	SetLevel struct{ Level int32 }
 
-	// ChangePartition replaces a partition's state. It is skipped unless the
-	// partition's epoch is State.PartitionEpoch-1, each of Members is registered under
-	// its epoch and unfenced, they name all that it adds to the ISR or elects, and State
-	// may follow the present one: it is valid, the leader epoch is the same or one more,
-	// and more if the leader changes.
+	// ChangePartition replaces a partition's state. It is skipped unless all of the following hold:
+	//   - The current partition epoch is State.PartitionEpoch-1.
+	//   - Every broker in Members is unfenced and registered with the given epoch.
+	//   - Members includes every broker that the change adds to the ISR or elects.
+	//   - State is valid, and its leader epoch is the current one plus one, or unchanged if the
+	//     leader is unchanged.
 	ChangePartition struct {
 		ID      ID
 		State   State
-		Members []Member // those that the change adds to the ISR or elects
+		Members []Member // the brokers that the change adds to the ISR or elects
 	}
 )
 
@@ -93,7 +96,7 @@ func (AddPartitions) record()   {}
 func (SetLevel) record()        {}
 func (RemoveBroker) record()    {}
 
-// A Member is a broker in one incarnation.
+// A Member identifies one incarnation of a broker.
 type Member struct {
 	ID    BrokerID
 	Epoch BrokerEpoch

@@ -2,51 +2,51 @@ package partition
 
 import "github.com/samsalog/samsa/transport/wire"
 
-// The messages of a fetch session (KIP-227). The broker keeps the partitions that a consumer has
-// named, and answers each of them once, as soon as it has records. So a request names only those
-// that have been answered since the request before.
+// Fetch session messages (KIP-227). The broker remembers the partitions that a consumer has
+// requested, and returns each of them once, as soon as it has records. An incremental request
+// therefore lists only the partitions that were returned since the previous request.
 //
-//	session id, epoch   the request
-//	0, NoSession        names all partitions, and is answered as ReadRequest is
-//	0, 0                names all partitions, and opens a session. The next epoch is 1
-//	id, n               goes on with the session: names what has changed
-//	id, 0               closes the session, names all partitions, and opens a new session
-//	id, NoSession       closes the session, and names all partitions
+//	session ID, epoch   meaning
+//	0, NoSession        full fetch without a session, handled like a ReadRequest
+//	0, 0                full fetch that opens a session; the next epoch is 1
+//	id, n               incremental fetch that lists only the changes
+//	id, 0               closes the session; full fetch that opens a new one
+//	id, NoSession       closes the session; full fetch without a session
 type (
-	// SessionRequest reads committed records of partitions led by one broker. It is parked until
-	// a partition of the session has records or an error, until the next request of the session
-	// comes, or until MaxWaitMs is over.
+	// SessionRequest fetches committed records from partitions that have the same leader. The
+	// broker delays the response until a partition of the session has records or an error, the
+	// session's next request arrives, or MaxWaitMs has passed.
 	SessionRequest struct {
 		Session    int64
-		Epoch      int32 // of the session, which counts its requests
+		Epoch      int32 // session epoch, which counts the requests of the session
 		MaxWaitMs  int32
 		MaxBytes   int32
-		Partitions []ReadPartition // they take the place of older ones with the same ID
-		Forgotten  []ID            // no longer read. They leave the session before Partitions enter it
+		Partitions []ReadPartition // added to the session, replacing entries with the same ID
+		Forgotten  []ID            // removed from the session before Partitions are added
 	}
 
-	// SessionResponse has the partitions with records or an error. Data[i] of the frame holds the
-	// batches of Partitions[i]. The session no longer has these partitions.
+	// SessionResponse lists the partitions that have records or an error, and which thereby leave
+	// the session. Data[i] of the frame holds the batches of Partitions[i].
 	SessionResponse struct {
-		Session    int64 // 0: there is none after this answer
-		Lost       bool  // the broker does not know the session, or has missed a request. Nothing is answered
+		Session    int64 // 0 if there is no session after this response
+		Lost       bool  // the session is unknown or a request was missed; Partitions is empty
 		Partitions []SessionAnswer
 	}
-	// SessionAnswer is what a broker says of one partition.
+	// SessionAnswer is the result for one partition of a fetch session.
 	SessionAnswer struct {
 		ID ID
 		ReadAnswer
 	}
 )
 
-// NoSession is the epoch of a request that opens no session.
+// NoSession is the session epoch of a request that does not open a session.
 const NoSession = -1
 
-const leastSessionAnswer = leastID + leastReadAnswer
+const minSessionAnswerSize = minIDSize + minReadAnswerSize
 
 // Encode appends m to a message.
 func (m *SessionRequest) Encode(w *wire.Writer) {
-	w.Grow(8 + 4 + 4 + 4 + 2*5 + len(m.Partitions)*leastReadPartition + len(m.Forgotten)*leastID)
+	w.Grow(8 + 4 + 4 + 4 + 2*5 + len(m.Partitions)*minReadPartitionSize + len(m.Forgotten)*minIDSize)
 	w.Int64(m.Session)
 	w.Int32(m.Epoch)
 	w.Int32(m.MaxWaitMs)
@@ -59,17 +59,17 @@ func (m *SessionRequest) Encode(w *wire.Writer) {
 func DecodeSessionRequest(b []byte) (SessionRequest, error) {
 	d := newDecoder(b)
 	m := SessionRequest{Session: d.Int64(), Epoch: d.Int32(), MaxWaitMs: d.Int32(), MaxBytes: d.Int32()}
-	m.Partitions = decodeList(d, limitList, leastReadPartition, func(*wire.Reader) ReadPartition { return d.readPartition() })
-	m.Forgotten = DecodeIDs(&d.Reader, limitList)
+	m.Partitions = decodeList(d, maxListLength, minReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartition() })
+	m.Forgotten = DecodeIDs(&d.Reader, maxListLength)
 	if m.Epoch < NoSession {
-		d.refuse("session epoch %d", m.Epoch)
+		d.malformedf("session epoch %d", m.Epoch)
 	}
 	return m, d.Rest()
 }
 
 // Encode appends m to a message.
 func (m *SessionResponse) Encode(w *wire.Writer) {
-	w.Grow(8 + 1 + 5 + len(m.Partitions)*leastSessionAnswer)
+	w.Grow(8 + 1 + 5 + len(m.Partitions)*minSessionAnswerSize)
 	w.Int64(m.Session)
 	w.Bool(m.Lost)
 	encodeList(w, m.Partitions, func(p SessionAnswer, w *wire.Writer) {
@@ -82,7 +82,7 @@ func (m *SessionResponse) Encode(w *wire.Writer) {
 func DecodeSessionResponse(b []byte) (SessionResponse, error) {
 	d := newDecoder(b)
 	m := SessionResponse{Session: d.Int64(), Lost: d.Bool()}
-	m.Partitions = decodeList(d, limitList, leastSessionAnswer, func(r *wire.Reader) SessionAnswer {
+	m.Partitions = decodeList(d, maxListLength, minSessionAnswerSize, func(r *wire.Reader) SessionAnswer {
 		return SessionAnswer{ID: DecodeID(r), ReadAnswer: d.readAnswer()}
 	})
 	return m, d.Rest()

@@ -2,10 +2,10 @@ package partition
 
 import "slices"
 
-// The sets of a State are slices in rising order; nil is the empty one. These
-// functions take slices in any order and write to none.
+// A State represents sets of brokers as sorted slices, with nil for the empty set. The functions in
+// this file accept slices in any order, do not modify them, and return sets in that form.
 
-// setOf returns the members of ids.
+// setOf returns ids sorted and without duplicates.
 func setOf(ids []BrokerID) []BrokerID {
 	if len(ids) == 0 {
 		return nil
@@ -15,25 +15,24 @@ func setOf(ids []BrokerID) []BrokerID {
 	return slices.Compact(set)
 }
 
-// union returns what is in a or b.
+// union returns the brokers that are in a or b.
 func union(a, b []BrokerID) []BrokerID {
 	return setOf(slices.Concat(a, b))
 }
 
-// minus returns what is in a and not in b.
+// minus returns the brokers that are in a but not in b.
 func minus(a, b []BrokerID) []BrokerID {
-	return keep(a, func(id BrokerID) bool { return !slices.Contains(b, id) })
+	return filterSet(a, func(id BrokerID) bool { return !slices.Contains(b, id) })
 }
 
-// intersect returns what is in a and in b.
+// intersect returns the brokers that are in both a and b.
 func intersect(a, b []BrokerID) []BrokerID {
-	return keep(a, func(id BrokerID) bool { return slices.Contains(b, id) })
+	return filterSet(a, func(id BrokerID) bool { return slices.Contains(b, id) })
 }
 
-// hasTwice reports whether a broker is named more than once.
-func hasTwice(ids []BrokerID) bool { return len(setOf(ids)) < len(ids) }
+func hasDuplicates(ids []BrokerID) bool { return len(setOf(ids)) < len(ids) }
 
-func keep(ids []BrokerID, wanted func(BrokerID) bool) []BrokerID {
+func filterSet(ids []BrokerID, wanted func(BrokerID) bool) []BrokerID {
 	var kept []BrokerID
 	for _, id := range ids {
 		if wanted(id) {

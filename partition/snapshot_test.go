@@ -10,32 +10,32 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Replaying from a snapshot and what follows it gives what replaying everything
-// does, wherever the snapshot was taken. The entries are those of a whole life: of
-// brokers that come and go, elections and changes of the ISR.
+// Restoring a snapshot and applying the later entries gives the same table as applying all entries,
+// wherever the snapshot was taken. The entries come from the election model, and include broker
+// restarts, elections and ISR changes.
 func TestReplayFromASnapshotEqualsReplayFromTheStart(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			w := newWorld(t, seed)
+			w := newElectionModel(t, seed)
 			for range 60 {
 				w.step()
-				w.settle()
+				w.runController()
 			}
-			whole := replay(t, NewTable(), w.records)
+			whole := replay(t, NewTable(), w.entries)
 			require.Equal(t, w.table.Hash(), whole.Hash())
-			for at := 0; at <= len(w.records); at += 1 + w.rng.IntN(7) {
-				b := replay(t, NewTable(), w.records[:at]).Snapshot()
+			for at := 0; at <= len(w.entries); at += 1 + w.rng.IntN(7) {
+				b := replay(t, NewTable(), w.entries[:at]).Snapshot()
 				table, err := DecodeSnapshot(b)
 				require.NoError(t, err)
 				require.EqualValues(t, at, table.Offset())
 				require.Equal(t, b, table.Snapshot())
-				require.Equal(t, whole.Hash(), replay(t, table, w.records).Hash(), "from %d of %d", at, len(w.records))
+				require.Equal(t, whole.Hash(), replay(t, table, w.entries).Hash(), "from %d of %d", at, len(w.entries))
 			}
 		})
 	}
 }
 
-// replay applies all entries; the table skips those that it has.
+// replay applies all entries. The table skips those that it has already applied.
 func replay(t *testing.T, table *Table, entries [][]Record) *Table {
 	for i, recs := range entries {
 		recs, err := DecodeRecords(EncodeRecords(recs))
@@ -45,8 +45,8 @@ func replay(t *testing.T, table *Table, entries [][]Record) *Table {
 	return table
 }
 
-// The bytes below are a promise to files already on users' disks. If this test
-// fails, add a record type or bump snapshotVersion; do not edit want.
+// These bytes are stored on users' disks. If this test fails, add a record type or increment
+// snapshotVersion instead of editing want.
 func TestSnapshotGolden(t *testing.T) {
 	table := NewTable()
 	table.Apply(258, []Record{RegisterBroker{Broker: Broker{
@@ -59,8 +59,8 @@ func TestSnapshotGolden(t *testing.T) {
 	require.Equal(t, "01"+"0000000000000000"+"00", hex.EncodeToString(NewTable().Snapshot()))
 }
 
-func TestDecodeSnapshotRefuses(t *testing.T) {
-	w := newWorld(t, 1)
+func TestDecodeSnapshotRejectsInvalidInput(t *testing.T) {
+	w := newElectionModel(t, 1)
 	good := w.table.Snapshot()
 	for n := range good {
 		_, err := DecodeSnapshot(good[:n])
@@ -78,7 +78,7 @@ func TestDecodeSnapshotRefuses(t *testing.T) {
 	_, err = DecodeSnapshot([]byte{1, 255, 0, 0, 0, 0, 0, 0, 0, 0})
 	require.ErrorContains(t, err, "offset")
 	twice := append([]byte{1}, make([]byte, 8)...)
-	one := w.table.Snapshot()[10 : 10+1+leastBroker]
+	one := w.table.Snapshot()[10 : 10+1+minBrokerSize]
 	twice = append(append(append(twice, 2), one...), one...)
 	_, err = DecodeSnapshot(twice)
 	require.ErrorContains(t, err, "out of order")

@@ -1,33 +1,34 @@
 package partition
 
-// A State is what the controllers have agreed on about one partition. It is a value: a change
-// makes a new one, and its slices are never written to.
+// A State is the replication state of one partition, as agreed by the controllers. It is immutable:
+// a change produces a new State, and its slices are never modified.
 type State struct {
-	Replicas       []BrokerID // in order of preference; those that shall go come last
-	Origin         []BrokerID // the replicas before the reassignment under way; nil: there is none
-	Target         []BrokerID // the replicas after it; nil with Origin
-	ISR            []BrokerID // in rising order, as are the two below
-	ELR            []BrokerID // out of the ISR, and provably complete
-	LastKnownELR   []BrokerID // those that were last in ISR or ELR, and are suspect
-	Leader         BrokerID   // NoBroker: none
-	Epoch          Epoch      // one more at each change of leader
+	Replicas       []BrokerID // in order of preference; replicas being removed come last
+	Origin         []BrokerID // replicas before the ongoing reassignment; nil if there is none
+	Target         []BrokerID // replicas after the reassignment; nil if Origin is nil
+	ISR            []BrokerID // in-sync replicas; sorted, like ELR and LastKnownELR
+	ELR            []BrokerID // eligible leader replicas: not in sync, but hold all committed records
+	LastKnownELR   []BrokerID // were last in the ISR or ELR, but may have lost records
+	Leader         BrokerID   // NoBroker if the partition has no leader
+	Epoch          Epoch      // leader epoch, incremented at every change of leader
 	PartitionEpoch PartitionEpoch
 
-	// Recovering says that an operator had a replica elected that may be incomplete,
-	// and that no leader has reported since. Until then the ISR is that leader alone.
+	// Recovering is set from an unclean election, in which an operator chose a possibly incomplete
+	// replica, until a leader reports that it has taken over. Meanwhile the ISR has at most one
+	// member.
 	Recovering bool
 
-	// LossyEpoch is the leader epoch that began with the last election which may have
-	// given records up, being Balanced or Unclean. Before its leader is elected it is one
-	// above Epoch. Zero: there was none.
+	// LossyEpoch is the leader epoch started by the most recent election that may have lost records
+	// (see Balanced and Unclean in [Change]), or zero if there was none. It is Epoch+1 until the
+	// leader of that epoch is elected.
 	LossyEpoch Epoch
 }
 
-// Adding returns the replicas that a reassignment under way brings, in rising order.
+// Adding returns the replicas that the ongoing reassignment adds, in ascending order.
 func (s State) Adding() []BrokerID { return minus(s.Target, s.Origin) }
 
-// Removing returns the replicas that go once those that it adds are in sync, in
-// rising order.
+// Removing returns the replicas that the ongoing reassignment removes once the added ones are in
+// sync, in ascending order.
 func (s State) Removing() []BrokerID {
 	if s.Target == nil {
 		return nil
@@ -35,23 +36,24 @@ func (s State) Removing() []BrokerID {
 	return minus(s.Replicas, s.Target)
 }
 
-// A Broker is one registered broker.
+// A Broker is the registration of a broker in the cluster metadata.
 type Broker struct {
 	ID          BrokerID
 	Epoch       BrokerEpoch
-	Addr        string // where its transport node answers
+	Addr        string // address of the broker's transport
 	Rack        string
-	Directory   UUID // of its data
-	Incarnation UUID // of its process
-	Fenced      bool // it may neither lead nor stand in an ISR
+	Directory   UUID // identifies the data directory
+	Incarnation UUID // identifies the running process
+	Fenced      bool // may neither be a leader nor be in an ISR
 	Stopping    bool // in controlled shutdown
-	Full        bool // its disk has no room for records: it leads and joins nothing while others can
-	VoterOnly   bool // it keeps no copies of partitions
+	Full        bool // disk is full; avoided as leader or ISR member while others are available
+	VoterOnly   bool // hosts no partition replicas
 }
 
-// A Topic is a topic's identity and settled configuration.
+// A Topic holds a topic's ID, its configuration with defaults applied, and the state of its
+// partitions.
 type Topic struct {
 	ID         UUID
 	Config     TopicConfig
-	Partitions []*State // by PartitionID; each pointed-to State is immutable
+	Partitions []*State // indexed by PartitionID; each State is immutable
 }

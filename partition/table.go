@@ -8,46 +8,47 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A Table is the cluster's metadata: the fold over the records of the metadata
-// log, from the first on or from an [Image]. It has one user at a time; the
-// topics and states that it returns may be kept and shared.
+// A Table holds the cluster metadata that results from applying the records of the metadata log,
+// either from the beginning or on top of an [Image]. It is not safe for concurrent use, but the
+// topics and states that it returns may be retained and shared.
 type Table struct {
-	offset  log.Offset
-	brokers []Broker        // by rising ID
-	topics  map[UUID]*Topic // Partitions is copied before it is changed
-	names   map[string]UUID // by foldName
-	order   []UUID          // of the topics, by rising name
-	births  births
-	level   int32 // 0 counts as 1
+	offset    log.Offset
+	brokers   []Broker        // sorted by ID
+	topics    map[UUID]*Topic // Topic.Partitions is copy-on-write
+	names     map[string]UUID // keyed by foldName of the topic name
+	sortedIDs []UUID          // topic IDs, sorted by topic name
+	createdAt creationOffsets
+	level     int32 // metadata level; 0 means 1
 
-	lifecycleSince log.Offset // of the entry that reached LevelOfLifecycle; 0 before
+	lifecycleSince log.Offset // offset of the entry that reached LevelOfLifecycle; 0 until then
 }
 
-// Changes says what an entry has changed. Each list rises and has nothing twice.
+// Changes describes the effect of one metadata entry. The lists of IDs are sorted and contain no
+// duplicates.
 type Changes struct {
-	Partitions []ID       // their State, or their being there
-	Brokers    []BrokerID // registered, or of another standing
-	Topics     []UUID     // created, deleted, or of another configuration
-	Applied    []bool     // for each record of the entry: false if it was skipped
-	Level      bool       // the metadata level has risen
+	Partitions []ID       // partitions that were created or deleted, or whose State changed
+	Brokers    []BrokerID // brokers that were registered or removed, or whose status changed
+	Topics     []UUID     // topics that were created, deleted or reconfigured
+	Applied    []bool     // one element per record of the entry; false if the record was skipped
+	Level      bool       // whether the metadata level was raised
 }
 
-// NewTable returns the table before the first record.
+// NewTable returns an empty table.
 func NewTable() *Table {
 	return &Table{topics: make(map[UUID]*Topic), names: make(map[string]UUID)}
 }
 
-// Apply folds the records of the entry at that offset into the table. They are
-// one step, in their order; each is skipped if its condition does not hold. An
-// entry at or below [Table.Offset] has been applied before and is skipped whole.
-// The table keeps what the records point to.
+// Apply applies the records of the entry at the given offset, in order and as a single step. A
+// record whose preconditions do not hold is skipped. An entry at or below [Table.Offset] has
+// already been applied and is skipped entirely. The table retains the slices and states that the
+// records refer to.
 func (t *Table) Apply(offset log.Offset, recs []Record) Changes {
-	a := application{
-		Table:    t,
-		moved:    make(map[ID]bool),
-		standing: make(map[BrokerID]bool),
-		settled:  make(map[UUID]bool),
-		copied:   make(map[UUID]bool),
+	a := applier{
+		Table:             t,
+		changedPartitions: make(map[ID]bool),
+		changedBrokers:    make(map[BrokerID]bool),
+		changedTopics:     make(map[UUID]bool),
+		copiedTopics:      make(map[UUID]bool),
 	}
 	applied, level := make([]bool, len(recs)), t.level
 	if offset > t.offset {
@@ -57,15 +58,15 @@ func (t *Table) Apply(offset log.Offset, recs []Record) Changes {
 		}
 	}
 	return Changes{
-		Partitions: sorted(a.moved, ID.Compare),
-		Brokers:    sorted(a.standing, cmp.Compare[BrokerID]),
-		Topics:     sorted(a.settled, compareUUID),
+		Partitions: sortedKeys(a.changedPartitions, ID.Compare),
+		Brokers:    sortedKeys(a.changedBrokers, cmp.Compare[BrokerID]),
+		Topics:     sortedKeys(a.changedTopics, compareUUID),
 		Applied:    applied,
 		Level:      t.level != level,
 	}
 }
 
-// Offset returns the offset of the newest entry, 0 before the first.
+// Offset returns the offset of the last applied entry, or 0 if there is none.
 func (t *Table) Offset() log.Offset { return t.offset }
 
 // Broker returns the broker registered under id.
@@ -77,10 +78,10 @@ func (t *Table) Broker(id BrokerID) (Broker, bool) {
 	return t.brokers[i], true
 }
 
-// Brokers returns all that are registered, fenced ones too, by rising ID.
+// Brokers returns all registered brokers, including fenced ones, sorted by ID.
 func (t *Table) Brokers() []Broker { return slices.Clone(t.brokers) }
 
-// Topic returns the topic of exactly that name.
+// Topic returns the topic with exactly the given name.
 func (t *Table) Topic(name string) (Topic, bool) {
 	topic, ok := t.TopicLike(name)
 	if !ok || topic.Config.Name != name {
@@ -89,7 +90,7 @@ func (t *Table) Topic(name string) (Topic, bool) {
 	return topic, true
 }
 
-// TopicLike returns the topic with that name. Upper and lower case count as the same.
+// TopicLike returns the topic with the given name, ignoring case.
 func (t *Table) TopicLike(name string) (Topic, bool) {
 	id, ok := t.names[foldName(name)]
 	if !ok {
@@ -98,7 +99,7 @@ func (t *Table) TopicLike(name string) (Topic, bool) {
 	return *t.topics[id], true
 }
 
-// TopicByID returns the topic with that id.
+// TopicByID returns the topic with the given ID.
 func (t *Table) TopicByID(id UUID) (Topic, bool) {
 	topic, ok := t.topics[id]
 	if !ok {
@@ -107,17 +108,17 @@ func (t *Table) TopicByID(id UUID) (Topic, bool) {
 	return *topic, true
 }
 
-// Topics returns all topics by rising name.
+// Topics returns all topics, sorted by name.
 func (t *Table) Topics() []Topic {
-	topics := make([]Topic, len(t.order))
-	for i, id := range t.order {
+	topics := make([]Topic, len(t.sortedIDs))
+	for i, id := range t.sortedIDs {
 		topics[i] = *t.topics[id]
 	}
 	return topics
 }
 
-// Partition returns the state of a partition. It never changes; the table gets
-// another one instead.
+// Partition returns the state of a partition. The returned State is immutable: later changes
+// replace it in the table.
 func (t *Table) Partition(id ID) (*State, bool) {
 	topic, ok := t.topics[id.Topic]
 	if !ok || id.Partition < 0 || int(id.Partition) >= len(topic.Partitions) {
@@ -126,15 +127,15 @@ func (t *Table) Partition(id ID) (*State, bool) {
 	return topic.Partitions[id.Partition], true
 }
 
-// MinISR returns how many in-sync copies a committed record of that partition
-// has at least: its topic's MinISR, or the number of its replicas if that is
-// less. It is 0 for a partition that is not there.
+// MinISR returns the minimum number of in-sync replicas needed to commit a record in the partition:
+// the topic's MinISR, capped at the number of replicas. It returns 0 if the partition does not
+// exist.
 func (t *Table) MinISR(id ID) int {
 	s, ok := t.Partition(id)
 	if !ok {
 		return 0
 	}
-	return s.effective(t.topics[id.Topic].Config.MinISR)
+	return s.effectiveMinISR(t.topics[id.Topic].Config.MinISR)
 }
 
 // PartitionsOf returns the partitions that have the broker as a replica, in the
@@ -151,25 +152,25 @@ func (t *Table) PartitionsOf(broker BrokerID) []ID {
 }
 
 func (t *Table) findBroker(id BrokerID) (int, bool) {
-	i := sort.Search(len(t.brokers), func(i int) bool { return t.brokers[i].ID >= id }) // copies no broker
+	i := sort.Search(len(t.brokers), func(i int) bool { return t.brokers[i].ID >= id }) // sort.Search avoids copying each Broker
 	return i, i < len(t.brokers) && t.brokers[i].ID == id
 }
 
-// addTopic adds a topic. Its name and id must be free.
+// addTopic adds a topic whose name and ID are not in use.
 func (t *Table) addTopic(topic Topic) {
 	name := topic.Config.Name
 	t.topics[topic.ID] = &topic
 	t.names[foldName(name)] = topic.ID
-	i, _ := slices.BinarySearchFunc(t.order, name, func(id UUID, name string) int {
+	i, _ := slices.BinarySearchFunc(t.sortedIDs, name, func(id UUID, name string) int {
 		return cmp.Compare(t.topics[id].Config.Name, name)
 	})
-	t.order = slices.Insert(t.order, i, topic.ID)
+	t.sortedIDs = slices.Insert(t.sortedIDs, i, topic.ID)
 }
 
-// removeTopic takes out a topic that is there.
+// removeTopic removes an existing topic.
 func (t *Table) removeTopic(topic *Topic) {
 	delete(t.topics, topic.ID)
-	delete(t.births, topic.ID)
+	delete(t.createdAt, topic.ID)
 	delete(t.names, foldName(topic.Config.Name))
-	t.order = slices.DeleteFunc(t.order, func(id UUID) bool { return id == topic.ID })
+	t.sortedIDs = slices.DeleteFunc(t.sortedIDs, func(id UUID) bool { return id == topic.ID })
 }

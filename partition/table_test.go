@@ -8,26 +8,25 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-var rides = UUID{1}
+var ridesTopicID = UUID{1}
 
-// newCluster returns a table with unfenced brokers 1 2 3, registered under
-// epochs 1 2 3, and the topic rides of two partitions with MinISR 2, made at
-// offset 5: rides/0 is led by 1 with everybody in the ISR, rides/1 by 2 with
-// ISR 2 and ELR 3.
+// newCluster returns a table with the unfenced brokers 1, 2 and 3, whose epochs equal their IDs,
+// and the topic "rides", created at offset 5 with two partitions and MinISR 2. Partition 0 has
+// leader 1 and all brokers in the ISR. Partition 1 has leader 2, ISR {2} and ELR {3}.
 func newCluster(t *testing.T) *Table {
 	t.Helper()
 	table := NewTable()
 	for id := BrokerID(1); id <= 3; id++ {
 		require.Equal(t, []bool{true}, table.Apply(log.Offset(id), []Record{RegisterBroker{Broker: Broker{ID: id}}}).Applied)
 	}
-	var wake []Record
+	var unfence []Record
 	for id := BrokerID(1); id <= 3; id++ {
-		wake = append(wake, ChangeBroker{ID: id, Epoch: BrokerEpoch(id)})
+		unfence = append(unfence, ChangeBroker{ID: id, Epoch: BrokerEpoch(id)})
 	}
-	table.Apply(4, wake)
+	table.Apply(4, unfence)
 	require.Equal(t, []bool{true}, table.Apply(5, []Record{CreateTopic{
 		Topic: Topic{
-			ID:     rides,
+			ID:     ridesTopicID,
 			Config: TopicConfig{Name: "rides", Partitions: 2, Replicas: 3, MinISR: 2},
 			Partitions: []*State{
 				{Replicas: ids(1, 2, 3), ISR: ids(1, 2, 3), Leader: 1},
@@ -40,7 +39,7 @@ func newCluster(t *testing.T) *Table {
 }
 
 func TestTableAppliesRecords(t *testing.T) {
-	first, second := ID{rides, 0}, ID{rides, 1}
+	first, second := ID{ridesTopicID, 0}, ID{ridesTopicID, 1}
 	shrink := ChangePartition{ID: first, State: State{Replicas: ids(1, 2, 3), ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1}}
 	elect := ChangePartition{
 		ID: first, State: State{Replicas: ids(1, 2, 3), ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
@@ -62,10 +61,10 @@ func TestTableAppliesRecords(t *testing.T) {
 		return r
 	}
 	fence2 := ChangeBroker{ID: 2, Epoch: 2, Fenced: true}
-	kept := TopicConfig{Name: "rides", Partitions: 2, Replicas: 3, MinISR: 2}
-	minISR := func(expect, least int) ChangeTopic {
-		r := ChangeTopic{Topic: rides, Expect: kept, Config: kept}
-		r.Expect.MinISR, r.Config.MinISR = expect, least
+	config := TopicConfig{Name: "rides", Partitions: 2, Replicas: 3, MinISR: 2}
+	minISR := func(expect, value int) ChangeTopic {
+		r := ChangeTopic{Topic: ridesTopicID, Expect: config, Config: config}
+		r.Expect.MinISR, r.Config.MinISR = expect, value
 		return r
 	}
 	alter := func(edit func(*ChangeTopic)) ChangeTopic {
@@ -75,7 +74,7 @@ func TestTableAppliesRecords(t *testing.T) {
 	}
 	add := func(edit func(*AddPartitions)) AddPartitions {
 		r := AddPartitions{
-			Topic: rides, Expect: 2, Partitions: []*State{{Replicas: ids(1, 2), ISR: ids(1), Leader: 1}},
+			Topic: ridesTopicID, Expect: 2, Partitions: []*State{{Replicas: ids(1, 2), ISR: ids(1), Leader: 1}},
 			Members: []Member{{1, 1}, {2, 2}},
 		}
 		edit(&r)
@@ -90,11 +89,11 @@ func TestTableAppliesRecords(t *testing.T) {
 		recs: []Record{shrink},
 		want: Changes{Partitions: []ID{first}, Applied: []bool{true}},
 	}, {
-		name: "a change that comes twice counts once",
+		name: "a duplicate change is applied once",
 		recs: []Record{shrink, shrink},
 		want: Changes{Partitions: []ID{first}, Applied: []bool{true, false}},
 	}, {
-		name: "a change based on a state that is to come is skipped",
+		name: "a change based on a future state is skipped",
 		recs: []Record{edited(shrink, func(r *ChangePartition) { r.State.PartitionEpoch = 2 })},
 		want: Changes{Applied: []bool{false}},
 	}, {
@@ -110,7 +109,7 @@ func TestTableAppliesRecords(t *testing.T) {
 		recs: []Record{fence2, elect},
 		want: Changes{Brokers: ids(2), Applied: []bool{true, false}},
 	}, {
-		name: "an election that does not name the elected is skipped",
+		name: "an election whose leader is not in Members is skipped",
 		recs: []Record{edited(elect, func(r *ChangePartition) { r.Members = nil })},
 		want: Changes{Applied: []bool{false}},
 	}, {
@@ -126,19 +125,19 @@ func TestTableAppliesRecords(t *testing.T) {
 		recs: []Record{edited(elect, func(r *ChangePartition) { r.State.ISR = ids(3) })},
 		want: Changes{Applied: []bool{false}},
 	}, {
-		name: "a partition that is not there is skipped",
+		name: "an unknown partition is skipped",
 		recs: []Record{edited(shrink, func(r *ChangePartition) { r.ID.Partition = 2 }), edited(shrink, func(r *ChangePartition) { r.ID.Topic = UUID{9} })},
 		want: Changes{Applied: []bool{false, false}},
 	}, {
-		name: "a change of standing",
+		name: "a change of broker status",
 		recs: []Record{fence2},
 		want: Changes{Brokers: ids(2), Applied: []bool{true}},
 	}, {
-		name: "a standing that is the same already is no change",
+		name: "an unchanged broker status is not reported",
 		recs: []Record{ChangeBroker{ID: 2, Epoch: 2}},
 		want: Changes{Applied: []bool{true}},
 	}, {
-		name: "the standing of an incarnation that is gone is skipped",
+		name: "the status of an old or unknown incarnation is skipped",
 		recs: []Record{ChangeBroker{ID: 2, Epoch: 1, Fenced: true}, ChangeBroker{ID: 9, Epoch: 9}},
 		want: Changes{Applied: []bool{false, false}},
 	}, {
@@ -146,11 +145,11 @@ func TestTableAppliesRecords(t *testing.T) {
 		recs: []Record{RegisterBroker{Broker: Broker{ID: 1}}},
 		want: Changes{Brokers: ids(1), Applied: []bool{true}},
 	}, {
-		name: "a registration touches the suspect partitions that it counts in, and no others",
-		recs: []Record{RegisterBroker{Broker: Broker{ID: 3}, Suspect: []ID{second, first, {rides, 7}, {UUID{9}, 0}}}},
+		name: "a registration changes the suspect partitions that have it in the ISR or ELR",
+		recs: []Record{RegisterBroker{Broker: Broker{ID: 3}, Suspect: []ID{second, first, {ridesTopicID, 7}, {UUID{9}, 0}}}},
 		want: Changes{Brokers: ids(3), Partitions: []ID{first, second}, Applied: []bool{true}},
 	}, {
-		name: "a registration does not touch a suspect partition that does not count it",
+		name: "a registration ignores a suspect partition that has it in neither ISR nor ELR",
 		recs: []Record{RegisterBroker{Broker: Broker{ID: 1}, Suspect: []ID{second}}},
 		want: Changes{Brokers: ids(1), Applied: []bool{true}},
 	}, {
@@ -171,7 +170,7 @@ func TestTableAppliesRecords(t *testing.T) {
 		want: Changes{Applied: []bool{false}},
 	}, {
 		name: "a topic whose id is taken is skipped",
-		recs: []Record{topic(func(r *CreateTopic) { r.Topic.ID = rides })},
+		recs: []Record{topic(func(r *CreateTopic) { r.Topic.ID = ridesTopicID })},
 		want: Changes{Applied: []bool{false}},
 	}, {
 		name: "a topic without a name or an id is skipped",
@@ -186,7 +185,7 @@ func TestTableAppliesRecords(t *testing.T) {
 		recs: []Record{topic(func(r *CreateTopic) { r.Topic.Partitions[0].Replicas = ids(1, 4) })},
 		want: Changes{Applied: []bool{false}},
 	}, {
-		name: "a topic led by a broker that is not named is skipped",
+		name: "a topic whose leader is not in Members is skipped",
 		recs: []Record{topic(func(r *CreateTopic) { r.Members = r.Members[1:] })},
 		want: Changes{Applied: []bool{false}},
 	}, {
@@ -207,7 +206,7 @@ func TestTableAppliesRecords(t *testing.T) {
 	}, {
 		name: "a lowered MinISR touches every partition",
 		recs: []Record{minISR(2, 1)},
-		want: Changes{Topics: []UUID{rides}, Partitions: []ID{first, second}, Applied: []bool{true}},
+		want: Changes{Topics: []UUID{ridesTopicID}, Partitions: []ID{first, second}, Applied: []bool{true}},
 	}, {
 		name: "a MinISR raised above the ISR of a partition is skipped",
 		recs: []Record{minISR(2, 3)},
@@ -217,13 +216,13 @@ func TestTableAppliesRecords(t *testing.T) {
 		recs: []Record{minISR(3, 1), alter(func(r *ChangeTopic) { r.Topic, r.Config.MinISR = UUID{9}, 1 })},
 		want: Changes{Applied: []bool{false, false}},
 	}, {
-		name: "a MinISR of nothing is skipped",
+		name: "a MinISR of zero is skipped",
 		recs: []Record{minISR(2, 0)},
 		want: Changes{Applied: []bool{false}},
 	}, {
-		name: "another retention touches the topic alone",
+		name: "a new retention changes only the topic",
 		recs: []Record{alter(func(r *ChangeTopic) { r.Config.Retention = 5 })},
-		want: Changes{Topics: []UUID{rides}, Applied: []bool{true}},
+		want: Changes{Topics: []UUID{ridesTopicID}, Applied: []bool{true}},
 	}, {
 		name: "a configuration that is the same is skipped",
 		recs: []Record{minISR(2, 2)},
@@ -237,38 +236,38 @@ func TestTableAppliesRecords(t *testing.T) {
 		want: Changes{Applied: []bool{false, false, false}},
 	}, {
 		name: "a deleted topic takes its partitions with it, once (KIP-516)",
-		recs: []Record{DeleteTopic{rides}, DeleteTopic{rides}, shrink},
-		want: Changes{Topics: []UUID{rides}, Partitions: []ID{first, second}, Applied: []bool{true, false, false}},
+		recs: []Record{DeleteTopic{ridesTopicID}, DeleteTopic{ridesTopicID}, shrink},
+		want: Changes{Topics: []UUID{ridesTopicID}, Partitions: []ID{first, second}, Applied: []bool{true, false, false}},
 	}, {
-		name: "a topic may be made anew under its name, in one entry, and what was said of the old one does not concern it (KIP-516)",
+		name: "a topic recreated in one entry is unaffected by records for the old one (KIP-516)",
 		recs: []Record{
-			DeleteTopic{rides}, topic(func(r *CreateTopic) { r.Topic.Config.Name = "Rides" }), shrink, DeleteTopic{rides},
+			DeleteTopic{ridesTopicID}, topic(func(r *CreateTopic) { r.Topic.Config.Name = "Rides" }), shrink, DeleteTopic{ridesTopicID},
 		},
 		want: Changes{
-			Topics: []UUID{rides, {2}}, Partitions: []ID{first, second, {UUID{2}, 0}}, Applied: []bool{true, true, false, false},
+			Topics: []UUID{ridesTopicID, {2}}, Partitions: []ID{first, second, {UUID{2}, 0}}, Applied: []bool{true, true, false, false},
 		},
 	}, {
 		name: "more partitions",
 		recs: []Record{add(func(*AddPartitions) {})},
-		want: Changes{Topics: []UUID{rides}, Partitions: []ID{{rides, 2}}, Applied: []bool{true}},
+		want: Changes{Topics: []UUID{ridesTopicID}, Partitions: []ID{{ridesTopicID, 2}}, Applied: []bool{true}},
 	}, {
-		name: "more partitions come once",
+		name: "a duplicate AddPartitions is applied once",
 		recs: []Record{add(func(*AddPartitions) {}), add(func(*AddPartitions) {})},
-		want: Changes{Topics: []UUID{rides}, Partitions: []ID{{rides, 2}}, Applied: []bool{true, false}},
+		want: Changes{Topics: []UUID{ridesTopicID}, Partitions: []ID{{ridesTopicID, 2}}, Applied: []bool{true, false}},
 	}, {
-		name: "no partitions, partitions of no topic, on a fenced broker, or impossible ones are skipped",
+		name: "AddPartitions without partitions, or with a bad topic, broker epoch or state is skipped",
 		recs: []Record{
 			add(func(r *AddPartitions) { r.Partitions = nil }), add(func(r *AddPartitions) { r.Topic = UUID{9} }),
 			add(func(r *AddPartitions) { r.Members[1].Epoch = 9 }), add(func(r *AddPartitions) { r.Partitions[0].Leader = 2 }),
 		},
 		want: Changes{Applied: []bool{false, false, false, false}},
 	}, {
-		name: "a change of a partition that the same entry has made",
+		name: "a change of a partition that the same entry has created",
 		recs: []Record{
 			add(func(*AddPartitions) {}),
-			ChangePartition{ID: ID{rides, 2}, State: State{Replicas: ids(1, 2), ISR: ids(1), Leader: 1, PartitionEpoch: 1}},
+			ChangePartition{ID: ID{ridesTopicID, 2}, State: State{Replicas: ids(1, 2), ISR: ids(1), Leader: 1, PartitionEpoch: 1}},
 		},
-		want: Changes{Topics: []UUID{rides}, Partitions: []ID{{rides, 2}}, Applied: []bool{true, true}},
+		want: Changes{Topics: []UUID{ridesTopicID}, Partitions: []ID{{ridesTopicID, 2}}, Applied: []bool{true, true}},
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -279,50 +278,50 @@ func TestTableAppliesRecords(t *testing.T) {
 			require.Equal(t, log.Offset(6), table.Offset())
 			restored, err := Restore(image)
 			require.NoError(t, err)
-			require.Equal(t, before, restored.Hash(), "an image stays as it was")
+			require.Equal(t, before, restored.Hash(), "Apply must not modify an earlier image")
 			restored.Apply(6, tt.recs)
-			require.Equal(t, table.Hash(), restored.Hash(), "an image and the records behind it give the same table")
-			require.Equal(t, Changes{Applied: make([]bool, len(tt.recs))}, table.Apply(6, tt.recs), "an entry counts once")
+			require.Equal(t, table.Hash(), restored.Hash(), "an image plus the later records must give the same table")
+			require.Equal(t, Changes{Applied: make([]bool, len(tt.recs))}, table.Apply(6, tt.recs), "an entry is applied only once")
 		})
 	}
 }
 
-func TestRegistrationReplacesTheBroker(t *testing.T) {
+func TestRegisterBrokerReplacesRegistration(t *testing.T) {
 	table := newCluster(t)
 	table.Apply(6, []Record{RegisterBroker{
 		Broker:  Broker{ID: 1, Epoch: 99, Addr: "here", Rack: "r", Directory: UUID{7}, Incarnation: UUID{8}, Stopping: true},
-		Suspect: []ID{{rides, 0}},
+		Suspect: []ID{{ridesTopicID, 0}},
 	}})
 	b, ok := table.Broker(1)
 	require.True(t, ok)
 	require.Equal(t, Broker{ID: 1, Epoch: 6, Addr: "here", Rack: "r", Directory: UUID{7}, Incarnation: UUID{8}, Fenced: true}, b)
-	s, _ := table.Partition(ID{rides, 0})
-	require.Equal(t, State{Replicas: ids(1, 2, 3), ISR: ids(2, 3), Epoch: 1, PartitionEpoch: 1}, *s, "its leader has resigned, and nobody is elected")
+	s, _ := table.Partition(ID{ridesTopicID, 0})
+	require.Equal(t, State{Replicas: ids(1, 2, 3), ISR: ids(2, 3), Epoch: 1, PartitionEpoch: 1}, *s, "the suspect leader is removed and no new one is elected")
 }
 
-func TestSuspectLeavesTheELR(t *testing.T) {
+func TestRegisterBrokerRemovesSuspectFromELR(t *testing.T) {
 	table := newCluster(t)
-	table.Apply(6, []Record{RegisterBroker{Broker: Broker{ID: 3}, Suspect: []ID{{rides, 1}}}})
-	s, _ := table.Partition(ID{rides, 1})
+	table.Apply(6, []Record{RegisterBroker{Broker: Broker{ID: 3}, Suspect: []ID{{ridesTopicID, 1}}}})
+	s, _ := table.Partition(ID{ridesTopicID, 1})
 	require.Equal(t, State{Replicas: ids(2, 3, 1), ISR: ids(2), LastKnownELR: ids(3), Leader: 2, PartitionEpoch: 1}, *s)
-	table.Apply(7, []Record{RegisterBroker{Broker: Broker{ID: 2}, Suspect: []ID{{rides, 1}}}})
-	s, _ = table.Partition(ID{rides, 1})
+	table.Apply(7, []Record{RegisterBroker{Broker: Broker{ID: 2}, Suspect: []ID{{ridesTopicID, 1}}}})
+	s, _ = table.Partition(ID{ridesTopicID, 1})
 	require.Equal(t, State{Replicas: ids(2, 3, 1), LastKnownELR: ids(2, 3), Epoch: 1, PartitionEpoch: 2}, *s)
 }
 
 func TestChangeOfMinISRClearsTheELR(t *testing.T) {
 	table := newCluster(t)
-	topic, _ := table.TopicByID(rides)
+	topic, _ := table.TopicByID(ridesTopicID)
 	lower := topic.Config
 	lower.MinISR = 1
-	table.Apply(6, []Record{ChangeTopic{Topic: rides, Expect: topic.Config, Config: lower}})
-	topic, _ = table.TopicByID(rides)
+	table.Apply(6, []Record{ChangeTopic{Topic: ridesTopicID, Expect: topic.Config, Config: lower}})
+	topic, _ = table.TopicByID(ridesTopicID)
 	require.Equal(t, 1, topic.Config.MinISR)
 	require.Equal(t, State{Replicas: ids(1, 2, 3), ISR: ids(1, 2, 3), Leader: 1, PartitionEpoch: 1}, *topic.Partitions[0])
 	require.Equal(t, State{Replicas: ids(2, 3, 1), ISR: ids(2), Leader: 2, PartitionEpoch: 1}, *topic.Partitions[1])
 }
 
-func TestLoweredMinISRLeavesTheLastOnesToAsk(t *testing.T) {
+func TestLoweringMinISRMovesELRToLastKnownELR(t *testing.T) {
 	s := State{Replicas: ids(1, 2, 3), ELR: ids(2), LastKnownELR: ids(1)}
 	require.Equal(t, State{Replicas: ids(1, 2, 3), LastKnownELR: ids(1, 2), PartitionEpoch: 1}, s.withMinISR(1))
 }

@@ -22,19 +22,19 @@ func TestTableQueries(t *testing.T) {
 	}
 	require.Equal(t, []string{"Alpha", "rides"}, names)
 	require.Equal(t, ids(1, 2, 3), []BrokerID{table.Brokers()[0].ID, table.Brokers()[1].ID, table.Brokers()[2].ID})
-	require.Equal(t, []ID{{rides, 0}, {rides, 1}, {UUID{5}, 0}}, table.PartitionsOf(3))
-	require.Equal(t, []ID{{rides, 0}, {rides, 1}}, table.PartitionsOf(1))
+	require.Equal(t, []ID{{ridesTopicID, 0}, {ridesTopicID, 1}, {UUID{5}, 0}}, table.PartitionsOf(3))
+	require.Equal(t, []ID{{ridesTopicID, 0}, {ridesTopicID, 1}}, table.PartitionsOf(1))
 	require.Nil(t, table.PartitionsOf(4))
 	require.Equal(t, 1, table.MinISR(ID{UUID{5}, 0}), "never more than the replicas")
-	require.Equal(t, 2, table.MinISR(ID{rides, 0}))
-	require.Zero(t, table.MinISR(ID{rides, 2}))
+	require.Equal(t, 2, table.MinISR(ID{ridesTopicID, 0}))
+	require.Zero(t, table.MinISR(ID{ridesTopicID, 2}))
 
 	_, ok := table.Topic("alpha")
 	require.False(t, ok)
 	like, ok := table.TopicLike("alpha")
 	require.True(t, ok)
 	require.Equal(t, "Alpha", like.Config.Name)
-	_, ok = table.Partition(ID{rides, -1})
+	_, ok = table.Partition(ID{ridesTopicID, -1})
 	require.False(t, ok)
 	_, ok = table.Broker(9)
 	require.False(t, ok)
@@ -48,27 +48,27 @@ func TestTableQueries(t *testing.T) {
 			break
 		}
 	}
-	require.Equal(t, []ID{{UUID{5}, 0}, {rides, 0}}, all)
+	require.Equal(t, []ID{{UUID{5}, 0}, {ridesTopicID, 0}}, all)
 }
 
-func TestWhatTheTableReturnsNeverChanges(t *testing.T) {
+func TestTableReturnsImmutableValues(t *testing.T) {
 	table := newCluster(t)
 	topic, _ := table.Topic("rides")
-	state, _ := table.Partition(ID{rides, 0})
+	state, _ := table.Partition(ID{ridesTopicID, 0})
 	brokers := table.Brokers()
 	old, partitions := *state, slices.Clone(topic.Partitions)
 	table.Apply(6, []Record{
-		ChangePartition{ID: ID{rides, 0}, State: State{Replicas: ids(1, 2, 3), ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1}},
+		ChangePartition{ID: ID{ridesTopicID, 0}, State: State{Replicas: ids(1, 2, 3), ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1}},
 		ChangeBroker{ID: 1, Epoch: 1, Fenced: true},
 	})
 	require.Equal(t, old, *state)
 	require.Equal(t, partitions, topic.Partitions)
 	require.False(t, brokers[0].Fenced)
-	now, _ := table.Partition(ID{rides, 0})
+	now, _ := table.Partition(ID{ridesTopicID, 0})
 	require.Equal(t, ids(1, 2), now.ISR)
 }
 
-func TestTheTableWritesToNoRecord(t *testing.T) {
+func TestApplyDoesNotModifyRecords(t *testing.T) {
 	table := newCluster(t)
 	begin := &State{Replicas: ids(1, 2), ISR: ids(1, 2), Leader: 1}
 	create := CreateTopic{
@@ -81,7 +81,7 @@ func TestTheTableWritesToNoRecord(t *testing.T) {
 	require.Equal(t, ids(1, 2), begin.ISR)
 }
 
-func TestRestoreRefusesWhatNoTableHolds(t *testing.T) {
+func TestRestoreRejectsInvalidImages(t *testing.T) {
 	s := &State{Replicas: ids(1)}
 	topic := func(id byte, name string, states ...*State) Topic {
 		return Topic{ID: UUID{id}, Config: TopicConfig{Name: name}, Partitions: states}
@@ -95,7 +95,7 @@ func TestRestoreRefusesWhatNoTableHolds(t *testing.T) {
 		{"a broker without an id", Image{Brokers: []Broker{{}}}},
 		{"topics out of order", Image{Topics: []Topic{topic(1, "b"), topic(2, "a")}}},
 		{"a topic id twice", Image{Topics: []Topic{topic(1, "a"), topic(1, "b")}}},
-		{"names alike but for case", Image{Topics: []Topic{topic(1, "A"), topic(2, "a")}}},
+		{"names that differ only in case", Image{Topics: []Topic{topic(1, "A"), topic(2, "a")}}},
 		{"a topic without a name", Image{Topics: []Topic{topic(1, "")}}},
 		{"a missing state", Image{Topics: []Topic{topic(1, "a", s, nil)}}},
 		{"an impossible state", Image{Topics: []Topic{topic(1, "a", s, &State{})}}},

@@ -1,18 +1,19 @@
-// Package pace adapts the size of fetch requests to the speed of the link. Applications should
-// not import this package, because only what package samsa names from it is stable.
+// Package pace adapts the size and timeout of requests to the speed of the network link.
+// Applications should not import this package, because only the names that package samsa re-exports
+// are stable.
 //
-// A reader asks a broker for as many bytes as a healthy link carries in a moment. A slow link
-// needs longer, so the request times out. If the reader repeated the same request, it would
-// time out for ever. A [Pace] makes the next request smaller, and then gives it more time.
+// A fetch normally requests as many bytes as a healthy link transfers quickly. On a slow link that
+// request times out, and so would every identical retry. A [Pace] first makes the following
+// requests smaller, and then extends their timeout. The producer sizes its batches the same way.
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - After a time-out the next request asks for half as many bytes. After a second time-out in
-//     a row it asks for one batch.
-//   - If that batch does not arrive in time, the time limit doubles until it does, up to
+//   - After a timeout, the next request is for half as many bytes. After a second consecutive
+//     timeout, it is for a single batch.
+//   - If that batch does not arrive in time either, the timeout doubles until it does, up to
 //     [Longest].
-//   - After a full answer the next request asks for more, if twice as much would have arrived
-//     in time. So a steady link causes no further time-outs.
+//   - After a full response, the request size grows only if twice as much data would have arrived
+//     in time, so a steady link causes no further timeouts.
 //
-// Everything here is pure: the caller measures the time.
+// The package does not read the clock; the caller measures all durations.
 package pace

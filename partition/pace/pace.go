@@ -3,68 +3,70 @@ package pace
 import "time"
 
 const (
-	// Longest is the longest time limit of a request.
+	// Longest is the maximum to which a request's timeout grows.
 	Longest = 2 * time.Minute
 
-	// OneBatch asks for a single batch: a broker sends the first batch whole, however
-	// large it is.
+	// OneBatch is the request size that fetches a single batch, because a broker always returns the
+	// first batch in full.
 	OneBatch = 1
 
-	// smallest is the smallest request in bytes, apart from OneBatch.
-	smallest = 64 << 10
+	// minRequestBytes is the smallest request size other than OneBatch.
+	minRequestBytes = 64 << 10
 )
 
-// A Pace is the size and the time limit of the next request to one broker. Make it with
-// [New]. It is not safe for concurrent use.
+// A Pace tracks the size and timeout of the next request to one broker. Create it with [New]. It is
+// not safe for concurrent use.
 type Pace struct {
-	most  int           // bytes of a request on a healthy link
-	usual time.Duration // time limit of a request on a healthy link
-	bytes int           // of the next request
-	limit time.Duration // of the next request
-	late  int           // time-outs in a row
+	maxBytes            int           // request size on a healthy link
+	baseTimeout         time.Duration // request timeout on a healthy link
+	bytes               int           // size of the next request
+	timeout             time.Duration // timeout of the next request
+	consecutiveTimeouts int           // number of consecutive timeouts
 }
 
-// New returns the pace of a healthy link: requests ask for at most most bytes, and are given
-// up after usual.
-func New(most int, usual time.Duration) Pace {
-	return Pace{most: most, usual: usual, bytes: most, limit: usual}
+// New returns a Pace that assumes a healthy link, on which requests are for maxBytes and time out
+// after timeout.
+func New(maxBytes int, timeout time.Duration) Pace {
+	return Pace{maxBytes: maxBytes, baseTimeout: timeout, bytes: maxBytes, timeout: timeout}
 }
 
-// Bytes is how many bytes the next request asks for.
+// Bytes returns the size of the next request.
 func (p *Pace) Bytes() int { return p.bytes }
 
-// Limit is how long the next request may take, from sending it to the end of its answer.
-func (p *Pace) Limit() time.Duration { return p.limit }
+// Limit returns the timeout of the next request, measured from sending it to the end of the
+// response.
+func (p *Pace) Limit() time.Duration { return p.timeout }
 
 // Slow reports whether the link needs smaller requests or more time than a healthy one.
-func (p *Pace) Slow() bool { return p.bytes < p.most || p.limit > p.usual }
+func (p *Pace) Slow() bool { return p.bytes < p.maxBytes || p.timeout > p.baseTimeout }
 
-// TimedOut notes that a request was given up at its time limit. Do not call it if the request
-// failed for another reason.
+// TimedOut records that a request timed out. Do not call it for requests that failed for other
+// reasons.
 func (p *Pace) TimedOut() {
-	p.late++
+	p.consecutiveTimeouts++
 	switch {
-	case p.late == 1 && p.bytes/2 >= smallest:
+	case p.consecutiveTimeouts == 1 && p.bytes/2 >= minRequestBytes:
 		p.bytes /= 2
 	case p.bytes > OneBatch:
 		p.bytes = OneBatch
 	default:
-		// The answer may also have been lost, and then a long limit delays the next try.
-		p.limit = max(p.usual, min(2*p.limit, Longest))
+		// The timeout is capped because the response may simply have been lost, in which case a
+		// long timeout only delays the retry.
+		p.timeout = max(p.baseTimeout, min(2*p.timeout, Longest))
 	}
 }
 
-// Arrived notes an answer with so many bytes of records, and the time from sending the
-// request to the end of the answer. An answer of less than half of what the request allowed
-// proves nothing about larger ones, and leaves the pace as it is. Larger ones count as full,
-// because an answer holds whole batches.
+// Arrived records a response with the given number of record bytes, and the time from sending the
+// request to the end of the response. A response of less than half the requested size says nothing
+// about larger ones, so it leaves the size and timeout unchanged. Any larger response counts as
+// full, because responses contain only whole batches.
 func (p *Pace) Arrived(bytes int, took time.Duration) {
-	p.late = 0
+	p.consecutiveTimeouts = 0
 	switch {
 	case 2*bytes < p.bytes:
-	case p.limit > p.usual:
-		p.limit = max(p.usual, min(p.limit, 4*took))
-	case 2*took <= p.limit:
-		p.bytes = min(p.most, 2*max(p.bytes, bytes, smallest/2))
+	case p.timeout > p.baseTimeout:
+		p.timeout = max(p.baseTimeout, min(p.timeout, 4*took))
+	case 2*took <= p.timeout:
+		p.bytes = min(p.maxBytes, 2*max(p.bytes, bytes, minRequestBytes/2))
 	}
 }

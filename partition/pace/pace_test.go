@@ -8,20 +8,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTimeOutsMakeRequestsSmallerAndThenLonger(t *testing.T) {
+func TestTimeoutsShrinkRequestsThenExtendTimeout(t *testing.T) {
 	p := New(512<<10, time.Second)
 	require.False(t, p.Slow())
-	type ask struct {
+	type request struct {
 		bytes int
 		limit time.Duration
 	}
-	var got []ask
+	var got []request
 	for range 4 {
 		p.TimedOut()
 		require.True(t, p.Slow())
-		got = append(got, ask{p.Bytes(), p.Limit()})
+		got = append(got, request{p.Bytes(), p.Limit()})
 	}
-	require.Equal(t, []ask{
+	require.Equal(t, []request{
 		{256 << 10, time.Second}, {OneBatch, time.Second}, {OneBatch, 2 * time.Second}, {OneBatch, 4 * time.Second},
 	}, got)
 	for range 10 {
@@ -30,13 +30,13 @@ func TestTimeOutsMakeRequestsSmallerAndThenLonger(t *testing.T) {
 	require.Equal(t, Longest, p.Limit())
 }
 
-func TestALimitAboveTheLongestStays(t *testing.T) {
+func TestTimeoutAboveLongestIsPreserved(t *testing.T) {
 	p := New(OneBatch, time.Hour)
 	p.TimedOut()
 	require.Equal(t, time.Hour, p.Limit())
 }
 
-func TestOnlyAFullAnswerProvesTheLink(t *testing.T) {
+func TestRequestSizeGrowsOnlyAfterFastFullResponse(t *testing.T) {
 	p := New(1<<20, time.Second)
 	p.TimedOut()
 	p.Arrived(0, 0)
@@ -49,13 +49,13 @@ func TestOnlyAFullAnswerProvesTheLink(t *testing.T) {
 	require.False(t, p.Slow())
 }
 
-// Each link gets a backlog of batches of one size. A few requests are lost to find the pace, and
-// none after that; the link is then well used.
-func TestEveryLinkDeliversABacklog(t *testing.T) {
+// Each link delivers a backlog of equally sized batches. A few requests may time out while the Pace
+// adapts. After that none does, and the link is well utilized.
+func TestPaceConvergesAtAnyLinkSpeed(t *testing.T) {
 	for _, link := range []struct {
-		name      string
-		perSecond int // bytes
-		batch     int
+		name           string
+		bytesPerSecond int
+		batch          int
 	}{
 		{"128 kbit/s", 16 << 10, 16 << 10},
 		{"128 kbit/s, large batches", 16 << 10, 1 << 20},
@@ -67,11 +67,11 @@ func TestEveryLinkDeliversABacklog(t *testing.T) {
 	} {
 		t.Run(link.name, func(t *testing.T) {
 			p := New(8<<20, 1500*time.Millisecond)
-			var lost []int // requests that were given up
+			var lost []int // indexes of the requests that timed out
 			var busy, all time.Duration
 			for i := range 200 {
-				answer := max(p.Bytes()/link.batch, 1) * link.batch
-				took := time.Duration(answer) * time.Second / time.Duration(link.perSecond)
+				responseBytes := max(p.Bytes()/link.batch, 1) * link.batch
+				took := time.Duration(responseBytes) * time.Second / time.Duration(link.bytesPerSecond)
 				if took > p.Limit() {
 					lost = append(lost, i)
 					all += p.Limit()
@@ -80,34 +80,34 @@ func TestEveryLinkDeliversABacklog(t *testing.T) {
 				}
 				busy += took
 				all += took
-				p.Arrived(answer, took)
+				p.Arrived(responseBytes, took)
 			}
 			assert.LessOrEqual(t, len(lost), 8)
 			if len(lost) > 0 {
-				assert.Less(t, lost[len(lost)-1], 20, "the pace is found once")
+				assert.Less(t, lost[len(lost)-1], 20, "timeouts must stop once the pace has adapted")
 			}
 			assert.Greater(t, float64(busy), 0.7*float64(all))
 		})
 	}
 }
 
-// An answer holds whole batches, so it is often smaller than the request allowed.
-func TestAnAnswerOfWholeBatchesIsFull(t *testing.T) {
+// A response contains only whole batches, so it is often smaller than the requested size.
+func TestResponseAboveHalfTheRequestCountsAsFull(t *testing.T) {
 	p := New(1<<20, time.Second)
 	p.TimedOut()
 	p.Arrived(300_000, 10*time.Millisecond)
 	require.False(t, p.Slow())
 }
 
-// A link that was dead for a while is soon used as before.
-func TestAHealedLinkIsUsedAsBefore(t *testing.T) {
+// After an outage, the request size and timeout return to normal within a few responses.
+func TestPaceRecoversAfterOutage(t *testing.T) {
 	p := New(8<<20, 1500*time.Millisecond)
 	for range 20 {
 		p.TimedOut()
 	}
-	answers := 0
-	for ; p.Slow(); answers++ {
+	responses := 0
+	for ; p.Slow(); responses++ {
 		p.Arrived(max(p.Bytes(), 1000), 10*time.Millisecond)
 	}
-	require.LessOrEqual(t, answers, 9)
+	require.LessOrEqual(t, responses, 9)
 }

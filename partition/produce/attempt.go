@@ -12,55 +12,56 @@ import (
 
 // An attempt is one call of [Cluster.Produce].
 type attempt struct {
-	limit   time.Duration // after which it ends
-	verdict window.Verdict
-	resp    partition.ProduceResponse
-	late    bool // it got no answer in time
+	timeout  time.Duration
+	verdict  window.Verdict
+	resp     partition.ProduceResponse
+	timedOut bool // the attempt or the leader's wait for the ISR timed out
 }
 
-// A side is an attempt to send a batch beside others. Its memory serves for the next one.
-type side struct {
+// A pipelinedAttempt is the first attempt of a batch that is sent while older batches are in
+// flight. It is reused for later batches.
+type pipelinedAttempt struct {
 	attempt
-	waits waits
-	done  chan struct{} // room for one: tells the sender that the attempt has ended
+	contexts contextCache
+	done     chan struct{} // buffered; signals the end of the attempt to the sender
 }
 
-// try makes an attempt to send b. It runs on the sender's goroutine: a hand-off would cost a
-// lone record as much as all the rest of the call. So it relies on [Cluster.Produce] to return
-// when its context ends.
-func (q *queue) try(w *waits, b *batch, a *attempt) {
-	data := b.finish(q.begin(b), q.producer.cfg.Compression)
+// sendAttempt makes one attempt to send b. It runs on the calling goroutine, because a handoff
+// would double the cost of sending a single record. It therefore relies on [Cluster.Produce] to
+// return when its context ends.
+func (q *queue) sendAttempt(w *contextCache, b *batch, a *attempt) {
+	data := b.encode(q.beginAttempt(b), q.producer.cfg.Compression)
 	began := time.Now()
-	ctx := w.begin(b, a.limit)
+	ctx := w.begin(b, a.timeout)
 	resp, err := q.producer.cluster.Produce(ctx, partition.ProduceRequest{
 		ID: q.id, Epoch: log.NoEpoch, Acks: q.producer.cfg.Acks,
-		// A little less, so that the leader's own word comes in time.
-		TimeoutMs: int32(min(max(1, (a.limit-a.limit/16)/time.Millisecond), math.MaxInt32)),
-		Built:     b.untouched(),
+		// The leader's timeout is slightly shorter, so that its TimedOut response arrives in time.
+		TimeoutMs: int32(min(max(1, (a.timeout-a.timeout/16)/time.Millisecond), math.MaxInt32)),
+		Built:     b.trustedSize(),
 	}, data)
 	w.end()
 	ended := time.Now()
 	took := ended.Sub(began)
-	b.trial.note(resp, err)
+	b.retry.recordAttempt(resp, err)
 	if err == nil && (resp.Code == partition.UnknownTopic || resp.Code == partition.TopicDeleted) {
-		q.producer.forget(q.topic)
+		q.producer.invalidateTopic(q.topic)
 	}
 	a.resp = resp
-	a.late = resp.Code == partition.TimedOut || err != nil && took >= a.limit && !errors.Is(err, ErrNotSent)
-	a.verdict = q.judge(b, resp.Code, err)
+	a.timedOut = resp.Code == partition.TimedOut || err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
+	a.verdict = q.classifyAttempt(b, resp.Code, err)
 	if a.verdict == window.Written {
-		q.arrived(ended, b, took)
+		q.recordAck(ended, b, took)
 	}
 }
 
-// begin notes that an attempt begins, and returns the mark of the batch.
-func (q *queue) begin(b *batch) window.Mark {
+// beginAttempt records the start of an attempt in the window, and returns the ID to send b with.
+func (q *queue) beginAttempt(b *batch) window.BatchID {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.window.Begin(&b.flight)
 }
 
-func (q *queue) judge(b *batch, code partition.Code, err error) window.Verdict {
+func (q *queue) classifyAttempt(b *batch, code partition.Code, err error) window.Verdict {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -72,28 +73,28 @@ func (q *queue) judge(b *batch, code partition.Code, err error) window.Verdict {
 	return q.window.Answered(&b.flight, code)
 }
 
-// accompany returns a full batch that leaves beside those that are on their way, or nil. The
-// caller holds mu, and has tryBeside run with the batch. A link that needs long for one batch
-// gets the next one later.
-func (q *queue) accompany() *batch {
-	if len(q.flights) == 0 || len(q.full) == 0 || !q.quick || !q.window.Room() {
+// nextPipelined dispatches a sealed batch for sending alongside those in flight. It returns nil if
+// there is none, if the window is full, or if the link is too slow for pipelining. The caller holds
+// mu, and must pass the batch to sendPipelined.
+func (q *queue) nextPipelined() *batch {
+	if len(q.inFlight) == 0 || len(q.sealed) == 0 || !q.canPipeline || !q.window.CanSend() {
 		return nil
 	}
-	b := q.take()
+	b := q.dispatch()
 	if b.count() == 0 {
 		return nil
 	}
-	if n := len(q.sides); n > 0 {
-		b.beside, q.sides = q.sides[n-1], q.sides[:n-1]
+	if n := len(q.idleAttempts); n > 0 {
+		b.pipelined, q.idleAttempts = q.idleAttempts[n-1], q.idleAttempts[:n-1]
 	} else {
-		b.beside = &side{waits: waits{producer: q.producer.ctx}, done: make(chan struct{}, 1)}
+		b.pipelined = &pipelinedAttempt{contexts: contextCache{parent: q.producer.ctx}, done: make(chan struct{}, 1)}
 	}
-	b.beside.attempt = attempt{limit: min(q.pace.Limit(), time.Until(b.deadline))}
+	b.pipelined.attempt = attempt{timeout: min(q.pace.Limit(), time.Until(b.deadline))}
 	return b
 }
 
-// tryBeside makes the one attempt of a batch that is not the oldest.
-func (q *queue) tryBeside(b *batch) {
-	q.try(&b.beside.waits, b, &b.beside.attempt)
-	b.beside.done <- struct{}{}
+// sendPipelined makes the single attempt that a batch gets before it is the oldest.
+func (q *queue) sendPipelined(b *batch) {
+	q.sendAttempt(&b.pipelined.contexts, b, &b.pipelined.attempt)
+	b.pipelined.done <- struct{}{}
 }

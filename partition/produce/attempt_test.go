@@ -11,18 +11,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A cluster that returns when its context ends still says that it sent nothing.
-func TestAnAttemptMaySayThatItSentNothing(t *testing.T) {
+// ErrNotSent makes the failure definite even if the cluster returns it because its context has
+// ended.
+func TestErrNotSentMakesTimeoutDefinite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.fault = func(ctx context.Context, _ int) ending {
+		f.fault = func(ctx context.Context, _ int) attemptResult {
 			<-ctx.Done()
-			return ending{err: errors.Join(ErrNotSent, ctx.Err())}
+			return attemptResult{err: errors.Join(ErrNotSent, ctx.Err())}
 		}
-		p := start(t, Config{DeliveryTimeout: time.Second}, f)
-		_, err := p.SendSync(t.Context(), value("a"))
+		p := startProducer(t, Config{DeliveryTimeout: time.Second}, f)
+		_, err := p.SendSync(t.Context(), newRecord("a"))
 		require.ErrorIs(t, err, ErrTimeout)
 		require.NotErrorIs(t, err, ErrOutcomeUnknown)
-		f.fault = func(context.Context, int) ending { return ending{code: partition.OK} }
+		f.fault = func(context.Context, int) attemptResult { return attemptResult{code: partition.OK} }
 	})
 }

@@ -10,192 +10,195 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// A batch is the records of one partition that travel together, each encoded
-// once, in place, and what to tell their senders. Until it leaves it belongs to
-// its queue, from then on to the sender.
+// A batch holds records for one partition that are sent in one request, and their receivers. Each
+// record is encoded directly into the builder. The batch is owned by its queue until it is
+// dispatched, and by the sender afterwards.
 type batch struct {
-	number   uint64 // within the partition, from 1
-	builder  log.Builder
-	data     log.Batch     // what it has built; nil: that is left to the sender
-	filling  chan struct{} // closed when the caller that found it full has completed it; nil: no caller does
-	entries  []entry
-	records  int           // of all entries
-	refused  map[int]error // of entries that are not sent; nil: there are none
-	lost     int           // their records
-	contexts []watched     // those that can end, each once
-	lasting  bool          // a record's context never ends
-	dropped  bool          // it must be rebuilt before it is sent
-	expected window.Mark   // that it will probably get
-	built    window.Mark   // with which data was built
-	bytes    int           // taken from the buffer's budget
-	deadline time.Time
-	opened   time.Duration // as the producer's clock tells the time
-	finished chan struct{} // closed when all senders have been told; made by flush
-	largest  int           // bytes for which it has had room
+	number          uint64 // position in the queue's sequence of batches, from 1
+	builder         log.Builder
+	data            log.Batch     // the encoded batch; nil until it is built
+	prebuildDone    chan struct{} // closed when prebuild has finished; nil if it is not called
+	entries         []entry
+	records         int             // total over all entries
+	rejected        map[int]error   // errors of the entries that are not sent, by index; nil if none
+	rejectedRecords int             // number of records in those entries
+	contexts        []recordContext // the records' cancelable contexts, mostly deduplicated
+	uncancelable    bool            // some record has a context that never ends
+	needsRebuild    bool            // canceled records must be removed before sending
+	expectedID      window.BatchID  // the ID that the batch will probably get
+	builtID         window.BatchID  // the ID with which data was built
+	reservedBytes   int             // charged to the memory budget
+	deadline        time.Time
+	openedAt        time.Duration // on the producer's timestampClock
+	completed       chan struct{} // closed once all receivers are notified; created by flush
+	capacity        int           // size that the builder's buffer is known to hold
 
-	flight window.Flight // once it has left
-	trial  trial
-	beside *side // it left beside others; nil: it was the only one
+	flight    window.Flight // valid once the batch is dispatched
+	retry     retryState
+	pipelined *pipelinedAttempt // nil unless the batch was dispatched while others were in flight
 }
 
-// An entry is one call to Send, or a row of records that were gathered in one step: in the order of the
-// calls. It is small, because a batch of short records has thousands.
+// An entry holds the receiver of one Send call, or of a run of records that were added together.
+// Entries are kept in call order. The struct is small, because a batch of short records has
+// thousands of them.
 type entry struct {
-	done    Receiver
-	at      int64 // the timestamp of the first record
-	context int32 // index into contexts; forever: one that never ends
-	records int32 // in the row
+	done      Receiver
+	timestamp int64 // timestamp of the first record
+	context   int32 // index into batch.contexts, or noContext if it never ends
+	records   int32 // number of records
 }
 
-const forever = -1
+const noContext = -1
 
-// A watched is a context that can end, and the channel that says so.
-type watched struct {
+// A recordContext is a cancelable context with its cached Done channel.
+type recordContext struct {
 	ctx  context.Context
 	done <-chan struct{}
 }
 
-// A room is what a batch is expected to come to.
-type room struct{ bytes, entries int }
+// A batchSizeHint is the expected final size of a batch, used for preallocation.
+type batchSizeHint struct{ bytes, entries int }
 
-// open makes b, fresh or used, an empty batch, with that room at once.
-func (b *batch) open(number uint64, deadline time.Time, r room) {
+// open initializes b, which may be new or recycled, as an empty batch preallocated according to
+// hint.
+func (b *batch) open(number uint64, deadline time.Time, hint batchSizeHint) {
 	b.number, b.deadline = number, deadline
-	b.entries = slices.Grow(b.entries, r.entries)
-	if b.largest >= r.bytes {
+	b.entries = slices.Grow(b.entries, hint.entries)
+	if b.capacity >= hint.bytes {
 		b.builder.Reset(nil)
 		return
 	}
-	b.builder.Reset(make([]byte, 0, r.bytes))
-	b.largest = r.bytes
+	b.builder.Reset(make([]byte, 0, hint.bytes))
+	b.capacity = hint.bytes
 }
 
-// add appends a record that has been admitted with that size.
+// add appends a record for which size bytes have been reserved.
 func (b *batch) add(ctx context.Context, rec *Record, size int, done Receiver) {
 	b.append(rec)
-	b.enter(entry{done, rec.Timestamp, b.watch(ctx), 1}, size)
+	b.addEntry(entry{done, rec.Timestamp, b.contextIndex(ctx), 1}, size)
 }
 
-// enter notes the receiver of the records that were appended last, and their size.
-func (b *batch) enter(e entry, size int) {
-	b.bytes += size
+// addEntry adds the entry for the records that were just appended, which have size bytes reserved.
+func (b *batch) addEntry(e entry, size int) {
+	b.reservedBytes += size
 	b.records += int(e.records)
 	if n := len(b.entries); n == cap(b.entries) {
-		b.entries = slices.Grow(b.entries, max(n, 8)) // append would add only a quarter
+		b.entries = slices.Grow(b.entries, max(n, 8)) // double it; append would grow it by only a quarter
 	}
 	b.entries = append(b.entries, e)
 }
 
 func (b *batch) append(rec *Record) {
 	if len(rec.Headers) > 0 {
-		b.appendHeaded(rec)
+		b.appendWithHeaders(rec)
 	} else {
 		b.builder.Append(rec.Timestamp, rec.Key, rec.Value, nil)
 	}
 }
 
-// appendHeaded appends a record with headers. The builder reads their lengths twice. A caller that
-// changes them meanwhile would break the batch, which its leader may not check. So the builder gets
-// a copy of the list.
-func (b *batch) appendHeaded(rec *Record) {
-	var few [8]log.Header // on the stack, because most records have no more
-	b.builder.Append(rec.Timestamp, rec.Key, rec.Value, append(few[:0], rec.Headers...))
+// appendWithHeaders appends a record that has headers. It passes a copy of the header list, because
+// the builder reads the lengths twice: a caller that modified them in between would corrupt the
+// batch, which the leader may not validate.
+func (b *batch) appendWithHeaders(rec *Record) {
+	var buf [8]log.Header // avoids an allocation for most records
+	b.builder.Append(rec.Timestamp, rec.Key, rec.Value, append(buf[:0], rec.Headers...))
 }
 
-// untouched returns the size of the batch before compression if no attempt has sent it yet, and 0 if
-// one has. The bytes of an earlier attempt may have been in the hands of a transport.
-func (b *batch) untouched() int {
-	if b.trial.begun {
+// trustedSize returns the value for ProduceRequest.Built: the uncompressed size on the first
+// attempt, and 0 on retries, when a transport may have had access to the bytes.
+func (b *batch) trustedSize() int {
+	if b.retry.attempted {
 		return 0
 	}
 	return b.builder.Size()
 }
 
-// complete builds the batch if that costs no more than a checksum. Then the batch is ready for
-// the sender, which waits for answers meanwhile. The caller that found the batch full calls
-// complete.
-func (b *batch) complete(m window.Mark, c log.Compression) {
-	defer close(b.filling)
+// prebuild builds an uncompressed batch, which costs only a checksum, so that it is ready while the
+// sender is still waiting for responses. It is called by the goroutine that found the batch full.
+// Compression is left to the sender.
+func (b *batch) prebuild(id window.BatchID, c log.Compression) {
+	defer close(b.prebuildDone)
 	if c == log.NoCompression {
-		b.build(m, c)
+		b.build(id, c)
 	}
 }
 
-// build encodes the header, with that mark.
-func (b *batch) build(m window.Mark, c log.Compression) {
-	if m.ID != 0 {
-		b.builder.Identify(m.ID, m.Epoch, m.First)
+// build encodes the header with the given ID, and compresses the batch.
+func (b *batch) build(id window.BatchID, c log.Compression) {
+	if id.ID != 0 {
+		b.builder.Identify(id.ID, id.Epoch, id.First)
 	}
-	b.data, b.built = b.builder.Compress(c), m
+	b.data, b.builtID = b.builder.Compress(c), id
 }
 
-// finish returns what is sent with that mark. It returns the same bytes again unless the mark
-// has changed.
-func (b *batch) finish(m window.Mark, c log.Compression) log.Batch {
-	if b.filling != nil {
-		<-b.filling
+// encode returns the bytes to send with the given ID. Repeated calls return the same bytes unless
+// the ID has changed.
+func (b *batch) encode(id window.BatchID, c log.Compression) log.Batch {
+	if b.prebuildDone != nil {
+		<-b.prebuildDone
 	}
-	if b.dropped {
+	if b.needsRebuild {
 		b.rebuild()
-		b.data, b.dropped = nil, false
+		b.data, b.needsRebuild = nil, false
 	}
-	if b.data != nil && b.built != m && b.trial.unclean {
-		b.move()
+	if b.data != nil && b.builtID != id && b.retry.bytesShared {
+		b.reallocate()
 	}
-	if b.data == nil || b.built != m {
-		b.build(m, c)
+	if b.data == nil || b.builtID != id {
+		b.build(id, c)
 	}
 	return b.data
 }
 
-// refuse appends the place of a row of n records that are not sent, so that their sender is
-// told in its turn.
-func (b *batch) refuse(err error, n int, done Receiver) {
-	b.enter(entry{done: done, context: forever, records: int32(n)}, 0)
-	b.refuseEntry(len(b.entries)-1, err)
+// addRejected adds a placeholder entry for n records that are not sent, so that their receiver is
+// notified in order.
+func (b *batch) addRejected(err error, n int, done Receiver) {
+	b.addEntry(entry{done: done, context: noContext, records: int32(n)}, 0)
+	b.rejectEntry(len(b.entries)-1, err)
 }
 
-func (b *batch) refuseEntry(i int, err error) {
-	if b.refused == nil {
-		b.refused = make(map[int]error)
+func (b *batch) rejectEntry(i int, err error) {
+	if b.rejected == nil {
+		b.rejected = make(map[int]error)
 	}
-	b.refused[i] = err
-	b.lost += int(b.entries[i].records)
+	b.rejected[i] = err
+	b.rejectedRecords += int(b.entries[i].records)
 }
 
-// watch returns the index of ctx among the contexts. Contexts with one channel
-// end as one; the last few are looked at, since most callers use one for all.
-func (b *batch) watch(ctx context.Context) int32 {
+// contextIndex returns the index of ctx in b.contexts, adding it if necessary. Contexts with the
+// same Done channel are equivalent. Only the last four are searched, since most callers use one
+// context for all records.
+func (b *batch) contextIndex(ctx context.Context) int32 {
 	done := ctx.Done()
 	if done == nil {
-		b.lasting = true
-		return forever
+		b.uncancelable = true
+		return noContext
 	}
 	for i := len(b.contexts) - 1; i >= max(0, len(b.contexts)-4); i-- {
 		if b.contexts[i].done == done {
 			return int32(i)
 		}
 	}
-	b.contexts = append(b.contexts, watched{ctx, done})
+	b.contexts = append(b.contexts, recordContext{ctx, done})
 	return int32(len(b.contexts) - 1)
 }
 
 // count returns the number of records that are sent.
-func (b *batch) count() int { return b.records - b.lost }
+func (b *batch) count() int { return b.records - b.rejectedRecords }
 
-// drop finds the records with a context that ended before the batch left. It marks them as
-// refused, and reports whether there are any. Then the batch must be rebuilt.
-func (b *batch) drop(refusal func(error) error) bool {
+// rejectCanceled marks the records whose contexts have ended as rejected. It reports whether there
+// are any, in which case the batch must be rebuilt.
+func (b *batch) rejectCanceled(wrapError func(error) error) bool {
 	dropped := false
 	for c := range b.contexts {
 		err := b.contexts[c].ctx.Err()
 		if err == nil {
 			continue
 		}
-		err = refusal(err)
+		err = wrapError(err)
 		for i := range b.entries {
-			if b.entries[i].context == int32(c) && b.refused[i] == nil {
-				b.refuseEntry(i, err)
+			if b.entries[i].context == int32(c) && b.rejected[i] == nil {
+				b.rejectEntry(i, err)
 				dropped = true
 			}
 		}
@@ -203,91 +206,92 @@ func (b *batch) drop(refusal func(error) error) bool {
 	return dropped
 }
 
-// rebuild encodes the batch again, without the records that drop has marked. A record that was
-// refused from the start was never in it, and has no context.
+// rebuild re-encodes the batch without the records that rejectCanceled has marked. Placeholder
+// entries, which are rejected and have no context, have no records in the builder.
 func (b *batch) rebuild() {
 	if b.builder.Count() == 0 {
 		return
 	}
 	var fresh log.Builder
 	fresh.Reset(nil)
-	at, left := -1, int32(0) // the entry of the record, and how many of its row are to come
-	for rec := range b.content() {
+	at, left := -1, int32(0) // the current entry's index and its number of remaining records
+	for rec := range b.builderRecords() {
 		for left == 0 {
-			if at++; b.refused[at] == nil || b.entries[at].context != forever {
+			if at++; b.rejected[at] == nil || b.entries[at].context != noContext {
 				left = b.entries[at].records
 			}
 		}
 		left--
-		if b.refused[at] == nil {
+		if b.rejected[at] == nil {
 			fresh.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 		}
 	}
 	b.builder = fresh
 }
 
-// move encodes the batch again in other memory, because the bytes may still be in use elsewhere.
-func (b *batch) move() {
+// reallocate re-encodes the batch into new memory, because a transport may still be using the old
+// bytes.
+func (b *batch) reallocate() {
 	var fresh log.Builder
 	fresh.Reset(make([]byte, 0, b.builder.Size()))
-	for rec, err := range b.data.Records() { // not those of the builder, which writes to them
+	for rec, err := range b.data.Records() { // read b.data, since building again would modify the shared bytes
 		if err != nil {
-			return // what was built here always parses
+			return // unreachable: a batch built here always parses
 		}
 		fresh.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 	}
 	b.builder = fresh
 }
 
-func (b *batch) content() func(func(log.Record) bool) {
+func (b *batch) builderRecords() func(func(log.Record) bool) {
 	return func(yield func(log.Record) bool) {
 		for rec, err := range b.builder.Build().Records() {
 			if err != nil || !yield(rec) {
-				return // what was built here always parses
+				return // a batch built here always parses
 			}
 		}
 	}
 }
 
-// tell tells every sender, in order.
-func (b *batch) tell(topic string, id partition.ID, out outcome) {
+// notifyReceivers reports the result to each entry's receiver, in order.
+func (b *batch) notifyReceivers(topic string, id partition.ID, out outcome) {
 	var next log.Offset
 	for i := range b.entries {
 		e := &b.entries[i]
-		placed, err := Placed{Topic: topic, TopicID: id.Topic, Partition: id.Partition}, b.refused[i]
+		meta, err := RecordMetadata{Topic: topic, TopicID: id.Topic, Partition: id.Partition}, b.rejected[i]
 		switch {
 		case err != nil:
 		case out.err != nil:
-			err = b.explain(e, out)
+			err = b.entryError(e, out)
 		default:
-			placed.Offset, placed.Epoch, placed.Timestamp = out.first+next, out.epoch, e.at
+			meta.Offset, meta.Epoch, meta.Timestamp = out.first+next, out.epoch, e.timestamp
 			next += log.Offset(e.records)
 		}
-		e.done.Receive(placed, err)
+		e.done.Receive(meta, err)
 	}
 }
 
-// explain returns the batch's error as the sender of e must see it: where its
-// own context has ended, that shows as well.
-func (b *batch) explain(e *entry, out outcome) error {
-	if e.context == forever {
+// entryError returns the batch's error for entry e. If the entry's context has ended, the error
+// also matches that of the context.
+func (b *batch) entryError(e *entry, out outcome) error {
+	if e.context == noContext {
 		return out.err
 	}
 	err := b.contexts[e.context].ctx.Err()
 	if err == nil {
 		return out.err
 	}
-	return out.err.because(err)
+	return out.err.withCause(err)
 }
 
-// reset clears b for another use of its memory. If shared is true, the bytes of the batch may
-// still be in use elsewhere, and b gives them up.
+// reset clears b for reuse. If shared is true, a transport may still be using the encoded bytes, so
+// b drops its buffer.
 func (b *batch) reset(shared bool) {
 	clear(b.entries)
 	clear(b.contexts)
-	b.largest = max(b.largest, b.builder.Size())
+	b.capacity = max(b.capacity, b.builder.Size())
 	if shared {
-		b.builder, b.largest = log.Builder{}, 0
+		b.builder, b.capacity = log.Builder{}, 0
 	}
-	*b = batch{builder: b.builder, entries: b.entries[:0], contexts: b.contexts[:0], largest: b.largest}
+	*b = batch{builder: b.builder, entries: b.entries[:0], contexts: b.contexts[:0], capacity: b.capacity}
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// nowhere takes everything at once.
-type nowhere struct{ next log.Offset }
+// A discardCluster acknowledges every batch immediately, without storing it.
+type discardCluster struct{ next log.Offset }
 
-func (*nowhere) Topic(context.Context, string) (Topic, error) {
+func (*discardCluster) Topic(context.Context, string) (Topic, error) {
 	return Topic{ID: partition.UUID{1}, Partitions: 1}, nil
 }
 
-func (n *nowhere) Produce(_ context.Context, _ partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {
+func (n *discardCluster) Produce(_ context.Context, _ partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {
 	first := n.next
 	n.next += log.Offset(b.Count())
 	return partition.ProduceResponse{First: first}, nil
@@ -25,14 +25,14 @@ func (n *nowhere) Produce(_ context.Context, _ partition.ProduceRequest, b log.B
 func BenchmarkSend(b *testing.B) {
 	for _, size := range []int{100, 1024} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			p, err := New(Config{}, &nowhere{})
+			p, err := New(Config{}, &discardCluster{})
 			if err != nil {
 				b.Fatal(err)
 			}
 			ctx, cancel := context.WithCancel(b.Context())
 			defer cancel()
 			rec := &Record{Topic: "t", Value: make([]byte, size), Timestamp: Now}
-			done := ReceiverFunc(func(Placed, error) {})
+			done := ReceiverFunc(func(RecordMetadata, error) {})
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			for b.Loop() {
@@ -46,7 +46,7 @@ func BenchmarkSend(b *testing.B) {
 }
 
 func BenchmarkSendSync(b *testing.B) {
-	p, err := New(Config{}, &nowhere{})
+	p, err := New(Config{}, &discardCluster{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -8,52 +8,55 @@ import (
 )
 
 const (
-	firstWindow = 1 << 20  // bytes that may wait before the cluster has shown how fast it is
-	leastWindow = 64 << 10 // bytes that may always wait
+	initialWindow = 1 << 20  // bytes that may be pending before the throughput is known
+	minWindow     = 64 << 10 // the window never shrinks below this
 
-	// stuck is after how long a callback that has not returned is taken to be one that waits for room.
-	stuck = 50 * time.Millisecond
+	// callbackStallTimeout is the time after which a callback that has not returned is assumed to
+	// be blocked on the budget.
+	callbackStallTimeout = 50 * time.Millisecond
 )
 
-// A budget is the bytes of the buffer. A caller that finds too little room waits in a queue.
+// A memoryBudget accounts for the bytes in the producer's buffer. Callers that find too little free
+// space wait in FIFO order.
 //
-// Records that wait behind others must arrive before their delivery timeout too. So only as
-// many bytes as the window may wait. It grows with what the cluster takes promptly, up to
-// the whole buffer, and halves when records have timed out behind others.
+// Queued records must also arrive within their delivery timeout, so the pending bytes are limited
+// by an adaptive window. The window grows with each batch that is delivered promptly, up to the
+// capacity, and halves when records time out in the queue.
 //
-// A callback may send, and holds up its partition until it returns. It must not wait for the window, because
-// the records that would make room may be those behind it. The budget cannot tell a call of a callback from
-// one of another goroutine. So while callbacks run, as many bytes as they are told of have room beyond the window. If that is not enough for
-// a callback, it gets what it wants a moment later.
-type budget struct {
-	whole int
+// A callback may send records, and holds up its partition until it returns. It must not wait for
+// the window, because the records that would free space may be queued behind it. The budget cannot
+// distinguish a callback from other goroutines, so while callbacks run, any caller may exceed the
+// window by the size of the batches being reported. A callback that needs more than that gets it
+// after callbackStallTimeout.
+type memoryBudget struct {
+	capacity int
 
-	mu       sync.Mutex // guards all below
-	window   int        // at most whole
-	free     int        // of the window; below zero after it has halved
-	narrowed time.Time  // when it has halved last
-	telling  int        // senders that run callbacks now
-	beyond   int        // bytes that have room beyond the window until the callbacks return
-	rounds   int        // how often the callbacks of a batch have returned
-	line     []*claim
+	mu                sync.Mutex // guards the fields below
+	window            int        // current limit on pending bytes; at most capacity
+	free              int        // unused part of the window; negative if the window is exceeded
+	lastShrink        time.Time  // when the window was last halved
+	activeCallbacks   int        // number of senders that are running callbacks
+	callbackAllowance int        // bytes by which the window may be exceeded while callbacks run
+	callbackRounds    int        // number of batches whose callbacks have returned
+	waiters           []*budgetWaiter
 }
 
-func newBudget(whole int) *budget {
-	window := min(whole, firstWindow)
-	return &budget{whole: whole, window: window, free: window}
+func newMemoryBudget(capacity int) *memoryBudget {
+	window := min(capacity, initialWindow)
+	return &memoryBudget{capacity: capacity, window: window, free: window}
 }
 
-// A claim is a caller that waits for n bytes.
-type claim struct {
+// A budgetWaiter is a caller that is waiting for n bytes.
+type budgetWaiter struct {
 	n       int
 	granted chan struct{}
 }
 
-// take takes n bytes, which must not be more than the whole. It fails with the
-// error of ctx, or with ErrClosed once closed has been closed.
-func (b *budget) take(ctx context.Context, closed <-chan struct{}, n int) error {
+// reserve charges n bytes, which must not exceed the capacity, and blocks until they are available.
+// It fails with the error of ctx, or with ErrClosed once closed is closed.
+func (b *memoryBudget) reserve(ctx context.Context, closed <-chan struct{}, n int) error {
 	b.mu.Lock()
-	if len(b.line) == 0 && b.fits(n) || b.telling > 0 && b.free+b.beyond >= n && b.window-b.free+n <= b.whole {
+	if len(b.waiters) == 0 && b.fits(n) || b.activeCallbacks > 0 && b.free+b.callbackAllowance >= n && b.window-b.free+n <= b.capacity {
 		b.free -= n
 		b.mu.Unlock()
 		return nil
@@ -61,17 +64,17 @@ func (b *budget) take(ctx context.Context, closed <-chan struct{}, n int) error 
 	return b.wait(ctx, closed, n)
 }
 
-// wait waits in the line for n bytes. The caller holds mu, and wait releases it.
-func (b *budget) wait(ctx context.Context, closed <-chan struct{}, n int) error {
-	c := &claim{n: n, granted: make(chan struct{})}
-	b.line = append(b.line, c)
-	rounds := b.rounds
-	var late *time.Timer
-	var look <-chan time.Time // nil: this is no callback
-	if b.telling > 0 {
-		late = time.NewTimer(stuck)
-		defer late.Stop()
-		look = late.C
+// wait queues the caller until n bytes are available. The caller holds mu, and wait releases it.
+func (b *memoryBudget) wait(ctx context.Context, closed <-chan struct{}, n int) error {
+	c := &budgetWaiter{n: n, granted: make(chan struct{})}
+	b.waiters = append(b.waiters, c)
+	rounds := b.callbackRounds
+	var stallTimer *time.Timer
+	var stalled <-chan time.Time // nil if the caller cannot be a callback
+	if b.activeCallbacks > 0 {
+		stallTimer = time.NewTimer(callbackStallTimeout)
+		defer stallTimer.Stop()
+		stalled = stallTimer.C
 	}
 	b.mu.Unlock()
 
@@ -80,11 +83,11 @@ func (b *budget) wait(ctx context.Context, closed <-chan struct{}, n int) error 
 		select {
 		case <-c.granted:
 			return nil
-		case <-look:
-			if b.force(c, &rounds) {
+		case <-stalled:
+			if b.forceGrant(c, &rounds) {
 				return nil
 			}
-			late.Reset(stuck)
+			stallTimer.Reset(callbackStallTimeout)
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-closed:
@@ -93,95 +96,98 @@ func (b *budget) wait(ctx context.Context, closed <-chan struct{}, n int) error 
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if i := slices.Index(b.line, c); i >= 0 {
-		b.line = slices.Delete(b.line, i, i+1)
+	if i := slices.Index(b.waiters, c); i >= 0 {
+		b.waiters = slices.Delete(b.waiters, i, i+1)
 	} else {
-		b.free += n // granted meanwhile, and not wanted any more
+		b.free += n // granted in the meantime, but no longer needed
 	}
-	b.grant() // the next in line may want less
+	b.grantWaiters() // the next waiter may need fewer bytes
 	return err
 }
 
-// force grants a claim beyond the window if no callback has come to its end since rounds: it may be what they wait
-// for. It returns false if the claim still has to wait.
-func (b *budget) force(c *claim, rounds *int) bool {
+// forceGrant lets c exceed the window if callbacks are running and none has finished since *rounds
+// was read, because c may be the reason that they are blocked. It returns false if c must keep
+// waiting.
+func (b *memoryBudget) forceGrant(c *budgetWaiter, rounds *int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	i := slices.Index(b.line, c)
+	i := slices.Index(b.waiters, c)
 	if i < 0 {
-		return true // granted in this moment
+		return true // granted in the meantime
 	}
-	if b.telling == 0 || b.rounds != *rounds || b.window-b.free+c.n > b.whole {
-		*rounds = b.rounds
+	if b.activeCallbacks == 0 || b.callbackRounds != *rounds || b.window-b.free+c.n > b.capacity {
+		*rounds = b.callbackRounds
 		return false
 	}
 	b.free -= c.n
-	b.beyond += b.window // it may want more
-	b.line = slices.Delete(b.line, i, i+1)
+	b.callbackAllowance += b.window // the callback may send more
+	b.waiters = slices.Delete(b.waiters, i, i+1)
 	return true
 }
 
-// tell runs the callbacks of a batch of n bytes.
-func (b *budget) tell(n int, callbacks func()) {
+// runCallbacks runs the callbacks of a batch of n bytes, and allows the window to be exceeded by n
+// meanwhile.
+func (b *memoryBudget) runCallbacks(n int, callbacks func()) {
 	b.mu.Lock()
-	b.telling++
-	b.beyond += n
+	b.activeCallbacks++
+	b.callbackAllowance += n
 	b.mu.Unlock()
 	callbacks()
 	b.mu.Lock()
-	b.rounds++
-	if b.telling--; b.telling == 0 {
-		b.beyond = 0
+	b.callbackRounds++
+	if b.activeCallbacks--; b.activeCallbacks == 0 {
+		b.callbackAllowance = 0
 	} else {
-		b.beyond = max(0, b.beyond-n)
+		b.callbackAllowance = max(0, b.callbackAllowance-n)
 	}
 	b.mu.Unlock()
 }
 
-// fits reports whether n bytes have room. A record larger than the window waits until it is
-// the only one. The caller holds mu.
-func (b *budget) fits(n int) bool { return b.free >= n || b.free == b.window }
+// fits reports whether n bytes can be reserved. A record larger than the window fits only when
+// nothing else is pending. The caller holds mu.
+func (b *memoryBudget) fits(n int) bool { return b.free >= n || b.free == b.window }
 
-// give returns n bytes. If the cluster has taken them promptly, as many more may wait.
-func (b *budget) give(n int, prompt bool) {
+// release returns n bytes to the budget. If they were delivered promptly, the window also grows by
+// n.
+func (b *memoryBudget) release(n int, prompt bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.free += n
 	if prompt {
-		more := min(n, b.whole-b.window)
+		more := min(n, b.capacity-b.window)
 		b.window += more
 		b.free += more
 	}
-	b.grant()
+	b.grantWaiters()
 }
 
-// idle reports whether no record waits.
-func (b *budget) idle() bool {
+// idle reports whether no bytes are reserved.
+func (b *memoryBudget) idle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.free == b.window
 }
 
-// narrow halves the window, because a record has timed out behind others that were written.
-// It reports false if the record had been waiting since before the window was halved last.
-func (b *budget) narrow(since time.Time) bool {
+// shrinkWindow halves the window after a record that was queued at time since has timed out behind
+// others. It does nothing and returns false if the window has already been halved since then.
+func (b *memoryBudget) shrinkWindow(since time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if since.Before(b.narrowed) {
+	if since.Before(b.lastShrink) {
 		return false
 	}
-	less := max(0, b.window-max(b.window/2, leastWindow))
+	less := max(0, b.window-max(b.window/2, minWindow))
 	b.window -= less
 	b.free -= less
-	b.narrowed = time.Now()
+	b.lastShrink = time.Now()
 	return true
 }
 
-// grant serves the head of the line while it can; the caller holds mu.
-func (b *budget) grant() {
-	for len(b.line) > 0 && b.fits(b.line[0].n) {
-		b.free -= b.line[0].n
-		close(b.line[0].granted)
-		b.line = slices.Delete(b.line, 0, 1)
+// grantWaiters serves waiters in order for as long as the first one fits. The caller holds mu.
+func (b *memoryBudget) grantWaiters() {
+	for len(b.waiters) > 0 && b.fits(b.waiters[0].n) {
+		b.free -= b.waiters[0].n
+		close(b.waiters[0].granted)
+		b.waiters = slices.Delete(b.waiters, 0, 1)
 	}
 }

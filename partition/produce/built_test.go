@@ -11,39 +11,40 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A builtCluster notes what each attempt says of its batch.
-type builtCluster struct {
+// A builtRecordingCluster records the Built field and the batch size of each attempt.
+type builtRecordingCluster struct {
 	*fakeCluster
 	built []int
 	sizes []int
 }
 
-func (c *builtCluster) Produce(ctx context.Context, req partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {
+func (c *builtRecordingCluster) Produce(ctx context.Context, req partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {
 	c.built, c.sizes = append(c.built, req.Built), append(c.sizes, len(b))
 	return c.fakeCluster.Produce(ctx, req, b)
 }
 
-// The leader may trust the first attempt. The bytes of a later one have been in other hands.
-func TestOnlyTheFirstAttemptIsAsItWasBuilt(t *testing.T) {
+// The leader may skip validation only on the first attempt. On a retry, a transport has had access
+// to the bytes.
+func TestOnlyFirstAttemptSetsBuilt(t *testing.T) {
 	f := newFake()
-	f.fault = func(_ context.Context, n int) ending {
+	f.fault = func(_ context.Context, n int) attemptResult {
 		if n < 3 {
-			return ending{code: partition.NotLeader}
+			return attemptResult{code: partition.NotLeader}
 		}
-		return ending{}
+		return attemptResult{}
 	}
-	c := &builtCluster{fakeCluster: f}
+	c := &builtRecordingCluster{fakeCluster: f}
 	p, err := New(Config{}, c)
 	require.NoError(t, err)
-	for range 2 { // the second batch uses the memory of the first
-		_, err = p.SendSync(t.Context(), value("a"))
+	for range 2 { // the second batch reuses the memory of the first
+		_, err = p.SendSync(t.Context(), newRecord("a"))
 		require.NoError(t, err)
 	}
 	require.NoError(t, p.Close(t.Context()))
 	require.Equal(t, []int{c.sizes[0], 0, 0, c.sizes[3]}, c.built)
 }
 
-func TestHeadersArriveInAnyNumber(t *testing.T) {
+func TestBatchEncodesAnyNumberOfHeaders(t *testing.T) {
 	for _, n := range []int{0, 1, 8, 9, 100} {
 		var want []log.Header
 		for i := range n {

@@ -7,56 +7,56 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Cluster is what a producer needs from above. Its calls may overlap.
+// A Cluster gives a producer access to the brokers. Its methods must be safe for concurrent use.
 type Cluster interface {
-	// Topic returns what is known of a topic, and waits for metadata that has it
-	// until ctx ends. To refresh its answers, the producer calls it with a ctx that has ended.
+	// Topic returns the metadata of a topic. If the topic is not known, it waits for it until ctx
+	// ends. To poll without waiting, the producer passes a ctx that has already ended.
 	Topic(ctx context.Context, name string) (Topic, error)
 
-	// Produce makes one attempt to append batch at the present leader of req.ID. It waits until
-	// a leader is known, and fills in req.Epoch. It returns soon after ctx has ended. It also
-	// returns when newer metadata shows that an answer can no longer come.
+	// Produce makes one attempt to append batch at the current leader of req.ID. It waits until a
+	// leader is known, and fills in req.Epoch. It returns soon after ctx ends, or when newer
+	// metadata shows that no response can arrive any more.
 	//
-	// An error means that there was no answer. Then the outcome is unknown, unless the error
-	// matches [ErrNotSent]. After a return without an error, the Cluster must not keep batch.
-	// After an error, batch is never written to again.
+	// An error means that there was no response, so the outcome is unknown unless the error matches
+	// [ErrNotSent]. If Produce returns a nil error, it must not retain batch. After an error it
+	// may, because the producer never modifies those bytes again.
 	Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error)
 }
 
-// A Topic is what a producer must know of one.
+// A Topic is the topic metadata that a producer needs.
 type Topic struct {
 	ID            partition.UUID
 	Partitions    int
-	MaxBatchBytes int  // the largest batch that a leader takes; 0: 1 MiB
-	Keyed         bool // each record must have a key
+	MaxBatchBytes int  // largest batch that a leader accepts; 0 means 1 MiB
+	Keyed         bool // every record must have a key
 	KeyHash       partition.KeyHash
 }
 
-// A Record is one to be sent. Its slices are copied before a send call returns.
+// A Record is a record to be sent. Its slices are copied before the send method returns.
 type Record struct {
 	Topic     string
-	Partition partition.PartitionID // counts with the partitioner partition.Manual alone
+	Partition partition.PartitionID // used only with the partitioner partition.Manual
 	Timestamp int64                 // milliseconds since the Unix epoch, or Now
-	Key       []byte                // nil: none
-	Value     []byte                // nil: a tombstone
+	Key       []byte                // nil for no key
+	Value     []byte                // nil for a tombstone
 	Headers   []log.Header
 }
 
-// A Receiver is told what has become of a record.
+// A Receiver is a callback that is notified of the result of a send.
 type Receiver interface {
-	Receive(placed Placed, err error)
+	Receive(meta RecordMetadata, err error)
 }
 
-// A ReceiverFunc is a function that is told.
-type ReceiverFunc func(placed Placed, err error)
+// ReceiverFunc adapts a function to the [Receiver] interface.
+type ReceiverFunc func(meta RecordMetadata, err error)
 
 // Receive implements [Receiver].
-func (f ReceiverFunc) Receive(placed Placed, err error) { f(placed, err) }
+func (f ReceiverFunc) Receive(meta RecordMetadata, err error) { f(meta, err) }
 
-// Placed says where a record has come to stand. After an error only Partition
-// counts, and that only if the record got as far as being given one.
-type Placed struct {
-	Topic     string // as it was sent to
+// RecordMetadata describes where a record was written. After an error, only Partition is
+// meaningful, and only if the record had been assigned to one.
+type RecordMetadata struct {
+	Topic     string // the topic name that the record was sent to
 	TopicID   partition.UUID
 	Partition partition.PartitionID
 	Offset    log.Offset

@@ -12,81 +12,81 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Config says how a producer gathers and sends. The zero value is safe and
-// complete: it waits for every in-sync replica, and never waits to fill a batch.
+// A Config configures a producer. The zero value is valid: the producer waits for all in-sync
+// replicas, and does not linger to fill a batch.
 type Config struct {
-	// Acks says when a record counts as sent.
+	// Acks selects when a record is acknowledged.
 	//
-	// Zero is AcksAll: committed, as the topic's durability has it.
+	// Zero is AcksAll: once the record is committed, as defined by the topic's Durability.
 	Acks partition.Acks
 
-	// Linger is how long the first record for an idle partition waits for company.
-	// A partition with a batch on its way gathers the next meanwhile in any case.
+	// Linger is how long the first record for an idle partition waits for more records to batch
+	// with. Regardless of Linger, records accumulate while a batch is in flight.
 	//
-	// Zero means not at all.
+	// Zero means no waiting.
 	Linger time.Duration
 
-	// BatchBytes is the size at which a batch is full, before it is compressed. A
-	// larger record travels alone; the topic's MaxBatchBytes is the limit to that.
+	// BatchBytes is the uncompressed size at which a batch is full. A larger record is sent in a
+	// batch by itself, up to the topic's MaxBatchBytes.
 	//
 	// Zero means 512 KiB.
 	BatchBytes int
 
-	// BufferBytes bounds what waits to be sent or answered, over all partitions.
-	// Above it a send call blocks until there is room. Over a slow link fewer bytes may
-	// wait, so that they arrive within DeliveryTimeout.
+	// BufferBytes limits the total size of the records that are queued or in flight, over all
+	// partitions. At the limit, sends block until space is available. On a slow link the effective
+	// limit is lower, so that the buffered records arrive within DeliveryTimeout.
 	//
 	// Zero means 32 MiB.
 	BufferBytes int
 
-	// DeliveryTimeout bounds how long a batch is tried, from its first record on.
+	// DeliveryTimeout limits the time to deliver a batch, including retries, measured from its
+	// first record.
 	//
 	// Zero means 30 s.
 	DeliveryTimeout time.Duration
 
-	// AttemptTimeout bounds the first attempt of a batch, and how long a leader may wait
-	// for the in-sync replicas. After a time-out the next attempt gets twice as long. Choose
-	// more than the time that a leader waits for a lagging replica, or a batch is written
-	// twice for nothing.
+	// AttemptTimeout is the timeout of a batch's first attempt, and limits how long the leader
+	// waits for the in-sync replicas. It doubles for each retry after a timeout. It should exceed
+	// the time that a leader waits for a lagging replica, or batches are resent needlessly.
 	//
 	// Zero means 15 s.
 	AttemptTimeout time.Duration
 
-	// Compression of batches. One that would not get smaller is left as it is.
+	// Compression is the codec for batches. A batch that would not shrink is sent uncompressed.
 	//
-	// Zero is none.
+	// Zero means no compression.
 	Compression log.Compression
 
-	// Partitioner chooses a record's partition.
+	// Partitioner chooses a record's partition. Records that it leaves unassigned go to one
+	// "sticky" partition until that partition's batch is full or dispatched, and then to the next.
 	//
-	// Nil means partition.ByKey, which uses the KeyHash of the topic. Records for which the partitioner has no opinion go to
-	// one partition together until their batch leaves, and then to the next partition.
+	// Nil means partition.ByKey, which uses the topic's KeyHash.
 	Partitioner partition.Partitioner
 
-	// First chooses the partition that a topic's first record without an opinion of the
-	// partitioner goes to: the remainder of its division by the number of partitions. Draw
-	// it at random, or all short-lived producers fill the same partition.
+	// First, modulo the number of partitions, is the initial sticky partition of each topic. It
+	// should be random, or all short-lived producers would write to the same partition.
 	//
 	// Zero means partition 0.
 	First uint32
 
-	// AllowDuplicates has batches sent without an identity. One that is sent again may then be
-	// in the log twice. A batch has an identity only with AcksAll.
+	// AllowDuplicates disables idempotence, so a retried batch may be written twice. Idempotence is
+	// also disabled if Acks is not AcksAll.
 	AllowDuplicates bool
 
-	// Counts adds up what the producer sends. Producers may share it.
+	// Counts accumulates the producer's statistics. Several producers may share it.
 	//
-	// Nil means that the producer has its own.
+	// Nil means that the producer allocates its own.
 	Counts *Counts
 
-	// Logger receives batches that time out, and failed sends without a Receiver. Both are rate-limited.
+	// Logger receives rate-limited messages about timed-out batches and about failed sends that
+	// have no Receiver.
 	//
-	// Nil is silent.
+	// Nil disables logging.
 	Logger *slog.Logger
 }
 
-// draw returns what draws the ids of the producer, or nil if batches have no identity.
-func (c Config) draw() func() int64 {
+// producerIDSource returns a generator of random producer IDs, or nil if idempotence is disabled.
+func (c Config) producerIDSource() func() int64 {
 	if c.Acks != partition.AcksAll || c.AllowDuplicates {
 		return nil
 	}
@@ -118,35 +118,35 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// The smallest values that make sense. They catch a value without its unit, such as 30 for 30
-// seconds, or 32 for 32 MiB.
+// Lower bounds for the settings. They catch a forgotten unit, such as 30 for 30 seconds or 32 for
+// 32 MiB.
 const (
-	leastTimeout = time.Millisecond
-	leastLinger  = time.Microsecond
-	leastBuffer  = 256 // the smallest TopicConfig.MaxBatchBytes
+	minTimeout     = time.Millisecond
+	minLinger      = time.Microsecond
+	minBufferBytes = 256 // the smallest TopicConfig.MaxBatchBytes
 )
 
-// validate reports every problem of a complete config at once.
+// validate checks a config whose defaults have been applied, and reports all problems in one error.
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.Acks < partition.AcksAll || c.Acks > partition.AcksNone {
 		bad("Acks has no level %d", c.Acks)
 	}
-	if c.Linger != 0 && c.Linger < leastLinger {
-		bad("Linger is %v; it must be %v or more, or zero", c.Linger, leastLinger)
+	if c.Linger != 0 && c.Linger < minLinger {
+		bad("Linger is %v; it must be %v or more, or zero", c.Linger, minLinger)
 	}
-	if c.DeliveryTimeout < leastTimeout {
-		bad("DeliveryTimeout is %v; it must be %v or more", c.DeliveryTimeout, leastTimeout)
+	if c.DeliveryTimeout < minTimeout {
+		bad("DeliveryTimeout is %v; it must be %v or more", c.DeliveryTimeout, minTimeout)
 	}
-	if c.AttemptTimeout < leastTimeout {
-		bad("AttemptTimeout is %v; it must be %v or more", c.AttemptTimeout, leastTimeout)
+	if c.AttemptTimeout < minTimeout {
+		bad("AttemptTimeout is %v; it must be %v or more", c.AttemptTimeout, minTimeout)
 	}
 	if c.BatchBytes < 1 {
 		bad("BatchBytes is %d; it must be 1 or more", c.BatchBytes)
 	}
-	if c.BufferBytes < leastBuffer {
-		bad("BufferBytes is %d; it must be %d or more", c.BufferBytes, leastBuffer)
+	if c.BufferBytes < minBufferBytes {
+		bad("BufferBytes is %d; it must be %d or more", c.BufferBytes, minBufferBytes)
 	}
 	if err := c.Compression.Check(); err != nil {
 		bad("Compression: %w: %w", partition.Unsupported, err)

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A number without its unit, such as 30 for 30 seconds, is a mistake that a program would
-// notice only when records get lost.
-func TestImpossibleConfigs(t *testing.T) {
+// A forgotten unit, such as 30 for 30 seconds, must be rejected. Otherwise a program would notice
+// it only when records are lost.
+func TestNewRejectsInvalidConfigs(t *testing.T) {
 	for _, tt := range []struct {
 		cfg  Config
 		text string
@@ -38,23 +38,23 @@ func TestImpossibleConfigs(t *testing.T) {
 	require.ErrorIs(t, err, partition.Unsupported)
 }
 
-func TestPossibleConfigs(t *testing.T) {
+func TestNewAcceptsValidConfigs(t *testing.T) {
 	for _, cfg := range []Config{
 		{},
 		{Linger: time.Microsecond, DeliveryTimeout: time.Millisecond, AttemptTimeout: time.Millisecond, BatchBytes: 1, BufferBytes: 256},
 		{DeliveryTimeout: 1<<63 - 1, Acks: partition.AcksNone, Compression: log.Zstd},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := start(t, cfg, newFake())
-			_, err := p.SendSync(t.Context(), value("a"))
+			p := startProducer(t, cfg, newFake())
+			_, err := p.SendSync(t.Context(), newRecord("a"))
 			require.NoError(t, err, "%+v", cfg)
 		})
 	}
 }
 
-// The first record without a key goes where the caller's random number says, and the next
-// ones go round from there.
-func TestFirstPartitionIsDrawn(t *testing.T) {
+// The first record without a key goes to the partition that Config.First selects, and later batches
+// rotate from there.
+func TestConfigFirstSelectsInitialStickyPartition(t *testing.T) {
 	for _, tt := range []struct {
 		first uint32
 		want  []partition.PartitionID
@@ -66,12 +66,12 @@ func TestFirstPartitionIsDrawn(t *testing.T) {
 	} {
 		f := newFake()
 		f.partitions = 3
-		p := start(t, Config{First: tt.first}, f)
+		p := startProducer(t, Config{First: tt.first}, f)
 		var got []partition.PartitionID
 		for range tt.want {
-			placed, err := p.SendSync(t.Context(), value("a"))
+			meta, err := p.SendSync(t.Context(), newRecord("a"))
 			require.NoError(t, err)
-			got = append(got, placed.Partition)
+			got = append(got, meta.Partition)
 		}
 		require.Equal(t, tt.want, got)
 	}

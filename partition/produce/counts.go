@@ -15,34 +15,34 @@ const Other = metrics.Other
 // Durations is a latency histogram: Buckets[i] counts durations up to Bound(i), and Sum adds them up.
 type Durations = metrics.Durations
 
-// Stats is what producers have sent since they were made.
+// Stats summarizes the records that producers have sent since they were created.
 type Stats struct {
-	Topics []TopicStats // in alphabetical order; after 200 topics, all others count as [Other]
-	Took   Durations    // of batches, from their first record to their result
+	Topics []TopicStats // sorted by name; topics beyond the first 200 are counted as [Other]
+	Took   Durations    // batch latency, from the first record to the result
 }
 
-// TopicStats is what producers have sent to one topic. Records that were sent to a topic that does
-// not exist count as failed for the topic without a name.
+// TopicStats summarizes the records sent to one topic. Records for topics that do not exist are
+// counted as failed under the empty topic name.
 type TopicStats struct {
 	Topic   string
-	Records int64 // acknowledged
-	Bytes   int64 // of their batches, after compression
+	Records int64 // acknowledged records
+	Bytes   int64 // size of the acknowledged batches, after compression
 	Failed  int64 // records that are not in the log
 	Unknown int64 // records that may be in the log
 }
 
-// Counts adds up what producers send. Several producers may share it. The zero value is empty.
+// Counts accumulates the statistics of one or more producers. The zero value is ready to use.
 type Counts struct {
-	topics metrics.Table[string, topicCounts]
-	took   metrics.Timing
+	topics  metrics.Table[string, topicCounts]
+	latency metrics.Timing
 
-	dropped    lossLedger // accepted records with a Receiver
-	unreported lossLedger // records without one
+	dropped    failureLedger // failed records that were accepted and have a Receiver
+	unreported failureLedger // failed records without a Receiver
 }
 
 type topicCounts struct{ records, bytes, failed, unknown atomic.Int64 }
 
-// Total adds up counts. It returns nil if there are no topics in them.
+// Total returns the sum of the given counts, or nil if they contain no topics.
 func Total(all ...*Counts) *Stats {
 	var s Stats
 	topics := make(map[string]TopicStats)
@@ -56,7 +56,7 @@ func Total(all ...*Counts) *Stats {
 			t.Unknown += n.unknown.Load()
 			topics[name] = t
 		}
-		c.took.AddTo(&s.Took)
+		c.latency.AddTo(&s.Took)
 	}
 	if len(topics) == 0 {
 		return nil
@@ -67,23 +67,23 @@ func Total(all ...*Counts) *Stats {
 	return &s
 }
 
-// Counts returns the counts that p adds to.
+// Counts returns the statistics to which p contributes.
 func (p *Producer) Counts() *Counts { return p.cfg.Counts }
 
-// Buffered returns the bytes of the records that have no result yet.
+// Buffered returns the size in bytes of the records that have no result yet.
 func (p *Producer) Buffered() int {
 	p.buffer.mu.Lock()
 	defer p.buffer.mu.Unlock()
 	return p.buffer.window - p.buffer.free
 }
 
-// count counts the records of b by their result. It returns the age of the first one.
-func (q *queue) count(now time.Time, b *batch, out outcome) time.Duration {
+// countResults adds the records of b to the statistics, and returns the age of the batch.
+func (q *queue) countResults(now time.Time, b *batch, out outcome) time.Duration {
 	age := now.Sub(b.deadline) + q.producer.cfg.DeliveryTimeout
 	n, sent := q.topic.counts, b.count()
-	if b.lost > 0 || out.err != nil {
+	if b.rejectedRecords > 0 || out.err != nil {
 		q.producer.cfg.Counts.countDropped(b, out)
-		n.failed.Add(int64(b.lost))
+		n.failed.Add(int64(b.rejectedRecords))
 	}
 	if sent == 0 {
 		return age
@@ -97,19 +97,20 @@ func (q *queue) count(now time.Time, b *batch, out outcome) time.Duration {
 	default:
 		n.failed.Add(int64(sent))
 	}
-	q.producer.cfg.Counts.took.Add(age)
+	q.producer.cfg.Counts.latency.Add(age)
 	return age
 }
 
-// deny counts n records that were never in a batch, and returns their error.
-func (q *queue) deny(n int, err error) error {
+// countRejected counts n records that failed before they were added to a batch, and returns their
+// error.
+func (q *queue) countRejected(n int, err error) error {
 	q.topic.counts.failed.Add(int64(n))
-	return q.refusal(err)
+	return q.wrapError(err)
 }
 
-// astray counts records without a partition. A topic that was not found has no counts of its own,
-// because names that do not exist could fill the memory.
-func (p *Producer) astray(recs ...Record) {
+// countUnrouted counts failed records that were never assigned a partition. Unknown topics share
+// the empty name, so that arbitrary names cannot exhaust memory.
+func (p *Producer) countUnrouted(recs ...Record) {
 	for i := range recs {
 		name := recs[i].Topic
 		if p.topics.Load().find(name) == nil {

@@ -11,30 +11,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each record counts once, by its result, whichever way it was sent.
-func TestRecordsCountByTheirResult(t *testing.T) {
+// Each record is counted once, by its result, whichever method sent it.
+func TestStatsCountRecordsByResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, counts := newFake(), new(Counts)
 		require.Nil(t, Total(counts), "nothing was sent")
-		p := start(t, Config{Counts: counts, DeliveryTimeout: time.Minute}, f)
-		ignore := ReceiverFunc(func(Placed, error) {})
+		p := startProducer(t, Config{Counts: counts, DeliveryTimeout: time.Minute}, f)
+		ignore := ReceiverFunc(func(RecordMetadata, error) {})
 		total := func() TopicStats {
 			s := Total(counts)
 			require.Equal(t, "t", s.Topics[len(s.Topics)-1].Topic)
 			return s.Topics[len(s.Topics)-1]
 		}
 		for range 3 {
-			p.Send(t.Context(), value("a"), ignore)
+			p.Send(t.Context(), newRecord("a"), ignore)
 		}
-		_, err := p.SendSync(t.Context(), value("b"))
+		_, err := p.SendSync(t.Context(), newRecord("b"))
 		require.NoError(t, err)
-		require.NoError(t, p.SendTogether(t.Context(), []Record{*value("c"), *value("d")}, ignore))
+		require.NoError(t, p.SendTogether(t.Context(), []Record{*newRecord("c"), *newRecord("d")}, ignore))
 		require.NoError(t, p.Flush(t.Context()))
 		got := total()
 		require.Positive(t, got.Bytes)
 		require.Equal(t, TopicStats{Topic: "t", Records: 6, Bytes: got.Bytes}, got)
 
-		// Refused before they are in a batch.
+		// These records are rejected before they are added to a batch.
 		large := &Record{Topic: "t", Value: make([]byte, 2<<20)}
 		p.Send(t.Context(), large, ignore)
 		_, err = p.SendSync(t.Context(), large)
@@ -43,15 +43,15 @@ func TestRecordsCountByTheirResult(t *testing.T) {
 		synctest.Wait()
 		require.EqualValues(t, 4, total().Failed)
 
-		// Refused by the leader.
-		f.fault = func(context.Context, int) ending { return ending{code: partition.CorruptBatch} }
-		_, err = p.SendSync(t.Context(), value("e"))
+		// This record is rejected by the leader.
+		f.fault = func(context.Context, int) attemptResult { return attemptResult{code: partition.CorruptBatch} }
+		_, err = p.SendSync(t.Context(), newRecord("e"))
 		require.ErrorIs(t, err, partition.CorruptBatch)
 		require.EqualValues(t, 5, total().Failed)
 
-		// No answer until the delivery timeout.
-		f.fault = func(context.Context, int) ending { return ending{err: errors.New("broken link")} }
-		_, err = p.SendSync(t.Context(), value("f"))
+		// This record gets no response before the delivery timeout.
+		f.fault = func(context.Context, int) attemptResult { return attemptResult{err: errors.New("broken link")} }
+		_, err = p.SendSync(t.Context(), newRecord("f"))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		f.fault = nil
 		got = total()
@@ -60,16 +60,16 @@ func TestRecordsCountByTheirResult(t *testing.T) {
 
 		took := Total(counts).Took
 		require.GreaterOrEqual(t, took.Sum, time.Minute)
-		require.EqualValues(t, 1, took.Buckets[len(took.Buckets)-1], "the one without an answer")
+		require.EqualValues(t, 1, took.Buckets[len(took.Buckets)-1], "the batch without a response")
 	})
 }
 
-// Names of topics that do not exist are not kept.
-func TestRecordsWithoutATopicCountTogether(t *testing.T) {
+// The names of unknown topics are not retained in the statistics.
+func TestStatsCountUnknownTopicsUnderEmptyName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.unknown = true
-		p := start(t, Config{DeliveryTimeout: time.Second}, f)
+		f.topicMissing = true
+		p := startProducer(t, Config{DeliveryTimeout: time.Second}, f)
 		for _, name := range []string{"oders", "ordrs"} {
 			_, err := p.SendSync(t.Context(), &Record{Topic: name})
 			require.ErrorIs(t, err, ErrTimeout)

@@ -11,3 +11,8 @@ type Table[K comparable, T any] = metrics.Table[K, T]
 //
 // Deprecated: Timing is an implementation detail of [Counts].
 type Timing = metrics.Timing
+
+// Placed is the former name of [RecordMetadata].
+//
+// Deprecated: Use [RecordMetadata].
+type Placed = RecordMetadata

@@ -1,38 +1,38 @@
-// Package produce gathers records into batches and sends them to the leaders of their
-// partitions. Applications should not import this package, because only what package samsa
-// names from it is stable.
+// Package produce implements the producer, which collects records into batches and sends them to
+// the leaders of their partitions. Applications should not import this package, because only the
+// names that package samsa re-exports are stable.
 //
-// A [Producer] needs a [Cluster] for two things. The cluster says what is known of a topic, and
-// makes one attempt to append a batch at the partition's current leader.
+// A [Producer] relies on a [Cluster] to look up topic metadata and to make single attempts to
+// append a batch at a partition's current leader.
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - The [Receiver] given to [Producer.Send] gets exactly one result, whatever happens. For
-//     each partition the results have the order of the calls to Send. This also holds for a
-//     record that is refused at once.
-//   - Acknowledged records of a partition have the order in which they were sent.
-//   - A batch is sent again until it is answered or its delivery timeout has passed. Its records
-//     are still in the log only once. Package window has the rules.
-//   - If an error matches [ErrOutcomeUnknown], the record may be in the log, or may still
-//     arrive there. After any other error the record is not in the log, and never will be.
-//   - The send calls copy keys, values and headers before they return.
-//   - [Config].BufferBytes limits the records that wait. If the buffer is full, Send blocks
-//     until there is room, or until its context ends.
-//   - Once a record has room in the buffer, its result comes at the latest when its delivery
-//     timeout or its context ends. For that, [Cluster.Produce] must return by then. Records that
-//     share a batch share the timeout of the first one, which is at most an eighth older.
-//   - After a time-out the next attempt gets more time, and the next batches are smaller. So
-//     records arrive over any link that can carry them within the delivery timeout.
+//   - The [Receiver] passed to [Producer.Send] gets exactly one result. Within a partition, results
+//     are reported in the order of the Send calls, even for records that are rejected immediately.
+//   - Within a partition, acknowledged records are stored in the order in which they were sent.
+//   - A batch is retried until it gets a final response or its delivery timeout expires. Retries do
+//     not duplicate records; see package window.
+//   - If an error matches [ErrOutcomeUnknown], the record may be in the log, or may still be
+//     written. After any other error, the record is not in the log and never will be.
+//   - The send methods copy keys, values and headers before they return.
+//   - [Config].BufferBytes limits the size of the pending records. If the buffer is full, Send
+//     blocks until space is available or its context ends.
+//   - Once a record is in the buffer, its result is reported no later than when its delivery
+//     timeout expires or its context ends, provided that [Cluster.Produce] returns by then. The
+//     records of a batch share the deadline of the first one, which is older by at most an eighth
+//     of the timeout.
+//   - After a timeout, the next attempt gets more time and the following batches are smaller, so
+//     records are delivered over any link that can carry them within the delivery timeout.
 //
-// With [Config].AllowDuplicates, and with weaker acks than AcksAll, a batch that is sent again
-// may be in the log twice.
+// With [Config].AllowDuplicates, or with acks other than AcksAll, a retried batch may be written
+// twice.
 //
 // # Batches and goroutines
 //
-// A batch leaves when the previous batches were answered, or when Linger has passed. So batches
-// grow under load. A full batch leaves at once, beside up to four others, if the link carries
-// that many in time.
+// A batch is dispatched when the previous batches have completed or, on an idle partition, when
+// Linger has passed, so batches grow under load. A full batch is dispatched immediately, pipelined
+// with up to four others, if the link is fast enough.
 //
-// A partition has a goroutine only while it has batches. A lone caller of [Producer.SendSync]
-// sends its batch itself, without another goroutine.
+// A partition has a goroutine only while it has batches. An uncontended call of [Producer.SendSync]
+// sends its batch on the calling goroutine.
 package produce

@@ -14,22 +14,22 @@ import (
 // a topic at once, and later ones as one total per minute.
 type failureLog struct {
 	logger *slog.Logger
-	own    lossLedger  // of this producer
-	shared *lossLedger // of all producers with the same Counts
+	own    failureLedger  // failures of this producer
+	shared *failureLedger // failures of all producers with the same Counts
 
-	mu     sync.Mutex          // guards all below
-	topics map[string]failures // those that were logged in the current interval
-	timer  *time.Timer         // ends the interval; nil: none has begun
+	mu     sync.Mutex                 // guards the fields below
+	topics map[string]pendingFailures // topics already logged in the current interval
+	timer  *time.Timer                // ends the interval; nil if none has begun
 }
 
-// failures are the failed sends to one topic that have not been logged yet.
-type failures struct {
+// pendingFailures summarizes the failed sends to one topic that have not been logged yet.
+type pendingFailures struct {
 	records int
-	last    error
+	lastErr error
 }
 
 // Receive implements [Receiver].
-func (l *failureLog) Receive(_ Placed, err error) {
+func (l *failureLog) Receive(_ RecordMetadata, err error) {
 	if err == nil {
 		return
 	}
@@ -41,7 +41,7 @@ func (l *failureLog) Receive(_ Placed, err error) {
 	}
 	l.mu.Lock()
 	if l.timer == nil {
-		l.topics, l.timer = make(map[string]failures), time.AfterFunc(warnAgain, l.flush)
+		l.topics, l.timer = make(map[string]pendingFailures), time.AfterFunc(logInterval, l.flush)
 	}
 	f, logged := l.topics[topic]
 	if !logged && len(l.topics) >= metrics.MaxKeys {
@@ -49,12 +49,12 @@ func (l *failureLog) Receive(_ Placed, err error) {
 		f, logged = l.topics[topic]
 	}
 	if logged {
-		f = failures{f.records + 1, err}
+		f = pendingFailures{f.records + 1, err}
 	}
 	l.topics[topic] = f
 	l.mu.Unlock()
 	if !logged {
-		l.log(topic, failures{1, err})
+		l.log(topic, pendingFailures{1, err})
 	}
 }
 
@@ -74,14 +74,15 @@ func (l *failureLog) flush() {
 	}
 }
 
-func (l *failureLog) log(topic string, f failures) {
-	l.logger.Error("send without a callback failed", "topic", topic, "records", f.records, "error", f.last)
+func (l *failureLog) log(topic string, f pendingFailures) {
+	l.logger.Error("send without a callback failed", "topic", topic, "records", f.records, "error", f.lastErr)
 }
 
-// WatchUnreported returns a function for the end of a flush. Its error counts the failed records
-// without a [Receiver] that no earlier such function of the producer had reported at this call.
+// WatchUnreported returns a function to call after a flush. The function returns an error that
+// counts the producer's failed records without a [Receiver], or nil if there are none. It excludes
+// failures that had already been reported this way when WatchUnreported was called.
 func (p *Producer) WatchUnreported() func() error {
-	before := p.failures.own.position()
+	before := p.failures.own.reportedSoFar()
 	return func() error {
 		lost, first := p.failures.own.report(before)
 		p.failures.shared.markReported(first)

@@ -7,36 +7,37 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Conditions a caller may test for with [errors.Is].
+// Errors that a caller can test for with [errors.Is].
 var (
-	// ErrOutcomeUnknown: the batch has left and no final answer came. The record may
-	// be in the log, or may yet come to be. Every other error means that it is not.
+	// ErrOutcomeUnknown means that the batch was sent but no final response arrived. The record may
+	// be in the log, or may still be written. Any other error means that it is not in the log.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 
-	// ErrTimeout: the delivery timeout passed.
+	// ErrTimeout means that the delivery timeout expired.
 	ErrTimeout = errors.New("delivery timeout passed")
 
-	// ErrClosed: the producer is closed.
+	// ErrClosed means that the producer is closed.
 	ErrClosed = errors.New("producer is closed")
 
-	// ErrTooLarge: the record does not fit into a batch of its topic, or into the buffer.
+	// ErrTooLarge means that the record exceeds the topic's batch size limit or the producer's
+	// buffer.
 	ErrTooLarge = errors.New("record too large")
 
-	// ErrNotSent: a [Cluster] returns it if an attempt certainly reached no broker.
+	// ErrNotSent is returned by a [Cluster] if an attempt certainly reached no broker.
 	ErrNotSent = errors.New("not sent")
 
-	// errNoAnswer stands in texts for an attempt that was cut short: the end of the
-	// attempt's own context must not be taken for that of a caller's.
-	errNoAnswer = errors.New("no answer")
+	// errNoResponse replaces the context error of an attempt that was cut short, so that it is not
+	// mistaken for the end of a caller's context.
+	errNoResponse = errors.New("no answer")
 )
 
-// An Error says what became of a record that was not confirmed. It matches
-// ErrOutcomeUnknown if, and only if, Unknown is set.
+// An Error describes why a record was not acknowledged. It matches ErrOutcomeUnknown if and only if
+// Unknown is set.
 type Error struct {
 	Topic     string
 	Partition partition.PartitionID
 	Unknown   bool  // an attempt was made that may have succeeded
-	Err       error // why there were no more attempts, and what the last one met
+	Err       error // why the producer gave up, and the error of the last attempt
 }
 
 func (e *Error) Error() string {
@@ -46,8 +47,8 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("send to %.300s/%d: %v", e.Topic, e.Partition, e.Err)
 }
 
-// Is makes errors.Is(err, ErrOutcomeUnknown) true where the outcome is unknown, and lets a broker's
-// refusal of a batch's size match [ErrTooLarge].
+// Is matches [ErrOutcomeUnknown] if e.Unknown is set, and [ErrTooLarge] if a broker rejected the
+// batch for its size.
 func (e *Error) Is(target error) bool {
 	return e.Unknown && target == ErrOutcomeUnknown || target == ErrTooLarge && errors.Is(e.Err, partition.BatchTooLarge)
 }

@@ -13,47 +13,47 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A fakeCluster keeps what it is given in real logs, and asks them as a leader does. Each attempt is first shown to fault, if
-// there is one: it may sleep, and says how the attempt ends.
+// A fakeCluster stores batches in real logs and validates them as a leader does. If fault is set,
+// it is called for each attempt; it may sleep, and it determines the attempt's result.
 type fakeCluster struct {
-	partitions int
-	maxBatch   int
-	delay      time.Duration
-	fault      func(ctx context.Context, n int) ending
-	unknown    bool // the topic does not exist yet
+	partitions   int
+	maxBatch     int
+	delay        time.Duration
+	fault        func(ctx context.Context, n int) attemptResult
+	topicMissing bool // the topic does not exist yet
 
-	mu       sync.Mutex // guards all below
-	keyed    bool       // records without a key are not taken
-	attempts int
-	flying   map[partition.ID]int
-	most     int // attempts at a time for one partition
-	files    *log.MemFS
-	copies   map[partition.ID]*log.Log
-	logs     map[partition.ID][]string // values
-	known    int                       // batches that came again
-	batches  [][]string                // values of each batch written
-	lookUps  int
-	held     []log.Batch // of attempts that broke
+	mu              sync.Mutex // guards the fields below
+	requiresKey     bool       // records must have a key
+	attempts        int
+	inFlight        map[partition.ID]int
+	maxInFlight     int // maximum number of concurrent attempts for one partition
+	files           *log.MemFS
+	replicas        map[partition.ID]*log.Log
+	logValues       map[partition.ID][]string // the record values written to each partition
+	duplicates      int                       // number of duplicate batches detected
+	batches         [][]string                // the record values of each written batch
+	lookups         int
+	retainedBatches []log.Batch // batches retained from attempts that returned an error
 }
 
-// An ending is how an attempt ends; the zero ending is a success.
-type ending struct {
+// An attemptResult is the injected result of an attempt. The zero value means success.
+type attemptResult struct {
 	code  partition.Code
 	err   error
-	write bool // the batch is written nevertheless
+	write bool // write the batch despite the failure
 }
 
 func newFake() *fakeCluster {
 	return &fakeCluster{
-		partitions: 1, flying: make(map[partition.ID]int), logs: make(map[partition.ID][]string),
-		files: log.NewMemFS(), copies: make(map[partition.ID]*log.Log),
+		partitions: 1, inFlight: make(map[partition.ID]int), logValues: make(map[partition.ID][]string),
+		files: log.NewMemFS(), replicas: make(map[partition.ID]*log.Log),
 	}
 }
 
 func (f *fakeCluster) Topic(ctx context.Context, name string) (Topic, error) {
 	f.mu.Lock()
-	f.lookUps++
-	unknown, keyed := f.unknown, f.keyed
+	f.lookups++
+	unknown, keyed := f.topicMissing, f.requiresKey
 	f.mu.Unlock()
 	if unknown {
 		<-ctx.Done()
@@ -71,30 +71,30 @@ func (f *fakeCluster) Produce(ctx context.Context, req partition.ProduceRequest,
 	f.mu.Lock()
 	f.attempts++
 	n := f.attempts
-	f.flying[req.ID]++
-	f.most = max(f.most, f.flying[req.ID])
+	f.inFlight[req.ID]++
+	f.maxInFlight = max(f.maxInFlight, f.inFlight[req.ID])
 	f.mu.Unlock()
 	defer func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.flying[req.ID]--
+		f.inFlight[req.ID]--
 	}()
 	if f.delay > 0 {
-		if err := pause(ctx, f.delay); err != nil {
+		if err := sleepCtx(ctx, f.delay); err != nil {
 			return partition.ProduceResponse{}, err
 		}
 	}
-	var end ending
+	var end attemptResult
 	if f.fault != nil {
 		end = f.fault(ctx, n)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var first log.Offset
-	if end == (ending{}) || end.write {
+	if end == (attemptResult{}) || end.write {
 		var code partition.Code
 		first, code = f.write(req.ID, b)
-		// An early batch waits a while for the one before it.
+		// A batch that has overtaken its predecessor waits for it briefly.
 		for began := time.Now(); code == partition.OutOfSequence && time.Since(began) < 100*time.Millisecond; {
 			f.mu.Unlock()
 			time.Sleep(time.Millisecond / 4)
@@ -106,13 +106,13 @@ func (f *fakeCluster) Produce(ctx context.Context, req partition.ProduceRequest,
 		}
 	}
 	if end.err != nil {
-		f.held = append(f.held, b)
+		f.retainedBatches = append(f.retainedBatches, b)
 	}
 	return partition.ProduceResponse{Code: end.code, First: first, Epoch: 3}, end.err
 }
 
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
+// sleepCtx waits for d, or until ctx ends.
+func sleepCtx(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -121,15 +121,15 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// write appends a batch unless it is there. The caller holds mu.
+// write appends a batch unless it is a duplicate. The caller holds mu.
 func (f *fakeCluster) write(id partition.ID, b log.Batch) (log.Offset, partition.Code) {
-	l := f.copies[id]
+	l := f.replicas[id]
 	if l == nil {
 		var err error
 		if l, _, err = log.Open(f.files, fmt.Sprintf("%x-%d", id.Topic, id.Partition), log.Config{}); err != nil {
 			return 0, partition.StorageFailed
 		}
-		f.copies[id] = l
+		f.replicas[id] = l
 	}
 	if f.maxBatch > 0 && len(b) > f.maxBatch {
 		return 0, partition.BatchTooLarge
@@ -144,7 +144,7 @@ func (f *fakeCluster) write(id partition.ID, b log.Batch) (log.Offset, partition
 	case err != nil:
 		return 0, partition.CorruptBatch
 	case known:
-		f.known++
+		f.duplicates++
 		return first, partition.OK
 	}
 	if first, err = l.Append(3, b); err != nil {
@@ -157,26 +157,26 @@ func (f *fakeCluster) write(id partition.ID, b log.Batch) (log.Offset, partition
 		}
 		values = append(values, string(rec.Value))
 	}
-	f.logs[id] = append(f.logs[id], values...)
+	f.logValues[id] = append(f.logValues[id], values...)
 	f.batches = append(f.batches, values)
 	return first, partition.OK
 }
 
-// compact has the topic take records with a key alone, from now on.
-func (f *fakeCluster) compact() {
+// enableCompaction makes the topic require keys from now on.
+func (f *fakeCluster) enableCompaction() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.keyed = true
+	f.requiresKey = true
 }
 
-// values returns what the log of a partition holds.
+// values returns the record values in a partition's log.
 func (f *fakeCluster) values(topic string, part partition.PartitionID) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.logs[partition.ID{Topic: topicID(topic), Partition: part}]
+	return f.logValues[partition.ID{Topic: topicID(topic), Partition: part}]
 }
 
-func start(t *testing.T, cfg Config, f *fakeCluster) *Producer {
+func startProducer(t *testing.T, cfg Config, f *fakeCluster) *Producer {
 	t.Helper()
 	p, err := New(cfg, f)
 	require.NoError(t, err)
@@ -184,44 +184,44 @@ func start(t *testing.T, cfg Config, f *fakeCluster) *Producer {
 	return p
 }
 
-// A told is one call of a done function.
-type told struct {
-	value  string
-	placed Placed
-	err    error
+// A callbackResult holds the arguments of one callback, and the value of its record.
+type callbackResult struct {
+	value string
+	meta  RecordMetadata
+	err   error
 }
 
-// A teller collects the calls of done functions.
-type teller struct {
+// A resultRecorder collects the results reported to callbacks.
+type resultRecorder struct {
 	mu    sync.Mutex // guards calls
-	calls []told
+	calls []callbackResult
 }
 
-func (l *teller) done(value string) ReceiverFunc {
-	return func(placed Placed, err error) {
+func (l *resultRecorder) done(value string) ReceiverFunc {
+	return func(meta RecordMetadata, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.calls = append(l.calls, told{value, placed, err})
+		l.calls = append(l.calls, callbackResult{value, meta, err})
 	}
 }
 
-// row is told once of several records.
-func (l *teller) row(recs []Record) ReceiverFunc {
-	return func(placed Placed, err error) {
+// doneAll returns a receiver that expands the single result of a run into one result per record.
+func (l *resultRecorder) doneAll(recs []Record) ReceiverFunc {
+	return func(meta RecordMetadata, err error) {
 		for _, r := range recs {
-			l.done(string(r.Value)).Receive(placed, err)
-			placed.Offset++
+			l.done(string(r.Value)).Receive(meta, err)
+			meta.Offset++
 		}
 	}
 }
 
-func (l *teller) all() []told {
+func (l *resultRecorder) all() []callbackResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return append([]told(nil), l.calls...)
+	return append([]callbackResult(nil), l.calls...)
 }
 
-func (l *teller) values() []string {
+func (l *resultRecorder) values() []string {
 	var values []string
 	for _, c := range l.all() {
 		values = append(values, c.value)
@@ -229,10 +229,10 @@ func (l *teller) values() []string {
 	return values
 }
 
-func value(v string) *Record { return &Record{Topic: "t", Timestamp: 1000, Value: []byte(v)} }
+func newRecord(v string) *Record { return &Record{Topic: "t", Timestamp: 1000, Value: []byte(v)} }
 
-// written returns the values of each batch that was written.
-func (f *fakeCluster) written() [][]string {
+// writtenBatches returns the values of each batch that was written.
+func (f *fakeCluster) writtenBatches() [][]string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.batches

@@ -6,25 +6,25 @@ import (
 	"sync"
 )
 
-// A loss counts failed records.
-type loss struct {
+// A failureCount counts failed records.
+type failureCount struct {
 	records int64
-	unknown int64 // of the records, those that may be in the log
-	last    error // the latest failure of a record without a Receiver, if any
+	unknown int64 // how many of those records may be in the log
+	lastErr error // the latest failure of a record without a Receiver, if any
 }
 
-func (l loss) plus(other loss) loss {
-	return loss{l.records + other.records, l.unknown + other.unknown, l.last}
+func (l failureCount) plus(other failureCount) failureCount {
+	return failureCount{l.records + other.records, l.unknown + other.unknown, l.lastErr}
 }
 
-func (l loss) minus(other loss) loss {
+func (l failureCount) minus(other failureCount) failureCount {
 	if l.records <= other.records {
-		return loss{}
+		return failureCount{}
 	}
-	return loss{l.records - other.records, l.unknown - other.unknown, l.last}
+	return failureCount{l.records - other.records, l.unknown - other.unknown, l.lastErr}
 }
 
-func (l loss) err() error {
+func (l failureCount) err() error {
 	if l.records == 0 {
 		return nil
 	}
@@ -32,52 +32,53 @@ func (l loss) err() error {
 	if l.unknown > 0 {
 		err = fmt.Errorf("%w (%w for %d of them)", err, ErrOutcomeUnknown, l.unknown)
 	}
-	if l.last != nil {
-		err = fmt.Errorf("%w; last failure: %w", err, l.last)
+	if l.lastErr != nil {
+		err = fmt.Errorf("%w; last failure: %w", err, l.lastErr)
 	}
 	return err
 }
 
-// A lossLedger counts failed records, and how many of them a call has returned to the application.
-// Both counts only rise, so calls that overlap each report the failures of the whole period.
-type lossLedger struct {
+// A failureLedger counts failed records, and how many of them have been reported to the
+// application. Both counts only increase, so overlapping calls each report all failures of their
+// own period.
+type failureLedger struct {
 	mu               sync.Mutex // guards the fields below
-	failed, reported loss
+	failed, reported failureCount
 }
 
 // add counts one record without a Receiver.
-func (l *lossLedger) add(err error) {
-	one := loss{records: 1, last: err}
+func (l *failureLedger) add(err error) {
+	one := failureCount{records: 1, lastErr: err}
 	if errors.Is(err, ErrOutcomeUnknown) {
 		one.unknown = 1
 	}
-	l.addLoss(one)
+	l.addCount(one)
 }
 
-func (l *lossLedger) addLoss(n loss) {
+func (l *failureLedger) addCount(n failureCount) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failed = n.plus(l.failed)
 }
 
-// position returns the failures that have been reported so far.
-func (l *lossLedger) position() loss {
+// reportedSoFar returns the failures that have been reported so far.
+func (l *failureLedger) reportedSoFar() failureCount {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.reported
 }
 
-// report marks all failures as reported. It returns those after a position, and those that no call
-// had reported yet.
-func (l *lossLedger) report(position loss) (since, first loss) {
+// report marks all failures as reported. It returns the failures since baseline, and those that are
+// reported for the first time.
+func (l *failureLedger) report(baseline failureCount) (since, first failureCount) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	since, first = l.failed.minus(position), l.failed.minus(l.reported)
+	since, first = l.failed.minus(baseline), l.failed.minus(l.reported)
 	l.reported = l.failed
 	return since, first
 }
 
-func (l *lossLedger) markReported(n loss) {
+func (l *failureLedger) markReported(n failureCount) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reported = l.reported.plus(n)
@@ -85,18 +86,18 @@ func (l *lossLedger) markReported(n loss) {
 
 // WatchUnreported is [Producer.WatchUnreported] for all producers that use c.
 func (c *Counts) WatchUnreported() func() error {
-	before := c.unreported.position()
+	before := c.unreported.reportedSoFar()
 	return func() error {
 		lost, _ := c.unreported.report(before)
 		return lost.err()
 	}
 }
 
-// WatchDropped is [Counts.WatchUnreported], and also counts the accepted records with a [Receiver]
-// that fail after this call, unless their sender has cancelled them.
+// WatchDropped is like [Counts.WatchUnreported], but also counts accepted records with a [Receiver]
+// that fail after this call, unless their contexts have ended.
 func (c *Counts) WatchDropped() func() error {
-	before := c.unreported.position()
-	earlier, _ := c.dropped.report(loss{})
+	before := c.unreported.reportedSoFar()
+	earlier, _ := c.dropped.report(failureCount{})
 	return func() error {
 		lost, _ := c.unreported.report(before)
 		notified, _ := c.dropped.report(earlier)
@@ -106,19 +107,19 @@ func (c *Counts) WatchDropped() func() error {
 
 // countDropped counts the failed records of b for [Counts.WatchDropped].
 func (c *Counts) countDropped(b *batch, out outcome) {
-	var n loss
+	var n failureCount
 	for i, e := range b.entries {
-		sent := b.refused[i] == nil
-		if sent && out.err == nil || !sent && e.context == forever { // acknowledged, or never accepted
+		sent := b.rejected[i] == nil
+		if sent && out.err == nil || !sent && e.context == noContext { // acknowledged, or never accepted
 			continue
 		}
-		_, unreported := e.done.(*failureLog) // it counts its records itself
-		if unreported || e.context != forever && b.contexts[e.context].ctx.Err() != nil {
+		_, unreported := e.done.(*failureLog) // a failureLog counts its records itself
+		if unreported || e.context != noContext && b.contexts[e.context].ctx.Err() != nil {
 			continue
 		}
 		if n.records += int64(e.records); sent && out.err.Unknown {
 			n.unknown += int64(e.records)
 		}
 	}
-	c.dropped.addLoss(n)
+	c.dropped.addCount(n)
 }

@@ -4,49 +4,49 @@ import (
 	"context"
 )
 
-// rowBytes is how much of the buffer a row takes at most, unless it is one record.
-const rowBytes = 32 << 10
+// maxRunBytes limits the buffer space that a run of several records reserves at once.
+const maxRunBytes = 32 << 10
 
-// SendMany sends records as [Producer.Send] does, one after the other, in fewer steps. Records for
-// one partition that stand one behind the other in recs make a row. SendMany calls done once for
-// each row: for that of n records from record i on. They have come to stand at first and behind it. It
-// writes the time to recs where they say [Now].
-func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n int, first Placed, err error)) {
-	tell := func(i, n int) Receiver {
-		return ReceiverFunc(func(first Placed, err error) { done(i, n, first, err) })
+// SendMany is like calling [Producer.Send] for each record in order, but cheaper. It groups
+// consecutive records for the same partition into runs, and calls done once per run, for the n
+// records starting at recs[i]. On success they are stored at consecutive offsets starting at first.
+// Timestamps in recs that are [Now] are replaced with the current time.
+func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n int, first RecordMetadata, err error)) {
+	receiverFor := func(i, n int) Receiver {
+		return ReceiverFunc(func(first RecordMetadata, err error) { done(i, n, first, err) })
 	}
 	for i := 0; i < len(recs); {
-		q, n, total := p.row(ctx, recs[i:])
-		if n == 0 { // it waits for its topic, or it is for Send to say what is wrong with it
-			p.Send(ctx, &recs[i], tell(i, 1))
+		q, n, total := p.nextRun(ctx, recs[i:])
+		if n == 0 { // Send waits for the topic or reports why the record is invalid
+			p.Send(ctx, &recs[i], receiverFor(i, 1))
 			i++
 			continue
 		}
-		err := p.buffer.take(ctx, p.ctx.Done(), total)
+		err := p.buffer.reserve(ctx, p.ctx.Done(), total)
 		if err == nil {
-			var at place
+			var res addResult
 			var size int
-			n, size, err = q.addRow(ctx, recs[i:i+n], func(n int) Receiver { return tell(i, n) }, &at)
+			n, size, err = q.addRun(ctx, recs[i:i+n], func(n int) Receiver { return receiverFor(i, n) }, &res)
 			if size < total {
-				p.buffer.give(total-size, false) // the batch had no room for the others
+				p.buffer.release(total-size, false) // the remaining records did not fit into the batch
 			}
-			q.launch(&at)
+			q.startSends(&res)
 		}
 		if err != nil {
-			q.refuse(q.refusal(err), n, tell(i, n))
+			q.rejectInOrder(q.wrapError(err), n, receiverFor(i, n))
 		}
 		i += n
 	}
 }
 
-// row returns the queue to which the first records go, their number, and the bytes that they take
-// from the buffer. The number is 0 if the first record must wait for its topic or is refused.
-func (p *Producer) row(ctx context.Context, recs []Record) (q *queue, n, total int) {
-	t := p.current().find(recs[0].Topic)
+// nextRun returns the queue, length and total size of the run at the start of recs. The length is 0
+// if the first record must wait for its topic or is rejected.
+func (p *Producer) nextRun(ctx context.Context, recs []Record) (q *queue, n, total int) {
+	t := p.currentTopics().find(recs[0].Topic)
 	if ctx.Err() != nil || t == nil {
 		return nil, 0, 0
 	}
-	most, now := min(rowBytes, p.cfg.BufferBytes/4), p.clock.stamp(Now)
+	maxBytes, now := min(maxRunBytes, p.cfg.BufferBytes/4), p.clock.timestamp(Now)
 	for i := range recs {
 		rec := &recs[i]
 		if rec.Topic != recs[0].Topic {
@@ -57,15 +57,15 @@ func (p *Producer) row(ctx context.Context, recs []Record) (q *queue, n, total i
 		}
 		to := q
 		if i == 0 || !p.manual {
-			to, _ = p.pick(t, *t.queues.Load(), rec)
+			to, _ = p.pickQueue(t, *t.queues.Load(), rec)
 		} else if rec.Partition != recs[0].Partition {
 			break
 		}
 		if to == nil || i > 0 && to != q {
 			break
 		}
-		size := size(rec)
-		if i > 0 && total+size > most || p.check(to, rec, size) != nil {
+		size := recordSize(rec)
+		if i > 0 && total+size > maxBytes || p.validateRecord(to, rec, size) != nil {
 			break
 		}
 		q, n, total = to, i+1, total+size
@@ -73,24 +73,24 @@ func (p *Producer) row(ctx context.Context, recs []Record) (q *queue, n, total i
 	return q, n, total
 }
 
-// addRow appends admitted records to the open batch, as far as they have room there. It returns how
-// many they are, and their bytes. After an error none is appended, and all are counted.
-func (q *queue) addRow(ctx context.Context, recs []Record, done func(n int) Receiver, at *place) (n, bytes int, err error) {
+// addRun appends as many of the admitted records as fit into the open batch, and returns their
+// number and size. On error it appends nothing and returns len(recs).
+func (q *queue) addRun(ctx context.Context, recs []Record, done func(n int) Receiver, res *addResult) (n, bytes int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := range recs {
-		size := size(&recs[i])
+		size := recordSize(&recs[i])
 		if i == 0 {
-			if err := q.makeRoom(size, at); err != nil {
+			if err := q.ensureSpace(size, res); err != nil {
 				return len(recs), 0, err
 			}
-		} else if q.open.builder.Size()+size > q.largest() {
+		} else if q.open.builder.Size()+size > q.batchLimit() {
 			break
 		}
 		q.open.append(&recs[i])
 		n, bytes = n+1, bytes+size
 	}
-	q.open.enter(entry{done(n), recs[0].Timestamp, q.open.watch(ctx), int32(n)}, bytes)
-	q.added(at)
+	q.open.addEntry(entry{done(n), recs[0].Timestamp, q.open.contextIndex(ctx), int32(n)}, bytes)
+	q.afterAdd(res)
 	return n, bytes, nil
 }

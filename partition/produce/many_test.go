@@ -17,35 +17,36 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Whatever is sent in rows is told once and stands where its receiver was told, in the order of the calls:
-// with attempts that break, contexts that end, records that are refused, and single records between.
-func TestRowsAreSentAsSingleRecordsAre(t *testing.T) {
+// Each record passed to SendMany gets exactly one result, and is stored at the reported offset in
+// call order. The test mixes in failed attempts, canceled contexts, rejected records and single
+// sends.
+func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 	for seed := range int64(150) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewSource(seed))
 			f := newFake()
 			f.partitions, f.maxBatch = 3, 4000
 			f.delay = time.Duration(rng.Intn(3)) * time.Millisecond
-			f.fault = func(_ context.Context, n int) ending {
+			f.fault = func(_ context.Context, n int) attemptResult {
 				if n%5 == 0 {
-					return ending{err: errBroken, write: n%2 == 0}
+					return attemptResult{err: errBrokenLink, write: n%2 == 0}
 				}
-				return ending{}
+				return attemptResult{}
 			}
 			cfg := Config{BatchBytes: 300 + rng.Intn(3000), BufferBytes: 2000 << rng.Intn(5)}
 			if seed%2 == 0 {
 				cfg.Partitioner = partition.Manual
 			}
-			p := start(t, cfg, f)
-			var l teller
+			p := startProducer(t, cfg, f)
+			var l resultRecorder
 			var sent []string
-			to := make(map[string]partition.PartitionID) // those that must go to one partition
+			to := make(map[string]partition.PartitionID) // expected partition of each record that has a fixed one
 			for call := range 30 {
 				ctx, cancel := context.WithCancel(t.Context())
 				recs := make([]Record, rng.Intn(40))
 				part := partition.PartitionID(rng.Intn(3))
 				for i := range recs {
-					recs[i] = *value(fmt.Sprintf("%d.%d %s", call, i, strings.Repeat("x", rng.Intn(300))))
+					recs[i] = *newRecord(fmt.Sprintf("%d.%d %s", call, i, strings.Repeat("x", rng.Intn(300))))
 					if rng.Intn(20) == 0 {
 						part = partition.PartitionID(rng.Intn(3))
 					}
@@ -61,16 +62,16 @@ func TestRowsAreSentAsSingleRecordsAre(t *testing.T) {
 					sent = append(sent, string(recs[i].Value))
 					if cfg.Partitioner == partition.Manual {
 						to[string(recs[i].Value)] = recs[i].Partition
-					} else if place, ok := partition.ByKey.Partition(recs[i].Key, f.partitions); ok {
-						to[string(recs[i].Value)] = place
+					} else if want, ok := partition.ByKey.Partition(recs[i].Key, f.partitions); ok {
+						to[string(recs[i].Value)] = want
 					}
 				}
 				if rng.Intn(5) == 0 {
 					time.AfterFunc(time.Duration(rng.Intn(4))*time.Millisecond+1, cancel)
 				}
-				p.SendMany(ctx, recs, func(i, n int, first Placed, err error) { l.row(recs[i:i+n]).Receive(first, err) })
+				p.SendMany(ctx, recs, func(i, n int, first RecordMetadata, err error) { l.doneAll(recs[i:i+n]).Receive(first, err) })
 				if rng.Intn(3) == 0 {
-					alone := value(fmt.Sprintf("%d alone", call))
+					alone := newRecord(fmt.Sprintf("%d alone", call))
 					sent = append(sent, string(alone.Value))
 					p.Send(ctx, alone, l.done(string(alone.Value)))
 				}
@@ -82,7 +83,7 @@ func TestRowsAreSentAsSingleRecordsAre(t *testing.T) {
 			require.NoError(t, p.Flush(t.Context()))
 
 			logged := make(map[string]bool)
-			for _, values := range f.logs {
+			for _, values := range f.logValues {
 				for _, v := range values {
 					require.False(t, logged[v], "seed %d: %q is there twice", seed, v)
 					logged[v] = true
@@ -92,15 +93,15 @@ func TestRowsAreSentAsSingleRecordsAre(t *testing.T) {
 			for i, v := range sent {
 				order[v] = i
 			}
-			last := make(map[string]int) // by topic and partition
-			told := l.all()
-			require.Len(t, told, len(sent), "seed %d", seed)
-			for _, c := range told {
+			last := make(map[string]int) // keyed by topic and partition
+			results := l.all()
+			require.Len(t, results, len(sent), "seed %d", seed)
+			for _, c := range results {
 				n, ok := order[c.value]
-				require.True(t, ok, "seed %d: %q was told twice", seed, c.value)
+				require.True(t, ok, "seed %d: %q got two results", seed, c.value)
 				delete(order, c.value)
-				if place, ok := to[c.value]; ok {
-					require.Equal(t, place, c.placed.Partition, "seed %d", seed)
+				if want, ok := to[c.value]; ok {
+					require.Equal(t, want, c.meta.Partition, "seed %d", seed)
 				}
 				if c.err != nil {
 					failed++
@@ -109,10 +110,10 @@ func TestRowsAreSentAsSingleRecordsAre(t *testing.T) {
 					continue
 				}
 				written++
-				place := fmt.Sprint(c.placed.Topic, c.placed.Partition)
-				require.GreaterOrEqual(t, n, last[place], "seed %d: order", seed)
-				last[place] = n
-				require.Equal(t, c.value, f.values(c.placed.Topic, c.placed.Partition)[c.placed.Offset], "seed %d", seed)
+				key := fmt.Sprint(c.meta.Topic, c.meta.Partition)
+				require.GreaterOrEqual(t, n, last[key], "seed %d: order", seed)
+				last[key] = n
+				require.Equal(t, c.value, f.values(c.meta.Topic, c.meta.Partition)[c.meta.Offset], "seed %d", seed)
 			}
 			require.Greater(t, written, len(sent)/3, "seed %d", seed)
 			var counted TopicStats
@@ -126,13 +127,13 @@ func TestRowsAreSentAsSingleRecordsAre(t *testing.T) {
 	}
 }
 
-// A row takes one step, whatever its length, and the time of its records is that of the call.
-func TestARowIsToldOnce(t *testing.T) {
+// A run gets a single callback regardless of its length, and Now resolves to the time of the call.
+func TestSendManyCallsBackOncePerRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.partitions = 2
-		p := start(t, Config{Partitioner: partition.Manual}, f)
-		_, err := p.SendSync(t.Context(), value("first"))
+		p := startProducer(t, Config{Partitioner: partition.Manual}, f)
+		_, err := p.SendSync(t.Context(), newRecord("first"))
 		require.NoError(t, err)
 		recs := make([]Record, 10)
 		for i := range recs {
@@ -143,9 +144,9 @@ func TestARowIsToldOnce(t *testing.T) {
 			i, n int
 			at   log.Offset
 		}
-		var mu sync.Mutex // each partition tells from a goroutine of its own
+		var mu sync.Mutex // each partition calls back from its own goroutine
 		rows := make(map[row]bool)
-		p.SendMany(t.Context(), recs, func(i, n int, first Placed, err error) {
+		p.SendMany(t.Context(), recs, func(i, n int, first RecordMetadata, err error) {
 			require.NoError(t, err)
 			mu.Lock()
 			defer mu.Unlock()

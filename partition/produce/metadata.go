@@ -12,15 +12,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A metadataCache answers from local metadata, without waiting. A [Cluster] may implement it.
+// A metadataCache serves topic lookups from local metadata, without waiting. A [Cluster] may
+// implement it.
 type metadataCache interface {
 	// CachedTopic returns a topic. The error matches partition.UnknownTopic if there is none.
 	CachedTopic(name string) (Topic, error)
-	// Outdated returns a flag that is set at the next change. The producer reads it for each record.
+	// Outdated returns a flag that is set at the next metadata change. The producer reads it for
+	// each record.
 	Outdated() *atomic.Bool
 }
 
-// polledCache adapts a Cluster that does not announce changes. Its answers expire after a second.
+// polledCache adapts a Cluster that does not announce changes. Its results expire after a second.
 type polledCache struct{ Cluster }
 
 func (c polledCache) CachedTopic(name string) (Topic, error) {
@@ -42,21 +44,21 @@ func cacheOf(c Cluster) metadataCache {
 	return polledCache{c}
 }
 
-// current returns the directory, refreshed first if the metadata has changed.
-func (p *Producer) current() *directory {
+// currentTopics returns the topic index, refreshing it first if the metadata has changed.
+func (p *Producer) currentTopics() *topicIndex {
 	if d := p.topics.Load(); !d.stale.Load() {
 		return d
 	}
-	return p.refreshAll()
+	return p.refreshTopics()
 }
 
-// refreshAll updates all topics, and forgets the deleted ones. A deleted topic with batches in
+// refreshTopics updates all topics and drops the deleted ones. A deleted topic with batches in
 // flight stays in byID until a later refresh, so that Flush and Close still wait for them.
-func (p *Producer) refreshAll() *directory {
+func (p *Producer) refreshTopics() *topicIndex {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	d := p.topics.Load()
-	if !d.stale.Load() || p.closed.Load() { // another sender may have been first
+	if !d.stale.Load() || p.closed.Load() { // another caller may have refreshed it already
 		return d
 	}
 	next := *d
@@ -69,7 +71,7 @@ func (p *Producer) refreshAll() *directory {
 		case err == nil || errors.Is(err, partition.UnknownTopic):
 			if d.find(t.name) == t {
 				deleted = append(deleted, t.name)
-				p.setMissing(t.name, missingTopic{notifyUntil: t.lastWrite().Add(idleAfter)})
+				p.setMissing(t.name, missingTopic{notifyUntil: t.lastWrite().Add(topicIdleAfter)})
 			}
 			if t.retire() {
 				delete(p.byID, id)
@@ -77,18 +79,18 @@ func (p *Producer) refreshAll() *directory {
 		}
 	}
 	if len(deleted) > 0 {
-		next.all = maps.Clone(d.all)
+		next.byName = maps.Clone(d.byName)
 		for _, name := range deleted {
-			delete(next.all, name)
+			delete(next.byName, name)
 		}
-		next.one = next.all[next.name]
+		next.newest = next.byName[next.newestName]
 	}
 	p.topics.Store(&next)
 	return &next
 }
 
-// refresh updates one topic.
-func (p *Producer) refresh(t *topic) {
+// refreshTopic updates one topic from the cached metadata.
+func (p *Producer) refreshTopic(t *topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if found, err := p.metadata.CachedTopic(t.name); err == nil && found.ID == t.id {
@@ -96,15 +98,16 @@ func (p *Producer) refresh(t *topic) {
 	}
 }
 
-// idleAfter is how long after its last acknowledged batch a producer counts as writing to a topic.
-const idleAfter = 10 * time.Second
+// topicIdleAfter is how long after its last acknowledged batch a producer still counts as writing
+// to a topic.
+const topicIdleAfter = 10 * time.Second
 
 // lastWrite returns when the last batch for t was acknowledged.
 func (t *topic) lastWrite() (last time.Time) {
 	for _, q := range *t.queues.Load() {
 		q.mu.Lock()
-		if q.wrote.After(last) {
-			last = q.wrote
+		if q.lastAck.After(last) {
+			last = q.lastAck
 		}
 		q.mu.Unlock()
 	}
@@ -119,21 +122,21 @@ func (t *topic) retire() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 	}
-	if slices.ContainsFunc(queues, func(q *queue) bool { return q.active }) {
+	if slices.ContainsFunc(queues, func(q *queue) bool { return q.hasSender }) {
 		return false
 	}
 	for _, q := range queues {
 		q.retired = true
-		q.closeWaits()
+		q.closeContexts()
 	}
 	return true
 }
 
-// A topicWait says how long a send waits for a topic that does not exist.
+// A topicWait selects how long a send waits for a topic that does not exist.
 type topicWait bool
 
 const (
-	waitPerCall  topicWait = false // DeliveryTimeout, for a caller that waits for the result anyway
+	waitPerCall  topicWait = false // a full DeliveryTimeout, for synchronous sends
 	waitPerTopic topicWait = true  // the part of DeliveryTimeout that earlier sends have not used up
 )
 
@@ -142,16 +145,17 @@ const maxMissing = 1024
 
 // A missingTopic is the history of the failed lookups of one name.
 type missingTopic struct {
-	waited time.Duration // in total; concurrent waits count once
-	err    error         // of the last lookup that timed out
+	waited time.Duration // total time spent waiting; concurrent waits count once
+	err    error         // error of the last lookup that timed out
 
-	// If the topic was deleted while the producer was writing to it, the next send before this time
-	// fails. So the application learns of the deletion even if the name exists again.
+	// notifyUntil is set if the topic was deleted while the producer was writing to it. The next
+	// send before this time fails, so that the application learns of the deletion even if the topic
+	// has been recreated.
 	notifyUntil time.Time
 }
 
-// lookUp asks the cluster for a topic, and waits if it does not exist.
-func (p *Producer) lookUp(ctx context.Context, name string, wait topicWait) (*topic, error) {
+// lookUpTopic fetches a topic's metadata from the cluster, and waits if the topic does not exist.
+func (p *Producer) lookUpTopic(ctx context.Context, name string, wait topicWait) (*topic, error) {
 	if p.closed.Load() {
 		return nil, ErrClosed
 	}
@@ -168,37 +172,37 @@ func (p *Producer) lookUp(ctx context.Context, name string, wait topicWait) (*to
 	if wait == waitPerTopic {
 		if before.err != nil {
 			if found, err := p.metadata.CachedTopic(name); err == nil {
-				return p.remember(name, found, stale)
+				return p.cacheTopic(name, found, stale)
 			}
 			return nil, before.err
 		}
-		limit = max(limit-before.waited, limit/30) // long enough to learn the cause
+		limit = max(limit-before.waited, limit/30) // always wait long enough to learn why the lookup fails
 	}
 	began := time.Now()
-	asking, cancel := context.WithTimeoutCause(ctx, limit, ErrTimeout)
+	lookupCtx, cancel := context.WithTimeoutCause(ctx, limit, ErrTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
-	found, err := p.cluster.Topic(asking, name)
-	why := ctx.Err()
+	found, err := p.cluster.Topic(lookupCtx, name)
+	reason := ctx.Err()
 	switch {
 	case err == nil:
-		return p.remember(name, found, stale)
-	case why == nil && p.ctx.Err() != nil:
+		return p.cacheTopic(name, found, stale)
+	case reason == nil && p.ctx.Err() != nil:
 		return nil, ErrClosed
-	case asking.Err() == nil || errors.Is(err, partition.InvalidTopic):
+	case lookupCtx.Err() == nil || errors.Is(err, partition.InvalidTopic):
 		return nil, err
-	case why == nil:
-		why = ErrTimeout
+	case reason == nil:
+		reason = ErrTimeout
 	}
-	if !errors.Is(err, why) {
-		err = fmt.Errorf("%w: %w", why, err) // err says what was waited for
+	if !errors.Is(err, reason) {
+		err = fmt.Errorf("%w: %w", reason, err) // err describes what the lookup was waiting for
 	}
-	p.noteMissing(name, before.waited+time.Since(began), err)
+	p.recordFailedLookup(name, before.waited+time.Since(began), err)
 	return nil, err
 }
 
-// noteMissing records a lookup that has waited in vain.
-func (p *Producer) noteMissing(name string, waited time.Duration, err error) {
+// recordFailedLookup records a lookup whose wait ended without finding the topic.
+func (p *Producer) recordFailedLookup(name string, waited time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.missing[name]
@@ -206,7 +210,7 @@ func (p *Producer) noteMissing(name string, waited time.Duration, err error) {
 	switch {
 	case errors.Is(err, ErrTimeout):
 		m.err = err
-	case m.err == nil && m.waited >= p.cfg.DeliveryTimeout: // err is about one caller's context
+	case m.err == nil && m.waited >= p.cfg.DeliveryTimeout: // err concerns only one caller's context
 		m.err = fmt.Errorf("%w: %w", ErrTimeout, partition.UnknownTopic)
 	}
 	p.setMissing(name, m)

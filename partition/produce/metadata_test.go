@@ -33,20 +33,20 @@ func TestProducerForgetsDeletedTopicAfterItsLastBatch(t *testing.T) {
 		p, err := New(Config{}, c)
 		require.NoError(t, err)
 		defer p.Close(t.Context())
-		var l teller
-		p.Send(t.Context(), value("a"), l.done("a"))
+		var l resultRecorder
+		p.Send(t.Context(), newRecord("a"), l.done("a"))
 		q := p.queues()[0]
 		c.deleted.Store("t", true)
 		time.Sleep(2 * time.Second)
-		require.Nil(t, p.current().find("t"))
+		require.Nil(t, p.currentTopics().find("t"))
 		require.NoError(t, p.Flush(t.Context()))
 		require.Len(t, l.all(), 1, "Flush waits for the batch in flight")
 
 		synctest.Wait()
-		p.current()
+		p.currentTopics()
 		require.Empty(t, p.queues())
-		require.Nil(t, q.waits.wait)
-		require.ErrorIs(t, q.add(t.Context(), value("b"), 1, l.done("b"), false, new(place)), partition.TopicDeleted,
+		require.Nil(t, q.contexts.cached)
+		require.ErrorIs(t, q.add(t.Context(), newRecord("b"), 1, l.done("b"), false, new(addResult)), partition.TopicDeleted,
 			"a record that was routed earlier, and has waited for the buffer")
 	})
 }
@@ -54,13 +54,13 @@ func TestProducerForgetsDeletedTopicAfterItsLastBatch(t *testing.T) {
 func TestShortWaitsForMissingTopicAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.unknown = true
-		p := start(t, Config{}, f)
-		var l teller
+		f.topicMissing = true
+		p := startProducer(t, Config{}, f)
+		var l resultRecorder
 		began := time.Now()
 		for range 20 {
 			ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
-			p.Send(ctx, value("a"), l.done("a"))
+			p.Send(ctx, newRecord("a"), l.done("a"))
 			cancel()
 		}
 		require.Equal(t, 30*time.Second, time.Since(began))
@@ -71,8 +71,8 @@ func TestShortWaitsForMissingTopicAddUp(t *testing.T) {
 func TestMissingTopicsTakeBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.unknown = true
-		p := start(t, Config{DeliveryTimeout: time.Millisecond}, f)
+		f.topicMissing = true
+		p := startProducer(t, Config{DeliveryTimeout: time.Millisecond}, f)
 		for i := range 2 * maxMissing {
 			p.Send(t.Context(), &Record{Topic: fmt.Sprint(i)}, nil)
 		}

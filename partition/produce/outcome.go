@@ -15,37 +15,37 @@ const (
 	maxBackoff   = 250 * time.Millisecond
 )
 
-// An outcome is what has become of one batch.
+// An outcome is the final result of one batch.
 type outcome struct {
 	first log.Offset
 	epoch log.Epoch
-	err   *Error // nil: it stands at first
+	err   *Error // nil if the batch was written at offset first
 }
 
-// A trial is what the attempts of one batch have met so far.
-type trial struct {
-	begun   bool  // there was an attempt
-	unclean bool  // an attempt broke, so that the bytes may still be in use
-	last    error // what the last attempt met
+// A retryState summarizes the attempts made for one batch so far.
+type retryState struct {
+	attempted   bool  // at least one attempt was made
+	bytesShared bool  // an attempt got no response, so a transport may still use the bytes
+	lastErr     error // error of the last attempt
 }
 
-// note takes in the end of one attempt.
-func (t *trial) note(resp partition.ProduceResponse, err error) {
+// recordAttempt updates the state with the result of one attempt.
+func (t *retryState) recordAttempt(resp partition.ProduceResponse, err error) {
 	switch {
 	case errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
-		t.last = errNoAnswer
+		t.lastErr = errNoResponse
 	case err != nil:
-		t.last = err
+		t.lastErr = err
 	default:
-		t.last = resp.Code.Err()
+		t.lastErr = resp.Code.Err()
 	}
-	t.begun, t.unclean = true, t.unclean || err != nil
+	t.attempted, t.bytesShared = true, t.bytesShared || err != nil
 }
 
-// fail returns the outcome of a batch that is given up for a reason; nil: for what the last
-// attempt met.
-func (q *queue) fail(b *batch, reason error) outcome {
-	err, last := reason, b.trial.last
+// failedOutcome returns the outcome of a batch that is abandoned for the given reason. If reason is
+// nil, the batch failed with the error of its last attempt.
+func (q *queue) failedOutcome(b *batch, reason error) outcome {
+	err, last := reason, b.retry.lastErr
 	switch {
 	case reason == nil:
 		err = last
@@ -55,8 +55,8 @@ func (q *queue) fail(b *batch, reason error) outcome {
 	return outcome{err: &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: b.flight.InDoubt(), Err: err}}
 }
 
-// because returns a copy of e that matches reason too.
-func (e *Error) because(reason error) *Error {
+// withCause returns an error like e that also matches reason.
+func (e *Error) withCause(reason error) *Error {
 	if errors.Is(e.Err, reason) {
 		return e
 	}

@@ -6,59 +6,63 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// warnAgain is how long a producer says nothing of further time-outs after it has warned.
-const warnAgain = time.Minute
+// logInterval is the minimum time between two timeout warnings, and the period over which failed
+// sends are aggregated for logging.
+const logInterval = time.Minute
 
-// limit returns how long the first attempt of the next batch may take.
-func (q *queue) limit() time.Duration {
+// attemptTimeout returns the timeout for the first attempt of the next batch.
+func (q *queue) attemptTimeout() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.pace.Limit()
 }
 
-// arrived notes that b has been written, and how long the attempt took.
-func (q *queue) arrived(now time.Time, b *batch, took time.Duration) {
+// recordAck updates the pace after b was acknowledged by an attempt that took the given time.
+func (q *queue) recordAck(now time.Time, b *batch, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	size, full := b.builder.Size(), q.pace.Bytes()
-	if size < full { // a full batch takes longer
+	if size < full { // extrapolate to a full batch
 		took = time.Duration(float64(took) * float64(full) / float64(size))
 	}
 	q.pace.Arrived(size, took)
-	q.wrote = now
-	q.quick = !q.pace.Slow() && 4*window.Limit*took <= q.pace.Limit()
+	q.lastAck = now
+	q.canPipeline = !q.pace.Slow() && 4*window.Limit*took <= q.pace.Limit()
 }
 
-// prompt reports whether a batch of that age has needed a small part of its delivery timeout. The
-// records behind it, up to twice as many, then arrive in time too.
-func (q *queue) prompt(age time.Duration) bool { return age <= q.producer.cfg.DeliveryTimeout/6 }
+// deliveredPromptly reports whether a batch of the given age used only a small part of its delivery
+// timeout. If so, up to twice as many records queued behind it will also arrive in time.
+func (q *queue) deliveredPromptly(age time.Duration) bool {
+	return age <= q.producer.cfg.DeliveryTimeout/6
+}
 
-// expired notes that b has timed out before its first attempt. If batches before it were
-// written meanwhile, more records wait than the cluster takes in time.
-func (q *queue) expired(b *batch) {
+// recordQueueTimeout handles a batch that timed out before its first attempt. If earlier batches
+// were written in the meantime, more records are queued than the cluster can accept in time, so the
+// buffer's window shrinks.
+func (q *queue) recordQueueTimeout(b *batch) {
 	p := q.producer
 	opened := b.deadline.Add(-p.cfg.DeliveryTimeout)
 	q.mu.Lock()
-	flows := q.wrote.After(opened)
+	progressing := q.lastAck.After(opened)
 	q.mu.Unlock()
-	if flows && p.buffer.narrow(opened) && p.mayWarn() {
+	if progressing && p.buffer.shrinkWindow(opened) && p.mayWarn() {
 		p.cfg.Logger.Warn("records timed out behind others, fewer may wait", "topic", q.topic.name, "partition", q.id.Partition)
 	}
 }
 
-// mayWarn reports whether the last warning was long ago, and counts this one.
+// mayWarn rate-limits warnings. It returns true at most once per logInterval.
 func (p *Producer) mayWarn() bool {
-	now, last := time.Now().UnixNano(), p.warned.Load()
-	return (last == 0 || now-last >= int64(warnAgain)) && p.warned.CompareAndSwap(last, now)
+	now, last := time.Now().UnixNano(), p.lastWarning.Load()
+	return (last == 0 || now-last >= int64(logInterval)) && p.lastWarning.CompareAndSwap(last, now)
 }
 
-// timedOut notes that an attempt of b got no answer in time: the link may be slow. The next
-// batches of the partition are smaller, and then get more time.
-func (q *queue) timedOut(b *batch, after time.Duration) {
+// recordAttemptTimeout handles an attempt of b that timed out, which suggests a slow link. The
+// partition's next batches get smaller, and after that get longer timeouts.
+func (q *queue) recordAttemptTimeout(b *batch, after time.Duration) {
 	q.mu.Lock()
 	healthy := !q.pace.Slow()
 	q.pace.TimedOut()
-	q.quick = false
+	q.canPipeline = false
 	next := q.pace.Bytes()
 	q.mu.Unlock()
 	if !healthy || !q.producer.mayWarn() {

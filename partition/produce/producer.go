@@ -12,159 +12,163 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Producer sends records. Its methods may be called from any goroutine.
+// A Producer sends records. It is safe for concurrent use.
 type Producer struct {
-	cfg     Config
-	cluster Cluster
-	buffer  *budget
-	ctx     context.Context // ends when Close waits no longer
-	giveUp  context.CancelFunc
-	senders sync.WaitGroup // one for each queue that has a sender
-	batches spares
-	calls   sync.Pool // of *call, idle
-	clock   stamper
-	closed  atomic.Bool
-	ended   sync.Once                 // the waits of all queues
-	latest  atomic.Int64              // no record may be later; as of when one was
-	warned  atomic.Int64              // when the last time-out was logged, in Unix nanoseconds
-	topics  atomic.Pointer[directory] // replaced under mu
+	cfg               Config
+	cluster           Cluster
+	buffer            *memoryBudget
+	ctx               context.Context // canceled by abort when Close stops waiting
+	abort             context.CancelFunc
+	senders           sync.WaitGroup // counts the queues that have a sender
+	pool              batchPool
+	syncCalls         sync.Pool // idle *syncCall values
+	clock             timestampClock
+	closed            atomic.Bool
+	closeContextsOnce sync.Once                  // closes the cached contexts of all queues
+	maxTimestamp      atomic.Int64               // cached limit for record timestamps; recomputed when exceeded
+	lastWarning       atomic.Int64               // time of the last timeout warning, in Unix nanoseconds
+	topics            atomic.Pointer[topicIndex] // replaced under mu
 
-	manual, byKey bool // cfg.Partitioner; comparing interfaces for each record is slow
+	manual, byKey bool // cached because comparing cfg.Partitioner for each record is slow
 
 	metadata metadataCache
 	failures failureLog
 
-	mu      sync.Mutex // guards changes of topics, and all below; taken before the mu of a queue
+	mu      sync.Mutex // guards writes to topics and the fields below; acquired before queue.mu
 	missing map[string]missingTopic
 	byID    map[partition.UUID]*topic
 }
 
-// New returns a producer, or says all that is wrong with cfg.
+// New returns a producer, or an error that lists all problems with cfg.
 func New(cfg Config, cluster Cluster) (*Producer, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	p := &Producer{cfg: cfg, cluster: cluster, buffer: newBudget(cfg.BufferBytes), byID: make(map[partition.UUID]*topic)}
+	p := &Producer{cfg: cfg, cluster: cluster, buffer: newMemoryBudget(cfg.BufferBytes), byID: make(map[partition.UUID]*topic)}
 	p.manual, p.byKey = cfg.Partitioner == partition.Manual, cfg.Partitioner == partition.ByKey
-	p.clock.began = time.Now()
-	p.ctx, p.giveUp = context.WithCancel(context.Background())
+	p.clock.start = time.Now()
+	p.ctx, p.abort = context.WithCancel(context.Background())
 	p.metadata, p.missing, p.failures.logger = cacheOf(cluster), make(map[string]missingTopic), cfg.Logger
 	p.failures.shared = &cfg.Counts.unreported
-	p.topics.Store(&directory{stale: p.metadata.Outdated()})
+	p.topics.Store(&topicIndex{stale: p.metadata.Outdated()})
 	return p, nil
 }
 
-// Send gathers a record for sending and tells done exactly once: in order within
-// a partition, perhaps before Send returns. If done is nil, a failure is logged.
+// Send queues a record and notifies done of the result exactly once, possibly before Send returns.
+// Results are reported in order within a partition. If done is nil, failures are logged.
 //
-// Send blocks while the buffer is full. It also waits for a missing topic, for one DeliveryTimeout
-// over all calls. After that, records for the topic fail at once until it exists.
+// Send blocks while the buffer is full. It also waits for a missing topic, for a total of one
+// DeliveryTimeout across all calls. After that, records for the topic fail immediately until it
+// exists.
 //
-// When ctx ends before the record's batch has left, the record is not sent, and
-// done is told the error of ctx. When it ends later, the batch is given up once
-// the contexts of all its records have ended; the error then matches that of ctx
-// too. Done must not block: it holds up the partition. It may send, as long as
-// the buffer has room.
+// If ctx ends before the record's batch is dispatched, the record is not sent and done receives the
+// error of ctx. If it ends later, the batch is abandoned once the contexts of all its records have
+// ended, and the error then also matches that of ctx.
 //
-// Send writes the time to rec where it says [Now].
+// done must not block, because it holds up the partition. It may send further records as long as
+// the buffer has space.
+//
+// If rec.Timestamp is [Now], Send replaces it with the current time.
 func (p *Producer) Send(ctx context.Context, rec *Record, done Receiver) {
 	if done == nil {
 		done = &p.failures
 	}
-	rec.Timestamp = p.clock.stamp(rec.Timestamp)
+	rec.Timestamp = p.clock.timestamp(rec.Timestamp)
 	q, err := p.route(ctx, rec, waitPerTopic)
 	if err != nil {
-		p.astray(*rec)
-		done.Receive(Placed{Partition: rec.Partition}, err)
+		p.countUnrouted(*rec)
+		done.Receive(RecordMetadata{Partition: rec.Partition}, err)
 		return
 	}
 	size, err := p.admit(ctx, q, rec)
 	if err != nil {
-		q.refuse(q.refusal(err), 1, done)
+		q.rejectInOrder(q.wrapError(err), 1, done)
 		return
 	}
-	var at place
-	if err := q.add(ctx, rec, size, done, false, &at); err != nil {
-		p.buffer.give(size, false)
-		q.refuse(q.refusal(err), 1, done)
+	var res addResult
+	if err := q.add(ctx, rec, size, done, false, &res); err != nil {
+		p.buffer.release(size, false)
+		q.rejectInOrder(q.wrapError(err), 1, done)
 		return
 	}
-	q.launch(&at)
+	q.startSends(&res)
 }
 
-// launch has sent what is ready after an add.
-func (q *queue) launch(at *place) {
-	if at.sender {
-		go q.run()
+// startSends does the work that adding records left to the caller: it starts the sender and a
+// pipelined attempt, and prebuilds a full batch, as res requires.
+func (q *queue) startSends(res *addResult) {
+	if res.becameSender {
+		go q.runSender()
 	}
-	if at.beside != nil {
-		go q.tryBeside(at.beside)
+	if res.pipelined != nil {
+		go q.sendPipelined(res.pipelined)
 	}
-	at.complete(q.producer.cfg.Compression)
+	res.prebuild(q.producer.cfg.Compression)
 }
 
-// A call is one call of SendSync that waits for its record.
-type call struct {
-	answer chan answer // room for one, so that the sender never waits for the caller
+// A syncCall is the Receiver on which a SendSync call waits.
+type syncCall struct {
+	result chan sendResult // buffered, so that the sender never waits for the caller
 }
 
 // Receive implements [Receiver].
-func (c *call) Receive(placed Placed, err error) { c.answer <- answer{placed, err} }
+func (c *syncCall) Receive(meta RecordMetadata, err error) { c.result <- sendResult{meta, err} }
 
-type answer struct {
-	placed Placed
-	err    error
+type sendResult struct {
+	meta RecordMetadata
+	err  error
 }
 
-// SendSync sends a record and waits until it is settled, or ctx ends: the error
-// then matches that of ctx, and ErrOutcomeUnknown too if the batch had left. SendSync writes the
-// time to rec where it says [Now].
-func (p *Producer) SendSync(ctx context.Context, rec *Record) (Placed, error) {
-	rec.Timestamp = p.clock.stamp(rec.Timestamp)
+// SendSync sends a record and waits until it is acknowledged or fails, or until ctx ends. In the
+// last case the error matches that of ctx, and also ErrOutcomeUnknown if the batch had been
+// dispatched. If rec.Timestamp is [Now], SendSync replaces it with the current time.
+func (p *Producer) SendSync(ctx context.Context, rec *Record) (RecordMetadata, error) {
+	rec.Timestamp = p.clock.timestamp(rec.Timestamp)
 	q, err := p.route(ctx, rec, waitPerCall)
 	if err != nil {
-		p.astray(*rec)
-		return Placed{Partition: rec.Partition}, err
+		p.countUnrouted(*rec)
+		return RecordMetadata{Partition: rec.Partition}, err
 	}
-	nowhere := Placed{Partition: q.id.Partition}
+	unsent := RecordMetadata{Partition: q.id.Partition}
 	size, err := p.admit(ctx, q, rec)
 	if err != nil {
-		return nowhere, q.deny(1, err)
+		return unsent, q.countRejected(1, err)
 	}
-	c := p.call()
-	var at place
-	if err := q.add(ctx, rec, size, c, p.cfg.Linger == 0, &at); err != nil {
-		p.buffer.give(size, false)
-		return nowhere, q.deny(1, err)
+	c := p.getSyncCall()
+	var res addResult
+	if err := q.add(ctx, rec, size, c, p.cfg.Linger == 0, &res); err != nil {
+		p.buffer.release(size, false)
+		return unsent, q.countRejected(1, err)
 	}
-	if at.beside != nil {
-		go q.tryBeside(at.beside)
+	if res.pipelined != nil {
+		go q.sendPipelined(res.pipelined)
 	}
-	at.complete(p.cfg.Compression)
+	res.prebuild(p.cfg.Compression)
 	switch {
-	case at.batch != nil:
-		q.deliver(at.batch)
-		q.handOver()
-	case at.sender:
-		go q.run()
+	case res.toDeliver != nil:
+		q.deliver(res.toDeliver)
+		q.releaseSender()
+	case res.becameSender:
+		go q.runSender()
 	}
 	select {
-	case a := <-c.answer:
-		p.calls.Put(c)
-		return a.placed, a.err
+	case a := <-c.result:
+		p.syncCalls.Put(c)
+		return a.meta, a.err
 	case <-ctx.Done():
 	}
-	left := q.hasLeft(at.number)
+	dispatched := q.isDispatched(res.batchNumber)
 	select {
-	case a := <-c.answer: // settled in the same moment: what is known counts
-		return a.placed, a.err
+	case a := <-c.result: // prefer a result that arrived at the same moment
+		return a.meta, a.err
 	default:
-		return nowhere, &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: left, Err: ctx.Err()}
+		return unsent, &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: dispatched, Err: ctx.Err()}
 	}
 }
 
-// Flush waits until every record sent before it is settled, or ctx ends.
+// Flush waits until every record sent before the call is acknowledged or has failed, or until ctx
+// ends.
 func (p *Producer) Flush(ctx context.Context) error {
 	var waits []<-chan struct{}
 	for _, q := range p.queues() {
@@ -182,43 +186,43 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Close refuses further records, flushes until ctx ends, gives up what is left
-// then, and returns when nothing runs any more: with the error of ctx if records
-// had to be given up. Their senders are told what is known of each.
+// Close rejects further records and flushes until ctx ends. It then abandons the remaining records,
+// notifies their receivers, and waits for all senders to stop. It returns the error of ctx if the
+// flush did not finish.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed.Store(true)
 	p.mu.Unlock()
 	err := p.Flush(ctx)
-	p.giveUp()
+	p.abort()
 	p.senders.Wait()
-	p.ended.Do(func() { // several may close it at once
+	p.closeContextsOnce.Do(func() { // Close may be called concurrently
 		for _, q := range p.queues() {
-			q.closeWaits()
+			q.closeContexts()
 		}
 	})
 	p.failures.flush()
 	return err
 }
 
-// admit takes the record's bytes from the buffer.
+// admit validates a record and reserves buffer space for it. It returns the record's size.
 func (p *Producer) admit(ctx context.Context, q *queue, rec *Record) (int, error) {
-	n := size(rec)
-	if err := p.check(q, rec, n); err != nil {
+	n := recordSize(rec)
+	if err := p.validateRecord(q, rec, n); err != nil {
 		return 0, err
 	}
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	return n, p.buffer.take(ctx, p.ctx.Done(), n)
+	return n, p.buffer.reserve(ctx, p.ctx.Done(), n)
 }
 
-// check finds what the leader would refuse. A record of n bytes may also be several that travel
-// together.
-func (p *Producer) check(q *queue, rec *Record, n int) error {
-	if n > q.topic.largest() {
-		p.refresh(q.topic) // the limit may have been raised
-		if limit := q.topic.largest(); n > limit {
+// validateRecord rejects a record that exceeds the buffer or that the leader would reject. n is the
+// size of the record, or the total size of the records that must share its batch.
+func (p *Producer) validateRecord(q *queue, rec *Record, n int) error {
+	if n > q.topic.maxRecordSize() {
+		p.refreshTopic(q.topic) // the limit may have been raised
+		if limit := q.topic.maxRecordSize(); n > limit {
 			return fmt.Errorf("%w: %d bytes; the topic's MaxBatchBytes leaves room for %d", ErrTooLarge, n, limit)
 		}
 	}
@@ -228,13 +232,13 @@ func (p *Producer) check(q *queue, rec *Record, n int) error {
 	if n := len(rec.Headers); n > log.MaxHeaders {
 		return fmt.Errorf("%w: %d headers; the limit is %d", ErrTooLarge, n, log.MaxHeaders)
 	}
-	// Its leader would refuse it, and all that is in one batch with it.
-	if q.topic.keyed.Load() && rec.Key == nil {
+	// The leader would reject the whole batch because of this record.
+	if q.topic.requiresKey.Load() && rec.Key == nil {
 		return partition.MissingKey
 	}
-	if rec.Timestamp > p.latest.Load() {
+	if rec.Timestamp > p.maxTimestamp.Load() {
 		latest := time.Now().Add(partition.MaxAhead).UnixMilli()
-		p.latest.Store(latest)
+		p.maxTimestamp.Store(latest)
 		if rec.Timestamp > latest {
 			return &partition.Error{Code: partition.InvalidTimestamp, Text: fmt.Sprintf(
 				"%v is more than %v after now", time.UnixMilli(rec.Timestamp).UTC(), partition.MaxAhead)}
@@ -243,8 +247,9 @@ func (p *Producer) check(q *queue, rec *Record, n int) error {
 	return nil
 }
 
-// refusal returns the error of a record that never was in a batch.
-func (q *queue) refusal(err error) error {
+// wrapError wraps err in an Error that names the queue's partition, for a record that was never
+// sent.
+func (q *queue) wrapError(err error) error {
 	return &Error{Topic: q.topic.name, Partition: q.id.Partition, Err: err}
 }
 
@@ -259,31 +264,32 @@ func (p *Producer) queues() []*queue {
 	return all
 }
 
-func (p *Producer) batch(number uint64, r room) *batch {
-	b := p.batches.take()
-	b.open(number, time.Now().Add(p.cfg.DeliveryTimeout), r)
-	p.clock.stamp(Now)
-	b.opened = p.clock.recent()
+func (p *Producer) newBatch(number uint64, hint batchSizeHint) *batch {
+	b := p.pool.get()
+	b.open(number, time.Now().Add(p.cfg.DeliveryTimeout), hint)
+	p.clock.timestamp(Now)
+	b.openedAt = p.clock.coarseElapsed()
 	return b
 }
 
-// recycle takes back b.
-func (p *Producer) recycle(b *batch, shared bool) {
-	if b.filling != nil {
-		<-b.filling // if it was never sent, the caller that found it full may still be busy with it
+// recycleBatch returns b to the pool. If shared is true, its bytes may still be in use and are not
+// reused.
+func (p *Producer) recycleBatch(b *batch, shared bool) {
+	if b.prebuildDone != nil {
+		<-b.prebuildDone // if b was never sent, a caller may still be prebuilding it
 	}
 	b.reset(shared)
-	limit := p.cfg.BufferBytes // while records wait, the next batches will need as much memory
+	limit := p.cfg.BufferBytes // while records are pending, the next batches will need as much memory
 	if p.buffer.idle() {
 		limit /= 8
 	}
-	p.batches.give(b, limit)
+	p.pool.put(b, limit)
 }
 
-func (p *Producer) call() *call {
-	c, ok := p.calls.Get().(*call)
+func (p *Producer) getSyncCall() *syncCall {
+	c, ok := p.syncCalls.Get().(*syncCall)
 	if !ok {
-		c = &call{answer: make(chan answer, 1)}
+		c = &syncCall{result: make(chan sendResult, 1)}
 	}
 	return c
 }

@@ -16,85 +16,85 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var errBroken = errors.New("broken link")
+var errBrokenLink = errors.New("broken link")
 
-func TestSendGathersWhileABatchIsOnItsWay(t *testing.T) {
+func TestSendAccumulatesRecordsWhileBatchIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.delay = 10 * time.Millisecond
-		p := start(t, Config{}, f)
-		var l teller
+		p := startProducer(t, Config{}, f)
+		var l resultRecorder
 		for n := range 5 {
 			v := fmt.Sprint(n)
-			p.Send(t.Context(), value(v), l.done(v))
+			p.Send(t.Context(), newRecord(v), l.done(v))
 			synctest.Wait()
 		}
 		require.NoError(t, p.Flush(t.Context()))
-		require.Equal(t, [][]string{{"0"}, {"1", "2", "3", "4"}}, f.written())
+		require.Equal(t, [][]string{{"0"}, {"1", "2", "3", "4"}}, f.writtenBatches())
 		for n, c := range l.all() {
 			require.NoError(t, c.err)
-			require.Equal(t, told{value: fmt.Sprint(n), placed: Placed{Topic: "t", TopicID: partition.UUID{'t'}, Offset: log.Offset(n), Epoch: 3, Timestamp: 1000}}, c)
+			require.Equal(t, callbackResult{value: fmt.Sprint(n), meta: RecordMetadata{Topic: "t", TopicID: partition.UUID{'t'}, Offset: log.Offset(n), Epoch: 3, Timestamp: 1000}}, c)
 		}
 	})
 }
 
-func TestLingerWaitsForCompany(t *testing.T) {
+func TestLingerWaitsForMoreRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		p := start(t, Config{Linger: time.Second, BatchBytes: 1000}, f)
-		var l teller
+		p := startProducer(t, Config{Linger: time.Second, BatchBytes: 1000}, f)
+		var l resultRecorder
 		began := time.Now()
-		p.Send(t.Context(), value("a"), l.done("a"))
+		p.Send(t.Context(), newRecord("a"), l.done("a"))
 		time.Sleep(time.Second / 2)
-		p.Send(t.Context(), value("b"), l.done("b"))
+		p.Send(t.Context(), newRecord("b"), l.done("b"))
 		synctest.Wait()
-		require.Empty(t, f.written())
+		require.Empty(t, f.writtenBatches())
 		time.Sleep(time.Second / 2)
 		synctest.Wait()
-		require.Equal(t, [][]string{{"a", "b"}}, f.written())
+		require.Equal(t, [][]string{{"a", "b"}}, f.writtenBatches())
 
-		p.Send(t.Context(), value("c"), l.done("c"))
-		p.Send(t.Context(), value(strings.Repeat("d", 990)), l.done("d")) // does not fit with c
-		time.Sleep(time.Millisecond)                                      // it may have to wait for the one before it
-		require.Len(t, f.written(), 3, "a full batch leaves at once, and the next behind it")
+		p.Send(t.Context(), newRecord("c"), l.done("c"))
+		p.Send(t.Context(), newRecord(strings.Repeat("d", 990)), l.done("d")) // does not fit in a batch with c
+		time.Sleep(time.Millisecond)                                          // d may have to wait for the batch of c
+		require.Len(t, f.writtenBatches(), 3, "a full batch and its successor are sent without lingering")
 
-		p.Send(t.Context(), value("e"), l.done("e"))
+		p.Send(t.Context(), newRecord("e"), l.done("e"))
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, time.Second+time.Millisecond, time.Since(began), "a flush does not linger")
 		require.Equal(t, []string{"a", "b", "c", "d", "e"}, l.values())
 	})
 }
 
-// Whatever the attempts meet, the log has each record once, in the order of sending, and done is
-// called once each in that order.
-func TestOrderAndExactlyOnceDone(t *testing.T) {
+// Despite failed attempts, each record is written once and in order, and each callback is called
+// once in the same order.
+func TestRetriesPreserveOrderAndCallBackOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.partitions = 2
 		f.delay = time.Millisecond
-		f.fault = func(_ context.Context, n int) ending {
+		f.fault = func(_ context.Context, n int) attemptResult {
 			switch n % 8 {
 			case 1:
-				return ending{code: partition.NotLeader}
+				return attemptResult{code: partition.NotLeader}
 			case 2:
-				return ending{err: ErrNotSent}
+				return attemptResult{err: ErrNotSent}
 			case 3:
-				return ending{code: partition.NotEnoughReplicas}
+				return attemptResult{code: partition.NotEnoughReplicas}
 			case 5:
-				return ending{err: errBroken, write: true}
+				return attemptResult{err: errBrokenLink, write: true}
 			case 6:
-				return ending{code: partition.TimedOut}
+				return attemptResult{code: partition.TimedOut}
 			}
-			return ending{}
+			return attemptResult{}
 		}
-		p := start(t, Config{Partitioner: partition.Manual, BatchBytes: 300}, f)
-		var tellers [2]teller
+		p := startProducer(t, Config{Partitioner: partition.Manual, BatchBytes: 300}, f)
+		var recorders [2]resultRecorder
 		var want [2][]string
 		for n := range 200 {
-			rec := value(fmt.Sprint(n))
+			rec := newRecord(fmt.Sprint(n))
 			rec.Partition = partition.PartitionID(n % 2)
 			want[n%2] = append(want[n%2], fmt.Sprint(n))
-			p.Send(t.Context(), rec, tellers[n%2].done(fmt.Sprint(n)))
+			p.Send(t.Context(), rec, recorders[n%2].done(fmt.Sprint(n)))
 			if n%7 == 0 {
 				time.Sleep(time.Millisecond)
 			}
@@ -102,111 +102,111 @@ func TestOrderAndExactlyOnceDone(t *testing.T) {
 		require.NoError(t, p.Flush(t.Context()))
 		for i := range want {
 			require.Equal(t, want[i], f.values("t", partition.PartitionID(i)))
-			require.Equal(t, want[i], tellers[i].values())
-			for n, c := range tellers[i].all() {
+			require.Equal(t, want[i], recorders[i].values())
+			for n, c := range recorders[i].all() {
 				require.NoError(t, c.err)
-				require.EqualValues(t, n, c.placed.Offset)
+				require.EqualValues(t, n, c.meta.Offset)
 			}
 		}
-		require.Positive(t, f.known)
-		require.Greater(t, f.most, 1)
-		require.LessOrEqual(t, f.most, window.Limit)
+		require.Positive(t, f.duplicates)
+		require.Greater(t, f.maxInFlight, 1)
+		require.LessOrEqual(t, f.maxInFlight, window.Limit)
 	})
 }
 
-// Over a link with latency, full batches leave beside others. A batch that still has room waits.
-func TestFullBatchesLeaveBesideOthers(t *testing.T) {
+// On a link with latency, full batches are pipelined. A partial batch waits for the previous one.
+func TestFullBatchesArePipelined(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		cfg     Config
-		records int
-		took    int // times the latency
-		most    int
+		name        string
+		cfg         Config
+		records     int
+		roundTrips  int // expected duration
+		maxInFlight int
 	}{
 		{"full", Config{BatchBytes: 300}, 51, 11, window.Limit},
-		{"of which one may be there twice", Config{BatchBytes: 300, AllowDuplicates: true}, 51, 51, 1},
-		{"that count once their leader has them", Config{BatchBytes: 300, Acks: partition.AcksLeader}, 51, 51, 1},
-		{"with room", Config{}, 51, 2, 1},
+		{"full, with AllowDuplicates", Config{BatchBytes: 300, AllowDuplicates: true}, 51, 51, 1},
+		{"full, with AcksLeader", Config{BatchBytes: 300, Acks: partition.AcksLeader}, 51, 51, 1},
+		{"not full", Config{}, 51, 2, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFake()
 				f.delay = 10 * time.Millisecond
-				p := start(t, tt.cfg, f)
-				var l teller
+				p := startProducer(t, tt.cfg, f)
+				var l resultRecorder
 				began := time.Now()
 				var want []string
 				for n := range tt.records {
 					v := fmt.Sprintf("%03d%s", n, strings.Repeat("x", 180))
 					want = append(want, v)
-					p.Send(t.Context(), value(v), l.done(v))
+					p.Send(t.Context(), newRecord(v), l.done(v))
 					synctest.Wait()
 				}
 				require.NoError(t, p.Flush(t.Context()))
 				require.Equal(t, want, l.values())
 				require.Equal(t, want, f.values("t", 0))
-				require.InDelta(t, tt.took, float64(time.Since(began)/f.delay), 1, "batches may overtake each other")
-				require.Equal(t, tt.most, f.most)
+				require.InDelta(t, tt.roundTrips, float64(time.Since(began)/f.delay), 1, "batches may overtake each other")
+				require.Equal(t, tt.maxInFlight, f.maxInFlight)
 			})
 		})
 	}
 }
 
-func TestOutcomes(t *testing.T) {
-	broken := ending{err: errBroken}
+func TestSendErrorsDistinguishUnknownOutcome(t *testing.T) {
+	broken := attemptResult{err: errBrokenLink}
 	tests := []struct {
 		name    string
-		fault   func(context.Context, int) ending
+		fault   func(context.Context, int) attemptResult
 		want    []error
 		unknown bool
 		after   time.Duration
 	}{{
-		name: "batch that was never sent fails for good at its deadline",
-		fault: func(context.Context, int) ending {
-			return ending{err: ErrNotSent}
+		name: "batch that was never sent fails definitely at its deadline",
+		fault: func(context.Context, int) attemptResult {
+			return attemptResult{err: ErrNotSent}
 		},
 		want: []error{ErrTimeout, ErrNotSent}, after: 30 * time.Second,
 	}, {
-		name: "batch that was refused until its deadline fails for good",
-		fault: func(context.Context, int) ending {
-			return ending{code: partition.NotEnoughReplicas}
+		name: "batch that was rejected until its deadline fails definitely",
+		fault: func(context.Context, int) attemptResult {
+			return attemptResult{code: partition.NotEnoughReplicas}
 		},
 		want: []error{ErrTimeout, partition.NotEnoughReplicas}, after: 30 * time.Second,
 	}, {
 		name: "one attempt of unknown outcome makes the final error unknown",
-		fault: func(_ context.Context, n int) ending {
+		fault: func(_ context.Context, n int) attemptResult {
 			if n == 2 {
 				return broken
 			}
-			return ending{code: partition.NotLeader}
+			return attemptResult{code: partition.NotLeader}
 		},
 		want: []error{ErrTimeout, partition.NotLeader}, unknown: true, after: 30 * time.Second,
 	}, {
-		name: "a code of unknown outcome is told apart",
-		fault: func(context.Context, int) ending {
-			return ending{code: partition.NotEnoughAfterAppend, write: true}
+		name: "code with an unknown outcome makes the error unknown",
+		fault: func(context.Context, int) attemptResult {
+			return attemptResult{code: partition.NotEnoughAfterAppend, write: true}
 		},
 		want: []error{ErrTimeout, partition.NotEnoughAfterAppend}, unknown: true, after: 30 * time.Second,
 	}, {
-		name: "definite refusal ends it at once",
-		fault: func(context.Context, int) ending {
-			return ending{code: partition.CorruptBatch}
+		name: "permanent error fails the batch immediately",
+		fault: func(context.Context, int) attemptResult {
+			return attemptResult{code: partition.CorruptBatch}
 		},
 		want: []error{partition.CorruptBatch},
 	}, {
-		name: "definite refusal after a broken attempt says nothing of that attempt",
-		fault: func(_ context.Context, n int) ending {
+		name: "permanent error after a lost response leaves the outcome unknown",
+		fault: func(_ context.Context, n int) attemptResult {
 			if n == 1 {
 				return broken
 			}
-			return ending{code: partition.BatchTooLarge}
+			return attemptResult{code: partition.BatchTooLarge}
 		},
 		want: []error{partition.BatchTooLarge, ErrTooLarge}, unknown: true, after: firstBackoff,
 	}, {
-		name: "attempt without an answer is cut short, and unknown",
-		fault: func(ctx context.Context, _ int) ending {
+		name: "attempt without a response times out with an unknown outcome",
+		fault: func(ctx context.Context, _ int) attemptResult {
 			<-ctx.Done()
-			return ending{err: ctx.Err()}
+			return attemptResult{err: ctx.Err()}
 		},
 		want: []error{ErrTimeout}, unknown: true, after: 30 * time.Second,
 	}}
@@ -216,13 +216,13 @@ func TestOutcomes(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f := newFake()
 					f.fault = tt.fault
-					p := start(t, Config{}, f)
+					p := startProducer(t, Config{}, f)
 					began := time.Now()
 					var err error
 					if sync {
-						_, err = p.SendSync(t.Context(), value("a"))
+						_, err = p.SendSync(t.Context(), newRecord("a"))
 					} else {
-						p.Send(t.Context(), value("a"), ReceiverFunc(func(_ Placed, e error) { err = e }))
+						p.Send(t.Context(), newRecord("a"), ReceiverFunc(func(_ RecordMetadata, e error) { err = e }))
 						require.NoError(t, p.Flush(t.Context()))
 					}
 					for _, want := range tt.want {
@@ -238,28 +238,28 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// If an attempt gets no answer, a slow link may still hold its bytes.
-func TestBytesOfABrokenAttemptAreNotUsedAgain(t *testing.T) {
+// If an attempt gets no response, a slow transport may still be using its bytes.
+func TestBufferOfFailedAttemptIsNotReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		p := start(t, Config{}, f)
+		p := startProducer(t, Config{}, f)
 		for n := range 50 {
 			f.fault = nil
 			if n%2 == 0 {
 				first := true
-				f.fault = func(context.Context, int) ending {
+				f.fault = func(context.Context, int) attemptResult {
 					if first {
 						first = false
-						return ending{err: errBroken}
+						return attemptResult{err: errBrokenLink}
 					}
-					return ending{}
+					return attemptResult{}
 				}
 			}
-			_, err := p.SendSync(t.Context(), value(fmt.Sprint("value ", n)))
+			_, err := p.SendSync(t.Context(), newRecord(fmt.Sprint("value ", n)))
 			require.NoError(t, err)
 		}
-		require.Len(t, f.held, 25)
-		for n, b := range f.held {
+		require.Len(t, f.retainedBatches, 25)
+		for n, b := range f.retainedBatches {
 			require.NoError(t, b.Check())
 			for rec := range b.Records() {
 				require.Equal(t, fmt.Sprint("value ", 2*n), string(rec.Value))
@@ -268,69 +268,69 @@ func TestBytesOfABrokenAttemptAreNotUsedAgain(t *testing.T) {
 	})
 }
 
-func TestLineForTheBufferMovesUp(t *testing.T) {
+func TestBudgetServesNextWaiterAfterCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBudget(10)
-		require.NoError(t, b.take(t.Context(), nil, 6))
+		b := newMemoryBudget(10)
+		require.NoError(t, b.reserve(t.Context(), nil, 6))
 		ctx, cancel := context.WithCancel(t.Context())
-		var line sync.WaitGroup
-		line.Go(func() { require.ErrorIs(t, b.take(ctx, nil, 8), context.Canceled) })
+		var waiters sync.WaitGroup
+		waiters.Go(func() { require.ErrorIs(t, b.reserve(ctx, nil, 8), context.Canceled) })
 		synctest.Wait()
-		line.Go(func() { require.NoError(t, b.take(t.Context(), nil, 3)) })
+		waiters.Go(func() { require.NoError(t, b.reserve(t.Context(), nil, 3)) })
 		synctest.Wait()
-		require.Equal(t, 4, b.free, "nobody is overtaken")
+		require.Equal(t, 4, b.free, "a later waiter must not overtake the first")
 		cancel()
-		line.Wait()
+		waiters.Wait()
 		require.Equal(t, 1, b.free)
 	})
 }
 
-func TestUnknownOutcomeIsSentAgainBeforeTheNextBatch(t *testing.T) {
+func TestBatchWithUnknownOutcomeIsRetriedBeforeNextBatch(t *testing.T) {
 	for _, duplicates := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
-			f.fault = func(_ context.Context, n int) ending {
+			f.fault = func(_ context.Context, n int) attemptResult {
 				if n == 1 {
-					return ending{err: errBroken, write: true}
+					return attemptResult{err: errBrokenLink, write: true}
 				}
-				return ending{}
+				return attemptResult{}
 			}
-			p := start(t, Config{BatchBytes: 1, AllowDuplicates: duplicates}, f)
-			var l teller
-			p.Send(t.Context(), value("a"), l.done("a"))
-			p.Send(t.Context(), value("b"), l.done("b"))
+			p := startProducer(t, Config{BatchBytes: 1, AllowDuplicates: duplicates}, f)
+			var l resultRecorder
+			p.Send(t.Context(), newRecord("a"), l.done("a"))
+			p.Send(t.Context(), newRecord("b"), l.done("b"))
 			require.NoError(t, p.Flush(t.Context()))
 			if duplicates {
 				require.Equal(t, []string{"a", "a", "b"}, f.values("t", 0))
-				require.EqualValues(t, 1, l.all()[0].placed.Offset)
+				require.EqualValues(t, 1, l.all()[0].meta.Offset)
 				return
 			}
 			require.Equal(t, []string{"a", "b"}, f.values("t", 0))
-			require.EqualValues(t, 0, l.all()[0].placed.Offset)
+			require.EqualValues(t, 0, l.all()[0].meta.Offset)
 		})
 	}
 }
 
-func TestContextEnds(t *testing.T) {
-	// A blocked cluster: nothing is answered before an attempt's context ends.
-	blocked := func(ctx context.Context, _ int) ending {
+func TestSendWhenContextEnds(t *testing.T) {
+	// blocked simulates a cluster that does not respond before the attempt's context ends.
+	blocked := func(ctx context.Context, _ int) attemptResult {
 		<-ctx.Done()
-		return ending{err: ctx.Err()}
+		return attemptResult{err: ctx.Err()}
 	}
-	t.Run("before the batch has left: the record is never sent", func(t *testing.T) {
+	t.Run("before dispatch: the record is never sent", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.delay = time.Second
-			p := start(t, Config{}, f)
-			var l teller
+			p := startProducer(t, Config{}, f)
+			var l resultRecorder
 			ctx, cancel := context.WithCancel(t.Context())
-			p.Send(t.Context(), value("a"), l.done("a"))
+			p.Send(t.Context(), newRecord("a"), l.done("a"))
 			synctest.Wait()
-			p.Send(t.Context(), value("b"), l.done("b"))
-			p.Send(ctx, value("c"), l.done("c"))
-			p.Send(t.Context(), value("d"), l.done("d"))
+			p.Send(t.Context(), newRecord("b"), l.done("b"))
+			p.Send(ctx, newRecord("c"), l.done("c"))
+			p.Send(t.Context(), newRecord("d"), l.done("d"))
 			cancel()
-			p.Send(ctx, value("e"), l.done("e"))
+			p.Send(ctx, newRecord("e"), l.done("e"))
 			require.NoError(t, p.Flush(t.Context()))
 			require.Equal(t, []string{"a", "b", "d"}, f.values("t", 0))
 			require.Equal(t, []string{"a", "b", "c", "d", "e"}, l.values())
@@ -342,20 +342,20 @@ func TestContextEnds(t *testing.T) {
 				}
 				require.NoError(t, c.err)
 			}
-			require.EqualValues(t, 2, l.all()[3].placed.Offset)
+			require.EqualValues(t, 2, l.all()[3].meta.Offset)
 		})
 	})
-	t.Run("after the batch has left: unknown, and at once if nobody else waits", func(t *testing.T) {
+	t.Run("after dispatch: the outcome is unknown, and reported immediately", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.fault = blocked
-			p := start(t, Config{}, f)
+			p := startProducer(t, Config{}, f)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			var l teller
+			var l resultRecorder
 			began := time.Now()
 			for _, v := range []string{"a", "b"} {
-				p.Send(ctx, value(v), l.done(v))
+				p.Send(ctx, newRecord(v), l.done(v))
 				synctest.Wait()
 			}
 			time.Sleep(time.Second)
@@ -363,40 +363,40 @@ func TestContextEnds(t *testing.T) {
 			require.Equal(t, []string{"a", "b"}, l.values())
 			require.ErrorIs(t, l.all()[0].err, ErrOutcomeUnknown)
 			require.ErrorIs(t, l.all()[0].err, context.DeadlineExceeded)
-			require.NotErrorIs(t, l.all()[1].err, ErrOutcomeUnknown, "b never left")
+			require.NotErrorIs(t, l.all()[1].err, ErrOutcomeUnknown, "b was never dispatched")
 			require.ErrorIs(t, l.all()[1].err, context.DeadlineExceeded)
 			require.Equal(t, time.Second, time.Since(began))
 		})
 	})
-	t.Run("of a synchronous sender who waits behind others", func(t *testing.T) {
+	t.Run("for a SendSync call that is queued behind others", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.delay = 10 * time.Second
-			p := start(t, Config{}, f)
-			p.Send(t.Context(), value("a"), ReceiverFunc(func(Placed, error) {}))
+			p := startProducer(t, Config{}, f)
+			p.Send(t.Context(), newRecord("a"), ReceiverFunc(func(RecordMetadata, error) {}))
 			synctest.Wait()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			began := time.Now()
-			_, err := p.SendSync(ctx, value("b"))
+			_, err := p.SendSync(ctx, newRecord("b"))
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.NotErrorIs(t, err, ErrOutcomeUnknown)
 			require.Equal(t, time.Second, time.Since(began))
 			require.NoError(t, p.Flush(t.Context()))
-			require.Equal(t, []string{"a"}, f.values("t", 0), "an error that is definite is true")
+			require.Equal(t, []string{"a"}, f.values("t", 0), "a record with a definite error must not be written")
 		})
 	})
-	t.Run("of one of several in a batch that has left", func(t *testing.T) {
+	t.Run("for one of several records in a dispatched batch", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.delay = 10 * time.Second
-			p := start(t, Config{}, f)
-			p.Send(t.Context(), value("a"), ReceiverFunc(func(Placed, error) {}))
+			p := startProducer(t, Config{}, f)
+			p.Send(t.Context(), newRecord("a"), ReceiverFunc(func(RecordMetadata, error) {}))
 			synctest.Wait()
-			p.Send(t.Context(), value("b"), ReceiverFunc(func(Placed, error) {}))
+			p.Send(t.Context(), newRecord("b"), ReceiverFunc(func(RecordMetadata, error) {}))
 			ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 			defer cancel()
-			_, err := p.SendSync(ctx, value("c"))
+			_, err := p.SendSync(ctx, newRecord("c"))
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.ErrorIs(t, err, ErrOutcomeUnknown)
 			require.NoError(t, p.Flush(t.Context()))
@@ -405,20 +405,20 @@ func TestContextEnds(t *testing.T) {
 	})
 }
 
-// A record that comes while another one has waited for long does not share what is left of its time.
-func TestEachRecordHasItsDeliveryTimeout(t *testing.T) {
+// A record does not inherit the remaining timeout of a record that has been queued for a long time.
+func TestLateRecordGetsItsOwnDeliveryTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.fault = func(ctx context.Context, n int) ending {
+		f.fault = func(ctx context.Context, n int) attemptResult {
 			if n < 3 {
-				return ending{err: pause(ctx, 28*time.Second)}
+				return attemptResult{err: sleepCtx(ctx, 28*time.Second)}
 			}
-			return ending{}
+			return attemptResult{}
 		}
-		p := start(t, Config{DeliveryTimeout: 30 * time.Second, AttemptTimeout: 30 * time.Second}, f)
-		var l teller
+		p := startProducer(t, Config{DeliveryTimeout: 30 * time.Second, AttemptTimeout: 30 * time.Second}, f)
+		var l resultRecorder
 		for _, v := range []string{"a", "b", "c"} {
-			p.Send(t.Context(), value(v), l.done(v))
+			p.Send(t.Context(), newRecord(v), l.done(v))
 			time.Sleep(13 * time.Second)
 		}
 		require.NoError(t, p.Flush(t.Context()))
@@ -428,154 +428,154 @@ func TestEachRecordHasItsDeliveryTimeout(t *testing.T) {
 	})
 }
 
-func TestBufferIsBounded(t *testing.T) {
+func TestSendBlocksWhileBufferIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.delay = time.Second
-		p := start(t, Config{BufferBytes: 1100}, f)
+		p := startProducer(t, Config{BufferBytes: 1100}, f)
 		big := strings.Repeat("x", 300)
-		var l teller
+		var l resultRecorder
 		for range 3 {
-			p.Send(t.Context(), value(big), l.done("in"))
+			p.Send(t.Context(), newRecord(big), l.done("in"))
 		}
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
 		defer cancel()
-		p.Send(ctx, value(big), l.done("late"))
+		p.Send(ctx, newRecord(big), l.done("late"))
 		require.Equal(t, time.Second/2, time.Since(began), "blocks until its context ends")
-		p.Send(t.Context(), value(big), l.done("in"))
-		require.Equal(t, time.Second, time.Since(began), "goes in when there is room")
+		p.Send(t.Context(), newRecord(big), l.done("in"))
+		require.Equal(t, time.Second, time.Since(began), "unblocks when space is available")
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, []string{"in", "in", "in", "late", "in"}, l.values())
 		require.ErrorIs(t, l.all()[3].err, context.DeadlineExceeded)
 		require.Equal(t, 1100, p.buffer.free)
 
-		p.Send(t.Context(), value(strings.Repeat("x", 1100)), l.done("huge"))
-		synctest.Wait() // the sender may still be busy with its end, and then tells of this one too
+		p.Send(t.Context(), newRecord(strings.Repeat("x", 1100)), l.done("huge"))
+		synctest.Wait() // if the sender is still finishing, it reports this result too
 		require.ErrorIs(t, l.all()[5].err, ErrTooLarge)
 	})
 }
 
-func TestRecordAboveTheTopicsLimitIsRefusedInItsTurn(t *testing.T) {
+func TestOversizedRecordIsRejectedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.maxBatch, f.delay = 1000, time.Second
-		p := start(t, Config{}, f)
-		var l teller
-		p.Send(t.Context(), value("a"), l.done("a"))
-		p.Send(t.Context(), value(strings.Repeat("b", 1000)), l.done("b"))
-		p.Send(t.Context(), value("c"), l.done("c"))
+		p := startProducer(t, Config{}, f)
+		var l resultRecorder
+		p.Send(t.Context(), newRecord("a"), l.done("a"))
+		p.Send(t.Context(), newRecord(strings.Repeat("b", 1000)), l.done("b"))
+		p.Send(t.Context(), newRecord("c"), l.done("c"))
 		require.Empty(t, l.all())
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, []string{"a", "b", "c"}, l.values())
 		require.ErrorIs(t, l.all()[1].err, ErrTooLarge)
 		require.Equal(t, []string{"a", "c"}, f.values("t", 0))
-		_, err := p.SendSync(t.Context(), value(strings.Repeat("b", 1000)))
+		_, err := p.SendSync(t.Context(), newRecord(strings.Repeat("b", 1000)))
 		require.ErrorIs(t, err, ErrTooLarge)
 	})
 }
 
-// A leader refuses a batch whole: one record without a key would take others with it.
-func TestRecordWithoutAKeyIsRefusedInItsTurn(t *testing.T) {
+// A leader rejects a batch as a whole, so one record without a key would make the others fail too.
+func TestKeylessRecordForCompactedTopicIsRejectedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.delay = 2 * time.Second // cached metadata expires after one second
-		p := start(t, Config{}, f)
+		p := startProducer(t, Config{}, f)
 		keyed := func(v string) *Record {
-			rec := value(v)
+			rec := newRecord(v)
 			rec.Key = []byte("key")
 			return rec
 		}
-		var l teller
-		p.Send(t.Context(), value("a"), l.done("a"))
-		f.compact()
+		var l resultRecorder
+		p.Send(t.Context(), newRecord("a"), l.done("a"))
+		f.enableCompaction()
 		p.Send(t.Context(), keyed("b"), l.done("b"))
 		require.NoError(t, p.Flush(t.Context()))
 		p.Send(t.Context(), keyed("c"), l.done("c"))
-		p.Send(t.Context(), value("d"), l.done("d"))
+		p.Send(t.Context(), newRecord("d"), l.done("d"))
 		p.Send(t.Context(), keyed("e"), l.done("e"))
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, []string{"a", "b", "c", "d", "e"}, l.values())
-		for _, told := range l.all() {
-			if told.value == "d" {
-				require.ErrorIs(t, told.err, partition.MissingKey)
+		for _, result := range l.all() {
+			if result.value == "d" {
+				require.ErrorIs(t, result.err, partition.MissingKey)
 				continue
 			}
-			require.NoError(t, told.err)
+			require.NoError(t, result.err)
 		}
 		require.Equal(t, []string{"a", "b", "c", "e"}, f.values("t", 0))
 	})
 }
 
-func TestRecordsWithoutAKeyStayTogether(t *testing.T) {
+func TestKeylessRecordsUseStickyPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.partitions = 3
-		p := start(t, Config{Linger: time.Second}, f)
+		p := startProducer(t, Config{Linger: time.Second}, f)
 		for n := range 9 {
-			p.Send(t.Context(), value(fmt.Sprint(n)), ReceiverFunc(func(Placed, error) {}))
+			p.Send(t.Context(), newRecord(fmt.Sprint(n)), ReceiverFunc(func(RecordMetadata, error) {}))
 			if n%3 == 2 {
 				require.NoError(t, p.Flush(t.Context()))
 			}
 		}
-		require.Equal(t, [][]string{{"0", "1", "2"}, {"3", "4", "5"}, {"6", "7", "8"}}, f.written())
+		require.Equal(t, [][]string{{"0", "1", "2"}, {"3", "4", "5"}, {"6", "7", "8"}}, f.writtenBatches())
 		require.Equal(t, []string{"3", "4", "5"}, f.values("t", 1))
 
-		rec := value("k")
+		rec := newRecord("k")
 		rec.Key = []byte("key")
-		placed, err := p.SendSync(t.Context(), rec)
+		meta, err := p.SendSync(t.Context(), rec)
 		require.NoError(t, err)
 		want, _ := partition.ByKey.Partition(rec.Key, 3)
-		require.Equal(t, want, placed.Partition)
+		require.Equal(t, want, meta.Partition)
 	})
 }
 
-func TestUnknownTopic(t *testing.T) {
+func TestSendToUnknownTopicOrPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
-		f.unknown = true
-		p := start(t, Config{}, f)
-		_, err := p.SendSync(t.Context(), value("a"))
+		f.topicMissing = true
+		p := startProducer(t, Config{}, f)
+		_, err := p.SendSync(t.Context(), newRecord("a"))
 		require.ErrorIs(t, err, ErrTimeout)
 		require.NotErrorIs(t, err, ErrOutcomeUnknown)
 
-		f.unknown = false
+		f.topicMissing = false
 		denied := false
-		f.fault = func(context.Context, int) ending {
+		f.fault = func(context.Context, int) attemptResult {
 			if !denied {
 				denied = true
-				return ending{code: partition.UnknownTopic}
+				return attemptResult{code: partition.UnknownTopic}
 			}
-			return ending{}
+			return attemptResult{}
 		}
 		for range 2 {
-			_, err = p.SendSync(t.Context(), value("a"))
+			_, err = p.SendSync(t.Context(), newRecord("a"))
 			require.NoError(t, err)
 		}
-		require.Equal(t, 3, f.lookUps, "who denies a topic makes the producer look again")
-		rec := value("a")
+		require.Equal(t, 3, f.lookups, "UnknownTopic from a leader triggers a new lookup")
+		rec := newRecord("a")
 		rec.Partition = 7
-		manual := start(t, Config{Partitioner: partition.Manual}, f)
+		manual := startProducer(t, Config{Partitioner: partition.Manual}, f)
 		_, err = manual.SendSync(t.Context(), rec)
 		require.ErrorIs(t, err, partition.UnknownPartition)
 	})
 }
 
 func TestClose(t *testing.T) {
-	t.Run("delivers what was sent, and refuses what comes", func(t *testing.T) {
+	t.Run("delivers pending records and rejects new ones", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.delay = time.Second
-			p := start(t, Config{BatchBytes: 1}, f)
-			var l teller
+			p := startProducer(t, Config{BatchBytes: 1}, f)
+			var l resultRecorder
 			for _, v := range []string{"a", "b", "c"} {
-				p.Send(t.Context(), value(v), l.done(v))
+				p.Send(t.Context(), newRecord(v), l.done(v))
 			}
 			var closing sync.WaitGroup
 			closing.Go(func() { require.NoError(t, p.Close(t.Context())) })
 			synctest.Wait()
-			p.Send(t.Context(), value("d"), l.done("d"))
-			_, err := p.SendSync(t.Context(), value("e"))
+			p.Send(t.Context(), newRecord("d"), l.done("d"))
+			_, err := p.SendSync(t.Context(), newRecord("e"))
 			require.ErrorIs(t, err, ErrClosed)
 			closing.Wait()
 			require.Equal(t, []string{"a", "b", "c", "d"}, l.values())
@@ -584,14 +584,14 @@ func TestClose(t *testing.T) {
 			require.NoError(t, p.Close(t.Context()))
 		})
 	})
-	t.Run("gives up at the end of its context, and tells what left apart", func(t *testing.T) {
+	t.Run("abandons records when its context ends, with an unknown outcome if dispatched", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.delay = time.Hour
-			p := start(t, Config{BatchBytes: 1}, f)
-			var l teller
+			p := startProducer(t, Config{BatchBytes: 1}, f)
+			var l resultRecorder
 			for _, v := range []string{"a", "b"} {
-				p.Send(t.Context(), value(v), l.done(v))
+				p.Send(t.Context(), newRecord(v), l.done(v))
 			}
 			synctest.Wait()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -603,15 +603,15 @@ func TestClose(t *testing.T) {
 			require.NotErrorIs(t, l.all()[1].err, ErrOutcomeUnknown)
 		})
 	})
-	t.Run("frees who waits for the buffer or for a topic", func(t *testing.T) {
+	t.Run("unblocks a send that waits for the buffer", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
 			f.delay = time.Hour
-			p := start(t, Config{BufferBytes: 300}, f)
-			var l teller
+			p := startProducer(t, Config{BufferBytes: 300}, f)
+			var l resultRecorder
 			var senders sync.WaitGroup
-			p.Send(t.Context(), value(strings.Repeat("x", 200)), l.done("a"))
-			senders.Go(func() { p.Send(t.Context(), value(strings.Repeat("x", 200)), l.done("b")) })
+			p.Send(t.Context(), newRecord(strings.Repeat("x", 200)), l.done("a"))
+			senders.Go(func() { p.Send(t.Context(), newRecord(strings.Repeat("x", 200)), l.done("b")) })
 			synctest.Wait()
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
@@ -623,30 +623,30 @@ func TestClose(t *testing.T) {
 	})
 }
 
-func TestManySenders(t *testing.T) {
+func TestConcurrentSendSyncGetsDistinctOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.partitions = 3
 		f.delay = time.Millisecond
-		f.fault = func(_ context.Context, n int) ending {
+		f.fault = func(_ context.Context, n int) attemptResult {
 			if n%5 == 0 {
-				return ending{code: partition.NotLeader}
+				return attemptResult{code: partition.NotLeader}
 			}
-			return ending{}
+			return attemptResult{}
 		}
-		p := start(t, Config{BufferBytes: 4000, BatchBytes: 500}, f)
+		p := startProducer(t, Config{BufferBytes: 4000, BatchBytes: 500}, f)
 		var senders sync.WaitGroup
 		var mu sync.Mutex
 		seen := make(map[string]bool)
 		for s := range 20 {
 			senders.Go(func() {
 				for n := range 20 {
-					placed, err := p.SendSync(t.Context(), value(fmt.Sprintf("%d-%d", s, n)))
+					meta, err := p.SendSync(t.Context(), newRecord(fmt.Sprintf("%d-%d", s, n)))
 					if err != nil {
 						t.Error(err)
 					}
 					mu.Lock()
-					at := fmt.Sprintf("%d/%d", placed.Partition, placed.Offset)
+					at := fmt.Sprintf("%d/%d", meta.Partition, meta.Offset)
 					if seen[at] {
 						t.Errorf("two records at %s", at)
 					}

@@ -12,212 +12,218 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// A queue is the accumulator of one partition. It has no goroutine of its own. If a caller adds
-// a record to a queue without a sender, the caller becomes the sender, or starts a goroutine
-// for that. The goroutine is the sender until the queue is empty.
+// A queue accumulates the records of one partition. It has no permanent goroutine. At most one
+// goroutine at a time is the queue's sender, which delivers its batches. A caller that adds a
+// record to a queue without a sender claims that role, and either sends the batch itself or starts
+// a goroutine that remains the sender until the queue is empty.
 type queue struct {
 	producer *Producer
 	topic    *topic
 	id       partition.ID
 
-	mu      sync.Mutex // guards all below; never held while anything waits
-	active  bool       // a goroutine has the role of the sender
-	retired bool       // the topic was deleted, and the producer has forgotten this queue
-	hurry   bool       // a caller waits for all that is here: no lingering
-	opened  uint64     // the number of the newest batch
-	left    uint64     // the number of the newest batch that has left
-	open    *batch     // takes records; nil: none
-	full    []*batch   // take no more, the oldest first
-	wake    chan struct{}
-	room    room      // that the next batch has from the start
-	pace    pace.Pace // of the batches, on the link to the leader
-	quick   bool      // the link may carry several batches at a time
-	wrote   time.Time // when the last batch was written
+	mu             sync.Mutex // guards the fields below; never held while blocking
+	hasSender      bool
+	retired        bool     // the topic was deleted, and the producer has dropped this queue
+	flushing       bool     // a flush is waiting, so the sender must not linger
+	lastOpened     uint64   // number of the most recently opened batch
+	lastDispatched uint64   // number of the most recently dispatched batch
+	open           *batch   // the batch that accepts records; nil if there is none
+	sealed         []*batch // batches that accept no more records and await dispatch, oldest first
+	wake           chan struct{}
+	sizeHint       batchSizeHint // preallocation for the next batch
+	pace           pace.Pace     // adapts batch size and timeout to the link to the leader
+	canPipeline    bool          // the link is fast enough for several batches in flight
+	lastAck        time.Time     // when the last batch was acknowledged
 
-	flights  []*batch // on their way, the oldest first: that is with the sender
-	window   window.Window
-	expected window.Mark // that the open batch will probably get
+	inFlight   []*batch // oldest first; the sender is working on the first
+	window     window.Window
+	expectedID window.BatchID // the ID that the open batch will probably get
 
-	waits waits   // of the sender
-	sides []*side // for the next batches that leave beside others
+	contexts     contextCache        // for the sender's attempts and backoffs
+	idleAttempts []*pipelinedAttempt // for reuse by later pipelined batches
 }
 
-// A place is what add has made of a record.
-type place struct {
-	number uint64      // of its batch
-	sender bool        // the caller has the role of the sender now
-	batch  *batch      // taken at once for the sender, if that was asked for
-	filled *batch      // that had no room for the record: for the caller to complete; nil: none
-	mark   window.Mark // with which it will probably leave
-	beside *batch      // for the caller to have sent beside others; nil: none
+// An addResult describes the work that adding records leaves for the caller to do after releasing
+// the queue's lock.
+type addResult struct {
+	batchNumber  uint64         // number of the batch that holds the records
+	becameSender bool           // the caller has claimed the sender role
+	toDeliver    *batch         // batch that the caller must deliver, if it asked to; may be nil
+	toPrebuild   *batch         // full batch that the caller must prebuild; may be nil
+	expectedID   window.BatchID // the ID that toPrebuild will probably get
+	pipelined    *batch         // batch that the caller must pass to sendPipelined; may be nil
 }
 
-// complete does the caller's part of the batch that it found full. It takes no lock, so
-// that others go on to fill the next.
-func (at *place) complete(c log.Compression) {
-	if at.filled != nil {
-		at.filled.complete(at.mark, c)
+// prebuild prebuilds the batch that the caller found full, if any. It runs without the queue's
+// lock, so that other callers can fill the next batch meanwhile.
+func (res *addResult) prebuild(c log.Compression) {
+	if res.toPrebuild != nil {
+		res.toPrebuild.prebuild(res.expectedID, c)
 	}
 }
 
-// add appends an admitted record, and fills in its place, which is empty. If now is set and the
-// queue has no sender, the caller becomes the sender, and the record leaves alone.
-func (q *queue) add(ctx context.Context, rec *Record, size int, done Receiver, now bool, at *place) error {
+// add appends an admitted record and fills in res, which must be zero. If now is set and the queue
+// has no sender, the caller becomes the sender and the record's batch is dispatched immediately.
+func (q *queue) add(ctx context.Context, rec *Record, size int, done Receiver, now bool, res *addResult) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err := q.makeRoom(size, at); err != nil {
+	if err := q.ensureSpace(size, res); err != nil {
 		return err
 	}
 	q.open.add(ctx, rec, size, done)
-	q.added(at)
-	if at.sender && now {
-		at.batch = q.take()
+	q.afterAdd(res)
+	if res.becameSender && now {
+		res.toDeliver = q.dispatch()
 	}
 	return nil
 }
 
-// largest returns the size at which a batch is full; the caller holds mu.
-func (q *queue) largest() int { return min(q.pace.Bytes(), int(q.topic.maxBatch.Load())) }
+// batchLimit returns the size at which a batch is full. The caller holds mu.
+func (q *queue) batchLimit() int { return min(q.pace.Bytes(), int(q.topic.maxBatchBytes.Load())) }
 
-// makeRoom opens a batch with room for so many bytes, unless the open one has it. The caller
-// holds mu.
-func (q *queue) makeRoom(size int, at *place) error {
+// ensureSpace makes sure that the open batch can take size more bytes, sealing it and opening
+// another if it is too full or too old. The caller holds mu.
+func (q *queue) ensureSpace(size int, res *addResult) error {
 	if q.producer.closed.Load() {
 		return ErrClosed
 	}
 	if q.retired {
 		return partition.TopicDeleted
 	}
-	if q.open != nil && q.open.builder.Count() > 0 && (q.open.builder.Size()+size > q.largest() || q.aged()) {
-		at.filled, at.mark = q.open, q.expected
-		at.filled.filling = make(chan struct{})
+	if q.open != nil && q.open.builder.Count() > 0 && (q.open.builder.Size()+size > q.batchLimit() || q.openBatchTooOld()) {
+		res.toPrebuild, res.expectedID = q.open, q.expectedID
+		res.toPrebuild.prebuildDone = make(chan struct{})
 		q.seal()
 	}
-	at.number = q.opening().number
+	res.batchNumber = q.openBatch().number
 	return nil
 }
 
-// aged reports whether the open batch has waited behind others for an eighth of its delivery timeout. A record
-// that joined it would have only the rest. The caller holds mu.
-func (q *queue) aged() bool {
-	if len(q.flights)+len(q.full) == 0 {
+// openBatchTooOld reports whether the open batch has been queued behind others for more than an
+// eighth of the delivery timeout. A record added to it would get only the remaining time. The
+// caller holds mu.
+func (q *queue) openBatchTooOld() bool {
+	if len(q.inFlight)+len(q.sealed) == 0 {
 		return false
 	}
 	clock := &q.producer.clock
 	if n := q.open.builder.Count(); n < 16 || n%16 == 0 {
-		clock.stamp(Now) // records with times of their own have not looked at the clock
+		clock.timestamp(Now) // records with explicit timestamps do not advance the clock
 	}
-	return clock.recent()-q.open.opened > q.producer.cfg.DeliveryTimeout/8
+	return clock.coarseElapsed()-q.open.openedAt > q.producer.cfg.DeliveryTimeout/8
 }
 
-// added has the open batch sent, after something was added to it. The caller holds mu.
-func (q *queue) added(at *place) {
-	if q.open.builder.Size() >= q.largest() {
+// afterAdd seals the open batch if it is full, and records in res which sends the caller must
+// start. The caller holds mu.
+func (q *queue) afterAdd(res *addResult) {
+	if q.open.builder.Size() >= q.batchLimit() {
 		q.seal()
 	}
-	at.beside = q.accompany()
-	at.sender = q.claim()
+	res.pipelined = q.nextPipelined()
+	res.becameSender = q.claimSender()
 }
 
-// refuse tells done of the refusal of n records in their turn, perhaps before it returns.
-func (q *queue) refuse(err error, n int, done Receiver) {
+// rejectInOrder reports err for n records to done, after the results of all earlier records. If the
+// queue is idle, it does so before returning.
+func (q *queue) rejectInOrder(err error, n int, done Receiver) {
 	q.mu.Lock()
-	active := q.active
+	active := q.hasSender
 	if active {
-		q.opening().refuse(err, n, done)
+		q.openBatch().addRejected(err, n, done)
 	}
 	q.mu.Unlock()
 	if !active {
 		q.topic.counts.failed.Add(int64(n))
-		done.Receive(Placed{Partition: q.id.Partition}, err)
+		done.Receive(RecordMetadata{Partition: q.id.Partition}, err)
 	}
 }
 
-// claim takes the role of the sender if it is free. The caller holds mu.
-func (q *queue) claim() bool {
-	if q.active {
+// claimSender claims the sender role and reports whether it was free. The caller holds mu.
+func (q *queue) claimSender() bool {
+	if q.hasSender {
 		return false
 	}
-	q.active = true
+	q.hasSender = true
 	q.producer.senders.Add(1)
 	return true
 }
 
-// opening returns the open batch, and opens one if need be; the caller holds mu.
-func (q *queue) opening() *batch {
+// openBatch returns the open batch, creating it if necessary. The caller holds mu.
+func (q *queue) openBatch() *batch {
 	if q.open == nil {
-		q.opened++
-		q.open = q.producer.batch(q.opened, q.room)
+		q.lastOpened++
+		q.open = q.producer.newBatch(q.lastOpened, q.sizeHint)
 	}
 	return q.open
 }
 
-// seal closes the open batch; the caller holds mu. Records without a key go on
-// to the next partition.
+// seal closes the open batch, and moves records without a key on to the next partition. The caller
+// holds mu.
 func (q *queue) seal() {
-	q.full = append(q.full, q.open)
-	q.open.expected = q.expected
-	q.expected = q.expected.After(q.open.builder.Count())
-	// Where one is full the next will be.
-	q.room = room{min(q.open.builder.Size(), q.producer.cfg.BatchBytes), len(q.open.entries)}
+	q.sealed = append(q.sealed, q.open)
+	q.open.expectedID = q.expectedID
+	q.expectedID = q.expectedID.After(q.open.builder.Count())
+	// After a full batch, the next one is likely to fill up too.
+	q.sizeHint = batchSizeHint{min(q.open.builder.Size(), q.producer.cfg.BatchBytes), len(q.open.entries)}
 	q.open = nil
-	q.topic.moveOn(q.id.Partition)
-	q.rouse()
+	q.topic.advanceSticky(q.id.Partition)
+	q.wakeSender()
 }
 
-// rouse ends the sender's lingering, if it does; the caller holds mu.
-func (q *queue) rouse() {
+// wakeSender interrupts the sender if it is lingering. The caller holds mu.
+func (q *queue) wakeSender() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
-// take returns the batch that leaves now, or nil if there is none. Records with a context that
-// has ended stay out of it. The caller holds mu and has the role of the sender.
-func (q *queue) take() *batch {
+// dispatch moves the oldest waiting batch to inFlight and returns it, or returns nil if there is
+// none. Records whose contexts have ended are excluded from the batch. The caller holds mu.
+func (q *queue) dispatch() *batch {
 	var b *batch
 	switch {
-	case len(q.full) > 0:
-		b = q.full[0]
-		n := copy(q.full, q.full[1:])
-		q.full[n] = nil
-		q.full = q.full[:n]
+	case len(q.sealed) > 0:
+		b = q.sealed[0]
+		n := copy(q.sealed, q.sealed[1:])
+		q.sealed[n] = nil
+		q.sealed = q.sealed[:n]
 	case q.open != nil:
-		b, q.open, q.room = q.open, nil, room{}
-		q.topic.moveOn(q.id.Partition)
+		b, q.open, q.sizeHint = q.open, nil, batchSizeHint{}
+		q.topic.advanceSticky(q.id.Partition)
 	default:
 		return nil
 	}
-	b.dropped = b.drop(q.refusal)
+	b.needsRebuild = b.rejectCanceled(q.wrapError)
 	if n := b.count(); n > 0 {
-		q.window.Leave(time.Now(), &b.flight, n)
-		q.expect(q.window.Next())
+		q.window.Add(time.Now(), &b.flight, n)
+		q.updateExpectedIDs(q.window.Next())
 	}
-	q.flights, q.left = append(q.flights, b), b.number
+	q.inFlight, q.lastDispatched = append(q.inFlight, b), b.number
 	return b
 }
 
-// expect notes the mark that the next batch will get, and what follows from it for the others.
-func (q *queue) expect(m window.Mark) {
-	if len(q.full) > 0 && q.full[0].expected == m {
-		return // as before
+// updateExpectedIDs recomputes the expected IDs of the waiting batches, given the ID that the next
+// one will get.
+func (q *queue) updateExpectedIDs(id window.BatchID) {
+	if len(q.sealed) > 0 && q.sealed[0].expectedID == id {
+		return // already up to date
 	}
-	for _, b := range q.full {
-		b.expected = m
-		m = m.After(b.builder.Count())
+	for _, b := range q.sealed {
+		b.expectedID = id
+		id = id.After(b.builder.Count())
 	}
-	q.expected = m
+	q.expectedID = id
 }
 
-// next returns the batch that leaves now. Nil: there is none, and the role of the
-// sender is given back. With linger it waits for company first.
-func (q *queue) next(linger bool) *batch {
+// nextBatch returns the next batch for the sender to deliver. If there is none, it releases the
+// sender role and returns nil. If linger is set, it first waits for more records on an idle queue.
+func (q *queue) nextBatch(linger bool) *batch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if linger && len(q.full) == 0 && len(q.flights) == 0 && !q.hurry {
+	if linger && len(q.sealed) == 0 && len(q.inFlight) == 0 && !q.flushing {
 		select {
-		case <-q.wake: // meant for an earlier batch
+		case <-q.wake: // discard a wakeup meant for an earlier batch
 		default:
 		}
 		q.mu.Unlock()
@@ -225,15 +231,15 @@ func (q *queue) next(linger bool) *batch {
 		q.mu.Lock()
 	}
 	var b *batch
-	if len(q.flights) > 0 {
-		b = q.flights[0]
-	} else if b = q.take(); b == nil {
-		q.active, q.hurry = false, false
+	if len(q.inFlight) > 0 {
+		b = q.inFlight[0]
+	} else if b = q.dispatch(); b == nil {
+		q.hasSender, q.flushing = false, false
 		q.producer.senders.Done()
 		return nil
 	}
-	for other := q.accompany(); other != nil; other = q.accompany() {
-		go q.tryBeside(other)
+	for other := q.nextPipelined(); other != nil; other = q.nextPipelined() {
+		go q.sendPipelined(other)
 	}
 	return b
 }
@@ -249,32 +255,32 @@ func (q *queue) linger() {
 	}
 }
 
-// landed notes that b has been answered and its senders have been told.
-func (q *queue) landed(b *batch, written bool) {
+// completeBatch removes b, the oldest batch in flight, after its receivers have been notified.
+func (q *queue) completeBatch(b *batch, written bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.flights = slices.Delete(q.flights, 0, 1)
+	q.inFlight = slices.Delete(q.inFlight, 0, 1)
 	if b.count() > 0 {
-		q.window.Land(written)
+		q.window.RemoveOldest(written)
 	}
-	if b.beside != nil {
-		q.sides = append(q.sides, b.beside)
+	if b.pipelined != nil {
+		q.idleAttempts = append(q.idleAttempts, b.pipelined)
 	}
-	if b.finished != nil {
-		close(b.finished)
+	if b.completed != nil {
+		close(b.completed)
 	}
 }
 
-// hasLeft reports whether that batch has left. If not, its records with a context that has
-// ended by now will never be sent.
-func (q *queue) hasLeft(number uint64) bool {
+// isDispatched reports whether the batch with the given number has been dispatched. If it has not,
+// its records whose contexts have already ended will never be sent.
+func (q *queue) isDispatched(number uint64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return number <= q.left
+	return number <= q.lastDispatched
 }
 
-// flush hurries all that is here, and returns a channel that is closed when its
-// senders have been told; nil: nothing is here.
+// flush stops lingering, and returns a channel that is closed once the receivers of all queued
+// records have been notified. It returns nil if the queue is empty.
 func (q *queue) flush() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -282,28 +288,28 @@ func (q *queue) flush() <-chan struct{} {
 	switch {
 	case q.open != nil:
 		last = q.open
-	case len(q.full) > 0:
-		last = q.full[len(q.full)-1]
-	case len(q.flights) > 0:
-		last = q.flights[len(q.flights)-1]
+	case len(q.sealed) > 0:
+		last = q.sealed[len(q.sealed)-1]
+	case len(q.inFlight) > 0:
+		last = q.inFlight[len(q.inFlight)-1]
 	default:
 		return nil
 	}
-	q.hurry = true
-	q.rouse()
-	if last.finished == nil {
-		last.finished = make(chan struct{})
+	q.flushing = true
+	q.wakeSender()
+	if last.completed == nil {
+		last.completed = make(chan struct{})
 	}
-	return last.finished
+	return last.completed
 }
 
-// closeWaits releases the contexts that q keeps between attempts. q must have no sender.
-func (q *queue) closeWaits() {
-	q.waits.close()
-	for _, s := range q.sides {
-		s.waits.close()
+// closeContexts releases the contexts that q caches between attempts. q must have no sender.
+func (q *queue) closeContexts() {
+	q.contexts.close()
+	for _, s := range q.idleAttempts {
+		s.contexts.close()
 	}
 }
 
-// size returns what a record adds to a batch, at most.
-func size(rec *Record) int { return log.RecordSize(rec.Key, rec.Value, rec.Headers) }
+// recordSize returns an upper bound for the bytes that rec adds to a batch.
+func recordSize(rec *Record) int { return log.RecordSize(rec.Key, rec.Value, rec.Headers) }

@@ -7,99 +7,100 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// run sends one batch after another until the queue is empty. The caller has the
-// role of the sender.
-func (q *queue) run() {
+// runSender delivers batches until the queue is empty. The caller must have claimed the sender
+// role.
+func (q *queue) runSender() {
 	linger := q.producer.cfg.Linger > 0
 	for {
-		b := q.next(linger)
+		b := q.nextBatch(linger)
 		if b == nil {
 			return
 		}
 		q.deliver(b)
-		linger = false // the batch before has been answered
+		linger = false // later records have already waited for the previous batch
 	}
 }
 
-// handOver gives the role of the sender back, or to a goroutine if it is needed.
-func (q *queue) handOver() {
+// releaseSender gives up the sender role, or passes it to a new goroutine if batches remain.
+func (q *queue) releaseSender() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open != nil || len(q.full) > 0 || len(q.flights) > 0 {
-		go q.rest()
+	if q.open != nil || len(q.sealed) > 0 || len(q.inFlight) > 0 {
+		go q.drain()
 		return
 	}
-	q.active, q.hurry = false, false
+	q.hasSender, q.flushing = false, false
 	q.producer.senders.Done()
 }
 
-// rest is run for a queue with batches that have waited already.
-func (q *queue) rest() {
-	for b := q.next(false); b != nil; b = q.next(false) {
+// drain is like runSender but never lingers, because the remaining batches have already waited.
+func (q *queue) drain() {
+	for b := q.nextBatch(false); b != nil; b = q.nextBatch(false) {
 		q.deliver(b)
 	}
 }
 
-// deliver sends b until its outcome is settled, and tells its senders. No other batch is older.
+// deliver sends b, the oldest batch in flight, until its outcome is final, and notifies its
+// receivers.
 func (q *queue) deliver(b *batch) outcome {
 	var out outcome
 	if b.count() > 0 {
-		out = q.send(b)
+		out = q.sendWithRetries(b)
 	}
 	now := time.Now()
-	prompt := q.prompt(q.count(now, b, out))
-	q.producer.buffer.give(b.bytes, out.err == nil && prompt) // before the callbacks, which may send again
-	q.producer.buffer.tell(b.bytes, func() { b.tell(q.topic.name, q.id, out) })
-	q.landed(b, out.err == nil)
-	q.producer.recycle(b, b.trial.unclean)
+	prompt := q.deliveredPromptly(q.countResults(now, b, out))
+	q.producer.buffer.release(b.reservedBytes, out.err == nil && prompt) // before the callbacks, which may send more records
+	q.producer.buffer.runCallbacks(b.reservedBytes, func() { b.notifyReceivers(q.topic.name, q.id, out) })
+	q.completeBatch(b, out.err == nil)
+	q.producer.recycleBatch(b, b.retry.bytesShared)
 	return out
 }
 
-// send makes one attempt after another. If an attempt times out, the next one gets twice as
-// long.
-func (q *queue) send(b *batch) outcome {
-	if a := b.beside; a != nil {
+// sendWithRetries retries b until it is written, is rejected or must be abandoned. The attempt
+// timeout doubles after each attempt that times out.
+func (q *queue) sendWithRetries(b *batch) outcome {
+	if a := b.pipelined; a != nil {
 		<-a.done
-		if a.verdict != window.Again {
-			return q.outcome(b, &a.attempt)
+		if a.verdict != window.Retry {
+			return q.finalOutcome(b, &a.attempt)
 		}
 	}
-	limit := q.limit()
+	timeout := q.attemptTimeout()
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		now := time.Now()
-		if reason := q.over(now, b); reason != nil {
-			if reason == ErrTimeout && b.trial.last == nil {
-				q.expired(b)
+		if reason := q.abandonReason(now, b); reason != nil {
+			if reason == ErrTimeout && b.retry.lastErr == nil {
+				q.recordQueueTimeout(b)
 			}
-			return q.fail(b, reason)
+			return q.failedOutcome(b, reason)
 		}
-		a := attempt{limit: min(limit, b.deadline.Sub(now))}
-		q.try(&q.waits, b, &a)
-		if a.verdict != window.Again {
-			return q.outcome(b, &a)
+		a := attempt{timeout: min(timeout, b.deadline.Sub(now))}
+		q.sendAttempt(&q.contexts, b, &a)
+		if a.verdict != window.Retry {
+			return q.finalOutcome(b, &a)
 		}
-		if a.late {
-			q.timedOut(b, a.limit)
-			limit = max(limit, min(2*limit, pace.Longest))
+		if a.timedOut {
+			q.recordAttemptTimeout(b, a.timeout)
+			timeout = max(timeout, min(2*timeout, pace.Longest))
 		}
-		q.pause(b, backoff)
+		q.backOff(b, backoff)
 	}
 }
 
-// outcome returns what a final attempt has brought.
-func (q *queue) outcome(b *batch, a *attempt) outcome {
+// finalOutcome converts the last attempt of b, which was written or rejected, to an outcome.
+func (q *queue) finalOutcome(b *batch, a *attempt) outcome {
 	if a.verdict == window.Refused {
-		return q.fail(b, nil)
+		return q.failedOutcome(b, nil)
 	}
 	return outcome{first: a.resp.First, epoch: a.resp.Epoch}
 }
 
-// over returns why there may be no further attempt, or nil.
-func (q *queue) over(now time.Time, b *batch) error {
+// abandonReason returns the reason why b must not be attempted again, or nil.
+func (q *queue) abandonReason(now time.Time, b *batch) error {
 	switch {
 	case q.producer.ctx.Err() != nil:
 		return ErrClosed
-	case b.unwanted():
+	case b.allCanceled():
 		return b.contexts[0].ctx.Err()
 	case !now.Before(b.deadline):
 		return ErrTimeout
@@ -107,10 +108,10 @@ func (q *queue) over(now time.Time, b *batch) error {
 	return nil
 }
 
-// pause waits before the next attempt.
-func (q *queue) pause(b *batch, backoff time.Duration) {
-	if limit := min(backoff, time.Until(b.deadline)); limit > 0 {
-		<-q.waits.begin(b, limit).Done()
-		q.waits.end()
+// backOff waits before the next attempt.
+func (q *queue) backOff(b *batch, backoff time.Duration) {
+	if timeout := min(backoff, time.Until(b.deadline)); timeout > 0 {
+		<-q.contexts.begin(b, timeout).Done()
+		q.contexts.end()
 	}
 }

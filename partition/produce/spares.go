@@ -5,40 +5,40 @@ import (
 	"sync"
 )
 
-// spares are unused batches that keep their memory for the next use. The memory of a batch
-// grows with its records, and that costs more than to fill it. A sync.Pool would be empty after
-// every other garbage collection, and a busy process collects garbage often.
-type spares struct {
-	mu    sync.Mutex // guards all below
-	list  []*batch
-	bytes int
+// A batchPool holds unused batches so that their memory can be reused, because growing a batch
+// costs more than filling it. A sync.Pool would be emptied by every second garbage collection, and
+// a busy process collects often.
+type batchPool struct {
+	mu      sync.Mutex // guards the fields below
+	batches []*batch
+	bytes   int
 }
 
-// take returns an empty batch, the one that was used last if there is one.
-func (s *spares) take() *batch {
+// get returns an empty batch, preferring the most recently used one.
+func (s *batchPool) get() *batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := len(s.list)
+	n := len(s.batches)
 	if n == 0 {
 		return new(batch)
 	}
-	b := s.list[n-1]
-	s.list[n-1] = nil
-	s.list = s.list[:n-1]
-	s.bytes -= b.largest
+	b := s.batches[n-1]
+	s.batches[n-1] = nil
+	s.batches = s.batches[:n-1]
+	s.bytes -= b.capacity
 	return b
 }
 
-// give keeps b, which is empty. If all spares have more than limit bytes, the ones that were used
-// longest ago go.
-func (s *spares) give(b *batch, limit int) {
+// put adds the empty batch b to the pool, and then evicts the least recently used batches until the
+// pool holds at most limit bytes.
+func (s *batchPool) put(b *batch, limit int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list = append(s.list, b)
-	s.bytes += b.largest
+	s.batches = append(s.batches, b)
+	s.bytes += b.capacity
 	n := 0
 	for ; s.bytes > limit; n++ {
-		s.bytes -= s.list[n].largest
+		s.bytes -= s.batches[n].capacity
 	}
-	s.list = slices.Delete(s.list, 0, n)
+	s.batches = slices.Delete(s.batches, 0, n)
 }

@@ -6,40 +6,41 @@ import (
 	"time"
 )
 
-// Now as the Timestamp of a [Record] stands for the time of the call that sends it.
+// Now, as the Timestamp of a [Record], stands for the time of the send call.
 const Now = math.MinInt64
 
-// A stamper tells the time in whole milliseconds, as [time.Time.UnixMilli] does. Many records are
-// sent in one millisecond, and to read the wall clock for each took a fifth of their processor time.
-// So it asks the monotonic clock alone whether the last millisecond is over, which is half the work.
-type stamper struct {
-	began   time.Time // of the monotonic clock below
-	writing atomic.Bool
-	milli   atomic.Int64 // the last that was read
-	until   atomic.Int64 // it lasts until then at least, in ns after began
+// A timestampClock returns the same values as time.Now().UnixMilli(), but more cheaply. Many
+// records are sent per millisecond, and reading the wall clock for each would take a fifth of the
+// CPU time per record. The clock therefore caches the value, and reads only the monotonic clock, at
+// half the cost, to check whether the millisecond is over.
+type timestampClock struct {
+	start      time.Time // origin of the monotonic times
+	updating   atomic.Bool
+	unixMilli  atomic.Int64 // the cached wall clock time
+	validUntil atomic.Int64 // when unixMilli expires, in nanoseconds since start
 }
 
-// recent returns the monotonic time of the last stamp for [Now], up to a millisecond later, and looks at no
-// clock. It may also return 0.
-func (s *stamper) recent() time.Duration { return time.Duration(s.until.Load()) }
+// coarseElapsed returns the monotonic time at which [Now] was last resolved, rounded up by at most
+// a millisecond, without reading a clock. It returns 0 before the first use and during an update.
+func (s *timestampClock) coarseElapsed() time.Duration { return time.Duration(s.validUntil.Load()) }
 
-// stamp returns a record's timestamp.
-func (s *stamper) stamp(at int64) int64 {
+// timestamp returns at, or the current time if at is [Now].
+func (s *timestampClock) timestamp(at int64) int64 {
 	if at != Now {
 		return at
 	}
-	before := int64(time.Since(s.began))
-	until := s.until.Load()
-	if milli := s.milli.Load(); before < until && s.until.Load() == until {
+	before := int64(time.Since(s.start))
+	until := s.validUntil.Load()
+	if milli := s.unixMilli.Load(); before < until && s.validUntil.Load() == until {
 		return milli
 	}
 	now := time.Now()
 	milli := now.UnixMilli()
-	if s.writing.CompareAndSwap(false, true) {
-		s.until.Store(0) // so that no reader takes the one without the other
-		s.milli.Store(milli)
-		s.until.Store(before + int64(time.Millisecond) - int64(now.Nanosecond())%int64(time.Millisecond))
-		s.writing.Store(false)
+	if s.updating.CompareAndSwap(false, true) {
+		s.validUntil.Store(0) // so that no reader pairs the new time with the old expiry
+		s.unixMilli.Store(milli)
+		s.validUntil.Store(before + int64(time.Millisecond) - int64(now.Nanosecond())%int64(time.Millisecond))
+		s.updating.Store(false)
 	}
 	return milli
 }

@@ -10,27 +10,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestStampsAreTheWallClocks(t *testing.T) {
+func TestTimestampMatchesWallClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := stamper{began: time.Now()}
-		require.EqualValues(t, 5, s.stamp(5), "the caller's own time")
+		s := timestampClock{start: time.Now()}
+		require.EqualValues(t, 5, s.timestamp(5), "an explicit timestamp is kept")
 		for range 10_000 {
 			time.Sleep(rand.N(300 * time.Microsecond))
-			require.Equal(t, time.Now().UnixMilli(), s.stamp(Now))
+			require.Equal(t, time.Now().UnixMilli(), s.timestamp(Now))
 		}
 	})
 }
 
-// No stamp is earlier than a time that the caller read before, or later than one that it reads
-// after. So a reader that begins at such a time finds what was sent then.
-func TestStampsOfManySendersKeepTheOrderOfTime(t *testing.T) {
-	s := stamper{began: time.Now()}
+// A timestamp lies between the wall clock readings before and after the call, so a consumer that
+// seeks to a time finds every record sent from then on.
+func TestTimestampMatchesWallClockUnderConcurrency(t *testing.T) {
+	s := timestampClock{start: time.Now()}
 	var senders sync.WaitGroup
 	for range 4 {
 		senders.Go(func() {
 			for range 20_000 {
 				before := time.Now().UnixMilli()
-				got := s.stamp(Now)
+				got := s.timestamp(Now)
 				after := time.Now().UnixMilli()
 				if got < before || got > after {
 					t.Errorf("stamp %d between %d and %d", got, before, after)

@@ -6,61 +6,61 @@ import (
 	"fmt"
 )
 
-// SendTogether gathers records that travel in one batch, so that all of them come to stand in
-// the log, one behind the other, or none does. They must be for one partition. Unless it returns an
-// error, it tells done once, as [Producer.Send] does: the place is that of the first record. It writes
-// the time to recs where they say [Now].
+// SendTogether queues records for the same partition in a single batch, so that either all of them
+// are written, at consecutive offsets, or none is. Unless it returns an error, it notifies done
+// once, as [Producer.Send] does, with the metadata of the first record. Timestamps in recs that are
+// [Now] are replaced with the current time.
 func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receiver) error {
 	for i := range recs {
-		recs[i].Timestamp = p.clock.stamp(recs[i].Timestamp)
+		recs[i].Timestamp = p.clock.timestamp(recs[i].Timestamp)
 	}
-	q, err := p.oneQueue(ctx, recs)
+	q, err := p.commonQueue(ctx, recs)
 	if err != nil {
-		p.astray(recs...)
+		p.countUnrouted(recs...)
 		return err
 	}
 	total := 0
 	for i := range recs {
-		total += size(&recs[i])
+		total += recordSize(&recs[i])
 	}
 	for i := range recs {
-		if err := p.check(q, &recs[i], total); err != nil {
-			return q.deny(len(recs), err)
+		if err := p.validateRecord(q, &recs[i], total); err != nil {
+			return q.countRejected(len(recs), err)
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		return q.deny(len(recs), err)
+		return q.countRejected(len(recs), err)
 	}
-	if err := p.buffer.take(ctx, p.ctx.Done(), total); err != nil {
-		return q.deny(len(recs), err)
+	if err := p.buffer.reserve(ctx, p.ctx.Done(), total); err != nil {
+		return q.countRejected(len(recs), err)
 	}
-	var at place
-	if err := q.addAll(ctx, recs, total, done, &at); err != nil {
-		p.buffer.give(total, false)
-		return q.deny(len(recs), err)
+	var res addResult
+	if err := q.addAll(ctx, recs, total, done, &res); err != nil {
+		p.buffer.release(total, false)
+		return q.countRejected(len(recs), err)
 	}
-	q.launch(&at)
+	q.startSends(&res)
 	return nil
 }
 
 // addAll appends admitted records to one batch.
-func (q *queue) addAll(ctx context.Context, recs []Record, total int, done Receiver, at *place) error {
+func (q *queue) addAll(ctx context.Context, recs []Record, total int, done Receiver, res *addResult) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err := q.makeRoom(total, at); err != nil {
+	if err := q.ensureSpace(total, res); err != nil {
 		return err
 	}
 	for i := range recs {
 		q.open.append(&recs[i])
 	}
-	q.open.enter(entry{done, recs[0].Timestamp, q.open.watch(ctx), int32(len(recs))}, total)
-	q.added(at)
+	q.open.addEntry(entry{done, recs[0].Timestamp, q.open.contextIndex(ctx), int32(len(recs))}, total)
+	q.afterAdd(res)
 	return nil
 }
 
-// oneQueue returns the queue that all records go to. Records of which the partitioner has no
-// opinion go with the others.
-func (p *Producer) oneQueue(ctx context.Context, recs []Record) (*queue, error) {
+// commonQueue returns the queue for all records, or an error if they belong to different
+// partitions. Records that the partitioner leaves unassigned follow the others.
+func (p *Producer) commonQueue(ctx context.Context, recs []Record) (*queue, error) {
 	if len(recs) == 0 {
 		return nil, errors.New("no records")
 	}
@@ -73,10 +73,10 @@ func (p *Producer) oneQueue(ctx context.Context, recs []Record) (*queue, error) 
 	if err != nil {
 		return nil, err
 	}
-	queues := *q.topic.queues.Load() // once, because partitions may be added meanwhile
-	first := -1                      // the record that has decided
+	queues := *q.topic.queues.Load() // load once, because partitions may be added concurrently
+	first := -1                      // index of the record that determined the partition
 	for i := range recs {
-		to, err := p.pick(q.topic, queues, &recs[i])
+		to, err := p.pickQueue(q.topic, queues, &recs[i])
 		if err != nil {
 			return nil, err
 		}

@@ -13,36 +13,36 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func TestRecordsThatAreSentTogetherShareABatch(t *testing.T) {
+func TestSendTogetherUsesOneBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.partitions = 3
 		f.delay = time.Millisecond
-		f.fault = func(_ context.Context, n int) ending {
+		f.fault = func(_ context.Context, n int) attemptResult {
 			if n%3 == 0 {
-				return ending{err: errBroken, write: n%2 == 0}
+				return attemptResult{err: errBrokenLink, write: n%2 == 0}
 			}
-			return ending{}
+			return attemptResult{}
 		}
-		p := start(t, Config{BatchBytes: 400}, f)
-		var l teller
+		p := startProducer(t, Config{BatchBytes: 400}, f)
+		var l resultRecorder
 		for group := range 60 {
 			recs := make([]Record, 1+group%5)
 			for i := range recs {
-				recs[i] = *value(fmt.Sprintf("%d.%d %s", group, i, strings.Repeat("x", group)))
+				recs[i] = *newRecord(fmt.Sprintf("%d.%d %s", group, i, strings.Repeat("x", group)))
 				if i%2 == 1 {
-					recs[i].Key = fmt.Append(nil, "key ", group) // which decides for the others
+					recs[i].Key = fmt.Append(nil, "key ", group) // the key determines the partition of the whole group
 				}
 			}
-			require.NoError(t, p.SendTogether(t.Context(), recs, l.row(recs)))
-			p.Send(t.Context(), value("alone"), l.done("alone"))
+			require.NoError(t, p.SendTogether(t.Context(), recs, l.doneAll(recs)))
+			p.Send(t.Context(), newRecord("alone"), l.done("alone"))
 		}
 		require.NoError(t, p.Flush(t.Context()))
 		for _, c := range l.all() {
 			require.NoError(t, c.err)
 		}
 		whole := 0
-		for _, b := range f.written() {
+		for _, b := range f.writtenBatches() {
 			for i, v := range b {
 				var group, n int
 				if _, err := fmt.Sscanf(v, "%d.%d", &group, &n); err != nil || n > 0 {
@@ -58,12 +58,12 @@ func TestRecordsThatAreSentTogetherShareABatch(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeSentTogether(t *testing.T) {
+func TestSendTogetherRejectsInvalidGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.partitions, f.maxBatch = 8, 2000
-		p := start(t, Config{}, f)
-		done := ReceiverFunc(func(Placed, error) { t.Error("told") })
+		p := startProducer(t, Config{}, f)
+		done := ReceiverFunc(func(RecordMetadata, error) { t.Error("unexpected callback") })
 		keyed := func(key string) Record { return Record{Topic: "t", Key: []byte(key)} }
 		large := &Record{Topic: "t", Value: make([]byte, 1000)}
 		late := Record{Topic: "t", Timestamp: time.Now().Add(2 * time.Hour).UnixMilli()}
@@ -79,12 +79,12 @@ func TestWhatCannotBeSentTogether(t *testing.T) {
 			{"two topics", t.Context(), []Record{{Topic: "t"}, {Topic: "u"}}, "topics t and u"},
 			{"two partitions", t.Context(), []Record{{Topic: "t"}, keyed("a"), keyed("b"), keyed("c"), keyed("d")}, "the same key"},
 			{"too much for a batch", t.Context(), []Record{*large, *large}, "MaxBatchBytes"},
-			{"one that its leader refuses", t.Context(), []Record{keyed("a"), late}, partition.InvalidTimestamp.Error()},
-			{"after the end", ended, []Record{keyed("a")}, context.Canceled.Error()},
+			{"a record that the leader would reject", t.Context(), []Record{keyed("a"), late}, partition.InvalidTimestamp.Error()},
+			{"canceled context", ended, []Record{keyed("a")}, context.Canceled.Error()},
 		} {
 			require.ErrorContains(t, p.SendTogether(tt.ctx, tt.recs, done), tt.want, tt.name)
 		}
 		require.NoError(t, p.Flush(t.Context()))
-		require.Empty(t, f.written())
+		require.Empty(t, f.writtenBatches())
 	})
 }

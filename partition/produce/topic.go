@@ -14,75 +14,75 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// A topic is what the producer keeps of one that it has sent to.
+// A topic is the producer's state for a topic that it has sent to.
 type topic struct {
-	name     string
-	id       partition.UUID
-	counts   *topicCounts
-	maxBatch atomic.Int64
-	hash     partition.KeyHash        // what partition.ByKey stands for
-	keyed    atomic.Bool              // records without a key are refused
-	queues   atomic.Pointer[[]*queue] // by partition; replaced when there are more
-	sticky   atomic.Int32             // the partition for records without a key
+	name            string
+	id              partition.UUID
+	counts          *topicCounts
+	maxBatchBytes   atomic.Int64
+	hash            partition.KeyHash        // used if the partitioner is partition.ByKey
+	requiresKey     atomic.Bool              // records without a key are rejected
+	queues          atomic.Pointer[[]*queue] // indexed by partition; replaced when partitions are added
+	stickyPartition atomic.Int32             // current partition for records without a key
 }
 
-// A directory finds topics by their names. It never changes.
-type directory struct {
-	all  map[string]*topic
-	name string // of the newest one: most producers have no other, and to compare is quicker than to search
-	one  *topic // nil: there is none
+// A topicIndex is an immutable map from names to topics.
+type topicIndex struct {
+	byName     map[string]*topic
+	newestName string // fast path: most producers use one topic, and comparing beats a map lookup
+	newest     *topic // the topic called newestName; nil if there is none
 
 	stale *atomic.Bool // set when the topics must be refreshed before the next record is routed
 }
 
-func (d *directory) find(name string) *topic {
-	if name == d.name {
-		return d.one
+func (d *topicIndex) find(name string) *topic {
+	if name == d.newestName {
+		return d.newest
 	}
-	return d.all[name]
+	return d.byName[name]
 }
 
-// with returns a directory in which t has that name; nil: no topic has it.
-func (d *directory) with(name string, t *topic) *directory {
-	all := maps.Clone(d.all)
+// with returns a copy of d in which name maps to t, or to nothing if t is nil.
+func (d *topicIndex) with(name string, t *topic) *topicIndex {
+	all := maps.Clone(d.byName)
 	if all == nil {
 		all = make(map[string]*topic)
 	}
 	if all[name] = t; t == nil {
 		delete(all, name)
 	}
-	return &directory{all, name, t, d.stale}
+	return &topicIndex{all, name, t, d.stale}
 }
 
-// moveOn makes another partition that of the records without a key, if it was
-// this one: its batch has left or is full.
-func (t *topic) moveOn(from partition.PartitionID) {
+// advanceSticky moves the sticky partition on to the next one if it is currently from. It is called
+// when the batch of from is full or dispatched.
+func (t *topic) advanceSticky(from partition.PartitionID) {
 	next := (int(from) + 1) % len(*t.queues.Load())
-	t.sticky.CompareAndSwap(int32(from), int32(next))
+	t.stickyPartition.CompareAndSwap(int32(from), int32(next))
 }
 
-// largest returns the size of the largest record that the topic takes.
-func (t *topic) largest() int { return int(t.maxBatch.Load()) - log.BatchOverhead }
+// maxRecordSize returns the size of the largest record that the topic accepts.
+func (t *topic) maxRecordSize() int { return int(t.maxBatchBytes.Load()) - log.BatchOverhead }
 
 // route returns the queue that a record goes to.
 func (p *Producer) route(ctx context.Context, rec *Record, wait topicWait) (*queue, error) {
-	t := p.current().find(rec.Topic)
+	t := p.currentTopics().find(rec.Topic)
 	if t == nil || p.manual && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
-		if t, err = p.lookUp(ctx, rec.Topic, wait); err != nil {
+		if t, err = p.lookUpTopic(ctx, rec.Topic, wait); err != nil {
 			return nil, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
 		}
 	}
-	return p.pick(t, *t.queues.Load(), rec)
+	return p.pickQueue(t, *t.queues.Load(), rec)
 }
 
-// pick chooses a record's queue among those of t.
-func (p *Producer) pick(t *topic, queues []*queue, rec *Record) (*queue, error) {
+// pickQueue chooses a record's queue among the given queues of t.
+func (p *Producer) pickQueue(t *topic, queues []*queue, rec *Record) (*queue, error) {
 	part := rec.Partition
 	if !p.manual {
-		chosen, ok := p.choose(t, rec.Key, len(queues))
+		chosen, ok := p.partitionForKey(t, rec.Key, len(queues))
 		if !ok {
-			chosen = partition.PartitionID(min(int(t.sticky.Load()), len(queues)-1)) // t may have grown since
+			chosen = partition.PartitionID(min(int(t.stickyPartition.Load()), len(queues)-1)) // t may have more partitions than queues by now
 		}
 		part = chosen
 	}
@@ -93,18 +93,19 @@ func (p *Producer) pick(t *topic, queues []*queue, rec *Record) (*queue, error) 
 	return queues[part], nil
 }
 
-// choose returns the partition of a key. False: the key does not decide.
-func (p *Producer) choose(t *topic, key []byte, partitions int) (partition.PartitionID, bool) {
+// partitionForKey returns the partition for a key, or false if the partitioner leaves the choice to
+// the producer.
+func (p *Producer) partitionForKey(t *topic, key []byte, partitions int) (partition.PartitionID, bool) {
 	if p.byKey {
 		return t.hash.Partition(key, partitions)
 	}
 	return p.cfg.Partitioner.Partition(key, partitions)
 }
 
-// remember keeps what is known of a topic. A topic that is known by its id keeps
-// its queues, and gets more if it has more partitions now: two for one partition would
-// know no order. stale is the flag that the directory had before found was read.
-func (p *Producer) remember(name string, found Topic, stale *atomic.Bool) (*topic, error) {
+// cacheTopic stores the metadata of a topic. A topic whose ID is already known keeps its queues and
+// only gains those of new partitions, because two queues for one partition would break ordering.
+// stale is the flag that the topic index had before found was read.
+func (p *Producer) cacheTopic(name string, found Topic, stale *atomic.Bool) (*topic, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed.Load() {
@@ -122,7 +123,7 @@ func (p *Producer) remember(name string, found Topic, stale *atomic.Bool) (*topi
 	delete(p.missing, name)
 	next := p.topics.Load().with(name, t)
 	if stale.Load() {
-		next.stale = stale // found may be outdated, and a refresh since then has not covered t
+		next.stale = stale // found may be outdated, and a refresh in the meantime did not cover t
 	}
 	p.topics.Store(next)
 	return t, nil
@@ -130,20 +131,20 @@ func (p *Producer) remember(name string, found Topic, stale *atomic.Bool) (*topi
 
 // update applies newer metadata to t. The caller holds the producer's mu.
 func (t *topic) update(p *Producer, found Topic) {
-	t.keyed.Store(found.Keyed)
-	t.maxBatch.Store(int64(cmp.Or(found.MaxBatchBytes, 1<<20)))
-	t.extend(p, found.Partitions)
+	t.requiresKey.Store(found.Keyed)
+	t.maxBatchBytes.Store(int64(cmp.Or(found.MaxBatchBytes, 1<<20)))
+	t.addQueues(p, found.Partitions)
 }
 
 func (p *Producer) newTopic(name string, found Topic) *topic {
 	t := &topic{name: name, id: found.ID, counts: p.cfg.Counts.topics.At(name, Other), hash: found.KeyHash}
 	t.queues.Store(new([]*queue))
-	t.sticky.Store(int32(p.cfg.First % uint32(found.Partitions)))
+	t.stickyPartition.Store(int32(p.cfg.First % uint32(found.Partitions)))
 	return t
 }
 
-// extend makes the queues that are lacking; the caller holds the producer's mu.
-func (t *topic) extend(p *Producer, partitions int) {
+// addQueues creates queues for partitions that have none yet. The caller holds the producer's mu.
+func (t *topic) addQueues(p *Producer, partitions int) {
 	have := *t.queues.Load()
 	if partitions <= len(have) {
 		return
@@ -153,15 +154,15 @@ func (t *topic) extend(p *Producer, partitions int) {
 		queues = append(queues, &queue{
 			producer: p, topic: t, id: partition.ID{Topic: t.id, Partition: partition.PartitionID(n)},
 			wake: make(chan struct{}, 1), pace: pace.New(p.cfg.BatchBytes, p.cfg.AttemptTimeout),
-			window: window.New(p.cfg.draw()), waits: waits{producer: p.ctx},
+			window: window.New(p.cfg.producerIDSource()), contexts: contextCache{parent: p.ctx},
 		})
 	}
 	t.queues.Store(&queues)
 }
 
-// forget has the next record for a topic ask the cluster again: its leader says
-// that there is no such topic, so there may be another of that name.
-func (p *Producer) forget(t *topic) {
+// invalidateTopic makes the next record for t look the topic up again. It is called when a leader
+// reports that the topic does not exist, since it may have been recreated under the same name.
+func (p *Producer) invalidateTopic(t *topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if topics := p.topics.Load(); topics.find(t.name) == t {

@@ -6,60 +6,59 @@ import (
 	"time"
 )
 
-// A wait is what the sender of a queue does in one context: an attempt, or a pause
-// between two. As long as nothing has ended it, it serves for the next one too: most
-// records travel in a batch of few, and a context of its own costs each more than all
-// the rest of a call.
-type wait struct {
-	ctx    context.Context // ends with the producer, too
-	cancel context.CancelFunc
-	limit  *time.Timer
-	stops  []func() bool   // of the contexts of records
-	only   <-chan struct{} // ends the one context that all records had the last time; nil: they had others
-	stays  bool            // that one had come twice, and is watched on: it may come again
+// An attemptContext is the context for one attempt or one backoff. Unless it was canceled, it is
+// reused for the next one: most batches are small, and a new context would cost more than the rest
+// of a send.
+type attemptContext struct {
+	ctx          context.Context // a child of the producer's context
+	cancel       context.CancelFunc
+	timer        *time.Timer
+	stops        []func() bool   // stop watching the records' contexts
+	soleDone     <-chan struct{} // Done channel shared by all records of the last batch; nil if they differed
+	keepWatching bool            // soleDone occurred twice in a row, so it stays watched between uses
 }
 
-// waits are those of one sender, one after another.
-type waits struct {
-	producer context.Context // ends when the producer gives up
-	wait     *wait           // nil: begin makes one
+// A contextCache provides the contexts for the consecutive attempts and backoffs of one sender.
+type contextCache struct {
+	parent context.Context // canceled when the producer aborts
+	cached *attemptContext // nil if begin must create a new one
 }
 
-// begin returns a context that ends after limit, when the contexts of all records of b
-// have ended, or when the producer gives up. The caller calls end before it begins again.
-func (s *waits) begin(b *batch, limit time.Duration) context.Context {
-	w, only := s.wait, b.only()
-	if w != nil && w.stays && w.only != only && !w.unwatch() {
-		w.cancel() // it is about to be ended
+// begin returns a context that ends after timeout, when the contexts of all records of b have
+// ended, or when the producer aborts. The caller must call end before calling begin again.
+func (s *contextCache) begin(b *batch, timeout time.Duration) context.Context {
+	w, soleDone := s.cached, b.soleContextDone()
+	if w != nil && w.keepWatching && w.soleDone != soleDone && !w.unwatch() {
+		w.cancel() // the previously watched context is about to cancel it
 		w = nil
 	}
 	if w == nil {
-		w = new(wait)
-		w.ctx, w.cancel = context.WithCancel(s.producer)
-		w.limit = time.AfterFunc(limit, w.cancel)
-		s.wait = w
+		w = new(attemptContext)
+		w.ctx, w.cancel = context.WithCancel(s.parent)
+		w.timer = time.AfterFunc(timeout, w.cancel)
+		s.cached = w
 	} else {
-		w.limit.Reset(limit)
+		w.timer.Reset(timeout)
 	}
-	again := only != nil && w.only == only
-	if !b.lasting && !(again && w.stays) {
+	repeated := soleDone != nil && w.soleDone == soleDone
+	if !b.uncancelable && !(repeated && w.keepWatching) {
 		w.watch(b.contexts)
 	}
-	w.only, w.stays = only, again
+	w.soleDone, w.keepWatching = soleDone, repeated
 	return w.ctx
 }
 
-// only returns what ends the one context that all records of b have; nil: they have
-// others.
-func (b *batch) only() <-chan struct{} {
-	if b.lasting || len(b.contexts) != 1 {
+// soleContextDone returns the Done channel of the context that all records of b share, or nil if
+// there is no such cancelable context.
+func (b *batch) soleContextDone() <-chan struct{} {
+	if b.uncancelable || len(b.contexts) != 1 {
 		return nil
 	}
 	return b.contexts[0].done
 }
 
-// watch has the wait end when all those contexts have.
-func (w *wait) watch(contexts []watched) {
+// watch arranges for w to be canceled once all the given contexts have ended.
+func (w *attemptContext) watch(contexts []recordContext) {
 	ended := w.cancel
 	if len(contexts) > 1 {
 		left := new(atomic.Int64)
@@ -75,42 +74,42 @@ func (w *wait) watch(contexts []watched) {
 	}
 }
 
-// end ends what begin has begun. A wait that was ended, or that something is just
-// about to end, is not used again.
-func (s *waits) end() {
-	w := s.wait
-	again := w.limit.Stop()
-	if !w.stays {
-		again = w.unwatch() && again
+// end finishes the use of the context that begin returned. A context that has been canceled, or is
+// about to be, is not reused.
+func (s *contextCache) end() {
+	w := s.cached
+	reusable := w.timer.Stop()
+	if !w.keepWatching {
+		reusable = w.unwatch() && reusable
 	}
-	if !again || w.ctx.Err() != nil {
+	if !reusable || w.ctx.Err() != nil {
 		s.close()
 	}
 }
 
-// close frees what is kept for the next wait.
-func (s *waits) close() {
-	if w := s.wait; w != nil {
+// close releases the cached context.
+func (s *contextCache) close() {
+	if w := s.cached; w != nil {
 		w.unwatch()
 		w.cancel()
-		s.wait = nil
+		s.cached = nil
 	}
 }
 
-// unwatch reports whether none of the contexts has ended.
-func (w *wait) unwatch() bool {
-	none := true
+// unwatch stops watching the records' contexts, and reports whether none of them has ended.
+func (w *attemptContext) unwatch() bool {
+	noneEnded := true
 	for _, stop := range w.stops {
-		none = stop() && none
+		noneEnded = stop() && noneEnded
 	}
 	clear(w.stops)
 	w.stops = w.stops[:0]
-	return none
+	return noneEnded
 }
 
-// unwanted reports whether the contexts of all records have ended.
-func (b *batch) unwanted() bool {
-	if b.lasting || len(b.contexts) == 0 {
+// allCanceled reports whether the contexts of all records have ended.
+func (b *batch) allCanceled() bool {
+	if b.uncancelable || len(b.contexts) == 0 {
 		return false
 	}
 	for _, c := range b.contexts {

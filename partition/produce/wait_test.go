@@ -12,35 +12,35 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAWaitServesUntilSomethingEndsIt(t *testing.T) {
+func TestAttemptContextIsReusedUntilCanceled(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		end  func(one, other context.CancelFunc, p *Producer)
-		over bool
+		name     string
+		end      func(one, other context.CancelFunc, p *Producer)
+		canceled bool
 	}{
 		{"nothing", func(_, _ context.CancelFunc, _ *Producer) { time.Sleep(time.Second - 1) }, false},
 		{"one context of two", func(one, _ context.CancelFunc, _ *Producer) { one() }, false},
 		{"both contexts", func(one, other context.CancelFunc, _ *Producer) { one(); other() }, true},
-		{"the limit", func(_, _ context.CancelFunc, _ *Producer) { time.Sleep(time.Second) }, true},
-		{"the producer", func(_, _ context.CancelFunc, p *Producer) { p.giveUp() }, true},
+		{"the timeout", func(_, _ context.CancelFunc, _ *Producer) { time.Sleep(time.Second) }, true},
+		{"the producer", func(_, _ context.CancelFunc, p *Producer) { p.abort() }, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := start(t, Config{}, newFake())
-				w := waits{producer: p.ctx}
+				p := startProducer(t, Config{}, newFake())
+				w := contextCache{parent: p.ctx}
 				one, endOne := context.WithCancel(t.Context())
 				other, endOther := context.WithCancel(t.Context())
 				defer endOne()
 				defer endOther()
-				b := &batch{contexts: watch(one, other)}
+				b := &batch{contexts: recordContexts(one, other)}
 				first := w.begin(b, time.Second)
 				tt.end(endOne, endOther, p)
 				synctest.Wait()
-				require.Equal(t, tt.over, first.Err() != nil)
+				require.Equal(t, tt.canceled, first.Err() != nil)
 				w.end()
 
-				// What has to do with the first is of no concern to the second.
-				second := w.begin(&batch{lasting: true}, time.Second)
+				// The first batch's contexts and timeout must not affect the second use.
+				second := w.begin(&batch{uncancelable: true}, time.Second)
 				if tt.name == "nothing" {
 					require.Same(t, first, second)
 				}
@@ -51,23 +51,23 @@ func TestAWaitServesUntilSomethingEndsIt(t *testing.T) {
 				require.Equal(t, p.ctx.Err() != nil, second.Err() != nil)
 				time.Sleep(1)
 				synctest.Wait()
-				require.Error(t, second.Err(), "its own limit")
+				require.Error(t, second.Err(), "the second use has its own timeout")
 				w.end()
-				require.Nil(t, w.wait)
+				require.Nil(t, w.cached)
 			})
 		})
 	}
 }
 
-// A caller that just misses the end of a wait does not end the next one.
-func TestAWaitThatIsAboutToEndIsNotUsedAgain(t *testing.T) {
+// A record context that is canceled just before end is called must not cancel the next attempt.
+func TestAttemptContextIsNotReusedWhenCancelIsPending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := waits{producer: start(t, Config{}, newFake()).ctx}
+		w := contextCache{parent: startProducer(t, Config{}, newFake()).ctx}
 		ctx, cancel := context.WithCancel(t.Context())
-		first := w.begin(&batch{contexts: watch(ctx)}, time.Second)
-		cancel() // its function has a goroutine of its own, which may not have run yet
+		first := w.begin(&batch{contexts: recordContexts(ctx)}, time.Second)
+		cancel() // the AfterFunc runs on its own goroutine, possibly later
 		w.end()
-		second := w.begin(&batch{lasting: true}, time.Second)
+		second := w.begin(&batch{uncancelable: true}, time.Second)
 		synctest.Wait()
 		require.NotSame(t, first, second)
 		require.NoError(t, second.Err())
@@ -75,193 +75,197 @@ func TestAWaitThatIsAboutToEndIsNotUsedAgain(t *testing.T) {
 	})
 }
 
-func TestSparesAreBounded(t *testing.T) {
-	var s spares
+func TestBatchPoolIsBounded(t *testing.T) {
+	var s batchPool
 	for _, n := range []int{700, 400, 600} {
-		s.give(&batch{largest: n}, 1000)
+		s.put(&batch{capacity: n}, 1000)
 	}
-	require.Equal(t, 600, s.take().largest, "the one that was used last")
-	require.Equal(t, 400, s.take().largest)
-	require.Zero(t, s.take().largest)
+	require.Equal(t, 600, s.get().capacity, "the one that was used last")
+	require.Equal(t, 400, s.get().capacity)
+	require.Zero(t, s.get().capacity)
 	require.Zero(t, s.bytes)
-	s.give(&batch{largest: 700}, 1000)
-	s.give(&batch{largest: 1}, 0)
-	require.Empty(t, s.list, "the limit has fallen")
+	s.put(&batch{capacity: 700}, 1000)
+	s.put(&batch{capacity: 1}, 0)
+	require.Empty(t, s.batches, "the limit has fallen")
 }
 
-// While records wait, the next batches need as much memory as those before them.
-func TestAnIdleProducerLetsGoOfMemory(t *testing.T) {
+// The pool retains memory while records are pending, and releases most of it once the producer is
+// idle.
+func TestIdleProducerReleasesPooledMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.delay = time.Second
-		p := start(t, Config{BatchBytes: 10_000, BufferBytes: 80_000}, f)
+		p := startProducer(t, Config{BatchBytes: 10_000, BufferBytes: 80_000}, f)
 		memory := 0
-		done := ReceiverFunc(func(Placed, error) { memory = max(memory, p.batches.bytes) })
+		done := ReceiverFunc(func(RecordMetadata, error) { memory = max(memory, p.pool.bytes) })
 		for range 60 {
 			p.Send(t.Context(), &Record{Topic: "t", Value: make([]byte, 1000)}, done)
 		}
 		require.NoError(t, p.Flush(t.Context()))
 		synctest.Wait()
 		require.Greater(t, memory, 20_000, "while records wait")
-		require.LessOrEqual(t, p.batches.bytes, 10_000, "afterwards")
+		require.LessOrEqual(t, p.pool.bytes, 10_000, "afterwards")
 	})
 }
 
-// Where a batch was full the next one has its room from the start.
-func TestABatchBehindAFullOneDoesNotGrow(t *testing.T) {
+// The batch after a full one is preallocated at the same size.
+func TestBatchAfterFullBatchIsPreallocated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.delay = time.Second
-		p := start(t, Config{BatchBytes: 10_000}, f)
+		p := startProducer(t, Config{BatchBytes: 10_000}, f)
 		rec := &Record{Topic: "t", Value: make([]byte, 1000)}
-		done := ReceiverFunc(func(Placed, error) {})
+		done := ReceiverFunc(func(RecordMetadata, error) {})
 		p.Send(t.Context(), rec, done)
-		synctest.Wait() // it has left
+		synctest.Wait() // the first batch is dispatched
 		for range 12 {
 			p.Send(t.Context(), rec, done)
 		}
 		q := (*p.topics.Load().find("t").queues.Load())[0]
-		require.Len(t, q.full, 1)
-		require.Equal(t, q.full[0].builder.Size(), q.open.largest)
-		require.Less(t, q.open.builder.Size(), q.open.largest)
+		require.Len(t, q.sealed, 1)
+		require.Equal(t, q.sealed[0].builder.Size(), q.open.capacity)
+		require.Less(t, q.open.builder.Size(), q.open.capacity)
 	})
 }
 
-// The caller that finds a batch full completes it, while another batch is on its way. A
-// record is left out if its context ends before the batch leaves.
-func TestABatchIsCompletedByWhoFindsItFull(t *testing.T) {
+// The caller that finds a batch full prebuilds it while another batch is in flight. A record is
+// still removed if its context ends before the batch is dispatched.
+func TestCallerPrebuildsFullBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
 		f.delay = time.Second
-		p := start(t, Config{BatchBytes: 10_000}, f)
-		var l teller
+		p := startProducer(t, Config{BatchBytes: 10_000}, f)
+		var l resultRecorder
 		ctx, cancel := context.WithCancel(t.Context())
 		var want []string
 		for i := range 22 {
 			v := fmt.Sprintf("%04d%s", i, strings.Repeat("x", 1000))
 			if i == 3 {
-				p.Send(ctx, value(v), l.done(v))
+				p.Send(ctx, newRecord(v), l.done(v))
 				continue
 			}
 			want = append(want, v)
-			p.Send(t.Context(), value(v), l.done(v))
-			synctest.Wait() // the first has left
+			p.Send(t.Context(), newRecord(v), l.done(v))
+			synctest.Wait() // let the first batch be dispatched
 		}
 		q := (*p.topics.Load().find("t").queues.Load())[0]
-		require.Len(t, q.full, 2)
-		for _, b := range q.full {
+		require.Len(t, q.sealed, 2)
+		for _, b := range q.sealed {
 			require.NoError(t, b.data.Check())
 		}
 		require.Nil(t, q.open.data)
 		cancel()
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, want, f.values("t", 0))
-		told := l.all()
-		require.ErrorIs(t, told[3].err, context.Canceled)
-		require.Len(t, told, 22)
+		results := l.all()
+		require.ErrorIs(t, results[3].err, context.Canceled)
+		require.Len(t, results, 22)
 	})
 }
 
-// A counted context counts its watchers, and how often a watch has begun.
-type counted struct {
+// A countingContext counts its active AfterFunc registrations and their total number.
+type countingContext struct {
 	context.Context
-	watched, began int
+	activeWatches, totalWatches int
 }
 
-func (c *counted) AfterFunc(f func()) func() bool {
-	c.watched, c.began = c.watched+1, c.began+1
+func (c *countingContext) AfterFunc(f func()) func() bool {
+	c.activeWatches, c.totalWatches = c.activeWatches+1, c.totalWatches+1
 	stop := context.AfterFunc(c.Context, f)
-	return func() bool { c.watched--; return stop() }
+	return func() bool { c.activeWatches--; return stop() }
 }
 
-// Value hides what package context would ask in place of c.
-func (c *counted) Value(any) any { return nil }
+// Value hides the embedded context, which package context would otherwise watch directly instead of
+// calling AfterFunc.
+func (c *countingContext) Value(any) any { return nil }
 
-// A context that comes again and again is watched on, until another comes, or none will.
-func TestAContextThatComesAgainIsWatchedOn(t *testing.T) {
+// A context that is used for consecutive batches stays watched until another context is used or the
+// producer is closed.
+func TestRepeatedContextStaysWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, err := New(Config{}, newFake())
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
-		long := &counted{Context: ctx}
+		long := &countingContext{Context: ctx}
 		send := func(ctx context.Context) {
-			_, err := p.SendSync(ctx, value("v"))
+			_, err := p.SendSync(ctx, newRecord("v"))
 			require.NoError(t, err)
 		}
-		send(context.Background()) // the first caller also looks up the topic
-		for n, want := range []counted{{long, 0, 1}, {long, 1, 2}, {long, 1, 2}} {
+		send(context.Background()) // the first call also looks up the topic
+		for n, want := range []countingContext{{long, 0, 1}, {long, 1, 2}, {long, 1, 2}} {
 			send(long)
-			require.Equal(t, []int{want.watched, want.began}, []int{long.watched, long.began}, n)
+			require.Equal(t, []int{want.activeWatches, want.totalWatches}, []int{long.activeWatches, long.totalWatches}, n)
 		}
-		other := &counted{Context: t.Context()}
+		other := &countingContext{Context: t.Context()}
 		send(other)
-		require.Zero(t, long.watched)
-		require.Zero(t, other.watched, "it may have come for once")
+		require.Zero(t, long.activeWatches)
+		require.Zero(t, other.activeWatches, "a context that was used once is not kept watched")
 		send(long)
 		send(long)
-		require.Equal(t, 1, long.watched)
+		require.Equal(t, 1, long.activeWatches)
 
-		cancel() // is no concern of others
+		cancel() // must not affect sends with other contexts
 		send(other)
 		synctest.Wait()
 		send(other)
-		require.Equal(t, 1, other.watched)
+		require.Equal(t, 1, other.activeWatches)
 		require.NoError(t, p.Close(t.Context()))
-		require.Zero(t, other.watched)
+		require.Zero(t, other.activeWatches)
 	})
 }
 
-// Its owner and its client may close a producer at once; both wait until it has ended.
-func TestClosesMayOverlap(t *testing.T) {
+// The application and the client may close a producer concurrently, and both calls wait for the
+// shutdown.
+func TestCloseIsSafeToCallConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, err := New(Config{}, newFake())
 		require.NoError(t, err)
-		ctx := &counted{Context: t.Context()}
+		ctx := &countingContext{Context: t.Context()}
 		for range 3 {
-			_, err := p.SendSync(ctx, value("v"))
+			_, err := p.SendSync(ctx, newRecord("v"))
 			require.NoError(t, err)
 		}
-		require.Equal(t, 1, ctx.watched)
+		require.Equal(t, 1, ctx.activeWatches)
 		var closing sync.WaitGroup
 		for range 4 {
 			closing.Go(func() { _ = p.Close(t.Context()) })
 		}
 		closing.Wait()
-		require.Zero(t, ctx.watched)
+		require.Zero(t, ctx.activeWatches)
 	})
 }
 
-// What is watched on ends its own batches, and no other.
-func watch(all ...context.Context) (out []watched) {
+func recordContexts(all ...context.Context) (out []recordContext) {
 	for _, ctx := range all {
-		out = append(out, watched{ctx, ctx.Done()})
+		out = append(out, recordContext{ctx, ctx.Done()})
 	}
 	return out
 }
 
-func TestAContextThatIsWatchedOnEndsItsOwnBatches(t *testing.T) {
+// A context that stays watched cancels its own batches, but no others.
+func TestWatchedContextCancelsOnlyItsOwnBatches(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
-		own   bool // the batch is of that context
-		early bool // it ends before the batch leaves
-		wait  bool // and its function has run by then
+		own   bool // the batch uses the watched context
+		early bool // the watched context ends before the attempt begins
+		wait  bool // and its AfterFunc has already run
 	}{
-		{"its own", true, false, false},
-		{"another's, under way", false, false, false},
-		{"another's, just after it", false, true, false},
-		{"another's, later", false, true, true},
+		{"own batch", true, false, false},
+		{"other batch, canceled during the attempt", false, false, false},
+		{"other batch, canceled just before the attempt", false, true, false},
+		{"other batch, canceled long before the attempt", false, true, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := waits{producer: start(t, Config{}, newFake()).ctx}
+				w := contextCache{parent: startProducer(t, Config{}, newFake()).ctx}
 				long, end := context.WithCancel(t.Context())
 				for range 3 {
-					w.begin(&batch{contexts: watch(long)}, time.Second)
+					w.begin(&batch{contexts: recordContexts(long)}, time.Second)
 					w.end()
 				}
-				b := &batch{contexts: watch(t.Context())}
+				b := &batch{contexts: recordContexts(t.Context())}
 				if tt.own {
-					b.contexts = watch(long)
+					b.contexts = recordContexts(long)
 				}
 				if tt.early {
 					end()

@@ -1,23 +1,25 @@
-// Package window decides what becomes of the batches that a producer has on their way to one
-// partition. Applications should not import this package, because only what package samsa
-// names from it is stable.
+// Package window implements the idempotent producer's rules for the batches in flight to one
+// partition. Applications should not import this package, because only the names that package samsa
+// re-exports are stable.
 //
-// An answer can be lost, and a broker can die between a write and its answer. Then a producer
-// has to send the batch again. A [Mark] in the header of each batch lets the partition's leader
-// recognize a batch that it has already (KIP-98). So each record is in the log once.
+// A producer must resend a batch if the response is lost, or if the broker dies between writing the
+// batch and responding. A [BatchID] in each batch header lets the leader detect such duplicates
+// (KIP-98), so each record is written only once.
 //
-// # The rules
+// # Rules
 //
-//   - A producer draws an id for each partition. So it needs no request to begin, and a fault in
-//     one partition never renumbers the batches of another.
-//   - At most [Limit] batches are on their way, because a log recognizes the last [Limit] of a
-//     producer. Their results are given in order.
-//   - Only the oldest batch is sent again. Each later batch has one attempt beside it. If that
-//     failed, the batch waits until it is the oldest.
-//   - A batch gets another mark only if it was certainly never written. An attempt without an
-//     answer may still write the batch. So the batch keeps its mark, or its outcome is unknown.
-//   - After a gap in the numbers, the producer begins a new epoch. Once the log has a batch of
-//     the new epoch, it refuses late copies of older ones.
+//   - A producer picks a random producer ID for each partition. It therefore needs no initial
+//     request, and a failure in one partition never renumbers the batches of another.
+//   - At most [Limit] batches are in flight, because a log remembers only the last [Limit] batches
+//     of each producer. Their results are reported in order.
+//   - Only the oldest batch is retried. Each later batch gets one pipelined attempt; if that fails,
+//     the batch waits until it is the oldest.
+//   - A batch gets a new BatchID only if it was certainly never written. An attempt without a
+//     response may still write the batch, so the batch then either keeps its BatchID or fails with
+//     an unknown outcome.
+//   - After a gap in the sequence numbers, the producer starts a new epoch. Once the log has a
+//     batch of the new epoch, it rejects delayed batches of older epochs.
 //
-// Everything here is pure: a producer and the simulator run the same code.
+// The package does no I/O and does not read the clock, so the producer and the simulator run the
+// same code.
 package window

@@ -2,25 +2,25 @@ package window
 
 import "math"
 
-// A Mark identifies a batch to the leader of its partition. The zero Mark is that of a batch
-// that is not identified.
-type Mark struct {
-	ID    int64 // of the producer in this partition
+// A BatchID is the producer ID, producer epoch and base sequence number by which a leader
+// deduplicates a batch. The zero BatchID belongs to a batch that is not idempotent.
+type BatchID struct {
+	ID    int64 // producer ID, specific to this partition
 	Epoch int16
-	First int32 // the number of the first record, within the epoch
+	First int32 // sequence number of the first record within the epoch
 }
 
-// After returns the mark of the batch that follows n records.
-func (m Mark) After(n int) Mark {
-	m.First = int32((int64(m.First) + int64(n)) & math.MaxInt32) // 0 follows the last number
+// After returns the ID of the next batch, given that this one has n records.
+func (m BatchID) After(n int) BatchID {
+	m.First = int32((int64(m.First) + int64(n)) & math.MaxInt32) // sequence numbers wrap around to 0
 	return m
 }
 
-// renewed returns the mark of the first batch of the next epoch. After the last epoch it is the
-// zero Mark, and a new id is needed.
-func (m Mark) renewed() Mark {
+// nextEpoch returns the ID of the first batch of the next epoch. If the epochs are exhausted, it
+// returns the zero BatchID, and a new producer ID is needed.
+func (m BatchID) nextEpoch() BatchID {
 	if m.Epoch == math.MaxInt16 {
-		return Mark{}
+		return BatchID{}
 	}
-	return Mark{ID: m.ID, Epoch: m.Epoch + 1}
+	return BatchID{ID: m.ID, Epoch: m.Epoch + 1}
 }

@@ -22,37 +22,37 @@ var (
 	seeds     = flag.Int("window.seeds", 3000, "how many seeds the model runs")
 )
 
-// A model is one producer, one partition, and leaders with real logs. Messages get lost or come
-// late, leaders change, and deadlines pass.
+// A model simulates one producer that writes to one partition, whose leaders have real logs.
+// Messages are lost or delayed, leaders change, and deadlines expire.
 type model struct {
-	t        *testing.T
-	rng      *rand.Rand
-	now      int // milliseconds
-	calm     int // so many messages go by until a link is stuck
-	stuck    int // until then one link is
-	patience int // after so long at the latest a batch is given up
-	events   map[int][]func()
+	t                  *testing.T
+	rng                *rand.Rand
+	now                int // simulated time in milliseconds
+	stallEvery         int // average number of messages between two link stalls
+	stalledUntil       int // time at which the current stall ends
+	maxDeliveryTimeout int // upper bound of a batch's random delivery timeout
+	events             map[int][]func()
 
-	files  *log.MemFS
-	epoch  log.Epoch
-	leader *log.Log
-	high   log.Offset // what the next leader has for certain
-	early  []func() bool
+	files         *log.MemFS
+	epoch         log.Epoch
+	leader        *log.Log
+	highWatermark log.Offset // every future leader has the records below it
+	outOfOrder    []func() bool
 
 	window  Window
-	flights []*sent
-	all     []*sent
+	flights []*modelBatch
+	all     []*modelBatch
 }
 
-// sent is one batch.
-type sent struct {
+// A modelBatch is the producer's state for one batch.
+type modelBatch struct {
 	Flight
-	serial  int
-	until   int
-	out     bool
-	verdict Verdict
-	first   log.Offset
-	ended   bool
+	serial         int
+	deadline       int
+	attemptPending bool
+	verdict        Verdict
+	first          log.Offset
+	completed      bool
 }
 
 func (m *model) after(ms int, do func()) {
@@ -60,36 +60,36 @@ func (m *model) after(ms int, do func()) {
 	m.events[at] = append(m.events[at], do)
 }
 
-// late is how long a message takes. There are two links. One of them is stuck now and then, and
-// then delivers all at once what its sender has given up long ago.
-func (m *model) late() int {
-	if m.now >= m.stuck && m.rng.IntN(m.calm) == 0 {
-		m.stuck = m.now + m.rng.IntN(800)
+// messageDelay returns a random latency for a message, which takes one of two links. One link
+// stalls occasionally, and then delivers a burst of messages that their sender has long abandoned.
+func (m *model) messageDelay() int {
+	if m.now >= m.stalledUntil && m.rng.IntN(m.stallEvery) == 0 {
+		m.stalledUntil = m.now + m.rng.IntN(800)
 	}
 	if m.rng.IntN(2) == 0 {
-		return max(m.stuck-m.now, 0) + m.rng.IntN(4)
+		return max(m.stalledUntil-m.now, 0) + m.rng.IntN(4)
 	}
 	return m.rng.IntN(4)
 }
 
-func (m *model) lost() bool { return m.rng.IntN(20) == 0 }
+func (m *model) dropMessage() bool { return m.rng.IntN(20) == 0 }
 
-func (m *model) open() *log.Log {
+func (m *model) openNextEpochLog() *log.Log {
 	m.epoch++
 	l, _, err := log.Open(m.files, fmt.Sprint("epoch-", m.epoch), log.Config{})
 	require.NoError(m.t, err)
 	return l
 }
 
-// failOver has another replica lead, with all that is committed and some of the rest.
+// failOver switches to a new leader that has all committed records and a random prefix of the rest.
 func (m *model) failOver() {
-	old, next := m.leader, m.open()
+	old, next := m.leader, m.openNextEpochLog()
 	for at := log.Offset(0); at < old.End(); {
 		data, err := old.Read(at, old.End(), 1)
 		require.NoError(m.t, err)
 		b, _, err := log.SplitBatch(data)
 		require.NoError(m.t, err)
-		if at >= m.high && m.rng.IntN(3) == 0 {
+		if at >= m.highWatermark && m.rng.IntN(3) == 0 {
 			break
 		}
 		_, err = next.Replicate(slices.Clone(b))
@@ -97,43 +97,43 @@ func (m *model) failOver() {
 		at = b.Next()
 	}
 	require.NoError(m.t, next.BeginEpoch(m.epoch))
-	m.leader, m.early = next, nil
+	m.leader, m.outOfOrder = next, nil
 }
 
-// leave sends a new batch.
-func (m *model) leave() {
-	s := &sent{serial: len(m.all), until: m.now + m.rng.IntN(m.patience)}
+// sendNewBatch adds a batch to the window and makes its first attempt.
+func (m *model) sendNewBatch() {
+	s := &modelBatch{serial: len(m.all), deadline: m.now + m.rng.IntN(m.maxDeliveryTimeout)}
 	m.all = append(m.all, s)
-	m.window.Leave(time.UnixMilli(int64(m.now)), &s.Flight, 1+s.serial%3)
+	m.window.Add(time.UnixMilli(int64(m.now)), &s.Flight, 1+s.serial%3)
 	m.flights = append(m.flights, s)
 	m.attempt(s)
 }
 
-func (m *model) attempt(s *sent) {
+func (m *model) attempt(s *modelBatch) {
 	var b log.Builder
 	for range 1 + s.serial%3 {
 		b.Append(0, nil, strconv.AppendInt(nil, int64(s.serial), 10), nil)
 	}
-	mark := m.window.Begin(&s.Flight)
-	b.Identify(mark.ID, mark.Epoch, mark.First)
+	id := m.window.Begin(&s.Flight)
+	b.Identify(id.ID, id.Epoch, id.First)
 	batch := b.Build()
 
-	s.out = true
-	answered := false
+	s.attemptPending = true
+	finished := false
 	end := func(v func() Verdict) {
-		if !answered {
-			answered, s.out, s.verdict = true, false, v()
-			m.settle()
+		if !finished {
+			finished, s.attemptPending, s.verdict = true, false, v()
+			m.completeBatches()
 		}
 	}
 	m.after(200, func() { end(func() Verdict { return m.window.Lost(&s.Flight) }) })
-	if m.lost() {
+	if m.dropMessage() {
 		return
 	}
-	m.after(m.late(), func() {
+	m.after(m.messageDelay(), func() {
 		m.serve(batch, func(first log.Offset, code partition.Code) {
-			if !m.lost() {
-				m.after(m.late(), func() {
+			if !m.dropMessage() {
+				m.after(m.messageDelay(), func() {
 					end(func() Verdict { s.first = first; return m.window.Answered(&s.Flight, code) })
 				})
 			}
@@ -141,27 +141,27 @@ func (m *model) attempt(s *sent) {
 	})
 }
 
-// serve is what a leader does with a batch.
-func (m *model) serve(b log.Batch, answer func(log.Offset, partition.Code)) {
+// serve handles a batch as a leader would.
+func (m *model) serve(b log.Batch, respond func(log.Offset, partition.Code)) {
 	if m.rng.IntN(20) == 0 {
-		answer(0, partition.NotLeader)
+		respond(0, partition.NotLeader)
 		return
 	}
 	l := m.leader
 	first, known, err := l.CheckProducer(b)
 	switch {
 	case errors.Is(err, log.ErrStaleProducer):
-		answer(0, partition.StaleProducer)
+		respond(0, partition.StaleProducer)
 		return
 	case err != nil:
 		until := m.now + 100
-		m.early = append(m.early, func() bool {
+		m.outOfOrder = append(m.outOfOrder, func() bool {
 			_, _, err := l.CheckProducer(b)
 			switch {
 			case err == nil:
-				m.serve(b, answer)
+				m.serve(b, respond)
 			case m.now >= until:
-				answer(0, partition.OutOfSequence)
+				respond(0, partition.OutOfSequence)
 			default:
 				return true
 			}
@@ -172,46 +172,46 @@ func (m *model) serve(b log.Batch, answer func(log.Offset, partition.Code)) {
 		first, err = l.Append(m.epoch, b)
 		require.NoError(m.t, err)
 	}
-	m.commit(l, first, first+log.Offset(b.Count()), answer)
+	m.commit(l, first, first+log.Offset(b.Count()), respond)
 }
 
-// commit answers once the followers have the batch.
-func (m *model) commit(l *log.Log, first, end log.Offset, answer func(log.Offset, partition.Code)) {
+// commit responds once the followers have replicated the batch.
+func (m *model) commit(l *log.Log, first, end log.Offset, respond func(log.Offset, partition.Code)) {
 	m.after(m.rng.IntN(8), func() {
 		switch {
 		case m.leader != l:
-			answer(0, partition.Resigned)
+			respond(0, partition.Resigned)
 		case m.rng.IntN(4) == 0:
-			m.commit(l, first, end, answer)
+			m.commit(l, first, end, respond)
 		default:
-			m.high = max(m.high, end)
-			answer(first, partition.OK)
+			m.highWatermark = max(m.highWatermark, end)
+			respond(first, partition.OK)
 		}
 	})
 }
 
-// settle ends the batches that have a result, in order.
-func (m *model) settle() {
-	for len(m.flights) > 0 && !m.flights[0].out {
+// completeBatches removes finished batches in order, and schedules a retry if the oldest needs one.
+func (m *model) completeBatches() {
+	for len(m.flights) > 0 && !m.flights[0].attemptPending {
 		s := m.flights[0]
-		if s.verdict == Again && m.now < s.until {
-			s.out = true
+		if s.verdict == Retry && m.now < s.deadline {
+			s.attemptPending = true
 			m.after(m.rng.IntN(20), func() { m.attempt(s) })
 			return
 		}
-		s.ended = true
+		s.completed = true
 		m.flights = m.flights[1:]
-		m.window.Land(s.verdict == Written)
+		m.window.RemoveOldest(s.verdict == Written)
 	}
 }
 
 func (m *model) run() {
-	m.leader = m.open()
+	m.leader = m.openNextEpochLog()
 	require.NoError(m.t, m.leader.BeginEpoch(m.epoch))
-	for last := 0; m.now < 5000 || len(m.events) > 0 || len(m.early) > 0; m.now++ {
+	for last := 0; m.now < 5000 || len(m.events) > 0 || len(m.outOfOrder) > 0; m.now++ {
 		if m.now < 5000 {
-			for m.window.Room() && m.rng.IntN(3) == 0 {
-				m.leave()
+			for m.window.CanSend() && m.rng.IntN(3) == 0 {
+				m.sendNewBatch()
 			}
 			if m.now-last > 20 && m.rng.IntN(300) == 0 {
 				last = m.now
@@ -223,17 +223,17 @@ func (m *model) run() {
 		for _, do := range due {
 			do()
 		}
-		waiting := m.early
-		m.early = nil
+		waiting := m.outOfOrder
+		m.outOfOrder = nil
 		for _, again := range waiting {
 			if again() {
-				m.early = append(m.early, again)
+				m.outOfOrder = append(m.outOfOrder, again)
 			}
 		}
 	}
 }
 
-// check reads the log, and holds it against what the senders were told.
+// check verifies that the log agrees with the results that the producer reported.
 func (m *model) check() {
 	at, last := make(map[int]log.Offset), -1
 	for from := log.Offset(0); from < m.leader.End(); {
@@ -245,7 +245,7 @@ func (m *model) check() {
 			require.NoError(m.t, err)
 			serial, err := strconv.Atoi(string(r.Value))
 			require.NoError(m.t, err)
-			require.Greater(m.t, serial, last, "batch %d stands behind %d, or twice", serial, last)
+			require.Greater(m.t, serial, last, "batch %d follows %d: reordered or duplicated", serial, last)
 			at[serial], last = b.First(), serial
 			break
 		}
@@ -253,25 +253,25 @@ func (m *model) check() {
 	}
 	for _, s := range m.all {
 		first, there := at[s.serial]
-		require.True(m.t, s.ended, "batch %d", s.serial)
+		require.True(m.t, s.completed, "batch %d", s.serial)
 		switch {
 		case s.verdict == Written:
 			require.True(m.t, there, "batch %d was acknowledged", s.serial)
 			require.Equal(m.t, s.first, first, "batch %d", s.serial)
 		case !s.InDoubt():
-			require.False(m.t, there, "batch %d was refused, and is there", s.serial)
+			require.False(m.t, there, "batch %d was rejected but is in the log", s.serial)
 		}
 	}
 }
 
-func play(t *testing.T, seed uint64) []*sent {
+func runSeed(t *testing.T, seed uint64) []*modelBatch {
 	defer func() {
 		if t.Failed() {
 			t.Logf("with -window.seeds=1 -window.first=%d", seed)
 		}
 	}()
 	rng := rand.New(rand.NewPCG(seed, 0))
-	m := &model{t: t, rng: rng, calm: 10 + rng.IntN(200), patience: 100 + rng.IntN(2000), events: make(map[int][]func()), files: log.NewMemFS()}
+	m := &model{t: t, rng: rng, stallEvery: 10 + rng.IntN(200), maxDeliveryTimeout: 100 + rng.IntN(2000), events: make(map[int][]func()), files: log.NewMemFS()}
 	m.window = New(func() int64 { return 1 + rng.Int64N(1<<62) })
 	m.run()
 	m.check()
@@ -281,7 +281,7 @@ func play(t *testing.T, seed uint64) []*sent {
 func TestModel(t *testing.T) {
 	written, unknown := 0, 0
 	for seed := *firstSeed; seed < *firstSeed+uint64(sample.Of(*seeds)); seed++ {
-		for _, s := range play(t, seed) {
+		for _, s := range runSeed(t, seed) {
 			if s.verdict == Written {
 				written++
 			} else if s.InDoubt() {

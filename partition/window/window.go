@@ -8,151 +8,153 @@ import (
 )
 
 const (
-	// Limit is how many batches may be on their way to a partition.
+	// Limit is the maximum number of batches in flight to one partition.
 	Limit = 5
 
-	// idle is after how long without records a producer takes another id. It is far below
-	// the time after which a log forgets a producer.
-	idle = 10 * time.Minute
+	// producerIDIdleTimeout is the idle time after which the window picks a new producer ID. It is
+	// far shorter than the time after which a log expires a producer's state.
+	producerIDIdleTimeout = 10 * time.Minute
 )
 
-// A Window has the batches that are on their way to one partition. Make it with [New].
+// A Window tracks the batches in flight to one partition. Create it with [New].
 type Window struct {
-	draw    func() int64
-	next    Mark      // of the next batch; zero: an id must be drawn
-	left    time.Time // when a batch left last
-	flights []*Flight // the oldest first
-	trouble *Flight   // the newest at the last failure; nil: no failure concerns those on their way
+	newProducerID func() int64
+	next          BatchID   // ID of the next batch; zero if a new producer ID is needed
+	lastAdded     time.Time // when the most recent batch was added
+	flights       []*Flight // oldest first
+	drainUntil    *Flight   // newest batch at the last failure; if set, no batch may be added
 }
 
-// New returns an empty window. Draw returns a random id above 0.
+// New returns an empty window. newProducerID must return a random ID greater than 0.
 //
-// If draw is nil, batches are not identified. Then only one is on its way at a time, and one
-// that is sent again may be in the log twice.
-func New(draw func() int64) Window { return Window{draw: draw} }
+// If newProducerID is nil, idempotence is disabled: only one batch is in flight at a time, and a
+// retried batch may be written twice.
+func New(newProducerID func() int64) Window { return Window{newProducerID: newProducerID} }
 
-// A Flight is one batch on its way. The zero Flight is ready for [Window.Leave].
+// A Flight is the state of one batch in flight. The zero Flight is ready to be passed to
+// [Window.Add].
 type Flight struct {
-	mark   Mark
-	sent   Mark // with which the last attempt was begun
-	count  int
-	oldest bool // it was when the last attempt was begun
-	doubt  bool
+	id        BatchID
+	sentID    BatchID // ID with which the last attempt was sent
+	count     int
+	wasOldest bool // whether it was the oldest batch when the last attempt began
+	inDoubt   bool
 }
 
 // InDoubt reports whether an attempt may have written the batch, or may still do so.
-func (f *Flight) InDoubt() bool { return f.doubt }
+func (f *Flight) InDoubt() bool { return f.inDoubt }
 
-// A Verdict is what one attempt means for its batch.
+// A Verdict classifies the result of one attempt to send a batch.
 type Verdict int
 
-// The verdicts.
+// The possible verdicts.
 const (
-	Again   Verdict = iota // send it again, once it is the oldest
-	Written                // it is in the log
-	Refused                // no attempt will ever write it; an earlier one may have if it is in doubt
+	Retry   Verdict = iota // resend the batch once it is the oldest
+	Written                // the batch is in the log
+	Refused                // no further attempt can succeed; if InDoubt, an earlier one may have
 )
 
-// Next returns the mark that the next batch is expected to get.
-func (w *Window) Next() Mark { return w.next }
+// Next returns the ID that the next batch is expected to get.
+func (w *Window) Next() BatchID { return w.next }
 
-// Room reports whether a batch may leave beside those that are on their way.
-func (w *Window) Room() bool {
-	return len(w.flights) == 0 || w.draw != nil && len(w.flights) < Limit && w.trouble == nil
+// CanSend reports whether another batch may be sent in addition to those in flight.
+func (w *Window) CanSend() bool {
+	return len(w.flights) == 0 || w.newProducerID != nil && len(w.flights) < Limit && w.drainUntil == nil
 }
 
-// Leave adds a batch with count records.
-func (w *Window) Leave(now time.Time, f *Flight, count int) {
-	if len(w.flights) == 0 && now.Sub(w.left) > idle {
-		w.next = Mark{}
+// Add registers f as a new in-flight batch of count records, and assigns its ID.
+func (w *Window) Add(now time.Time, f *Flight, count int) {
+	if len(w.flights) == 0 && now.Sub(w.lastAdded) > producerIDIdleTimeout {
+		w.next = BatchID{}
 	}
-	w.left = now
+	w.lastAdded = now
 	*f = Flight{count: count}
 	w.flights = append(w.flights, f)
-	w.number(len(w.flights) - 1)
+	w.assignIDs(len(w.flights) - 1)
 }
 
-// number gives the batches from i on their marks.
-func (w *Window) number(i int) {
-	if w.draw == nil {
+// assignIDs assigns consecutive IDs to the batches from index i on.
+func (w *Window) assignIDs(i int) {
+	if w.newProducerID == nil {
 		return
 	}
 	if w.next.ID == 0 {
-		w.next = Mark{ID: w.draw()}
+		w.next = BatchID{ID: w.newProducerID()}
 	}
 	for _, f := range w.flights[i:] {
-		f.mark = w.next
+		f.id = w.next
 		w.next = w.next.After(f.count)
 	}
 }
 
-// Begin notes that an attempt begins, and returns the mark with which the batch must be sent.
-func (w *Window) Begin(f *Flight) Mark {
-	f.sent, f.oldest = f.mark, w.flights[0] == f
-	return f.mark
+// Begin records the start of an attempt, and returns the ID with which the batch must be sent.
+func (w *Window) Begin(f *Flight) BatchID {
+	f.sentID, f.wasOldest = f.id, w.flights[0] == f
+	return f.id
 }
 
-// Lost notes that an attempt got no answer, so that it may have written the batch, or may
-// still do so.
+// Lost records that an attempt got no response, so it may have written the batch or may still do
+// so.
 func (w *Window) Lost(f *Flight) Verdict {
-	f.doubt = f.doubt || f.sent == f.mark // with an older mark it is never written
-	return w.again()
+	f.inDoubt = f.inDoubt || f.sentID == f.id // an attempt with a superseded ID is never written
+	return w.retry()
 }
 
-// NotSent notes that an attempt reached no broker.
-func (w *Window) NotSent() Verdict { return w.again() }
+// NotSent records that an attempt reached no broker.
+func (w *Window) NotSent() Verdict { return w.retry() }
 
-func (w *Window) again() Verdict {
-	w.trouble = w.flights[len(w.flights)-1]
-	return Again
+func (w *Window) retry() Verdict {
+	w.drainUntil = w.flights[len(w.flights)-1]
+	return Retry
 }
 
-// Answered judges an attempt by the leader's answer.
+// Answered classifies an attempt by the code in the leader's response.
 func (w *Window) Answered(f *Flight, code partition.Code) Verdict {
 	switch code {
 	case partition.OK:
 		return Written
 	case partition.OutOfSequence, partition.UnknownProducer, partition.StaleProducer:
 		switch {
-		case !f.oldest: // an earlier batch was missing then
-		case f.doubt:
+		case !f.wasOldest: // the attempt may have overtaken an earlier batch
+		case f.inDoubt:
 			return Refused
 		case code == partition.StaleProducer:
-			w.renew(Mark{})
+			w.renumber(BatchID{})
 		default:
-			w.renew(w.next.renewed())
+			w.renumber(w.next.nextEpoch())
 		}
-		return w.again()
+		return w.retry()
 	default:
 	}
 	if code.OutcomeUnknown() {
 		return w.Lost(f)
 	}
 	if code.Retriable() {
-		return w.again()
+		return w.retry()
 	}
 	return Refused
 }
 
-// renew gives all batches new numbers. The oldest was certainly never written, and so none of the
-// later ones was.
-func (w *Window) renew(first Mark) {
+// renumber assigns new IDs to all batches, starting with first. It requires that the oldest batch
+// was certainly never written, which implies that none of the later ones was.
+func (w *Window) renumber(first BatchID) {
 	w.next = first
 	for _, f := range w.flights {
-		f.doubt = false
+		f.inDoubt = false
 	}
-	w.number(0)
+	w.assignIDs(0)
 }
 
-// Land removes the oldest batch, which has got its result.
-func (w *Window) Land(written bool) {
+// RemoveOldest removes the oldest batch once its result is final.
+func (w *Window) RemoveOldest(written bool) {
 	f := w.flights[0]
 	w.flights = slices.Delete(w.flights, 0, 1)
-	if w.trouble == f {
-		w.trouble = nil
+	if w.drainUntil == f {
+		w.drainUntil = nil
 	}
-	// If it may have been written, those behind it show whether it was.
-	if !written && w.draw != nil && (len(w.flights) == 0 || !f.doubt) {
-		w.renew(w.next.renewed())
+	// If the batch is in doubt, the later batches keep their IDs: their responses will show whether
+	// it was written.
+	if !written && w.newProducerID != nil && (len(w.flights) == 0 || !f.inDoubt) {
+		w.renumber(w.next.nextEpoch())
 	}
 }

@@ -12,27 +12,27 @@ import (
 
 var start = time.Unix(1000, 0)
 
-// opened returns a window with the ids 1, 2 and so on, and so many batches of ten records on
-// their way. The first attempt of each has begun.
-func opened(batches int) (*Window, []*Flight) {
+// newTestWindow returns a window that uses the producer IDs 1, 2 and so on, with the given number
+// of ten-record batches in flight. The first attempt of each has begun.
+func newTestWindow(batches int) (*Window, []*Flight) {
 	id := int64(0)
 	w := New(func() int64 { id++; return id })
-	return &w, leave(&w, start, batches)
+	return &w, addBatches(&w, start, batches)
 }
 
-func leave(w *Window, now time.Time, batches int) []*Flight {
+func addBatches(w *Window, now time.Time, batches int) []*Flight {
 	var flights []*Flight
 	for range batches {
 		f := new(Flight)
-		w.Leave(now, f, 10)
+		w.Add(now, f, 10)
 		w.Begin(f)
 		flights = append(flights, f)
 	}
 	return flights
 }
 
-func marks(w *Window, flights []*Flight) []Mark {
-	var list []Mark
+func batchIDs(w *Window, flights []*Flight) []BatchID {
+	var list []BatchID
 	for _, f := range flights {
 		list = append(list, w.Begin(f))
 	}
@@ -40,41 +40,41 @@ func marks(w *Window, flights []*Flight) []Mark {
 }
 
 func TestBatchesAreNumberedInOrder(t *testing.T) {
-	w, f := opened(Limit)
-	require.Equal(t, []Mark{{1, 0, 0}, {1, 0, 10}, {1, 0, 20}, {1, 0, 30}, {1, 0, 40}}, marks(w, f))
-	require.Equal(t, Mark{1, 0, 50}, w.Next())
-	require.False(t, w.Room())
+	w, f := newTestWindow(Limit)
+	require.Equal(t, []BatchID{{1, 0, 0}, {1, 0, 10}, {1, 0, 20}, {1, 0, 30}, {1, 0, 40}}, batchIDs(w, f))
+	require.Equal(t, BatchID{1, 0, 50}, w.Next())
+	require.False(t, w.CanSend())
 	require.Equal(t, Written, w.Answered(f[0], partition.OK))
-	w.Land(true)
-	require.True(t, w.Room())
-	require.Equal(t, Mark{7, 1, 3}, Mark{7, 1, math.MaxInt32 - 6}.After(10), "0 follows the last number")
+	w.RemoveOldest(true)
+	require.True(t, w.CanSend())
+	require.Equal(t, BatchID{7, 1, 3}, BatchID{7, 1, math.MaxInt32 - 6}.After(10), "sequence numbers wrap around")
 }
 
-func TestABatchKeepsItsMarkUnlessItWasNeverWritten(t *testing.T) {
-	same, anew := []Mark{{1, 0, 0}, {1, 0, 10}}, []Mark{{1, 1, 0}, {1, 1, 10}}
+func TestBatchKeepsItsIDUnlessNeverWritten(t *testing.T) {
+	same, renumbered := []BatchID{{1, 0, 0}, {1, 0, 10}}, []BatchID{{1, 1, 0}, {1, 1, 10}}
 	lost := partition.Code(-1)
 	for _, tt := range []struct {
-		name    string
-		answers []partition.Code // to the first batch
-		verdict Verdict
-		doubt   bool
-		marks   []Mark
+		name      string
+		responses []partition.Code // responses to the attempts of the first batch
+		verdict   Verdict
+		inDoubt   bool
+		ids       []BatchID
 	}{
-		{"no answer", []partition.Code{lost}, Again, true, same},
-		{"refused for now", []partition.Code{partition.NotLeader}, Again, false, same},
-		{"perhaps written", []partition.Code{partition.TimedOut}, Again, true, same},
-		{"refused for now, and perhaps written before", []partition.Code{lost, partition.NotLeader}, Again, true, same},
-		{"a gap", []partition.Code{partition.OutOfSequence}, Again, false, anew},
-		{"forgotten", []partition.Code{partition.UnknownProducer}, Again, false, anew},
-		{"another has the id", []partition.Code{partition.StaleProducer}, Again, false, []Mark{{2, 0, 0}, {2, 0, 10}}},
-		{"a gap, and perhaps written before", []partition.Code{lost, partition.OutOfSequence}, Refused, true, same},
-		{"written after all", []partition.Code{lost, partition.OK}, Written, true, same},
-		{"refused for good", []partition.Code{partition.BatchTooLarge}, Refused, false, same},
+		{"no response", []partition.Code{lost}, Retry, true, same},
+		{"retriable error", []partition.Code{partition.NotLeader}, Retry, false, same},
+		{"unknown outcome", []partition.Code{partition.TimedOut}, Retry, true, same},
+		{"retriable error after a lost response", []partition.Code{lost, partition.NotLeader}, Retry, true, same},
+		{"sequence gap", []partition.Code{partition.OutOfSequence}, Retry, false, renumbered},
+		{"unknown producer", []partition.Code{partition.UnknownProducer}, Retry, false, renumbered},
+		{"producer ID taken by another producer", []partition.Code{partition.StaleProducer}, Retry, false, []BatchID{{2, 0, 0}, {2, 0, 10}}},
+		{"sequence gap after a lost response", []partition.Code{lost, partition.OutOfSequence}, Refused, true, same},
+		{"success after a lost response", []partition.Code{lost, partition.OK}, Written, true, same},
+		{"permanent error", []partition.Code{partition.BatchTooLarge}, Refused, false, same},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w, f := opened(2)
+			w, f := newTestWindow(2)
 			var got Verdict
-			for _, code := range tt.answers {
+			for _, code := range tt.responses {
 				w.Begin(f[0])
 				if code == lost {
 					got = w.Lost(f[0])
@@ -83,72 +83,72 @@ func TestABatchKeepsItsMarkUnlessItWasNeverWritten(t *testing.T) {
 				}
 			}
 			require.Equal(t, tt.verdict, got)
-			require.Equal(t, tt.doubt, f[0].InDoubt())
-			require.Equal(t, tt.marks, marks(w, f))
+			require.Equal(t, tt.inDoubt, f[0].InDoubt())
+			require.Equal(t, tt.ids, batchIDs(w, f))
 		})
 	}
 }
 
-// A later batch may come too early. That says nothing about the batches before it.
-func TestALaterBatchWaitsForItsTurn(t *testing.T) {
-	w, f := opened(3)
-	require.Equal(t, Again, w.Answered(f[1], partition.OutOfSequence))
-	require.Equal(t, Again, w.Lost(f[2]))
-	require.False(t, w.Room(), "what leaves now would come too early as well")
-	w.Land(true)
-	w.Land(true)
-	require.Equal(t, []Mark{{1, 0, 20}}, marks(w, f[2:]))
-	w.Land(true)
-	require.True(t, w.Room())
-	leave(w, start, 1)
-	require.True(t, w.Room(), "the trouble is over")
+// A later batch may overtake an earlier one. Its rejection says nothing about the earlier batches.
+func TestFailedPipelinedBatchBlocksNewBatches(t *testing.T) {
+	w, f := newTestWindow(3)
+	require.Equal(t, Retry, w.Answered(f[1], partition.OutOfSequence))
+	require.Equal(t, Retry, w.Lost(f[2]))
+	require.False(t, w.CanSend(), "a new batch would be out of sequence too")
+	w.RemoveOldest(true)
+	w.RemoveOldest(true)
+	require.Equal(t, []BatchID{{1, 0, 20}}, batchIDs(w, f[2:]))
+	w.RemoveOldest(true)
+	require.True(t, w.CanSend())
+	addBatches(w, start, 1)
+	require.True(t, w.CanSend(), "pipelining resumes once the window has drained")
 }
 
-func TestBehindARefusedBatchOthersAreNumberedAnew(t *testing.T) {
-	w, f := opened(3)
+func TestBatchesAfterRejectedBatchAreRenumbered(t *testing.T) {
+	w, f := newTestWindow(3)
 	w.Lost(f[2])
 	require.Equal(t, Refused, w.Answered(f[0], partition.BatchTooLarge))
-	w.Land(false)
-	require.False(t, f[2].InDoubt(), "the log takes it only behind the refused one")
-	w.Lost(f[1]) // an attempt with the old mark
+	w.RemoveOldest(false)
+	require.False(t, f[2].InDoubt(), "the log could accept it only after the rejected batch")
+	w.Lost(f[1]) // an attempt with the old ID
 	require.False(t, f[1].InDoubt())
-	require.Equal(t, []Mark{{1, 1, 0}, {1, 1, 10}}, marks(w, f[1:]))
+	require.Equal(t, []BatchID{{1, 1, 0}, {1, 1, 10}}, batchIDs(w, f[1:]))
 }
 
-// The next batch shows whether the one that was given up is in the log.
-func TestBehindABatchInDoubtOthersKeepTheirMarks(t *testing.T) {
-	w, f := opened(2)
+// The response to the next batch shows whether the abandoned batch was written.
+func TestBatchesAfterInDoubtBatchKeepTheirIDs(t *testing.T) {
+	w, f := newTestWindow(2)
 	w.Lost(f[0])
-	w.Land(false)
-	require.Equal(t, []Mark{{1, 0, 10}}, marks(w, f[1:]))
-	require.Equal(t, Again, w.Answered(f[1], partition.OutOfSequence))
-	require.Equal(t, []Mark{{1, 1, 0}}, marks(w, f[1:]))
+	w.RemoveOldest(false)
+	require.Equal(t, []BatchID{{1, 0, 10}}, batchIDs(w, f[1:]))
+	require.Equal(t, Retry, w.Answered(f[1], partition.OutOfSequence))
+	require.Equal(t, []BatchID{{1, 1, 0}}, batchIDs(w, f[1:]))
 
 	w.Lost(f[1])
-	w.Land(false)
-	require.Equal(t, Mark{1, 2, 0}, w.Next(), "nothing is behind it, so nothing has to wait for an answer")
+	w.RemoveOldest(false)
+	require.Equal(t, BatchID{1, 2, 0}, w.Next(), "without a later batch, a new epoch starts immediately")
 }
 
-func TestAnIdEndsWithItsEpochsAndWhenItRests(t *testing.T) {
-	w, f := opened(1)
-	w.next.Epoch, f[0].mark.Epoch = math.MaxInt16, math.MaxInt16
-	require.Equal(t, Again, w.Answered(f[0], partition.OutOfSequence))
-	require.Equal(t, []Mark{{2, 0, 0}}, marks(w, f))
-	w.Land(true)
-	require.Equal(t, []Mark{{2, 0, 10}}, marks(w, leave(w, start.Add(idle), 1)))
-	require.Equal(t, []Mark{{2, 0, 20}}, marks(w, leave(w, start.Add(3*idle), 1)), "one is on its way")
-	w.Land(true)
-	w.Land(true)
-	require.Equal(t, []Mark{{3, 0, 0}}, marks(w, leave(w, start.Add(5*idle), 1)))
+func TestProducerIDIsReplacedAfterLastEpochOrIdleTimeout(t *testing.T) {
+	w, f := newTestWindow(1)
+	w.next.Epoch, f[0].id.Epoch = math.MaxInt16, math.MaxInt16
+	require.Equal(t, Retry, w.Answered(f[0], partition.OutOfSequence))
+	require.Equal(t, []BatchID{{2, 0, 0}}, batchIDs(w, f))
+	w.RemoveOldest(true)
+	require.Equal(t, []BatchID{{2, 0, 10}}, batchIDs(w, addBatches(w, start.Add(producerIDIdleTimeout), 1)))
+	require.Equal(t, []BatchID{{2, 0, 20}}, batchIDs(w, addBatches(w, start.Add(3*producerIDIdleTimeout), 1)), "the producer ID is kept while a batch is in flight")
+	w.RemoveOldest(true)
+	w.RemoveOldest(true)
+	require.Equal(t, []BatchID{{3, 0, 0}}, batchIDs(w, addBatches(w, start.Add(5*producerIDIdleTimeout), 1)))
 }
 
-func TestWithoutIdentityOneBatchIsOnItsWay(t *testing.T) {
+func TestNonIdempotentWindowAllowsOneBatchInFlight(t *testing.T) {
 	w := New(nil)
-	f := leave(&w, start, 1)
-	require.False(t, w.Room())
-	require.Equal(t, []Mark{{}}, marks(&w, f))
+	f := addBatches(&w, start, 1)
+	require.False(t, w.CanSend())
+	require.Equal(t, []BatchID{{}}, batchIDs(&w, f))
 	require.Equal(t, Refused, w.Answered(f[0], partition.MissingKey))
-	w.Land(false)
-	require.Equal(t, Mark{}, w.Next())
-	require.True(t, w.Room())
+	w.RemoveOldest(false)
+	require.Equal(t, BatchID{}, w.Next())
+	require.True(t, w.CanSend())
 }
