@@ -3,9 +3,9 @@ package partition
 import (
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/transport/wire/wiretest"
+	"github.com/stretchr/testify/require"
 )
 
 // The replica size is carried in optional fields. Without it, the messages are encoded as in
@@ -26,4 +26,14 @@ func TestInfoMessagesCarryOptionalSize(t *testing.T) {
 	got, err := DecodeInfoResponse(w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, want, got)
+}
+
+func TestMessagesOfOtherReleasesDecode(t *testing.T) {
+	var messages []wiretest.Message
+	for _, c := range allMessages() {
+		var w wire.Writer
+		c.encode(c.sample, &w)
+		messages = append(messages, wiretest.Message{Name: c.name, Bytes: w.Bytes(), Decode: c.decode})
+	}
+	wiretest.StayCompatible(t, "testdata/golden/messages.txt", messages...)
 }

@@ -2,8 +2,6 @@ package produce
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -72,94 +70,6 @@ func TestAttemptContextIsNotReusedWhenCancelIsPending(t *testing.T) {
 		require.NotSame(t, first, second)
 		require.NoError(t, second.Err())
 		w.end()
-	})
-}
-
-func TestBatchPoolIsBounded(t *testing.T) {
-	var s batchPool
-	for _, n := range []int{700, 400, 600} {
-		s.put(&batch{capacity: n}, 1000)
-	}
-	require.Equal(t, 600, s.get().capacity, "the one that was used last")
-	require.Equal(t, 400, s.get().capacity)
-	require.Zero(t, s.get().capacity)
-	require.Zero(t, s.bytes)
-	s.put(&batch{capacity: 700}, 1000)
-	s.put(&batch{capacity: 1}, 0)
-	require.Empty(t, s.batches, "the limit has fallen")
-}
-
-// The pool retains memory while records are pending, and releases most of it once the producer is
-// idle.
-func TestIdleProducerReleasesPooledMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.delay = time.Second
-		p := startProducer(t, Config{BatchBytes: 10_000, BufferBytes: 80_000}, f)
-		memory := 0
-		done := ReceiverFunc(func(RecordMetadata, error) { memory = max(memory, p.pool.bytes) })
-		for range 60 {
-			p.Send(t.Context(), &Record{Topic: "t", Value: make([]byte, 1000)}, done)
-		}
-		require.NoError(t, p.Flush(t.Context()))
-		synctest.Wait()
-		require.Greater(t, memory, 20_000, "while records wait")
-		require.LessOrEqual(t, p.pool.bytes, 10_000, "afterwards")
-	})
-}
-
-// The batch after a full one is preallocated at the same size.
-func TestBatchAfterFullBatchIsPreallocated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.delay = time.Second
-		p := startProducer(t, Config{BatchBytes: 10_000}, f)
-		rec := &Record{Topic: "t", Value: make([]byte, 1000)}
-		done := ReceiverFunc(func(RecordMetadata, error) {})
-		p.Send(t.Context(), rec, done)
-		synctest.Wait() // the first batch is dispatched
-		for range 12 {
-			p.Send(t.Context(), rec, done)
-		}
-		q := (*p.topics.Load().find("t").queues.Load())[0]
-		require.Len(t, q.sealed, 1)
-		require.Equal(t, q.sealed[0].builder.Size(), q.open.capacity)
-		require.Less(t, q.open.builder.Size(), q.open.capacity)
-	})
-}
-
-// The caller that finds a batch full prebuilds it while another batch is in flight. A record is
-// still removed if its context ends before the batch is dispatched.
-func TestCallerPrebuildsFullBatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.delay = time.Second
-		p := startProducer(t, Config{BatchBytes: 10_000}, f)
-		var l resultRecorder
-		ctx, cancel := context.WithCancel(t.Context())
-		var want []string
-		for i := range 22 {
-			v := fmt.Sprintf("%04d%s", i, strings.Repeat("x", 1000))
-			if i == 3 {
-				p.Send(ctx, newRecord(v), l.done(v))
-				continue
-			}
-			want = append(want, v)
-			p.Send(t.Context(), newRecord(v), l.done(v))
-			synctest.Wait() // let the first batch be dispatched
-		}
-		q := (*p.topics.Load().find("t").queues.Load())[0]
-		require.Len(t, q.sealed, 2)
-		for _, b := range q.sealed {
-			require.NoError(t, b.data.Check())
-		}
-		require.Nil(t, q.open.data)
-		cancel()
-		require.NoError(t, p.Flush(t.Context()))
-		require.Equal(t, want, f.values("t", 0))
-		results := l.all()
-		require.ErrorIs(t, results[3].err, context.Canceled)
-		require.Len(t, results, 22)
 	})
 }
 

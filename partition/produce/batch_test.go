@@ -2,13 +2,16 @@ package produce
 
 import (
 	"context"
+	"fmt"
 	"strconv"
+	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
+	"testing/synctest"
+	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/stretchr/testify/require"
 )
 
 // A builtRecordingCluster records the Built field and the batch size of each attempt.
@@ -59,4 +62,116 @@ func TestBatchEncodesAnyNumberOfHeaders(t *testing.T) {
 			require.Equal(t, want, rec.Headers)
 		}
 	}
+}
+
+func TestBatchesAreSentCompressed(t *testing.T) {
+	for _, codec := range []log.Compression{log.NoCompression, log.Gzip, log.Snappy, log.LZ4, log.Zstd} {
+		t.Run(codec.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake()
+				f.maxBatch = 20_000
+				f.fault = func(_ context.Context, n int) attemptResult {
+					return attemptResult{err: map[bool]error{true: errBrokenLink}[n%2 == 1]} // each batch is sent twice
+				}
+				p := startProducer(t, Config{Compression: codec, Linger: time.Second}, f)
+				var want []string
+				var results resultRecorder
+				for n := range 100 {
+					v := fmt.Sprintf("%d %s", n, strings.Repeat("samsa ", 150))
+					want = append(want, v)
+					p.Send(t.Context(), newRecord(v), results.done(v))
+				}
+				require.NoError(t, p.Flush(t.Context()))
+				require.Equal(t, want, f.values("t", 0))
+				require.Equal(t, want, results.values())
+				require.Greater(t, len(f.writtenBatches()), 4, "the batch limit applies to the uncompressed size")
+				for n, b := range f.retainedBatches {
+					require.Equal(t, codec, b.Compression())
+					require.NoError(t, b.CheckRecordsWithin(f.maxBatch), "batch %d: its bytes must not be reused", n)
+					require.Less(t, len(b), 20_000)
+				}
+			})
+		})
+	}
+}
+
+// A batch that is rebuilt without its canceled records is still compressed.
+func TestRebuiltBatchIsCompressed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		p := startProducer(t, Config{Compression: log.Zstd, Linger: time.Second}, f)
+		ctx, cancel := context.WithCancel(t.Context())
+		var want []string
+		for n := range 100 {
+			v := fmt.Sprint("value ", n)
+			if n%3 == 0 {
+				p.Send(ctx, newRecord(v), ReceiverFunc(func(_ RecordMetadata, err error) { require.ErrorIs(t, err, context.Canceled) }))
+				continue
+			}
+			want = append(want, v)
+			p.Send(t.Context(), newRecord(v), ReceiverFunc(func(_ RecordMetadata, err error) { require.NoError(t, err) }))
+		}
+		cancel()
+		f.fault = func(_ context.Context, n int) attemptResult {
+			return attemptResult{err: map[bool]error{true: errBrokenLink}[n == 1]}
+		}
+		require.NoError(t, p.Flush(t.Context()))
+		require.Equal(t, want, f.values("t", 0))
+		require.Equal(t, log.Zstd, f.retainedBatches[0].Compression())
+	})
+}
+
+// The batch after a full one is preallocated at the same size.
+func TestBatchAfterFullBatchIsPreallocated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.delay = time.Second
+		p := startProducer(t, Config{BatchBytes: 10_000}, f)
+		rec := &Record{Topic: "t", Value: make([]byte, 1000)}
+		done := ReceiverFunc(func(RecordMetadata, error) {})
+		p.Send(t.Context(), rec, done)
+		synctest.Wait() // the first batch is dispatched
+		for range 12 {
+			p.Send(t.Context(), rec, done)
+		}
+		q := (*p.topics.Load().find("t").queues.Load())[0]
+		require.Len(t, q.sealed, 1)
+		require.Equal(t, q.sealed[0].builder.Size(), q.open.capacity)
+		require.Less(t, q.open.builder.Size(), q.open.capacity)
+	})
+}
+
+// The caller that finds a batch full prebuilds it while another batch is in flight. A record is
+// still removed if its context ends before the batch is dispatched.
+func TestCallerPrebuildsFullBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.delay = time.Second
+		p := startProducer(t, Config{BatchBytes: 10_000}, f)
+		var l resultRecorder
+		ctx, cancel := context.WithCancel(t.Context())
+		var want []string
+		for i := range 22 {
+			v := fmt.Sprintf("%04d%s", i, strings.Repeat("x", 1000))
+			if i == 3 {
+				p.Send(ctx, newRecord(v), l.done(v))
+				continue
+			}
+			want = append(want, v)
+			p.Send(t.Context(), newRecord(v), l.done(v))
+			synctest.Wait() // let the first batch be dispatched
+		}
+		q := (*p.topics.Load().find("t").queues.Load())[0]
+		require.Len(t, q.sealed, 2)
+		for _, b := range q.sealed {
+			require.NoError(t, b.data.Check())
+		}
+		require.Nil(t, q.open.data)
+		cancel()
+		require.NoError(t, p.Flush(t.Context()))
+		require.Equal(t, want, f.values("t", 0))
+		results := l.all()
+		require.ErrorIs(t, results[3].err, context.Canceled)
+		require.Len(t, results, 22)
+	})
 }

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -51,5 +52,43 @@ func TestCallbackExceedingAllowanceDoesNotDeadlock(t *testing.T) {
 		require.Less(t, time.Since(began), time.Second)
 		require.Zero(t, b.callbackAllowance)
 		require.Equal(t, 7*initialWindow, -b.free, "the full capacity is used, but no more")
+	})
+}
+
+func TestBudgetWindowGrowsAndShrinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newMemoryBudget(4 << 20)
+		require.Equal(t, 1<<20, b.free, "initial window")
+		require.NoError(t, b.reserve(t.Context(), nil, 3<<20), "a record larger than the window fits if nothing else is pending")
+		b.release(3<<20, true)
+		require.Equal(t, 4<<20, b.free, "the window is capped at the capacity")
+
+		begun := time.Now()
+		time.Sleep(time.Second)
+		require.True(t, b.shrinkWindow(begun))
+		require.Equal(t, 2<<20, b.free)
+		require.False(t, b.shrinkWindow(begun), "records queued before the last halving are ignored")
+		for range 10 {
+			require.True(t, b.shrinkWindow(time.Now()))
+		}
+		require.Equal(t, minWindow, b.free)
+		require.Equal(t, 500, newMemoryBudget(500).free)
+	})
+}
+
+func TestBudgetServesNextWaiterAfterCancel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newMemoryBudget(10)
+		require.NoError(t, b.reserve(t.Context(), nil, 6))
+		ctx, cancel := context.WithCancel(t.Context())
+		var waiters sync.WaitGroup
+		waiters.Go(func() { require.ErrorIs(t, b.reserve(ctx, nil, 8), context.Canceled) })
+		synctest.Wait()
+		waiters.Go(func() { require.NoError(t, b.reserve(t.Context(), nil, 3)) })
+		synctest.Wait()
+		require.Equal(t, 4, b.free, "a later waiter must not overtake the first")
+		cancel()
+		waiters.Wait()
+		require.Equal(t, 1, b.free)
 	})
 }

@@ -130,27 +130,6 @@ func TestRecordsArriveOverSlowLinks(t *testing.T) {
 	}
 }
 
-func TestBudgetWindowGrowsAndShrinks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newMemoryBudget(4 << 20)
-		require.Equal(t, 1<<20, b.free, "initial window")
-		require.NoError(t, b.reserve(t.Context(), nil, 3<<20), "a record larger than the window fits if nothing else is pending")
-		b.release(3<<20, true)
-		require.Equal(t, 4<<20, b.free, "the window is capped at the capacity")
-
-		begun := time.Now()
-		time.Sleep(time.Second)
-		require.True(t, b.shrinkWindow(begun))
-		require.Equal(t, 2<<20, b.free)
-		require.False(t, b.shrinkWindow(begun), "records queued before the last halving are ignored")
-		for range 10 {
-			require.True(t, b.shrinkWindow(time.Now()))
-		}
-		require.Equal(t, minWindow, b.free)
-		require.Equal(t, 500, newMemoryBudget(500).free)
-	})
-}
-
 // Each of 200 records, 2 MB in total, sends another record from its callback while the window is
 // full and other sends are waiting.
 func TestCallbacksCanSendWhileWindowIsFull(t *testing.T) {

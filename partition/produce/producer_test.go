@@ -268,23 +268,6 @@ func TestBufferOfFailedAttemptIsNotReused(t *testing.T) {
 	})
 }
 
-func TestBudgetServesNextWaiterAfterCancel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newMemoryBudget(10)
-		require.NoError(t, b.reserve(t.Context(), nil, 6))
-		ctx, cancel := context.WithCancel(t.Context())
-		var waiters sync.WaitGroup
-		waiters.Go(func() { require.ErrorIs(t, b.reserve(ctx, nil, 8), context.Canceled) })
-		synctest.Wait()
-		waiters.Go(func() { require.NoError(t, b.reserve(t.Context(), nil, 3)) })
-		synctest.Wait()
-		require.Equal(t, 4, b.free, "a later waiter must not overtake the first")
-		cancel()
-		waiters.Wait()
-		require.Equal(t, 1, b.free)
-	})
-}
-
 func TestBatchWithUnknownOutcomeIsRetriedBeforeNextBatch(t *testing.T) {
 	for _, duplicates := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
