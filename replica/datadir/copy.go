@@ -11,62 +11,62 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// NewLabel returns the label of a copy that is made now, as the metadata assigns it to this broker.
+// NewLabel returns the label for a replica that is about to be created under the given assignment.
 func (d *Dir) NewLabel(a *replica.Assignment, id partition.ID, topic partition.TopicConfig) Label {
-	return Label{ID: id, Topic: topic, Behind: !d.lacksNothing(a.State), Since: a.Since()}
+	return Label{ID: id, Topic: topic, Behind: !d.newReplicaIsComplete(a.State), Since: a.Since()}
 }
 
-// Make makes copies that are not there yet, with their logs open. [Dir.Take] then returns them.
-// Many copies at one time take much less time than one after another. The result has an error,
-// or nil, for each of them.
+// Make creates new replicas and opens their logs, after which [Dir.Take] returns them. Creating
+// many in one call is much faster than one at a time. The result holds an error, or nil, for each
+// replica.
 //
-// When Make returns, the directories and their labels are durable. [Dir.List] comes next. In the
-// other order a crash could leave a list of copies that were never made, and they would count as
-// lost.
+// When Make returns, the directories and their labels are durable. The caller then calls
+// [Dir.List]. In the opposite order, a crash could leave replicas listed that were never created,
+// and they would count as lost.
 func (d *Dir) Make(wanted []Label) []error {
 	made, labels := make([]Found, len(wanted)), make([]log.SmallFile, len(wanted))
 	names := make(map[string]partition.ID, len(wanted))
 	for i, l := range wanted {
-		name := freeName(l.Topic.Name, l.ID, d.names, names)
+		name := unusedDirName(l.Topic.Name, l.ID, d.names, names)
 		names[name] = l.ID
 		made[i] = Found{Label: l, Path: filepath.Join(d.cfg.Path, name)}
-		labels[i] = l.file(made[i].Path)
+		labels[i] = l.encodeFile(made[i].Path)
 	}
-	d.reserve(wanted)
-	errs := d.each(make([]error, len(made)), func(i int) error { return d.cfg.FS.MkdirAll(made[i].Path) })
-	errs = log.WriteFiles(d.cfg.FS, labels, errs, d.calls)
+	d.markInUse(wanted)
+	errs := d.runStep(make([]error, len(made)), func(i int) error { return d.cfg.FS.MkdirAll(made[i].Path) })
+	errs = log.WriteFiles(d.cfg.FS, labels, errs, d.forEach)
 	if slices.Contains(errs, nil) {
 		synced := log.SyncDir(d.cfg.FS, d.cfg.Path)
-		errs = d.each(errs, func(int) error { return synced })
+		errs = d.runStep(errs, func(int) error { return synced })
 	}
 	recoveries := make([]log.Recovery, len(made))
-	errs = d.each(errs, func(i int) (err error) {
+	errs = d.runStep(errs, func(i int) (err error) {
 		made[i].Log, recoveries[i], err = log.Open(d.cfg.FS, made[i].Path, d.cfg.Log(made[i].Topic))
 		return err
 	})
 	for i, f := range made {
 		if errs[i] == nil {
-			d.names[filepath.Base(f.Path)], d.unwritten = f.ID, true
-			d.tell(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recoveries[i]})
-			d.keep(f)
+			d.names[filepath.Base(f.Path)], d.listDirty = f.ID, true
+			d.emit(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recoveries[i]})
+			d.putFound(f)
 		}
 	}
 	return errs
 }
 
-// reserve notes that copies are being made.
-func (d *Dir) reserve(wanted []Label) {
+// markInUse records that the replicas are being created.
+func (d *Dir) markInUse(wanted []Label) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, w := range wanted {
-		d.used[w.ID] = true
+		d.inUse[w.ID] = true
 	}
 }
 
-// each does one step for each copy that has no error yet, and returns the errors of all. The steps
-// of different copies may overlap.
-func (d *Dir) each(errs []error, step func(i int) error) []error {
-	d.calls(len(errs), func(i int) {
+// runStep calls step for each replica that has no error yet, stores the results in errs and returns
+// errs. The calls may be concurrent.
+func (d *Dir) runStep(errs []error, step func(i int) error) []error {
+	d.forEach(len(errs), func(i int) {
 		if errs[i] == nil {
 			errs[i] = step(i)
 		}
@@ -74,8 +74,8 @@ func (d *Dir) each(errs []error, step func(i int) error) []error {
 	return errs
 }
 
-// calls calls do with 0 to n-1. The calls may overlap.
-func (d *Dir) calls(n int, do func(i int)) {
+// forEach calls do with 0 to n-1, concurrently if Config.Each is set.
+func (d *Dir) forEach(n int, do func(i int)) {
 	if d.cfg.Each != nil && n > 1 {
 		d.cfg.Each(n, do)
 		return
@@ -85,11 +85,12 @@ func (d *Dir) calls(n int, do func(i int)) {
 	}
 }
 
-// Use returns the copy of a partition that the metadata assigns to this broker, with its log
-// open, for a replica to use. If there is none it makes one. False: the copy does not open.
+// Use returns the replica of a partition that the metadata assigns to this broker, with its log
+// open, and marks it as in use. It creates the replica if there is none. The boolean is false if
+// the log cannot be opened.
 func (d *Dir) Use(a *replica.Assignment, id partition.ID, topic partition.TopicConfig) (Found, bool, error) {
-	f, there := d.Take(id)
-	if !there {
+	f, ok := d.Take(id)
+	if !ok {
 		if err := d.Make([]Label{d.NewLabel(a, id, topic)})[0]; err != nil {
 			return f, false, err
 		}
@@ -99,76 +100,77 @@ func (d *Dir) Use(a *replica.Assignment, id partition.ID, topic partition.TopicC
 	return f, f.Log != nil, nil
 }
 
-// Take returns the copy of a partition that no replica uses. If its log is open, a replica uses
-// it from now on.
+// Take returns the unused replica of a partition. If its log is open, the replica is marked as in
+// use.
 func (d *Dir) Take(id partition.ID) (Found, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f, there := d.found[id]
+	f, ok := d.found[id]
 	if f.Log != nil {
 		delete(d.found, id)
-		d.used[id] = true
+		d.inUse[id] = true
 	}
-	return f, there
+	return f, ok
 }
 
-// lacksNothing reports whether a copy that is made now is as complete as any: it is in the
-// ISR, or was when the high watermark stood still, and was never here before.
-func (d *Dir) lacksNothing(s *partition.State) bool {
-	last := slices.Contains(s.ELR, d.cfg.Self) || slices.Contains(s.LastKnownELR, d.cfg.Self)
-	return slices.Contains(s.ISR, d.cfg.Self) || d.whole && last
+// newReplicaIsComplete reports whether a replica created now lacks no committed records. That is so
+// if this broker is in the ISR, or if it was in the ISR when the high watermark stopped advancing
+// and the directory is known never to have held the replica.
+func (d *Dir) newReplicaIsComplete(s *partition.State) bool {
+	wasInISR := slices.Contains(s.ELR, d.cfg.Self) || slices.Contains(s.LastKnownELR, d.cfg.Self)
+	return slices.Contains(s.ISR, d.cfg.Self) || d.listComplete && wasInISR
 }
 
-// Refuse notes that a copy cannot be used, because its disk has lost some of it.
-func (d *Dir) Refuse(id partition.ID, topic partition.TopicConfig, why error) {
+// Refuse marks a replica as unusable, because the disk has lost part of it.
+func (d *Dir) Refuse(id partition.ID, topic partition.TopicConfig, reason error) {
 	f, _ := d.Found(id)
-	f.ID, f.Topic, f.Suspect, f.Damage = id, topic, true, why
-	f.Path = cmp.Or(f.Path, filepath.Join(d.cfg.Path, freeName(topic.Name, id, d.names, nil)))
-	d.keep(f)
+	f.ID, f.Topic, f.Suspect, f.Damage = id, topic, true, reason
+	f.Path = cmp.Or(f.Path, filepath.Join(d.cfg.Path, unusedDirName(topic.Name, id, d.names, nil)))
+	d.putFound(f)
 }
 
-// Vacate takes back a copy that a replica has used, as damaged: [Dir.Discard] follows.
-func (d *Dir) Vacate(l Label, path string, used *log.Log, why error) {
-	d.keep(Found{Label: l, Path: path, Log: used, Damage: why})
+// Vacate takes back a replica that was in use, and marks it as damaged. The caller then calls
+// [Dir.Discard].
+func (d *Dir) Vacate(l Label, path string, used *log.Log, reason error) {
+	d.putFound(Found{Label: l, Path: path, Log: used, Damage: reason})
 }
 
-// Discard replaces a copy that is in neither ISR nor ELR with an empty one, which [Dir.Use]
-// then returns. Each step is durable before the next:
-//
-//  1. The label says that the copy is behind. What the copy holds speaks for nothing until it
-//     is in the ISR again.
-//  2. The damage file says that the copy is being discarded.
+// Discard replaces a replica that is in neither the ISR nor the ELR with an empty one, which
+// [Dir.Use] then returns. Each step is durable before the next begins:
+//  1. The label marks the replica as behind, so its log does not count in elections until it has
+//     rejoined the ISR.
+//  2. The damage file records that the replica is being discarded.
 //  3. The segments are quarantined, and the rest of the log is removed.
 //  4. The damage file is removed.
-//  5. If the copy was outdated, its label says that it counts from the present epoch. An empty
-//     log is opened.
+//  5. If the replica was outdated, the label's Since is set to the current epoch. An empty log is
+//     opened.
 //
-// After a crash before step 2, the copy is still damaged, and in neither ISR nor ELR. After a
-// crash behind step 2, the broker goes on with step 3. An outdated copy stays outdated until
-// step 5.
-func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.TopicConfig, why error) error {
+// After a crash before step 2, the replica is still damaged, and in neither the ISR nor the ELR.
+// After a crash that follows step 2, the broker resumes at step 3. An outdated replica stays
+// outdated until step 5.
+func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.TopicConfig, reason error) error {
 	f, _ := d.Found(id)
 	opened := f.Log
-	f.Log, f.Damage = nil, why
-	d.keep(f)
+	f.Log, f.Damage = nil, reason
+	d.putFound(f)
 	if opened != nil {
 		if err := opened.Close(); errors.Is(err, log.ErrFailed) {
 			return err
 		}
 	}
-	d.tell(Event{Kind: Discarding, ID: id, Path: f.Path, Err: why})
+	d.emit(Event{Kind: Discarding, ID: id, Path: f.Path, Err: reason})
 	fsys, since := d.cfg.FS, a.Since()
-	if err := log.MakeDir(fsys, f.Path); err != nil { // the list has it already
+	if err := log.MakeDir(fsys, f.Path); err != nil { // the replica list already includes it
 		return err
 	}
 	f.Label = Label{ID: id, Topic: topic, Behind: true, Since: f.Since}
 	if f.Since >= a.State.LossyEpoch {
-		f.Since = since // otherwise it is outdated until nothing of it is left
+		f.Since = since // otherwise it stays outdated until its records are gone
 	}
 	if err := WriteLabel(fsys, f.Path, f.Label); err != nil {
 		return err
 	}
-	if err := writeDamage(fsys, f.Path, why, true); err != nil {
+	if err := writeDamage(fsys, f.Path, reason, true); err != nil {
 		return err
 	}
 	if err := d.finishDiscard(id, f.Path); err != nil {
@@ -184,13 +186,13 @@ func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.To
 	if err != nil {
 		return err
 	}
-	d.tell(Event{Kind: Opened, ID: id, Path: f.Path, Log: l, Recovery: recovery})
+	d.emit(Event{Kind: Opened, ID: id, Path: f.Path, Log: l, Recovery: recovery})
 	f.Log, f.Damage, f.Suspect, f.Missing = l, nil, false, false
-	d.keep(f)
+	d.putFound(f)
 	return nil
 }
 
-// finishDiscard does what a damage file says that is being done.
+// finishDiscard performs steps 3 and 4 of [Dir.Discard].
 func (d *Dir) finishDiscard(id partition.ID, path string) error {
 	if err := log.SetAside(d.cfg.FS, path); err != nil {
 		return err
@@ -198,12 +200,12 @@ func (d *Dir) finishDiscard(id partition.ID, path string) error {
 	if err := removeDamage(d.cfg.FS, path); err != nil {
 		return err
 	}
-	d.tell(Event{Kind: Discarded, ID: id, Path: path})
+	d.emit(Event{Kind: Discarded, ID: id, Path: path})
 	return nil
 }
 
-// Counted writes, where that is new, that the controller counts on a copy, and returns its
-// label. What was set aside of the copy before is removed once this one is complete.
+// Counted updates the label of a replica that is in the ISR or the ELR, if necessary, and returns
+// the new label. Once the replica is complete, any quarantined segments are deleted.
 func (d *Dir) Counted(a *replica.Assignment, path string, l Label, compacts bool) (Label, error) {
 	old := l
 	l.Behind, l.Since = a.Counted(d.cfg.Self, old.Behind, old.Since, compacts)
@@ -215,15 +217,15 @@ func (d *Dir) Counted(a *replica.Assignment, path string, l Label, compacts bool
 			return old, err
 		}
 	}
-	if err := withMarker(d.cfg.FS, path, func() error { return WriteLabel(d.cfg.FS, path, l) }); err != nil {
+	if err := withUnsyncedMarker(d.cfg.FS, path, func() error { return WriteLabel(d.cfg.FS, path, l) }); err != nil {
 		return old, err
 	}
 	return l, nil
 }
 
-// Rebuild writes that a copy is about to begin again from its leader in an epoch, and
-// returns its label: what the copy acknowledged before speaks for nothing until it is in
-// the ISR again.
+// Rebuild marks a replica as behind before it is rebuilt from its leader in the given epoch, and
+// returns the new label. The replica's earlier acknowledgements do not count until it has rejoined
+// the ISR.
 func (d *Dir) Rebuild(path string, l Label, epoch log.Epoch) (Label, error) {
 	old := l
 	l.Behind, l.Since = true, max(l.Since, epoch)

@@ -16,44 +16,43 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Config says which directory a [Dir] keeps. All fields but Each are needed.
+// Config configures a [Dir]. All fields except Each are required.
 type Config struct {
 	FS    log.FS
 	Path  string
 	Self  partition.BrokerID
-	Fresh partition.UUID // the directory's id if it is new
+	Fresh partition.UUID // the ID to give the directory if it is new
 
-	// Log returns how the log of a topic's partition is opened.
+	// Log returns the log configuration for a topic's partitions.
 	Log func(partition.TopicConfig) log.Config
-	// Tell is called with each event, from within the methods of the Dir. It must not call
-	// the Dir.
+	// Tell is called synchronously with each event. It must not call the Dir's methods.
 	Tell func(Event)
-	// Each calls do with 0 to n-1, and returns when all these calls have returned. They may
-	// overlap: then a disk syncs the files of many copies at one time.
+	// Each calls do with 0 to n-1, and returns when all calls have returned. It may make the calls
+	// concurrently, so that the disk can sync the files of many replicas at once.
 	//
-	// Nil means one call after another.
+	// If Each is nil, the calls are sequential.
 	Each func(n int, do func(i int))
 }
 
-// A Kind says what has happened to a copy.
+// A Kind is the type of an [Event].
 type Kind uint8
 
 // The kinds of events.
 const (
-	Opened         Kind = iota // its log is open, or damaged: Err says why
-	Unlabelled                 // its label cannot be read
-	Missing                    // its directory is gone
-	Repaired                   // it was damaged, and an operator has repaired it
-	Discarding                 // it is about to be discarded
-	Discarded                  // nothing of it is left
-	Removing                   // it is about to be removed
-	Removed                    // its directory is gone, as it should be
-	CloseFailed                // its log did not close well
-	ListUnreadable             // the list of copies is damaged: of no copy
-	TailSaved                  // it is about to drop committed records, which are now in the file Path
+	Opened         Kind = iota // a replica's log was opened, or is damaged if Err is set
+	Unlabelled                 // a replica's label is unreadable
+	Missing                    // a listed replica's directory is missing
+	Repaired                   // an operator has repaired a damaged replica
+	Discarding                 // a replica is about to be discarded
+	Discarded                  // a discarded replica's segments have been quarantined
+	Removing                   // a replica is about to be removed
+	Removed                    // a replica has been removed
+	CloseFailed                // closing the log of a removed replica failed
+	ListUnreadable             // the replica list is damaged; ID is not set
+	TailSaved                  // committed records about to be dropped were saved in the file Path
 )
 
-// An Event is something that a log message or an observer may tell of.
+// An Event reports a change in the directory, for logging or observation.
 type Event struct {
 	Kind     Kind
 	ID       partition.ID
@@ -63,83 +62,83 @@ type Event struct {
 	Err      error
 }
 
-// A Found is a copy that is on the disk, or should be, and that no replica uses.
+// A Found is a replica that is on the disk, or should be, and is not in use.
 type Found struct {
 	Label
 	Path    string
-	Log     *log.Log // nil: it does not open
-	Suspect bool     // it may have lost what it once acknowledged
-	Damage  error    // why it must be rebuilt; nil: it need not
-	Missing bool     // the directory is gone
+	Log     *log.Log // nil if the log cannot be opened
+	Suspect bool     // the replica may have lost records that it acknowledged
+	Damage  error    // why the replica must be rebuilt; nil if it is intact
+	Missing bool     // the replica's directory is missing
 }
 
-// A Dir is the data directory of one broker. Its methods must not overlap, except
-// [Dir.Found], [Dir.Has], [Dir.IDs] and those that say so, which may be called at any time.
+// A Dir is the data directory of one broker. Its methods must not be called concurrently, except
+// for [Dir.Found], [Dir.Has], [Dir.IDs] and those whose documentation allows it.
 type Dir struct {
 	cfg    Config
 	unlock func() error
 
-	id       partition.UUID
-	life     uint64
-	clean    partition.BrokerEpoch // of the clean stop before; 0: none
-	suspects []partition.ID
-	lossy    []*log.Log // those of the suspects that open
+	id          partition.UUID
+	startCount  uint64
+	cleanEpoch  partition.BrokerEpoch // broker epoch of the previous clean shutdown; 0 if there was none
+	suspects    []partition.ID
+	suspectLogs []*log.Log // the logs of the suspects that could be opened
 
-	names     map[string]partition.ID // the partition of each directory
-	listed    map[string]partition.ID // those that the list on the disk has
-	unwritten bool                    // the two may differ
-	whole     bool                    // the list is known to be complete
+	names        map[string]partition.ID // the partition in each subdirectory, by name
+	listed       map[string]partition.ID // the same mapping as stored in the replica list
+	listDirty    bool                    // names and listed may differ
+	listComplete bool                    // the replica list is known to be complete
 
-	marking sync.Once   // writes the mark of an old copy
-	unsaved atomic.Bool // a watermark has changed since the last checkpoint
+	markOldOnce     sync.Once   // writes the old-copy marker
+	watermarksDirty atomic.Bool // a watermark has changed since the last checkpoint
 
-	mu    sync.Mutex // guards all below; held for a few instructions only
+	mu    sync.Mutex // guards the fields below; held only briefly
 	found map[partition.ID]Found
-	used  map[partition.ID]bool // those that a replica uses, or that are being made
+	inUse map[partition.ID]bool // replicas that are in use or being created
 
 	watermarks map[partition.ID]*Watermark
 }
 
-// Open locks the directory, reads it, and opens every copy in it. A copy that the disk has
-// lost stays out of service alone.
+// Open locks and reads the directory, and opens every replica in it. A damaged or missing replica
+// stays out of service without affecting the others.
 func Open(cfg Config) (*Dir, error) {
 	unlock, err := log.LockDir(cfg.FS, cfg.Path)
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{cfg: cfg, unlock: unlock, names: make(map[string]partition.ID), found: make(map[partition.ID]Found), used: make(map[partition.ID]bool)}
+	d := &Dir{cfg: cfg, unlock: unlock, names: make(map[string]partition.ID), found: make(map[partition.ID]Found), inUse: make(map[partition.ID]bool)}
 	d.watermarks = make(map[partition.ID]*Watermark)
-	if err := d.read(); err != nil {
+	if err := d.load(); err != nil {
 		return nil, errors.Join(err, d.CloseLogs(), unlock())
 	}
 	return d, nil
 }
 
-func (d *Dir) read() error {
+func (d *Dir) load() error {
 	fsys, path := d.cfg.FS, d.cfg.Path
 	var err error
-	if d.id, err = identify(fsys, path, d.cfg.Self, d.cfg.Fresh); err != nil {
+	if d.id, err = loadOrCreateIdentity(fsys, path, d.cfg.Self, d.cfg.Fresh); err != nil {
 		return err
 	}
-	if err := refuseOld(fsys, path); err != nil {
+	if err := checkOldMarker(fsys, path); err != nil {
 		return err
 	}
-	if err := d.replaceLostCount(); err != nil {
+	if err := d.replaceLostStartCount(); err != nil {
 		return err
 	}
-	if d.life, err = countLife(fsys, path); err != nil {
+	if d.startCount, err = incrementStartCount(fsys, path); err != nil {
 		return err
 	}
-	if d.clean, err = takeCleanMark(fsys, path); err != nil {
+	if d.cleanEpoch, err = takeCleanMark(fsys, path); err != nil {
 		return err
 	}
-	if d.whole, err = readWhole(fsys, path); err != nil {
+	if d.listComplete, err = readListComplete(fsys, path); err != nil {
 		return err
 	}
-	switch d.listed, err = readCopies(fsys, path); {
+	switch d.listed, err = readReplicaList(fsys, path); {
 	case errors.Is(err, log.ErrCorrupt):
-		d.whole = false
-		d.tell(Event{Kind: ListUnreadable, Path: path, Err: err})
+		d.listComplete = false
+		d.emit(Event{Kind: ListUnreadable, Path: path, Err: err})
 	case err != nil:
 		return err
 	}
@@ -147,44 +146,44 @@ func (d *Dir) read() error {
 		return err
 	}
 	d.findMissing()
-	d.unwritten = !maps.Equal(d.names, d.listed)
+	d.listDirty = !maps.Equal(d.names, d.listed)
 	for _, id := range d.IDs() {
 		if f := d.found[id]; f.Suspect {
 			d.suspects = append(d.suspects, id)
 			if f.Log != nil {
-				d.lossy = append(d.lossy, f.Log)
+				d.suspectLogs = append(d.suspectLogs, f.Log)
 			}
 		}
 	}
 	return d.readWatermarks()
 }
 
-func (d *Dir) tell(e Event) { d.cfg.Tell(e) }
+func (d *Dir) emit(e Event) { d.cfg.Tell(e) }
 
-// ID identifies the directory, for good.
+// ID returns the directory's permanent ID.
 func (d *Dir) ID() partition.UUID { return d.id }
 
-// Life is how many processes have opened the directory, this one included.
-func (d *Dir) Life() uint64 { return d.life }
+// Life returns how many processes have opened the directory, including this one.
+func (d *Dir) Life() uint64 { return d.startCount }
 
-// CleanEpoch is the broker epoch of the clean stop before, or 0.
-func (d *Dir) CleanEpoch() partition.BrokerEpoch { return d.clean }
+// CleanEpoch returns the broker epoch of the previous clean shutdown, or 0 if there was none.
+func (d *Dir) CleanEpoch() partition.BrokerEpoch { return d.cleanEpoch }
 
-// Suspects are the copies that may have lost what they acknowledged, by id.
+// Suspects returns the replicas that may have lost acknowledged records, sorted by ID.
 func (d *Dir) Suspects() []partition.ID { return d.suspects }
 
-// Reported notes that the controller knows the suspects.
+// Reported records that the suspects have been reported to the controller.
 func (d *Dir) Reported() error {
-	for _, l := range d.lossy {
+	for _, l := range d.suspectLogs {
 		if err := l.Reported(); err != nil {
 			return err
 		}
 	}
-	d.lossy = nil
+	d.suspectLogs = nil
 	return nil
 }
 
-// Found returns a copy that no replica uses.
+// Found returns the replica of a partition if it is not in use.
 func (d *Dir) Found(id partition.ID) (Found, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -192,80 +191,80 @@ func (d *Dir) Found(id partition.ID) (Found, bool) {
 	return f, ok
 }
 
-// Has reports whether there is a copy of a partition, or one is being made.
+// Has reports whether a replica of the partition exists or is being created.
 func (d *Dir) Has(id partition.ID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, found := d.found[id]
-	return found || d.used[id]
+	return found || d.inUse[id]
 }
 
-// IDs returns the copies that no replica uses, by id.
+// IDs returns the partitions of the replicas that are not in use, sorted by ID.
 func (d *Dir) IDs() []partition.ID {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.SortedFunc(maps.Keys(d.found), partition.ID.Compare)
 }
 
-func (d *Dir) keep(f Found) {
+func (d *Dir) putFound(f Found) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.found[f.ID] = f
-	delete(d.used, f.ID)
+	delete(d.inUse, f.ID)
 }
 
-// openAll opens every copy that the directory holds.
+// openAll opens every replica in the directory.
 func (d *Dir) openAll() error {
 	names, err := d.cfg.FS.ReadDir(d.cfg.Path)
 	if err != nil {
 		return err
 	}
 	labels, removed := make([]Label, len(names)), []string(nil)
-	errs := d.each(make([]error, len(names)), func(i int) (err error) {
+	errs := d.runStep(make([]error, len(names)), func(i int) (err error) {
 		labels[i], err = ReadLabel(d.cfg.FS, filepath.Join(d.cfg.Path, names[i]))
 		return err
 	})
-	var copies []Found
-	places := make(map[partition.ID]string, len(names))
+	var replicas []Found
+	dirOf := make(map[partition.ID]string, len(names))
 	for i, name := range names {
 		dir, l, err := filepath.Join(d.cfg.Path, name), labels[i], errs[i]
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-			// Not a copy's directory, or not any more.
-			switch yes, err := isRemoved(d.cfg.FS, dir); {
+			// This is not a replica's directory, or its removal has begun.
+			switch marked, err := isMarkedRemoved(d.cfg.FS, dir); {
 			case err != nil:
 				return fmt.Errorf("go on removing %s: %w", dir, err)
-			case yes:
+			case marked:
 				removed = append(removed, dir)
 			}
 			continue
 		}
 		owner, listed := d.listed[name]
-		if errors.Is(err, fs.ErrPermission) && !listed && !isCopyName(name) {
-			continue // another program's, such as lost+found
+		if errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name) {
+			continue // it belongs to another program, like lost+found
 		}
 		if listed && log.Unreadable(err) {
-			d.tell(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
-			d.names[name], places[owner] = owner, dir
-			d.keep(Found{Label: Label{ID: owner}, Damage: err, Suspect: true, Path: dir})
+			d.emit(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
+			d.names[name], dirOf[owner] = owner, dir
+			d.putFound(Found{Label: Label{ID: owner}, Damage: err, Suspect: true, Path: dir})
 			continue
 		}
 		if err != nil {
-			// If this directory were skipped, its copy would be rebuilt.
+			// If this directory were skipped, its replica would be rebuilt.
 			return unlabelledError(dir, err)
 		}
-		if other, twice := places[l.ID]; twice {
+		if other, duplicate := dirOf[l.ID]; duplicate {
 			return fmt.Errorf("directories %s and %s both hold partition %v: move the older one elsewhere", other, dir, l.ID)
 		}
-		d.names[name], places[l.ID] = l.ID, dir
-		copies = append(copies, Found{Label: l, Path: dir})
+		d.names[name], dirOf[l.ID] = l.ID, dir
+		replicas = append(replicas, Found{Label: l, Path: dir})
 	}
-	if err := d.goOnRemoving(removed); err != nil {
+	if err := d.resumeRemovals(removed); err != nil {
 		return err
 	}
-	return d.openCopies(copies)
+	return d.openReplicas(replicas)
 }
 
-// unlabelledError says that it cannot be known which partition a directory holds.
+// unlabelledError returns the error for a directory whose partition cannot be determined.
 func unlabelledError(dir string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("directory %s holds a copy of a partition that this process may not read; "+
@@ -274,8 +273,8 @@ func unlabelledError(dir string, err error) error {
 	return fmt.Errorf("read which partition directory %s holds: %w", dir, err)
 }
 
-// goOnRemoving removes what is left of directories after their removal has begun.
-func (d *Dir) goOnRemoving(dirs []string) error {
+// resumeRemovals finishes removing the directories whose removal was interrupted.
+func (d *Dir) resumeRemovals(dirs []string) error {
 	if len(dirs) == 0 {
 		return nil
 	}
@@ -287,37 +286,37 @@ func (d *Dir) goOnRemoving(dirs []string) error {
 	return nil
 }
 
-// lookRepaired forgets the damage of a copy that has lost something since it was noted, if
-// nothing else is wrong with it: an operator has repaired it.
-func (d *Dir) lookRepaired(f *Found) error {
+// checkRepaired is called for a damaged replica whose log has lost records since the damage was
+// recorded. If the log now verifies, an operator has repaired it, and the damage is cleared.
+func (d *Dir) checkRepaired(f *Found) error {
 	report, err := log.Verify(d.cfg.FS, f.Path)
 	if err != nil || len(report.Damage) > 0 {
 		return err
 	}
-	d.tell(Event{Kind: Repaired, ID: f.ID, Path: f.Path, Log: f.Log})
+	d.emit(Event{Kind: Repaired, ID: f.ID, Path: f.Path, Log: f.Log})
 	f.Damage = nil
 	return d.ForgetDamage(f.Path)
 }
 
-// findMissing takes the copies that are listed and were not found for damaged.
+// findMissing marks the replicas that are listed but were not found as damaged.
 func (d *Dir) findMissing() {
 	for _, name := range slices.Sorted(maps.Keys(d.listed)) {
 		id := d.listed[name]
-		if _, there := d.found[id]; there {
+		if _, ok := d.found[id]; ok {
 			continue
 		}
 		f := Found{Label: Label{ID: id}, Suspect: true, Missing: true, Path: filepath.Join(d.cfg.Path, name)}
 		f.Damage = fmt.Errorf("directory %s is gone: %w", f.Path, fs.ErrNotExist)
-		d.tell(Event{Kind: Missing, ID: id, Path: f.Path, Err: f.Damage})
+		d.emit(Event{Kind: Missing, ID: id, Path: f.Path, Err: f.Damage})
 		d.names[name] = id
-		d.keep(f)
+		d.putFound(f)
 	}
 }
 
-// CloseLogs closes the logs that no replica uses.
+// CloseLogs closes the logs of the replicas that are not in use.
 func (d *Dir) CloseLogs() error {
 	ids := d.IDs()
-	return errors.Join(d.each(make([]error, len(ids)), func(i int) error {
+	return errors.Join(d.runStep(make([]error, len(ids)), func(i int) error {
 		if f, _ := d.Found(ids[i]); f.Log != nil {
 			return f.Log.Close()
 		}
@@ -325,16 +324,17 @@ func (d *Dir) CloseLogs() error {
 	})...)
 }
 
-// MarkClean leaves the mark of a clean stop; all logs are closed. Epoch is the broker epoch of this
-// process. If it never got one, and there was no mark before, there is none now.
+// MarkClean writes the clean-shutdown marker. All logs must be closed. epoch is this process's
+// broker epoch. If it is 0, because the process never registered, the previous marker is restored
+// if there was one.
 func (d *Dir) MarkClean(epoch partition.BrokerEpoch) error {
-	if epoch = cmp.Or(epoch, d.clean); epoch == 0 {
+	if epoch = cmp.Or(epoch, d.cleanEpoch); epoch == 0 {
 		return nil
 	}
 	return writeCleanMark(d.cfg.FS, d.cfg.Path, epoch)
 }
 
-// Unlock lets another process open the directory. Nothing is written any more.
+// Unlock lets another process open the directory. The Dir must not be written to afterwards.
 func (d *Dir) Unlock() error { return d.unlock() }
 
 // FS returns the file system that holds the directory.

@@ -1,32 +1,32 @@
-// Package datadir keeps the data directory of one broker. Applications should not import this
-// package, because only what package samsa names from it is stable.
+// Package datadir manages the data directory of one broker. Applications should not import this
+// package: only the names that package samsa re-exports are stable.
 //
-// The directory has the broker's identity, the list of its copies of partitions, and what is
-// known about damage to each copy.
+// The directory holds the broker's identity, the list of its partition replicas, and any known
+// damage to each replica.
 //
-// A [Dir] opens all copies when the broker starts. [Dir.Use] gives a caller one copy.
-// [Dir.Discard] replaces a damaged copy, and [Dir.Remove] removes one. Each of these takes
+// [Open] opens all replicas when the broker starts. [Dir.Use] hands one to the caller,
+// [Dir.Discard] replaces a damaged one, and [Dir.Remove] removes replicas. Each of these takes
 // several steps on the disk. If a crash interrupts them, the next [Open] repairs the directory.
 //
-// The package starts no goroutine and reads no clock. So a broker and the simulator run the
-// same code.
+// The package starts no goroutines and reads no clock, so a broker and the simulator run the same
+// code.
 //
 // # Files
 //
-//	lock         locked by log.LockDir from Open to Close; only on the system's disk
-//	broker       the identity of the broker; see identity.go
+//	lock         locked by log.LockDir from Open to Unlock; only on the OS file system
+//	broker       the broker's identity; see identity.go
 //	lives        how many processes have opened the directory; see identity.go
-//	clean        the mark of a clean stop; see identity.go
-//	copies       the list of copies; see list.go
-//	whole        says that this list is complete; see list.go
+//	clean        the clean-shutdown marker; see identity.go
+//	copies       the replica list; see list.go
+//	whole        marks the replica list as complete; see list.go
 //	watermarks   a checkpoint of the high watermarks; see watermarks.go
-//	old-copy     the directory is an old copy and must not be used; see old.go
+//	old-copy     marks the directory as an old copy that must not be used; see old_copy.go
 //
-// The directory of each partition has these files beside those of its log:
+// Each partition's directory has these files in addition to those of its log:
 //
-//	partition    which partition it is; see label.go
-//	damage       what is wrong with the copy; see damage.go
-//	unsynced.tmp empty; a change of those two may not be durable yet; see unsynced.go
+//	partition    the label, which identifies the partition; see label.go
+//	damage       known damage to the replica; see damage.go
+//	unsynced.tmp empty; a change to those two may not be durable yet; see unsynced.go
 //
 // All files except lock and unsynced.tmp have the format of log.WriteFile. Integers are big-endian.
 package datadir

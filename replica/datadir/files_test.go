@@ -17,76 +17,75 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// What is on the disks of users must be read for ever: if this test fails, bump
-// fileVersion and add files to testdata/golden; do not change one.
-func TestFilesKeepTheirBytes(t *testing.T) {
+// Files on users' disks must stay readable forever. If this test fails, increment fileVersion and
+// add new files to testdata/golden instead of changing the existing ones.
+func TestIdentityAndLabelFilesMatchGolden(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
-	directory, err := identify(fsys, "data", 7, partition.UUID{0: 0xAB, 15: 0xCD})
+	directory, err := loadOrCreateIdentity(fsys, "data", 7, partition.UUID{0: 0xAB, 15: 0xCD})
 	require.NoError(t, err)
 	require.Equal(t, partition.UUID{0: 0xAB, 15: 0xCD}, directory)
 	require.NoError(t, writeCleanMark(fsys, "data", 0x1122))
-	_, err = countLife(fsys, "data")
+	_, err = incrementStartCount(fsys, "data")
 	require.NoError(t, err)
 	id := partition.ID{Topic: partition.UUID{0: 1, 15: 2}, Partition: 3}
 	topic := partition.TopicConfig{Name: "rides", Durability: partition.Replicated, SegmentBytes: 1 << 26, MaxBatchBytes: 1 << 20}
 	require.NoError(t, WriteLabel(fsys, "data", Label{id, topic, true, 7}))
 
 	for name, file := range map[string]string{"broker": "broker-1", "lives": "lives-1", "clean": "clean-1", "partition": "partition-2"} {
-		require.Equal(t, golden(t, file), contents(t, fsys, filepath.Join("data", name)), name)
+		require.Equal(t, readGolden(t, file), fileHex(t, fsys, filepath.Join("data", name)), name)
 	}
 	got, err := ReadLabel(fsys, "data")
 	require.NoError(t, err)
 	require.Equal(t, Label{id, topic, true, 7}, got)
 	unsynced := topic
-	unsynced.Durability = partition.Unsynced // of another value than the other field of one byte
+	unsynced.Durability = partition.Unsynced // differs from Behind, the other one-byte field
 	require.NoError(t, WriteLabel(fsys, "data", Label{id, unsynced, true, 7}))
-	require.Equal(t, golden(t, "partition-2-unsynced"), contents(t, fsys, "data/partition"))
-	overwrite(t, fsys, "data/partition", golden(t, "partition-1"))
+	require.Equal(t, readGolden(t, "partition-2-unsynced"), fileHex(t, fsys, "data/partition"))
+	writeHexFile(t, fsys, "data/partition", readGolden(t, "partition-1"))
 	got, err = ReadLabel(fsys, "data")
 	require.NoError(t, err)
 	require.Equal(t, Label{id, topic, true, 0}, got)
-	_, err = identify(fsys, "data", 7, partition.UUID{})
+	_, err = loadOrCreateIdentity(fsys, "data", 7, partition.UUID{})
 	require.NoError(t, err)
 	epoch, err := takeCleanMark(fsys, "data")
 	require.NoError(t, err)
 	require.EqualValues(t, 0x1122, epoch)
 }
 
-func TestADirectoryIsOneBrokersForGood(t *testing.T) {
+func TestDirectoryIdentityIsPermanent(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("a/b/data"))
-	first, err := identify(fsys, "a/b/data", 7, partition.UUID{1})
+	first, err := loadOrCreateIdentity(fsys, "a/b/data", 7, partition.UUID{1})
 	require.NoError(t, err)
-	again, err := identify(fsys, "a/b/data", 7, partition.UUID{2})
+	again, err := loadOrCreateIdentity(fsys, "a/b/data", 7, partition.UUID{2})
 	require.NoError(t, err)
 	require.Equal(t, first, again)
-	_, err = identify(fsys, "a/b/data", 8, partition.UUID{3})
+	_, err = loadOrCreateIdentity(fsys, "a/b/data", 8, partition.UUID{3})
 	require.ErrorContains(t, err, "is broker 7's, not broker 8's")
 	require.NoError(t, log.WriteFile(fsys, "a/b/data/broker", brokerMagic, fileVersion+1, nil))
-	_, err = identify(fsys, "a/b/data", 7, partition.UUID{2})
+	_, err = loadOrCreateIdentity(fsys, "a/b/data", 7, partition.UUID{2})
 	require.ErrorIs(t, err, log.ErrNewer)
 }
 
-// Each process that opens a directory is known from those before it, whatever became
-// of them.
-func TestLivesOfADirectoryAreCounted(t *testing.T) {
+// Each process that opens a directory is ordered after all earlier ones, however they ended.
+func TestLivesFileCountsStarts(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
 	for life := uint64(1); life < 4; life++ {
-		got, err := countLife(fsys, "data")
+		got, err := incrementStartCount(fsys, "data")
 		require.NoError(t, err)
 		require.Equal(t, life, got)
 		now, next := partition.UUID{9}.WithLife(got), partition.UUID{1}.WithLife(got+1)
 		require.True(t, now.Before(next) && !next.Before(now) && !now.Before(now))
 		require.False(t, partition.UUID{1}.Before(now) || now.Before(partition.UUID{1}), "not counted")
 	}
-	require.NoError(t, log.WriteFile(fsys, "data/lives", livesMagic, fileVersion, []byte("short")))
-	_, err := countLife(fsys, "data")
+	require.NoError(t, log.WriteFile(fsys, "data/lives", startCountMagic, fileVersion, []byte("short")))
+	_, err := incrementStartCount(fsys, "data")
 	require.ErrorContains(t, err, "lives")
 }
 
-func TestTheCleanMarkIsTakenOnce(t *testing.T) {
+func TestCleanMarkIsConsumedOnce(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	require.NoError(t, log.MakeDir(disk, "data"))
 	take := func() partition.BrokerEpoch {
@@ -98,65 +97,65 @@ func TestTheCleanMarkIsTakenOnce(t *testing.T) {
 	require.NoError(t, writeCleanMark(disk, "data", 12))
 	require.Equal(t, partition.BrokerEpoch(12), take())
 	require.NoError(t, disk.PowerFail(nil))
-	require.Zero(t, take(), "it is gone for good")
+	require.Zero(t, take(), "the removal is durable")
 
 	require.NoError(t, writeCleanMark(disk, "data", 12))
 	require.NoError(t, disk.FlipBit("data/clean", 20, 3))
-	require.Zero(t, take(), "a damaged one says nothing")
-	require.Empty(t, contents(t, disk, "data/clean"))
+	require.Zero(t, take(), "a damaged mark is ignored")
+	require.Empty(t, fileHex(t, disk, "data/clean"))
 
 	require.NoError(t, log.WriteFile(disk, "data/clean", cleanMagic, fileVersion+1, nil))
 	_, err := takeCleanMark(disk, "data")
 	require.ErrorIs(t, err, log.ErrNewer)
 }
 
-func TestTheMarkOfAWholeListKeepsItsBytes(t *testing.T) {
+func TestListCompleteMarkerMatchesGolden(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
-	whole, err := readWhole(fsys, "data")
+	complete, err := readListComplete(fsys, "data")
 	require.NoError(t, err)
-	require.False(t, whole)
-	require.NoError(t, log.WriteFile(fsys, "data/whole", wholeMagic, fileVersion, nil))
-	require.Equal(t, golden(t, "whole-1"), contents(t, fsys, "data/whole"))
-	whole, err = readWhole(fsys, "data")
+	require.False(t, complete)
+	require.NoError(t, log.WriteFile(fsys, "data/whole", listCompleteMagic, fileVersion, nil))
+	require.Equal(t, readGolden(t, "whole-1"), fileHex(t, fsys, "data/whole"))
+	complete, err = readListComplete(fsys, "data")
 	require.NoError(t, err)
-	require.True(t, whole)
+	require.True(t, complete)
 }
 
-func TestTheFilesOfCopiesKeepTheirBytes(t *testing.T) {
+func TestReplicaListAndDamageFilesMatchGolden(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
-	copies := map[string]partition.ID{
+	replicas := map[string]partition.ID{
 		"rides-3":    {Topic: partition.UUID{0: 1, 15: 2}, Partition: 3},
 		"payments-0": {Topic: partition.UUID{0: 4}},
 	}
-	require.NoError(t, writeCopies(fsys, "data", copies))
-	require.Equal(t, golden(t, "copies-1"), contents(t, fsys, "data/copies"))
-	got, err := readCopies(fsys, "data")
+	require.NoError(t, writeReplicaList(fsys, "data", replicas))
+	require.Equal(t, readGolden(t, "copies-1"), fileHex(t, fsys, "data/copies"))
+	got, err := readReplicaList(fsys, "data")
 	require.NoError(t, err)
-	require.Equal(t, copies, got)
+	require.Equal(t, replicas, got)
 
-	known, _, err := readDamage(fsys, "data")
+	reason, _, err := readDamage(fsys, "data")
 	require.NoError(t, err)
-	require.NoError(t, known)
+	require.NoError(t, reason)
 	require.NoError(t, writeDamage(fsys, "data", errors.New("a bit"), true))
-	require.Equal(t, golden(t, "damage-1"), contents(t, fsys, "data/damage"))
-	known, discarded, err := readDamage(fsys, "data")
+	require.Equal(t, readGolden(t, "damage-1"), fileHex(t, fsys, "data/damage"))
+	reason, discarded, err := readDamage(fsys, "data")
 	require.NoError(t, err)
 	require.True(t, discarded)
-	require.EqualError(t, known, "a bit")
-	require.NoError(t, writeDamage(fsys, "data", errors.New(strings.Repeat("x", maxReason+1)), false))
+	require.EqualError(t, reason, "a bit")
+	require.NoError(t, writeDamage(fsys, "data", errors.New(strings.Repeat("x", maxReasonBytes+1)), false))
 	_, _, err = readDamage(fsys, "data")
 	require.NoError(t, err)
 	require.NoError(t, removeDamage(fsys, "data"))
 	require.NoError(t, removeDamage(fsys, "data"))
-	require.Empty(t, contents(t, fsys, "data/damage"))
+	require.Empty(t, fileHex(t, fsys, "data/damage"))
 }
 
-// Wherever a crash comes, and whatever of what was not synced stays, what is left is a
-// whole copy, or something that the next start removes: never records without a label,
-// which another topic's copy would take for its own (I13).
-func TestRemovalSurvivesACrashAnywhere(t *testing.T) {
+// Wherever a crash occurs, and whichever unsynced data survives, it leaves either an intact replica
+// or a directory that the next start removes. It never leaves records without a label, which a
+// replica of another topic could adopt (I13).
+func TestRemoveSurvivesCrashAtAnyPoint(t *testing.T) {
 	for seed := range int64(50) {
 		n := 0
 		for ; removeAndCrash(t, n, seed); n++ {
@@ -165,8 +164,8 @@ func TestRemovalSurvivesACrashAnywhere(t *testing.T) {
 	}
 }
 
-// removeAndCrash removes a copy, with a power cut at the n-th change of the disk. It
-// reports whether it came to that.
+// removeAndCrash removes a replica, with a power failure at the n-th disk mutation. It reports
+// whether the failure occurred.
 func removeAndCrash(t *testing.T, n int, seed int64) bool {
 	const dir = "data/rides-0"
 	crashed := errors.New("crashed")
@@ -177,12 +176,12 @@ func removeAndCrash(t *testing.T, n int, seed int64) bool {
 	require.NoError(t, WriteLabel(disk, dir, Label{ID: id, Topic: partition.TopicConfig{Name: "rides"}}))
 	l, _, err := log.Open(disk, dir, log.Config{})
 	require.NoError(t, err)
-	_, err = l.Append(0, batch())
+	_, err = l.Append(0, newBatch())
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 	disk.FailNth(logtest.Mutate, n, crashed)
 	d := &Dir{cfg: Config{FS: disk, Path: "data"}}
-	if err := d.goOnRemoving([]string{dir}); err == nil {
+	if err := d.resumeRemovals([]string{dir}); err == nil {
 		names, err := disk.ReadDir("data")
 		require.NoError(t, err)
 		require.Empty(t, names)
@@ -201,10 +200,10 @@ func removeAndCrash(t *testing.T, n int, seed int64) bool {
 		require.NoError(t, l.Close())
 		return true
 	}
-	removed, err := isRemoved(disk, dir)
+	removed, err := isMarkedRemoved(disk, dir)
 	require.NoError(t, err, at)
 	if removed {
-		require.NoError(t, d.goOnRemoving([]string{dir}), at)
+		require.NoError(t, d.resumeRemovals([]string{dir}), at)
 	}
 	if names, err := disk.ReadDir(dir); err == nil {
 		require.Empty(t, names, at)
@@ -212,8 +211,8 @@ func removeAndCrash(t *testing.T, n int, seed int64) bool {
 	return true
 }
 
-// overwrite makes a file of what is given as hex.
-func overwrite(t *testing.T, fsys log.FS, name, text string) {
+// writeHexFile creates a file with the given hex-encoded contents.
+func writeHexFile(t *testing.T, fsys log.FS, name, text string) {
 	b, err := hex.DecodeString(text)
 	require.NoError(t, err)
 	f, err := fsys.Create(name)
@@ -223,8 +222,8 @@ func overwrite(t *testing.T, fsys log.FS, name, text string) {
 	require.NoError(t, f.Close())
 }
 
-// golden returns the hex of a file in which what follows a # is a comment.
-func golden(t *testing.T, name string) string {
+// readGolden returns the hex digits of a golden file, in which # starts a comment.
+func readGolden(t *testing.T, name string) string {
 	b, err := os.ReadFile(filepath.Join("testdata", "golden", name+".hex"))
 	require.NoError(t, err)
 	var out strings.Builder
@@ -235,8 +234,8 @@ func golden(t *testing.T, name string) string {
 	return out.String()
 }
 
-// contents returns a file as hex; "" if it is not there.
-func contents(t testing.TB, fsys log.FS, name string) string {
+// fileHex returns a file's contents as hex, or "" if it does not exist.
+func fileHex(t testing.TB, fsys log.FS, name string) string {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return ""
@@ -250,8 +249,8 @@ func contents(t testing.TB, fsys log.FS, name string) string {
 	return hex.EncodeToString(b)
 }
 
-// batch is one of three records.
-func batch() log.Batch {
+// newBatch returns a batch of three records.
+func newBatch() log.Batch {
 	var b log.Builder
 	for range 3 {
 		b.Append(0, nil, []byte("0123456789"), nil)

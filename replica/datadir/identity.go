@@ -13,25 +13,26 @@ import (
 
 // These files identify the directory and its broker:
 //
-//	broker       version 1: broker id int32, directory id 16 bytes. Written once, when
-//	             the directory is made.
-//	lives        version 1, uint64: how many processes have opened the directory. Counted
-//	             before a process registers, so that its registration is known from a late
-//	             one of its predecessor.
-//	clean        version 1, broker epoch int64. Written at the end of a clean stop;
-//	             removed, durably, before anything else is written.
+//	broker       version 1: broker ID int32, directory ID 16 bytes. Written once, when
+//	             the directory is created.
+//	lives        version 1, uint64: the start count, which is how many processes have opened
+//	             the directory. Incremented before a process registers, so that its
+//	             registration can be told from a delayed one of its predecessor.
+//	clean        version 1, broker epoch int64. Written at the end of a clean shutdown, and
+//	             durably removed before any log is written.
 const (
-	brokerFile  = "broker"
-	brokerMagic = 0x53424B52 // "SBKR"
-	livesFile   = "lives"
-	livesMagic  = 0x534C4956 // "SLIV"
-	cleanFile   = "clean"
-	cleanMagic  = 0x53434C4E // "SCLN"
-	fileVersion = 1
+	brokerFile      = "broker"
+	brokerMagic     = 0x53424B52 // "SBKR"
+	startCountFile  = "lives"
+	startCountMagic = 0x534C4956 // "SLIV"
+	cleanFile       = "clean"
+	cleanMagic      = 0x53434C4E // "SCLN"
+	fileVersion     = 1
 )
 
-// readSmall reads the fields of a small file. It is false if there is none.
-func readSmall(fsys log.FS, name string, magic uint32, fields func(r *wire.Reader)) (bool, error) {
+// readSmallFile reads a file written by log.WriteFile, and decodes it with fields. It returns false
+// if the file does not exist.
+func readSmallFile(fsys log.FS, name string, magic uint32, fields func(r *wire.Reader)) (bool, error) {
 	b, err := log.ReadFile(fsys, name, magic, fileVersion)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -47,12 +48,12 @@ func readSmall(fsys log.FS, name string, magic uint32, fields func(r *wire.Reade
 	return true, nil
 }
 
-// identify returns the id of the directory, which must exist. If the directory has no broker
-// yet, it becomes self's, with the id fresh.
-func identify(fsys log.FS, dir string, self partition.BrokerID, fresh partition.UUID) (partition.UUID, error) {
+// loadOrCreateIdentity returns the ID of the directory, which must exist and must not belong to
+// another broker. A directory without a broker file is assigned to self, with the ID fresh.
+func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fresh partition.UUID) (partition.UUID, error) {
 	name := filepath.Join(dir, brokerFile)
 	owner, directory := self, fresh
-	found, err := readSmall(fsys, name, brokerMagic, func(r *wire.Reader) {
+	found, err := readSmallFile(fsys, name, brokerMagic, func(r *wire.Reader) {
 		owner, directory = partition.BrokerID(r.Int32()), r.ID()
 	})
 	switch {
@@ -69,36 +70,35 @@ func identify(fsys log.FS, dir string, self partition.BrokerID, fresh partition.
 	return directory, err
 }
 
-// countLife counts one more process that opens the directory, durably, and returns the
-// count.
-func countLife(fsys log.FS, dir string) (uint64, error) {
-	lives, err := readLives(fsys, dir)
+// incrementStartCount durably increments the start count, and returns the new value.
+func incrementStartCount(fsys log.FS, dir string) (uint64, error) {
+	count, err := readStartCount(fsys, dir)
 	if err != nil {
 		return 0, err
 	}
-	return lives + 1, writeLives(fsys, dir, lives+1)
+	return count + 1, writeStartCount(fsys, dir, count+1)
 }
 
-func readLives(fsys log.FS, dir string) (lives uint64, err error) {
-	_, err = readSmall(fsys, filepath.Join(dir, livesFile), livesMagic, func(r *wire.Reader) { lives = uint64(r.Int64()) })
-	return lives, err
+func readStartCount(fsys log.FS, dir string) (count uint64, err error) {
+	_, err = readSmallFile(fsys, filepath.Join(dir, startCountFile), startCountMagic, func(r *wire.Reader) { count = uint64(r.Int64()) })
+	return count, err
 }
 
-func writeLives(fsys log.FS, dir string, lives uint64) error {
+func writeStartCount(fsys log.FS, dir string, count uint64) error {
 	w := wire.NewWriter(nil)
-	w.Int64(int64(lives))
-	return log.WriteFile(fsys, filepath.Join(dir, livesFile), livesMagic, fileVersion, w.Bytes())
+	w.Int64(int64(count))
+	return log.WriteFile(fsys, filepath.Join(dir, startCountFile), startCountMagic, fileVersion, w.Bytes())
 }
 
-// takeCleanMark returns the broker epoch of the clean stop before, or 0, and
-// removes the mark for good.
+// takeCleanMark returns the broker epoch of the previous clean shutdown, or 0, and durably removes
+// the marker.
 func takeCleanMark(fsys log.FS, dir string) (partition.BrokerEpoch, error) {
 	name := filepath.Join(dir, cleanFile)
 	var epoch partition.BrokerEpoch
-	found, err := readSmall(fsys, name, cleanMagic, func(r *wire.Reader) { epoch = partition.BrokerEpoch(r.Int64()) })
+	found, err := readSmallFile(fsys, name, cleanMagic, func(r *wire.Reader) { epoch = partition.BrokerEpoch(r.Int64()) })
 	switch {
 	case errors.Is(err, log.ErrCorrupt), errors.Is(err, wire.ErrMalformed):
-		epoch = 0 // no mark is the safe reading
+		epoch = 0 // assuming an unclean shutdown is safe
 	case err != nil, !found:
 		return 0, err
 	}

@@ -10,34 +10,34 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// The file of a partition's directory:
+// Each partition's directory has a label, in the file
 //
-//	partition    version 2: topic id 16 bytes, partition int32, durability uint8,
+//	partition    version 2: topic ID 16 bytes, partition int32, durability uint8,
 //	             segment bytes int64, largest batch int32, behind uint8, topic name,
-//	             since int32. Version 1 ends before that. Written before the log's first
-//	             file. Renamed to "partition.removed" when the copy is to be removed.
+//	             since int32. Version 1 lacks the last field. Written before the log's first
+//	             file. Renamed to "partition.removed" when the replica's removal begins.
 const (
 	labelFile    = "partition"
 	labelMagic   = 0x53505254 // "SPRT"
 	labelVersion = 2
 )
 
-// A Label is what the partition file says of a copy.
+// A Label identifies a replica. It is stored in the file "partition" in the replica's directory.
 type Label struct {
 	ID     partition.ID
-	Topic  partition.TopicConfig // no more than opening the log takes
-	Behind bool                  // the copy was rebuilt, and has not been in the ISR since
-	Since  log.Epoch             // the leader epoch that it counts from; see replica.Assignment.Outdated
+	Topic  partition.TopicConfig // only the fields needed to open the log
+	Behind bool                  // the replica was rebuilt, and has not been in the ISR since
+	Since  log.Epoch             // the leader epoch that its history dates from; see replica.Assignment.Outdated
 }
 
-// WriteLabel writes the label of the copy in dir.
+// WriteLabel writes the label of the replica in dir.
 func WriteLabel(fsys log.FS, dir string, l Label) error {
-	f := l.file(dir)
+	f := l.encodeFile(dir)
 	return log.WriteFile(fsys, f.Name, f.Magic, f.Version, f.Payload)
 }
 
-// file returns the file that holds the label in dir.
-func (l Label) file(dir string) log.SmallFile {
+// encodeFile returns the label file for the replica in dir.
+func (l Label) encodeFile(dir string) log.SmallFile {
 	w := wire.NewWriter(nil)
 	w.ID(l.ID.Topic)
 	w.Int32(int32(l.ID.Partition))
@@ -50,8 +50,8 @@ func (l Label) file(dir string) log.SmallFile {
 	return log.SmallFile{Name: filepath.Join(dir, labelFile), Magic: labelMagic, Version: labelVersion, Payload: w.Bytes()}
 }
 
-// ReadLabel reads the label of the copy in dir. The error matches fs.ErrNotExist if dir is
-// no partition's.
+// ReadLabel reads the label of the replica in dir. The error matches fs.ErrNotExist if dir is not a
+// partition's directory.
 func ReadLabel(fsys log.FS, dir string) (Label, error) {
 	b, err := log.ReadFile(fsys, filepath.Join(dir, labelFile), labelMagic, labelVersion)
 	if err != nil {
@@ -67,26 +67,25 @@ func ReadLabel(fsys log.FS, dir string) (Label, error) {
 	return l, r.Done()
 }
 
-// dirName names the directory of a copy.
+// dirName returns the usual name of a replica's directory.
 func dirName(topic string, p partition.PartitionID) string { return fmt.Sprintf("%s-%d", topic, p) }
 
-// isCopyName reports whether a directory has the name of a copy, as dirName and freeName
-// make them.
-func isCopyName(name string) bool { return copyName.MatchString(name) }
+// isReplicaDirName reports whether name has the form that dirName and unusedDirName produce.
+func isReplicaDirName(name string) bool { return replicaDirSuffixPattern.MatchString(name) }
 
-var copyName = regexp.MustCompile(`-[0-9]+(~[0-9a-f]{8})?$`)
+var replicaDirSuffixPattern = regexp.MustCompile(`-[0-9]+(~[0-9a-f]{8})?$`)
 
-// freeName names a new copy's directory, given those that are there and those that are about to
-// be made.
-func freeName(topic string, id partition.ID, names, coming map[string]partition.ID) string {
+// unusedDirName returns the directory name for a new replica, avoiding the existing names and those
+// about to be created.
+func unusedDirName(topic string, id partition.ID, names, planned map[string]partition.ID) string {
 	name := dirName(topic, id.Partition)
 	owner, taken := names[name]
 	if !taken {
-		owner, taken = coming[name]
+		owner, taken = planned[name]
 	}
 	if taken && owner != id {
-		// Another topic of that name, which is deleted or of a cluster that is gone, has
-		// left it behind.
+		// The name belongs to another topic with the same name, which was deleted or was part of a
+		// former cluster.
 		name = fmt.Sprintf("%s~%x", name, id.Topic[:4])
 	}
 	return name

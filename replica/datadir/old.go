@@ -11,86 +11,89 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A directory that is proven to be an old copy gets the file
+// A directory that is proven to be an old copy, such as a restored backup, gets the file
 //
-//	old-copy     version 1: the proof, as text. Open refuses a directory that has the file.
+//	old-copy     version 1: the proof, as text. Open rejects a directory that has the file.
 //
-// Without it the proof would soon be gone: a new leader of the quorum does not know what a voter
-// had acknowledged, and each start brings the count of lives closer to the registered one.
+// Without the file the proof would soon be lost: a new quorum leader does not know what a voter had
+// acknowledged, and each start brings the start count closer to the registered one.
 const (
-	oldFile  = "old-copy"
-	oldMagic = 0x534F4C44 // "SOLD"
+	oldCopyFile  = "old-copy"
+	oldCopyMagic = 0x534F4C44 // "SOLD"
 )
 
-const oldRemedy = "move the directory aside and keep it, start this broker with an empty one, then call Client.AddVoter if it was a voter; " +
+const oldCopyRemedy = "move the directory aside and keep it, start this broker with an empty one, then call Client.AddVoter if it was a voter; " +
 	"but if the directory holds the only replica of a partition, or the only complete one, " +
-	"delete its file " + oldFile + ", restart the controller's broker, and start this broker again"
+	"delete its file " + oldCopyFile + ", restart the controller's broker, and start this broker again"
 
-// MarkOld makes every later [Open] fail. proof matches [replica.ErrOldDirectory]. The result is the
-// error with which the broker stops. MarkOld may be called at any time.
+// MarkOld makes every later [Open] fail. proof must match [replica.ErrOldDirectory]. It returns the
+// error with which the broker should stop. MarkOld may be called concurrently with any method.
 func (d *Dir) MarkOld(proof error) error {
 	var err error
-	d.marking.Do(func() {
-		err = log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, oldFile), oldMagic, fileVersion, []byte(proof.Error()))
+	d.markOldOnce.Do(func() {
+		err = log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, oldCopyFile), oldCopyMagic, fileVersion, []byte(proof.Error()))
 	})
-	return errors.Join(fmt.Errorf("%s: %w; %s", d.cfg.Path, proof, oldRemedy), err)
+	return errors.Join(fmt.Errorf("%s: %w; %s", d.cfg.Path, proof, oldCopyRemedy), err)
 }
 
-// refuseOld returns an error if the directory is marked as an old copy.
-func refuseOld(fsys log.FS, dir string) error {
-	name := filepath.Join(dir, oldFile)
-	proof, err := log.ReadFile(fsys, name, oldMagic, fileVersion)
+// checkOldMarker returns an error if the directory is marked as an old copy.
+func checkOldMarker(fsys log.FS, dir string) error {
+	name := filepath.Join(dir, oldCopyFile)
+	proof, err := log.ReadFile(fsys, name, oldCopyMagic, fileVersion)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
-	err = fmt.Errorf("%w (%s says %q); %s", replica.ErrOldDirectory, name, proof, oldRemedy)
-	return errors.Join(err, log.SyncDir(fsys, dir)) // the process that wrote the mark may have died before its sync
+	err = fmt.Errorf("%w (%s says %q); %s", replica.ErrOldDirectory, name, proof, oldCopyRemedy)
+	return errors.Join(err, log.SyncDir(fsys, dir)) // the process that wrote the marker may have died before syncing it
 }
 
-// lostCount replaces a count of lives that is gone. It is above any that was counted up from 1.
-const lostCount = 1_000_000_000
+// replacementStartCount replaces a start count that was lost. It is higher than any real count.
+const replacementStartCount = 1_000_000_000
 
-// replaceLostCount keeps a directory that has lost only the file "lives" from looking like an old copy.
-func (d *Dir) replaceLostCount() error {
+// replaceLostStartCount keeps a directory that has lost only the file "lives" from looking like an
+// old copy.
+func (d *Dir) replaceLostStartCount() error {
 	if d.id == d.cfg.Fresh {
 		return nil
 	}
-	lives, err := readLives(d.cfg.FS, d.cfg.Path)
-	if err != nil || lives > 0 {
+	count, err := readStartCount(d.cfg.FS, d.cfg.Path)
+	if err != nil || count > 0 {
 		return err
 	}
-	return writeLives(d.cfg.FS, d.cfg.Path, lostCount)
+	return writeStartCount(d.cfg.FS, d.cfg.Path, replacementStartCount)
 }
 
-// StaleRegistration handles a registration that the controller refused with StaleBroker. registered
-// is this broker's entry in the local metadata. soleVoter says that the metadata comes from this
-// very directory. The result is the error with which the broker stops, or nil while the metadata
-// does not show the reason yet. It may overlap all other methods.
+// StaleRegistration handles a registration that the controller rejected with StaleBroker.
+// registered is this broker's entry in the local metadata, and soleVoter indicates that the
+// metadata is stored in this same directory. It returns the error with which the broker should
+// stop, or nil if the metadata does not yet show the cause. It may be called concurrently with any
+// method.
 func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) error {
-	life := registered.Incarnation.Life()
-	if registered.Directory != d.id || life < d.life {
+	registeredCount := registered.Incarnation.Life()
+	if registered.Directory != d.id || registeredCount < d.startCount {
 		return nil
 	}
 	fsys, dir := d.cfg.FS, d.cfg.Path
-	stored, err := readLives(fsys, dir)
+	stored, err := readStartCount(fsys, dir)
 	switch {
 	case err != nil:
 		return err
-	case stored > d.life: // the file system has no working locks
+	case stored > d.startCount: // the file system's locks do not work
 		return fmt.Errorf("another process has opened %s since this one: %w", dir, log.ErrLocked)
-	case d.life == lostCount+1 || soleVoter:
-		// A copy of the whole directory has a count, and one that agrees with its own metadata.
-		err = fmt.Errorf("%s was missing or out of date, and is rewritten; start the broker again", filepath.Join(dir, livesFile))
+	case d.startCount == replacementStartCount+1 || soleVoter:
+		// A copy of the whole directory would have a start count that agrees with its own metadata,
+		// so only the count file is wrong.
+		err = fmt.Errorf("%s was missing or out of date, and is rewritten; start the broker again", filepath.Join(dir, startCountFile))
 	default:
-		err = d.MarkOld(fmt.Errorf("%w: it knows of %d earlier starts, and the cluster of %d", replica.ErrOldDirectory, d.life-1, life))
-		if !errors.Is(refuseOld(fsys, dir), replica.ErrOldDirectory) {
-			return err // without the mark, the count is the only proof
+		err = d.MarkOld(fmt.Errorf("%w: it knows of %d earlier starts, and the cluster of %d", replica.ErrOldDirectory, d.startCount-1, registeredCount))
+		if !errors.Is(checkOldMarker(fsys, dir), replica.ErrOldDirectory) {
+			return err // without the marker, the count is the only proof
 		}
 	}
-	// From here on only the mark keeps the broker out, so an operator can overrule it. The margin
-	// covers registrations that the local metadata does not show yet.
-	return errors.Join(err, writeLives(fsys, dir, life+1000))
+	// From here on only the marker keeps the broker from starting, so an operator can override it.
+	// The margin covers registrations that the local metadata does not show yet.
+	return errors.Join(err, writeStartCount(fsys, dir, registeredCount+1000))
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-func TestMarkOldRefusesLaterOpens(t *testing.T) {
-	disk := withCopy(t)
+func TestOpenFailsAfterMarkOld(t *testing.T) {
+	disk := diskWithReplica(t)
 	d, err := openDir(disk)
 	require.NoError(t, err)
 	require.ErrorIs(t, d.MarkOld(replica.ErrOldDirectory), replica.ErrOldDirectory)
 	require.NoError(t, disk.PowerFail(nil))
-	require.Equal(t, golden(t, "old-copy-1"), contents(t, disk, "data/old-copy"))
+	require.Equal(t, readGolden(t, "old-copy-1"), fileHex(t, disk, "data/old-copy"))
 	require.NoError(t, disk.FlipBit("data/old-copy", 20, 1))
 	_, err = openDir(disk)
 	require.ErrorIs(t, err, replica.ErrOldDirectory)
@@ -29,43 +29,43 @@ func TestStaleRegistrationMarksOnlyWithProof(t *testing.T) {
 		soleVoter     bool
 		stops, marked bool
 	}{
-		"same life":                    {9, 2, 2, false, true, true},
-		"later life":                   {9, 5, 2, false, true, true},
+		"same start count":             {9, 2, 2, false, true, true},
+		"higher start count":           {9, 5, 2, false, true, true},
 		"metadata lags":                {9, 1, 2, false, false, false},
 		"another directory":            {8, 5, 2, false, false, false},
 		"a later process on this disk": {9, 3, 3, false, true, false},
 		"the metadata is on this disk": {9, 5, 2, true, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := withCopy(t)
+			disk := diskWithReplica(t)
 			d, err := openDir(disk)
 			require.NoError(t, err)
-			require.NoError(t, writeLives(disk, "data", tt.onDisk))
+			require.NoError(t, writeStartCount(disk, "data", tt.onDisk))
 			registered := partition.Broker{Directory: partition.UUID{tt.directory}, Incarnation: partition.UUID{}.WithLife(tt.life)}
 			require.Equal(t, tt.stops, d.StaleRegistration(registered, tt.soleVoter) != nil)
-			require.Equal(t, tt.marked, refuseOld(disk, "data") != nil)
+			require.Equal(t, tt.marked, checkOldMarker(disk, "data") != nil)
 		})
 	}
 }
 
 func TestWatermarksSurviveARestart(t *testing.T) {
-	disk := withCopy(t)
+	disk := diskWithReplica(t)
 	restart := func(want log.Offset) *Dir {
 		require.NoError(t, disk.PowerFail(nil))
 		d, err := openDir(disk)
 		require.NoError(t, err)
-		got, _ := d.Watermark(rides).Load()
+		got, _ := d.Watermark(ridesID).Load()
 		require.Equal(t, want, got)
 		return d
 	}
 	d := restart(0)
-	d.Watermark(rides).Raise(0x1122, &partition.State{Epoch: 7})
-	d.Watermark(rides).Raise(5, &partition.State{Epoch: 8}) // a new leader may know less
+	d.Watermark(ridesID).Raise(0x1122, &partition.State{Epoch: 7})
+	d.Watermark(ridesID).Raise(5, &partition.State{Epoch: 8}) // a new leader may have a lower high watermark
 	require.NoError(t, d.SaveWatermarks())
-	require.Equal(t, golden(t, "watermarks-1"), contents(t, disk, "data/watermarks"))
+	require.Equal(t, readGolden(t, "watermarks-1"), fileHex(t, disk, "data/watermarks"))
 
 	d = restart(0x1122)
-	d.Watermark(rides).Raise(5, &partition.State{Epoch: 8, LossyEpoch: 8})
+	d.Watermark(ridesID).Raise(5, &partition.State{Epoch: 8, LossyEpoch: 8})
 	require.NoError(t, d.SaveWatermarks())
 	restart(5)
 
@@ -77,7 +77,7 @@ func FuzzWatermarks(f *testing.F) {
 	f.Add(append([]byte{1, 1}, make([]byte, watermarkSize-1)...))
 	f.Add([]byte{200, 1})
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		disk := withCopy(t)
+		disk := diskWithReplica(t)
 		require.NoError(t, log.WriteFile(disk, "data/watermarks", watermarksMagic, fileVersion, payload))
 		_, err := openDir(disk)
 		require.NoError(t, err, "a hint never keeps a broker from starting")

@@ -14,7 +14,7 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-var rides = partition.ID{Topic: partition.UUID{1}, Partition: 3}
+var ridesID = partition.ID{Topic: partition.UUID{1}, Partition: 3}
 
 func openDir(fsys log.FS) (*Dir, error) {
 	return Open(Config{
@@ -24,16 +24,16 @@ func openDir(fsys log.FS) (*Dir, error) {
 	})
 }
 
-// withCopy returns a disk whose data directory holds one copy, of "rides-3", with a record.
-func withCopy(t *testing.T) *logtest.Disk {
+// diskWithReplica returns a disk whose data directory holds one replica, "rides-3", with one batch.
+func diskWithReplica(t *testing.T) *logtest.Disk {
 	disk := logtest.NewDisk(log.NewMemFS())
 	d, err := openDir(disk)
 	require.NoError(t, err)
 	a := &replica.Assignment{State: &partition.State{ISR: []partition.BrokerID{1}}}
-	f, ok, err := d.Use(a, rides, partition.TopicConfig{Name: "rides"})
+	f, ok, err := d.Use(a, ridesID, partition.TopicConfig{Name: "rides"})
 	require.NoError(t, err)
 	require.True(t, ok)
-	_, err = f.Log.Append(0, batch())
+	_, err = f.Log.Append(0, newBatch())
 	require.NoError(t, err)
 	require.NoError(t, f.Log.Close())
 	require.NoError(t, d.List())
@@ -41,30 +41,30 @@ func withCopy(t *testing.T) *logtest.Disk {
 	return disk
 }
 
-// A closed FS refuses to open the files whose names match a pattern.
-type closed struct {
+// failingOpenFS fails to open the files whose names match a pattern.
+type failingOpenFS struct {
 	log.FS
 	pattern string
 	err     error
 }
 
-func (g closed) Open(name string) (log.File, error) {
-	if shut, _ := filepath.Match(g.pattern, name); shut {
+func (g failingOpenFS) Open(name string) (log.File, error) {
+	if matched, _ := filepath.Match(g.pattern, name); matched {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: g.err}
 	}
 	return g.FS.Open(name)
 }
 
-// Only root may read the lost+found of a file system. The broker leaves such directories
-// alone. If the directory is a copy's, the error says how the broker gets at it.
-func TestDirectoriesThatTheBrokerMayNotRead(t *testing.T) {
-	disk := withCopy(t)
+// Only root may read a file system's lost+found, and the broker ignores such directories. If an
+// unreadable directory holds a replica, the error explains how to fix the permissions.
+func TestOpenSkipsOnlyUnrelatedUnreadableDirectories(t *testing.T) {
+	disk := diskWithReplica(t)
 	for _, name := range []string{"lost+found", "System Volume Information", ".Trashes"} {
 		path := filepath.Join("data", name)
 		require.NoError(t, disk.MkdirAll(path))
-		d, err := openDir(closed{disk, filepath.Join(path, "*"), syscall.EACCES})
+		d, err := openDir(failingOpenFS{disk, filepath.Join(path, "*"), syscall.EACCES})
 		require.NoError(t, err, name)
-		require.Equal(t, []partition.ID{rides}, d.IDs())
+		require.Equal(t, []partition.ID{ridesID}, d.IDs())
 		require.Empty(t, d.Suspects())
 		require.NoError(t, d.CloseLogs())
 		require.NoError(t, d.Unlock())
@@ -72,51 +72,51 @@ func TestDirectoriesThatTheBrokerMayNotRead(t *testing.T) {
 	for _, name := range []string{"rides-3", "new-0", "new-0~01020304"} {
 		path := filepath.Join("data", name)
 		require.NoError(t, disk.MkdirAll(path))
-		_, err := openDir(closed{disk, filepath.Join(path, "*"), syscall.EACCES})
+		_, err := openDir(failingOpenFS{disk, filepath.Join(path, "*"), syscall.EACCES})
 		require.ErrorIs(t, err, fs.ErrPermission, name)
 		require.ErrorContains(t, err, "directory "+path+" holds a copy")
 		require.ErrorContains(t, err, "make the broker's user the owner")
 	}
 }
 
-// The disk cannot read the label or the log of a copy: that copy alone is damaged.
-func TestAnUnreadableCopyStaysOutAlone(t *testing.T) {
+// If the disk cannot read a replica's label or log, only that replica counts as damaged.
+func TestOpenMarksUnreadableReplicaDamaged(t *testing.T) {
 	for _, err := range []error{syscall.EIO, syscall.EBADMSG, syscall.ESTALE} {
 		for _, file := range []string{"partition", "*.log"} {
-			d, opening := openDir(closed{withCopy(t), filepath.Join("data", "rides-3", file), err})
-			require.NoError(t, opening)
-			f, ok := d.Found(rides)
+			d, openErr := openDir(failingOpenFS{diskWithReplica(t), filepath.Join("data", "rides-3", file), err})
+			require.NoError(t, openErr)
+			f, ok := d.Found(ridesID)
 			require.True(t, ok)
 			require.ErrorIs(t, f.Damage, err)
-			require.Equal(t, []partition.ID{rides}, d.Suspects())
+			require.Equal(t, []partition.ID{ridesID}, d.Suspects())
 			require.NoError(t, d.Unlock())
 		}
 	}
-	// The process had no descriptor left: nothing is wrong with the copy.
-	_, err := openDir(closed{withCopy(t), filepath.Join("data", "rides-3", "*.log"), syscall.EMFILE})
+	// Running out of file descriptors does not mean that the replica is damaged.
+	_, err := openDir(failingOpenFS{diskWithReplica(t), filepath.Join("data", "rides-3", "*.log"), syscall.EMFILE})
 	require.ErrorIs(t, err, syscall.EMFILE)
 }
 
-// The disk refuses one step after another of the removal of a copy, for a moment. The copy
-// is removed at the next attempt.
-func TestARemovalIsTriedAgain(t *testing.T) {
+// Each step of a removal fails in turn with a transient error. The next attempt must remove the
+// replica.
+func TestRemoveCanBeRetriedAfterTransientError(t *testing.T) {
 	for _, err := range []error{syscall.ENOSPC, syscall.ENOMEM} {
 		for n := 1; ; n++ {
-			disk := withCopy(t)
-			d, opening := openDir(disk)
-			require.NoError(t, opening)
-			f, _ := d.Found(rides)
+			disk := diskWithReplica(t)
+			d, openErr := openDir(disk)
+			require.NoError(t, openErr)
+			f, _ := d.Found(ridesID)
 			require.NoError(t, f.Log.Close())
 			end := disk.Inject(logtest.Fault{Op: logtest.Rename | logtest.Remove, Nth: n, Err: err})
-			first := d.Remove([]Unwanted{{ID: rides, Path: f.Path}})[0]
+			first := d.Remove([]Unwanted{{ID: ridesID, Path: f.Path}})[0]
 			end()
 			if first != nil {
 				require.True(t, log.Transient(first), "%v", first)
 				require.ErrorContains(t, first, f.Path)
-				require.True(t, d.Has(rides))
-				require.NoError(t, d.Remove([]Unwanted{{ID: rides, Path: f.Path}})[0], "call %d", n)
+				require.True(t, d.Has(ridesID))
+				require.NoError(t, d.Remove([]Unwanted{{ID: ridesID, Path: f.Path}})[0], "call %d", n)
 			}
-			require.False(t, d.Has(rides))
+			require.False(t, d.Has(ridesID))
 			names, err := disk.ReadDir("data")
 			require.NoError(t, err)
 			require.NotContains(t, names, "rides-3")

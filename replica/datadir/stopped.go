@@ -13,8 +13,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Stopped is the directory of a broker that does not run, as a repair tool sees it. The caller must
-// hold the directory's lock.
+// Stopped gives a repair tool access to the directory of a broker that is not running. The caller
+// must hold the directory's lock.
 type Stopped struct {
 	fsys     log.FS
 	path     string
@@ -31,7 +31,7 @@ func ReadStopped(fsys log.FS, path string) (*Stopped, error) {
 		return nil, err
 	}
 	s := &Stopped{fsys: fsys, path: path, labelled: make(map[partition.ID]bool), topics: make(map[partition.UUID]partition.TopicConfig)}
-	if s.listed, err = readCopies(fsys, path); log.Unreadable(err) { // The broker rewrites a lost list.
+	if s.listed, err = readReplicaList(fsys, path); log.Unreadable(err) { // The broker rewrites a lost list.
 		s.listed = nil
 	} else if err != nil {
 		return nil, err
@@ -47,8 +47,8 @@ func ReadStopped(fsys log.FS, path string) (*Stopped, error) {
 // Replicas returns the names of the partition directories that the broker lists, even if they are missing.
 func (s *Stopped) Replicas() []string { return slices.Sorted(maps.Keys(s.listed)) }
 
-// expected returns the partition for which the broker needs a label in the named directory.
-func (s *Stopped) expected(name string) (partition.ID, bool) {
+// expectedPartition returns the partition whose label the broker expects in the named directory.
+func (s *Stopped) expectedPartition(name string) (partition.ID, bool) {
 	id, listed := s.listed[name]
 	return id, listed && !s.labelled[id] // The broker also finds a directory that was renamed.
 }
@@ -57,7 +57,7 @@ func (s *Stopped) expected(name string) (partition.ID, bool) {
 // or if the broker expects none there. repairable reports whether [Stopped.RepairLabel] can rewrite it.
 func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable bool, err error) {
 	dir := filepath.Join(s.path, name)
-	_, listed := s.expected(name)
+	_, listed := s.expectedPartition(name)
 	_, err = ReadLabel(s.fsys, dir)
 	if corrupt, ok := errors.AsType[*log.CorruptError](err); ok {
 		return corrupt, listed, nil
@@ -88,15 +88,15 @@ func (s *Stopped) Removing(name string) bool {
 // having lost records, so that the replica leaves the ISR and cannot lead in place of a more complete one.
 func (s *Stopped) RepairLabel(name string) error {
 	dir := filepath.Join(s.path, name)
-	id, listed := s.expected(name)
+	id, listed := s.expectedPartition(name)
 	if !listed {
-		return fmt.Errorf("%s: the file %q does not identify its partition", dir, copiesFile)
+		return fmt.Errorf("%s: the file %q does not identify its partition", dir, replicaListFile)
 	}
 	topic, known := s.topics[id.Topic]
 	if !known {
 		// With the weakest durability, the broker distrusts the end of the log after every crash, which
 		// is safe for any topic. Acknowledgements follow the topic's metadata, not the label.
-		topic = partition.TopicConfig{Name: strings.TrimSuffix(name, copyName.FindString(name)), Durability: partition.Unsynced}
+		topic = partition.TopicConfig{Name: strings.TrimSuffix(name, replicaDirSuffixPattern.FindString(name)), Durability: partition.Unsynced}
 	}
 	if err := log.MakeDir(s.fsys, dir); err != nil {
 		return err

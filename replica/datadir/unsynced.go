@@ -9,19 +9,21 @@ import (
 )
 
 // A process that dies between a rename and the sync of its directory leaves a name that the next
-// process sees, and that a later power cut still takes. So a start syncs such names before it acts
-// on them. countLife syncs the broker's directory, and each log looks after its own files.
+// process sees, but that a later power failure can still undo. Open therefore syncs such names
+// before acting on them. incrementStartCount syncs the broker's directory, and each log syncs its
+// own files.
 //
-// Syncing the directory of every copy would slow each start. A label or damage file can be unsynced
-// only if the copy is not listed yet, is damaged, is being rebuilt, or has this empty file. The
-// file itself is never synced: after a power cut, all names that are left are durable.
+// Syncing every replica's directory would slow down each start. A label or damage file can be
+// unsynced only if the replica is not listed yet, is damaged, is being rebuilt, or has this empty
+// marker file. The marker itself is never synced, because all names that survive a power failure
+// are durable.
 const unsyncedFile = "unsynced.tmp"
 
-// syncFound makes the label and the damage file of a copy durable, if they may not be.
-func (d *Dir) syncFound(f *Found) error {
+// syncIfNeeded makes a replica's label and damage file durable, unless they are known to be.
+func (d *Dir) syncIfNeeded(f *Found) error {
 	fsys, marker := d.cfg.FS, filepath.Join(f.Path, unsyncedFile)
 	marked := false
-	if d.clean == 0 {
+	if d.cleanEpoch == 0 {
 		file, err := fsys.Open(marker)
 		if marked = !errors.Is(err, fs.ErrNotExist); err == nil {
 			_ = file.Close() // nothing was written
@@ -32,14 +34,15 @@ func (d *Dir) syncFound(f *Found) error {
 	}
 	err := log.SyncDir(fsys, f.Path)
 	if err == nil && marked {
-		_ = fsys.Remove(marker) // if it stays, it costs one more sync
+		_ = fsys.Remove(marker) // a leftover marker only costs another sync
 	}
 	return err
 }
 
-// withMarker runs a change that ends with a sync of a copy's directory, and whose result syncFound
-// would otherwise take for durable.
-func withMarker(fsys log.FS, dir string, change func() error) error {
+// withUnsyncedMarker runs change while the marker file exists. It is for changes that end by
+// syncing a replica's directory, and whose result syncIfNeeded would otherwise assume to be
+// durable.
+func withUnsyncedMarker(fsys log.FS, dir string, change func() error) error {
 	marker := filepath.Join(dir, unsyncedFile)
 	file, err := fsys.Create(marker)
 	if err != nil {

@@ -13,39 +13,39 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A process crashes at each file operation in the life of a copy. What the next Open finds must
-// survive a power cut.
-func TestOpenSyncsTheNamesThatItFinds(t *testing.T) {
+// A process crashes at each file operation in a replica's lifecycle. The state that the next Open
+// finds must survive a power failure.
+func TestOpenMakesFoundStateDurable(t *testing.T) {
 	for call := 1; ; call++ {
-		disk := withCopy(t)
+		disk := diskWithReplica(t)
 		d, err := openDir(disk)
 		require.NoError(t, err)
 		disk.Crash(call)
-		if err = changeCopies(d); err == nil {
+		if err = changeReplicas(d); err == nil {
 			require.Greater(t, call, 50)
 			return
 		}
 		require.ErrorIs(t, err, logtest.ErrCrashed)
 		disk.Revive()
-		want := describeCopies(t, disk)
+		want := describeReplicas(t, disk)
 		require.NoError(t, disk.PowerFail(nil))
-		require.Equal(t, want, describeCopies(t, disk), "crash at call %d", call)
+		require.Equal(t, want, describeReplicas(t, disk), "crash at call %d", call)
 	}
 }
 
-// changeCopies calls each method that changes the names in a copy's directory.
-func changeCopies(d *Dir) error {
+// changeReplicas calls each method that changes the file names in a replica's directory.
+func changeReplicas(d *Dir) error {
 	a := &replica.Assignment{State: &partition.State{ISR: []partition.BrokerID{1}, Epoch: 2, LossyEpoch: 2}}
-	topic, path, why := partition.TopicConfig{Name: "rides"}, filepath.Join("data", "rides-3"), errors.New("a flipped bit")
-	label := Label{ID: rides, Topic: topic, Behind: true}
+	topic, path, reason := partition.TopicConfig{Name: "rides"}, filepath.Join("data", "rides-3"), errors.New("a flipped bit")
+	label := Label{ID: ridesID, Topic: topic, Behind: true}
 	recreated := Label{ID: partition.ID{Topic: partition.UUID{2}, Partition: 3}, Topic: topic}
 	for _, step := range []func() error{
-		func() error { return d.NoteDamage(path, why) },
+		func() error { return d.NoteDamage(path, reason) },
 		func() error { return d.ForgetDamage(path) },
-		func() error { return d.Discard(a, rides, topic, why) },
+		func() error { return d.Discard(a, ridesID, topic, reason) },
 		func() error { _, err := d.Counted(a, path, label, true); return err },
 		func() error { _, err := d.Rebuild(path, label, 3); return err },
-		func() error { return d.Remove([]Unwanted{{ID: rides, Path: path}})[0] },
+		func() error { return d.Remove([]Unwanted{{ID: ridesID, Path: path}})[0] },
 		d.List,
 		func() error { return d.Make([]Label{recreated})[0] },
 		d.List,
@@ -57,7 +57,7 @@ func changeCopies(d *Dir) error {
 	return nil
 }
 
-func describeCopies(t *testing.T, disk *logtest.Disk) (all []string) {
+func describeReplicas(t *testing.T, disk *logtest.Disk) (all []string) {
 	d, err := openDir(disk)
 	require.NoError(t, err)
 	require.NoError(t, d.List())
@@ -68,8 +68,8 @@ func describeCopies(t *testing.T, disk *logtest.Disk) (all []string) {
 	return all
 }
 
-func TestOpenDoesNotSyncUnchangedCopies(t *testing.T) {
-	disk := withCopy(t)
+func TestOpenDoesNotSyncUnchangedReplicas(t *testing.T) {
+	disk := diskWithReplica(t)
 	disk.Inject(logtest.Fault{Op: logtest.SyncDir, Name: "rides-3", Every: 1, Err: errors.New("a needless sync")})
-	require.Len(t, describeCopies(t, disk), 1)
+	require.Len(t, describeReplicas(t, disk), 1)
 }

@@ -30,14 +30,14 @@ const (
 // A Watermark is the highest offset that one replica has seen committed, in this process or an
 // earlier one. It is safe for concurrent use.
 type Watermark struct {
-	unsaved *atomic.Bool // shared by all watermarks of the directory
+	dirty *atomic.Bool // shared by all watermarks of the directory
 
 	mu     sync.Mutex
 	offset log.Offset
 	epoch  log.Epoch
 }
 
-// Load returns the offset, and the leader epoch in which it was seen. The offset is void if that
+// Load returns the offset, and the leader epoch in which it was seen. The offset is invalid if that
 // epoch is below the partition's LossyEpoch.
 func (w *Watermark) Load() (log.Offset, log.Epoch) {
 	w.mu.Lock()
@@ -51,8 +51,8 @@ func (w *Watermark) Raise(offset log.Offset, s *partition.State) {
 	defer w.mu.Unlock()
 	if offset > w.offset || w.epoch < s.LossyEpoch {
 		w.offset, w.epoch = offset, s.Epoch
-		if !w.unsaved.Load() { // a store would make all partitions contend for one cache line
-			w.unsaved.Store(true)
+		if !w.dirty.Load() { // a store would make all partitions contend for one cache line
+			w.dirty.Store(true)
 		}
 	}
 }
@@ -62,25 +62,25 @@ func (w *Watermark) Lower(offset log.Offset) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.offset = min(w.offset, offset)
-	w.unsaved.Store(true)
+	w.dirty.Store(true)
 }
 
-// Watermark returns the watermark of a partition. It may be called at any time.
+// Watermark returns the watermark of a partition. It may be called concurrently with any method.
 func (d *Dir) Watermark(id partition.ID) *Watermark {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	w := d.watermarks[id]
 	if w == nil {
-		w = &Watermark{unsaved: &d.unsaved}
+		w = &Watermark{dirty: &d.watermarksDirty}
 		d.watermarks[id] = w
 	}
 	return w
 }
 
-// SaveWatermarks writes the checkpoint if a watermark has changed. It may overlap all other methods,
-// but not itself.
+// SaveWatermarks writes the checkpoint if a watermark has changed. It may be called concurrently
+// with any method except itself.
 func (d *Dir) SaveWatermarks() error {
-	if !d.unsaved.Swap(false) {
+	if !d.watermarksDirty.Swap(false) {
 		return nil
 	}
 	d.mu.Lock()
@@ -100,17 +100,17 @@ func (d *Dir) SaveWatermarks() error {
 	}
 	err := log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, watermarksFile), watermarksMagic, fileVersion, w.Bytes())
 	if err != nil {
-		d.unsaved.Store(true)
+		d.watermarksDirty.Store(true)
 	}
 	return err
 }
 
-// readWatermarks loads the checkpoint entries of the copies that were found.
+// readWatermarks loads the checkpoint entries of the replicas that were found.
 func (d *Dir) readWatermarks() error {
-	_, err := readSmall(d.cfg.FS, filepath.Join(d.cfg.Path, watermarksFile), watermarksMagic, func(r *wire.Reader) {
-		for range r.Count(maxCopies, watermarkSize) {
+	_, err := readSmallFile(d.cfg.FS, filepath.Join(d.cfg.Path, watermarksFile), watermarksMagic, func(r *wire.Reader) {
+		for range r.Count(maxListedReplicas, watermarkSize) {
 			id := partition.DecodeID(r)
-			w := &Watermark{unsaved: &d.unsaved, offset: log.Offset(r.Int64()), epoch: log.Epoch(r.Int32())}
+			w := &Watermark{dirty: &d.watermarksDirty, offset: log.Offset(r.Int64()), epoch: log.Epoch(r.Int32())}
 			if d.Has(id) {
 				d.watermarks[id] = w
 			}
@@ -123,12 +123,12 @@ func (d *Dir) readWatermarks() error {
 	return err
 }
 
-// SaveTail keeps the records of a copy from an offset on in a file, before the caller removes them
-// from the log although they were committed. It may be called at any time.
+// SaveTail saves a replica's records from the given offset onwards to a file. It is called before
+// committed records are truncated from the log. It may be called concurrently with any method.
 func (d *Dir) SaveTail(id partition.ID, l *log.Log, from log.Offset) error {
 	path, err := l.SaveTail(from)
 	if err == nil {
-		d.tell(Event{Kind: TailSaved, ID: id, Path: path, Log: l})
+		d.emit(Event{Kind: TailSaved, ID: id, Path: path, Log: l})
 	}
 	return err
 }
