@@ -6,10 +6,10 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// HandleChange answers an operator, if this broker runs the controller. See control.Asked for the
-// requests.
-func (d *desk) HandleChange(ctx context.Context, request any) partition.ChangeResponse {
-	resp := ask(ctx, d, partition.ChangeResponse{Code: partition.NotController}, request)
+// HandleChange serves an admin request. It returns NotController if this broker does not run the
+// controller. See control.Asked for the request types.
+func (d *controllerRunner) HandleChange(ctx context.Context, request any) partition.ChangeResponse {
+	resp := submitAndWait(ctx, d, partition.ChangeResponse{Code: partition.NotController}, request)
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader
 	}

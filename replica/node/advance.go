@@ -8,128 +8,134 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// This is the follower's part of what direct.go describes. A producer takes a round from the answer to
-// the next request, as the lane's goroutine does in fetcher.run. It never waits: what it needs it has
-// before it begins.
+// These limits apply to the follower's side of direct replication, in which a producer takes a
+// fetch round from its response to the next request, as the fetch loop does in fetcher.run. The
+// producer never waits, because it acquires everything that it needs beforehand.
 
 const (
-	directBytes = 16 << 10 // of an answer; other processors share the work for larger ones
-	directParts = 32       // of a fetch
-	directDelay = 10 * time.Millisecond
+	maxDirectBytes      = 16 << 10 // per response; larger ones are worth spreading over several CPUs
+	maxDirectPartitions = 32       // per fetch
+	maxDirectDiskDelay  = 10 * time.Millisecond
 )
 
-// A progress says how far a producer has gone on with a lane's round. The lane's goroutine does the
-// rest.
-type progress uint8
+// roundProgress records how far a producer has advanced a fetch round. The fetch loop's goroutine
+// continues from there.
+type roundProgress uint8
 
 const (
-	sent  progress = iota // the request is parked, or its answer is there
-	asked                 // the request is still to be sent
-	begun                 // the copies are still to be asked; the turn is held
-	over                  // the lane rests
+	progressSent    roundProgress = iota // the request is waiting at the leader, or its response has arrived
+	progressBuilt                        // the next request is built but not yet sent
+	progressBegun                        // the next request is not yet built; buildLock is held
+	progressStopped                      // the fetch loop has nothing more to fetch
 )
 
-// claim takes what the next turn of a round needs: the turn, and all its copies. It is false if that
-// would have to wait.
-func (f *fetcher) claim(now time.Time, r *round) bool {
-	if len(r.lane.Asks) > directParts || f.slowDisk(now) {
+// tryClaimRound acquires buildLock and the ownership of all the round's replicas. It returns false,
+// holding nothing, if it would have to wait, the round has too many partitions, or the disk is
+// slow.
+func (f *fetcher) tryClaimRound(now time.Time, r *fetchRound) bool {
+	if len(r.plan.Asks) > maxDirectPartitions || f.diskIsSlow(now) {
 		return false
 	}
 	select {
-	case f.turn <- struct{}{}:
+	case f.buildLock <- struct{}{}:
 	default:
 		return false
 	}
 	r.claimed = r.claimed[:0]
-	for i := range r.lane.Asks {
-		r.claimed = append(r.claimed, r.lane.Asks[i].Copy)
+	for i := range r.plan.Asks {
+		r.claimed = append(r.claimed, r.plan.Asks[i].Copy)
 	}
-	if !ownAll(now, r.claimed) {
-		<-f.turn
+	if !tryOwnAll(now, r.claimed) {
+		<-f.buildLock
 		return false
 	}
 	return true
 }
 
-func (f *fetcher) release(now time.Time, r *round) {
+// releaseRound releases everything that tryClaimRound acquired.
+func (f *fetcher) releaseRound(now time.Time, r *fetchRound) {
 	disownAll(now, r.claimed)
-	<-f.turn
+	<-f.buildLock
 }
 
-// slowDisk reports whether the follower's disk has just left a call unanswered.
-func (f *fetcher) slowDisk(now time.Time) bool {
-	w, ok := f.cfg.FS.(*diskWatch)
-	return ok && w.unanswered(now) > directDelay
+// diskIsSlow reports whether a call to this broker's disk has been pending for more than
+// maxDirectDiskDelay.
+func (f *fetcher) diskIsSlow(now time.Time) bool {
+	w, ok := f.cfg.FS.(*watchedFS)
+	return ok && w.pendingFor(now) > maxDirectDiskDelay
 }
 
-// quick reports whether the copies can take an answer without waiting for the disk. The caller owns
-// them.
-func (r *round) quick(data [][]byte) bool {
-	size, news := 0, false
+// canApplyDirectly reports whether the response is small, carries an update, and can be applied to
+// the replicas without waiting for the disk. The caller must own the replicas.
+func (r *fetchRound) canApplyDirectly(data [][]byte) bool {
+	size, updated := 0, false
 	for i := range r.resp.Partitions {
-		a, c, d := &r.resp.Partitions[i], r.lane.Asks[i].Copy, dataOf(data, i)
-		if a.Code != partition.OK || a.Diverging || len(d) > 0 && !c.onlyWrites(d) {
+		a, c, d := &r.resp.Partitions[i], r.plan.Asks[i].Copy, partitionData(data, i)
+		if a.Code != partition.OK || a.Diverging || len(d) > 0 && !c.canAppendWithoutSync(d) {
 			return false
 		}
 		size += len(d)
-		news = news || a.News(d, c.HighWatermark(), r.lane.Asks[i].Part.Start)
+		updated = updated || a.News(d, c.HighWatermark(), r.plan.Asks[i].Part.Start)
 	}
-	return news && size <= directBytes
+	return updated && size <= maxDirectBytes
 }
 
-// onlyWrites reports whether a follower would only write these batches. The owner asks.
-func (r *Replica) onlyWrites(batches []byte) bool {
+// canAppendWithoutSync reports whether this follower can append the batches with a plain write. The
+// caller must own the replica.
+func (r *Replica) canAppendWithoutSync(batches []byte) bool {
 	b, _, err := log.SplitBatch(batches)
-	return err == nil && r.Follower != nil && b.Epoch() == r.Follower.Epoch() && // so all have it
+	return err == nil && r.Follower != nil && b.Epoch() == r.Follower.Epoch() && // then all batches have this epoch
 		r.Log.OnlyWrites(b.Epoch(), len(batches)) && r.Log.RemovedBelow() <= r.Log.End()
 }
 
-// advance hands a round's answer to the copies, which the caller has claimed, and puts the next
-// request together. It gives back all that was claimed, unless it returns begun: then the turn is
-// still held.
-func (f *fetcher) advance(now time.Time, r *round, data [][]byte) progress {
+// advanceRound applies a round's response to the replicas and builds the next request. It releases
+// everything that the caller acquired with tryClaimRound, except that buildLock stays held if the
+// result is progressBegun.
+func (f *fetcher) advanceRound(now time.Time, r *fetchRound, data [][]byte) roundProgress {
 	defer func() { disownAll(now, r.claimed) }()
-	f.note(now, r, data)
-	for i := range r.lane.Asks {
-		if a := &r.lane.Asks[i]; a.News {
-			a.Copy.Answered(now, a.Sequence, a.Part, r.resp.Partitions[a.At], dataOf(data, a.At))
+	f.recordResponse(now, r, data)
+	for i := range r.plan.Asks {
+		if a := &r.plan.Asks[i]; a.News {
+			a.Copy.Answered(now, a.Sequence, a.Part, r.resp.Partitions[a.At], partitionData(data, a.At))
 		}
 	}
-	f.ended(now, r, nil) // there is no wait after news
-	if f.round(now, r.lane.Lane) == nil {
-		<-f.turn
-		return over
+	f.endRound(now, r, nil) // a response with an update is never followed by a backoff
+	if f.beginRound(now, r.plan.Lane) == nil {
+		<-f.buildLock
+		return progressStopped
 	}
-	// Each turn begins with the copy after the one that the last turn began with.
+	// Each round lists the replicas of the previous one, rotated by one. Any other list may include
+	// replicas that the caller does not own.
 	n := len(r.claimed)
-	if len(r.lane.Asks) != n {
-		return begun
+	if len(r.plan.Asks) != n {
+		return progressBegun
 	}
-	for i := range r.lane.Asks {
-		if r.lane.Asks[i].Copy != r.claimed[(i+1)%n] {
-			return begun
+	for i := range r.plan.Asks {
+		if r.plan.Asks[i].Copy != r.claimed[(i+1)%n] {
+			return progressBegun
 		}
 	}
-	f.ask(r, func(a *replica.LanesAsk[*Replica]) {
-		r.request.ask = a
-		r.request.perform(a.Copy, now)
+	f.buildRequest(r, func(a *replica.LanesAsk[*Replica]) {
+		r.buildOp.entry = a
+		r.buildOp.perform(a.Copy, now)
 	})
-	return asked
+	return progressBuilt
 }
 
-// resume takes a lane to its next request: the one that a producer has begun, or a new one.
-func (f *fetcher) resume(now time.Time, r *round) *round {
+// nextRound returns the fetch loop's next round, with its request built. That is the round that a
+// producer has begun, if any, or else a new one. It returns nil if the loop should stop.
+func (f *fetcher) nextRound(now time.Time, r *fetchRound) *fetchRound {
 	p := r.progress
-	r.progress = sent
+	r.progress = progressSent
 	switch p {
-	case over:
+	case progressStopped:
 		return nil
-	case asked:
+	case progressBuilt:
 		return r
-	case begun:
-		f.ask(r, func(a *replica.LanesAsk[*Replica]) { r.request.put(now, a) })
+	case progressBegun:
+		f.buildRequest(r, func(a *replica.LanesAsk[*Replica]) { r.buildOp.run(now, a) })
 		return r
 	default:
-		return f.beginTurn(now, r.lane.Lane)
+		return f.prepareRound(now, r.plan.Lane)
 	}
 }

@@ -6,32 +6,34 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// announce tells the controller that a copy must be rebuilt, unless it is being told already.
-// The controller's decision comes as metadata. If none comes, the controller is told again.
-func (m *membership) announce(id partition.ID, spoke log.Epoch) {
+// requestRebuild notifies the controller that a replica must be rebuilt, unless such a request is
+// already in flight. lastActive is the latest leader epoch in which the replica led or followed.
+// The controller's decision arrives as metadata, and a failed request is retried.
+func (m *membership) requestRebuild(id partition.ID, lastActive log.Epoch) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, ok := m.life.Discard(id, spoke)
+	d, ok := m.status.Discard(id, lastActive)
 	if !ok {
 		return
 	}
 	m.workers.Go(func() {
-		answer, err := askToCommit(m, message(KindDiscard, &d), replica.DecodeDiscardAnswer)
+		resp, err := callAndAwaitCommit(m, newMessage(KindDiscard, &d), replica.DecodeDiscardAnswer)
 		if err == nil {
-			err = answer.Code.Err()
+			err = resp.Code.Err()
 		}
 		if err != nil {
 			m.logger.Debug("rebuild request failed", "partition", id, "error", err)
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.life.Discarded(id, err != nil)
+		m.status.Discarded(id, err != nil)
 	})
 }
 
-// takeAgain returns the partitions of which the controller is to be told again.
-func (m *membership) takeAgain() []partition.ID {
+// takeRebuildRetries returns and clears the list of partitions whose rebuild request must be
+// retried.
+func (m *membership) takeRebuildRetries() []partition.ID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.life.Again()
+	return m.status.Again()
 }

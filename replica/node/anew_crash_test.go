@@ -14,33 +14,33 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Wherever the broker dies while its copy is made anew, with and without its unsynced
-// bytes, the next life goes on with it.
-func TestACrashWhileACopyIsMadeAnew(t *testing.T) {
+// The broker crashes at each disk call while a replica is rebuilt, with and without losing its
+// unsynced data. After a restart the rebuild must complete.
+func TestRebuildResumesAfterCrash(t *testing.T) {
 	last := 0
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorn(t, 2)
+		w := newDamageFixture(t, 2)
 		id := w.follower()
-		before := w.members[id].disk.Mutations()
-		w.flip(id, 2)
+		before := w.brokers[id].disk.Mutations()
+		w.corruptSegment(id, 2)
 		time.Sleep(2 * scrubDelay)
-		w.alike()
-		last = w.members[id].disk.Mutations() - before
+		w.requireReplicasEqual()
+		last = w.brokers[id].disk.Mutations() - before
 	})
 	require.Greater(t, last, 50)
 	for n := 1; n <= last; n += 20 / sample.Of(20) {
-		for _, power := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) { makeAnewAndCrash(t, n, power) })
-			require.False(t, t.Failed(), "power cut %t, at call %d of %d", power, n, last)
+		for _, powerFailure := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) { rebuildAndCrash(t, n, powerFailure) })
+			require.False(t, t.Failed(), "power cut %t, at call %d of %d", powerFailure, n, last)
 		}
 	}
 }
 
-func makeAnewAndCrash(t *testing.T, n int, power bool) {
-	w := newWorn(t, 2)
+func rebuildAndCrash(t *testing.T, n int, powerFailure bool) {
+	w := newDamageFixture(t, 2)
 	id := w.follower()
-	disk := w.members[id].disk
-	w.flip(id, 2)
+	disk := w.brokers[id].disk
+	w.corruptSegment(id, 2)
 	before := disk.Mutations()
 	disk.Crash(n)
 	for range 300 {
@@ -49,40 +49,40 @@ func makeAnewAndCrash(t *testing.T, n int, power bool) {
 			break
 		}
 	}
-	// A broker may not have noticed, if it can do without the call that failed.
+	// The broker may still be running if it can tolerate the failed call.
 	if disk.Mutations()-before < n {
-		disk.Revive() // it took fewer calls this time
-		w.alike()
+		disk.Revive() // this run needed fewer calls
+		w.requireReplicasEqual()
 		return
 	}
-	if power {
-		w.net.Detach(transport.Addr(addr(id)))
+	if powerFailure {
+		w.net.Detach(transport.Addr(brokerAddr(id)))
 		require.NoError(t, disk.PowerFail(rand.New(rand.NewSource(int64(n)))))
 	}
 	w.kill(id)
-	w.fill(2)
+	w.produceBatches(2)
 	w.start(id)
 	time.Sleep(2 * scrubDelay)
-	w.alike()
+	w.requireReplicasEqual()
 }
 
-// An outdated copy is discarded as a whole, wherever its broker dies within that.
-func TestACrashWhileAnOutdatedCopyIsDiscarded(t *testing.T) {
+// An outdated replica is discarded completely, wherever its broker crashes in the process.
+func TestOutdatedReplicaIsDiscardedDespiteCrash(t *testing.T) {
 	for n, crashed := 1, true; crashed && n <= 60; n++ {
-		for _, power := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) { crashed = outdateAndCrash(t, n, power) })
-			require.False(t, t.Failed(), "power cut %t, at call %d", power, n)
+		for _, powerFailure := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) { crashed = discardOutdatedAndCrash(t, n, powerFailure) })
+			require.False(t, t.Failed(), "power cut %t, at call %d", powerFailure, n)
 		}
 	}
 }
 
-// outdateAndCrash has an election give records up of a topic that is compacted since, and
-// tells whether the disk of a follower lived for as long.
-func outdateAndCrash(t *testing.T, n int, power bool) bool {
-	w := newWorn(t, 2)
+// discardOutdatedAndCrash makes the topic compacted and simulates a lossy election, which outdates
+// the followers. One follower crashes at its n-th disk call. It reports whether the crash occurred.
+func discardOutdatedAndCrash(t *testing.T, n int, powerFailure bool) bool {
+	w := newDamageFixture(t, 2)
 	id := w.follower()
-	disk := w.members[id].disk
-	require.NoError(t, w.node(id).replica(w.id).Log.NoteRemoved(1<<20)) // a mark of the old copy
+	disk := w.brokers[id].disk
+	require.NoError(t, w.node(id).replica(w.id).Log.NoteRemoved(1<<20)) // identifies the old replica
 	topic, _ := w.node(id).TopicByID(w.id.Topic)
 	compact, lossy := topic.Config, *topic.Partitions[0]
 	compact.Compact = true
@@ -91,15 +91,15 @@ func outdateAndCrash(t *testing.T, n int, power bool) bool {
 	lossy.LossyEpoch, lossy.ISR = lossy.Epoch, []partition.BrokerID{lossy.Leader}
 	begun := disk.Mutations()
 	disk.Crash(n)
-	w.a.propose(partition.EncodeRecords([]partition.Record{
+	w.quorum.propose(partition.EncodeRecords([]partition.Record{
 		partition.ChangeTopic{Topic: w.id.Topic, Expect: topic.Config, Config: compact},
 		partition.ChangePartition{ID: w.id, State: lossy},
 	}))
 	time.Sleep(10 * time.Second)
 	crashed := disk.Mutations()-begun >= n
 	if crashed {
-		if power {
-			w.net.Detach(transport.Addr(addr(id)))
+		if powerFailure {
+			w.net.Detach(transport.Addr(brokerAddr(id)))
 			require.NoError(t, disk.PowerFail(rand.New(rand.NewSource(int64(n)))))
 		}
 		w.kill(id)

@@ -18,61 +18,63 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A worn is a cluster of three with one partition of many small segments, whose records
-// are all acknowledged, and counted here.
-type worn struct {
-	*cluster
-	id   partition.ID
-	sent int
+// damageFixture is a cluster with one partition of many small segments, for tests that damage a
+// replica. It counts the acknowledged records.
+type damageFixture struct {
+	*testCluster
+	id           partition.ID
+	ackedRecords int
 }
 
-func newWorn(t *testing.T, minISR int) *worn {
-	w := &worn{cluster: newCluster(t, 3)}
-	w.id = w.create(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: minISR, SegmentBytes: 4 << 10})
+func newDamageFixture(t *testing.T, minISR int) *damageFixture {
+	w := &damageFixture{testCluster: newCluster(t, 3)}
+	w.id = w.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: minISR, SegmentBytes: 4 << 10})
 	w.waitISR(w.id, 3)
-	w.fill(40)
+	w.produceBatches(40)
 	return w
 }
 
-// fill writes batches that are acknowledged by all in sync.
-func (w *worn) fill(batches int) {
+// produceBatches writes batches of three records with acks=all.
+func (w *damageFixture) produceBatches(batches int) {
 	w.t.Helper()
 	for range batches {
-		w.until("a record acknowledged", func() bool {
+		w.waitFor("a record acknowledged", func() bool {
 			n := w.leader(w.id)
-			return n != nil && n.Produce(w.t.Context(), all(w.id), batch(3, 200)).Code == partition.OK
+			return n != nil && n.Produce(w.t.Context(), acksAllRequest(w.id), newBatch(3, 200)).Code == partition.OK
 		})
-		w.sent += 3
+		w.ackedRecords += 3
 	}
 }
 
-const wornDir = "data/rides-0"
+const replicaDir = "data/rides-0"
 
-// segment returns the name of the n-th segment of a broker's copy.
-func (w *worn) segment(id partition.BrokerID, n int) string {
-	names, err := w.members[id].disk.ReadDir(wornDir)
+// segmentPath returns the path of the n-th segment of a broker's replica.
+func (w *damageFixture) segmentPath(id partition.BrokerID, n int) string {
+	names, err := w.brokers[id].disk.ReadDir(replicaDir)
 	require.NoError(w.t, err)
 	var segments []string
 	for _, name := range names {
 		if strings.HasSuffix(name, ".log") {
-			segments = append(segments, filepath.Join(wornDir, name))
+			segments = append(segments, filepath.Join(replicaDir, name))
 		}
 	}
-	require.Greater(w.t, len(segments), n+1, "of a sealed segment")
+	require.Greater(w.t, len(segments), n+1, "the segment must be sealed")
 	return segments[n]
 }
 
-// flip flips a bit in the n-th segment of a broker's copy.
-func (w *worn) flip(id partition.BrokerID, n int) {
-	require.NoError(w.t, w.members[id].disk.FlipBit(w.segment(id, n), 100, 3))
+// corruptSegment flips a bit in the n-th segment of a broker's replica.
+func (w *damageFixture) corruptSegment(id partition.BrokerID, n int) {
+	require.NoError(w.t, w.brokers[id].disk.FlipBit(w.segmentPath(id, n), 100, 3))
 }
 
-// wipe leaves a broker that is down with an empty disk.
-func (w *worn) wipe(id partition.BrokerID) { w.members[id].disk = logtest.NewDisk(log.NewMemFS()) }
+// wipeDisk gives a stopped broker an empty disk.
+func (w *damageFixture) wipeDisk(id partition.BrokerID) {
+	w.brokers[id].disk = logtest.NewDisk(log.NewMemFS())
+}
 
-// dirs returns what stands in the directory of a broker's copy and ends so.
-func (w *worn) files(id partition.BrokerID, suffix string) (found []string) {
-	names, err := w.members[id].disk.ReadDir(wornDir)
+// filesWithSuffix returns the names in the directory of a broker's replica that end in suffix.
+func (w *damageFixture) filesWithSuffix(id partition.BrokerID, suffix string) (found []string) {
+	names, err := w.brokers[id].disk.ReadDir(replicaDir)
 	if !errors.Is(err, fs.ErrNotExist) {
 		require.NoError(w.t, err)
 	}
@@ -84,18 +86,18 @@ func (w *worn) files(id partition.BrokerID, suffix string) (found []string) {
 	return found
 }
 
-// alike waits until all three are in sync, and holds every batch of every copy against
-// the leader's, as the disks have them.
-func (w *worn) alike() {
+// requireReplicasEqual waits until all three replicas are in sync, and checks that they are
+// undamaged and hold identical batches.
+func (w *damageFixture) requireReplicasEqual() {
 	w.t.Helper()
 	w.waitISR(w.id, 3)
 	var want []byte
 	for id := range partition.BrokerID(3) {
 		r := w.node(id + 1).replica(w.id)
 		require.NotNil(w.t, r)
-		w.until("all records", func() bool { return r.Log.Flushed() == w.leader(w.id).replica(w.id).Log.End() })
-		require.GreaterOrEqual(w.t, int(r.Log.End()), w.sent, "broker %d lacks what was acknowledged", id+1)
-		report, err := log.Verify(w.members[id+1].disk, wornDir)
+		w.waitFor("all records", func() bool { return r.Log.Flushed() == w.leader(w.id).replica(w.id).Log.End() })
+		require.GreaterOrEqual(w.t, int(r.Log.End()), w.ackedRecords, "broker %d lacks acknowledged records", id+1)
+		report, err := log.Verify(w.brokers[id+1].disk, replicaDir)
 		require.NoError(w.t, err)
 		require.Empty(w.t, report.Damage, "broker %d", id+1)
 		var got []byte
@@ -103,7 +105,7 @@ func (w *worn) alike() {
 			data, err := r.Log.Read(at, r.Log.End(), 1<<20)
 			require.NoError(w.t, err)
 			got = append(got, data...)
-			_, end := lastOf(w.t, data)
+			_, end := lastBatchRange(w.t, data)
 			at = end
 		}
 		if want == nil {
@@ -111,10 +113,10 @@ func (w *worn) alike() {
 		}
 		require.Equal(w.t, want, got, "broker %d", id+1)
 	}
-	w.until("all to be whole", func() bool {
+	w.waitFor("all replicas to be intact", func() bool {
 		for id := range partition.BrokerID(3) {
 			r := w.node(id + 1).replica(w.id)
-			if r.Behind.Load() || r.Health.Damage() != nil || len(w.files(id+1, ".aside"))+len(w.files(id+1, "damage")) > 0 {
+			if r.Behind.Load() || r.Health.Damage() != nil || len(w.filesWithSuffix(id+1, ".aside"))+len(w.filesWithSuffix(id+1, "damage")) > 0 {
 				return false
 			}
 		}
@@ -122,7 +124,7 @@ func (w *worn) alike() {
 	})
 }
 
-func lastOf(t testing.TB, data []byte) (first, end log.Offset) {
+func lastBatchRange(t testing.TB, data []byte) (first, end log.Offset) {
 	for len(data) > 0 {
 		b, rest, err := log.SplitBatch(data)
 		require.NoError(t, err)
@@ -131,81 +133,81 @@ func lastOf(t testing.TB, data []byte) (first, end log.Offset) {
 	return first, end
 }
 
-// follower returns a broker that follows, and runs no controller.
-func (w *worn) follower() partition.BrokerID {
+// follower returns a broker that is neither the partition's leader nor the controller.
+func (w *damageFixture) follower() partition.BrokerID {
 	for id := partition.BrokerID(3); ; id-- {
-		if w.leader(w.id).self != id && w.a.leader != id {
+		if w.leader(w.id).self != id && w.quorum.leader != id {
 			return id
 		}
 	}
 }
 
-// Each case damages a copy, or several, in one of the ways in which that can be found,
-// writes on, and demands that all comes back by itself, the same on all disks.
-func TestADamagedCopyIsMadeAnew(t *testing.T) {
+// Each case damages one or more replicas in a different way, and then produces more records. All
+// replicas must recover without intervention, and end up identical.
+func TestDamagedReplicaIsRebuilt(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		run  func(w *worn)
+		run  func(w *damageFixture)
 	}{
-		{"a follower, found when it is idle", func(w *worn) { w.flip(w.follower(), 2) }},
-		{"a follower, found after a restart", func(w *worn) {
+		{"a follower, found when it is idle", func(w *damageFixture) { w.corruptSegment(w.follower(), 2) }},
+		{"a follower, found after a restart", func(w *damageFixture) {
 			id := w.follower()
 			w.kill(id)
-			w.flip(id, 2)
+			w.corruptSegment(id, 2)
 			w.start(id)
 		}},
-		{"a follower, found when it opens", func(w *worn) {
+		{"a follower, found when it opens", func(w *damageFixture) {
 			id := w.follower()
 			w.kill(id)
-			w.flip(id, len(w.files(id, ".log"))-2)
-			require.NoError(w.t, w.members[id].disk.FlipBit(filepath.Join(wornDir, "flushed"), 20, 1))
-			require.NoError(w.t, w.members[id].disk.FlipBit(filepath.Join(wornDir, "flushed"), 532, 1))
+			w.corruptSegment(id, len(w.filesWithSuffix(id, ".log"))-2)
+			require.NoError(w.t, w.brokers[id].disk.FlipBit(filepath.Join(replicaDir, "flushed"), 20, 1))
+			require.NoError(w.t, w.brokers[id].disk.FlipBit(filepath.Join(replicaDir, "flushed"), 532, 1))
 			w.start(id)
 		}},
-		{"a follower that stopped in good order", func(w *worn) {
+		{"a follower after a clean shutdown", func(w *damageFixture) {
 			id := w.follower()
 			require.NoError(w.t, w.stop(id))
-			w.flip(id, 0)
+			w.corruptSegment(id, 0)
 			w.start(id)
 		}},
-		{"the leader, found when it is idle", func(w *worn) { w.flip(w.leader(w.id).self, 2) }},
-		{"the leader, found by a restart", func(w *worn) {
+		{"the leader, found when it is idle", func(w *damageFixture) { w.corruptSegment(w.leader(w.id).self, 2) }},
+		{"the leader, found by a restart", func(w *damageFixture) {
 			id := w.leader(w.id).self
-			w.a.lead(id%3 + 1)
+			w.quorum.setLeader(id%3 + 1)
 			w.kill(id)
-			w.flip(id, 2)
+			w.corruptSegment(id, 2)
 			w.start(id)
 		}},
-		{"a label", func(w *worn) {
+		{"a corrupt label", func(w *damageFixture) {
 			id := w.follower()
 			w.kill(id)
-			require.NoError(w.t, w.members[id].disk.FlipBit(filepath.Join(wornDir, "partition"), 30, 1))
+			require.NoError(w.t, w.brokers[id].disk.FlipBit(filepath.Join(replicaDir, "partition"), 30, 1))
 			w.start(id)
 		}},
-		{"a directory that is gone", func(w *worn) {
+		{"a directory that is gone", func(w *damageFixture) {
 			id := w.follower()
 			w.kill(id)
-			require.NoError(w.t, emptyDir(w.members[id].disk, wornDir, ""))
-			require.NoError(w.t, w.members[id].disk.Remove(wornDir))
+			require.NoError(w.t, emptyDir(w.brokers[id].disk, replicaDir, ""))
+			require.NoError(w.t, w.brokers[id].disk.Remove(replicaDir))
 			w.start(id)
 		}},
-		{"the directory of a leader is gone", func(w *worn) {
+		{"the directory of a leader is gone", func(w *damageFixture) {
 			id := w.leader(w.id).self
-			w.a.lead(id%3 + 1)
+			w.quorum.setLeader(id%3 + 1)
 			w.kill(id)
-			require.NoError(w.t, emptyDir(w.members[id].disk, wornDir, ""))
-			require.NoError(w.t, w.members[id].disk.Remove(wornDir))
+			require.NoError(w.t, emptyDir(w.brokers[id].disk, replicaDir, ""))
+			require.NoError(w.t, w.brokers[id].disk.Remove(replicaDir))
 			w.start(id)
 		}},
-		{"a disk that was replaced", func(w *worn) {
+		{"a disk that was replaced", func(w *damageFixture) {
 			id := w.follower()
 			w.kill(id)
-			w.wipe(id)
+			w.wipeDisk(id)
 			w.start(id)
 		}},
-		{"two disks at once; the third has all", func(w *worn) {
+		{"two disks replaced at once", func(w *damageFixture) {
 			one := w.leader(w.id).self
-			w.a.lead(one)
+			w.quorum.setLeader(one)
 			for id := range partition.BrokerID(3) {
 				if id+1 != one {
 					w.kill(id + 1)
@@ -213,52 +215,52 @@ func TestADamagedCopyIsMadeAnew(t *testing.T) {
 			}
 			for id := range partition.BrokerID(3) {
 				if id+1 != one {
-					w.wipe(id + 1)
+					w.wipeDisk(id + 1)
 					w.start(id + 1)
 				}
 			}
 		}},
-		{"two disks at once, and the leader dies before they have copied", func(w *worn) {
+		{"two disks replaced, and the leader dies before they catch up", func(w *damageFixture) {
 			one := w.leader(w.id).self
-			w.a.lead(one)
+			w.quorum.setLeader(one)
 			w.net.Lose(func(_, _ transport.Addr, f transport.Frame) bool { return f.Kind == transport.Kind(KindFetch) })
 			for id := range partition.BrokerID(3) {
 				if id+1 != one {
 					w.kill(id + 1)
-					w.wipe(id + 1)
+					w.wipeDisk(id + 1)
 					w.start(id + 1)
-					w.ready(id + 1)
+					w.waitUnfenced(id + 1)
 				}
 			}
-			w.a.lead(one%3 + 1)
+			w.quorum.setLeader(one%3 + 1)
 			w.kill(one)
 			w.net.Lose(nil)
 			time.Sleep(10 * time.Second)
-			st, _ := w.node(w.a.leader).State(w.id)
-			require.True(w.t, w.leader(w.id) == nil, "neither has what was acknowledged: %+v", st)
+			st, _ := w.node(w.quorum.leader).State(w.id)
+			require.True(w.t, w.leader(w.id) == nil, "neither has the acknowledged records: %+v", st)
 			w.start(one)
 		}},
-		{"a sector that cannot be read", func(w *worn) {
+		{"a sector that cannot be read", func(w *damageFixture) {
 			id := w.leader(w.id).self
 			old := w.node(id).replica(w.id)
-			end := w.members[id].disk.Inject(logtest.Fault{Op: logtest.Read, Name: filepath.Base(w.segment(id, 2)), Every: 1, Err: syscall.EIO})
-			w.until("another copy", func() bool { return w.node(id).replica(w.id) != old })
+			end := w.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Read, Name: filepath.Base(w.segmentPath(id, 2)), Every: 1, Err: syscall.EIO})
+			w.waitFor("a rebuilt replica", func() bool { return w.node(id).replica(w.id) != old })
 			end()
 		}},
-		{"two, one after another", func(w *worn) {
+		{"a follower and the leader", func(w *damageFixture) {
 			id := w.follower()
-			w.flip(id, 2)
-			w.flip(w.leader(w.id).self, 4)
+			w.corruptSegment(id, 2)
+			w.corruptSegment(w.leader(w.id).self, 4)
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorn(t, 2)
+				w := newDamageFixture(t, 2)
 				tt.run(w)
-				w.fill(5)
+				w.produceBatches(5)
 				time.Sleep(2 * scrubDelay)
-				w.alike()
-				require.Equal(t, w.sent, int(w.leader(w.id).replica(w.id).Log.End()), "nothing twice")
+				w.requireReplicasEqual()
+				require.Equal(t, w.ackedRecords, int(w.leader(w.id).replica(w.id).Log.End()), "no duplicate records")
 			})
 		})
 	}

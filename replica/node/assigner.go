@@ -5,61 +5,64 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// An assigner knows the partitions whose roles must be looked at. The picture's lock guards its
-// fields.
-type assigner struct {
-	*common
-	agenda roles.Agenda
+// roleTracker tracks the partitions whose roles must be re-evaluated by runRoles. metadataCache.mu
+// guards its fields.
+type roleTracker struct {
+	*core
+	dirty roles.Agenda
 }
 
-// touch has the roles of all replicas looked at again.
-func (a *assigner) touch() {
+// markAllDirty schedules the roles of all replicas for re-evaluation.
+func (a *roleTracker) markAllDirty() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.agenda.LookAtAll()
-	a.moved()
+	a.dirty.LookAtAll()
+	a.notifyChanged()
 }
 
-// lookAgain has the roles of these replicas looked at again.
-func (a *assigner) lookAgain(ids ...partition.ID) {
+// markDirty schedules the roles of the given partitions for re-evaluation.
+func (a *roleTracker) markDirty(ids ...partition.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.agenda.Look(ids...)
+	a.dirty.Look(ids...)
 	if len(ids) > 0 {
-		a.moved()
+		a.notifyChanged()
 	}
 }
 
-// takePending returns the partitions whose roles must be looked at. If there are none, it wakes
-// the callers that wait for the roles.
-func (a *assigner) takePending() ([]partition.ID, <-chan struct{}) {
+// takeDirty returns and clears the set of dirty partitions, along with a channel that is closed at
+// the next change. If the set is empty, it wakes the callers that are waiting for the roles to
+// catch up.
+func (a *roleTracker) takeDirty() ([]partition.ID, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	pending := a.agenda.Take()
-	if len(pending) == 0 && a.settled != nil {
-		close(a.settled)
-		a.settled = nil
+	pending := a.dirty.Take()
+	if len(pending) == 0 && a.rolesApplied != nil {
+		close(a.rolesApplied)
+		a.rolesApplied = nil
 	}
 	return pending, a.changed
 }
 
-// refused logs an error of a small file that may pass. The caller tries again.
-func (a *assigner) refused(err error) {
+// logTransientWriteError logs a transient failure to write one of the directory's small metadata
+// files. The caller retries.
+func (a *roleTracker) logTransientWriteError(err error) {
 	a.logger.Warn("small file refused by the disk; tried again", "broker", a.self, "error", err)
 }
 
-// putOff has the roles looked at again when there may be room.
-func (a *assigner) putOff() {
+// scheduleRetry has all roles re-evaluated at the next clock tick, after a disk error that may be
+// transient.
+func (a *roleTracker) scheduleRetry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.agenda.PutOff()
+	a.dirty.PutOff()
 }
 
-// lookLater looks at the roles again if that was put off.
-func (a *assigner) lookLater() {
+// runScheduledRetry wakes runRoles if a retry has been scheduled.
+func (a *roleTracker) runScheduledRetry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.agenda.Resume() {
-		a.moved()
+	if a.dirty.Resume() {
+		a.notifyChanged()
 	}
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// One node, alone and in memory: what a batch of 1 KiB costs from the request to
-// the answer at acks=all.
+// BenchmarkProduce measures an acks=all request with a 1 KiB batch on a single in-memory broker.
 func BenchmarkProduce(b *testing.B) {
 	for _, durability := range []partition.Durability{partition.Synced, partition.Unsynced} {
 		for _, callers := range []int{1, 64} {
@@ -19,28 +18,28 @@ func BenchmarkProduce(b *testing.B) {
 				c := newCluster(b, 1)
 				require.NoError(b, c.stop(1))
 				cfg := c.config(1)
-				cfg.FS, cfg.Incarnation[2] = log.NewMemFS(), 1 // the test's own disk has its price
+				cfg.FS, cfg.Incarnation[2] = log.NewMemFS(), 1 // avoids the overhead of the fault-injecting disk
 				alone, err := Open(cfg)
 				require.NoError(b, err)
-				c.a = newAgreement()
-				c.a.lead(1)
+				c.quorum = newFakeQuorum()
+				c.quorum.setLeader(1)
 				c.run(1, alone)
-				c.ready(1)
-				id := c.create(partition.TopicConfig{Name: "rides", Durability: durability, SegmentBytes: 1 << 30})
-				n, data := c.node(1), batch(1, 1000)
+				c.waitUnfenced(1)
+				id := c.createTopic(partition.TopicConfig{Name: "rides", Durability: durability, SegmentBytes: 1 << 30})
+				n, data := c.node(1), newBatch(1, 1000)
 				b.SetBytes(int64(len(data)))
 				b.ReportAllocs()
 				b.SetParallelism(callers)
 				b.ResetTimer()
 				if callers == 1 {
 					for b.Loop() {
-						produce(b, n, id, data)
+						mustProduce(b, n, id, data)
 					}
 					return
 				}
 				b.RunParallel(func(pb *testing.PB) {
 					for pb.Next() {
-						produce(b, n, id, data)
+						mustProduce(b, n, id, data)
 					}
 				})
 			})
@@ -48,8 +47,8 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-func produce(b *testing.B, n *Node, id partition.ID, data log.Batch) {
-	if code := n.Produce(b.Context(), all(id), data).Code; code != partition.OK {
+func mustProduce(b *testing.B, n *Node, id partition.ID, data log.Batch) {
+	if code := n.Produce(b.Context(), acksAllRequest(id), data).Code; code != partition.OK {
 		b.Error(code)
 	}
 }

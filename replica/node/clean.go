@@ -12,40 +12,40 @@ import (
 )
 
 const (
-	// cleanPace is how often a broker checkpoints its logs.
-	cleanPace = 30 * time.Second
-	// firstCleanup is the delay before the first retention and compaction, which is short so
+	// logCheckpointInterval is how often a broker checkpoints its logs.
+	logCheckpointInterval = 30 * time.Second
+	// firstCleanupDelay is the delay before the first retention and compaction, which is short so
 	// that short-lived programs clean up too.
-	firstCleanup = time.Second
-	// finishTimeout bounds how long [Node.FinishCleanup] delays a stop.
-	finishTimeout = 2 * time.Second
-	// cleanRate bounds what compactions read and write in a second, all partitions of a
-	// broker together, so that producers keep most of the disk.
-	cleanRate = 32 << 20
-	// producerAge is how long a log remembers a producer that sends nothing. A producer that
-	// sends again after that takes another id.
-	producerAge = 24 * time.Hour
+	firstCleanupDelay = time.Second
+	// finishCleanupTimeout bounds how long [Node.FinishCleanup] delays a shutdown.
+	finishCleanupTimeout = 2 * time.Second
+	// compactionRate limits the bytes per second that compaction reads and writes across all
+	// partitions of a broker, so that producers keep most of the disk bandwidth.
+	compactionRate = 32 << 20
+	// producerExpiry is how long a log keeps the state of an idle producer. A producer that resumes
+	// after that needs a new ID.
+	producerExpiry = 24 * time.Hour
 )
 
-// A janitor goes through the replicas of a broker, one after another. It removes and compacts
-// records, and looks for what the disk has lost.
-type janitor struct {
-	*common
-	hosted func() []*Replica // the replicas that there are now, in order
-	space  *log.Space
-	first  *firstRound
+// logMaintainer runs the background tasks that visit a broker's replicas one at a time:
+// checkpoints, retention, compaction and scrubbing.
+type logMaintainer struct {
+	*core
+	allReplicas    func() []*Replica // returns the current replicas, sorted by ID
+	space          *log.Space
+	initialCleanup *initialCleanup
 }
 
-// firstRound tracks the first retention and compaction of a process.
-type firstRound struct {
-	hurry               context.Context // once it has ended, the round starts at once and is not throttled
-	expedite            context.CancelFunc
-	retained, compacted chan struct{} // closed when that half of the round is complete
+// initialCleanup tracks the first round of retention and compaction in a process.
+type initialCleanup struct {
+	expedited                     context.Context // once canceled, the round starts at once and is not throttled
+	expedite                      context.CancelFunc
+	retentionDone, compactionDone chan struct{} // closed when that half of the round is complete
 }
 
-func newFirstRound() *firstRound {
-	f := &firstRound{retained: make(chan struct{}), compacted: make(chan struct{})}
-	f.hurry, f.expedite = context.WithCancel(context.Background())
+func newInitialCleanup() *initialCleanup {
+	f := &initialCleanup{retentionDone: make(chan struct{}), compactionDone: make(chan struct{})}
+	f.expedited, f.expedite = context.WithCancel(context.Background())
 	return f
 }
 
@@ -60,10 +60,10 @@ func (n *Node) FinishCleanup(ctx context.Context) {
 		return
 	}
 	n.warnShortRun()
-	n.first.expedite()
-	timeout := time.NewTimer(finishTimeout)
+	n.initialCleanup.expedite()
+	timeout := time.NewTimer(finishCleanupTimeout)
 	defer timeout.Stop()
-	for _, done := range []chan struct{}{n.first.retained, n.first.compacted} {
+	for _, done := range []chan struct{}{n.initialCleanup.retentionDone, n.initialCleanup.compactionDone} {
 		select {
 		case <-done:
 		case <-n.ctx.Done():
@@ -77,31 +77,32 @@ func (n *Node) FinishCleanup(ctx context.Context) {
 }
 
 // runCheckpoints makes the flushed ends and the arrival times of all logs durable.
-func (j *janitor) runCheckpoints() {
-	if !rest(j.ctx, cleanPace) {
+func (j *logMaintainer) runCheckpoints() {
+	if !sleep(j.ctx, logCheckpointInterval) {
 		return
 	}
-	j.every(cleanPace, func() {
-		j.eachReplica(func(r *Replica, _ partition.TopicConfig) {
+	j.runPeriodically(logCheckpointInterval, func() {
+		j.forEachReplica(func(r *Replica, _ partition.TopicConfig) {
 			if err := r.Log.Checkpoint(); err != nil {
-				r.report("checkpoint", err)
+				r.handleCleanupError("checkpoint", err)
 			}
-			r.Log.ExpireProducers(time.Now(), producerAge)
+			r.Log.ExpireProducers(time.Now(), producerExpiry)
 			if err := r.saveArrivals(false); err != nil {
-				r.report("arrivals", err)
+				r.handleCleanupError("arrivals", err)
 			}
 		})
 	})
 }
 
-// saveArrivals writes the replica's arrival times. It returns only the error of a failed sync: after
-// any other, such as a full disk, the write is retried later, and records are at worst kept longer.
+// saveArrivals writes the replica's arrival times. It returns only the error of a failed sync.
+// After any other error, such as a full disk, the write is retried later, and at worst records are
+// kept longer.
 func (r *Replica) saveArrivals(closing bool) error {
-	if r.shared.cfg.InMemory {
+	if r.env.cfg.InMemory {
 		return nil
 	}
-	r.saving <- struct{}{}
-	defer func() { <-r.saving }()
+	r.arrivalsLock <- struct{}{}
+	defer func() { <-r.arrivalsLock }()
 	if r.Lost.Load() {
 		return nil
 	}
@@ -113,15 +114,15 @@ func (r *Replica) saveArrivals(closing bool) error {
 
 // runRetention closes old segments and removes expired ones. Leaders decide where a log starts, and
 // followers adopt that offset.
-func (j *janitor) runRetention() {
-	j.cleanups(j.first.retained, func() {
+func (j *logMaintainer) runRetention() {
+	j.runCleanupLoop(j.initialCleanup.retentionDone, func() {
 		diskLow := sync.OnceValue(func() bool { return j.space.Shortage() > 0 })
-		j.eachReplica(func(r *Replica, topic partition.TopicConfig) {
+		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
 			r.TrackArrivals(now)
 			if r.ArrivalsRecovered() {
 				if err := r.saveArrivals(false); err != nil {
-					r.report("arrivals", err)
+					r.handleCleanupError("arrivals", err)
 				}
 			}
 			if !r.Role().Leads {
@@ -135,13 +136,14 @@ func (j *janitor) runRetention() {
 	})
 }
 
-// runCompactor compacts. One partition may take hours, so it has its own goroutine.
-func (j *janitor) runCompactor() {
-	j.cleanups(j.first.compacted, func() {
+// runCompactor compacts logs periodically. One partition may take hours, so compaction has its own
+// goroutine.
+func (j *logMaintainer) runCompactor() {
+	j.runCleanupLoop(j.initialCleanup.compactionDone, func() {
 		if j.cfg.InMemory && j.space.Shortage() > 0 {
-			j.reclaim(0) // a broker that only follows gets no produce requests, which would do this
+			j.reclaimObsolete(0) // otherwise only produce requests do this, and a broker that only follows gets none
 		}
-		j.eachReplica(func(r *Replica, topic partition.TopicConfig) {
+		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			if topic.Compact {
 				j.compact(r, false)
 			}
@@ -149,25 +151,25 @@ func (j *janitor) runCompactor() {
 	})
 }
 
-// cleanups calls do for each round of cleanup, and closes first after the first one.
-func (j *janitor) cleanups(first chan struct{}, do func()) {
-	delay := time.NewTimer(firstCleanup)
+// runCleanupLoop calls do for each round of cleanup, and closes first after the first round.
+func (j *logMaintainer) runCleanupLoop(first chan struct{}, do func()) {
+	delay := time.NewTimer(firstCleanupDelay)
 	defer delay.Stop()
 	select {
 	case <-delay.C:
-	case <-j.first.hurry.Done():
+	case <-j.initialCleanup.expedited.Done():
 	case <-j.ctx.Done():
 		return
 	}
 	completed := sync.OnceFunc(func() { close(first) })
-	j.every(retention.Interval, func() {
+	j.runPeriodically(retention.Interval, func() {
 		do()
 		completed()
 	})
 }
 
-// every calls do now and then at each interval, until the node stops.
-func (j *janitor) every(interval time.Duration, do func()) {
+// runPeriodically calls do now and then at each interval, until the node stops.
+func (j *logMaintainer) runPeriodically(interval time.Duration, do func()) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
@@ -180,9 +182,9 @@ func (j *janitor) every(interval time.Duration, do func()) {
 	}
 }
 
-// eachReplica calls visit for each replica in service, with its topic's current configuration.
-func (j *janitor) eachReplica(visit func(*Replica, partition.TopicConfig)) {
-	for _, r := range j.hosted() {
+// forEachReplica calls visit for each replica in service, with its topic's current configuration.
+func (j *logMaintainer) forEachReplica(visit func(*Replica, partition.TopicConfig)) {
+	for _, r := range j.allReplicas() {
 		if j.ctx.Err() != nil {
 			return
 		}
@@ -192,23 +194,24 @@ func (j *janitor) eachReplica(visit func(*Replica, partition.TopicConfig)) {
 	}
 }
 
-// compact leaves of each key of a partition the newest record. Each replica does so for
-// itself, below the high watermark that it knows. With force it includes all new records.
-func (j *janitor) compact(r *Replica, force bool) {
+// compact removes all but the newest record of each key. Every replica compacts its own log, below
+// the high watermark that it knows. If force is set, all new records are included, however few they
+// are.
+func (j *logMaintainer) compact(r *Replica, force bool) {
 	select {
-	case r.tidying <- struct{}{}:
-		defer func() { <-r.tidying }()
+	case r.compactLock <- struct{}{}:
+		defer func() { <-r.compactLock }()
 	case <-r.ctx.Done():
 		return
 	}
 	cfg := r.PrepareCompaction(time.Now(), force)
 	cfg.UseReserve = j.cfg.InMemory
-	if !j.cfg.InMemory { // in memory there is no disk to share, and producers may be waiting
+	if !j.cfg.InMemory { // an in-memory broker has no disk to share, and producers may be waiting
 		cfg.Throttle = func(ctx context.Context, bytes int) error {
-			if j.first.hurry.Err() != nil {
+			if j.initialCleanup.expedited.Err() != nil {
 				return ctx.Err()
 			}
-			return j.throttle(ctx, bytes, cleanRate)
+			return j.throttle(ctx, bytes, compactionRate)
 		}
 	}
 	for {
@@ -219,7 +222,7 @@ func (j *janitor) compact(r *Replica, force bool) {
 		}
 		switch {
 		case err != nil:
-			r.report("compaction", err)
+			r.handleCleanupError("compaction", err)
 			return
 		case !done.Ran || !done.More:
 			return
@@ -227,27 +230,27 @@ func (j *janitor) compact(r *Replica, force bool) {
 	}
 }
 
-// report tells of an error of the disk that keeps records from being removed. One
-// that ended the log ends the node; others pass, and it is tried again.
-func (r *Replica) report(what string, err error) {
+// handleCleanupError handles an error in one step of log maintenance. An error that has failed the
+// log stops the node. Other errors are logged, and the step is retried later.
+func (r *Replica) handleCleanupError(step string, err error) {
 	switch {
 	case errors.Is(err, log.ErrFailed):
-		r.shared.failStorage(err)
+		r.env.failStorage(err)
 	case errors.Is(err, log.ErrClosed), errors.Is(err, log.ErrOutOfRange), errors.Is(err, context.Canceled):
-		// The broker stops, or the log was cut meanwhile.
+		// The broker is stopping, or the log was truncated concurrently.
 	default:
 		if errors.Is(err, log.ErrCorrupt) {
-			r.ail(err)
+			r.markDamaged(err)
 		}
-		r.shared.logger.Warn("log cleanup failed; expired records kept", "partition", r.name(), "step", what, "error", err)
+		r.env.logger.Warn("log cleanup failed; expired records kept", "partition", r.name(), "step", step, "error", err)
 	}
 }
 
-// roll has the replica's owner begin a new segment, because the owner is the log's only writer.
-// It waits for that, and returns false if there is no new segment.
-func (r *Replica) roll() bool {
+// rollSegment starts a new segment and reports whether that succeeded. It runs on the replica's
+// owner, which is the log's only writer, and waits for the result.
+func (r *Replica) rollSegment() bool {
 	rolled := make(chan error, 1)
-	r.do(ownedOp(func(time.Time) {
+	r.submit(blockingOp(func(time.Time) {
 		if r.Lost.Load() {
 			rolled <- log.ErrClosed
 			return
@@ -257,11 +260,11 @@ func (r *Replica) roll() bool {
 	var err error
 	select {
 	case err = <-rolled:
-	case <-r.shared.ctx.Done():
-		return false // its owner may never come to it
+	case <-r.env.ctx.Done():
+		return false // the owner may never get to the op
 	}
 	if err != nil {
-		r.report("roll", err)
+		r.handleCleanupError("roll", err)
 	}
 	return err == nil
 }

@@ -11,17 +11,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A compaction may take hours. What other topics need not keep goes meanwhile.
-func TestRetentionWaitsForNoCompaction(t *testing.T) {
+// A compaction may take hours. Retention of other topics must continue meanwhile.
+func TestRetentionIsNotBlockedByCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		compacted := c.create(partition.TopicConfig{Name: "compacted", Compact: true})
-		id := c.create(partition.TopicConfig{Name: "rides", Retention: time.Hour})
+		compacted := c.createTopic(partition.TopicConfig{Name: "compacted", Compact: true})
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Retention: time.Hour})
 		r := c.node(1).replica(compacted)
-		r.tidying <- struct{}{} // somebody compacts it
-		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), all(id), batch(3, 10)).Code)
+		r.compactLock <- struct{}{} // simulates a running compaction
+		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
 		time.Sleep(2 * time.Hour)
 		require.Equal(t, log.Offset(3), c.node(1).replica(id).Log.Start())
-		<-r.tidying
+		<-r.compactLock
 	})
 }

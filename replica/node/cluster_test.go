@@ -22,41 +22,41 @@ import (
 
 var errKilled = errors.New("killed")
 
-// An agreement is a quorum that agrees at once: it hands each entry to all nodes,
-// in order. Its leader is whoever the test says.
-type agreement struct {
-	mu      sync.Mutex // guards all below; held while an entry is applied
+// fakeQuorum is a quorum that commits at once, applying each entry to all nodes in order. The test
+// chooses its leader.
+type fakeQuorum struct {
+	mu      sync.Mutex // guards the next four fields; held while an entry is applied
 	entries [][]byte
 	nodes   map[partition.BrokerID]*Node
-	late    map[partition.BrokerID][]func() // nodes that do not hear of anything for now
-	gate    chan struct{}                   // proposals wait until it is closed; nil: they do not
+	paused  map[partition.BrokerID][]func() // deferred Apply calls of the paused nodes
+	gate    chan struct{}                   // if not nil, proposals wait until it is closed
 
-	watch   sync.Mutex // guards all below
-	leader  partition.BrokerID
-	term    log.Epoch
-	changed chan struct{}
+	leaderMu sync.Mutex // guards the fields below
+	leader   partition.BrokerID
+	term     log.Epoch
+	changed  chan struct{}
 }
 
-func newAgreement() *agreement {
-	return &agreement{
-		nodes: make(map[partition.BrokerID]*Node), late: make(map[partition.BrokerID][]func()), changed: make(chan struct{}),
+func newFakeQuorum() *fakeQuorum {
+	return &fakeQuorum{
+		nodes: make(map[partition.BrokerID]*Node), paused: make(map[partition.BrokerID][]func()), changed: make(chan struct{}),
 	}
 }
 
-func (a *agreement) lead(id partition.BrokerID) {
-	a.watch.Lock()
-	defer a.watch.Unlock()
+func (a *fakeQuorum) setLeader(id partition.BrokerID) {
+	a.leaderMu.Lock()
+	defer a.leaderMu.Unlock()
 	a.leader = id
 	a.term++
 	close(a.changed)
 	a.changed = make(chan struct{})
 }
 
-func (a *agreement) join(id partition.BrokerID, n *Node) {
+func (a *fakeQuorum) join(id partition.BrokerID, n *Node) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.nodes[id] == n {
-		return // it has joined already
+		return // already joined
 	}
 	for i, e := range a.entries {
 		n.Apply(log.Offset(i+1), e)
@@ -64,37 +64,37 @@ func (a *agreement) join(id partition.BrokerID, n *Node) {
 	a.nodes[id] = n
 }
 
-func (a *agreement) leave(id partition.BrokerID) {
+func (a *fakeQuorum) leave(id partition.BrokerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.nodes, id)
-	delete(a.late, id)
+	delete(a.paused, id)
 }
 
-// hold keeps entries from a node until release.
-func (a *agreement) hold(id partition.BrokerID) {
+// pauseDelivery withholds entries from a node until resumeDelivery is called.
+func (a *fakeQuorum) pauseDelivery(id partition.BrokerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.late[id] = []func(){}
+	a.paused[id] = []func(){}
 }
 
-func (a *agreement) release(id partition.BrokerID) {
+func (a *fakeQuorum) resumeDelivery(id partition.BrokerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, apply := range a.late[id] {
+	for _, apply := range a.paused[id] {
 		apply()
 	}
-	delete(a.late, id)
+	delete(a.paused, id)
 }
 
-func (a *agreement) propose(data []byte) log.Offset {
+func (a *fakeQuorum) propose(data []byte) log.Offset {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.entries = append(a.entries, data)
 	index := log.Offset(len(a.entries))
 	for id, n := range a.nodes {
-		if late, ok := a.late[id]; ok {
-			a.late[id] = append(late, func() { n.Apply(index, data) })
+		if late, ok := a.paused[id]; ok {
+			a.paused[id] = append(late, func() { n.Apply(index, data) })
 			continue
 		}
 		n.Apply(index, data)
@@ -102,16 +102,16 @@ func (a *agreement) propose(data []byte) log.Offset {
 	return index
 }
 
-// A voter is the agreement as one broker sees it.
-type voter struct {
-	a  *agreement
-	id partition.BrokerID
+// fakeVoter implements Quorum for one broker of a fakeQuorum.
+type fakeVoter struct {
+	quorum *fakeQuorum
+	id     partition.BrokerID
 }
 
-func (v voter) Propose(ctx context.Context, term log.Epoch, data []byte) (log.Offset, error) {
-	v.a.mu.Lock()
-	gate := v.a.gate
-	v.a.mu.Unlock()
+func (v fakeVoter) Propose(ctx context.Context, term log.Epoch, data []byte) (log.Offset, error) {
+	v.quorum.mu.Lock()
+	gate := v.quorum.gate
+	v.quorum.mu.Unlock()
 	if gate != nil {
 		<-gate
 	}
@@ -121,103 +121,103 @@ func (v voter) Propose(ctx context.Context, term log.Epoch, data []byte) (log.Of
 	if ctx.Err() != nil {
 		return 0, context.Cause(ctx)
 	}
-	return v.a.propose(data), nil
+	return v.quorum.propose(data), nil
 }
 
-func (v voter) Status() quorum.Status {
+func (v fakeVoter) Status() quorum.Status {
 	st, _ := v.Watch()
 	return st
 }
 
-func (v voter) Gone(partition.BrokerID) {}
+func (v fakeVoter) Gone(partition.BrokerID) {}
 
-func (v voter) StepAside(context.Context) {}
+func (v fakeVoter) StepAside(context.Context) {}
 
-func (v voter) ChangeVoters(context.Context, quorum.Change) (log.Offset, error) {
+func (v fakeVoter) ChangeVoters(context.Context, quorum.Change) (log.Offset, error) {
 	return 0, quorum.ErrBadChange
 }
 
-func (v voter) Watch() (quorum.Status, <-chan struct{}) {
-	v.a.watch.Lock()
-	defer v.a.watch.Unlock()
-	st := quorum.Status{Self: v.id, Leader: v.a.leader, Term: v.a.term, Leading: v.a.leader == v.id}
-	if v.a.leader != partition.NoBroker {
-		st.LeaderAddr = addr(v.a.leader)
+func (v fakeVoter) Watch() (quorum.Status, <-chan struct{}) {
+	v.quorum.leaderMu.Lock()
+	defer v.quorum.leaderMu.Unlock()
+	st := quorum.Status{Self: v.id, Leader: v.quorum.leader, Term: v.quorum.term, Leading: v.quorum.leader == v.id}
+	if v.quorum.leader != partition.NoBroker {
+		st.LeaderAddr = brokerAddr(v.quorum.leader)
 	}
-	return st, v.a.changed
+	return st, v.quorum.changed
 }
 
-func addr(id partition.BrokerID) string { return fmt.Sprintf("broker-%d", id) }
+func brokerAddr(id partition.BrokerID) string { return fmt.Sprintf("broker-%d", id) }
 
-// A cluster is some brokers of one test, with disks that outlive them.
-type cluster struct {
+// testCluster is a set of brokers whose disks survive restarts.
+type testCluster struct {
 	t       testing.TB
 	net     *transport.Network
-	a       *agreement
-	members map[partition.BrokerID]*machine
-	lives   byte
-	change  []func(*Config)
+	quorum  *fakeQuorum
+	brokers map[partition.BrokerID]*testBroker
+	starts  byte
+	options []func(*Config)
 }
 
-type machine struct {
-	id     partition.BrokerID
-	disk   *logtest.Disk
-	node   *Node
-	link   transport.Node
-	cancel context.CancelFunc
-	ended  chan error
-	line   line
+type testBroker struct {
+	id       partition.BrokerID
+	disk     *logtest.Disk
+	node     *Node
+	link     transport.Node
+	cancel   context.CancelFunc
+	runErr   chan error
+	downlink slowLink
 
-	fetches atomic.Int64 // that it has answered
+	fetches atomic.Int64 // number of fetch calls received
 }
 
-// newCluster starts brokers 1 to n; the first one runs the controller.
-func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
-	c := &cluster{t: t, net: transport.NewNetwork(), a: newAgreement(), members: make(map[partition.BrokerID]*machine), change: change}
-	c.a.lead(1)
+// newCluster starts brokers 1 to n. Broker 1 runs the controller.
+func newCluster(t testing.TB, n int, change ...func(*Config)) *testCluster {
+	c := &testCluster{t: t, net: transport.NewNetwork(), quorum: newFakeQuorum(), brokers: make(map[partition.BrokerID]*testBroker), options: change}
+	c.quorum.setLeader(1)
 	t.Cleanup(func() {
-		for id, m := range c.members {
+		for id, m := range c.brokers {
 			if m.node != nil {
 				_ = c.stop(id)
 			}
 		}
 	})
 	for id := range partition.BrokerID(n) {
-		c.members[id+1] = &machine{id: id + 1, disk: logtest.NewDisk(log.NewMemFS())}
+		c.brokers[id+1] = &testBroker{id: id + 1, disk: logtest.NewDisk(log.NewMemFS())}
 		c.start(id + 1)
 	}
-	for id := range c.members {
-		c.ready(id)
+	for id := range c.brokers {
+		c.waitUnfenced(id)
 	}
 	return c
 }
 
-func (c *cluster) config(id partition.BrokerID) Config {
-	c.lives++
+func (c *testCluster) config(id partition.BrokerID) Config {
+	c.starts++
 	cfg := Config{
-		Self: id, Addr: addr(id), Dir: "data", FS: c.members[id].disk, InMemory: true,
-		Incarnation: partition.UUID{byte(id), c.lives}, Fresh: partition.UUID{byte(id), 0xD1, c.lives},
+		Self: id, Addr: brokerAddr(id), Dir: "data", FS: c.brokers[id].disk, InMemory: true,
+		Incarnation: partition.UUID{byte(id), c.starts}, Fresh: partition.UUID{byte(id), 0xD1, c.starts},
 		HeartbeatInterval: 500 * time.Millisecond, SessionTimeout: 3 * time.Second, ReplicaLag: 3 * time.Second,
 		FetchWait: 500 * time.Millisecond, CallTimeout: time.Second, Logger: slog.New(slog.DiscardHandler),
 	}
-	for _, change := range c.change {
+	for _, change := range c.options {
 		change(&cfg)
 	}
 	return cfg
 }
 
-func (c *cluster) start(id partition.BrokerID) {
+func (c *testCluster) start(id partition.BrokerID) {
 	n, err := Open(c.config(id))
 	require.NoError(c.t, err)
 	c.run(id, n)
 }
 
-// run lets an opened node take part.
-func (c *cluster) run(id partition.BrokerID, n *Node) {
-	m := c.members[id]
+// run connects an opened node to the network and the quorum, and runs it.
+func (c *testCluster) run(id partition.BrokerID, n *Node) {
+	m := c.brokers[id]
 	var err error
-	m.node, m.ended = n, make(chan error, 1)
-	m.link, err = c.net.Join(transport.Addr(addr(id)), func(ctx context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
+	m.node, m.runErr = n, make(chan error, 1)
+	m.link, err = c.net.Join(transport.Addr(brokerAddr(id)), func(ctx context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
 		if Kind(f.Kind) == KindFetch {
 			m.fetches.Add(1)
 		}
@@ -225,93 +225,93 @@ func (c *cluster) run(id partition.BrokerID, n *Node) {
 		return transport.Frame{Kind: f.Kind, Head: got.Head, Data: got.Data}, err
 	})
 	require.NoError(c.t, err)
-	n.Attach(peers{m.link, &m.line}, voter{c.a, id})
-	c.a.join(id, n)
+	n.Attach(testPeers{m.link, &m.downlink}, fakeVoter{c.quorum, id})
+	c.quorum.join(id, n)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
-	go func() { m.ended <- n.Run(ctx) }()
+	go func() { m.runErr <- n.Run(ctx) }()
 }
 
-type peers struct {
-	link transport.Node
-	line *line
+type testPeers struct {
+	link     transport.Node
+	downlink *slowLink
 }
 
-func (p peers) Call(ctx context.Context, addr string, m Message) (Message, error) {
+func (p testPeers) Call(ctx context.Context, addr string, m Message) (Message, error) {
 	f, err := p.link.Call(ctx, transport.Addr(addr), transport.Frame{Kind: transport.Kind(m.Kind), Head: m.Head, Data: m.Data})
-	if errors.Is(err, transport.ErrRefused) && !p.line.proxied() {
+	if errors.Is(err, transport.ErrRefused) && !p.downlink.proxied() {
 		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	if err == nil {
-		err = p.line.carry(ctx, f)
+		err = p.downlink.transmit(ctx, f)
 	}
 	return Message{Kind: m.Kind, Head: f.Head, Data: f.Data}, err
 }
 
-func (p peers) Direct(addr string) bool {
-	return !p.line.proxied() && transport.Direct(p.link, transport.Addr(addr))
+func (p testPeers) Direct(addr string) bool {
+	return !p.downlink.proxied() && transport.Direct(p.link, transport.Addr(addr))
 }
 
-// stop ends a broker in good order.
-func (c *cluster) stop(id partition.BrokerID) error {
-	m := c.members[id]
+// stop shuts a broker down cleanly.
+func (c *testCluster) stop(id partition.BrokerID) error {
+	m := c.brokers[id]
 	m.cancel()
-	err := <-m.ended
-	c.a.leave(id)
+	err := <-m.runErr
+	c.quorum.leave(id)
 	_ = m.link.Close()
 	err = errors.Join(err, m.node.Close())
 	m.node = nil
 	return err
 }
 
-// kill ends a broker without warning; its disk keeps what was written.
-func (c *cluster) kill(id partition.BrokerID) {
-	m := c.members[id]
-	c.net.Detach(transport.Addr(addr(id)))
+// kill simulates a process crash. The disk keeps everything that was written.
+func (c *testCluster) kill(id partition.BrokerID) {
+	m := c.brokers[id]
+	c.net.Detach(transport.Addr(brokerAddr(id)))
 	m.disk.Fail(errKilled)
 	_ = c.stop(id)
 	m.disk.Revive()
 }
 
-func (c *cluster) node(id partition.BrokerID) *Node { return c.members[id].node }
+func (c *testCluster) node(id partition.BrokerID) *Node { return c.brokers[id].node }
 
-// until waits until look says so. It sleeps, which in a bubble costs nothing.
-func (c *cluster) until(what string, look func() bool) {
+// waitFor polls until cond returns true. In a synctest bubble the sleeps take no real time.
+func (c *testCluster) waitFor(what string, cond func() bool) {
 	c.t.Helper()
 	for range 60_000 {
-		if look() {
+		if cond() {
 			return
 		}
 		time.Sleep(time.Millisecond)
 	}
-	require.FailNow(c.t, "waited in vain", what)
+	require.FailNow(c.t, "timed out waiting", what)
 }
 
-// ready waits until a broker may lead.
-func (c *cluster) ready(id partition.BrokerID) {
+// waitUnfenced waits until a broker is registered and unfenced.
+func (c *testCluster) waitUnfenced(id partition.BrokerID) {
 	c.t.Helper()
-	c.until("registration", func() bool {
+	c.waitFor("registration", func() bool {
 		b, ok := c.node(id).Broker(id)
 		return ok && b.Epoch == c.node(id).Epoch() && !b.Fenced
 	})
 }
 
-// create makes a topic and waits until its first partition has a leader.
-func (c *cluster) create(cfg partition.TopicConfig) partition.ID {
+// createTopic creates a topic, and returns its first partition once that has a leader.
+func (c *testCluster) createTopic(cfg partition.TopicConfig) partition.ID {
 	c.t.Helper()
-	c.a.mu.Lock()
-	id := partition.ID{Topic: partition.UUID{0x70, byte(len(c.a.entries))}}
-	c.a.mu.Unlock()
+	c.quorum.mu.Lock()
+	id := partition.ID{Topic: partition.UUID{0x70, byte(len(c.quorum.entries))}}
+	c.quorum.mu.Unlock()
 	cfg.Partitions = max(cfg.Partitions, 1)
-	resp := c.node(c.a.leader).HandleCreateTopic(c.t.Context(), partition.CreateTopicRequest{Config: cfg}, id.Topic)
+	resp := c.node(c.quorum.leader).HandleCreateTopic(c.t.Context(), partition.CreateTopicRequest{Config: cfg}, id.Topic)
 	require.Equal(c.t, partition.OK, resp.Code, resp.Text)
-	c.until("leader", func() bool { return c.leader(id) != nil })
+	c.waitFor("leader", func() bool { return c.leader(id) != nil })
 	return id
 }
 
-// leader returns the node that leads a partition now, or nil.
-func (c *cluster) leader(id partition.ID) *Node {
-	for _, m := range c.members {
+// leader returns the node that currently leads a partition, or nil.
+func (c *testCluster) leader(id partition.ID) *Node {
+	for _, m := range c.brokers {
 		if m.node == nil {
 			continue
 		}
@@ -322,10 +322,10 @@ func (c *cluster) leader(id partition.ID) *Node {
 	return nil
 }
 
-// waitISR waits until the ISR has that many members, as their leader knows.
-func (c *cluster) waitISR(id partition.ID, size int) {
+// waitISR waits until the leader's metadata shows an ISR of the given size.
+func (c *testCluster) waitISR(id partition.ID, size int) {
 	c.t.Helper()
-	c.until("ISR", func() bool {
+	c.waitFor("ISR", func() bool {
 		n := c.leader(id)
 		if n == nil {
 			return false
@@ -335,8 +335,8 @@ func (c *cluster) waitISR(id partition.ID, size int) {
 	})
 }
 
-// batch makes a batch of records of now whose values have size bytes.
-func batch(records, size int) log.Batch {
+// newBatch returns a batch of records with current timestamps and values of size bytes.
+func newBatch(records, size int) log.Batch {
 	var b log.Builder
 	now := time.Now().UnixMilli()
 	for i := range records {
@@ -345,12 +345,12 @@ func batch(records, size int) log.Batch {
 	return b.Build()
 }
 
-func all(id partition.ID) partition.ProduceRequest {
+func acksAllRequest(id partition.ID) partition.ProduceRequest {
 	return partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, Acks: partition.AcksAll}
 }
 
-// HandleFetch is handleFetch of what need not be encoded.
+// HandleFetch is handleFetch without the encoding.
 func (n *Node) HandleFetch(ctx context.Context, req replica.FetchRequest) (resp replica.FetchResponse, data [][]byte) {
-	data = n.fetch(ctx, &req, &resp)
+	data = n.serveFetch(ctx, &req, &resp)
 	return resp, data
 }

@@ -10,48 +10,50 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A coldSet waits for news of the partitions that a broker keeps for one follower or consumer. It
-// lives as long as the follower's fetches form a chain; see fetcher.
-type coldSet struct {
+// fetchSession holds the partitions for which one follower or consumer is waiting for updates,
+// between its requests. A follower's session lasts as long as each incremental fetch continues the
+// previous one.
+type fetchSession struct {
 	local.Kept
-	follower partition.BrokerID
-	over     chan struct{} // closed when it is forgotten
-	limit    *time.Timer   // of the request that waits; one does at a time
-	wake     chan struct{} // room for one
-	line     atomic.Int32  // requests of a consumer that wait for the present one
+	follower       partition.BrokerID
+	dropped        chan struct{} // closed when the session is dropped
+	timer          *time.Timer   // for the waiting request; only one waits at a time
+	wake           chan struct{} // capacity 1
+	queuedRequests atomic.Int32  // number of a consumer's requests queued behind the current one
 }
 
-func (k *coldSet) init(follower partition.BrokerID, set *replica.ColdSet[*local.Parked]) {
-	k.follower, k.over, k.wake = follower, make(chan struct{}), make(chan struct{}, 1)
-	k.Init(follower, set, k.rouse)
+func (k *fetchSession) init(follower partition.BrokerID, set *replica.ColdSet[*local.Parked]) {
+	k.follower, k.dropped, k.wake = follower, make(chan struct{}), make(chan struct{}, 1)
+	k.Init(follower, set, k.notify)
 }
 
-// fetchCold answers a cold fetch.
-func (n *Node) fetchCold(ctx context.Context, req *replica.FetchRequest, resp *replica.FetchResponse) [][]byte {
-	k := n.cold.next(req)
+// handleIncrementalFetch serves a follower's incremental fetch. It sets resp.Lost if the follower
+// must start a new session.
+func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchRequest, resp *replica.FetchResponse) [][]byte {
+	k := n.followerSessions.sessionFor(req)
 	if k == nil {
 		resp.Lost = true
 		return nil
 	}
-	n.catchUp(ctx, req.Partitions)
+	n.awaitRoles(ctx, req.Partitions)
 	now := time.Now()
-	s := new(serving)
+	s := new(activeFetch)
 	s.Serving = replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)}
 	for i := range req.Partitions {
-		p, at := &req.Partitions[i], new(local.Part)
-		if !s.fetched(ctx, now, n.replica(p.ID), at, req, p) {
-			n.cold.forget(req.From, k)
+		p, part := &req.Partitions[i], new(local.Part)
+		if !s.admitPartition(ctx, now, n.replica(p.ID), part, req, p) {
+			n.followerSessions.remove(req.From, k)
 			resp.Lost = true
 			return nil
 		}
-		k.Add(&s.Request, at, p)
+		k.Add(&s.Request, part, p)
 	}
-	limit := time.Duration(req.MaxWaitMs) * time.Millisecond
+	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
 	if len(s.Parts) > 0 {
-		limit = 0
+		timeout = 0
 	}
-	if !k.wait(ctx, n.ctx, limit) {
-		n.cold.forget(req.From, k) // no follower hears of what is told now
+	if !k.wait(ctx, n.ctx, timeout) {
+		n.followerSessions.remove(req.From, k) // the follower will not receive this response
 		resp.Lost = true
 		return nil
 	}
@@ -60,66 +62,67 @@ func (n *Node) fetchCold(ctx context.Context, req *replica.FetchRequest, resp *r
 	return s.Data
 }
 
-// wait waits until there is something to tell, another request waits for this one, or the limit is
-// over. It returns false if there is no follower or consumer to tell it to.
-func (k *coldSet) wait(ctx, node context.Context, limit time.Duration) bool {
-	if limit <= 0 {
+// wait blocks until a partition has an update, another request queues behind this one, or the
+// timeout expires. It returns false if the response cannot be delivered, because the session was
+// dropped or a context was canceled.
+func (k *fetchSession) wait(ctx, nodeCtx context.Context, timeout time.Duration) bool {
+	if timeout <= 0 {
 		return ctx.Err() == nil
 	}
-	if k.limit == nil {
-		k.limit = time.NewTimer(limit)
+	if k.timer == nil {
+		k.timer = time.NewTimer(timeout)
 	} else {
-		k.limit.Reset(limit)
+		k.timer.Reset(timeout)
 	}
-	defer k.limit.Stop()
-	for !k.due() {
+	defer k.timer.Stop()
+	for !k.shouldRespond() {
 		select {
 		case <-k.wake:
-		case <-k.limit.C:
+		case <-k.timer.C:
 			return ctx.Err() == nil
-		case <-k.over:
+		case <-k.dropped:
 			return false
 		case <-ctx.Done():
 			return false
-		case <-node.Done():
+		case <-nodeCtx.Done():
 			return false
 		}
 	}
 	return ctx.Err() == nil
 }
 
-func (k *coldSet) due() bool { return k.line.Load() > 0 || k.HasNews() }
+func (k *fetchSession) shouldRespond() bool { return k.queuedRequests.Load() > 0 || k.HasNews() }
 
-// rouse has wait look again.
-func (k *coldSet) rouse() {
+// notify makes wait re-check its condition.
+func (k *fetchSession) notify() {
 	select {
 	case k.wake <- struct{}{}:
 	default:
 	}
 }
 
-// drop takes all entries out.
-func (k *coldSet) drop() {
+// drop removes the session from the wait lists of all its partitions, and ends any wait.
+func (k *fetchSession) drop() {
 	if k.Drop() {
-		close(k.over)
+		close(k.dropped)
 	}
 }
 
-// coldSets has what a broker keeps for each of its followers.
-type coldSets struct {
-	shelf[partition.BrokerID, *coldSet]
+// followerSessions holds the fetch session of each follower.
+type followerSessions struct {
+	sessionCache[partition.BrokerID, *fetchSession]
 }
 
-// next returns the set that a cold fetch goes on with or begins; nil: it does not
-// come after the newest, and changes nothing.
-func (s *coldSets) next(req *replica.FetchRequest) *coldSet {
+// sessionFor returns the session that an incremental fetch continues or starts. It returns nil, and
+// changes nothing, if the fetch does not follow the session's latest request.
+func (s *followerSessions) sessionFor(req *replica.FetchRequest) *fetchSession {
 	s.mu.Lock()
-	k := s.sets[req.From]
-	switch k.kept().Next(req) {
+	k := s.sessions[req.From]
+	switch k.state().Next(req) {
 	case replica.ColdBegins:
-		k = new(coldSet)
+		k = new(fetchSession)
 		k.init(req.From, replica.NewColdSet[*local.Parked](req))
-		s.replace(req.From, k)
+		s.replaceAndUnlock(req.From, k)
 		return k
 	case replica.ColdLost:
 		k = nil
@@ -129,8 +132,8 @@ func (s *coldSets) next(req *replica.FetchRequest) *coldSet {
 	return k
 }
 
-// kept returns what is kept. k may be nil.
-func (k *coldSet) kept() *local.Kept {
+// state returns the session's state, or nil if k is nil.
+func (k *fetchSession) state() *local.Kept {
 	if k == nil {
 		return nil
 	}

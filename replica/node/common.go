@@ -13,41 +13,43 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A common is what the parts of a node share. So no part needs the node itself.
-type common struct {
-	*picture
-	cfg     *Config
-	self    partition.BrokerID
-	logger  *slog.Logger
-	workers *workers
-	eager   bool    // the disk syncs for nothing, so that each append is flushed at once
-	stalled *signal // the disk does not answer
-	peers   Peers
-	quorum  Quorum
-	handle  func(context.Context, Message) (Message, error) // answers a message to this very broker
-	markOld func(proof error) error
+// core is the state that all components of a node share, so that none of them depends on Node
+// itself.
+type core struct {
+	*metadataCache
+	cfg              *Config
+	self             partition.BrokerID
+	logger           *slog.Logger
+	workers          *workerGroup
+	eagerFlush       bool          // syncs cost nothing (log.MemFS), so every append is flushed at once
+	stalled          *waitableFlag // set while the disk is unresponsive
+	peers            Peers
+	quorum           Quorum
+	handleLocal      func(context.Context, Message) (Message, error) // serves a message addressed to this broker
+	markOldDirectory func(proof error) error
 
-	ctx        context.Context // ends with the node
+	ctx        context.Context // canceled when the node stops
 	stop       context.CancelCauseFunc
-	failed     atomic.Bool  // no clean mark may be left
-	diskFailed atomic.Bool  // the controller is to fence this broker at once
-	epoch      atomic.Int64 // this incarnation's broker epoch; 0: not registered
+	failed     atomic.Bool  // prevents the clean-shutdown marker from being written
+	diskFailed atomic.Bool  // the controller should fence this broker at once
+	epoch      atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
 }
 
-func newCommon(cfg *Config, eager bool) *common {
-	c := &common{picture: newPicture(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workers), eager: eager, stalled: newSignal()}
+func newCore(cfg *Config, eagerFlush bool) *core {
+	c := &core{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), eagerFlush: eagerFlush, stalled: newWaitableFlag()}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	return c
 }
 
-// Epoch is this incarnation's broker epoch, or 0 while it is not registered.
-func (c *common) Epoch() partition.BrokerEpoch { return partition.BrokerEpoch(c.epoch.Load()) }
+// Epoch returns this incarnation's broker epoch, or 0 while it is not registered.
+func (c *core) Epoch() partition.BrokerEpoch { return partition.BrokerEpoch(c.epoch.Load()) }
 
-// Fail takes the node offline for good: [Node.Run] ends, and no clean mark is left. Run returns the
-// first failure. If err is the quorum's proof that the directory is old, Fail marks the directory.
-func (c *common) Fail(err error) {
+// Fail stops the node permanently: [Node.Run] returns the first failure, and no clean-shutdown
+// marker is written. If err is the quorum's proof that the data directory is an old copy, Fail also
+// marks the directory as one.
+func (c *core) Fail(err error) {
 	if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
-		err = c.markOld(proof.Unwrap())
+		err = c.markOldDirectory(proof.Unwrap())
 	}
 	c.failed.Store(true)
 	if c.ctx.Err() == nil {
@@ -56,39 +58,40 @@ func (c *common) Fail(err error) {
 	c.stop(fmt.Errorf("broker %d: %w", c.self, err))
 }
 
-// failStorage is Fail for a disk that can be trusted no more.
-func (c *common) failStorage(err error) {
+// failStorage is like Fail, for a disk that can no longer be trusted. The controller is also asked
+// to fence the broker.
+func (c *core) failStorage(err error) {
 	c.diskFailed.Store(true)
 	c.Fail(fmt.Errorf("storage: %w", err))
 }
 
-// message returns a message with nothing but a head.
-func message(kind Kind, head interface{ Encode(w *wire.Writer) }) Message {
+// newMessage returns a message with an encoded head and no data.
+func newMessage(kind Kind, head interface{ Encode(w *wire.Writer) }) Message {
 	w := wire.NewWriter(nil)
 	head.Encode(w)
 	return Message{Kind: kind, Head: w.Bytes()}
 }
 
-// askController sends one message to the controller, which may be this very broker.
-func (c *common) askController(ctx context.Context, m Message) (Message, error) {
+// callController sends a request to the controller, which may be this broker.
+func (c *core) callController(ctx context.Context, m Message) (Message, error) {
 	st := c.quorum.Status()
 	switch st.Leader {
 	case partition.NoBroker:
 		return Message{}, errNotController
 	case c.self:
-		return c.handle(ctx, m)
+		return c.handleLocal(ctx, m)
 	}
 	got, err := c.peers.Call(ctx, st.LeaderAddr, m)
 	if errors.Is(err, ErrUnreachable) {
-		c.quorum.Gone(st.Leader) // the voters need not wait for its silence
+		c.quorum.Gone(st.Leader) // the voters need not wait for a timeout
 	}
 	return got, err
 }
 
-// call asks a broker, at the address that the metadata has for it.
-func (c *common) call(ctx context.Context, to partition.BrokerID, m Message) (Message, error) {
+// call sends a request to a broker, at the address that the metadata lists for it.
+func (c *core) call(ctx context.Context, to partition.BrokerID, m Message) (Message, error) {
 	if to == c.self {
-		return c.handle(ctx, m)
+		return c.handleLocal(ctx, m)
 	}
 	b, ok := c.Broker(to)
 	if !ok {
@@ -97,16 +100,16 @@ func (c *common) call(ctx context.Context, to partition.BrokerID, m Message) (Me
 	return c.peers.Call(ctx, b.Addr, m)
 }
 
-// ping asks whether a broker answers at an address.
-func (c *common) ping(ctx context.Context, addr string, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// ping checks whether a broker responds at addr within the timeout.
+func (c *core) ping(ctx context.Context, addr string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, err := c.peers.Call(ctx, addr, Message{Kind: KindPing})
 	return err
 }
 
-// rest reports whether ctx still runs after d.
-func rest(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx is canceled first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

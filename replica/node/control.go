@@ -13,61 +13,61 @@ import (
 )
 
 // runController runs the controller while this broker's voter leads the quorum.
-func (d *desk) runController() {
+func (d *controllerRunner) runController() {
 	ticker := time.NewTicker(max(d.cfg.SessionTimeout/12, time.Millisecond))
 	defer ticker.Stop()
 	for {
 		st, changed := d.quorum.Watch()
-		d.elected(st.Leading, st.Term)
+		d.setLeading(st.Leading, st.Term)
 		select {
 		case <-changed:
 		case <-ticker.C:
-			d.command(control.Tick{})
+			d.submit(control.Tick{})
 		case <-d.ctx.Done():
-			d.elected(false, st.Term)
+			d.setLeading(false, st.Term)
 			return
 		}
 	}
 }
 
-// elected has the controller lead in a term, or no longer.
-func (d *desk) elected(leading bool, term log.Epoch) {
+// setLeading activates the controller in the given term, or deactivates it.
+func (d *controllerRunner) setLeading(leading bool, term log.Epoch) {
 	d.step(func(now time.Time) control.Output { return d.control.End(now, leading, term) })
-	if !leading || d.acts() {
+	if !leading || d.controllerActive() {
 		return
 	}
 	d.logger.Info("controller elected", "broker", d.self, "term", term)
 	d.step(func(now time.Time) control.Output {
-		defer d.moved() // for the callers of awaitTerm
+		defer d.notifyChanged() // wakes the callers of awaitActivation
 		return d.control.Step(now, control.Lead{Self: d.self, Term: term})
 	})
 }
 
-func (d *desk) acts() bool {
+func (d *controllerRunner) controllerActive() bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.control.Leading()
 }
 
-// step does something at the desk, and carries out what follows from it.
-func (d *desk) step(do func(now time.Time) control.Output) {
+// step calls do with the lock held, and then executes the controller's output without it.
+func (d *controllerRunner) step(do func(now time.Time) control.Output) {
 	d.mu.Lock()
-	orders := do(time.Now())
+	output := do(time.Now())
 	d.mu.Unlock()
-	orders.Carry(controlHost{d})
+	output.Carry(controlHost{d})
 }
 
-// command hands the controller an input.
-func (d *desk) command(in control.Input) {
+// submit passes an input to the controller.
+func (d *controllerRunner) submit(in control.Input) {
 	d.step(func(now time.Time) control.Output { return d.control.Step(now, in) })
 }
 
-// ask hands the controller a request, and waits for its answer. If this broker does not run the
-// controller, or ctx ends first, the answer is refusal.
-func ask[T any](ctx context.Context, d *desk, refusal T, request any) T {
-	d.awaitTerm(ctx)
+// submitAndWait passes a request to the local controller and waits for its response. It returns
+// fallback if this broker does not run the controller, or if ctx is canceled first.
+func submitAndWait[T any](ctx context.Context, d *controllerRunner, fallback T, request any) T {
+	d.awaitActivation(ctx)
 	reply := make(chan any, 1)
-	d.command(control.Asked{Request: request, Answer: func(v any) { reply <- v }})
+	d.submit(control.Asked{Request: request, Answer: func(v any) { reply <- v }})
 	select {
 	case v := <-reply:
 		if got, ok := v.(T); ok {
@@ -76,86 +76,87 @@ func ask[T any](ctx context.Context, d *desk, refusal T, request any) T {
 	case <-ctx.Done():
 	case <-d.ctx.Done():
 	}
-	return refusal
+	return fallback
 }
 
-// awaitTerm waits while this broker's voter has been elected and does not act as
-// controller yet: a request that came with the news of the election would be
-// turned away, and nothing would tell its sender when to come again.
-func (d *desk) awaitTerm(ctx context.Context) {
-	settled := func() bool { return d.acts() || d.quorum.Status().Leader != d.self }
-	if settled() {
+// awaitActivation waits while this broker's voter is the elected leader but its controller is not
+// yet active. Otherwise a request sent right after the election would be rejected, and no event
+// would prompt its sender to retry.
+func (d *controllerRunner) awaitActivation(ctx context.Context) {
+	decided := func() bool { return d.controllerActive() || d.quorum.Status().Leader != d.self }
+	if decided() {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.ctx, cancel)()
-	_ = d.until(ctx, settled)
+	_ = d.waitUntil(ctx, decided)
 }
 
-// A controlHost carries out what the controller orders.
-type controlHost struct{ d *desk }
+// controlHost executes the controller's output.
+type controlHost struct{ runner *controllerRunner }
 
 func (h controlHost) Propose(term log.Epoch, entry []byte) {
-	d := h.d
+	d := h.runner
 	d.workers.Go(func() {
 		_, err := d.quorum.Propose(d.ctx, term, entry)
 		if err == nil {
 			return
 		}
 		d.logger.Debug("proposal failed", "error", err)
-		if !errors.Is(err, quorum.ErrOutcomeUnknown) { // otherwise it is applied, or this voter has lost its place
-			d.command(control.Dropped{Term: term})
+		if !errors.Is(err, quorum.ErrOutcomeUnknown) { // otherwise the entry is applied, or this voter has lost its leadership
+			d.submit(control.Dropped{Term: term})
 		}
 	})
 }
 
 func (h controlHost) AskLogEnds(req control.LogEndsRequest) {
-	h.d.workers.Go(func() { h.d.askLogEnds(req) })
+	h.runner.workers.Go(func() { h.runner.requestLogEnds(req) })
 }
-func (h controlHost) Probe(b partition.Broker) { h.d.workers.Go(func() { h.d.probe(b) }) }
-func (h controlHost) Report(e control.Event)   { h.d.report(e) }
+func (h controlHost) Probe(b partition.Broker) { h.runner.workers.Go(func() { h.runner.probe(b) }) }
+func (h controlHost) Report(e control.Event)   { h.runner.logEvent(e) }
 
-func (d *desk) askLogEnds(req control.LogEndsRequest) {
+// requestLogEnds asks a broker for its log ends, and passes the response to the controller.
+func (d *controllerRunner) requestLogEnds(req control.LogEndsRequest) {
 	ctx, cancel := context.WithTimeout(d.ctx, d.cfg.CallTimeout)
 	defer cancel()
-	got, err := d.call(ctx, req.Broker, message(KindLogEnds, &req))
+	got, err := d.call(ctx, req.Broker, newMessage(KindLogEnds, &req))
 	if err != nil {
 		d.logger.Debug("log ends not received", "broker", req.Broker, "error", err)
-		return // the controller asks again
+		return // the controller retries
 	}
 	resp, err := control.DecodeLogEndsResponse(got.Head)
 	if err != nil || resp.Broker != req.Broker {
 		return
 	}
-	d.command(control.LogEnds{LogEndsResponse: resp})
+	d.submit(control.LogEnds{LogEndsResponse: resp})
 }
 
-// askToCommit sends the controller a request that it answers once an entry has been committed. That
-// takes several syncs. So the time limit grows after each time-out.
-func askToCommit[T any](m *membership, msg Message, decode func([]byte) (T, error)) (answer T, err error) {
+// callAndAwaitCommit sends a request that the controller responds to only after committing an
+// entry. That takes several syncs, which may be slow, so the timeout grows each time it expires.
+func callAndAwaitCommit[T any](m *membership, msg Message, decode func([]byte) (T, error)) (resp T, err error) {
 	m.mu.RLock()
-	limit := min(m.commits.Limit(), m.cfg.syncLag()) // a proposal is over by then
+	timeout := min(m.commitPace.Limit(), m.cfg.syncLag()) // any proposal has completed by then
 	m.mu.RUnlock()
-	ctx, cancel := context.WithTimeout(m.ctx, limit)
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
 	sent := time.Now()
-	got, err := m.askController(ctx, msg)
+	got, err := m.callController(ctx, msg)
 	switch {
 	case err == nil:
 		m.mu.Lock()
-		m.commits.Arrived(pace.OneBatch, time.Since(sent))
+		m.commitPace.Arrived(pace.OneBatch, time.Since(sent))
 		m.mu.Unlock()
 		return decode(got.Head)
-	case errors.Is(ctx.Err(), context.DeadlineExceeded) && m.InTouch(): // the link is sound
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && m.InTouch(): // heartbeats get through, so the link is healthy
 		m.mu.Lock()
-		slow := m.commits.Slow()
-		m.commits.TimedOut()
-		limit = m.commits.Limit()
+		slow := m.commitPace.Slow()
+		m.commitPace.TimedOut()
+		timeout = m.commitPace.Limit()
 		m.mu.Unlock()
 		if !slow {
-			m.logger.Warn("controller's commit timed out; the next requests wait longer", "broker", m.self, "limit", limit)
+			m.logger.Warn("controller's commit timed out; the next requests wait longer", "broker", m.self, "limit", timeout)
 		}
 	}
-	return answer, err
+	return resp, err
 }

@@ -10,47 +10,47 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Work is what a broker has written since it started.
+// Work holds a broker's traffic counters and latencies since it started.
 type Work struct {
-	Topics   []TopicWork       // in alphabetical order; after 200 topics, all others count as _other
-	Produced metrics.Durations // of batches from producers, until the answer
-	Flushed  metrics.Durations // of flushes to the disk
+	Topics   []TopicWork       // sorted by name; topics beyond the first 200 count as _other
+	Produced metrics.Durations // latency of produce requests, up to the response
+	Flushed  metrics.Durations // latency of disk flushes
 }
 
-// TopicWork is what a broker has written as the leader of a topic's partitions. The records of
-// internal topics count too.
+// TopicWork counts the traffic that a broker has handled as the leader of a topic's partitions.
+// Internal topics are counted too.
 type TopicWork struct {
 	Topic   string
 	Records int64
-	Bytes   int64 // of their batches, after compression
-	Read    int64 // bytes that readers have fetched, likewise
+	Bytes   int64 // size of the appended batches, after compression
+	Read    int64 // bytes fetched by consumers, also after compression
 }
 
-// counts are the numbers behind [Work]. The zero value is empty.
-type counts struct {
-	produced, flushed metrics.Timing
-	topics            metrics.Table[string, topicCounts]
+// counters holds the live values behind [Work] and [DiskUse]. The zero value is ready to use.
+type counters struct {
+	produceLatency, flushLatency metrics.Timing
+	topics                       metrics.Table[string, topicCounters]
 
-	disk      atomic.Pointer[DiskUse] // nil: the disk was not asked, or has not answered
-	measuring atomic.Bool             // a worker asks it
+	disk      atomic.Pointer[DiskUse] // nil until the first measurement completes
+	measuring atomic.Bool             // a worker is measuring the disk
 }
 
-type topicCounts struct{ records, bytes, read atomic.Int64 }
+type topicCounters struct{ records, bytes, read atomic.Int64 }
 
-// wrote counts a batch that a leader has appended.
-func (c *counts) wrote(topic string, b log.Batch) {
+// addAppended counts a batch that a leader has appended.
+func (c *counters) addAppended(topic string, b log.Batch) {
 	t := c.topics.At(topic, metrics.Other)
 	t.records.Add(int64(b.Count()))
 	t.bytes.Add(int64(len(b)))
 }
 
-// sent counts records that a reader has got.
-func (c *counts) sent(topic string, bytes int) {
+// addRead counts bytes sent to a consumer.
+func (c *counters) addRead(topic string, bytes int) {
 	c.topics.At(topic, metrics.Other).read.Add(int64(bytes))
 }
 
-// work returns the numbers of this moment, or nil if nothing was written.
-func (c *counts) work() *Work {
+// snapshot returns the current values, or nil if no traffic has been counted.
+func (c *counters) snapshot() *Work {
 	topics := c.topics.All()
 	if len(topics) == 0 {
 		return nil
@@ -60,13 +60,13 @@ func (c *counts) work() *Work {
 		t := topics[name]
 		w.Topics = append(w.Topics, TopicWork{Topic: name, Records: t.records.Load(), Bytes: t.bytes.Load(), Read: t.read.Load()})
 	}
-	c.produced.AddTo(&w.Produced)
-	c.flushed.AddTo(&w.Flushed)
+	c.produceLatency.AddTo(&w.Produced)
+	c.flushLatency.AddTo(&w.Flushed)
 	return &w
 }
 
 // Flushing implements [local.FlushTimer].
-func (h host) Flushing() (done func()) {
+func (h replicaHost) Flushing() (done func()) {
 	begun := time.Now()
-	return func() { h.r.shared.workers.counts.flushed.Add(time.Since(begun)) }
+	return func() { h.r.env.workers.counters.flushLatency.Add(time.Since(begun)) }
 }

@@ -6,21 +6,22 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// ail notes that the disk has lost some of the log. The copy is then rebuilt as soon as
-// possible. ail may run at the same time as any other call.
-func (r *Replica) ail(err error) {
+// markDamaged records that the disk has lost or corrupted part of the log, so that the replica is
+// rebuilt as soon as possible. It may be called concurrently with any other method.
+func (r *Replica) markDamaged(err error) {
 	if r.Lost.Load() || !r.Health.Ail(err) {
 		return
 	}
-	level := slog.LevelWarn // it is rebuilt from another replica
-	if st, ok := r.shared.State(r.ID); ok && len(st.Replicas) < 2 {
+	level := slog.LevelWarn // another replica can supply the records
+	if st, ok := r.env.State(r.ID); ok && len(st.Replicas) < 2 {
 		level = slog.LevelError
 	}
-	r.shared.logger.Log(r.ctx, level, "copy damaged", "partition", r.name(), "error", err)
-	r.shared.roles.lookAgain(r.ID)
+	r.env.logger.Log(r.ctx, level, "copy damaged", "partition", r.name(), "error", err)
+	r.env.roles.markDirty(r.ID)
 }
 
-// damageOf says what is wrong with this broker's copy of a partition, or nothing.
+// damageOf describes the damage to the local replica of a partition. It returns "" if none is
+// known.
 func (n *Node) damageOf(id partition.ID) string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

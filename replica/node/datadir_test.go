@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// openDir opens the data directory of a broker that is down, and calls use with it.
+// openDir opens the data directory of a stopped broker, and calls use with it.
 func openDir(t testing.TB, fsys log.FS, self partition.BrokerID, use func(*datadir.Dir)) {
 	t.Helper()
 	d, err := datadir.Open(datadir.Config{
@@ -26,7 +26,7 @@ func openDir(t testing.TB, fsys log.FS, self partition.BrokerID, use func(*datad
 	require.NoError(t, errors.Join(err, d.Unlock()))
 }
 
-// takeCleanMark returns the broker epoch of the clean stop before, and removes the mark.
+// takeCleanMark returns the broker epoch of the previous clean shutdown, and removes the marker.
 func takeCleanMark(t testing.TB, fsys log.FS) (epoch partition.BrokerEpoch) {
 	t.Helper()
 	openDir(t, fsys, 1, func(d *datadir.Dir) { epoch = d.CleanEpoch() })
@@ -43,7 +43,7 @@ func mustFind(n *Node, id partition.ID) datadir.Found {
 	return f
 }
 
-// emptyDir removes all that is in a directory, except one name.
+// emptyDir removes the contents of a directory, except for the entry named keep.
 func emptyDir(fsys log.FS, dir, keep string) error {
 	names, err := fsys.ReadDir(dir)
 	for _, name := range names {

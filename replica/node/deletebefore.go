@@ -9,11 +9,12 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// HandleDeleteBefore removes records of a partition that this broker leads. It is done when no
-// replica that may lead has them, because otherwise another leader would bring them back. If
-// that takes longer than a call, the caller is told to ask again.
+// HandleDeleteBefore deletes the records below an offset from a partition that this broker leads.
+// It succeeds only once no replica that could become leader has them, because such a leader would
+// bring them back. If that takes longer than CallTimeout, it returns NotAvailable, and the caller
+// should retry.
 func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBeforeRequest) partition.DeleteBeforeResponse {
-	r, role, code := n.writable(ctx, req.ID, log.NoEpoch)
+	r, role, code := n.writableReplica(ctx, req.ID, log.NoEpoch)
 	epoch, leader := n.leaderOf(req.ID)
 	resp := partition.DeleteBeforeResponse{Code: code, Epoch: epoch, Leader: leader}
 	if code != partition.OK {
@@ -33,7 +34,7 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 		resp.Code = partition.OutOfRange
 	default:
 		trimmed := make(chan error, 1)
-		n.workers.Go(func() { trimmed <- r.Trim(before) }) // the disk may not answer
+		n.workers.Go(func() { trimmed <- r.Trim(before) }) // the disk may hang
 		var err error
 		select {
 		case err = <-trimmed:
@@ -47,39 +48,40 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 		}
 	}
 	if resp.Start = r.Log.FirstLive(); resp.Code == partition.OK {
-		resp.Code = r.removedByAll(ctx, resp.Start)
+		resp.Code = r.awaitDeletion(ctx, resp.Start)
 	}
 	return resp
 }
 
-// removedByAll waits until all replicas that may lead have removed the records below start.
-// They learn of start from their fetches, and report when it is done.
-func (r *Replica) removedByAll(ctx context.Context, start log.Offset) partition.Code {
-	ctx, cancel := context.WithTimeout(ctx, r.shared.cfg.CallTimeout)
+// awaitDeletion waits until all replicas that could become leader have deleted the records below
+// start. Followers learn start from fetch responses, and report their own log start in later
+// fetches.
+func (r *Replica) awaitDeletion(ctx context.Context, start log.Offset) partition.Code {
+	ctx, cancel := context.WithTimeout(ctx, r.env.cfg.CallTimeout)
 	defer cancel()
-	o := &removal{start: start, done: make(chan partition.Code, 1)}
-	r.do(quickOp(func() { r.removals = append(r.removals, o) })) // and settle looks at it
+	o := &deleteWaiter{start: start, done: make(chan partition.Code, 1)}
+	r.submit(nonBlockingOp(func() { r.deleteWaiters = append(r.deleteWaiters, o) })) // afterOp then checks it
 	select {
 	case code := <-o.done:
 		return code
 	case <-ctx.Done():
 	}
-	r.do(quickOp(func() {
-		r.removals = slices.DeleteFunc(r.removals, func(other *removal) bool { return other == o })
+	r.submit(nonBlockingOp(func() {
+		r.deleteWaiters = slices.DeleteFunc(r.deleteWaiters, func(other *deleteWaiter) bool { return other == o })
 	}))
 	return partition.NotAvailable
 }
 
-// A removal is a caller that waits until no replica that may lead has records below start.
-type removal struct {
+// deleteWaiter is a caller that is waiting in awaitDeletion.
+type deleteWaiter struct {
 	start log.Offset
-	done  chan partition.Code // room for one: the owner never waits for a caller
+	done  chan partition.Code // capacity 1, so that the owner never blocks
 }
 
-// answerRemovals answers the callers whose records are gone from all replicas that may lead. If the
-// role has ended, it answers all.
-func (r *Replica) answerRemovals() {
-	r.removals = slices.DeleteFunc(r.removals, func(o *removal) bool {
+// completeDeleteWaiters wakes the waiters whose records are gone from all replicas that could
+// become leader. If this replica is no longer the leader, it fails all of them.
+func (r *Replica) completeDeleteWaiters() {
+	r.deleteWaiters = slices.DeleteFunc(r.deleteWaiters, func(o *deleteWaiter) bool {
 		code := partition.NotLeader
 		if r.Leader != nil {
 			code = r.Leader.RemovedCode(o.start)

@@ -13,52 +13,53 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// What a leader has removed its followers remove, though nothing else moves, and say so:
-// it takes no time, in either lane.
-func TestRecordsAreRemovedByAllAtOnce(t *testing.T) {
+// Followers delete the records that their leader has deleted, and confirm it, even if the partition
+// is otherwise idle. There is no delay with either full or incremental fetches.
+func TestDeleteBeforeReachesAllReplicasPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 3, 4)
+		c, ids := newIdleCluster(t, 3, 4)
 		n := c.leader(ids[2])
 		removed := func(before log.Offset) {
 			begun := time.Now()
 			resp := n.HandleDeleteBefore(t.Context(), partition.DeleteBeforeRequest{ID: ids[2], Before: before})
 			require.Equal(t, partition.OK, resp.Code)
 			require.Equal(t, before, resp.Start)
-			for _, m := range c.members {
+			for _, m := range c.brokers {
 				require.Equal(t, before, m.node.replica(ids[2]).Log.Start())
 			}
 			require.Less(t, time.Since(begun), 10*time.Millisecond)
 		}
 		for range 6 {
-			require.Equal(t, partition.OK, n.Produce(t.Context(), all(ids[2]), batch(1, 10)).Code)
+			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[2]), newBatch(1, 10)).Code)
 		}
 		time.Sleep(100 * time.Millisecond)
 		removed(2)
 		removed(3)
-		c.cold(4)
+		c.waitAllInSessions(4)
 		removed(4)
 		removed(6)
-		c.cold(4)
+		c.waitAllInSessions(4)
 	})
 }
 
-// three has three records in a partition of three copies, and its leader.
-func three(t *testing.T) (*cluster, partition.ID, *Node) {
-	c, ids := many(t, 3, 1)
+// newClusterWithThreeRecords returns a cluster, a partition with three replicas and three records,
+// and its leader.
+func newClusterWithThreeRecords(t *testing.T) (*testCluster, partition.ID, *Node) {
+	c, ids := newIdleCluster(t, 3, 1)
 	n := c.leader(ids[0])
 	for range 3 {
-		require.Equal(t, partition.OK, n.Produce(t.Context(), all(ids[0]), batch(1, 10)).Code)
+		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 	}
 	return c, ids[0], n
 }
 
-// Who waits for followers that do not answer is told when a call is over, or when the
-// leader is none any more.
-func TestARemovalWaitsNoLongerThanACall(t *testing.T) {
+// A request that is waiting for unresponsive followers fails after CallTimeout, or when the leader
+// resigns.
+func TestDeleteBeforeEndsAtTimeoutOrResignation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := three(t)
+		c, id, n := newClusterWithThreeRecords(t)
 		time.Sleep(100 * time.Millisecond)
-		c.fetches(func(_, _ transport.Addr, _ replica.FetchRequest) bool { return true })
+		c.interceptFetches(func(_, _ transport.Addr, _ replica.FetchRequest) bool { return true })
 
 		begun := time.Now()
 		remove := func(before log.Offset) partition.Code {
@@ -66,63 +67,64 @@ func TestARemovalWaitsNoLongerThanACall(t *testing.T) {
 		}
 		require.Equal(t, partition.NotAvailable, remove(2))
 		require.Equal(t, n.cfg.CallTimeout, time.Since(begun))
-		require.Empty(t, n.replica(id).removals)
+		require.Empty(t, n.replica(id).deleteWaiters)
 
-		told := make(chan partition.Code, 1)
-		go func() { told <- remove(2) }()
+		result := make(chan partition.Code, 1)
+		go func() { result <- remove(2) }()
 		synctest.Wait()
-		require.Len(t, n.replica(id).removals, 1)
+		require.Len(t, n.replica(id).deleteWaiters, 1)
 		require.NoError(t, c.stop(n.self))
-		require.Equal(t, partition.NotLeader, <-told)
+		require.Equal(t, partition.NotLeader, <-result)
 	})
 }
 
-// The disks of a leader and its followers need time to remove records. Once a follower knows where
-// the leader's log starts, its next request waits at the leader until the records are gone here too.
-func TestFollowersWaitWhileRecordsAreRemoved(t *testing.T) {
+// Deleting records takes time on a slow disk. Once a follower knows the leader's log start, its
+// next fetch must wait at the leader instead of polling while the deletion runs.
+func TestFollowersDoNotPollDuringSlowDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := three(t)
+		c, id, n := newClusterWithThreeRecords(t)
 		time.Sleep(time.Second) // the followers learn that the last record is committed
-		c.cold(1)
-		for _, m := range c.members {
+		c.waitAllInSessions(1)
+		for _, m := range c.brokers {
 			m.disk.Delay(20 * time.Millisecond)
 		}
-		told := make(map[partition.BrokerID]time.Time) // when a follower first asked again
-		inVain := 0
-		c.fetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
+		firstFetch := make(map[partition.BrokerID]time.Time) // time of each follower's first fetch
+		wasted := 0
+		c.interceptFetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
 			for _, p := range req.Partitions {
-				if _, again := told[req.From]; !again {
-					told[req.From] = time.Now()
+				if _, again := firstFetch[req.From]; !again {
+					firstFetch[req.From] = time.Now()
 				}
-				if p.Start < 3 && time.Since(told[req.From]) > 10*time.Millisecond {
-					inVain++
+				if p.Start < 3 && time.Since(firstFetch[req.From]) > 10*time.Millisecond {
+					wasted++
 				}
 			}
-			return inVain > 1000 // otherwise the clock of the bubble stands still
+			return wasted > 1000 // without dropping, a busy loop would stop the bubble's clock
 		})
 		resp := n.HandleDeleteBefore(t.Context(), partition.DeleteBeforeRequest{ID: id, Before: -1})
 		require.Equal(t, partition.OK, resp.Code)
-		require.Len(t, told, 2)
-		require.Zero(t, inVain)
+		require.Len(t, firstFetch, 2)
+		require.Zero(t, wasted)
 	})
 }
 
-// A follower that has removed more than its leader is at rest like any other.
-func TestAFollowerThatHasRemovedMoreIsAtRest(t *testing.T) {
+// A follower whose log starts after its leader's still returns to the fetch session when the
+// partition is idle.
+func TestFollowerWithLaterLogStartReturnsToFetchSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := three(t)
-		c.cold(1)
+		c, id, n := newClusterWithThreeRecords(t)
+		c.waitAllInSessions(1)
 		other := c.node(n.self%3 + 1)
 		require.NoError(t, other.replica(id).Trim(2))
 		for range 100 {
-			require.Equal(t, partition.OK, n.Produce(t.Context(), all(id), batch(1, 10)).Code)
+			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 			time.Sleep(10 * time.Millisecond)
 		}
-		hot, _, _ := lanesOf(other, n.self)
-		require.Equal(t, 1, hot)
+		full, _, _ := fetchModeCounts(other, n.self)
+		require.Equal(t, 1, full)
 		time.Sleep(3 * time.Second)
-		hot, _, kept := lanesOf(other, n.self)
-		require.Zero(t, hot)
-		require.Equal(t, 1, kept)
+		full, _, inSession := fetchModeCounts(other, n.self)
+		require.Zero(t, full)
+		require.Equal(t, 1, inSession)
 	})
 }

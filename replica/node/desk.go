@@ -8,25 +8,25 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// A desk is where requests to the controller arrive. It runs the controller while this broker's
-// voter leads the quorum, and turns requests away otherwise.
-type desk struct {
-	*common
-	started sync.Map // when each broker has last asked to be registered
+// controllerRunner runs the controller and passes requests to it while this broker's voter leads
+// the quorum. At other times it rejects them.
+type controllerRunner struct {
+	*core
+	lastRegistration sync.Map // time of each broker's latest registration request, by broker ID
 
-	// The picture's lock guards all below.
+	// metadataCache.mu guards the fields below.
 	control *control.Controller
-	offline []lostLeader // in the order of their loss, until that is reported
+	offline []offlinePartition // not yet logged, oldest first
 }
 
-// A lostLeader is a partition that has lost its leader.
-type lostLeader struct {
-	id partition.ID
-	at time.Time
+// offlinePartition records when a partition lost its leader.
+type offlinePartition struct {
+	id    partition.ID
+	since time.Time
 }
 
-func newDesk(c *common) *desk {
-	return &desk{common: c, control: control.New(control.Config{
+func newControllerRunner(c *core) *controllerRunner {
+	return &controllerRunner{core: c, control: control.New(control.Config{
 		Session: c.cfg.SessionTimeout, InMemory: c.cfg.InMemory, Voters: max(1, len(c.cfg.Voters)),
 	}, c.table)}
 }

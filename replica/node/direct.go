@@ -10,26 +10,27 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// If a leader and its follower are in one process, a record needs no goroutine of the follower. The
-// producer's goroutine appends it to the leader's log. Then it answers the follower's parked fetch,
-// has the follower append the record, and parks the follower's next fetch, which confirms the record.
-// All that takes place on one goroutine, and costs no wake-up.
+// This file implements direct replication. If a leader and its follower are in the same process, a
+// record is replicated without the follower's goroutine. The producer's goroutine appends the
+// record to the leader's log, completes the follower's delayed fetch, appends the record to the
+// follower's log, and submits the follower's next fetch, which acknowledges the record. All of that
+// happens on one goroutine, so it costs no wake-ups.
 //
-// The lane's own goroutine waits meanwhile, as it does for any parked fetch. It goes on where the
-// producer stops. The producer stops as soon as something might take long: a lock that is taken, a
-// write that may need a sync, a disk that is slow to answer, a large batch, a fault of the network.
-// If a plain write hangs all the same, it holds up this one producer, as a write of the leader's does.
-// The other followers and producers go on.
+// Meanwhile the goroutine of the fetch loop waits, as it does for any delayed fetch, and it takes
+// over wherever the producer stops. The producer stops at anything that might be slow: a lock that
+// is held, a write that may need a sync, a slow disk, a large batch or a network fault. If a plain
+// write hangs anyway, it blocks only that producer, just as a write to the leader's log would. The
+// other followers and producers continue.
 
-// DirectPeers are [Peers] that know when a call is no more than a function call. Then messages may
-// be passed by other function calls.
+// DirectPeers is implemented by [Peers] that can tell when a call to an address is only a function
+// call within this process. The node may then bypass Call.
 type DirectPeers interface {
 	Peers
 	Direct(addr string) bool
 }
 
-// direct reports whether a broker can be reached by a function call now.
-func (c *common) direct(id partition.BrokerID) bool {
+// isDirect reports whether a broker is currently reachable by a function call.
+func (c *core) isDirect(id partition.BrokerID) bool {
 	p, ok := c.peers.(DirectPeers)
 	if !ok {
 		return false
@@ -38,78 +39,84 @@ func (c *common) direct(id partition.BrokerID) bool {
 	return ok && p.Direct(b.Addr)
 }
 
-// A carrier has the parked fetches that a producer goes on with after its append.
-type carrier struct {
-	fetches []*serving
-	take    func(*local.Parked) // collect, bound once
-	yields  bool                // first, other producers add to the next batch
+// directReplicator collects the delayed fetches that a producer serves itself after its append.
+type directReplicator struct {
+	fetches     []*activeFetch
+	collectFunc func(*local.Parked) // the collect method, bound once to avoid an allocation
+	shouldYield bool                // yield first, so that other producers can add to the next batch
 }
 
-// A crowd decides when a producer lets others run before it goes on. If it never did, each of many
-// producers would send a batch of one record, and that costs more. A producer alone has no use for it.
-// So a crowd looks now and then, and stays awake while batches have several records. It is pure.
-type crowd struct{ single int } // batches of one record in a row
+// yieldPolicy decides when a producer yields to other goroutines before it replicates its batch.
+// Without yielding, many concurrent producers would each send batches of one record, which costs
+// more. A lone producer gains nothing from it. The policy therefore yields while batches have
+// several records, and otherwise only occasionally, to detect new producers. It is a pure state
+// machine.
+type yieldPolicy struct{ singleRecordBatches int } // number of consecutive one-record batches
 
-const crowdLook = 16 // batches from one look to the next
+const yieldProbeInterval = 16 // in batches
 
-func (c *crowd) yields(records int) bool {
-	if c.single++; records > 1 {
-		c.single = 0
+func (c *yieldPolicy) shouldYield(records int) bool {
+	if c.singleRecordBatches++; records > 1 {
+		c.singleRecordBatches = 0
 	}
-	return c.single < crowdLook || c.single%crowdLook == 0
+	return c.singleRecordBatches < yieldProbeInterval || c.singleRecordBatches%yieldProbeInterval == 0
 }
 
-// carrierFor returns the carrier for the fetches that wait for a batch. If it returns nil, the
-// followers' own goroutines append the batch, side by side. That is faster for a large batch, and for
-// one that each disk has to sync.
-func (r *Replica) carrierFor(o *produceOp) *carrier {
-	if o.Acks != partition.AcksAll || len(o.Batch) > directBytes || r.Topic.Durability == partition.Synced && !r.shared.eager {
+// replicatorFor returns the directReplicator for a batch, or nil if the followers' own goroutines
+// should append it in parallel. That is faster for a large batch, and for one that every disk has
+// to sync.
+func (r *Replica) replicatorFor(o *produceOp) *directReplicator {
+	if o.Acks != partition.AcksAll || len(o.Batch) > maxDirectBytes || r.Topic.Durability == partition.Synced && !r.env.eagerFlush {
 		return nil
 	}
-	if o.carrier.take == nil {
-		o.carrier.take = o.carrier.collect
+	if o.replicator.collectFunc == nil {
+		o.replicator.collectFunc = o.replicator.collect
 	}
-	o.carrier.yields = r.crowd.yields(o.Batch.Count())
-	return &o.carrier
+	o.replicator.shouldYield = r.yieldPolicy.shouldYield(o.Batch.Count())
+	return &o.replicator
 }
 
-func (c *carrier) collect(p *local.Parked) {
-	if b, ok := p.Bell.(*bell); ok && b.direct != nil {
-		c.fetches = append(c.fetches, b.direct)
+// collect takes over a ready fetch if it allows direct replication, and otherwise wakes its
+// goroutine.
+func (c *directReplicator) collect(p *local.Parked) {
+	if b, ok := p.Bell.(*requestWaker); ok && b.directFetch != nil {
+		c.fetches = append(c.fetches, b.directFetch)
 		return
 	}
 	p.Bell.Ring(p)
 }
 
-// goOn goes on with the fetches. Its caller owns no replica.
-func (c *carrier) goOn() {
+// replicate serves the collected fetches. The caller must not own any replica.
+func (c *directReplicator) replicate() {
 	if len(c.fetches) == 0 {
 		return
 	}
-	if c.yields {
+	if c.shouldYield {
 		runtime.Gosched()
 	}
 	for _, s := range c.fetches[1:] {
-		s.bell.Soon() // if a disk hangs here, the other followers go on by themselves
+		s.waker.Soon() // if one follower's disk hangs, the others continue on their own goroutines
 	}
 	for _, s := range c.fetches {
-		s.goOn(time.Now())
+		s.serveDirectly(time.Now())
 	}
 	clear(c.fetches)
 	c.fetches = c.fetches[:0]
 }
 
-// WakeParked wakes the requests that are ripe, or leaves them to the producer. It follows each op.
+// WakeParked wakes the delayed requests that are ready, or hands them to the current producer for
+// direct replication. It is called after each op.
 func (r *Replica) WakeParked() {
-	if c := r.carrier; c != nil {
-		r.carrier = nil
-		r.TakeParked(c.take)
+	if c := r.replicator; c != nil {
+		r.replicator = nil
+		r.TakeParked(c.collectFunc)
 		return
 	}
 	r.Copy.WakeParked()
 }
 
-// tryOwn makes the caller the owner of an idle replica, until it calls disown.
+// tryOwn makes the caller the owner of the replica if it is idle, and reports whether it was.
+// Ownership lasts until disown is called.
 func (r *Replica) tryOwn() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,10 +127,10 @@ func (r *Replica) tryOwn() bool {
 	return true
 }
 
-func (r *Replica) disown(now time.Time) { r.own(now, quickOp(func() {})) }
+func (r *Replica) disown(now time.Time) { r.performAsOwner(now, nonBlockingOp(func() {})) }
 
-// ownAll makes the caller the owner of all these replicas, or of none.
-func ownAll(now time.Time, all []*Replica) bool {
+// tryOwnAll makes the caller the owner of either all of the replicas or none, and reports which.
+func tryOwnAll(now time.Time, all []*Replica) bool {
 	for i, r := range all {
 		if !r.tryOwn() {
 			disownAll(now, all[:i])
@@ -141,85 +148,88 @@ func disownAll(now time.Time, all []*Replica) {
 
 type roundKey struct{}
 
-// withRound lets the leader find the round that a fetch belongs to, if it is in this process.
-func withRound(r *round) context.Context {
-	if r.lane.Lane != replica.Hot || !r.fetcher.direct(r.fetcher.leader) {
+// contextWithRound returns the context for a round's call. For a full fetch from a leader in this
+// process, the context carries the round, so that the leader can use direct replication.
+func contextWithRound(r *fetchRound) context.Context {
+	if r.plan.Lane != replica.Hot || !r.fetcher.isDirect(r.fetcher.leader) {
 		return r.ctx
 	}
 	return context.WithValue(r.ctx, roundKey{}, r)
 }
 
-func roundOf(ctx context.Context) *round {
-	r, _ := ctx.Value(roundKey{}).(*round)
+func roundFromContext(ctx context.Context) *fetchRound {
+	r, _ := ctx.Value(roundKey{}).(*fetchRound)
 	return r
 }
 
-// goOn answers a parked fetch, and parks the follower's next one in its place. If it cannot, it
-// wakes the goroutine of the fetch.
-func (s *serving) goOn(now time.Time) {
+// serveDirectly completes a delayed fetch and puts the follower's next fetch in its place. If it
+// cannot, it wakes the fetch's goroutine.
+func (s *activeFetch) serveDirectly(now time.Time) {
 	select {
-	case s.hold <- struct{}{}:
+	case s.lock <- struct{}{}:
 	default:
-		return // its goroutine is awake
+		return // the fetch's goroutine is already running
 	}
-	defer func() { <-s.hold }()
-	if s.round != nil && !s.turn(now) {
-		s.bell.Ring(nil)
+	defer func() { <-s.lock }()
+	if s.round != nil && !s.tryDirectRound(now) {
+		s.waker.Ring(nil)
 	}
 }
 
-// turn is false if the goroutine of the fetch must go on.
-func (s *serving) turn(now time.Time) bool {
+// tryDirectRound runs one round of direct replication. It returns false if the fetch's goroutine
+// must take over.
+func (s *activeFetch) tryDirectRound(now time.Time) bool {
 	r := s.round
 	f := r.fetcher
-	if r.progress != sent || s.ctx.Err() != nil || !f.direct(f.leader) || !f.claim(now, r) {
+	if r.progress != progressSent || s.ctx.Err() != nil || !f.isDirect(f.leader) || !f.tryClaimRound(now, r) {
 		return false
 	}
 	s.Unpark()
 	if !s.Gather(true) {
-		f.release(now, r)
-		s.Park(&s.bell)
+		f.releaseRound(now, r)
+		s.Park(&s.waker)
 		return true
 	}
 	r.resp = replica.FetchResponse{Partitions: r.resp.Partitions[:0]}
 	s.Tell(&r.resp)
-	if !r.quick(s.Data) {
-		f.release(now, r)
+	if !r.canApplyDirectly(s.Data) {
+		f.releaseRound(now, r)
 		return false
 	}
-	call := r.ctx
-	r.progress = f.advance(now, r, s.Data)
-	if r.progress != asked || r.ctx != call || r.lane.Idle || !s.node.judge(now, s, &r.req) {
+	callCtx := r.ctx
+	r.progress = f.advanceRound(now, r, s.Data)
+	if r.progress != progressBuilt || r.ctx != callCtx || r.plan.Idle || !s.node.tryAdmitNextFetch(now, s, &r.req) {
 		return false
 	}
-	r.progress = sent
+	r.progress = progressSent
 	if s.Gather(false) {
 		return false
 	}
-	s.bell.hang(time.Duration(r.req.MaxWaitMs)*time.Millisecond, replica.Lull)
+	s.waker.arm(time.Duration(r.req.MaxWaitMs)*time.Millisecond, replica.Lull)
 	if s.HasNews() {
-		s.bell.Soon()
+		s.waker.Soon()
 	}
-	s.Park(&s.bell)
+	s.Park(&s.waker)
 	return true
 }
 
-// judge has the leaders judge a follower's next fetch in place of the one before it. It is false if
-// the fetch must come as a call, and then has changed nothing.
-func (n *Node) judge(now time.Time, s *serving, req *replica.FetchRequest) bool {
+// tryAdmitNextFetch passes a follower's next fetch to the leader replicas, reusing the state of the
+// previous one. It returns false, without having changed any replica, if the fetch must be sent as
+// an ordinary call.
+func (n *Node) tryAdmitNextFetch(now time.Time, s *activeFetch, req *replica.FetchRequest) bool {
 	if b, ok := n.Broker(req.From); ok && req.BrokerEpoch < b.Epoch {
 		return false
 	}
-	s.begin(servingOf(req), len(req.Partitions))
-	if !n.find(req.Partitions, s) || !ownAll(now, s.found) {
+	s.reset(fetchParams(req), len(req.Partitions))
+	if !n.findReplicas(req.Partitions, s) || !tryOwnAll(now, s.replicas) {
 		return false
 	}
-	for i, r := range s.found {
-		p, at := &req.Partitions[i], &s.Parts[i]
-		*at = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
-		s.fetch.ask(req.From, s.Number, p, at)
-		r.own(now, &s.fetch)
-		at.Copy, at.Role = &r.Copy, s.fetch.role
+	for i, r := range s.replicas {
+		p, part := &req.Partitions[i], &s.Parts[i]
+		*part = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
+		s.op.reset(req.From, s.Number, p, part)
+		r.performAsOwner(now, &s.op)
+		part.Copy, part.Role = &r.Copy, s.op.role
 	}
 	return true
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// reserve is what is left free on a disk that has no more room for records: for
-// metadata, checkpoints, and a clean stop.
-const reserve = 32 << 20
+// reservedDiskBytes is the space that records may not use, so that a full disk still has space for
+// metadata, checkpoints and a clean shutdown.
+const reservedDiskBytes = 32 << 20
 
 func dirName(topic string, p partition.PartitionID) string { return fmt.Sprintf("%s-%d", topic, p) }
 
-// noteCopy logs what has happened to a copy on the disk.
-func (n *Node) noteCopy(e datadir.Event) {
+// logDirEvent logs an event of the data directory.
+func (n *Node) logDirEvent(e datadir.Event) {
 	switch e.Kind {
 	case datadir.Opened:
 		if e.Err != nil {
@@ -41,15 +41,16 @@ func (n *Node) noteCopy(e datadir.Event) {
 	}
 }
 
-// logConfig returns how a copy's log is opened. The copy itself checks MaxBatchBytes, which may change.
+// logConfig returns the configuration for a replica's log. The topic's MaxBatchBytes may change, so
+// the replica checks that limit rather than the log.
 func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 	c := log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch,
-		Memory: n.memory, Flushes: n.flushes, Files: n.files, Space: n.space,
+		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.space,
 	}
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1
-		c.SegmentBytes = min(c.SegmentBytes, n.spill.segment)
+		c.SegmentBytes = min(c.SegmentBytes, n.eviction.maxSegmentBytes)
 	}
 	return c
 }

@@ -7,42 +7,42 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// DiskUse is how much room a broker takes and has.
+// DiskUse describes a broker's disk usage and free space.
 type DiskUse struct {
-	Logs int64 // bytes of all batches that it keeps
-	Free int64 // bytes that it can still write to its disk; 0: the system does not say
+	Logs int64 // total size in bytes of the stored batches
+	Free int64 // bytes still available on the disk; 0 if unknown
 
-	OpenFiles int // of its partitions; 0: the disk is memory
+	OpenFiles int // open partition files; 0 for an in-memory file system
 
-	at time.Time
+	measuredAt time.Time
 }
 
-// useAgain is how old a DiskUse is when the disk is asked again.
-const useAgain = 10 * time.Second
+// diskUseMaxAge is the age at which a DiskUse is measured again.
+const diskUseMaxAge = 10 * time.Second
 
-// diskUse returns what the disk has said last, or nil. It never waits, because a disk may not answer.
-// If the answer is old, a worker asks again for the next call.
+// diskUse returns the latest measurement, or nil if there is none. It never waits, because the disk
+// may hang. If the measurement is stale, a worker refreshes it for a later call.
 func (n *Node) diskUse() *DiskUse {
-	c := &n.workers.counts
+	c := &n.workers.counters
 	last := c.disk.Load()
-	old := last == nil || time.Since(last.at) >= useAgain
-	if old && n.ctx.Err() == nil && c.measuring.CompareAndSwap(false, true) {
+	stale := last == nil || time.Since(last.measuredAt) >= diskUseMaxAge
+	if stale && n.ctx.Err() == nil && c.measuring.CompareAndSwap(false, true) {
 		n.workers.Go(func() {
 			defer c.measuring.Store(false)
-			c.disk.Store(n.measure())
+			c.disk.Store(n.measureDiskUse())
 		})
 	}
 	return last
 }
 
-func (n *Node) measure() *DiskUse {
-	use := &DiskUse{at: time.Now()}
-	for _, r := range n.hosted() {
-		size, _ := r.Log.Size() // it has an error if the log is damaged or closed
+func (n *Node) measureDiskUse() *DiskUse {
+	use := &DiskUse{measuredAt: time.Now()}
+	for _, r := range n.allReplicas() {
+		size, _ := r.Log.Size() // fails if the log is damaged or closed
 		use.Logs += size
 	}
-	if n.files != nil {
-		use.OpenFiles = n.files.Open()
+	if n.fileLimit != nil {
+		use.OpenFiles = n.fileLimit.Open()
 	}
 	if disk, ok := n.cfg.FS.(log.Roomer); ok {
 		if free, err := disk.Room(n.cfg.Dir); err == nil && free < math.MaxInt64 {

@@ -1,43 +1,42 @@
-// Package node runs the copies of partitions that one broker holds. Applications should not
-// import this package, because only what package samsa names from it is stable.
+// Package node runs the partition replicas of one broker. Applications should not import this
+// package: only the names that package samsa re-exports are stable.
 //
-// It is the shell around the state machines of packages replica and control. A [Node] has a
-// [Replica] for each partition that the metadata assigns to its broker. It has these tasks:
+// It provides the goroutines, timers and I/O around the pure state machines of packages replica and
+// control. A [Node] has a [Replica] for each partition that the metadata assigns to its broker. The
+// node:
+//   - registers the broker with the controller, and keeps its session alive with heartbeats;
+//   - applies the quorum's committed entries to the metadata table;
+//   - makes each replica a leader or a follower;
+//   - fetches from the leaders of the partitions that it follows, and serves its own followers;
+//   - runs the controller while its voter leads the quorum.
 //
-//   - It registers the broker with the controller, and keeps it alive with heartbeats.
-//   - It applies the quorum's committed entries to the metadata table.
-//   - It makes each replica a leader or a follower.
-//   - It fetches from the leaders of the partitions that it follows, and answers its own
-//     followers.
-//   - If its voter leads the quorum, it also runs the controller.
+// # Replica ownership
 //
-// # How a replica runs
+// A replica has a queue of operations and an "active" flag. A caller that finds the replica idle
+// becomes its owner and performs its operation itself, including any disk I/O. Any other caller
+// queues its operation for the owner, and then either returns or waits on its own channel.
 //
-// A replica is a queue with an "active" bit. If a caller finds the replica idle, it becomes the
-// owner and does its work itself, including the work on the disk. Any other caller leaves its
-// work in the queue. Then it returns, or waits on a channel of its own.
+// An idle partition has no goroutine, ticker or timer. No lock is held while waiting.
 //
-// An idle partition has no goroutine, ticker or timer. No lock is held while anything waits.
+// The output of a state machine is executed in this order: disk, high watermark, messages, waiting
+// callers. The order is part of the protocol.
 //
-// The outputs of a machine are carried out in this order: disk, high watermark, messages,
-// waiting callers. The order is part of the protocol.
+// If the disk has lost part of a replica, the replica is rebuilt from its leader, but only once no
+// other replica depends on it; see rebuild.go. To find such damage, a broker periodically reads all
+// of its logs.
 //
-// If the disk has lost part of a copy, the copy is rebuilt from its leader. That happens only
-// when no other replica counts on the copy: see anew.go. To find such losses, a broker reads
-// everything that it holds from time to time.
+// # Dependencies
 //
-// # What the package needs
+// [Peers] sends requests to other brokers, [Quorum] replicates the metadata, and a log.FS is the
+// disk. A failed fsync is fatal: [Node.Run] returns the error, and the controller is asked to fence
+// the broker.
 //
-// [Peers] reaches the other brokers. [Quorum] is the agreement of the controllers. The disk is
-// a log.FS. An error of an fsync is final. Then [Node.Run] returns the error, and the
-// controller is asked to fence the broker.
+// # Slow and unresponsive disks and links
 //
-// # Slow and dead disks and links
+// A disk call may never return. A caller with a deadline therefore never makes a call that may
+// sync. Instead it waits for the replica's owner, or for a flush. The node monitors its disk, and
+// if the disk hangs, other brokers take over; see disk_watch.go.
 //
-// A disk may never answer a call. So a caller with a time limit never runs a call that may
-// sync. It waits for the owner of the replica, or for a flush. The node watches its disk. If
-// the disk does not answer, other brokers take over: see stall.go.
-//
-// If a request times out, the next one asks for less, or waits longer: see slowlink.go and
-// control.go.
+// After a request times out, the next one asks for less data or has a longer timeout; see
+// fetcher.go, and callAndAwaitCommit in membership.go.
 package node

@@ -2,21 +2,22 @@ package node
 
 import "sync"
 
-// A dueList has the replicas that the clock looks at at its next tick: a follower lags, a message
-// must be sent again, or a flush is due. Those at rest are not in it, and cost the clock nothing.
-type dueList struct {
+// tickList holds the replicas that need attention at the next clock tick, because a follower is
+// lagging, a message must be resent or a flush is due. Idle replicas are not listed, so they add no
+// cost to a tick.
+type tickList struct {
 	mu   sync.Mutex // guards list
 	list []*Replica
 }
 
-func (d *dueList) add(due ...*Replica) {
+func (d *tickList) add(replicas ...*Replica) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.list = append(d.list, due...)
+	d.list = append(d.list, replicas...)
 }
 
-// take empties the list. What must be looked at again comes due again.
-func (d *dueList) take() []*Replica {
+// take returns and clears the list. A replica that needs another tick must be added again.
+func (d *tickList) take() []*Replica {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	list := d.list
@@ -24,9 +25,9 @@ func (d *dueList) take() []*Replica {
 	return list
 }
 
-// comeDue has the clock look at the replica at its next tick.
-func (r *Replica) comeDue() {
-	if !r.due.Load() && !r.due.Swap(true) {
-		r.shared.due.add(r)
+// scheduleTick adds the replica to the tick list, unless it is already there.
+func (r *Replica) scheduleTick() {
+	if !r.tickScheduled.Load() && !r.tickScheduled.Swap(true) {
+		r.env.tickList.add(r)
 	}
 }

@@ -5,24 +5,25 @@ import (
 	"sync/atomic"
 )
 
-// diskCalls is how many goroutines at most make or remove copies at one time. More of them get
-// little more out of a disk.
-const diskCalls = 16
+// maxConcurrentDiskCalls limits the goroutines that open, create, close or remove replicas at the
+// same time. More would gain little throughput.
+const maxConcurrentDiskCalls = 16
 
-// eachOf returns how package datadir works on many copies. In memory nothing waits for a disk.
-func eachOf(memory bool) func(n int, do func(i int)) {
-	if memory {
+// forEachFunc returns the value for datadir.Config.Each. It is nil for an in-memory file system,
+// where concurrency gains nothing.
+func forEachFunc(inMemory bool) func(n int, do func(i int)) {
+	if inMemory {
 		return nil
 	}
-	return each
+	return forEachConcurrently
 }
 
-// each calls do with 0 to n-1, with up to diskCalls calls at one time. It returns when all have
-// returned.
-func each(n int, do func(i int)) {
+// forEachConcurrently calls do with 0 to n-1, at most maxConcurrentDiskCalls at a time, and waits
+// for all calls to return.
+func forEachConcurrently(n int, do func(i int)) {
 	var next atomic.Int64
 	var workers sync.WaitGroup
-	for range min(n, diskCalls) {
+	for range min(n, maxConcurrentDiskCalls) {
 		workers.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
 				do(i)

@@ -11,244 +11,248 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A fetcher fetches, from one leader, all the partitions that this broker follows it
-// in. What it fetches and when is decided by replica.Lanes, of which each lane has a
-// goroutine that lives only while the lane has turns.
+// fetcher fetches all the partitions that this broker follows from one leader. The scheduler in
+// package replica decides what to fetch and when. There are three fetch loops, for full fetches,
+// incremental fetches and ack-only requests, and each has a goroutine only while it has work.
 type fetcher struct {
-	*common
-	leader partition.BrokerID
-	turn   chan struct{} // room for one: held while a request is put together
+	*core
+	leader    partition.BrokerID
+	buildLock chan struct{} // semaphore: held while a request is being built
 
-	mu    sync.Mutex // guards all below; held for a few instructions only
-	lanes *replica.Lanes[*Replica]
-	calls [replica.Beside + 1]laneCall
-	pace  pace.Pace // of the link to the leader
+	mu        sync.Mutex // guards the fields below; held only briefly
+	scheduler *replica.Lanes[*Replica]
+	loops     [replica.Beside + 1]fetchLoop
+	pace      pace.Pace // request size and timeout, adapted to the link to the leader
 }
 
-// A followed is a replica as the lanes know it.
-type followed = replica.Followed[*Replica]
+// followedReplica is the scheduler's handle for a replica.
+type followedReplica = replica.Followed[*Replica]
 
-// A laneCall is the call that a lane has under way.
-type laneCall struct {
-	ctx   context.Context    // of the call and the wait after it, and of the next if nothing ends it; nil: the next has one made
-	kick  context.CancelFunc // ends it
-	limit *time.Timer        // does so when a call takes too long
-	run   func()             // the lane's turns
-	round *round             // of the present turn; nil: the next turn makes one
-	pace  pace.Pace          // that the present call was made by
-	late  bool               // the call was ended at its time limit
-	due   bool               // the next turn is due, whatever the call says
+// fetchLoop is the state of one fetch loop and its request in flight.
+type fetchLoop struct {
+	ctx         context.Context    // covers a call and the backoff after it; reused until canceled; may be nil
+	cancel      context.CancelFunc // cancels ctx
+	timer       *time.Timer        // cancels ctx when a call takes too long
+	run         func()             // runs the loop
+	round       *fetchRound        // reused between rounds; nil while the loop is stopped
+	pace        pace.Pace          // the fetcher's pace when the current call began
+	timedOut    bool               // the timer canceled the current call
+	interrupted bool               // the scheduler canceled the current call to start the next round
 }
 
 const (
-	fetchBytes     = 8 << 20 // of one fetch
-	partitionBytes = 1 << 20 // of one partition in it
+	maxFetchBytes          = 8 << 20 // per fetch
+	maxPartitionFetchBytes = 1 << 20 // per partition in a fetch
 )
 
-func newFetcher(c *common, leader partition.BrokerID) *fetcher {
+func newFetcher(c *core, leader partition.BrokerID) *fetcher {
 	f := &fetcher{
-		common: c, leader: leader, turn: make(chan struct{}, 1), pace: pace.New(fetchBytes, c.cfg.CallTimeout),
-		lanes: replica.NewLanes[*Replica](replica.LanesConfig{
-			Self: c.self, Wait: c.cfg.FetchWait, MaxBytes: fetchBytes, PartitionBytes: partitionBytes,
+		core: c, leader: leader, buildLock: make(chan struct{}, 1), pace: pace.New(maxFetchBytes, c.cfg.CallTimeout),
+		scheduler: replica.NewLanes[*Replica](replica.LanesConfig{
+			Self: c.self, Wait: c.cfg.FetchWait, MaxBytes: maxFetchBytes, PartitionBytes: maxPartitionFetchBytes,
 		}),
 	}
-	for lane := range f.calls {
-		f.calls[lane].run = func() { f.run(replica.Lane(lane)) }
+	for lane := range f.loops {
+		f.loops[lane].run = func() { f.run(replica.Lane(lane)) }
 	}
 	return f
 }
 
-// A fetcherSet has a fetcher for each leader that this broker follows, or has followed.
+// fetcherSet holds a fetcher for each leader that this broker follows or has followed.
 type fetcherSet struct {
-	*common
-	lock sync.Mutex // guards all
-	all  map[partition.BrokerID]*fetcher
+	*core
+	lock     sync.Mutex // guards byLeader
+	byLeader map[partition.BrokerID]*fetcher
 }
 
-// of returns the fetcher of a leader.
-func (s *fetcherSet) of(leader partition.BrokerID) *fetcher {
+// forLeader returns the fetcher for a leader, creating it if necessary.
+func (s *fetcherSet) forLeader(leader partition.BrokerID) *fetcher {
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	f := s.all[leader]
+	f := s.byLeader[leader]
 	if f == nil {
-		f = newFetcher(s.common, leader)
-		s.all[leader] = f
+		f = newFetcher(s.core, leader)
+		s.byLeader[leader] = f
 	}
 	return f
 }
 
-// follow begins to fetch for a replica.
-func (f *fetcher) follow(now time.Time, r *Replica) *followed {
+// follow starts fetching for a replica.
+func (f *fetcher) follow(now time.Time, r *Replica) *followedReplica {
 	f.mu.Lock()
-	m, do := f.lanes.Follow(now, r.ID, r)
-	f.obey(do)
+	m, actions := f.scheduler.Follow(now, r.ID, r)
+	f.unlockAndExecute(actions)
 	return m
 }
 
-func (f *fetcher) remove(m *followed) {
+func (f *fetcher) remove(m *followedReplica) {
 	f.mu.Lock()
-	f.obey(f.lanes.Remove(m))
+	f.unlockAndExecute(f.scheduler.Remove(m))
 }
 
-// heat has a replica fetch now; see replica.Lanes.
-func (f *fetcher) heat(m *followed) {
+// fetchNow includes a replica in a full fetch that is sent at once.
+func (f *fetcher) fetchNow(m *followedReplica) {
 	f.mu.Lock()
-	f.obey(f.lanes.Heat(m))
+	f.unlockAndExecute(f.scheduler.Heat(m))
 }
 
-// ack tells the leader how far a replica is flushed.
-func (f *fetcher) ack(m *followed) {
+// ack reports a replica's flushed offset to the leader.
+func (f *fetcher) ack(m *followedReplica) {
 	f.mu.Lock()
-	f.obey(f.lanes.Ack(m, f.eager))
+	f.unlockAndExecute(f.scheduler.Ack(m, f.eagerFlush))
 }
 
-// obey does what the lanes say. The lock is held, and is given back.
-func (f *fetcher) obey(do replica.LanesOrders) {
-	for lane, end := range do.End {
-		if c := &f.calls[lane]; end && c.kick != nil {
-			c.due = true
-			c.kick()
+// unlockAndExecute interrupts and starts fetch loops as the scheduler has decided. The caller must
+// hold f.mu, which is released.
+func (f *fetcher) unlockAndExecute(actions replica.LanesOrders) {
+	for lane, end := range actions.End {
+		if c := &f.loops[lane]; end && c.cancel != nil {
+			c.interrupted = true
+			c.cancel()
 		}
 	}
 	f.mu.Unlock()
-	for lane, start := range do.Start {
+	for lane, start := range actions.Start {
 		if start {
-			f.workers.Go(f.calls[lane].run)
+			f.workers.Go(f.loops[lane].run)
 		}
 	}
 }
 
-// begin has a lane's call begin. The lock is held.
-func (f *fetcher) begin(lane replica.Lane) context.Context {
-	c := &f.calls[lane]
+// beginCall starts the timeout of a loop's next call, and returns the call's context. The caller
+// must hold f.mu.
+func (f *fetcher) beginCall(lane replica.Lane) context.Context {
+	c := &f.loops[lane]
 	c.pace = f.pace
-	limit := c.pace.Limit()
+	timeout := c.pace.Limit()
 	if lane != replica.Beside {
-		limit += f.cfg.FetchWait
+		timeout += f.cfg.FetchWait
 	}
-	c.late, c.due = false, false
-	c.renew(f.ctx)
-	if c.limit == nil {
-		c.limit = time.AfterFunc(limit, func() { f.cut(c) })
+	c.timedOut, c.interrupted = false, false
+	c.renewContext(f.ctx)
+	if c.timer == nil {
+		c.timer = time.AfterFunc(timeout, func() { f.timeOutCall(c) })
 	} else {
-		c.limit.Reset(limit)
+		c.timer.Reset(timeout)
 	}
 	return c.ctx
 }
 
-// renew makes a context for the lane's next step, unless the present one still holds.
-func (c *laneCall) renew(node context.Context) {
+// renewContext creates a new context for the loop, unless the current one is still live.
+func (c *fetchLoop) renewContext(nodeCtx context.Context) {
 	if c.ctx == nil || c.ctx.Err() != nil {
-		c.ctx, c.kick = context.WithCancel(node)
+		c.ctx, c.cancel = context.WithCancel(nodeCtx)
 	}
 }
 
-// cut ends a call that takes too long.
-func (f *fetcher) cut(c *laneCall) {
+// timeOutCall cancels a call whose timeout has expired.
+func (f *fetcher) timeOutCall(c *fetchLoop) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if c.kick != nil && c.ctx.Err() == nil {
-		c.late = true
-		c.kick()
+	if c.cancel != nil && c.ctx.Err() == nil {
+		c.timedOut = true
+		c.cancel()
 	}
 }
 
-// rest lets go of what a lane needs for its turns. The lock is held.
-func (f *fetcher) rest(lane replica.Lane) {
-	c := &f.calls[lane]
-	if c.limit != nil { // else what it was started for was taken back before it went
-		c.limit.Stop()
+// stopLoop releases the resources of a loop that has no more work. The caller must hold f.mu.
+func (f *fetcher) stopLoop(lane replica.Lane) {
+	c := &f.loops[lane]
+	if c.timer != nil { // nil if the loop's work was withdrawn before its first call
+		c.timer.Stop()
 	}
 	if lane == replica.Beside {
-		return // acks come one by one, and would have to make it all again
+		return // acks arrive one at a time, so keep the resources for the next
 	}
-	if c.kick != nil {
-		c.kick()
+	if c.cancel != nil {
+		c.cancel()
 	}
-	c.ctx, c.kick, c.round = nil, nil, nil
+	c.ctx, c.cancel, c.round = nil, nil, nil
 }
 
-// call sends one fetch, decodes the answer, and checks that it has the request's shape.
-func (f *fetcher) call(ctx context.Context, r *round) ([][]byte, error) {
-	x := &r.exchange
+// sendFetch sends a round's request, decodes the response, and checks that it matches the request.
+func (f *fetcher) sendFetch(ctx context.Context, r *fetchRound) ([][]byte, error) {
+	x := &r.fetchBuffers
 	w := x.head.Writer()
 	x.req.Encode(&w)
-	got, err := f.common.call(ctx, f.leader, Message{Kind: KindFetch, Head: x.head.Take(&w)})
-	if err != nil || r.progress != sent {
+	got, err := f.core.call(ctx, f.leader, Message{Kind: KindFetch, Head: x.head.Take(&w)})
+	if err != nil || r.progress != progressSent {
 		return nil, err
 	}
 	if err := x.resp.Decode(got.Head); err != nil {
 		return nil, err
 	}
-	if refused := x.resp.Err(); refused != nil {
-		return nil, refused
+	if rejected := x.resp.Err(); rejected != nil {
+		return nil, rejected
 	}
-	if n := len(got.Data); n != 0 && n != len(x.resp.Partitions) || !x.req.Cold && !sameShape(x.req.Partitions, x.resp.Partitions) {
-		return nil, errShape
+	if n := len(got.Data); n != 0 && n != len(x.resp.Partitions) || !x.req.Cold && !samePartitions(x.req.Partitions, x.resp.Partitions) {
+		return nil, errResponseMismatch
 	}
 	return got.Data, nil
 }
 
-// dataOf returns the batches of an answer's partition.
-func dataOf(data [][]byte, i int) []byte {
+// partitionData returns the batches of the i-th partition of a response.
+func partitionData(data [][]byte, i int) []byte {
 	if len(data) == 0 {
-		return nil // there are none of any
+		return nil // no partition has any
 	}
 	return data[i]
 }
 
-func sameShape(asked []replica.FetchPartition, told []replica.FetchAnswer) bool {
-	if len(asked) != len(told) {
+func samePartitions(requested []replica.FetchPartition, returned []replica.FetchAnswer) bool {
+	if len(requested) != len(returned) {
 		return false
 	}
-	for i := range asked {
-		if asked[i].ID != told[i].ID {
+	for i := range requested {
+		if requested[i].ID != returned[i].ID {
 			return false
 		}
 	}
 	return true
 }
 
-var errNothing = errors.New("nothing to fetch now")
+var errNothingToFetch = errors.New("nothing to fetch now")
 
-// requestOp asks a follower what to fetch now. It may be used again once done.
-type requestOp struct {
-	leader partition.BrokerID
-	max    int32
-	ask    *replica.LanesAsk[*Replica]
-	done   chan struct{}
+// buildFetchOp asks a follower replica for its part of the next fetch request. It can be reused
+// once it has completed.
+type buildFetchOp struct {
+	leader   partition.BrokerID
+	maxBytes int32
+	entry    *replica.LanesAsk[*Replica]
+	done     chan struct{}
 }
 
-func newRequestOp(leader partition.BrokerID) *requestOp {
-	return &requestOp{leader: leader, done: make(chan struct{}, 1)}
+func newBuildFetchOp(leader partition.BrokerID) *buildFetchOp {
+	return &buildFetchOp{leader: leader, done: make(chan struct{}, 1)}
 }
 
-// put puts the question to the copy of an ask.
-func (o *requestOp) put(now time.Time, a *replica.LanesAsk[*Replica]) {
-	o.ask = a
-	a.Copy.await(now, o, o.done, nil)
+// run performs the op on a's replica and waits for it.
+func (o *buildFetchOp) run(now time.Time, a *replica.LanesAsk[*Replica]) {
+	o.entry = a
+	a.Copy.submitAndWait(now, o, o.done, nil)
 }
 
-func (o *requestOp) perform(r *Replica, now time.Time) {
-	a := o.ask
-	a.Part, a.Wants, a.Cools = r.Wants(now, o.leader, a.Sequence, o.max, a.Start)
+func (o *buildFetchOp) perform(r *Replica, now time.Time) {
+	a := o.entry
+	a.Part, a.Wants, a.Cools = r.Wants(now, o.leader, a.Sequence, o.maxBytes, a.Start)
 }
 
-// answeredOp hands a follower the leader's answer. It may be used again once done.
-type answeredOp struct {
-	ask    *replica.LanesAsk[*Replica]
-	answer replica.FetchAnswer
-	data   []byte
-	done   chan struct{}
+// applyResponseOp passes the leader's response to a follower replica. It can be reused once it has
+// completed.
+type applyResponseOp struct {
+	entry *replica.LanesAsk[*Replica]
+	resp  replica.FetchAnswer
+	data  []byte
+	done  chan struct{}
 }
 
-func newAnsweredOp() *answeredOp { return &answeredOp{done: make(chan struct{}, 1)} }
+func newApplyResponseOp() *applyResponseOp { return &applyResponseOp{done: make(chan struct{}, 1)} }
 
-func (o *answeredOp) hand(now time.Time, a *replica.LanesAsk[*Replica], answer replica.FetchAnswer, data []byte) {
-	o.ask, o.answer, o.data = a, answer, data
-	a.Copy.await(now, o, o.done, nil)
+func (o *applyResponseOp) run(now time.Time, a *replica.LanesAsk[*Replica], resp replica.FetchAnswer, data []byte) {
+	o.entry, o.resp, o.data = a, resp, data
+	a.Copy.submitAndWait(now, o, o.done, nil)
 }
 
-func (o *answeredOp) perform(r *Replica, now time.Time) {
-	r.Answered(now, o.ask.Sequence, o.ask.Part, o.answer, o.data)
+func (o *applyResponseOp) perform(r *Replica, now time.Time) {
+	r.Answered(now, o.entry.Sequence, o.entry.Part, o.resp, o.data)
 }

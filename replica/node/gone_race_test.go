@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A topic that is deleted while its copy is being made leaves no directory.
-func TestDeletedWhileItIsMade(t *testing.T) {
+// A topic that is deleted while its replica is being created leaves no directory behind.
+func TestTopicDeletedDuringCreationLeavesNoDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		disk := c.members[1].disk
+		disk := c.brokers[1].disk
 		end := disk.Inject(logtest.Fault{Op: logtest.Create, Name: "partition*", Hold: true})
 		id := partition.ID{Topic: partition.UUID{0x55}}
 		resp := c.node(1).HandleCreateTopic(t.Context(), partition.CreateTopicRequest{Config: partition.TopicConfig{Name: "late", Partitions: 1}}, id.Topic)
@@ -31,7 +31,7 @@ func TestDeletedWhileItIsMade(t *testing.T) {
 		made := names
 		c.kill(1)
 		c.start(1)
-		c.ready(1)
+		c.waitUnfenced(1)
 		time.Sleep(20 * time.Second)
 		names, err = disk.ReadDir("data")
 		require.NoError(t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// Handle answers a message of another broker. It returns soon after ctx has ended.
+// Handle serves a message from another broker. It returns promptly once ctx is canceled.
 func (n *Node) Handle(ctx context.Context, m Message) (Message, error) {
 	if m.Kind == KindFetch {
 		return n.handleFetch(ctx, m)
@@ -21,16 +21,16 @@ func (n *Node) Handle(ctx context.Context, m Message) (Message, error) {
 	var err error
 	switch m.Kind {
 	case KindPing:
-		err = context.Cause(n.ctx) // a broker that ends does not count as there, though its link still works
-		w.Int64(n.watch.slowness(time.Now()).Milliseconds())
+		err = context.Cause(n.ctx) // a stopping broker counts as down, even though its link still works
+		w.Int64(n.disk.latency(time.Now()).Milliseconds())
 	case KindRegister:
 		err = n.handleRegister(ctx, m.Head, w)
 	case KindHeartbeat:
 		err = n.handleHeartbeat(ctx, m.Head, w)
 	case KindAlterISR:
-		err = relay(ctx, n.desk, m.Head, w, replica.DecodeAlterISR, &replica.AlterISRAnswer{Code: partition.NotController})
+		err = serveControllerRequest(ctx, n.controllerRunner, m.Head, w, replica.DecodeAlterISR, &replica.AlterISRAnswer{Code: partition.NotController})
 	case KindDiscard:
-		err = relay(ctx, n.desk, m.Head, w, replica.DecodeDiscard, &replica.DiscardAnswer{Code: partition.NotController})
+		err = serveControllerRequest(ctx, n.controllerRunner, m.Head, w, replica.DecodeDiscard, &replica.DiscardAnswer{Code: partition.NotController})
 	case KindLogEnds:
 		err = n.handleLogEnds(m.Head, w)
 	default:
@@ -39,47 +39,49 @@ func (n *Node) Handle(ctx context.Context, m Message) (Message, error) {
 	return Message{Kind: m.Kind, Head: w.Bytes()}, err
 }
 
-func (d *desk) handleRegister(ctx context.Context, head []byte, w *wire.Writer) error {
+func (d *controllerRunner) handleRegister(ctx context.Context, head []byte, w *wire.Writer) error {
 	req, err := control.DecodeRegisterRequest(head)
 	if err != nil {
 		return err
 	}
-	d.started.Store(req.Broker.ID, time.Now())
-	resp := ask(ctx, d, control.RegisterResponse{Code: partition.NotController}, req)
+	d.lastRegistration.Store(req.Broker.ID, time.Now())
+	resp := submitAndWait(ctx, d, control.RegisterResponse{Code: partition.NotController}, req)
 	resp.Encode(w)
 	return nil
 }
 
-func (d *desk) handleHeartbeat(ctx context.Context, head []byte, w *wire.Writer) error {
+func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *wire.Writer) error {
 	req, err := control.DecodeHeartbeatRequest(head)
 	if err != nil {
 		return err
 	}
-	resp := ask(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
+	resp := submitAndWait(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
 	if resp.Code == partition.OK && !resp.Fenced {
-		d.keep(ctx, req)
+		d.holdHeartbeat(ctx, req)
 	}
 	resp.Encode(w)
 	return nil
 }
 
-// relay has the controller answer a request. If it cannot, the answer stays as it is.
-func relay[Q, A any, P interface {
+// serveControllerRequest decodes a request, passes it to the local controller and encodes the
+// response. The initial value of resp is sent if the controller does not respond.
+func serveControllerRequest[Q, A any, P interface {
 	*A
 	Encode(w *wire.Writer)
-}](ctx context.Context, d *desk, head []byte, w *wire.Writer, decode func([]byte) (Q, error), answer P) error {
+}](ctx context.Context, d *controllerRunner, head []byte, w *wire.Writer, decode func([]byte) (Q, error), resp P) error {
 	req, err := decode(head)
 	if err != nil {
 		return err
 	}
-	*answer = ask(ctx, d, *answer, req)
-	answer.Encode(w)
+	*resp = submitAndWait(ctx, d, *resp, req)
+	resp.Encode(w)
 	return nil
 }
 
-// HandleCreateTopic answers a client's wish, if this broker runs the controller.
-func (d *desk) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
-	resp := ask(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, control.CreateTopic{Config: req.Config, Topic: id})
+// HandleCreateTopic creates a topic with the given ID. It returns NotController if this broker does
+// not run the controller.
+func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
+	resp := submitAndWait(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, control.CreateTopic{Config: req.Config, Topic: id})
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader
 	}
@@ -96,7 +98,7 @@ func (n *Node) handleLogEnds(head []byte, w *wire.Writer) error {
 	return nil
 }
 
-// logEnd says how complete this broker's copy of a partition is.
+// logEnd reports how complete the local replica of a partition is, for use in leader elections.
 func (n *Node) logEnd(id partition.ID) (control.LogEnd, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

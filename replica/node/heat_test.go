@@ -12,19 +12,20 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// That another has left an ISR is no reason to fetch what stays as it is.
-func TestWhoStaysInTheISRStaysCold(t *testing.T) {
+// When another replica leaves the ISR, the remaining followers of an idle partition do not list it
+// in a fetch again.
+func TestISRShrinkKeepsOtherFollowersInFetchSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 3, 60)
-		led := make(map[partition.ID]partition.BrokerID)
+		c, ids := newIdleCluster(t, 3, 60)
+		leaders := make(map[partition.ID]partition.BrokerID)
 		for _, id := range ids {
-			led[id] = c.leader(id).self
+			leaders[id] = c.leader(id).self
 		}
 		named := make(map[partition.ID]int)
 		c.kill(3)
-		c.fetches(func(_, to transport.Addr, req replica.FetchRequest) bool {
+		c.interceptFetches(func(_, to transport.Addr, req replica.FetchRequest) bool {
 			for _, p := range req.Partitions {
-				if led[p.ID] != 3 {
+				if leaders[p.ID] != 3 {
 					named[p.ID]++
 				}
 			}

@@ -10,32 +10,33 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A host does for a replica's copy what a broker has goroutines, links and a log for. See
-// local.Host.
-type host struct{ r *Replica }
+// replicaHost implements local.Host. It provides a replica with the broker's goroutines, network
+// and logger.
+type replicaHost struct{ r *Replica }
 
-func (h host) Cuts(to log.Offset, lossy bool) {
+func (h replicaHost) Cuts(to log.Offset, lossy bool) {
 	r := h.r
 	if lossy {
-		r.shared.logger.Error("committed records lost after an unclean election", "partition", r.name(), "to", to, "end", r.Log.End())
+		r.env.logger.Error("committed records lost after an unclean election", "partition", r.name(), "to", to, "end", r.Log.End())
 	} else if to < r.Log.End() {
-		r.shared.logger.Info("log truncated", "partition", r.name(), "to", to, "end", r.Log.End())
+		r.env.logger.Info("log truncated", "partition", r.name(), "to", to, "end", r.Log.End())
 	}
 }
 
-func (h host) Resets(to log.Offset) {
-	h.r.shared.logger.Warn("log restarted", "partition", h.r.name(), "at", to, "end", h.r.Log.End())
+func (h replicaHost) Resets(to log.Offset) {
+	h.r.env.logger.Warn("log restarted", "partition", h.r.name(), "at", to, "end", h.r.Log.End())
 }
 
-func (h host) Wrote(_ []byte, err error) {
-	if err != nil && again(&h.r.refused) {
-		h.r.shared.logger.Warn("write refused", "partition", h.r.name(), "error", err)
+func (h replicaHost) Wrote(_ []byte, err error) {
+	if err != nil && shouldLogAgain(&h.r.writeErrorLoggedAt) {
+		h.r.env.logger.Warn("write refused", "partition", h.r.name(), "error", err)
 	}
 }
 
-// again reports whether a replica may log a failure that it last logged at that time. It tries
-// up to 200 times a second, for as long as its disk is full.
-func again(last *time.Time) bool {
+// shouldLogAgain reports whether a failure last logged at *last may be logged again, and if so
+// updates *last. The limit is needed because a replica retries up to 200 times per second while its
+// disk is full.
+func shouldLogAgain(last *time.Time) bool {
 	now := time.Now()
 	if now.Sub(*last) < 10*time.Second {
 		return false
@@ -44,108 +45,108 @@ func again(last *time.Time) bool {
 	return true
 }
 
-func (h host) Work(do func())             { h.r.shared.workers.Go(do) }
-func (h host) Own(do func(now time.Time)) { h.r.do(ownedOp(do)) }
-func (h host) Due()                       { h.r.comeDue() }
+func (h replicaHost) Work(do func())             { h.r.env.workers.Go(do) }
+func (h replicaHost) Own(do func(now time.Time)) { h.r.submit(blockingOp(do)) }
+func (h replicaHost) Due()                       { h.r.scheduleTick() }
 
-func (h host) Trim(start log.Offset) {
+func (h replicaHost) Trim(start log.Offset) {
 	r := h.r
 	if r.trimming.CompareAndSwap(false, true) {
-		r.shared.workers.Go(func() {
+		r.env.workers.Go(func() {
 			defer r.trimming.Store(false)
-			_ = r.Trim(start) // it was reported, and is asked for again
+			_ = r.Trim(start) // the error has been reported, and the trim will be requested again
 		})
 	}
 }
 
-func (h host) Roll() bool                   { return h.r.roll() }
-func (h host) Keeps(step string, err error) { h.r.report(step, err) }
+func (h replicaHost) Roll() bool                   { return h.r.rollSegment() }
+func (h replicaHost) Keeps(step string, err error) { h.r.handleCleanupError(step, err) }
 
-func (h host) Trimmed(log.Offset) {
-	h.r.shared.logger.Debug("records removed", "partition", h.r.name(), "below", h.r.Log.Start())
+func (h replicaHost) Trimmed(log.Offset) {
+	h.r.env.logger.Debug("records removed", "partition", h.r.name(), "below", h.r.Log.Start())
 }
 
-func (h host) Propose(alter replica.AlterISR) {
+func (h replicaHost) Propose(alter replica.AlterISR) {
 	r := h.r
-	r.shared.workers.Go(func() {
-		answer, err := askToCommit(r.shared.controller, message(KindAlterISR, &alter), replica.DecodeAlterISRAnswer)
+	r.env.workers.Go(func() {
+		resp, err := callAndAwaitCommit(r.env.membership, newMessage(KindAlterISR, &alter), replica.DecodeAlterISRAnswer)
 		if err != nil {
-			r.shared.logger.Debug("ISR proposal failed", "partition", r.name(), "error", err)
+			r.env.logger.Debug("ISR proposal failed", "partition", r.name(), "error", err)
 		}
-		in := alter.Input(answer, err == nil)
-		r.do(ownedOp(func(now time.Time) { r.Step(now, in) }))
+		in := alter.Input(resp, err == nil)
+		r.submit(blockingOp(func(now time.Time) { r.Step(now, in) }))
 	})
 }
 
-func (h host) Follow(now time.Time, leader partition.BrokerID) {
-	f := h.r.shared.fetchers.of(leader)
-	h.r.fetcher, h.r.followed = f, f.follow(now, h.r)
+func (h replicaHost) Follow(now time.Time, leader partition.BrokerID) {
+	f := h.r.env.fetchers.forLeader(leader)
+	h.r.fetcher, h.r.fetchHandle = f, f.follow(now, h.r)
 }
 
-func (h host) Unfollow() {
+func (h replicaHost) Unfollow() {
 	if h.r.fetcher != nil {
-		h.r.fetcher.remove(h.r.followed)
+		h.r.fetcher.remove(h.r.fetchHandle)
 	}
-	h.r.fetcher, h.r.followed = nil, nil
+	h.r.fetcher, h.r.fetchHandle = nil, nil
 }
 
-func (h host) Ack() {
+func (h replicaHost) Ack() {
 	if h.r.fetcher != nil {
-		h.r.fetcher.ack(h.r.followed)
+		h.r.fetcher.ack(h.r.fetchHandle)
 	}
 }
 
-func (h host) Fetch() {
+func (h replicaHost) Fetch() {
 	if h.r.fetcher != nil {
-		h.r.fetcher.heat(h.r.followed)
+		h.r.fetcher.fetchNow(h.r.fetchHandle)
 	}
 }
 
-func (h host) Halts(err error) {
-	h.r.shared.logger.Warn("replica stopped following until it has left the ISR", "partition", h.r.name(), "error", err)
-	h.r.shared.roles.lookAgain(h.r.ID)
+func (h replicaHost) Halts(err error) {
+	h.r.env.logger.Warn("replica stopped following until it has left the ISR", "partition", h.r.name(), "error", err)
+	h.r.env.roles.markDirty(h.r.ID)
 }
 
-func (h host) Waits(err error) {
-	if again(&h.r.waits) {
-		h.r.shared.logger.Warn("fetched records refused; the replica asks again", "partition", h.r.name(), "error", err)
+func (h replicaHost) Waits(err error) {
+	if shouldLogAgain(&h.r.fetchErrorLoggedAt) {
+		h.r.env.logger.Warn("fetched records refused; the replica asks again", "partition", h.r.name(), "error", err)
 	}
 }
 
-func (h host) Begins(err error) {
+func (h replicaHost) Begins(err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, log.ErrOutOfOrder):
-		h.r.shared.logger.Error("leadership refused", "partition", h.r.name(), "error", err)
+		h.r.env.logger.Error("leadership refused", "partition", h.r.name(), "error", err)
 	default:
-		h.r.shared.logger.Warn("leadership put off; the disk refused a write", "partition", h.r.name(), "error", err)
-		h.r.shared.roles.putOff()
+		h.r.env.logger.Warn("leadership put off; the disk refused a write", "partition", h.r.name(), "error", err)
+		h.r.env.roles.scheduleRetry()
 	}
 }
 
-func (h host) Leads() {}
+func (h replicaHost) Leads() {}
 
-func (h host) Appended(b log.Batch, _ local.Appended) {
-	h.r.shared.workers.counts.wrote(h.r.Topic.Name, b)
+func (h replicaHost) Appended(b log.Batch, _ local.Appended) {
+	h.r.env.workers.counters.addAppended(h.r.Topic.Name, b)
 }
 
-func (h host) NoRoom(behind bool) {
-	h.r.shared.controller.noteFull()
+func (h replicaHost) NoRoom(behind bool) {
+	h.r.env.membership.markDiskFull()
 	if behind {
-		h.r.giveWay()
+		h.r.deleteQuarantined()
 	}
 }
 
-func (h host) Unread(from log.Offset, err error) {
+func (h replicaHost) Unread(from log.Offset, err error) {
 	if !errors.Is(err, log.ErrOutOfRange) {
-		h.r.shared.logger.Warn("read failed", "partition", h.r.name(), "offset", from, "error", err)
+		h.r.env.logger.Warn("read failed", "partition", h.r.name(), "offset", from, "error", err)
 	}
 }
 
-func (h host) Damaged(err error) { h.r.ail(err) }
-func (h host) Down() bool        { return h.r.Lost.Load() }
+func (h replicaHost) Damaged(err error) { h.r.markDamaged(err) }
+func (h replicaHost) Down() bool        { return h.r.Lost.Load() }
 
-func (h host) Offline(err error) {
+func (h replicaHost) Offline(err error) {
 	h.r.retire()
-	h.r.shared.failStorage(err)
+	h.r.env.failStorage(err)
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAFailureThatGoesOnIsLoggedEveryTenSeconds(t *testing.T) {
+func TestRepeatedFailureIsLoggedEveryTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var last time.Time
 		logged := 0
 		for range 2500 {
-			if again(&last) {
+			if shouldLogAgain(&last) {
 				logged++
 			}
 			time.Sleep(10 * time.Millisecond)

@@ -7,134 +7,139 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A round is one turn of a lane. Its memory is used again in the next.
-type round struct {
-	exchange
+// fetchRound is one iteration of a fetch loop: one request and its response. Its buffers are reused
+// for the next iteration.
+type fetchRound struct {
+	fetchBuffers
 	fetcher *fetcher
-	lane    replica.LanesRound[*Replica]
-	ctx     context.Context // ends when the call is to end
-	request *requestOp
-	answer  *answeredOp
-	sent    time.Time
+	plan    replica.LanesRound[*Replica]
+	ctx     context.Context // canceled to abort the call
+	buildOp *buildFetchOp
+	applyOp *applyResponseOp
+	sentAt  time.Time
 
-	// While the request is parked at a leader of this process, the leader's serving guards these.
-	progress progress   // of a producer
-	claimed  []*Replica // by it
+	// While the request is delayed at a leader in this process, the leader's activeFetch.lock
+	// guards the fields below.
+	progress roundProgress // how far a producer has advanced the round
+	claimed  []*Replica    // the replicas that this producer owns
 }
 
-func (f *fetcher) newRound(lane replica.Lane) *round {
-	return &round{fetcher: f, lane: replica.LanesRound[*Replica]{Lane: lane}, request: newRequestOp(f.leader), answer: newAnsweredOp()}
+func (f *fetcher) newRound(lane replica.Lane) *fetchRound {
+	return &fetchRound{fetcher: f, plan: replica.LanesRound[*Replica]{Lane: lane}, buildOp: newBuildFetchOp(f.leader), applyOp: newApplyResponseOp()}
 }
 
-// run takes a lane through its turns.
+// run runs a fetch loop until it has nothing more to fetch.
 func (f *fetcher) run(lane replica.Lane) {
 	now := time.Now()
-	for r := f.beginTurn(now, lane); r != nil; r = f.resume(now, r) {
+	for r := f.prepareRound(now, lane); r != nil; r = f.nextRound(now, r) {
 		err := f.fetch(r)
-		if r.progress != sent {
+		if r.progress != progressSent {
 			now = time.Now()
 			continue
 		}
 		if err != nil {
-			f.failed(lane, err)
+			f.handleFetchError(lane, err)
 		}
 		now = time.Now()
-		wait := f.ended(now, r, err)
-		if err != nil && err != errNothing && !r.lane.Cut {
+		backoff := f.endRound(now, r, err)
+		if err != nil && err != errNothingToFetch && !r.plan.Cut {
 			f.logger.Debug("fetch failed", "lane", lane, "broker", f.leader, "error", err)
 		}
-		if wait > 0 {
-			rest(r.ctx, wait) // or until the next turn is due
+		if backoff > 0 {
+			sleep(r.ctx, backoff) // interrupted if the scheduler starts the next round
 			now = time.Now()
 		}
 	}
 }
 
-// beginTurn puts the lane's next request together; nil: the lane rests, or the broker
-// stops.
-func (f *fetcher) beginTurn(now time.Time, lane replica.Lane) *round {
-	f.turn <- struct{}{}
-	r := f.round(now, lane)
+// prepareRound begins a loop's next round and builds its request. It returns nil if the loop has
+// nothing to fetch or the broker is stopping.
+func (f *fetcher) prepareRound(now time.Time, lane replica.Lane) *fetchRound {
+	f.buildLock <- struct{}{}
+	r := f.beginRound(now, lane)
 	if r == nil {
-		<-f.turn
+		<-f.buildLock
 		return nil
 	}
-	f.ask(r, func(a *replica.LanesAsk[*Replica]) { r.request.put(now, a) })
+	f.buildRequest(r, func(a *replica.LanesAsk[*Replica]) { r.buildOp.run(now, a) })
 	return r
 }
 
-// ask puts a round's request together, of what each copy answers. The turn is held, and is given
-// back.
-func (f *fetcher) ask(r *round, each func(*replica.LanesAsk[*Replica])) {
-	defer func() { <-f.turn }()
-	r.request.max = r.lane.MaxBytes
-	for i := range r.lane.Asks {
-		each(&r.lane.Asks[i])
+// buildRequest builds a round's request, calling each to obtain every replica's part. The caller
+// must hold buildLock, which is released.
+func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.LanesAsk[*Replica])) {
+	defer func() { <-f.buildLock }()
+	r.buildOp.maxBytes = r.plan.MaxBytes
+	for i := range r.plan.Asks {
+		each(&r.plan.Asks[i])
 	}
 	f.mu.Lock()
-	f.obey(f.lanes.Asked(&r.lane, f.Epoch()))
-	r.req = r.lane.Request
-	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.calls[r.lane.Lane].pace.Bytes()))
-	r.sent = time.Now()
+	f.unlockAndExecute(f.scheduler.Asked(&r.plan, f.Epoch()))
+	r.req = r.plan.Request
+	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.loops[r.plan.Lane].pace.Bytes()))
+	r.sentAt = time.Now()
 }
 
-// round begins a round of a lane; nil: there is none. The turn is held.
-func (f *fetcher) round(now time.Time, lane replica.Lane) *round {
+// beginRound begins a loop's next round, or returns nil if there is none. The caller must hold
+// buildLock.
+func (f *fetcher) beginRound(now time.Time, lane replica.Lane) *fetchRound {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ctx.Err() != nil {
-		f.rest(lane)
+		f.stopLoop(lane)
 		return nil
 	}
-	c := &f.calls[lane]
+	c := &f.loops[lane]
 	if c.round == nil {
 		c.round = f.newRound(lane)
 	}
 	r := c.round
-	if !f.lanes.Begin(now, &r.lane) {
-		f.rest(lane)
+	if !f.scheduler.Begin(now, &r.plan) {
+		f.stopLoop(lane)
 		return nil
 	}
-	r.ctx = f.begin(lane)
+	r.ctx = f.beginCall(lane)
 	return r
 }
 
-// fetch sends a round's request, and hands the answer to the copies for which it has news.
-func (f *fetcher) fetch(r *round) error {
-	if r.lane.Idle {
-		return errNothing
+// fetch sends a round's request, and passes the response to the replicas for which it has an
+// update.
+func (f *fetcher) fetch(r *fetchRound) error {
+	if r.plan.Idle {
+		return errNothingToFetch
 	}
-	data, err := f.call(withRound(r), r)
-	if err != nil || r.progress != sent {
+	data, err := f.sendFetch(contextWithRound(r), r)
+	if err != nil || r.progress != progressSent {
 		return err
 	}
 	now := time.Now()
-	f.arrived(r.lane.Lane, data, now.Sub(r.sent))
-	f.note(now, r, data)
-	for i := range r.lane.Asks {
-		if a := &r.lane.Asks[i]; a.News {
-			r.answer.hand(now, a, r.resp.Partitions[a.At], dataOf(data, a.At))
+	f.recordThroughput(r.plan.Lane, data, now.Sub(r.sentAt))
+	f.recordResponse(now, r, data)
+	for i := range r.plan.Asks {
+		if a := &r.plan.Asks[i]; a.News {
+			r.applyOp.run(now, a, r.resp.Partitions[a.At], partitionData(data, a.At))
 		}
 	}
 	return nil
 }
 
-// note tells the lanes which copies an answer tells of, and which of these have news.
-func (f *fetcher) note(now time.Time, r *round, data [][]byte) {
+// recordResponse reports to the scheduler which replicas a response covers, and which of them have
+// an update.
+func (f *fetcher) recordResponse(now time.Time, r *fetchRound, data [][]byte) {
 	f.mu.Lock()
-	do := f.lanes.Told(now, &r.lane, &r.resp)
-	for i := range r.lane.Asks {
-		a := &r.lane.Asks[i]
-		a.News = r.resp.Partitions[a.At].News(dataOf(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
+	actions := f.scheduler.Told(now, &r.plan, &r.resp)
+	for i := range r.plan.Asks {
+		a := &r.plan.Asks[i]
+		a.News = r.resp.Partitions[a.At].News(partitionData(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
 	}
-	f.lanes.News(now, &r.lane)
-	f.obey(do)
+	f.scheduler.News(now, &r.plan)
+	f.unlockAndExecute(actions)
 }
 
-// ended ends a round, and returns how long to wait before the next.
-func (f *fetcher) ended(now time.Time, r *round, err error) time.Duration {
+// endRound ends a round, and returns the backoff before the next.
+func (f *fetcher) endRound(now time.Time, r *fetchRound, err error) time.Duration {
 	f.mu.Lock()
-	wait, do := f.lanes.Ended(now, &r.lane, err != nil)
-	f.obey(do)
-	return wait
+	backoff, actions := f.scheduler.Ended(now, &r.plan, err != nil)
+	f.unlockAndExecute(actions)
+	return backoff
 }

@@ -17,50 +17,52 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// lanesOf counts the partitions of a broker's fetcher by lane.
-func lanesOf(n *Node, leader partition.BrokerID) (hot, cold, kept int) {
-	f := n.shared.fetchers.of(leader)
+// fetchModeCounts returns how many partitions n fetches from a leader with full and with
+// incremental fetches, and how many of the latter are in the leader's session.
+func fetchModeCounts(n *Node, leader partition.BrokerID) (full, incremental, inSession int) {
+	f := n.env.fetchers.forLeader(leader)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.lanes.Count()
+	return f.scheduler.Count()
 }
 
-// many makes a topic of that many partitions, all of which are cold at their end.
-func many(t *testing.T, brokers, partitions int) (*cluster, []partition.ID) {
+// newIdleCluster starts a cluster with one topic, and waits until all its partitions are in fetch
+// sessions.
+func newIdleCluster(t *testing.T, brokers, partitions int) (*testCluster, []partition.ID) {
 	c := newCluster(t, brokers)
-	first := c.create(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: brokers, MinISR: 2})
+	first := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: brokers, MinISR: 2})
 	ids := make([]partition.ID, partitions)
 	for i := range ids {
 		ids[i] = partition.ID{Topic: first.Topic, Partition: partition.PartitionID(i)}
 		c.waitISR(ids[i], brokers)
 	}
-	c.cold(partitions)
+	c.waitAllInSessions(partitions)
 	return c, ids
 }
 
-// cold waits until every followed partition is kept by its leader.
-func (c *cluster) cold(partitions int) {
+// waitAllInSessions waits until every followed partition is in a fetch session at its leader.
+func (c *testCluster) waitAllInSessions(partitions int) {
 	c.t.Helper()
-	c.until("rest", func() bool {
+	c.waitFor("all partitions in fetch sessions", func() bool {
 		all := 0
-		for id, m := range c.members {
-			for leader := range c.members {
+		for id, m := range c.brokers {
+			for leader := range c.brokers {
 				if id != leader && m.node != nil {
-					hot, _, kept := lanesOf(m.node, leader)
-					if hot > 0 {
+					full, _, inSession := fetchModeCounts(m.node, leader)
+					if full > 0 {
 						return false
 					}
-					all += kept
+					all += inSession
 				}
 			}
 		}
-		return all == partitions*(len(c.members)-1)
+		return all == partitions*(len(c.brokers)-1)
 	})
 }
 
-// fetches has each fetch of a cluster looked at, and lost if look says so.
-func (c *cluster) fetches(look func(from, to transport.Addr, req replica.FetchRequest) (lost bool)) {
-	var mu sync.Mutex // guards what look touches
+// interceptFetches passes each fetch request to inspect, and drops it if inspect returns true.
+func (c *testCluster) interceptFetches(inspect func(from, to transport.Addr, req replica.FetchRequest) (lost bool)) {
+	var mu sync.Mutex // serializes the calls to inspect
 	c.net.Lose(func(from, to transport.Addr, f transport.Frame) bool {
 		var req replica.FetchRequest
 		if f.Kind != transport.Kind(KindFetch) || req.Decode(f.Head) != nil || req.From == 0 {
@@ -68,175 +70,177 @@ func (c *cluster) fetches(look func(from, to transport.Addr, req replica.FetchRe
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		return look(from, to, req)
+		return inspect(from, to, req)
 	})
 }
 
-func TestAnIdlePartitionIsNamedInNoFetch(t *testing.T) {
+func TestIncrementalFetchOmitsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 3, 30)
+		c, ids := newIdleCluster(t, 3, 30)
 		var fetches, named int
-		c.fetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
+		c.interceptFetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
 			fetches, named = fetches+1, named+len(req.Partitions)
 			return false
 		})
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		require.LessOrEqual(t, fetches, 6*21, "one a pair of brokers and wait")
+		require.LessOrEqual(t, fetches, 6*21, "one per pair of brokers and FetchWait")
 		require.NotZero(t, fetches)
 		require.Zero(t, named)
-		// A lone record is told, and then that it is committed; what follows names it alone.
+		// A single record causes two responses, for the record and for its commit. The following
+		// fetches list only its partition.
 		fetches = 0
 		begun := time.Now()
-		require.Equal(t, partition.OK, c.leader(ids[7]).Produce(t.Context(), all(ids[7]), batch(1, 10)).Code)
+		require.Equal(t, partition.OK, c.leader(ids[7]).Produce(t.Context(), acksAllRequest(ids[7]), newBatch(1, 10)).Code)
 		require.Zero(t, time.Since(begun), "it does not wait for any fetch to end")
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
-		require.LessOrEqual(t, named, 8, "two followers: an ack, twice named anew, and once more if the first crossed the ack")
-		c.cold(30)
-		for _, m := range c.members {
+		require.LessOrEqual(t, named, 8, "per follower: an ack, two fetches, and a third if the first crossed the ack")
+		c.waitAllInSessions(30)
+		for _, m := range c.brokers {
 			require.Equal(t, log.Offset(1), m.node.replica(ids[7]).HighWatermark())
 		}
 	})
 }
 
-func TestWhatMovesIsHotAndCoolsDown(t *testing.T) {
+func TestPartitionUsesFullFetchesOnlyWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 2, 20)
+		c, ids := newIdleCluster(t, 2, 20)
 		n := c.leader(ids[3])
 		other := c.node(3 - n.self)
-		hot := func() int { h, _, _ := lanesOf(other, n.self); return h }
+		hot := func() int { h, _, _ := fetchModeCounts(other, n.self); return h }
 		for range 200 {
-			require.Equal(t, partition.OK, n.Produce(t.Context(), all(ids[3]), batch(1, 10)).Code)
+			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[3]), newBatch(1, 10)).Code)
 			time.Sleep(10 * time.Millisecond)
 		}
 		require.Equal(t, 1, hot())
-		c.cold(20)
+		c.waitAllInSessions(20)
 		time.Sleep(time.Second)
-		f := other.shared.fetchers.of(n.self)
+		f := other.env.fetchers.forLeader(n.self)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		require.Nil(t, f.calls[replica.Hot].ctx, "the lane has ended with its partitions")
+		require.Nil(t, f.loops[replica.Hot].ctx, "the loop stops when it has no partitions")
 	})
 }
 
-// An ack that is lost has no later fetch to say the same, unless it makes one.
-func TestALostAckOfAColdPartitionIsRepeated(t *testing.T) {
+// No later fetch would repeat a lost ack for an idle partition, so the follower must send one.
+func TestLostAckOfIdlePartitionIsResent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 2, 5)
+		c, ids := newIdleCluster(t, 2, 5)
 		lost := 0
-		c.fetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
+		c.interceptFetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
 			ack := len(req.Partitions) == 1 && req.Partitions[0].MaxBytes == 0
 			if ack {
 				lost++
 			}
 			return ack
 		})
-		for _, m := range c.members {
-			m.disk.Delay(time.Millisecond) // so that acks go beside the fetches
+		for _, m := range c.brokers {
+			m.disk.Delay(time.Millisecond) // makes acks travel separately from fetches
 		}
 		begun := time.Now()
-		require.Equal(t, partition.OK, c.leader(ids[0]).Produce(t.Context(), all(ids[0]), batch(1, 10)).Code)
+		require.Equal(t, partition.OK, c.leader(ids[0]).Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 		require.NotZero(t, lost)
 		require.Less(t, time.Since(begun), 3*time.Second)
 	})
 }
 
-// Whoever is taken out of the ISR must fetch to join it again.
-func TestWhoLeavesTheISRIsHot(t *testing.T) {
+// A replica that is removed from the ISR must fetch in order to rejoin.
+func TestIdleFollowerRejoinsISR(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 3, 6)
+		c, ids := newIdleCluster(t, 3, 6)
 		st, _ := c.node(1).State(ids[0])
 		st.PartitionEpoch++
 		out := st.Leader%3 + 1
 		st.ISR = []partition.BrokerID{st.Leader, out%3 + 1}
-		time.Sleep(20 * time.Second) // the leader has forgotten when it had caught up
-		c.a.propose(partition.EncodeRecords([]partition.Record{partition.ChangePartition{ID: ids[0], State: st}}))
+		time.Sleep(20 * time.Second) // the leader forgets when the follower last caught up
+		c.quorum.propose(partition.EncodeRecords([]partition.Record{partition.ChangePartition{ID: ids[0], State: st}}))
 		c.waitISR(ids[0], 3)
-		c.cold(6)
+		c.waitAllInSessions(6)
 	})
 }
 
-// An answer counts only if nothing has been asked since, in either lane.
-func TestAnAnswerThatWasOvertakenIsDropped(t *testing.T) {
+// A response is applied only if no newer request, full or incremental, has been built since.
+func TestFollowerDropsResponseToSupersededFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 2, 1)
+		c, ids := newIdleCluster(t, 2, 1)
 		n := c.leader(ids[0])
-		require.Equal(t, partition.OK, n.Produce(t.Context(), all(ids[0]), batch(1, 10)).Code)
+		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 		time.Sleep(100 * time.Millisecond)
-		c.cold(1)
+		c.waitAllInSessions(1)
 		r := c.node(3 - n.self).replica(ids[0])
-		ask := func(sequence int64) *replica.LanesAsk[*Replica] {
+		build := func(sequence int64) *replica.LanesAsk[*Replica] {
 			a := &replica.LanesAsk[*Replica]{Copy: r, Sequence: sequence}
-			o := newRequestOp(n.self)
-			o.max = 1
-			o.put(time.Now(), a)
+			o := newBuildFetchOp(n.self)
+			o.maxBytes = 1
+			o.run(time.Now(), a)
 			require.True(t, a.Wants)
 			return a
 		}
-		older, newer := ask(1<<40), ask(1<<40+1)
-		lower := replica.FetchAnswer{ID: ids[0]} // of before the high watermark that is known here
-		newAnsweredOp().hand(time.Now(), older, lower, nil)
+		older, newer := build(1<<40), build(1<<40+1)
+		lower := replica.FetchAnswer{ID: ids[0]} // its high watermark is below the follower's
+		newApplyResponseOp().run(time.Now(), older, lower, nil)
 		require.Equal(t, log.Offset(1), r.HighWatermark())
-		newAnsweredOp().hand(time.Now(), newer, lower, nil)
+		newApplyResponseOp().run(time.Now(), newer, lower, nil)
 		require.Zero(t, r.HighWatermark())
 	})
 }
 
-// Another incarnation of the same process proves nothing by what the leader kept.
-func TestAnotherBrokerEpochBeginsAnew(t *testing.T) {
+// A fetch session from an earlier broker epoch is not valid for a new one, even in the same
+// process.
+func TestNewBrokerEpochStartsNewFetchSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := many(t, 2, 10)
+		c, _ := newIdleCluster(t, 2, 10)
 		n := c.node(2)
 		named := make(chan int, 100)
-		c.fetches(func(from, _ transport.Addr, req replica.FetchRequest) bool {
+		c.interceptFetches(func(from, _ transport.Addr, req replica.FetchRequest) bool {
 			if from == "broker-2" && req.Cold && req.After == 0 {
 				named <- len(req.Partitions)
 			}
 			return false
 		})
 		n.epoch.Add(1_000)
-		_, led, _ := lanesOf(n, 1)
-		require.Equal(t, led, <-named)
+		_, followed, _ := fetchModeCounts(n, 1)
+		require.Equal(t, followed, <-named)
 	})
 }
 
-func TestAChainThatIsBroken(t *testing.T) {
+func TestFetchSessionRejectsOutOfOrderRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, id, n, follower := byHand(t)
+		_, id, n, follower := newManualFollowerCluster(t)
 		const far = 1 << 40
-		cold := func(seq, after int64, wait int32, parts ...int) replica.FetchResponse {
+		fetch := func(seq, after int64, wait int32, parts ...int) replica.FetchResponse {
 			req := fetchRequest(n, follower, id, seq, 0, 1<<20)
 			req.Cold, req.After, req.MaxWaitMs = true, after, wait
 			req.Partitions = req.Partitions[:len(parts)]
 			resp, _ := n.HandleFetch(t.Context(), req)
 			return resp
 		}
-		require.True(t, cold(far+1, far, 0, 0).Lost, "nothing is known of the one before")
-		require.False(t, cold(far+2, 0, 0, 0).Lost)
-		require.Equal(t, 1, n.Stats().Parked, "it is kept beyond the fetch")
-		require.True(t, cold(far+4, far+1, 0).Lost, "the one before is not the newest")
-		require.True(t, cold(far+1, 0, 0).Lost, "late")
-		require.True(t, cold(far+2, far+2, 0).Lost, "repeated")
-		require.False(t, cold(far+5, far+2, 0).Lost, "and the chain holds")
+		require.True(t, fetch(far+1, far, 0, 0).Lost, "the previous request is unknown")
+		require.False(t, fetch(far+2, 0, 0, 0).Lost)
+		require.Equal(t, 1, n.Stats().Parked, "the partition stays in the session")
+		require.True(t, fetch(far+4, far+1, 0).Lost, "the previous request is not the latest")
+		require.True(t, fetch(far+1, 0, 0).Lost, "late")
+		require.True(t, fetch(far+2, far+2, 0).Lost, "repeated")
+		require.False(t, fetch(far+5, far+2, 0).Lost, "the session is still valid")
 		require.Equal(t, 1, n.Stats().Parked)
-		go n.Produce(t.Context(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, batch(1, 10))
+		go n.Produce(t.Context(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, newBatch(1, 10))
 		synctest.Wait()
-		require.Len(t, cold(far+6, far+5, 60_000).Partitions, 1, "there was news between two fetches")
-		require.Zero(t, n.Stats().Parked, "what is told is kept no more")
-		require.Empty(t, cold(far+7, far+6, 1000).Partitions)
-		require.False(t, cold(far+8, 0, 0).Lost)
+		require.Len(t, fetch(far+6, far+5, 60_000).Partitions, 1, "a record arrived between two fetches")
+		require.Zero(t, n.Stats().Parked, "a returned partition leaves the session")
+		require.Empty(t, fetch(far+7, far+6, 1000).Partitions)
+		require.False(t, fetch(far+8, 0, 0).Lost)
 		require.Zero(t, n.Stats().Parked)
 	})
 }
 
-// A request that is overtaken by a newer one leaves it its place at the leader.
-func TestAnOlderRequestLeavesTheNewerOneItsPlace(t *testing.T) {
+// A request that arrives after a newer one must not replace it in the leader's wait list.
+func TestOlderFetchDoesNotReplaceNewerInWaitList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, id, n, follower := byHand(t)
+		_, id, n, follower := newManualFollowerCluster(t)
 		r := n.replica(id)
 		at := func(seq int64) *local.Parked {
-			return &local.Parked{Bell: new(bell), Role: r.Role(), Parked: replica.Parked{
+			return &local.Parked{Bell: new(requestWaker), Role: r.Role(), Parked: replica.Parked{
 				Follower: follower, Number: replica.FetchNumber{Broker: 1, Sequence: seq}, High: 9, End: 9,
 			}}
 		}
@@ -251,10 +255,10 @@ func TestAnOlderRequestLeavesTheNewerOneItsPlace(t *testing.T) {
 	})
 }
 
-// Nor does what was kept by a fetch whose follower has not come again.
-func TestWhatIsKeptExpires(t *testing.T) {
+// A follower's session expires if no further fetch arrives.
+func TestIdleFollowerSessionExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, id, n, follower := byHand(t)
+		_, id, n, follower := newManualFollowerCluster(t)
 		req := fetchRequest(n, follower, id, 1<<40, 0, 1<<20)
 		req.Cold, req.MaxWaitMs = true, 0
 		resp, _ := n.HandleFetch(t.Context(), req)
@@ -266,10 +270,10 @@ func TestWhatIsKeptExpires(t *testing.T) {
 	})
 }
 
-// What nobody asks for any more does not stay.
-func TestWhatIsKeptForNobodyIsForgotten(t *testing.T) {
+// The leader drops the session of a follower that has died.
+func TestSessionOfDeadFollowerIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ids := many(t, 2, 8)
+		c, ids := newIdleCluster(t, 2, 8)
 		n := c.node(1)
 		require.NotZero(t, n.Stats().Parked)
 		c.kill(2)
@@ -279,25 +283,26 @@ func TestWhatIsKeptForNobodyIsForgotten(t *testing.T) {
 		for _, id := range ids {
 			c.waitISR(id, 2)
 		}
-		c.cold(8)
+		c.waitAllInSessions(8)
 	})
 }
 
-// Hundreds of partitions move and rest by turns while frames are lost and brokers
-// die. No acknowledged record is missing at the end, and everything comes to rest.
-func TestLanesUnderFaults(t *testing.T) {
+// Hundreds of partitions alternate between busy and idle while frames are dropped and brokers are
+// killed. In the end no acknowledged record is missing, and all partitions are back in fetch
+// sessions.
+func TestFetchersLoseNoRecordsUnderFaults(t *testing.T) {
 	for seed := range uint64(sample.Of(10)) {
 		synctest.Test(t, func(t *testing.T) {
 			const partitions = 200
-			c, ids := many(t, 3, partitions)
+			c, ids := newIdleCluster(t, 3, partitions)
 			rng := rand.New(rand.NewPCG(seed, 0))
 			t.Logf("seed %d", seed)
-			var mu sync.Mutex // guards faulty and dice
-			faulty, dice := true, rand.New(rand.NewPCG(seed, 1))
+			var mu sync.Mutex // guards faulty and lossRand
+			faulty, lossRand := true, rand.New(rand.NewPCG(seed, 1))
 			c.net.Lose(func(_, _ transport.Addr, f transport.Frame) bool {
 				mu.Lock()
 				defer mu.Unlock()
-				return faulty && f.Kind == transport.Kind(KindFetch) && dice.IntN(50) == 0
+				return faulty && f.Kind == transport.Kind(KindFetch) && lossRand.IntN(50) == 0
 			})
 			acked := make(map[partition.ID]log.Offset)
 			write := func(id partition.ID) {
@@ -305,9 +310,9 @@ func TestLanesUnderFaults(t *testing.T) {
 				if n == nil {
 					return
 				}
-				req := all(id)
+				req := acksAllRequest(id)
 				req.TimeoutMs = 5_000
-				if resp := n.Produce(t.Context(), req, batch(1, 10)); resp.Code == partition.OK {
+				if resp := n.Produce(t.Context(), req, newBatch(1, 10)); resp.Code == partition.OK {
 					acked[id] = max(acked[id], resp.First+1)
 				}
 			}
@@ -320,49 +325,49 @@ func TestLanesUnderFaults(t *testing.T) {
 				}
 				time.Sleep(time.Duration(rng.IntN(1200)) * time.Millisecond)
 				if step%20 == 10 {
-					dead := partition.BrokerID(2 + rng.IntN(2)) // 1 runs the controller
+					dead := partition.BrokerID(2 + rng.IntN(2)) // broker 1 runs the controller
 					c.kill(dead)
 					write(ids[at])
 					c.start(dead)
-					c.ready(dead)
+					c.waitUnfenced(dead)
 				}
 			}
 			mu.Lock()
 			faulty = false
 			mu.Unlock()
-			time.Sleep(2 * time.Second) // a call whose answer was lost has ended
+			time.Sleep(2 * time.Second) // lets any call with a lost response time out
 			require.NotEmpty(t, acked)
 			for _, id := range ids {
 				c.waitISR(id, 3)
 			}
-			c.cold(partitions)
+			c.waitAllInSessions(partitions)
 			for id, end := range acked {
 				high := c.leader(id).replica(id).HighWatermark()
 				require.GreaterOrEqual(t, high, end)
-				for _, m := range c.members {
+				for _, m := range c.brokers {
 					require.Equal(t, high, m.node.replica(id).HighWatermark(), "broker %d, partition %v", m.id, id)
 					require.Equal(t, c.leader(id).replica(id).Log.End(), m.node.replica(id).Log.End())
 				}
 			}
 			parked := 0
-			for _, m := range c.members {
+			for _, m := range c.brokers {
 				parked += m.node.Stats().Parked
 			}
-			require.Equal(t, 2*partitions, parked, "one entry a follower, and no other")
+			require.Equal(t, 2*partitions, parked, "exactly one entry per follower and partition")
 		})
 	}
 }
 
-// If a replica stops following before its ack is sent, there is nothing to send. That also holds
-// where nothing was ever sent.
-func TestAnAckThatIsTakenBack(t *testing.T) {
+// If a replica stops following before its ack is sent, there is nothing to send. That must work
+// even if the loop has never made a call.
+func TestAckLoopStopsWhenReplicaIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFetcher(newCommon(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true), 1)
-		m, _ := f.lanes.Follow(time.Now(), partition.ID{}, &Replica{})
-		require.True(t, f.lanes.Ack(m, false).Start[replica.Beside])
+		f := newFetcher(newCore(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true), 1)
+		m, _ := f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
+		require.True(t, f.scheduler.Ack(m, false).Start[replica.Beside])
 		f.remove(m)
-		require.Nil(t, f.beginTurn(time.Now(), replica.Beside))
-		m, _ = f.lanes.Follow(time.Now(), partition.ID{}, &Replica{})
-		require.True(t, f.lanes.Ack(m, false).Start[replica.Beside], "the lane has rested")
+		require.Nil(t, f.prepareRound(time.Now(), replica.Beside))
+		m, _ = f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
+		require.True(t, f.scheduler.Ack(m, false).Start[replica.Beside], "the loop had stopped")
 	})
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A Led is a partition while this broker leads it, in one leader epoch. It is how
-// a state machine that lives at a partition's leader keeps its records. Once the
-// epoch is over every call fails.
-type Led struct {
+// A LeaderLog gives access to the log of a partition that this broker leads, for one leader epoch.
+// A state machine that runs at a partition's leader, such as a group coordinator, uses it to store
+// its records. Once the epoch has ended, Append, Wait and Scan fail.
+type LeaderLog struct {
 	r     *Replica
 	epoch log.Epoch
 }
 
-// Epoch is the leader epoch.
-func (l *Led) Epoch() log.Epoch { return l.epoch }
+// Epoch returns the leader epoch.
+func (l *LeaderLog) Epoch() log.Epoch { return l.epoch }
 
-// Append writes records as one batch, in the order of the calls, and returns the
-// end of the batch. It is not committed yet; see Wait. Without records it fails.
-func (l *Led) Append(records []log.Record) (log.Offset, error) {
+// Append writes records as one batch, in call order, and returns the batch's end offset. The batch
+// may not be committed yet; see Wait. Append fails if there are no records.
+func (l *LeaderLog) Append(records []log.Record) (log.Offset, error) {
 	size := 64
 	for _, r := range records {
 		size += log.RecordSize(r.Key, r.Value, r.Headers)
@@ -38,13 +38,13 @@ func (l *Led) Append(records []log.Record) (log.Offset, error) {
 		}
 		b.Append(r.Timestamp, r.Key, r.Value, r.Headers)
 	}
-	// It waits by its end, not in the queue of the producers.
-	o := l.r.shared.produceOp(l.epoch, partition.AcksNone, b.Build())
-	if !l.r.append(l.r.shared.stalled.raised(), time.Now(), o, &ledAppend{o}) {
+	// AcksNone keeps the op out of the list of waiting producers. Callers use Wait instead.
+	o := l.r.env.newProduceOp(l.epoch, partition.AcksNone, b.Build())
+	if !l.r.append(l.r.env.stalled.whenSet(), time.Now(), o, &leaderAppendOp{o}) {
 		return 0, fmt.Errorf("append to %s: disk does not answer: %w", l.r.name(), partition.TimedOut)
 	}
 	code, end := o.code, o.End
-	l.r.shared.free(o)
+	l.r.env.releaseProduceOp(o)
 	if code != partition.OK {
 		return 0, fmt.Errorf("append to %s: %w", l.r.name(), code)
 	}
@@ -52,10 +52,11 @@ func (l *Led) Append(records []log.Record) (log.Offset, error) {
 	return end, nil
 }
 
-// ledAppend demands of the ISR what an acks=all producer does, and does not wait.
-type ledAppend struct{ o *produceOp }
+// leaderAppendOp applies the ISR check of an acks=all produce request, but does not wait for
+// replication.
+type leaderAppendOp struct{ o *produceOp }
 
-func (a *ledAppend) perform(r *Replica, now time.Time) {
+func (a *leaderAppendOp) perform(r *Replica, now time.Time) {
 	if r.Leader != nil {
 		if code := r.Leader.CanAppend(partition.AcksAll); code != partition.OK {
 			a.o.code = code
@@ -65,9 +66,10 @@ func (a *ledAppend) perform(r *Replica, now time.Time) {
 	a.o.perform(r, now)
 }
 
-// Wait returns nil once all below end is committed. After any error that is open.
-func (l *Led) Wait(ctx context.Context, end log.Offset) error {
-	b := &bell{wake: make(chan struct{}, 1)}
+// Wait returns nil once all records below end are committed. After an error it is unknown whether
+// they will be.
+func (l *LeaderLog) Wait(ctx context.Context, end log.Offset) error {
+	b := &requestWaker{wake: make(chan struct{}, 1)}
 	for {
 		s := l.r.Role()
 		if !s.Leads || s.Epoch != l.epoch {
@@ -88,18 +90,18 @@ func (l *Led) Wait(ctx context.Context, end log.Offset) error {
 	}
 }
 
-// Scan calls each for every committed record, from the log's start to where the
-// high watermark stands once this leader knows it.
-func (l *Led) Scan(ctx context.Context, each func(log.Record) error) error {
+// Scan calls each for every committed record, from the log start to the high watermark. It first
+// waits until the high watermark has reached the start of this leader's epoch.
+func (l *LeaderLog) Scan(ctx context.Context, each func(log.Record) error) error {
 	s := l.r.Role()
 	if err := l.Wait(ctx, s.Begin); err != nil {
 		return err
 	}
 	high := l.r.HighWatermark()
 	for at := l.r.Log.Start(); at < high; {
-		data, err := l.r.Log.Read(at, high, partitionBytes)
+		data, err := l.r.Log.Read(at, high, maxPartitionFetchBytes)
 		if err == nil && len(data) == 0 {
-			err = partition.Internal // the high watermark stands within a batch
+			err = partition.Internal // the high watermark is inside a batch
 		}
 		if err != nil {
 			_ = l.r.ReadFault(at, err)

@@ -15,15 +15,15 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func record(value string) log.Record { return log.Record{Value: []byte(value)} }
+func newRecord(value string) log.Record { return log.Record{Value: []byte(value)} }
 
-func TestLedKeepsRecords(t *testing.T) {
+func TestLeaderLogAppendWaitAndScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := stuck(t)
+		c, id, n := newBlockedFollowerCluster(t)
 		r := n.replica(id)
-		l := &Led{r: r, epoch: r.Role().Epoch}
+		l := &LeaderLog{r: r, epoch: r.Role().Epoch}
 		require.Equal(t, r.Role().Epoch, l.Epoch())
-		end, err := l.Append([]log.Record{record("a"), record("b")})
+		end, err := l.Append([]log.Record{newRecord("a"), newRecord("b")})
 		require.NoError(t, err)
 		require.Equal(t, log.Offset(2), end)
 
@@ -40,29 +40,29 @@ func TestLedKeepsRecords(t *testing.T) {
 		}))
 		require.Equal(t, []string{"a", "b"}, got)
 		require.ErrorIs(t, l.Scan(t.Context(), func(log.Record) error { return errKilled }), errKilled)
-		require.Zero(t, n.Stats().Parked-parkedFollowers(n))
+		require.Zero(t, n.Stats().Parked-waitingFollowerCount(n))
 	})
 }
 
-// Compaction leaves batches without records, which belong to nobody.
-func TestScanPassesBatchesWithoutRecords(t *testing.T) {
+// Compaction leaves batches that have no records.
+func TestLeaderLogScanSkipsEmptyBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
-		c.until("leader", func() bool { return c.leader(id) != nil })
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
+		c.waitFor("leader", func() bool { return c.leader(id) != nil })
 		n := c.node(1)
 		r := n.replica(id)
-		l := &Led{r: r, epoch: r.Role().Epoch}
-		empty := garbage(log.Zstd)[:log.BatchOverhead]
+		l := &LeaderLog{r: r, epoch: r.Role().Epoch}
+		empty := falselyCompressedBatch(log.Zstd)[:log.BatchOverhead]
 		binary.BigEndian.PutUint32(empty[8:], log.BatchOverhead-12)
-		binary.BigEndian.PutUint32(empty[23:], 9) // the last of ten offsets
+		binary.BigEndian.PutUint32(empty[23:], 9) // last offset delta: the batch spans ten offsets
 		binary.BigEndian.PutUint32(empty[57:], 0)
 		binary.BigEndian.PutUint32(empty[17:], crc32.Checksum(empty[21:], crc32.MakeTable(crc32.Castagnoli)))
-		for _, b := range []log.Batch{empty, empty, batch(2, 1), empty, batch(1, 1), empty} {
-			o := n.shared.produceOp(l.epoch, partition.AcksNone, b) // past the checks of what a client sends
-			r.await(time.Now(), o, o.appended, nil)
+		for _, b := range []log.Batch{empty, empty, newBatch(2, 1), empty, newBatch(1, 1), empty} {
+			o := n.env.newProduceOp(l.epoch, partition.AcksNone, b) // bypasses the validation of client batches
+			r.submitAndWait(time.Now(), o, o.appended, nil)
 			require.Equal(t, partition.OK, o.code)
-			n.shared.free(o)
+			n.env.releaseProduceOp(o)
 		}
 		r.FlushInTurn()
 		require.NoError(t, l.Wait(t.Context(), 43))
@@ -75,25 +75,25 @@ func TestScanPassesBatchesWithoutRecords(t *testing.T) {
 	})
 }
 
-func TestLedRefusesWhatCannotBe(t *testing.T) {
+func TestLeaderLogRejectsInvalidBatchesAndStaleEpochs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
-		require.NoError(t, c.stop(1)) // so that an epoch is over
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
+		require.NoError(t, c.stop(1)) // the restart ends an epoch
 		c.start(1)
-		c.until("leader", func() bool { return c.leader(id) != nil })
+		c.waitFor("leader", func() bool { return c.leader(id) != nil })
 		n := c.node(1)
 		r := n.replica(id)
-		l := &Led{r: r, epoch: r.Role().Epoch}
+		l := &LeaderLog{r: r, epoch: r.Role().Epoch}
 		_, err := l.Append(nil)
 		require.ErrorIs(t, err, partition.CorruptBatch)
-		_, err = l.Append([]log.Record{record(string(make([]byte, 2<<20)))})
+		_, err = l.Append([]log.Record{newRecord(string(make([]byte, 2<<20)))})
 		require.ErrorIs(t, err, partition.BatchTooLarge)
-		_, err = l.Append([]log.Record{record("fits")})
-		require.NoError(t, err, "the node lives")
+		_, err = l.Append([]log.Record{newRecord("fits")})
+		require.NoError(t, err, "the node is still running")
 
-		other := &Led{r: r, epoch: l.epoch - 1}
-		_, err = other.Append([]log.Record{record("late")})
+		other := &LeaderLog{r: r, epoch: l.epoch - 1}
+		_, err = other.Append([]log.Record{newRecord("late")})
 		require.ErrorIs(t, err, partition.FencedEpoch)
 		require.ErrorIs(t, other.Wait(t.Context(), 1), partition.NotLeader)
 		require.ErrorIs(t, other.Scan(t.Context(), nil), partition.NotLeader)
@@ -106,30 +106,30 @@ func TestLedRefusesWhatCannotBe(t *testing.T) {
 	})
 }
 
-// OnRole is told of each reign once, in order, and of its end.
-func TestRolesAreTold(t *testing.T) {
+// OnRole is called once when a leadership begins and once when it ends, in that order.
+func TestOnRoleReportsStartAndEndOfLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		var told []log.Epoch
+		var epochs []log.Epoch
 		c := newCluster(t, 1)
 		require.NoError(t, c.stop(1))
 		cfg := c.config(1)
-		cfg.OnRole = func(_ partition.ID, topic string, led *Led) {
+		cfg.OnRole = func(_ partition.ID, topic string, leader *LeaderLog) {
 			mu.Lock()
 			defer mu.Unlock()
-			if led == nil {
-				told = append(told, log.NoEpoch)
+			if leader == nil {
+				epochs = append(epochs, log.NoEpoch)
 				return
 			}
-			told = append(told, led.Epoch())
+			epochs = append(epochs, leader.Epoch())
 		}
 		n, err := Open(cfg)
 		require.NoError(t, err)
 		c.run(1, n)
-		c.ready(1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
-		require.Equal(t, partition.OK, n.Produce(t.Context(), all(id), batch(1, 10)).Code)
+		c.waitUnfenced(1)
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
+		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 		require.NoError(t, c.stop(1))
-		require.Equal(t, []log.Epoch{0, log.NoEpoch}, told)
+		require.Equal(t, []log.Epoch{0, log.NoEpoch}, epochs)
 	})
 }

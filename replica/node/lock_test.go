@@ -12,52 +12,52 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// requireFree checks that nobody has the directory.
-func requireFree(t testing.TB, fsys log.FS, why string, args ...any) {
+// requireUnlocked checks that the directory is not locked.
+func requireUnlocked(t testing.TB, fsys log.FS, msg string, args ...any) {
 	t.Helper()
 	unlock, err := log.LockDir(fsys, "data")
-	require.NoError(t, err, append([]any{why}, args...)...)
+	require.NoError(t, err, append([]any{msg}, args...)...)
 	require.NoError(t, unlock())
 }
 
-// kept is a broker's directory with a clean mark and a partition in it.
-func kept(t testing.TB, disk *logtest.Disk) {
+// populateDir creates a data directory with a clean-shutdown marker and one partition.
+func populateDir(t testing.TB, disk *logtest.Disk) {
 	require.NoError(t, disk.MkdirAll("data/rides-0"))
 	writeCleanMark(t, disk, 5)
 	topic := partition.TopicConfig{Name: "rides", SegmentBytes: 1 << 20, MaxBatchBytes: 1 << 20}
 	require.NoError(t, datadir.WriteLabel(disk, "data/rides-0", datadir.Label{ID: partition.ID{Topic: partition.UUID{1}}, Topic: topic}))
 }
 
-func TestADirectoryIsLockedFromOpenToClose(t *testing.T) {
+func TestDirectoryIsLockedFromOpenToClose(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	c := &cluster{t: t, members: map[partition.BrokerID]*machine{1: {id: 1, disk: disk}}}
-	kept(t, disk)
+	c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
+	populateDir(t, disk)
 	n, err := Open(c.config(1))
 	require.NoError(t, err)
 	before := disk.Mutations()
 	_, err = Open(c.config(1))
 	require.ErrorIs(t, err, log.ErrLocked)
-	require.Equal(t, before, disk.Mutations(), "the second one has touched nothing")
+	require.Equal(t, before, disk.Mutations(), "the second Open changed nothing")
 	require.NoError(t, n.Close())
 	again, err := Open(c.config(1))
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
 	_, err = Open(c.config(1))
-	require.ErrorIs(t, err, log.ErrLocked, "a second Close of the first node frees nothing of another's")
+	require.ErrorIs(t, err, log.ErrLocked, "a second Close must not release another node's lock")
 
 	again.Fail(errors.New("no more"))
 	_, err = Open(c.config(1))
-	require.ErrorIs(t, err, log.ErrLocked, "a node that failed has it until it is closed")
+	require.ErrorIs(t, err, log.ErrLocked, "a failed node holds the lock until it is closed")
 	require.NoError(t, again.Close())
-	requireFree(t, disk, "after a failure")
+	requireUnlocked(t, disk, "after a failure")
 }
 
-func TestTheLockIsFreedLast(t *testing.T) {
+func TestCloseUnlocksAfterLastWrite(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	c := &cluster{t: t, members: map[partition.BrokerID]*machine{1: {id: 1, disk: disk}}}
-	kept(t, disk)
+	c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
+	populateDir(t, disk)
 	cfg := c.config(1)
-	watched := &lockWatch{Disk: disk}
+	watched := &lockCheckingDisk{Disk: disk}
 	cfg.FS = watched
 	n, err := Open(cfg)
 	require.NoError(t, err)
@@ -65,17 +65,18 @@ func TestTheLockIsFreedLast(t *testing.T) {
 	require.False(t, watched.held)
 	require.Equal(t, disk.Mutations(), watched.mutations, "nothing was written after the lock was freed")
 	epoch := takeCleanMark(t, disk)
-	require.Equal(t, partition.BrokerEpoch(5), epoch, "it was written before")
+	require.Equal(t, partition.BrokerEpoch(5), epoch, "the mark was written before the unlock")
 }
 
-// A lockWatch notes when the lock is freed, and refuses to be read without it.
-type lockWatch struct {
+// lockCheckingDisk records when its lock is released, and fails to open files while the lock is not
+// held.
+type lockCheckingDisk struct {
 	*logtest.Disk
 	held      bool
-	mutations int // when it was first freed
+	mutations int // the mutation count when the lock was first released
 }
 
-func (w *lockWatch) Lock(dir string) (func() error, error) {
+func (w *lockCheckingDisk) Lock(dir string) (func() error, error) {
 	unlock, err := w.Disk.Lock(dir)
 	w.held = err == nil
 	return func() error {
@@ -86,14 +87,14 @@ func (w *lockWatch) Lock(dir string) (func() error, error) {
 	}, err
 }
 
-func (w *lockWatch) Open(name string) (log.File, error) {
+func (w *lockCheckingDisk) Open(name string) (log.File, error) {
 	if !w.held {
 		return nil, errors.New("read without the lock: " + name)
 	}
 	return w.Disk.Open(name)
 }
 
-func TestAnOpenThatFailsLeavesNoLock(t *testing.T) {
+func TestOpenUnlocksAfterRejectingDirectory(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		damage func(disk *logtest.Disk) error
@@ -113,17 +114,17 @@ func TestAnOpenThatFailsLeavesNoLock(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			disk := logtest.NewDisk(log.NewMemFS())
-			c := &cluster{t: t, members: map[partition.BrokerID]*machine{1: {id: 1, disk: disk}}}
-			kept(t, disk)
+			c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
+			populateDir(t, disk)
 			require.NoError(t, tt.damage(disk))
 			_, err := Open(c.config(1))
 			require.ErrorContains(t, err, tt.want)
-			requireFree(t, disk, tt.name)
+			requireUnlocked(t, disk, tt.name)
 		})
 	}
 }
 
-func TestAnOpenThatTheDiskFailsLeavesNoLock(t *testing.T) {
+func TestOpenUnlocksAfterDiskError(t *testing.T) {
 	bad := errors.New("bad disk")
 	for op, name := range map[logtest.Op]string{
 		logtest.Open: "open", logtest.Read: "read", logtest.Lock: "lock", logtest.Mutate: "mutate",
@@ -131,17 +132,17 @@ func TestAnOpenThatTheDiskFailsLeavesNoLock(t *testing.T) {
 		for _, fresh := range []bool{true, false} {
 			for nth := 1; ; nth++ {
 				disk := logtest.NewDisk(log.NewMemFS())
-				c := &cluster{t: t, members: map[partition.BrokerID]*machine{1: {id: 1, disk: disk}}}
+				c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
 				if !fresh {
-					kept(t, disk)
+					populateDir(t, disk)
 				}
 				disk.FailNth(op, nth, bad)
 				n, err := Open(c.config(1))
-				disk.Revive() // takes away what was not met
+				disk.Revive() // clears the fault if it was not reached
 				if err == nil {
 					require.NoError(t, n.Close())
 				}
-				requireFree(t, disk, "%s %d, fresh %t", name, nth, fresh)
+				requireUnlocked(t, disk, "%s %d, fresh %t", name, nth, fresh)
 				if err == nil {
 					require.Greater(t, nth, 1, "%s, fresh %t: nothing was failed", name, fresh)
 					break

@@ -11,27 +11,27 @@ import (
 	"github.com/samsalog/samsa/replica/member"
 )
 
-// A membership keeps this broker registered with the controller, and known to be alive. It tells the
-// controller what this broker wants, and whether its disk has room and answers.
+// membership keeps this broker registered with the controller and sends its heartbeats. These
+// report whether the broker wants to stop, and whether its disk is full or unresponsive.
 type membership struct {
-	*common
+	*core
 	dir   *datadir.Dir
 	space *log.Space
-	roles *assigner
-	watch *diskWatch // nil: the disk is memory, and always answers
+	roles *roleTracker
+	disk  *watchedFS // tracks no calls if the file system is in memory
 
-	lease atomic.Pointer[time.Time] // until when the controller's last answer holds; nil: there was none
+	lease atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
 
-	// The picture's lock guards all below.
-	life    *member.Member
-	commits pace.Pace          // of requests that end with a committed entry
-	hurry   context.CancelFunc // ends the heartbeat under way
-	hurried bool               // it has, so that the next one follows at once
+	// metadataCache.mu guards the fields below.
+	status               *member.Member
+	commitPace           pace.Pace          // adaptive timeout for callAndAwaitCommit
+	cancelHeartbeat      context.CancelFunc // cancels the heartbeat in flight
+	heartbeatInterrupted bool               // that heartbeat was canceled, so the next is sent at once
 }
 
-func newMembership(c *common, dir *datadir.Dir, space *log.Space, watch *diskWatch, roles *assigner) *membership {
+func newMembership(c *core, dir *datadir.Dir, space *log.Space, watch *watchedFS, roles *roleTracker) *membership {
 	return &membership{
-		common: c, dir: dir, space: space, watch: watch, roles: roles,
-		commits: pace.New(pace.OneBatch, 2*c.cfg.CallTimeout), life: member.New(c.self, c.cfg.ReplicaLag),
+		core: c, dir: dir, space: space, disk: watch, roles: roles,
+		commitPace: pace.New(pace.OneBatch, 2*c.cfg.CallTimeout), status: member.New(c.self, c.cfg.ReplicaLag),
 	}
 }

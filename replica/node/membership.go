@@ -11,21 +11,21 @@ import (
 	"github.com/samsalog/samsa/replica/member"
 )
 
-// runMembership keeps the broker registered, and known to be alive.
+// runMembership registers the broker and sends heartbeats until the node stops.
 func (m *membership) runMembership() {
 	for m.ctx.Err() == nil {
 		_, elected := m.quorum.Watch()
-		var again bool
+		var immediately bool
 		var err error
 		if m.Epoch() == 0 {
-			again, err = m.register()
+			immediately, err = m.register()
 		} else {
-			again, err = m.heartbeat()
+			immediately, err = m.heartbeat()
 		}
 		if err != nil && m.ctx.Err() == nil {
 			m.logger.Debug("controller not reached", "broker", m.self, "error", err)
 		}
-		if again {
+		if immediately {
 			continue
 		}
 		pause := time.NewTimer(member.Pause)
@@ -37,22 +37,22 @@ func (m *membership) runMembership() {
 		pause.Stop()
 	}
 	if m.diskFailed.Load() {
-		m.takeLeave()
+		m.requestFencing()
 	}
 }
 
-// takeLeave asks the controller to fence this broker, whose disk has failed. Others then
-// lead at once. If the request is lost, the controller learns of the failure from the
-// broken link, or from the end of the session.
-func (m *membership) takeLeave() {
+// requestFencing asks the controller to fence this broker, whose disk has failed, so that other
+// brokers take over at once. If the request is lost, the controller learns of the failure from the
+// broken connection, or when the session expires.
+func (m *membership) requestFencing() {
 	if m.Epoch() == 0 || len(m.Brokers()) < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(m.ctx), m.cfg.CallTimeout)
 	defer cancel()
-	m.quorum.StepAside(ctx) // a stopped controller proposes nothing
+	m.quorum.StepAside(ctx) // a stopped controller cannot propose the fencing
 	controller := partition.NoBroker
-	if m.until(ctx, func() bool {
+	if m.waitUntil(ctx, func() bool {
 		controller = m.quorum.Status().Leader
 		return controller != partition.NoBroker && controller != m.self
 	}) != nil {
@@ -60,14 +60,15 @@ func (m *membership) takeLeave() {
 	}
 	applied, _ := m.Changed()
 	m.mu.RLock()
-	req := m.life.Leave(applied)
+	req := m.status.Leave(applied)
 	m.mu.RUnlock()
-	if _, err := m.askController(ctx, message(KindHeartbeat, &req)); err != nil {
+	if _, err := m.callController(ctx, newMessage(KindHeartbeat, &req)); err != nil {
 		m.logger.Info("controller not told of the failure", "broker", m.self, "controller", controller, "error", err)
 	}
 }
 
-// register reports whether the next step may follow at once.
+// register sends one registration request. It reports whether the next request may be sent without
+// a pause.
 func (m *membership) register() (bool, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.CallTimeout)
 	defer cancel()
@@ -79,7 +80,7 @@ func (m *membership) register() (bool, error) {
 		PrevEpoch: m.dir.CleanEpoch(), Suspect: m.dir.Suspects(),
 	}
 	sent := time.Now()
-	got, err := m.askController(ctx, message(KindRegister, &req))
+	got, err := m.callController(ctx, newMessage(KindRegister, &req))
 	if err != nil {
 		return false, err
 	}
@@ -88,83 +89,84 @@ func (m *membership) register() (bool, error) {
 		return false, err
 	}
 	if resp.Code != partition.OK {
-		m.registrationRefused(resp.Code)
+		m.handleRejectedRegistration(resp.Code)
 		return false, fmt.Errorf("register: %w", resp.Code)
 	}
 	if err := m.dir.Reported(); err != nil {
 		if log.Transient(err) {
-			m.roles.refused(err)
+			m.roles.logTransientWriteError(err)
 		} else {
 			m.failStorage(err)
 		}
 		return false, err
 	}
 	m.mu.Lock()
-	m.life.Register(resp.Epoch)
+	m.status.Register(resp.Epoch)
 	m.mu.Unlock()
 	m.epoch.Store(int64(resp.Epoch))
-	m.renew(sent) // the heartbeat that lets it lead is answered late: all is well, and it is parked
+	m.renewLease(sent) // the heartbeat that unfences the broker is held by the controller, so its response comes late
 	m.logger.Info("broker registered", "broker", m.self, "epoch", resp.Epoch, "suspect", len(m.dir.Suspects()))
-	m.roles.touch()
-	return true, m.until(ctx, func() bool {
+	m.roles.markAllDirty()
+	return true, m.waitUntil(ctx, func() bool {
 		applied, _ := m.Changed()
 		return applied >= log.Offset(resp.Epoch)
 	})
 }
 
-// registrationRefused logs that another live broker has this one's ID, or stops a broker whose
-// directory is old.
-func (m *membership) registrationRefused(code partition.Code) {
+// handleRejectedRegistration logs that another live broker has this broker's ID, or stops the
+// broker if its directory is an old copy.
+func (m *membership) handleRejectedRegistration(code partition.Code) {
 	if code == partition.StaleBroker {
-		m.staleRegistration()
+		m.handleStaleRegistration()
 		return
 	}
 	m.mu.Lock()
-	news := m.life.Refused(time.Now(), code, m.cfg.SessionTimeout)
+	warn := m.status.Refused(time.Now(), code, m.cfg.SessionTimeout)
 	m.mu.Unlock()
-	if news {
+	if warn {
 		other, _ := m.Broker(m.self)
 		m.logger.Warn("registration refused; another live broker has this ID", "broker", m.self, "address", other.Addr)
 	}
 }
 
-// Duplicate says, for people, which live broker has this one's ID. It returns "" if the controller
-// knows none.
+// Duplicate returns a human-readable description of the other live broker that has this broker's
+// ID, or "" if the controller has reported none.
 func (m *membership) Duplicate() string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if !m.life.Duplicate() {
+	if !m.status.Duplicate() {
 		return ""
 	}
 	other, _ := m.table.Broker(m.self)
 	return fmt.Sprintf("another live broker has ID %d, at %q; give each broker an ID of its own", m.self, other.Addr)
 }
 
-// heartbeat reports whether the next one may follow at once: the controller keeps
-// each for the interval, unless there is something to say.
+// heartbeat sends one heartbeat, and reports whether the next may be sent without a pause. The
+// controller paces heartbeats by holding each one for HeartbeatInterval, unless it has something to
+// report.
 func (m *membership) heartbeat() (bool, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.HeartbeatInterval+m.cfg.CallTimeout)
 	defer cancel()
 	m.mu.Lock()
-	m.hurry, m.hurried = cancel, false
-	req, changed := m.life.Heartbeat(m.table.Offset()), m.changed
+	m.cancelHeartbeat, m.heartbeatInterrupted = cancel, false
+	req, changed := m.status.Heartbeat(m.table.Offset()), m.changed
 	m.mu.Unlock()
 	sent := time.Now()
-	got, err := m.askController(ctx, message(KindHeartbeat, &req))
+	got, err := m.callController(ctx, newMessage(KindHeartbeat, &req))
 	if err != nil {
-		return m.wasHurried(), err
+		return m.wasHeartbeatInterrupted(), err
 	}
 	resp, err := control.DecodeHeartbeatResponse(got.Head)
 	if err != nil {
 		return false, err
 	}
 	if resp.Code == partition.OK {
-		m.renew(sent)
+		m.renewLease(sent)
 	}
 	m.mu.Lock()
-	turn := m.life.Answered(resp)
+	next := m.status.Answered(resp)
 	m.mu.Unlock()
-	switch turn {
+	switch next {
 	case member.Superseded:
 		m.Fail(ErrSuperseded)
 		return false, ErrSuperseded
@@ -186,74 +188,77 @@ func (m *membership) heartbeat() (bool, error) {
 	return true, resp.Code.Err()
 }
 
-// hurryUp has the next heartbeat sent at once, for there is news that it tells. The
-// lock is held.
-func (m *membership) hurryUp() {
-	if m.hurry != nil {
-		m.hurried = true
-		m.hurry()
+// interruptHeartbeat cancels the heartbeat in flight, so that a new one with the current state is
+// sent at once. The caller must hold m.mu.
+func (m *membership) interruptHeartbeat() {
+	if m.cancelHeartbeat != nil {
+		m.heartbeatInterrupted = true
+		m.cancelHeartbeat()
 	}
 }
 
-func (m *membership) wasHurried() bool {
+func (m *membership) wasHeartbeatInterrupted() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.hurried && m.ctx.Err() == nil
+	return m.heartbeatInterrupted && m.ctx.Err() == nil
 }
 
-// renew extends the lease by what was sent to the controller at that time, and has been
-// answered.
-func (m *membership) renew(sent time.Time) {
+// renewLease extends the lease after a successful request to the controller that was sent at the
+// given time.
+func (m *membership) renewLease(sent time.Time) {
 	until := sent.Add(m.cfg.SessionTimeout)
 	m.lease.Store(&until)
 }
 
-// InTouch reports whether the controller has heard of this broker within a session. This broker
-// counts from the sending of a heartbeat, and the controller from its receipt. So a broker that
-// is cut off knows that its partitions may be led elsewhere before another broker takes its
-// place. Appends need no such lease, because a leader commits nothing without its ISR. Answers
-// from memory need it. InTouch is false while the disk does not answer, because this broker may
-// then not learn what others have agreed on.
+// InTouch reports whether this broker holds a lease, which means that the controller has heard from
+// it within SessionTimeout. The broker measures from when it sent a heartbeat, and the controller
+// from when it received it. A broker that is cut off therefore loses its lease before another
+// broker takes over its partitions.
+//
+// Appends do not need the lease, because a leader commits nothing without its ISR, but responses
+// served from memory do. InTouch is also false while the disk is unresponsive, because the broker
+// may then miss metadata updates.
 func (m *membership) InTouch() bool {
 	until := m.lease.Load()
-	return until != nil && lasts(time.Now(), *until) && !m.stalled.isOn()
+	return until != nil && leaseValid(time.Now(), *until) && !m.stalled.isSet()
 }
 
-// lasts reports whether a lease still lasts by both clocks. The monotonic clock may stand still
-// while a machine sleeps, and the wall clock may be set back.
-func lasts(now, until time.Time) bool {
+// leaseValid reports whether now is before until by both the monotonic clock and the wall clock.
+// The monotonic clock may stop while a machine is suspended, and the wall clock may be set back.
+func leaseValid(now, until time.Time) bool {
 	return now.Before(until) && now.Round(0).Before(until.Round(0)) // Round(0) drops the monotonic reading
 }
 
-// HandOver has other brokers lead in this broker's place. It returns when the controller has
-// fenced this broker. Then this broker leads nothing any more, and all running brokers know it.
-// The lead of the quorum goes first, so that another controller lets this broker go.
+// HandOver performs a controlled shutdown: it moves this broker's leaderships to other brokers. It
+// returns when the controller has fenced this broker, at which point the broker leads nothing and
+// all running brokers know that. Leadership of the quorum is transferred first, so that another
+// controller does the fencing.
 //
-// HandOver also returns nil if no broker can take over: every other broker is fenced, or the
-// quorum has had no leader for two call timeouts. So the last broker of a cluster does not wait
-// in vain.
+// HandOver also returns nil if no broker can take over, because every other broker is fenced or the
+// quorum has had no leader for twice CallTimeout. The last broker of a cluster therefore does not
+// wait forever.
 func (m *membership) HandOver(ctx context.Context) error {
 	m.quorum.StepAside(ctx)
-	if m.Epoch() == 0 || m.holds(member.Alone) {
+	if m.Epoch() == 0 || m.checkMetadata(member.Alone) {
 		return nil
 	}
-	m.tell(func() bool { m.life.Stop(); return true })
-	var abandoned <-chan time.Time // nil while the quorum has a leader
+	m.updateStatus(func() bool { m.status.Stop(); return true })
+	var noLeaderTimeout <-chan time.Time // nil while the quorum has a leader
 	for {
 		_, changed := m.Changed()
-		status, moved := m.quorum.Watch()
-		if m.holds(member.MayGo) {
+		status, quorumChanged := m.quorum.Watch()
+		if m.checkMetadata(member.MayGo) {
 			return nil
 		}
 		if status.Leader != partition.NoBroker {
-			abandoned = nil
-		} else if abandoned == nil {
-			abandoned = time.After(2 * m.cfg.CallTimeout)
+			noLeaderTimeout = nil
+		} else if noLeaderTimeout == nil {
+			noLeaderTimeout = time.After(2 * m.cfg.CallTimeout)
 		}
 		select {
 		case <-changed:
-		case <-moved:
-		case <-abandoned:
+		case <-quorumChanged:
+		case <-noLeaderTimeout:
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -263,9 +268,9 @@ func (m *membership) HandOver(ctx context.Context) error {
 	}
 }
 
-// holds answers a question about this broker in the newest metadata.
-func (m *membership) holds(question func(t *partition.Table, self partition.BrokerID) bool) bool {
+// checkMetadata evaluates a predicate about this broker against the latest metadata.
+func (m *membership) checkMetadata(predicate func(t *partition.Table, self partition.BrokerID) bool) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return question(m.table, m.self)
+	return predicate(m.table, m.self)
 }

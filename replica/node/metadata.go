@@ -15,45 +15,45 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// Apply folds one committed entry into the table. The quorum calls it for each
-// entry, in order, from one goroutine. The roles follow in a goroutine of their
-// own, so that no disk stands in the agreement's way.
+// Apply applies one committed entry to the metadata table. The quorum calls it for each entry, in
+// order, from one goroutine. Role changes run on a separate goroutine, so that disk I/O never
+// blocks the quorum.
 func (n *Node) Apply(index log.Offset, data []byte) {
 	if len(data) == 0 || n.ctx.Err() != nil {
 		return
 	}
 	records, err := partition.DecodeRecords(data)
 	if err != nil {
-		// To go on without it would make this broker's picture another than theirs.
+		// Skipping the entry would make this broker's metadata diverge from the others'.
 		n.Fail(fmt.Errorf("metadata entry %d: %w", index, err))
 		return
 	}
 	n.mu.Lock()
 	changes := n.table.Apply(index, records)
-	orders := n.control.Step(time.Now(), control.Applied{Offset: index, Changes: changes})
-	n.agenda.Applied(changes)
+	output := n.control.Step(time.Now(), control.Applied{Offset: index, Changes: changes})
+	n.dirty.Applied(changes)
 	if member.Awaited(n.table) {
-		n.hurryUp()
+		n.interruptHeartbeat()
 	}
-	n.moved()
+	n.notifyChanged()
 	n.mu.Unlock()
-	orders.Carry(controlHost{n.desk})
+	output.Carry(controlHost{n.controllerRunner})
 }
 
-// Snapshot returns the table as it is after the entries applied so far. The quorum
-// calls it as it calls Apply.
+// Snapshot encodes the table as of the entries applied so far. The quorum calls it from the same
+// goroutine as Apply.
 func (n *Node) Snapshot() ([]byte, error) {
 	if n.ctx.Err() != nil {
-		return nil, context.Cause(n.ctx) // it may lack entries by now
+		return nil, context.Cause(n.ctx) // Apply ignores entries once the node has stopped
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.table.Snapshot(), nil
 }
 
-// Restore puts another broker's table, or this one's of an earlier life, in the place
-// of what has been applied. The quorum calls it as it calls Apply, and never while this
-// broker's voter leads.
+// Restore replaces the table with a snapshot from another broker, or from an earlier incarnation of
+// this one. The quorum calls it from the same goroutine as Apply, and never while this broker's
+// voter is the leader.
 func (n *Node) Restore(index log.Offset, state []byte) error {
 	table, err := partition.DecodeSnapshot(state)
 	if err != nil {
@@ -64,22 +64,23 @@ func (n *Node) Restore(index log.Offset, state []byte) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	*n.table = *table // the controller has the pointer
-	n.agenda.Restored(slices.Concat(slices.Collect(maps.Keys(n.replicas)), n.dir.IDs()))
-	n.moved()
+	*n.table = *table // the controller holds the pointer
+	n.dirty.Restored(slices.Concat(slices.Collect(maps.Keys(n.replicas)), n.dir.IDs()))
+	n.notifyChanged()
 	return nil
 }
 
-// runRoles gives each replica the role that the newest metadata has for it.
+// runRoles gives each replica the role that the latest metadata assigns to it, until the node
+// stops.
 func (n *Node) runRoles() {
 	r := roles.New(n.self, n.dir, rolesHost{n})
 	reported := false
 	for {
-		pending, changed := n.takePending()
+		pending, changed := n.takeDirty()
 		r.Update(pending)
 		reported = reported || n.reportOrphans()
 		if len(pending) > 0 {
-			continue // more may have come meanwhile
+			continue // more partitions may have become dirty meanwhile
 		}
 		select {
 		case <-changed:
@@ -89,10 +90,11 @@ func (n *Node) runRoles() {
 	}
 }
 
-// moved wakes the callers that wait for the metadata. The lock must be held.
-func (p *picture) moved() {
-	if p.settled == nil {
-		p.settled = make(chan struct{})
+// notifyChanged wakes the callers that are waiting for a metadata change. The caller must hold
+// p.mu.
+func (p *metadataCache) notifyChanged() {
+	if p.rolesApplied == nil {
+		p.rolesApplied = make(chan struct{})
 	}
 	p.outdated.Store(true)
 	p.outdated = new(atomic.Bool)
@@ -100,9 +102,9 @@ func (p *picture) moved() {
 	p.changed = make(chan struct{})
 }
 
-// until waits until done returns true. It calls done again at each change of the metadata, and at
-// each election of a controller. If ctx ends first, it returns the cause.
-func (c *common) until(ctx context.Context, done func() bool) error {
+// waitUntil waits until done returns true, calling it again after each metadata change and each
+// controller election. If ctx is canceled first, it returns the cause.
+func (c *core) waitUntil(ctx context.Context, done func() bool) error {
 	for {
 		_, changed := c.Changed()
 		_, elected := c.quorum.Watch()
@@ -118,8 +120,8 @@ func (c *common) until(ctx context.Context, done func() bool) error {
 	}
 }
 
-// State returns what the metadata says of a partition.
-func (p *picture) State(id partition.ID) (partition.State, bool) {
+// State returns the metadata of a partition.
+func (p *metadataCache) State(id partition.ID) (partition.State, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	st, ok := p.table.Partition(id)
@@ -129,40 +131,40 @@ func (p *picture) State(id partition.ID) (partition.State, bool) {
 	return *st, true
 }
 
-// Broker returns what the metadata says of a broker.
-func (p *picture) Broker(id partition.BrokerID) (partition.Broker, bool) {
-	return find(p, id, (*partition.Table).Broker)
+// Broker returns the metadata of a broker.
+func (p *metadataCache) Broker(id partition.BrokerID) (partition.Broker, bool) {
+	return lookup(p, id, (*partition.Table).Broker)
 }
 
-// Topic returns what the metadata says of a topic.
-func (p *picture) Topic(name string) (partition.Topic, bool) {
-	return find(p, name, (*partition.Table).Topic)
+// Topic returns the metadata of the named topic.
+func (p *metadataCache) Topic(name string) (partition.Topic, bool) {
+	return lookup(p, name, (*partition.Table).Topic)
 }
 
-// Changed returns the offset of the newest metadata, and a channel that is closed
-// at the next change.
-func (p *picture) Changed() (log.Offset, <-chan struct{}) {
+// Changed returns the offset of the latest metadata, and a channel that is closed at the next
+// change.
+func (p *metadataCache) Changed() (log.Offset, <-chan struct{}) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.table.Offset(), p.changed
 }
 
-// HandleMetadata answers with this broker's image of the cluster. It waits until there is news
-// for the client, or the client's wait is over. A client with newer metadata than this broker
-// may also know better which broker is the controller.
+// HandleMetadata returns this broker's image of the cluster. It waits, for up to req.MaxWaitMs,
+// until it has newer metadata than the client or knows of a different controller. The controller is
+// not compared if the client has newer metadata, because the client may then be right.
 func (n *Node) HandleMetadata(ctx context.Context, req partition.MetadataRequest) partition.Image {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond)
 	defer cancel()
-	_ = n.until(ctx, func() bool {
+	_ = n.waitUntil(ctx, func() bool {
 		offset, _ := n.Changed()
-		controller := n.controller(n.quorum.Status().Leader)
+		controller := n.trustedController(n.quorum.Status().Leader)
 		other := controller != partition.NoBroker && controller != req.Controller
 		return offset > req.After || offset == req.After && other
 	})
 	return n.image(req)
 }
 
-// image leaves out the brokers and topics that the caller has already.
+// image builds a metadata response. It omits the brokers and topics if the client already has them.
 func (n *Node) image(req partition.MetadataRequest) partition.Image {
 	st := n.quorum.Status()
 	voters := make([]partition.BrokerID, 0, len(st.Voters))
@@ -172,48 +174,48 @@ func (n *Node) image(req partition.MetadataRequest) partition.Image {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if n.table.Offset() == req.After && st.Cluster == req.Cluster {
-		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.controller(st.Leader), Voters: voters}
+		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.trustedController(st.Leader), Voters: voters}
 	}
-	return n.table.Image(st.Cluster, n.controller(st.Leader), voters)
+	return n.table.Image(st.Cluster, n.trustedController(st.Leader), voters)
 }
 
-// controller returns the quorum's leader if clients may rely on it. A broker that is cut off,
-// or has a disk that does not answer, knows only the leader of before. Its clients turn to
-// another broker.
-func (n *Node) controller(leader partition.BrokerID) partition.BrokerID {
-	if leader == n.self && !n.stalled.isOn() || n.InTouch() {
+// trustedController returns the quorum's leader, or NoBroker if clients should not rely on it. A
+// broker that is cut off, or whose disk is unresponsive, may know only a former leader. Its clients
+// then ask another broker.
+func (n *Node) trustedController(leader partition.BrokerID) partition.BrokerID {
+	if leader == n.self && !n.stalled.isSet() || n.InTouch() {
 		return leader
 	}
 	return partition.NoBroker
 }
 
-// TopicByID returns what the metadata says of a topic.
-func (p *picture) TopicByID(id partition.UUID) (partition.Topic, bool) {
-	return find(p, id, (*partition.Table).TopicByID)
+// TopicByID returns the metadata of the topic with the given ID.
+func (p *metadataCache) TopicByID(id partition.UUID) (partition.Topic, bool) {
+	return lookup(p, id, (*partition.Table).TopicByID)
 }
 
-// Topics returns all topics by rising name.
-func (p *picture) Topics() []partition.Topic {
+// Topics returns all topics, sorted by name.
+func (p *metadataCache) Topics() []partition.Topic {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.table.Topics()
 }
 
-// Brokers returns all registered brokers by rising id.
-func (p *picture) Brokers() []partition.Broker {
+// Brokers returns all registered brokers, sorted by ID.
+func (p *metadataCache) Brokers() []partition.Broker {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.table.Brokers()
 }
 
-// CreatedAt returns what the table's method of that name does.
-func (p *picture) CreatedAt(id partition.ID) (log.Offset, bool) {
-	return find(p, id, (*partition.Table).CreatedAt)
+// CreatedAt calls [partition.Table.CreatedAt] on the latest metadata.
+func (p *metadataCache) CreatedAt(id partition.ID) (log.Offset, bool) {
+	return lookup(p, id, (*partition.Table).CreatedAt)
 }
 
-// find looks something up in the newest metadata.
-func find[K, V any](p *picture, key K, in func(*partition.Table, K) (V, bool)) (V, bool) {
+// lookup calls a lookup method of the table under the read lock.
+func lookup[K, V any](p *metadataCache, key K, get func(*partition.Table, K) (V, bool)) (V, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return in(p.table, key)
+	return get(p.table, key)
 }

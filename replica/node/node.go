@@ -16,7 +16,7 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// A Kind says what a message between brokers is.
+// A Kind is the type of a message between brokers.
 type Kind uint8
 
 // The kinds of messages that brokers send one another.
@@ -31,20 +31,21 @@ const (
 	KindDiscard
 )
 
-// A Message is a request to another broker, or its answer. It is immutable once
-// it has been handed over.
+// A Message is a request to another broker, or its response. It must not be modified once it has
+// been sent or returned.
 type Message struct {
 	Kind Kind
 	Head []byte
 	Data [][]byte
 }
 
-// Peers reaches other brokers at their addresses. Calls overlap.
+// Peers sends requests to other brokers by address. It must be safe for concurrent use.
 type Peers interface {
 	Call(ctx context.Context, addr string, m Message) (Message, error)
 }
 
-// Quorum is the controllers' agreement: a *quorum.Quorum. Calls overlap.
+// Quorum is the replicated metadata log, which *quorum.Quorum implements. It must be safe for
+// concurrent use.
 type Quorum interface {
 	Propose(ctx context.Context, term log.Epoch, data []byte) (log.Offset, error)
 	Status() quorum.Status
@@ -54,125 +55,126 @@ type Quorum interface {
 	ChangeVoters(ctx context.Context, c quorum.Change) (log.Offset, error)
 }
 
-// Config says how a node works. All fields are needed unless they say otherwise.
+// Config configures a [Node]. All fields are required unless noted otherwise.
 type Config struct {
 	Self        partition.BrokerID
-	Addr        string // where other brokers and clients reach this one; may be empty for a broker alone
+	Addr        string // advertised to brokers and clients; may be empty for a single broker
 	Rack        string // may be empty
 	Dir         string
 	FS          log.FS
-	InMemory    bool           // the FS is memory: topics get bounds by default
-	Voters      []quorum.Voter // empty: a broker alone
-	VoterOnly   bool           // it gets no copies of partitions
-	OpenFiles   int            // limit of the files of all partitions; 0: see log.NewFileLimit
-	Incarnation partition.UUID // new at each start; Open has the directory's lives counted in it
-	Fresh       partition.UUID // the directory's id if it is new
+	InMemory    bool           // FS is in memory, so topics get size limits by default
+	Voters      []quorum.Voter // empty for a single broker
+	VoterOnly   bool           // the broker is assigned no replicas
+	OpenFiles   int            // open-file limit across all partitions; for 0, see log.NewFileLimit
+	Incarnation partition.UUID // unique per start; Open adds the directory's start count to it
+	Fresh       partition.UUID // the ID to give the directory if it is new
 
 	HeartbeatInterval time.Duration
 	SessionTimeout    time.Duration
 	ReplicaLag        time.Duration // how long an in-sync replica may leave records unfetched; see syncLag
 	FetchWait         time.Duration
-	CallTimeout       time.Duration // of a call that does not park
+	CallTimeout       time.Duration // timeout of a request that is not delayed on purpose
 
 	Logger *slog.Logger
-	// OnRole is told of each change of a replica's role, in order a partition. Led is
-	// nil when this broker does not lead it. It must not block.
-	OnRole func(id partition.ID, topic string, led *Led)
+	// OnRole, if set, is called at each change of a replica's role, in order for each partition.
+	// leader is nil if this broker does not lead the partition. OnRole must not block.
+	OnRole func(id partition.ID, topic string, leader *LeaderLog)
 }
 
-// syncLag is how long an in-sync replica may take to hold a record for good. It is longer
-// than ReplicaLag, because a replica that fetches lives, and its disk may be slow. A proposal
-// to the controller is over by then.
+// syncLag returns how long an in-sync replica may take to store a record durably. It is longer than
+// ReplicaLag, because a replica that keeps fetching is alive and may only have a slow disk. It also
+// bounds a proposal to the controller.
 func (c *Config) syncLag() time.Duration { return 10 * max(c.ReplicaLag, c.CallTimeout) }
 
 // A Node runs the partitions of one broker.
 type Node struct {
-	*common
-	*desk       // where requests to the controller arrive
-	*membership // what the controller knows of this broker
-	*assigner   // the roles that replicas must get
-	shared      shared
+	*core
+	*controllerRunner // serves requests to the controller
+	*membership       // registration and heartbeats
+	*roleTracker      // pending role changes
+	env               replicaEnv
 
-	dir     *datadir.Dir
-	memory  *log.Memory // of all partitions
-	flushes *log.FlushLimit
-	space   *log.Space
-	files   *log.FileLimit // nil: the disk is memory
-	spill   spill
+	dir        *datadir.Dir
+	tailCache  *log.Memory // cache shared by all partitions
+	flushLimit *log.FlushLimit
+	space      *log.Space
+	fileLimit  *log.FileLimit // nil for an in-memory file system
+	eviction   evictionState
 
-	servings  sync.Pool // of *serving, idle
-	exchanges sync.Pool // of *exchange, likewise
-	cold      coldSets  // of the followers of this broker
-	readers   readSessions
+	activeFetchPool  sync.Pool // of *activeFetch
+	fetchBuffersPool sync.Pool // of *fetchBuffers
+	followerSessions followerSessions
+	consumerSessions consumerSessions
 
-	closing sync.Once
-	closed  error // what Close returned
+	closeOnce sync.Once
+	closeErr  error // the result of Close
 
-	replicas map[partition.ID]*Replica // the picture's lock guards it
+	replicas map[partition.ID]*Replica // guarded by metadataCache.mu
 
-	upgradeWarned map[partition.UUID]bool // by topic; belongs to runRoles
-	first         *firstRound
+	upgradeWarned  map[partition.UUID]bool // by topic; used only by runRoles
+	initialCleanup *initialCleanup
 }
 
-// tailBytes is how much of what was appended last a broker keeps in memory.
-const tailBytes = 16 << 20
+// tailCacheBytes is the size of a broker's cache of recently appended batches.
+const tailCacheBytes = 16 << 20
 
-// Open locks the directory, reads it, and opens every partition in it. It starts nothing. The
-// directory stays locked until Close returns. If it is locked already, the error is
+// Open locks and reads the data directory, and opens every partition in it. It starts no background
+// work. The directory stays locked until Close returns. If it is already locked, the error matches
 // log.ErrLocked.
 func Open(cfg Config) (*Node, error) {
 	cfg.Voters = slices.Clone(cfg.Voters)
-	watch := watchDisk(cfg.FS)
-	_, eager := cfg.FS.(*log.MemFS)
-	if !eager { // memory always answers
+	watch := newWatchedFS(cfg.FS)
+	_, eagerFlush := cfg.FS.(*log.MemFS)
+	if !eagerFlush { // an in-memory file system cannot hang
 		cfg.FS = watch
 	}
 	budget := memoryBudget(&cfg)
 	n := &Node{
-		common: newCommon(&cfg, eager),
-		memory: log.NewMemory(tailBytes), flushes: log.NewFlushLimit(16), space: log.NewSpace(cfg.FS, cfg.Dir, min(reserve, budget/16)),
-		replicas: make(map[partition.ID]*Replica), upgradeWarned: make(map[partition.UUID]bool), first: newFirstRound(),
+		core:      newCore(&cfg, eagerFlush),
+		tailCache: log.NewMemory(tailCacheBytes), flushLimit: log.NewFlushLimit(16), space: log.NewSpace(cfg.FS, cfg.Dir, min(reservedDiskBytes, budget/16)),
+		replicas: make(map[partition.ID]*Replica), upgradeWarned: make(map[partition.UUID]bool), initialCleanup: newInitialCleanup(),
 	}
-	n.handle = n.Handle
-	if !eager {
-		n.files = log.NewFileLimit(cfg.OpenFiles)
+	n.handleLocal = n.Handle
+	if !eagerFlush {
+		n.fileLimit = log.NewFileLimit(cfg.OpenFiles)
 	}
-	n.spill.segment = max(budget/64, 64<<10)
+	n.eviction.maxSegmentBytes = max(budget/64, 64<<10)
 	var err error
 	n.dir, err = datadir.Open(datadir.Config{
-		FS: cfg.FS, Path: cfg.Dir, Self: cfg.Self, Fresh: cfg.Fresh, Log: n.logConfig, Tell: n.noteCopy, Each: eachOf(eager),
+		FS: cfg.FS, Path: cfg.Dir, Self: cfg.Self, Fresh: cfg.Fresh, Log: n.logConfig, Tell: n.logDirEvent, Each: forEachFunc(eagerFlush),
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.markOld = n.dir.MarkOld
+	n.markOldDirectory = n.dir.MarkOld
 	cfg.Incarnation = cfg.Incarnation.WithLife(n.dir.Life())
-	n.desk = newDesk(n.common)
-	n.assigner = &assigner{common: n.common, agenda: roles.NewAgenda(cfg.Self, n.table, n.dir.Has)}
-	n.membership = newMembership(n.common, n.dir, n.space, watch, n.assigner)
-	n.shared = shared{
-		common: n.common, dir: n.dir, roles: n.assigner, controller: n.membership,
-		fetchers: &fetcherSet{common: n.common, all: make(map[partition.BrokerID]*fetcher)},
+	n.controllerRunner = newControllerRunner(n.core)
+	n.roleTracker = &roleTracker{core: n.core, dirty: roles.NewAgenda(cfg.Self, n.table, n.dir.Has)}
+	n.membership = newMembership(n.core, n.dir, n.space, watch, n.roleTracker)
+	n.env = replicaEnv{
+		core: n.core, dir: n.dir, roles: n.roleTracker, membership: n.membership,
+		fetchers: &fetcherSet{core: n.core, byLeader: make(map[partition.BrokerID]*fetcher)},
 	}
 	return n, nil
 }
 
-// Directory identifies the data directory, for good.
+// Directory returns the permanent ID of the data directory.
 func (n *Node) Directory() partition.UUID { return n.dir.ID() }
 
-// Incarnation identifies this process, and is later than those of all that have had the
-// directory open before.
+// Incarnation returns the ID of this process. It orders after the IDs of all processes that opened
+// the directory earlier.
 func (n *Node) Incarnation() partition.UUID { return n.cfg.Incarnation }
 
-// FS is the node's disk. All that the broker writes to it goes this way, so that the node
-// notices when it does not answer.
+// FS returns the node's file system. The broker must do all its writes through it, so that the node
+// notices when the disk hangs.
 func (n *Node) FS() log.FS { return n.cfg.FS }
 
-// Attach gives the node what it works with. It comes before all but Open.
+// Attach connects the node to its peers and the quorum. It must be called after Open, before the
+// node is run or serves requests.
 func (n *Node) Attach(peers Peers, q Quorum) { n.peers, n.quorum = peers, q }
 
-// Run registers the broker and does its work until ctx ends or the node fails,
-// and returns the failure. All that it started has ended when it returns.
+// Run registers the broker and runs the node until ctx is canceled or the node fails. It returns
+// the failure, if any, after all the goroutines that it started have exited.
 func (n *Node) Run(ctx context.Context) error {
 	release := context.AfterFunc(ctx, func() { n.stop(nil) })
 	defer release()
@@ -181,7 +183,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(n.runMembership)
 	loops.Go(n.runController)
 	loops.Go(n.runClock)
-	j := n.janitor()
+	j := n.newLogMaintainer()
 	loops.Go(j.runCheckpoints)
 	loops.Go(j.runRetention)
 	loops.Go(j.runCompactor)
@@ -198,29 +200,31 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) janitor() *janitor { return &janitor{n.common, n.hosted, n.space, n.first} }
+func (n *Node) newLogMaintainer() *logMaintainer {
+	return &logMaintainer{n.core, n.allReplicas, n.space, n.initialCleanup}
+}
 
-// Close flushes and closes all logs, after Run has returned or if it was never
-// called, leaves the clean mark if that went well and the node had not failed, and
-// unlocks the directory. Again: no effect.
+// Close flushes and closes all logs, and unlocks the directory. It writes the clean-shutdown marker
+// if the logs closed without error and the node has not failed. It must not be called while Run is
+// running. Further calls return the same result.
 func (n *Node) Close() error {
-	n.closing.Do(func() {
+	n.closeOnce.Do(func() {
 		n.stop(nil)
-		n.closed = n.closeLogs()
-		if n.closed == nil && !n.failed.Load() {
-			if n.closed = n.saveWatermarks(); n.closed == nil {
-				n.closed = n.dir.MarkClean(n.Epoch())
+		n.closeErr = n.closeLogs()
+		if n.closeErr == nil && !n.failed.Load() {
+			if n.closeErr = n.saveWatermarks(); n.closeErr == nil {
+				n.closeErr = n.dir.MarkClean(n.Epoch())
 			}
 		}
-		n.closed = errors.Join(n.closed, n.dir.Unlock()) // last: nothing of this node writes any more
+		n.closeErr = errors.Join(n.closeErr, n.dir.Unlock()) // last, when all writes are done
 	})
-	return n.closed
+	return n.closeErr
 }
 
 func (n *Node) closeLogs() error {
-	all := n.hosted()
+	all := n.allReplicas()
 	errs := make([]error, len(all), len(all)+1)
-	each(len(all), func(i int) {
+	forEachConcurrently(len(all), func(i int) {
 		if errs[i] = all[i].Log.Close(); errs[i] == nil && !n.failed.Load() {
 			errs[i] = all[i].saveArrivals(true)
 		}
@@ -234,22 +238,23 @@ func (n *Node) replica(id partition.ID) *Replica {
 	return n.replicas[id]
 }
 
-// A sight is what a node knows of a partition at one moment.
-type sight struct {
-	r       *Replica         // nil: there is none here
-	st      *partition.State // nil: the metadata does not know it
-	settled <-chan struct{}  // closes when the roles have caught up with the table; nil: they have
-	changed <-chan struct{}  // closes when the metadata changes
+// partitionView is a consistent snapshot of a node's state for one partition.
+type partitionView struct {
+	replica      *Replica         // nil if there is no local replica
+	state        *partition.State // nil if the metadata has no such partition
+	rolesApplied <-chan struct{}  // closed when the roles have caught up with the table; nil if they already have
+	changed      <-chan struct{}  // closed at the next metadata change
 }
 
-func (n *Node) look(id partition.ID) sight {
+func (n *Node) viewPartition(id partition.ID) partitionView {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	st, _ := n.table.Partition(id)
-	return sight{n.replicas[id], st, n.settled, n.changed}
+	return partitionView{n.replicas[id], st, n.rolesApplied, n.changed}
 }
 
-func (n *Node) hosted() []*Replica {
+// allReplicas returns the local replicas, sorted by partition ID.
+func (n *Node) allReplicas() []*Replica {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	ids := slices.SortedFunc(maps.Keys(n.replicas), partition.ID.Compare)

@@ -7,14 +7,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// This file has the node's defences against a directory that was restored from an old copy.
+// This file protects the cluster against a data directory that was restored from an old copy.
 
-// checkpointInterval is the time between two checkpoints of the high watermarks.
-const checkpointInterval = 5 * time.Second
+// watermarkCheckpointInterval is the time between two checkpoints of the high watermarks.
+const watermarkCheckpointInterval = 5 * time.Second
 
 // runWatermarks saves the high watermarks until the node stops.
 func (n *Node) runWatermarks() {
-	for !n.cfg.InMemory && rest(n.ctx, checkpointInterval) {
+	for !n.cfg.InMemory && sleep(n.ctx, watermarkCheckpointInterval) {
 		if err := n.saveWatermarks(); err != nil {
 			n.failStorage(err)
 		}
@@ -36,8 +36,9 @@ func (n *Node) saveWatermarks() error {
 	return nil
 }
 
-// staleRegistration stops the broker, because a later life of its directory is registered.
-func (m *membership) staleRegistration() {
+// handleStaleRegistration stops the broker once the metadata confirms that the cluster has seen a
+// later start of its directory.
+func (m *membership) handleStaleRegistration() {
 	registered, _ := m.Broker(m.self)
 	voters := m.quorum.Status().Voters
 	if err := m.dir.StaleRegistration(registered, len(voters) == 1 && voters[0].ID == m.self); err != nil {

@@ -14,8 +14,9 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// marked returns a batch of two records.
-func marked(producer int64, epoch int16, first int32) log.Batch {
+// idempotentBatch returns a batch of two records with a producer ID, epoch and first sequence
+// number.
+func idempotentBatch(producer int64, epoch int16, first int32) log.Batch {
 	var b log.Builder
 	b.Append(1_000, nil, []byte("a"), nil)
 	b.Append(1_000, nil, []byte("b"), nil)
@@ -23,49 +24,49 @@ func marked(producer int64, epoch int16, first int32) log.Batch {
 	return b.Build()
 }
 
-func TestABatchThatIsSentAgainIsThereOnce(t *testing.T) {
+func TestProduceDeduplicatesRetriedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		id := c.create(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2, Retention: -1})
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2, Retention: -1})
 		c.waitISR(id, 3)
 		send := func(b log.Batch) partition.ProduceResponse {
-			c.until("leader", func() bool { return c.leader(id) != nil })
-			return c.leader(id).Produce(t.Context(), all(id), b)
+			c.waitFor("leader", func() bool { return c.leader(id) != nil })
+			return c.leader(id).Produce(t.Context(), acksAllRequest(id), b)
 		}
 		for n := range int32(7) {
-			require.Equal(t, partition.OK, send(marked(5, 0, 2*n)).Code)
+			require.Equal(t, partition.OK, send(idempotentBatch(5, 0, 2*n)).Code)
 		}
-		require.EqualValues(t, 8, send(marked(5, 0, 8)).First)
+		require.EqualValues(t, 8, send(idempotentBatch(5, 0, 8)).First)
 		first := c.leader(id)
-		c.a.lead(1 + first.self%3) // the controller outlives it
+		c.quorum.setLeader(1 + first.self%3) // keeps the controller on another broker
 		require.NoError(t, c.stop(first.self))
-		c.until("another leader", func() bool { return c.leader(id) != nil && c.leader(id) != first })
+		c.waitFor("another leader", func() bool { return c.leader(id) != nil && c.leader(id) != first })
 		for _, n := range []int32{8, 12, 4} {
-			got := send(marked(5, 0, n))
+			got := send(idempotentBatch(5, 0, n))
 			require.Equal(t, partition.OK, got.Code)
 			require.EqualValues(t, n, got.First)
 			require.Equal(t, c.leader(id).self, got.Leader)
 		}
-		require.Equal(t, partition.OutOfSequence, send(marked(5, 0, 2)).Code, "too old to be known")
-		require.Equal(t, partition.OutOfSequence, send(marked(5, 0, 16)).Code, "the one before it is missing")
-		require.Equal(t, partition.OK, send(marked(5, 1, 0)).Code)
-		require.Equal(t, partition.StaleProducer, send(marked(5, 0, 14)).Code)
+		require.Equal(t, partition.OutOfSequence, send(idempotentBatch(5, 0, 2)).Code, "too old to be known")
+		require.Equal(t, partition.OutOfSequence, send(idempotentBatch(5, 0, 16)).Code, "the one before it is missing")
+		require.Equal(t, partition.OK, send(idempotentBatch(5, 1, 0)).Code)
+		require.Equal(t, partition.StaleProducer, send(idempotentBatch(5, 0, 14)).Code)
 		require.EqualValues(t, 16, c.leader(id).replica(id).Log.End())
 	})
 }
 
-// Batches overtake each other on the way. The leader puts them in order.
-func TestAnEarlyBatchWaitsForTheOneBeforeIt(t *testing.T) {
+// Batches may be reordered in transit. The leader restores their order.
+func TestOutOfOrderBatchWaitsForPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
-		id := c.create(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2, Retention: -1})
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2, Retention: -1})
 		c.waitISR(id, 2)
 		leader := c.leader(id)
 		began := time.Now()
 		var sending sync.WaitGroup
 		for _, n := range []int32{3, 1, 4, 2, 0} {
 			sending.Go(func() {
-				got := leader.Produce(t.Context(), all(id), marked(5, 0, 2*n))
+				got := leader.Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, 2*n))
 				if got.Code != partition.OK || got.First != log.Offset(2*n) {
 					t.Errorf("batch %d: %+v", n, got)
 				}
@@ -77,10 +78,10 @@ func TestAnEarlyBatchWaitsForTheOneBeforeIt(t *testing.T) {
 	})
 }
 
-func TestAnEarlyBatchDoesNotWaitForLong(t *testing.T) {
+func TestOutOfOrderBatchWaitIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides", Retention: -1})
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Retention: -1})
 		leader := c.leader(id)
 		var mu sync.Mutex
 		waits := make(map[time.Duration]int)
@@ -88,7 +89,7 @@ func TestAnEarlyBatchDoesNotWaitForLong(t *testing.T) {
 		var sending sync.WaitGroup
 		for n := range int32(5) {
 			sending.Go(func() {
-				got := leader.Produce(t.Context(), all(id), marked(5, 0, 2*n+2))
+				got := leader.Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, 2*n+2))
 				mu.Lock()
 				defer mu.Unlock()
 				waits[time.Since(began)]++
@@ -99,10 +100,10 @@ func TestAnEarlyBatchDoesNotWaitForLong(t *testing.T) {
 			synctest.Wait()
 		}
 		sending.Wait()
-		require.Equal(t, map[time.Duration]int{0: 1, replica.EarlyWait: 4}, waits, "one more would never find its place")
+		require.Equal(t, map[time.Duration]int{0: 1, replica.EarlyWait: 4}, waits, "the reorder buffer holds four batches per producer")
 
 		var code partition.Code
-		sending.Go(func() { code = leader.Produce(t.Context(), all(id), marked(5, 0, 2)).Code })
+		sending.Go(func() { code = leader.Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, 2)).Code })
 		synctest.Wait()
 		require.NoError(t, c.stop(1))
 		sending.Wait()
@@ -110,33 +111,33 @@ func TestAnEarlyBatchDoesNotWaitForLong(t *testing.T) {
 	})
 }
 
-func TestProducersThatAreSilentAreForgotten(t *testing.T) {
+func TestIdleProducerStateExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// Two days go by: a broker that reports every minute spares the test's time.
+		// The test spans two days, so infrequent heartbeats make it faster.
 		c := newCluster(t, 1, func(cfg *Config) { cfg.HeartbeatInterval, cfg.SessionTimeout = time.Minute, 10*time.Minute })
-		id := c.create(partition.TopicConfig{Name: "rides", Retention: -1})
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Retention: -1})
 		send := func(first int32) partition.Code {
-			return c.leader(id).Produce(t.Context(), all(id), marked(5, 0, first)).Code
+			return c.leader(id).Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, first)).Code
 		}
 		require.Equal(t, partition.OK, send(0))
-		time.Sleep(producerAge - time.Hour)
+		time.Sleep(producerExpiry - time.Hour)
 		require.Equal(t, partition.OK, send(2))
-		time.Sleep(producerAge + time.Hour)
+		time.Sleep(producerExpiry + time.Hour)
 		require.Equal(t, partition.UnknownProducer, send(4))
-		require.Equal(t, partition.OK, send(0), "its first batch is welcome")
+		require.Equal(t, partition.OK, send(0), "sequence 0 is accepted")
 	})
 }
 
-func TestEarlyCallersGoInTheirOrder(t *testing.T) {
+func TestReorderBufferReleasesBatchesInSequence(t *testing.T) {
 	var e replica.Early[int]
 	for n := range 4 {
-		require.True(t, e.Wait(marked(5, 0, int32(2*n+2)), n))
+		require.True(t, e.Wait(idempotentBatch(5, 0, int32(2*n+2)), n))
 	}
-	require.False(t, e.Wait(marked(5, 0, 10), 4))
-	require.True(t, e.Wait(marked(6, 0, 10), 5), "another producer")
-	_, ok := e.Next(marked(7, 0, 0))
+	require.False(t, e.Wait(idempotentBatch(5, 0, 10), 4))
+	require.True(t, e.Wait(idempotentBatch(6, 0, 10), 5), "another producer")
+	_, ok := e.Next(idempotentBatch(7, 0, 0))
 	require.False(t, ok)
-	got, ok := e.Next(marked(5, 0, 0))
+	got, ok := e.Next(idempotentBatch(5, 0, 0))
 	require.True(t, ok)
 	require.Zero(t, got)
 	require.True(t, e.Leave(2))

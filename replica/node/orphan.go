@@ -10,9 +10,9 @@ import (
 // A replica is created only for a committed partition. Once the table has this process's
 // registration, it has that partition too, unless a deletion or a snapshot has scheduled the replica
 // for removal.
-func isOrphan(t *partition.Table, agenda *roles.Agenda, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
+func isOrphan(t *partition.Table, dirty *roles.Agenda, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
 	_, known := t.Partition(id)
-	return !known && replica.Gone(t, id, self, epoch) && !agenda.View(id, epoch).Gone
+	return !known && replica.Gone(t, id, self, epoch) && !dirty.View(id, epoch).Gone
 }
 
 // reportOrphans logs the orphaned replicas that hold records, and leaves their files alone. It
@@ -25,7 +25,7 @@ func (n *Node) reportOrphans() bool {
 	registered := epoch != 0 && b.Epoch == epoch
 	if registered {
 		for _, id := range n.dir.IDs() {
-			if isOrphan(n.table, &n.agenda, id, n.self, epoch) {
+			if isOrphan(n.table, &n.dirty, id, n.self, epoch) {
 				orphans = append(orphans, id)
 			}
 		}

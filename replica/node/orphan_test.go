@@ -10,7 +10,7 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-func TestIsOrphanTellsLostTopicFromDeletedOne(t *testing.T) {
+func TestIsOrphanDistinguishesLostFromDeletedTopic(t *testing.T) {
 	id := partition.ID{Topic: partition.UUID{7}}
 	for name, tt := range map[string]struct {
 		change func(*roles.Agenda)
@@ -24,12 +24,12 @@ func TestIsOrphanTellsLostTopicFromDeletedOne(t *testing.T) {
 		"absent from a snapshot":   {func(g *roles.Agenda) { g.Restored([]partition.ID{id}) }, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			table := newPicture().table
+			table := newMetadataCache().table
 			broker := partition.Broker{ID: 1, Directory: partition.UUID{1}, Incarnation: partition.UUID{2}}
 			table.Apply(log.Offset(1), []partition.Record{partition.RegisterBroker{Broker: broker}})
-			agenda := roles.NewAgenda(1, table, func(partition.ID) bool { return true })
-			tt.change(&agenda)
-			require.Equal(t, tt.want, isOrphan(table, &agenda, id, 1, tt.epoch))
+			dirty := roles.NewAgenda(1, table, func(partition.ID) bool { return true })
+			tt.change(&dirty)
+			require.Equal(t, tt.want, isOrphan(table, &dirty, id, 1, tt.epoch))
 		})
 	}
 }

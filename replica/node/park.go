@@ -8,52 +8,53 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// farLull is how long a follower in another process may go without hearing that the high watermark has moved. If the next
-// record comes sooner, it brings the high watermark along, and both sides save a fetch. In one process, that is only a
-// function call.
-const farLull = 10 * replica.Lull
+// remoteWatermarkDelay is how long a leader may delay a response that only carries a new high
+// watermark to a follower in another process. If the next record arrives sooner, one response
+// carries both, which saves a fetch. Within one process a fetch is only a function call, so the
+// shorter replica.Lull applies.
+const remoteWatermarkDelay = 10 * replica.Lull
 
-// A bell wakes a request that is parked. It may be hung again once taken down. It implements
-// [local.Bell].
-type bell struct {
-	wake  chan struct{} // room for one
-	limit *time.Timer   // of the wait
-	lull  atomic.Int64  // until the wait ends after Soon, as a duration; 0: Soon was called
+// requestWaker wakes a delayed request. It implements the waker interface of package local, and can
+// be armed again after disarm.
+type requestWaker struct {
+	wake      chan struct{} // capacity 1
+	timer     *time.Timer   // ends the wait
+	soonDelay atomic.Int64  // the time.Duration from Soon to the end of the wait; 0 once Soon was called
 
-	direct *serving // if a producer may go on with it; nil: it is rung
+	directFetch *activeFetch // non-nil if a producer may serve the request directly instead of waking it
 }
 
-// hang makes the bell ready for a wait.
-func (b *bell) hang(limit, lull time.Duration) {
-	b.lull.Store(int64(lull))
-	if b.limit == nil {
-		b.wake, b.limit = make(chan struct{}, 1), time.NewTimer(limit)
+// arm prepares the waker for a wait of up to timeout. Calling Soon resets the wait to soonDelay.
+func (b *requestWaker) arm(timeout, soonDelay time.Duration) {
+	b.soonDelay.Store(int64(soonDelay))
+	if b.timer == nil {
+		b.wake, b.timer = make(chan struct{}, 1), time.NewTimer(timeout)
 		return
 	}
-	b.limit.Reset(limit)
+	b.timer.Reset(timeout)
 }
 
-// take ends a wait, of which no entry is parked any more.
-func (b *bell) take() {
-	b.limit.Stop()
+// disarm ends a wait. The request must no longer be in any wait list.
+func (b *requestWaker) disarm() {
+	b.timer.Stop()
 	select {
 	case <-b.wake:
 	default:
 	}
 }
 
-func (b *bell) Ring(*local.Parked) {
+func (b *requestWaker) Ring(*local.Parked) {
 	select {
 	case b.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Soon has the wait end within a lull.
-func (b *bell) Soon() {
-	if lull := b.lull.Swap(0); lull > 0 {
-		b.limit.Reset(time.Duration(lull))
+// Soon makes the wait end after the short delay that was passed to arm.
+func (b *requestWaker) Soon() {
+	if soonDelay := b.soonDelay.Swap(0); soonDelay > 0 {
+		b.timer.Reset(time.Duration(soonDelay))
 	}
 }
 
-func (b *bell) Left(*local.Parked) {}
+func (b *requestWaker) Left(*local.Parked) {}

@@ -10,12 +10,12 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// On a busy machine the heartbeat of the controller's own broker may come late. A broker alone
-// has no address at which it could be probed.
-func TestTheControllerDoesNotFenceItsOwnBroker(t *testing.T) {
+// On a busy machine the heartbeat of the controller's own broker may be late. A single broker has
+// no address at which it could be probed.
+func TestControllerDoesNotFenceItsOwnBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.Addr = "" })
-		id := c.create(partition.TopicConfig{Name: "rides"})
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
 		n := c.leader(id)
 		before, ok := n.State(id)
 		require.True(t, ok)

@@ -13,69 +13,69 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// Produce appends one batch to a partition that this broker leads, and waits as
-// its Acks ask. The batch is copied: it is the caller's again when Produce returns. Its
-// records are checked, unless req.Built says that this process has made them. Calls overlap;
-// each partition takes them in the order in which they come.
+// Produce appends one batch to a partition that this broker leads, and waits as req.Acks requires.
+// The caller may reuse the batch once Produce returns. The records are validated, unless req.Built
+// indicates that this process built them. Produce is safe for concurrent use, and each partition
+// appends batches in order of arrival.
 func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
 	if req.Acks < partition.AcksAll || req.Acks > partition.AcksNone {
 		return partition.ProduceResponse{Code: partition.Malformed}
 	}
-	r, _, code := n.writable(ctx, req.ID, req.Epoch)
+	r, _, code := n.writableReplica(ctx, req.ID, req.Epoch)
 	now := time.Now()
 	if code == partition.OK {
-		batch, code = n.validate(ctx, r, batch, req.Built, now)
+		batch, code = n.validateBatch(ctx, r, batch, req.Built, now)
 	}
 	if code != partition.OK {
-		return n.refusal(req.ID, code)
+		return n.produceError(req.ID, code)
 	}
-	n.makeRoom()
-	o := n.shared.produceOp(req.Epoch, req.Acks, batch)
+	n.evictIfFull()
+	o := n.env.newProduceOp(req.Epoch, req.Acks, batch)
 	if !r.append(ctx.Done(), now, o, o) {
-		return n.refusal(req.ID, partition.TimedOut)
+		return n.produceError(req.ID, partition.TimedOut)
 	}
 	for o.Early {
-		if code := r.awaitEarlier(ctx, o); code != partition.OK {
-			return n.refusal(req.ID, code)
+		if code := r.awaitEarlierBatch(ctx, o); code != partition.OK {
+			return n.produceError(req.ID, code)
 		}
-		o.rearm(req.Epoch, batch)
+		o.reset(req.Epoch, batch)
 		if !r.append(ctx.Done(), time.Now(), o, o) {
-			return n.refusal(req.ID, partition.TimedOut)
+			return n.produceError(req.ID, partition.TimedOut)
 		}
 	}
 	if o.code != partition.OK {
 		code = o.code
-		n.shared.free(o)
-		return n.refusal(req.ID, code)
+		n.env.releaseProduceOp(o)
+		return n.produceError(req.ID, code)
 	}
 	resp := partition.ProduceResponse{First: o.First, Epoch: o.Epoch, Leader: n.self}
-	resp.Code = r.commit(ctx, o, time.Duration(req.TimeoutMs)*time.Millisecond)
-	n.workers.counts.produced.Add(time.Since(now))
+	resp.Code = r.awaitAcks(ctx, o, time.Duration(req.TimeoutMs)*time.Millisecond)
+	n.workers.counters.produceLatency.Add(time.Since(now))
 	if resp.Code == partition.OK {
-		n.shared.free(o) // else the owner may still have an answer to leave
+		n.env.releaseProduceOp(o) // otherwise the owner may still send a result to the op
 	}
 	return resp
 }
 
-// validate checks a batch for r. The sender may already know of a higher MaxBatchBytes, so a batch is
+// validateBatch checks a batch for r. The sender may already know of a higher MaxBatchBytes, so a batch is
 // refused as too large only after a short wait for newer metadata.
-func (n *Node) validate(ctx context.Context, r *Replica, batch log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
+func (n *Node) validateBatch(ctx context.Context, r *Replica, batch log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
 	limit := r.MaxBatchBytes()
 	valid, code := r.Validate(ctx, batch, built, now)
 	if code != partition.BatchTooLarge {
 		return valid, code
 	}
-	timeout := time.NewTimer(newsPatience)
+	timeout := time.NewTimer(metadataWaitTimeout)
 	defer timeout.Stop()
 	for {
-		at := n.look(r.ID)
+		view := n.viewPartition(r.ID)
 		if r.MaxBatchBytes() != limit {
 			return r.Validate(ctx, batch, built, now)
 		}
 		select {
-		case <-at.changed:
+		case <-view.changed:
 			continue
-		case <-at.settled:
+		case <-view.rolesApplied:
 			continue
 		case <-timeout.C:
 		case <-ctx.Done():
@@ -84,148 +84,149 @@ func (n *Node) validate(ctx context.Context, r *Replica, batch log.Batch, built 
 	}
 }
 
-// writable is [Node.leading] for a client that appends or deletes records. Only the group
-// coordinators change the offsets topic, through [Led].
-func (n *Node) writable(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
-	r, role, code := n.leading(ctx, id, epoch)
+// writableReplica is [Node.leaderReplica] for a client that appends or deletes records. It rejects
+// the offsets topic, which only the group coordinators change, through [LeaderLog].
+func (n *Node) writableReplica(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
+	r, role, code := n.leaderReplica(ctx, id, epoch)
 	if code == partition.OK && r.Topic.Name == control.OffsetsTopic {
 		return nil, nil, partition.InvalidTopic
 	}
 	return r, role, code
 }
 
-// append has a batch appended. It is false if giveUp closes before. Then the batch may still be
-// appended later, and o belongs to the owner.
-func (r *Replica) append(giveUp <-chan struct{}, now time.Time, o *produceOp, do op) bool {
+// append performs do, which appends the batch of o, and waits for it. It returns false if abort is
+// closed first. In that case the batch may still be appended later, and the caller must not reuse
+// o.
+func (r *Replica) append(abort <-chan struct{}, now time.Time, o *produceOp, do replicaOp) bool {
 	switch {
-	case !r.enqueue(queued{do, o.appended}):
-	case r.shared.eager || !o.mayBlock(r):
-		r.carrier = r.carrierFor(o)
-		r.own(now, do)
-		o.carrier.goOn()
+	case !r.ownOrEnqueue(queuedOp{do, o.appended}):
+	case r.env.eagerFlush || !o.mayBlock(r):
+		r.replicator = r.replicatorFor(o)
+		r.performAsOwner(now, do)
+		o.replicator.replicate()
 		return true
 	default:
-		r.shared.workers.Go(func() {
-			r.own(time.Now(), do)
+		r.env.workers.Go(func() {
+			r.performAsOwner(time.Now(), do)
 			o.appended <- struct{}{}
 		})
 	}
 	select {
 	case <-o.appended:
 		return true
-	case <-giveUp:
-		return o.leave()
+	case <-abort:
+		return o.abandon()
 	}
 }
 
-// commit waits until an appended batch is as safe as its producer asked. It waits until ctx
-// ends, or for limit if that is not 0. It leaves the disk to others, which may not answer.
-func (r *Replica) commit(ctx context.Context, o *produceOp, limit time.Duration) partition.Code {
-	if r.Topic.Durability != partition.Synced || r.Noted.Load() < int64(o.End) { // the log may be flushed further than its leader knows
+// awaitAcks waits until an appended batch meets the producer's acks setting, ctx is canceled, or a
+// non-zero timeout expires. It leaves the flush to another goroutine, because the disk may hang.
+func (r *Replica) awaitAcks(ctx context.Context, o *produceOp, timeout time.Duration) partition.Code {
+	if r.Topic.Durability != partition.Synced || r.Noted.Load() < int64(o.End) { // the log may be flushed further than the leader state machine knows
 		r.FlushInTurn()
 	}
 	if !r.Waits(o.Acks) {
 		return partition.OK
 	}
 	select {
-	case code := <-o.done: // the ISR has no other replica, or all were faster
+	case code := <-o.done: // the ISR has no other replica, or all have already acknowledged
 		return code
 	default:
 	}
-	if code, ok := r.outcome(ctx, o, limit); ok {
+	if code, ok := r.awaitResult(ctx, o, timeout); ok {
 		return code
 	}
 	return partition.TimedOut
 }
 
-// outcome waits for what becomes of o until ctx ends, or for limit if that is not 0. Then it
-// forgets o, and returns false.
-func (r *Replica) outcome(ctx context.Context, o *produceOp, limit time.Duration) (partition.Code, bool) {
-	var late <-chan time.Time
-	if limit > 0 {
-		late = o.limitTo(limit)
-		defer o.limit.Stop()
+// awaitResult waits for the result of o. If ctx is canceled or a non-zero timeout expires first, it
+// withdraws o and returns false.
+func (r *Replica) awaitResult(ctx context.Context, o *produceOp, timeout time.Duration) (partition.Code, bool) {
+	var expired <-chan time.Time
+	if timeout > 0 {
+		expired = o.startTimer(timeout)
+		defer o.timer.Stop()
 	}
 	select {
 	case code := <-o.done:
 		return code, true
-	case <-late:
+	case <-expired:
 	case <-ctx.Done():
 	}
-	r.do(quickOp(func() { r.Withdraw(&o.Producer) }))
+	r.submit(nonBlockingOp(func() { r.Withdraw(&o.Producer) }))
 	return o.code, false
 }
 
-// awaitEarlier waits until the batch before that of o is in the log. It returns OK if o is to be
-// tried again. Otherwise nothing was written, and the owner may still have an answer to leave.
-func (r *Replica) awaitEarlier(ctx context.Context, o *produceOp) partition.Code {
-	code, _ := r.outcome(ctx, o, replica.EarlyWait)
+// awaitEarlierBatch waits until the producer's preceding batch is in the log. It returns OK if o
+// should be retried. Otherwise nothing was written, and the owner may still send a result to o.
+func (r *Replica) awaitEarlierBatch(ctx context.Context, o *produceOp) partition.Code {
+	code, _ := r.awaitResult(ctx, o, replica.EarlyWait)
 	return code
 }
 
-// A produceOp is one batch on its way into the log. After that it is a caller that waits for
-// the high watermark to pass the batch.
+// produceOp appends one batch to the log, and then represents the producer that is waiting for the
+// batch to be acknowledged.
 type produceOp struct {
 	local.Producer
-	code     partition.Code      // of the append
-	appended chan struct{}       // room for one: the owner never waits for a caller
-	done     chan partition.Code // likewise
-	limit    *time.Timer         // of the wait; nil: there was none yet
-	claim    atomic.Int32        // of Batch: unclaimed, taken, copied, or left
-	carrier  carrier
+	code       partition.Code      // result of the append
+	appended   chan struct{}       // capacity 1, so that the owner never blocks
+	done       chan partition.Code // result of the wait; also capacity 1
+	timer      *time.Timer         // timeout of the wait; created on first use
+	batchState atomic.Int32        // who is using Batch: one of the constants below
+	replicator directReplicator
 }
 
-// The claims of an op. Its caller gets batch back when the call ends, though the disk may not
-// answer the owner.
+// The values of produceOp.batchState. They let the caller reuse its batch as soon as Produce
+// returns, even if the owner is blocked on the disk.
 const (
-	unclaimed int32 = iota // it waits in the queue
-	taken                  // the owner writes batch, which is soon over
-	copied                 // the owner works on a copy
-	left                   // the caller has gone first: nothing is written
+	batchQueued    int32 = iota // the op is waiting in the queue
+	batchInUse                  // the owner is writing the caller's batch, which is quick
+	batchCopied                 // the owner is writing a copy
+	batchAbandoned              // the caller gave up first, so nothing is written
 )
 
-// leave gives the op up, and reports whether it has been performed after all.
-func (o *produceOp) leave() bool {
-	if o.claim.CompareAndSwap(unclaimed, left) || o.claim.Load() == copied {
+// abandon gives up on the op, and reports whether it was performed after all.
+func (o *produceOp) abandon() bool {
+	if o.batchState.CompareAndSwap(batchQueued, batchAbandoned) || o.batchState.Load() == batchCopied {
 		return false
 	}
 	<-o.appended
 	return true
 }
 
-// mayBlock reports whether the append has to sync something first, for which a disk may take
-// long. The owner alone asks.
+// mayBlock reports whether the append needs a sync first, which may be slow. The caller must own
+// the replica.
 func (o *produceOp) mayBlock(r *Replica) bool {
 	return r.Leader != nil && !r.Log.OnlyWrites(r.Leader.Epoch(), len(o.Batch))
 }
 
-// rearm makes o ready for an append.
-func (o *produceOp) rearm(epoch log.Epoch, b log.Batch) {
+// reset prepares o for an append.
+func (o *produceOp) reset(epoch log.Epoch, b log.Batch) {
 	o.Epoch, o.Batch, o.Early = epoch, b, false
-	o.claim.Store(unclaimed)
+	o.batchState.Store(batchQueued)
 }
 
-// limitTo returns a channel that tells when so much time has passed.
-func (o *produceOp) limitTo(d time.Duration) <-chan time.Time {
-	if o.limit == nil {
-		o.limit = time.NewTimer(d)
+// startTimer returns a channel that receives after d.
+func (o *produceOp) startTimer(d time.Duration) <-chan time.Time {
+	if o.timer == nil {
+		o.timer = time.NewTimer(d)
 	} else {
-		o.limit.Reset(d)
+		o.timer.Reset(d)
 	}
-	return o.limit.C
+	return o.timer.C
 }
 
 func (o *produceOp) perform(r *Replica, now time.Time) {
-	claim := taken
-	var own log.Batch
-	if !r.shared.eager && o.mayBlock(r) {
-		claim, own = copied, slices.Clone(o.Batch)
+	state := batchInUse
+	var clone log.Batch
+	if !r.env.eagerFlush && o.mayBlock(r) {
+		state, clone = batchCopied, slices.Clone(o.Batch)
 	}
-	if !o.claim.CompareAndSwap(unclaimed, claim) {
+	if !o.batchState.CompareAndSwap(batchQueued, state) {
 		return
 	}
-	if own != nil {
-		o.Batch = own
+	if clone != nil {
+		o.Batch = clone
 	}
 	o.code = r.Copy.Produce(now, &o.Producer)
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// HandleRead answers a reader of committed records. It returns soon after ctx has
-// ended.
+// HandleRead serves a consumer's read of committed records. It returns promptly once ctx is
+// canceled.
 func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (partition.ReadResponse, [][]byte) {
-	s := n.serve(replica.Serving{Budget: int(req.MaxBytes), Least: int(req.MinBytes)}, len(req.Partitions))
-	defer n.release(s)
+	s := n.newActiveFetch(replica.Serving{Budget: int(req.MaxBytes), Least: int(req.MinBytes)}, len(req.Partitions))
+	defer n.releaseActiveFetch(s)
 	for i := range req.Partitions {
-		s.Parts[i] = n.admit(ctx, &req.Partitions[i])
+		s.Parts[i] = n.admitRead(ctx, &req.Partitions[i])
 	}
-	data := s.wait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, nil)
+	data := s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, nil)
 	resp := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(s.Parts))}
 	for i := range s.Parts {
 		if len(data[i]) > 0 {
-			n.workers.counts.sent(s.Parts[i].Copy.Topic.Name, len(data[i]))
+			n.workers.counters.addRead(s.Parts[i].Copy.Topic.Name, len(data[i]))
 		}
 		a := s.Parts[i].Answer
 		epoch, leader := n.leaderOf(req.Partitions[i].ID)
@@ -33,23 +33,23 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	return resp, data
 }
 
-// admit decides whether this broker may serve a reader at that offset.
-func (n *Node) admit(ctx context.Context, p *partition.ReadPartition) local.Part {
-	r, role, code := n.leading(ctx, p.ID, p.Epoch)
+// admitRead checks whether this broker can serve a read of the partition at the requested offset.
+func (n *Node) admitRead(ctx context.Context, p *partition.ReadPartition) local.Part {
+	r, role, code := n.leaderReplica(ctx, p.ID, p.Epoch)
 	if code != partition.OK {
 		return local.Part{Served: replica.RefuseRead(p, code)}
 	}
 	return local.Part{Served: replica.ServeRead(p, r.View(role), role.Begin), Copy: &r.Copy, Role: role}
 }
 
-// HandleInfo answers with the offsets of a partition that this broker leads, and with
-// what is wrong with its copy of it.
+// HandleInfo returns the offsets of a partition that this broker leads. It reports any damage to
+// the local replica whether or not the broker is the leader.
 func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partition.InfoResponse {
-	r, role, code := n.leading(ctx, req.ID, log.NoEpoch)
+	r, role, code := n.leaderReplica(ctx, req.ID, log.NoEpoch)
 	epoch, leader := n.leaderOf(req.ID)
 	resp := partition.InfoResponse{Code: code, Epoch: epoch, Leader: leader, Damage: n.damageOf(req.ID)}
 	if own := n.replica(req.ID); req.Size && own != nil {
-		resp.Size, _ = own.Log.Size() // it has an error if the log is damaged or closed
+		resp.Size, _ = own.Log.Size() // fails if the log is damaged or closed
 	}
 	if code != partition.OK {
 		return resp
@@ -60,7 +60,7 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 		resp.Code = partition.NotAvailable
 	}
 	followers := make(chan []partition.FollowerAnswer, 1)
-	r.do(quickOp(func() { followers <- r.followers() }))
+	r.submit(nonBlockingOp(func() { followers <- r.followerProgress() }))
 	select {
 	case resp.Followers = <-followers:
 	case <-ctx.Done():
@@ -68,9 +68,9 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 	return resp
 }
 
-// HandleFindTime answers with the first committed record at or after a time.
+// HandleFindTime returns the offset of the first committed record at or after a time.
 func (n *Node) HandleFindTime(ctx context.Context, req partition.FindTimeRequest) partition.FindTimeResponse {
-	r, role, code := n.leading(ctx, req.ID, log.NoEpoch)
+	r, role, code := n.leaderReplica(ctx, req.ID, log.NoEpoch)
 	epoch, leader := n.leaderOf(req.ID)
 	resp := partition.FindTimeResponse{Code: code, Epoch: epoch, Leader: leader}
 	if code != partition.OK {
@@ -91,8 +91,9 @@ func (n *Node) HandleFindTime(ctx context.Context, req partition.FindTimeRequest
 	return resp
 }
 
-// followers returns how far the followers of this leader have come. The owner calls it.
-func (r *Replica) followers() (list []partition.FollowerAnswer) {
+// followerProgress returns the offset that each follower has acknowledged. The caller must own the
+// replica.
+func (r *Replica) followerProgress() (list []partition.FollowerAnswer) {
 	if r.Leader == nil {
 		return nil
 	}
@@ -102,58 +103,57 @@ func (r *Replica) followers() (list []partition.FollowerAnswer) {
 	return list
 }
 
-// newsPatience is how long a request waits for metadata that its sender has and
-// this broker has not.
-const newsPatience = 100 * time.Millisecond
+// metadataWaitTimeout is how long a request waits for this broker to catch up with metadata that
+// the sender already has.
+const metadataWaitTimeout = 100 * time.Millisecond
 
-// leading finds the replica of a partition that this broker leads, and its role.
-// Metadata that has been applied and not yet been acted on is waited for, and for a
-// moment that of which the asker knows more.
-func (n *Node) leading(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
-	var patience <-chan time.Time
+// leaderReplica returns the replica and role of a partition that this broker leads. It waits for
+// pending role changes, and also waits briefly if the sender seems to have newer metadata.
+func (n *Node) leaderReplica(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
+	var timeout <-chan time.Time
 	for {
-		at := n.look(id)
+		view := n.viewPartition(id)
 		var role *local.Role
-		if at.r != nil {
-			role = at.r.Role()
+		if view.replica != nil {
+			role = view.replica.Role()
 		}
-		code := local.Admit(at.st, role, epoch)
-		wait := at.changed
+		code := local.Admit(view.state, role, epoch)
+		wait := view.changed
 		switch code {
 		case partition.OK:
-			return at.r, role, code
+			return view.replica, role, code
 		case partition.FencedEpoch:
 			return nil, nil, code
 		case partition.NotLeader:
-			if at.st.SoleSuspect() && at.st.Replicas[0] == n.self && n.damageOf(id) != "" {
+			if view.state.SoleSuspect() && view.state.Replicas[0] == n.self && n.damageOf(id) != "" {
 				return nil, nil, partition.ReplicaDamaged
 			}
-			wait = at.settled
+			wait = view.rolesApplied
 		default:
 		}
 		if wait == nil {
 			return nil, nil, code
 		}
-		if code != partition.NotLeader && patience == nil {
-			timer := time.NewTimer(newsPatience)
+		if code != partition.NotLeader && timeout == nil {
+			timer := time.NewTimer(metadataWaitTimeout)
 			defer timer.Stop()
-			patience = timer.C
+			timeout = timer.C
 		}
 		select {
 		case <-wait:
-		case <-patience:
+		case <-timeout:
 			return nil, nil, code
 		case <-ctx.Done():
 			return nil, nil, code
-		case <-n.ctx.Done(): // the roles follow no metadata any more
+		case <-n.ctx.Done(): // role changes are no longer applied
 			return nil, nil, code
 		}
 	}
 }
 
-// refusal is the answer to a producer that was turned away. It names the leader that this
+// produceError returns the response to a failed produce request, including the leader that this
 // broker knows.
-func (n *Node) refusal(id partition.ID, code partition.Code) partition.ProduceResponse {
+func (n *Node) produceError(id partition.ID, code partition.Code) partition.ProduceResponse {
 	epoch, leader := n.leaderOf(id)
 	return partition.ProduceResponse{Code: code, Epoch: epoch, Leader: leader}
 }

@@ -12,30 +12,30 @@ import (
 )
 
 const (
-	maxSessions = 1000            // of consumers at one broker
-	sessionRest = 2 * time.Minute // how long a session is kept without a request
+	maxConsumerSessions = 1000            // consumer sessions per broker
+	sessionIdleTimeout  = 2 * time.Minute // how long a session is kept without a request
 )
 
-// A readSession is the fetch session of one consumer (KIP-227). The consumer has up to two
-// requests under way. The second one ends the wait of the first, and takes its turn after it.
-type readSession struct {
-	coldSet
-	id   int64         // 0: the session ends with its first answer
-	turn chan struct{} // room for one: the request with its token in it is being answered
+// consumerSession is the fetch session of one consumer (KIP-227). The consumer may have two
+// requests in flight. The second ends the wait of the first, and is served after it.
+type consumerSession struct {
+	fetchSession
+	id          int64         // 0 if the session ends with its first response
+	requestLock chan struct{} // semaphore: held by the request that is being served
 }
 
-// HandleReadSession answers a request of a consumer's fetch session. It returns soon after ctx has
-// ended.
+// HandleReadSession serves a request in a consumer's fetch session. It returns promptly once ctx is
+// canceled.
 func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionRequest) (partition.SessionResponse, [][]byte) {
-	k := n.readers.of(&req)
+	k := n.consumerSessions.sessionFor(&req)
 	if k == nil {
 		return partition.SessionResponse{Lost: true}, nil
 	}
-	if req.Epoch > 0 && !k.begin(ctx, req.Epoch) {
-		n.readers.forget(k.id, k)
+	if req.Epoch > 0 && !k.beginRequest(ctx, req.Epoch) {
+		n.consumerSessions.remove(k.id, k)
 		return partition.SessionResponse{Lost: true}, nil
 	}
-	defer k.end()
+	defer k.endRequest()
 	for _, id := range req.Forgotten {
 		k.Forget(id)
 	}
@@ -43,137 +43,140 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
 		k.Forget(p.ID)
-		at := n.admit(ctx, p)
-		if at.Settled() {
-			resp.Partitions = append(resp.Partitions, n.sessionAnswer(p.ID, &at))
+		part := n.admitRead(ctx, p)
+		if part.Settled() {
+			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue
 		}
-		k.Keep(replica.FetchNumber{}, &at, replica.FetchPartition{ // what is there already rings at once
+		k.Keep(replica.FetchNumber{}, &part, replica.FetchPartition{ // wakes the session at once if records are available
 			ID: p.ID, Fetch: p.From, MaxBytes: p.MaxBytes, HighWatermark: p.From,
 		})
 	}
-	limit := time.Duration(req.MaxWaitMs) * time.Millisecond
+	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
 	if len(resp.Partitions) > 0 {
-		limit = 0
+		timeout = 0
 	}
-	if !k.wait(ctx, n.ctx, limit) {
-		n.readers.forget(k.id, k) // the consumer does not hear of what is taken now
+	if !k.wait(ctx, n.ctx, timeout) {
+		n.consumerSessions.remove(k.id, k) // the consumer will not receive this response
 		return partition.SessionResponse{Lost: true}, nil
 	}
-	data := n.gatherSession(k, &resp, int(req.MaxBytes))
+	data := n.readSessionPartitions(k, &resp, int(req.MaxBytes))
 	if k.Answered(time.Now()); k.id == 0 {
 		k.drop()
 	}
 	return resp, data
 }
 
-// gatherSession adds the partitions with records to an answer, up to so many bytes. The others stay
-// in the session, and come first in the next answer.
-func (n *Node) gatherSession(k *readSession, resp *partition.SessionResponse, budget int) [][]byte {
-	s := n.serve(replica.Serving{Budget: max(budget, 1)}, 1)
-	defer n.release(s)
+// readSessionPartitions adds the partitions that have records to a response, up to budget bytes.
+// The remaining ones stay in the session, and come first in the next response.
+func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.SessionResponse, budget int) [][]byte {
+	s := n.newActiveFetch(replica.Serving{Budget: max(budget, 1)}, 1)
+	defer n.releaseActiveFetch(s)
 	data := make([][]byte, len(resp.Partitions))
 	for s.Budget > 0 {
-		part, asked, ok := k.First()
+		part, requested, ok := k.First()
 		if !ok {
 			break
 		}
 		s.Parts[0] = part
 		at := &s.Parts[0]
 		s.Gather(true)
-		if high, idle := s.Parked(&at.Served); idle && len(s.Data[0]) == 0 { // compaction has left nothing there
-			asked.HighWatermark = high.High
-			k.Keep(replica.FetchNumber{}, at, asked)
+		if high, idle := s.Parked(&at.Served); idle && len(s.Data[0]) == 0 { // compaction has removed all records in that range
+			requested.HighWatermark = high.High
+			k.Keep(replica.FetchNumber{}, at, requested)
 			continue
 		}
-		resp.Partitions = append(resp.Partitions, n.sessionAnswer(at.Answer.ID, at))
+		resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(at.Answer.ID, at))
 		data = append(data, s.Data[0])
 		if len(s.Data[0]) > 0 {
-			n.workers.counts.sent(at.Copy.Topic.Name, len(s.Data[0]))
+			n.workers.counters.addRead(at.Copy.Topic.Name, len(s.Data[0]))
 		}
 		s.Budget -= len(s.Data[0])
 	}
 	return data
 }
 
-func (n *Node) sessionAnswer(id partition.ID, at *local.Part) partition.SessionAnswer {
+func (n *Node) sessionPartitionResponse(id partition.ID, part *local.Part) partition.SessionAnswer {
 	var epoch log.Epoch
 	leader := n.self
-	if at.Answer.Code == partition.OK {
-		epoch = at.Role.Epoch
+	if part.Answer.Code == partition.OK {
+		epoch = part.Role.Epoch
 	} else {
 		epoch, leader = n.leaderOf(id)
 	}
 	return partition.SessionAnswer{ID: id, ReadAnswer: partition.ReadAnswer{
-		Code: at.Answer.Code, HighWatermark: at.Answer.HighWatermark, Start: at.Answer.Start, Epoch: epoch, Leader: leader,
+		Code: part.Answer.Code, HighWatermark: part.Answer.HighWatermark, Start: part.Answer.Start, Epoch: epoch, Leader: leader,
 	}}
 }
 
-// begin waits for the turn of a request. It returns false if the session is lost.
-func (k *readSession) begin(ctx context.Context, epoch int32) bool {
+// beginRequest waits until the previous request has been served, and checks the session epoch. It
+// returns false if the session is lost.
+func (k *consumerSession) beginRequest(ctx context.Context, epoch int32) bool {
 	select {
-	case k.turn <- struct{}{}: // as nearly always
+	case k.requestLock <- struct{}{}: // the common case
 	default:
-		if !k.queue(ctx) {
+		if !k.awaitPreviousRequest(ctx) {
 			return false
 		}
 	}
 	if !k.GoOn(epoch) {
-		k.end()
+		k.endRequest()
 		return false
 	}
 	return true
 }
 
-// queue ends the wait of the present request, and takes the turn after it. It returns false if there
-// is none.
-func (k *readSession) queue(ctx context.Context) bool {
-	k.inLine(1)
-	defer k.inLine(-1)
+// awaitPreviousRequest ends the wait of the current request, and acquires requestLock after it. It
+// returns false if the session is dropped or ctx is canceled.
+func (k *consumerSession) awaitPreviousRequest(ctx context.Context) bool {
+	k.addQueued(1)
+	defer k.addQueued(-1)
 	select {
-	case k.turn <- struct{}{}:
+	case k.requestLock <- struct{}{}:
 		return true
-	case <-k.over:
+	case <-k.dropped:
 		return false
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (k *readSession) end() { <-k.turn }
+func (k *consumerSession) endRequest() { <-k.requestLock }
 
-// inLine notes that so many more requests wait for their turn.
-func (k *readSession) inLine(more int32) {
-	k.line.Add(more)
-	k.rouse()
+// addQueued adjusts the number of queued requests, and notifies the current one.
+func (k *consumerSession) addQueued(delta int32) {
+	k.queuedRequests.Add(delta)
+	k.notify()
 }
 
-// readSessions has the sessions of consumers.
-type readSessions struct{ shelf[int64, *readSession] }
+// consumerSessions holds the fetch sessions of consumers, by session ID.
+type consumerSessions struct {
+	sessionCache[int64, *consumerSession]
+}
 
-// of returns the session of a request, and opens it if the request says so. It returns nil if the
-// session is lost.
-func (s *readSessions) of(req *partition.SessionRequest) *readSession {
+// sessionFor returns the session of a request, or nil if the session is lost. If the request starts
+// a session, sessionFor creates it, with requestLock held.
+func (s *consumerSessions) sessionFor(req *partition.SessionRequest) *consumerSession {
 	s.mu.Lock()
-	k := s.sets[req.Session]
+	k := s.sessions[req.Session]
 	if req.Epoch > 0 {
 		s.mu.Unlock()
 		return k
 	}
 	if k != nil {
 		defer k.drop()
-		delete(s.sets, k.id)
+		delete(s.sessions, k.id)
 	}
-	k = &readSession{turn: make(chan struct{}, 1)}
+	k = &consumerSession{requestLock: make(chan struct{}, 1)}
 	k.init(partition.NoBroker, replica.NewReadSession[*local.Parked]())
-	k.turn <- struct{}{}
-	if req.Epoch < 0 || len(s.sets) >= maxSessions {
+	k.requestLock <- struct{}{}
+	if req.Epoch < 0 || len(s.sessions) >= maxConsumerSessions {
 		s.mu.Unlock()
 		return k
 	}
-	for k.id == 0 || s.sets[k.id] != nil {
+	for k.id == 0 || s.sessions[k.id] != nil {
 		k.id = rand.Int64()
 	}
-	s.replace(k.id, k)
+	s.replaceAndUnlock(k.id, k)
 	return k
 }

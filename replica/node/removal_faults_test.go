@@ -15,41 +15,42 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A removals is a cluster whose records are written and removed at the same time.
-type removals struct {
-	*cluster
-	rng     *rand.Rand
-	ids     []partition.ID
-	callers sync.WaitGroup
-	late    partition.BrokerID // who hears of no metadata
+// deletionFixture is a cluster in which records are produced and deleted concurrently.
+type deletionFixture struct {
+	*testCluster
+	rng          *rand.Rand
+	ids          []partition.ID
+	callers      sync.WaitGroup
+	pausedBroker partition.BrokerID // the broker that receives no metadata; 0 if there is none
 
-	mu      sync.Mutex // guards all below
-	loss    int        // one of so many fetches is lost; 0: none
-	instant time.Time
-	fetches int // in that instant
-	most    int
-	acked   map[partition.ID]log.Offset
-	removed map[partition.ID]log.Offset
+	mu           sync.Mutex // guards the fields below
+	dropOneIn    int        // one fetch in this many is dropped; 0 drops none
+	instant      time.Time
+	fetches      int // number of fetches at that instant
+	peakFetches  int
+	acked        map[partition.ID]log.Offset
+	deletedBelow map[partition.ID]log.Offset
 }
 
-// instantly is how many fetches there may be without that time passes.
-const instantly = 2000
+// maxFetchesPerInstant is how many fetches may occur while no time passes. More indicate a busy
+// loop.
+const maxFetchesPerInstant = 2000
 
-func newRemovals(t *testing.T, seed uint64) *removals {
-	x := &removals{
-		cluster: newCluster(t, 4), rng: rand.New(rand.NewPCG(seed, 0)),
-		acked: make(map[partition.ID]log.Offset), removed: make(map[partition.ID]log.Offset),
+func newDeletionFixture(t *testing.T, seed uint64) *deletionFixture {
+	x := &deletionFixture{
+		testCluster: newCluster(t, 4), rng: rand.New(rand.NewPCG(seed, 0)),
+		acked: make(map[partition.ID]log.Offset), deletedBelow: make(map[partition.ID]log.Offset),
 	}
-	first := x.create(partition.TopicConfig{Name: "rides", Partitions: 12, Replicas: 3, MinISR: 1 + x.rng.IntN(2)})
+	first := x.createTopic(partition.TopicConfig{Name: "rides", Partitions: 12, Replicas: 3, MinISR: 1 + x.rng.IntN(2)})
 	for i := range 12 {
 		x.ids = append(x.ids, partition.ID{Topic: first.Topic, Partition: partition.PartitionID(i)})
 	}
-	dice := rand.New(rand.NewPCG(seed, 1))
-	x.fetchesAre(func() bool { return x.loss > 0 && dice.IntN(x.loss) == 0 })
+	lossRand := rand.New(rand.NewPCG(seed, 1))
+	x.dropFetchesIf(func() bool { return x.dropOneIn > 0 && lossRand.IntN(x.dropOneIn) == 0 })
 	return x
 }
 
-func (x *removals) fetchesAre(lost func() bool) {
+func (x *deletionFixture) dropFetchesIf(lost func() bool) {
 	x.net.Lose(func(_, _ transport.Addr, f transport.Frame) bool {
 		if f.Kind != transport.Kind(KindFetch) {
 			return false
@@ -60,28 +61,29 @@ func (x *removals) fetchesAre(lost func() bool) {
 			x.instant, x.fetches = now, 0
 		}
 		x.fetches++
-		x.most = max(x.most, x.fetches)
-		return lost() || x.fetches > instantly
+		x.peakFetches = max(x.peakFetches, x.fetches)
+		return lost() || x.fetches > maxFetchesPerInstant
 	})
 }
 
-// any is one of the partitions, and who leads it, as he believes; nil: nobody.
-func (x *removals) any() (partition.ID, *Node) {
+// randomPartition returns a random partition and a node that believes it is the leader, or nil if
+// none does.
+func (x *deletionFixture) randomPartition() (partition.ID, *Node) {
 	id := x.ids[x.rng.IntN(len(x.ids))]
 	return id, x.leader(id)
 }
 
-func (x *removals) write() {
-	id, n := x.any()
+func (x *deletionFixture) produceRandom() {
+	id, n := x.randomPartition()
 	for range 1 + x.rng.IntN(20) {
 		if n == nil {
 			return
 		}
 		records := 1 + x.rng.IntN(3)
 		x.callers.Go(func() {
-			req := all(id)
+			req := acksAllRequest(id)
 			req.TimeoutMs = 5_000
-			if resp := n.Produce(x.t.Context(), req, batch(records, 10)); resp.Code == partition.OK {
+			if resp := n.Produce(x.t.Context(), req, newBatch(records, 10)); resp.Code == partition.OK {
 				x.mu.Lock()
 				defer x.mu.Unlock()
 				x.acked[id] = max(x.acked[id], resp.First+1)
@@ -90,8 +92,8 @@ func (x *removals) write() {
 	}
 }
 
-func (x *removals) remove() {
-	id, n := x.any()
+func (x *deletionFixture) deleteRandom() {
+	id, n := x.randomPartition()
 	if n == nil {
 		return
 	}
@@ -103,14 +105,14 @@ func (x *removals) remove() {
 		if resp := n.HandleDeleteBefore(x.t.Context(), partition.DeleteBeforeRequest{ID: id, Before: before}); resp.Code == partition.OK {
 			x.mu.Lock()
 			defer x.mu.Unlock()
-			x.removed[id] = max(x.removed[id], resp.Start)
+			x.deletedBelow[id] = max(x.deletedBelow[id], resp.Start)
 		}
 	})
 }
 
-// move has others lead, or keep the copies.
-func (x *removals) move() {
-	id, _ := x.any()
+// moveRandomPartition transfers a partition's leadership, and sometimes reassigns its replicas.
+func (x *deletionFixture) moveRandomPartition() {
+	id, _ := x.randomPartition()
 	var to []partition.BrokerID
 	for _, i := range x.rng.Perm(4)[:3] {
 		to = append(to, partition.BrokerID(i+1))
@@ -121,77 +123,77 @@ func (x *removals) move() {
 	}
 }
 
-// fault lets something go wrong. Broker 1 runs the controller, and stays.
-func (x *removals) fault() {
+// injectRandomFault starts or ends a random fault. Broker 1 runs the controller and is spared.
+func (x *deletionFixture) injectRandomFault() {
 	one := partition.BrokerID(2 + x.rng.IntN(3))
 	switch x.rng.IntN(4) {
 	case 0:
-		if x.late == 0 {
+		if x.pausedBroker == 0 {
 			x.kill(one)
-			x.write()
-			x.remove()
+			x.produceRandom()
+			x.deleteRandom()
 			time.Sleep(time.Duration(x.rng.IntN(4000)) * time.Millisecond)
 			x.start(one)
-			x.ready(one)
+			x.waitUnfenced(one)
 		}
 	case 1:
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		x.loss = []int{0, 3, 10, 50}[x.rng.IntN(4)]
+		x.dropOneIn = []int{0, 3, 10, 50}[x.rng.IntN(4)]
 	case 2:
-		if x.late != 0 {
-			x.a.release(x.late)
-			x.late = 0
+		if x.pausedBroker != 0 {
+			x.quorum.resumeDelivery(x.pausedBroker)
+			x.pausedBroker = 0
 		} else {
-			x.late = one
-			x.a.hold(one)
+			x.pausedBroker = one
+			x.quorum.pauseDelivery(one)
 		}
 	case 3:
-		x.members[one].disk.Delay([]time.Duration{0, time.Millisecond, 50 * time.Millisecond}[x.rng.IntN(3)])
+		x.brokers[one].disk.Delay([]time.Duration{0, time.Millisecond, 50 * time.Millisecond}[x.rng.IntN(3)])
 	}
 }
 
-// check demands that nobody leads with what was removed.
-func (x *removals) check() {
+// requireDeletionsHold checks that no current leader has deleted records.
+func (x *deletionFixture) requireDeletionsHold() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for id, start := range x.removed {
+	for id, start := range x.deletedBelow {
 		st, _ := x.node(1).State(id)
-		if m := x.members[st.Leader]; st.Leader != partition.NoBroker && m.node != nil {
+		if m := x.brokers[st.Leader]; st.Leader != partition.NoBroker && m.node != nil {
 			if r := m.node.replica(id); r != nil && r.Role().Leads && r.Role().Epoch == st.Epoch {
-				require.GreaterOrEqual(x.t, r.Log.FirstLive(), start, "broker %d brings back what was removed of %v", m.id, id)
+				require.GreaterOrEqual(x.t, r.Log.FirstLive(), start, "broker %d has deleted records of %v", m.id, id)
 			}
 		}
 	}
 }
 
-// recover ends all faults, and waits until everything is at rest.
-func (x *removals) recover() {
+// healAndWait ends all faults, and waits until the cluster is in sync and idle.
+func (x *deletionFixture) healAndWait() {
 	x.mu.Lock()
-	x.loss = 0
+	x.dropOneIn = 0
 	x.mu.Unlock()
-	if x.late != 0 {
-		x.a.release(x.late)
+	if x.pausedBroker != 0 {
+		x.quorum.resumeDelivery(x.pausedBroker)
 	}
-	for _, m := range x.members {
+	for _, m := range x.brokers {
 		m.disk.Delay(0)
 	}
 	x.callers.Wait()
-	x.until("all copies in sync, and at rest", func() bool {
+	x.waitFor("all replicas in sync and idle", func() bool {
 		for _, id := range x.ids {
 			if st, _ := x.node(1).State(id); st.Target != nil || len(st.ISR) != len(st.Replicas) {
 				return false
 			}
 		}
 		all := 0
-		for id, m := range x.members {
-			for leader := range x.members {
+		for id, m := range x.brokers {
+			for leader := range x.brokers {
 				if id != leader {
-					hot, _, kept := lanesOf(m.node, leader)
-					if hot > 0 {
+					full, _, inSession := fetchModeCounts(m.node, leader)
+					if full > 0 {
 						return false
 					}
-					all += kept
+					all += inSession
 				}
 			}
 		}
@@ -199,45 +201,45 @@ func (x *removals) recover() {
 	})
 }
 
-// What was removed no later leader has, whatever happens meanwhile, and nothing else is
-// missing; nobody asks without an end, and everything comes to rest.
-func TestRemovalsUnderFaults(t *testing.T) {
+// Whatever faults occur, no later leader has deleted records, and no other records are lost. No
+// follower fetches in a busy loop, and the cluster ends up idle.
+func TestDeletedRecordsStayDeletedUnderFaults(t *testing.T) {
 	for seed := range uint64(sample.Of(30)) {
 		synctest.Test(t, func(t *testing.T) {
 			t.Logf("seed %d", seed)
-			x := newRemovals(t, seed)
+			x := newDeletionFixture(t, seed)
 			for range 100 {
 				switch x.rng.IntN(8) {
 				case 0, 1, 2:
-					x.write()
+					x.produceRandom()
 				case 3, 4:
-					x.remove()
+					x.deleteRandom()
 				case 5, 6:
-					x.move()
+					x.moveRandomPartition()
 				case 7:
-					x.fault()
+					x.injectRandomFault()
 				}
 				time.Sleep(time.Duration(x.rng.IntN(100)) * time.Millisecond)
-				x.check()
+				x.requireDeletionsHold()
 			}
-			x.recover()
+			x.healAndWait()
 			time.Sleep(time.Second)
 			synctest.Wait()
-			x.check()
-			x.mu.Lock() // there are still fetches
+			x.requireDeletionsHold()
+			x.mu.Lock() // fetches are still running
 			defer x.mu.Unlock()
-			require.NotEmpty(t, x.removed)
-			require.LessOrEqual(t, x.most, instantly)
+			require.NotEmpty(t, x.deletedBelow)
+			require.LessOrEqual(t, x.peakFetches, maxFetchesPerInstant)
 			for _, id := range x.ids {
 				st, _ := x.node(1).State(id)
-				led := x.node(st.Leader).replica(id)
-				require.GreaterOrEqual(t, led.HighWatermark(), x.acked[id])
+				leader := x.node(st.Leader).replica(id)
+				require.GreaterOrEqual(t, leader.HighWatermark(), x.acked[id])
 				for _, b := range st.Replicas {
 					r := x.node(b).replica(id)
-					require.Equal(t, led.HighWatermark(), r.HighWatermark(), "broker %d, partition %v", b, id)
-					require.Equal(t, led.Log.End(), r.Log.End())
-					require.GreaterOrEqual(t, r.Log.FirstLive(), x.removed[id])
-					require.Empty(t, r.removals)
+					require.Equal(t, leader.HighWatermark(), r.HighWatermark(), "broker %d, partition %v", b, id)
+					require.Equal(t, leader.Log.End(), r.Log.End())
+					require.GreaterOrEqual(t, r.Log.FirstLive(), x.deletedBelow[id])
+					require.Empty(t, r.deleteWaiters)
 				}
 			}
 		})

@@ -12,113 +12,117 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A Replica is this broker's copy of one partition: a queue and an active bit.
+// A Replica is this broker's replica of one partition. Its operations run one at a time on the
+// goroutine that currently owns it; see the package documentation.
 type Replica struct {
 	local.Copy
-	shared *shared
+	env *replicaEnv
 
-	// These fields are the owner's. The caller that performs an op owns the replica.
-	fetcher  *fetcher  // of its leader, while it follows
-	followed *followed // what it is there
-	removals []*removal
-	served   []queued // room for the next queue
-	crowd    crowd
-	carrier  *carrier  // of the producer whose batch is being appended; nil once the producer has the parked fetches
-	refused  time.Time // when it last logged a refused write
-	waits    time.Time // when it last logged refused records of its leader
+	// Only the owner may access these fields.
+	fetcher            *fetcher         // the fetcher for the current leader; nil unless following
+	fetchHandle        *followedReplica // the replica's handle in that fetcher
+	deleteWaiters      []*deleteWaiter
+	spareQueue         []queuedOp // buffer that is swapped with queue
+	yieldPolicy        yieldPolicy
+	replicator         *directReplicator // of the producer that is appending; nil once it has taken the delayed fetches
+	writeErrorLoggedAt time.Time         // when a failed write was last logged
+	fetchErrorLoggedAt time.Time         // when rejected records from the leader were last logged
 
-	due      atomic.Bool // it is in the node's dueList
-	trimming atomic.Bool // a worker removes what lies below the leader's start
+	tickScheduled atomic.Bool // the replica is in the node's tickList
+	trimming      atomic.Bool // a worker is deleting the records below the leader's log start
 
-	ctx     context.Context // ends with it
-	end     context.CancelFunc
-	tidying chan struct{} // room for one: held while something writes to its directory beside the log's owner
-	saving  chan struct{} // semaphore: held while the arrivals file is written
+	ctx          context.Context // canceled when the replica is removed or the node stops
+	cancel       context.CancelFunc
+	compactLock  chan struct{} // semaphore: held during compaction, which runs concurrently with the owner
+	arrivalsLock chan struct{} // semaphore: held while the arrivals file is written
 
-	mu     sync.Mutex // guards queue and active; held for a few instructions only
-	queue  []queued
+	mu     sync.Mutex // guards queue and active; held only briefly
+	queue  []queuedOp
 	active bool
 }
 
-// An op is one thing for a replica's owner to do.
-type op interface {
+// replicaOp is an operation that a replica's owner performs.
+type replicaOp interface {
 	perform(r *Replica, now time.Time)
 }
 
-func newReplica(s *shared, f datadir.Found) *Replica {
-	r := &Replica{shared: s, tidying: make(chan struct{}, 1), saving: make(chan struct{}, 1)}
+func newReplica(s *replicaEnv, f datadir.Found) *Replica {
+	r := &Replica{env: s, compactLock: make(chan struct{}, 1), arrivalsLock: make(chan struct{}, 1)}
 	r.Init(local.Config{
-		Self: s.self, Lag: s.cfg.syncLag(), Unfetched: s.cfg.ReplicaLag, Dir: s.dir, Eager: s.eager,
-	}, host{r}, f)
-	r.ctx, r.end = context.WithCancel(s.ctx)
+		Self: s.self, Lag: s.cfg.syncLag(), Unfetched: s.cfg.ReplicaLag, Dir: s.dir, Eager: s.eagerFlush,
+	}, replicaHost{r}, f)
+	r.ctx, r.cancel = context.WithCancel(s.ctx)
 	return r
 }
 
-// A queued is an op that waits for the owner.
-type queued struct {
-	op
-	done chan<- struct{} // is told when it has been performed; nil: no caller waits for that
+// queuedOp is an op that is waiting for the owner.
+type queuedOp struct {
+	replicaOp
+	done chan<- struct{} // signaled once the op has been performed; nil if no caller is waiting
 }
 
-// do performs one op now if the replica is idle, and else leaves it to the owner.
-func (r *Replica) do(o op) {
-	if r.enqueue(queued{op: o}) {
-		r.own(time.Now(), o)
+// submit performs an op now if the replica is idle, and otherwise queues it for the owner.
+func (r *Replica) submit(o replicaOp) {
+	if r.ownOrEnqueue(queuedOp{replicaOp: o}) {
+		r.performAsOwner(time.Now(), o)
 	}
 }
 
-// await performs one op now if the replica is idle. Otherwise it waits until the owner has
-// performed it. The caller has just looked at the clock. It keeps done, which has room for one,
-// for this alone. Most callers find the replica idle and have no use for done. If giveUp closes
-// before the op is performed, await returns false. Then the op belongs to the owner, whose disk
-// may not answer. giveUp may be nil.
-func (r *Replica) await(now time.Time, o op, done chan struct{}, giveUp <-chan struct{}) bool {
-	if r.enqueue(queued{o, done}) {
-		r.own(now, o)
+// submitAndWait performs an op now if the replica is idle, and otherwise waits until the owner has
+// performed it. now must be a fresh clock reading. done must have capacity 1 and serve no other
+// purpose. It is used only if the replica is busy, which is rare.
+//
+// If abort, which may be nil, is closed before the op is performed, submitAndWait returns false.
+// The op then stays with the owner, which may be blocked on the disk, and must not be reused.
+func (r *Replica) submitAndWait(now time.Time, o replicaOp, done chan struct{}, abort <-chan struct{}) bool {
+	if r.ownOrEnqueue(queuedOp{o, done}) {
+		r.performAsOwner(now, o)
 		return true
 	}
 	select {
 	case <-done:
 		return true
-	case <-giveUp:
+	case <-abort:
 		return false
 	}
 }
 
-// own performs the op with which the caller has become the owner.
-func (r *Replica) own(now time.Time, o op) {
+// performAsOwner performs the op with which the caller became the owner, and then releases the
+// ownership or passes it to a worker.
+func (r *Replica) performAsOwner(now time.Time, o replicaOp) {
 	o.perform(r, now)
-	r.settle()
-	if !r.shared.eager && r.mayBlock() {
-		r.shared.workers.Go(r.drain) // the caller has a time limit, and the disk may have none
+	r.afterOp()
+	if !r.env.eagerFlush && r.queueMayBlock() {
+		r.env.workers.Go(r.drainQueue) // the caller has a deadline, and the disk may hang
 		return
 	}
-	// Ops that came meanwhile are served here, once, because a goroutine costs more than most
-	// ops. If there are more after that, a worker goes on in the caller's place.
-	if r.serveQueue() && r.waited() {
-		r.shared.workers.Go(r.drain)
+	// Serve the ops that arrived meanwhile here, because starting a goroutine costs more than most
+	// ops. If still more arrive, a worker takes over from the caller.
+	if r.serveQueue() && r.keepOwnershipIfBusy() {
+		r.env.workers.Go(r.drainQueue)
 	}
 }
 
-// mayBlock reports whether an op in the queue may have to wait for the disk.
-func (r *Replica) mayBlock() bool {
+// queueMayBlock reports whether a queued op may have to wait for the disk.
+func (r *Replica) queueMayBlock() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.queue, func(q queued) bool {
-		switch o := q.op.(type) {
+	return slices.ContainsFunc(r.queue, func(q queuedOp) bool {
+		switch o := q.replicaOp.(type) {
 		case *produceOp:
 			return o.mayBlock(r)
-		case *ledAppend:
+		case *leaderAppendOp:
 			return o.o.mayBlock(r)
-		case *fetchedOp, *requestOp, quickOp, tickOp:
+		case *admitFetchOp, *buildFetchOp, nonBlockingOp, tickOp:
 			return false
 		}
 		return true
 	})
 }
 
-// enqueue reports whether the caller is now the owner; then q is not queued.
-func (r *Replica) enqueue(q queued) (owner bool) {
+// ownOrEnqueue makes the caller the owner if the replica is idle, and otherwise queues q. It
+// reports whether the caller is the owner.
+func (r *Replica) ownOrEnqueue(q queuedOp) (owner bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.active {
@@ -129,22 +133,22 @@ func (r *Replica) enqueue(q queued) (owner bool) {
 	return true
 }
 
-// waited reports whether there is work in the queue; if not the ownership is given up.
-func (r *Replica) waited() bool {
+// keepOwnershipIfBusy reports whether any ops are queued. If none is, it releases the ownership.
+func (r *Replica) keepOwnershipIfBusy() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.active = len(r.queue) > 0
 	return r.active
 }
 
-// serveQueue performs the ops that are in the queue. It is false if there were none, and
-// the ownership was given up.
+// serveQueue performs the queued ops. If there are none, it releases the ownership and returns
+// false.
 func (r *Replica) serveQueue() bool {
 	r.mu.Lock()
 	work := r.queue
 	r.active = len(work) > 0
 	if r.active {
-		r.queue = r.served[:0]
+		r.queue = r.spareQueue[:0]
 	}
 	r.mu.Unlock()
 	if len(work) == 0 {
@@ -154,56 +158,57 @@ func (r *Replica) serveQueue() bool {
 	for _, q := range work {
 		q.perform(r, now)
 		if q.done != nil {
-			q.done <- struct{}{} // from now on the op may be in other hands
+			q.done <- struct{}{} // the caller may reuse the op from here on
 		}
 	}
-	r.settle()
+	r.afterOp()
 	clear(work)
-	r.served = work
+	r.spareQueue = work
 	return true
 }
 
-func (r *Replica) drain() {
+func (r *Replica) drainQueue() {
 	for r.serveQueue() {
 	}
 }
 
-// settle answers the callers that have what they wait for. If time may change something, it
-// makes the replica due. It follows each op.
-func (r *Replica) settle() {
+// afterOp wakes the callers whose condition is met, and schedules a tick if the leader needs one.
+// It is called after every op or group of queued ops.
+func (r *Replica) afterOp() {
 	r.AnswerProducers()
-	if len(r.removals) > 0 {
-		r.answerRemovals()
+	if len(r.deleteWaiters) > 0 {
+		r.completeDeleteWaiters()
 	}
 	r.WakeParked()
-	if r.Leader != nil && !r.due.Load() && r.Leader.NeedsTick() {
-		r.comeDue()
+	if r.Leader != nil && !r.tickScheduled.Load() && r.Leader.NeedsTick() {
+		r.scheduleTick()
 	}
 }
 
 func (r *Replica) name() string { return dirName(r.Topic.Name, r.ID.Partition) }
 
-// An ownedOp is something else for the owner to do. It may have to wait for the disk.
-type ownedOp func(now time.Time)
+// blockingOp adapts a function that may wait for the disk to a replicaOp.
+type blockingOp func(now time.Time)
 
-func (o ownedOp) perform(_ *Replica, now time.Time) { o(now) }
+func (o blockingOp) perform(_ *Replica, now time.Time) { o(now) }
 
-// A quickOp never waits for the disk.
-type quickOp func()
+// nonBlockingOp adapts a function that never waits for the disk to a replicaOp.
+type nonBlockingOp func()
 
-func (o quickOp) perform(*Replica, time.Time) { o() }
+func (o nonBlockingOp) perform(*Replica, time.Time) { o() }
 
-// run has the owner do something, and waits for that.
-func (r *Replica) run(do func(now time.Time)) {
+// runAsOwner has the owner call do, and waits for it to return.
+func (r *Replica) runAsOwner(do func(now time.Time)) {
 	done := make(chan struct{})
-	r.do(ownedOp(func(now time.Time) {
+	r.submit(blockingOp(func(now time.Time) {
 		defer close(done)
 		do(now)
 	}))
 	<-done
 }
 
-// tickOp looks at the time, because a follower may lag, or a message may have to be sent again.
+// tickOp lets a leader check its timeouts: a follower may be lagging, or a message may need to be
+// resent.
 type tickOp struct{}
 
 func (tickOp) perform(r *Replica, now time.Time) {

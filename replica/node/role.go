@@ -6,21 +6,22 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// assign gives the replica the role that the newest metadata has for it. Its owner calls it.
+// assign applies an assignment from the latest metadata. The caller must own the replica.
 func (r *Replica) assign(now time.Time, a *replica.Assignment) {
 	if !r.Lost.Load() && r.Assign(now, a) {
-		r.roleChanged()
+		r.notifyRoleChange()
 	}
 }
 
-// roleChanged tells the program of a new role. The replica's owner calls it.
-func (r *Replica) roleChanged() {
-	if r.shared.cfg.OnRole == nil {
+// notifyRoleChange calls Config.OnRole with the replica's current role. The caller must own the
+// replica.
+func (r *Replica) notifyRoleChange() {
+	if r.env.cfg.OnRole == nil {
 		return
 	}
-	var led *Led
+	var leader *LeaderLog
 	if s := r.Role(); s.Leads {
-		led = &Led{r: r, epoch: s.Epoch}
+		leader = &LeaderLog{r: r, epoch: s.Epoch}
 	}
-	r.shared.cfg.OnRole(r.ID, r.Topic.Name, led)
+	r.env.cfg.OnRole(r.ID, r.Topic.Name, leader)
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// A rolesHost is the node as package roles sees it. Only runRoles calls it.
+// rolesHost implements roles.Host for a node. Only runRoles calls its methods.
 type rolesHost struct{ n *Node }
 
 func (h rolesHost) Agenda(do func(*roles.Agenda, partition.BrokerEpoch)) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
-	do(&h.n.agenda, h.n.Epoch())
+	do(&h.n.dirty, h.n.Epoch())
 }
 
 func (h rolesHost) Copy(id partition.ID) *local.Copy {
@@ -29,7 +29,7 @@ func (h rolesHost) Copy(id partition.ID) *local.Copy {
 }
 
 func (h rolesHost) Start(f datadir.Found) *local.Copy {
-	n, r := h.n, newReplica(&h.n.shared, f)
+	n, r := h.n, newReplica(&h.n.env, f)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.replicas[f.ID] = r
@@ -38,28 +38,30 @@ func (h rolesHost) Start(f datadir.Found) *local.Copy {
 
 func (h rolesHost) Give(c *local.Copy, a *replica.Assignment) {
 	r := h.n.replica(c.ID)
-	r.run(func(now time.Time) { r.assign(now, a) })
-	h.n.warnUpgrade(r)
+	r.runAsOwner(func(now time.Time) { r.assign(now, a) })
+	h.n.warnUpgradeDeletion(r)
 }
 
-// Quit also ends all that is done in the copy's directory.
+// Quit takes a replica out of service, and waits for any background writes to its directory.
 func (h rolesHost) Quit(c *local.Copy) {
 	n, r := h.n, h.n.replica(c.ID)
 	n.mu.Lock()
 	delete(n.replicas, c.ID)
 	n.mu.Unlock()
-	r.run(func(time.Time) {
+	r.runAsOwner(func(time.Time) {
 		r.Leave(partition.Resigned)
 		r.Lost.Store(true)
 		r.retire()
 	})
-	r.end()
-	r.tidying <- struct{}{} // nothing tidies it any more
-	r.saving <- struct{}{}  // waits for a write in progress; later ones see Lost
-	<-r.saving
+	r.cancel()
+	r.compactLock <- struct{}{}  // never released, so that no further compaction starts
+	r.arrivalsLock <- struct{}{} // waits for a write in progress; later ones see Lost
+	<-r.arrivalsLock
 }
 
-func (h rolesHost) Announce(id partition.ID, spoke log.Epoch) { h.n.announce(id, spoke) }
+func (h rolesHost) Announce(id partition.ID, lastActive log.Epoch) {
+	h.n.requestRebuild(id, lastActive)
+}
 
 func (h rolesHost) Sound(id partition.ID) {
 	h.n.logger.Info("copy found sound", "partition", h.n.replica(id).name())
@@ -73,10 +75,10 @@ func (h rolesHost) Refused(id partition.ID, t partition.TopicConfig, err error) 
 	}
 	n.logger.Warn("replica refused by the disk; tried again", "partition", name, "error", err)
 	if log.NoRoom(err) {
-		n.noteFull()
+		n.markDiskFull()
 	}
 }
 
-func (h rolesHost) Later(err error)   { h.n.refused(err) }
+func (h rolesHost) Later(err error)   { h.n.logTransientWriteError(err) }
 func (h rolesHost) Offline(err error) { h.n.failStorage(err) }
 func (h rolesHost) Down() bool        { return h.n.ctx.Err() != nil }

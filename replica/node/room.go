@@ -6,43 +6,45 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A broker calls its disk full from the first record that finds no room. It tells the
-// controller, which has other brokers lead and commit without it where they can.
+// A broker considers its disk full as soon as one record does not fit. It notifies the controller,
+// which moves leadership to other brokers and lets them commit without this one where possible.
 
-// noteFull notes that there was no room for a record, or for a new copy.
-func (m *membership) noteFull() {
-	if m.tell(func() bool { return m.life.NoRoom(time.Now()) }) {
+// markDiskFull records that a record or a new replica did not fit on the disk.
+func (m *membership) markDiskFull() {
+	if m.updateStatus(func() bool { return m.status.NoRoom(time.Now()) }) {
 		m.logger.Warn("disk filled up", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }
 
-// lookForRoom looks whether a full disk has room again.
-func (m *membership) lookForRoom() {
+// checkDiskSpaceFreed clears the disk-full state once no write has failed for a while and there is
+// ample free space.
+func (m *membership) checkDiskSpaceFreed() {
 	now := time.Now()
 	m.mu.RLock()
-	rested := m.life.Rested(now)
+	noRecentFailure := m.status.Rested(now)
 	m.mu.RUnlock()
-	if rested && m.space.Ample() && m.tell(func() bool { return m.life.Room(now) }) {
+	if noRecentFailure && m.space.Ample() && m.updateStatus(func() bool { return m.status.Room(now) }) {
 		m.logger.Info("disk space freed", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }
 
-// tell notes something about this broker. If it is news, the heartbeat under way says the
-// opposite, and the next one is sent at once.
-func (m *membership) tell(note func() (news bool)) bool {
+// updateStatus calls update under the lock, and returns its result. If update reports a change, the
+// heartbeat in flight is out of date, so a new one is sent at once.
+func (m *membership) updateStatus(update func() (changed bool)) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	news := note()
-	if news {
-		m.hurryUp()
+	changed := update()
+	if changed {
+		m.interruptHeartbeat()
 	}
-	return news
+	return changed
 }
 
-// giveWay removes what was set aside of the copy before, for want of room.
-func (r *Replica) giveWay() {
-	gone, err := log.DropAside(r.shared.cfg.FS, r.Path)
-	if gone || err != nil {
-		r.shared.logger.Warn("quarantined copy deleted to free disk space", "partition", r.name(), "error", err)
+// deleteQuarantined frees disk space by deleting the segments that were quarantined when the
+// replica was rebuilt.
+func (r *Replica) deleteQuarantined() {
+	deleted, err := log.DropAside(r.env.cfg.FS, r.Path)
+	if deleted || err != nil {
+		r.env.logger.Warn("quarantined copy deleted to free disk space", "partition", r.name(), "error", err)
 	}
 }

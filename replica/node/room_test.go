@@ -11,45 +11,45 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// Somebody else may have taken even the room that a broker keeps free. A copy that has
-// caught up says so later.
-func TestACopyArrivesOnAFullDisk(t *testing.T) {
+// Another program may have used up even the broker's reserved space. A rebuilt replica that has
+// caught up then updates its label later.
+func TestRebuiltReplicaRetriesLabelWriteOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorn(t, 2)
+		w := newDamageFixture(t, 2)
 		id := w.follower()
 		old := w.node(id).replica(w.id)
-		// The first label says that it is made anew, the second that it has arrived.
-		end := w.members[id].disk.Inject(logtest.Fault{Op: logtest.Create, Name: "partition" + "*", Nth: 2, Every: 1, Err: syscall.ENOSPC})
-		w.flip(id, 2)
-		w.until("another copy", func() bool { r := w.node(id).replica(w.id); return r != nil && r != old })
+		// The first label write marks the replica as behind, and the second as caught up.
+		end := w.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Create, Name: "partition" + "*", Nth: 2, Every: 1, Err: syscall.ENOSPC})
+		w.corruptSegment(id, 2)
+		w.waitFor("a rebuilt replica", func() bool { r := w.node(id).replica(w.id); return r != nil && r != old })
 		w.waitISR(w.id, 3)
 		time.Sleep(5 * time.Second)
 		require.NoError(t, w.node(id).ctx.Err())
 		require.True(t, w.node(id).replica(w.id).Behind.Load())
 		end()
-		w.alike()
+		w.requireReplicasEqual()
 	})
 }
 
-// What is known of damage is written down as soon as there is room.
-func TestDamageIsNotedWhenThereIsRoom(t *testing.T) {
+// The damage file is written as soon as there is free space.
+func TestDamageFileIsWrittenOnceSpaceIsFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorn(t, 1)
+		w := newDamageFixture(t, 1)
 		id := w.leader(w.id).self
-		for other := range w.members {
+		for other := range w.brokers {
 			if other != id {
-				w.a.lead(id)
-				w.kill(other) // so that it cannot begin anew
+				w.quorum.setLeader(id)
+				w.kill(other) // prevents a rebuild
 			}
 		}
 		w.waitISR(w.id, 1)
-		end := w.members[id].disk.Inject(logtest.Fault{Op: logtest.Create, Name: "damage" + "*", Every: 1, Err: syscall.ENOSPC})
-		w.flip(id, 2)
-		w.until("the damage", func() bool { return w.node(id).damageOf(w.id) != "" })
+		end := w.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Create, Name: "damage" + "*", Every: 1, Err: syscall.ENOSPC})
+		w.corruptSegment(id, 2)
+		w.waitFor("the damage", func() bool { return w.node(id).damageOf(w.id) != "" })
 		time.Sleep(5 * time.Second)
-		require.Empty(t, w.files(id, "damage"))
+		require.Empty(t, w.filesWithSuffix(id, "damage"))
 		end()
 		time.Sleep(5 * time.Second)
-		require.Equal(t, []string{"damage"}, w.files(id, "damage"))
+		require.Equal(t, []string{"damage"}, w.filesWithSuffix(id, "damage"))
 	})
 }

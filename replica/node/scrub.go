@@ -8,40 +8,40 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A broker reads all that it holds from time to time. So it finds what a disk has lost while
-// another broker still has it, and before a reader needs it.
+// A broker periodically reads all of its logs (scrubbing). That finds damage while another broker
+// still has the records, and before a consumer needs them.
 const (
-	scrubDelay = 10 * time.Second // from the start of the broker to the first round
-	scrubPace  = 24 * time.Hour   // from the end of a round to the next
-	scrubRate  = 8 << 20          // bytes a second, of all partitions together
-	scrubBytes = 256 << 10        // read at once
+	scrubDelay     = 10 * time.Second // from the broker's start to the first pass
+	scrubInterval  = 24 * time.Hour   // from the end of one pass to the next
+	scrubRate      = 8 << 20          // bytes per second, across all partitions
+	scrubReadBytes = 256 << 10        // size of one read
 )
 
-func (j *janitor) runScrubber() {
+func (j *logMaintainer) runScrubber() {
 	wait := scrubDelay
-	for rest(j.ctx, wait) {
-		buf := make([]byte, scrubBytes)
-		for _, r := range j.hosted() {
+	for sleep(j.ctx, wait) {
+		buf := make([]byte, scrubReadBytes)
+		for _, r := range j.allReplicas() {
 			j.scrub(r, buf)
 		}
-		wait = scrubPace
+		wait = scrubInterval
 	}
 }
 
-// scrub reads what one replica has flushed.
-func (j *janitor) scrub(r *Replica, buf []byte) {
-	_, sound, err := r.Scrub(buf, func() error { return j.throttle(r.ctx, len(buf), scrubRate) })
+// scrub reads and verifies the flushed part of one replica's log.
+func (j *logMaintainer) scrub(r *Replica, buf []byte) {
+	_, intact, err := r.Scrub(buf, func() error { return j.throttle(r.ctx, len(buf), scrubRate) })
 	switch {
-	case sound:
-		r.shared.roles.lookAgain(r.ID)
+	case intact:
+		r.env.roles.markDirty(r.ID)
 	case err != nil && r.ctx.Err() == nil && !errors.Is(err, log.ErrClosed) && !errors.Is(err, log.ErrOutOfRange):
 		j.logger.Warn("scrub failed", "partition", r.name(), "error", err)
 	}
 }
 
-// throttle waits for as long as bytes may take.
-func (j *janitor) throttle(ctx context.Context, bytes, rate int) error {
-	if !rest(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
+// throttle sleeps for the time that bytes take at rate bytes per second.
+func (j *logMaintainer) throttle(ctx context.Context, bytes, rate int) error {
+	if !sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
 		return ctx.Err()
 	}
 	return nil

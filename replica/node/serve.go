@@ -11,49 +11,49 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// An exchange is a follower's fetch and its answer. Its memory serves again.
-type exchange struct {
+// fetchBuffers holds a follower's fetch request and its response. It is reused between fetches.
+type fetchBuffers struct {
 	req  replica.FetchRequest
 	resp replica.FetchResponse
-	head wire.Slab // of what is sent: the request, or the answer
+	head wire.Slab // buffer for the outgoing message: the request or the response
 }
 
-// handleFetch answers a follower's fetch. It returns soon after ctx has ended.
+// handleFetch decodes and serves a follower's fetch. It returns promptly once ctx is canceled.
 func (n *Node) handleFetch(ctx context.Context, m Message) (Message, error) {
-	x, _ := n.exchanges.Get().(*exchange)
+	x, _ := n.fetchBuffersPool.Get().(*fetchBuffers)
 	if x == nil {
-		x = new(exchange)
+		x = new(fetchBuffers)
 	}
-	defer n.exchanges.Put(x)
+	defer n.fetchBuffersPool.Put(x)
 	if err := x.req.Decode(m.Head); err != nil {
 		return Message{}, err
 	}
-	data := n.fetch(ctx, &x.req, &x.resp)
+	data := n.serveFetch(ctx, &x.req, &x.resp)
 	w := x.head.Writer()
 	x.resp.Encode(&w)
 	return Message{Kind: m.Kind, Head: x.head.Take(&w), Data: data}, nil
 }
 
-// fetch answers req in resp.
-func (n *Node) fetch(ctx context.Context, req *replica.FetchRequest, resp *replica.FetchResponse) [][]byte {
+// serveFetch serves a decoded fetch. It fills in resp and returns the batches by partition.
+func (n *Node) serveFetch(ctx context.Context, req *replica.FetchRequest, resp *replica.FetchResponse) [][]byte {
 	*resp = replica.FetchResponse{Partitions: resp.Partitions[:0]}
 	if b, ok := n.Broker(req.From); ok && req.BrokerEpoch < b.Epoch {
 		resp.Code = partition.StaleBroker
 		return nil
 	}
 	if req.Cold {
-		return n.fetchCold(ctx, req, resp)
+		return n.handleIncrementalFetch(ctx, req, resp)
 	}
-	s := n.serve(servingOf(req), len(req.Partitions))
-	defer n.release(s)
+	s := n.newActiveFetch(fetchParams(req), len(req.Partitions))
+	defer n.releaseActiveFetch(s)
 	ackOnly := true
-	if !n.find(req.Partitions, s) {
-		n.catchUp(ctx, req.Partitions)
-		n.find(req.Partitions, s)
+	if !n.findReplicas(req.Partitions, s) {
+		n.awaitRoles(ctx, req.Partitions)
+		n.findReplicas(req.Partitions, s)
 	}
 	now := time.Now()
 	for i := range req.Partitions {
-		if !s.fetched(ctx, now, s.found[i], &s.Parts[i], req, &req.Partitions[i]) {
+		if !s.admitPartition(ctx, now, s.replicas[i], &s.Parts[i], req, &req.Partitions[i]) {
 			resp.Code = partition.TimedOut
 			return nil
 		}
@@ -61,58 +61,58 @@ func (n *Node) fetch(ctx context.Context, req *replica.FetchRequest, resp *repli
 	}
 	var data [][]byte
 	if !ackOnly {
-		r := roundOf(ctx)
-		data = s.wait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, r)
-		if r != nil && r.progress != sent {
-			return nil // the follower has its answer
+		r := roundFromContext(ctx)
+		data = s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, r)
+		if r != nil && r.progress != progressSent {
+			return nil // a producer has already delivered the response
 		}
 	}
 	s.Tell(resp)
 	return data
 }
 
-func servingOf(req *replica.FetchRequest) replica.Serving {
+func fetchParams(req *replica.FetchRequest) replica.Serving {
 	return replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes)}
 }
 
-// find finds the replica for each part of a fetch, and reports whether all have the roles of which
-// the follower knows.
-func (n *Node) find(parts []replica.FetchPartition, s *serving) bool {
+// findReplicas stores the local replica for each partition of a fetch in s.replicas. It reports
+// whether all of them exist and have reached the leader epochs that the follower expects.
+func (n *Node) findReplicas(parts []replica.FetchPartition, s *activeFetch) bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	all := true
 	for i := range parts {
 		r := n.replicas[parts[i].ID]
-		s.found[i] = r
+		s.replicas[i] = r
 		all = all && r != nil && r.Role().Epoch >= parts[i].Epoch
 	}
 	return all
 }
 
-// catchUp waits, for a moment, until this broker has taken the roles that a
-// follower knows of: it may have heard of them first, and what it would be
-// answered makes it wait for longer.
-func (n *Node) catchUp(ctx context.Context, parts []replica.FetchPartition) {
-	var patience <-chan time.Time
+// awaitRoles waits briefly until the local replicas have reached the leader epochs that a follower
+// expects. The follower may have received the metadata first, and an error response would make it
+// back off for longer than this wait.
+func (n *Node) awaitRoles(ctx context.Context, parts []replica.FetchPartition) {
+	var timeout <-chan time.Time
 	for i := range parts {
 		p := &parts[i]
 		for {
-			at := n.look(p.ID)
-			if at.r != nil && at.r.Role().Epoch >= p.Epoch {
+			view := n.viewPartition(p.ID)
+			if view.replica != nil && view.replica.Role().Epoch >= p.Epoch {
 				break
 			}
-			if patience == nil {
-				timer := time.NewTimer(newsPatience)
+			if timeout == nil {
+				timer := time.NewTimer(metadataWaitTimeout)
 				defer timer.Stop()
-				patience = timer.C
+				timeout = timer.C
 			}
-			wait := at.changed
-			if at.settled != nil {
-				wait = at.settled
+			wait := view.changed
+			if view.rolesApplied != nil {
+				wait = view.rolesApplied
 			}
 			select {
 			case <-wait:
-			case <-patience:
+			case <-timeout:
 				return
 			case <-ctx.Done():
 				return
@@ -123,128 +123,133 @@ func (n *Node) catchUp(ctx context.Context, parts []replica.FetchPartition) {
 	}
 }
 
-// fetched hands one partition's part of a fetch to its leader machine. It is false if ctx has ended
-// before the replica's owner came to it; then nothing may be told.
-func (s *serving) fetched(ctx context.Context, now time.Time, r *Replica, at *local.Part, req *replica.FetchRequest, p *replica.FetchPartition) bool {
-	*at = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
+// admitPartition passes one partition of a fetch to the leader state machine of r, which may be
+// nil. It returns false if ctx is canceled before the replica's owner gets to it. The partition's
+// result must then not be used.
+func (s *activeFetch) admitPartition(ctx context.Context, now time.Time, r *Replica, part *local.Part, req *replica.FetchRequest, p *replica.FetchPartition) bool {
+	*part = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
 	if r == nil {
 		return true
 	}
-	o := &s.fetch
+	o := &s.op
 	if o.done == nil {
 		o.done = make(chan struct{}, 1)
 	}
-	o.ask(req.From, s.Number, p, at)
-	if !r.await(now, o, o.done, ctx.Done()) {
-		s.lent = true
+	o.reset(req.From, s.Number, p, part)
+	if !r.submitAndWait(now, o, o.done, ctx.Done()) {
+		s.opPending = true
 		return false
 	}
-	at.Copy, at.Role = &r.Copy, o.role
+	part.Copy, part.Role = &r.Copy, o.role
 	return true
 }
 
-// A fetchedOp has a leader judge a fetch. It may be used again once done.
-type fetchedOp struct {
+// admitFetchOp has a leader process one partition of a follower's fetch. It can be reused once it
+// has completed.
+type admitFetchOp struct {
 	from   partition.BrokerID
 	number replica.FetchNumber
 	part   replica.FetchPartition
-	served *replica.Served
-	role   *local.Role // at the verdict
+	result *replica.Served
+	role   *local.Role // the replica's role when the op was performed
 	done   chan struct{}
 }
 
-func (o *fetchedOp) ask(from partition.BrokerID, n replica.FetchNumber, p *replica.FetchPartition, at *local.Part) {
-	o.from, o.number, o.part, o.served = from, n, *p, &at.Served
+func (o *admitFetchOp) reset(from partition.BrokerID, n replica.FetchNumber, p *replica.FetchPartition, part *local.Part) {
+	o.from, o.number, o.part, o.result = from, n, *p, &part.Served
 }
 
-func (o *fetchedOp) perform(r *Replica, now time.Time) {
-	o.role, _ = r.Judge(now, o.from, o.number, &o.part, o.served)
+func (o *admitFetchOp) perform(r *Replica, now time.Time) {
+	o.role, _ = r.Judge(now, o.from, o.number, &o.part, o.result)
 }
 
-// A serving is one request of a follower or a reader under way.
-type serving struct {
+// activeFetch is the state of a follower's fetch or a consumer's read that is being served.
+type activeFetch struct {
 	local.Request
-	found []*Replica // by part of a fetch
-	fetch fetchedOp
-	bell  bell
-	lent  bool // an owner still works with it, so that its memory is not used again
+	replicas  []*Replica // by partition of a follower's fetch
+	op        admitFetchOp
+	waker     requestWaker
+	opPending bool // a replica's owner may still use op, so this value must not be reused
 
 	node  *Node
-	hold  chan struct{}   // room for one: held by its goroutine, except while that waits; guards all
-	round *round          // of the follower, if that is in this process and its fetch is parked
-	ctx   context.Context // of that fetch
+	lock  chan struct{}   // semaphore that guards all fields; the request's goroutine holds it except in sleep
+	round *fetchRound     // the follower's round, if it is in this process and this fetch is delayed
+	ctx   context.Context // the context of that fetch
 }
 
-// serve returns a serving to be given back by release, without its parts: of the node's
-// own, for the reason that produceOp tells.
-func (n *Node) serve(request replica.Serving, parts int) *serving {
-	s, _ := n.servings.Get().(*serving)
+// newActiveFetch returns an activeFetch with space for the given number of parts, which the caller
+// must fill in. The caller returns it with releaseActiveFetch. The pool is per node, for the reason
+// given at newProduceOp.
+func (n *Node) newActiveFetch(request replica.Serving, parts int) *activeFetch {
+	s, _ := n.activeFetchPool.Get().(*activeFetch)
 	if s == nil {
-		s = &serving{node: n, hold: make(chan struct{}, 1)}
+		s = &activeFetch{node: n, lock: make(chan struct{}, 1)}
 	}
-	s.begin(request, parts)
+	s.reset(request, parts)
 	return s
 }
 
-func (s *serving) begin(request replica.Serving, parts int) {
+func (s *activeFetch) reset(request replica.Serving, parts int) {
 	s.Serving = request
 	s.Parts = slices.Grow(s.Parts[:0], parts)[:parts]
-	s.found = slices.Grow(s.found[:0], parts)[:parts]
+	s.replicas = slices.Grow(s.replicas[:0], parts)[:parts]
 	if len(s.Data) != parts {
 		s.Data = nil
 	}
 }
 
-func (n *Node) release(s *serving) {
-	if s.lent {
+func (n *Node) releaseActiveFetch(s *activeFetch) {
+	if s.opPending {
 		return
 	}
 	clear(s.Parts)
-	clear(s.found)
+	clear(s.replicas)
 	s.Data = nil
-	n.servings.Put(s)
+	n.activeFetchPool.Put(s)
 }
 
-// wait gathers what there is, parks while that is not enough, and gathers again. r is the follower's
-// round, or nil. Then a producer may answer the fetch, and the next ones of that follower.
-func (s *serving) wait(ctx context.Context, limit time.Duration, r *round) [][]byte {
-	if s.Gather(false) || limit <= 0 {
+// readOrWait reads the available records. If there are too few, it waits for more, up to the
+// timeout, and reads again. r is the follower's round if the follower is in this process, and
+// otherwise nil. With a round, producers may serve this fetch and the follower's later ones
+// directly.
+func (s *activeFetch) readOrWait(ctx context.Context, timeout time.Duration, r *fetchRound) [][]byte {
+	if s.Gather(false) || timeout <= 0 {
 		return s.Data
 	}
-	s.hold <- struct{}{}
-	defer func() { <-s.hold }()
-	lull := farLull
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
+	soonDelay := remoteWatermarkDelay
 	if r != nil {
-		lull = replica.Lull
-		s.round, s.ctx, s.bell.direct = r, ctx, s
-		defer func() { s.round, s.ctx, s.bell.direct = nil, nil, nil }()
+		soonDelay = replica.Lull
+		s.round, s.ctx, s.waker.directFetch = r, ctx, s
+		defer func() { s.round, s.ctx, s.waker.directFetch = nil, nil, nil }()
 	}
-	s.bell.hang(limit, lull)
-	defer s.bell.take()
+	s.waker.arm(timeout, soonDelay)
+	defer s.waker.disarm()
 	defer s.Unpark()
 	if s.HasNews() {
-		s.bell.Soon()
+		s.waker.Soon()
 	}
 	for {
-		s.Park(&s.bell)
-		switch over := s.sleep(ctx); {
-		case r != nil && r.progress != sent, ctx.Err() != nil:
+		s.Park(&s.waker)
+		switch expired := s.sleep(ctx); {
+		case r != nil && r.progress != progressSent, ctx.Err() != nil:
 			return s.Data
-		case s.Gather(true), over:
+		case s.Gather(true), expired:
 			return s.Data
 		}
 	}
 }
 
-// sleep waits until the bell rings, and reports whether the wait is over. Meanwhile a producer may
-// have the serving.
-func (s *serving) sleep(ctx context.Context) (over bool) {
-	<-s.hold
-	defer func() { s.hold <- struct{}{} }()
+// sleep waits for the waker, and reports whether the timeout expired or ctx was canceled instead.
+// It releases s.lock meanwhile, so that a producer can serve the fetch.
+func (s *activeFetch) sleep(ctx context.Context) (expired bool) {
+	<-s.lock
+	defer func() { s.lock <- struct{}{} }()
 	select {
-	case <-s.bell.wake:
+	case <-s.waker.wake:
 		return false
-	case <-s.bell.limit.C:
+	case <-s.waker.timer.C:
 	case <-ctx.Done():
 	}
 	return true

@@ -17,21 +17,21 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-func readRequest(id partition.ID, from log.Offset, wait time.Duration, least int32) partition.ReadRequest {
+func readRequest(id partition.ID, from log.Offset, wait time.Duration, minBytes int32) partition.ReadRequest {
 	return partition.ReadRequest{
-		MaxWaitMs: int32(wait / time.Millisecond), MinBytes: least, MaxBytes: 1 << 20,
+		MaxWaitMs: int32(wait / time.Millisecond), MinBytes: minBytes, MaxBytes: 1 << 20,
 		Partitions: []partition.ReadPartition{{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: 1 << 20}},
 	}
 }
 
 type readResult struct {
-	answer partition.ReadAnswer
-	data   []byte
-	took   time.Duration
+	resp partition.ReadAnswer
+	data []byte
+	took time.Duration
 }
 
-// read reads in the background.
-func read(ctx context.Context, n *Node, req partition.ReadRequest) <-chan readResult {
+// readAsync serves a read in the background.
+func readAsync(ctx context.Context, n *Node, req partition.ReadRequest) <-chan readResult {
 	done := make(chan readResult, 1)
 	begun := time.Now()
 	go func() {
@@ -41,35 +41,35 @@ func read(ctx context.Context, n *Node, req partition.ReadRequest) <-chan readRe
 	return done
 }
 
-func TestAReaderWaitsForWhatIsCommitted(t *testing.T) {
+func TestReadWaitsForCommittedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := stuck(t)
+		c, id, n := newBlockedFollowerCluster(t)
 		r := n.replica(id)
 		begun := time.Now()
-		got := read(t.Context(), n, readRequest(id, 0, time.Minute, 1))
+		got := readAsync(t.Context(), n, readRequest(id, 0, time.Minute, 1))
 		time.Sleep(50 * time.Millisecond)
-		require.Equal(t, 1, n.Stats().Parked-parkedFollowers(n))
-		go n.Produce(t.Context(), all(id), batch(2, 10))
+		require.Equal(t, 1, n.Stats().Parked-waitingFollowerCount(n))
+		go n.Produce(t.Context(), acksAllRequest(id), newBatch(2, 10))
 		time.Sleep(50 * time.Millisecond)
 		require.Empty(t, got, "written, and not committed")
 		require.Equal(t, log.Offset(2), r.Log.End())
-		res := <-read(t.Context(), n, readRequest(id, 0, 0, 1))
-		require.Equal(t, partition.OK, res.answer.Code)
+		res := <-readAsync(t.Context(), n, readRequest(id, 0, 0, 1))
+		require.Equal(t, partition.OK, res.resp.Code)
 		require.Empty(t, res.data)
-		res = <-read(t.Context(), n, readRequest(id, 1, 0, 1))
-		require.Equal(t, partition.OutOfRange, res.answer.Code, "nobody can have read so far")
+		res = <-readAsync(t.Context(), n, readRequest(id, 1, 0, 1))
+		require.Equal(t, partition.OutOfRange, res.resp.Code, "the offset is beyond the high watermark")
 		c.net.Heal()
 		res = <-got
-		require.Equal(t, len(batch(2, 10)), len(res.data))
-		require.Equal(t, log.Offset(2), res.answer.HighWatermark)
+		require.Equal(t, len(newBatch(2, 10)), len(res.data))
+		require.Equal(t, log.Offset(2), res.resp.HighWatermark)
 		require.Less(t, time.Since(begun), 5*time.Second)
-		c.until("nothing parked", func() bool { return n.Stats().Parked == parkedFollowers(n) })
+		c.waitFor("no waiting reads", func() bool { return n.Stats().Parked == waitingFollowerCount(n) })
 	})
 }
 
-func parkedFollowers(n *Node) int {
+func waitingFollowerCount(n *Node) int {
 	parked := 0
-	for _, r := range n.hosted() {
+	for _, r := range n.allReplicas() {
 		for _, p := range r.Waiting() {
 			if p.Follower != partition.NoBroker {
 				parked++
@@ -79,34 +79,34 @@ func parkedFollowers(n *Node) int {
 	return parked
 }
 
-func TestHowAParkedReadEnds(t *testing.T) {
+func TestDelayedReadEndsOnTimeoutCancelOrStop(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		end  func(c *cluster, n *Node, cancel func())
+		end  func(c *testCluster, n *Node, cancel func())
 		want partition.Code
 		took time.Duration
 	}{
-		{"by its time", func(*cluster, *Node, func()) {}, partition.OK, time.Minute},
-		{"by its caller", func(_ *cluster, _ *Node, cancel func()) { cancel() }, partition.OK, time.Second},
-		{"by a stop of the broker", func(c *cluster, _ *Node, _ func()) { c.members[1].cancel() }, partition.NotLeader, time.Second},
-		{"by a failing disk", func(c *cluster, n *Node, _ func()) {
-			r := n.replica(c.first())
-			r.do(quickOp(func() { r.Fail(errors.New("bad disk")) }))
+		{"by its timeout", func(*testCluster, *Node, func()) {}, partition.OK, time.Minute},
+		{"by its caller", func(_ *testCluster, _ *Node, cancel func()) { cancel() }, partition.OK, time.Second},
+		{"by a stop of the broker", func(c *testCluster, _ *Node, _ func()) { c.brokers[1].cancel() }, partition.NotLeader, time.Second},
+		{"by a failing disk", func(c *testCluster, n *Node, _ func()) {
+			r := n.replica(c.firstPartition())
+			r.submit(nonBlockingOp(func() { r.Fail(errors.New("bad disk")) }))
 		}, partition.NotLeader, time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 1)
-				id := c.create(partition.TopicConfig{Name: "rides"})
+				id := c.createTopic(partition.TopicConfig{Name: "rides"})
 				n := c.node(1)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				got := read(ctx, n, readRequest(id, 0, time.Minute, 1))
+				got := readAsync(ctx, n, readRequest(id, 0, time.Minute, 1))
 				time.Sleep(time.Second)
 				require.Equal(t, 1, n.Stats().Parked)
 				tt.end(c, n, cancel)
 				res := <-got
-				require.Equal(t, tt.want, res.answer.Code)
+				require.Equal(t, tt.want, res.resp.Code)
 				require.Equal(t, tt.took, res.took)
 				require.Zero(t, n.Stats().Parked)
 			})
@@ -114,44 +114,46 @@ func TestHowAParkedReadEnds(t *testing.T) {
 	}
 }
 
-// A reader who wants more than there is sleeps; one who looked again and again
-// would never let a bubble's clock go on.
-func TestAReaderWhoWantsMoreSleeps(t *testing.T) {
+// A read that has fewer than MinBytes must block. If it polled, the bubble's clock would never
+// advance.
+func TestReadBlocksUntilMinBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
 		n := c.node(1)
-		size := int32(len(batch(1, 100)))
-		produce := func() { require.Equal(t, partition.OK, n.Produce(t.Context(), all(id), batch(1, 100)).Code) }
+		size := int32(len(newBatch(1, 100)))
+		produce := func() {
+			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 100)).Code)
+		}
 		produce()
-		got := read(t.Context(), n, readRequest(id, 0, time.Minute, 2*size))
+		got := readAsync(t.Context(), n, readRequest(id, 0, time.Minute, 2*size))
 		time.Sleep(time.Second)
 		require.Empty(t, got)
 		produce()
 		res := <-got
 		require.Equal(t, time.Second, res.took)
 		require.Len(t, res.data, int(2*size))
-		res = <-read(t.Context(), n, readRequest(id, 0, time.Second, 1<<20))
+		res = <-readAsync(t.Context(), n, readRequest(id, 0, time.Second, 1<<20))
 		require.Equal(t, time.Second, res.took)
 		require.Len(t, res.data, int(2*size))
 
 		req := readRequest(id, 0, time.Minute, 1<<20)
-		req.MaxBytes = size // less than MinBytes: the least that fills it is enough
-		require.Zero(t, (<-read(t.Context(), n, req)).took)
+		req.MaxBytes = size // below MinBytes, so filling MaxBytes is enough
+		require.Zero(t, (<-readAsync(t.Context(), n, req)).took)
 	})
 }
 
-// The log may be another's by the time that a read returns, and what it returns of another
-// history.
-func TestAReadThatARoleDoesNotOutlastCountsForNothing(t *testing.T) {
+// If the leadership ends during a read, the data may come from another leader's history, and must
+// be dropped.
+func TestReadIsDiscardedIfLeadershipEndsMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
-		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), all(id), batch(3, 10)).Code)
-		require.NoError(t, c.stop(1)) // so that the disk is read
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
+		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
+		require.NoError(t, c.stop(1)) // the restart forces a read from the disk
 		c.start(1)
-		c.until("it leads", func() bool { return c.leader(id) != nil })
-		n, disk := c.node(1), c.members[1].disk
+		c.waitFor("it leads", func() bool { return c.leader(id) != nil })
+		n, disk := c.node(1), c.brokers[1].disk
 		r, reads := n.replica(id), 0
 		disk.Before(func(op logtest.Op, _ string) {
 			if op == logtest.Read {
@@ -159,15 +161,15 @@ func TestAReadThatARoleDoesNotOutlastCountsForNothing(t *testing.T) {
 				r.Retire()
 			}
 		})
-		res := <-read(t.Context(), n, readRequest(id, 0, 0, 1))
+		res := <-readAsync(t.Context(), n, readRequest(id, 0, 0, 1))
 		disk.Before(nil)
 		require.NotZero(t, reads)
-		require.Equal(t, partition.NotLeader, res.answer.Code)
+		require.Equal(t, partition.NotLeader, res.resp.Code)
 		require.Empty(t, res.data)
 	})
 }
 
-// fetchRequest is what a follower of that log end asks for.
+// fetchRequest returns the fetch of a follower whose log ends at offset at.
 func fetchRequest(n *Node, from partition.BrokerID, id partition.ID, seq int64, at log.Offset, maxBytes int32) replica.FetchRequest {
 	b, _ := n.Broker(from)
 	st, _ := n.State(id)
@@ -184,16 +186,16 @@ func fetchRequest(n *Node, from partition.BrokerID, id partition.ID, seq int64, 
 	}
 }
 
-// byHand returns a cluster of two whose follower the test plays itself.
-func byHand(t *testing.T) (c *cluster, id partition.ID, n *Node, follower partition.BrokerID) {
-	c, id, n = stuck(t)
+// newManualFollowerCluster returns a cluster of two in which the test sends the follower's fetches.
+func newManualFollowerCluster(t *testing.T) (c *testCluster, id partition.ID, n *Node, follower partition.BrokerID) {
+	c, id, n = newBlockedFollowerCluster(t)
 	follower = 3 - n.self
-	time.Sleep(2 * time.Second) // what was parked has gone
+	time.Sleep(2 * time.Second) // lets the follower's delayed fetches expire
 	return c, id, n, follower
 }
 
-func TestAFollowersFetchParks(t *testing.T) {
-	const far = 1 << 40 // above the follower's own sequence
+func TestFetchWaitsForRecordsRoleChangeOrTimeout(t *testing.T) {
+	const far = 1 << 40 // above the real follower's sequence numbers
 	type result struct {
 		resp replica.FetchResponse
 		data [][]byte
@@ -201,23 +203,23 @@ func TestAFollowersFetchParks(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		wake func(c *cluster, id partition.ID, n *Node, follower partition.BrokerID)
+		wake func(c *testCluster, id partition.ID, n *Node, follower partition.BrokerID)
 		want func(t *testing.T, r result)
 	}{
-		{"until there are records", func(_ *cluster, id partition.ID, n *Node, _ partition.BrokerID) {
-			go n.Produce(context.Background(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, batch(1, 10))
+		{"until there are records", func(_ *testCluster, id partition.ID, n *Node, _ partition.BrokerID) {
+			go n.Produce(context.Background(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, newBatch(1, 10))
 		}, func(t *testing.T, r result) {
-			require.Len(t, r.data[0], len(batch(1, 10)))
+			require.Len(t, r.data[0], len(newBatch(1, 10)))
 			require.Equal(t, time.Second, r.took)
 		}},
-		{"until the role changes", func(c *cluster, _ partition.ID, n *Node, _ partition.BrokerID) {
+		{"until the role changes", func(c *testCluster, _ partition.ID, n *Node, _ partition.BrokerID) {
 			b, _ := n.Broker(n.self)
-			c.a.propose(partition.EncodeRecords([]partition.Record{partition.ChangeBroker{ID: n.self, Epoch: b.Epoch, Fenced: true}}))
+			c.quorum.propose(partition.EncodeRecords([]partition.Record{partition.ChangeBroker{ID: n.self, Epoch: b.Epoch, Fenced: true}}))
 		}, func(t *testing.T, r result) {
 			require.Equal(t, partition.NotLeader, r.resp.Partitions[0].Code)
 			require.Equal(t, time.Second, r.took)
 		}},
-		{"until its time is over", func(*cluster, partition.ID, *Node, partition.BrokerID) {}, func(t *testing.T, r result) {
+		{"until its timeout", func(*testCluster, partition.ID, *Node, partition.BrokerID) {}, func(t *testing.T, r result) {
 			require.Equal(t, partition.OK, r.resp.Partitions[0].Code)
 			require.Empty(t, r.data[0])
 			require.Equal(t, 2*time.Second, r.took)
@@ -225,7 +227,7 @@ func TestAFollowersFetchParks(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, id, n, follower := byHand(t)
+				c, id, n, follower := newManualFollowerCluster(t)
 				done := make(chan result, 1)
 				begun := time.Now()
 				go func() {
@@ -245,16 +247,16 @@ func TestAFollowersFetchParks(t *testing.T) {
 	}
 }
 
-// The high watermark alone wakes a follower too, but only after a lull: the next
-// record may come first. An ack never waits.
-func TestAnAckWakesTheFetchBesideIt(t *testing.T) {
+// A new high watermark also wakes a delayed fetch, but only after a short delay, in case a record
+// arrives first. An ack-only request never waits.
+func TestAckWakesDelayedFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, id, n, follower := byHand(t)
+		_, id, n, follower := newManualFollowerCluster(t)
 		produced := make(chan partition.Code, 1)
-		go func() { produced <- n.Produce(t.Context(), all(id), batch(1, 10)).Code }()
+		go func() { produced <- n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code }()
 		time.Sleep(time.Millisecond)
 		req := fetchRequest(n, follower, id, 1<<40, 1, 1<<20)
-		req.Partitions[0].Ack = 0 // it has the record, and has not flushed it
+		req.Partitions[0].Ack = 0 // the follower has the record, but has not flushed it
 		done := make(chan replica.FetchResponse, 1)
 		go func() {
 			resp, _ := n.HandleFetch(t.Context(), req)
@@ -269,15 +271,15 @@ func TestAnAckWakesTheFetchBesideIt(t *testing.T) {
 		require.Equal(t, partition.OK, <-produced)
 		require.Zero(t, time.Since(begun))
 		require.Equal(t, log.Offset(1), (<-done).Partitions[0].HighWatermark)
-		require.Equal(t, farLull, time.Since(begun))
+		require.Equal(t, remoteWatermarkDelay, time.Since(begun))
 	})
 }
 
-// Nor does a follower wait for longer that has yet to hear of it when it asks.
-func TestAFetchThatKnowsTooLittleIsAnsweredAfterALull(t *testing.T) {
+// The same short delay applies to a fetch that arrives with a stale high watermark.
+func TestFetchWithStaleHighWatermarkReturnsAfterShortDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, id, n, follower := byHand(t)
-		go n.Produce(t.Context(), all(id), batch(1, 10))
+		_, id, n, follower := newManualFollowerCluster(t)
+		go n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10))
 		synctest.Wait()
 		n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<40, 1, 0))
 		req := fetchRequest(n, follower, id, 1<<40+1, 1, 1<<20)
@@ -287,20 +289,20 @@ func TestAFetchThatKnowsTooLittleIsAnsweredAfterALull(t *testing.T) {
 		resp, data := n.HandleFetch(t.Context(), req)
 		require.Equal(t, log.Offset(1), resp.Partitions[0].HighWatermark)
 		require.Empty(t, data[0])
-		require.Equal(t, farLull, time.Since(begun))
+		require.Equal(t, remoteWatermarkDelay, time.Since(begun))
 	})
 }
 
-// Records that come within the lull bring the high watermark along, and end it.
-func TestRecordsEndALull(t *testing.T) {
-	for _, told := range []int64{0, 1} { // by the fetch itself, and while it is parked
+// Records that arrive during the delay end it, and carry the high watermark with them.
+func TestNewRecordsEndHighWatermarkDelay(t *testing.T) {
+	for _, separateAck := range []int64{0, 1} { // 0: the fetch itself acknowledges the record; 1: a separate ack does
 		synctest.Test(t, func(t *testing.T) {
-			_, id, n, follower := byHand(t)
-			produce := func() { n.Produce(t.Context(), all(id), batch(1, 10)) }
+			_, id, n, follower := newManualFollowerCluster(t)
+			produce := func() { n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)) }
 			go produce()
 			synctest.Wait()
-			req := fetchRequest(n, follower, id, 1<<40+told, 1, 1<<20)
-			req.Partitions[0].Ack = log.Offset(1 - told)
+			req := fetchRequest(n, follower, id, 1<<40+separateAck, 1, 1<<20)
+			req.Partitions[0].Ack = log.Offset(1 - separateAck)
 			done := make(chan replica.FetchResponse, 1)
 			go func() {
 				resp, data := n.HandleFetch(t.Context(), req)
@@ -308,20 +310,20 @@ func TestRecordsEndALull(t *testing.T) {
 				done <- resp
 			}()
 			synctest.Wait()
-			if told == 1 {
+			if separateAck == 1 {
 				n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<40+2, 1, 0))
 			}
 			begun := time.Now()
-			time.Sleep(farLull / 2)
+			time.Sleep(remoteWatermarkDelay / 2)
 			require.Empty(t, done)
 			go produce()
 			require.Equal(t, log.Offset(1), (<-done).Partitions[0].HighWatermark)
-			require.Equal(t, farLull/2, time.Since(begun))
+			require.Equal(t, remoteWatermarkDelay/2, time.Since(begun))
 		})
 	}
 }
 
-func TestFetchesThatProveNothing(t *testing.T) {
+func TestInvalidFetchDoesNotAdvanceHighWatermark(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		edit func(*replica.FetchRequest)
@@ -336,14 +338,14 @@ func TestFetchesThatProveNothing(t *testing.T) {
 		{"of a partition that is not here", func(r *replica.FetchRequest) { r.Partitions[0].ID.Partition = 9 }, func(t *testing.T, resp replica.FetchResponse) {
 			require.Equal(t, partition.UnknownPartition, resp.Partitions[0].Code)
 		}},
-		{"of an older number", func(r *replica.FetchRequest) { r.Sequence = 0 }, func(t *testing.T, resp replica.FetchResponse) {
+		{"of an older sequence number", func(r *replica.FetchRequest) { r.Sequence = 0 }, func(t *testing.T, resp replica.FetchResponse) {
 			require.Equal(t, partition.OK, resp.Partitions[0].Code)
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, id, n, follower := byHand(t)
-				go n.Produce(t.Context(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, batch(1, 10))
+				_, id, n, follower := newManualFollowerCluster(t)
+				go n.Produce(t.Context(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, newBatch(1, 10))
 				time.Sleep(time.Millisecond)
 				req := fetchRequest(n, follower, id, 1<<40, 1, 1<<20)
 				n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<39, 0, 0))
@@ -351,18 +353,18 @@ func TestFetchesThatProveNothing(t *testing.T) {
 				begun := time.Now()
 				resp, _ := n.HandleFetch(t.Context(), req)
 				tt.want(t, resp)
-				require.LessOrEqual(t, time.Since(begun), newsPatience)
+				require.LessOrEqual(t, time.Since(begun), metadataWaitTimeout)
 				require.Zero(t, n.replica(id).HighWatermark())
 			})
 		})
 	}
 }
 
-// A request of a higher number never says less of a replica than one of a lower.
-func TestFetchesAreNumberedInTheOrderOfWhatTheySay(t *testing.T) {
+// A fetch with a higher sequence number never acknowledges less than one with a lower number.
+func TestFetchAcksAreMonotonicInSequence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
-		id := c.create(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2})
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2})
 		c.waitISR(id, 2)
 		n := c.leader(id)
 		var newest int64
@@ -371,17 +373,17 @@ func TestFetchesAreNumberedInTheOrderOfWhatTheySay(t *testing.T) {
 		c.net.Lose(func(_, _ transport.Addr, f transport.Frame) bool {
 			var req replica.FetchRequest
 			if f.Kind == transport.Kind(KindFetch) && req.Decode(f.Head) == nil && len(req.Partitions) == 1 {
-				n.mu.Lock() // guards seen; nobody holds it here
+				n.mu.Lock() // borrowed to guard seen; no caller holds it here
 				seen[req.Sequence] = req.Partitions[0].Ack
 				n.mu.Unlock()
 			}
 			return false
 		})
-		for _, m := range c.members {
+		for _, m := range c.brokers {
 			m.disk.Delay(50 * time.Microsecond)
 		}
 		for range 300 {
-			require.Equal(t, partition.OK, n.Produce(t.Context(), all(id), batch(1, 10)).Code)
+			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -395,15 +397,15 @@ func TestFetchesAreNumberedInTheOrderOfWhatTheySay(t *testing.T) {
 	})
 }
 
-func TestInfoAndMetadata(t *testing.T) {
+func TestHandleInfoAndHandleMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
 		n := c.node(1)
-		require.Equal(t, partition.OK, n.Produce(t.Context(), all(id), batch(4, 10)).Code)
+		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(4, 10)).Code)
 		st, _ := n.State(id)
 		require.Equal(t, partition.InfoResponse{Epoch: st.Epoch, Leader: 1, HighWatermark: 4, End: 4}, n.HandleInfo(t.Context(), partition.InfoRequest{ID: id}))
-		require.EqualValues(t, len(batch(4, 10)), n.HandleInfo(t.Context(), partition.InfoRequest{ID: id, Size: true}).Size)
+		require.EqualValues(t, len(newBatch(4, 10)), n.HandleInfo(t.Context(), partition.InfoRequest{ID: id, Size: true}).Size)
 		require.Equal(t, partition.UnknownPartition, n.HandleInfo(t.Context(), partition.InfoRequest{}).Code)
 
 		image := n.HandleMetadata(t.Context(), partition.MetadataRequest{After: -1, MaxWaitMs: 60_000})
@@ -411,7 +413,7 @@ func TestInfoAndMetadata(t *testing.T) {
 		begun := time.Now()
 		require.Equal(t, image.Offset, n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 700}).Offset)
 		require.Equal(t, 700*time.Millisecond, time.Since(begun))
-		// Without news, the answer is as small as with no topic at all.
+		// If nothing has changed, the response omits the brokers and topics.
 		idle := n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 700, Cluster: image.Cluster})
 		require.Equal(t, partition.Image{Cluster: image.Cluster, Offset: image.Offset, Controller: 1, Voters: image.Voters}, idle)
 		newer := make(chan partition.Image, 1)
@@ -419,16 +421,16 @@ func TestInfoAndMetadata(t *testing.T) {
 			newer <- n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 60_000})
 		}()
 		time.Sleep(time.Second)
-		c.create(partition.TopicConfig{Name: "more"})
+		c.createTopic(partition.TopicConfig{Name: "more"})
 		require.Greater(t, (<-newer).Offset, image.Offset)
 
-		// A change of the controller is in no record.
+		// A controller change is reported even though it is not a metadata record.
 		image = n.image(partition.MetadataRequest{})
 		begun = time.Now()
 		old := partition.MetadataRequest{After: image.Offset, Controller: 3, MaxWaitMs: 60_000}
 		require.Equal(t, partition.BrokerID(1), n.HandleMetadata(t.Context(), old).Controller)
 		require.Zero(t, time.Since(begun))
-		old.After++ // who knows more than this broker may know better
+		old.After++ // a client with newer metadata may be right about the controller
 		old.MaxWaitMs = 300
 		n.HandleMetadata(t.Context(), old)
 		require.Equal(t, 300*time.Millisecond, time.Since(begun))
@@ -436,34 +438,35 @@ func TestInfoAndMetadata(t *testing.T) {
 			newer <- n.HandleMetadata(t.Context(), partition.MetadataRequest{After: image.Offset, Controller: 1, MaxWaitMs: 60_000})
 		}()
 		synctest.Wait()
-		c.a.lead(2)
+		c.quorum.setLeader(2)
 		require.Equal(t, partition.BrokerID(2), (<-newer).Controller)
 		require.Equal(t, 300*time.Millisecond, time.Since(begun))
 	})
 }
 
-// A follower in another process fetches once for each record, even if the records come one by one, with short pauses.
-func TestAFollowerFarAwayFetchesOncePerRecord(t *testing.T) {
+// A follower in another process needs only one fetch per record, even if records arrive singly with
+// short pauses.
+func TestRemoteFollowerFetchesOncePerRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := neighbours(t, partition.TopicConfig{})
-		for other := range c.members {
+		c, id, n := newDirectCluster(t, partition.TopicConfig{})
+		for other := range c.brokers {
 			if other != n.self {
-				c.net.Delay(transport.Addr(addr(n.self)), transport.Addr(addr(other)), time.Millisecond) // so it is reached by calls
+				c.net.Delay(transport.Addr(brokerAddr(n.self)), transport.Addr(brokerAddr(other)), time.Millisecond) // the delay disables direct replication
 			}
 		}
 		const records = 100
 		send := func() {
 			for range records {
-				require.Equal(t, partition.OK, n.Produce(t.Context(), all(id), batch(1, 10)).Code)
+				require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 				time.Sleep(4 * time.Millisecond)
 			}
 		}
 		send()
-		before := c.members[n.self].fetched()
+		before := c.brokers[n.self].fetchCount()
 		send()
-		require.InDelta(t, 2*records, c.members[n.self].fetched()-before, 10)
-		time.Sleep(2 * farLull)
-		for _, m := range c.members {
+		require.InDelta(t, 2*records, c.brokers[n.self].fetchCount()-before, 10)
+		time.Sleep(2 * remoteWatermarkDelay)
+		for _, m := range c.brokers {
 			require.Equal(t, n.replica(id).HighWatermark(), m.node.replica(id).HighWatermark(), "broker %d", m.id)
 		}
 	})

@@ -8,32 +8,33 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// A shared is what the replicas of a broker share.
-type shared struct {
-	*common
-	dir        *datadir.Dir
-	fetchers   *fetcherSet
-	due        dueList
-	ops        sync.Pool // of *produceOp, idle
-	roles      *assigner
-	controller *membership
+// replicaEnv holds the components that all replicas of a broker share.
+type replicaEnv struct {
+	*core
+	dir           *datadir.Dir
+	fetchers      *fetcherSet
+	tickList      tickList
+	produceOpPool sync.Pool // of *produceOp
+	roles         *roleTracker
+	membership    *membership
 }
 
-// produceOp takes an op from the broker's own pool: one for all brokers would carry
-// channels from one synctest bubble into another.
-func (s *shared) produceOp(epoch log.Epoch, acks partition.Acks, b log.Batch) *produceOp {
-	o, _ := s.ops.Get().(*produceOp)
+// newProduceOp returns an op from the broker's own pool. A global pool would leak channels from one
+// synctest bubble into another.
+func (s *replicaEnv) newProduceOp(epoch log.Epoch, acks partition.Acks, b log.Batch) *produceOp {
+	o, _ := s.produceOpPool.Get().(*produceOp)
 	if o == nil {
 		o = &produceOp{appended: make(chan struct{}, 1), done: make(chan partition.Code, 1)}
 		o.Done = func(code partition.Code) { o.done <- code }
 	}
 	o.Acks = acks
-	o.rearm(epoch, b)
+	o.reset(epoch, b)
 	return o
 }
 
-// free may be called once both answers have been taken, or will never come.
-func (s *shared) free(o *produceOp) {
+// releaseProduceOp returns o to the pool. The owner must have no more results to send on its
+// channels, and any that it has sent must have been received.
+func (s *replicaEnv) releaseProduceOp(o *produceOp) {
 	o.Batch = nil
-	s.ops.Put(o)
+	s.produceOpPool.Put(o)
 }

@@ -6,49 +6,51 @@ import (
 	"time"
 )
 
-// A shelf has what a broker keeps for others between their requests. The zero value is empty.
-type shelf[K comparable, S keepsake] struct {
-	mu   sync.Mutex // guards sets
-	sets map[K]S
+// sessionCache holds the fetch sessions of followers or consumers between their requests. The zero
+// value is an empty cache.
+type sessionCache[K comparable, S cachedSession] struct {
+	mu       sync.Mutex // guards sessions
+	sessions map[K]S
 }
 
-type keepsake interface {
+// cachedSession is a session that can be stored in a sessionCache.
+type cachedSession interface {
 	comparable
-	IdleSince(then time.Time) bool // nothing has been asked since then
-	drop()                         // is called without the lock; a second call does nothing
+	IdleSince(then time.Time) bool // reports whether no request has arrived since then
+	drop()                         // called without the cache's lock; idempotent
 }
 
-// replace puts a set in the place of the present one. The caller holds the lock, and replace
-// releases it.
-func (s *shelf[K, S]) replace(key K, set S) {
-	old, ok := s.sets[key]
-	if s.sets == nil {
-		s.sets = make(map[K]S)
+// replaceAndUnlock stores a session and drops the one that it replaces. The caller must hold s.mu,
+// which is released.
+func (s *sessionCache[K, S]) replaceAndUnlock(key K, session S) {
+	old, ok := s.sessions[key]
+	if s.sessions == nil {
+		s.sessions = make(map[K]S)
 	}
-	s.sets[key] = set
+	s.sessions[key] = session
 	s.mu.Unlock()
 	if ok {
 		old.drop()
 	}
 }
 
-func (s *shelf[K, S]) forget(key K, set S) {
+func (s *sessionCache[K, S]) remove(key K, session S) {
 	s.mu.Lock()
-	if s.sets[key] == set {
-		delete(s.sets, key)
+	if s.sessions[key] == session {
+		delete(s.sessions, key)
 	}
 	s.mu.Unlock()
-	set.drop()
+	session.drop()
 }
 
-// expire forgets each set whose follower or consumer has asked for nothing since then.
-func (s *shelf[K, S]) expire(then time.Time) {
+// expireIdle removes the sessions that have had no request since then.
+func (s *sessionCache[K, S]) expireIdle(then time.Time) {
 	s.mu.Lock()
-	all := maps.Clone(s.sets)
+	all := maps.Clone(s.sessions)
 	s.mu.Unlock()
-	for key, set := range all {
-		if set.IdleSince(then) {
-			s.forget(key, set)
+	for key, session := range all {
+		if session.IdleSince(then) {
+			s.remove(key, session)
 		}
 	}
 }

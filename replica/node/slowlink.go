@@ -9,14 +9,14 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A fetch that is given up at its time limit asks for less the next time, and then waits
-// longer. So a follower catches up on any link that carries more than what is written. The
-// rule is that of package pace.
+// After a fetch times out, the next ones ask for less data, and eventually get a longer timeout. A
+// follower therefore catches up over any link that is faster than the write rate. Package pace
+// implements the rule.
 
-// arrived notes how fast an answer came.
-func (f *fetcher) arrived(lane replica.Lane, data [][]byte, took time.Duration) {
+// recordThroughput adapts the pace to the size and latency of a response.
+func (f *fetcher) recordThroughput(lane replica.Lane, data [][]byte, took time.Duration) {
 	if lane == replica.Beside {
-		return // it has no records
+		return // acks carry no records
 	}
 	size := 0
 	for _, d := range data {
@@ -31,28 +31,28 @@ func (f *fetcher) arrived(lane replica.Lane, data [][]byte, took time.Duration) 
 	}
 }
 
-// failed adapts the pace if a call was ended at its time limit. A dead link says nothing about
-// the size of a request. So the leader has to answer a ping first, which also shows that the
-// late answer does not fill the link any more.
-func (f *fetcher) failed(lane replica.Lane, err error) {
-	c := &f.calls[lane]
+// handleFetchError adapts the pace if a call timed out. A dead link says nothing about the right
+// request size, so the leader must first respond to a ping. That also shows that the late response
+// no longer occupies the link.
+func (f *fetcher) handleFetchError(lane replica.Lane, err error) {
+	c := &f.loops[lane]
 	f.mu.Lock()
 	if errors.Is(err, ErrUnreachable) {
-		f.pace = pace.New(fetchBytes, f.cfg.CallTimeout) // the next leader there may have another link
+		f.pace = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
 	}
-	late := c.late && !c.due && lane != replica.Beside
-	if late {
-		c.renew(f.ctx)
+	timedOut := c.timedOut && !c.interrupted && lane != replica.Beside
+	if timedOut {
+		c.renewContext(f.ctx)
 	}
 	ctx := c.ctx
 	f.mu.Unlock()
-	if !late || !f.answersPing(ctx) {
+	if !timedOut || !f.pingLeader(ctx) {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.pace != c.pace {
-		return // the other lane has met the same, and adapted it
+		return // the other loop also timed out, and has already adapted the pace
 	}
 	slow := f.pace.Slow()
 	f.pace.TimedOut()
@@ -62,12 +62,12 @@ func (f *fetcher) failed(lane replica.Lane, err error) {
 	}
 }
 
-// answersPing pings the leader until it answers. It is false if the leader is gone, or ctx
-// has ended.
-func (f *fetcher) answersPing(ctx context.Context) bool {
+// pingLeader pings the leader until it responds. It returns false if a ping fails other than by a
+// timeout, or if ctx is canceled.
+func (f *fetcher) pingLeader(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		one, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout)
-		_, err := f.common.call(one, f.leader, Message{Kind: KindPing})
+		pingCtx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout)
+		_, err := f.core.call(pingCtx, f.leader, Message{Kind: KindPing})
 		cancel()
 		switch {
 		case err == nil:

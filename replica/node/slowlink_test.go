@@ -14,39 +14,39 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A line is what all answers to one broker cross, one after the other. It carries an answer
-// to the end even if the caller has given up. The zero value is infinitely fast.
-type line struct {
-	mu        sync.Mutex
-	perSecond int // bytes
-	free      time.Time
-	proxy     time.Time // until then a call of a dead broker is accepted, and breaks
+// slowLink simulates a link that carries all responses to one broker, one at a time. A response
+// occupies the link even if its caller has given up. The zero value is infinitely fast.
+type slowLink struct {
+	mu             sync.Mutex
+	bytesPerSecond int
+	busyUntil      time.Time
+	proxyUntil     time.Time // until then, calls to a dead broker break instead of being refused
 }
 
-func (l *line) proxied() bool {
+func (l *slowLink) proxied() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Now().Before(l.proxy)
+	return time.Now().Before(l.proxyUntil)
 }
 
-func (l *line) limit(perSecond int) {
+func (l *slowLink) setBandwidth(perSecond int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.perSecond = perSecond
+	l.bytesPerSecond = perSecond
 }
 
-func (l *line) carry(ctx context.Context, f transport.Frame) error {
+func (l *slowLink) transmit(ctx context.Context, f transport.Frame) error {
 	size := len(f.Head)
 	for _, d := range f.Data {
 		size += len(d)
 	}
 	l.mu.Lock()
-	if l.perSecond == 0 {
+	if l.bytesPerSecond == 0 {
 		l.mu.Unlock()
 		return nil
 	}
-	l.free = later(time.Now(), l.free).Add(time.Duration(size) * time.Second / time.Duration(l.perSecond))
-	timer := time.NewTimer(time.Until(l.free))
+	l.busyUntil = laterOf(time.Now(), l.busyUntil).Add(time.Duration(size) * time.Second / time.Duration(l.bytesPerSecond))
+	timer := time.NewTimer(time.Until(l.busyUntil))
 	l.mu.Unlock()
 	defer timer.Stop()
 	select {
@@ -57,34 +57,34 @@ func (l *line) carry(ctx context.Context, f transport.Frame) error {
 	}
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return b
 	}
 	return a
 }
 
-// One short cut must not leave the cluster with a replica less for good.
-func TestFollowerCatchesUpOnASlowLink(t *testing.T) {
+// A brief outage must not leave a replica out of the ISR forever.
+func TestFollowerCatchesUpOnSlowLink(t *testing.T) {
 	for _, mbit := range []int{1, 8, 45} {
 		t.Run(fmt.Sprintf("%d Mbit/s", mbit), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const partitions, batches = 8, 5
 				c := newCluster(t, 2)
-				id := c.create(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 2, MinISR: 1, Retention: -1})
+				id := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 2, MinISR: 1, Retention: -1})
 				c.kill(2)
 				total := 0
 				for p := range partition.PartitionID(partitions) {
 					id := partition.ID{Topic: id.Topic, Partition: p}
 					c.waitISR(id, 1)
 					for range batches {
-						b := batch(8, 64<<10)
+						b := newBatch(8, 64<<10)
 						total += len(b)
-						require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), all(id), b).Code)
+						require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), b).Code)
 					}
 				}
 				perSecond := mbit * 1_000_000 / 8
-				c.members[2].line.limit(perSecond)
+				c.brokers[2].downlink.setBandwidth(perSecond)
 				c.start(2)
 				began := time.Now()
 				for p := range partition.PartitionID(partitions) {

@@ -9,41 +9,41 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A broker that comes back to a snapshot, in place of the entries, takes part as one
-// that was given them all; so does one that is given a snapshot while it runs.
-func TestBrokerGoesOnFromASnapshot(t *testing.T) {
+// A broker that restores a snapshot behaves like one that applied every entry, whether or not it
+// had already applied some.
+func TestBrokerResumesFromSnapshot(t *testing.T) {
 	for _, running := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3)
-			id := c.create(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
+			id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
 			c.waitISR(id, 3)
 			require.NoError(t, c.stop(3))
-			second := c.create(partition.TopicConfig{Name: "second", Replicas: 2, MinISR: 1})
-			require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), all(id), batch(1, 10)).Code)
+			second := c.createTopic(partition.TopicConfig{Name: "second", Replicas: 2, MinISR: 1})
+			require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 
 			n, err := Open(c.config(3))
 			require.NoError(t, err)
 			if running {
-				early := c.a.entries[:3]
+				early := c.quorum.entries[:3]
 				for i, e := range early {
 					n.Apply(log.Offset(i+1), e)
 				}
 			}
-			c.a.mu.Lock()
-			state, err := c.a.nodes[1].Snapshot()
+			c.quorum.mu.Lock()
+			state, err := c.quorum.nodes[1].Snapshot()
 			require.NoError(t, err)
-			index := log.Offset(len(c.a.entries))
+			index := log.Offset(len(c.quorum.entries))
 			require.NoError(t, n.Restore(index, state))
-			c.a.nodes[3] = n // what comes now it is told like the others
-			c.a.mu.Unlock()
+			c.quorum.nodes[3] = n // it receives later entries like the other nodes
+			c.quorum.mu.Unlock()
 			again, err := n.Snapshot()
 			require.NoError(t, err)
 			require.Equal(t, state, again)
 			c.run(3, n)
 			c.waitISR(id, 3)
-			third := c.create(partition.TopicConfig{Name: "third", Replicas: 3, MinISR: 3})
+			third := c.createTopic(partition.TopicConfig{Name: "third", Replicas: 3, MinISR: 3})
 			for _, p := range []partition.ID{id, second, third} {
-				require.Equal(t, partition.OK, c.leader(p).Produce(t.Context(), all(p), batch(1, 10)).Code)
+				require.Equal(t, partition.OK, c.leader(p).Produce(t.Context(), acksAllRequest(p), newBatch(1, 10)).Code)
 			}
 			_, known := n.Topic("third")
 			require.True(t, known)
@@ -51,11 +51,11 @@ func TestBrokerGoesOnFromASnapshot(t *testing.T) {
 	}
 }
 
-func TestRestoreRefuses(t *testing.T) {
+func TestRestoreRejectsInvalidSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		c.create(partition.TopicConfig{Name: "rides"})
-		n := c.members[1].node
+		c.createTopic(partition.TopicConfig{Name: "rides"})
+		n := c.brokers[1].node
 		state, err := n.Snapshot()
 		require.NoError(t, err)
 		require.Error(t, n.Restore(1000, state[:len(state)-1]))
@@ -63,6 +63,6 @@ func TestRestoreRefuses(t *testing.T) {
 		require.ErrorContains(t, n.Restore(offset-1, state), "is said to be of entry")
 		require.NoError(t, c.stop(1))
 		_, err = n.Snapshot()
-		require.Error(t, err, "it applies nothing any more")
+		require.Error(t, err, "the node has stopped")
 	})
 }

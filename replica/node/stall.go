@@ -8,51 +8,53 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A stall decides when a disk counts as one that does not answer: after a session, or after
-// three times the time that its slowest call has needed lately. So a disk that is only slow stalls
-// its broker once, and not at each sync. It is pure.
-type stall struct {
-	session time.Duration
-	slowest time.Duration // of the calls of late
-	since   time.Time     // of slowest
-	on      bool
+// stallDetector decides when a disk counts as unresponsive: once a call has been pending for the
+// session timeout, or for three times the duration of the slowest recent call if that is longer. A
+// disk that is merely slow therefore stalls its broker once, rather than at every sync. It is a
+// pure state machine.
+type stallDetector struct {
+	sessionTimeout time.Duration
+	slowest        time.Duration // duration of the slowest recent call
+	slowestAt      time.Time     // when slowest was observed
+	stalled        bool
 }
 
 const (
-	slowMemory  = 10 * time.Minute // how long a slow call is remembered
-	mostPatient = time.Minute      // a call that takes longer always counts as unanswered
+	slowCallRetention = 10 * time.Minute // how long a slow call is remembered
+	maxStallThreshold = time.Minute      // upper limit on the threshold that slow calls can cause
 )
 
-// patience is how long a call may take.
-func (s *stall) patience() time.Duration {
-	return max(s.session, min(3*s.slowest, mostPatient))
+// threshold returns how long a call may be pending before the disk counts as unresponsive.
+func (s *stallDetector) threshold() time.Duration {
+	return max(s.sessionTimeout, min(3*s.slowest, maxStallThreshold))
 }
 
-// look takes what a look at the disk has shown.
-func (s *stall) look(now time.Time, unanswered, slow time.Duration) {
-	s.on = unanswered >= s.patience()
-	if !s.on && (slow >= s.slowest || now.Sub(s.since) > slowMemory) {
-		s.slowest, s.since = slow, now
+// observe updates the detector with the result of watchedFS.poll.
+func (s *stallDetector) observe(now time.Time, pending, slow time.Duration) {
+	s.stalled = pending >= s.threshold()
+	if !s.stalled && (slow >= s.slowest || now.Sub(s.slowestAt) > slowCallRetention) {
+		s.slowest, s.slowestAt = slow, now
 	}
 }
 
-// runDiskWatch looks whether the disk answers. If it does not, the controller has others lead
-// and commit without this broker where they can, as for a full disk. If no other broker has a
-// better disk, all stays as it is: a change of leaders would need more syncs.
+// runDiskWatch monitors the disk for hangs. During a hang the controller moves leadership to other
+// brokers and lets them commit without this one where possible, as for a full disk. If no other
+// broker has a responsive disk, nothing is reported, because a change of leaders would need still
+// more syncs.
 func (m *membership) runDiskWatch() {
-	if m.eager {
-		return // memory always answers
+	if m.eagerFlush {
+		return // an in-memory file system cannot hang
 	}
-	s := stall{session: m.cfg.SessionTimeout}
-	for rest(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
+	s := stallDetector{sessionTimeout: m.cfg.SessionTimeout}
+	for sleep(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
 		now := time.Now()
-		unanswered, slow := m.watch.look(now)
-		s.look(now, unanswered, slow)
-		switch told := m.stalled.isOn(); {
-		case s.on && !told && m.otherDiskAnswers():
+		pending, slow := m.disk.poll(now)
+		s.observe(now, pending, slow)
+		switch reported := m.stalled.isSet(); {
+		case s.stalled && !reported && m.anyPeerDiskResponsive():
 			m.setStalled(true)
-			m.logger.Warn("disk stopped answering; others take over where they can", "broker", m.self, "dir", m.cfg.Dir, "unanswered", unanswered)
-		case !s.on && told:
+			m.logger.Warn("disk stopped answering; others take over where they can", "broker", m.self, "dir", m.cfg.Dir, "unanswered", pending)
+		case !s.stalled && reported:
 			m.setStalled(false)
 			m.logger.Info("disk answered again", "broker", m.self, "dir", m.cfg.Dir, "took", slow)
 		}
@@ -61,74 +63,75 @@ func (m *membership) runDiskWatch() {
 
 func (m *membership) setStalled(on bool) {
 	m.stalled.set(on)
-	m.tell(func() bool { m.life.Stall(on); return true })
+	m.updateStatus(func() bool { m.status.Stall(on); return true })
 }
 
-// otherDiskAnswers reports whether another broker has a disk that answers.
-func (m *membership) otherDiskAnswers() bool {
+// anyPeerDiskResponsive reports whether another active broker has a responsive disk.
+func (m *membership) anyPeerDiskResponsive() bool {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.CallTimeout)
 	defer cancel()
 	others := m.Brokers()
-	answers := make(chan bool, len(others))
+	results := make(chan bool, len(others))
 	for _, b := range others {
-		go func() { answers <- b.ID != m.self && !b.Fenced && !b.VoterOnly && m.diskAnswers(ctx, b.Addr) }()
+		go func() { results <- b.ID != m.self && !b.Fenced && !b.VoterOnly && m.peerDiskResponsive(ctx, b.Addr) }()
 	}
 	found := false
 	for range others {
-		found = <-answers || found
+		found = <-results || found
 	}
 	return found
 }
 
-// diskAnswers asks another broker how long its disk takes for a call.
-func (m *membership) diskAnswers(ctx context.Context, addr string) bool {
+// peerDiskResponsive pings a broker, and reports whether the disk latency in its response is low.
+func (m *membership) peerDiskResponsive(ctx context.Context, addr string) bool {
 	got, err := m.peers.Call(ctx, addr, Message{Kind: KindPing})
 	if err != nil {
 		return false
 	}
 	r := wire.NewReader(got.Head)
-	slowness := time.Duration(r.Int64()) * time.Millisecond
-	return r.Rest(nil) == nil && slowness < m.cfg.SessionTimeout/3
+	latency := time.Duration(r.Int64()) * time.Millisecond
+	return r.Rest(nil) == nil && latency < m.cfg.SessionTimeout/3
 }
 
-// A signal is a condition that goroutines can wait for. Make it with newSignal.
-type signal struct {
-	raise atomic.Value // a chan struct{}, closed while the signal is on
+// waitableFlag is a boolean that goroutines can wait to become true. Create one with
+// newWaitableFlag.
+type waitableFlag struct {
+	ch atomic.Value // a chan struct{} that is closed while the flag is set
 }
 
-func newSignal() *signal {
-	s := new(signal)
+func newWaitableFlag() *waitableFlag {
+	s := new(waitableFlag)
 	s.set(false)
 	return s
 }
 
-// set changes the signal. Calls do not overlap, and none repeats the one before it.
-func (s *signal) set(on bool) {
+// set changes the flag. Calls must not be concurrent, and each must change the value.
+func (s *waitableFlag) set(on bool) {
 	if on {
-		close(s.raise.Load().(chan struct{}))
+		close(s.ch.Load().(chan struct{}))
 	} else {
-		s.raise.Store(make(chan struct{}))
+		s.ch.Store(make(chan struct{}))
 	}
 }
 
-func (s *signal) isOn() bool {
+func (s *waitableFlag) isSet() bool {
 	select {
-	case <-s.raised():
+	case <-s.whenSet():
 		return true
 	default:
 		return false
 	}
 }
 
-// raised returns a channel that is closed once the signal is on.
-func (s *signal) raised() <-chan struct{} { return s.raise.Load().(chan struct{}) }
+// whenSet returns a channel that is closed once the flag is set.
+func (s *waitableFlag) whenSet() <-chan struct{} { return s.ch.Load().(chan struct{}) }
 
-// AwaitDisk waits until done is closed. It is false if ctx ends before, or if the disk has left
-// a call unanswered for patience.
-func (m *membership) AwaitDisk(ctx context.Context, done <-chan struct{}, patience time.Duration) bool {
+// AwaitDisk waits until done is closed. It returns false if ctx is canceled first, or if a disk
+// call has been pending for timeout.
+func (m *membership) AwaitDisk(ctx context.Context, done <-chan struct{}, timeout time.Duration) bool {
 	for {
-		unanswered := m.watch.unanswered(time.Now())
-		timer := time.NewTimer(max(patience-unanswered, 0))
+		pending := m.disk.pendingFor(time.Now())
+		timer := time.NewTimer(max(timeout-pending, 0))
 		select {
 		case <-done:
 			timer.Stop()
@@ -137,7 +140,7 @@ func (m *membership) AwaitDisk(ctx context.Context, done <-chan struct{}, patien
 			timer.Stop()
 			return false
 		case <-timer.C:
-			if unanswered >= patience {
+			if pending >= timeout {
 				return false
 			}
 		}

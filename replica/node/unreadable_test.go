@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// readError fails each call that reads a closed broker's disk as the broker opens, one at a time.
-// Then only the copy that was hit does not open.
-func (c *cluster) readError(id partition.BrokerID, bad partition.ID) {
+// checkReadErrorsAtOpen opens a stopped broker repeatedly, failing each disk read in turn. Either
+// Open fails, or only the affected replica is suspect.
+func (c *testCluster) checkReadErrorsAtOpen(id partition.BrokerID, bad partition.ID) {
 	c.t.Helper()
-	disk, hit := c.members[id].disk, false
+	disk, hit := c.brokers[id].disk, false
 	for n := 1; n < 200; n++ {
 		disk.FailNth(logtest.Read|logtest.Open, n, syscall.EIO)
 		opened, err := Open(c.config(id))
@@ -40,52 +40,52 @@ func (c *cluster) readError(id partition.BrokerID, bad partition.ID) {
 	require.True(c.t, hit)
 }
 
-// unreadable stops a broker, and has its copy of a partition not open the next time. Only this copy
-// has a segment that begins at offset 3.
-func (c *cluster) unreadable(id partition.BrokerID, bad partition.ID) {
+// makeUnreadable stops a broker, and makes its replica of a partition fail to open at the next
+// start. Only that replica has a segment that begins at offset 3.
+func (c *testCluster) makeUnreadable(id partition.BrokerID, bad partition.ID) {
 	c.t.Helper()
-	require.True(c.t, c.node(id).replica(bad).roll())
+	require.True(c.t, c.node(id).replica(bad).rollSegment())
 	require.NoError(c.t, c.stop(id))
-	c.readError(id, bad)
-	c.members[id].disk.Inject(logtest.Fault{Op: logtest.Open, Name: "00000000000000000003.log", Err: syscall.EIO})
+	c.checkReadErrorsAtOpen(id, bad)
+	c.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Open, Name: "00000000000000000003.log", Err: syscall.EIO})
 }
 
-// What the disk cannot read of one copy keeps that copy out of service, and no other. If it
-// was for a moment, and no other copy is there, nothing is lost.
-func TestACopyThatCannotBeReadStaysOutAlone(t *testing.T) {
+// A read error keeps only the affected replica out of service. If the error was transient and there
+// is no other replica, no records are lost.
+func TestUnreadableReplicaDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, bad, good := newTwoCopies(t)
-		c.unreadable(1, bad)
+		c, bad, good := newBrokerWithTwoTopics(t)
+		c.makeUnreadable(1, bad)
 		c.start(1)
-		c.ready(1)
-		c.until("the good one", func() bool { return c.leader(good) != nil })
-		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), all(good), batch(1, 10)).Code)
-		require.Equal(t, partition.ReplicaDamaged, c.node(1).Produce(t.Context(), all(bad), batch(1, 10)).Code)
+		c.waitUnfenced(1)
+		c.waitFor("a leader for the intact partition", func() bool { return c.leader(good) != nil })
+		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(good), newBatch(1, 10)).Code)
+		require.Equal(t, partition.ReplicaDamaged, c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).Code)
 		end, ok := c.node(1).logEnd(bad)
 		require.True(t, ok && end.Damaged)
 		require.Contains(t, c.node(1).damageOf(bad), syscall.EIO.Error())
 
 		require.NoError(t, c.stop(1))
 		c.start(1)
-		c.until("the bad one", func() bool { return c.leader(bad) != nil })
-		require.Equal(t, log.Offset(3), c.node(1).Produce(t.Context(), all(bad), batch(1, 10)).First)
+		c.waitFor("a leader for the formerly unreadable partition", func() bool { return c.leader(bad) != nil })
+		require.Equal(t, log.Offset(3), c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).First)
 	})
 }
 
-// A sync that fails while a copy is opened is no matter of that copy: what the disk has
-// made durable elsewhere is not known either.
-func TestASyncThatFailsKeepsABrokerFromStarting(t *testing.T) {
+// A failed sync while opening a replica affects the whole broker, because it is then unknown what
+// else on the disk is durable.
+func TestOpenFailsOnSyncError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		id := c.create(partition.TopicConfig{Name: "rides"})
-		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), all(id), batch(3, 10)).Code)
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
+		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
 		c.kill(1)
-		disk := c.members[1].disk
+		disk := c.brokers[1].disk
 		refused := 0
 		for n := 1; n < 40; n++ {
-			f, err := disk.Open("data/rides-0/00000000000000000000.log") // there is something to cut
+			f, err := disk.Open("data/rides-0/00000000000000000000.log") // gives recovery a torn write to truncate
 			require.NoError(t, err)
-			_, err = f.WriteAt([]byte(strings.Repeat("torn", 30)), int64(len(batch(3, 10))))
+			_, err = f.WriteAt([]byte(strings.Repeat("torn", 30)), int64(len(newBatch(3, 10))))
 			require.NoError(t, err)
 			require.NoError(t, f.Close())
 			disk.FailNth(logtest.Sync|logtest.SyncDir, n, syscall.EIO)
@@ -103,21 +103,21 @@ func TestASyncThatFailsKeepsABrokerFromStarting(t *testing.T) {
 	})
 }
 
-// Where there are others the copy leaves the ISR, is made anew, and joins again.
-func TestACopyThatCannotBeReadIsMadeAnew(t *testing.T) {
+// If other replicas exist, an unreadable one leaves the ISR, is rebuilt, and rejoins.
+func TestUnreadableReplicaIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		bad := c.create(partition.TopicConfig{Name: "bad", Replicas: 3})
+		bad := c.createTopic(partition.TopicConfig{Name: "bad", Replicas: 3})
 		c.waitISR(bad, 3)
-		require.Equal(t, partition.OK, c.leader(bad).Produce(t.Context(), all(bad), batch(3, 10)).Code)
+		require.Equal(t, partition.OK, c.leader(bad).Produce(t.Context(), acksAllRequest(bad), newBatch(3, 10)).Code)
 		other := partition.BrokerID(2)
 		if c.leader(bad) == c.node(2) {
 			other = 3
 		}
-		c.unreadable(other, bad)
+		c.makeUnreadable(other, bad)
 		c.start(other)
 		require.Equal(t, []partition.ID{bad}, c.node(other).dir.Suspects())
-		c.until("the copy is there again", func() bool {
+		c.waitFor("the replica to be rebuilt", func() bool {
 			r := c.node(other).replica(bad)
 			return r != nil && c.node(other).damageOf(bad) == "" && !r.Behind.Load()
 		})

@@ -7,40 +7,44 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// upgradeOverdue is how long after its start a broker expects the cluster's upgrade to be complete.
-const upgradeOverdue = time.Hour
+// upgradeWarningDelay is how long after its start a broker expects the cluster's upgrade to be
+// complete.
+const upgradeWarningDelay = time.Hour
 
-// watchUpgrade warns daily while the metadata level is too low to store arrival times. A broker that
-// was never removed can cause that for good, and each restart then postpones retention.
+// watchUpgrade warns daily while the metadata level is too low to store arrival times. A retired
+// broker that was never removed can hold the level down forever, and each restart then postpones
+// retention.
 func (n *Node) watchUpgrade() {
-	for wait := upgradeOverdue; rest(n.ctx, wait); wait = 24 * time.Hour {
+	for wait := upgradeWarningDelay; sleep(n.ctx, wait); wait = 24 * time.Hour {
 		if n.MetadataLevel() >= partition.LevelOfLifecycle {
 			return
 		}
 		if n.Epoch() != 0 {
-			n.warnIncomplete("upgrade and start all brokers, and remove those that are gone with Client.RemoveBroker")
+			n.warnUpgradeIncomplete("upgrade and start all brokers, and remove those that are gone with Client.RemoveBroker")
 		}
 	}
 }
 
-// warnShortRun warns if a broker with records of an earlier release stops before its level has risen.
+// warnShortRun warns if a broker with records from an earlier release stops before the metadata
+// level has been raised.
 func (n *Node) warnShortRun() {
 	inGrace := func(r *Replica) bool {
 		_, ok := r.UpgradeGrace(time.Now())
 		return ok
 	}
-	if n.MetadataLevel() < partition.LevelOfLifecycle && slices.ContainsFunc(n.hosted(), inGrace) {
-		n.warnIncomplete("keep the broker running for ten minutes once, or set SegmentAge to -1 on any topic")
+	if n.MetadataLevel() < partition.LevelOfLifecycle && slices.ContainsFunc(n.allReplicas(), inGrace) {
+		n.warnUpgradeIncomplete("keep the broker running for ten minutes once, or set SegmentAge to -1 on any topic")
 	}
 }
 
-func (n *Node) warnIncomplete(remedy string) {
+func (n *Node) warnUpgradeIncomplete(remedy string) {
 	n.logger.Warn("upgrade not completed; retention starts again at each restart", "broker", n.self, "metadata_level", n.MetadataLevel(), "remedy", remedy)
 }
 
-// warnUpgrade announces, once per topic and process, when the records of an earlier release will be
-// deleted. That release kept a low-traffic topic for ever, and users may have come to rely on it.
-func (n *Node) warnUpgrade(r *Replica) {
+// warnUpgradeDeletion announces, once per topic and process, when the records from an earlier
+// release will be deleted. That release kept a low-traffic topic forever, and users may have come
+// to rely on it.
+func (n *Node) warnUpgradeDeletion(r *Replica) {
 	until, ok := r.UpgradeGrace(time.Now())
 	if !ok || n.upgradeWarned[r.ID.Topic] {
 		return

@@ -8,29 +8,28 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// candidate returns a broker as one that may get a vote: as the voters have met it, or
-// as it registered last.
-func (d *desk) candidate(id partition.BrokerID) (quorum.Member, bool) {
+// voterCandidate returns the identity with which a broker would become a voter. It prefers the one
+// that the quorum has seen from the broker over the broker's latest registration.
+func (d *controllerRunner) voterCandidate(id partition.BrokerID) (quorum.Member, bool) {
 	for _, m := range d.quorum.Status().Strangers {
 		if m.ID == id {
 			return m, true
 		}
 	}
-	known, ok := d.Broker(id)
-	return quorum.Member{ID: id, Directory: known.Directory, Addr: known.Addr}, ok
+	registered, ok := d.Broker(id)
+	return quorum.Member{ID: id, Directory: registered.Directory, Addr: registered.Addr}, ok
 }
 
-// HandleVoter changes the voters, if this broker knows their leader. Asking for a state that
-// already holds is a success, so a caller that got no answer may ask again. A new voter has its vote
-// when HandleVoter returns.
-func (d *desk) HandleVoter(ctx context.Context, req partition.VoterRequest) partition.ChangeResponse {
+// HandleVoter adds, removes or replaces a voter. The request is idempotent, so a caller that got no
+// response may retry. On success, an added broker is a full voter.
+func (d *controllerRunner) HandleVoter(ctx context.Context, req partition.VoterRequest) partition.ChangeResponse {
 	c := quorum.Change{Remove: req.Remove}
 	if req.Add != partition.NoBroker {
 		offset, _ := d.Changed()
-		m, ok := d.candidate(req.Add)
+		m, ok := d.voterCandidate(req.Add)
 		switch {
 		case !ok && offset < req.Seen:
-			return partition.ChangeResponse{Code: partition.NotController} // it may be there
+			return partition.ChangeResponse{Code: partition.NotController} // this broker's metadata may be behind
 		case !ok:
 			return partition.ChangeResponse{Code: partition.InvalidVoters, Text: "the broker is not registered"}
 		}
@@ -40,7 +39,7 @@ func (d *desk) HandleVoter(ctx context.Context, req partition.VoterRequest) part
 	switch {
 	case err != nil && !errors.Is(err, quorum.ErrNoChange):
 	case req.Add != partition.NoBroker:
-		return d.awaitVote(ctx, req.Add)
+		return d.awaitPromotion(ctx, req.Add)
 	default:
 		return partition.ChangeResponse{}
 	}
@@ -48,11 +47,11 @@ func (d *desk) HandleVoter(ctx context.Context, req partition.VoterRequest) part
 	case errors.Is(err, quorum.ErrBadChange):
 		return partition.ChangeResponse{Code: partition.InvalidVoters, Text: err.Error()}
 	}
-	return partition.ChangeResponse{Code: partition.NotAttempted} // or its outcome is unknown: ask again
+	return partition.ChangeResponse{Code: partition.NotAttempted} // the outcome may also be unknown; the caller retries
 }
 
-// awaitVote waits until a broker that copies the metadata has its vote.
-func (d *desk) awaitVote(ctx context.Context, id partition.BrokerID) partition.ChangeResponse {
+// awaitPromotion waits until a learner has been promoted to a voter.
+func (d *controllerRunner) awaitPromotion(ctx context.Context, id partition.BrokerID) partition.ChangeResponse {
 	count := func(all []quorum.Voter) (n int) {
 		for _, v := range all {
 			if v.ID == id {
@@ -67,8 +66,8 @@ func (d *desk) awaitVote(ctx context.Context, id partition.BrokerID) partition.C
 		switch {
 		case status.Leader != d.self:
 			return partition.ChangeResponse{Code: partition.NotController}
-		case count(status.Learners) > 0: // it copies the metadata
-		case voting > 1: // the voter that lost its disk has yet to leave
+		case count(status.Learners) > 0: // still catching up on the metadata
+		case voting > 1: // the voter with the broker's lost disk has yet to be removed
 		case voting == 1:
 			return partition.ChangeResponse{}
 		default:

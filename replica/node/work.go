@@ -7,9 +7,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// runClock is the broker's one timer for its partitions: lag, lost proposals, the
-// background flush of topics that acknowledge before it, and replicas that found
-// the disk full.
+// runClock drives the periodic work of all partitions from a single ticker: lag checks, retries of
+// lost proposals, background flushes for topics that acknowledge before syncing, session expiry,
+// and retries after a full disk.
 func (n *Node) runClock() {
 	ticker := time.NewTicker(max(min(n.cfg.ReplicaLag/2, time.Second), time.Millisecond))
 	defer ticker.Stop()
@@ -19,49 +19,50 @@ func (n *Node) runClock() {
 			return
 		case <-ticker.C:
 		}
-		for _, r := range n.shared.due.take() {
-			r.due.Store(false)
-			r.do(tickOp{})
+		for _, r := range n.env.tickList.take() {
+			r.tickScheduled.Store(false)
+			r.submit(tickOp{})
 			r.FlushDirty()
 		}
 		now := time.Now()
-		n.lookForRoom()
-		n.reportOffline(now)
-		n.cold.expire(now.Add(-n.cfg.SessionTimeout))
-		n.readers.expire(now.Add(-sessionRest))
-		n.lookLater()
-		n.lookAgain(n.takeAgain()...)
+		n.checkDiskSpaceFreed()
+		n.logOfflinePartitions(now)
+		n.followerSessions.expireIdle(now.Add(-n.cfg.SessionTimeout))
+		n.consumerSessions.expireIdle(now.Add(-sessionIdleTimeout))
+		n.runScheduledRetry()
+		n.markDirty(n.takeRebuildRetries()...)
 	}
 }
 
-// resignAll ends all roles, so that every waiting caller is answered.
+// resignAll ends the roles of all replicas, which wakes every waiting caller.
 func (n *Node) resignAll() {
-	for _, r := range n.hosted() {
-		r.run(func(time.Time) {
+	for _, r := range n.allReplicas() {
+		r.runAsOwner(func(time.Time) {
 			r.Leave(partition.Resigned)
 			r.retire()
 		})
 	}
 }
 
-// retire makes known that the replica has no role any more.
+// retire publishes that the replica no longer has a role.
 func (r *Replica) retire() {
 	r.Retire()
-	r.roleChanged()
+	r.notifyRoleChange()
 }
 
-// workers are goroutines that the node waits for, and the counts of what the node has done.
-type workers struct {
-	counts counts
-	mu     sync.Mutex // guards closed
-	closed bool
-	wg     sync.WaitGroup
+// workerGroup tracks the goroutines that the node waits for when it stops. It also holds the node's
+// counters.
+type workerGroup struct {
+	counters counters
+	mu       sync.Mutex // guards closed
+	closed   bool
+	wg       sync.WaitGroup
 }
 
-// Go runs f in a goroutine, or here once the workers have been closed. The node's
-// ctx has ended by then, so f must look at it before it waits for a replica that
-// its caller may own.
-func (w *workers) Go(f func()) {
+// Go runs f in a new goroutine, or on the calling goroutine once the group is closed. The node's
+// context is canceled by then, so f must check it before waiting for a replica that its caller may
+// own.
+func (w *workerGroup) Go(f func()) {
 	w.mu.Lock()
 	if w.closed {
 		w.mu.Unlock()
@@ -76,26 +77,26 @@ func (w *workers) Go(f func()) {
 	}()
 }
 
-func (w *workers) close() {
+func (w *workerGroup) close() {
 	w.mu.Lock()
 	w.closed = true
 	w.mu.Unlock()
 	w.wg.Wait()
 }
 
-// Stats counts what a node holds.
+// Stats is a snapshot of a node's counters.
 type Stats struct {
-	Replicas int      // partitions of which there is a copy here
+	Replicas int      // partitions with a replica on this broker
 	Leading  int      // partitions that this broker leads
-	Parked   int      // requests of followers and readers that wait at those, or are kept for a cold fetch
-	Work     *Work    // since it started; nil: nothing was written yet
-	Disk     *DiskUse // at an earlier call; nil: the disk has not answered yet
+	Parked   int      // wait-list entries of delayed requests and fetch sessions, across all replicas
+	Work     *Work    // totals since the start; nil if there has been no traffic
+	Disk     *DiskUse // measured after an earlier call; nil until the first measurement completes
 }
 
-// Stats returns the counts of this moment.
+// Stats returns the node's current counters.
 func (n *Node) Stats() Stats {
-	s := Stats{Work: n.workers.counts.work(), Disk: n.diskUse()}
-	for _, r := range n.hosted() {
+	s := Stats{Work: n.workers.counters.snapshot(), Disk: n.diskUse()}
+	for _, r := range n.allReplicas() {
 		s.Replicas++
 		if r.Role().Leads {
 			s.Leading++
