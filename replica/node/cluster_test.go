@@ -5,19 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/datadir"
 	"github.com/samsalog/samsa/replica/quorum"
 	"github.com/samsalog/samsa/transport"
+	"github.com/stretchr/testify/require"
 )
 
 var errKilled = errors.New("killed")
@@ -353,4 +354,96 @@ func acksAllRequest(id partition.ID) partition.ProduceRequest {
 func (n *Node) HandleFetch(ctx context.Context, req replica.FetchRequest) (resp replica.FetchResponse, data [][]byte) {
 	data = n.serveFetch(ctx, &req, &resp)
 	return resp, data
+}
+
+// openDir opens the data directory of a stopped broker, and calls use with it.
+func openDir(t testing.TB, fsys log.FS, self partition.BrokerID, use func(*datadir.Dir)) {
+	t.Helper()
+	d, err := datadir.Open(datadir.Config{
+		FS: fsys, Path: "data", Self: self, Fresh: partition.UUID{byte(self)},
+		Log:  func(partition.TopicConfig) log.Config { return log.Config{} },
+		Tell: func(datadir.Event) {},
+	})
+	require.NoError(t, err)
+	err = d.CloseLogs()
+	use(d)
+	require.NoError(t, errors.Join(err, d.Unlock()))
+}
+
+// takeCleanMark returns the broker epoch of the previous clean shutdown, and removes the marker.
+func takeCleanMark(t testing.TB, fsys log.FS) (epoch partition.BrokerEpoch) {
+	t.Helper()
+	openDir(t, fsys, 1, func(d *datadir.Dir) { epoch = d.CleanEpoch() })
+	return epoch
+}
+
+func writeCleanMark(t testing.TB, fsys log.FS, epoch partition.BrokerEpoch) {
+	t.Helper()
+	openDir(t, fsys, 1, func(d *datadir.Dir) { require.NoError(t, d.MarkClean(epoch)) })
+}
+
+func mustFind(n *Node, id partition.ID) datadir.Found {
+	f, _ := n.dir.Found(id)
+	return f
+}
+
+// emptyDir removes the contents of a directory, except for the entry named keep.
+func emptyDir(fsys log.FS, dir, keep string) error {
+	names, err := fsys.ReadDir(dir)
+	for _, name := range names {
+		if path := filepath.Join(dir, name); name != keep {
+			err = errors.Join(err, fsys.Remove(path))
+		}
+	}
+	return err
+}
+
+// slowLink simulates a link that carries all responses to one broker, one at a time. A response
+// occupies the link even if its caller has given up. The zero value is infinitely fast.
+type slowLink struct {
+	mu             sync.Mutex
+	bytesPerSecond int
+	busyUntil      time.Time
+	proxyUntil     time.Time // until then, calls to a dead broker break instead of being refused
+}
+
+func (l *slowLink) proxied() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Now().Before(l.proxyUntil)
+}
+
+func (l *slowLink) setBandwidth(perSecond int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.bytesPerSecond = perSecond
+}
+
+func (l *slowLink) transmit(ctx context.Context, f transport.Frame) error {
+	size := len(f.Head)
+	for _, d := range f.Data {
+		size += len(d)
+	}
+	l.mu.Lock()
+	if l.bytesPerSecond == 0 {
+		l.mu.Unlock()
+		return nil
+	}
+	l.busyUntil = laterOf(time.Now(), l.busyUntil).Add(time.Duration(size) * time.Second / time.Duration(l.bytesPerSecond))
+	timer := time.NewTimer(time.Until(l.busyUntil))
+	l.mu.Unlock()
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return b
+	}
+	return a
 }

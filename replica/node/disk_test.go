@@ -4,17 +4,19 @@ import (
 	"encoding/hex"
 	"errors"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
+	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
+	"github.com/stretchr/testify/require"
 )
 
 // fileHex returns a file's contents as hex, or "" if it does not exist.
@@ -271,4 +273,254 @@ func TestIdleLogCheckpointsFlushedOffset(t *testing.T) {
 		c.start(1)
 		c.waitFor("the damage", func() bool { return c.node(1).damageOf(id) != "" })
 	})
+}
+
+// checkReadErrorsAtOpen opens a stopped broker repeatedly, failing each disk read in turn. Either
+// Open fails, or only the affected replica is suspect.
+func (c *testCluster) checkReadErrorsAtOpen(id partition.BrokerID, bad partition.ID) {
+	c.t.Helper()
+	disk, hit := c.brokers[id].disk, false
+	for n := 1; n < 200; n++ {
+		disk.FailNth(logtest.Read|logtest.Open, n, syscall.EIO)
+		opened, err := Open(c.config(id))
+		disk.Revive()
+		if err != nil {
+			require.ErrorIs(c.t, err, syscall.EIO)
+			continue
+		}
+		for _, other := range opened.dir.IDs() {
+			f := mustFind(opened, other)
+			require.Equal(c.t, f.Log == nil, f.Suspect, "call %d", n)
+			if f.Log != nil {
+				continue
+			}
+			require.ErrorIs(c.t, f.Damage, syscall.EIO)
+			require.Contains(c.t, opened.dir.Suspects(), other)
+			hit = hit || other == bad
+		}
+		require.NoError(c.t, opened.Close())
+	}
+	require.True(c.t, hit)
+}
+
+// makeUnreadable stops a broker, and makes its replica of a partition fail to open at the next
+// start. Only that replica has a segment that begins at offset 3.
+func (c *testCluster) makeUnreadable(id partition.BrokerID, bad partition.ID) {
+	c.t.Helper()
+	require.True(c.t, c.node(id).replica(bad).rollSegment())
+	require.NoError(c.t, c.stop(id))
+	c.checkReadErrorsAtOpen(id, bad)
+	c.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Open, Name: "00000000000000000003.log", Err: syscall.EIO})
+}
+
+// A read error keeps only the affected replica out of service. If the error was transient and there
+// is no other replica, no records are lost.
+func TestUnreadableReplicaDoesNotAffectOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, bad, good := newBrokerWithTwoTopics(t)
+		c.makeUnreadable(1, bad)
+		c.start(1)
+		c.waitUnfenced(1)
+		c.waitFor("a leader for the intact partition", func() bool { return c.leader(good) != nil })
+		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(good), newBatch(1, 10)).Code)
+		require.Equal(t, partition.ReplicaDamaged, c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).Code)
+		end, ok := c.node(1).logEnd(bad)
+		require.True(t, ok && end.Damaged)
+		require.Contains(t, c.node(1).damageOf(bad), syscall.EIO.Error())
+
+		require.NoError(t, c.stop(1))
+		c.start(1)
+		c.waitFor("a leader for the formerly unreadable partition", func() bool { return c.leader(bad) != nil })
+		require.Equal(t, log.Offset(3), c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).First)
+	})
+}
+
+// A failed sync while opening a replica affects the whole broker, because it is then unknown what
+// else on the disk is durable.
+func TestOpenFailsOnSyncError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		id := c.createTopic(partition.TopicConfig{Name: "rides"})
+		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
+		c.kill(1)
+		disk := c.brokers[1].disk
+		refused := 0
+		for n := 1; n < 40; n++ {
+			f, err := disk.Open("data/rides-0/00000000000000000000.log") // gives recovery a torn write to truncate
+			require.NoError(t, err)
+			_, err = f.WriteAt([]byte(strings.Repeat("torn", 30)), int64(len(newBatch(3, 10))))
+			require.NoError(t, err)
+			require.NoError(t, f.Close())
+			disk.FailNth(logtest.Sync|logtest.SyncDir, n, syscall.EIO)
+			opened, err := Open(c.config(1))
+			disk.Fail(errKilled)
+			if err != nil {
+				refused++
+			} else {
+				require.NotNil(t, mustFind(opened, id).Log, "call %d", n)
+				_ = opened.Close()
+			}
+			disk.Revive()
+		}
+		require.Greater(t, refused, 5)
+	})
+}
+
+// If other replicas exist, an unreadable one leaves the ISR, is rebuilt, and rejoins.
+func TestUnreadableReplicaIsRebuilt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		bad := c.createTopic(partition.TopicConfig{Name: "bad", Replicas: 3})
+		c.waitISR(bad, 3)
+		require.Equal(t, partition.OK, c.leader(bad).Produce(t.Context(), acksAllRequest(bad), newBatch(3, 10)).Code)
+		other := partition.BrokerID(2)
+		if c.leader(bad) == c.node(2) {
+			other = 3
+		}
+		c.makeUnreadable(other, bad)
+		c.start(other)
+		require.Equal(t, []partition.ID{bad}, c.node(other).dir.Suspects())
+		c.waitFor("the replica to be rebuilt", func() bool {
+			r := c.node(other).replica(bad)
+			return r != nil && c.node(other).damageOf(bad) == "" && !r.Behind.Load()
+		})
+		c.waitISR(bad, 3)
+		require.Equal(t, log.Offset(3), c.node(other).replica(bad).Log.End())
+	})
+}
+
+// nonSegmentFiles returns all files in a broker's directory except the segments.
+func (w *damageFixture) nonSegmentFiles(id partition.BrokerID) (names []string) {
+	for _, dir := range []string{"data", replicaDir} {
+		list, err := w.brokers[id].disk.ReadDir(dir)
+		require.NoError(w.t, err)
+		for _, name := range list {
+			name = filepath.Join(dir, name)
+			if name != replicaDir && !strings.HasSuffix(name, ".log") {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+func (w *damageFixture) fileSize(id partition.BrokerID, name string) int64 {
+	f, err := w.brokers[id].disk.Open(name)
+	require.NoError(w.t, err)
+	size, err := f.Size()
+	require.NoError(w.t, err)
+	require.NoError(w.t, f.Close())
+	return size
+}
+
+// requireReadsMatchLeader checks that reading each batch from a broker's replica gives the same
+// bytes as from the leader's.
+func (w *damageFixture) requireReadsMatchLeader(id partition.BrokerID) {
+	leaderLog, ownLog := w.leader(w.id).replica(w.id).Log, w.node(id).replica(w.id).Log
+	require.Equal(w.t, leaderLog.Start(), ownLog.Start())
+	require.Equal(w.t, leaderLog.End(), ownLog.End())
+	for at := leaderLog.Start(); at < leaderLog.End(); at += 3 {
+		want, err := leaderLog.Read(at, leaderLog.End(), 1)
+		require.NoError(w.t, err)
+		got, err := ownLog.Read(at, ownLog.End(), 1)
+		require.NoError(w.t, err)
+		require.Equal(w.t, log.Batch(want).First(), at)
+		require.Equal(w.t, want, got)
+	}
+}
+
+// Bits are flipped at several positions in each non-segment file of a stopped broker. Either the
+// broker fails to start and names the file, or it rejoins the ISR with the same records as the
+// others.
+func TestBitFlipInNonSegmentFileIsRejectedOrRepaired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newDamageFixture(t, 2)
+		refused, passed := map[string]bool{}, map[string]bool{}
+		down := map[bool]func(partition.BrokerID){
+			false: w.kill,
+			true:  func(id partition.BrokerID) { require.NoError(t, w.stop(id)) },
+		}
+		for _, clean := range []bool{true, false} {
+			id := w.follower()
+			down[clean](id)
+			for _, name := range w.nonSegmentFiles(id) {
+				positions := int64(5)
+				if sample.Race {
+					positions = 2
+				}
+				size := w.fileSize(id, name)
+				for at := int64(0); at < size; at += max(size/positions, 1) {
+					require.NoError(t, w.brokers[id].disk.FlipBit(name, at, uint(at)))
+					n, err := Open(w.config(id))
+					if err != nil {
+						require.ErrorContains(t, err, filepath.Base(name))
+						refused[filepath.Base(name)] = true
+						require.NoError(t, w.brokers[id].disk.FlipBit(name, at, uint(at)))
+						n, err = Open(w.config(id))
+						require.NoError(t, err)
+					} else {
+						passed[filepath.Base(name)] = true
+					}
+					w.run(id, n)
+					w.waitUnfenced(id)
+					w.produceBatches(1)
+					w.waitISR(w.id, 3)
+					w.waitFor("the replica to catch up", func() bool {
+						r := n.replica(w.id)
+						return r != nil && r.Log.End() == log.Offset(w.ackedRecords) && !r.Behind.Load()
+					})
+					w.requireReadsMatchLeader(id)
+					down[clean](id)
+				}
+			}
+			w.start(id)
+			w.waitUnfenced(id)
+			w.waitISR(w.id, 3)
+		}
+		require.Equal(t, map[string]bool{"broker": true, "lives": true}, refused, "only the identity files cannot be recovered")
+		require.Subset(t, passed, map[string]bool{"clean": true, "copies": true, "whole": true, "partition": true, "flushed": true})
+	})
+}
+
+// A replacement directory marks its replica list as complete only once all previously assigned
+// partitions are listed. Until then, a newly created replica may be replacing a lost one, and must
+// not be trusted to have the acknowledged records.
+func TestWipedBrokerIsNotElectedAfterCrashBeforeCreatingReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 1, Partitions: 3})
+		for c.leader(id).self == 1 { // broker 1 runs the controller
+			id.Partition++
+			c.waitFor("leader", func() bool { return c.leader(id) != nil })
+		}
+		n := c.leader(id)
+		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+		c.waitFor("the replica list to be complete", func() bool { return dataDirContains(t, c.brokers[n.self].disk, "whole") })
+		c.kill(n.self)
+		time.Sleep(time.Second)
+		disk := logtest.NewDisk(log.NewMemFS())
+		c.brokers[n.self].disk = disk
+		disk.Inject(logtest.Fault{Op: logtest.Mkdir, Name: "rides-*", Every: 1, Err: syscall.ENOSPC})
+		c.start(n.self)
+		c.waitUnfenced(n.self)
+		time.Sleep(10 * time.Second)
+		require.False(t, dataDirContains(t, disk, "whole"), "the broker has no replica yet")
+		disk.Fail(errors.New("killed"))
+		c.kill(n.self)
+		disk.Revive()
+		c.start(n.self)
+		c.waitUnfenced(n.self)
+		time.Sleep(10 * time.Second)
+		st, _ := c.node(1).State(id)
+		require.Equal(t, partition.NoBroker, st.Leader)
+		require.Equal(t, []partition.BrokerID{n.self}, st.LastKnownELR)
+		require.True(t, dataDirContains(t, disk, "whole"))
+	})
+}
+
+func dataDirContains(t *testing.T, fsys log.FS, name string) bool {
+	t.Helper()
+	names, err := fsys.ReadDir("data")
+	require.NoError(t, err)
+	return slices.Contains(names, name)
 }

@@ -2,14 +2,43 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/pace"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/datadir"
 	"github.com/samsalog/samsa/replica/member"
 )
+
+// membership keeps this broker registered with the controller and sends its heartbeats. These
+// report whether the broker wants to stop, and whether its disk is full or unresponsive.
+type membership struct {
+	*core
+	dir   *datadir.Dir
+	space *log.Space
+	roles *roleTracker
+	disk  *watchedFS // tracks no calls if the file system is in memory
+
+	lease atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
+
+	// metadataCache.mu guards the fields below.
+	status               *member.Member
+	commitPace           pace.Pace          // adaptive timeout for callAndAwaitCommit
+	cancelHeartbeat      context.CancelFunc // cancels the heartbeat in flight
+	heartbeatInterrupted bool               // that heartbeat was canceled, so the next is sent at once
+}
+
+func newMembership(c *core, dir *datadir.Dir, space *log.Space, watch *watchedFS, roles *roleTracker) *membership {
+	return &membership{
+		core: c, dir: dir, space: space, disk: watch, roles: roles,
+		commitPace: pace.New(pace.OneBatch, 2*c.cfg.CallTimeout), status: member.New(c.self, c.cfg.ReplicaLag),
+	}
+}
 
 // runMembership registers the broker and sends heartbeats until the node stops.
 func (m *membership) runMembership() {
@@ -273,4 +302,45 @@ func (m *membership) checkMetadata(predicate func(t *partition.Table, self parti
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return predicate(m.table, m.self)
+}
+
+// updateStatus calls update under the lock, and returns its result. If update reports a change, the
+// heartbeat in flight is out of date, so a new one is sent at once.
+func (m *membership) updateStatus(update func() (changed bool)) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	changed := update()
+	if changed {
+		m.interruptHeartbeat()
+	}
+	return changed
+}
+
+// callAndAwaitCommit sends a request that the controller responds to only after committing an
+// entry. That takes several syncs, which may be slow, so the timeout grows each time it expires.
+func callAndAwaitCommit[T any](m *membership, msg Message, decode func([]byte) (T, error)) (resp T, err error) {
+	m.mu.RLock()
+	timeout := min(m.commitPace.Limit(), m.cfg.syncLag()) // any proposal has completed by then
+	m.mu.RUnlock()
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
+	defer cancel()
+	sent := time.Now()
+	got, err := m.callController(ctx, msg)
+	switch {
+	case err == nil:
+		m.mu.Lock()
+		m.commitPace.Arrived(pace.OneBatch, time.Since(sent))
+		m.mu.Unlock()
+		return decode(got.Head)
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && m.InTouch(): // heartbeats get through, so the link is healthy
+		m.mu.Lock()
+		slow := m.commitPace.Slow()
+		m.commitPace.TimedOut()
+		timeout = m.commitPace.Limit()
+		m.mu.Unlock()
+		if !slow {
+			m.logger.Warn("controller's commit timed out; the next requests wait longer", "broker", m.self, "limit", timeout)
+		}
+	}
+	return resp, err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,8 +13,29 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/member"
-	"github.com/samsalog/samsa/replica/roles"
 )
+
+// metadataCache holds this broker's latest metadata. All components of a node share it and its
+// lock, so that an entry updates them atomically.
+type metadataCache struct {
+	mu           sync.RWMutex // guards the fields below and some of other components; never held while waiting
+	table        *partition.Table
+	changed      chan struct{} // closed and replaced at every change
+	outdated     *atomic.Bool  // set and replaced together with changed
+	rolesApplied chan struct{} // closed when all pending role changes are applied; nil if none is pending
+}
+
+func newMetadataCache() *metadataCache {
+	return &metadataCache{table: partition.NewTable(), changed: make(chan struct{}), outdated: new(atomic.Bool)}
+}
+
+// Outdated returns a flag that is set at the next change of the metadata. It is cheaper to poll
+// than the channel of Changed.
+func (p *metadataCache) Outdated() *atomic.Bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.outdated
+}
 
 // Apply applies one committed entry to the metadata table. The quorum calls it for each entry, in
 // order, from one goroutine. Role changes run on a separate goroutine, so that disk I/O never
@@ -68,26 +90,6 @@ func (n *Node) Restore(index log.Offset, state []byte) error {
 	n.dirty.Restored(slices.Concat(slices.Collect(maps.Keys(n.replicas)), n.dir.IDs()))
 	n.notifyChanged()
 	return nil
-}
-
-// runRoles gives each replica the role that the latest metadata assigns to it, until the node
-// stops.
-func (n *Node) runRoles() {
-	r := roles.New(n.self, n.dir, rolesHost{n})
-	reported := false
-	for {
-		pending, changed := n.takeDirty()
-		r.Update(pending)
-		reported = reported || n.reportOrphans()
-		if len(pending) > 0 {
-			continue // more partitions may have become dirty meanwhile
-		}
-		select {
-		case <-changed:
-		case <-n.ctx.Done():
-			return
-		}
-	}
 }
 
 // notifyChanged wakes the callers that are waiting for a metadata change. The caller must hold
@@ -218,4 +220,11 @@ func lookup[K, V any](p *metadataCache, key K, get func(*partition.Table, K) (V,
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return get(p.table, key)
+}
+
+// MetadataLevel returns the level of the cluster's metadata. See [partition.NewestLevel].
+func (p *metadataCache) MetadataLevel() int32 {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.table.Level()
 }

@@ -16,34 +16,6 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// A Kind is the type of a message between brokers.
-type Kind uint8
-
-// The kinds of messages that brokers send one another.
-const (
-	KindPing Kind = iota + 1
-	KindFetch
-	KindRegister
-	KindHeartbeat
-	KindAlterISR
-	KindLogEnds
-	KindQuorum
-	KindDiscard
-)
-
-// A Message is a request to another broker, or its response. It must not be modified once it has
-// been sent or returned.
-type Message struct {
-	Kind Kind
-	Head []byte
-	Data [][]byte
-}
-
-// Peers sends requests to other brokers by address. It must be safe for concurrent use.
-type Peers interface {
-	Call(ctx context.Context, addr string, m Message) (Message, error)
-}
-
 // Quorum is the replicated metadata log, which *quorum.Quorum implements. It must be safe for
 // concurrent use.
 type Quorum interface {
@@ -264,3 +236,21 @@ func (n *Node) allReplicas() []*Replica {
 	}
 	return all
 }
+
+// ErrUnreachable is matched by an error from [Peers] if the other broker is certainly down, because
+// no process is listening at its address.
+var ErrUnreachable = errors.New("broker is unreachable")
+
+// ErrSuperseded means that another process has registered with this broker's ID. Only one can hold
+// the ID, so this one stops.
+var ErrSuperseded = errors.New("another process registered under this broker's id; give each broker an ID of its own")
+
+var (
+	// errNotController means that the quorum has no known leader.
+	errNotController    = errors.New("no controller is known")
+	errResponseMismatch = errors.New("fetch answer does not fit the request")
+)
+
+// ErrUnknownKind is returned by [Node.Handle] for a message kind that it does not serve, such as
+// one from a newer release.
+var ErrUnknownKind = errors.New("the message has an unknown kind")

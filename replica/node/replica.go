@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/datadir"
 	"github.com/samsalog/samsa/replica/local"
 )
@@ -207,12 +206,13 @@ func (r *Replica) runAsOwner(do func(now time.Time)) {
 	<-done
 }
 
-// tickOp lets a leader check its timeouts: a follower may be lagging, or a message may need to be
-// resent.
-type tickOp struct{}
-
-func (tickOp) perform(r *Replica, now time.Time) {
-	if r.Leader != nil && r.Leader.NeedsTick() {
-		r.Step(now, replica.Tick{})
-	}
+// replicaEnv holds the components that all replicas of a broker share.
+type replicaEnv struct {
+	*core
+	dir           *datadir.Dir
+	fetchers      *fetcherSet
+	tickList      tickList
+	produceOpPool sync.Pool // of *produceOp
+	roles         *roleTracker
+	membership    *membership
 }

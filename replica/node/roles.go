@@ -12,6 +12,88 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
+// runRoles gives each replica the role that the latest metadata assigns to it, until the node
+// stops.
+func (n *Node) runRoles() {
+	r := roles.New(n.self, n.dir, rolesHost{n})
+	reported := false
+	for {
+		pending, changed := n.takeDirty()
+		r.Update(pending)
+		reported = reported || n.reportOrphans()
+		if len(pending) > 0 {
+			continue // more partitions may have become dirty meanwhile
+		}
+		select {
+		case <-changed:
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// roleTracker tracks the partitions whose roles must be re-evaluated by runRoles. metadataCache.mu
+// guards its fields.
+type roleTracker struct {
+	*core
+	dirty roles.Agenda
+}
+
+// markAllDirty schedules the roles of all replicas for re-evaluation.
+func (a *roleTracker) markAllDirty() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.dirty.LookAtAll()
+	a.notifyChanged()
+}
+
+// markDirty schedules the roles of the given partitions for re-evaluation.
+func (a *roleTracker) markDirty(ids ...partition.ID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.dirty.Look(ids...)
+	if len(ids) > 0 {
+		a.notifyChanged()
+	}
+}
+
+// takeDirty returns and clears the set of dirty partitions, along with a channel that is closed at
+// the next change. If the set is empty, it wakes the callers that are waiting for the roles to
+// catch up.
+func (a *roleTracker) takeDirty() ([]partition.ID, <-chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	pending := a.dirty.Take()
+	if len(pending) == 0 && a.rolesApplied != nil {
+		close(a.rolesApplied)
+		a.rolesApplied = nil
+	}
+	return pending, a.changed
+}
+
+// logTransientWriteError logs a transient failure to write one of the directory's small metadata
+// files. The caller retries.
+func (a *roleTracker) logTransientWriteError(err error) {
+	a.logger.Warn("small file refused by the disk; tried again", "broker", a.self, "error", err)
+}
+
+// scheduleRetry has all roles re-evaluated at the next clock tick, after a disk error that may be
+// transient.
+func (a *roleTracker) scheduleRetry() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.dirty.PutOff()
+}
+
+// runScheduledRetry wakes runRoles if a retry has been scheduled.
+func (a *roleTracker) runScheduledRetry() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.dirty.Resume() {
+		a.notifyChanged()
+	}
+}
+
 // rolesHost implements roles.Host for a node. Only runRoles calls its methods.
 type rolesHost struct{ n *Node }
 
@@ -82,3 +164,73 @@ func (h rolesHost) Refused(id partition.ID, t partition.TopicConfig, err error) 
 func (h rolesHost) Later(err error)   { h.n.logTransientWriteError(err) }
 func (h rolesHost) Offline(err error) { h.n.failStorage(err) }
 func (h rolesHost) Down() bool        { return h.n.ctx.Err() != nil }
+
+// assign applies an assignment from the latest metadata. The caller must own the replica.
+func (r *Replica) assign(now time.Time, a *replica.Assignment) {
+	if !r.Lost.Load() && r.Assign(now, a) {
+		r.notifyRoleChange()
+	}
+}
+
+// notifyRoleChange calls Config.OnRole with the replica's current role. The caller must own the
+// replica.
+func (r *Replica) notifyRoleChange() {
+	if r.env.cfg.OnRole == nil {
+		return
+	}
+	var leader *LeaderLog
+	if s := r.Role(); s.Leads {
+		leader = &LeaderLog{r: r, epoch: s.Epoch}
+	}
+	r.env.cfg.OnRole(r.ID, r.Topic.Name, leader)
+}
+
+// resignAll ends the roles of all replicas, which wakes every waiting caller.
+func (n *Node) resignAll() {
+	for _, r := range n.allReplicas() {
+		r.runAsOwner(func(time.Time) {
+			r.Leave(partition.Resigned)
+			r.retire()
+		})
+	}
+}
+
+// retire publishes that the replica no longer has a role.
+func (r *Replica) retire() {
+	r.Retire()
+	r.notifyRoleChange()
+}
+
+// isOrphan reports whether the metadata has lost the partition of a replica on this broker's disk.
+// A replica is created only for a committed partition. Once the table has this process's
+// registration, it has that partition too, unless a deletion or a snapshot has scheduled the replica
+// for removal.
+func isOrphan(t *partition.Table, dirty *roles.Agenda, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
+	_, known := t.Partition(id)
+	return !known && replica.Gone(t, id, self, epoch) && !dirty.View(id, epoch).Gone
+}
+
+// reportOrphans logs the orphaned replicas that hold records, and leaves their files alone. It
+// returns false if the metadata is not recent enough yet. Only runRoles calls it.
+func (n *Node) reportOrphans() bool {
+	var orphans []partition.ID
+	n.mu.RLock()
+	epoch := n.Epoch()
+	b, _ := n.table.Broker(n.self)
+	registered := epoch != 0 && b.Epoch == epoch
+	if registered {
+		for _, id := range n.dir.IDs() {
+			if isOrphan(n.table, &n.dirty, id, n.self, epoch) {
+				orphans = append(orphans, id)
+			}
+		}
+	}
+	n.mu.RUnlock()
+	for _, id := range orphans {
+		if f, _ := n.dir.Found(id); f.Log != nil && f.Log.End() > f.Log.Start() {
+			n.logger.Error("replica has records of a partition that the metadata has lost; copy its directory to a safe place",
+				"broker", n.self, "partition", dirName(f.Topic.Name, id.Partition), "dir", f.Path)
+		}
+	}
+	return registered
+}

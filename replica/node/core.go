@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/quorum"
+)
+
+// core is the state that all components of a node share, so that none of them depends on Node
+// itself.
+type core struct {
+	*metadataCache
+	cfg              *Config
+	self             partition.BrokerID
+	logger           *slog.Logger
+	workers          *workerGroup
+	eagerFlush       bool          // syncs cost nothing (log.MemFS), so every append is flushed at once
+	stalled          *waitableFlag // set while the disk is unresponsive
+	peers            Peers
+	quorum           Quorum
+	handleLocal      func(context.Context, Message) (Message, error) // serves a message addressed to this broker
+	markOldDirectory func(proof error) error
+
+	ctx        context.Context // canceled when the node stops
+	stop       context.CancelCauseFunc
+	failed     atomic.Bool  // prevents the clean-shutdown marker from being written
+	diskFailed atomic.Bool  // the controller should fence this broker at once
+	epoch      atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
+}
+
+func newCore(cfg *Config, eagerFlush bool) *core {
+	c := &core{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), eagerFlush: eagerFlush, stalled: newWaitableFlag()}
+	c.ctx, c.stop = context.WithCancelCause(context.Background())
+	return c
+}
+
+// Epoch returns this incarnation's broker epoch, or 0 while it is not registered.
+func (c *core) Epoch() partition.BrokerEpoch { return partition.BrokerEpoch(c.epoch.Load()) }
+
+// Fail stops the node permanently: [Node.Run] returns the first failure, and no clean-shutdown
+// marker is written. If err is the quorum's proof that the data directory is an old copy, Fail also
+// marks the directory as one.
+func (c *core) Fail(err error) {
+	if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
+		err = c.markOldDirectory(proof.Unwrap())
+	}
+	c.failed.Store(true)
+	if c.ctx.Err() == nil {
+		c.logger.Error("broker stopped", "broker", c.self, "error", err)
+	}
+	c.stop(fmt.Errorf("broker %d: %w", c.self, err))
+}
+
+// failStorage is like Fail, for a disk that can no longer be trusted. The controller is also asked
+// to fence the broker.
+func (c *core) failStorage(err error) {
+	c.diskFailed.Store(true)
+	c.Fail(fmt.Errorf("storage: %w", err))
+}
+
+// sleep waits for d. It returns false if ctx is canceled first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// workerGroup tracks the goroutines that the node waits for when it stops. It also holds the node's
+// counters.
+type workerGroup struct {
+	counters counters
+	mu       sync.Mutex // guards closed
+	closed   bool
+	wg       sync.WaitGroup
+}
+
+// Go runs f in a new goroutine, or on the calling goroutine once the group is closed. The node's
+// context is canceled by then, so f must check it before waiting for a replica that its caller may
+// own.
+func (w *workerGroup) Go(f func()) {
+	w.mu.Lock()
+	if w.closed {
+		w.mu.Unlock()
+		f()
+		return
+	}
+	w.wg.Add(1)
+	w.mu.Unlock()
+	go func() {
+		defer w.wg.Done()
+		f()
+	}()
+}
+
+func (w *workerGroup) close() {
+	w.mu.Lock()
+	w.closed = true
+	w.mu.Unlock()
+	w.wg.Wait()
+}

@@ -1,0 +1,296 @@
+package node
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// watchedFS wraps a file system and tracks how long its calls have been pending. A cloud volume or
+// a network file system can hang, so that a call never returns. Reads and writes are not tracked,
+// because they are frequent, and if they hang, a sync soon does too.
+type watchedFS struct {
+	log.FS
+
+	mu           sync.Mutex          // guards the fields below; held only briefly
+	pending      map[*time.Time]bool // start times of the pending calls
+	maxSincePoll time.Duration       // longest call completed since the last poll
+	recentMax    time.Duration       // longest call completed within about recentLatencyWindow
+	recentMaxAt  time.Time           // when that call completed
+}
+
+func newWatchedFS(fsys log.FS) *watchedFS {
+	return &watchedFS{FS: fsys, pending: make(map[*time.Time]bool)}
+}
+
+// trackCall records the start of a call, and returns a function that records its completion.
+func (w *watchedFS) trackCall() (end func()) {
+	now := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending[&now] = true
+	return func() {
+		ended := time.Now()
+		took := ended.Sub(now)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.pending, &now)
+		w.maxSincePoll = max(w.maxSincePoll, took)
+		if took >= w.recentMax || ended.Sub(w.recentMaxAt) > recentLatencyWindow {
+			w.recentMax, w.recentMaxAt = took, ended
+		}
+	}
+}
+
+// poll returns the age of the oldest pending call, and the duration of the longest call completed
+// since the previous poll.
+func (w *watchedFS) poll(now time.Time) (pending, slowest time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	pending = w.pendingForLocked(now)
+	slowest, w.maxSincePoll = w.maxSincePoll, 0
+	return pending, slowest
+}
+
+// pendingFor returns the age of the oldest pending call, or 0 if there is none.
+func (w *watchedFS) pendingFor(now time.Time) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.pendingForLocked(now)
+}
+
+// recentLatencyWindow is how long a slow call is taken to predict the next ones.
+const recentLatencyWindow = 10 * time.Second
+
+// latency estimates how long a call currently takes.
+func (w *watchedFS) latency(now time.Time) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if now.Sub(w.recentMaxAt) > recentLatencyWindow {
+		return w.pendingForLocked(now)
+	}
+	return max(w.recentMax, w.pendingForLocked(now))
+}
+
+// pendingForLocked is like pendingFor, but the caller holds w.mu.
+func (w *watchedFS) pendingForLocked(now time.Time) time.Duration {
+	var longest time.Duration
+	for began := range w.pending {
+		longest = max(longest, now.Sub(*began))
+	}
+	return longest
+}
+
+// Create, Rename, Remove, MkdirAll and SyncDir implement [log.FS].
+func (w *watchedFS) Create(name string) (log.File, error) {
+	defer w.trackCall()()
+	return w.wrapFile(w.FS.Create(name))
+}
+
+func (w *watchedFS) Rename(from, to string) error {
+	defer w.trackCall()()
+	return w.FS.Rename(from, to)
+}
+
+func (w *watchedFS) Remove(name string) error {
+	defer w.trackCall()()
+	return w.FS.Remove(name)
+}
+
+func (w *watchedFS) MkdirAll(dir string) error {
+	defer w.trackCall()()
+	return w.FS.MkdirAll(dir)
+}
+
+func (w *watchedFS) SyncDir(dir string) error {
+	defer w.trackCall()()
+	return w.FS.SyncDir(dir)
+}
+
+// Open implements [log.FS].
+func (w *watchedFS) Open(name string) (log.File, error) { return w.wrapFile(w.FS.Open(name)) }
+
+func (w *watchedFS) wrapFile(f log.File, err error) (log.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &watchedFile{f, w}, nil
+}
+
+// Lock implements [log.Locker]. If the underlying file system cannot lock, Lock does nothing.
+func (w *watchedFS) Lock(dir string) (unlock func() error, err error) {
+	if l, ok := w.FS.(log.Locker); ok {
+		return l.Lock(dir)
+	}
+	return func() error { return nil }, nil
+}
+
+// Room implements [log.Roomer]. If the underlying file system cannot report its free space, Room
+// reports it as unlimited.
+func (w *watchedFS) Room(dir string) (int64, error) {
+	if r, ok := w.FS.(log.Roomer); ok {
+		return r.Room(dir)
+	}
+	return math.MaxInt64, nil
+}
+
+// watchedFile is an open file of a [watchedFS].
+type watchedFile struct {
+	log.File
+	fs *watchedFS
+}
+
+// Sync and Truncate implement [log.File].
+func (f *watchedFile) Sync() error {
+	defer f.fs.trackCall()()
+	return f.File.Sync()
+}
+
+func (f *watchedFile) Truncate(size int64) error {
+	defer f.fs.trackCall()()
+	return f.File.Truncate(size)
+}
+
+// stallDetector decides when a disk counts as unresponsive: once a call has been pending for the
+// session timeout, or for three times the duration of the slowest recent call if that is longer. A
+// disk that is merely slow therefore stalls its broker once, rather than at every sync. It is a
+// pure state machine.
+type stallDetector struct {
+	sessionTimeout time.Duration
+	slowest        time.Duration // duration of the slowest recent call
+	slowestAt      time.Time     // when slowest was observed
+	stalled        bool
+}
+
+const (
+	slowCallRetention = 10 * time.Minute // how long a slow call is remembered
+	maxStallThreshold = time.Minute      // upper limit on the threshold that slow calls can cause
+)
+
+// threshold returns how long a call may be pending before the disk counts as unresponsive.
+func (s *stallDetector) threshold() time.Duration {
+	return max(s.sessionTimeout, min(3*s.slowest, maxStallThreshold))
+}
+
+// observe updates the detector with the result of watchedFS.poll.
+func (s *stallDetector) observe(now time.Time, pending, slow time.Duration) {
+	s.stalled = pending >= s.threshold()
+	if !s.stalled && (slow >= s.slowest || now.Sub(s.slowestAt) > slowCallRetention) {
+		s.slowest, s.slowestAt = slow, now
+	}
+}
+
+// runDiskWatch monitors the disk for hangs. During a hang the controller moves leadership to other
+// brokers and lets them commit without this one where possible, as for a full disk. If no other
+// broker has a responsive disk, nothing is reported, because a change of leaders would need still
+// more syncs.
+func (m *membership) runDiskWatch() {
+	if m.eagerFlush {
+		return // an in-memory file system cannot hang
+	}
+	s := stallDetector{sessionTimeout: m.cfg.SessionTimeout}
+	for sleep(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
+		now := time.Now()
+		pending, slow := m.disk.poll(now)
+		s.observe(now, pending, slow)
+		switch reported := m.stalled.isSet(); {
+		case s.stalled && !reported && m.anyPeerDiskResponsive():
+			m.setStalled(true)
+			m.logger.Warn("disk stopped answering; others take over where they can", "broker", m.self, "dir", m.cfg.Dir, "unanswered", pending)
+		case !s.stalled && reported:
+			m.setStalled(false)
+			m.logger.Info("disk answered again", "broker", m.self, "dir", m.cfg.Dir, "took", slow)
+		}
+	}
+}
+
+func (m *membership) setStalled(on bool) {
+	m.stalled.set(on)
+	m.updateStatus(func() bool { m.status.Stall(on); return true })
+}
+
+// anyPeerDiskResponsive reports whether another active broker has a responsive disk.
+func (m *membership) anyPeerDiskResponsive() bool {
+	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.CallTimeout)
+	defer cancel()
+	others := m.Brokers()
+	results := make(chan bool, len(others))
+	for _, b := range others {
+		go func() { results <- b.ID != m.self && !b.Fenced && !b.VoterOnly && m.peerDiskResponsive(ctx, b.Addr) }()
+	}
+	found := false
+	for range others {
+		found = <-results || found
+	}
+	return found
+}
+
+// peerDiskResponsive pings a broker, and reports whether the disk latency in its response is low.
+func (m *membership) peerDiskResponsive(ctx context.Context, addr string) bool {
+	got, err := m.peers.Call(ctx, addr, Message{Kind: KindPing})
+	if err != nil {
+		return false
+	}
+	r := wire.NewReader(got.Head)
+	latency := time.Duration(r.Int64()) * time.Millisecond
+	return r.Rest(nil) == nil && latency < m.cfg.SessionTimeout/3
+}
+
+// waitableFlag is a boolean that goroutines can wait to become true. Create one with
+// newWaitableFlag.
+type waitableFlag struct {
+	ch atomic.Value // a chan struct{} that is closed while the flag is set
+}
+
+func newWaitableFlag() *waitableFlag {
+	s := new(waitableFlag)
+	s.set(false)
+	return s
+}
+
+// set changes the flag. Calls must not be concurrent, and each must change the value.
+func (s *waitableFlag) set(on bool) {
+	if on {
+		close(s.ch.Load().(chan struct{}))
+	} else {
+		s.ch.Store(make(chan struct{}))
+	}
+}
+
+func (s *waitableFlag) isSet() bool {
+	select {
+	case <-s.whenSet():
+		return true
+	default:
+		return false
+	}
+}
+
+// whenSet returns a channel that is closed once the flag is set.
+func (s *waitableFlag) whenSet() <-chan struct{} { return s.ch.Load().(chan struct{}) }
+
+// AwaitDisk waits until done is closed. It returns false if ctx is canceled first, or if a disk
+// call has been pending for timeout.
+func (m *membership) AwaitDisk(ctx context.Context, done <-chan struct{}, timeout time.Duration) bool {
+	for {
+		pending := m.disk.pendingFor(time.Now())
+		timer := time.NewTimer(max(timeout-pending, 0))
+		select {
+		case <-done:
+			timer.Stop()
+			return true
+		case <-ctx.Done():
+			timer.Stop()
+			return false
+		case <-timer.C:
+			if pending >= timeout {
+				return false
+			}
+		}
+	}
+}

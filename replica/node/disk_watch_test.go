@@ -1,0 +1,122 @@
+package node
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/partition"
+	"github.com/stretchr/testify/require"
+)
+
+func TestStallDetectorAdaptsToSlowDisk(t *testing.T) {
+	const s = time.Second
+	start := time.Unix(0, 0)
+	st := stallDetector{sessionTimeout: 3 * s}
+	for _, tt := range []struct {
+		at, unanswered, slow time.Duration
+		on                   bool
+		why                  string
+	}{
+		{1 * s, 0, 0, false, "no call is pending"},
+		{2 * s, 2 * s, 100 * time.Millisecond, false, "a call takes less than a session"},
+		{3 * s, 3 * s, 0, true, "a call takes a session"},
+		{5 * s, 0, 5 * s, false, "the call completed after 5 s"},
+		{14 * s, 9 * s, 0, false, "the disk is known to be slow"},
+		{20 * s, 15 * s, 0, true, "a call takes three times as long as that one"},
+		{21 * s, 0, 16 * s, false, "that call completed too"},
+		{20 * time.Minute, 0, 0, false, "the slow calls are long ago"},
+		{21 * time.Minute, 3 * s, 0, true, "the threshold is the session timeout again"},
+	} {
+		st.observe(start.Add(tt.at), tt.unanswered, tt.slow)
+		require.Equal(t, tt.on, st.stalled, tt.why)
+	}
+	st = stallDetector{sessionTimeout: 3 * s}
+	st.observe(start, 0, time.Hour)
+	require.Equal(t, maxStallThreshold, st.threshold())
+}
+
+const syncOps = logtest.Sync | logtest.SyncDir
+
+// When a leader's disk hangs, another broker soon takes over. The old leader rejoins the ISR once
+// its disk responds.
+func TestLeadershipMovesWhileDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2, Retention: -1})
+		c.waitISR(id, 3)
+		old := c.leader(id)
+		release := c.brokers[old.self].disk.Hold(syncOps, "")
+		defer release()
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.Equal(t, partition.TimedOut, old.Produce(ctx, acksAllRequest(id), newBatch(1, 10)).Code)
+		require.Equal(t, time.Second, time.Since(began))
+		observer := c.node(old.self%3 + 1)
+		c.waitFor("new leader", func() bool { st, _ := observer.State(id); return st.Leader != old.self })
+		require.Less(t, time.Since(began), 2*observer.cfg.SessionTimeout)
+		st, _ := observer.State(id)
+		require.Len(t, st.ISR, 2)
+		c.waitFor("new role", func() bool { return c.node(st.Leader).replica(id).Role().Leads })
+		require.Equal(t, partition.OK, c.node(st.Leader).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+		require.False(t, old.InTouch(), "it must not serve from memory")
+		release()
+		c.waitFor("ISR", func() bool { st, _ := observer.State(id); return len(st.ISR) == 3 })
+		require.True(t, old.InTouch())
+	})
+}
+
+// A caller that has timed out may reuse its batch. The log must still get the original bytes.
+func TestCallerMayReuseBatchWhileDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		id := c.createTopic(partition.TopicConfig{Name: "rides", Retention: -1})
+		n := c.node(1)
+		release := c.brokers[1].disk.Hold(syncOps, "") // the first append syncs the directory
+		defer release()
+		want := [][]byte{}
+		for range 2 { // the owner takes the first batch, and the second waits in the queue
+			b := newBatch(1, 10)
+			want = append(want, append([]byte(nil), b...))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			require.Equal(t, partition.TimedOut, n.Produce(ctx, acksAllRequest(id), b).Code)
+			cancel()
+			clear(b)
+		}
+		release()
+		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+		r := n.replica(id)
+		require.Equal(t, log.Offset(2), r.Log.End(), "the abandoned batch was not written")
+		data, err := r.Log.Read(0, 1, 1<<20)
+		require.NoError(t, err)
+		got, _, err := log.SplitBatch(data)
+		require.NoError(t, err)
+		require.NoError(t, got.CheckRecordsWithin(1<<20))
+		require.Len(t, got, len(want[0]))
+	})
+}
+
+func TestAwaitDiskGivesUpWhenDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n := c.node(1)
+		done := make(chan struct{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		require.False(t, n.AwaitDisk(ctx, done, time.Second), "an idle disk counts as responsive")
+		require.Equal(t, time.Minute, time.Since(began))
+		release := c.brokers[1].disk.Hold(syncOps, "")
+		defer release()
+		go func() { _ = n.FS().SyncDir("data") }()
+		began = time.Now()
+		require.False(t, n.AwaitDisk(t.Context(), done, time.Second))
+		require.Equal(t, time.Second, time.Since(began))
+		close(done)
+		require.True(t, n.AwaitDisk(t.Context(), done, time.Minute))
+	})
+}

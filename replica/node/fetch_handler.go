@@ -1,0 +1,308 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// fetchBuffers holds a follower's fetch request and its response. It is reused between fetches.
+type fetchBuffers struct {
+	req  replica.FetchRequest
+	resp replica.FetchResponse
+	head wire.Slab // buffer for the outgoing message: the request or the response
+}
+
+// handleFetch decodes and serves a follower's fetch. It returns promptly once ctx is canceled.
+func (n *Node) handleFetch(ctx context.Context, m Message) (Message, error) {
+	x, _ := n.fetchBuffersPool.Get().(*fetchBuffers)
+	if x == nil {
+		x = new(fetchBuffers)
+	}
+	defer n.fetchBuffersPool.Put(x)
+	if err := x.req.Decode(m.Head); err != nil {
+		return Message{}, err
+	}
+	data := n.serveFetch(ctx, &x.req, &x.resp)
+	w := x.head.Writer()
+	x.resp.Encode(&w)
+	return Message{Kind: m.Kind, Head: x.head.Take(&w), Data: data}, nil
+}
+
+// serveFetch serves a decoded fetch. It fills in resp and returns the batches by partition.
+func (n *Node) serveFetch(ctx context.Context, req *replica.FetchRequest, resp *replica.FetchResponse) [][]byte {
+	*resp = replica.FetchResponse{Partitions: resp.Partitions[:0]}
+	if b, ok := n.Broker(req.From); ok && req.BrokerEpoch < b.Epoch {
+		resp.Code = partition.StaleBroker
+		return nil
+	}
+	if req.Cold {
+		return n.handleIncrementalFetch(ctx, req, resp)
+	}
+	s := n.newActiveFetch(fetchParams(req), len(req.Partitions))
+	defer n.releaseActiveFetch(s)
+	ackOnly := true
+	if !n.findReplicas(req.Partitions, s) {
+		n.awaitRoles(ctx, req.Partitions)
+		n.findReplicas(req.Partitions, s)
+	}
+	now := time.Now()
+	for i := range req.Partitions {
+		if !s.admitPartition(ctx, now, s.replicas[i], &s.Parts[i], req, &req.Partitions[i]) {
+			resp.Code = partition.TimedOut
+			return nil
+		}
+		ackOnly = ackOnly && req.Partitions[i].MaxBytes == 0
+	}
+	var data [][]byte
+	if !ackOnly {
+		r := roundFromContext(ctx)
+		data = s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, r)
+		if r != nil && r.progress != progressSent {
+			return nil // a producer has already delivered the response
+		}
+	}
+	s.Tell(resp)
+	return data
+}
+
+func fetchParams(req *replica.FetchRequest) replica.Serving {
+	return replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes)}
+}
+
+// findReplicas stores the local replica for each partition of a fetch in s.replicas. It reports
+// whether all of them exist and have reached the leader epochs that the follower expects.
+func (n *Node) findReplicas(parts []replica.FetchPartition, s *activeFetch) bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	all := true
+	for i := range parts {
+		r := n.replicas[parts[i].ID]
+		s.replicas[i] = r
+		all = all && r != nil && r.Role().Epoch >= parts[i].Epoch
+	}
+	return all
+}
+
+// awaitRoles waits briefly until the local replicas have reached the leader epochs that a follower
+// expects. The follower may have received the metadata first, and an error response would make it
+// back off for longer than this wait.
+func (n *Node) awaitRoles(ctx context.Context, parts []replica.FetchPartition) {
+	var timeout <-chan time.Time
+	for i := range parts {
+		p := &parts[i]
+		for {
+			view := n.viewPartition(p.ID)
+			if view.replica != nil && view.replica.Role().Epoch >= p.Epoch {
+				break
+			}
+			if timeout == nil {
+				timer := time.NewTimer(metadataWaitTimeout)
+				defer timer.Stop()
+				timeout = timer.C
+			}
+			wait := view.changed
+			if view.rolesApplied != nil {
+				wait = view.rolesApplied
+			}
+			select {
+			case <-wait:
+			case <-timeout:
+				return
+			case <-ctx.Done():
+				return
+			case <-n.ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// admitPartition passes one partition of a fetch to the leader state machine of r, which may be
+// nil. It returns false if ctx is canceled before the replica's owner gets to it. The partition's
+// result must then not be used.
+func (s *activeFetch) admitPartition(ctx context.Context, now time.Time, r *Replica, part *local.Part, req *replica.FetchRequest, p *replica.FetchPartition) bool {
+	*part = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
+	if r == nil {
+		return true
+	}
+	o := &s.op
+	if o.done == nil {
+		o.done = make(chan struct{}, 1)
+	}
+	o.reset(req.From, s.Number, p, part)
+	if !r.submitAndWait(now, o, o.done, ctx.Done()) {
+		s.opPending = true
+		return false
+	}
+	part.Copy, part.Role = &r.Copy, o.role
+	return true
+}
+
+// admitFetchOp has a leader process one partition of a follower's fetch. It can be reused once it
+// has completed.
+type admitFetchOp struct {
+	from   partition.BrokerID
+	number replica.FetchNumber
+	part   replica.FetchPartition
+	result *replica.Served
+	role   *local.Role // the replica's role when the op was performed
+	done   chan struct{}
+}
+
+func (o *admitFetchOp) reset(from partition.BrokerID, n replica.FetchNumber, p *replica.FetchPartition, part *local.Part) {
+	o.from, o.number, o.part, o.result = from, n, *p, &part.Served
+}
+
+func (o *admitFetchOp) perform(r *Replica, now time.Time) {
+	o.role, _ = r.Judge(now, o.from, o.number, &o.part, o.result)
+}
+
+// activeFetch is the state of a follower's fetch or a consumer's read that is being served.
+type activeFetch struct {
+	local.Request
+	replicas  []*Replica // by partition of a follower's fetch
+	op        admitFetchOp
+	waker     requestWaker
+	opPending bool // a replica's owner may still use op, so this value must not be reused
+
+	node  *Node
+	lock  chan struct{}   // semaphore that guards all fields; the request's goroutine holds it except in sleep
+	round *fetchRound     // the follower's round, if it is in this process and this fetch is delayed
+	ctx   context.Context // the context of that fetch
+}
+
+// newActiveFetch returns an activeFetch with space for the given number of parts, which the caller
+// must fill in. The caller returns it with releaseActiveFetch. The pool is per node, for the reason
+// given at newProduceOp.
+func (n *Node) newActiveFetch(request replica.Serving, parts int) *activeFetch {
+	s, _ := n.activeFetchPool.Get().(*activeFetch)
+	if s == nil {
+		s = &activeFetch{node: n, lock: make(chan struct{}, 1)}
+	}
+	s.reset(request, parts)
+	return s
+}
+
+func (s *activeFetch) reset(request replica.Serving, parts int) {
+	s.Serving = request
+	s.Parts = slices.Grow(s.Parts[:0], parts)[:parts]
+	s.replicas = slices.Grow(s.replicas[:0], parts)[:parts]
+	if len(s.Data) != parts {
+		s.Data = nil
+	}
+}
+
+func (n *Node) releaseActiveFetch(s *activeFetch) {
+	if s.opPending {
+		return
+	}
+	clear(s.Parts)
+	clear(s.replicas)
+	s.Data = nil
+	n.activeFetchPool.Put(s)
+}
+
+// readOrWait reads the available records. If there are too few, it waits for more, up to the
+// timeout, and reads again. r is the follower's round if the follower is in this process, and
+// otherwise nil. With a round, producers may serve this fetch and the follower's later ones
+// directly.
+func (s *activeFetch) readOrWait(ctx context.Context, timeout time.Duration, r *fetchRound) [][]byte {
+	if s.Gather(false) || timeout <= 0 {
+		return s.Data
+	}
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
+	soonDelay := remoteWatermarkDelay
+	if r != nil {
+		soonDelay = replica.Lull
+		s.round, s.ctx, s.waker.directFetch = r, ctx, s
+		defer func() { s.round, s.ctx, s.waker.directFetch = nil, nil, nil }()
+	}
+	s.waker.arm(timeout, soonDelay)
+	defer s.waker.disarm()
+	defer s.Unpark()
+	if s.HasNews() {
+		s.waker.Soon()
+	}
+	for {
+		s.Park(&s.waker)
+		switch expired := s.sleep(ctx); {
+		case r != nil && r.progress != progressSent, ctx.Err() != nil:
+			return s.Data
+		case s.Gather(true), expired:
+			return s.Data
+		}
+	}
+}
+
+// sleep waits for the waker, and reports whether the timeout expired or ctx was canceled instead.
+// It releases s.lock meanwhile, so that a producer can serve the fetch.
+func (s *activeFetch) sleep(ctx context.Context) (expired bool) {
+	<-s.lock
+	defer func() { s.lock <- struct{}{} }()
+	select {
+	case <-s.waker.wake:
+		return false
+	case <-s.waker.timer.C:
+	case <-ctx.Done():
+	}
+	return true
+}
+
+// remoteWatermarkDelay is how long a leader may delay a response that only carries a new high
+// watermark to a follower in another process. If the next record arrives sooner, one response
+// carries both, which saves a fetch. Within one process a fetch is only a function call, so the
+// shorter replica.Lull applies.
+const remoteWatermarkDelay = 10 * replica.Lull
+
+// requestWaker wakes a delayed request. It implements the waker interface of package local, and can
+// be armed again after disarm.
+type requestWaker struct {
+	wake      chan struct{} // capacity 1
+	timer     *time.Timer   // ends the wait
+	soonDelay atomic.Int64  // the time.Duration from Soon to the end of the wait; 0 once Soon was called
+
+	directFetch *activeFetch // non-nil if a producer may serve the request directly instead of waking it
+}
+
+// arm prepares the waker for a wait of up to timeout. Calling Soon resets the wait to soonDelay.
+func (b *requestWaker) arm(timeout, soonDelay time.Duration) {
+	b.soonDelay.Store(int64(soonDelay))
+	if b.timer == nil {
+		b.wake, b.timer = make(chan struct{}, 1), time.NewTimer(timeout)
+		return
+	}
+	b.timer.Reset(timeout)
+}
+
+// disarm ends a wait. The request must no longer be in any wait list.
+func (b *requestWaker) disarm() {
+	b.timer.Stop()
+	select {
+	case <-b.wake:
+	default:
+	}
+}
+
+func (b *requestWaker) Ring(*local.Parked) {
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Soon makes the wait end after the short delay that was passed to arm.
+func (b *requestWaker) Soon() {
+	if soonDelay := b.soonDelay.Swap(0); soonDelay > 0 {
+		b.timer.Reset(time.Duration(soonDelay))
+	}
+}
+
+func (b *requestWaker) Left(*local.Parked) {}

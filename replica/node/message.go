@@ -1,0 +1,135 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/roles"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// A Kind is the type of a message between brokers.
+type Kind uint8
+
+// The kinds of messages that brokers send one another.
+const (
+	KindPing Kind = iota + 1
+	KindFetch
+	KindRegister
+	KindHeartbeat
+	KindAlterISR
+	KindLogEnds
+	KindQuorum
+	KindDiscard
+)
+
+// A Message is a request to another broker, or its response. It must not be modified once it has
+// been sent or returned.
+type Message struct {
+	Kind Kind
+	Head []byte
+	Data [][]byte
+}
+
+// Peers sends requests to other brokers by address. It must be safe for concurrent use.
+type Peers interface {
+	Call(ctx context.Context, addr string, m Message) (Message, error)
+}
+
+// newMessage returns a message with an encoded head and no data.
+func newMessage(kind Kind, head interface{ Encode(w *wire.Writer) }) Message {
+	w := wire.NewWriter(nil)
+	head.Encode(w)
+	return Message{Kind: kind, Head: w.Bytes()}
+}
+
+// Handle serves a message from another broker. It returns promptly once ctx is canceled.
+func (n *Node) Handle(ctx context.Context, m Message) (Message, error) {
+	if m.Kind == KindFetch {
+		return n.handleFetch(ctx, m)
+	}
+	w := wire.NewWriter(nil)
+	var err error
+	switch m.Kind {
+	case KindPing:
+		err = context.Cause(n.ctx) // a stopping broker counts as down, even though its link still works
+		w.Int64(n.disk.latency(time.Now()).Milliseconds())
+	case KindRegister:
+		err = n.handleRegister(ctx, m.Head, w)
+	case KindHeartbeat:
+		err = n.handleHeartbeat(ctx, m.Head, w)
+	case KindAlterISR:
+		err = serveControllerRequest(ctx, n.controllerRunner, m.Head, w, replica.DecodeAlterISR, &replica.AlterISRAnswer{Code: partition.NotController})
+	case KindDiscard:
+		err = serveControllerRequest(ctx, n.controllerRunner, m.Head, w, replica.DecodeDiscard, &replica.DiscardAnswer{Code: partition.NotController})
+	case KindLogEnds:
+		err = n.handleLogEnds(m.Head, w)
+	default:
+		err = ErrUnknownKind
+	}
+	return Message{Kind: m.Kind, Head: w.Bytes()}, err
+}
+
+func (n *Node) handleLogEnds(head []byte, w *wire.Writer) error {
+	req, err := control.DecodeLogEndsRequest(head)
+	if err != nil {
+		return err
+	}
+	resp := req.Answer(n.self, n.Epoch(), n.logEnd)
+	resp.Encode(w)
+	return nil
+}
+
+// logEnd reports how complete the local replica of a partition is, for use in leader elections.
+func (n *Node) logEnd(id partition.ID) (control.LogEnd, bool) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	t, _ := n.table.TopicByID(id.Topic)
+	var c *local.Copy
+	if r := n.replicas[id]; r != nil {
+		c = &r.Copy
+	}
+	return roles.LogEnd(n.dir, c, id, t.Config.Durability)
+}
+
+// callController sends a request to the controller, which may be this broker.
+func (c *core) callController(ctx context.Context, m Message) (Message, error) {
+	st := c.quorum.Status()
+	switch st.Leader {
+	case partition.NoBroker:
+		return Message{}, errNotController
+	case c.self:
+		return c.handleLocal(ctx, m)
+	}
+	got, err := c.peers.Call(ctx, st.LeaderAddr, m)
+	if errors.Is(err, ErrUnreachable) {
+		c.quorum.Gone(st.Leader) // the voters need not wait for a timeout
+	}
+	return got, err
+}
+
+// call sends a request to a broker, at the address that the metadata lists for it.
+func (c *core) call(ctx context.Context, to partition.BrokerID, m Message) (Message, error) {
+	if to == c.self {
+		return c.handleLocal(ctx, m)
+	}
+	b, ok := c.Broker(to)
+	if !ok {
+		return Message{}, fmt.Errorf("broker %d is not registered", to)
+	}
+	return c.peers.Call(ctx, b.Addr, m)
+}
+
+// ping checks whether a broker responds at addr within the timeout.
+func (c *core) ping(ctx context.Context, addr string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, err := c.peers.Call(ctx, addr, Message{Kind: KindPing})
+	return err
+}

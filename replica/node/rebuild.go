@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
+)
+
+// markDamaged records that the disk has lost or corrupted part of the log, so that the replica is
+// rebuilt as soon as possible. It may be called concurrently with any other method.
+func (r *Replica) markDamaged(err error) {
+	if r.Lost.Load() || !r.Health.Ail(err) {
+		return
+	}
+	level := slog.LevelWarn // another replica can supply the records
+	if st, ok := r.env.State(r.ID); ok && len(st.Replicas) < 2 {
+		level = slog.LevelError
+	}
+	r.env.logger.Log(r.ctx, level, "copy damaged", "partition", r.name(), "error", err)
+	r.env.roles.markDirty(r.ID)
+}
+
+// damageOf describes the damage to the local replica of a partition. It returns "" if none is
+// known.
+func (n *Node) damageOf(id partition.ID) string {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	if r := n.replicas[id]; r != nil {
+		if err := r.Health.Damage(); err != nil {
+			return err.Error()
+		}
+		return ""
+	}
+	if f, _ := n.dir.Found(id); f.Damage != nil {
+		return f.Damage.Error()
+	}
+	return ""
+}
+
+// requestRebuild notifies the controller that a replica must be rebuilt, unless such a request is
+// already in flight. lastActive is the latest leader epoch in which the replica led or followed.
+// The controller's decision arrives as metadata, and a failed request is retried.
+func (m *membership) requestRebuild(id partition.ID, lastActive log.Epoch) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	d, ok := m.status.Discard(id, lastActive)
+	if !ok {
+		return
+	}
+	m.workers.Go(func() {
+		resp, err := callAndAwaitCommit(m, newMessage(KindDiscard, &d), replica.DecodeDiscardAnswer)
+		if err == nil {
+			err = resp.Code.Err()
+		}
+		if err != nil {
+			m.logger.Debug("rebuild request failed", "partition", id, "error", err)
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.status.Discarded(id, err != nil)
+	})
+}
+
+// takeRebuildRetries returns and clears the list of partitions whose rebuild request must be
+// retried.
+func (m *membership) takeRebuildRetries() []partition.ID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.status.Again()
+}
+
+// A broker periodically reads all of its logs (scrubbing). That finds damage while another broker
+// still has the records, and before a consumer needs them.
+const (
+	scrubDelay     = 10 * time.Second // from the broker's start to the first pass
+	scrubInterval  = 24 * time.Hour   // from the end of one pass to the next
+	scrubRate      = 8 << 20          // bytes per second, across all partitions
+	scrubReadBytes = 256 << 10        // size of one read
+)
+
+func (j *logMaintainer) runScrubber() {
+	wait := scrubDelay
+	for sleep(j.ctx, wait) {
+		buf := make([]byte, scrubReadBytes)
+		for _, r := range j.allReplicas() {
+			j.scrub(r, buf)
+		}
+		wait = scrubInterval
+	}
+}
+
+// scrub reads and verifies the flushed part of one replica's log.
+func (j *logMaintainer) scrub(r *Replica, buf []byte) {
+	_, intact, err := r.Scrub(buf, func() error { return j.throttle(r.ctx, len(buf), scrubRate) })
+	switch {
+	case intact:
+		r.env.roles.markDirty(r.ID)
+	case err != nil && r.ctx.Err() == nil && !errors.Is(err, log.ErrClosed) && !errors.Is(err, log.ErrOutOfRange):
+		j.logger.Warn("scrub failed", "partition", r.name(), "error", err)
+	}
+}
+
+// throttle sleeps for the time that bytes take at rate bytes per second.
+func (j *logMaintainer) throttle(ctx context.Context, bytes, rate int) error {
+	if !sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
+		return ctx.Err()
+	}
+	return nil
+}

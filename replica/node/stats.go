@@ -1,0 +1,87 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/samsalog/samsa/internal/metrics"
+	"github.com/samsalog/samsa/log"
+)
+
+// Stats is a snapshot of a node's counters.
+type Stats struct {
+	Replicas int      // partitions with a replica on this broker
+	Leading  int      // partitions that this broker leads
+	Parked   int      // wait-list entries of delayed requests and fetch sessions, across all replicas
+	Work     *Work    // totals since the start; nil if there has been no traffic
+	Disk     *DiskUse // measured after an earlier call; nil until the first measurement completes
+}
+
+// Stats returns the node's current counters.
+func (n *Node) Stats() Stats {
+	s := Stats{Work: n.workers.counters.snapshot(), Disk: n.diskUse()}
+	for _, r := range n.allReplicas() {
+		s.Replicas++
+		if r.Role().Leads {
+			s.Leading++
+		}
+		s.Parked += len(r.Waiting())
+	}
+	return s
+}
+
+// Work holds a broker's traffic counters and latencies since it started.
+type Work struct {
+	Topics   []TopicWork       // sorted by name; topics beyond the first 200 count as _other
+	Produced metrics.Durations // latency of produce requests, up to the response
+	Flushed  metrics.Durations // latency of disk flushes
+}
+
+// TopicWork counts the traffic that a broker has handled as the leader of a topic's partitions.
+// Internal topics are counted too.
+type TopicWork struct {
+	Topic   string
+	Records int64
+	Bytes   int64 // size of the appended batches, after compression
+	Read    int64 // bytes fetched by consumers, also after compression
+}
+
+// counters holds the live values behind [Work] and [DiskUse]. The zero value is ready to use.
+type counters struct {
+	produceLatency, flushLatency metrics.Timing
+	topics                       metrics.Table[string, topicCounters]
+
+	disk      atomic.Pointer[DiskUse] // nil until the first measurement completes
+	measuring atomic.Bool             // a worker is measuring the disk
+}
+
+type topicCounters struct{ records, bytes, read atomic.Int64 }
+
+// addAppended counts a batch that a leader has appended.
+func (c *counters) addAppended(topic string, b log.Batch) {
+	t := c.topics.At(topic, metrics.Other)
+	t.records.Add(int64(b.Count()))
+	t.bytes.Add(int64(len(b)))
+}
+
+// addRead counts bytes sent to a consumer.
+func (c *counters) addRead(topic string, bytes int) {
+	c.topics.At(topic, metrics.Other).read.Add(int64(bytes))
+}
+
+// snapshot returns the current values, or nil if no traffic has been counted.
+func (c *counters) snapshot() *Work {
+	topics := c.topics.All()
+	if len(topics) == 0 {
+		return nil
+	}
+	var w Work
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		t := topics[name]
+		w.Topics = append(w.Topics, TopicWork{Topic: name, Records: t.records.Load(), Bytes: t.bytes.Load(), Read: t.read.Load()})
+	}
+	c.produceLatency.AddTo(&w.Produced)
+	c.flushLatency.AddTo(&w.Flushed)
+	return &w
+}
