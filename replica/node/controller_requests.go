@@ -82,7 +82,7 @@ func (d *controllerRunner) voterCandidate(id partition.BrokerID) (quorum.Member,
 	return quorum.Member{ID: id, Directory: registered.Directory, Addr: registered.Addr}, ok
 }
 
-// HandleVoter adds, removes or replaces a voter. The request is idempotent, so a caller that got no
+// HandleVoter adds or removes a voter. The request is idempotent, so a caller that got no
 // response may retry. On success, an added broker is a full voter.
 func (d *controllerRunner) HandleVoter(ctx context.Context, req partition.VoterRequest) partition.ChangeResponse {
 	c := quorum.Change{Remove: req.Remove}

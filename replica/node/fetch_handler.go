@@ -291,6 +291,7 @@ func (b *requestWaker) disarm() {
 	}
 }
 
+// Ring wakes the request at once.
 func (b *requestWaker) Ring(*local.Parked) {
 	select {
 	case b.wake <- struct{}{}:
@@ -305,4 +306,5 @@ func (b *requestWaker) Soon() {
 	}
 }
 
+// Left does nothing. A request keeps waiting when a newer one replaces it in a wait list.
 func (b *requestWaker) Left(*local.Parked) {}

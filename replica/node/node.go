@@ -41,10 +41,10 @@ type Config struct {
 	Incarnation partition.UUID // unique per start; Open adds the directory's start count to it
 	Fresh       partition.UUID // the ID to give the directory if it is new
 
-	HeartbeatInterval time.Duration
-	SessionTimeout    time.Duration
+	HeartbeatInterval time.Duration // how long the controller holds each heartbeat
+	SessionTimeout    time.Duration // how long a broker may miss heartbeats before it is fenced
 	ReplicaLag        time.Duration // how long an in-sync replica may leave records unfetched; see syncLag
-	FetchWait         time.Duration
+	FetchWait         time.Duration // how long a leader may delay a fetch that has nothing to return
 	CallTimeout       time.Duration // timeout of a request that is not delayed on purpose
 
 	Logger *slog.Logger

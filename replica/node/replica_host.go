@@ -14,6 +14,7 @@ import (
 // and logger.
 type replicaHost struct{ r *Replica }
 
+// Cuts logs that the log is about to be truncated.
 func (h replicaHost) Cuts(to log.Offset, lossy bool) {
 	r := h.r
 	if lossy {
@@ -23,10 +24,12 @@ func (h replicaHost) Cuts(to log.Offset, lossy bool) {
 	}
 }
 
+// Resets logs that the log is about to be cleared and restarted at an offset.
 func (h replicaHost) Resets(to log.Offset) {
 	h.r.env.logger.Warn("log restarted", "partition", h.r.name(), "at", to, "end", h.r.Log.End())
 }
 
+// Wrote logs a failed write, at a limited rate.
 func (h replicaHost) Wrote(_ []byte, err error) {
 	if err != nil && shouldLogAgain(&h.r.writeErrorLoggedAt) {
 		h.r.env.logger.Warn("write refused", "partition", h.r.name(), "error", err)
@@ -45,10 +48,16 @@ func shouldLogAgain(last *time.Time) bool {
 	return true
 }
 
-func (h replicaHost) Work(do func())             { h.r.env.workers.Go(do) }
-func (h replicaHost) Own(do func(now time.Time)) { h.r.submit(blockingOp(do)) }
-func (h replicaHost) Due()                       { h.r.scheduleTick() }
+// Work runs do on a worker goroutine.
+func (h replicaHost) Work(do func()) { h.r.env.workers.Go(do) }
 
+// Own runs do on the replica's owner.
+func (h replicaHost) Own(do func(now time.Time)) { h.r.submit(blockingOp(do)) }
+
+// Due schedules the replica for the next clock tick.
+func (h replicaHost) Due() { h.r.scheduleTick() }
+
+// Trim deletes the records below start in the background, unless a deletion is already running.
 func (h replicaHost) Trim(start log.Offset) {
 	r := h.r
 	if r.trimming.CompareAndSwap(false, true) {
@@ -59,13 +68,19 @@ func (h replicaHost) Trim(start log.Offset) {
 	}
 }
 
-func (h replicaHost) Roll() bool                   { return h.r.rollSegment() }
+// Roll starts a new segment, and reports whether that succeeded.
+func (h replicaHost) Roll() bool { return h.r.rollSegment() }
+
+// Keeps handles an error that prevented records from being deleted.
 func (h replicaHost) Keeps(step string, err error) { h.r.handleCleanupError(step, err) }
 
+// Trimmed logs that records were deleted.
 func (h replicaHost) Trimmed(log.Offset) {
 	h.r.env.logger.Debug("records removed", "partition", h.r.name(), "below", h.r.Log.Start())
 }
 
+// Propose sends an ISR change to the controller in the background, and passes the result to the
+// leader state machine.
 func (h replicaHost) Propose(alter replica.AlterISR) {
 	r := h.r
 	r.env.workers.Go(func() {
@@ -78,11 +93,13 @@ func (h replicaHost) Propose(alter replica.AlterISR) {
 	})
 }
 
+// Follow starts fetching from a leader.
 func (h replicaHost) Follow(now time.Time, leader partition.BrokerID) {
 	f := h.r.env.fetchers.forLeader(leader)
 	h.r.fetcher, h.r.fetchHandle = f, f.follow(now, h.r)
 }
 
+// Unfollow stops fetching.
 func (h replicaHost) Unfollow() {
 	if h.r.fetcher != nil {
 		h.r.fetcher.remove(h.r.fetchHandle)
@@ -90,29 +107,35 @@ func (h replicaHost) Unfollow() {
 	h.r.fetcher, h.r.fetchHandle = nil, nil
 }
 
+// Ack reports the replica's flushed offset to the leader.
 func (h replicaHost) Ack() {
 	if h.r.fetcher != nil {
 		h.r.fetcher.ack(h.r.fetchHandle)
 	}
 }
 
+// Fetch triggers an immediate fetch.
 func (h replicaHost) Fetch() {
 	if h.r.fetcher != nil {
 		h.r.fetcher.fetchNow(h.r.fetchHandle)
 	}
 }
 
+// Halts logs that the replica has stopped fetching, and has its role re-evaluated.
 func (h replicaHost) Halts(err error) {
 	h.r.env.logger.Warn("replica stopped following until it has left the ISR", "partition", h.r.name(), "error", err)
 	h.r.env.roles.markDirty(h.r.ID)
 }
 
+// Waits logs that fetched records were rejected, at a limited rate.
 func (h replicaHost) Waits(err error) {
 	if shouldLogAgain(&h.r.fetchErrorLoggedAt) {
 		h.r.env.logger.Warn("fetched records refused; the replica asks again", "partition", h.r.name(), "error", err)
 	}
 }
 
+// Begins handles the result of starting a leader epoch in the log. After a disk error it schedules
+// a retry.
 func (h replicaHost) Begins(err error) {
 	switch {
 	case err == nil:
@@ -124,12 +147,16 @@ func (h replicaHost) Begins(err error) {
 	}
 }
 
+// Leads is called when the replica has become the leader. A node has nothing to do here.
 func (h replicaHost) Leads() {}
 
+// Appended counts a batch that the leader has appended.
 func (h replicaHost) Appended(b log.Batch, _ local.Appended) {
 	h.r.env.workers.counters.addAppended(h.r.Topic.Name, b)
 }
 
+// NoRoom handles a full disk. If the replica is being rebuilt, it also deletes the quarantined
+// segments.
 func (h replicaHost) NoRoom(behind bool) {
 	h.r.env.membership.markDiskFull()
 	if behind {
@@ -137,15 +164,20 @@ func (h replicaHost) NoRoom(behind bool) {
 	}
 }
 
+// Unread logs a failed read.
 func (h replicaHost) Unread(from log.Offset, err error) {
 	if !errors.Is(err, log.ErrOutOfRange) {
 		h.r.env.logger.Warn("read failed", "partition", h.r.name(), "offset", from, "error", err)
 	}
 }
 
+// Damaged marks the replica as damaged.
 func (h replicaHost) Damaged(err error) { h.r.markDamaged(err) }
-func (h replicaHost) Down() bool        { return h.r.Lost.Load() }
 
+// Down reports whether the replica is out of service.
+func (h replicaHost) Down() bool { return h.r.Lost.Load() }
+
+// Offline stops the node after a fatal disk error.
 func (h replicaHost) Offline(err error) {
 	h.r.retire()
 	h.r.env.failStorage(err)

@@ -97,12 +97,14 @@ func (a *roleTracker) runScheduledRetry() {
 // rolesHost implements roles.Host for a node. Only runRoles calls its methods.
 type rolesHost struct{ n *Node }
 
+// Agenda calls do with the set of dirty partitions, under the metadata lock.
 func (h rolesHost) Agenda(do func(*roles.Agenda, partition.BrokerEpoch)) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
 	do(&h.n.dirty, h.n.Epoch())
 }
 
+// Copy returns the local replica of a partition, or nil.
 func (h rolesHost) Copy(id partition.ID) *local.Copy {
 	if r := h.n.replica(id); r != nil {
 		return &r.Copy
@@ -110,6 +112,7 @@ func (h rolesHost) Copy(id partition.ID) *local.Copy {
 	return nil
 }
 
+// Start puts a replica from the data directory into service.
 func (h rolesHost) Start(f datadir.Found) *local.Copy {
 	n, r := h.n, newReplica(&h.n.env, f)
 	n.mu.Lock()
@@ -118,6 +121,7 @@ func (h rolesHost) Start(f datadir.Found) *local.Copy {
 	return &r.Copy
 }
 
+// Give applies an assignment on the replica's owner, and waits for it.
 func (h rolesHost) Give(c *local.Copy, a *replica.Assignment) {
 	r := h.n.replica(c.ID)
 	r.runAsOwner(func(now time.Time) { r.assign(now, a) })
@@ -141,14 +145,17 @@ func (h rolesHost) Quit(c *local.Copy) {
 	<-r.arrivalsLock
 }
 
+// Announce notifies the controller that a replica must be rebuilt.
 func (h rolesHost) Announce(id partition.ID, lastActive log.Epoch) {
 	h.n.requestRebuild(id, lastActive)
 }
 
+// Sound logs that a replica that was marked as damaged has proved to be intact.
 func (h rolesHost) Sound(id partition.ID) {
 	h.n.logger.Info("copy found sound", "partition", h.n.replica(id).name())
 }
 
+// Refused handles a failure to open or create a replica.
 func (h rolesHost) Refused(id partition.ID, t partition.TopicConfig, err error) {
 	n, name := h.n, dirName(t.Name, id.Partition)
 	if errors.Is(err, log.ErrCorrupt) {
@@ -161,9 +168,14 @@ func (h rolesHost) Refused(id partition.ID, t partition.TopicConfig, err error) 
 	}
 }
 
-func (h rolesHost) Later(err error)   { h.n.logTransientWriteError(err) }
+// Later logs a transient write error.
+func (h rolesHost) Later(err error) { h.n.logTransientWriteError(err) }
+
+// Offline stops the node after a fatal disk error.
 func (h rolesHost) Offline(err error) { h.n.failStorage(err) }
-func (h rolesHost) Down() bool        { return h.n.ctx.Err() != nil }
+
+// Down reports whether the node has stopped.
+func (h rolesHost) Down() bool { return h.n.ctx.Err() != nil }
 
 // assign applies an assignment from the latest metadata. The caller must own the replica.
 func (r *Replica) assign(now time.Time, a *replica.Assignment) {
