@@ -8,33 +8,33 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A MemberEpoch numbers the states of one member of a group: it rises each time
-// the member is brought up to a newer assignment, and fences what it did before.
+// A MemberEpoch is the epoch of one member of a consumer group. It increases each time the member
+// moves to a newer assignment, and fences the member's older requests.
 type MemberEpoch int32
 
-// NoMember is the epoch of a request that comes from no member of the group, such
-// as an operator's.
+// NoMember is the epoch of a request that does not come from a group member, for example one from
+// an operator.
 const NoMember MemberEpoch = -1
 
-// A Key names what a commit is about: one group's place in one partition.
+// A Key identifies a committed offset by group and partition.
 type Key struct {
 	Group     string
 	Partition partition.ID
 }
 
-// A Commit is a group's place in one partition.
+// A Commit is a group's committed position in one partition.
 type Commit struct {
-	Offset    log.Offset // of the next record to read
-	Epoch     log.Epoch  // of the last record read; log.NoEpoch: not known
-	Metadata  string     // the committer's own
-	Timestamp int64      // milliseconds since the Unix epoch, of the coordinator's clock
+	Offset    log.Offset // offset of the next record to read
+	Epoch     log.Epoch  // leader epoch of the last record read, or log.NoEpoch if unknown
+	Metadata  string     // opaque text supplied by the committer
+	Timestamp int64      // commit time on the coordinator's clock, in Unix milliseconds
 }
 
-// MaxMetadata is the longest Metadata of a commit, in bytes.
+// MaxMetadata is the maximum length of a commit's Metadata, in bytes.
 const MaxMetadata = 4096
 
-// CompareID orders partitions by topic, then by number. All lists of partitions in
-// records, messages and outputs of this package and of package group are in it.
+// CompareID orders partitions by topic ID, then by partition number. This package and package group
+// use that order for all partition lists in records, messages and outputs.
 func CompareID(a, b partition.ID) int {
 	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
-func TestMessagesOfOtherReleasesDecode(t *testing.T) {
+func TestMessagesDecodeAcrossReleases(t *testing.T) {
 	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
 		wiretest.Of("CommitRequest", CommitRequest{Group: "g", Member: "m", MemberEpoch: 3, Sequence: 8, Partitions: []PartitionCommit{
-			{ID: id(1, 2), Offset: 10, Epoch: 4, Metadata: "text"},
+			{ID: partitionID(1, 2), Offset: 10, Epoch: 4, Metadata: "text"},
 		}}, DecodeCommitRequest),
 		wiretest.Of("CommitResponse", CommitResponse{Code: 3, Partitions: []partition.Code{1, 2}}, DecodeCommitResponse),
-		wiretest.Of("FetchRequest", FetchRequest{Group: "g", Member: "m", MemberEpoch: 5, Partitions: []partition.ID{id(1, 2)}}, DecodeFetchRequest),
+		wiretest.Of("FetchRequest", FetchRequest{Group: "g", Member: "m", MemberEpoch: 5, Partitions: []partition.ID{partitionID(1, 2)}}, DecodeFetchRequest),
 		wiretest.Of("FetchResponse", FetchResponse{Code: 3, Partitions: []FetchAnswer{
-			{ID: id(1, 2), Found: true, Commit: Commit{Offset: 4, Epoch: 5, Timestamp: 6, Metadata: "text"}}, {ID: id(1, 7), Younger: true},
+			{ID: partitionID(1, 2), Found: true, Commit: Commit{Offset: 4, Epoch: 5, Timestamp: 6, Metadata: "text"}}, {ID: partitionID(1, 7), Younger: true},
 		}}, DecodeFetchResponse),
 	)
 }

@@ -1,20 +1,20 @@
-// Package offsets keeps how far each consumer group has read. Applications should not import
-// this package, because only what package samsa names from it is stable.
+// Package offsets stores the committed offsets of consumer groups. Applications should not import
+// it: only the names that package samsa re-exports are stable.
 //
-// A [Commit] says at which offset a group continues in one partition. Commits are records of
-// the internal topic __consumer_offsets, and are acknowledged like all other records. A [Table]
-// is made from these records. It has the newest commit for each [Key].
+// A [Commit] is the offset at which a group resumes reading one partition. Commits are records in
+// the internal topic __consumer_offsets, and are acknowledged like any other record. A [Table] is
+// built by replaying those records, and holds the latest commit for each [Key].
 //
-// The coordinator of a group writes its commits, and answers from its table. Package group
-// decides which member may commit. So a [CommitRequest] names a member and its epoch.
+// A group's coordinator writes the group's commits and serves fetches from its table. Package group
+// decides which member may commit, which is why a [CommitRequest] carries a member ID and epoch.
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - If a commit was answered with OK, later fetches return it from every coordinator. This
-//     ends when a newer commit replaces it, or when it expires.
-//   - Commits name a topic by its id. If a topic is deleted and created again, the new topic
-//     begins without commits.
-//   - Only the newest record of a key counts. So compaction may remove all others.
+//   - Once a commit has been acknowledged with OK, every coordinator returns it to later fetches
+//     until a newer commit replaces it or it expires.
+//   - Commits refer to a topic by ID, so a topic that is deleted and recreated starts without
+//     commits.
+//   - Only the latest record for a key matters, so compaction may remove all others.
 //
-// The package does no I/O. A [Store] has the records, and the shell of package group uses it.
+// The package does no I/O. The records are kept in a [Store], which group.Service reads and writes.
 package offsets

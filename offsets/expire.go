@@ -2,13 +2,14 @@ package offsets
 
 import "time"
 
-// AfterDeletion is how long a commit of a deleted topic is kept. A coordinator with old
-// metadata may merely not know the topic.
-const AfterDeletion = 7 * 24 * time.Hour
+// DeletedTopicRetention is how long a commit is kept, counted from its timestamp, if its topic no
+// longer exists. It is not dropped immediately because a coordinator with stale metadata may simply
+// not know the topic yet.
+const DeletedTopicRetention = 7 * 24 * time.Hour
 
-// Expired returns, in order, the keys of the commits that are due to go at now, and when the
-// next one of the others is due; zero if there is none. Expiry says when a commit goes; zero
-// is never.
+// Expired returns the sorted keys of the commits that have expired at now, and the earliest expiry
+// time among the remaining commits, or zero if none will expire. The expiry function returns a
+// commit's expiry time, or zero if the commit never expires.
 func (t *Table) Expired(now time.Time, expiry func(Key, Commit) time.Time) (due []Key, next time.Time) {
 	for _, k := range t.Keys() {
 		at := expiry(k, t.commits[k])

@@ -6,22 +6,22 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// The messages between a client and the coordinator of its group.
+// Messages between a client and its group's coordinator.
 type (
-	// CommitRequest commits places of one group. A member gives its id and the epoch
-	// that it has; anybody else may commit for a group without members, with
-	// NoMember.
+	// CommitRequest commits offsets for one group. A member sends its ID and current epoch. A
+	// non-member sends the epoch NoMember, and may commit only while the group is empty.
 	CommitRequest struct {
 		Group       string
 		Member      string
 		MemberEpoch MemberEpoch
-		// Sequence rises with each commit of one member: one that arrives after a newer
-		// one is answered TimedOut and changes nothing. Zero: not told apart.
+		// Sequence increases with each commit of one member. A commit that arrives after a newer
+		// one is rejected with TimedOut and changes nothing. Zero disables this check.
 		Sequence   int64
 		Partitions []PartitionCommit
 	}
-	// PartitionCommit: Offset is the next record to read, Epoch the leader epoch of
-	// the last one read. From outside the group, an Offset of -1 deletes the commit.
+	// PartitionCommit is the commit for one partition. Offset is the next record to read, and Epoch
+	// is the leader epoch of the last record read. If a non-member sends an Offset of -1, the
+	// commit is deleted.
 	PartitionCommit struct {
 		ID       partition.ID
 		Offset   log.Offset
@@ -29,32 +29,33 @@ type (
 		Metadata string
 	}
 
-	// CommitResponse: with OK, a code for each partition of the request, in its order;
-	// StaleMember: the member does not hold it, or not since that epoch. With any
-	// other code nothing was committed, but for NotCoordinator and TimedOut, which
-	// leave the outcome open.
+	// CommitResponse is the response to a CommitRequest. If Code is OK, Partitions has one code per
+	// partition, in request order; StaleMember there means that the member has not held the
+	// partition continuously since the request's epoch. NotCoordinator and TimedOut leave the
+	// outcome unknown. Any other Code means that nothing was committed.
 	CommitResponse struct {
 		Code       partition.Code
 		Partitions []partition.Code
 	}
 
-	// FetchRequest asks for a group's commits: of Partitions, or all if that is nil.
-	// Member and MemberEpoch as in CommitRequest; NoMember asks unchecked.
+	// FetchRequest requests a group's commits for Partitions, or all of its commits if Partitions
+	// is nil. Member and MemberEpoch are as in CommitRequest. The epoch NoMember skips the
+	// membership check.
 	FetchRequest struct {
 		Group       string
 		Member      string
 		MemberEpoch MemberEpoch
 		Partitions  []partition.ID
 	}
-	// FetchResponse answers in the order of the request; if that named none, by rising
-	// id, and only what is found.
+	// FetchResponse lists the commits in request order. If the request's Partitions was nil, it
+	// lists all existing commits, sorted by partition ID.
 	FetchResponse struct {
 		Code       partition.Code
 		Partitions []FetchAnswer
 	}
-	// FetchAnswer: Commit is the zero value unless Found. Younger says that there is no
-	// commit, and that the partition was created after the group had begun: all of its
-	// records are new to the group.
+	// FetchAnswer is the result of a fetch for one partition. Commit is the zero value unless Found
+	// is set. Younger means that there is no commit and that the partition was created after the
+	// group, so all of its records are new to the group.
 	FetchAnswer struct {
 		ID      partition.ID
 		Found   bool
@@ -63,10 +64,10 @@ type (
 	}
 )
 
-// Bounds of what a decoder accepts.
+// Limits that the decoders enforce.
 const (
-	maxName       = 1024    // of a group or a member
-	maxPartitions = 1 << 20 // of one message
+	maxName       = 1024    // bytes in a group name or member ID
+	maxPartitions = 1 << 20 // partitions in one message
 )
 
 // Encode appends the message to w.
@@ -139,11 +140,11 @@ func DecodeFetchRequest(b []byte) (FetchRequest, error) {
 		Member:      r.String(maxName),
 		MemberEpoch: MemberEpoch(r.Int32()),
 	}
-	some := r.Bool()
+	hasPartitions := r.Bool()
 	m.Partitions = partition.DecodeIDs(r, maxPartitions)
-	if some && m.Partitions == nil {
+	if hasPartitions && m.Partitions == nil {
 		m.Partitions = []partition.ID{}
-	} else if !some {
+	} else if !hasPartitions {
 		m.Partitions = nil
 	}
 	return m, r.Rest(nil)
@@ -166,7 +167,7 @@ func DecodeFetchResponse(b []byte) (FetchResponse, error) {
 	return m, r.Rest(nil)
 }
 
-// Encode appends the answer to w.
+// Encode appends the result to w.
 func (a *FetchAnswer) Encode(w *wire.Writer) {
 	a.ID.Encode(w)
 	w.Bool(a.Found)
@@ -177,7 +178,7 @@ func (a *FetchAnswer) Encode(w *wire.Writer) {
 	w.Int64(a.Commit.Timestamp)
 }
 
-// ReadFetchAnswer takes one answer off r, as a part of a greater message.
+// ReadFetchAnswer decodes one FetchAnswer from r, as part of a larger message.
 func ReadFetchAnswer(r *wire.Reader) FetchAnswer {
 	return FetchAnswer{
 		ID:      partition.DecodeID(r),

@@ -14,12 +14,12 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-func id(topic byte, p int) partition.ID {
+func partitionID(topic byte, p int) partition.ID {
 	return partition.ID{Topic: partition.UUID{topic}, Partition: partition.PartitionID(p)}
 }
 
-// The bytes below are a promise to logs already on users' disks. If this test
-// fails, take new version numbers; do not edit them.
+// Existing logs on users' disks contain these bytes. If this test fails, introduce a new version
+// number instead of editing them.
 func TestRecordGolden(t *testing.T) {
 	key := Key{Group: "pay", Partition: partition.ID{
 		Topic: partition.UUID{0xab, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 0xff}, Partition: 5,
@@ -31,59 +31,59 @@ func TestRecordGolden(t *testing.T) {
 	require.Equal(t, "0003"+"00000000000003e8"+"00000007"+"0001"+"6d"+"0000018bcfe56800",
 		hex.EncodeToString(EncodeCommit(commit)))
 
-	back, err := DecodeKey(EncodeKey(key))
+	decoded, err := DecodeKey(EncodeKey(key))
 	require.NoError(t, err)
-	require.Equal(t, key, back)
+	require.Equal(t, key, decoded)
 	value, err := DecodeCommit(EncodeCommit(commit))
 	require.NoError(t, err)
 	require.Equal(t, commit, value)
 }
 
-func TestRecordsThatAreRefused(t *testing.T) {
+func TestDecodeRejectsMalformedRecords(t *testing.T) {
 	key, value := EncodeKey(Key{Group: "g"}), EncodeCommit(Commit{Metadata: "m"})
-	for cut := range key {
-		_, err := DecodeKey(key[:cut])
-		require.ErrorIs(t, err, ErrRecord, "key cut to %d bytes", cut)
+	for n := range key {
+		_, err := DecodeKey(key[:n])
+		require.ErrorIs(t, err, ErrRecord, "key truncated to %d bytes", n)
 	}
-	for cut := range value {
-		_, err := DecodeCommit(value[:cut])
-		require.ErrorIs(t, err, ErrRecord, "value cut to %d bytes", cut)
+	for n := range value {
+		_, err := DecodeCommit(value[:n])
+		require.ErrorIs(t, err, ErrRecord, "value truncated to %d bytes", n)
 	}
 	_, err := DecodeKey(append(key, 0))
-	require.ErrorIs(t, err, ErrRecord, "a byte too many")
+	require.ErrorIs(t, err, ErrRecord, "trailing byte")
 	_, err = DecodeCommit(append([]byte{0, 9}, value[2:]...))
 	require.ErrorIs(t, err, ErrRecord, "another version")
 }
 
-func TestTableKeepsTheNewestOfEachKey(t *testing.T) {
+func TestTableKeepsLatestCommitPerKey(t *testing.T) {
 	var table Table
-	a, b := Key{"g", id(1, 0)}, Key{"g", id(2, 0)}
+	a, b := Key{"g", partitionID(1, 0)}, Key{"g", partitionID(2, 0)}
 	table.Apply(b, &Commit{Offset: 9})
 	table.Apply(a, &Commit{Offset: 1})
 	table.Apply(a, &Commit{Offset: 2})
-	table.Apply(Key{"h", id(1, 0)}, &Commit{Offset: 5})
+	table.Apply(Key{"h", partitionID(1, 0)}, &Commit{Offset: 5})
 
 	c, ok := table.Get(a)
 	require.True(t, ok)
 	require.Equal(t, log.Offset(2), c.Offset)
 	require.Equal(t, []FetchAnswer{
-		{ID: id(1, 0), Found: true, Commit: Commit{Offset: 2}},
-		{ID: id(2, 0), Found: true, Commit: Commit{Offset: 9}},
-	}, table.Answer("g", nil), "all of one group, in order")
-	require.Equal(t, []FetchAnswer{{ID: id(3, 0)}, {ID: id(1, 0), Found: true, Commit: Commit{Offset: 2}}},
-		table.Answer("g", []partition.ID{id(3, 0), id(1, 0)}), "in the order asked for")
-	require.Empty(t, table.Answer("g", []partition.ID{}), "none asked for")
+		{ID: partitionID(1, 0), Found: true, Commit: Commit{Offset: 2}},
+		{ID: partitionID(2, 0), Found: true, Commit: Commit{Offset: 9}},
+	}, table.Lookup("g", nil), "all commits of one group, sorted")
+	require.Equal(t, []FetchAnswer{{ID: partitionID(3, 0)}, {ID: partitionID(1, 0), Found: true, Commit: Commit{Offset: 2}}},
+		table.Lookup("g", []partition.ID{partitionID(3, 0), partitionID(1, 0)}), "in request order")
+	require.Empty(t, table.Lookup("g", []partition.ID{}), "no partitions requested")
 
 	table.Apply(a, nil)
 	_, ok = table.Get(a)
-	require.False(t, ok, "a tombstone removes")
+	require.False(t, ok, "a tombstone deletes the commit")
 	require.Equal(t, 2, table.Len())
 }
 
-func TestExpired(t *testing.T) {
+func TestTableExpiredReturnsDueCommits(t *testing.T) {
 	start := time.UnixMilli(1_000_000)
 	var table Table
-	old, young := Key{"g", id(1, 0)}, Key{"g", id(1, 1)}
+	old, young := Key{"g", partitionID(1, 0)}, Key{"g", partitionID(1, 1)}
 	table.Apply(old, &Commit{Timestamp: start.UnixMilli()})
 	table.Apply(young, &Commit{Timestamp: start.Add(time.Hour).UnixMilli()})
 
@@ -91,7 +91,7 @@ func TestExpired(t *testing.T) {
 		return func(_ Key, c Commit) time.Time { return time.UnixMilli(c.Timestamp).Add(d) }
 	}
 	due, next := table.Expired(start.Add(2*time.Hour-1), after(2*time.Hour))
-	require.Empty(t, due, "a moment too early")
+	require.Empty(t, due, "just before the expiry")
 	require.Equal(t, start.Add(2*time.Hour).UTC(), next.UTC())
 
 	due, next = table.Expired(start.Add(2*time.Hour), after(2*time.Hour))
@@ -103,19 +103,19 @@ func TestExpired(t *testing.T) {
 	require.Zero(t, next)
 }
 
-func TestTableKnowsItsTopics(t *testing.T) {
+func TestTableListsTopicsWithCommits(t *testing.T) {
 	var table Table
 	topics := func() []partition.UUID {
 		return slices.SortedFunc(table.Topics(), func(a, b partition.UUID) int { return int(a[0]) - int(b[0]) })
 	}
-	table.Apply(Key{"g", id(1, 0)}, nil)
+	table.Apply(Key{"g", partitionID(1, 0)}, nil)
 	require.Empty(t, topics())
-	for _, k := range []partition.ID{id(1, 0), id(1, 1), id(2, 0), id(1, 1)} {
+	for _, k := range []partition.ID{partitionID(1, 0), partitionID(1, 1), partitionID(2, 0), partitionID(1, 1)} {
 		table.Apply(Key{"g", k}, &Commit{})
 	}
-	table.Apply(Key{"g", id(1, 0)}, nil)
-	table.Apply(Key{"g", id(2, 0)}, nil)
-	table.Apply(Key{"g", id(2, 0)}, nil)
+	table.Apply(Key{"g", partitionID(1, 0)}, nil)
+	table.Apply(Key{"g", partitionID(2, 0)}, nil)
+	table.Apply(Key{"g", partitionID(2, 0)}, nil)
 	require.Equal(t, []partition.UUID{{1}}, topics())
 }
 
@@ -125,30 +125,30 @@ func encode(m interface{ Encode(*wire.Writer) }) []byte {
 	return w.Bytes()
 }
 
-func TestMessagesComeBackAsTheyWere(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	commit := CommitRequest{Group: "g", Member: "m", MemberEpoch: 3, Sequence: 8, Partitions: []PartitionCommit{
-		{ID: id(1, 2), Offset: 10, Epoch: 4, Metadata: "x"}, {ID: id(9, 0), Offset: 0, Epoch: log.NoEpoch},
+		{ID: partitionID(1, 2), Offset: 10, Epoch: 4, Metadata: "x"}, {ID: partitionID(9, 0), Offset: 0, Epoch: log.NoEpoch},
 	}}
 	gotCommit, err := DecodeCommitRequest(encode(&commit))
 	require.NoError(t, err)
 	require.Equal(t, commit, gotCommit)
 
-	for _, parts := range [][]partition.ID{nil, {}, {id(1, 0), id(1, 1)}} {
+	for _, parts := range [][]partition.ID{nil, {}, {partitionID(1, 0), partitionID(1, 1)}} {
 		fetch := FetchRequest{Group: "g", MemberEpoch: NoMember, Partitions: parts}
 		got, err := DecodeFetchRequest(encode(&fetch))
 		require.NoError(t, err)
 		require.Equal(t, fetch, got)
 	}
-	answer := FetchResponse{Partitions: []FetchAnswer{
-		{ID: id(1, 0), Found: true, Commit: Commit{1, 2, "m", 3}}, {ID: id(1, 1)},
+	resp := FetchResponse{Partitions: []FetchAnswer{
+		{ID: partitionID(1, 0), Found: true, Commit: Commit{1, 2, "m", 3}}, {ID: partitionID(1, 1)},
 	}}
-	gotAnswer, err := DecodeFetchResponse(encode(&answer))
+	gotResp, err := DecodeFetchResponse(encode(&resp))
 	require.NoError(t, err)
-	require.Equal(t, answer, gotAnswer)
+	require.Equal(t, resp, gotResp)
 }
 
 func FuzzRecord(f *testing.F) {
-	f.Add(EncodeKey(Key{"g", id(1, 2)}), EncodeCommit(Commit{1, 2, "m", 3}))
+	f.Add(EncodeKey(Key{"g", partitionID(1, 2)}), EncodeCommit(Commit{1, 2, "m", 3}))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		if k, err := DecodeKey(key); err == nil {
 			again, err := DecodeKey(EncodeKey(k))
@@ -162,10 +162,10 @@ func FuzzRecord(f *testing.F) {
 }
 
 func FuzzMessages(f *testing.F) {
-	f.Add(encode(&CommitRequest{Group: "g", Partitions: []PartitionCommit{{ID: id(1, 2), Offset: 10}}}))
+	f.Add(encode(&CommitRequest{Group: "g", Partitions: []PartitionCommit{{ID: partitionID(1, 2), Offset: 10}}}))
 	f.Add(encode(&CommitResponse{Partitions: []partition.Code{1, 2}}))
-	f.Add(encode(&FetchRequest{Group: "g", Partitions: []partition.ID{id(1, 1)}}))
-	f.Add(encode(&FetchResponse{Partitions: []FetchAnswer{{ID: id(1, 1), Found: true}}}))
+	f.Add(encode(&FetchRequest{Group: "g", Partitions: []partition.ID{partitionID(1, 1)}}))
+	f.Add(encode(&FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1, 1), Found: true}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := DecodeCommitRequest(b); err == nil {
 			again, err := DecodeCommitRequest(encode(&m))

@@ -12,12 +12,12 @@ import (
 
 // Commit record format
 //
-// A commit is one record of __consumer_offsets, in the layout that Kafka's tools
-// print. Integers are big-endian; a string is an int16 length and that many bytes.
+// A commit is one record in __consumer_offsets, in the layout that Kafka's tools can print.
+// Integers are big-endian. A string is an int16 length followed by that many bytes.
 //
-//	key    int16   1; the first int16 of every key of the topic says what the record is
+//	key    int16   1; the first int16 of every key in the topic is the record kind
 //	       string  group
-//	       string  topic: the topic's id, as 32 hex digits
+//	       string  topic ID, as 32 hex digits
 //	       int32   partition
 //
 //	value  int16   3
@@ -26,18 +26,18 @@ import (
 //	       string  metadata
 //	       int64   commit time, milliseconds since the Unix epoch
 //
-// No value: the commit is gone. Reading. Another first int16 is another kind of
-// record, and not for this codec. Another version of the value, or bytes left over,
-// are refused. Changing any of this needs new numbers.
+// A record without a value is a tombstone, which deletes the commit. A key that starts with another
+// number belongs to another record kind, which this codec does not handle. The decoder rejects
+// other value versions and trailing bytes. Any change to the format needs new version numbers.
 const (
 	KeyVersion   = 1
 	valueVersion = 3
 )
 
-// ErrRecord is matched by errors about commits that cannot be read.
+// ErrRecord is wrapped by the errors for commit records that cannot be decoded.
 var ErrRecord = errors.New("unreadable commit of a consumer group")
 
-// EncodeKey returns the bytes of a commit's key.
+// EncodeKey encodes the key of a commit record.
 func EncodeKey(k Key) []byte {
 	b := make([]byte, 0, 2+2+len(k.Group)+2+32+4)
 	b = binary.BigEndian.AppendUint16(b, KeyVersion)
@@ -50,7 +50,7 @@ func EncodeKey(k Key) []byte {
 // DecodeKey decodes a whole key.
 func DecodeKey(b []byte) (Key, error) {
 	var k Key
-	f := fields{b: b}
+	f := fieldReader{b: b}
 	if v := f.int16(); v != KeyVersion {
 		f.fail("key version %d", v)
 	}
@@ -65,7 +65,7 @@ func DecodeKey(b []byte) (Key, error) {
 	return k, f.done()
 }
 
-// EncodeCommit returns the bytes of a commit's value.
+// EncodeCommit encodes the value of a commit record.
 func EncodeCommit(c Commit) []byte {
 	b := make([]byte, 0, 2+8+4+2+len(c.Metadata)+8)
 	b = binary.BigEndian.AppendUint16(b, valueVersion)
@@ -78,7 +78,7 @@ func EncodeCommit(c Commit) []byte {
 // DecodeCommit decodes a whole value.
 func DecodeCommit(b []byte) (Commit, error) {
 	var c Commit
-	f := fields{b: b}
+	f := fieldReader{b: b}
 	if v := f.int16(); v != valueVersion {
 		f.fail("value version %d", v)
 	}
@@ -93,19 +93,19 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...)
 }
 
-// fields takes values off the front of b; after the first fault, zeros.
-type fields struct {
+// fieldReader decodes values from the front of b. After the first error, it returns zero values.
+type fieldReader struct {
 	b   []byte
 	err error
 }
 
-func (f *fields) fail(format string, args ...any) {
+func (f *fieldReader) fail(format string, args ...any) {
 	if f.err == nil {
 		f.err = fmt.Errorf("%w: %s", ErrRecord, fmt.Sprintf(format, args...))
 	}
 }
 
-func (f *fields) take(n int) []byte {
+func (f *fieldReader) take(n int) []byte {
 	if f.err == nil && len(f.b) < n {
 		f.fail("%d bytes wanted, %d left", n, len(f.b))
 	}
@@ -117,11 +117,11 @@ func (f *fields) take(n int) []byte {
 	return b
 }
 
-func (f *fields) int16() int16 { return int16(binary.BigEndian.Uint16(f.take(2))) }
-func (f *fields) int32() int32 { return int32(binary.BigEndian.Uint32(f.take(4))) }
-func (f *fields) int64() int64 { return int64(binary.BigEndian.Uint64(f.take(8))) }
+func (f *fieldReader) int16() int16 { return int16(binary.BigEndian.Uint16(f.take(2))) }
+func (f *fieldReader) int32() int32 { return int32(binary.BigEndian.Uint32(f.take(4))) }
+func (f *fieldReader) int64() int64 { return int64(binary.BigEndian.Uint64(f.take(8))) }
 
-func (f *fields) string() string {
+func (f *fieldReader) string() string {
 	n := int(f.int16())
 	if n < 0 {
 		f.fail("string of length %d", n)
@@ -134,7 +134,7 @@ func (f *fields) string() string {
 	return string(b)
 }
 
-func (f *fields) done() error {
+func (f *fieldReader) done() error {
 	if f.err == nil && len(f.b) > 0 {
 		f.fail("%d bytes left over", len(f.b))
 	}

@@ -8,19 +8,19 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Table is what commit records fold into: the newest commit for each key. The
-// zero Table is empty. It is not safe for concurrent use.
+// A Table holds the latest commit for each key, and is built by applying commit records in order.
+// The zero Table is empty. A Table is not safe for concurrent use.
 type Table struct {
 	commits map[Key]Commit
-	topics  map[partition.UUID]int // how many commits each has
+	topics  map[partition.UUID]int // number of commits per topic
 }
 
-// Apply takes in the next record; a nil commit removes the key's.
+// Apply applies the next commit record. A nil commit is a tombstone, and deletes the key.
 func (t *Table) Apply(k Key, c *Commit) {
 	topic := k.Partition.Topic
-	_, had := t.commits[k]
+	_, existed := t.commits[k]
 	switch {
-	case c == nil && had:
+	case c == nil && existed:
 		delete(t.commits, k)
 		if t.topics[topic]--; t.topics[topic] == 0 {
 			delete(t.topics, topic)
@@ -29,31 +29,31 @@ func (t *Table) Apply(k Key, c *Commit) {
 		if t.commits == nil {
 			t.commits, t.topics = map[Key]Commit{}, map[partition.UUID]int{}
 		}
-		if t.commits[k] = *c; !had {
+		if t.commits[k] = *c; !existed {
 			t.topics[topic]++
 		}
 	}
 }
 
-// Get returns a key's commit.
+// Get returns the commit for k, and whether there is one.
 func (t *Table) Get(k Key) (Commit, bool) {
 	c, ok := t.commits[k]
 	return c, ok
 }
 
-// Len returns how many commits there are.
+// Len returns the number of commits.
 func (t *Table) Len() int { return len(t.commits) }
 
-// Topics yields the topics that have commits, in no order.
+// Topics yields the topics that have commits, in no particular order.
 func (t *Table) Topics() iter.Seq[partition.UUID] { return maps.Keys(t.topics) }
 
-// Keys returns the keys of all commits, by group, topic and partition.
+// Keys returns the keys of all commits, sorted by group, topic and partition.
 func (t *Table) Keys() []Key {
 	return slices.SortedFunc(maps.Keys(t.commits), compareKey)
 }
 
-// Answer looks up a group's commits for the given partitions; nil: for all that it has.
-func (t *Table) Answer(group string, ids []partition.ID) []FetchAnswer {
+// Lookup returns a group's commits for the given partitions, or all of its commits if ids is nil.
+func (t *Table) Lookup(group string, ids []partition.ID) []FetchAnswer {
 	if ids == nil {
 		for _, k := range t.Keys() {
 			if k.Group == group {
@@ -61,10 +61,10 @@ func (t *Table) Answer(group string, ids []partition.ID) []FetchAnswer {
 			}
 		}
 	}
-	var answers []FetchAnswer
+	var results []FetchAnswer
 	for _, id := range ids {
 		c, ok := t.commits[Key{Group: group, Partition: id}]
-		answers = append(answers, FetchAnswer{ID: id, Found: ok, Commit: c})
+		results = append(results, FetchAnswer{ID: id, Found: ok, Commit: c})
 	}
-	return answers
+	return results
 }
