@@ -8,62 +8,64 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// take takes in the answer about one part; the caller holds mu.
-func (c *Consumer) take(p *part, a partition.ReadAnswer, batches []log.Batch, fault error, now time.Time) {
+// handlePartitionResponse applies the part of a fetch response that concerns p. The caller must
+// hold mu.
+func (c *Consumer) handlePartitionResponse(p *partitionState, a partition.ReadAnswer, batches []log.Batch, batchErr error, now time.Time) {
 	switch {
 	case a.Code == partition.OK:
 		p.backoff, p.retryAt = 0, time.Time{}
 		for _, b := range batches {
-			p.add(b)
+			p.addBatch(b)
 		}
-		if fault != nil {
-			c.fault = &Error{p.place, fmt.Errorf("at offset %d: %w", p.fetch, fault)}
-			p.delay(now, p.leader)
+		if batchErr != nil {
+			c.pendingErr = &Error{p.name, fmt.Errorf("at offset %d: %w", p.fetchOffset, batchErr)}
+			p.delayRetry(now, p.leader)
 		}
-	case a.Code == partition.OutOfRange && a.Epoch < p.progress.handed.epoch:
-		p.delay(now, p.leader) // a leader of before what has been read: it is behind, and does not know it
-	case a.Code == partition.OutOfRange && len(p.buffer) == 0 && !p.inHand:
-		c.reset(p, a)
+	case a.Code == partition.OutOfRange && a.Epoch < p.progress.delivered.epoch:
+		p.delayRetry(now, p.leader) // a deposed leader, whose epoch is older than records already read
+	case a.Code == partition.OutOfRange && len(p.buffer) == 0 && !p.hasUnfinished:
+		c.resetOffset(p, a)
 	case a.Code.Retriable(), a.Code == partition.OutOfRange:
-		p.delay(now, p.leader)
+		p.delayRetry(now, p.leader)
 	default:
-		c.fault = &Error{p.place, a.Code}
-		p.delay(now, p.leader)
+		c.pendingErr = &Error{p.name, a.Code}
+		p.delayRetry(now, p.leader)
 	}
 }
 
-// reset moves p to where the configuration says, because the records at its offset are gone. If
-// a group has been further back, the records that are left are newer than the group's place. So
-// Latest skips none of them. The caller holds mu.
-func (c *Consumer) reset(p *part, a partition.ReadAnswer) {
+// resetOffset moves p according to Config.Start after its offset was found to be out of range. If a
+// group's offset is below the log start, all remaining records are new to the group, so even Latest
+// does not skip them. The caller must hold mu.
+func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 	if c.cfg.Start == At {
-		c.fault = &Error{p.place, fmt.Errorf("%w: offset %d; the partition has the offsets from %d up to, not including, %d", partition.OutOfRange, p.fetch, a.Start, a.HighWatermark)}
-		p.gone = true
-		signal(c.wake)
+		c.pendingErr = &Error{p.name, fmt.Errorf("%w: offset %d; the partition has the offsets from %d up to, not including, %d", partition.OutOfRange, p.fetchOffset, a.Start, a.HighWatermark)}
+		p.removed = true
+		signal(c.wakeLoop)
 		return
 	}
-	if c.cfg.External != nil && p.fetch > a.HighWatermark {
-		c.fault = &Error{p.place, fmt.Errorf("%w: the external offset is %d, and the partition ends at %d: records were lost, or the database is of another cluster", partition.OutOfRange, p.fetch, a.HighWatermark)}
-		p.delay(time.Now(), p.leader)
+	if c.cfg.External != nil && p.fetchOffset > a.HighWatermark {
+		c.pendingErr = &Error{p.name, fmt.Errorf("%w: the external offset is %d, and the partition ends at %d: records were lost, or the database is of another cluster", partition.OutOfRange, p.fetchOffset, a.HighWatermark)}
+		p.delayRetry(time.Now(), p.leader)
 		return
 	}
 	to := a.Start
-	if c.cfg.Start == Latest && (c.member.session == nil || p.fetch > a.HighWatermark) {
+	if c.cfg.Start == Latest && (c.member.session == nil || p.fetchOffset > a.HighWatermark) {
 		to = a.HighWatermark
 	}
-	attrs := []any{"topic", p.place.Topic, "partition", p.place.Partition, "offset", p.fetch, "start", a.Start, "end", a.HighWatermark, "next_offset", to}
+	attrs := []any{"topic", p.name.Topic, "partition", p.name.Partition, "offset", p.fetchOffset, "start", a.Start, "end", a.HighWatermark, "next_offset", to}
 	switch {
-	case p.fetch > 0 || to < p.fetch:
+	case p.fetchOffset > 0 || to < p.fetchOffset:
 		c.cfg.Logger.Warn("records not found at the consumer's offset", attrs...)
-	case c.member.session != nil && to > 0 && !p.sought: // the group may be new, or may have been down for too long
+	case c.member.session != nil && to > 0 && !p.seekCalled: // the group may be new, or may have been down for too long
 		c.cfg.Logger.Warn("records deleted before the group's first read", attrs...)
 	}
-	p.start(mark{to, log.NoEpoch})
+	p.startAt(offsetEpoch{to, log.NoEpoch})
 }
 
-// split cuts an answer into checked batches. Those before a fault are good. Batches of a broker in
-// this process are checked too, because an application that has the same bytes may have changed them.
-func split(data []byte) ([]log.Batch, error) {
+// splitBatches splits fetched data into batches and verifies them. On error, it also returns the
+// valid batches before the bad one. Batches from an in-process broker are verified too, because the
+// application shares their memory and may have modified them.
+func splitBatches(data []byte) ([]log.Batch, error) {
 	var batches []log.Batch
 	for len(data) > 0 {
 		b, rest, err := log.SplitBatch(data)

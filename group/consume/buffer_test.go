@@ -11,7 +11,7 @@ import (
 )
 
 // fillPartitions gives each of n partitions one batch of ten equal records.
-func fillPartitions(f *fakeCluster, n int, value []byte, headers []log.Header) (places []Place) {
+func fillPartitions(f *fakeCluster, n int, value []byte, headers []log.Header) (partitions []TopicPartition) {
 	f.partitions = n
 	for i := range n {
 		var b log.Builder
@@ -20,10 +20,10 @@ func fillPartitions(f *fakeCluster, n int, value []byte, headers []log.Header) (
 		}
 		batch := b.Compress(f.codec)
 		batch.Place(0, 1)
-		f.log(at(i)).batches = []log.Batch{batch}
-		places = append(places, place(i))
+		f.log(partID(i)).batches = []log.Batch{batch}
+		partitions = append(partitions, topicPart(i))
 	}
-	return places
+	return partitions
 }
 
 // heldBytes returns the size of the fetched and decompressed batches that c references.
@@ -31,8 +31,8 @@ func heldBytes(c *Consumer) (n int) {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.parts {
-		if n += p.bytes; p.reader != nil {
+	for _, p := range c.partitions {
+		if n += p.bufferedBytes; p.reader != nil {
 			n += p.reader.Allocated()
 		}
 	}
@@ -45,24 +45,24 @@ func TestPausedPartitionsNeitherStarveOthersNorGrowMemory(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			f := newFake()
+			f := newFakeCluster()
 			f.codec = codec
-			places := fillPartitions(f, partitions, make([]byte, 1000), nil)
-			c := start(t, Config{Partitions: places, BufferBytes: buffer, FetchBytes: 1}, f)
+			tps := fillPartitions(f, partitions, make([]byte, 1000), nil)
+			c := newTestConsumer(t, Config{Partitions: tps, BufferBytes: buffer, FetchBytes: 1}, f)
 			next := make([]log.Offset, partitions)
-			poll := func() Place {
+			poll := func() TopicPartition {
 				recs, err := c.Poll(ctx, 1)
 				require.NoError(t, err)
 				p := recs[0].Partition
 				require.Equal(t, next[p], recs[0].Offset)
 				next[p]++
 				require.Less(t, heldBytes(c), (retainFactor+3)*buffer)
-				return place(int(p))
+				return topicPart(int(p))
 			}
 			for range partitions {
 				require.NoError(t, c.Pause(poll()))
 			}
-			require.NoError(t, c.Resume(places...))
+			require.NoError(t, c.Resume(tps...))
 			for range 9 * partitions {
 				poll()
 			}
@@ -72,27 +72,27 @@ func TestPausedPartitionsNeitherStarveOthersNorGrowMemory(t *testing.T) {
 
 func TestPollBoundsDecodedBytes(t *testing.T) {
 	for name, tc := range map[string]struct {
-		value   []byte
-		headers []log.Header
-		most    int
+		value      []byte
+		headers    []log.Header
+		maxRecords int
 	}{
-		"two batches fill the buffer":  {value: make([]byte, 4<<10), most: 20},
-		"a larger batch comes alone":   {value: make([]byte, 20<<10), most: 10},
-		"headers end a poll mid-batch": {headers: make([]log.Header, 1000), most: 2},
+		"two batches fill the buffer":  {value: make([]byte, 4<<10), maxRecords: 20},
+		"a larger batch comes alone":   {value: make([]byte, 20<<10), maxRecords: 10},
+		"headers end a poll mid-batch": {headers: make([]log.Header, 1000), maxRecords: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
+				f := newFakeCluster()
 				f.codec = log.Snappy
-				c := start(t, Config{Partitions: fillPartitions(f, 16, tc.value, tc.headers), BufferBytes: 64 << 10}, f)
-				most := 0
+				c := newTestConsumer(t, Config{Partitions: fillPartitions(f, 16, tc.value, tc.headers), BufferBytes: 64 << 10}, f)
+				maxRecords := 0
 				for total := 0; total < 160; {
 					recs, err := c.Poll(t.Context(), 1000)
 					require.NoError(t, err)
-					total, most = total+len(recs), max(most, len(recs))
+					total, maxRecords = total+len(recs), max(maxRecords, len(recs))
 					synctest.Wait()
 				}
-				require.Equal(t, tc.most, most)
+				require.Equal(t, tc.maxRecords, maxRecords)
 			})
 		})
 	}

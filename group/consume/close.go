@@ -9,17 +9,17 @@ import (
 	"github.com/samsalog/samsa/group"
 )
 
-// lastWords is how long the way out may take: to wait for the loop body, to commit, and to
-// leave the group.
-const lastWords = 5 * time.Second
+// shutdownTimeout limits the total time that Close takes to wait for the loop body, commit and
+// leave the group. It also limits the final commit of a loop.
+const shutdownTimeout = 5 * time.Second
 
-// Close waits until the loop body asks for its next record, commits what is finished, and
-// leaves the group. That takes 5 s at most, and ends early with ctx.
+// Close waits until the loop body returns, commits the finished records, and leaves the group. It
+// takes at most 5 s, and returns early if ctx is done.
 //
-// Do not call Close from a loop body or a call-back: Close would wait for itself until that
-// time is over. If a loop body or a call-back still runs then, Close commits what is finished,
-// and returns an error. The group gives the partitions to others when the session ends.
-// Everything else that the consumer started has ended when Close returns.
+// Do not call Close from a loop body or a callback, because it would wait for its own caller until
+// it times out. If a loop body or callback is still running at the timeout, Close commits the
+// finished records and returns an error. The group then reassigns the partitions when the session
+// times out. All other goroutines that the consumer started have exited when Close returns.
 func (c *Consumer) Close(ctx context.Context) error {
 	c.mu.Lock()
 	if done := c.closed; done != nil {
@@ -34,65 +34,66 @@ func (c *Consumer) Close(ctx context.Context) error {
 	done := make(chan struct{})
 	c.closed, c.closing = done, true
 	started := c.started
-	c.hangUp()
-	if c.member.background != nil {
-		c.member.background() // the last commit must not wait for one that gets no answer
+	c.closeFetchSessions()
+	if c.member.cancelAutoCommit != nil {
+		c.member.cancelAutoCommit() // the final commit must not wait behind one that hangs
 	}
-	signal(c.wake)
+	signal(c.wakeLoop)
 	c.mu.Unlock()
 	defer close(done)
 
-	late := time.AfterFunc(lastWords, func() { close(c.late) })
-	defer late.Stop()
+	timeout := time.AfterFunc(shutdownTimeout, func() { close(c.closeTimedOut) })
+	defer timeout.Stop()
 	var err error
 	if started {
-		ctx, cancel := context.WithTimeout(ctx, lastWords)
+		ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 		defer cancel()
-		err = c.leave(ctx)
+		err = c.leaveGroup(ctx)
 	}
 	c.stop()
 	c.running.Wait()
 	return err
 }
 
-// leave is the way out of a consumer that has begun to read.
-func (c *Consumer) leave(ctx context.Context) error {
+// leaveGroup shuts down a consumer that has started: it waits for the loop and, if the consumer is
+// in a group, commits and leaves.
+func (c *Consumer) leaveGroup(ctx context.Context) error {
 	c.awaitLoop(ctx)
 	c.mu.Lock()
-	outside, deaf := c.member.session == nil || c.member.over, c.deaf
-	if outside {
-		c.discard(c.parts)
+	notMember, bodyAbandoned := c.member.session == nil || c.member.ended, c.bodyAbandoned
+	if notMember {
+		c.removePartitions(c.partitions)
 	}
 	c.mu.Unlock()
-	if outside {
+	if notMember {
 		return nil
 	}
 	var err error
 	if !c.cfg.Manual {
-		err = c.commitDue(ctx, nil)
+		err = c.commitFinished(ctx, nil)
 	}
-	if deaf {
-		return c.staying("a loop body still runs", cmp.Or(ctx.Err(), context.DeadlineExceeded))
+	if bodyAbandoned {
+		return c.leaveError("a loop body still runs", cmp.Or(ctx.Err(), context.DeadlineExceeded))
 	}
 	c.mu.Lock()
-	c.enqueue(func(int) { c.quit() })
+	c.enqueueJob(func(int) { c.revokeAllAndQuit() })
 	c.mu.Unlock()
 	select {
-	case <-c.member.left:
+	case <-c.member.done:
 		return err
 	case <-ctx.Done():
-		return c.staying("the group's coordinator or a call-back did not answer", ctx.Err())
+		return c.leaveError("the group's coordinator or a call-back did not answer", ctx.Err())
 	}
 }
 
-// staying returns the error of a Close that has not left the group.
-func (c *Consumer) staying(reason string, err error) error {
+// leaveError returns the error for a Close that failed to leave the group.
+func (c *Consumer) leaveError(reason string, err error) error {
 	return fmt.Errorf("consumer did not leave group %q, because %s; its partitions go to others within %v: %w",
 		c.cfg.Group, reason, c.cfg.SessionTimeout, err)
 }
 
-// awaitLoop waits until the loop has ended. What is in hand then is not finished. It leaves a
-// fifth of the time for the commit.
+// awaitLoop waits until the running loop or Poll has ended. Records that the caller is still
+// processing afterwards count as unfinished. It reserves a fifth of ctx's time for the commit.
 func (c *Consumer) awaitLoop(ctx context.Context) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -100,57 +101,58 @@ func (c *Consumer) awaitLoop(ctx context.Context) {
 		defer cancel()
 	}
 	c.mu.Lock()
-	unused := make(chan struct{})
+	released := make(chan struct{})
 	if c.inUse {
-		c.unused = unused
+		c.released = released
 	} else {
-		close(unused)
+		close(released)
 	}
 	c.mu.Unlock()
 	select {
-	case <-unused:
+	case <-released:
 	case <-ctx.Done():
 	}
 	c.mu.Lock()
-	c.deaf = c.inUse && c.body
-	c.giveBack()
+	c.bodyAbandoned = c.inUse && c.inBody
+	c.rewindUnfinished()
 	c.mu.Unlock()
 }
 
-// quit is the last job: it gives up all that is held, and has the session say so.
-func (c *Consumer) quit() {
+// revokeAllAndQuit is the last rebalance job. It releases all partitions and makes the session
+// leave the group.
+func (c *Consumer) revokeAllAndQuit() {
 	c.mu.Lock()
-	var places []Place
-	for _, p := range c.parts {
+	var partitions []TopicPartition
+	for _, p := range c.partitions {
 		p.revoking = true
-		if !p.untold {
-			places = append(places, p.place)
+		if !p.unannounced {
+			partitions = append(partitions, p.name)
 		}
 	}
 	c.mu.Unlock()
-	c.tell(c.cfg.OnRevoked, places)
+	c.runCallback(c.cfg.OnRevoked, partitions)
 	c.mu.Lock()
-	c.discard(c.parts)
+	c.removePartitions(c.partitions)
 	c.mu.Unlock()
-	c.step(group.Quit{})
+	c.stepSession(group.Quit{})
 }
 
-// tell runs a call-back. A call-back that Close waits for in vain is left to itself: it may
-// wait for Close.
-func (c *Consumer) tell(callback func([]Place), places []Place) {
-	if callback == nil || len(places) == 0 {
+// runCallback runs an application callback and waits for it to return. If Close times out first,
+// the callback is abandoned, because it may itself be waiting for Close.
+func (c *Consumer) runCallback(callback func([]TopicPartition), partitions []TopicPartition) {
+	if callback == nil || len(partitions) == 0 {
 		return
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		callback(places)
+		callback(partitions)
 	}()
 	select {
 	case <-done:
-	case <-c.late:
+	case <-c.closeTimedOut:
 		c.mu.Lock()
-		c.member.stuck = true
+		c.member.callbackStuck = true
 		c.mu.Unlock()
 	}
 }

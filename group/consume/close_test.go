@@ -12,20 +12,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheWayOutIsBounded(t *testing.T) {
+func TestFinalCommitAndCloseTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
-		began := time.Now()
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
+		startTime := time.Now()
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 2 {
-				f.with(func() {
-					f.silent = true
-					f.fault = func(what string) (partition.Code, error) {
-						if what == "commit" {
+				f.withLock(func() {
+					f.dropHeartbeats = true
+					f.injectFault = func(kind string) (partition.Code, error) {
+						if kind == "commit" {
 							return 0, errors.New("broken link")
 						}
 						return partition.OK, nil
@@ -39,18 +39,18 @@ func TestTheWayOutIsBounded(t *testing.T) {
 				break
 			}
 		}
-		require.Equal(t, 6*time.Second, time.Since(began))
+		require.Equal(t, 6*time.Second, time.Since(startTime))
 		require.ErrorIs(t, c.Close(t.Context()), context.DeadlineExceeded)
-		require.Equal(t, 11*time.Second, time.Since(began))
+		require.Equal(t, 11*time.Second, time.Since(startTime))
 	})
 }
 
-func TestCloseEndsALoop(t *testing.T) {
+func TestCloseEndsRunningLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 3)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.write(partID(0), 3)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
 		done := make(chan error)
 		var last error
 		var first Record
@@ -72,7 +72,7 @@ func TestCloseEndsALoop(t *testing.T) {
 		require.NoError(t, c.Close(t.Context()))
 		<-done
 		require.ErrorIs(t, last, ErrClosed)
-		require.EqualValues(t, 3, f.committed(at(0)))
+		require.EqualValues(t, 3, f.committed(partID(0)))
 		_, err := c.Poll(t.Context(), 1)
 		require.ErrorIs(t, err, ErrClosed)
 		require.ErrorIs(t, c.Commit(t.Context()), ErrClosed)
@@ -81,17 +81,17 @@ func TestCloseEndsALoop(t *testing.T) {
 	})
 }
 
-// A Close that gives up on a loop body says nothing of its partitions beside it.
-func TestCloseThatDoesNotGetTheBodyBack(t *testing.T) {
-	for _, patience := range []time.Duration{0, time.Hour} {
+// If Close gives up waiting for a loop body, it must not call OnRevoked while that body is running.
+func TestCloseSkipsOnRevokedWhileLoopBodyRuns(t *testing.T) {
+	for _, timeout := range []time.Duration{0, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
-			f.write(at(0), 3)
-			f.assign(at(0))
-			cfg := inGroup()
+			f := newFakeCluster()
+			f.write(partID(0), 3)
+			f.assign(partID(0))
+			cfg := groupConfig()
 			var inBody atomic.Bool
-			cfg.OnRevoked = func([]Place) { require.False(t, inBody.Load()) }
-			c := start(t, cfg, f)
+			cfg.OnRevoked = func([]TopicPartition) { require.False(t, inBody.Load()) }
+			c := newTestConsumer(t, cfg, f)
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
@@ -103,7 +103,7 @@ func TestCloseThatDoesNotGetTheBodyBack(t *testing.T) {
 			}()
 			synctest.Wait()
 			require.True(t, inBody.Load())
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			_ = c.Close(ctx)
 			require.True(t, inBody.Load())
@@ -112,15 +112,15 @@ func TestCloseThatDoesNotGetTheBodyBack(t *testing.T) {
 	}
 }
 
-// One that closes while nobody processes anything is told, however little time there is.
-func TestCloseTellsAnIdleLoop(t *testing.T) {
+// If no loop body is running, Close calls OnRevoked even if its context is already done.
+func TestCloseCallsOnRevokedWhenLoopIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.assign(at(0))
-		cfg := inGroup()
-		var told []Place
-		cfg.OnRevoked = func(places []Place) { told = places }
-		c := start(t, cfg, f)
+		f := newFakeCluster()
+		f.assign(partID(0))
+		cfg := groupConfig()
+		var revoked []TopicPartition
+		cfg.OnRevoked = func(partitions []TopicPartition) { revoked = partitions }
+		c := newTestConsumer(t, cfg, f)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -134,37 +134,37 @@ func TestCloseTellsAnIdleLoop(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		_ = c.Close(ended)
-		require.Len(t, told, 1)
+		require.Len(t, revoked, 1)
 		<-done
 	})
 }
 
-// Close must not be called from a loop body or a call-back. A program that does it all the
-// same goes on after 5 s, and what it has finished is committed.
-func TestCloseFromWithinReturns(t *testing.T) {
+// Close must not be called from a loop body or callback. If a program does so anyway, Close returns
+// within 5 s, and the finished records are committed.
+func TestCloseFromLoopBodyOrCallbackTimesOut(t *testing.T) {
 	for _, from := range []string{"loop body", "OnAssigned", "OnRevoked"} {
 		t.Run(from, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.write(at(0), 3)
-				f.assign(at(0))
-				cfg := inGroup()
+				f := newFakeCluster()
+				f.write(partID(0), 3)
+				f.assign(partID(0))
+				cfg := groupConfig()
 				var c *Consumer
 				var closed time.Duration
 				closing := func() {
-					began := time.Now()
+					startTime := time.Now()
 					require.ErrorIs(t, c.Close(t.Context()), context.DeadlineExceeded)
-					closed = time.Since(began)
+					closed = time.Since(startTime)
 				}
-				on := func(what string) func([]Place) {
-					return func(places []Place) {
-						if what == from && places[0] == place(1) {
+				on := func(kind string) func([]TopicPartition) {
+					return func(partitions []TopicPartition) {
+						if kind == from && partitions[0] == topicPart(1) {
 							closing()
 						}
 					}
 				}
 				cfg.OnAssigned, cfg.OnRevoked = on("OnAssigned"), on("OnRevoked")
-				c = start(t, cfg, f)
+				c = newTestConsumer(t, cfg, f)
 				for rec, err := range c.Records(t.Context()) {
 					if err != nil {
 						require.ErrorIs(t, err, ErrClosed)
@@ -174,39 +174,39 @@ func TestCloseFromWithinReturns(t *testing.T) {
 					case rec.Offset == 2 && from == "loop body":
 						closing()
 					case rec.Offset == 0:
-						f.assign(at(0), at(1))
+						f.assign(partID(0), partID(1))
 					case rec.Offset == 1 && from == "OnRevoked":
 						synctest.Wait()
-						f.assign(at(0))
+						f.assign(partID(0))
 					}
 				}
 				time.Sleep(time.Minute)
 				synctest.Wait()
 				require.Positive(t, closed)
-				require.LessOrEqual(t, closed, lastWords)
-				require.Positive(t, f.committed(at(0)))
+				require.LessOrEqual(t, closed, shutdownTimeout)
+				require.Positive(t, f.committed(partID(0)))
 			})
 		})
 	}
 }
 
-// A commit in the background gets no answer. Close does not wait for it to time out.
-func TestCloseDoesNotWaitForALostCommit(t *testing.T) {
+// An automatic commit gets no response. Close must not wait for it to time out.
+func TestCloseDoesNotWaitForHungAutoCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 3)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.write(partID(0), 3)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
 		_, err := c.Poll(t.Context(), 2)
 		require.NoError(t, err)
-		f.with(func() { f.slowness = time.Hour })
+		f.withLock(func() { f.diskDelay = time.Hour })
 		_, err = c.Poll(t.Context(), 1)
 		require.NoError(t, err)
 		time.Sleep(2 * time.Second)
-		f.with(func() { f.slowness = 0 })
-		began := time.Now()
+		f.withLock(func() { f.diskDelay = 0 })
+		startTime := time.Now()
 		require.NoError(t, c.Close(t.Context()))
-		require.Less(t, time.Since(began), 10*time.Millisecond)
-		require.EqualValues(t, 2, f.committed(at(0)))
+		require.Less(t, time.Since(startTime), 10*time.Millisecond)
+		require.EqualValues(t, 2, f.committed(partID(0)))
 	})
 }

@@ -9,52 +9,50 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Cluster is what a consumer needs from above. Its calls may overlap, return
-// soon after their context has ended, and make one attempt each: the consumer
-// tries again by itself. An error means that there was no answer.
+// A Cluster gives a consumer access to metadata and brokers. Its methods must be safe for
+// concurrent use and return soon after their context is done. Each call makes a single attempt,
+// because the consumer retries by itself. An error means that no response was received.
 type Cluster interface {
-	// Topics returns what is known of the named topics, in that order; an unknown one
-	// has no partitions. It does not wait. The channel is closed when the metadata has
-	// changed.
+	// Topics returns the cached metadata of the named topics, in the same order, without blocking.
+	// An unknown topic has zero partitions. The channel is closed when the metadata changes.
 	Topics(names []string) ([]Topic, <-chan struct{})
 
-	// Leaders returns the present leaders of partitions, in that order, as far as
-	// they are known. It does not wait. The channel is closed when the metadata has
-	// changed.
+	// Leaders returns the last known leaders of the partitions, in the same order, without
+	// blocking. The channel is closed when the metadata changes.
 	Leaders(ids []partition.ID) ([]Leader, <-chan struct{})
 
-	// Read sends a request of a fetch session to a broker. data holds the batches of each partition,
-	// in the order of the response. The consumer hands them out and keeps them, so they must never be
-	// written to. If an answer has NotLeader, FencedEpoch or UnknownEpoch, the Cluster gets newer
-	// metadata by itself.
+	// Read sends a fetch session request to a broker. The data result holds each partition's
+	// batches, in response order. The consumer retains them and shares them with its caller, so
+	// they must never be modified. If the response contains NotLeader, FencedEpoch or UnknownEpoch,
+	// the Cluster refreshes its metadata by itself.
 	Read(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (resp partition.SessionResponse, data [][]byte, err error)
 
-	// EndSession has a broker close a fetch session. It does not wait for the broker.
+	// EndSession asks a broker to close a fetch session, without waiting for a response.
 	EndSession(at partition.BrokerID, session int64)
 
-	// Info asks a broker for the offsets of a partition that it leads.
+	// Info requests a partition's offsets from its leader.
 	Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error)
 
-	// FindTime asks a broker for a record of a partition that it leads, by its time.
+	// FindTime asks a partition's leader to look up a record by timestamp.
 	FindTime(ctx context.Context, from partition.BrokerID, req partition.FindTimeRequest) (partition.FindTimeResponse, error)
 
-	// Heartbeat goes to the coordinator of the group.
+	// Heartbeat sends a heartbeat to the group's coordinator.
 	Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error)
-	// Commit goes to the coordinator of the group.
+	// Commit sends an offset commit to the group's coordinator.
 	Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error)
-	// FetchOffsets goes to the coordinator of the group.
+	// FetchOffsets requests committed offsets from the group's coordinator.
 	FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error)
 }
 
-// A Topic is what a consumer must know of one.
+// A Topic is the topic metadata that a consumer needs.
 type Topic struct {
 	Name       string
 	ID         partition.UUID
-	Partitions int // 0: the topic is not known
+	Partitions int // 0 if the topic is unknown
 }
 
-// A Leader is a partition's leader.
+// A Leader identifies a partition's leader and its epoch.
 type Leader struct {
-	Broker partition.BrokerID // NoBroker: there is none, or it is not known
+	Broker partition.BrokerID // NoBroker if there is no known leader
 	Epoch  log.Epoch
 }

@@ -11,16 +11,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A claim is what is to be committed of one part.
-type claim struct {
-	part *part
-	mark mark
+// A pendingCommit is a position to commit for one partition.
+type pendingCommit struct {
+	state    *partitionState
+	position offsetEpoch
 }
 
-// Commit commits, and returns when the group's coordinator has confirmed it. With
-// records, those and all before them in their partitions are finished; without,
-// all that is finished is meant: not what the loop, or the last Poll, has in hand. Once
-// Close is over it is an error that matches [ErrClosed], whatever was finished before.
+// Commit commits offsets, and returns once the group's coordinator has confirmed them. Given
+// records, it marks them and all earlier records of their partitions as finished, and commits
+// those. Given none, it commits all finished records, which excludes the loop's current record and
+// the records of the last Poll. After Close has returned, Commit always fails with an error that
+// matches [ErrClosed].
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	if c.member.session == nil {
 		return errNoGroup
@@ -29,131 +30,135 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 		return &CommitError{Group: c.cfg.Group, Err: ErrClosed}
 	}
 	if len(recs) == 0 {
-		return c.commitDue(ctx, nil)
+		return c.commitFinished(ctx, nil)
 	}
-	claims, err := c.claim(recs)
+	commits, err := c.finishRecords(recs)
 	if err != nil {
 		return err
 	}
-	return c.settleClaims(ctx, func() ([]claim, error) {
-		var open []claim
-		for _, cl := range claims {
-			if cl.part.gone {
-				return nil, &Error{cl.part.place, ErrNotAssigned}
+	return c.commitWithRetry(ctx, func() ([]pendingCommit, error) {
+		var remaining []pendingCommit
+		for _, pc := range commits {
+			if pc.state.removed {
+				return nil, &Error{pc.state.name, ErrNotAssigned}
 			}
-			if !c.cfg.Manual { // or the next commit in the background would undo it
-				cl.mark = cl.part.progress.finished
+			if !c.cfg.Manual { // or the next automatic commit would override this one
+				pc.position = pc.state.progress.finished
 			}
-			if cl.mark.at != cl.part.progress.committed.at {
-				open = append(open, cl)
+			if pc.position.offset != pc.state.progress.committed.offset {
+				remaining = append(remaining, pc)
 			}
 		}
-		return open, nil
+		return remaining, nil
 	})
 }
 
-// claim marks records as finished. It does nothing if one of them cannot be.
-func (c *Consumer) claim(recs []Record) ([]claim, error) {
+// finishRecords marks records as finished and returns the positions to commit. If any record is
+// invalid, it changes nothing.
+func (c *Consumer) finishRecords(recs []Record) ([]pendingCommit, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var claims []claim
+	var commits []pendingCommit
 	for i := range recs {
 		rec := &recs[i]
-		place := Place{rec.Topic, rec.Partition}
-		p := c.source(rec)
+		tp := TopicPartition{rec.Topic, rec.Partition}
+		p := c.partitionOf(rec)
 		if p == nil {
-			return nil, &Error{place, ErrNotAssigned}
+			return nil, &Error{tp, ErrNotAssigned}
 		}
-		m := mark{rec.Offset + 1, rec.Epoch}
-		if at := slices.IndexFunc(claims, func(cl claim) bool { return cl.part == p }); at >= 0 {
-			if m.at > claims[at].mark.at {
-				claims[at].mark = m
+		m := offsetEpoch{rec.Offset + 1, rec.Epoch}
+		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.state == p }); at >= 0 {
+			if m.offset > commits[at].position.offset {
+				commits[at].position = m
 			}
 			continue
 		}
-		if !p.located || !p.progress.delivered(m) {
-			return nil, &Error{place, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, rec.Offset)}
+		if !p.hasPosition || !p.progress.wasDelivered(m) {
+			return nil, &Error{tp, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, rec.Offset)}
 		}
-		claims = append(claims, claim{p, m})
+		commits = append(commits, pendingCommit{p, m})
 	}
-	for i, cl := range claims {
-		cl.part.progress.finish(cl.mark)
-		claims[i].mark = cl.part.progress.claimed // an older word takes nothing back
+	for i, pc := range commits {
+		pc.state.progress.finishUpTo(pc.position)
+		commits[i].position = pc.state.progress.explicitlyFinished // an earlier record never moves the position back
 	}
-	return claims, nil
+	return commits, nil
 }
 
-// source returns the part that a record comes from, or nil. A record of a topic that was
-// deleted and created again comes from no part: it says nothing of the new topic's records.
-// The caller holds mu.
-func (c *Consumer) source(rec *Record) *part {
-	for _, p := range c.parts {
-		if p.place == (Place{rec.Topic, rec.Partition}) && (rec.TopicID == p.id.Topic || rec.TopicID == partition.UUID{}) {
+// partitionOf returns the partition that a record came from, or nil. A record of a topic that has
+// since been deleted and recreated matches no partition, because its offset is meaningless in the
+// new topic. The caller must hold mu.
+func (c *Consumer) partitionOf(rec *Record) *partitionState {
+	for _, p := range c.partitions {
+		if p.name == (TopicPartition{rec.Topic, rec.Partition}) && (rec.TopicID == p.id.Topic || rec.TopicID == partition.UUID{}) {
 			return p
 		}
 	}
 	return nil
 }
 
-// commitDue commits what is finished, of some parts or, nil, of all.
-func (c *Consumer) commitDue(ctx context.Context, of []*part) error {
-	return c.settleClaims(ctx, func() ([]claim, error) { return c.due(of), nil })
+// commitFinished commits the finished records of the given partitions, or of all partitions if only
+// is nil.
+func (c *Consumer) commitFinished(ctx context.Context, only []*partitionState) error {
+	return c.commitWithRetry(ctx, func() ([]pendingCommit, error) { return c.uncommitted(only), nil })
 }
 
-// due returns what is finished and not committed; the caller holds mu.
-func (c *Consumer) due(of []*part) []claim {
-	var claims []claim
-	for _, p := range c.parts {
-		if m, ok := p.progress.due(); ok && p.located && (of == nil || slices.Contains(of, p)) {
-			claims = append(claims, claim{p, m})
+// uncommitted returns the finished positions that differ from the committed ones, for the given
+// partitions or, if only is nil, for all. The caller must hold mu.
+func (c *Consumer) uncommitted(only []*partitionState) []pendingCommit {
+	var commits []pendingCommit
+	for _, p := range c.partitions {
+		if m, ok := p.progress.uncommitted(); ok && p.hasPosition && (only == nil || slices.Contains(only, p)) {
+			commits = append(commits, pendingCommit{p, m})
 		}
 	}
-	return claims
+	return commits
 }
 
-// settleClaims tries until the coordinator has confirmed or refused. What to commit
-// is asked for at each attempt, under mu: more may be finished, or all be lost. One
-// commit is under way at a time, so that an older one cannot undo a newer.
-func (c *Consumer) settleClaims(ctx context.Context, claims func() ([]claim, error)) error {
-	return c.settleWith(ctx, nil, claims)
+// commitWithRetry retries a commit until the coordinator confirms or rejects it. It calls commits
+// with mu held before each attempt, because more records may have been finished, or the partitions
+// lost. Only one commit is in flight at a time, so that an older one cannot overwrite a newer one.
+func (c *Consumer) commitWithRetry(ctx context.Context, commits func() ([]pendingCommit, error)) error {
+	return c.commitWithMetadata(ctx, nil, commits)
 }
 
-// settleWith commits claims with metadata, in the order of the claims. Nil means none.
-func (c *Consumer) settleWith(ctx context.Context, metadata []string, claims func() ([]claim, error)) (failed error) {
-	defer func() { c.countCommit(failed) }()
-	fail := &CommitError{Group: c.cfg.Group}
+// commitWithMetadata is like commitWithRetry, but attaches metadata[i] to the i-th partition. The
+// metadata may be nil.
+func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, commits func() ([]pendingCommit, error)) (result error) {
+	defer func() { c.countCommit(result) }()
+	commitErr := &CommitError{Group: c.cfg.Group}
 	select {
-	case c.commit <- struct{}{}:
-		defer func() { <-c.commit }()
+	case c.commitSem <- struct{}{}:
+		defer func() { <-c.commitSem }()
 	case <-ctx.Done():
-		fail.Err = ctx.Err()
-		return fail
+		commitErr.Err = ctx.Err()
+		return commitErr
 	}
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		c.mu.Lock()
-		now, err := claims()
-		req := c.commitRequest(now)
-		for i, text := range metadata[:min(len(metadata), len(now))] {
+		current, err := commits()
+		req := c.commitRequest(current)
+		for i, text := range metadata[:min(len(metadata), len(current))] {
 			req.Partitions[i].Metadata = text
 		}
 		c.mu.Unlock()
 		if err != nil {
-			fail.Err = err
-			return fail
+			commitErr.Err = err
+			return commitErr
 		}
-		if len(now) == 0 {
+		if len(current) == 0 {
 			return nil
 		}
 		if ctx.Err() != nil {
-			fail.because(ctx.Err())
-			return fail
+			commitErr.addCause(ctx.Err())
+			return commitErr
 		}
 		resp, err := c.attemptCommit(ctx, req)
 		if err == nil && resp.Code == partition.OK {
-			return c.confirmed(fail, now, resp.Partitions)
+			return c.handleCommitResponse(commitErr, current, resp.Partitions)
 		}
-		if again := fail.judge(resp.Code, err); !again {
-			return fail
+		if retry := commitErr.recordAttempt(resp.Code, err); !retry {
+			return commitErr
 		}
 		timer := time.NewTimer(backoff)
 		select {
@@ -161,8 +166,8 @@ func (c *Consumer) settleWith(ctx context.Context, metadata []string, claims fun
 		case <-ctx.Done():
 		case <-c.ctx.Done():
 			timer.Stop()
-			fail.because(ErrClosed)
-			return fail
+			commitErr.addCause(ErrClosed)
+			return commitErr
 		}
 		timer.Stop()
 	}
@@ -170,55 +175,55 @@ func (c *Consumer) settleWith(ctx context.Context, metadata []string, claims fun
 
 func (c *Consumer) attemptCommit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
 	var resp offsets.CommitResponse
-	err := c.attempt(ctx, &c.patience.commit, "commit", func(ctx context.Context) (err error) {
+	err := c.callWithTimeout(ctx, &c.timeouts.commit, "commit", func(ctx context.Context) (err error) {
 		resp, err = c.cluster.Commit(ctx, req)
 		return err
 	})
 	if err == nil && resp.Code == partition.OK && len(resp.Partitions) != len(req.Partitions) {
-		err = errMisfit
+		err = errResponseMismatch
 	}
 	return resp, err
 }
 
-// commitRequest builds the next request; the caller holds mu.
-func (c *Consumer) commitRequest(claims []claim) offsets.CommitRequest {
-	c.member.sequence++
+// commitRequest builds the next commit request. The caller must hold mu.
+func (c *Consumer) commitRequest(commits []pendingCommit) offsets.CommitRequest {
+	c.member.commitSequence++
 	req := offsets.CommitRequest{
 		Group: c.cfg.Group, Member: c.cfg.Member,
-		MemberEpoch: c.member.session.Epoch(), Sequence: c.member.sequence,
-		Partitions: make([]offsets.PartitionCommit, len(claims)),
+		MemberEpoch: c.member.session.Epoch(), Sequence: c.member.commitSequence,
+		Partitions: make([]offsets.PartitionCommit, len(commits)),
 	}
-	for i, cl := range claims {
-		c.count(cl.part, 0)
-		req.Partitions[i] = offsets.PartitionCommit{ID: cl.part.id, Offset: cl.mark.at, Epoch: cl.mark.epoch}
+	for i, pc := range commits {
+		c.flushCounts(pc.state, 0)
+		req.Partitions[i] = offsets.PartitionCommit{ID: pc.state.id, Offset: pc.position.offset, Epoch: pc.position.epoch}
 	}
 	return req
 }
 
-// confirmed takes in an answer for each partition.
-func (c *Consumer) confirmed(fail *CommitError, claims []claim, codes []partition.Code) error {
+// handleCommitResponse records the commits that succeeded, and returns an error if any partition
+// failed.
+func (c *Consumer) handleCommitResponse(commitErr *CommitError, commits []pendingCommit, codes []partition.Code) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i, cl := range claims {
+	for i, pc := range commits {
 		if codes[i] == partition.OK {
-			cl.part.progress.committed = cl.mark
-		} else if fail.Err == nil || len(claims) == 1 {
-			fail.Err = &Error{cl.part.place, codes[i]}
+			pc.state.progress.committed = pc.position
+		} else if commitErr.Err == nil || len(commits) == 1 {
+			commitErr.Err = &Error{pc.state.name, codes[i]}
 		}
 	}
 	if slices.IndexFunc(codes, func(code partition.Code) bool { return code != partition.OK }) < 0 {
 		return nil
 	}
-	return fail
+	return commitErr
 }
 
-// judge takes in the end of an attempt that was not confirmed. It reports whether
-// another may help.
-func (e *CommitError) judge(code partition.Code, err error) (again bool) {
+// recordAttempt records the outcome of a failed commit attempt, and reports whether to retry.
+func (e *CommitError) recordAttempt(code partition.Code, err error) (retry bool) {
 	if err != nil {
 		e.Unknown, e.Err = true, err
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-			e.Err = errors.New("the group's coordinator did not answer") // the attempt's own context, not the caller's
+			e.Err = errors.New("the group's coordinator did not answer") // the attempt timed out, not the caller's context
 		}
 		return true
 	}
@@ -227,8 +232,8 @@ func (e *CommitError) judge(code partition.Code, err error) (again bool) {
 	return code.Retriable() || code.OutcomeUnknown()
 }
 
-// because notes why there are no more attempts.
-func (e *CommitError) because(reason error) {
+// addCause wraps the last attempt's error in the reason why retrying stopped.
+func (e *CommitError) addCause(reason error) {
 	if e.Err != nil {
 		reason = fmt.Errorf("%w: %w", reason, e.Err)
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The iterator's promise, for each way out of the loop. The loop has asked for
-// three records, 0 to 2, and has come back from two of them.
-func TestPromiseOfTheIterator(t *testing.T) {
-	errPanic := errors.New("of the body")
+// Each case leaves the loop in a different way. The loop has received records 0 to 2, and its body
+// has returned from the first two.
+func TestLoopExitCommitsOnlyFinishedRecords(t *testing.T) {
+	errPanic := errors.New("panic in the loop body")
 	tests := []struct {
 		name      string
 		leave     func(c *Consumer, ctx context.Context, cancel func())
@@ -22,7 +22,7 @@ func TestPromiseOfTheIterator(t *testing.T) {
 		next      log.Offset
 	}{{
 		name:      "break leaves the current record unfinished",
-		leave:     func(c *Consumer, ctx context.Context, _ func()) { take(t, ctx, c, 3) },
+		leave:     func(c *Consumer, ctx context.Context, _ func()) { readRecords(t, ctx, c, 3) },
 		committed: 2, next: 2,
 	}, {
 		name: "panic leaves the current record unfinished",
@@ -37,7 +37,7 @@ func TestPromiseOfTheIterator(t *testing.T) {
 		},
 		committed: 2, next: 2,
 	}, {
-		name: "the end of the context is seen when the body has come back, so all is finished",
+		name: "cancellation is noticed after the body returns, so its record is finished",
 		leave: func(c *Consumer, ctx context.Context, cancel func()) {
 			n := 0
 			for _, err := range c.Records(ctx) {
@@ -50,7 +50,7 @@ func TestPromiseOfTheIterator(t *testing.T) {
 		},
 		committed: 3, next: 3,
 	}, {
-		name: "commit before break says otherwise",
+		name: "Commit before break finishes the current record",
 		leave: func(c *Consumer, ctx context.Context, _ func()) {
 			for rec, err := range c.Records(ctx) {
 				require.NoError(t, err)
@@ -62,7 +62,7 @@ func TestPromiseOfTheIterator(t *testing.T) {
 		},
 		committed: 3, next: 3,
 	}, {
-		name: "commit of nothing means what is finished",
+		name: "Commit without records commits only finished records",
 		leave: func(c *Consumer, ctx context.Context, _ func()) {
 			for rec, err := range c.Records(ctx) {
 				require.NoError(t, err)
@@ -74,7 +74,7 @@ func TestPromiseOfTheIterator(t *testing.T) {
 		},
 		committed: 2, next: 2,
 	}, {
-		name: "a Poll says that the one before is processed",
+		name: "Poll finishes the records of the previous Poll",
 		leave: func(c *Consumer, ctx context.Context, _ func()) {
 			recs, err := c.Poll(ctx, 2)
 			require.NoError(t, err)
@@ -89,47 +89,47 @@ func TestPromiseOfTheIterator(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.write(at(0), 10)
-				f.assign(at(0))
-				c := start(t, inGroup(), f)
+				f := newFakeCluster()
+				f.write(partID(0), 10)
+				f.assign(partID(0))
+				c := newTestConsumer(t, groupConfig(), f)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				tt.leave(c, ctx, cancel)
-				require.Equal(t, tt.committed, f.committed(at(0)))
-				require.Equal(t, tt.next, take(t, t.Context(), c, 1)[0].Offset)
+				require.Equal(t, tt.committed, f.committed(partID(0)))
+				require.Equal(t, tt.next, readRecords(t, t.Context(), c, 1)[0].Offset)
 			})
 		})
 	}
 }
 
-func TestWhatIsFinishedIsCommittedInTheBackground(t *testing.T) {
+func TestFinishedRecordsAreAutoCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 4 {
 				time.Sleep(1100 * time.Millisecond)
 				synctest.Wait()
-				require.EqualValues(t, 4, f.committed(at(0)), "the record in hand is not finished")
-				require.EqualValues(t, 1, f.requests[0].Partitions[0].Epoch)
+				require.EqualValues(t, 4, f.committed(partID(0)), "the current record is not finished")
+				require.EqualValues(t, 1, f.commitRequests[0].Partitions[0].Epoch)
 				break
 			}
 		}
 	})
 }
 
-func TestManualCommitsNothingByItself(t *testing.T) {
+func TestManualDisablesAutoCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		cfg := inGroup()
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		cfg := groupConfig()
 		cfg.Manual = true
-		c := start(t, cfg, f)
+		c := newTestConsumer(t, cfg, f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 5 {
@@ -137,23 +137,23 @@ func TestManualCommitsNothingByItself(t *testing.T) {
 				break
 			}
 		}
-		require.EqualValues(t, -1, f.committed(at(0)))
+		require.EqualValues(t, -1, f.committed(partID(0)))
 		recs, err := c.Poll(t.Context(), 100)
 		require.NoError(t, err)
 		require.Equal(t, []log.Offset{5, 6, 7, 8, 9}, offsetsOf(recs))
 		require.NoError(t, c.Commit(t.Context(), recs[1], recs[0]))
-		require.EqualValues(t, 7, f.committed(at(0)))
+		require.EqualValues(t, 7, f.committed(partID(0)))
 		require.NoError(t, c.Close(t.Context()))
-		require.EqualValues(t, 7, f.committed(at(0)))
+		require.EqualValues(t, 7, f.committed(partID(0)))
 	})
 }
 
-func TestCommitOfAnEarlierRecordTakesNothingBack(t *testing.T) {
+func TestCommitOfEarlierRecordDoesNotRewindOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
 		var second Record
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
@@ -162,7 +162,7 @@ func TestCommitOfAnEarlierRecordTakesNothingBack(t *testing.T) {
 			}
 			if rec.Offset == 5 {
 				require.NoError(t, c.Commit(t.Context(), second))
-				require.EqualValues(t, 5, f.committed(at(0)))
+				require.EqualValues(t, 5, f.committed(partID(0)))
 				break
 			}
 		}

@@ -10,47 +10,48 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// holes writes 30 offsets of which compaction has left 10 to 14 and 20 to 22.
-func holes(f *fakeCluster) {
-	f.compact(at(0), 5, 0)
-	f.compact(at(0), 5, 0)
-	f.write(at(0), 5)
-	f.compact(at(0), 5, 0)
-	f.compact(at(0), 5, 3)
-	f.compact(at(0), 5, 0)
+// writeCompactedLog writes 30 offsets, of which only 10 to 14 and 20 to 22 have survived
+// compaction.
+func writeCompactedLog(f *fakeCluster) {
+	f.writeCompacted(partID(0), 5, 0)
+	f.writeCompacted(partID(0), 5, 0)
+	f.write(partID(0), 5)
+	f.writeCompacted(partID(0), 5, 0)
+	f.writeCompacted(partID(0), 5, 3)
+	f.writeCompacted(partID(0), 5, 0)
 }
 
-var left = []log.Offset{10, 11, 12, 13, 14, 20, 21, 22}
+var survivingOffsets = []log.Offset{10, 11, 12, 13, 14, 20, 21, 22}
 
-func TestBatchesWithoutRecordsArePassed(t *testing.T) {
-	for _, bytes := range []int{1, 1 << 20} { // one batch a read, and all
+func TestEmptyBatchesAreSkipped(t *testing.T) {
+	for _, bytes := range []int{1, 1 << 20} { // one batch per fetch, then all batches at once
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
-			holes(f)
-			c := start(t, Config{Partitions: []Place{place(0)}, FetchBytes: bytes}, f)
-			require.Equal(t, left, offsetsOf(take(t, t.Context(), c, len(left))))
-			f.write(at(0), 2)
-			require.Equal(t, []log.Offset{22, 30, 31}, offsetsOf(take(t, t.Context(), c, 3)), "the last was in hand")
+			f := newFakeCluster()
+			writeCompactedLog(f)
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: bytes}, f)
+			require.Equal(t, survivingOffsets, offsetsOf(readRecords(t, t.Context(), c, len(survivingOffsets))))
+			f.write(partID(0), 2)
+			require.Equal(t, []log.Offset{22, 30, 31}, offsetsOf(readRecords(t, t.Context(), c, 3)), "the unfinished last record is delivered again")
 		})
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
-			holes(f)
-			f.write(at(0), 2)
-			c := start(t, Config{Partitions: []Place{place(0)}, FetchBytes: bytes}, f)
+			f := newFakeCluster()
+			writeCompactedLog(f)
+			f.write(partID(0), 2)
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: bytes}, f)
 			var got []Record
-			for len(got) < len(left)+2 {
+			for len(got) < len(survivingOffsets)+2 {
 				recs, err := c.Poll(t.Context(), 4)
 				require.NoError(t, err)
 				require.NotEmpty(t, recs)
 				got = append(got, recs...)
 			}
-			require.Equal(t, append(left[:len(left):len(left)], 30, 31), offsetsOf(got))
+			require.Equal(t, append(survivingOffsets[:len(survivingOffsets):len(survivingOffsets)], 30, 31), offsetsOf(got))
 		})
 	}
 }
 
-// A group must come to the end of a log whose end has no records, or it would lag
-// for ever.
+// A group must commit up to the end of a log whose last offsets have no records. Otherwise it would
+// show lag forever.
 func TestOffsetsWithoutRecordsAreCommitted(t *testing.T) {
 	loop := func(ctx context.Context, c *Consumer) {
 		for range c.Records(ctx) {
@@ -68,56 +69,56 @@ func TestOffsetsWithoutRecordsAreCommitted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, records := range []bool{true, false} {
 				synctest.Test(t, func(t *testing.T) {
-					f := newFake()
+					f := newFakeCluster()
 					if records {
-						holes(f)
+						writeCompactedLog(f)
 					} else {
-						f.compact(at(0), 30, 0)
+						f.writeCompacted(partID(0), 30, 0)
 					}
-					f.assign(at(0))
-					c := start(t, inGroup(), f)
+					f.assign(partID(0))
+					c := newTestConsumer(t, groupConfig(), f)
 					ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 					defer cancel()
 					read(ctx, c)
-					require.EqualValues(t, 30, f.committed(at(0)))
+					require.EqualValues(t, 30, f.committed(partID(0)))
 				})
 			}
 		})
 	}
 }
 
-// A Poll goes on to the next batch while its records are in the caller's hands.
-func TestWhatIsPassedWaitsForWhatIsInHand(t *testing.T) {
+// Poll moves past empty batches while the records that it returns are still unfinished.
+func TestSkippedOffsetsAreNotCommittedBeforeUnfinishedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		holes(f)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		writeCompactedLog(f)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
 		recs, err := c.Poll(t.Context(), 100)
 		require.NoError(t, err)
-		require.Equal(t, left, offsetsOf(recs))
+		require.Equal(t, survivingOffsets, offsetsOf(recs))
 		require.NoError(t, c.Commit(t.Context()))
-		require.EqualValues(t, 10, f.committed(at(0)), "all before the first record, and no more")
+		require.EqualValues(t, 10, f.committed(partID(0)), "all before the first record, and no more")
 		require.NoError(t, c.Commit(t.Context(), recs[3]))
-		require.EqualValues(t, 14, f.committed(at(0)))
+		require.EqualValues(t, 14, f.committed(partID(0)))
 		require.NoError(t, c.Commit(t.Context(), recs[7]))
-		require.EqualValues(t, 23, f.committed(at(0)), "the caller's word is taken as it is")
+		require.EqualValues(t, 23, f.committed(partID(0)), "an explicit commit is not extended over skipped offsets")
 	})
 }
 
 func TestCompressedBatchesAreRead(t *testing.T) {
 	for _, codec := range []log.Compression{log.Gzip, log.Snappy, log.LZ4, log.Zstd} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.codec = codec
-			f.write(at(0), 500)
-			require.Equal(t, codec, f.log(at(0)).batches[0].Compression())
-			c := start(t, Config{Partitions: []Place{place(0)}, Start: At, From: 100}, f)
-			recs := take(t, t.Context(), c, 200)
+			f.write(partID(0), 500)
+			require.Equal(t, codec, f.log(partID(0)).batches[0].Compression())
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Start: At, From: 100}, f)
+			recs := readRecords(t, t.Context(), c, 200)
 			require.EqualValues(t, 100, recs[0].Offset)
 			recs, err := c.Poll(t.Context(), 1000)
 			require.NoError(t, err)
-			require.Len(t, recs, 201, "the last was in hand")
+			require.Len(t, recs, 201, "the unfinished last record is delivered again")
 			require.Equal(t, "499", string(recs[200].Value))
 		})
 	}

@@ -14,136 +14,137 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Start says where to read a partition that has no committed offset. It also applies if the
-// records at the consumer's offset are gone.
+// Start selects where to start reading a partition that has no committed offset. It also applies
+// when the records at the consumer's offset no longer exist.
 type Start uint8
 
 const (
-	// Earliest: at the oldest record that is kept.
+	// Earliest starts at the oldest retained record.
 	Earliest Start = iota
-	// Latest: behind the newest record at that moment, which a group remembers. A partition
-	// that is younger than the group is read from its first record. Where records are gone, a
-	// group goes on at the oldest one that is left.
+	// Latest starts after the newest record, and a group commits that offset. A partition created
+	// after the group is read from its first record. If a group's next records have been deleted,
+	// it continues at the oldest remaining record.
 	Latest
-	// At: at Config.From, without a group. That records are gone is then an error,
-	// which matches partition.OutOfRange.
+	// At starts at Config.From, and cannot be used with a group. Missing records cause an error
+	// that matches partition.OutOfRange.
 	At
-	// AtTime: at the first record at or after Config.Since. Where records are gone it
-	// goes on as Earliest does.
+	// AtTime starts at the first record whose timestamp is at or after Config.Since. If records
+	// have been deleted, it continues as Earliest does.
 	AtTime
 )
 
-// A Config says what a consumer reads and how. It needs a Group and Topics, or
-// Partitions, or Topics with AllPartitions.
+// A Config configures a [Consumer]. It must set either Group and Topics, or Partitions, or Topics
+// and AllPartitions.
 type Config struct {
-	// Group shares the partitions of Topics among its members and keeps what is
-	// committed. It needs Topics.
+	// Group names the consumer group, which distributes the partitions of Topics among its members
+	// and stores their commits. It requires Topics.
 	Group  string
 	Topics []string
 
 	// AllPartitions reads all partitions of Topics without a group, and commits nothing.
 	AllPartitions bool
 
-	// Partitions are read without a group, all by this consumer. Nothing is committed.
-	// If their topic is deleted and created again, the consumer reads the new one from its
-	// start. With the Start At it gets an error that matches partition.UnknownTopic.
-	Partitions []Place
+	// Partitions lists partitions to read without a group. Nothing is committed. If their topic is
+	// deleted and recreated, the consumer reads the new topic from its start, unless Start is At,
+	// which causes an error that matches partition.UnknownTopic.
+	Partitions []TopicPartition
 
-	// Start says where to begin without a committed offset, and where to go on when
-	// the records at an offset are gone: removed by retention, or cut from the log by
-	// an election that gave up data.
+	// Start selects where to start without a committed offset, and where to continue if the records
+	// at an offset were removed by retention or truncated by an unclean election.
 	//
-	// Zero is Earliest.
+	// Zero means Earliest.
 	Start Start
 
-	// From is where the Start At begins, in each of Partitions.
+	// From is the start offset in each of Partitions if Start is At.
 	From log.Offset
 
-	// Since is where the Start AtTime begins, in milliseconds since the Unix epoch.
+	// Since is the start time, in Unix milliseconds, if Start is AtTime.
 	Since int64
 
-	// Manual leaves committing to the caller: nothing is committed but by Commit.
+	// Manual disables automatic commits, so that the caller must call Commit.
 	//
-	// Zero commits what is finished, in the background and on the way out.
+	// By default, finished records are committed in the background, at the end of a loop, and by
+	// Close.
 	Manual bool
 
-	// External has the offsets at which the group goes on. What the group commits then only
-	// shows its lag. It needs Group.
+	// External stores the offsets at which the group resumes. The group's own commits then serve
+	// only to show its lag. It requires Group.
 	//
-	// Nil: the group goes on where it has committed.
+	// Nil means that the group resumes at its committed offsets.
 	External ExternalOffsets
 
-	// CommitInterval is how often what is finished is committed.
+	// CommitInterval is the interval between automatic commits.
 	//
 	// Zero means 1 s.
 	CommitInterval time.Duration
 
-	// Member is this consumer's id within its group. No other consumer may use it, before or
-	// after. Client names the consumer for people, and Rack says where it runs.
+	// Member is the consumer's member ID in its group, and must never be used by another consumer.
+	// Client is a human-readable name for the consumer, and Rack is the rack that it runs in.
 	//
-	// Empty means a random Member, and no Client or Rack.
+	// An empty Member means a random ID. Client and Rack are optional.
 	Member, Client, Rack string
 
-	// Instance makes the consumer a static member: if it closes, its partitions wait for the next
-	// consumer with this Instance, until the session would have ended.
+	// Instance makes the consumer a static member. When it closes, its partitions are reserved for
+	// the next consumer with the same Instance until the session would have timed out.
 	//
-	// Empty means none.
+	// Empty means that the member is not static.
 	Instance string
 
-	// Home is the broker that the consumer's client belongs to.
+	// Home is the broker process in which the consumer's client is embedded.
 	//
-	// Zero means a dialled client, which belongs to no broker.
+	// Zero means a remote client.
 	Home group.Home
 
-	// Seen is the newest metadata that the client has. What is newer is younger than a group
-	// that begins with this consumer.
+	// Seen is the latest metadata offset that the client knows. If this consumer creates the group,
+	// partitions created after that offset are younger than the group.
 	Seen log.Offset
 
 	// CommitRetention is how long the group's commits are kept after its last member has left.
 	//
-	// Zero is for as long as their topics exist.
+	// Zero keeps them as long as their topics exist.
 	CommitRetention time.Duration
 
-	// Assignor names how the group shares out partitions.
+	// Assignor names the strategy by which the group assigns partitions.
 	//
 	// Empty means the coordinator's default.
 	Assignor string
 
-	// SessionTimeout is how long the group does without a heartbeat before it gives
-	// the member's partitions away. RebalanceTimeout is how long it waits for the
-	// loop to let go of partitions.
+	// SessionTimeout is how long the group waits for a heartbeat before it reassigns the member's
+	// partitions. RebalanceTimeout is how long it waits for the member to release revoked
+	// partitions.
 	//
-	// Zero means 30 s, and 60 s.
+	// Zero means 30 s and 60 s, respectively.
 	SessionTimeout, RebalanceTimeout time.Duration
 
-	// MaxWait bounds how long a read waits for records. It is woken by data, so a
-	// shorter wait gains nothing.
+	// MaxWait limits how long a fetch waits at the broker for records. A fetch returns as soon as
+	// records arrive, so a shorter wait does not reduce latency.
 	//
 	// Zero means 500 ms.
 	MaxWait time.Duration
 
-	// FetchBytes bounds one answer of a broker, BufferBytes what has been fetched and
-	// not yet handed out. A larger batch comes alone. Batches stay compressed until their turn.
-	// BufferBytes also bounds the decompressed batches and decoded headers of one Poll, which may
-	// exceed it by one batch. Paused partitions have a separate limit of four times BufferBytes.
+	// FetchBytes limits the size of one fetch response. BufferBytes limits the data that has been
+	// fetched but not yet delivered. A batch that exceeds a limit is fetched on its own. Batches
+	// stay compressed until they are delivered. BufferBytes also limits the decompressed batches
+	// and decoded headers of one Poll, which may exceed it by one batch. Paused partitions have a
+	// separate limit of four times BufferBytes.
 	//
-	// Zero means 1 MiB, and 8 MiB.
+	// Zero means 1 MiB and 8 MiB, respectively.
 	FetchBytes, BufferBytes int
 
-	// OnAssigned, OnRevoked and OnLost tell of partitions that came, are being given
-	// back (what is finished has been committed), or have been given to others
-	// already. None runs beside a loop body, so that a Close which does not get the body
-	// back calls none; each holds up the consumer.
-	OnAssigned, OnRevoked, OnLost func([]Place)
+	// OnAssigned, OnRevoked and OnLost are callbacks for partitions that were assigned, that are
+	// being released (after their finished records were committed), and that may already belong to
+	// other members. They never run concurrently with a loop body, so Close calls none of them if
+	// the body does not return in time. Delivery stops while a callback runs.
+	OnAssigned, OnRevoked, OnLost func([]TopicPartition)
 
-	// Counts adds up what the consumer does. Consumers may share it.
+	// Counts accumulates the consumer's statistics. Consumers may share one Counts.
 	//
-	// Nil means that the consumer has its own.
+	// Nil gives the consumer its own.
 	Counts *Counts
 
-	// Logger is told of faults that are retried.
+	// Logger receives warnings, such as errors that the consumer retries.
 	//
-	// Nil is silent.
+	// Nil disables logging.
 	Logger *slog.Logger
 }
 
@@ -182,7 +183,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate reports every problem of a complete config at once.
+// validate reports all problems of a config whose defaults have been applied.
 func (c Config) validate() error {
 	var errs []error
 	switch {
@@ -214,15 +215,16 @@ func (c Config) validate() error {
 	if c.Start > AtTime {
 		errs = append(errs, fmt.Errorf("Start has no value %d: %w", c.Start, partition.Unsupported))
 	}
-	if errs = append(append(errs, c.checkNames()...), c.checkAmounts()...); len(errs) > 0 {
+	if errs = append(append(errs, c.checkNames()...), c.checkLimits()...); len(errs) > 0 {
 		return fmt.Errorf("bad ConsumerConfig: %w", errors.Join(errs...))
 	}
 	return nil
 }
 
-// checkNames finds those that nothing can have: what they name would be waited for.
+// checkNames rejects invalid names and partition numbers. Otherwise the consumer would wait forever
+// for something that cannot exist.
 func (c Config) checkNames() (errs []error) {
-	const maxTopics = 1 << 16 // a coordinator decodes no more
+	const maxTopics = 1 << 16 // the most that a coordinator decodes
 	if c.Group != "" && len(c.Topics) > maxTopics {
 		errs = append(errs, fmt.Errorf("Topics has %d names; the limit for a group is %d", len(c.Topics), maxTopics))
 	}
@@ -245,8 +247,9 @@ func (c Config) checkNames() (errs []error) {
 	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 }
 
-// checkAmounts finds times that the brokers cannot be told, and sizes below zero.
-func (c Config) checkAmounts() (errs []error) {
+// checkLimits rejects negative sizes, and durations that the protocol's millisecond fields cannot
+// represent.
+func (c Config) checkLimits() (errs []error) {
 	const longest = math.MaxInt32 * time.Millisecond
 	for _, d := range []struct {
 		field string

@@ -12,56 +12,56 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Record is one that has been read. Its slices share the memory of its batch:
-// they may be kept, and must not be written to.
+// A Record is a consumed record. Its slices share memory with its batch. They may be retained, but
+// must not be modified.
 type Record struct {
 	Topic     string
-	TopicID   partition.UUID // zero in a record that the caller has made: any topic of that name
+	TopicID   partition.UUID // if zero, as in a caller-built record, Commit matches by name only
 	Partition partition.PartitionID
 	Epoch     log.Epoch
 	log.Record
 }
 
-// A Consumer reads records. It begins to, and joins its group, with the first
-// loop or Poll, and goes on until Close. One loop or Poll runs at a time; all other
-// methods may be called from any goroutine.
+// A Consumer reads records. It starts fetching, and joins its group, on the first loop or Poll, and
+// continues until Close. Only one loop or Poll may run at a time. All other methods are safe for
+// concurrent use.
 type Consumer struct {
 	cfg     Config
 	cluster Cluster
-	ctx     context.Context // ends with Close
+	ctx     context.Context // canceled by Close
 	stop    context.CancelFunc
-	running sync.WaitGroup // every goroutine of this consumer
+	running sync.WaitGroup // tracks the consumer's goroutines
 
-	wake   chan struct{} // room for one: the loop should look again
-	kick   chan struct{} // room for one: run should look again, at all parts
-	more   chan struct{} // room for one: run should look again, at the parts that are due
-	idle   chan struct{} // room for one: no loop body runs
-	commit chan struct{} // room for one: the call with its token in it commits
-	late   chan struct{} // closed when Close waits for a call-back no longer
+	wakeLoop      chan struct{} // capacity 1; wakes a loop or Poll that waits for records
+	checkAll      chan struct{} // capacity 1; makes run check all partitions
+	checkQueued   chan struct{} // capacity 1; makes run check the partitions in the fetch queue
+	bodyIdle      chan struct{} // capacity 1; wakes a job that waits for the loop body to return
+	commitSem     chan struct{} // capacity 1; a semaphore that allows one commit at a time
+	closeTimedOut chan struct{} // closed when Close stops waiting for callbacks
 
-	mu       sync.Mutex // guards all below; never held across a call that may wait
-	started  bool
-	closing  bool
-	closed   chan struct{} // nil until Close; closed when it is done
-	inUse    bool          // a loop or a Poll is under way
-	unused   chan struct{} // not nil: a caller waits until no loop and no Poll is under way
-	body     bool          // the caller may be processing records
-	deaf     bool          // Close has not waited until the loop's body came back
-	hands    []*part       // those of which the caller has records
-	holding  bool          // no record may be handed out: a change waits for its turn, or has it
-	fault    error         // for the next call that asks for records
-	parts    []*part       // all that is read, in the order in which it came
-	full     queue         // parts with records; the first has the turn
-	inflated []*part       // parts whose reader may hold a decompressed batch
-	fetching fetching
-	locating bool
-	patience struct{ commit, offsets, leader, external patience } // by kind of call
-	member   membership                                           // of a group
+	mu               sync.Mutex // guards the fields below; never held across a blocking call
+	started          bool
+	closing          bool
+	closed           chan struct{}     // nil until Close is called; closed when Close returns
+	inUse            bool              // a loop or Poll is running
+	released         chan struct{}     // if not nil, closed when the running loop or Poll ends
+	inBody           bool              // the application may be processing delivered records
+	bodyAbandoned    bool              // Close gave up waiting for the loop body
+	unfinished       []*partitionState // partitions with delivered but unfinished records
+	deliveryBlocked  bool              // a rebalance job has stopped delivery
+	pendingErr       error             // returned by the next request for records
+	partitions       []*partitionState // all partitions being read, in the order of their assignment
+	readyQueue       partitionQueue    // partitions with buffered records, in delivery order
+	decompressed     []*partitionState // partitions whose reader may hold a decompressed batch
+	fetch            fetchState
+	resolvingOffsets bool
+	timeouts         struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
+	member           membership
 
-	outage outage // of the application's database; mu does not guard it
+	externalOutage outageState // errors of Config.External; not guarded by mu
 }
 
-// New returns a consumer, or says all that is wrong with cfg. It starts nothing.
+// New returns a consumer, or an error that lists all problems with cfg. It starts no goroutines.
 func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -69,17 +69,17 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	}
 	c := &Consumer{
 		cfg: cfg, cluster: cluster,
-		wake: make(chan struct{}, 1), kick: make(chan struct{}, 1), more: make(chan struct{}, 1), idle: make(chan struct{}, 1),
-		commit: make(chan struct{}, 1), late: make(chan struct{}),
+		wakeLoop: make(chan struct{}, 1), checkAll: make(chan struct{}, 1), checkQueued: make(chan struct{}, 1), bodyIdle: make(chan struct{}, 1),
+		commitSem: make(chan struct{}, 1), closeTimedOut: make(chan struct{}),
 	}
-	c.member.left = make(chan struct{})
-	c.patience.commit, c.patience.offsets, c.patience.leader, c.patience.external = newPatience(), newPatience(), newPatience(), newPatience()
-	c.fetching.links = make(map[partition.BrokerID]*link)
-	c.fetching.sessions = make(map[partition.BrokerID]*session)
-	c.fetching.flights = make(map[partition.BrokerID][]*flight)
-	c.fetching.few = few
-	c.fetching.due.mark = func(p *part) *bool { return &p.due }
-	c.full.mark = func(p *part) *bool { return &p.full }
+	c.member.done = make(chan struct{})
+	c.timeouts.commit, c.timeouts.fetchOffsets, c.timeouts.leaderLookup, c.timeouts.external = newAdaptiveTimeout(), newAdaptiveTimeout(), newAdaptiveTimeout(), newAdaptiveTimeout()
+	c.fetch.links = make(map[partition.BrokerID]*brokerLink)
+	c.fetch.sessions = make(map[partition.BrokerID]*fetchSession)
+	c.fetch.inFlight = make(map[partition.BrokerID][]*fetchRequest)
+	c.fetch.minSessionPartitions = minSessionPartitions
+	c.fetch.queue.queued = func(p *partitionState) *bool { return &p.inFetchQueue }
+	c.readyQueue.queued = func(p *partitionState) *bool { return &p.inReadyQueue }
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	if cfg.Group != "" {
 		c.member.session = group.NewSession(group.SessionConfig{
@@ -91,9 +91,8 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	return c, nil
 }
 
-// Records returns a loop over what is read, one record at a time. The loop ends
-// without an error when ctx ends; with an error the record is zero, and the loop
-// is over.
+// Records returns an iterator over the consumed records. The iteration ends without an error when
+// ctx is done. If it yields an error, the record is zero and the iteration ends.
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		for rec, err := range c.Each(ctx) {
@@ -104,138 +103,140 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 	}
 }
 
-// Each is [Consumer.Records] for a caller with a type of its own for records. The record belongs to
-// the caller until the body of the loop ends.
+// Each is like [Consumer.Records], but yields pointers, for callers that convert records to their
+// own type. The record is valid until the loop body returns.
 func (c *Consumer) Each(ctx context.Context) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
-		if err := c.begin(); err != nil {
+		if err := c.acquire(); err != nil {
 			yield(new(Record), err)
 			return
 		}
-		var fault error
+		var loopErr error
 		func() {
-			defer c.end(ctx) // after a panic too
-			if fault = c.loop(ctx, yield); ctx.Err() != nil {
-				fault = nil
+			defer c.endLoop(ctx) // also runs if the body panics
+			if loopErr = c.deliverLoop(ctx, yield); ctx.Err() != nil {
+				loopErr = nil
 			}
 		}()
-		if fault != nil {
-			yield(new(Record), fault)
+		if loopErr != nil {
+			yield(new(Record), loopErr)
 		}
 	}
 }
 
-// loop hands out records until there is cause to stop. It returns that cause if it is an error.
-func (c *Consumer) loop(ctx context.Context, yield func(*Record, error) bool) error {
+// deliverLoop yields records until the caller breaks out of the loop, in which case it returns nil,
+// or until an error occurs.
+func (c *Consumer) deliverLoop(ctx context.Context, yield func(*Record, error) bool) error {
 	for {
-		got, err := c.next(ctx)
+		rb, err := c.nextBatch(ctx)
 		if err != nil {
 			return err
 		}
-		rec, reader := got.part.record(got.batch.Epoch()), got.batch.Reader()
+		rec, reader := rb.state.newRecord(rb.batch.Epoch()), rb.batch.Reader()
 		stopped := false
 		for !stopped && reader.Next(&rec.Record) {
-			if rec.Offset < got.from {
+			if rec.Offset < rb.from {
 				continue
 			}
-			if stopped = !c.hand(ctx, got, rec.Offset); !stopped && !yield(&rec, nil) {
+			if stopped = !c.tryDeliver(ctx, rb, rec.Offset); !stopped && !yield(&rec, nil) {
 				return nil
 			}
 		}
 		if err := reader.Err(); err != nil {
-			c.corrupt(got, err)
+			c.reportCorruptBatch(rb, err)
 		}
 		if !stopped {
-			c.used(got)
+			c.finishBatch(rb)
 		}
 	}
 }
 
-// Poll returns up to max records as soon as there is one. It says that those of
-// the Poll before are processed. Its error is that of ctx, if that has ended.
+// Poll waits until at least one record is available, and returns up to max records. It marks the
+// records of the previous Poll as finished. If ctx is done, it returns ctx's error.
 func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 	return Poll(ctx, c, max, func(r *Record) Record { return *r })
 }
 
-// Poll is [Consumer.Poll] for a caller with a type of its own for records. form returns a record as
-// that type. It must not keep its argument, and must not call the consumer.
-func Poll[R any](ctx context.Context, c *Consumer, max int, form func(*Record) R) ([]R, error) {
-	if err := c.begin(); err != nil {
+// Poll is like [Consumer.Poll], but converts each record to the caller's own type. The convert
+// function must not retain its argument or call the consumer.
+func Poll[R any](ctx context.Context, c *Consumer, max int, convert func(*Record) R) ([]R, error) {
+	if err := c.acquire(); err != nil {
 		return nil, err
 	}
 	defer c.release()
 	for {
-		got, err := c.next(ctx)
+		rb, err := c.nextBatch(ctx)
 		if err != nil {
 			return nil, err
 		}
-		recs, err := collect(c, got, max, form)
+		recs, err := collectRecords(c, rb, max, convert)
 		if len(recs) > 0 || err != nil {
 			return recs, err
 		}
 	}
 }
 
-// Seek makes offset the next one to be read of a partition.
-func (c *Consumer) Seek(place Place, offset log.Offset) error {
+// Seek sets the offset of the next record to read from a partition.
+func (c *Consumer) Seek(tp TopicPartition, offset log.Offset) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closing {
 		return ErrClosed
 	}
-	p := c.find(place)
+	p := c.findPartition(tp)
 	if p == nil || p.revoking {
-		return &Error{place, ErrNotAssigned}
+		return &Error{tp, ErrNotAssigned}
 	}
 	if offset < 0 {
-		return &Error{place, fmt.Errorf("%w: offset %d", partition.OutOfRange, offset)}
+		return &Error{tp, fmt.Errorf("%w: offset %d", partition.OutOfRange, offset)}
 	}
-	p.start(mark{offset, log.NoEpoch})
-	p.inHand, p.sought = false, true
-	signal(c.kick)
-	signal(c.wake)
+	p.startAt(offsetEpoch{offset, log.NoEpoch})
+	p.hasUnfinished, p.seekCalled = false, true
+	signal(c.checkAll)
+	signal(c.wakeLoop)
 	return nil
 }
 
-// Pause stops the delivery of partitions, until Resume or until they are revoked.
-func (c *Consumer) Pause(places ...Place) error { return c.pause(places, true) }
+// Pause stops delivery from the partitions until they are resumed or revoked.
+func (c *Consumer) Pause(partitions ...TopicPartition) error { return c.setPaused(partitions, true) }
 
 // Resume undoes Pause.
-func (c *Consumer) Resume(places ...Place) error { return c.pause(places, false) }
+func (c *Consumer) Resume(partitions ...TopicPartition) error { return c.setPaused(partitions, false) }
 
-func (c *Consumer) pause(places []Place, paused bool) error {
+func (c *Consumer) setPaused(partitions []TopicPartition, paused bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closing {
 		return ErrClosed
 	}
-	for _, place := range places {
-		p := c.find(place)
+	for _, tp := range partitions {
+		p := c.findPartition(tp)
 		if p == nil {
-			return &Error{place, ErrNotAssigned}
+			return &Error{tp, ErrNotAssigned}
 		}
 		p.paused = paused
-		signal(c.kick) // also if a later place is not assigned
-		signal(c.wake)
+		signal(c.checkAll) // inside the loop, because a later partition may cause an early return
+		signal(c.wakeLoop)
 	}
 	return nil
 }
 
-// Assigned returns the partitions that are read now, in the order in which they came.
-func (c *Consumer) Assigned() []Place {
+// Assigned returns the partitions currently being read, in the order of their assignment.
+func (c *Consumer) Assigned() []TopicPartition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var places []Place
-	for _, p := range c.parts {
+	var partitions []TopicPartition
+	for _, p := range c.partitions {
 		if !p.revoking {
-			places = append(places, p.place)
+			partitions = append(partitions, p.name)
 		}
 	}
-	return places
+	return partitions
 }
 
-// begin starts a loop or a Poll. Until release, no other one may begin.
-func (c *Consumer) begin() error {
+// acquire reserves the consumer for one loop or Poll until release is called. The first call starts
+// the run goroutine.
+func (c *Consumer) acquire() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -252,44 +253,45 @@ func (c *Consumer) begin() error {
 	return nil
 }
 
-// release is the end of begin.
+// release ends the reservation made by acquire.
 func (c *Consumer) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.inUse = false
-	if c.unused != nil {
-		close(c.unused)
-		c.unused = nil
+	if c.released != nil {
+		close(c.released)
+		c.released = nil
 	}
 }
 
-// end is the end of a loop: what is in hand is not finished, and what is, is
-// committed.
-func (c *Consumer) end(ctx context.Context) {
+// endLoop runs when a loop ends. It rewinds to the first unfinished record and, unless commits are
+// manual, commits the finished ones.
+func (c *Consumer) endLoop(ctx context.Context) {
 	defer c.release()
 	c.mu.Lock()
-	c.giveBack()
+	c.rewindUnfinished()
 	c.mu.Unlock()
 	if c.member.session == nil || c.cfg.Manual || c.ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if err := c.commitDue(ctx, nil); err != nil {
+	if err := c.commitFinished(ctx, nil); err != nil {
 		c.cfg.Logger.Warn("last commit of a loop failed", "error", err)
 	}
 }
 
-// find returns the part of a place, or nil; the caller holds mu.
-func (c *Consumer) find(place Place) *part {
-	i := slices.IndexFunc(c.parts, func(p *part) bool { return p.place == place })
+// findPartition returns the state of a partition, or nil if the partition is not being read. The
+// caller must hold mu.
+func (c *Consumer) findPartition(tp TopicPartition) *partitionState {
+	i := slices.IndexFunc(c.partitions, func(p *partitionState) bool { return p.name == tp })
 	if i < 0 {
 		return nil
 	}
-	return c.parts[i]
+	return c.partitions[i]
 }
 
-// signal leaves a token, if there is none yet.
+// signal sends on ch without blocking. It does nothing if a signal is already pending.
 func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:

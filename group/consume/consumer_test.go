@@ -12,14 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestReadsInOrderWithoutGapOrRepeat(t *testing.T) {
+func TestRecordsArriveInOrderWithoutGapsOrDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		for range 10 {
-			f.write(at(0), 7)
-			f.write(at(1), 3)
+			f.write(partID(0), 7)
+			f.write(partID(1), 3)
 		}
-		c := start(t, Config{Partitions: []Place{place(0), place(1)}, FetchBytes: 500}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1)}, FetchBytes: 500}, f)
 		next := map[partition.PartitionID]log.Offset{}
 		n := 0
 		for rec, err := range c.Records(t.Context()) {
@@ -30,7 +30,7 @@ func TestReadsInOrderWithoutGapOrRepeat(t *testing.T) {
 			require.EqualValues(t, 1, rec.Epoch)
 			next[rec.Partition]++
 			if n++; n == 100 {
-				f.write(at(1), 1) // while the consumer waits for more
+				f.write(partID(1), 1) // the consumer has to wait for this record
 			}
 			if n == 101 {
 				break
@@ -40,11 +40,11 @@ func TestReadsInOrderWithoutGapOrRepeat(t *testing.T) {
 	})
 }
 
-func TestOneLoopAtATime(t *testing.T) {
+func TestConcurrentLoopOrPollReturnsErrInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		c := start(t, Config{Partitions: []Place{place(0)}}, f)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
 		for range c.Records(t.Context()) {
 			_, err := c.Poll(t.Context(), 1)
 			require.ErrorIs(t, err, ErrInUse)
@@ -53,47 +53,47 @@ func TestOneLoopAtATime(t *testing.T) {
 			}
 			break
 		}
-		require.Len(t, take(t, t.Context(), c, 10), 10)
+		require.Len(t, readRecords(t, t.Context(), c, 10), 10)
 	})
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestNewRejectsInvalidConfig(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"Partitions":     {},
 		"Topics":         {Group: "g"},
-		"both set":       {Group: "g", Topics: []string{"a"}, Partitions: []Place{place(0)}},
-		"Topics and":     {Topics: []string{"a"}, Partitions: []Place{place(0)}},
+		"both set":       {Group: "g", Topics: []string{"a"}, Partitions: []TopicPartition{topicPart(0)}},
+		"Topics and":     {Topics: []string{"a"}, Partitions: []TopicPartition{topicPart(0)}},
 		"needs Partit":   {Topics: []string{"a"}, Start: At, AllPartitions: true},
 		"without Group":  {Topics: []string{"a"}},
 		"and no Group":   {Group: "g", Topics: []string{"a"}, AllPartitions: true},
-		"needs Topics":   {Partitions: []Place{place(0)}, AllPartitions: true},
-		"Start":          {Partitions: []Place{place(0)}, Start: 7},
-		"CommitInterval": {Partitions: []Place{place(0)}, CommitInterval: -1},
+		"needs Topics":   {Partitions: []TopicPartition{topicPart(0)}, AllPartitions: true},
+		"Start":          {Partitions: []TopicPartition{topicPart(0)}, Start: 7},
+		"CommitInterval": {Partitions: []TopicPartition{topicPart(0)}, CommitInterval: -1},
 		"SessionTimeout": {Group: "g", Topics: []string{"a"}, SessionTimeout: 1000 * time.Hour},
-		"From":           {Partitions: []Place{place(0)}, Start: At, From: -1},
+		"From":           {Partitions: []TopicPartition{topicPart(0)}, Start: At, From: -1},
 		"a b":            {Group: "g", Topics: []string{"a b"}},
-		"b/-1":           {Partitions: []Place{{"b", -1}}},
+		"b/-1":           {Partitions: []TopicPartition{{"b", -1}}},
 		"Client has 250": {Group: "g", Topics: []string{"a"}, Client: strings.Repeat("c", 250)},
-		"FetchBytes":     {Partitions: []Place{place(0)}, FetchBytes: -1},
+		"FetchBytes":     {Partitions: []TopicPartition{topicPart(0)}, FetchBytes: -1},
 	} {
-		_, err := New(cfg, newFake())
+		_, err := New(cfg, newFakeCluster())
 		require.ErrorContains(t, err, name)
-		require.NotContains(t, err.Error(), "consume:", "packages are not the caller's concern")
+		require.NotContains(t, err.Error(), "consume:", "errors do not name internal packages")
 	}
-	_, err := New(Config{Partitions: []Place{place(0)}, Start: 7}, newFake())
+	_, err := New(Config{Partitions: []TopicPartition{topicPart(0)}, Start: 7}, newFakeCluster())
 	require.ErrorIs(t, err, partition.Unsupported)
 }
 
-func TestAPartitionThatIsNamedTwiceIsReadOnce(t *testing.T) {
+func TestDuplicatePartitionInConfigIsReadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 2)
-		c := start(t, Config{Partitions: []Place{place(0), place(0)}}, f)
-		require.Len(t, take(t, t.Context(), c, 2), 2)
-		require.Equal(t, []Place{place(0)}, c.Assigned())
+		f := newFakeCluster()
+		f.write(partID(0), 2)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(0)}}, f)
+		require.Len(t, readRecords(t, t.Context(), c, 2), 2)
+		require.Equal(t, []TopicPartition{topicPart(0)}, c.Assigned())
 		f.recreate(1)
 		synctest.Wait()
-		require.Equal(t, []log.Offset{0}, offsetsOf(take(t, t.Context(), c, 1)))
-		require.Equal(t, []Place{place(0)}, c.Assigned())
+		require.Equal(t, []log.Offset{0}, offsetsOf(readRecords(t, t.Context(), c, 1)))
+		require.Equal(t, []TopicPartition{topicPart(0)}, c.Assigned())
 	})
 }

@@ -11,47 +11,48 @@ import (
 	"github.com/samsalog/samsa/internal/metrics"
 )
 
-// Stats is what consumers have done since they were made. Consumers without a group count as the
-// group without a name. After 200 groups or topics, all others count as _other.
+// Stats holds the cumulative statistics of consumers. Consumers without a group are counted under
+// the empty group name. Beyond 200 groups or topics, the rest are counted under _other.
 type Stats struct {
-	Topics []TopicStats // by group and topic, in alphabetical order
-	Groups []GroupStats // in alphabetical order
+	Topics []TopicStats // sorted by group, then topic
+	Groups []GroupStats // sorted by group
 }
 
-// TopicStats is what the consumers of a group have read of one topic.
+// TopicStats counts the data that a group's consumers have read from one topic.
 type TopicStats struct {
 	Group, Topic string
-	Records      int64 // handed to the caller; a record that comes again counts again
-	Bytes        int64 // of the batches that were read to their end, before they were expanded
+	Records      int64 // records delivered, including redeliveries
+	Bytes        int64 // size of the fully read batches, before decompression
 }
 
-// GroupStats is how the consumers of a group got on with it.
+// GroupStats counts the rebalances and commit failures of a group's consumers.
 type GroupStats struct {
 	Group        string
-	Rebalances   int64 // changes of a consumer's partitions: assigned, revoked or lost
-	CommitErrors int64 // commits that have failed for good, and that no caller has cancelled
+	Rebalances   int64 // times that partitions were assigned, revoked or lost
+	CommitErrors int64 // commits that failed after all retries, excluding canceled ones
 }
 
-// Counts adds up what consumers do. Several consumers may share it. The zero value is empty.
+// Counts accumulates consumer statistics. Several consumers may share one Counts. The zero value is
+// ready to use.
 type Counts struct {
-	topics metrics.Table[names, topicCounts]
+	topics metrics.Table[groupTopic, topicCounts]
 	groups metrics.Table[string, groupCounts]
 }
 
-type names struct{ group, topic string }
+type groupTopic struct{ group, topic string }
 
 type (
 	topicCounts struct{ records, bytes atomic.Int64 }
 	groupCounts struct{ rebalances, commitErrors atomic.Int64 }
 )
 
-// Total adds up counts. It returns nil if no consumer has had a partition yet.
+// Total sums the given counts. It returns nil if no consumer has had a partition yet.
 func Total(all ...*Counts) *Stats {
-	topics, groups := make(map[names]TopicStats), make(map[string]GroupStats)
+	topics, groups := make(map[groupTopic]TopicStats), make(map[string]GroupStats)
 	for _, c := range all {
-		for of, n := range c.topics.All() {
-			t := topics[of]
-			topics[of] = TopicStats{of.group, of.topic, t.Records + n.records.Load(), t.Bytes + n.bytes.Load()}
+		for key, n := range c.topics.All() {
+			t := topics[key]
+			topics[key] = TopicStats{key.group, key.topic, t.Records + n.records.Load(), t.Bytes + n.bytes.Load()}
 		}
 		for name, n := range c.groups.All() {
 			g := groups[name]
@@ -69,27 +70,28 @@ func Total(all ...*Counts) *Stats {
 	}
 }
 
-// Counts returns the counts that c adds to.
+// Counts returns the counters that c updates.
 func (c *Consumer) Counts() *Counts { return c.cfg.Counts }
 
-// count adds the records of p that were handed out since the last call. To add each record at once
-// would cost too much, because consumers share the counts. The caller holds the consumer's mu.
-func (c *Consumer) count(p *part, bytes int) {
-	if p.handed == 0 && bytes == 0 {
+// flushCounts adds the given bytes, and the records of p delivered since the last call, to the
+// statistics. Updating them per record would be too slow, because consumers share the counters. The
+// caller must hold mu.
+func (c *Consumer) flushCounts(p *partitionState, bytes int) {
+	if p.uncountedRecords == 0 && bytes == 0 {
 		return
 	}
-	t := c.cfg.Counts.topics.At(names{c.cfg.Group, p.place.Topic}, names{metrics.Other, metrics.Other})
-	t.records.Add(p.handed)
+	t := c.cfg.Counts.topics.At(groupTopic{c.cfg.Group, p.name.Topic}, groupTopic{metrics.Other, metrics.Other})
+	t.records.Add(p.uncountedRecords)
 	t.bytes.Add(int64(bytes))
-	p.handed = 0
+	p.uncountedRecords = 0
 }
 
-// countChange counts a change of the consumer's partitions.
-func (c *Consumer) countChange() {
+// countRebalance counts a change of the consumer's partitions.
+func (c *Consumer) countRebalance() {
 	c.cfg.Counts.groups.At(c.cfg.Group, metrics.Other).rebalances.Add(1)
 }
 
-// countCommit counts a commit that has ended with err.
+// countCommit counts a commit that failed with err, unless err is nil or a cancellation.
 func (c *Consumer) countCommit(err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		c.cfg.Counts.groups.At(c.cfg.Group, metrics.Other).commitErrors.Add(1)

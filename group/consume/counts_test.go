@@ -10,28 +10,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Consumers that share their counts add to them, also the ones that are closed.
-func TestConsumersCountWhatTheyDo(t *testing.T) {
+// Shared counts include the activity of all consumers, even closed ones.
+func TestSharedCountsAccumulateAcrossConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, counts := newFake(), new(Counts)
-		f.assign(at(0))
-		f.write(at(0), 5)
-		cfg := inGroup()
+		f, counts := newFakeCluster(), new(Counts)
+		f.assign(partID(0))
+		f.write(partID(0), 5)
+		cfg := groupConfig()
 		cfg.Counts = counts
 		require.Nil(t, Total(counts), "nothing was read")
 
-		c := start(t, cfg, f)
-		take(t, t.Context(), c, 3)
+		c := newTestConsumer(t, cfg, f)
+		readRecords(t, t.Context(), c, 3)
 		s := Total(counts)
 		require.Equal(t, []TopicStats{{Group: "g", Topic: "a", Records: 3}}, s.Topics)
 		require.Equal(t, []GroupStats{{Group: "g", Rebalances: 1}}, s.Groups)
 		recs, err := c.Poll(t.Context(), 10)
 		require.NoError(t, err)
-		require.Len(t, recs, 3, "the last one comes again")
+		require.Len(t, recs, 3, "the unfinished record is delivered again")
 		require.NoError(t, c.Close(t.Context()))
 
-		alone := start(t, Config{Partitions: []Place{place(0)}, Counts: counts}, f)
-		take(t, t.Context(), alone, 1)
+		alone := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Counts: counts}, f)
+		readRecords(t, t.Context(), alone, 1)
 		s = Total(counts)
 		require.Positive(t, s.Topics[1].Bytes)
 		require.Equal(t, []TopicStats{
@@ -40,15 +40,15 @@ func TestConsumersCountWhatTheyDo(t *testing.T) {
 	})
 }
 
-func TestFailedCommitsCount(t *testing.T) {
+func TestStatsCountFailedCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.assign(at(0))
-		f.write(at(0), 5)
-		c := start(t, inGroup(), f)
-		take(t, t.Context(), c, 1)
+		f := newFakeCluster()
+		f.assign(partID(0))
+		f.write(partID(0), 5)
+		c := newTestConsumer(t, groupConfig(), f)
+		readRecords(t, t.Context(), c, 1)
 		failed := func() int64 { return Total(c.Counts()).Groups[0].CommitErrors }
-		f.with(func() { f.slowness = time.Hour })
+		f.withLock(func() { f.diskDelay = time.Hour })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		require.ErrorIs(t, c.Commit(ctx, Record{Topic: "a", Partition: partition.PartitionID(0)}), context.DeadlineExceeded)

@@ -8,74 +8,75 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A turn is a batch. Its records from an offset on are to be handed out.
-type turn struct {
-	part       *part
+// A readyBatch is the next batch to deliver. Records below the offset from are skipped.
+type readyBatch struct {
+	state      *partitionState
 	generation int
 	batch      log.Batch
 	from       log.Offset
 }
 
-// next waits for a batch. It says that all in hand is finished.
-func (c *Consumer) next(ctx context.Context) (turn, error) {
+// nextBatch marks all delivered records as finished, and waits until a batch can be delivered.
+func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
 	for {
 		c.mu.Lock()
-		c.settle()
-		if err := c.refusal(ctx); err != nil {
+		c.finishDelivered()
+		if err := c.deliveryError(ctx); err != nil {
 			c.mu.Unlock()
-			return turn{}, err
+			return readyBatch{}, err
 		}
-		if p := c.ready(c.leaseTime()); p != nil {
-			got := turn{p, p.generation, p.buffer[0], p.next}
+		if p := c.nextReady(c.leaseTime()); p != nil {
+			rb := readyBatch{p, p.generation, p.buffer[0], p.nextOffset}
 			c.mu.Unlock()
-			return got, nil
+			return rb, nil
 		}
 		c.mu.Unlock()
 		select {
-		case <-c.wake:
+		case <-c.wakeLoop:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// refusal returns why no record may be handed out any more; the caller holds mu.
-func (c *Consumer) refusal(ctx context.Context) error {
+// deliveryError returns the error that must end the current loop or Poll, if any. The caller must
+// hold mu.
+func (c *Consumer) deliveryError(ctx context.Context) error {
 	if c.closing {
 		return ErrClosed
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := c.fault
-	if !c.member.over {
-		c.fault = nil // the next call may succeed
+	err := c.pendingErr
+	if !c.member.ended {
+		c.pendingErr = nil // report it once, because the next call may succeed
 	}
 	return err
 }
 
-// ready returns the part that has the turn, or nil. A part keeps its turn until its batch is
-// used up. The caller holds mu.
-func (c *Consumer) ready(now time.Time) *part {
-	if c.holding {
+// nextReady returns the partition to deliver from next, or nil. Partitions take turns, one batch
+// each. The caller must hold mu.
+func (c *Consumer) nextReady(now time.Time) *partitionState {
+	if c.deliveryBlocked {
 		return nil
 	}
-	for range c.full.len() {
-		p := c.full.first()
-		if len(p.buffer) == 0 || p.withheld() {
-			c.full.pop() // it comes back with new records, or when it may be delivered again
+	for range c.readyQueue.len() {
+		p := c.readyQueue.first()
+		if len(p.buffer) == 0 || p.suspended() {
+			c.readyQueue.pop() // it is queued again when it has new records or is no longer suspended
 			continue
 		}
 		if c.deliverable(p, now) {
 			return p
 		}
-		c.full.push(c.full.pop())
+		c.readyQueue.push(c.readyQueue.pop())
 	}
 	return nil
 }
 
-// leaseTime returns the time at which the lease of a group's member is judged. Without a group
-// there is no lease, and the result is zero: to read the clock for each record would take a fifth
-// of a reader's processor time.
+// leaseTime returns the time to check the member's lease against. Without a group there is no
+// lease, and it returns zero, because reading the clock for every record would take a fifth of the
+// consumer's CPU time.
 func (c *Consumer) leaseTime() time.Time {
 	if c.member.session == nil {
 		return time.Time{}
@@ -83,177 +84,180 @@ func (c *Consumer) leaseTime() time.Time {
 	return time.Now()
 }
 
-// deliverable reports whether a record of p may be handed out now. The session is
-// asked each time: the process may have been suspended for longer than the lease.
-func (c *Consumer) deliverable(p *part, now time.Time) bool {
-	if p.withheld() {
+// deliverable reports whether a record of p may be delivered at now. It checks the lease every
+// time, because the process may have been suspended for longer than the lease.
+func (c *Consumer) deliverable(p *partitionState, now time.Time) bool {
+	if p.suspended() {
 		return false
 	}
 	if c.member.session == nil || c.member.session.Holds(now, p.id) {
 		return true
 	}
-	c.member.tickAt = now // the lease is over, and the session must hear of it: it joins again
-	signal(c.kick)
+	c.member.tickAt = now // the lease has expired; tick the session so that it rejoins
+	signal(c.checkAll)
 	return false
 }
 
-// hand puts one record into the caller's hands, and says that the one before is
-// finished. False: it may not be, and the loop must look again.
-func (c *Consumer) hand(ctx context.Context, got turn, offset log.Offset) bool {
+// tryDeliver marks the previous record as finished and the record at offset as delivered. If that
+// record may not be delivered, it returns false, and the loop must call nextBatch again.
+func (c *Consumer) tryDeliver(ctx context.Context, rb readyBatch, offset log.Offset) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.settle()
-	p := got.part
-	if c.holding || c.closing || c.fault != nil || p.generation != got.generation || ctx.Err() != nil ||
+	c.finishDelivered()
+	p := rb.state
+	if c.deliveryBlocked || c.closing || c.pendingErr != nil || p.generation != rb.generation || ctx.Err() != nil ||
 		!c.deliverable(p, c.leaseTime()) {
 		return false
 	}
-	c.give(p, offset, got.batch.Epoch())
-	p.reader = nil // of a Poll before; the loop goes its own way through the batch
+	c.markDelivered(p, offset, rb.batch.Epoch())
+	p.reader = nil // left by an earlier Poll; the loop has its own reader
 	return true
 }
 
-// give notes that the caller has a record; the caller of give holds mu.
-func (c *Consumer) give(p *part, offset log.Offset, epoch log.Epoch) {
-	p.progress.hand(offset, epoch)
-	p.next = offset + 1
-	p.handed++
-	c.body = true
-	if !p.inHand {
-		p.inHand = true
-		c.hands = append(c.hands, p)
+// markDelivered records that a record of p has been passed to the application. The caller must hold
+// mu.
+func (c *Consumer) markDelivered(p *partitionState, offset log.Offset, epoch log.Epoch) {
+	p.progress.markDelivered(offset, epoch)
+	p.nextOffset = offset + 1
+	p.uncountedRecords++
+	c.inBody = true
+	if !p.hasUnfinished {
+		p.hasUnfinished = true
+		c.unfinished = append(c.unfinished, p)
 	}
 }
 
-// settle notes that the caller has come back for more; the caller of settle holds mu.
-func (c *Consumer) settle() {
-	if !c.body {
+// finishDelivered marks all delivered records as finished, because the application has requested
+// more. The caller must hold mu.
+func (c *Consumer) finishDelivered() {
+	if !c.inBody {
 		return
 	}
 	c.bodyDone()
-	for _, p := range c.hands {
-		p.progress.settle()
-		p.inHand = false
+	for _, p := range c.unfinished {
+		p.progress.finishDelivered()
+		p.hasUnfinished = false
 	}
-	c.hands = c.hands[:0]
-	if c.holding {
-		signal(c.idle)
+	c.unfinished = c.unfinished[:0]
+	if c.deliveryBlocked {
+		signal(c.bodyIdle)
 	}
 }
 
-// giveBack notes that the caller has gone away: what is in hand is read again. The
-// caller of giveBack holds mu.
-func (c *Consumer) giveBack() {
-	for _, p := range c.hands { // nothing of other parts is handed out and not finished
-		p.inHand = false
-		c.count(p, 0)
-		if at, moved := p.progress.back(); moved && p.located && !p.gone {
-			c.jump(p, at)
+// rewindUnfinished arranges for the unfinished records to be delivered again, because the
+// application has left the loop. The caller must hold mu.
+func (c *Consumer) rewindUnfinished() {
+	for _, p := range c.unfinished { // no other partition has unfinished records
+		p.hasUnfinished = false
+		c.flushCounts(p, 0)
+		if at, moved := p.progress.rewind(); moved && p.hasPosition && !p.removed {
+			c.refetchFrom(p, at)
 		}
 	}
-	c.hands = nil
+	c.unfinished = nil
 	c.bodyDone()
-	signal(c.idle)
+	signal(c.bodyIdle)
 }
 
-// jump makes off the next offset of p to hand out, and has it read from there. The caller holds
-// mu.
-func (c *Consumer) jump(p *part, off log.Offset) {
-	c.charge(p, -p.bytes)
-	p.jump(off)
-	c.fetching.due.push(p)
-	signal(c.more)
+// refetchFrom discards p's buffer and schedules a fetch from off, which becomes the next offset to
+// deliver. The caller must hold mu.
+func (c *Consumer) refetchFrom(p *partitionState, off log.Offset) {
+	c.addBuffered(p, -p.bufferedBytes)
+	p.moveTo(off)
+	c.fetch.queue.push(p)
+	signal(c.checkQueued)
 }
 
-// used notes that all records of a batch have been handed out, and that the
-// caller has come back from the last.
-func (c *Consumer) used(got turn) {
+// finishBatch is called when the loop body has returned from the last record of a batch. It marks
+// that record as finished and drops the batch.
+func (c *Consumer) finishBatch(rb readyBatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.settle()
-	if got.part.generation == got.generation {
-		c.dropFirst(got.part)
+	c.finishDelivered()
+	if rb.state.generation == rb.generation {
+		c.dropFirstBatch(rb.state)
 	}
 }
 
-// dropFirst takes a batch that is used up off the buffer, and the turn from its
-// part; the caller holds mu.
-func (c *Consumer) dropFirst(p *part) {
-	p.progress.pass(mark{p.buffer[0].Next(), p.buffer[0].Epoch()})
-	c.count(p, len(p.buffer[0]))
-	before, ahead := p.bytes, c.fetching.ahead
-	p.drop()
-	c.charge(p, p.bytes-before)
-	if c.full.first() == p {
-		c.full.pop()
+// dropFirstBatch removes a fully delivered batch from p's buffer, moves p to the back of the ready
+// queue, and schedules a fetch if the buffer is running low. The caller must hold mu.
+func (c *Consumer) dropFirstBatch(p *partitionState) {
+	p.progress.skipTo(offsetEpoch{p.buffer[0].Next(), p.buffer[0].Epoch()})
+	c.flushCounts(p, len(p.buffer[0]))
+	before, totalBefore := p.bufferedBytes, c.fetch.bufferedBytes
+	p.dropBatch()
+	c.addBuffered(p, p.bufferedBytes-before)
+	if c.readyQueue.first() == p {
+		c.readyQueue.pop()
 	}
 	if len(p.buffer) > 0 {
-		c.full.push(p)
+		c.readyQueue.push(p)
 	}
-	share, most := c.share(), c.cfg.BufferBytes
-	wanted := !p.awaited() && (before >= share && p.bytes < share || len(p.buffer) == 0)
-	if wanted {
-		c.fetching.due.push(p)
+	prefetch, limit := c.prefetchLimit(), c.cfg.BufferBytes
+	needsFetch := !p.fetchPending() && (before >= prefetch && p.bufferedBytes < prefetch || len(p.buffer) == 0)
+	if needsFetch {
+		c.fetch.queue.push(p)
 	}
-	if c.fetching.ahead < most && (wanted || ahead >= most) { // other parts may have waited for room
-		signal(c.more)
+	if c.fetch.bufferedBytes < limit && (needsFetch || totalBefore >= limit) { // other partitions may be waiting for buffer space
+		signal(c.checkQueued)
 	}
 }
 
-// corrupt has the caller told of a batch that does not parse.
-func (c *Consumer) corrupt(got turn, err error) {
+// reportCorruptBatch makes the loop return an error for a batch that cannot be parsed, and fetches
+// the batch again.
+func (c *Consumer) reportCorruptBatch(rb readyBatch, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if got.part.generation == got.generation {
-		c.fault = &Error{got.part.place, err}
-		c.jump(got.part, got.part.next)
+	if rb.state.generation == rb.generation {
+		c.pendingErr = &Error{rb.state.name, err}
+		c.refetchFrom(rb.state, rb.state.nextOffset)
 	}
 }
 
-// collect hands out up to most records that are here now, each as form returns it. The records keep
-// their decompressed batches and decoded headers alive, so it begins no further batch once those
+// collectRecords delivers up to limit buffered records, each converted by convert. The records keep
+// their decompressed batches and decoded headers alive, so it starts no further batch once those
 // reach BufferBytes, and stops within a batch if the headers alone do.
-func collect[R any](c *Consumer, got turn, most int, form func(*Record) R) ([]R, error) {
+func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*Record) R) ([]R, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var recs []R
 	now := c.leaseTime()
-	if got.part.generation != got.generation || c.holding || !c.deliverable(got.part, now) {
+	if rb.state.generation != rb.generation || c.deliveryBlocked || !c.deliverable(rb.state, now) {
 		return nil, nil
 	}
-	most = max(most, 1)
-	inflated, headers := 0, 0
-	for p := got.part; p != nil && len(recs) < most && inflated+headers < c.cfg.BufferBytes; p = c.ready(now) {
+	limit = max(limit, 1)
+	decompressed, headers := 0, 0
+	for p := rb.state; p != nil && len(recs) < limit && decompressed+headers < c.cfg.BufferBytes; p = c.nextReady(now) {
 		if p.reader == nil {
 			c.openReader(p)
 		}
-		inflated += p.inflated
-		rec, reader := p.record(p.buffer[0].Epoch()), p.reader
-		recs = slices.Grow(recs, min(reader.Left(), len(p.buffer[0]), most-len(recs))) // a damaged batch may claim any number
+		decompressed += p.decompressedBytes
+		rec, reader := p.newRecord(p.buffer[0].Epoch()), p.reader
+		recs = slices.Grow(recs, min(reader.Left(), len(p.buffer[0]), limit-len(recs))) // a corrupt batch may claim any record count
 		counted := reader.Allocated()
-		for len(recs) < most && reader.Next(&rec.Record) {
-			if rec.Offset < p.next {
+		for len(recs) < limit && reader.Next(&rec.Record) {
+			if rec.Offset < p.nextOffset {
 				counted = reader.Allocated()
 				continue
 			}
-			recs = append(recs, form(&rec))
-			c.give(p, rec.Offset, rec.Epoch)
+			recs = append(recs, convert(&rec))
+			c.markDelivered(p, rec.Offset, rec.Epoch)
 			if rec.Headers != nil && headers+reader.Allocated()-counted >= c.cfg.BufferBytes {
 				break
 			}
 		}
 		headers += reader.Allocated() - counted
 		if err := reader.Err(); err != nil {
-			fault := &Error{p.place, err}
-			c.jump(p, p.next)
+			readErr := &Error{p.name, err}
+			c.refetchFrom(p, p.nextOffset)
 			if len(recs) > 0 {
-				c.fault = fault
+				c.pendingErr = readErr
 				break
 			}
-			return nil, fault
+			return nil, readErr
 		}
 		if reader.Left() == 0 {
-			c.dropFirst(p)
+			c.dropFirstBatch(p)
 		}
 	}
 	return recs, nil

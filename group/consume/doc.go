@@ -1,41 +1,43 @@
-// Package consume reads partitions, as a member of a consumer group or without one.
-// Applications should not import this package, because only what package samsa names from it is
-// stable.
+// Package consume implements the consumer, which reads partitions with or without a consumer group.
+// Applications should not import it: only the names that package samsa re-exports are stable.
 //
-// A [Consumer] keeps track of what its caller has processed, and commits it. It asks a
-// [Cluster] for one attempt at a time, and repeats failed attempts itself. So its caller never
-// sees a transient fault.
+// A [Consumer] tracks which records its caller has processed, and commits their offsets. Each call
+// to the [Cluster] is a single attempt, and the consumer retries failed attempts itself, so its
+// caller never sees a transient error.
 //
-// # What a caller may rely on
+// In this package, a loop is a range loop over [Consumer.Records] or [Consumer.Each]. A record is
+// delivered when it is passed to the caller, and finished when the caller has processed it.
 //
-//   - Asking for the next record says that the previous one is processed. That record is then
-//     finished. The consumer commits it in the background, and when the loop ends.
-//   - Leaving the loop by break, return or a panic says that the current record is not
-//     processed. The next loop begins with that record, unless [Consumer.Commit] was called for
-//     it. [Consumer.Poll] follows the same rules, with a batch in place of a record.
-//   - The consumer commits only finished records. Only a call of Commit can commit others. The
-//     place where the starts Latest and AtTime begin is committed before the first record is
+// # Guarantees
+//
+//   - Requesting the next record marks the previous one as finished. The consumer commits finished
+//     records in the background, and when the loop ends.
+//   - Leaving the loop with break, return or a panic leaves the current record unfinished. The next
+//     loop starts with that record, unless it was passed to [Consumer.Commit]. [Consumer.Poll]
+//     follows the same rules, with a batch in place of a record.
+//   - The consumer commits only finished records, unless the caller passes others to Commit. With
+//     the start modes Latest and AtTime, the start offset is committed before the first record is
 //     delivered.
-//   - The records of a partition come in order, without gaps or repetitions. This ends when the
-//     loop is left, when [Consumer.Seek] moves the partition, or when the partition is revoked.
-//     If the next record was deleted, Config.Start says where to continue.
-//   - When the context ends, the loop ends without an error. Finished records are still
+//   - The records of a partition are delivered in order, without gaps or duplicates, until the loop
+//     is left, [Consumer.Seek] is called, or the partition is revoked. If the next record has been
+//     deleted, Config.Start determines where to continue.
+//   - When the context is done, the loop ends without an error. Finished records are still
 //     committed, within 5 s.
-//   - A record is delivered only while this member's lease lasts. So two members never get it
+//   - A record is delivered only while the member's lease is valid, so two members never receive it
 //     at the same time.
-//   - A partition is given back when the loop is done with its records and they are committed.
-//     If a loop body takes longer than the rebalance timeout, the member loses all partitions,
-//     and its commits are refused. It joins again when the body is done.
-//   - [Consumer.Close] leaves the group within 5 s, so that other members take over at once. If
-//     a loop body or a call-back still runs then, Close returns an error. Other members then
-//     get the partitions when the session ends.
-//   - Consumers make progress over any slow link and disk. If a request times out, the next one
-//     asks for less, or gets more time.
-//   - If a topic is deleted and created again, a consumer without a group reads the new one
-//     from its start.
+//   - A revoked partition is released once the loop has finished its delivered records and they are
+//     committed. If a loop body takes longer than the rebalance timeout, the member loses all
+//     partitions and its commits are rejected. It rejoins when the body returns.
+//   - [Consumer.Close] leaves the group within 5 s, so that other members take over immediately. If
+//     a loop body or callback is still running by then, Close returns an error, and other members
+//     get the partitions when the session times out.
+//   - Consumers make progress however slow the network or disk is. After a timeout, the next
+//     request is smaller or gets more time.
+//   - If a topic is deleted and recreated, a consumer without a group reads the new topic from its
+//     start.
 //
-// # What this package does not promise
+// # Limitations
 //
-// Records are delivered at least once. A record may come again after a loop was left, after
-// partitions were lost, and after a crash.
+// Delivery is at least once. A record may be delivered again after a loop was left, after
+// partitions were lost, or after a crash.
 package consume

@@ -8,27 +8,28 @@ import (
 	"github.com/samsalog/samsa/partition/produce"
 )
 
-// Conditions a caller may test for with [errors.Is].
+// Errors that callers can test for with [errors.Is].
 var (
-	// ErrInUse: a loop, or a Poll, is under way.
+	// ErrInUse means that another loop or Poll is running.
 	ErrInUse = errors.New("another loop or Poll of this consumer runs; end it first")
 
-	// ErrClosed: the consumer is closed.
+	// ErrClosed means that the consumer is closed.
 	ErrClosed = errors.New("consumer is closed")
 
-	// ErrNotAssigned: the partition is not this consumer's, or not any more. Nothing was done.
+	// ErrNotAssigned means that the partition is not, or no longer, assigned to this consumer. The
+	// call had no effect.
 	ErrNotAssigned = errors.New("partition is not assigned")
 
-	// ErrOutcomeUnknown: the commit may have been made. Every other error of Commit
-	// means that it has not.
+	// ErrOutcomeUnknown means that the commit may or may not have taken effect. Every other error
+	// from Commit means that it has not.
 	ErrOutcomeUnknown = produce.ErrOutcomeUnknown
 
 	errNoGroup = fmt.Errorf("commit without a group: %w; set Group and Topics", partition.Unsupported)
 )
 
-// An Error says which partition cannot be read, and why.
+// An Error reports a failure that concerns one partition.
 type Error struct {
-	Place Place
+	Place TopicPartition
 	Err   error
 }
 
@@ -37,8 +38,8 @@ func (e *Error) Error() string { return fmt.Sprintf("read %v: %v", e.Place, e.Er
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// A CommitError says why a commit was not made, or may not have been. It matches
-// ErrOutcomeUnknown if, and only if, Unknown is set.
+// A CommitError reports a commit that failed, or whose outcome is unknown. It matches
+// ErrOutcomeUnknown if and only if Unknown is set.
 type CommitError struct {
 	Group   string
 	Unknown bool
@@ -52,7 +53,7 @@ func (e *CommitError) Error() string {
 	return fmt.Sprintf("commit of group %s: %v", e.Group, e.Err)
 }
 
-// Is makes errors.Is(err, ErrOutcomeUnknown) true where the outcome is unknown.
+// Is makes errors.Is(err, ErrOutcomeUnknown) true if the outcome is unknown.
 func (e *CommitError) Is(target error) bool { return e.Unknown && target == ErrOutcomeUnknown }
 
 // Unwrap returns the cause.

@@ -9,95 +9,98 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A StoredPartition is a partition as [ExternalOffsets] names it.
+// A StoredPartition identifies a partition to [ExternalOffsets].
 type StoredPartition struct {
 	Topic     string
-	TopicID   string // 32 hexadecimal digits. A topic that is deleted and created again has another id
+	TopicID   string // 32 hexadecimal digits; changes if the topic is deleted and recreated
 	Partition partition.PartitionID
 }
 
 func (p StoredPartition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
 
-// ExternalOffsets keeps a group's offsets in the application's own database. A transaction can
-// then store the results of a record together with the offset after it. So each record takes
-// effect once. Calls may overlap, and must return when ctx ends.
+// ExternalOffsets stores a group's offsets in the application's own database. The application can
+// then store a record's results and the next offset in one transaction, so that each record takes
+// effect exactly once. The methods must be safe for concurrent use, and must return when ctx is
+// done.
 //
-// After an error the consumer tries again. It logs the first error, and then at most one a minute.
-// If the database has not worked since the consumer started, the loop ends with the error after
-// 10 s: a table may be missing.
+// The consumer retries after an error. It logs the first error, and then at most one per minute. If
+// the database has not worked since the consumer started, the loop ends with the error after 10 s,
+// because the cause may be permanent, such as a missing table.
 type ExternalOffsets interface {
-	// Next returns the offset at which the group goes on in each partition, in the order of
-	// partitions. It returns -1 for a partition without an offset.
+	// Next returns the offset at which the group resumes each of the partitions, in the same order.
+	// It returns -1 for a partition without a stored offset.
 	Next(ctx context.Context, group string, partitions []StoredPartition) ([]log.Offset, error)
 
-	// Begin stores the offset at which the group begins to read a partition. If the partition
-	// has an offset, because another consumer was quicker, that one stays. Begin returns the
-	// offset that is stored now.
+	// Begin stores the offset at which the group starts reading a partition, unless another
+	// consumer has already stored one. In either case, it returns the stored offset.
 	Begin(ctx context.Context, group string, p StoredPartition, first log.Offset) (log.Offset, error)
 }
 
-// stored returns p as the application's database knows it.
-func (p *part) stored() StoredPartition {
-	return StoredPartition{Topic: p.place.Topic, TopicID: p.id.Topic.String(), Partition: p.id.Partition}
+// storedPartition returns p's identity in the application's database.
+func (p *partitionState) storedPartition() StoredPartition {
+	return StoredPartition{Topic: p.name.Topic, TopicID: p.id.Topic.String(), Partition: p.id.Partition}
 }
 
-// An outage is what a consumer remembers of the errors of [ExternalOffsets]. Only the goroutine of
-// locate uses it.
-type outage struct {
-	worked bool      // the database has been available before
-	since  time.Time // of the first error since it worked, or since the loop was last told; zero: none
-	logged time.Time // of the newest warning
-	told   error     // what the loop was told last
+// outageState tracks the errors of [ExternalOffsets]. Only the goroutine that runs
+// resolveStartOffsets uses it.
+type outageState struct {
+	everAvailable bool      // the database has worked at least once
+	failingSince  time.Time // first error since the last success or the last report; zero if none
+	lastLogged    time.Time // time of the last warning
+	reportedErr   error     // last error passed to the loop
 }
 
 const (
-	outageLimit = 10 * time.Second // a database may start later than its service
-	outagePause = time.Minute      // between two warnings
+	startupOutageLimit = 10 * time.Second // allows for a database that starts after the application
+	outageLogInterval  = time.Minute      // minimum time between warnings
 )
 
-// unavailable notes an error of the application's database.
-func (c *Consumer) unavailable(err error) {
-	o, now := &c.outage, time.Now()
+// noteExternalError logs an error from the application's database, with rate limiting. If the
+// database has never worked, it passes the error to the loop after startupOutageLimit.
+func (c *Consumer) noteExternalError(err error) {
+	o, now := &c.externalOutage, time.Now()
 	if c.ctx.Err() != nil {
-		return // the consumer closes
+		return // the consumer is closing
 	}
-	if now.Sub(o.logged) >= outagePause {
-		o.logged = now
+	if now.Sub(o.lastLogged) >= outageLogInterval {
+		o.lastLogged = now
 		c.cfg.Logger.Warn("external offsets are not available", "error", err)
 	}
-	if o.since.IsZero() {
-		o.since = now
+	if o.failingSince.IsZero() {
+		o.failingSince = now
 	}
-	if o.worked || now.Sub(o.since) < outageLimit {
+	if o.everAvailable || now.Sub(o.failingSince) < startupOutageLimit {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.fault == nil {
-		o.since, o.told = time.Time{}, fmt.Errorf("external offsets of group %q: %w", c.cfg.Group, err)
-		c.fault = o.told
-		signal(c.wake)
+	if c.pendingErr == nil {
+		o.failingSince, o.reportedErr = time.Time{}, fmt.Errorf("external offsets of group %q: %w", c.cfg.Group, err)
+		c.pendingErr = o.reportedErr
+		signal(c.wakeLoop)
 	}
 }
 
-// available notes that the application's database works. An error that no loop has taken is void.
-func (c *Consumer) available() {
+// noteExternalSuccess records that the application's database works, and withdraws an error that no
+// loop has received yet.
+func (c *Consumer) noteExternalSuccess() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.fault == c.outage.told {
-		c.fault = nil
+	if c.pendingErr == c.externalOutage.reportedErr {
+		c.pendingErr = nil
 	}
-	c.outage = outage{worked: true, logged: c.outage.logged}
+	c.externalOutage = outageState{everAvailable: true, lastLogged: c.externalOutage.lastLogged}
 }
 
-// external asks the application's database where the group goes on.
-func (c *Consumer) external(parts []*part, into []mark) bool {
+// readExternalOffsets reads the partitions' offsets from the application's database, and reports
+// whether it succeeded.
+func (c *Consumer) readExternalOffsets(parts []*partitionState, into []offsetEpoch) bool {
 	names := make([]StoredPartition, len(parts))
 	for i, p := range parts {
-		names[i] = p.stored()
+		names[i] = p.storedPartition()
 	}
 	var next []log.Offset
-	err := c.attempt(c.ctx, &c.patience.external, "read of external offsets", func(ctx context.Context) (err error) {
+	err := c.callWithTimeout(c.ctx, &c.timeouts.external, "read of external offsets", func(ctx context.Context) (err error) {
 		next, err = c.cfg.External.Next(ctx, c.cfg.Group, names)
 		return err
 	})
@@ -105,32 +108,33 @@ func (c *Consumer) external(parts []*part, into []mark) bool {
 		err = fmt.Errorf("%d offsets for %d partitions", len(next), len(parts))
 	}
 	if err != nil {
-		c.unavailable(err)
+		c.noteExternalError(err)
 		return false
 	}
 	for i, at := range next {
-		into[i] = mark{max(at, -1), log.NoEpoch}
+		into[i] = offsetEpoch{max(at, -1), log.NoEpoch}
 	}
 	return true
 }
 
-// enter stores where the group begins in the application's database.
-func (c *Consumer) enter(begins []claim) bool {
-	for _, cl := range begins {
+// storeExternalStarts stores start offsets in the application's database, and positions each
+// partition at the offset that the database returns. It reports whether all calls succeeded.
+func (c *Consumer) storeExternalStarts(starts []pendingCommit) bool {
+	for _, pc := range starts {
 		var at log.Offset
-		err := c.attempt(c.ctx, &c.patience.external, "write of an external offset", func(ctx context.Context) (err error) {
-			at, err = c.cfg.External.Begin(ctx, c.cfg.Group, cl.part.stored(), cl.mark.at)
+		err := c.callWithTimeout(c.ctx, &c.timeouts.external, "write of an external offset", func(ctx context.Context) (err error) {
+			at, err = c.cfg.External.Begin(ctx, c.cfg.Group, pc.state.storedPartition(), pc.position.offset)
 			return err
 		})
 		if err == nil && at < 0 {
-			err = fmt.Errorf("offset %d of %v", at, cl.part.place)
+			err = fmt.Errorf("offset %d of %v", at, pc.state.name)
 		}
 		if err != nil {
-			c.unavailable(err)
+			c.noteExternalError(err)
 			return false
 		}
-		c.place(cl.part, mark{at, log.NoEpoch}, unmarked)
+		c.initPosition(pc.state, offsetEpoch{at, log.NoEpoch}, unknownOffset)
 	}
-	c.available()
+	c.noteExternalSuccess()
 	return true
 }

@@ -17,23 +17,23 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A database is an application's own.
-type database struct {
-	mu     sync.Mutex // guards all below
-	next   map[StoredPartition]log.Offset
-	down   bool
-	before func(p StoredPartition) // what happens just before Begin
+// fakeDatabase is an in-memory ExternalOffsets.
+type fakeDatabase struct {
+	mu          sync.Mutex // guards next, down and beforeBegin
+	next        map[StoredPartition]log.Offset
+	down        bool
+	beforeBegin func(p StoredPartition) // hook that runs inside Begin, before the offset is stored
 
-	hangs, readOnly bool // these never change
+	hangs, readOnly bool // constant during a test
 }
 
-func (d *database) set(down bool) {
+func (d *fakeDatabase) setDown(down bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.down = down
 }
 
-func (d *database) Next(ctx context.Context, group string, ps []StoredPartition) ([]log.Offset, error) {
+func (d *fakeDatabase) Next(ctx context.Context, group string, ps []StoredPartition) ([]log.Offset, error) {
 	if d.hangs {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -54,14 +54,14 @@ func (d *database) Next(ctx context.Context, group string, ps []StoredPartition)
 	return list, nil
 }
 
-func (d *database) Begin(_ context.Context, _ string, p StoredPartition, first log.Offset) (log.Offset, error) {
+func (d *fakeDatabase) Begin(_ context.Context, _ string, p StoredPartition, first log.Offset) (log.Offset, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.readOnly {
 		return 0, errors.New("permission denied")
 	}
-	if d.before != nil {
-		d.before(p)
+	if d.beforeBegin != nil {
+		d.beforeBegin(p)
 	}
 	if at, ok := d.next[p]; ok {
 		return at, nil
@@ -70,58 +70,58 @@ func (d *database) Begin(_ context.Context, _ string, p StoredPartition, first l
 	return first, nil
 }
 
-func stored(n int) StoredPartition {
-	return StoredPartition{Topic: "a", TopicID: at(n).Topic.String(), Partition: partition.PartitionID(n)}
+func storedPart(n int) StoredPartition {
+	return StoredPartition{Topic: "a", TopicID: partID(n).Topic.String(), Partition: partition.PartitionID(n)}
 }
 
-func TestAGroupGoesOnWhereTheDatabaseSays(t *testing.T) {
+func TestGroupResumesAtExternalOffset(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		start  Start
 		next   map[StoredPartition]log.Offset
-		before func(*database) func(StoredPartition)
+		before func(*fakeDatabase) func(StoredPartition)
 		want   log.Offset
 	}{
-		{"with an offset", Earliest, map[StoredPartition]log.Offset{stored(0): 7}, nil, 7},
+		{"with an offset", Earliest, map[StoredPartition]log.Offset{storedPart(0): 7}, nil, 7},
 		{"without one", Earliest, map[StoredPartition]log.Offset{}, nil, 0},
 		{"without one, at the newest record", Latest, map[StoredPartition]log.Offset{}, nil, 10},
-		{"another consumer was quicker", Earliest, map[StoredPartition]log.Offset{}, func(d *database) func(StoredPartition) {
+		{"another consumer stored an offset first", Earliest, map[StoredPartition]log.Offset{}, func(d *fakeDatabase) func(StoredPartition) {
 			return func(p StoredPartition) { d.next[p] = 4 }
 		}, 4},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.write(at(0), 10)
-				f.commits[at(0)] = 2 // which decides nothing
-				f.assign(at(0))
-				d := &database{next: tt.next, down: true}
+				f := newFakeCluster()
+				f.write(partID(0), 10)
+				f.commits[partID(0)] = 2 // the group's own commit must be ignored
+				f.assign(partID(0))
+				d := &fakeDatabase{next: tt.next, down: true}
 				if tt.before != nil {
-					d.before = tt.before(d)
+					d.beforeBegin = tt.before(d)
 				}
-				cfg := inGroup()
+				cfg := groupConfig()
 				cfg.External, cfg.Start = d, tt.start
-				c := start(t, cfg, f)
-				time.AfterFunc(time.Second, func() { d.set(false) })
-				time.AfterFunc(5*time.Second, func() { f.write(at(0), 1) })
-				recs := take(t, t.Context(), c, 1)
+				c := newTestConsumer(t, cfg, f)
+				time.AfterFunc(time.Second, func() { d.setDown(false) })
+				time.AfterFunc(5*time.Second, func() { f.write(partID(0), 1) })
+				recs := readRecords(t, t.Context(), c, 1)
 				require.Equal(t, tt.want, recs[0].Offset)
-				require.Equal(t, tt.want, d.next[stored(0)])
+				require.Equal(t, tt.want, d.next[storedPart(0)])
 				require.NoError(t, c.Commit(t.Context(), recs[0]))
-				require.Equal(t, tt.want+1, f.committed(at(0)), "the group shows its lag")
+				require.Equal(t, tt.want+1, f.committed(partID(0)), "the group shows its lag")
 			})
 		})
 	}
 }
 
-func TestAnExternalOffsetBehindTheEndIsAnError(t *testing.T) {
+func TestExternalOffsetPastLogEndIsAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		cfg := inGroup()
-		cfg.External = &database{next: map[StoredPartition]log.Offset{stored(0): 50}}
-		c := start(t, cfg, f)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		cfg := groupConfig()
+		cfg.External = &fakeDatabase{next: map[StoredPartition]log.Offset{storedPart(0): 50}}
+		c := newTestConsumer(t, cfg, f)
 		for range 2 {
 			_, err := c.Poll(t.Context(), 1)
 			require.ErrorIs(t, err, partition.OutOfRange)
@@ -130,49 +130,49 @@ func TestAnExternalOffsetBehindTheEndIsAnError(t *testing.T) {
 	})
 }
 
-// A tally counts the warnings about external offsets that a logger writes.
-type tally struct{ atomic.Int64 }
+// warningCounter is a log writer that counts the warnings about external offsets.
+type warningCounter struct{ atomic.Int64 }
 
-func (n *tally) Write(line []byte) (int, error) {
+func (n *warningCounter) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("external offsets are not available")) {
 		n.Add(1)
 	}
 	return len(line), nil
 }
 
-// A table that is missing when the consumer starts ends the loop. A database that has worked may be
-// away for as long as it likes.
-func TestADatabaseThatNeverWorkedEndsTheLoop(t *testing.T) {
+// A database that fails from the start, for example because a table is missing, ends the loop. Once
+// it has worked, an outage of any length is tolerated.
+func TestExternalOutageEndsLoopOnlyAtStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 1)
-		f.write(at(1), 1)
-		f.assign(at(0))
-		d := &database{next: map[StoredPartition]log.Offset{}, down: true}
-		var warnings tally
-		cfg := inGroup()
+		f := newFakeCluster()
+		f.write(partID(0), 1)
+		f.write(partID(1), 1)
+		f.assign(partID(0))
+		d := &fakeDatabase{next: map[StoredPartition]log.Offset{}, down: true}
+		var warnings warningCounter
+		cfg := groupConfig()
 		cfg.External, cfg.Logger = d, slog.New(slog.NewTextHandler(&warnings, nil))
-		c := start(t, cfg, f)
+		c := newTestConsumer(t, cfg, f)
 		for range 2 {
-			began := time.Now()
+			startTime := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			_, err := c.Poll(ctx, 1)
 			cancel()
 			require.ErrorContains(t, err, `external offsets of group "g": no connection`)
-			require.InDelta(t, 10, time.Since(began).Seconds(), 0.5)
+			require.InDelta(t, 10, time.Since(startTime).Seconds(), 0.5)
 			require.EqualValues(t, 1, warnings.Load())
 		}
-		time.Sleep(time.Minute) // the error is due again, and void once the database works
-		d.set(false)
+		time.Sleep(time.Minute) // another error becomes pending, and is withdrawn once the database works
+		d.setDown(false)
 		time.Sleep(time.Second)
-		take(t, t.Context(), c, 1)
+		readRecords(t, t.Context(), c, 1)
 
-		d.set(true)
+		d.setDown(true)
 		warnings.Store(0)
-		f.assign(at(0), at(1))
+		f.assign(partID(0), partID(1))
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		_, err := c.Poll(ctx, 1) // the record in hand when the loop ended
+		_, err := c.Poll(ctx, 1) // redelivers the record at which the loop ended
 		require.NoError(t, err)
 		_, err = c.Poll(ctx, 1)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -180,23 +180,23 @@ func TestADatabaseThatNeverWorkedEndsTheLoop(t *testing.T) {
 	})
 }
 
-// A database that accepts a call and never answers is as bad as one that refuses. One that may only
-// be read is as bad as one without the table.
-func TestADatabaseThatHangsOrRefusesWritesEndsTheLoop(t *testing.T) {
-	for name, refuse := range map[string]func(d *database){
-		"hangs":          func(d *database) { d.hangs = true },
-		"refuses writes": func(d *database) { d.readOnly = true },
+// A database that hangs is treated like one that returns errors, and a read-only database like one
+// without the table.
+func TestHangingOrReadOnlyDatabaseEndsLoop(t *testing.T) {
+	for name, refuse := range map[string]func(d *fakeDatabase){
+		"hangs":          func(d *fakeDatabase) { d.hangs = true },
+		"refuses writes": func(d *fakeDatabase) { d.readOnly = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.write(at(0), 1)
-				f.assign(at(0))
-				d := &database{next: map[StoredPartition]log.Offset{}}
+				f := newFakeCluster()
+				f.write(partID(0), 1)
+				f.assign(partID(0))
+				d := &fakeDatabase{next: map[StoredPartition]log.Offset{}}
 				refuse(d)
-				cfg := inGroup()
+				cfg := groupConfig()
 				cfg.External = d
-				c := start(t, cfg, f)
+				c := newTestConsumer(t, cfg, f)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				_, err := c.Poll(ctx, 1)

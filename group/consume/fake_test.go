@@ -19,10 +19,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sessionless has no fake cluster open fetch sessions.
+// sessionless makes all fake clusters decline to open fetch sessions.
 var sessionless bool
 
-// All tests hold with fetch sessions and without them: a broker may have no place for one.
+// TestMain runs all tests twice, with and without fetch sessions, because a broker may have no free
+// session slot.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
@@ -32,40 +33,40 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// A fakeCluster has topics "a", "b", ... whose partitions are led by broker 1, and
-// a coordinator that assigns what the test says.
+// A fakeCluster has topics "a", "b" and so on, whose leader is broker 1 by default, and a
+// coordinator whose assignment the test controls.
 type fakeCluster struct {
-	fault func(what string) (partition.Code, error) // asked at each call; called with mu held
+	injectFault func(kind string) (partition.Code, error) // called for every request, with mu held
 
-	mu          sync.Mutex // guards all below
-	partitions  int        // of each topic
-	created     byte       // how often each topic has been created again
-	changed     chan struct{}
-	leader      map[partition.ID]Leader
-	logs        map[partition.ID]*fakeLog
-	arrived     chan struct{} // closed when records come
-	reads       int
-	sessions    map[int64]*fakeSession
-	opened      int64         // sessions
-	sessionless bool          // no session is opened
-	epoch0      bool          // answers to reads come from a leader of epoch 0
-	looks       int           // at the leaders, since the test has last set it to 0
-	lookedAt    int           // partitions whose leaders were asked for
-	named       int           // partitions in requests to read
-	delay       time.Duration // of an answer to a read
-	perSecond   int           // bytes of such an answer; 0: no limit
-	slowness    time.Duration // of a coordinator's commits and of its answers to a fetch
-	codec       log.Compression
-	commits     map[partition.ID]log.Offset
-	requests    []offsets.CommitRequest
+	mu                  sync.Mutex // guards the fields below
+	partitions          int        // partitions per topic
+	recreations         byte       // number of times that the topics were recreated
+	metadataChanged     chan struct{}
+	leader              map[partition.ID]Leader
+	logs                map[partition.ID]*fakeLog
+	wakeFetches         chan struct{} // closed to wake delayed fetches
+	reads               int
+	sessions            map[int64]*fakeSession
+	sessionsOpened      int64         // number of sessions opened
+	sessionless         bool          // decline to open sessions
+	staleLeader         bool          // fetch responses carry leader epoch 0
+	leaderLookups       int           // calls of Leaders since the test reset this field
+	partitionsLookedUp  int           // total partitions passed to Leaders
+	partitionsRequested int           // total partitions listed in fetch requests
+	readDelay           time.Duration // latency of a fetch response
+	bytesPerSecond      int           // bandwidth of fetch responses; 0 means unlimited
+	diskDelay           time.Duration // latency of Commit and FetchOffsets
+	codec               log.Compression
+	commits             map[partition.ID]log.Offset
+	commitRequests      []offsets.CommitRequest
 
-	epoch     group.MemberEpoch
-	target    group.Assignment
-	fenced    bool
-	beats     []group.HeartbeatRequest
-	news      chan struct{} // closed when a parked heartbeat must be answered
-	silent    bool          // no heartbeat is answered
-	sessionMs int32
+	epoch          group.MemberEpoch
+	target         group.Assignment
+	fenced         bool
+	heartbeats     []group.HeartbeatRequest
+	groupChanged   chan struct{} // closed to wake delayed heartbeats
+	dropHeartbeats bool          // heartbeats get no response
+	sessionMs      int32
 }
 
 type fakeLog struct {
@@ -80,18 +81,18 @@ func (l *fakeLog) end() log.Offset {
 	return l.batches[len(l.batches)-1].Next()
 }
 
-func newFake() *fakeCluster {
+func newFakeCluster() *fakeCluster {
 	return &fakeCluster{
-		partitions: 4, changed: make(chan struct{}), arrived: make(chan struct{}), news: make(chan struct{}),
+		partitions: 4, metadataChanged: make(chan struct{}), wakeFetches: make(chan struct{}), groupChanged: make(chan struct{}),
 		leader: make(map[partition.ID]Leader), logs: make(map[partition.ID]*fakeLog),
 		sessions: make(map[int64]*fakeSession), sessionless: sessionless,
 		commits: make(map[partition.ID]log.Offset), sessionMs: 30_000,
 	}
 }
 
-func at(n int) partition.ID { return idIn("a", n) }
+func partID(n int) partition.ID { return topicPartID("a", n) }
 
-func idIn(topic string, n int) partition.ID {
+func topicPartID(topic string, n int) partition.ID {
 	return partition.ID{Topic: partition.UUID{topic[0]}, Partition: partition.PartitionID(n)}
 }
 
@@ -104,7 +105,7 @@ func (f *fakeCluster) log(id partition.ID) *fakeLog {
 	return l
 }
 
-// write appends one batch; its values are made of their offsets.
+// write appends one batch. Each record's value is its offset in decimal.
 func (f *fakeCluster) write(id partition.ID, records int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,68 +118,69 @@ func (f *fakeCluster) write(id partition.ID, records int) {
 	batch := b.Compress(f.codec)
 	batch.Place(first, 1)
 	l.batches = append(l.batches, batch)
-	close(f.arrived)
-	f.arrived = make(chan struct{})
+	close(f.wakeFetches)
+	f.wakeFetches = make(chan struct{})
 }
 
-// compact appends what compaction has left of a batch of that many offsets: its
-// first records, or a batch without any.
-func (f *fakeCluster) compact(id partition.ID, offsets, left int) {
-	f.write(id, max(left, 1))
+// writeCompacted appends a compacted batch that spans the given number of offsets, and of which
+// only the first remaining records are left, possibly none.
+func (f *fakeCluster) writeCompacted(id partition.ID, offsets, remaining int) {
+	f.write(id, max(remaining, 1))
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l := f.log(id)
 	b := l.batches[len(l.batches)-1]
-	if left == 0 {
+	if remaining == 0 {
 		b = b[:log.BatchOverhead:log.BatchOverhead]
 		binary.BigEndian.PutUint32(b[8:], log.BatchOverhead-12)
 		binary.BigEndian.PutUint32(b[57:], 0)
-		b[22] = byte(log.Zstd) // there is nothing to inflate
+		b[22] = byte(log.Zstd) // an empty batch must not be decompressed
 	}
 	binary.BigEndian.PutUint32(b[23:], uint32(offsets-1))
 	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
 	l.batches[len(l.batches)-1] = b
 }
 
-// assign sets the member's target.
+// assign sets the member's target assignment.
 func (f *fakeCluster) assign(ids ...partition.ID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	slices.SortFunc(ids, offsets.CompareID)
 	f.target = group.Assignment{Version: f.target.Version + 1, Partitions: ids}
-	f.tell()
+	f.wakeHeartbeats()
 }
 
-// tell answers a parked heartbeat; the caller holds mu.
-func (f *fakeCluster) tell() {
-	close(f.news)
-	f.news = make(chan struct{})
+// wakeHeartbeats wakes the delayed heartbeats. The caller must hold mu.
+func (f *fakeCluster) wakeHeartbeats() {
+	close(f.groupChanged)
+	f.groupChanged = make(chan struct{})
 }
 
-func (f *fakeCluster) with(do func()) {
+func (f *fakeCluster) withLock(do func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	do()
 }
 
-// recreate deletes all topics and creates them again, with so many records in partition 0.
+// recreate deletes and recreates all topics, and writes the given number of records to partition 0
+// of topic a.
 func (f *fakeCluster) recreate(records int) partition.ID {
-	f.with(func() { f.created++ })
-	id := at(0)
-	id.Topic[1] = f.created
+	f.withLock(func() { f.recreations++ })
+	id := partID(0)
+	id.Topic[1] = f.recreations
 	f.write(id, records)
-	f.with(func() {
-		close(f.changed)
-		f.changed = make(chan struct{})
+	f.withLock(func() {
+		close(f.metadataChanged)
+		f.metadataChanged = make(chan struct{})
 	})
 	return id
 }
 
-func (f *fakeCluster) fail(what string) (partition.Code, error) {
-	if f.fault == nil {
+func (f *fakeCluster) checkFault(kind string) (partition.Code, error) {
+	if f.injectFault == nil {
 		return partition.OK, nil
 	}
-	return f.fault(what)
+	return f.injectFault(kind)
 }
 
 func (f *fakeCluster) Topics(names []string) ([]Topic, <-chan struct{}) {
@@ -186,20 +188,20 @@ func (f *fakeCluster) Topics(names []string) ([]Topic, <-chan struct{}) {
 	defer f.mu.Unlock()
 	var topics []Topic
 	for _, name := range names {
-		id := idIn(name, 0).Topic
-		id[1] = f.created
+		id := topicPartID(name, 0).Topic
+		id[1] = f.recreations
 		topics = append(topics, Topic{Name: name, ID: id, Partitions: f.partitions})
 	}
-	return topics, f.changed
+	return topics, f.metadataChanged
 }
 
 func (f *fakeCluster) Leaders(ids []partition.ID) ([]Leader, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.looks++; f.looks > 10_000 {
-		panic("the consumer spins") // virtual time would stand still for ever
+	if f.leaderLookups++; f.leaderLookups > 10_000 {
+		panic("the consumer spins") // a busy loop would stop virtual time forever
 	}
-	f.lookedAt += len(ids)
+	f.partitionsLookedUp += len(ids)
 	var leaders []Leader
 	for _, id := range ids {
 		l, ok := f.leader[id]
@@ -208,25 +210,26 @@ func (f *fakeCluster) Leaders(ids []partition.ID) ([]Leader, <-chan struct{}) {
 		}
 		leaders = append(leaders, l)
 	}
-	return leaders, f.changed
+	return leaders, f.metadataChanged
 }
 
-// A fakeSession is what the brokers keep for a consumer.
+// A fakeSession is the broker's side of a fetch session.
 type fakeSession struct {
 	id    int64
 	epoch int32
-	parts []fakePart
+	parts []fakeSessionPartition
 }
 
-// A fakePart is a partition of a session. Only the request that names it and later ones may answer it:
-// at a broker, requests of a session take turns.
-type fakePart struct {
+// A fakeSessionPartition is a partition in a session. Only the request that listed it, or a later
+// one, may respond for it, because a real broker handles a session's requests in order.
+type fakeSessionPartition struct {
 	partition.ReadPartition
-	named int32 // the epoch of the request
+	requestEpoch int32 // epoch of the request that listed it
 }
 
-// session returns the session that a request goes on with or opens, or nil; the caller holds mu.
-func (f *fakeCluster) session(req partition.SessionRequest) *fakeSession {
+// updateSession applies a request to the session that it continues or opens, and returns that
+// session. It returns nil if the session is lost. The caller must hold mu.
+func (f *fakeCluster) updateSession(req partition.SessionRequest) *fakeSession {
 	k := f.sessions[req.Session]
 	switch {
 	case req.Epoch > 0 && (k == nil || k.epoch+1 != req.Epoch):
@@ -237,17 +240,17 @@ func (f *fakeCluster) session(req partition.SessionRequest) *fakeSession {
 		delete(f.sessions, req.Session)
 		k = &fakeSession{}
 		if req.Epoch == 0 && !f.sessionless {
-			f.opened++
-			k.id = f.opened
+			f.sessionsOpened++
+			k.id = f.sessionsOpened
 			f.sessions[k.id] = k
 		}
 	}
 	for _, id := range req.Forgotten {
-		k.parts = slices.DeleteFunc(k.parts, func(p fakePart) bool { return p.ID == id })
+		k.parts = slices.DeleteFunc(k.parts, func(p fakeSessionPartition) bool { return p.ID == id })
 	}
 	for _, p := range req.Partitions {
-		k.parts = slices.DeleteFunc(k.parts, func(q fakePart) bool { return q.ID == p.ID })
-		k.parts = append(k.parts, fakePart{p, max(req.Epoch, 0)})
+		k.parts = slices.DeleteFunc(k.parts, func(q fakeSessionPartition) bool { return q.ID == p.ID })
+		k.parts = append(k.parts, fakeSessionPartition{p, max(req.Epoch, 0)})
 	}
 	return k
 }
@@ -255,16 +258,16 @@ func (f *fakeCluster) session(req partition.SessionRequest) *fakeSession {
 func (f *fakeCluster) Read(ctx context.Context, _ partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
 	wait := time.After(time.Duration(req.MaxWaitMs) * time.Millisecond)
 	f.mu.Lock()
-	f.named += len(req.Partitions)
-	if k := f.sessions[req.Session]; k != nil && req.Epoch > k.epoch+1 { // a link keeps the order of two that leave at once
+	f.partitionsRequested += len(req.Partitions)
+	if k := f.sessions[req.Session]; k != nil && req.Epoch > k.epoch+1 { // a real connection keeps simultaneous requests in order
 		f.mu.Unlock()
 		time.Sleep(1)
 		f.mu.Lock()
 	}
-	k := f.session(req)
-	if k != nil && k.epoch > 0 { // the request before it waits no longer
-		close(f.arrived)
-		f.arrived = make(chan struct{})
+	k := f.updateSession(req)
+	if k != nil && k.epoch > 0 { // wake the session's previous request
+		close(f.wakeFetches)
+		f.wakeFetches = make(chan struct{})
 	}
 	f.mu.Unlock()
 	if k == nil {
@@ -273,20 +276,20 @@ func (f *fakeCluster) Read(ctx context.Context, _ partition.BrokerID, req partit
 	for {
 		f.mu.Lock()
 		f.reads++
-		code, err := f.fail("read")
+		code, err := f.checkFault("read")
 		if err != nil {
 			f.mu.Unlock()
 			return partition.SessionResponse{}, nil, err
 		}
 		budget := int(req.MaxBytes)
-		resp, data := f.gather(k, max(req.Epoch, 0), code, &budget)
+		resp, data := f.buildResponse(k, max(req.Epoch, 0), code, &budget)
 		superseded := k.epoch > max(req.Epoch, 0)
-		arrived, delay := f.arrived, f.delay
-		if f.perSecond > 0 {
-			delay += time.Duration(int(req.MaxBytes)-budget) * time.Second / time.Duration(f.perSecond)
+		arrived, delay := f.wakeFetches, f.readDelay
+		if f.bytesPerSecond > 0 {
+			delay += time.Duration(int(req.MaxBytes)-budget) * time.Second / time.Duration(f.bytesPerSecond)
 		}
 		f.mu.Unlock()
-		if err := pause(ctx, delay); err != nil {
+		if err := sleepContext(ctx, delay); err != nil {
 			return partition.SessionResponse{}, nil, err
 		}
 		if len(data) > 0 || superseded {
@@ -303,16 +306,16 @@ func (f *fakeCluster) Read(ctx context.Context, _ partition.BrokerID, req partit
 }
 
 func (f *fakeCluster) EndSession(_ partition.BrokerID, session int64) {
-	f.with(func() { delete(f.sessions, session) })
+	f.withLock(func() { delete(f.sessions, session) })
 }
 
-// gather answers the partitions of a session with records or an error, as far as the request of an epoch
-// may; the caller holds mu.
-func (f *fakeCluster) gather(k *fakeSession, epoch int32, code partition.Code, budget *int) (partition.SessionResponse, [][]byte) {
+// buildResponse builds the response for the session's partitions that have records or an error, and
+// that were listed no later than the given epoch. The caller must hold mu.
+func (f *fakeCluster) buildResponse(k *fakeSession, epoch int32, code partition.Code, budget *int) (partition.SessionResponse, [][]byte) {
 	resp := partition.SessionResponse{Session: k.id}
 	var data [][]byte
-	k.parts = slices.DeleteFunc(k.parts, func(p fakePart) bool {
-		if p.named > epoch {
+	k.parts = slices.DeleteFunc(k.parts, func(p fakeSessionPartition) bool {
+		if p.requestEpoch > epoch {
 			return false
 		}
 		a, d := f.readOne(p.ReadPartition, code, budget)
@@ -326,9 +329,9 @@ func (f *fakeCluster) gather(k *fakeSession, epoch int32, code partition.Code, b
 	return resp, data
 }
 
-// pause waits as long as a slow link or disk does. With the race detector, a timer that has run out
-// when it is set may break a test of virtual time (golang.org/issue/78156).
-func pause(ctx context.Context, d time.Duration) error {
+// sleepContext simulates a slow network or disk. It avoids timers with a zero duration, which can
+// break synctest under the race detector (golang.org/issue/78156).
+func sleepContext(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
 	}
@@ -340,11 +343,11 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// readOne answers one partition of a request, of whose bytes budget are left.
+// readOne reads one partition of a request, and subtracts the bytes read from budget.
 func (f *fakeCluster) readOne(p partition.ReadPartition, code partition.Code, budget *int) (partition.ReadAnswer, []byte) {
 	l := f.log(p.ID)
 	a := partition.ReadAnswer{Code: code, Start: l.start, HighWatermark: l.end(), Epoch: 1, Leader: 1}
-	if f.epoch0 {
+	if f.staleLeader {
 		a.Epoch = 0
 	}
 	if code != partition.OK {
@@ -355,9 +358,9 @@ func (f *fakeCluster) readOne(p partition.ReadPartition, code partition.Code, bu
 		return a, nil
 	}
 	var data []byte
-	most := min(int(p.MaxBytes), *budget)
+	limit := min(int(p.MaxBytes), *budget)
 	for _, b := range l.batches {
-		if b.Next() > p.From && (len(data) == 0 && most > 0 || len(data)+len(b) <= most) {
+		if b.Next() > p.From && (len(data) == 0 && limit > 0 || len(data)+len(b) <= limit) {
 			data = append(data, b...)
 		}
 	}
@@ -368,7 +371,7 @@ func (f *fakeCluster) readOne(p partition.ReadPartition, code partition.Code, bu
 func (f *fakeCluster) Info(_ context.Context, _ partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	code, err := f.fail("info")
+	code, err := f.checkFault("info")
 	l := f.log(req.ID)
 	return partition.InfoResponse{Code: code, Start: l.start, HighWatermark: l.end(), End: l.end()}, err
 }
@@ -376,7 +379,7 @@ func (f *fakeCluster) Info(_ context.Context, _ partition.BrokerID, req partitio
 func (f *fakeCluster) FindTime(_ context.Context, _ partition.BrokerID, req partition.FindTimeRequest) (partition.FindTimeResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	code, err := f.fail("find")
+	code, err := f.checkFault("find")
 	l := f.log(req.ID)
 	resp := partition.FindTimeResponse{Code: code, Offset: l.end()}
 	for _, b := range l.batches {
@@ -391,16 +394,16 @@ func (f *fakeCluster) FindTime(_ context.Context, _ partition.BrokerID, req part
 
 func (f *fakeCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
 	f.mu.Lock()
-	if len(f.beats) > 0 && f.beats[len(f.beats)-1].Sequence > req.Sequence {
+	if len(f.heartbeats) > 0 && f.heartbeats[len(f.heartbeats)-1].Sequence > req.Sequence {
 		f.mu.Unlock()
 		return group.HeartbeatResponse{}, errors.New("late")
 	}
-	f.beats = append(f.beats, req)
-	if code, err := f.fail("heartbeat"); code != partition.OK || err != nil {
+	f.heartbeats = append(f.heartbeats, req)
+	if code, err := f.checkFault("heartbeat"); code != partition.OK || err != nil {
 		f.mu.Unlock()
 		return group.HeartbeatResponse{Code: code}, err
 	}
-	if f.silent {
+	if f.dropHeartbeats {
 		f.mu.Unlock()
 		<-ctx.Done()
 		return group.HeartbeatResponse{}, ctx.Err()
@@ -409,7 +412,7 @@ func (f *fakeCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest)
 		f.epoch++
 		f.fenced = false
 	}
-	park := time.After(3 * time.Second)
+	maxDelay := time.After(3 * time.Second)
 	for {
 		resp := group.HeartbeatResponse{Epoch: f.epoch, IntervalMs: 3000, SessionMs: f.sessionMs}
 		if slices.ContainsFunc(req.Owned, func(id partition.ID) bool { return !slices.Contains(f.target.Partitions, id) }) {
@@ -423,14 +426,14 @@ func (f *fakeCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest)
 			target := f.target
 			resp.Assignment = &target
 		}
-		news := f.news
+		changed := f.groupChanged
 		f.mu.Unlock()
 		if resp.Assignment != nil || req.Epoch == group.Leave {
 			return resp, nil
 		}
 		select {
-		case <-news:
-		case <-park:
+		case <-changed:
+		case <-maxDelay:
 			return resp, nil
 		case <-ctx.Done():
 			return group.HeartbeatResponse{}, ctx.Err()
@@ -440,42 +443,42 @@ func (f *fakeCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest)
 }
 
 func (f *fakeCluster) Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
-	if err := f.work(ctx); err != nil {
+	if err := f.simulateDiskDelay(ctx); err != nil {
 		return offsets.CommitResponse{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if code, err := f.fail("commit"); code != partition.OK || err != nil {
+	if code, err := f.checkFault("commit"); code != partition.OK || err != nil {
 		return offsets.CommitResponse{Code: code}, err
 	}
 	if f.fenced || req.MemberEpoch != f.epoch {
 		return offsets.CommitResponse{Code: partition.FencedMember}, nil
 	}
-	f.requests = append(f.requests, req)
+	f.commitRequests = append(f.commitRequests, req)
 	for _, p := range req.Partitions {
 		f.commits[p.ID] = p.Offset
 	}
 	return offsets.CommitResponse{Partitions: make([]partition.Code, len(req.Partitions))}, nil
 }
 
-// work takes as long as the coordinator's disk does.
-func (f *fakeCluster) work(ctx context.Context) error {
+// simulateDiskDelay waits for the coordinator's simulated disk.
+func (f *fakeCluster) simulateDiskDelay(ctx context.Context) error {
 	f.mu.Lock()
-	slowness := f.slowness
+	delay := f.diskDelay
 	f.mu.Unlock()
-	if slowness == 0 {
+	if delay == 0 {
 		return nil
 	}
-	return pause(ctx, slowness)
+	return sleepContext(ctx, delay)
 }
 
 func (f *fakeCluster) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error) {
-	if err := f.work(ctx); err != nil {
+	if err := f.simulateDiskDelay(ctx); err != nil {
 		return offsets.FetchResponse{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	code, err := f.fail("fetch")
+	code, err := f.checkFault("fetch")
 	if code != partition.OK || err != nil {
 		return offsets.FetchResponse{Code: code}, err
 	}
@@ -487,7 +490,7 @@ func (f *fakeCluster) FetchOffsets(ctx context.Context, req offsets.FetchRequest
 	return resp, nil
 }
 
-// committed returns what is committed of a partition; -1: nothing.
+// committed returns a partition's committed offset, or -1 if there is none.
 func (f *fakeCluster) committed(id partition.ID) log.Offset {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -497,21 +500,21 @@ func (f *fakeCluster) committed(id partition.ID) log.Offset {
 	return -1
 }
 
-func start(t *testing.T, cfg Config, f *fakeCluster) *Consumer {
+func newTestConsumer(t *testing.T, cfg Config, f *fakeCluster) *Consumer {
 	t.Helper()
 	c, err := New(cfg, f)
 	require.NoError(t, err)
-	c.fetching.few = 0 // small tests have sessions too
+	c.fetch.minSessionPartitions = 0 // use sessions even in tests with few partitions
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
 	return c
 }
 
-func inGroup() Config { return Config{Group: "g", Member: "m", Topics: []string{"a"}} }
+func groupConfig() Config { return Config{Group: "g", Member: "m", Topics: []string{"a"}} }
 
-func place(n int) Place { return Place{"a", partition.PartitionID(n)} }
+func topicPart(n int) TopicPartition { return TopicPartition{"a", partition.PartitionID(n)} }
 
-// take runs a loop and breaks from it at the n-th record, whose body is run as well.
-func take(t *testing.T, ctx context.Context, c *Consumer, n int) []Record {
+// readRecords runs a loop and breaks out of it at the n-th record, which stays unfinished.
+func readRecords(t *testing.T, ctx context.Context, c *Consumer, n int) []Record {
 	t.Helper()
 	var recs []Record
 	for rec, err := range c.Records(ctx) {

@@ -11,112 +11,116 @@ import (
 	"github.com/samsalog/samsa/partition/pace"
 )
 
-// parked is the shortest time after which a request without an answer is taken to be waiting
+// minLongPollAge is the minimum age at which a request without a response is assumed to be waiting
 // for data at the leader.
-const parked = 2 * time.Millisecond
+const minLongPollAge = 2 * time.Millisecond
 
-// few is from how many partitions at one broker a session saves time. One or two cost the same
-// without it, and leave its place at the broker to another consumer.
-const few = 3
+// minSessionPartitions is the number of partitions on one broker from which a fetch session pays
+// off. Fetching one or two costs the same without a session, and leaves the broker's session slot
+// to another consumer.
+const minSessionPartitions = 3
 
-// errMisfit stands for an answer that does not fit its request.
-var errMisfit = errors.New("the answer does not fit the request")
+// errResponseMismatch reports a response that does not match its request.
+var errResponseMismatch = errors.New("the answer does not fit the request")
 
-// fetching is what the consumer has under way. It is guarded by the consumer's mu.
+// fetchState holds the consumer's fetch sessions and in-flight requests. It is guarded by the
+// consumer's mu.
 //
-// No record may cost work for each partition. So a part is looked at only if it is in a queue,
-// and it gets there when something about it changes. [Consumer.dispatch] looks at all parts. That is
-// for rare events: a change of the metadata or of the group, a fault, a call of the application.
-type fetching struct {
-	links    map[partition.BrokerID]*link
-	sessions map[partition.BrokerID]*session
-	flights  map[partition.BrokerID][]*flight // two a leader at most, the older one first
-	changed  <-chan struct{}                  // closed when the leaders may be others
-	lookAt   time.Time                        // when to look again if a parked request holds up a new one
-	retryAt  time.Time                        // when the first part that had a fault is read again; zero: there is none
-	due      queue                            // parts that may need a new request
-	ahead    int                              // bytes in the buffers of parts that are not paused
-	few      int                              // fewer partitions than this are read without a session
+// The cost per record must not grow with the number of partitions. A partition is therefore
+// examined only while it is in a queue, which it enters when its state changes. Only
+// [Consumer.scanAndFetch] examines all partitions, after rare events such as a metadata change, a
+// rebalance, an error or an application call.
+type fetchState struct {
+	links                map[partition.BrokerID]*brokerLink
+	sessions             map[partition.BrokerID]*fetchSession
+	inFlight             map[partition.BrokerID][]*fetchRequest // at most two per leader, oldest first
+	metadataChanged      <-chan struct{}                        // closed when leaders may have changed
+	recheckAt            time.Time                              // when an in-flight request may be superseded by a new one
+	retryAt              time.Time                              // earliest retry of a failed partition, or zero
+	queue                partitionQueue                         // partitions that may need a new request
+	bufferedBytes        int                                    // bytes buffered for partitions that are not paused
+	minSessionPartitions int                                    // fewer partitions than this are fetched without a session
 }
 
-// A link is what the consumer has learnt of the way to one broker.
-type link struct {
+// A brokerLink holds the adaptive request size and timeout for one broker.
+type brokerLink struct {
 	pace.Pace
-	transfer time.Duration // that the last full answer took; halved by each smaller one
+	transferTime time.Duration // duration of the last full response; halved by each smaller one
 }
 
-// A flight is one request to a leader.
-type flight struct {
-	broker  partition.BrokerID
-	link    *link
-	session *session
-	life    int // of the session
-	request partition.SessionRequest
-	started time.Time
-	ctx     context.Context
-	cancel  context.CancelFunc
-	void    bool // the consumer has cancelled it
-	late    bool // it has reached its time limit
+// A fetchRequest is one in-flight request to a leader.
+type fetchRequest struct {
+	broker     partition.BrokerID
+	link       *brokerLink
+	session    *fetchSession
+	generation int // session.generation when the request was sent
+	request    partition.SessionRequest
+	started    time.Time
+	ctx        context.Context
+	cancel     context.CancelFunc
+	abandoned  bool // the consumer canceled the request
+	timedOut   bool
 }
 
-// dispatch looks at all parts, and sends the requests that are needed. It may run on many
-// goroutines at once.
-func (c *Consumer) dispatch() {
+// scanAndFetch examines all partitions and sends the fetch requests that they need. It is safe for
+// concurrent use.
+func (c *Consumer) scanAndFetch() {
 	c.mu.Lock()
-	c.recount()
-	c.fetching.retryAt = time.Time{}
-	located := false
-	for _, p := range c.parts {
-		located = located || p.located
-		c.fetching.due.push(p)
-		if len(p.buffer) > 0 && !p.withheld() && c.full.push(p) {
-			signal(c.wake)
+	c.recountBuffered()
+	c.fetch.retryAt = time.Time{}
+	anyPositioned := false
+	for _, p := range c.partitions {
+		anyPositioned = anyPositioned || p.hasPosition
+		c.fetch.queue.push(p)
+		if len(p.buffer) > 0 && !p.suspended() && c.readyQueue.push(p) {
+			signal(c.wakeLoop)
 		}
 	}
-	for _, s := range c.fetching.sessions {
+	for _, s := range c.fetch.sessions {
 		if s.id != 0 {
-			s.prune()
+			s.removeSuspended()
 		}
 	}
-	if !located {
-		c.fetching.changed = nil // no leader matters now, and a closed channel would keep run awake
+	if !anyPositioned {
+		c.fetch.metadataChanged = nil // no leader is needed, and a closed channel would make run spin
 	}
 	c.mu.Unlock()
-	c.request()
+	c.sendQueuedFetches()
 }
 
-// request sends the requests that the parts that are due need.
-func (c *Consumer) request() {
-	for _, f := range c.plan() {
-		c.running.Go(func() { c.fly(f) })
+// sendQueuedFetches sends the requests that the partitions in the fetch queue need.
+func (c *Consumer) sendQueuedFetches() {
+	for _, f := range c.planFetches() {
+		c.running.Go(func() { c.runFetch(f) })
 	}
 }
 
-// fly sends a request and takes in its answer. It goes on with the next one.
-func (c *Consumer) fly(f *flight) {
+// runFetch sends a request and handles its response, then continues with any follow-up requests.
+func (c *Consumer) runFetch(f *fetchRequest) {
 	for f != nil {
 		resp, data, err := c.cluster.Read(f.ctx, f.broker, f.request)
 		if err == nil && len(data) != len(resp.Partitions) {
-			err = errMisfit
+			err = errResponseMismatch
 		}
-		f.late = errors.Is(f.ctx.Err(), context.DeadlineExceeded)
+		f.timedOut = errors.Is(f.ctx.Err(), context.DeadlineExceeded)
 		f.cancel()
-		c.land(f, resp, data, err)
+		c.handleFetchResponse(f, resp, data, err)
 		f = nil
-		for i, g := range c.plan() {
+		for i, g := range c.planFetches() {
 			if i == 0 {
-				f = g // on the stack that has grown already
+				f = g // reuse this goroutine, whose stack has already grown
 				continue
 			}
-			c.running.Go(func() { c.fly(g) })
+			c.running.Go(func() { c.runFetch(g) })
 		}
 	}
 }
 
-// plan returns a request for each leader from which data is due, and for those that keep parts of
-// this consumer in a session. The caller must send them. plan may run on many goroutines at once.
-func (c *Consumer) plan() (flights []*flight) {
-	parts, ids := c.takeDue()
+// planFetches returns a request for each leader of a partition that needs data, and for each idle
+// leader whose session has pending partitions. The caller must send the requests. It is safe for
+// concurrent use.
+func (c *Consumer) planFetches() (requests []*fetchRequest) {
+	parts, ids := c.drainFetchQueue()
 	var leaders []Leader
 	var changed <-chan struct{}
 	if len(parts) > 0 {
@@ -124,23 +128,23 @@ func (c *Consumer) plan() (flights []*flight) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(parts) > 0 && c.fetching.changed != changed {
-		c.fetching.changed = changed
-		signal(c.kick) // run must look at this one, and at all leaders
+	if len(parts) > 0 && c.fetch.metadataChanged != changed {
+		c.fetch.metadataChanged = changed
+		signal(c.checkAll) // run must watch the new channel, and recheck all leaders
 	}
 	if c.closing {
 		return nil
 	}
 	now := time.Now()
-	full := c.fetching.ahead >= c.cfg.BufferBytes
-	wanted := make(map[partition.BrokerID][]*part)
+	full := c.fetch.bufferedBytes >= c.cfg.BufferBytes
+	wanted := make(map[partition.BrokerID][]*partitionState)
 	var brokers []partition.BrokerID
 	for i, p := range parts {
-		if !c.wants(p, leaders[i], now) {
+		if !c.shouldFetch(p, leaders[i], now) {
 			continue
 		}
 		if full {
-			c.fetching.due.push(p)
+			c.fetch.queue.push(p)
 			continue
 		}
 		b := leaders[i].Broker
@@ -152,31 +156,31 @@ func (c *Consumer) plan() (flights []*flight) {
 	}
 	for _, b := range brokers {
 		if c.maySend(b, now) {
-			flights = append(flights, c.prepare(b, wanted[b], now))
+			requests = append(requests, c.prepareFetch(b, wanted[b], now))
 			continue
 		}
 		for _, p := range wanted[b] {
-			c.fetching.due.push(p)
+			c.fetch.queue.push(p)
 		}
 	}
-	for b, s := range c.fetching.sessions {
-		if !full && len(s.asked) > 0 && len(c.fetching.flights[b]) == 0 {
-			flights = append(flights, c.prepare(b, nil, now))
+	for b, s := range c.fetch.sessions {
+		if !full && len(s.pending) > 0 && len(c.fetch.inFlight[b]) == 0 {
+			requests = append(requests, c.prepareFetch(b, nil, now))
 		}
 	}
-	return flights
+	return requests
 }
 
-// maySend reports whether a request to a broker can leave now. A session has two under way at most:
-// the broker ends the wait of the first when the second comes. Without a session a request that
-// waits is cancelled, and a new one takes its place. The caller holds mu.
+// maySend reports whether a new request may be sent to a broker now. A session allows two requests
+// in flight, and the broker stops delaying the first when the second arrives. Without a session, a
+// delayed request is canceled, and replaced once it has returned. The caller must hold mu.
 func (c *Consumer) maySend(b partition.BrokerID, now time.Time) bool {
-	flights := c.fetching.flights[b]
-	if len(flights) == 0 {
+	requests := c.fetch.inFlight[b]
+	if len(requests) == 0 {
 		return true
 	}
-	f := flights[0]
-	if len(flights) > 1 || f.life != f.session.life || !c.parked(f, now) {
+	f := requests[0]
+	if len(requests) > 1 || f.generation != f.session.generation || !c.canSupersede(f, now) {
 		return false
 	}
 	if f.session.id == 0 {
@@ -186,15 +190,15 @@ func (c *Consumer) maySend(b partition.BrokerID, now time.Time) bool {
 	return true
 }
 
-// takeDue returns the parts that may need a new request, and whose place is known. Those that
-// have waited longest come first, because a leader fills its answer in the order of the request.
-func (c *Consumer) takeDue() ([]*part, []partition.ID) {
+// drainFetchQueue empties the fetch queue and returns the partitions that have a position. Those
+// that have waited longest come first, because a leader fills its response in request order.
+func (c *Consumer) drainFetchQueue() ([]*partitionState, []partition.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.fetching.due.len()
-	parts, ids := make([]*part, 0, n), make([]partition.ID, 0, n)
+	n := c.fetch.queue.len()
+	parts, ids := make([]*partitionState, 0, n), make([]partition.ID, 0, n)
 	for range n {
-		if p := c.fetching.due.pop(); p.located {
+		if p := c.fetch.queue.pop(); p.hasPosition {
 			parts = append(parts, p)
 			ids = append(ids, p.id)
 		}
@@ -202,166 +206,170 @@ func (c *Consumer) takeDue() ([]*part, []partition.ID) {
 	return parts, ids
 }
 
-// wants reports whether a read of p should go to its leader now; the caller holds mu.
-func (c *Consumer) wants(p *part, l Leader, now time.Time) bool {
-	if p.gone || l.Broker == partition.NoBroker {
+// shouldFetch reports whether p should be requested from its leader now. The caller must hold mu.
+func (c *Consumer) shouldFetch(p *partitionState, l Leader, now time.Time) bool {
+	if p.removed || l.Broker == partition.NoBroker {
 		return false
 	}
-	if s := p.reading; s != nil && p.leader != l { // the answer may never come
+	if s := p.pendingSession; s != nil && p.leader != l { // the leader changed, and the old one may never respond
 		if s.id != 0 {
-			s.leave(p)
+			s.remove(p)
 		}
-		if s.id == 0 || len(s.asked) == 0 {
-			c.abandon(p.leader.Broker)
+		if s.id == 0 || len(s.pending) == 0 {
+			c.abandonFetches(p.leader.Broker)
 		}
 		if s.id == 0 {
 			return false
 		}
 	}
-	if p.awaited() || p.withheld() || p.bytes >= c.share() {
+	if p.fetchPending() || p.suspended() || p.bufferedBytes >= c.prefetchLimit() {
 		return false
 	}
-	if now.Before(p.retryAt) && l == p.failed {
-		if at := c.fetching.retryAt; at.IsZero() || p.retryAt.Before(at) {
-			c.fetching.retryAt = p.retryAt
-			signal(c.more)
+	if now.Before(p.retryAt) && l == p.failedLeader {
+		if at := c.fetch.retryAt; at.IsZero() || p.retryAt.Before(at) {
+			c.fetch.retryAt = p.retryAt
+			signal(c.checkQueued)
 		}
 		return false
 	}
 	return true
 }
 
-// share is how much of a partition is fetched ahead; the caller holds mu.
-func (c *Consumer) share() int {
-	return max(1, min(c.cfg.FetchBytes, c.cfg.BufferBytes/max(1, len(c.parts))))
+// prefetchLimit returns the number of bytes to prefetch per partition. The caller must hold mu.
+func (c *Consumer) prefetchLimit() int {
+	return max(1, min(c.cfg.FetchBytes, c.cfg.BufferBytes/max(1, len(c.partitions))))
 }
 
-// parked reports whether a request waits at its broker, or none of its parts needs the answer any
-// more. An answer that may be on its way is waited for: on a slow link a new one would come behind
-// it, or the same data would cross the link again. The caller holds mu.
-func (c *Consumer) parked(f *flight, now time.Time) bool {
-	at := f.started.Add(max(parked, 2*f.link.transfer))
-	if !now.Before(at) || !f.session.awaited() {
+// canSupersede reports whether a request is presumably waiting for data at its broker, or none of
+// its partitions needs the response any more. A response that may be in transit is worth waiting
+// for: on a slow link, a new response would queue behind it, or transfer the same data again. The
+// caller must hold mu.
+func (c *Consumer) canSupersede(f *fetchRequest, now time.Time) bool {
+	at := f.started.Add(max(minLongPollAge, 2*f.link.transferTime))
+	if !now.Before(at) || !f.session.hasPendingFetch() {
 		return true
 	}
-	// Only a moment that is earlier than the one in view is news: run itself comes
-	// this way, and two requests must not keep waking it by turns.
-	if look := c.fetching.lookAt; !now.Before(look) || at.Before(look) {
-		c.fetching.lookAt = at
-		signal(c.more)
+	// Wake run only for a deadline earlier than the scheduled one. This code also runs on the run
+	// goroutine, and two requests must not keep waking it in turn.
+	if scheduled := c.fetch.recheckAt; !now.Before(scheduled) || at.Before(scheduled) {
+		c.fetch.recheckAt = at
+		signal(c.checkQueued)
 	}
 	return false
 }
 
-// abandon ends all requests to a broker; the caller holds mu.
-func (c *Consumer) abandon(b partition.BrokerID) {
-	for _, f := range c.fetching.flights[b] {
+// abandonFetches cancels all requests to a broker. The caller must hold mu.
+func (c *Consumer) abandonFetches(b partition.BrokerID) {
+	for _, f := range c.fetch.inFlight[b] {
 		f.abandon()
 	}
 }
 
-func (f *flight) abandon() {
-	f.void = true
+func (f *fetchRequest) abandon() {
+	f.abandoned = true
 	f.cancel()
 }
 
-// linkTo returns the link to a broker; the caller holds mu.
-func (c *Consumer) linkTo(broker partition.BrokerID) *link {
-	l := c.fetching.links[broker]
+// linkTo returns the brokerLink for a broker, and creates it if necessary. The caller must hold mu.
+func (c *Consumer) linkTo(broker partition.BrokerID) *brokerLink {
+	l := c.fetch.links[broker]
 	if l == nil {
-		l = &link{Pace: pace.New(c.cfg.FetchBytes, usual)}
-		c.fetching.links[broker] = l
+		l = &brokerLink{Pace: pace.New(c.cfg.FetchBytes, baseTimeout)}
+		c.fetch.links[broker] = l
 	}
 	return l
 }
 
-// prepare returns the next request to a broker, which names some parts; the caller holds mu.
-func (c *Consumer) prepare(b partition.BrokerID, parts []*part, now time.Time) *flight {
-	s := c.fetching.sessions[b]
+// prepareFetch builds the next request to a broker for the given partitions, and registers it as in
+// flight. The caller must hold mu.
+func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, now time.Time) *fetchRequest {
+	s := c.fetch.sessions[b]
 	if s == nil {
-		s = newSession()
-		c.fetching.sessions[b] = s
+		s = newFetchSession()
+		c.fetch.sessions[b] = s
 	}
-	f := &flight{broker: b, link: c.linkTo(b), session: s, life: s.life, started: now}
-	share := int32(min(c.share(), f.link.Bytes()))
-	named := make([]partition.ReadPartition, len(parts))
+	f := &fetchRequest{broker: b, link: c.linkTo(b), session: s, generation: s.generation, started: now}
+	maxBytes := int32(min(c.prefetchLimit(), f.link.Bytes()))
+	listed := make([]partition.ReadPartition, len(parts))
 	for i, p := range parts {
-		s.name(p)
-		named[i] = partition.ReadPartition{ID: p.id, Epoch: p.leader.Epoch, From: p.fetch, MaxBytes: share}
+		s.add(p)
+		listed[i] = partition.ReadPartition{ID: p.id, Epoch: p.leader.Epoch, From: p.fetchOffset, MaxBytes: maxBytes}
 	}
-	f.request = s.next(len(parts) < c.fetching.few)
+	f.request = s.nextRequest(len(parts) < c.fetch.minSessionPartitions)
 	f.request.MaxWaitMs, f.request.MaxBytes = int32(c.cfg.MaxWait/time.Millisecond), int32(f.link.Bytes())
-	f.request.Partitions = named
+	f.request.Partitions = listed
 	f.ctx, f.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.link.Limit())
-	c.fetching.flights[b] = append(c.fetching.flights[b], f)
+	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)
 	return f
 }
 
-// land takes in an answer.
-func (c *Consumer) land(f *flight, resp partition.SessionResponse, data [][]byte, err error) {
+// handleFetchResponse buffers the fetched batches and updates the session, or resets the session
+// after an error.
+func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionResponse, data [][]byte, err error) {
 	batches := make([][]log.Batch, len(data))
-	faults := make([]error, len(data))
+	batchErrs := make([]error, len(data))
 	for i := range data {
-		batches[i], faults[i] = split(data[i])
+		batches[i], batchErrs[i] = splitBatches(data[i])
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	flights := c.fetching.flights
-	flights[f.broker] = slices.DeleteFunc(flights[f.broker], func(g *flight) bool { return g == f })
+	requests := c.fetch.inFlight
+	requests[f.broker] = slices.DeleteFunc(requests[f.broker], func(g *fetchRequest) bool { return g == f })
 	now := time.Now()
-	c.learn(f, data, now, err)
+	c.updateLink(f, data, now, err)
 	s := f.session
-	if f.life != s.life {
-		return // a request beside this one has failed
+	if f.generation != s.generation {
+		return // the session was reset while this request was in flight
 	}
 	if err != nil || resp.Lost {
-		c.endSession(f, now, !f.void)
+		c.resetSession(f, now, !f.abandoned)
 		return
 	}
 	if resp.Session != 0 {
 		s.id = resp.Session
 	}
-	var filled []*part
+	var filled []*partitionState
 	for i, a := range resp.Partitions {
-		p := s.answered(f.request.Epoch, a.ID)
+		p := s.takePending(f.request.Epoch, a.ID)
 		if p == nil {
 			continue
 		}
-		before := p.bytes
-		if !p.gone && p.generation == p.asked {
-			c.take(p, a.ReadAnswer, batches[i], faults[i], now)
+		before := p.bufferedBytes
+		if !p.removed && p.generation == p.requestGeneration {
+			c.handlePartitionResponse(p, a.ReadAnswer, batches[i], batchErrs[i], now)
 		}
-		if p.bytes == before {
-			c.fetching.due.push(p)
+		if p.bufferedBytes == before {
+			c.fetch.queue.push(p)
 			continue
 		}
-		c.charge(p, p.bytes-before)
-		c.full.push(p)
+		c.addBuffered(p, p.bufferedBytes-before)
+		c.readyQueue.push(p)
 		filled = append(filled, p)
 	}
 	for _, p := range filled {
-		c.fetching.due.push(p) // behind those that got nothing
+		c.fetch.queue.push(p) // after the partitions that received nothing
 	}
 	if resp.Session == 0 {
-		c.endSession(f, now, false)
+		c.resetSession(f, now, false)
 	}
-	signal(c.wake)
+	signal(c.wakeLoop)
 }
 
-// endSession has all parts of a session asked for again, after a delay if the broker failed. Other
-// requests of the session have no effect any more. The caller holds mu.
-func (c *Consumer) endSession(f *flight, now time.Time, failed bool) {
-	c.abandon(f.broker)
-	for _, p := range f.session.end() {
-		if failed && !p.gone && p.generation == p.asked {
-			p.delay(now, p.leader)
+// resetSession ends f's session and queues its pending partitions for a new request, with a backoff
+// if failed is set. Responses to the session's other requests are ignored. The caller must hold mu.
+func (c *Consumer) resetSession(f *fetchRequest, now time.Time, failed bool) {
+	c.abandonFetches(f.broker)
+	for _, p := range f.session.reset() {
+		if failed && !p.removed && p.generation == p.requestGeneration {
+			p.delayRetry(now, p.leader)
 		}
-		c.fetching.due.push(p)
+		c.fetch.queue.push(p)
 	}
 }
 
-// learn notes what a flight says of its link; the caller holds mu.
-func (c *Consumer) learn(f *flight, data [][]byte, now time.Time, err error) {
+// updateLink adapts the broker's request size and timeout to the outcome of f. The caller must hold
+// mu.
+func (c *Consumer) updateLink(f *fetchRequest, data [][]byte, now time.Time, err error) {
 	l := f.link
 	switch {
 	case err == nil:
@@ -369,13 +377,13 @@ func (c *Consumer) learn(f *flight, data [][]byte, now time.Time, err error) {
 		for _, d := range data {
 			bytes += len(d)
 		}
-		l.transfer /= 2
+		l.transferTime /= 2
 		if 2*bytes >= l.Bytes() {
-			l.transfer = now.Sub(f.started)
+			l.transferTime = now.Sub(f.started)
 		}
 		l.Arrived(bytes, now.Sub(f.started))
-	case f.void || c.ctx.Err() != nil:
-	case f.late:
+	case f.abandoned || c.ctx.Err() != nil:
+	case f.timedOut:
 		l.TimedOut()
 		c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", now.Sub(f.started),
 			"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.Limit())

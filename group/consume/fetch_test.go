@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTransientFaultsAreNotHandedOut(t *testing.T) {
+func TestTransientErrorsAreRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		n := 0
-		f.fault = func(what string) (partition.Code, error) {
+		f.injectFault = func(kind string) (partition.Code, error) {
 			n++
 			switch n % 3 {
 			case 0:
@@ -23,199 +23,199 @@ func TestTransientFaultsAreNotHandedOut(t *testing.T) {
 			case 1:
 				return partition.OK, errors.New("broken link")
 			}
-			if what == "read" || what == "info" {
+			if kind == "read" || kind == "info" {
 				return partition.NotLeader, nil
 			}
 			return partition.NotCoordinator, nil
 		}
-		f.write(at(0), 50)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
-		recs := take(t, t.Context(), c, 50)
+		f.write(partID(0), 50)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
+		recs := readRecords(t, t.Context(), c, 50)
 		require.Len(t, recs, 50)
-		require.EqualValues(t, 49, f.committed(at(0)))
+		require.EqualValues(t, 49, f.committed(partID(0)))
 	})
 }
 
-func TestLeaderIsFollowed(t *testing.T) {
+func TestFetchStartsWhenLeaderIsElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.leader[at(0)] = Leader{}
-		f.write(at(0), 1)
-		c := start(t, Config{Partitions: []Place{place(0)}}, f)
+		f := newFakeCluster()
+		f.leader[partID(0)] = Leader{}
+		f.write(partID(0), 1)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
 		go func() {
 			time.Sleep(time.Minute)
-			f.with(func() {
-				f.leader[at(0)] = Leader{Broker: 2, Epoch: 2}
-				close(f.changed)
-				f.changed = make(chan struct{})
+			f.withLock(func() {
+				f.leader[partID(0)] = Leader{Broker: 2, Epoch: 2}
+				close(f.metadataChanged)
+				f.metadataChanged = make(chan struct{})
 			})
 		}()
-		began := time.Now()
+		startTime := time.Now()
 		for _, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
-			f.with(func() { require.Less(t, f.reads, 3) }) // a loop that is left reads its record again
+			f.withLock(func() { require.Less(t, f.reads, 3) }) // breaking out of the loop would fetch the record again
 			break
 		}
-		require.Equal(t, time.Minute, time.Since(began))
+		require.Equal(t, time.Minute, time.Since(startTime))
 	})
 }
 
-func TestCorruptBatchIsAnErrorWithItsPlace(t *testing.T) {
+func TestCorruptBatchErrorNamesPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 2)
-		f.write(at(0), 2)
-		f.logs[at(0)].batches[1][70] ^= 1
-		c := start(t, Config{Partitions: []Place{place(0)}}, f)
+		f := newFakeCluster()
+		f.write(partID(0), 2)
+		f.write(partID(0), 2)
+		f.logs[partID(0)].batches[1][70] ^= 1
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
 		n := 0
-		var fault error
+		var loopErr error
 		for _, err := range c.Records(t.Context()) {
-			if fault = err; err == nil {
+			if loopErr = err; err == nil {
 				n++
 			}
 		}
-		require.ErrorIs(t, fault, log.ErrCorrupt)
+		require.ErrorIs(t, loopErr, log.ErrCorrupt)
 		var e *Error
-		require.ErrorAs(t, fault, &e)
-		require.Equal(t, place(0), e.Place)
-		f.logs[at(0)].batches[1][70] ^= 1
-		require.Len(t, take(t, t.Context(), c, 4-n), 4-n)
+		require.ErrorAs(t, loopErr, &e)
+		require.Equal(t, topicPart(0), e.Place)
+		f.logs[partID(0)].batches[1][70] ^= 1
+		require.Len(t, readRecords(t, t.Context(), c, 4-n), 4-n)
 	})
 }
 
 func TestBufferIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		for range 100 {
-			f.write(at(0), 10)
+			f.write(partID(0), 10)
 		}
-		size := len(f.logs[at(0)].batches[0])
-		c := start(t, Config{Partitions: []Place{place(0)}, FetchBytes: 4 * size, BufferBytes: 8 * size}, f)
-		wide := start(t, Config{Partitions: []Place{place(0)}, FetchBytes: 4 * size, BufferBytes: 1000 * size}, f)
+		size := len(f.logs[partID(0)].batches[0])
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: 4 * size, BufferBytes: 8 * size}, f)
+		wide := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: 4 * size, BufferBytes: 1000 * size}, f)
 		for _, c := range []*Consumer{c, wide} {
-			f.with(func() { f.reads = 0 })
+			f.withLock(func() { f.reads = 0 })
 			for range c.Records(t.Context()) {
 				time.Sleep(time.Second)
 				synctest.Wait()
 				c.mu.Lock()
-				buffered := c.fetching.ahead
+				buffered := c.fetch.bufferedBytes
 				c.mu.Unlock()
 				require.LessOrEqual(t, buffered, 8*size)
-				f.with(func() { require.LessOrEqual(t, f.reads, 3) })
+				f.withLock(func() { require.LessOrEqual(t, f.reads, 3) })
 				break
 			}
-			require.Len(t, take(t, t.Context(), c, 1000), 1000)
+			require.Len(t, readRecords(t, t.Context(), c, 1000), 1000)
 			require.NoError(t, c.Close(t.Context()))
 		}
 	})
 }
 
-func TestPartitionThatComesDoesNotWaitForAParkedRead(t *testing.T) {
+func TestNewPartitionDoesNotWaitForLongPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(1), 1)
-		f.assign(at(0))
-		cfg := inGroup()
+		f := newFakeCluster()
+		f.write(partID(1), 1)
+		f.assign(partID(0))
+		cfg := groupConfig()
 		cfg.MaxWait = time.Minute
-		c := start(t, cfg, f)
+		c := newTestConsumer(t, cfg, f)
 		go func() {
 			time.Sleep(time.Second)
-			f.assign(at(0), at(1))
+			f.assign(partID(0), partID(1))
 		}()
-		began := time.Now()
-		take(t, t.Context(), c, 1)
-		require.Less(t, time.Since(began), 1010*time.Millisecond)
+		startTime := time.Now()
+		readRecords(t, t.Context(), c, 1)
+		require.Less(t, time.Since(startTime), 1010*time.Millisecond)
 	})
 }
 
-// Two requests that are in somebody's way become old enough at different moments:
-// the consumer must wait for both without waking itself by turns.
-func TestTwoParkedReadsAreWaitedFor(t *testing.T) {
+// Two in-flight requests block new ones, and can be superseded at different times. The consumer
+// must wait for both without waking itself in a busy loop.
+func TestTwoLongPollsCauseNoBusyLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		for n := range 4 {
-			f.leader[at(n)] = Leader{Broker: partition.BrokerID(1 + n%2), Epoch: 1}
+			f.leader[partID(n)] = Leader{Broker: partition.BrokerID(1 + n%2), Epoch: 1}
 		}
-		c := start(t, Config{Partitions: []Place{place(0), place(1), place(2), place(3)}, MaxWait: time.Minute}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1), topicPart(2), topicPart(3)}, MaxWait: time.Minute}, f)
 		go func() {
 			time.Sleep(time.Second)
-			_ = c.Pause(place(2), place(3))
-			for _, n := range []int{2, 3, 0, 1} { // the last two reads leave at two moments
-				f.write(at(n), 1)
+			_ = c.Pause(topicPart(2), topicPart(3))
+			for _, n := range []int{2, 3, 0, 1} { // the last two fetches are sent at different times
+				f.write(partID(n), 1)
 				time.Sleep(500 * time.Microsecond)
 			}
-			f.with(func() { f.looks = 0 })
-			_ = c.Resume(place(2), place(3))
+			f.withLock(func() { f.leaderLookups = 0 })
+			_ = c.Resume(topicPart(2), topicPart(3))
 		}()
-		began := time.Now()
-		require.Len(t, take(t, t.Context(), c, 4), 4)
-		require.Less(t, time.Since(began), 1010*time.Millisecond)
-		f.with(func() { require.Less(t, f.looks, 100) })
+		startTime := time.Now()
+		require.Len(t, readRecords(t, t.Context(), c, 4), 4)
+		require.Less(t, time.Since(startTime), 1010*time.Millisecond)
+		f.withLock(func() { require.Less(t, f.leaderLookups, 100) })
 	})
 }
 
-// A read is parked at a quiet partition. What makes its answer void, or another read
-// necessary, does not wait for its end.
-func TestNothingWaitsForAParkedRead(t *testing.T) {
+// A fetch is long-polling on an idle partition. An action that invalidates it, or needs another
+// fetch, must not wait for it to return.
+func TestRepositioningDoesNotWaitForLongPoll(t *testing.T) {
 	for name, act := range map[string]func(t *testing.T, c *Consumer){
 		"a loop that is left": func(*testing.T, *Consumer) {},
-		"Seek":                func(t *testing.T, c *Consumer) { require.NoError(t, c.Seek(place(0), 1)) },
+		"Seek":                func(t *testing.T, c *Consumer) { require.NoError(t, c.Seek(topicPart(0), 1)) },
 		"SeekTime":            func(t *testing.T, c *Consumer) { require.NoError(t, c.SeekTime(t.Context(), 0)) },
 		"Pause, Seek, Resume": func(t *testing.T, c *Consumer) {
-			require.NoError(t, c.Pause(place(0)))
-			require.NoError(t, c.Seek(place(0), 1))
+			require.NoError(t, c.Pause(topicPart(0)))
+			require.NoError(t, c.Seek(topicPart(0), 1))
 			time.Sleep(time.Second)
-			require.NoError(t, c.Resume(place(0)))
+			require.NoError(t, c.Resume(topicPart(0)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.write(at(0), 3)
-				f.assign(at(0), at(1))
-				cfg := inGroup()
+				f := newFakeCluster()
+				f.write(partID(0), 3)
+				f.assign(partID(0), partID(1))
+				cfg := groupConfig()
 				cfg.MaxWait = time.Hour
-				c := start(t, cfg, f)
-				take(t, t.Context(), c, 3)
+				c := newTestConsumer(t, cfg, f)
+				readRecords(t, t.Context(), c, 3)
 				time.Sleep(time.Minute)
 				act(t, c)
-				began := time.Now()
-				take(t, t.Context(), c, 1)
-				require.Less(t, time.Since(began), 5*time.Millisecond)
+				startTime := time.Now()
+				readRecords(t, t.Context(), c, 1)
+				require.Less(t, time.Since(startTime), 5*time.Millisecond)
 			})
 		})
 	}
 }
 
-// A record costs the same however many partitions the consumer has: no request and no look at the
-// leaders names those without records.
-func TestARecordConcernsItsPartitionAlone(t *testing.T) {
+// The cost of a record must not depend on the number of partitions, so neither fetch requests nor
+// leader lookups may include idle partitions.
+func TestFetchCostIsIndependentOfIdlePartitions(t *testing.T) {
 	if sessionless {
 		t.Skip("each request names all partitions")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		const partitions, records = 500, 100
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = partitions
-		var places []Place
+		var tps []TopicPartition
 		for n := range partitions {
-			places = append(places, place(n))
+			tps = append(tps, topicPart(n))
 		}
-		c := start(t, Config{Partitions: places}, f)
+		c := newTestConsumer(t, Config{Partitions: tps}, f)
 		for n := range records {
-			f.write(at(7*n%partitions), 1)
+			f.write(partID(7*n%partitions), 1)
 			recs, err := c.Poll(t.Context(), 1)
 			require.NoError(t, err)
 			require.EqualValues(t, 7*n%partitions, recs[0].Partition)
 			synctest.Wait()
 			if n == 0 {
-				f.with(func() { f.lookedAt, f.named = 0, 0 })
+				f.withLock(func() { f.partitionsLookedUp, f.partitionsRequested = 0, 0 })
 			}
 		}
-		f.with(func() {
-			require.LessOrEqual(t, f.named, records)
-			require.LessOrEqual(t, f.lookedAt, 2*records)
+		f.withLock(func() {
+			require.LessOrEqual(t, f.partitionsRequested, records)
+			require.LessOrEqual(t, f.partitionsLookedUp, 2*records)
 		})
 	})
 }

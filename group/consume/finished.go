@@ -2,88 +2,91 @@ package consume
 
 import "github.com/samsalog/samsa/log"
 
-// A mark is a place between records: all below At are meant. Epoch is that of the
-// last of them.
-type mark struct {
-	at    log.Offset
-	epoch log.Epoch
+// An offsetEpoch is a position in a partition: the offset of the next record, and the leader epoch
+// of the record before it.
+type offsetEpoch struct {
+	offset log.Offset
+	epoch  log.Epoch
 }
 
-// unmarked stands for a place that is not known.
-var unmarked = mark{at: -1, epoch: log.NoEpoch}
+// unknownOffset is the position that stands for no known offset.
+var unknownOffset = offsetEpoch{offset: -1, epoch: log.NoEpoch}
 
-// A progress says how far the records of one partition have been handed out,
-// finished and committed. It is the whole rule of what may be committed:
+// progress tracks how far a partition's records have been delivered, finished and committed. It
+// alone determines which offset may be committed. Unless the application commits records
+// explicitly or seeks backwards:
 //
-//	committed, and what is finished  <=  handed, unless the caller says otherwise
+//	committed <= delivered and finished <= delivered
 type progress struct {
-	handed    mark // what has been handed out
-	finished  mark // what has been processed
-	committed mark // what the coordinator has confirmed
+	delivered offsetEpoch // position after the last delivered record
+	finished  offsetEpoch // position after the last processed record
+	committed offsetEpoch // position that the coordinator has confirmed
 
-	began   log.Offset // where the present run of records began
-	reached log.Offset // how far it has ever been handed out
-	claimed mark       // what the caller has said is finished
+	startOffset        log.Offset  // offset of the last reset
+	maxDelivered       log.Offset  // highest delivered position since the last reset
+	explicitlyFinished offsetEpoch // highest position that the application has passed to Commit
 }
 
-// start begins again at a place, and forgets what was in hand. What was committed stands.
-func (p *progress) start(at mark) {
-	p.handed, p.finished, p.claimed = at, at, mark{at: -1, epoch: log.NoEpoch}
-	p.began, p.reached = at.at, at.at
+// reset restarts at the given position and forgets unfinished records. It keeps the committed
+// position.
+func (p *progress) reset(at offsetEpoch) {
+	p.delivered, p.finished, p.explicitlyFinished = at, at, offsetEpoch{offset: -1, epoch: log.NoEpoch}
+	p.startOffset, p.maxDelivered = at.offset, at.offset
 }
 
-// hand notes that the record at that offset is in the caller's hands.
-func (p *progress) hand(offset log.Offset, epoch log.Epoch) {
-	p.handed = mark{offset + 1, epoch}
-	p.reached = max(p.reached, p.handed.at)
+// markDelivered records that the record at offset has been passed to the application.
+func (p *progress) markDelivered(offset log.Offset, epoch log.Epoch) {
+	p.delivered = offsetEpoch{offset + 1, epoch}
+	p.maxDelivered = max(p.maxDelivered, p.delivered.offset)
 }
 
-// pass notes that no record lies below a mark that has not been handed out: a
-// compaction may have removed the last before it. It is finished with what is in
-// hand, and at once if nothing is.
-func (p *progress) pass(m mark) {
-	if m.at <= p.handed.at {
+// skipTo advances over offsets below m that have no records, for example because compaction removed
+// the end of a batch. The skipped offsets are finished together with the unfinished records, or
+// immediately if there are none.
+func (p *progress) skipTo(m offsetEpoch) {
+	if m.offset <= p.delivered.offset {
 		return
 	}
-	if p.finished.at >= p.handed.at && p.finished.at < m.at {
+	if p.finished.offset >= p.delivered.offset && p.finished.offset < m.offset {
 		p.finished = m
 	}
-	p.handed = m
+	p.delivered = m
 }
 
-// delivered reports whether the record below a mark was handed out since the start:
-// one of an earlier assignment, or of the caller's own making, says nothing here.
-func (p *progress) delivered(m mark) bool { return m.at > p.began && m.at <= p.reached }
+// wasDelivered reports whether the record just before m has been delivered since the last reset.
+// That rules out records from an earlier assignment, and records that the application made up.
+func (p *progress) wasDelivered(m offsetEpoch) bool {
+	return m.offset > p.startOffset && m.offset <= p.maxDelivered
+}
 
-// settle notes that the caller has come back for more: all that was in hand is
-// finished.
-func (p *progress) settle() {
-	if p.handed.at > p.finished.at {
-		p.finished = p.handed
+// finishDelivered marks all delivered records as finished.
+func (p *progress) finishDelivered() {
+	if p.delivered.offset > p.finished.offset {
+		p.finished = p.delivered
 	}
 }
 
-// back notes that the caller has gone away without finishing what is in hand. It
-// returns where to go on, and whether that is not where things stand.
-func (p *progress) back() (log.Offset, bool) {
-	moved := p.finished.at < p.handed.at
+// rewind undoes the delivery of the unfinished records. It returns the next offset to deliver, and
+// whether that offset has changed.
+func (p *progress) rewind() (log.Offset, bool) {
+	moved := p.finished.offset < p.delivered.offset
 	if moved {
-		p.handed = p.finished
+		p.delivered = p.finished
 	}
-	return p.handed.at, moved
+	return p.delivered.offset, moved
 }
 
-// finish notes that the caller has finished all below a place, by its own word.
-func (p *progress) finish(m mark) {
-	if m.at > p.claimed.at {
-		p.claimed = m
+// finishUpTo records that the application has explicitly finished all records before m.
+func (p *progress) finishUpTo(m offsetEpoch) {
+	if m.offset > p.explicitlyFinished.offset {
+		p.explicitlyFinished = m
 	}
-	if m.at > p.finished.at {
+	if m.offset > p.finished.offset {
 		p.finished = m
 	}
 }
 
-// due returns what is finished and not committed.
-func (p *progress) due() (mark, bool) {
-	return p.finished, p.finished.at >= 0 && p.finished.at != p.committed.at
+// uncommitted returns the finished position, and whether it needs to be committed.
+func (p *progress) uncommitted() (offsetEpoch, bool) {
+	return p.finished, p.finished.offset >= 0 && p.finished.offset != p.committed.offset
 }

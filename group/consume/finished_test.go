@@ -7,50 +7,50 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestProgress(t *testing.T) {
-	hand := func(off log.Offset) func(*progress) { return func(p *progress) { p.hand(off, 1) } }
-	settle := (*progress).settle
-	back := func(p *progress) { p.back() }
-	finish := func(at log.Offset) func(*progress) { return func(p *progress) { p.finish(mark{at, 1}) } }
-	pass := func(at log.Offset) func(*progress) { return func(p *progress) { p.pass(mark{at, 1}) } }
-	start := func(at log.Offset) func(*progress) { return func(p *progress) { p.start(mark{at, 1}) } }
+func TestProgressTracksCommittableOffset(t *testing.T) {
+	deliver := func(off log.Offset) func(*progress) { return func(p *progress) { p.markDelivered(off, 1) } }
+	finishDelivered := (*progress).finishDelivered
+	rewind := func(p *progress) { p.rewind() }
+	finish := func(at log.Offset) func(*progress) { return func(p *progress) { p.finishUpTo(offsetEpoch{at, 1}) } }
+	skipTo := func(at log.Offset) func(*progress) { return func(p *progress) { p.skipTo(offsetEpoch{at, 1}) } }
+	reset := func(at log.Offset) func(*progress) { return func(p *progress) { p.reset(offsetEpoch{at, 1}) } }
 	tests := []struct {
-		name  string
-		steps []func(*progress)
-		due   log.Offset // -1: nothing
-		next  log.Offset // if the caller goes away now
+		name     string
+		steps    []func(*progress)
+		toCommit log.Offset // offset to commit, or -1
+		next     log.Offset // next offset to deliver if the application leaves the loop now
 	}{
-		{"what was committed before is not due", nil, -1, 10},
-		{"what is in hand is not finished", []func(*progress){hand(10)}, -1, 10},
-		{"what the caller has come back from is finished", []func(*progress){hand(10), settle}, 11, 11},
-		{"only the last is in hand", []func(*progress){hand(10), settle, hand(11)}, 11, 11},
-		{"a batch is in hand as a whole", []func(*progress){hand(10), hand(11), hand(12)}, -1, 10},
-		{"who goes away has not finished", []func(*progress){hand(10), back, settle}, -1, 10},
-		{"the caller's word finishes what is in hand", []func(*progress){hand(10), hand(11), finish(11), back}, 11, 11},
-		{"the caller's word takes nothing back", []func(*progress){hand(10), settle, hand(11), settle, finish(11)}, 12, 12},
-		{"a new start drops what is in hand", []func(*progress){hand(10), start(5), settle}, 5, 5},
-		{"what has no records is finished at once", []func(*progress){pass(15)}, 15, 15},
-		{"what has no records is finished with what is in hand", []func(*progress){hand(10), pass(15)}, -1, 10},
-		{"and then as a whole", []func(*progress){hand(10), pass(15), settle}, 15, 15},
-		{"it is read again with what was in hand", []func(*progress){hand(10), pass(15), back, settle}, -1, 10},
-		{"the end of a batch that ends with a record is nothing new", []func(*progress){hand(10), pass(11)}, -1, 10},
-		{"the caller's word of what is behind it stands", []func(*progress){hand(10), hand(11), back, finish(12), pass(11)}, 12, 11},
-		{"a gap in the offsets is passed", []func(*progress){hand(10), settle, hand(20), settle}, 21, 21},
+		{"committed position needs no commit", nil, -1, 10},
+		{"delivered record is not finished", []func(*progress){deliver(10)}, -1, 10},
+		{"requesting more finishes the delivered record", []func(*progress){deliver(10), finishDelivered}, 11, 11},
+		{"only the last record is unfinished", []func(*progress){deliver(10), finishDelivered, deliver(11)}, 11, 11},
+		{"whole batch is unfinished", []func(*progress){deliver(10), deliver(11), deliver(12)}, -1, 10},
+		{"leaving the loop does not finish the record", []func(*progress){deliver(10), rewind, finishDelivered}, -1, 10},
+		{"explicit commit finishes a delivered record", []func(*progress){deliver(10), deliver(11), finish(11), rewind}, 11, 11},
+		{"explicit commit never moves back", []func(*progress){deliver(10), finishDelivered, deliver(11), finishDelivered, finish(11)}, 12, 12},
+		{"reset drops unfinished records", []func(*progress){deliver(10), reset(5), finishDelivered}, 5, 5},
+		{"skipped offsets are finished immediately", []func(*progress){skipTo(15)}, 15, 15},
+		{"skipped offsets wait for unfinished records", []func(*progress){deliver(10), skipTo(15)}, -1, 10},
+		{"skipped offsets are finished with the delivered records", []func(*progress){deliver(10), skipTo(15), finishDelivered}, 15, 15},
+		{"rewind also undoes skipped offsets", []func(*progress){deliver(10), skipTo(15), rewind, finishDelivered}, -1, 10},
+		{"skipping to the delivered position changes nothing", []func(*progress){deliver(10), skipTo(11)}, -1, 10},
+		{"explicit commit beyond skipped offsets is kept", []func(*progress){deliver(10), deliver(11), rewind, finish(12), skipTo(11)}, 12, 11},
+		{"gap in the offsets is skipped", []func(*progress){deliver(10), finishDelivered, deliver(20), finishDelivered}, 21, 21},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var p progress
-			p.start(mark{10, 0})
-			p.committed = mark{10, 0}
+			p.reset(offsetEpoch{10, 0})
+			p.committed = offsetEpoch{10, 0}
 			for _, step := range tt.steps {
 				step(&p)
 			}
-			due := log.Offset(-1)
-			if m, ok := p.due(); ok {
-				due = m.at
+			toCommit := log.Offset(-1)
+			if m, ok := p.uncommitted(); ok {
+				toCommit = m.offset
 			}
-			require.Equal(t, tt.due, due)
-			next, _ := p.back()
+			require.Equal(t, tt.toCommit, toCommit)
+			next, _ := p.rewind()
 			require.Equal(t, tt.next, next)
 		})
 	}

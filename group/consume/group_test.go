@@ -16,16 +16,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A realGroup has the true coordinator in place of the fake's. Calls to it are
-// lost at random, on the way there or on the way back.
-type realGroup struct {
+// A lossyGroupCluster is a fakeCluster with a real coordinator. Requests to the coordinator, and
+// its responses, are dropped at random.
+type lossyGroupCluster struct {
 	*fakeCluster
-	service *group.Service
-	rng     *rand.Rand
-	loss    int // of a hundred
+	service     *group.Service
+	rng         *rand.Rand
+	lossPercent int
 }
 
-// A memoryStore keeps what is appended, and calls it committed.
+// A memoryStore is an in-memory offsets.Store that commits records immediately.
 type memoryStore struct {
 	mu      sync.Mutex // guards records
 	records []log.Record
@@ -52,80 +52,80 @@ func (s *memoryStore) Scan(_ context.Context, each func(log.Record) error) error
 	return nil
 }
 
-type oneTopic struct{ partitions int }
+type singleTopicMetadata struct{ partitions int }
 
-func (o oneTopic) Topic(name string) (partition.UUID, int, bool) {
-	return idIn(name, 0).Topic, o.partitions, name == "a"
+func (o singleTopicMetadata) Topic(name string) (partition.UUID, int, bool) {
+	return topicPartID(name, 0).Topic, o.partitions, name == "a"
 }
 
-func (o oneTopic) Brokers() []partition.Broker { return nil }
+func (o singleTopicMetadata) Brokers() []partition.Broker { return nil }
 
-func (o oneTopic) CreatedAt(partition.ID) (log.Offset, bool) { return 0, true }
+func (o singleTopicMetadata) CreatedAt(partition.ID) (log.Offset, bool) { return 0, true }
 
-// lost reports whether a message is lost, and waits as long as one takes.
-func (g *realGroup) lost() bool {
+// dropMessage simulates network latency, and reports whether the message is lost.
+func (g *lossyGroupCluster) dropMessage() bool {
 	g.mu.Lock()
-	lost, delay := g.rng.IntN(100) < g.loss, time.Duration(g.rng.IntN(2000))*time.Microsecond
+	lost, delay := g.rng.IntN(100) < g.lossPercent, time.Duration(g.rng.IntN(2000))*time.Microsecond
 	g.mu.Unlock()
 	time.Sleep(delay)
 	return lost
 }
 
-func (g *realGroup) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
-	if g.lost() {
+func (g *lossyGroupCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	if g.dropMessage() {
 		<-ctx.Done()
 		return group.HeartbeatResponse{}, ctx.Err()
 	}
 	resp := g.service.Heartbeat(ctx, req)
-	if g.lost() {
+	if g.dropMessage() {
 		<-ctx.Done()
 		return group.HeartbeatResponse{}, ctx.Err()
 	}
 	return resp, ctx.Err()
 }
 
-func (g *realGroup) Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
-	if g.lost() {
+func (g *lossyGroupCluster) Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
+	if g.dropMessage() {
 		return offsets.CommitResponse{}, context.DeadlineExceeded
 	}
 	resp := g.service.Commit(ctx, req)
-	if g.lost() {
+	if g.dropMessage() {
 		return offsets.CommitResponse{}, context.DeadlineExceeded
 	}
 	return resp, nil
 }
 
-func (g *realGroup) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error) {
+func (g *lossyGroupCluster) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error) {
 	return g.service.Fetch(ctx, req), nil
 }
 
-// Consumers come and go, and messages are lost. No two of them ever work on one
-// partition at the same time, and every record is worked on.
-func TestGroupSharesItsPartitions(t *testing.T) {
+// Consumers join and leave while messages are being lost. No two of them may process the same
+// partition at the same time, and every record must be processed.
+func TestGroupProcessesPartitionsExclusivelyUnderMessageLoss(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { shareOut(t, seed) })
+			synctest.Test(t, func(t *testing.T) { runGroupWithChurn(t, seed) })
 		})
 	}
 }
 
-func shareOut(t *testing.T, seed uint64) {
+func runGroupWithChurn(t *testing.T, seed uint64) {
 	const partitions, records, members = 6, 400, 4
-	g := &realGroup{fakeCluster: newFake(), rng: rand.New(rand.NewPCG(seed, 1)), loss: int(seed % 4 * 5)}
+	g := &lossyGroupCluster{fakeCluster: newFakeCluster(), rng: rand.New(rand.NewPCG(seed, 1)), lossPercent: int(seed % 4 * 5)}
 	g.partitions = partitions
-	g.service = group.NewService(group.ServiceConfig{}, &memoryStore{}, oneTopic{partitions})
+	g.service = group.NewService(group.ServiceConfig{}, &memoryStore{}, singleTopicMetadata{partitions})
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = g.service.Run(ctx) })
 	for n := range partitions {
 		for range records / 10 {
-			g.write(at(n), 10)
+			g.write(partID(n), 10)
 		}
 	}
 
 	var mu sync.Mutex // guards busy, seen and left
 	busy := map[partition.PartitionID]int{}
-	seen := map[Place]map[log.Offset]bool{}
+	seen := map[TopicPartition]map[log.Offset]bool{}
 	left := partitions * records
 	done, finish := context.WithCancel(t.Context())
 	work := func(rec Record, member int, d time.Duration) {
@@ -139,7 +139,7 @@ func shareOut(t *testing.T, seed uint64) {
 		mu.Lock()
 		defer mu.Unlock()
 		delete(busy, rec.Partition)
-		p := place(int(rec.Partition))
+		p := topicPart(int(rec.Partition))
 		if seen[p] == nil {
 			seen[p] = map[log.Offset]bool{}
 		}
@@ -154,21 +154,21 @@ func shareOut(t *testing.T, seed uint64) {
 		running.Go(func() {
 			rng := rand.New(rand.NewPCG(seed, uint64(10+m)))
 			for done.Err() == nil {
-				cfg := inGroup()
+				cfg := groupConfig()
 				cfg.Member = fmt.Sprint(m, " ", rng.Uint64())
 				c, err := New(cfg, g)
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				most := 50 + rng.IntN(300)
+				remaining := 50 + rng.IntN(300)
 				for rec, err := range c.Records(done) {
 					if err != nil {
 						t.Errorf("seed %d: %v", seed, err)
 						break
 					}
 					work(rec, m, time.Duration(rng.IntN(30))*time.Millisecond)
-					if most--; most == 0 {
+					if remaining--; remaining == 0 {
 						break
 					}
 				}

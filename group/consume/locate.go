@@ -10,29 +10,29 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// locate finds out where to begin with the parts that have no place yet, until
-// there are none. One runs at a time, and only while there are some.
-func (c *Consumer) locate() {
+// resolveStartOffsets determines the start offsets of the partitions that have no position, and
+// retries until none is left. At most one goroutine runs it at a time.
+func (c *Consumer) resolveStartOffsets() {
 	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, firstBackoff), maxBackoff) {
-		if !c.rest(backoff) {
+		if !c.sleep(backoff) {
 			return
 		}
 		c.mu.Lock()
-		parts := c.unlocated()
-		c.locating = len(parts) > 0
+		parts := c.withoutPosition()
+		c.resolvingOffsets = len(parts) > 0
 		c.mu.Unlock()
 		if len(parts) == 0 {
 			return
 		}
-		if c.locateAll(parts) {
+		if c.tryResolveOffsets(parts) {
 			backoff = 0
 		}
-		c.dispatch()
+		c.scanAndFetch()
 	}
 }
 
-// rest waits. False: the consumer is closed.
-func (c *Consumer) rest(d time.Duration) bool {
+// sleep waits for d. It returns false if the consumer is closed first.
+func (c *Consumer) sleep(d time.Duration) bool {
 	if d == 0 {
 		return c.ctx.Err() == nil
 	}
@@ -46,100 +46,101 @@ func (c *Consumer) rest(d time.Duration) bool {
 	}
 }
 
-// unlocated returns the parts that have no place yet; the caller holds mu.
-func (c *Consumer) unlocated() []*part {
-	var parts []*part
-	for _, p := range c.parts {
-		if !p.located && !p.fresh && !p.revoking {
+// withoutPosition returns the partitions that need a start offset. The caller must hold mu.
+func (c *Consumer) withoutPosition() []*partitionState {
+	var parts []*partitionState
+	for _, p := range c.partitions {
+		if !p.hasPosition && !p.assigning && !p.revoking {
 			parts = append(parts, p)
 		}
 	}
 	return parts
 }
 
-// locateAll makes one attempt. It reports whether all went well.
-func (c *Consumer) locateAll(parts []*part) bool {
-	committed := make([]mark, len(parts))
+// tryResolveOffsets makes one attempt to position the partitions, and reports whether it succeeded
+// for all of them.
+func (c *Consumer) tryResolveOffsets(parts []*partitionState) bool {
+	committed := make([]offsetEpoch, len(parts))
 	for i := range committed {
-		committed[i] = unmarked
+		committed[i] = unknownOffset
 	}
 	younger := make([]bool, len(parts))
-	if c.member.session != nil && !c.committed(parts, committed, younger) {
+	if c.member.session != nil && !c.fetchCommitted(parts, committed, younger) {
 		return false
 	}
 	external := c.cfg.External != nil
-	if external && !c.external(parts, committed) {
+	if external && !c.readExternalOffsets(parts, committed) {
 		return false
 	}
-	well := true
-	var begins []claim
+	allResolved := true
+	var starts []pendingCommit
 	for i, p := range parts {
-		if m := committed[i]; m.at >= 0 {
+		if m := committed[i]; m.offset >= 0 {
 			if external {
-				c.place(p, m, unmarked)
+				c.initPosition(p, m, unknownOffset)
 			} else {
-				c.place(p, m, m)
+				c.initPosition(p, m, m)
 			}
 			continue
 		}
-		at, ok := c.beginning(p, younger[i])
+		at, ok := c.defaultStartOffset(p, younger[i])
 		switch {
 		case !ok:
-			well = false
+			allResolved = false
 		case external || c.member.session != nil && (c.cfg.Start == Latest || c.cfg.Start == AtTime):
-			begins = append(begins, claim{p, at})
+			starts = append(starts, pendingCommit{p, at})
 		default:
-			c.place(p, at, unmarked)
+			c.initPosition(p, at, unknownOffset)
 		}
 	}
 	if external {
-		return c.enter(begins) && well
+		return c.storeExternalStarts(starts) && allResolved
 	}
-	return c.pin(begins) && well
+	return c.commitStartOffsets(starts) && allResolved
 }
 
-// place has a part read from at on, unless Seek was quicker.
-func (c *Consumer) place(p *part, at, committed mark) {
+// initPosition sets p's initial and committed positions, unless Seek has already positioned it.
+func (c *Consumer) initPosition(p *partitionState, at, committed offsetEpoch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !p.gone && !p.located {
-		p.start(at)
+	if !p.removed && !p.hasPosition {
+		p.startAt(at)
 		p.progress.committed = committed
 	}
 }
 
-// pin commits where the group begins, before any record is delivered, also with
-// Config.Manual. Otherwise a restart before the first commit would look for the newest record
-// again, and skip those that came meanwhile. It reports whether all went well.
-func (c *Consumer) pin(begins []claim) bool {
-	if len(begins) == 0 {
+// commitStartOffsets commits the group's start offsets before any record is delivered, even with
+// Config.Manual. Otherwise a restart before the first commit would look up the end offset again,
+// and skip the records produced in between. It reports whether the commit succeeded.
+func (c *Consumer) commitStartOffsets(starts []pendingCommit) bool {
+	if len(starts) == 0 {
 		return true
 	}
-	err := c.settleClaims(c.ctx, func() (open []claim, _ error) {
-		for _, cl := range begins {
-			if !cl.part.gone && !cl.part.located {
-				open = append(open, cl)
+	err := c.commitWithRetry(c.ctx, func() (remaining []pendingCommit, _ error) {
+		for _, pc := range starts {
+			if !pc.state.removed && !pc.state.hasPosition {
+				remaining = append(remaining, pc)
 			}
 		}
-		return open, nil
+		return remaining, nil
 	})
 	if err != nil {
 		c.cfg.Logger.Debug("commit of the first offsets failed", "error", err)
 	}
-	for _, cl := range begins {
+	for _, pc := range starts {
 		c.mu.Lock()
-		pinned := cl.part.progress.committed == cl.mark
+		committed := pc.state.progress.committed == pc.position
 		c.mu.Unlock()
-		if pinned {
-			c.place(cl.part, cl.mark, cl.mark)
+		if committed {
+			c.initPosition(pc.state, pc.position, pc.position)
 		}
 	}
 	return err == nil
 }
 
-// committed asks the coordinator what the group has committed, and which partitions are
-// younger than the group.
-func (c *Consumer) committed(parts []*part, into []mark, younger []bool) bool {
+// fetchCommitted fetches the group's committed offsets, and which of the partitions are younger
+// than the group. It reports whether it succeeded.
+func (c *Consumer) fetchCommitted(parts []*partitionState, into []offsetEpoch, younger []bool) bool {
 	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(parts))}
 	for i, p := range parts {
 		req.Partitions[i] = p.id
@@ -148,7 +149,7 @@ func (c *Consumer) committed(parts []*part, into []mark, younger []bool) bool {
 	req.MemberEpoch = c.member.session.Epoch()
 	c.mu.Unlock()
 	var resp offsets.FetchResponse
-	err := c.attempt(c.ctx, &c.patience.offsets, "fetch of committed offsets", func(ctx context.Context) (err error) {
+	err := c.callWithTimeout(c.ctx, &c.timeouts.fetchOffsets, "fetch of committed offsets", func(ctx context.Context) (err error) {
 		resp, err = c.cluster.FetchOffsets(ctx, req)
 		return err
 	})
@@ -156,7 +157,7 @@ func (c *Consumer) committed(parts []*part, into []mark, younger []bool) bool {
 		err = resp.Code.Err()
 	}
 	if err == nil && len(resp.Partitions) != len(parts) {
-		err = errMisfit
+		err = errResponseMismatch
 	}
 	if err != nil {
 		c.cfg.Logger.Debug("fetch of committed offsets failed", "error", err)
@@ -164,116 +165,117 @@ func (c *Consumer) committed(parts []*part, into []mark, younger []bool) bool {
 	}
 	for i, a := range resp.Partitions {
 		if a.Found && a.ID == parts[i].id {
-			into[i] = mark{a.Commit.Offset, a.Commit.Epoch}
+			into[i] = offsetEpoch{a.Commit.Offset, a.Commit.Epoch}
 		}
 		younger[i] = a.Younger
 	}
 	return true
 }
 
-// beginning returns where to begin without a commit. The earliest record is found
-// by asking for offset 0: if that is gone, the answer says where the log starts.
-func (c *Consumer) beginning(p *part, younger bool) (mark, bool) {
+// defaultStartOffset returns the start position for a partition without a commit, and false if the
+// lookup failed. Earliest simply starts at offset 0: if that has been deleted, the fetch response
+// supplies the log start offset.
+func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEpoch, bool) {
 	switch c.cfg.Start {
 	case Earliest:
-		return mark{0, log.NoEpoch}, true
+		return offsetEpoch{0, log.NoEpoch}, true
 	case At:
-		return mark{c.cfg.From, log.NoEpoch}, true
+		return offsetEpoch{c.cfg.From, log.NoEpoch}, true
 	case AtTime:
-		at, code := c.sinceTime(c.ctx, p.id, c.cfg.Since)
+		at, code := c.offsetForTime(c.ctx, p.id, c.cfg.Since)
 		return at, code == partition.OK
 	case Latest:
 		if younger {
-			return mark{0, log.NoEpoch}, true
+			return offsetEpoch{0, log.NoEpoch}, true
 		}
 	}
 	leaders, _ := c.cluster.Leaders([]partition.ID{p.id})
 	if leaders[0].Broker == partition.NoBroker {
-		return unmarked, false
+		return unknownOffset, false
 	}
 	var info partition.InfoResponse
-	err := c.attempt(c.ctx, &c.patience.leader, "search for the newest record", func(ctx context.Context) (err error) {
+	err := c.callWithTimeout(c.ctx, &c.timeouts.leaderLookup, "search for the newest record", func(ctx context.Context) (err error) {
 		info, err = c.cluster.Info(ctx, leaders[0].Broker, partition.InfoRequest{ID: p.id})
 		return err
 	})
 	if err != nil || info.Code != partition.OK {
-		c.denied(p.id, info.Code)
-		return unmarked, false
+		c.reportUnreadable(p.id, info.Code)
+		return unknownOffset, false
 	}
-	return mark{info.HighWatermark, log.NoEpoch}, true
+	return offsetEpoch{info.HighWatermark, log.NoEpoch}, true
 }
 
-// sinceTime makes one attempt to find the first record at or after a time.
-func (c *Consumer) sinceTime(ctx context.Context, id partition.ID, t int64) (mark, partition.Code) {
+// offsetForTime makes one attempt to find the first record at or after time t.
+func (c *Consumer) offsetForTime(ctx context.Context, id partition.ID, t int64) (offsetEpoch, partition.Code) {
 	leaders, _ := c.cluster.Leaders([]partition.ID{id})
 	if leaders[0].Broker == partition.NoBroker {
-		return unmarked, partition.NotLeader
+		return unknownOffset, partition.NotLeader
 	}
 	var resp partition.FindTimeResponse
-	err := c.attempt(ctx, &c.patience.leader, "search for a record by time", func(ctx context.Context) (err error) {
+	err := c.callWithTimeout(ctx, &c.timeouts.leaderLookup, "search for a record by time", func(ctx context.Context) (err error) {
 		resp, err = c.cluster.FindTime(ctx, leaders[0].Broker, partition.FindTimeRequest{ID: id, Time: t})
 		return err
 	})
 	if err != nil {
-		return unmarked, partition.NotAvailable
+		return unknownOffset, partition.NotAvailable
 	}
-	c.denied(id, resp.Code)
-	return mark{resp.Offset, log.NoEpoch}, resp.Code
+	c.reportUnreadable(id, resp.Code)
+	return offsetEpoch{resp.Offset, log.NoEpoch}, resp.Code
 }
 
-// denied reports to the application that this consumer may not, or cannot, read a partition.
-func (c *Consumer) denied(id partition.ID, code partition.Code) {
+// reportUnreadable passes an error to the application if code means that access to the partition is
+// denied or its replica is damaged.
+func (c *Consumer) reportUnreadable(id partition.ID, code partition.Code) {
 	if code != partition.Denied && code != partition.ReplicaDamaged {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.parts {
+	for _, p := range c.partitions {
 		if p.id == id {
-			c.fault = &Error{p.place, code}
-			signal(c.wake)
+			c.pendingErr = &Error{p.name, code}
+			signal(c.wakeLoop)
 		}
 	}
 }
 
-// SeekTime makes the first record at or after a time, in milliseconds since the Unix
-// epoch, the next one of each partition that is assigned now; behind the newest one
-// if there is none. It waits for leaders until ctx ends; then some partitions may
-// have been moved.
+// SeekTime moves each currently assigned partition to its first record at or after t, in Unix
+// milliseconds, or to its end if there is no such record. It waits for leaders until ctx is done,
+// in which case some partitions may already have been moved.
 func (c *Consumer) SeekTime(ctx context.Context, t int64) error {
-	for _, place := range c.Assigned() {
-		if err := c.seekTime(ctx, place, t); err != nil {
+	for _, tp := range c.Assigned() {
+		if err := c.seekTime(ctx, tp, t); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *Consumer) seekTime(ctx context.Context, place Place, t int64) error {
+func (c *Consumer) seekTime(ctx context.Context, tp TopicPartition, t int64) error {
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		c.mu.Lock()
-		p := c.find(place)
+		p := c.findPartition(tp)
 		if p == nil || p.revoking {
 			c.mu.Unlock()
-			return nil // it was taken away meanwhile
+			return nil // the partition was revoked in the meantime
 		}
 		id := p.id
 		c.mu.Unlock()
-		at, code := c.sinceTime(ctx, id, t)
+		at, code := c.offsetForTime(ctx, id, t)
 		if code == partition.ReplicaDamaged {
-			return &Error{place, code}
+			return &Error{tp, code}
 		}
 		if code == partition.OK {
-			if err := c.Seek(place, at.at); !errors.Is(err, ErrNotAssigned) {
+			if err := c.Seek(tp, at.offset); !errors.Is(err, ErrNotAssigned) {
 				return err
 			}
 			return nil
 		}
-		if !c.rest(backoff) {
+		if !c.sleep(backoff) {
 			return ErrClosed
 		}
 		if ctx.Err() != nil {
-			return &Error{place, context.Cause(ctx)}
+			return &Error{tp, context.Cause(ctx)}
 		}
 	}
 }

@@ -12,263 +12,269 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// membership is what a consumer knows of its group. It is guarded by the
-// consumer's mu, but for session, which is set once, and left.
+// membership is the consumer's group state. It is guarded by the consumer's mu, except for the
+// session pointer and done, which are set only once.
 type membership struct {
-	session    *group.Session // nil: no group
-	begun      bool
-	tickAt     time.Time
-	heartbeat  context.CancelFunc      // of the newest one
-	rejoin     *group.HeartbeatRequest // see send; nil: none is held back
-	over       bool                    // the session
-	left       chan struct{}           // closed with that
-	life       int                     // moves when everything has been lost
-	jobs       []job
-	working    bool
-	stuck      bool               // a call-back has not returned; no job is done after it
-	committing bool               // in the background
-	background context.CancelFunc // ends the newest commit in the background
-	commitAt   time.Time
-	sequence   int64 // of the newest commit
+	session          *group.Session // nil without a group
+	started          bool
+	tickAt           time.Time
+	cancelHeartbeat  context.CancelFunc      // cancels the latest heartbeat
+	deferredJoin     *group.HeartbeatRequest // join held back until the loop body returns; see sendHeartbeat
+	ended            bool                    // the session has ended
+	done             chan struct{}           // closed when the session ends
+	generation       int                     // incremented whenever all partitions are lost
+	jobs             []rebalanceJob
+	workerRunning    bool
+	callbackStuck    bool               // a callback was abandoned, so no further jobs run
+	autoCommitting   bool               // an automatic commit is in progress
+	cancelAutoCommit context.CancelFunc // cancels the latest automatic commit
+	nextAutoCommit   time.Time
+	commitSequence   int64 // sequence number of the latest commit
 }
 
-// A job is a change that may have to wait for the loop. Jobs are done one after
-// another, by a goroutine that is there only while there are some.
-type job struct {
-	life int // the one that it belongs to
-	do   func(life int)
+// A rebalanceJob is a change of partitions that may have to wait for the loop body. Jobs run one at
+// a time, on a goroutine that exists only while jobs are queued.
+type rebalanceJob struct {
+	generation int // membership generation when the job was queued
+	do         func(generation int)
 }
 
-// step gives the session one input and carries out what it says.
-func (c *Consumer) step(in group.SessionInput) {
+// stepSession passes one input to the group session and performs the resulting actions.
+func (c *Consumer) stepSession(in group.SessionInput) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := &c.member
-	if m.over {
+	if m.ended {
 		return
 	}
 	out := m.session.Step(time.Now(), in)
 	if len(out.Lost)+len(out.Revoke)+len(out.Assigned) > 0 {
-		c.countChange()
+		c.countRebalance()
 	}
 	if len(out.Lost) > 0 || out.Fatal != partition.OK {
-		c.lose()
+		c.loseAll()
 	}
 	if len(out.Revoke) > 0 {
 		c.beginRevoke(out.Revoke)
 	}
 	if ids := out.Assigned; len(ids) > 0 {
-		c.enqueue(func(life int) { c.assign(life, ids) })
+		c.enqueueJob(func(generation int) { c.assign(generation, ids) })
 	}
-	if out.Late > 0 && m.rejoin == nil {
+	if out.Late > 0 && m.deferredJoin == nil {
 		c.cfg.Logger.Warn("heartbeat timed out", "next_limit", out.Late)
 	}
 	if out.Send != nil {
-		c.send(*out.Send)
+		c.sendHeartbeat(*out.Send)
 	}
 	if out.Fatal != partition.OK {
-		c.fault = c.refused(out.Fatal)
+		c.pendingErr = c.rejectionError(out.Fatal)
 	}
 	if out.Left || out.Fatal != partition.OK {
-		m.over = true
-		close(m.left)
+		m.ended = true
+		close(m.done)
 	}
 	m.tickAt = out.Wake
-	signal(c.kick)
-	signal(c.wake)
+	signal(c.checkAll)
+	signal(c.wakeLoop)
 }
 
-// refused returns the error of a consumer that its group does not take.
-func (c *Consumer) refused(code partition.Code) error {
-	why := ""
+// rejectionError returns the error for a consumer that its group has permanently rejected.
+func (c *Consumer) rejectionError(code partition.Code) error {
+	hint := ""
 	switch {
 	case code == partition.FencedInstance:
-		why = fmt.Sprintf(": instance id %q belongs to another consumer that is at work; give each consumer its own", c.cfg.Instance)
+		hint = fmt.Sprintf(": instance id %q belongs to another consumer that is at work; give each consumer its own", c.cfg.Instance)
 	case code == partition.Unsupported && c.cfg.Assignor != "":
-		why = fmt.Sprintf(": the group's broker has no assignor %q; give it to Config.Assignors of every broker", c.cfg.Assignor)
+		hint = fmt.Sprintf(": the group's broker has no assignor %q; give it to Config.Assignors of every broker", c.cfg.Assignor)
 	}
-	return fmt.Errorf("group %q refused this consumer%s: %w", c.cfg.Group, why, code)
+	return fmt.Errorf("group %q refused this consumer%s: %w", c.cfg.Group, hint, code)
 }
 
-// send starts a heartbeat; the caller holds mu. The one before is not waited for.
+// sendHeartbeat sends a heartbeat in the background, and cancels the previous one. The caller must
+// hold mu.
 //
-// A consumer that has lost its partitions joins again when the loop body is done. If the body hangs,
-// it would only keep partitions from the others.
-func (c *Consumer) send(req group.HeartbeatRequest) {
-	c.member.rejoin = nil
-	if req.Epoch == group.Join && c.body {
-		c.member.rejoin = &req
+// A consumer that has lost its partitions rejoins only after the loop body has returned. If the
+// body hangs, rejoining would only keep partitions from other members.
+func (c *Consumer) sendHeartbeat(req group.HeartbeatRequest) {
+	c.member.deferredJoin = nil
+	if req.Epoch == group.Join && c.inBody {
+		c.member.deferredJoin = &req
 		return
 	}
-	if c.member.heartbeat != nil {
-		c.member.heartbeat()
+	if c.member.cancelHeartbeat != nil {
+		c.member.cancelHeartbeat()
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.SessionTimeout)
-	c.member.heartbeat = cancel
+	c.member.cancelHeartbeat = cancel
 	c.running.Go(func() {
 		defer cancel()
 		resp, err := c.cluster.Heartbeat(ctx, req)
-		if errors.Is(err, partition.ReplicaDamaged) { // the partition that stores the group
+		if errors.Is(err, partition.ReplicaDamaged) { // the partition that stores the group is damaged
 			c.mu.Lock()
-			c.fault = fmt.Errorf("group %s: %w", req.Group, err)
-			signal(c.wake)
+			c.pendingErr = fmt.Errorf("group %s: %w", req.Group, err)
+			signal(c.wakeLoop)
 			c.mu.Unlock()
 		}
 		if err != nil {
-			c.step(group.Unanswered{Sequence: req.Sequence})
+			c.stepSession(group.Unanswered{Sequence: req.Sequence})
 			return
 		}
 		if resp.Code == partition.UnreleasedInstance && req.Sequence == 1 {
 			c.cfg.Logger.Info("consumer waits until its instance id is free", "instance", req.Instance)
 		}
-		c.step(group.Answered{Sequence: req.Sequence, Response: resp})
+		c.stepSession(group.Answered{Sequence: req.Sequence, Response: resp})
 	})
 }
 
-// bodyDone notes that no loop body runs. The caller holds mu.
+// bodyDone records that no loop body is running, and sends a deferred join. The caller must hold
+// mu.
 func (c *Consumer) bodyDone() {
-	c.body = false
-	if req := c.member.rejoin; req != nil && !c.closing {
-		c.send(*req)
+	c.inBody = false
+	if req := c.member.deferredJoin; req != nil && !c.closing {
+		c.sendHeartbeat(*req)
 	}
 }
 
-// enqueue leaves a job; the caller holds mu.
-func (c *Consumer) enqueue(do func(life int)) {
+// enqueueJob queues a rebalance job, and starts the worker goroutine if necessary. The caller must
+// hold mu.
+func (c *Consumer) enqueueJob(do func(generation int)) {
 	m := &c.member
-	m.jobs = append(m.jobs, job{m.life, do})
-	if !m.working {
-		m.working = true
-		c.running.Go(c.work)
+	m.jobs = append(m.jobs, rebalanceJob{m.generation, do})
+	if !m.workerRunning {
+		m.workerRunning = true
+		c.running.Go(c.runJobs)
 	}
 }
 
-func (c *Consumer) work() {
+func (c *Consumer) runJobs() {
 	for {
 		c.mu.Lock()
 		m := &c.member
-		if m.stuck {
+		if m.callbackStuck {
 			c.mu.Unlock()
 			return
 		}
 		if len(m.jobs) == 0 {
-			m.working = false
+			m.workerRunning = false
 			c.mu.Unlock()
 			return
 		}
 		j := m.jobs[0]
 		m.jobs = m.jobs[1:]
 		c.mu.Unlock()
-		j.do(j.life)
+		j.do(j.generation)
 	}
 }
 
-// lose drops everything at once; the caller holds mu. Only the call-back waits.
-func (c *Consumer) lose() {
-	c.member.life++
-	var places []Place
-	for _, p := range c.parts {
-		if !p.untold {
-			places = append(places, p.place)
+// loseAll drops all partitions immediately. Only the OnLost callback waits for the loop body. The
+// caller must hold mu.
+func (c *Consumer) loseAll() {
+	c.member.generation++
+	var partitions []TopicPartition
+	for _, p := range c.partitions {
+		if !p.unannounced {
+			partitions = append(partitions, p.name)
 		}
-		p.gone, p.reader = true, nil
+		p.removed, p.reader = true, nil
 		p.generation++
 	}
-	c.parts, c.hands = nil, nil
-	signal(c.idle) // a call-back that waits for its turn may not be wanted any more
-	if len(places) > 0 && c.cfg.OnLost != nil {
-		c.enqueue(func(int) {
-			if c.takeTurn(func() bool { return true }) {
-				c.tell(c.cfg.OnLost, places)
+	c.partitions, c.unfinished = nil, nil
+	signal(c.bodyIdle) // a job that waits for the loop body may be obsolete now
+	if len(partitions) > 0 && c.cfg.OnLost != nil {
+		c.enqueueJob(func(int) {
+			if c.blockDelivery(func() bool { return true }) {
+				c.runCallback(c.cfg.OnLost, partitions)
 			}
-			c.endTurn()
+			c.unblockDelivery()
 		})
 	}
 }
 
-// beginRevoke stops the delivery of partitions at once, and has them given up; the
-// caller holds mu.
+// beginRevoke stops delivery from the partitions immediately, and queues a job to release them. The
+// caller must hold mu.
 func (c *Consumer) beginRevoke(ids []partition.ID) {
-	for _, p := range c.parts {
+	for _, p := range c.partitions {
 		if slices.Contains(ids, p.id) {
 			p.revoking = true
 		}
 	}
-	c.enqueue(func(life int) { c.revoke(life, ids) })
+	c.enqueueJob(func(generation int) { c.revoke(generation, ids) })
 }
 
-// revoke gives partitions up: when the loop has come back from them, what is
-// finished is committed, the caller is told, and then the group.
-func (c *Consumer) revoke(life int, ids []partition.ID) {
-	parts, places, ok := c.quiesce(life, ids)
+// revoke releases partitions. It waits until the application has finished their delivered records,
+// commits those, calls OnRevoked, and then notifies the group.
+func (c *Consumer) revoke(generation int, ids []partition.ID) {
+	parts, partitions, ok := c.quiesce(generation, ids)
 	if ok && !c.cfg.Manual {
 		ctx, cancel := context.WithTimeout(c.ctx, c.cfg.RebalanceTimeout)
-		if err := c.commitDue(ctx, parts); err != nil && c.ctx.Err() == nil {
+		if err := c.commitFinished(ctx, parts); err != nil && c.ctx.Err() == nil {
 			c.cfg.Logger.Warn("commit of revoked partitions failed", "error", err)
 		}
 		cancel()
 	}
-	if ok && c.alive(life) {
-		c.tell(c.cfg.OnRevoked, places)
+	if ok && c.isCurrentGeneration(generation) {
+		c.runCallback(c.cfg.OnRevoked, partitions)
 	}
-	c.endTurn()
+	c.unblockDelivery()
 	c.mu.Lock()
-	if ok = ok && c.member.life == life; ok {
-		c.discard(parts)
+	if ok = ok && c.member.generation == generation; ok {
+		c.removePartitions(parts)
 	}
 	c.mu.Unlock()
 	if ok {
-		c.step(group.Revoked{Partitions: ids})
+		c.stepSession(group.Revoked{Partitions: ids})
 	}
 }
 
-// quiesce waits until the caller has nothing of these partitions in hand, and with
-// a call-back until no loop body runs at all.
-func (c *Consumer) quiesce(life int, ids []partition.ID) (parts []*part, places []Place, ok bool) {
+// quiesce waits until the application has no unfinished records of the partitions. If OnRevoked is
+// set, it waits until no loop body is running at all. It returns the partitions, the names to pass
+// to OnRevoked, and whether the revocation should proceed.
+func (c *Consumer) quiesce(generation int, ids []partition.ID) (parts []*partitionState, partitions []TopicPartition, ok bool) {
 	c.mu.Lock()
-	inHand := c.cfg.OnRevoked != nil
-	for _, p := range c.parts {
+	mustWait := c.cfg.OnRevoked != nil
+	for _, p := range c.partitions {
 		if slices.Contains(ids, p.id) {
 			parts = append(parts, p)
-			inHand = inHand || p.inHand
-			if !p.untold {
-				places = append(places, p.place)
+			mustWait = mustWait || p.hasUnfinished
+			if !p.unannounced {
+				partitions = append(partitions, p.name)
 			}
 		}
 	}
-	ok = c.member.life == life
+	ok = c.member.generation == generation
 	c.mu.Unlock()
-	if ok && inHand {
-		ok = c.takeTurn(func() bool { return c.member.life == life })
+	if ok && mustWait {
+		ok = c.blockDelivery(func() bool { return c.member.generation == generation })
 	}
-	return parts, places, ok
+	return parts, partitions, ok
 }
 
-// discard forgets parts; the caller holds mu.
-func (c *Consumer) discard(parts []*part) {
+// removePartitions stops reading the partitions and forgets them. The caller must hold mu.
+func (c *Consumer) removePartitions(parts []*partitionState) {
 	for _, p := range parts {
-		p.gone = true
+		p.removed = true
 		p.generation++
 	}
-	c.parts = slices.DeleteFunc(c.parts, func(p *part) bool { return p.gone })
+	c.partitions = slices.DeleteFunc(c.partitions, func(p *partitionState) bool { return p.removed })
 }
 
-func (c *Consumer) alive(life int) bool {
+func (c *Consumer) isCurrentGeneration(generation int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.member.life == life
+	return c.member.generation == generation
 }
 
-// takeTurn keeps records back, and waits until no loop body runs, as long as that
-// is wanted, which is asked under mu. It reports whether all that is so.
-func (c *Consumer) takeTurn(wanted func() bool) bool {
+// blockDelivery stops delivery and waits until no loop body is running, or until wanted, which is
+// called with mu held, returns false. It reports whether the caller may proceed. In either case,
+// the caller must call unblockDelivery.
+func (c *Consumer) blockDelivery(wanted func() bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.holding = true
-	for c.body && wanted() {
+	c.deliveryBlocked = true
+	for c.inBody && wanted() {
 		c.mu.Unlock()
 		select {
-		case <-c.idle:
+		case <-c.bodyIdle:
 		case <-c.ctx.Done():
 		}
 		c.mu.Lock()
@@ -276,49 +282,49 @@ func (c *Consumer) takeTurn(wanted func() bool) bool {
 			return false
 		}
 	}
-	return wanted() && !c.deaf
+	return wanted() && !c.bodyAbandoned
 }
 
-// endTurn lets records through again.
-func (c *Consumer) endTurn() {
+// unblockDelivery resumes delivery after blockDelivery.
+func (c *Consumer) unblockDelivery() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.holding = false
-	signal(c.wake)
+	c.deliveryBlocked = false
+	signal(c.wakeLoop)
 }
 
-// assign takes partitions in, once their names are known, and tells the caller.
-func (c *Consumer) assign(life int, ids []partition.ID) {
-	var parts []*part
-	var places []Place
-	for _, f := range c.names(life, ids) {
+// assign adds newly assigned partitions once their topic names are known, and calls OnAssigned.
+func (c *Consumer) assign(generation int, ids []partition.ID) {
+	var parts []*partitionState
+	var partitions []TopicPartition
+	for _, f := range c.awaitTopicNames(generation, ids) {
 		c.mu.Lock()
-		if c.member.life == life {
-			p := c.adopt(f.place, f.id)
-			p.fresh, p.untold = true, true
+		if c.member.generation == generation {
+			p := c.addPartition(f.name, f.id)
+			p.assigning, p.unannounced = true, true
 			parts = append(parts, p)
-			places = append(places, f.place)
+			partitions = append(partitions, f.name)
 		}
 		c.mu.Unlock()
 	}
 	if len(parts) == 0 {
 		return
 	}
-	told := c.cfg.OnAssigned == nil
-	if !told {
-		if told = c.takeTurn(func() bool { return c.member.life == life }); told {
-			c.each(parts, func(p *part) { p.untold = false }) // if they are lost meanwhile, that is told too
-			c.tell(c.cfg.OnAssigned, places)
+	announced := c.cfg.OnAssigned == nil
+	if !announced {
+		if announced = c.blockDelivery(func() bool { return c.member.generation == generation }); announced {
+			c.updatePartitions(parts, func(p *partitionState) { p.unannounced = false }) // a loss during the callback must reach OnLost
+			c.runCallback(c.cfg.OnAssigned, partitions)
 		}
-		c.endTurn()
+		c.unblockDelivery()
 	}
-	if told {
-		c.each(parts, func(p *part) { p.fresh, p.untold = false, false })
+	if announced {
+		c.updatePartitions(parts, func(p *partitionState) { p.assigning, p.unannounced = false, false })
 	}
-	signal(c.kick)
+	signal(c.checkAll)
 }
 
-func (c *Consumer) each(parts []*part, do func(*part)) {
+func (c *Consumer) updatePartitions(parts []*partitionState, do func(*partitionState)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range parts {
@@ -326,52 +332,54 @@ func (c *Consumer) each(parts []*part, do func(*part)) {
 	}
 }
 
-// A found is a partition with the known name of its topic.
-type found struct {
-	place Place
-	id    partition.ID
+// A namedPartition is a partition whose topic ID has been resolved to a name.
+type namedPartition struct {
+	name TopicPartition
+	id   partition.ID
 }
 
-// names waits until the metadata knows the topics of all partitions that are held.
+// awaitTopicNames waits until the metadata has the topic names of all partitions in ids that the
+// member still holds, and returns those partitions.
 //
-// If other jobs are waiting, it moves the assignment behind them and returns nothing. A deleted topic
-// never becomes known, and the coordinator withdraws it only after earlier revocations are confirmed.
-func (c *Consumer) names(life int, ids []partition.ID) []found {
+// If other jobs are waiting, it requeues the assignment behind them and returns nil. A deleted
+// topic never appears in the metadata, and the coordinator withdraws its partitions only after
+// earlier revocations are confirmed.
+func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPartition {
 	for waited := false; ; waited = true {
 		topics, changed := c.cluster.Topics(c.cfg.Topics)
-		var known []found
+		var resolved []namedPartition
 		missing := false
 		c.mu.Lock()
-		if c.member.life != life || c.ctx.Err() != nil {
+		if c.member.generation != generation || c.ctx.Err() != nil {
 			c.mu.Unlock()
 			return nil
 		}
-		adopted := make(map[partition.ID]bool, len(c.parts))
-		for _, p := range c.parts {
-			adopted[p.id] = true
+		tracked := make(map[partition.ID]bool, len(c.partitions))
+		for _, p := range c.partitions {
+			tracked[p.id] = true
 		}
 		now := time.Now()
 		for _, id := range ids {
 			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Partitions > 0 && t.ID == id.Topic })
 			switch {
-			case !c.member.session.Holds(now, id): // revoked meanwhile
-			case adopted[id]: // revoked and assigned again while one of the two jobs was postponed
+			case !c.member.session.Holds(now, id): // revoked in the meantime
+			case tracked[id]: // revoked and reassigned while one of the two jobs was postponed
 			case i < 0:
 				missing = true
 			default:
-				known = append(known, found{Place{topics[i].Name, id.Partition}, id})
+				resolved = append(resolved, namedPartition{TopicPartition{topics[i].Name, id.Partition}, id})
 			}
 		}
 		if missing && waited && len(c.member.jobs) > 0 {
-			c.enqueue(func(life int) { c.assign(life, ids) })
+			c.enqueueJob(func(generation int) { c.assign(generation, ids) })
 			c.mu.Unlock()
 			return nil
 		}
 		c.mu.Unlock()
 		if !missing {
-			return known
+			return resolved
 		}
-		timer := time.NewTimer(maxBackoff) // all may be lost without a change of the metadata
+		timer := time.NewTimer(maxBackoff) // the partitions may be lost without a metadata change
 		select {
 		case <-changed:
 		case <-timer.C:
@@ -381,15 +389,15 @@ func (c *Consumer) names(life int, ids []partition.ID) []found {
 	}
 }
 
-// adopt begins to read a partition; the caller holds mu.
-func (c *Consumer) adopt(place Place, id partition.ID) *part {
-	p := &part{place: place, id: id}
-	p.progress = progress{handed: unmarked, finished: unmarked, committed: unmarked}
-	p.leader, p.failed = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}
-	c.parts = append(c.parts, p)
+// addPartition starts tracking a partition, which has no position yet. The caller must hold mu.
+func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionState {
+	p := &partitionState{name: tp, id: id}
+	p.progress = progress{delivered: unknownOffset, finished: unknownOffset, committed: unknownOffset}
+	p.leader, p.failedLeader = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}
+	c.partitions = append(c.partitions, p)
 	return p
 }
 
-func idOf(t Topic, n partition.PartitionID) partition.ID {
+func partitionIDOf(t Topic, n partition.PartitionID) partition.ID {
 	return partition.ID{Topic: t.ID, Partition: n}
 }

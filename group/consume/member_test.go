@@ -14,109 +14,110 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The process may be suspended, so that nothing sees the lease run out before the
-// loop asks for a record.
+// If the process is suspended, the lease may expire without any timer firing before the loop
+// requests its next record.
 func TestLeaseIsCheckedAtDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
-		c.step(group.Tick{}) // run is not started: nobody looks at the time
+		f := newFakeCluster()
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
+		c.stepSession(group.Tick{}) // run is not started, so no timer fires
 		synctest.Wait()
-		f.with(func() { f.silent = true })
+		f.withLock(func() { f.dropHeartbeats = true })
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		p := c.parts[0]
-		p.start(mark{0, log.NoEpoch})
-		p.add(make(log.Batch, log.BatchOverhead))
-		c.full.push(p)
-		require.Equal(t, p, c.ready(time.Now().Add(29*time.Second)))
+		p := c.partitions[0]
+		p.startAt(offsetEpoch{0, log.NoEpoch})
+		p.addBatch(make(log.Batch, log.BatchOverhead))
+		c.readyQueue.push(p)
+		require.Equal(t, p, c.nextReady(time.Now().Add(29*time.Second)))
 		over := time.Now().Add(30 * time.Second)
-		require.Nil(t, c.ready(over))
-		require.Equal(t, over, c.member.tickAt, "the session looks at the time at once")
+		require.Nil(t, c.nextReady(over))
+		require.Equal(t, over, c.member.tickAt, "the session is ticked immediately")
 	})
 }
 
-func TestRevocation(t *testing.T) {
+func TestRevocationCommitsBeforeOnRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.write(at(1), 10)
-		f.assign(at(0), at(1))
-		cfg := inGroup()
-		var said []string
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.write(partID(1), 10)
+		f.assign(partID(0), partID(1))
+		cfg := groupConfig()
+		var events []string
 		inBody := false
-		note := func(what string) func([]Place) {
-			return func(places []Place) {
-				require.False(t, inBody, "no call-back runs beside a loop body")
-				said = append(said, fmt.Sprint(what, places, f.committed(at(0))))
+		recordEvent := func(kind string) func([]TopicPartition) {
+			return func(partitions []TopicPartition) {
+				require.False(t, inBody, "no callback runs concurrently with a loop body")
+				events = append(events, fmt.Sprint(kind, partitions, f.committed(partID(0))))
 			}
 		}
-		cfg.OnAssigned, cfg.OnRevoked, cfg.OnLost = note("assigned"), note("revoked"), note("lost")
-		c := start(t, cfg, f)
+		cfg.OnAssigned, cfg.OnRevoked, cfg.OnLost = recordEvent("assigned"), recordEvent("revoked"), recordEvent("lost")
+		c := newTestConsumer(t, cfg, f)
 		seen := map[partition.PartitionID]int{}
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			inBody = true
 			seen[rec.Partition]++
 			if rec.Partition == 0 && rec.Offset == 3 {
-				f.assign(at(1))
+				f.assign(partID(1))
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
-				owned := f.beats[len(f.beats)-1].Owned
-				require.Contains(t, owned, at(0), "it is held while the body has a record of it")
+				owned := f.heartbeats[len(f.heartbeats)-1].Owned
+				require.Contains(t, owned, partID(0), "the partition is held while the body processes its record")
 			}
 			inBody = false
 			if seen[1] == 10 && seen[0] > 0 {
 				break
 			}
 		}
-		require.Equal(t, 4, seen[0], "nothing is delivered of what is being revoked")
-		require.Equal(t, []string{"assigned[a/0 a/1] -1", "revoked[a/0] 4"}, said)
+		require.Equal(t, 4, seen[0], "nothing is delivered from a partition being revoked")
+		require.Equal(t, []string{"assigned[a/0 a/1] -1", "revoked[a/0] 4"}, events)
 		synctest.Wait()
-		require.Equal(t, []partition.ID{at(1)}, f.beats[len(f.beats)-1].Owned)
+		require.Equal(t, []partition.ID{partID(1)}, f.heartbeats[len(f.heartbeats)-1].Owned)
 		require.NoError(t, c.Close(t.Context()))
-		require.Equal(t, "revoked[a/1] 4", said[2])
-		require.EqualValues(t, -1, f.beats[len(f.beats)-1].Epoch)
+		require.Equal(t, "revoked[a/1] 4", events[2])
+		require.EqualValues(t, -1, f.heartbeats[len(f.heartbeats)-1].Epoch)
 	})
 }
 
-func TestRevocationWaitsForTheLoopBodyAlone(t *testing.T) {
+func TestRevocationWaitsOnlyForPartitionBeingProcessed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0), at(1))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0), partID(1))
+		c := newTestConsumer(t, groupConfig(), f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 3 {
-				f.assign(at(0)) // the body has nothing of partition 1
+				f.assign(partID(0)) // the body is not processing a record of partition 1
 				synctest.Wait()
-				require.Equal(t, []partition.ID{at(0)}, f.beats[len(f.beats)-1].Owned)
-				f.assign(at(2))
+				require.Equal(t, []partition.ID{partID(0)}, f.heartbeats[len(f.heartbeats)-1].Owned)
+				f.assign(partID(2))
 				time.Sleep(20 * time.Second)
 				synctest.Wait()
-				require.Contains(t, f.beats[len(f.beats)-1].Owned, at(0))
-				time.AfterFunc(time.Second, func() { f.write(at(2), 1) })
+				require.Contains(t, f.heartbeats[len(f.heartbeats)-1].Owned, partID(0))
+				time.AfterFunc(time.Second, func() { f.write(partID(2), 1) })
 			}
 			if rec.Partition == 2 {
 				break
 			}
 		}
-		require.EqualValues(t, 4, f.committed(at(0)))
+		require.EqualValues(t, 4, f.committed(partID(0)))
 	})
 }
 
-// A body that does not come back in time loses everything, and may not commit.
-func TestRebalanceTimeout(t *testing.T) {
+// If the loop body exceeds the rebalance timeout, the member loses all partitions and cannot
+// commit.
+func TestRebalanceTimeoutLosesAllPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		lost := make(chan []Place, 1)
-		cfg := inGroup()
-		cfg.OnLost = func(places []Place) { lost <- places }
-		c := start(t, cfg, f)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		lost := make(chan []TopicPartition, 1)
+		cfg := groupConfig()
+		cfg.OnLost = func(partitions []TopicPartition) { lost <- partitions }
+		c := newTestConsumer(t, cfg, f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			f.assign()
@@ -125,44 +126,44 @@ func TestRebalanceTimeout(t *testing.T) {
 			require.Empty(t, lost)
 			break
 		}
-		require.Equal(t, []Place{place(0)}, <-lost)
+		require.Equal(t, []TopicPartition{topicPart(0)}, <-lost)
 	})
 }
 
-func TestRevocationWithoutALoopIsDoneAtOnce(t *testing.T) {
+func TestRevocationWithoutLoopCompletesImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
-		take(t, t.Context(), c, 3)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
+		readRecords(t, t.Context(), c, 3)
 		f.assign()
 		synctest.Wait()
-		require.Empty(t, f.beats[len(f.beats)-1].Owned)
+		require.Empty(t, f.heartbeats[len(f.heartbeats)-1].Owned)
 		require.Empty(t, c.Assigned())
-		f.assign(at(0))
-		require.EqualValues(t, 2, take(t, t.Context(), c, 1)[0].Offset, "from what was committed")
+		f.assign(partID(0))
+		require.EqualValues(t, 2, readRecords(t, t.Context(), c, 1)[0].Offset, "resumes at the committed offset")
 	})
 }
 
-func TestFencedMemberLosesEverythingAndJoinsAgain(t *testing.T) {
+func TestFencedMemberLosesPartitionsAndRejoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		cfg := inGroup()
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		cfg := groupConfig()
 		lost := 0
-		cfg.OnLost = func(places []Place) { lost += len(places) }
-		c := start(t, cfg, f)
+		cfg.OnLost = func(partitions []TopicPartition) { lost += len(partitions) }
+		c := newTestConsumer(t, cfg, f)
 		var offs []log.Offset
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			offs = append(offs, rec.Offset)
 			if len(offs) == 3 {
-				f.with(func() {
+				f.withLock(func() {
 					f.fenced = true
 					f.target.Version++
-					f.tell()
+					f.wakeHeartbeats()
 				})
 				synctest.Wait()
 				var e *CommitError
@@ -173,65 +174,65 @@ func TestFencedMemberLosesEverythingAndJoinsAgain(t *testing.T) {
 				break
 			}
 		}
-		require.Equal(t, []log.Offset{0, 1, 2, 0, 1}, offs, "nothing was committed of what was lost")
+		require.Equal(t, []log.Offset{0, 1, 2, 0, 1}, offs, "nothing was committed for the lost partition")
 		require.Equal(t, 1, lost)
 	})
 }
 
-// Partitions may be lost while the application is still being told that it has them.
-func TestALossDuringOnAssignedIsTold(t *testing.T) {
+// Partitions may be lost while OnAssigned is still running.
+func TestLossDuringOnAssignedCallsOnLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		cfg := inGroup()
-		var told []string
-		cfg.OnAssigned = func([]Place) {
-			if told = append(told, "assigned"); len(told) == 1 {
-				f.with(func() {
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		cfg := groupConfig()
+		var events []string
+		cfg.OnAssigned = func([]TopicPartition) {
+			if events = append(events, "assigned"); len(events) == 1 {
+				f.withLock(func() {
 					f.fenced = true
 					f.target.Version++
-					f.tell()
+					f.wakeHeartbeats()
 				})
 				synctest.Wait()
 			}
 		}
-		cfg.OnLost = func([]Place) { told = append(told, "lost") }
-		c := start(t, cfg, f)
-		require.Equal(t, []log.Offset{0, 1}, offsetsOf(take(t, t.Context(), c, 2)))
-		require.Equal(t, []string{"assigned", "lost", "assigned"}, told)
+		cfg.OnLost = func([]TopicPartition) { events = append(events, "lost") }
+		c := newTestConsumer(t, cfg, f)
+		require.Equal(t, []log.Offset{0, 1}, offsetsOf(readRecords(t, t.Context(), c, 2)))
+		require.Equal(t, []string{"assigned", "lost", "assigned"}, events)
 	})
 }
 
-func TestNothingIsDeliveredWithoutALease(t *testing.T) {
+func TestDeliveryStopsWhenLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 1000)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.write(partID(0), 1000)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
 		n := 0
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		var last time.Time
-		began := time.Now()
+		startTime := time.Now()
 		for _, err := range c.Records(ctx) {
 			require.NoError(t, err)
 			last = time.Now()
 			if n++; n == 10 {
-				f.with(func() { f.silent = true })
+				f.withLock(func() { f.dropHeartbeats = true })
 			}
 			time.Sleep(time.Second)
 		}
-		require.LessOrEqual(t, last.Sub(began), 45*time.Second)
-		require.Greater(t, last.Sub(began), 30*time.Second)
+		require.LessOrEqual(t, last.Sub(startTime), 45*time.Second)
+		require.Greater(t, last.Sub(startTime), 30*time.Second)
 	})
 }
 
-func TestFatalAnswerOfTheCoordinator(t *testing.T) {
+func TestFatalCoordinatorErrorFailsEveryPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.fault = func(string) (partition.Code, error) { return partition.Unsupported, nil }
-		c := start(t, inGroup(), f)
+		f := newFakeCluster()
+		f.injectFault = func(string) (partition.Code, error) { return partition.Unsupported, nil }
+		c := newTestConsumer(t, groupConfig(), f)
 		for range 2 {
 			_, err := c.Poll(t.Context(), 1)
 			require.ErrorIs(t, err, partition.Unsupported)

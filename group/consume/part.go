@@ -12,81 +12,83 @@ const (
 	maxBackoff   = 250 * time.Millisecond
 )
 
-// A part is a partition that the consumer reads. All of it is guarded by the
+// partitionState is the consumer's state for one partition. All fields are guarded by the
 // consumer's mu.
-type part struct {
-	place    Place
-	id       partition.ID
-	progress progress
-	paused   bool
-	sought   bool // Seek has moved it; offset 0 then means the oldest record
-	revoking bool // nothing of it is delivered any more
-	inHand   bool // the caller has records of it
-	fresh    bool // the caller has not been told of it, or is being told
-	untold   bool // the caller has not been told of it
-	gone     bool // it is read no more
+type partitionState struct {
+	name          TopicPartition
+	id            partition.ID
+	progress      progress
+	paused        bool
+	seekCalled    bool // Seek was called, so offset 0 stands for the oldest record
+	revoking      bool // the partition is being revoked, and delivery has stopped
+	hasUnfinished bool // some delivered records are not finished yet
+	assigning     bool // OnAssigned has not returned yet
+	unannounced   bool // OnAssigned has not been called yet
+	removed       bool // the partition is no longer read
 
-	located  bool       // the two below are known
-	next     log.Offset // of the next record to hand out
-	fetch    log.Offset // where the next read begins: behind the buffer
-	buffer   []log.Batch
-	reader   *log.RecordReader // of buffer[0], for Poll; nil: none yet
-	inflated int               // bytes that reader has decompressed
-	bytes    int               // in buffer
-	handed   int64             // records that were handed out and not counted yet
+	hasPosition       bool       // nextOffset and fetchOffset are valid
+	nextOffset        log.Offset // offset of the next record to deliver
+	fetchOffset       log.Offset // offset of the next fetch, after the buffered batches
+	buffer            []log.Batch
+	reader            *log.RecordReader // Poll's reader for buffer[0], or nil
+	decompressedBytes int               // bytes that reader has decompressed
+	bufferedBytes     int               // total size of buffer
+	uncountedRecords  int64             // delivered records not yet added to the statistics
 
-	due  bool // it is in the queue of parts that may need a request
-	full bool // it is in the queue of parts with records
+	inFetchQueue bool
+	inReadyQueue bool
 
-	reading    *session // that has been asked for p, and has not answered
-	asked      int      // the generation that the answer is for
-	named      int32    // the epoch of the request
-	leader     Leader   // the leader that the request went to
-	generation int      // moves when an answer under way, or a batch in hand, is void
-	backoff    time.Duration
-	retryAt    time.Time // no read before
-	failed     Leader    // the leader that caused the last delay
+	pendingSession    *fetchSession // session in which a fetch is pending, or nil
+	requestGeneration int           // generation when the pending fetch was sent
+	requestEpoch      int32         // session epoch of the pending fetch
+	leader            Leader        // leader to which the last fetch was sent
+	generation        int           // incremented to invalidate pending fetches and the current batch
+	backoff           time.Duration
+	retryAt           time.Time // no fetch is sent to failedLeader before this time
+	failedLeader      Leader    // leader that caused the current backoff
 }
 
-// awaited reports whether a broker has been asked for p, and p can use the answer.
-func (p *part) awaited() bool { return p.reading != nil && p.asked == p.generation && !p.gone }
-
-// withheld reports whether p is neither read nor delivered now.
-func (p *part) withheld() bool { return p.paused || p.revoking || p.fresh || p.gone }
-
-// record returns a record of p without its content.
-func (p *part) record(epoch log.Epoch) Record {
-	return Record{Topic: p.place.Topic, TopicID: p.id.Topic, Partition: p.place.Partition, Epoch: epoch}
+// fetchPending reports whether p is waiting for a fetch response that it can still use.
+func (p *partitionState) fetchPending() bool {
+	return p.pendingSession != nil && p.requestGeneration == p.generation && !p.removed
 }
 
-// jump makes off the next offset to hand out, and drops what was fetched.
-func (p *part) jump(off log.Offset) {
-	p.located, p.next, p.fetch = true, off, off
-	p.buffer, p.reader, p.bytes = nil, nil, 0
+// suspended reports whether fetching and delivery are currently stopped for p.
+func (p *partitionState) suspended() bool { return p.paused || p.revoking || p.assigning || p.removed }
+
+// newRecord returns a Record with only its topic, partition and epoch set.
+func (p *partitionState) newRecord(epoch log.Epoch) Record {
+	return Record{Topic: p.name.Topic, TopicID: p.id.Topic, Partition: p.name.Partition, Epoch: epoch}
+}
+
+// moveTo makes off the next offset to fetch and deliver, and discards the buffer.
+func (p *partitionState) moveTo(off log.Offset) {
+	p.hasPosition, p.nextOffset, p.fetchOffset = true, off, off
+	p.buffer, p.reader, p.bufferedBytes = nil, nil, 0
 	p.generation++
 	p.backoff, p.retryAt = 0, time.Time{}
 }
 
-// start makes off the place from which records are handed out and finished.
-func (p *part) start(m mark) {
-	p.progress.start(m)
-	p.jump(m.at)
+// startAt moves p to m and resets its progress to that position.
+func (p *partitionState) startAt(m offsetEpoch) {
+	p.progress.reset(m)
+	p.moveTo(m.offset)
 }
 
-// add takes in batches that were read from p.fetch on.
-func (p *part) add(b log.Batch) {
-	if b.Next() <= p.fetch {
-		return // the head of an answer may lie below what was asked for
+// addBatch appends a fetched batch to the buffer.
+func (p *partitionState) addBatch(b log.Batch) {
+	if b.Next() <= p.fetchOffset {
+		return // a response may start below the requested offset
 	}
 	p.buffer = append(p.buffer, b)
-	p.bytes += len(b)
-	p.fetch = b.Next()
+	p.bufferedBytes += len(b)
+	p.fetchOffset = b.Next()
 }
 
-// drop takes the first batch off the buffer: it has been handed out.
-func (p *part) drop() {
-	p.next = max(p.next, p.buffer[0].Next())
-	p.bytes -= len(p.buffer[0])
+// dropBatch removes the first batch from the buffer after it has been delivered.
+func (p *partitionState) dropBatch() {
+	p.nextOffset = max(p.nextOffset, p.buffer[0].Next())
+	p.bufferedBytes -= len(p.buffer[0])
 	p.buffer[0], p.reader = nil, nil
 	p.buffer = p.buffer[1:]
 	if len(p.buffer) == 0 {
@@ -94,9 +96,9 @@ func (p *part) drop() {
 	}
 }
 
-// delay puts the next read off, longer each time until one succeeds.
-func (p *part) delay(now time.Time, cause Leader) {
+// delayRetry postpones the next fetch with exponential backoff, which a successful fetch resets.
+func (p *partitionState) delayRetry(now time.Time, cause Leader) {
 	p.backoff = min(max(2*p.backoff, firstBackoff), maxBackoff)
 	p.retryAt = now.Add(p.backoff)
-	p.failed = cause
+	p.failedLeader = cause
 }

@@ -6,15 +6,16 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Place is a partition as a caller names it.
-type Place struct {
+// A TopicPartition identifies a partition by topic name and partition number.
+type TopicPartition struct {
 	Topic     string
 	Partition partition.PartitionID
 }
 
-func (p Place) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
+func (p TopicPartition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
 
-// A like is any type that is like Place, such as that of the caller's own package.
+// like matches any struct type with the same fields as TopicPartition, such as one declared in the
+// caller's package. It appears in released signatures, so its name must stay.
 type like interface {
 	~struct {
 		Topic     string
@@ -22,11 +23,13 @@ type like interface {
 	}
 }
 
-// Places returns places of the caller's type as those of this package.
-func Places[P like](all []P) []Place { return Named[Place](all) }
+// ToTopicPartitions converts a slice of the caller's partition type to a slice of TopicPartition.
+func ToTopicPartitions[P like](all []P) []TopicPartition {
+	return ConvertPartitions[TopicPartition](all)
+}
 
-// Named returns places as another type.
-func Named[To, From like](all []From) []To {
+// ConvertPartitions converts a slice between two types that have the same fields as TopicPartition.
+func ConvertPartitions[To, From like](all []From) []To {
 	out := make([]To, len(all))
 	for i, p := range all {
 		out[i] = To(p)

@@ -10,15 +10,15 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A Poll goes on where the one before has stopped, also in the middle of a batch.
-func TestPollsFollowOneAnother(t *testing.T) {
+// Each Poll continues where the previous one stopped, even in the middle of a batch.
+func TestPollResumesWherePreviousPollStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		for range 10 {
-			f.write(at(0), 7)
-			f.write(at(1), 3)
+			f.write(partID(0), 7)
+			f.write(partID(1), 3)
 		}
-		c := start(t, Config{Partitions: []Place{place(0), place(1)}}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1)}}, f)
 		var all []Record
 		for len(all) < 100 {
 			recs, err := c.Poll(t.Context(), 1+len(all)%9)
@@ -26,9 +26,9 @@ func TestPollsFollowOneAnother(t *testing.T) {
 			require.LessOrEqual(t, len(recs), 1+len(all)%9)
 			all = append(all, recs...)
 		}
-		next := map[Place]log.Offset{}
+		next := map[TopicPartition]log.Offset{}
 		for _, rec := range all {
-			at := Place{rec.Topic, rec.Partition}
+			at := TopicPartition{rec.Topic, rec.Partition}
 			require.Equal(t, next[at], rec.Offset)
 			require.Equal(t, fmt.Sprint(rec.Offset), string(rec.Value))
 			next[at]++

@@ -11,31 +11,32 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// errManual is the error of a CommitAt that a commit in the background would undo.
+// errManual is returned by CommitAt without Config.Manual, because an automatic commit would
+// overwrite the position.
 var errManual = fmt.Errorf("commit of a position without Manual: %w; set Manual", partition.Unsupported)
 
-// A Position is what a group has committed in one partition.
+// A Position is a group's committed position in one partition.
 type Position struct {
-	Place    Place
-	Offset   log.Offset // of the next record to read; -1: nothing is committed
-	Epoch    log.Epoch  // of the last record read; log.NoEpoch: not known
-	Metadata string     // the application's own, at most offsets.MaxMetadata bytes
+	Place    TopicPartition
+	Offset   log.Offset // offset of the next record to read, or -1 if nothing is committed
+	Epoch    log.Epoch  // leader epoch of the last record read, or log.NoEpoch if unknown
+	Metadata string     // application-defined; at most offsets.MaxMetadata bytes
 }
 
-// Committed returns what the group has committed in the given partitions, in their order.
-// Without places it does so for all that are assigned. It asks the coordinator until there is an
-// answer, or until ctx ends. A call-back may call it.
-func (c *Consumer) Committed(ctx context.Context, places ...Place) ([]Position, error) {
+// Committed returns the group's committed positions for the given partitions, in the same order, or
+// for all assigned partitions if none are given. It retries until the coordinator responds or ctx
+// is done. It may be called from a callback.
+func (c *Consumer) Committed(ctx context.Context, partitions ...TopicPartition) ([]Position, error) {
 	if c.member.session == nil {
 		return nil, errNoGroup
 	}
-	if len(places) == 0 {
-		if places = c.Assigned(); len(places) == 0 {
+	if len(partitions) == 0 {
+		if partitions = c.Assigned(); len(partitions) == 0 {
 			return nil, nil
 		}
 	}
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		positions, err := c.fetchPositions(ctx, places)
+		positions, err := c.fetchPositions(ctx, partitions)
 		switch {
 		case err == nil || errors.Is(err, ErrNotAssigned) || errors.Is(err, partition.Denied) || errors.Is(err, partition.ReplicaDamaged):
 			return positions, err
@@ -54,48 +55,48 @@ func (c *Consumer) Committed(ctx context.Context, places ...Place) ([]Position, 
 	}
 }
 
-// fetchPositions makes one attempt. If this consumer is not a member any more, the partitions are
-// lost soon, and a later attempt says so.
-func (c *Consumer) fetchPositions(ctx context.Context, places []Place) ([]Position, error) {
-	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(places))}
+// fetchPositions makes one attempt to fetch committed positions. If the consumer is no longer a
+// member, it will soon lose its partitions, and a later attempt fails with ErrNotAssigned.
+func (c *Consumer) fetchPositions(ctx context.Context, partitions []TopicPartition) ([]Position, error) {
+	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(partitions))}
 	c.mu.Lock()
-	for i, place := range places {
-		p := c.find(place)
+	for i, tp := range partitions {
+		p := c.findPartition(tp)
 		if p == nil {
 			c.mu.Unlock()
-			return nil, &Error{place, ErrNotAssigned}
+			return nil, &Error{tp, ErrNotAssigned}
 		}
 		req.Partitions[i] = p.id
 	}
 	req.MemberEpoch = c.member.session.Epoch()
 	c.mu.Unlock()
 	var resp offsets.FetchResponse
-	err := c.attempt(ctx, &c.patience.offsets, "fetch of committed offsets", func(ctx context.Context) (err error) {
+	err := c.callWithTimeout(ctx, &c.timeouts.fetchOffsets, "fetch of committed offsets", func(ctx context.Context) (err error) {
 		resp, err = c.cluster.FetchOffsets(ctx, req)
 		return err
 	})
 	if err == nil {
 		err = resp.Code.Err()
 	}
-	if err == nil && len(resp.Partitions) != len(places) {
-		err = errMisfit
+	if err == nil && len(resp.Partitions) != len(partitions) {
+		err = errResponseMismatch
 	}
 	if err != nil {
 		return nil, err
 	}
-	positions := make([]Position, len(places))
+	positions := make([]Position, len(partitions))
 	for i, a := range resp.Partitions {
-		positions[i] = Position{Place: places[i], Offset: -1, Epoch: log.NoEpoch}
+		positions[i] = Position{Place: partitions[i], Offset: -1, Epoch: log.NoEpoch}
 		if a.Found {
-			positions[i] = Position{places[i], a.Commit.Offset, a.Commit.Epoch, a.Commit.Metadata}
+			positions[i] = Position{partitions[i], a.Commit.Offset, a.Commit.Epoch, a.Commit.Metadata}
 		}
 	}
 	return positions, nil
 }
 
-// CommitAt commits positions, in one request, and returns when the coordinator has confirmed them.
-// The offsets may be any, also lower ones than before. It needs Config.Manual, because a commit in
-// the background would replace the metadata.
+// CommitAt commits positions in one request, and returns once the coordinator has confirmed them.
+// Any offset is allowed, including one below the previous commit. CommitAt requires Config.Manual,
+// because an automatic commit would overwrite the metadata.
 func (c *Consumer) CommitAt(ctx context.Context, positions ...Position) error {
 	switch {
 	case c.member.session == nil:
@@ -117,15 +118,15 @@ func (c *Consumer) CommitAt(ctx context.Context, positions ...Position) error {
 	for i, p := range positions {
 		metadata[i] = p.Metadata
 	}
-	return c.settleWith(ctx, metadata, func() ([]claim, error) {
-		claims := make([]claim, len(positions))
+	return c.commitWithMetadata(ctx, metadata, func() ([]pendingCommit, error) {
+		commits := make([]pendingCommit, len(positions))
 		for i, pos := range positions {
-			p := c.find(pos.Place)
+			p := c.findPartition(pos.Place)
 			if p == nil {
 				return nil, &Error{pos.Place, ErrNotAssigned}
 			}
-			claims[i] = claim{p, mark{pos.Offset, pos.Epoch}}
+			commits[i] = pendingCommit{p, offsetEpoch{pos.Offset, pos.Epoch}}
 		}
-		return claims, nil
+		return commits, nil
 	})
 }

@@ -15,67 +15,68 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func manual() Config {
-	cfg := inGroup()
+func manualConfig() Config {
+	cfg := groupConfig()
 	cfg.Manual = true
 	return cfg
 }
 
-func TestCommitAtSendsPositionsAsTheyAre(t *testing.T) {
+func TestCommitAtSendsPositionsUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0), at(1))
-		c := start(t, manual(), f)
-		take(t, t.Context(), c, 5)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0), partID(1))
+		c := newTestConsumer(t, manualConfig(), f)
+		readRecords(t, t.Context(), c, 5)
 
-		want := []offsets.PartitionCommit{{ID: at(1), Offset: 0, Epoch: log.NoEpoch}, {ID: at(0), Offset: 2, Epoch: 1, Metadata: "two"}}
-		require.NoError(t, c.CommitAt(t.Context(), Position{place(1), 0, log.NoEpoch, ""}, Position{place(0), 2, 1, "two"}))
-		require.NoError(t, c.CommitAt(t.Context(), Position{place(0), 1, 1, "one"}), "a lower offset")
-		f.with(func() {
-			require.Len(t, f.requests, 2)
-			require.Equal(t, want, f.requests[0].Partitions)
-			require.Equal(t, "one", f.requests[1].Partitions[0].Metadata)
+		want := []offsets.PartitionCommit{{ID: partID(1), Offset: 0, Epoch: log.NoEpoch}, {ID: partID(0), Offset: 2, Epoch: 1, Metadata: "two"}}
+		require.NoError(t, c.CommitAt(t.Context(), Position{topicPart(1), 0, log.NoEpoch, ""}, Position{topicPart(0), 2, 1, "two"}))
+		require.NoError(t, c.CommitAt(t.Context(), Position{topicPart(0), 1, 1, "one"}), "a lower offset")
+		f.withLock(func() {
+			require.Len(t, f.commitRequests, 2)
+			require.Equal(t, want, f.commitRequests[0].Partitions)
+			require.Equal(t, "one", f.commitRequests[1].Partitions[0].Metadata)
 		})
-		require.EqualValues(t, 1, f.committed(at(0)))
+		require.EqualValues(t, 1, f.committed(partID(0)))
 		require.NoError(t, c.Close(t.Context()))
-		require.EqualValues(t, 1, f.committed(at(0)), "nothing is committed behind the caller's back")
+		require.EqualValues(t, 1, f.committed(partID(0)), "Close commits nothing with Manual")
 	})
 }
 
-func TestCommitAtRefusesWhatItCannotCommit(t *testing.T) {
+func TestCommitAtRejectsInvalidPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 1)
-		f.assign(at(0))
-		c := start(t, manual(), f)
-		take(t, t.Context(), c, 1)
+		f := newFakeCluster()
+		f.write(partID(0), 1)
+		f.assign(partID(0))
+		c := newTestConsumer(t, manualConfig(), f)
+		readRecords(t, t.Context(), c, 1)
 		for name, tt := range map[string]struct {
 			pos  Position
 			text string
 		}{
-			"another member's partition": {Position{Place: place(3)}, "commit of group g: read a/3: partition is not assigned"},
-			"a negative offset":          {Position{Place: place(0), Offset: -1}, "read a/0: offset out of range: offset -1"},
-			"long metadata":              {Position{Place: place(0), Metadata: strings.Repeat("x", 4097)}, "read a/0: its metadata have 4097 bytes, and may have 4096"},
+			"another member's partition": {Position{Place: topicPart(3)}, "commit of group g: read a/3: partition is not assigned"},
+			"a negative offset":          {Position{Place: topicPart(0), Offset: -1}, "read a/0: offset out of range: offset -1"},
+			"long metadata":              {Position{Place: topicPart(0), Metadata: strings.Repeat("x", 4097)}, "read a/0: its metadata have 4097 bytes, and may have 4096"},
 		} {
 			require.EqualError(t, c.CommitAt(t.Context(), tt.pos), tt.text, name)
 		}
-		require.EqualValues(t, -1, f.committed(at(0)))
-		require.ErrorIs(t, start(t, inGroup(), f).CommitAt(t.Context(), Position{Place: place(0)}), partition.Unsupported)
+		require.EqualValues(t, -1, f.committed(partID(0)))
+		require.ErrorIs(t, newTestConsumer(t, groupConfig(), f).CommitAt(t.Context(), Position{Place: topicPart(0)}), partition.Unsupported)
 		require.NoError(t, c.Close(t.Context()))
-		require.ErrorIs(t, c.CommitAt(t.Context(), Position{Place: place(0)}), ErrClosed)
+		require.ErrorIs(t, c.CommitAt(t.Context(), Position{Place: topicPart(0)}), ErrClosed)
 	})
 }
 
-// OnAssigned asks for the positions while the coordinator fails, loads, and does not answer.
-func TestCommittedWaitsForAnAnswer(t *testing.T) {
+// OnAssigned calls Committed while the coordinator is first unreachable, then loading, and then
+// does not know the member.
+func TestCommittedRetriesUntilCoordinatorResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.commits[at(0)] = 7
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.commits[partID(0)] = 7
 		faults := []error{errors.New("link is down"), partition.CoordinatorLoading, partition.UnknownMember}
-		f.fault = func(what string) (partition.Code, error) {
-			if what != "fetch" || len(faults) == 0 {
+		f.injectFault = func(kind string) (partition.Code, error) {
+			if kind != "fetch" || len(faults) == 0 {
 				return partition.OK, nil
 			}
 			err := faults[0]
@@ -85,32 +86,32 @@ func TestCommittedWaitsForAnAnswer(t *testing.T) {
 			}
 			return partition.OK, err
 		}
-		f.assign(at(0), at(1))
+		f.assign(partID(0), partID(1))
 		var c *Consumer
 		var got []Position
-		cfg := manual()
-		cfg.OnAssigned = func(places []Place) {
+		cfg := manualConfig()
+		cfg.OnAssigned = func(partitions []TopicPartition) {
 			var err error
-			got, err = c.Committed(t.Context(), places...)
+			got, err = c.Committed(t.Context(), partitions...)
 			require.NoError(t, err)
 		}
-		c = start(t, cfg, f)
-		require.EqualValues(t, 7, take(t, t.Context(), c, 1)[0].Offset)
-		require.Equal(t, []Position{{place(0), 7, 0, ""}, {place(1), -1, log.NoEpoch, ""}}, got)
+		c = newTestConsumer(t, cfg, f)
+		require.EqualValues(t, 7, readRecords(t, t.Context(), c, 1)[0].Offset)
+		require.Equal(t, []Position{{topicPart(0), 7, 0, ""}, {topicPart(1), -1, log.NoEpoch, ""}}, got)
 
 		all, err := c.Committed(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, got, all)
-		_, err = c.Committed(t.Context(), place(3))
+		_, err = c.Committed(t.Context(), topicPart(3))
 		require.ErrorIs(t, err, ErrNotAssigned)
 
-		f.with(func() { f.slowness = time.Hour })
+		f.withLock(func() { f.diskDelay = time.Hour })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err = c.Committed(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.NoError(t, c.Close(t.Context()))
-		_, err = c.Committed(t.Context(), place(0))
+		_, err = c.Committed(t.Context(), topicPart(0))
 		require.Error(t, err)
 	})
 }

@@ -1,46 +1,46 @@
 package consume
 
-// A queue holds parts in the order in which they came, each of them once. mark points to the
-// field that says that a part is in this queue.
-type queue struct {
-	parts []*part
-	head  int // parts before it have left
-	mark  func(*part) *bool
+// A partitionQueue is a FIFO queue that holds each partition at most once. The queued function
+// returns the flag that records whether a partition is in this queue.
+type partitionQueue struct {
+	items  []*partitionState
+	head   int // index of the first element; earlier slots are free
+	queued func(*partitionState) *bool
 }
 
-// push adds a part at the end. It returns false if the part is in the queue already.
-func (q *queue) push(p *part) bool {
-	in := q.mark(p)
-	if *in {
+// push appends p to the queue. It returns false if p is already queued.
+func (q *partitionQueue) push(p *partitionState) bool {
+	queued := q.queued(p)
+	if *queued {
 		return false
 	}
-	*in = true
-	if q.head > len(q.parts)/2 { // as many parts leave as come, and the memory is used again
-		n := copy(q.parts, q.parts[q.head:])
-		clear(q.parts[n:])
-		q.parts, q.head = q.parts[:n], 0
+	*queued = true
+	if q.head > len(q.items)/2 { // reuse the freed slots, so that the slice does not keep growing
+		n := copy(q.items, q.items[q.head:])
+		clear(q.items[n:])
+		q.items, q.head = q.items[:n], 0
 	}
-	q.parts = append(q.parts, p)
+	q.items = append(q.items, p)
 	return true
 }
 
-// first returns the part that came first, or nil.
-func (q *queue) first() *part {
+// first returns the partition at the front of the queue, or nil.
+func (q *partitionQueue) first() *partitionState {
 	if q.len() == 0 {
 		return nil
 	}
-	return q.parts[q.head]
+	return q.items[q.head]
 }
 
-// pop removes the part that came first, and returns it. It returns nil if the queue is empty.
-func (q *queue) pop() *part {
+// pop removes and returns the partition at the front of the queue, or nil if the queue is empty.
+func (q *partitionQueue) pop() *partitionState {
 	p := q.first()
 	if p != nil {
-		*q.mark(p) = false
-		q.parts[q.head] = nil
+		*q.queued(p) = false
+		q.items[q.head] = nil
 		q.head++
 	}
 	return p
 }
 
-func (q *queue) len() int { return len(q.parts) - q.head }
+func (q *partitionQueue) len() int { return len(q.items) - q.head }

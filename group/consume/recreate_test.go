@@ -9,17 +9,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A topic is deleted and created again while a consumer without a group reads it. All records
-// of the new one arrive, wherever the consumer began in the old one.
-func TestAReaderFollowsATopicThatIsCreatedAgain(t *testing.T) {
+// A topic is deleted and recreated while a consumer without a group reads it. All records of the
+// new topic are delivered, regardless of the start mode.
+func TestConsumerFollowsRecreatedTopic(t *testing.T) {
 	for _, from := range []Start{Earliest, Latest, AtTime} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
-			f.write(at(0), 5)
-			c := start(t, Config{Partitions: []Place{place(0)}, Start: from}, f)
+			f := newFakeCluster()
+			f.write(partID(0), 5)
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Start: from}, f)
 			go func() {
 				time.Sleep(time.Second)
-				f.write(at(0), 5)
+				f.write(partID(0), 5)
 				time.Sleep(time.Minute)
 				f.recreate(3)
 			}()
@@ -27,8 +27,8 @@ func TestAReaderFollowsATopicThatIsCreatedAgain(t *testing.T) {
 			if from != Latest {
 				old = 10
 			}
-			recs := take(t, t.Context(), c, old)
-			recs = append(recs, take(t, t.Context(), c, 4)...) // the last one came back
+			recs := readRecords(t, t.Context(), c, old)
+			recs = append(recs, readRecords(t, t.Context(), c, 4)...) // the first of these is the unfinished record again
 			require.EqualValues(t, 9, recs[old].Offset)
 			for i, rec := range recs[old+1:] {
 				require.EqualValues(t, i, rec.Offset)
@@ -39,11 +39,11 @@ func TestAReaderFollowsATopicThatIsCreatedAgain(t *testing.T) {
 }
 
 // An offset of the old topic means nothing in the new one.
-func TestAReaderOfAnOffsetIsToldThatItsTopicIsAnother(t *testing.T) {
+func TestStartAtOffsetFailsWhenTopicIsRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 5)
-		c := start(t, Config{Partitions: []Place{place(0)}, Start: At, From: 4}, f)
+		f := newFakeCluster()
+		f.write(partID(0), 5)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Start: At, From: 4}, f)
 		_, err := c.Poll(t.Context(), 1)
 		require.NoError(t, err)
 		f.recreate(10)
@@ -52,15 +52,15 @@ func TestAReaderOfAnOffsetIsToldThatItsTopicIsAnother(t *testing.T) {
 	})
 }
 
-// A slow worker commits a record of the old topic. That says nothing of the new one's records.
-func TestACommitOfTheOldTopicIsRefused(t *testing.T) {
+// A slow worker commits a record of the old topic. That must not commit any record of the new one.
+func TestCommitOfRecordFromDeletedTopicIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 1)
-		f.assign(at(0))
-		cfg := inGroup()
+		f := newFakeCluster()
+		f.write(partID(0), 1)
+		f.assign(partID(0))
+		cfg := groupConfig()
 		cfg.Manual = true
-		c := start(t, cfg, f)
+		c := newTestConsumer(t, cfg, f)
 		next := func() Record {
 			recs, err := c.Poll(t.Context(), 1)
 			require.NoError(t, err)
@@ -73,7 +73,7 @@ func TestACommitOfTheOldTopicIsRefused(t *testing.T) {
 		require.ErrorIs(t, c.Commit(t.Context(), old), ErrNotAssigned)
 		require.ErrorIs(t, c.Commit(t.Context(), now, old), ErrNotAssigned)
 		require.EqualValues(t, -1, f.committed(id))
-		now.TopicID = partition.UUID{} // a record that the caller has made
+		now.TopicID = partition.UUID{} // as in a record built by the caller
 		require.NoError(t, c.Commit(t.Context(), now))
 		require.EqualValues(t, 1, f.committed(id))
 	})

@@ -11,86 +11,87 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// run is the consumer's one lasting goroutine: it watches the time and the
-// metadata, and starts what is due.
+// run is the consumer's main goroutine. It watches timers and metadata, and starts heartbeats,
+// commits and fetches when they are due.
 func (c *Consumer) run() {
 	if c.member.session == nil {
-		c.running.Go(c.resolve)
+		c.running.Go(c.watchTopics)
 	}
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for all := true; c.ctx.Err() == nil; {
 		now := time.Now()
-		c.beat(now)
+		c.tickSession(now)
 		if all {
-			c.background(now)
-			c.dispatch()
+			c.startBackgroundWork(now)
+			c.scanAndFetch()
 		} else {
-			c.request()
+			c.sendQueuedFetches()
 		}
-		next, lookAt, changed := c.agenda(now)
-		timer.Reset(max(time.Until(lookAt), 1)) // one that has run out when it is set is no wait
+		next, recheckAt, changed := c.nextWakeups(now)
+		timer.Reset(max(time.Until(recheckAt), 1)) // a positive duration, so that the timer always blocks
 		all = true
 		select {
 		case <-timer.C:
 			all = !time.Now().Before(next)
-		case <-c.more:
+		case <-c.checkQueued:
 			all = false
-		case <-c.kick:
+		case <-c.checkAll:
 		case <-changed:
 		case <-c.ctx.Done():
 		}
 	}
 }
 
-// beat tells the session the time, if it waits for that.
-func (c *Consumer) beat(now time.Time) {
+// tickSession sends the group session its first Tick, and later ones when they are due.
+func (c *Consumer) tickSession(now time.Time) {
 	if c.member.session == nil {
 		return
 	}
 	c.mu.Lock()
-	due := !c.member.over && (!c.member.begun || !c.member.tickAt.IsZero() && !now.Before(c.member.tickAt))
-	c.member.begun = true
+	due := !c.member.ended && (!c.member.started || !c.member.tickAt.IsZero() && !now.Before(c.member.tickAt))
+	c.member.started = true
 	c.mu.Unlock()
 	if due {
-		c.step(group.Tick{})
+		c.stepSession(group.Tick{})
 	}
 }
 
-// background starts what may take a while.
-func (c *Consumer) background(now time.Time) {
+// startBackgroundWork starts goroutines to resolve start offsets and to commit automatically, if
+// either is due.
+func (c *Consumer) startBackgroundWork(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.locating && len(c.unlocated()) > 0 {
-		c.locating = true
-		c.running.Go(c.locate)
+	if !c.resolvingOffsets && len(c.withoutPosition()) > 0 {
+		c.resolvingOffsets = true
+		c.running.Go(c.resolveStartOffsets)
 	}
 	m := &c.member
-	if m.session == nil || c.cfg.Manual || m.committing || c.closing || now.Before(m.commitAt) {
+	if m.session == nil || c.cfg.Manual || m.autoCommitting || c.closing || now.Before(m.nextAutoCommit) {
 		return
 	}
-	m.commitAt = now.Add(c.cfg.CommitInterval)
-	if len(c.due(nil)) == 0 {
+	m.nextAutoCommit = now.Add(c.cfg.CommitInterval)
+	if len(c.uncommitted(nil)) == 0 {
 		return
 	}
-	m.committing = true
+	m.autoCommitting = true
 	ctx, cancel := context.WithCancel(c.ctx)
-	m.background = cancel
+	m.cancelAutoCommit = cancel
 	c.running.Go(func() {
 		defer cancel()
-		if err := c.commitDue(ctx, nil); err != nil && ctx.Err() == nil {
+		if err := c.commitFinished(ctx, nil); err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Debug("background commit failed", "error", err)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.member.committing = false
-		signal(c.kick)
+		c.member.autoCommitting = false
+		signal(c.checkAll)
 	})
 }
 
-// agenda returns when run must look again at all parts, and when at those that are due, at the
-// latest. The channel is closed when the metadata has changed.
-func (c *Consumer) agenda(now time.Time) (next, lookAt time.Time, changed <-chan struct{}) {
+// nextWakeups returns when run must next check all partitions, and when it must next check the
+// fetch queue. The channel is closed when the metadata changes.
+func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next = now.Add(time.Hour)
@@ -100,51 +101,51 @@ func (c *Consumer) agenda(now time.Time) (next, lookAt time.Time, changed <-chan
 		}
 	}
 	if m := &c.member; m.session != nil {
-		if !m.over {
+		if !m.ended {
 			soonest(m.tickAt)
 		}
-		if !c.cfg.Manual && !m.committing && !c.closing {
-			soonest(m.commitAt)
+		if !c.cfg.Manual && !m.autoCommitting && !c.closing {
+			soonest(m.nextAutoCommit)
 		}
 	}
-	soonest(c.fetching.retryAt)
-	lookAt = next
-	if at := c.fetching.lookAt; now.Before(at) && at.Before(next) {
-		lookAt = at
+	soonest(c.fetch.retryAt)
+	recheckAt = next
+	if at := c.fetch.recheckAt; now.Before(at) && at.Before(next) {
+		recheckAt = at
 	}
-	return next, lookAt, c.fetching.changed
+	return next, recheckAt, c.fetch.metadataChanged
 }
 
-// resolve finds the partitions that are read without a group. It waits for those that do not
-// exist yet, and follows a topic that is deleted and created again.
-func (c *Consumer) resolve() {
+// watchTopics tracks the partitions of a consumer without a group. It waits for partitions that do
+// not exist yet, and follows topics that are deleted and recreated.
+func (c *Consumer) watchTopics() {
 	names := slices.Clone(c.cfg.Topics)
-	for _, place := range c.cfg.Partitions {
-		names = append(names, place.Topic)
+	for _, tp := range c.cfg.Partitions {
+		names = append(names, tp.Topic)
 	}
-	warned := make(map[Place]bool)
+	warned := make(map[TopicPartition]bool)
 	for {
 		topics, changed := c.cluster.Topics(names)
-		for i, place := range c.cfg.Partitions {
-			if n := topics[len(c.cfg.Topics)+i].Partitions; n > 0 && int(place.Partition) >= n && !warned[place] {
-				warned[place] = true
-				c.cfg.Logger.Warn("partition not found; its consumer waits until it is added", "topic", place.Topic, "partition", place.Partition, "partitions", n)
+		for i, tp := range c.cfg.Partitions {
+			if n := topics[len(c.cfg.Topics)+i].Partitions; n > 0 && int(tp.Partition) >= n && !warned[tp] {
+				warned[tp] = true
+				c.cfg.Logger.Warn("partition not found; its consumer waits until it is added", "topic", tp.Topic, "partition", tp.Partition, "partitions", n)
 			}
 		}
 		c.mu.Lock()
-		parts := make(map[Place]*part, len(c.parts))
-		for _, p := range c.parts {
-			parts[p.place] = p
+		parts := make(map[TopicPartition]*partitionState, len(c.partitions))
+		for _, p := range c.partitions {
+			parts[p.name] = p
 		}
 		for i, t := range topics {
 			if i < len(c.cfg.Topics) {
-				c.followAll(parts, t)
+				c.trackTopic(parts, t)
 			} else {
-				c.follow(parts, t, c.cfg.Partitions[i-len(c.cfg.Topics)])
+				c.trackPartition(parts, t, c.cfg.Partitions[i-len(c.cfg.Topics)])
 			}
 		}
 		c.mu.Unlock()
-		signal(c.kick)
+		signal(c.checkAll)
 		select {
 		case <-changed:
 		case <-c.ctx.Done():
@@ -153,47 +154,48 @@ func (c *Consumer) resolve() {
 	}
 }
 
-// follow begins to read a partition, if it exists and is not read yet. The caller holds mu.
-func (c *Consumer) follow(parts map[Place]*part, t Topic, place Place) {
-	switch old := parts[place]; {
-	case int(place.Partition) >= t.Partitions: // it does not exist now
+// trackPartition starts reading a partition if it exists and is not being read yet, or if its topic
+// was recreated. The caller must hold mu.
+func (c *Consumer) trackPartition(parts map[TopicPartition]*partitionState, t Topic, tp TopicPartition) {
+	switch old := parts[tp]; {
+	case int(tp.Partition) >= t.Partitions: // the partition does not exist at the moment
 	case old == nil:
-		parts[place] = c.adopt(place, idOf(t, place.Partition))
+		parts[tp] = c.addPartition(tp, partitionIDOf(t, tp.Partition))
 	case old.id.Topic != t.ID:
-		parts[place] = c.replace(old, idOf(t, place.Partition))
+		parts[tp] = c.replaceRecreated(old, partitionIDOf(t, tp.Partition))
 	}
 }
 
-// followAll follows all partitions of a topic. Those that are added later are read from their first
-// record, also with the Start Latest. The caller holds mu.
-func (c *Consumer) followAll(parts map[Place]*part, t Topic) {
-	known := parts[Place{t.Name, 0}] != nil
+// trackTopic tracks all partitions of a topic. Partitions that are added later are read from their
+// first record, even if Start is Latest. The caller must hold mu.
+func (c *Consumer) trackTopic(parts map[TopicPartition]*partitionState, t Topic) {
+	known := parts[TopicPartition{t.Name, 0}] != nil
 	for n := range partition.PartitionID(t.Partitions) {
-		place := Place{t.Name, n}
-		added := known && parts[place] == nil
-		c.follow(parts, t, place)
+		tp := TopicPartition{t.Name, n}
+		added := known && parts[tp] == nil
+		c.trackPartition(parts, t, tp)
 		if added && c.cfg.Start == Latest {
-			parts[place].start(mark{0, log.NoEpoch})
+			parts[tp].startAt(offsetEpoch{0, log.NoEpoch})
 		}
 	}
 }
 
-// replace goes on with the new partition of a topic that was deleted and created again, from
-// its start. A reader that began at an offset gets an error instead, because its offset
-// belongs to the old topic. replace returns the part that has the place now. The caller holds mu.
-func (c *Consumer) replace(old *part, id partition.ID) *part {
+// replaceRecreated switches to the new partition of a topic that was deleted and recreated, and
+// reads it from the start. If Start is At, it reports an error instead, because the offset belongs
+// to the old topic. It returns the state to use from now on. The caller must hold mu.
+func (c *Consumer) replaceRecreated(old *partitionState, id partition.ID) *partitionState {
 	if c.cfg.Start == At {
-		if !old.gone {
-			c.fault = &Error{old.place, fmt.Errorf("%w any more; another one with its name was created, whose offsets begin anew", partition.UnknownTopic)}
-			old.gone = true
-			signal(c.wake)
+		if !old.removed {
+			c.pendingErr = &Error{old.name, fmt.Errorf("%w any more; another one with its name was created, whose offsets begin anew", partition.UnknownTopic)}
+			old.removed = true
+			signal(c.wakeLoop)
 		}
 		return old
 	}
-	c.cfg.Logger.Warn("topic deleted and created again; the new one is read from its start", "topic", old.place.Topic, "partition", old.place.Partition)
-	c.discard([]*part{old})
-	p := c.adopt(old.place, id)
+	c.cfg.Logger.Warn("topic deleted and created again; the new one is read from its start", "topic", old.name.Topic, "partition", old.name.Partition)
+	c.removePartitions([]*partitionState{old})
+	p := c.addPartition(old.name, id)
 	p.paused = old.paused
-	p.start(mark{0, log.NoEpoch})
+	p.startAt(offsetEpoch{0, log.NoEpoch})
 	return p
 }

@@ -7,110 +7,114 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A session is the consumer's side of the fetch sessions with one broker (KIP-227), one after
-// another. The broker answers each partition once, so that a request names only the partitions that
-// are new to the session, or that have been answered.
+// A fetchSession is the consumer's side of its successive fetch sessions with one broker (KIP-227).
+// The broker responds once for each requested partition, so a request lists only the partitions
+// that are new to the session or have received their response.
 //
-// Requests may overlap, and a partition may be asked for again before its answer has come. So an
-// answer counts only if its request was sent no earlier than the newest one that names the partition.
-type session struct {
-	id     int64 // 0: the broker has opened none, or none yet
-	epoch  int32 // of the next request
-	former int64 // the session that the next request closes; 0: none
-	life   int   // moves when a session ends. Answers of an earlier life do not count
+// Requests may overlap, and a partition may be requested again before its response arrives. A
+// response therefore counts for a partition only if its request is no older than the latest request
+// that listed the partition.
+type fetchSession struct {
+	id         int64 // 0 if the broker has not opened a session
+	epoch      int32 // epoch of the next request
+	previousID int64 // session that the next request closes, or 0
+	generation int   // incremented by reset; responses from earlier generations are ignored
 
-	asked map[partition.ID]*part // not answered yet
-	left  []partition.ID         // what the next request has the broker forget
+	pending   map[partition.ID]*partitionState // requested partitions that await a response
+	forgotten []partition.ID                   // partitions that the next request removes from the session
 }
 
-func newSession() *session { return &session{asked: make(map[partition.ID]*part)} }
-
-// name notes that the next request names p.
-func (s *session) name(p *part) {
-	s.asked[p.id] = p
-	p.reading, p.asked, p.named = s, p.generation, s.epoch
+func newFetchSession() *fetchSession {
+	return &fetchSession{pending: make(map[partition.ID]*partitionState)}
 }
 
-// leave notes that p is no longer read from this broker, or not now.
-func (s *session) leave(p *part) {
-	if s.asked[p.id] == p {
-		delete(s.asked, p.id)
-		s.left = append(s.left, p.id)
+// add records that the next request lists p.
+func (s *fetchSession) add(p *partitionState) {
+	s.pending[p.id] = p
+	p.pendingSession, p.requestGeneration, p.requestEpoch = s, p.generation, s.epoch
+}
+
+// remove removes p from the session, because it is suspended or has moved to another broker.
+func (s *fetchSession) remove(p *partitionState) {
+	if s.pending[p.id] == p {
+		delete(s.pending, p.id)
+		s.forgotten = append(s.forgotten, p.id)
 	}
-	p.reading = nil
+	p.pendingSession = nil
 }
 
-// prune has all parts leave that are not read now.
-func (s *session) prune() {
-	for _, p := range s.asked {
-		if p.withheld() {
-			s.leave(p)
+// removeSuspended removes all suspended partitions from the session.
+func (s *fetchSession) removeSuspended() {
+	for _, p := range s.pending {
+		if p.suspended() {
+			s.remove(p)
 		}
 	}
 }
 
-// awaited reports whether a part can use an answer that has not come yet.
-func (s *session) awaited() bool {
-	for _, p := range s.asked {
-		if p.awaited() {
+// hasPendingFetch reports whether any partition is waiting for a response that it can still use.
+func (s *fetchSession) hasPendingFetch() bool {
+	for _, p := range s.pending {
+		if p.fetchPending() {
 			return true
 		}
 	}
 	return false
 }
 
-// next returns the next request without its partitions. alone has it open no session.
-func (s *session) next(alone bool) partition.SessionRequest {
-	req := partition.SessionRequest{Session: s.id, Epoch: s.epoch, Forgotten: s.left}
+// nextRequest returns the next request, without its partitions. If noSession is set, a first
+// request does not open a session.
+func (s *fetchSession) nextRequest(noSession bool) partition.SessionRequest {
+	req := partition.SessionRequest{Session: s.id, Epoch: s.epoch, Forgotten: s.forgotten}
 	slices.SortFunc(req.Forgotten, partition.ID.Compare)
 	if s.epoch == 0 {
-		req.Session, s.former = s.former, 0
-		if alone {
+		req.Session, s.previousID = s.previousID, 0
+		if noSession {
 			req.Epoch = partition.NoSession
 		}
 	}
 	s.epoch++
-	s.left = nil
+	s.forgotten = nil
 	return req
 }
 
-// answered returns the part that an answer is for. It returns nil if the answer is not wanted any
-// more.
-func (s *session) answered(epoch int32, id partition.ID) *part {
-	p := s.asked[id]
-	if p == nil || p.named > max(epoch, 0) {
+// takePending returns the partition that a response with the given request epoch is for, and marks
+// it as no longer pending. It returns nil if the response is stale.
+func (s *fetchSession) takePending(epoch int32, id partition.ID) *partitionState {
+	p := s.pending[id]
+	if p == nil || p.requestEpoch > max(epoch, 0) {
 		return nil
 	}
-	delete(s.asked, id)
-	p.reading = nil
+	delete(s.pending, id)
+	p.pendingSession = nil
 	return p
 }
 
-// end ends the session. It returns the parts without an answer, by ID.
-func (s *session) end() []*part {
-	s.former, s.id, s.epoch, s.left = s.id, 0, 0, nil
-	s.life++
-	if len(s.asked) == 0 {
+// reset ends the current session. It returns the partitions that were still pending, sorted by ID.
+func (s *fetchSession) reset() []*partitionState {
+	s.previousID, s.id, s.epoch, s.forgotten = s.id, 0, 0, nil
+	s.generation++
+	if len(s.pending) == 0 {
 		return nil
 	}
-	parts := make([]*part, 0, len(s.asked))
-	for _, p := range s.asked {
-		p.reading = nil
+	parts := make([]*partitionState, 0, len(s.pending))
+	for _, p := range s.pending {
+		p.pendingSession = nil
 		parts = append(parts, p)
 	}
-	slices.SortFunc(parts, func(a, b *part) int { return a.id.Compare(b.id) })
-	clear(s.asked)
+	slices.SortFunc(parts, func(a, b *partitionState) int { return a.id.Compare(b.id) })
+	clear(s.pending)
 	return parts
 }
 
-// hangUp ends all requests, and has the brokers close their sessions with this consumer: it hands
-// out no more records. The caller holds mu, and has set closing.
-func (c *Consumer) hangUp() {
-	for b, s := range c.fetching.sessions {
-		c.abandon(b)
-		if id := cmp.Or(s.id, s.former); id != 0 {
+// closeFetchSessions cancels all fetches and asks the brokers to close the consumer's sessions. The
+// caller must hold mu and have set closing.
+func (c *Consumer) closeFetchSessions() {
+	for b, s := range c.fetch.sessions {
+		c.abandonFetches(b)
+		if id := cmp.Or(s.id, s.previousID); id != 0 {
 			c.cluster.EndSession(b, id)
 		}
-		s.end()
+		s.reset()
 	}
 }

@@ -12,219 +12,221 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A model has the two sides of fetch sessions, and the truth: how many records each partition has.
-// Requests and answers are lost or overtake one another, the broker forgets sessions or opens none,
-// partitions change their leader, and the consumer seeks. Whatever it takes in must begin where it
-// reads. In the end it must have read everything.
-type model struct {
-	t    *testing.T
-	rng  *rand.Rand
-	ends []log.Offset
+// sessionModel simulates both sides of a fetch session, and knows each partition's true end offset.
+// Requests and responses are lost or reordered, the broker evicts sessions or declines to open
+// them, leaders change, and the consumer seeks. Every accepted response must start at the
+// consumer's fetch offset, and in the end the consumer must have read everything.
+type sessionModel struct {
+	t          *testing.T
+	rng        *rand.Rand
+	endOffsets []log.Offset
 
-	s       *session
-	parts   []*part
-	flights []*modelFlight // two at most
+	s        *fetchSession
+	parts    []*partitionState
+	inFlight []*modelRequest // at most two
 
-	kept    map[int64]*replica.ColdSet[*modelEntry]
-	opened  int64
-	waiting *modelFlight // at the broker
+	brokerSessions map[int64]*replica.ColdSet[*modelEntry]
+	sessionsOpened int64
+	delayed        *modelRequest // request that the broker is delaying
 }
 
-type modelFlight struct {
-	req  partition.SessionRequest
-	life int
-	set  *replica.ColdSet[*modelEntry]
-	id   int64 // of the session after the answer
+type modelRequest struct {
+	req           partition.SessionRequest
+	generation    int
+	brokerSession *replica.ColdSet[*modelEntry]
+	id            int64 // session ID in the response
 
 	received, done, lost bool
-	answers              []modelEntry
+	responses            []modelEntry
 }
 
-// A modelEntry is a partition that the broker keeps, and later its answer.
+// A modelEntry is a partition in the broker's session, and later the response for that partition.
 type modelEntry struct {
-	n        int
-	from, to log.Offset
-	moved    bool // the broker has lost the partition's leadership meanwhile
+	partition     int
+	from, to      log.Offset
+	leaderChanged bool // the broker lost the partition's leadership in the meantime
 }
 
-func TestSessionsDeliverEverythingOnce(t *testing.T) {
+func TestFetchSessionDeliversEveryRecordOnce(t *testing.T) {
 	for seed := range int64(500) {
-		m := &model{
-			t: t, rng: rand.New(rand.NewSource(seed)), ends: make([]log.Offset, 5),
-			s: newSession(), kept: make(map[int64]*replica.ColdSet[*modelEntry]),
+		m := &sessionModel{
+			t: t, rng: rand.New(rand.NewSource(seed)), endOffsets: make([]log.Offset, 5),
+			s: newFetchSession(), brokerSessions: make(map[int64]*replica.ColdSet[*modelEntry]),
 		}
-		for n := range m.ends {
-			m.parts = append(m.parts, &part{id: at(n)})
+		for n := range m.endOffsets {
+			m.parts = append(m.parts, &partitionState{id: partID(n)})
 		}
 		for range 300 {
 			m.step()
 		}
-		for range 30 { // all is well from here on
+		for range 30 { // no more faults from here on
 			m.send()
-			for _, f := range slices.Clone(m.flights) {
+			for _, f := range slices.Clone(m.inFlight) {
 				m.receive(f)
-				m.answer(100)
-				m.land(f)
+				m.respond(100)
+				m.handleResponse(f)
 			}
 		}
 		for n, p := range m.parts {
-			require.Equal(t, m.ends[n], p.fetch, "seed %d, partition %d", seed, n)
+			require.Equal(t, m.endOffsets[n], p.fetchOffset, "seed %d, partition %d", seed, n)
 		}
 	}
 }
 
-func (m *model) step() {
-	n := m.rng.Intn(len(m.ends))
+func (m *sessionModel) step() {
+	n := m.rng.Intn(len(m.endOffsets))
 	switch k := m.rng.Intn(100); {
 	case k < 25:
-		m.ends[n]++
-		m.news(n, false)
+		m.endOffsets[n]++
+		m.notifySessions(n, false)
 	case k < 45:
 		m.send()
-	case k < 65 && len(m.flights) > 0:
-		m.receive(m.flights[m.rng.Intn(20)/19*(len(m.flights)-1)]) // nearly always in their order
+	case k < 65 && len(m.inFlight) > 0:
+		m.receive(m.inFlight[m.rng.Intn(20)/19*(len(m.inFlight)-1)]) // nearly always in order
 	case k < 80:
-		m.answer(1 + m.rng.Intn(3))
-	case k < 92 && len(m.flights) > 0:
-		if f := m.flights[m.rng.Intn(len(m.flights))]; f.done {
-			m.land(f)
+		m.respond(1 + m.rng.Intn(3))
+	case k < 92 && len(m.inFlight) > 0:
+		if f := m.inFlight[m.rng.Intn(len(m.inFlight))]; f.done {
+			m.handleResponse(f)
 		}
 	case k < 94:
 		m.parts[n].generation++ // a seek
-		m.parts[n].fetch = log.Offset(m.rng.Intn(int(m.ends[n]) + 1))
+		m.parts[n].fetchOffset = log.Offset(m.rng.Intn(int(m.endOffsets[n]) + 1))
 	case k < 96:
-		m.news(n, true)
-	case k < 97 && len(m.flights) > 0:
-		m.lose(m.flights[m.rng.Intn(len(m.flights))])
+		m.notifySessions(n, true)
+	case k < 97 && len(m.inFlight) > 0:
+		m.dropRequest(m.inFlight[m.rng.Intn(len(m.inFlight))])
 	case k < 98:
-		clear(m.kept)
+		clear(m.brokerSessions)
 	case k < 99:
-		if p := m.parts[n]; m.s.id != 0 && p.reading != nil {
-			m.s.leave(p)
+		if p := m.parts[n]; m.s.id != 0 && p.pendingSession != nil {
+			m.s.remove(p)
 		}
 	}
 }
 
-// send sends what the consumer would send now.
-func (m *model) send() {
-	if n := len(m.flights); n > 1 || n == 1 && (m.flights[0].life != m.s.life || m.s.id == 0) {
+// send sends the request that the consumer would send now, if any.
+func (m *sessionModel) send() {
+	if n := len(m.inFlight); n > 1 || n == 1 && (m.inFlight[0].generation != m.s.generation || m.s.id == 0) {
 		return
 	}
-	var named []partition.ReadPartition
+	var listed []partition.ReadPartition
 	for _, p := range m.parts {
-		if !p.awaited() {
-			m.s.name(p)
-			named = append(named, partition.ReadPartition{ID: p.id, From: p.fetch})
+		if !p.fetchPending() {
+			m.s.add(p)
+			listed = append(listed, partition.ReadPartition{ID: p.id, From: p.fetchOffset})
 		}
 	}
-	f := &modelFlight{req: m.s.next(m.rng.Intn(10) == 0), life: m.s.life}
-	f.req.Partitions = named
-	m.flights = append(m.flights, f)
+	f := &modelRequest{req: m.s.nextRequest(m.rng.Intn(10) == 0), generation: m.s.generation}
+	f.req.Partitions = listed
+	m.inFlight = append(m.inFlight, f)
 }
 
-// receive has the broker take a request. The one that waits there is answered first.
-func (m *model) receive(f *modelFlight) {
+// receive delivers a request to the broker, which first responds to the request that it is
+// delaying.
+func (m *sessionModel) receive(f *modelRequest) {
 	if f.received {
 		return
 	}
-	m.answer(0)
+	m.respond(0)
 	f.received = true
-	f.set = m.kept[f.req.Session]
+	f.brokerSession = m.brokerSessions[f.req.Session]
 	f.id = f.req.Session
 	if f.req.Epoch <= 0 {
-		delete(m.kept, f.req.Session)
-		f.set, f.id = replica.NewReadSession[*modelEntry](), 0
-		if f.req.Epoch == 0 && m.rng.Intn(5) > 0 { // there is a place for it
-			m.opened++
-			f.id = m.opened
-			m.kept[f.id] = f.set
+		delete(m.brokerSessions, f.req.Session)
+		f.brokerSession, f.id = replica.NewReadSession[*modelEntry](), 0
+		if f.req.Epoch == 0 && m.rng.Intn(5) > 0 { // the broker has a free session slot
+			m.sessionsOpened++
+			f.id = m.sessionsOpened
+			m.brokerSessions[f.id] = f.brokerSession
 		}
-	} else if f.set == nil || !f.set.GoOn(f.req.Epoch) {
-		delete(m.kept, f.req.Session)
+	} else if f.brokerSession == nil || !f.brokerSession.GoOn(f.req.Epoch) {
+		delete(m.brokerSessions, f.req.Session)
 		f.done, f.lost = true, true
 		return
 	}
 	for _, id := range f.req.Forgotten {
-		f.set.Forget(id)
+		f.brokerSession.Forget(id)
 	}
 	for _, p := range f.req.Partitions {
-		e := &modelEntry{n: int(p.ID.Partition), from: p.From}
-		f.set.Forget(p.ID)
-		f.set.Keep(p.ID, e)
-		if m.ends[e.n] > e.from {
-			f.set.Ring(p.ID, e)
+		e := &modelEntry{partition: int(p.ID.Partition), from: p.From}
+		f.brokerSession.Forget(p.ID)
+		f.brokerSession.Keep(p.ID, e)
+		if m.endOffsets[e.partition] > e.from {
+			f.brokerSession.Ring(p.ID, e)
 		}
 	}
-	m.waiting = f
+	m.delayed = f
 }
 
-// news tells all sessions of new records, or that the broker does not lead a partition any more.
-func (m *model) news(n int, moved bool) {
-	sets := make([]*replica.ColdSet[*modelEntry], 0, len(m.kept)+1)
-	for _, k := range m.kept {
+// notifySessions notifies all sessions that partition n has new records or, if moved is set, a new
+// leader.
+func (m *sessionModel) notifySessions(n int, moved bool) {
+	sets := make([]*replica.ColdSet[*modelEntry], 0, len(m.brokerSessions)+1)
+	for _, k := range m.brokerSessions {
 		sets = append(sets, k)
 	}
-	if m.waiting != nil && m.waiting.id == 0 {
-		sets = append(sets, m.waiting.set)
+	if m.delayed != nil && m.delayed.id == 0 {
+		sets = append(sets, m.delayed.brokerSession)
 	}
 	for _, k := range sets {
-		if e, ok := k.Forget(at(n)); ok {
-			e.moved = e.moved || moved
-			k.Keep(at(n), e)
-			k.Ring(at(n), e)
+		if e, ok := k.Forget(partID(n)); ok {
+			e.leaderChanged = e.leaderChanged || moved
+			k.Keep(partID(n), e)
+			k.Ring(partID(n), e)
 		}
 	}
 }
 
-// answer answers the request that waits, with some of the partitions that have news.
-func (m *model) answer(most int) {
-	f := m.waiting
+// respond responds to the delayed request with up to limit partitions that have updates.
+func (m *sessionModel) respond(limit int) {
+	f := m.delayed
 	if f == nil {
 		return
 	}
-	m.waiting = nil
-	for range most {
-		if e, ok := f.set.First(); ok {
-			e.to = m.ends[e.n]
-			f.answers = append(f.answers, *e)
+	m.delayed = nil
+	for range limit {
+		if e, ok := f.brokerSession.First(); ok {
+			e.to = m.endOffsets[e.partition]
+			f.responses = append(f.responses, *e)
 		}
 	}
-	f.set.Answered(time.Time{})
+	f.brokerSession.Answered(time.Time{})
 	f.done = true
 }
 
-// land has the consumer take an answer in.
-func (m *model) land(f *modelFlight) {
-	m.flights = slices.DeleteFunc(m.flights, func(g *modelFlight) bool { return g == f })
-	if f.life != m.s.life {
+// handleResponse makes the consumer process a response.
+func (m *sessionModel) handleResponse(f *modelRequest) {
+	m.inFlight = slices.DeleteFunc(m.inFlight, func(g *modelRequest) bool { return g == f })
+	if f.generation != m.s.generation {
 		return
 	}
 	if f.lost {
-		m.s.end()
+		m.s.reset()
 		return
 	}
 	if f.id != 0 {
 		m.s.id = f.id
 	}
-	for _, a := range f.answers {
-		p := m.s.answered(f.req.Epoch, at(a.n))
-		if p == nil || p.generation != p.asked || a.moved {
+	for _, a := range f.responses {
+		p := m.s.takePending(f.req.Epoch, partID(a.partition))
+		if p == nil || p.generation != p.requestGeneration || a.leaderChanged {
 			continue
 		}
-		require.Equal(m.t, p.fetch, a.from, "records come in order, without gaps or repetitions")
-		p.fetch = a.to
+		require.Equal(m.t, p.fetchOffset, a.from, "records come in order, without gaps or repetitions")
+		p.fetchOffset = a.to
 	}
 	if f.id == 0 {
-		m.s.end()
+		m.s.reset()
 	}
 }
 
-// lose ends a request without an answer.
-func (m *model) lose(f *modelFlight) {
-	if m.waiting == f {
-		m.waiting = nil
-		delete(m.kept, f.id)
+// dropRequest fails a request without a response.
+func (m *sessionModel) dropRequest(f *modelRequest) {
+	if m.delayed == f {
+		m.delayed = nil
+		delete(m.brokerSessions, f.id)
 	}
 	f.lost = true
-	m.land(f)
+	m.handleResponse(f)
 }

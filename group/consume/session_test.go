@@ -7,58 +7,58 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The ids and epochs are those of the table in partition/session.go.
-func TestRequestsOfASession(t *testing.T) {
-	s := newSession()
-	first := &part{id: at(0)}
-	s.name(first)
-	require.Equal(t, partition.SessionRequest{}, s.next(false), "it opens a session")
+// The session IDs and epochs follow the table in partition/session.go.
+func TestFetchSessionRequestIDsAndEpochs(t *testing.T) {
+	s := newFetchSession()
+	first := &partitionState{id: partID(0)}
+	s.add(first)
+	require.Equal(t, partition.SessionRequest{}, s.nextRequest(false), "it opens a session")
 	s.id = 7
-	require.Equal(t, partition.SessionRequest{Session: 7, Epoch: 1}, s.next(false))
-	s.leave(&part{id: at(1)})
-	s.leave(first)
-	require.Equal(t, partition.SessionRequest{Session: 7, Epoch: 2, Forgotten: []partition.ID{at(0)}}, s.next(true))
-	require.Equal(t, partition.SessionRequest{Session: 7, Epoch: 3}, s.next(false))
-	require.Empty(t, s.end())
-	require.Equal(t, partition.SessionRequest{Session: 7}, s.next(false), "it closes the session before")
-	require.Empty(t, s.end())
-	require.Equal(t, partition.SessionRequest{Epoch: partition.NoSession}, s.next(true))
+	require.Equal(t, partition.SessionRequest{Session: 7, Epoch: 1}, s.nextRequest(false))
+	s.remove(&partitionState{id: partID(1)})
+	s.remove(first)
+	require.Equal(t, partition.SessionRequest{Session: 7, Epoch: 2, Forgotten: []partition.ID{partID(0)}}, s.nextRequest(true))
+	require.Equal(t, partition.SessionRequest{Session: 7, Epoch: 3}, s.nextRequest(false))
+	require.Empty(t, s.reset())
+	require.Equal(t, partition.SessionRequest{Session: 7}, s.nextRequest(false), "it closes the previous session")
+	require.Empty(t, s.reset())
+	require.Equal(t, partition.SessionRequest{Epoch: partition.NoSession}, s.nextRequest(true))
 }
 
-func TestAnswersOfASession(t *testing.T) {
-	sent := func(s *session, p *part) {
-		s.name(p)
-		s.next(false)
+func TestFetchSessionIgnoresStaleResponses(t *testing.T) {
+	sent := func(s *fetchSession, p *partitionState) {
+		s.add(p)
+		s.nextRequest(false)
 	}
 	for name, tt := range map[string]struct {
-		before func(s *session, p *part) // one request has named p, another one has left after it
-		epoch  int32                     // of the request that is answered
-		counts bool
+		before   func(s *fetchSession, p *partitionState) // runs after request 0, which lists p, and request 1
+		epoch    int32                                    // epoch of the request that gets the response
+		accepted bool
 	}{
-		"the request that names it":          {func(*session, *part) {}, 0, true},
-		"a later request":                    {func(*session, *part) {}, 1, true},
-		"a request before the one that does": {func(s *session, p *part) { sent(s, p) }, 1, false},
-		"the newer request that names it":    {func(s *session, p *part) { sent(s, p) }, 2, true},
-		"it has left":                        {func(s *session, p *part) { s.leave(p) }, 1, false},
-		"it is paused": {func(s *session, p *part) {
+		"the request that lists the partition":       {func(*fetchSession, *partitionState) {}, 0, true},
+		"a later request":                            {func(*fetchSession, *partitionState) {}, 1, true},
+		"a request older than the one that lists it": {func(s *fetchSession, p *partitionState) { sent(s, p) }, 1, false},
+		"the newer request that lists it":            {func(s *fetchSession, p *partitionState) { sent(s, p) }, 2, true},
+		"the partition was removed":                  {func(s *fetchSession, p *partitionState) { s.remove(p) }, 1, false},
+		"the partition is paused": {func(s *fetchSession, p *partitionState) {
 			p.paused = true
-			s.prune()
+			s.removeSuspended()
 		}, 1, false},
-		"another part has its place": {func(s *session, _ *part) { sent(s, &part{id: at(0)}) }, 1, false},
-		"it is answered already":     {func(s *session, _ *part) { s.answered(0, at(0)) }, 1, false},
-		"the session has ended":      {func(s *session, _ *part) { s.end() }, 1, false},
+		"the partition's state was replaced":     {func(s *fetchSession, _ *partitionState) { sent(s, &partitionState{id: partID(0)}) }, 1, false},
+		"the partition already got its response": {func(s *fetchSession, _ *partitionState) { s.takePending(0, partID(0)) }, 1, false},
+		"the session has ended":                  {func(s *fetchSession, _ *partitionState) { s.reset() }, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, p := newSession(), &part{id: at(0)}
+			s, p := newFetchSession(), &partitionState{id: partID(0)}
 			sent(s, p)
-			require.True(t, p.awaited())
-			s.next(false)
+			require.True(t, p.fetchPending())
+			s.nextRequest(false)
 			tt.before(s, p)
-			got := s.answered(tt.epoch, at(0))
-			require.Equal(t, tt.counts, got != nil)
-			require.Equal(t, tt.counts, got == p)
-			if tt.counts {
-				require.False(t, p.awaited())
+			got := s.takePending(tt.epoch, partID(0))
+			require.Equal(t, tt.accepted, got != nil)
+			require.Equal(t, tt.accepted, got == p)
+			if tt.accepted {
+				require.False(t, p.fetchPending())
 			}
 		})
 	}

@@ -11,40 +11,41 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A consumer without a group reads a topic. Two partitions are added, with records from before the
-// consumer has heard of them. The start Latest skips only what was there when the consumer began.
-func TestAllPartitionsOfATopicAreReadWithoutAGroup(t *testing.T) {
+// While a consumer without a group reads a topic, two partitions are added, and one gets records
+// before the consumer learns of it. Latest skips only the records that existed when the consumer
+// started.
+func TestAllPartitionsReadsAddedPartitions(t *testing.T) {
 	for from, old := range map[Start]int{Earliest: 10, Latest: 0, AtTime: 10} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.partitions = 2
-			f.write(at(0), 5)
-			f.write(at(1), 5)
-			c := start(t, Config{Topics: []string{"a"}, AllPartitions: true, Start: from}, f)
+			f.write(partID(0), 5)
+			f.write(partID(1), 5)
+			c := newTestConsumer(t, Config{Topics: []string{"a"}, AllPartitions: true, Start: from}, f)
 			go func() {
 				time.Sleep(time.Second)
-				f.write(at(1), 1)
-				f.write(at(3), 2)
-				f.with(func() {
+				f.write(partID(1), 1)
+				f.write(partID(3), 2)
+				f.withLock(func() {
 					f.partitions = 4
-					close(f.changed)
-					f.changed = make(chan struct{})
+					close(f.metadataChanged)
+					f.metadataChanged = make(chan struct{})
 				})
 			}()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			got := make(map[Place]log.Offset)
+			got := make(map[TopicPartition]log.Offset)
 			for range old + 3 {
 				recs, err := c.Poll(ctx, 1)
 				require.NoError(t, err)
-				got[Place{recs[0].Topic, recs[0].Partition}] = recs[0].Offset
+				got[TopicPartition{recs[0].Topic, recs[0].Partition}] = recs[0].Offset
 			}
-			want := map[Place]log.Offset{place(1): 5, place(3): 1}
+			want := map[TopicPartition]log.Offset{topicPart(1): 5, topicPart(3): 1}
 			if old > 0 {
-				want[place(0)] = 4
+				want[topicPart(0)] = 4
 			}
 			require.Equal(t, want, got)
-			require.Equal(t, []Place{place(0), place(1), place(2), place(3)}, c.Assigned())
+			require.Equal(t, []TopicPartition{topicPart(0), topicPart(1), topicPart(2), topicPart(3)}, c.Assigned())
 		})
 	}
 }

@@ -16,25 +16,25 @@ var deletedPartition = partition.ID{Topic: partition.UUID{0xff}}
 // The coordinator sends no new assignment until a revocation is confirmed.
 func TestUnknownTopicDoesNotBlockRevocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.write(at(0), 10)
-		f.assign(at(0))
-		c := start(t, inGroup(), f)
-		take(t, t.Context(), c, 1)
+		f := newFakeCluster()
+		f.write(partID(0), 10)
+		f.assign(partID(0))
+		c := newTestConsumer(t, groupConfig(), f)
+		readRecords(t, t.Context(), c, 1)
 		assign := func(ids ...partition.ID) {
 			f.assign(ids...)
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
-		assign(at(0), at(1), deletedPartition)
+		assign(partID(0), partID(1), deletedPartition)
 		assign(deletedPartition)
-		require.Equal(t, []partition.ID{deletedPartition}, f.beats[len(f.beats)-1].Owned)
+		require.Equal(t, []partition.ID{deletedPartition}, f.heartbeats[len(f.heartbeats)-1].Owned)
 
-		assign(at(1), deletedPartition)
-		assign(at(1))
-		require.Equal(t, []Place{place(1)}, c.Assigned(), "the postponed assignment adds no duplicate")
+		assign(partID(1), deletedPartition)
+		assign(partID(1))
+		require.Equal(t, []TopicPartition{topicPart(1)}, c.Assigned(), "the postponed assignment adds no duplicate")
 
-		assign(at(1), deletedPartition)
+		assign(partID(1), deletedPartition)
 		require.NoError(t, c.Close(t.Context()))
 	})
 }
