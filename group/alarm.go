@@ -5,62 +5,63 @@ import (
 	"time"
 )
 
-// An alarm knows when which group must be ticked. The zero alarm is empty.
-type alarm struct {
-	at   map[string]time.Time // of each group that waits for something
-	heap wakings              // has an entry for each of those, perhaps others that have passed
+// A timerHeap tracks when each group needs its next Tick. The zero value is empty.
+type timerHeap struct {
+	deadlines map[string]time.Time // next tick of each group that needs one
+	heap      timerEntries         // one entry per deadline, plus stale entries
 }
 
-type waking struct {
+type timerEntry struct {
 	at    time.Time
 	group string
 }
 
-// set says when a group must be ticked next, zero for never, and reports whether
-// that is before all others. A group may be ticked earlier than it asked for: a time that
-// moves on, as most do, leaves the earlier one standing, so that the heap stays small.
-func (a *alarm) set(group string, at time.Time) (first bool) {
+// set schedules a group's next tick, or cancels it if at is zero, and reports whether it is the
+// earliest of all. If the group already has an earlier deadline, set keeps that one, so a group may
+// be ticked early. Most updates postpone a deadline, and ignoring them keeps the heap small.
+func (a *timerHeap) set(group string, at time.Time) (first bool) {
 	if at.IsZero() {
-		delete(a.at, group)
+		delete(a.deadlines, group)
 		return false
 	}
-	if have, ok := a.at[group]; ok && !at.Before(have) {
+	if current, ok := a.deadlines[group]; ok && !at.Before(current) {
 		return false
 	}
-	if a.at == nil {
-		a.at = map[string]time.Time{}
+	if a.deadlines == nil {
+		a.deadlines = map[string]time.Time{}
 	}
-	a.at[group] = at
-	heap.Push(&a.heap, waking{at: at, group: group})
-	return a.heap[0] == waking{at: at, group: group}
+	a.deadlines[group] = at
+	heap.Push(&a.heap, timerEntry{at: at, group: group})
+	return a.heap[0] == timerEntry{at: at, group: group}
 }
 
-// take removes a group that is due at now and returns it; none left: when the next
-// will be, zero for never.
-func (a *alarm) take(now time.Time) (group string, next time.Time) {
+// popDue removes and returns a group that is due at now. If no group is due, it returns an empty
+// name and the next deadline, which is zero if there is none.
+func (a *timerHeap) popDue(now time.Time) (group string, next time.Time) {
 	for len(a.heap) > 0 {
 		w := a.heap[0]
-		if at, ok := a.at[w.group]; !ok || !at.Equal(w.at) {
-			heap.Pop(&a.heap) // it has been set to another time since
+		if at, ok := a.deadlines[w.group]; !ok || !at.Equal(w.at) {
+			heap.Pop(&a.heap) // stale: the group was rescheduled or canceled
 			continue
 		}
 		if now.Before(w.at) {
 			return "", w.at
 		}
 		heap.Pop(&a.heap)
-		delete(a.at, w.group)
+		delete(a.deadlines, w.group)
 		return w.group, time.Time{}
 	}
 	return "", time.Time{}
 }
 
-type wakings []waking
+// timerEntries implements heap.Interface, with the earliest deadline first.
+type timerEntries []timerEntry
 
-func (w wakings) Len() int           { return len(w) }
-func (w wakings) Less(i, j int) bool { return w[i].at.Before(w[j].at) }
-func (w wakings) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
-func (w *wakings) Push(x any)        { *w = append(*w, x.(waking)) }
-func (w *wakings) Pop() any {
+func (w timerEntries) Len() int           { return len(w) }
+func (w timerEntries) Less(i, j int) bool { return w[i].at.Before(w[j].at) }
+func (w timerEntries) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
+func (w *timerEntries) Push(x any)        { *w = append(*w, x.(timerEntry)) }
+func (w *timerEntries) Pop() any {
 	last := (*w)[len(*w)-1]
 	*w = (*w)[:len(*w)-1]
 	return last

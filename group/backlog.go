@@ -8,64 +8,66 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A backlog holds what the store does not take at the moment: batches in their order, and
-// the answers that rest on them. Meanwhile the groups go on, and members keep their leases.
+// A backlog queues the batches that the store has not accepted yet, in order, together with the
+// replies that depend on them. Meanwhile the groups keep running, and members keep their leases.
 type backlog struct {
 	batches [][]log.Record
 	replies []Reply
-	refused bool // the store has refused the first batch
+	blocked bool // the store rejected the first batch, which awaits a retry
 }
 
 const (
-	maxBacklog   = 1 << 12 // batches; above that the term ends
-	backlogPause = 100 * time.Millisecond
+	maxBacklog           = 1 << 12 // maximum number of queued batches; exceeding it ends the term
+	backlogRetryInterval = 100 * time.Millisecond
 )
 
-// takesLater reports whether a store that refused a batch has written nothing, and may take
-// the same batch later: its in-sync replicas are too few, or its disk is full.
-func takesLater(err error) bool {
+// isRetriableAppendError reports whether a failed append wrote nothing and may succeed later. That
+// is the case when there are too few in-sync replicas or the disk is full.
+func isRetriableAppendError(err error) bool {
 	return errors.Is(err, partition.NotEnoughReplicas) || errors.Is(err, partition.DiskFull)
 }
 
-// append appends the backlog as far as the store takes it, and then answers.
-func (s *Service) append(t *term) {
-	b := &t.late
+// flushBacklog appends the queued batches until the store rejects one. Once all are appended, it
+// sends the queued replies.
+func (s *Service) flushBacklog(t *term) {
+	b := &t.backlog
 	for len(b.batches) > 0 {
-		s.stained = true
+		s.hasAppended = true
 		end, err := s.store.Append(b.batches[0])
 		switch {
 		case err == nil:
-			t.last, b.refused = end, false
+			t.appendedEnd, b.blocked = end, false
 			b.batches = b.batches[1:]
 			continue
-		case !takesLater(err) || len(b.batches) > maxBacklog:
-			s.drop(t, "append", err)
-		case !b.refused:
-			b.refused = true
+		case !isRetriableAppendError(err) || len(b.batches) > maxBacklog:
+			s.endTerm(t, "append", err)
+		case !b.blocked:
+			b.blocked = true
 			s.cfg.Logger.Warn("group records not written; trying again", "error", err)
-			s.wake()
+			s.wakeRun()
 		}
 		return
 	}
 	for _, r := range b.replies {
-		s.deliver(t, r.Token, r.Response, t.last)
+		s.sendReply(t, r.Token, r.Response, t.appendedEnd)
 	}
 	b.batches, b.replies = nil, nil
 }
 
-// answer answers the caller with that token. The answer rests on all records so far.
-func (s *Service) answer(t *term, token uint64, response any) {
-	t.late.replies = append(t.late.replies, Reply{Token: token, Response: response})
-	if !t.late.refused {
-		s.append(t)
+// queueReply queues a response to the call with the given token. The response depends on all
+// records written so far.
+func (s *Service) queueReply(t *term, token uint64, response any) {
+	t.backlog.replies = append(t.backlog.replies, Reply{Token: token, Response: response})
+	if !t.backlog.blocked {
+		s.flushBacklog(t)
 	}
 }
 
-// deliver hands an answer to the caller with that token. The caller returns it once all records
-// below end are committed.
-func (s *Service) deliver(t *term, token uint64, response any, end log.Offset) {
-	if done := s.waiting[token]; done != nil {
-		delete(s.waiting, token)
-		done <- answer{response: response, term: t, end: end}
+// sendReply passes a response to the call with the given token. The call returns it once all
+// records below end are committed.
+func (s *Service) sendReply(t *term, token uint64, response any, end log.Offset) {
+	if done := s.pendingCalls[token]; done != nil {
+		delete(s.pendingCalls, token)
+		done <- callResult{response: response, term: t, end: end}
 	}
 }

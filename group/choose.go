@@ -7,46 +7,47 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// The names of the assignors that each coordinator has.
+// Names of the built-in assignors.
 const (
-	uniform    = "uniform"
-	sticky     = "cooperative-sticky" // Kafka's name for what uniform does
-	byRange    = "range"
-	roundRobin = "roundrobin"
+	uniformName    = "uniform"
+	stickyName     = "cooperative-sticky" // Kafka's name for the same strategy as uniform
+	rangeName      = "range"
+	roundRobinName = "roundrobin"
 )
 
-// BuiltIn reports whether each coordinator has an assignor of that name.
+// BuiltIn reports whether name is a built-in assignor, which every coordinator has.
 func BuiltIn(name string) bool {
-	return slices.Contains([]string{"", uniform, sticky, byRange, roundRobin}, name)
+	return slices.Contains([]string{"", uniformName, stickyName, rangeName, roundRobinName}, name)
 }
 
-// canonical returns the name by which a group's records know an assignor; empty: the default.
-func canonical(name string) string {
-	if name == uniform || name == sticky {
+// canonicalAssignorName returns the name under which an assignor is stored in a group's records.
+// The default assignor is stored as the empty name.
+func canonicalAssignorName(name string) string {
+	if name == uniformName || name == stickyName {
 		return ""
 	}
 	return name
 }
 
-// assignor returns the assignor of a name, or nil.
-func (c Config) assignor(name string) Assignor {
+// assignorByName returns the assignor with the given name, or nil if there is none.
+func (c Config) assignorByName(name string) Assignor {
 	switch name {
-	case "", uniform, sticky:
+	case "", uniformName, stickyName:
 		return c.Assignor
-	case byRange:
+	case rangeName:
 		return Range{}
-	case roundRobin:
+	case roundRobinName:
 		return RoundRobin{}
 	}
 	return c.Assignors[name]
 }
 
-// assignor returns the name of the group's assignor: the one that most members have chosen, and
-// the first of them by name.
-func (c *Coordinator) assignor() string {
+// assignorName returns the name of the assignor that most members have chosen. Ties go to the name
+// that sorts first.
+func (c *Coordinator) assignorName() string {
 	votes := make(map[string]int)
 	best := ""
-	for _, id := range c.order {
+	for _, id := range c.memberIDs {
 		name := c.members[id].options.Assignor
 		votes[name]++
 		if votes[name] > votes[best] || votes[name] == votes[best] && name < best {
@@ -56,13 +57,13 @@ func (c *Coordinator) assignor() string {
 	return best
 }
 
-// An AssignFunc is an application's own assignor. For each topic, and for each of its partitions, it
-// returns the index of the member that shall read the partition. Only members that subscribe to the
-// topic may have it; -1 leaves the partition to no member.
+// An AssignFunc is a custom assignor. For each topic, and for each partition of that topic, it
+// returns the index of the member that should read the partition, or -1 to leave it unassigned. The
+// member must subscribe to the topic.
 //
-// It must be a function: the same arguments give the same result, at each broker. Members come by
-// rising id, topics by rising name. It must not wait for anything, and must not change its
-// arguments. While it fails, the members keep what they have.
+// The function must be deterministic: the same arguments give the same result on every broker.
+// Members are sorted by ID and topics by name. It must not block or modify its arguments. While it
+// fails, the members keep their partitions.
 type AssignFunc func(members []Subscriber, topics []Topic) [][]int
 
 // Assign implements [Assignor].
@@ -85,31 +86,31 @@ func (f AssignFunc) Assign(members []Subscriber, topics []Topic) [][]partition.I
 	return targets
 }
 
-// Range gives each member neighbouring partitions of each topic. If topics have equally many
-// partitions and the same members, partition n of each of them goes to the same member. So records
-// with equal keys meet there.
+// Range assigns each member a contiguous range of each topic's partitions. If topics have the same
+// partition count and the same subscribers, partition n of every topic goes to the same member,
+// which therefore sees all records with a given key.
 //
-// Members keep their order, so that few partitions move. With many small topics the first members
-// have more to do than the last.
+// Members keep their relative order across rebalances, so that few partitions move. With many small
+// topics, the first members get more partitions than the last.
 type Range struct{}
 
 // Assign implements [Assignor].
 func (Range) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
-	first := make([]partition.PartitionID, len(members)) // of those that a member has
+	first := make([]partition.PartitionID, len(members)) // lowest partition number in each member's target
 	for m := range members {
 		first[m] = maxList
 		for _, id := range members[m].Target {
 			first[m] = min(first[m], id.Partition)
 		}
 	}
-	order := ranked(members)
+	order := rankMembers(members)
 	slices.SortStableFunc(order, func(m, n int) int { return cmp.Compare(first[m], first[n]) })
 	targets := make([][]partition.ID, len(members))
 	for _, t := range topics {
-		readers := subscribers(order, members, t)
+		readers := subscribersOf(order, members, t)
 		next := 0
 		for i, m := range readers {
-			for range share(t.Partitions, len(readers), i) {
+			for range rangeSize(t.Partitions, len(readers), i) {
 				targets[m] = append(targets[m], t.Partition(next))
 				next++
 			}
@@ -118,26 +119,26 @@ func (Range) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
 	return targets
 }
 
-// share returns how many of n partitions the member at index i of all gets.
-func share(n, all, i int) int {
-	if i < n%all {
-		return n/all + 1
+// rangeSize returns how many of n partitions the i-th of the given number of members gets.
+func rangeSize(n, members, i int) int {
+	if i < n%members {
+		return n/members + 1
 	}
-	return n / all
+	return n / members
 }
 
-// RoundRobin deals the partitions of all topics to the members in turn, as Kafka does. Members with
-// the same topics have equally many partitions, or one more. Many partitions move when a member
-// comes or goes.
+// RoundRobin assigns the partitions of all topics to the members in turn, as Kafka does. The
+// partition counts of members with the same subscription differ by at most one. Many partitions
+// move when a member joins or leaves.
 type RoundRobin struct{}
 
 // Assign implements [Assignor].
 func (RoundRobin) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
-	order := ranked(members)
+	order := rankMembers(members)
 	targets := make([][]partition.ID, len(members))
 	turn := 0
 	for _, t := range topics {
-		if len(subscribers(order, members, t)) == 0 {
+		if len(subscribersOf(order, members, t)) == 0 {
 			continue
 		}
 		for p := range t.Partitions {
@@ -152,9 +153,10 @@ func (RoundRobin) Assign(members []Subscriber, topics []Topic) [][]partition.ID 
 	return targets
 }
 
-// ranked returns the indices of members: static members by instance, then the others by id. So a
-// static member has the same place after each start.
-func ranked(members []Subscriber) []int {
+// rankMembers returns the indices of members, with static members first, sorted by instance ID, and
+// the others after them, sorted by member ID. A static member therefore keeps its rank across
+// restarts.
+func rankMembers(members []Subscriber) []int {
 	order := make([]int, len(members))
 	for m := range order {
 		order[m] = m
@@ -169,7 +171,7 @@ func ranked(members []Subscriber) []int {
 	return order
 }
 
-// subscribers returns those of order that want a topic.
-func subscribers(order []int, members []Subscriber, t Topic) []int {
+// subscribersOf returns the elements of order whose members subscribe to t.
+func subscribersOf(order []int, members []Subscriber, t Topic) []int {
 	return slices.DeleteFunc(slices.Clone(order), func(m int) bool { return !subscribes(members[m], t) })
 }

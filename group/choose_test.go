@@ -11,23 +11,24 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Each assignor gives each partition to one member that wants it. It is a function, and balanced: of
-// members with the same topics, none has two partitions more of one topic (range) or of all.
+// Each assignor must be deterministic and give every partition to exactly one subscriber. Among
+// members with the same subscription, partition counts differ by at most one per topic, and for
+// round robin also in total.
 func TestAssignorsAreBalanced(t *testing.T) {
-	for name, a := range map[string]Assignor{byRange: Range{}, roundRobin: RoundRobin{}} {
+	for name, a := range map[string]Assignor{rangeName: Range{}, roundRobinName: RoundRobin{}} {
 		t.Run(name, func(t *testing.T) {
 			rapid.Check(t, func(t *rapid.T) {
-				topics := drawTopics(t)
-				alike := rapid.Bool().Draw(t, "alike")
-				members := drawMembers(t, topics, alike)
+				topics := genTopics(t)
+				sameTopics := rapid.Bool().Draw(t, "alike")
+				members := genMembers(t, topics, sameTopics)
 				for i := range members {
 					if rapid.Bool().Draw(t, "static") {
 						members[i].Instance = fmt.Sprint("i", len(members)-i)
 					}
 				}
-				targets, err := assign(a, members, topics)
+				targets, err := runAssignor(a, members, topics)
 				require.NoError(t, err)
-				again, _ := assign(a, members, topics)
+				again, _ := runAssignor(a, members, topics)
 				require.Equal(t, targets, again)
 				want := 0
 				for _, topic := range topics {
@@ -40,12 +41,12 @@ func TestAssignorsAreBalanced(t *testing.T) {
 					if len(counts) > 0 {
 						want += topic.Partitions
 					}
-					if len(counts) > 0 && (name == byRange || alike) {
+					if len(counts) > 0 && (name == rangeName || sameTopics) {
 						require.LessOrEqual(t, slices.Max(counts)-slices.Min(counts), 1)
 					}
 				}
 				require.Len(t, slices.Concat(targets...), want)
-				if name == roundRobin && alike {
+				if name == roundRobinName && sameTopics {
 					most := slices.MaxFunc(targets, func(a, b []partition.ID) int { return len(a) - len(b) })
 					least := slices.MinFunc(targets, func(a, b []partition.ID) int { return len(a) - len(b) })
 					require.LessOrEqual(t, len(most)-len(least), 1)
@@ -53,25 +54,26 @@ func TestAssignorsAreBalanced(t *testing.T) {
 				for i := range members {
 					members[i].Target = targets[i]
 				}
-				if again, _ = assign(a, members, topics); alike || name == roundRobin {
-					require.Equal(t, targets, again, "nothing has changed, and nothing moves")
+				if again, _ = runAssignor(a, members, topics); sameTopics || name == roundRobinName {
+					require.Equal(t, targets, again, "no partition moves if the input is unchanged")
 				}
 			})
 		})
 	}
 }
 
-// Two topics with equally many partitions share their members' order, whatever the members had.
-func TestRangeBringsEqualPartitionsTogether(t *testing.T) {
+// For two topics with the same partition count, partition n of both goes to the same member,
+// regardless of the previous assignment.
+func TestRangeColocatesEqualPartitionNumbers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(0, 12).Draw(t, "partitions")
 		topics := []Topic{{"a", partition.UUID{1}, n}, {"b", partition.UUID{2}, n}}
-		members := drawMembers(t, topics, true)
+		members := genMembers(t, topics, true)
 		for p := range n {
 			m := &members[rapid.IntRange(0, len(members)-1).Draw(t, "owner")]
-			m.Target = append(m.Target, id(1, p))
+			m.Target = append(m.Target, partitionID(1, p))
 		}
-		targets, err := assign(Range{}, members, topics)
+		targets, err := runAssignor(Range{}, members, topics)
 		require.NoError(t, err)
 		for _, ids := range targets {
 			for _, p := range ids {
@@ -82,17 +84,17 @@ func TestRangeBringsEqualPartitionsTogether(t *testing.T) {
 	})
 }
 
-// A member with a new id does not push the others about.
-func TestRangeKeepsTheOrderOfMembers(t *testing.T) {
+// A new member whose ID sorts first does not shift the existing members' order.
+func TestRangeKeepsMemberOrder(t *testing.T) {
 	topics := []Topic{{"a", partition.UUID{1}, 6}}
 	members := []Subscriber{
-		{Member: "k", Topics: []string{"a"}}, // new, and first by id
-		{Member: "x", Topics: []string{"a"}, Target: parts("a3 a4 a5")},
-		{Member: "y", Topics: []string{"a"}, Target: parts("a0 a1 a2")},
+		{Member: "k", Topics: []string{"a"}}, // new, and first by ID
+		{Member: "x", Topics: []string{"a"}, Target: parseIDs("a3 a4 a5")},
+		{Member: "y", Topics: []string{"a"}, Target: parseIDs("a0 a1 a2")},
 	}
-	targets, err := assign(Range{}, members, topics)
+	targets, err := runAssignor(Range{}, members, topics)
 	require.NoError(t, err)
-	require.Equal(t, [][]partition.ID{parts("a4 a5"), parts("a2 a3"), parts("a0 a1")}, targets)
+	require.Equal(t, [][]partition.ID{parseIDs("a4 a5"), parseIDs("a2 a3"), parseIDs("a0 a1")}, targets)
 }
 
 func TestAssignFunc(t *testing.T) {
@@ -100,24 +102,24 @@ func TestAssignFunc(t *testing.T) {
 	members := []Subscriber{{Member: "x", Topics: []string{"a", "b"}}, {Member: "y", Topics: []string{"a"}}}
 	for name, tt := range map[string]struct {
 		owners [][]int
-		want   [][]partition.ID // nil: an error
+		want   [][]partition.ID // nil if an error is expected
 	}{
-		"each partition has a member": {[][]int{{1, 0}, {0}}, [][]partition.ID{parts("a1 b0"), parts("a0")}},
-		"one is left out":             {[][]int{{1, 1}, {-1}}, [][]partition.ID{parts(""), parts("a0 a1")}},
-		"a topic is missing":          {[][]int{{1, 0}}, nil},
-		"a partition is missing":      {[][]int{{1}, {0}}, nil},
-		"there is no such member":     {[][]int{{1, 2}, {0}}, nil},
-		"the member does not want it": {[][]int{{1, 0}, {1}}, nil},
+		"each partition has a member":   {[][]int{{1, 0}, {0}}, [][]partition.ID{parseIDs("a1 b0"), parseIDs("a0")}},
+		"one partition is unassigned":   {[][]int{{1, 1}, {-1}}, [][]partition.ID{parseIDs(""), parseIDs("a0 a1")}},
+		"a topic is missing":            {[][]int{{1, 0}}, nil},
+		"a partition is missing":        {[][]int{{1}, {0}}, nil},
+		"there is no such member":       {[][]int{{1, 2}, {0}}, nil},
+		"the member does not subscribe": {[][]int{{1, 0}, {1}}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := assign(AssignFunc(func([]Subscriber, []Topic) [][]int { return tt.owners }), members, topics)
+			got, err := runAssignor(AssignFunc(func([]Subscriber, []Topic) [][]int { return tt.owners }), members, topics)
 			require.Equal(t, tt.want == nil, err != nil)
 			require.Equal(t, fmt.Sprint(tt.want), fmt.Sprint(got))
 		})
 	}
 }
 
-func TestTheGroupChoosesItsAssignor(t *testing.T) {
+func TestGroupUsesMajorityAssignor(t *testing.T) {
 	for _, tt := range []struct {
 		names []string
 		want  string
@@ -129,24 +131,24 @@ func TestTheGroupChoosesItsAssignor(t *testing.T) {
 		{[]string{"roundrobin", "range"}, "range"},
 		{[]string{"mine", "range", "mine", "range"}, "mine"},
 	} {
-		s := newScript(t)
+		s := newCoordinatorDriver(t)
 		s.c.cfg.Assignors = map[string]Assignor{"mine": Uniform{}}
 		for i, name := range tt.names {
-			s.say(HeartbeatRequest{Member: fmt.Sprint("m", i), Topics: []string{"a"}, Assignor: name})
+			s.call(HeartbeatRequest{Member: fmt.Sprint("m", i), Topics: []string{"a"}, Assignor: name})
 		}
-		require.Equal(t, tt.want, s.c.assignor(), "%v", tt.names)
+		require.Equal(t, tt.want, s.c.assignorName(), "%v", tt.names)
 		s.reload()
-		require.Equal(t, tt.want, s.c.assignor(), "%v", tt.names)
+		require.Equal(t, tt.want, s.c.assignorName(), "%v", tt.names)
 	}
 }
 
-// The new coordinator's broker lacks the assignor of the group. The members keep their partitions,
-// and the log says why.
-func TestAnAssignorThatIsMissingIsNamed(t *testing.T) {
-	s := newScript(t)
+// The new coordinator's broker lacks the group's assignor. The members keep their partitions, and
+// the error names the assignor.
+func TestMissingAssignorIsNamedInError(t *testing.T) {
+	s := newCoordinatorDriver(t)
 	s.c.cfg.Assignors = map[string]Assignor{"mine": Uniform{}}
-	s.say(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Assignor: "mine"})
-	s.say(HeartbeatRequest{Member: "y", Topics: []string{"a"}, Assignor: "mine"})
+	s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Assignor: "mine"})
+	s.call(HeartbeatRequest{Member: "y", Topics: []string{"a"}, Assignor: "mine"})
 	s.reload()
 	out := s.c.Step(s.now, Heartbeat{Token: 99, Request: HeartbeatRequest{Group: "g", Member: "z", Sequence: 1, Topics: []string{"a"}}, Topics: s.topics})
 	require.ErrorContains(t, out.Fault, `assignor "mine"`)

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// asleep returns what the clock reads after a sleep during which the monotonic clock stood
-// still. The seconds of the wall clock begin at bit 30 of a Time's first word; the test checks
-// that they do.
-func asleep(t *testing.T, now time.Time, seconds int) time.Time {
+// afterSuspend returns the time after a suspension during which the monotonic clock stood still. It
+// relies on the wall clock's seconds starting at bit 30 of a Time's first word, and asserts that
+// they do.
+func afterSuspend(t *testing.T, now time.Time, seconds int) time.Time {
 	later := now
 	*(*uint64)(unsafe.Pointer(&later)) += uint64(seconds) << 30
 	require.Zero(t, later.Sub(now), "the monotonic clock")
@@ -20,8 +20,9 @@ func asleep(t *testing.T, now time.Time, seconds int) time.Time {
 	return later
 }
 
-// A laptop sleeps for an hour. Its member's partitions belong to others when it wakes up.
-func TestALeaseEndsWhileTheMachineSleeps(t *testing.T) {
+// A laptop is suspended for an hour. When it resumes, its member's partitions belong to other
+// members.
+func TestLeaseExpiresDuringSystemSuspend(t *testing.T) {
 	now := time.Now()
 	id := partition.ID{Topic: partition.UUID{1}}
 	s := NewSession(SessionConfig{Group: "g", Member: "m", Topics: []string{"t"}})
@@ -31,12 +32,12 @@ func TestALeaseEndsWhileTheMachineSleeps(t *testing.T) {
 		Assignment: &Assignment{Version: 1, Partitions: []partition.ID{id}},
 	}})
 	require.Equal(t, []partition.ID{id}, out.Assigned)
-	require.True(t, s.Holds(asleep(t, now, 29), id))
-	woken := asleep(t, now, 3600)
+	require.True(t, s.Holds(afterSuspend(t, now, 29), id))
+	woken := afterSuspend(t, now, 3600)
 	require.False(t, s.Holds(woken, id))
 	require.Equal(t, []partition.ID{id}, s.Step(woken, Tick{}).Lost)
 
-	set := now.Add(time.Minute) // and the wall clock was set back by an hour
+	set := now.Add(time.Minute) // a minute passes, but the wall clock is set back by an hour
 	*(*uint64)(unsafe.Pointer(&set)) -= 3600 << 30
-	require.False(t, before(set, now.Add(30*time.Second)))
+	require.False(t, beforeOnBothClocks(set, now.Add(30*time.Second)))
 }

@@ -13,24 +13,24 @@ import (
 
 // Group record format
 //
-// A partition of __consumer_offsets holds commits and the state of groups. Package offsets has
-// the format of commits. Keys are Kafka's. Values are not, because they hold more than Kafka's.
-// Integers are big-endian.
+// A partition of __consumer_offsets holds commits and group state. Package offsets defines the
+// format of commits. The keys are the same as Kafka's. The values differ, because they hold more
+// fields. Integers are big-endian.
 //
 //	key    int16   kind: 3 group epoch, 4 topics, 5 member, 6 assignment epoch,
-//	               7 target of a member, 8 present assignment of a member, 9 group,
-//	               10 options of a member
+//	               7 member's target assignment, 8 member's current assignment,
+//	               9 group, 10 member's options
 //	       string  group: int16 length and that many bytes
-//	       string  member, likewise; kinds 5, 7, 8 and 10 only
+//	       string  member, in the same format; kinds 5, 7, 8 and 10 only
 //
-//	value  int16   version: 2 for kind 5, else 1
+//	value  int16   version: 2 for kind 5, otherwise 1
 //	       the fields as EncodeRecord writes them, see package wire
 //
-// Without a value the record says that its subject is gone. Kind 5 of version 1 has no home.
+// A record without a value is a tombstone. Version 1 of kind 5 has no Home field.
 //
-// A reader skips records of other kinds, because a later release may write more of them. It
-// refuses a known kind with a newer version or with bytes left over. Changing any of this
-// needs a new version of the value.
+// The decoder skips records of unknown kinds, because a later release may add kinds. It rejects a
+// known kind with a newer version or with trailing bytes. Any change to the format needs a new
+// value version.
 const (
 	kindEpoch       = 3
 	kindTopics      = 4
@@ -40,16 +40,16 @@ const (
 	kindCurrent     = 8
 	kindGroup       = 9
 	kindOptions     = 10
-	kindBarrier     = 0x7ffe // carries nothing: once it is committed, so is all before it
+	kindBarrier     = 0x7ffe // no content; once it is committed, so are all earlier records
 
 	valueVersion  = 1
-	memberVersion = 2 // of kind 5: since it has a home
+	memberVersion = 2 // version of kindMember; version 2 added Home
 )
 
-// ErrRecord is matched by errors about records of a group that cannot be read.
+// ErrRecord is wrapped by the errors for group records that cannot be decoded.
 var ErrRecord = errors.New("unreadable record of a consumer group")
 
-// EncodeRecord returns the bytes of a record of the group.
+// EncodeRecord encodes the key and value of one of the group's records.
 func EncodeRecord(group string, rec Record) (key, value []byte) {
 	w := wire.NewWriter(nil)
 	switch rec := rec.(type) {
@@ -133,13 +133,13 @@ func EncodeRecord(group string, rec Record) (key, value []byte) {
 		w.Int32(int32(rec.Epoch))
 		w.Int32(int32(rec.Previous))
 		w.Uint8(uint8(rec.State))
-		encodeGiven(w, rec.Assigned)
-		encodeGiven(w, rec.Pending)
+		encodeAssignedPartitions(w, rec.Assigned)
+		encodeAssignedPartitions(w, rec.Pending)
 	}
 	return key, w.Bytes()
 }
 
-// encodeBatch returns records of a group as a store takes them.
+// encodeBatch encodes a group's records for appending to a store.
 func encodeBatch(group string, records []Record, timestamp int64) []log.Record {
 	batch := make([]log.Record, 0, len(records))
 	for _, rec := range records {
@@ -149,8 +149,8 @@ func encodeBatch(group string, records []Record, timestamp int64) []log.Record {
 	return batch
 }
 
-// DecodeRecord decodes a record of any group. A record of a kind that this release
-// does not know gives nil and no error.
+// DecodeRecord decodes a record of any group. For a record kind that this release does not know, it
+// returns a nil record and no error.
 func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 	if len(key) < 2 {
 		return "", nil, fmt.Errorf("%w: key of %d bytes", ErrRecord, len(key))
@@ -228,7 +228,7 @@ func decodeValue(r *wire.Reader, kind, version int16, member string) Record {
 	default:
 		return CurrentRecord{
 			Member: member, Version: Version(r.Int64()), Epoch: MemberEpoch(r.Int32()), Previous: MemberEpoch(r.Int32()),
-			State: State(r.Uint8()), Assigned: decodeGiven(r), Pending: decodeGiven(r),
+			State: State(r.Uint8()), Assigned: decodeAssignedPartitions(r), Pending: decodeAssignedPartitions(r),
 		}
 	}
 }
@@ -254,19 +254,19 @@ func tombstone(kind int16, member string) Record {
 	}
 }
 
-// barrier returns a record that says nothing.
-func barrier(timestamp int64) log.Record {
+// barrierRecord returns a record without content, which DecodeRecord skips.
+func barrierRecord(timestamp int64) log.Record {
 	return log.Record{Timestamp: timestamp, Key: encodeKey(kindBarrier, "", "")}
 }
 
-func ofMember(kind int16) bool {
+func isMemberKind(kind int16) bool {
 	return kind == kindMember || kind == kindTarget || kind == kindCurrent || kind == kindOptions
 }
 
 func encodeKey(kind int16, group, member string) []byte {
 	b := binary.BigEndian.AppendUint16(nil, uint16(kind))
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(group))), group...)
-	if ofMember(kind) {
+	if isMemberKind(kind) {
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(member))), member...)
 	}
 	return b
@@ -274,7 +274,7 @@ func encodeKey(kind int16, group, member string) []byte {
 
 func decodeKey(kind int16, b []byte) (group, member string, err error) {
 	group, b, ok := cutString(b)
-	if ok && ofMember(kind) {
+	if ok && isMemberKind(kind) {
 		member, b, ok = cutString(b)
 	}
 	if !ok || len(b) > 0 {
@@ -294,7 +294,7 @@ func cutString(b []byte) (s string, rest []byte, ok bool) {
 	return string(b[:n]), b[n:], true
 }
 
-func encodeGiven(w *wire.Writer, all []Given) {
+func encodeAssignedPartitions(w *wire.Writer, all []AssignedPartition) {
 	w.Count(len(all))
 	for _, g := range all {
 		g.ID.Encode(w)
@@ -302,8 +302,8 @@ func encodeGiven(w *wire.Writer, all []Given) {
 	}
 }
 
-func decodeGiven(r *wire.Reader) []Given {
-	return wire.List(r, maxList, 24, func() Given {
-		return Given{ID: partition.DecodeID(r), Epoch: MemberEpoch(r.Int32())}
+func decodeAssignedPartitions(r *wire.Reader) []AssignedPartition {
+	return wire.List(r, maxList, 24, func() AssignedPartition {
+		return AssignedPartition{ID: partition.DecodeID(r), Epoch: MemberEpoch(r.Int32())}
 	})
 }

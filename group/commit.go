@@ -5,15 +5,15 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// noOffset, in a commit from outside the group, deletes the commit of that partition. A group
-// without members ends with its last commit.
-const noOffset = -1
+// deleteOffset is the offset with which a non-member deletes a partition's commit. An empty group
+// is deleted together with its last commit.
+const deleteOffset = -1
 
-// commit accepts a member's commit for the partitions that it holds. If the group has no
-// members, it accepts the commit of any client. A member may be a few epochs ahead of the
-// commit, if it has held the partition since then (KIP-1251).
-func (c *Coordinator) commit(token uint64, r *offsets.CommitRequest) {
-	m, code := c.committer(r)
+// handleCommit accepts a member's commit for the partitions that it holds. If the group is empty,
+// it accepts commits from non-members. The commit's epoch may be older than the member's, provided
+// that the member has held the partition since that epoch (KIP-1251).
+func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
+	m, code := c.validateCommitter(r)
 	if code != partition.OK {
 		c.reply(token, offsets.CommitResponse{Code: code})
 		return
@@ -22,29 +22,30 @@ func (c *Coordinator) commit(token uint64, r *offsets.CommitRequest) {
 	for _, p := range r.Partitions {
 		code := partition.OK
 		switch {
-		case p.Offset < noOffset || p.ID.Partition < 0 || len(p.Metadata) > offsets.MaxMetadata:
+		case p.Offset < deleteOffset || p.ID.Partition < 0 || len(p.Metadata) > offsets.MaxMetadata:
 			code = partition.Malformed
-		case m != nil && p.Offset == noOffset:
+		case m != nil && p.Offset == deleteOffset:
 			code = partition.Malformed
 		case m != nil && !m.mayCommit(p.ID, r.MemberEpoch):
 			code = partition.StaleMember
-		case p.Offset == noOffset:
-			c.write(CommitRecord{Partition: p.ID})
+		case p.Offset == deleteOffset:
+			c.writeRecord(CommitRecord{Partition: p.ID})
 		default:
-			c.write(CommitRecord{Partition: p.ID, Commit: &offsets.Commit{
+			c.writeRecord(CommitRecord{Partition: p.ID, Commit: &offsets.Commit{
 				Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata, Timestamp: c.now.UnixMilli(),
 			}})
 		}
 		codes = append(codes, code)
 	}
 	if m == nil {
-		c.end()
+		c.deleteIfUnused()
 	}
 	c.reply(token, offsets.CommitResponse{Partitions: codes})
 }
 
-// committer returns the member that a commit comes from; nil: from outside.
-func (c *Coordinator) committer(r *offsets.CommitRequest) (*member, partition.Code) {
+// validateCommitter checks the sender and sequence number of a commit. It returns the sending
+// member, or nil for a non-member.
+func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, partition.Code) {
 	if r.MemberEpoch <= offsets.NoMember {
 		if len(c.members) > 0 {
 			return nil, partition.GroupNotEmpty

@@ -9,52 +9,52 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// forget asks to delete the commits of some partitions.
-func (s *script) forget(member string, epoch MemberEpoch, list string) string {
+// deleteCommits requests the deletion of the commits for the listed partitions.
+func (s *coordinatorDriver) deleteCommits(member string, epoch MemberEpoch, list string) string {
 	r := offsets.CommitRequest{Group: "g", Member: member, MemberEpoch: epoch}
-	for _, id := range parts(list) {
+	for _, id := range parseIDs(list) {
 		r.Partitions = append(r.Partitions, offsets.PartitionCommit{ID: id, Offset: -1})
 	}
-	s.tokens++
-	s.step(Commit{Token: s.tokens, Request: r})
-	return s.answer(s.tokens)
+	s.lastToken++
+	s.step(Commit{Token: s.lastToken, Request: r})
+	return s.response(s.lastToken)
 }
 
-func TestCommitsAreDeletedFromOutside(t *testing.T) {
-	s := newScript(t)
+func TestNonMemberDeletesCommits(t *testing.T) {
+	s := newCoordinatorDriver(t)
 	s.join("x", "a", "b")
 	s.commit("x", 1, "a0 b0")
-	require.Equal(t, code(partition.GroupNotEmpty), s.forget("", offsets.NoMember, "a0 b0"))
-	require.Equal(t, code(partition.Malformed), s.forget("x", 1, "a0"), "a member commits offsets")
-	s.say(HeartbeatRequest{Member: "x", Epoch: Leave})
+	require.Equal(t, formatCode(partition.GroupNotEmpty), s.deleteCommits("", offsets.NoMember, "a0 b0"))
+	require.Equal(t, formatCode(partition.Malformed), s.deleteCommits("x", 1, "a0"), "a member may not delete commits")
+	s.call(HeartbeatRequest{Member: "x", Epoch: Leave})
 
-	require.Equal(t, "ok", s.forget("", offsets.NoMember, "a0"))
+	require.Equal(t, "ok", s.deleteCommits("", offsets.NoMember, "a0"))
 	require.Equal(t, []partition.UUID{{2}}, s.c.Committed())
 	s.reload()
-	require.Equal(t, "ok, ok", s.forget("", offsets.NoMember, "a0 b0"), "once more does no harm")
+	require.Equal(t, "ok, ok", s.deleteCommits("", offsets.NoMember, "a0 b0"), "deleting again is harmless")
 	require.True(t, s.c.Gone(), "nothing is left of the group")
 	s.reload()
-	require.True(t, s.c.Gone(), "nor does it come back")
+	require.True(t, s.c.Gone(), "the group stays deleted after a reload")
 	require.Equal(t, "ok e1 v1 a0 a1 a2 a3", s.join("x", "a"))
 }
 
-func TestGroupWithoutCommitsIsDeletedByACommitOfNothing(t *testing.T) {
-	s := newScript(t)
+func TestEmptyCommitDeletesUnusedGroup(t *testing.T) {
+	s := newCoordinatorDriver(t)
 	s.join("x", "a")
-	s.forget("", offsets.NoMember, "")
-	s.say(HeartbeatRequest{Member: "x", Epoch: Leave})
+	s.deleteCommits("", offsets.NoMember, "")
+	s.call(HeartbeatRequest{Member: "x", Epoch: Leave})
 	require.False(t, s.c.Gone())
-	s.forget("", offsets.NoMember, "")
+	s.deleteCommits("", offsets.NoMember, "")
 	require.True(t, s.c.Gone())
 }
 
-// An empty group accepts commits from outside, but a former member is not an outsider: its stale
-// commit would undo a reset, or the progress of its successor.
+// An empty group accepts commits from non-members, but not from a former member: its stale commit
+// would undo an offset reset or its successor's progress.
 func TestFencedMemberCannotCommitToEmptyGroup(t *testing.T) {
-	s := newScript(t)
+	s := newCoordinatorDriver(t)
 	s.join("x", "a")
-	s.say(HeartbeatRequest{Member: "x", Epoch: Leave})
-	require.Equal(t, code(partition.UnknownMember), s.commit("x", 1, "a0"))
+	s.call(HeartbeatRequest{Member: "x", Epoch: Leave})
+	require.Equal(t, formatCode(partition.UnknownMember), s.commit("x", 1, "a0"))
 	require.Empty(t, s.c.Committed())
 	require.Equal(t, "ok", s.commit("", offsets.NoMember, "a0"))
 }

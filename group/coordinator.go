@@ -11,38 +11,40 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Input is one thing that has happened to a group. The set is closed: Loaded,
-// Tick, Heartbeat, Commit, Changed and Forget are all there are.
+// An Input is an event for a [Coordinator]. It is one of Loaded, Tick, Heartbeat, Commit, Changed
+// and Forget.
 type Input interface{ input() }
 
 type (
-	// Loaded: all records of the group have been given to Load. It comes once, and first.
+	// Loaded reports that all of the group's records have been passed to Load. It is sent once, as
+	// the first input.
 	Loaded struct{}
 
-	// Heartbeat: a member has spoken. Topics are those of Names(Request.Topics) that there
-	// are, by rising name. The answer, now or later, carries Token.
+	// Heartbeat carries a member's heartbeat request. Topics lists the existing topics among
+	// Names(Request.Topics), sorted by name. The reply carries Token, and may come from a later
+	// step.
 	Heartbeat struct {
 		Token   uint64
 		Request HeartbeatRequest
 		Topics  []Topic
 	}
 
-	// Commit: a client asks to commit. It is answered at once.
+	// Commit carries an offset commit request. The reply comes from the same step.
 	Commit struct {
 		Token   uint64
 		Request offsets.CommitRequest
 	}
 
-	// Changed: the cluster's metadata is newer. Topics are those of Names(nil) that there
-	// are, by rising name, Brokers all that are registered. Deleted are those of Committed()
-	// that are not there.
+	// Changed reports a change of the cluster metadata. Topics lists the existing topics among
+	// Names(nil), sorted by name. Brokers lists all registered brokers. Deleted lists the topics
+	// among Committed() that do not exist.
 	Changed struct {
 		Topics  []Topic
 		Brokers []partition.Broker
 		Deleted []partition.UUID
 	}
 
-	// Forget: the caller no longer waits for the answer with Token.
+	// Forget reports that the caller has stopped waiting for the reply with Token.
 	Forget struct{ Token uint64 }
 )
 
@@ -53,77 +55,80 @@ func (Commit) input()    {}
 func (Changed) input()   {}
 func (Forget) input()    {}
 
-// An Output is what the shell of a coordinator must do now, in the order of the
-// fields. The zero Output is nothing.
+// An Output lists the actions that the caller of [Coordinator.Step] must perform, in field order.
+// The zero Output requires no action.
 type Output struct {
 	// Records must be appended as one batch. The coordinator's state already includes them. If
 	// they cannot be appended, discard the coordinator, and load a new one.
 	Records []Record
 
-	// Replies may be sent when these records, and all before them, are committed: they
-	// may tell of what an earlier step has written.
+	// Replies may be sent once these records and all earlier ones are committed. A reply may depend
+	// on records from an earlier step.
 	Replies []Reply
 
-	// Waiting, unless it is empty, is for people to know: the group has been waiting for
-	// these members for a while.
+	// Waiting lists the members that have been holding up a rebalance for a while. It is meant for
+	// logging.
 	Waiting []Waiting
 
-	// Fault says why the group's assignor has no result. The members keep their partitions.
+	// Fault is the error of the group's assignor, if it failed. The members keep their partitions.
 	Fault error
 
-	// Expired is the number of commits that the group has just lost, because they were too old.
+	// Expired is the number of commits that expired in this step.
 	Expired int
 
-	// Wake is when Tick must come, at the latest. Zero: never.
+	// Wake is the latest time for the next Tick, or zero if none is needed.
 	Wake time.Time
 }
 
-// A Reply answers one request: a HeartbeatResponse or an offsets.CommitResponse.
+// A Reply carries the response to one request: a HeartbeatResponse or an offsets.CommitResponse.
 type Reply struct {
 	Token    uint64
 	Response any
 
-	// AtOnce says that the answer may be sent without waiting for any record: it tells the
-	// member nothing, and only prolongs its lease. So a slow disk costs no member its lease.
+	// AtOnce means that the response only extends the member's lease, so it may be sent without
+	// waiting for any record. This keeps a slow disk from costing members their leases.
 	AtOnce bool
 }
 
-// A Config holds what a coordinator goes by.
+// A Config configures a [Coordinator].
 type Config struct {
-	// Interval is how long a heartbeat is parked at most. It is less for a member with
-	// a short session.
+	// Interval is the longest time for which the response to a heartbeat is delayed. It is reduced
+	// for members with short timeouts.
 	//
 	// Zero means 3 s.
 	Interval time.Duration
 
-	// Session is after how long a silence a member is fenced, if it does not say.
+	// Session is the default session timeout: a member that sends no heartbeat for this long is
+	// fenced.
 	//
 	// Zero means 30 s.
 	Session time.Duration
 
-	// Rebalance is how long a member may take to give up partitions, if it does not say.
+	// Rebalance is the default rebalance timeout: the time that a member may take to revoke
+	// partitions.
 	//
 	// Zero means 60 s.
 	Rebalance time.Duration
 
-	// Assignor chooses the partitions of each member, if the members do not say.
+	// Assignor is the default assignor, which is used unless the members choose another one.
 	//
 	// Nil means Uniform.
 	Assignor Assignor
 
-	// Assignors are the program's own, by the name that members give.
+	// Assignors holds the application's custom assignors, by the name with which members choose
+	// them.
 	Assignors map[string]Assignor
 }
 
 func (c Config) withDefaults() Config {
-	or := func(d *time.Duration, zero time.Duration) {
+	setDefault := func(d *time.Duration, fallback time.Duration) {
 		if *d <= 0 {
-			*d = zero
+			*d = fallback
 		}
 	}
-	or(&c.Interval, defaultInterval)
-	or(&c.Session, defaultSession)
-	or(&c.Rebalance, 60*time.Second)
+	setDefault(&c.Interval, defaultInterval)
+	setDefault(&c.Session, defaultSession)
+	setDefault(&c.Rebalance, 60*time.Second)
 	if c.Assignor == nil {
 		c.Assignor = Uniform{}
 	}
@@ -131,42 +136,42 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// A Coordinator makes the decisions of one group's coordinator (KIP-848). It does no I/O, reads
-// no clock, starts no goroutine and draws no random numbers.
+// A Coordinator is the state machine of one group's coordinator (KIP-848). It does no I/O, reads no
+// clock, starts no goroutines and uses no randomness.
 //
-// Its lasting state is in the records that it writes. A new Coordinator that loads them is
-// equal to it. Two things are not in the records: when members were last heard, and which
-// heartbeats are parked.
+// Its durable state is in the records that it writes, and a new Coordinator that loads them has the
+// same state. The records omit the times of the members' last heartbeats and the delayed
+// heartbeats.
 //
-// A Coordinator is not safe for concurrent use. Its owner alone calls Step.
+// A Coordinator is not safe for concurrent use.
 type Coordinator struct {
 	cfg   Config
 	group string
 
-	// What the records say. member.record, target and current are of it too.
-	epoch       GroupEpoch
-	targetEpoch GroupEpoch
-	changed     int64        // of EpochRecord
-	about       *GroupRecord // nil: no member has joined yet, or none since an earlier release
-	topics      []Topic
-	commits     offsets.Table
+	// Durable state, rebuilt from the records, as are the record fields of each member.
+	epoch          GroupEpoch
+	targetEpoch    GroupEpoch
+	epochChangedMs int64        // EpochRecord.Changed
+	groupRecord    *GroupRecord // nil until a member joins; earlier releases did not write it
+	topics         []Topic
+	commits        offsets.Table
 
-	members map[string]*member
-	order   []string // the ids of members, rising
-	owners  map[partition.ID]string
+	members   map[string]*member
+	memberIDs []string // keys of members, sorted
+	owners    map[partition.ID]string
 
-	brokers []partition.Broker // of the newest Changed, as is deleted; never written to
-	deleted []partition.UUID
-	vigil   vigil
+	brokers        []partition.Broker // from the latest Changed input, like deletedTopics; read-only
+	deletedTopics  []partition.UUID
+	revocationWait revocationWait
 
-	// Of the step under way.
-	now   time.Time
-	view  []Topic // the topics as they are; nil: not looked at
-	dirty bool    // the group epoch must rise, and a new target be computed
-	out   Output
+	// State of the current step.
+	now            time.Time
+	latestTopics   []Topic // topic metadata from this step's input; nil if it has none
+	needsRebalance bool    // the group needs a new epoch and target assignment
+	out            Output
 }
 
-// NewCoordinator returns the coordinator of a group without records.
+// NewCoordinator returns a coordinator for a group that has no records yet.
 func NewCoordinator(group string, cfg Config) *Coordinator {
 	return &Coordinator{
 		cfg: cfg.withDefaults(), group: group,
@@ -174,56 +179,55 @@ func NewCoordinator(group string, cfg Config) *Coordinator {
 	}
 }
 
-// Step takes one input and returns what must be done about it.
+// Step processes one input and returns the resulting actions.
 func (c *Coordinator) Step(now time.Time, in Input) Output {
-	c.now, c.view, c.dirty, c.out = now, nil, false, Output{}
+	c.now, c.latestTopics, c.needsRebalance, c.out = now, nil, false, Output{}
 	switch in := in.(type) {
 	case Loaded:
-		c.loaded()
+		c.finishLoading()
 	case Tick:
-		c.tick(in.Heard)
+		c.handleTick(in.Heard)
 	case Heartbeat:
-		c.view = in.Topics
-		c.heartbeat(in.Token, &in.Request)
+		c.latestTopics = in.Topics
+		c.handleHeartbeat(in.Token, &in.Request)
 	case Commit:
-		c.commit(in.Token, &in.Request)
+		c.handleCommit(in.Token, &in.Request)
 	case Changed:
-		c.view = in.Topics
-		c.deleted = in.Deleted
-		c.bury(in.Brokers)
+		c.latestTopics = in.Topics
+		c.deletedTopics = in.Deleted
+		c.removeEndedMembers(in.Brokers)
 	case Forget:
-		c.forget(in.Token)
+		c.cancelHeartbeat(in.Token)
 	default:
 		panic(fmt.Sprintf("group: input of unknown type %T", in))
 	}
-	c.look()
-	if c.dirty {
-		c.target()
+	c.syncTopics()
+	if c.needsRebalance {
+		c.computeTarget()
 	}
-	c.settle()
-	c.watch()
-	c.out.Wake = c.wake()
+	c.reconcileMembers()
+	c.trackRevocationWait()
+	c.out.Wake = c.nextWake()
 	return c.out
 }
 
-// Names returns, in rising order, the topics that the group subscribes to, and the
-// added ones.
+// Names returns the sorted union of the group's subscribed topics and added.
 func (c *Coordinator) Names(added []string) []string {
 	names := slices.Clone(added)
-	for _, m := range c.order {
+	for _, m := range c.memberIDs {
 		names = append(names, c.members[m].record.Topics...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// Gone reports whether there is nothing left of the group.
+// Gone reports whether the group has no state left.
 func (c *Coordinator) Gone() bool {
 	return len(c.members) == 0 && c.commits.Len() == 0 && c.epoch == 0
 }
 
-// Fetch answers a request for the group's commits. As a reply of Step, the answer may
-// be sent when all records so far are committed.
+// Fetch returns the group's commits. Like a reply from Step, the response may be sent only once all
+// records written so far are committed.
 func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
 	if r.MemberEpoch > offsets.NoMember {
 		m := c.members[r.Member]
@@ -234,11 +238,11 @@ func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
 			return offsets.FetchResponse{Code: partition.StaleMember}
 		}
 	}
-	return offsets.FetchResponse{Partitions: c.commits.Answer(c.group, r.Partitions)}
+	return offsets.FetchResponse{Partitions: c.commits.Lookup(c.group, r.Partitions)}
 }
 
-// write applies a record and has it appended.
-func (c *Coordinator) write(rec Record) {
+// writeRecord applies a record to the state and adds it to the step's output.
+func (c *Coordinator) writeRecord(rec Record) {
 	c.apply(rec)
 	c.out.Records = append(c.out.Records, rec)
 }
@@ -247,119 +251,125 @@ func (c *Coordinator) reply(token uint64, response any) {
 	c.out.Replies = append(c.out.Replies, Reply{Token: token, Response: response})
 }
 
-// refuse answers a heartbeat with a code.
-func (c *Coordinator) refuse(token uint64, code partition.Code) {
+// rejectHeartbeat replies to a heartbeat with an error code.
+func (c *Coordinator) rejectHeartbeat(token uint64, code partition.Code) {
 	c.reply(token, HeartbeatResponse{Code: code})
 }
 
-// look compares the topics with what the group has noted of them.
-func (c *Coordinator) look() {
-	view := c.view
-	if view == nil {
-		view = c.topics
+// syncTopics updates the group's stored metadata of its subscribed topics, and requests a rebalance
+// if that has changed.
+func (c *Coordinator) syncTopics() {
+	latest := c.latestTopics
+	if latest == nil {
+		latest = c.topics
 	}
 	names := c.Names(nil)
 	var topics []Topic
-	for _, t := range view {
-		if _, wanted := slices.BinarySearch(names, t.Name); !wanted {
+	for _, t := range latest {
+		if _, subscribed := slices.BinarySearch(names, t.Name); !subscribed {
 			continue
 		}
-		for _, known := range c.topics {
-			if known.ID == t.ID {
-				// Partitions do not get fewer: this broker's metadata is behind.
-				t.Partitions = max(t.Partitions, known.Partitions)
+		for _, stored := range c.topics {
+			if stored.ID == t.ID {
+				// Partition counts never shrink, so a lower count means stale metadata.
+				t.Partitions = max(t.Partitions, stored.Partitions)
 			}
 		}
 		topics = append(topics, t)
 	}
 	if !slices.Equal(topics, c.topics) {
-		c.write(TopicsRecord{Topics: topics})
-		c.dirty = true
+		c.writeRecord(TopicsRecord{Topics: topics})
+		c.needsRebalance = true
 	}
 }
 
-// target raises the group epoch and computes a target for it, in one batch.
-func (c *Coordinator) target() {
+// computeTarget increments the group epoch and computes the target assignment for it. Both go into
+// the same batch.
+func (c *Coordinator) computeTarget() {
 	if c.epoch == math.MaxInt32 {
-		return // two thousand million changes: better no new assignment than a wrong epoch
+		return // after two billion changes, stop assigning rather than overflow the epoch
 	}
-	c.write(EpochRecord{Epoch: c.epoch + 1, Changed: c.now.UnixMilli()})
-	subscribers := make([]Subscriber, 0, len(c.order))
-	for _, id := range c.order {
+	c.writeRecord(EpochRecord{Epoch: c.epoch + 1, Changed: c.now.UnixMilli()})
+	subscribers := make([]Subscriber, 0, len(c.memberIDs))
+	for _, id := range c.memberIDs {
 		m := c.members[id]
 		subscribers = append(subscribers, Subscriber{
 			Member: id, Instance: m.options.Instance, Client: m.record.Client, Rack: m.record.Rack,
 			Topics: m.record.Topics, Target: m.target,
 		})
 	}
-	name := c.assignor()
-	targets, err := assignGroup(c.group, c.cfg.assignor(name), subscribers, c.topics)
+	name := c.assignorName()
+	targets, err := assignGroup(c.group, c.cfg.assignorByName(name), subscribers, c.topics)
 	if err != nil {
 		c.out.Fault = fmt.Errorf("assignor %q: %w", name, err)
-		targets = keep(subscribers, c.topics)
+		targets = previousTargets(subscribers, c.topics)
 	}
-	for i, id := range c.order {
+	for i, id := range c.memberIDs {
 		if !slices.Equal(targets[i], c.members[id].target) {
-			c.write(TargetRecord{Member: id, Partitions: targets[i]})
+			c.writeRecord(TargetRecord{Member: id, Partitions: targets[i]})
 		}
 	}
-	c.write(TargetEpochRecord{Epoch: c.epoch})
+	c.writeRecord(TargetEpochRecord{Epoch: c.epoch})
 }
 
-// settle brings the waiting members as far as they can come, and answers the members that have
-// news. It repeats the first part while members give up partitions, because other members may
-// wait for them.
-func (c *Coordinator) settle() {
+// reconcileMembers moves members towards their targets, then completes the delayed heartbeats of
+// those whose assignment has changed. It repeats the first phase while partitions are being freed,
+// because other members may be waiting for them.
+func (c *Coordinator) reconcileMembers() {
 	for freed := true; freed; {
 		freed = false
-		for _, id := range c.order {
-			if m := c.members[id]; (m.parked != nil && m.parked.confirmed || m.options.Away) && c.reconcile(m) {
+		for _, id := range c.memberIDs {
+			if m := c.members[id]; (m.delayed != nil && m.delayed.confirmed || m.options.Away) && c.reconcile(m) {
 				freed = true
 			}
 		}
 	}
-	for _, id := range c.order {
-		if m := c.members[id]; m.parked != nil && m.parked.version != m.current.Version {
-			c.unpark(m, c.answer(m, m.parked.version))
+	for _, id := range c.memberIDs {
+		if m := c.members[id]; m.delayed != nil && m.delayed.version != m.current.Version {
+			c.completeDelayed(m, c.heartbeatResponse(m, m.delayed.version))
 		}
 	}
 }
 
-func (c *Coordinator) tick(heard time.Time) {
-	if heard.IsZero() {
-		heard = c.now
+// handleTick fences the members that have timed out, completes the delayed heartbeats that are due,
+// and expires commits. Member timeouts are compared with receivedUntil: see [Tick].
+func (c *Coordinator) handleTick(receivedUntil time.Time) {
+	if receivedUntil.IsZero() {
+		receivedUntil = c.now
 	}
-	for _, id := range slices.Clone(c.order) {
+	for _, id := range slices.Clone(c.memberIDs) {
 		m := c.members[id]
 		switch {
-		case !heard.Before(m.deadline) && m.claimed():
-			c.depart(m, takeOver)
-		case !heard.Before(m.deadline), !m.revokeBy.IsZero() && !heard.Before(m.revokeBy):
-			c.remove(m)
-		case m.parked != nil && !c.now.Before(m.parked.until):
-			c.unpark(m, c.answer(m, m.parked.version))
+		case !receivedUntil.Before(m.sessionDeadline) && m.hasClaimants():
+			c.markAway(m, takeoverGrace)
+		case !receivedUntil.Before(m.sessionDeadline), !m.revokeDeadline.IsZero() && !receivedUntil.Before(m.revokeDeadline):
+			c.removeMember(m)
+		case m.delayed != nil && !c.now.Before(m.delayed.deadline):
+			c.completeDelayed(m, c.heartbeatResponse(m, m.delayed.version))
 		}
 	}
-	c.expire()
+	c.expireCommits()
 }
 
-func (c *Coordinator) wake() time.Time {
-	at := c.sayAt()
-	for _, id := range c.order {
+// nextWake returns the coordinator's earliest deadline, or zero if it has none.
+func (c *Coordinator) nextWake() time.Time {
+	at := c.waitReportTime()
+	for _, id := range c.memberIDs {
 		m := c.members[id]
-		at = earlier(at, m.deadline)
-		at = earlier(at, m.revokeBy)
-		if m.parked != nil {
-			at = earlier(at, m.parked.until)
+		at = earlier(at, m.sessionDeadline)
+		at = earlier(at, m.revokeDeadline)
+		if m.delayed != nil {
+			at = earlier(at, m.delayed.deadline)
 		}
 	}
-	return earlier(at, c.expireAt())
+	return earlier(at, c.nextExpiry())
 }
 
-func (c *Coordinator) forget(token uint64) {
+// cancelHeartbeat drops the delayed heartbeat with the given token without replying to it.
+func (c *Coordinator) cancelHeartbeat(token uint64) {
 	for _, m := range c.members {
-		if m.parked != nil && m.parked.token == token {
-			m.parked = nil
+		if m.delayed != nil && m.delayed.token == token {
+			m.delayed = nil
 		}
 	}
 }

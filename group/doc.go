@@ -1,61 +1,61 @@
-// Package group decides which member of a consumer group reads which partition. Applications
-// should not import this package, because only what package samsa names from it is stable.
+// Package group assigns partitions to the members of consumer groups. Applications should not
+// import it: only the names that package samsa re-exports are stable.
 //
-// Groups follow KIP-848. A [Coordinator] knows the members of one group. It computes the
-// partitions that each member should have. Heartbeats move each member there without stopping
-// the others. A [Session] is the member's side. Both are state machines without I/O.
+// Groups follow KIP-848. A [Coordinator] tracks the members of one group and computes a target
+// assignment for each. Heartbeats move each member towards its target without stopping the others.
+// A [Session] is the member's side of the protocol. Both are state machines that do no I/O.
 //
-// A [Service] runs the coordinators of all groups that live in one partition of
-// __consumer_offsets. Package group/consume runs the sessions.
+// A [Service] runs the coordinators of all groups stored in one partition of __consumer_offsets.
+// Package group/consume drives the sessions.
 //
-// # How a partition changes hands
+// # Moving a partition
 //
-// The coordinator tells the holder to give the partition up. The holder stops delivering its
-// records. It finishes and commits what it has delivered, and reports that it no longer holds
-// the partition. Only then does the next member get it. If a holder takes too long or is silent
-// for too long, the coordinator fences it.
+// The coordinator asks the current owner to revoke the partition. The owner stops delivering its
+// records, finishes and commits the records already delivered, and reports that it no longer owns
+// the partition. Only then is the partition assigned to the next member. The coordinator fences an
+// owner that exceeds its rebalance timeout or its session timeout.
 //
-// # When a member ends
+// # Removing a member
 //
-// A member leaves by itself, or its session ends. If its client belongs to a broker, the member
-// also ends with that broker's process: see [Home]. A fenced broker proves nothing, because it
-// may be alive.
+// A member is removed when it leaves or its session times out. If its client is embedded in a
+// broker, it is also removed when that broker's process ends: see [Home]. Fencing the broker is not
+// enough, because a fenced broker may still be running.
 //
-// A static member names an instance (KIP-345). When it ends, its partitions wait until its session
-// would have ended. If a new member of that instance joins before, it gets the partitions, and the
-// others notice nothing. Of two live members of an instance, the later one is refused.
+// A static member has an instance ID (KIP-345). When it stops, its partitions are reserved until
+// its session would have timed out. A new member that joins with the same instance ID before then
+// takes them over without a rebalance. If two live members use the same instance ID, the later one
+// is rejected.
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - Two members never hold one partition while their leases last. A member's lease counts
-//     from the moment when it sends a request. The coordinator's timeout counts from the moment
-//     when it receives the request. So the lease ends first, as long as all clocks run at one
-//     speed.
-//   - Late, lost and repeated requests do no harm. A member numbers its requests, and a join is
-//     recorded with its number. A report of held partitions counts only if it names the newest
-//     version of the assignment that the member has received.
-//   - A commit is accepted only from the member that holds the partition. The member must have
-//     held it since the epoch that the commit names (KIP-1251).
-//   - Everything that a coordinator announces rests on committed records. The next coordinator
-//     continues where this one ended, and members notice only a pause.
-//   - A slow disk costs no member its lease. An answer that only prolongs a lease waits for no
-//     record. While the store takes no records, the coordinator keeps them for later.
-//   - A commit stays as long as its topic exists, unless a member has set a retention.
-//   - A group knows the metadata entry at which it began. Partitions that a later entry has
-//     created are younger than the group, whatever clocks say.
+//   - Two members with valid leases never hold the same partition. A member's lease starts when it
+//     sends a request, and the coordinator's timeout starts when that request arrives. The lease
+//     therefore expires first, provided that all clocks run at the same rate.
+//   - Late, lost and duplicated requests are harmless. Each request has a sequence number, and the
+//     number of a join is stored in the log. A report of owned partitions counts only if it carries
+//     the latest version of the member's assignment.
+//   - A commit is accepted only from the member that holds the partition, and only if the member
+//     has held it since the epoch in the commit (KIP-1251).
+//   - Everything that a coordinator announces is backed by committed records. The next coordinator
+//     resumes from the same state, and members notice only a pause.
+//   - A slow disk does not cost a member its lease. A response that only extends a lease does not
+//     wait for any record. While the store rejects appends, the records are queued for later.
+//   - A commit is kept as long as its topic exists, unless a member has set a retention period.
+//   - A group stores the metadata offset at which it was created. A partition created by a later
+//     metadata entry is younger than the group, regardless of clocks.
 //
-// # What is not promised
+// # Limitations
 //
-// If a member's lease ends while it processes a record, the record may be processed twice. The
-// member's commit is refused.
+// If a member's lease expires while it is processing a record, the record may be processed twice.
+// The member's commit is rejected.
 //
-// A coordinator may have been replaced without knowing it. Such a coordinator can prolong a
-// lease, but cannot give or take a partition. So the owner of a [Service] must end it when the
-// broker has lost touch with the controller for as long as a member's session.
+// A coordinator may have been replaced without knowing it. Such a coordinator can extend a lease,
+// but cannot assign or revoke a partition. The owner of a [Service] must therefore stop it once the
+// broker has been out of contact with the controller for a member's session timeout.
 //
-// # Words
+// # Epochs
 //
-// The group epoch counts the changes of a group's members, subscriptions and topics. The
-// assignment epoch is the group epoch for which the target assignment was computed. A member
-// epoch is the assignment epoch that a member has reached.
+// The group epoch increases when a group's members, subscriptions or topics change. The assignment
+// epoch is the group epoch for which the target assignment was computed. A member epoch is the
+// assignment epoch that a member has reached.
 package group

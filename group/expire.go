@@ -11,78 +11,79 @@ import (
 // Used reports whether the group has members or commits.
 func (c *Coordinator) Used() bool { return len(c.members) > 0 || c.commits.Len() > 0 }
 
-// Committed returns, in no order, the topics in which the group has committed.
+// Committed returns the topics in which the group has commits, in no particular order.
 func (c *Coordinator) Committed() []partition.UUID { return slices.Collect(c.commits.Topics()) }
 
-// begin notes when the group has begun, and how long its commits are kept.
-func (c *Coordinator) begin(r *HeartbeatRequest) {
+// updateGroupRecord stores the joining member's commit retention and, on the first join, the
+// metadata offset at which the group was created.
+func (c *Coordinator) updateGroupRecord(r *HeartbeatRequest) {
 	rec := GroupRecord{Began: r.Seen, RetentionMs: r.RetentionMs}
-	if c.about != nil {
-		rec.Began = c.about.Began
+	if c.groupRecord != nil {
+		rec.Began = c.groupRecord.Began
 	}
-	if c.about == nil || *c.about != rec {
-		c.write(rec)
+	if c.groupRecord == nil || *c.groupRecord != rec {
+		c.writeRecord(rec)
 	}
 }
 
-// forgetAt returns when a group that stays without members is forgotten; zero is never. What
-// a group has read is worth keeping for as long as the records are there, and only the
-// program knows for how long that is.
-func (c *Coordinator) forgetAt() time.Time {
-	if len(c.members) > 0 || c.about == nil || c.about.RetentionMs <= 0 {
+// retentionDeadline returns when the group expires if it stays empty, or zero for never. By default
+// a group never expires: its offsets are useful as long as the records exist, and only the
+// application knows how long that is.
+func (c *Coordinator) retentionDeadline() time.Time {
+	if len(c.members) > 0 || c.groupRecord == nil || c.groupRecord.RetentionMs <= 0 {
 		return time.Time{}
 	}
-	return time.UnixMilli(c.changed).Add(time.Duration(c.about.RetentionMs) * time.Millisecond)
+	return time.UnixMilli(c.epochChangedMs).Add(time.Duration(c.groupRecord.RetentionMs) * time.Millisecond)
 }
 
-// expiry returns when a commit goes; zero is never.
-func (c *Coordinator) expiry(k offsets.Key, commit offsets.Commit) time.Time {
-	made, at := time.UnixMilli(commit.Timestamp), c.forgetAt()
-	if !at.IsZero() && made.UnixMilli() > c.changed { // it came when there were no members any more
-		at = made.Add(at.Sub(time.UnixMilli(c.changed)))
+// commitExpiry returns when a commit expires, or zero for never.
+func (c *Coordinator) commitExpiry(k offsets.Key, commit offsets.Commit) time.Time {
+	committedAt, at := time.UnixMilli(commit.Timestamp), c.retentionDeadline()
+	if !at.IsZero() && committedAt.UnixMilli() > c.epochChangedMs { // committed after the group became empty
+		at = committedAt.Add(at.Sub(time.UnixMilli(c.epochChangedMs)))
 	}
-	if slices.Contains(c.deleted, k.Partition.Topic) {
-		at = earlier(at, made.Add(offsets.AfterDeletion))
+	if slices.Contains(c.deletedTopics, k.Partition.Topic) {
+		at = earlier(at, committedAt.Add(offsets.DeletedTopicRetention))
 	}
 	return at
 }
 
-// expired returns the commits that are due to go, and when the next one will be.
-func (c *Coordinator) expired() (due []offsets.Key, next time.Time) {
-	if len(c.deleted) == 0 && c.forgetAt().IsZero() {
+// expiredCommits returns the commits that have expired, and when the next one will.
+func (c *Coordinator) expiredCommits() (due []offsets.Key, next time.Time) {
+	if len(c.deletedTopics) == 0 && c.retentionDeadline().IsZero() {
 		return nil, time.Time{}
 	}
-	return c.commits.Expired(c.now, c.expiry)
+	return c.commits.Expired(c.now, c.commitExpiry)
 }
 
-func (c *Coordinator) expireAt() time.Time {
-	_, next := c.expired()
+func (c *Coordinator) nextExpiry() time.Time {
+	_, next := c.expiredCommits()
 	if c.epoch > 0 && c.commits.Len() == 0 {
-		next = earlier(next, c.forgetAt())
+		next = earlier(next, c.retentionDeadline())
 	}
 	return next
 }
 
-// expire drops the commits that are due. The group goes with the last of them, or when it is
-// to be forgotten.
-func (c *Coordinator) expire() {
-	due, _ := c.expired()
+// expireCommits deletes the expired commits. An empty group is deleted with its last commit, or at
+// its retention deadline if it has no commits.
+func (c *Coordinator) expireCommits() {
+	due, _ := c.expiredCommits()
 	for _, k := range due {
-		c.write(CommitRecord{Partition: k.Partition})
+		c.writeRecord(CommitRecord{Partition: k.Partition})
 	}
 	c.out.Expired = len(due)
-	at := c.forgetAt()
+	at := c.retentionDeadline()
 	if len(due) > 0 || !at.IsZero() && !c.now.Before(at) {
-		c.end()
+		c.deleteIfUnused()
 	}
 }
 
-// end deletes the group if it has neither members nor commits.
-func (c *Coordinator) end() {
+// deleteIfUnused deletes the group if it has neither members nor commits.
+func (c *Coordinator) deleteIfUnused() {
 	if c.epoch > 0 && !c.Used() {
-		c.write(TopicsRecord{Gone: true})
-		c.write(TargetEpochRecord{Gone: true})
-		c.write(EpochRecord{Gone: true})
-		c.write(GroupRecord{Gone: true})
+		c.writeRecord(TopicsRecord{Gone: true})
+		c.writeRecord(TargetEpochRecord{Gone: true})
+		c.writeRecord(EpochRecord{Gone: true})
+		c.writeRecord(GroupRecord{Gone: true})
 	}
 }

@@ -20,14 +20,14 @@ func goldenID(n int) partition.ID {
 
 const goldenTopicHex = "a10000000000000000000000000000a2"
 
-// golden has the bytes of every kind of record, of group g. They are a promise to the
-// directories of users. If TestRecordGolden fails, take a new version of the value and
-// add a line for it; never edit a line. No two fields of a record have the same value,
-// so that a codec that exchanges two fields fails.
-var golden = []struct {
+// goldenRecords pins the encoding of every record kind, for group g. Existing data directories
+// contain these bytes. If TestRecordGolden fails, introduce a new value version and add an entry
+// for it; never edit an entry. All fields of a record have distinct values, so that a codec that
+// swaps two fields fails.
+var goldenRecords = []struct {
 	rec        Record
 	key, value string
-	old        bool // written by an earlier release, and still read
+	old        bool // written by an earlier release; only decoded
 }{{
 	rec: EpochRecord{Epoch: 3, Changed: 9},
 	key: "0003 0001 67", value: "0001 00000003 0000000000000009",
@@ -61,7 +61,7 @@ var golden = []struct {
 }, {
 	rec: CurrentRecord{
 		Member: "m", Version: 10, Epoch: 12, Previous: 11, State: Unrevoked,
-		Assigned: []Given{{goldenID(13), 14}}, Pending: []Given{{goldenID(15), 16}},
+		Assigned: []AssignedPartition{{goldenID(13), 14}}, Pending: []AssignedPartition{{goldenID(15), 16}},
 	},
 	key: "0008 0001 67 0001 6d",
 	value: "0001 000000000000000a 0000000c 0000000b 01" +
@@ -80,7 +80,7 @@ func unhex(t *testing.T, s string) []byte {
 
 func TestRecordGolden(t *testing.T) {
 	pinned := map[reflect.Type]bool{}
-	for _, g := range golden {
+	for _, g := range goldenRecords {
 		key, value := unhex(t, g.key), unhex(t, g.value)
 		group, rec, err := DecodeRecord(key, value)
 		require.NoError(t, err, "%T", g.rec)
@@ -97,5 +97,5 @@ func TestRecordGolden(t *testing.T) {
 	for _, rec := range allRecords() {
 		require.True(t, pinned[reflect.TypeOf(rec)], "the bytes of %T are not pinned", rec)
 	}
-	require.Equal(t, "7ffe0000", hex.EncodeToString(barrier(0).Key))
+	require.Equal(t, "7ffe0000", hex.EncodeToString(barrierRecord(0).Key))
 }

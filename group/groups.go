@@ -9,65 +9,64 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// What concerns all coordinators of a [Service] at once. Its owner calls these.
-
-// begin opens a term: members get their full time, and what the topics are may be
-// news to groups.
-func (s *Service) begin(t *term) {
+// beginTerm starts serving the loaded groups. Their members get a full session timeout, and the
+// groups get the current metadata, which may have changed since their records were written.
+func (s *Service) beginTerm(t *term) {
 	s.term = t
-	s.each(t, func(*Coordinator) Input { return Loaded{} })
-	s.refresh(t)
+	s.stepAll(t, func(*Coordinator) Input { return Loaded{} })
+	s.refreshMetadata(t)
 }
 
-// refresh shows the newest metadata to all groups.
-func (s *Service) refresh(t *term) {
+// refreshMetadata passes the current metadata to all groups.
+func (s *Service) refreshMetadata(t *term) {
 	brokers := s.meta.Brokers()
-	s.each(t, func(c *Coordinator) Input {
+	s.stepAll(t, func(c *Coordinator) Input {
 		deleted := slices.DeleteFunc(c.Committed(), func(topic partition.UUID) bool {
 			_, ok := s.meta.CreatedAt(partition.ID{Topic: topic})
 			return ok
 		})
-		return Changed{Topics: s.look(c.Names(nil)), Brokers: brokers, Deleted: deleted}
+		return Changed{Topics: s.lookupTopics(c.Names(nil)), Brokers: brokers, Deleted: deleted}
 	})
 }
 
-// compare says of each partition without a commit whether it is younger than the group. If
-// this broker's metadata is behind, the member has to ask again.
-func (s *Service) compare(c *Coordinator, r offsets.FetchResponse) offsets.FetchResponse {
+// markYoungerPartitions sets Younger for each partition without a commit that was created after the
+// group. If this broker's metadata lacks a partition, it returns CoordinatorLoading so that the
+// member retries.
+func (s *Service) markYoungerPartitions(c *Coordinator, r offsets.FetchResponse) offsets.FetchResponse {
 	for i, a := range r.Partitions {
-		if a.Found || c.about == nil {
+		if a.Found || c.groupRecord == nil {
 			continue
 		}
 		at, ok := s.meta.CreatedAt(a.ID)
 		if !ok {
 			return offsets.FetchResponse{Code: partition.CoordinatorLoading}
 		}
-		r.Partitions[i].Younger = at > c.about.Began
+		r.Partitions[i].Younger = at > c.groupRecord.Began
 	}
 	return r
 }
 
-// each steps all groups, in rising order.
-func (s *Service) each(t *term, in func(*Coordinator) Input) {
+// stepAll passes an input to every group, in name order.
+func (s *Service) stepAll(t *term, in func(*Coordinator) Input) {
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 		c := t.groups[name]
 		s.step(t, name, c, in(c))
 	}
 }
 
-// forget tells the groups that the caller with a token waits no more.
-func (s *Service) forget(token uint64) {
-	if s.waiting[token] == nil {
+// cancelCall notifies the groups that the call with the given token has stopped waiting.
+func (s *Service) cancelCall(token uint64) {
+	if s.pendingCalls[token] == nil {
 		return
 	}
-	delete(s.waiting, token)
+	delete(s.pendingCalls, token)
 	if t := s.term; t != nil {
-		s.each(t, func(*Coordinator) Input { return Forget{Token: token} })
+		s.stepAll(t, func(*Coordinator) Input { return Forget{Token: token} })
 	}
 }
 
-// look asks for the topics of those names that there are.
-func (s *Service) look(names []string) []Topic {
+// lookupTopics returns the metadata of the named topics, and skips those that do not exist.
+func (s *Service) lookupTopics(names []string) []Topic {
 	topics := make([]Topic, 0, len(names))
 	for _, name := range names {
 		if id, n, ok := s.meta.Topic(name); ok {
@@ -77,8 +76,8 @@ func (s *Service) look(names []string) []Topic {
 	return topics
 }
 
-// tell logs the members that a group waits for.
-func (s *Service) tell(group string, waiting []Waiting) {
+// logWaiting logs the members that are holding up a group's rebalance.
+func (s *Service) logWaiting(group string, waiting []Waiting) {
 	if len(waiting) == 0 {
 		return
 	}
@@ -92,10 +91,11 @@ func (s *Service) tell(group string, waiting []Waiting) {
 	s.cfg.Logger.Info("group waits for members", "group", group, "members", members, "until", until)
 }
 
-// group returns a group's coordinator, or nil; made if asked for.
-func (t *term) group(cfg Config, name string, make bool) *Coordinator {
+// coordinator returns a group's coordinator. If there is none, it creates one if create is set, and
+// returns nil otherwise.
+func (t *term) coordinator(cfg Config, name string, create bool) *Coordinator {
 	c := t.groups[name]
-	if c == nil && make {
+	if c == nil && create {
 		c = NewCoordinator(name, cfg)
 		t.groups[name] = c
 	}

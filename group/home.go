@@ -7,21 +7,22 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A Home is the process of the broker that a member's client belongs to: one life of one data
-// directory. The member ends with that process. The zero Home means a dialled client. The
-// member of a dialled client outlives any broker.
+// A Home identifies the broker process in which a member's client is embedded, by data directory
+// and incarnation. The member is removed when that process ends. The zero Home stands for a remote
+// client, whose member does not depend on any broker.
 type Home struct {
 	Broker      partition.BrokerID
 	Directory   partition.UUID
 	Incarnation partition.UUID
 }
 
-// ended reports whether the process is certainly over. That is so once a later process has
-// registered with the same directory, because only one process at a time can have it open.
+// processEnded reports whether the process has certainly ended. That is the case once a later
+// incarnation has registered with the same directory, because only one process at a time can have a
+// directory open.
 //
-// Nothing less proves it. A fenced broker may be alive and cut off, and its consumer may still
-// hold a lease. A broker with another directory may run beside it.
-func (h Home) ended(brokers []partition.Broker) bool {
+// Nothing weaker is proof. A fenced broker may be alive but unreachable, and its consumer may still
+// hold a lease. A broker with another directory may be running at the same time.
+func (h Home) processEnded(brokers []partition.Broker) bool {
 	i := slices.IndexFunc(brokers, func(b partition.Broker) bool { return b.ID == h.Broker })
 	return i >= 0 && h.Directory == brokers[i].Directory && h.Incarnation.Before(brokers[i].Incarnation)
 }
@@ -36,17 +37,18 @@ func decodeHome(r *wire.Reader) Home {
 	return Home{Broker: partition.BrokerID(r.Int32()), Directory: r.ID(), Incarnation: r.ID()}
 }
 
-// bury removes the members of processes that have ended. So the group does not wait for their
-// sessions to end. A static member keeps its partitions, because its next process may follow.
-func (c *Coordinator) bury(brokers []partition.Broker) {
+// removeEndedMembers removes the members whose process has ended, so that the group need not wait
+// for their sessions to time out. A static member is marked as away instead, and keeps its
+// partitions in case its process restarts.
+func (c *Coordinator) removeEndedMembers(brokers []partition.Broker) {
 	c.brokers = brokers
-	for _, id := range slices.Clone(c.order) {
+	for _, id := range slices.Clone(c.memberIDs) {
 		switch m := c.members[id]; {
-		case !m.record.Home.ended(brokers) || m.options.Away:
+		case !m.record.Home.processEnded(brokers) || m.options.Away:
 		case m.options.Instance != "":
-			c.depart(m, c.session(m))
+			c.markAway(m, c.sessionTimeout(m))
 		default:
-			c.remove(m)
+			c.removeMember(m)
 		}
 	}
 }

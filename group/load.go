@@ -7,51 +7,52 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Load takes in one record of the group, before Loaded. The records may be what
-// compaction has left: each replaces an earlier one, and nothing is concluded from
-// their order until they are all there (KAFKA-19862).
+// Load applies one stored record, and must be called before the Loaded input. The log may have been
+// compacted, so each record simply replaces the previous one with the same key, and nothing is
+// inferred from their order until all are loaded (KAFKA-19862).
 func (c *Coordinator) Load(rec Record) { c.apply(rec) }
 
-// loaded begins the coordinator's work: members get their full time again.
-func (c *Coordinator) loaded() {
-	for _, id := range slices.Clone(c.order) {
+// finishLoading resolves inconsistencies in the loaded records, and restarts every member's
+// timeouts.
+func (c *Coordinator) finishLoading() {
+	for _, id := range slices.Clone(c.memberIDs) {
 		if m := c.members[id]; m.record.Member == "" {
-			// Left-overs of a member that is gone.
-			c.write(CurrentRecord{Gone: true, Member: id})
-			c.write(TargetRecord{Gone: true, Member: id})
-			c.choose(m, OptionsRecord{Member: id})
-			c.forgetMember(id)
+			// The member was removed, but some of its other records remain.
+			c.writeRecord(CurrentRecord{Gone: true, Member: id})
+			c.writeRecord(TargetRecord{Gone: true, Member: id})
+			c.writeOptions(m, OptionsRecord{Member: id})
+			c.dropMember(id)
 		}
 	}
-	for _, id := range c.disown() {
-		c.remove(c.members[id])
+	for _, id := range c.staleOwners() {
+		c.removeMember(c.members[id])
 	}
 	clear(c.owners)
-	for _, id := range c.order {
+	for _, id := range c.memberIDs {
 		m := c.members[id]
-		c.own(id, CurrentRecord{}, m.current)
+		c.updateOwners(id, CurrentRecord{}, m.current)
 		m.sequence = m.record.Joined
-		m.silent = !m.options.Away
-		m.deadline = c.now.Add(c.session(m))
+		m.ownedUnknown = !m.options.Away
+		m.sessionDeadline = c.now.Add(c.sessionTimeout(m))
 		if m.current.State == Unrevoked {
-			m.revokeBy = c.patience(m)
+			m.revokeDeadline = c.newRevokeDeadline(m)
 		}
 	}
 	if c.targetEpoch != c.epoch {
-		c.dirty = true
+		c.needsRebalance = true
 	}
-	c.expire() // before a new member can keep what should be gone
+	c.expireCommits() // before a joining member can keep expired commits alive
 }
 
-// apply is the fold: what is, is what the newest record of each kind says.
+// apply updates the state from one record. The latest record for each key wins.
 func (c *Coordinator) apply(rec Record) {
 	switch rec := rec.(type) {
 	case EpochRecord:
-		c.epoch, c.changed = rec.Epoch, rec.Changed
+		c.epoch, c.epochChangedMs = rec.Epoch, rec.Changed
 	case GroupRecord:
-		c.about = &rec
+		c.groupRecord = &rec
 		if rec.Gone {
-			c.about = nil
+			c.groupRecord = nil
 		}
 	case TopicsRecord:
 		c.topics = rec.Topics
@@ -59,55 +60,55 @@ func (c *Coordinator) apply(rec Record) {
 		c.targetEpoch = rec.Epoch
 	case MemberRecord:
 		if rec.Gone {
-			c.forgetMember(rec.Member)
+			c.dropMember(rec.Member)
 			return
 		}
-		c.member(rec.Member).record = rec
+		c.getOrCreateMember(rec.Member).record = rec
 	case OptionsRecord:
 		if m := c.members[rec.Member]; m != nil || !rec.Gone {
-			c.member(rec.Member).options = rec
-			c.member(rec.Member).options.Gone = false
+			c.getOrCreateMember(rec.Member).options = rec
+			c.getOrCreateMember(rec.Member).options.Gone = false
 		}
 	case TargetRecord:
 		if m := c.members[rec.Member]; m != nil || !rec.Gone {
-			c.member(rec.Member).target = rec.Partitions
+			c.getOrCreateMember(rec.Member).target = rec.Partitions
 		}
 	case CurrentRecord:
 		if m := c.members[rec.Member]; m != nil || !rec.Gone {
-			m = c.member(rec.Member)
-			c.own(rec.Member, m.current, rec)
+			m = c.getOrCreateMember(rec.Member)
+			c.updateOwners(rec.Member, m.current, rec)
 			m.current = rec
 			m.current.Gone = false
 		}
 	case CommitRecord:
-		c.commits.Apply(c.key(rec.Partition), rec.Commit)
+		c.commits.Apply(c.commitKey(rec.Partition), rec.Commit)
 	}
 }
 
-// member returns a member, made if it is not there.
-func (c *Coordinator) member(id string) *member {
+// getOrCreateMember returns the member with the given ID, and creates it if necessary.
+func (c *Coordinator) getOrCreateMember(id string) *member {
 	m := c.members[id]
 	if m == nil {
 		m = &member{}
 		c.members[id] = m
-		at, _ := slices.BinarySearch(c.order, id)
-		c.order = slices.Insert(c.order, at, id)
+		at, _ := slices.BinarySearch(c.memberIDs, id)
+		c.memberIDs = slices.Insert(c.memberIDs, at, id)
 	}
 	return m
 }
 
-// forgetMember drops a member, and all that is known of it.
-func (c *Coordinator) forgetMember(id string) {
+// dropMember removes a member from the in-memory state and frees its partitions.
+func (c *Coordinator) dropMember(id string) {
 	m := c.members[id]
 	if m == nil {
 		return
 	}
-	c.own(id, m.current, CurrentRecord{})
+	c.updateOwners(id, m.current, CurrentRecord{})
 	delete(c.members, id)
-	at, _ := slices.BinarySearch(c.order, id)
-	c.order = slices.Delete(c.order, at, at+1)
+	at, _ := slices.BinarySearch(c.memberIDs, id)
+	c.memberIDs = slices.Delete(c.memberIDs, at, at+1)
 }
 
-func (c *Coordinator) key(id partition.ID) offsets.Key {
+func (c *Coordinator) commitKey(id partition.ID) offsets.Key {
 	return offsets.Key{Group: c.group, Partition: id}
 }

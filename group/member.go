@@ -7,171 +7,174 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A member is what the coordinator knows of one.
+// member is the coordinator's state for one group member.
 type member struct {
-	// What the records say.
+	// Durable state, rebuilt from the records.
 	record  MemberRecord
 	options OptionsRecord
 	target  []partition.ID
 	current CurrentRecord
 
-	// What is soft.
-	sequence       int64          // of the newest request, at least record.Joined
-	commitSequence int64          // of the newest commit
-	deadline       time.Time      // fenced from here on, if silent
-	revokeBy       time.Time      // fenced from here on, if still Unrevoked; zero: is not
-	reported       []partition.ID // what it owned when it had taken current.Version
-	silent         bool           // it has not said so yet: it may own anything
-	parked         *parked
-	claims         map[string]int // see claim
+	// In-memory state, which a new coordinator does not inherit.
+	sequence        int64          // of the latest heartbeat; at least record.Joined
+	commitSequence  int64          // of the latest commit
+	sessionDeadline time.Time      // the member is fenced at this time unless it sends a heartbeat
+	revokeDeadline  time.Time      // the member is fenced at this time if still Unrevoked; else zero
+	reportedOwned   []partition.ID // partitions that it reported as owned at current.Version
+	ownedUnknown    bool           // it has sent no such report yet, so it may own anything
+	delayed         *delayedHeartbeat
+	claimants       map[string]int // by member ID; see claimInstance
 }
 
-// A parked heartbeat waits until there is something to say.
-type parked struct {
-	token     uint64
-	version   Version   // that the request gave
-	confirmed bool      // it was the newest, so the member may be led on
-	wrote     bool      // it has changed the member's record, which the answer confirms
-	until     time.Time // answered empty from here on
+// A delayedHeartbeat is a heartbeat whose response is held back until the member's assignment
+// changes or the heartbeat interval ends.
+type delayedHeartbeat struct {
+	token       uint64
+	version     Version   // assignment version in the request
+	confirmed   bool      // version was current, so the member may be reconciled further
+	wroteRecord bool      // the request changed the member's record, which the response confirms
+	deadline    time.Time // when to respond even if nothing has changed
 }
 
-// owns reports whether the member may still own any of the partitions.
-func (m *member) owns(ids []Given) bool {
-	return slices.ContainsFunc(ids, func(g Given) bool { return m.silent || contains(m.reported, g.ID) })
+// mayOwnAny reports whether the member may still own any of the partitions.
+func (m *member) mayOwnAny(ids []AssignedPartition) bool {
+	return slices.ContainsFunc(ids, func(g AssignedPartition) bool { return m.ownedUnknown || contains(m.reportedOwned, g.ID) })
 }
 
-// mayCommit reports whether the member may commit for that partition with that epoch. It may if
-// it has held the partition ever since that epoch.
+// mayCommit reports whether the member may commit to the partition with the given epoch. It may if
+// it has held the partition continuously since that epoch.
 func (m *member) mayCommit(id partition.ID, epoch MemberEpoch) bool {
-	since := func(g Given) bool { return g.ID == id && g.Epoch <= epoch }
+	since := func(g AssignedPartition) bool { return g.ID == id && g.Epoch <= epoch }
 	return epoch <= m.current.Epoch &&
 		(slices.ContainsFunc(m.current.Assigned, since) || slices.ContainsFunc(m.current.Pending, since))
 }
 
-// session is how long the member may be silent.
-func (c *Coordinator) session(m *member) time.Duration {
+// sessionTimeout returns how long the member may go without a heartbeat.
+func (c *Coordinator) sessionTimeout(m *member) time.Duration {
 	return orDefault(m.record.SessionMs, c.cfg.Session)
 }
 
-// patience is when a member is fenced that is asked now to give something up. By its
-// own clock it has only the rebalance timeout; but if it does not get the answer, it
-// does not know, and may go on for as long as its lease.
-func (c *Coordinator) patience(m *member) time.Time {
-	return c.now.Add(max(c.rebalance(m), c.session(m)))
+// newRevokeDeadline returns when to fence a member that is asked now to revoke partitions. The
+// member itself allows only the rebalance timeout. If the response is lost, however, it does not
+// learn of the revocation, and may keep consuming until its lease expires.
+func (c *Coordinator) newRevokeDeadline(m *member) time.Time {
+	return c.now.Add(max(c.rebalanceTimeout(m), c.sessionTimeout(m)))
 }
 
-// rebalance is how long the member may take for a revocation.
-func (c *Coordinator) rebalance(m *member) time.Duration {
+// rebalanceTimeout returns how long the member may take to revoke partitions.
+func (c *Coordinator) rebalanceTimeout(m *member) time.Duration {
 	return orDefault(m.record.RebalanceMs, c.cfg.Rebalance)
 }
 
-// interval is how long the member's heartbeats are parked: short enough for three
-// of them in one session, and in one revocation.
-func (c *Coordinator) interval(m *member) time.Duration {
-	return max(min(c.cfg.Interval, c.session(m)/3, c.rebalance(m)/3).Truncate(time.Millisecond), time.Millisecond)
+// heartbeatInterval returns how long the member's heartbeats are delayed. Three intervals fit into
+// the session timeout and into the rebalance timeout.
+func (c *Coordinator) heartbeatInterval(m *member) time.Duration {
+	return max(min(c.cfg.Interval, c.sessionTimeout(m)/3, c.rebalanceTimeout(m)/3).Truncate(time.Millisecond), time.Millisecond)
 }
 
-func orDefault(ms int32, zero time.Duration) time.Duration {
+func orDefault(ms int32, fallback time.Duration) time.Duration {
 	if ms > 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
-	return zero
+	return fallback
 }
 
-// heartbeat deals with whatever a member says.
-func (c *Coordinator) heartbeat(token uint64, r *HeartbeatRequest) {
+// handleHeartbeat validates a heartbeat and dispatches it by sequence number and epoch.
+func (c *Coordinator) handleHeartbeat(token uint64, r *HeartbeatRequest) {
 	m := c.members[r.Member]
-	code := c.check(r)
+	code := c.validateHeartbeat(r)
 	if code == partition.OK && r.Epoch == Join && r.Instance != "" {
-		code = c.claim(r)
+		code = c.claimInstance(r)
 	}
 	if code != partition.OK {
-		c.refuse(token, code)
+		c.rejectHeartbeat(token, code)
 		return
 	}
 	switch {
-	case r.Home.ended(c.brokers):
-		c.refuse(token, partition.FencedMember) // late: its sender is no more
+	case r.Home.processEnded(c.brokers):
+		c.rejectHeartbeat(token, partition.FencedMember) // a late request from a process that has ended
 	case m == nil && r.Epoch == Join:
-		heir := c.succeed(r)
-		c.join(token, c.member(r.Member), r, heir)
+		tookOver := c.takeOverInstance(r)
+		c.handleJoin(token, c.getOrCreateMember(r.Member), r, tookOver)
 	case m == nil:
-		c.refuse(token, partition.UnknownMember)
+		c.rejectHeartbeat(token, partition.UnknownMember)
 	case r.Sequence < m.sequence:
-		// Late: the member has said other things since, perhaps the opposite.
+		// The request is late. Newer requests may have contradicted it, so ignore it.
 		c.out.Replies = append(c.out.Replies, Reply{Token: token, Response: HeartbeatResponse{Epoch: r.Epoch}, AtOnce: true})
 	case r.Sequence == m.sequence:
-		c.reply(token, c.answer(m, r.Version)) // repeated
+		c.reply(token, c.heartbeatResponse(m, r.Version)) // duplicate request
 	case r.Epoch == LeaveForNow && m.options.Instance != "":
 		m.sequence = r.Sequence
-		c.depart(m, c.session(m))
+		c.markAway(m, c.sessionTimeout(m))
 		c.reply(token, HeartbeatResponse{Epoch: Leave})
 	case r.Epoch < Join:
-		c.remove(m)
+		c.removeMember(m)
 		c.reply(token, HeartbeatResponse{Epoch: Leave})
 	case r.Epoch == Join:
-		c.rejoin(m)
-		c.join(token, m, r, false)
-	case !m.bears(r) || m.options.Away:
-		c.refuse(token, partition.FencedMember)
+		c.resetForRejoin(m)
+		c.handleJoin(token, m, r, false)
+	case !m.acceptsEpoch(r) || m.options.Away:
+		c.rejectHeartbeat(token, partition.FencedMember)
 	default:
-		c.beat(token, m, r)
+		c.handleRegularHeartbeat(token, m, r)
 	}
 }
 
-// check refuses what no state of the group could make right.
-func (c *Coordinator) check(r *HeartbeatRequest) partition.Code {
+// validateHeartbeat rejects requests that are invalid regardless of the group's state.
+func (c *Coordinator) validateHeartbeat(r *HeartbeatRequest) partition.Code {
 	switch {
 	case r.Group == "" || r.Member == "" || len(r.Group) > maxName || len(r.Member) > maxName:
 		return partition.Malformed
 	case r.Sequence < 1 || r.Epoch == Join && r.Topics == nil || len(r.Topics) > maxTopics:
 		return partition.Malformed
-	case r.Epoch < LeaveForNow || r.Epoch == Join && c.cfg.assignor(r.Assignor) == nil:
+	case r.Epoch < LeaveForNow || r.Epoch == Join && c.cfg.assignorByName(r.Assignor) == nil:
 		return partition.Unsupported
 	}
 	return partition.OK
 }
 
-// bears reports whether the request has the member's epoch. The previous epoch counts too,
-// because the answer with the present one may have been lost. The request cannot be two epochs
-// behind, because a member gets a new epoch only after it has confirmed the last.
-func (m *member) bears(r *HeartbeatRequest) bool {
+// acceptsEpoch reports whether the request has the member's current epoch. The previous epoch is
+// accepted too, if the member reports no partitions beyond those that it holds, because the
+// response with the current epoch may have been lost. A request cannot be two epochs behind,
+// because a member gets a new epoch only after it has confirmed the last one.
+func (m *member) acceptsEpoch(r *HeartbeatRequest) bool {
 	if r.Epoch == m.current.Epoch {
 		return true
 	}
-	held := union(ids(m.current.Assigned), ids(m.current.Pending))
+	held := union(partitionIDs(m.current.Assigned), partitionIDs(m.current.Pending))
 	return r.Epoch == m.current.Previous && r.Owned != nil && len(minus(sorted(r.Owned), held)) == 0
 }
 
-// rejoin makes a known member one that owns nothing: what it had is free as of now,
-// and what it sent before is void.
-func (c *Coordinator) rejoin(m *member) {
-	c.unpark(m, HeartbeatResponse{Epoch: m.current.Epoch})
-	c.write(CurrentRecord{Member: m.record.Member, Version: m.current.Version + 1})
+// resetForRejoin resets an existing member that joins again. Its partitions are freed immediately,
+// and its earlier requests become invalid.
+func (c *Coordinator) resetForRejoin(m *member) {
+	c.completeDelayed(m, HeartbeatResponse{Epoch: m.current.Epoch})
+	c.writeRecord(CurrentRecord{Member: m.record.Member, Version: m.current.Version + 1})
 }
 
-// join raises the group epoch even for a known member, so that the epochs of its new
-// life are greater than all of the old. An heir has what its predecessor had: if it wants
-// the same topics, nothing changes for the others.
-func (c *Coordinator) join(token uint64, m *member, r *HeartbeatRequest, heir bool) {
-	c.begin(r)
-	rec := c.says(MemberRecord{Member: r.Member}, r)
+// handleJoin adds a member to the group. It increments the group epoch even for an existing member,
+// so that the member's new epochs exceed all its old ones. The exception is a member that takes
+// over a static instance with the same topics and assignor: it inherits the assignment without a
+// rebalance.
+func (c *Coordinator) handleJoin(token uint64, m *member, r *HeartbeatRequest, tookOver bool) {
+	c.updateGroupRecord(r)
+	rec := c.mergeMemberRecord(MemberRecord{Member: r.Member}, r)
 	rec.Joined = r.Sequence
-	options := OptionsRecord{Member: r.Member, Instance: r.Instance, Assignor: canonical(r.Assignor)}
-	if !heir || !slices.Equal(rec.Topics, m.record.Topics) || options.Assignor != m.options.Assignor {
-		c.dirty = true
+	options := OptionsRecord{Member: r.Member, Instance: r.Instance, Assignor: canonicalAssignorName(r.Assignor)}
+	if !tookOver || !slices.Equal(rec.Topics, m.record.Topics) || options.Assignor != m.options.Assignor {
+		c.needsRebalance = true
 	}
-	c.write(rec)
-	c.choose(m, options)
+	c.writeRecord(rec)
+	c.writeOptions(m, options)
 	m.sequence, m.commitSequence = r.Sequence, 0
-	m.deadline, m.revokeBy = c.now.Add(c.session(m)), time.Time{}
-	m.reported, m.silent, m.claims = nil, false, nil
-	// A version that is never given: a join is always answered with an assignment.
-	m.parked = &parked{token: token, version: -1, confirmed: true}
+	m.sessionDeadline, m.revokeDeadline = c.now.Add(c.sessionTimeout(m)), time.Time{}
+	m.reportedOwned, m.ownedUnknown, m.claimants = nil, false, nil
+	// No assignment has version -1, so the response to a join always includes the assignment.
+	m.delayed = &delayedHeartbeat{token: token, version: -1, confirmed: true}
 }
 
-// says returns rec with what the request says of the member.
-func (c *Coordinator) says(rec MemberRecord, r *HeartbeatRequest) MemberRecord {
+// mergeMemberRecord returns rec updated with the member's settings from the request.
+func (c *Coordinator) mergeMemberRecord(rec MemberRecord, r *HeartbeatRequest) MemberRecord {
 	if r.Topics == nil {
 		return rec
 	}
@@ -188,74 +191,73 @@ func (c *Coordinator) says(rec MemberRecord, r *HeartbeatRequest) MemberRecord {
 	return rec
 }
 
-// beat deals with a heartbeat of a member in good standing.
-func (c *Coordinator) beat(token uint64, m *member, r *HeartbeatRequest) {
-	c.unpark(m, HeartbeatResponse{Epoch: m.current.Epoch})
-	rec := c.says(m.record, r)
+// handleRegularHeartbeat handles a heartbeat with a valid epoch that is neither a join nor a leave.
+func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *HeartbeatRequest) {
+	c.completeDelayed(m, HeartbeatResponse{Epoch: m.current.Epoch})
+	rec := c.mergeMemberRecord(m.record, r)
 	if !slices.Equal(rec.Topics, m.record.Topics) {
-		c.dirty = true
+		c.needsRebalance = true
 	}
 	wrote := !equalMember(rec, m.record)
 	if wrote {
-		c.write(rec)
+		c.writeRecord(rec)
 	}
 	m.sequence = r.Sequence
-	m.deadline = c.now.Add(c.session(m))
-	m.heard()
-	p := &parked{
-		token: token, version: r.Version, confirmed: r.Version == m.current.Version, wrote: wrote,
-		until: c.now.Add(c.interval(m)),
+	m.sessionDeadline = c.now.Add(c.sessionTimeout(m))
+	m.noteHeartbeat()
+	p := &delayedHeartbeat{
+		token: token, version: r.Version, confirmed: r.Version == m.current.Version, wroteRecord: wrote,
+		deadline: c.now.Add(c.heartbeatInterval(m)),
 	}
-	m.parked = p
+	m.delayed = p
 	switch {
 	case p.confirmed && r.Owned != nil:
-		m.reported, m.silent = sorted(r.Owned), false
+		m.reportedOwned, m.ownedUnknown = sorted(r.Owned), false
 	case !p.confirmed && m.current.State == Unrevoked:
-		// It learns only now what to give up, so its time begins now.
-		m.revokeBy = c.patience(m)
+		// The member learns of the revocation only now, so restart its deadline.
+		m.revokeDeadline = c.newRevokeDeadline(m)
 	}
 }
 
-// answer returns the response to a member that has acted on the given version.
-func (c *Coordinator) answer(m *member, version Version) HeartbeatResponse {
+// heartbeatResponse builds the response for a member that has applied the given assignment version.
+func (c *Coordinator) heartbeatResponse(m *member, version Version) HeartbeatResponse {
 	r := HeartbeatResponse{
 		Epoch:      m.current.Epoch,
-		IntervalMs: int32(c.interval(m).Milliseconds()),
-		SessionMs:  int32(c.session(m).Milliseconds()),
+		IntervalMs: int32(c.heartbeatInterval(m).Milliseconds()),
+		SessionMs:  int32(c.sessionTimeout(m).Milliseconds()),
 	}
 	if m.current.State == Unrevoked {
-		r.RebalanceMs = int32(c.rebalance(m).Milliseconds())
+		r.RebalanceMs = int32(c.rebalanceTimeout(m).Milliseconds())
 	}
 	if version != m.current.Version {
-		r.Assignment = &Assignment{Version: m.current.Version, Partitions: ids(m.current.Assigned)}
+		r.Assignment = &Assignment{Version: m.current.Version, Partitions: partitionIDs(m.current.Assigned)}
 	}
 	return r
 }
 
-// unpark answers the parked heartbeat, if there is one.
-func (c *Coordinator) unpark(m *member, r HeartbeatResponse) {
-	if p := m.parked; p != nil {
-		empty := r.Code == partition.OK && r.Assignment == nil && !p.wrote
+// completeDelayed replies to the member's delayed heartbeat, if it has one.
+func (c *Coordinator) completeDelayed(m *member, r HeartbeatResponse) {
+	if p := m.delayed; p != nil {
+		empty := r.Code == partition.OK && r.Assignment == nil && !p.wroteRecord
 		c.out.Replies = append(c.out.Replies, Reply{Token: p.token, Response: r, AtOnce: empty})
-		m.parked = nil
+		m.delayed = nil
 	}
 }
 
-// remove takes a member out of the group, because it leaves or is fenced. All that
-// it held is free.
-func (c *Coordinator) remove(m *member) {
-	c.unpark(m, HeartbeatResponse{Code: partition.FencedMember})
-	c.erase(m)
-	c.dirty = true
+// removeMember removes a member that has left or is being fenced, and frees its partitions.
+func (c *Coordinator) removeMember(m *member) {
+	c.completeDelayed(m, HeartbeatResponse{Code: partition.FencedMember})
+	c.writeTombstones(m)
+	c.needsRebalance = true
 }
 
-// erase writes that there is nothing left of a member.
-func (c *Coordinator) erase(m *member) {
+// writeTombstones deletes all of a member's records.
+func (c *Coordinator) writeTombstones(m *member) {
 	id := m.record.Member
-	c.choose(m, OptionsRecord{Member: id})
-	c.write(CurrentRecord{Gone: true, Member: id})
-	c.write(TargetRecord{Gone: true, Member: id})
-	c.write(MemberRecord{Gone: true, Member: id})
+	c.writeOptions(m, OptionsRecord{Member: id})
+	c.writeRecord(CurrentRecord{Gone: true, Member: id})
+	c.writeRecord(TargetRecord{Gone: true, Member: id})
+	c.writeRecord(MemberRecord{Gone: true, Member: id})
 }
 
 func equalMember(a, b MemberRecord) bool {
@@ -263,10 +265,10 @@ func equalMember(a, b MemberRecord) bool {
 		a.RebalanceMs == b.RebalanceMs && a.Rack == b.Rack && a.Client == b.Client && a.Home == b.Home
 }
 
-// ids returns the set of partitions in given.
-func ids(given []Given) []partition.ID {
-	set := make([]partition.ID, 0, len(given))
-	for _, g := range given {
+// partitionIDs returns the IDs of the partitions as a sorted set.
+func partitionIDs(assigned []AssignedPartition) []partition.ID {
+	set := make([]partition.ID, 0, len(assigned))
+	for _, g := range assigned {
 		set = append(set, g.ID)
 	}
 	return sorted(set)

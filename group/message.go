@@ -7,123 +7,127 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A MemberEpoch numbers the states of one member. Members take theirs from the
-// group's assignment epoch, so it rises over all of them alike.
+// A MemberEpoch is the epoch of one member. Member epochs are derived from the group's assignment
+// epoch, so they are comparable across the members of a group.
 type MemberEpoch = offsets.MemberEpoch
 
-// The epochs of a heartbeat that are no member's.
+// Special epochs in a heartbeat request.
 const (
-	Join  MemberEpoch = 0  // the sender holds nothing, and wants to be a member
-	Leave MemberEpoch = -1 // the sender holds nothing any more, and goes
-	// LeaveForNow is Leave of a static member: its partitions wait for its instance.
+	Join  MemberEpoch = 0  // the sender holds no partitions and wants to join
+	Leave MemberEpoch = -1 // the sender has released its partitions and is leaving
+	// LeaveForNow is Leave for a static member. Its partitions stay reserved for its instance ID.
 	LeaveForNow MemberEpoch = -2
 )
 
-// A Version numbers what a coordinator has told one member. It rises with every
-// change of the member's epoch or partitions. A member sends back the newest that it has
-// acted on: only then does its report of what it owns prove a revocation.
+// A Version numbers the assignments of one member. It increases whenever the member's epoch or
+// partitions change. A member echoes the latest version that it has applied, and its report of
+// owned partitions proves a revocation only if that version is current.
 type Version int64
 
 type (
-	// HeartbeatRequest is all that a member ever says to its coordinator (KIP-848). A
-	// coordinator that has nothing to say parks it, for the heartbeat interval at most;
-	// a newer one of the same member takes its place, and it is answered empty.
+	// HeartbeatRequest is the single request with which a member joins, stays in and leaves its
+	// group (KIP-848). If there is no update for the member, the coordinator delays the response
+	// for up to the heartbeat interval. A newer request from the same member replaces a delayed
+	// one, which then gets an empty response.
 	HeartbeatRequest struct {
 		Group  string
-		Member string      // made by the member, unique for ever
-		Epoch  MemberEpoch // Join, Leave, or the one that it was given
-		// Sequence rises with each request of one member, beginning with 1. It tells late
-		// and repeated requests from new ones.
+		Member string      // ID chosen by the member and never reused
+		Epoch  MemberEpoch // Join, Leave, LeaveForNow, or the member's current epoch
+		// Sequence starts at 1 and increases with each request of one member. It lets the
+		// coordinator detect late and duplicated requests.
 		Sequence int64
-		Version  Version // newest that the member has acted on; 0 with Join
+		Version  Version // latest assignment version that the member has applied; 0 with Join
 
-		// Owned is all that the member holds: what it delivers or has delivered and not
-		// yet given up, at least all that Version assigned to it. Nil: not said.
+		// Owned lists the partitions that the member holds, including those that it is still
+		// revoking. It includes at least all partitions that Version assigned. Nil means that the
+		// member does not report them.
 		Owned []partition.ID
 
-		Topics      []string // subscription; nil: as before
-		SessionMs   int32    // fenced after so long a silence; 0: the coordinator's default, -1: as before
-		RebalanceMs int32    // fenced after so long a revocation; likewise
-		Instance    string   // static membership; empty: none. Said with Join only, as is Assignor
-		Assignor    string   // empty: the coordinator's default
+		Topics      []string // subscription; nil means unchanged
+		SessionMs   int32    // session timeout; 0 means the coordinator's default, -1 unchanged
+		RebalanceMs int32    // rebalance timeout; 0 and -1 as for SessionMs
+		Instance    string   // static instance ID, if any; sent only with Join, like Assignor
+		Assignor    string   // empty means the coordinator's default
 		Rack        string
-		Client      string // a name for people
-		Home        Home   // where the member's client lives
-		// Seen is the newest metadata that the member's client had when the member was made.
-		// What is newer was created after the group that it begins.
+		Client      string // human-readable client name
+		Home        Home   // broker process in which the member's client is embedded
+		// Seen is the latest metadata offset that the client knew when the member was created. If
+		// this member creates the group, partitions created after that offset are younger than the
+		// group.
 		Seen log.Offset
-		// RetentionMs is how long commits are kept once the group has no members; 0: for as
-		// long as their topics exist. The newest join decides.
+		// RetentionMs is how long commits are kept after the group becomes empty. Zero keeps them
+		// as long as their topics exist. The value in the latest join applies.
 		RetentionMs int64
 	}
 
-	// HeartbeatResponse: with OK, Epoch is the member's. Assignment is nil if there is
-	// nothing new since the request's Version.
+	// HeartbeatResponse is the response to a HeartbeatRequest. If Code is OK, Epoch is the member's
+	// epoch. Assignment is nil if it has not changed since the request's Version.
 	HeartbeatResponse struct {
 		Code       partition.Code
 		Epoch      MemberEpoch
-		IntervalMs int32 // how long a heartbeat is parked at most
-		// The member may deliver for SessionMs after the sending of this request.
+		IntervalMs int32 // longest time for which a heartbeat is delayed
+		// SessionMs is the length of the member's lease, counted from when it sent the request.
 		SessionMs int32
-		// RebalanceMs is positive while the coordinator waits for a revocation: so long
-		// after the sending of the request that was first told of it, the member
-		// must be sure that the coordinator knows it to be done. Zero: it waits for none.
+		// RebalanceMs is positive while the coordinator is waiting for a revocation, and zero
+		// otherwise. Within this time the member must learn that the coordinator has received its
+		// report of the revocation. The time counts from the sending of the request whose response
+		// first announced the revocation.
 		RebalanceMs int32
 		Assignment  *Assignment
 	}
 
-	// Assignment is what a member may hold. It must give up all else that it holds, and
-	// say so, before it gets more.
+	// Assignment lists the partitions that a member may hold. The member must revoke all others,
+	// and report that, before it gets more.
 	Assignment struct {
 		Version    Version
-		Partitions []partition.ID // in the order of offsets.CompareID
+		Partitions []partition.ID // sorted by offsets.CompareID
 	}
 
-	// DescribeRequest asks a coordinator about one group.
+	// DescribeRequest requests the state of one group from its coordinator.
 	DescribeRequest struct{ Group string }
-	// DescribeResponse: Code may be UnknownGroup.
+	// DescribeResponse is the response to a DescribeRequest. Code may be UnknownGroup.
 	DescribeResponse struct {
 		Code partition.Code
 		Info Info
 	}
-	// Info is what an operator wants to know of a group.
+	// Info describes a group for operators.
 	Info struct {
 		Group           string
 		Status          Status
 		Epoch           GroupEpoch
 		AssignmentEpoch GroupEpoch
-		Assignor        string                // empty: the coordinator is of an earlier release
-		Members         []MemberInfo          // by rising id
-		Commits         []offsets.FetchAnswer // by rising id of the partition
+		Assignor        string                // empty if the coordinator runs an earlier release
+		Members         []MemberInfo          // sorted by member ID
+		Commits         []offsets.FetchAnswer // sorted by partition ID
 	}
-	// MemberInfo is what an operator wants to know of a member.
+	// MemberInfo describes a member for operators.
 	MemberInfo struct {
 		ID       string
-		Instance string // static membership; empty: none
-		Away     bool   // its partitions wait for its instance
+		Instance string // static instance ID, if any
+		Away     bool   // the static member has stopped, and its partitions are reserved
 		Client   string
 		Rack     string
 		Epoch    MemberEpoch
 		State    State
 		Topics   []string
-		Assigned []partition.ID // what it may hold now
-		Revoking []partition.ID // what it has yet to give up
-		Target   []partition.ID // what it shall hold
+		Assigned []partition.ID // partitions that it may hold now
+		Revoking []partition.ID // partitions that it has yet to revoke
+		Target   []partition.ID // partitions that it should eventually hold
 	}
 
-	// ListRequest asks for the groups of one partition of __consumer_offsets.
+	// ListRequest requests the groups stored in one partition of __consumer_offsets.
 	ListRequest struct{ Partition partition.PartitionID }
-	// ListResponse names the groups in rising order.
+	// ListResponse lists the group names in sorted order.
 	ListResponse struct {
 		Code   partition.Code
 		Groups []string
 	}
 )
 
-// MaxName bounds the name of a group, and of a member for people, in bytes.
+// MaxName is the maximum length in bytes of a group name or client name.
 const MaxName = 249
 
-// Bounds of what a decoder, and the coordinator, accept.
+// Limits that the decoders and the coordinator enforce.
 const (
 	maxName    = 1024
 	maxTopics  = 1 << 16

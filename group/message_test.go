@@ -17,16 +17,16 @@ func encodeMessage(m interface{ Encode(*wire.Writer) }) []byte {
 	return w.Bytes()
 }
 
-func id(topic byte, p int) partition.ID {
+func partitionID(topic byte, p int) partition.ID {
 	return partition.ID{Topic: partition.UUID{topic}, Partition: partition.PartitionID(p)}
 }
 
-func TestMessagesComeBackAsTheyWere(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	for _, m := range []HeartbeatRequest{
 		{Group: "g", Member: "m", Sequence: 1, Topics: []string{}, Owned: []partition.ID{}},
 		{Group: "g", Member: "m", Epoch: Leave, Sequence: 9, Version: 4, SessionMs: -1},
 		{
-			Group: "g", Member: "m", Epoch: 3, Sequence: 9, Version: 4, Owned: []partition.ID{id(1, 2)}, Topics: []string{"a", "b"},
+			Group: "g", Member: "m", Epoch: 3, Sequence: 9, Version: 4, Owned: []partition.ID{partitionID(1, 2)}, Topics: []string{"a", "b"},
 			SessionMs: 5, RebalanceMs: 6, Instance: "i", Assignor: "x", Rack: "r", Client: "c",
 			Home: Home{Broker: 1, Directory: partition.UUID{2}, Incarnation: partition.UUID{3}}, Seen: 7, RetentionMs: 8,
 		},
@@ -37,7 +37,7 @@ func TestMessagesComeBackAsTheyWere(t *testing.T) {
 	}
 	for _, m := range []HeartbeatResponse{
 		{Code: partition.FencedMember},
-		{Epoch: 3, IntervalMs: 1, SessionMs: 2, RebalanceMs: 3, Assignment: &Assignment{Version: 7, Partitions: []partition.ID{id(1, 0)}}},
+		{Epoch: 3, IntervalMs: 1, SessionMs: 2, RebalanceMs: 3, Assignment: &Assignment{Version: 7, Partitions: []partition.ID{partitionID(1, 0)}}},
 	} {
 		got, err := DecodeHeartbeatResponse(encodeMessage(&m))
 		require.NoError(t, err)
@@ -46,20 +46,20 @@ func TestMessagesComeBackAsTheyWere(t *testing.T) {
 	info := DescribeResponse{Info: Info{
 		Group: "g", Status: Settled, Epoch: 3, AssignmentEpoch: 3, Assignor: "x",
 		Members: []MemberInfo{{ID: "m", Instance: "i", Away: true, Client: "c", Rack: "r", Epoch: 3, State: Unrevoked, Topics: []string{"a"},
-			Assigned: []partition.ID{id(1, 0)}, Revoking: []partition.ID{id(1, 1)}, Target: []partition.ID{id(1, 2)}}},
-		Commits: []offsets.FetchAnswer{{ID: id(1, 0), Found: true, Commit: offsets.Commit{Offset: 4}}},
+			Assigned: []partition.ID{partitionID(1, 0)}, Revoking: []partition.ID{partitionID(1, 1)}, Target: []partition.ID{partitionID(1, 2)}}},
+		Commits: []offsets.FetchAnswer{{ID: partitionID(1, 0), Found: true, Commit: offsets.Commit{Offset: 4}}},
 	}}
 	got, err := DecodeDescribeResponse(encodeMessage(&info))
 	require.NoError(t, err)
 	require.Equal(t, info, got)
 	list := ListRequest{Partition: 7}
-	asked, err := DecodeListRequest(encodeMessage(&list))
+	gotList, err := DecodeListRequest(encodeMessage(&list))
 	require.NoError(t, err)
-	require.Equal(t, list, asked)
+	require.Equal(t, list, gotList)
 	names := ListResponse{Groups: []string{"a", "b"}}
-	back, err := DecodeListResponse(encodeMessage(&names))
+	gotNames, err := DecodeListResponse(encodeMessage(&names))
 	require.NoError(t, err)
-	require.Equal(t, names, back)
+	require.Equal(t, names, gotNames)
 }
 
 func allRecords() []Record {
@@ -71,15 +71,15 @@ func allRecords() []Record {
 		MemberRecord{Gone: true, Member: "m"},
 		OptionsRecord{Member: "m", Instance: "i", Away: true, Assignor: "x"}, OptionsRecord{Gone: true, Member: "m"},
 		TargetEpochRecord{Epoch: 3}, TargetEpochRecord{Gone: true},
-		TargetRecord{Member: "m", Partitions: []partition.ID{id(1, 0)}}, TargetRecord{Gone: true, Member: "m"},
-		CurrentRecord{Member: "m", Version: 5, Epoch: 3, Previous: 2, State: Unrevoked, Assigned: []Given{{id(1, 0), 3}}, Pending: []Given{{id(1, 1), 2}}},
+		TargetRecord{Member: "m", Partitions: []partition.ID{partitionID(1, 0)}}, TargetRecord{Gone: true, Member: "m"},
+		CurrentRecord{Member: "m", Version: 5, Epoch: 3, Previous: 2, State: Unrevoked, Assigned: []AssignedPartition{{partitionID(1, 0), 3}}, Pending: []AssignedPartition{{partitionID(1, 1), 2}}},
 		CurrentRecord{Gone: true, Member: "m"},
-		CommitRecord{Partition: id(1, 0), Commit: &offsets.Commit{Offset: 4, Epoch: 2, Metadata: "x", Timestamp: 8}},
-		CommitRecord{Partition: id(1, 0)},
+		CommitRecord{Partition: partitionID(1, 0), Commit: &offsets.Commit{Offset: 4, Epoch: 2, Metadata: "x", Timestamp: 8}},
+		CommitRecord{Partition: partitionID(1, 0)},
 	}
 }
 
-func TestRecordsComeBackAsTheyWere(t *testing.T) {
+func TestRecordsRoundTrip(t *testing.T) {
 	for _, rec := range allRecords() {
 		key, value := EncodeRecord("grp", rec)
 		group, got, err := DecodeRecord(key, value)
@@ -89,11 +89,11 @@ func TestRecordsComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
-func TestRecordsOfOtherKindsAreSkippedAndNewerOnesRefused(t *testing.T) {
+func TestDecodeRecordSkipsUnknownKindsAndRejectsNewerVersions(t *testing.T) {
 	_, rec, err := DecodeRecord([]byte{0, 99, 1, 2, 3}, []byte{9})
 	require.NoError(t, err)
 	require.Nil(t, rec)
-	_, rec, err = DecodeRecord(barrier(0).Key, nil)
+	_, rec, err = DecodeRecord(barrierRecord(0).Key, nil)
 	require.NoError(t, err)
 	require.Nil(t, rec)
 	key, value := EncodeRecord("g", EpochRecord{Epoch: 1})
@@ -124,8 +124,8 @@ func FuzzRecord(f *testing.F) {
 }
 
 func FuzzMessages(f *testing.F) {
-	f.Add(encodeMessage(&HeartbeatRequest{Group: "g", Member: "m", Owned: []partition.ID{id(1, 2)}, Topics: []string{"a"}}))
-	f.Add(encodeMessage(&HeartbeatResponse{Assignment: &Assignment{Partitions: []partition.ID{id(1, 2)}}}))
+	f.Add(encodeMessage(&HeartbeatRequest{Group: "g", Member: "m", Owned: []partition.ID{partitionID(1, 2)}, Topics: []string{"a"}}))
+	f.Add(encodeMessage(&HeartbeatResponse{Assignment: &Assignment{Partitions: []partition.ID{partitionID(1, 2)}}}))
 	f.Add(encodeMessage(&DescribeResponse{Info: Info{Members: []MemberInfo{{ID: "m"}}}}))
 	f.Add(encodeMessage(&ListResponse{Groups: []string{"a"}}))
 	f.Fuzz(func(t *testing.T, b []byte) {

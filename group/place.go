@@ -6,8 +6,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// PartitionOf returns the partition of __consumer_offsets that a group lives in,
-// for good: it depends on nothing but the group's name.
+// PartitionOf returns the partition of __consumer_offsets that stores a group. For a given
+// partition count it depends only on the group's name, and must never change.
 func PartitionOf(group string, partitions int) partition.PartitionID {
 	return partition.PartitionID(xxhash.Sum64String(group) % uint64(max(partitions, 1)))
 }

@@ -8,32 +8,34 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// reconcile leads a member one step on towards its target, if it can take one, and
-// reports whether that set partitions free. Only a member that has confirmed its
-// present state is led on, so that it is never more than one epoch behind.
+// reconcile moves a member one step towards its target assignment, if possible, and reports whether
+// that freed any partitions. It is called only for a member that has confirmed its current state or
+// is away, so a member is never more than one epoch behind.
 func (c *Coordinator) reconcile(m *member) (freed bool) {
 	switch m.current.State {
 	case Stable:
 		if m.current.Epoch == MemberEpoch(c.targetEpoch) {
 			return false
 		}
-		return c.advance(m, m.current.Epoch)
+		return c.advanceMember(m, m.current.Epoch)
 	case Unrevoked:
-		if m.owns(m.current.Pending) {
+		if m.mayOwnAny(m.current.Pending) {
 			return false
 		}
-		// It has come out of its epoch, and perhaps there is more to give up already.
-		return c.advance(m, min(m.current.Epoch+1, MemberEpoch(c.targetEpoch)))
+		// The revocation is complete, so the member leaves its epoch. A newer target may already
+		// require further revocations.
+		return c.advanceMember(m, min(m.current.Epoch+1, MemberEpoch(c.targetEpoch)))
 	default:
-		return c.advance(m, m.current.Epoch)
+		return c.advanceMember(m, m.current.Epoch)
 	}
 }
 
-// advance computes the member's next state. Provisional is its epoch if it has to
-// give something up before it reaches the assignment epoch.
-func (c *Coordinator) advance(m *member, provisional MemberEpoch) (freed bool) {
+// advanceMember computes and writes the member's next state, and reports whether that freed any
+// partitions. The member gets the provisional epoch if it must revoke partitions before it can
+// reach the assignment epoch.
+func (c *Coordinator) advanceMember(m *member, provisional MemberEpoch) (freed bool) {
 	next := CurrentRecord{Member: m.record.Member, Epoch: provisional, Previous: m.current.Previous}
-	var revoke []Given
+	var revoke []AssignedPartition
 	for _, g := range m.current.Assigned {
 		if contains(m.target, g.ID) {
 			next.Assigned = append(next.Assigned, g)
@@ -41,13 +43,13 @@ func (c *Coordinator) advance(m *member, provisional MemberEpoch) (freed bool) {
 			revoke = append(revoke, g)
 		}
 	}
-	if len(revoke) > 0 && m.owns(revoke) {
+	if len(revoke) > 0 && m.mayOwnAny(revoke) {
 		next.State, next.Pending = Unrevoked, revoke
-		m.revokeBy = c.patience(m)
+		m.revokeDeadline = c.newRevokeDeadline(m)
 	} else {
 		next.Epoch = MemberEpoch(c.targetEpoch)
-		next.State = c.grant(m, &next)
-		m.revokeBy = time.Time{}
+		next.State = c.grantFreePartitions(m, &next)
+		m.revokeDeadline = time.Time{}
 	}
 	if next.Epoch != m.current.Epoch {
 		next.Previous = m.current.Epoch
@@ -57,60 +59,61 @@ func (c *Coordinator) advance(m *member, provisional MemberEpoch) (freed bool) {
 		return false
 	}
 	held := len(m.current.Assigned) + len(m.current.Pending)
-	kept := len(common(union(ids(m.current.Assigned), ids(m.current.Pending)), union(ids(next.Assigned), ids(next.Pending))))
+	kept := len(intersect(union(partitionIDs(m.current.Assigned), partitionIDs(m.current.Pending)), union(partitionIDs(next.Assigned), partitionIDs(next.Pending))))
 	next.Version++
-	c.write(next)
-	m.reported, m.silent = nil, !m.options.Away // it has not heard of this yet
+	c.writeRecord(next)
+	m.reportedOwned, m.ownedUnknown = nil, !m.options.Away // it has not seen this version yet
 	return kept < held
 }
 
-// grant adds the partitions that the member shall hold and that no other member has. It returns
-// the resulting state of the member. A partition that the member itself was giving up may come
-// back to it.
-func (c *Coordinator) grant(m *member, next *CurrentRecord) State {
+// grantFreePartitions adds to next the member's target partitions that no other member owns, and
+// returns the member's resulting state. This may return to the member a partition that it was
+// revoking.
+func (c *Coordinator) grantFreePartitions(m *member, next *CurrentRecord) State {
 	state := Stable
-	for _, id := range minus(m.target, ids(next.Assigned)) {
+	for _, id := range minus(m.target, partitionIDs(next.Assigned)) {
 		if owner, owned := c.owners[id]; owned && owner != m.record.Member {
 			state = Unreleased
 			continue
 		}
-		next.Assigned = append(next.Assigned, Given{ID: id, Epoch: next.Epoch})
+		next.Assigned = append(next.Assigned, AssignedPartition{ID: id, Epoch: next.Epoch})
 	}
-	slices.SortFunc(next.Assigned, compareGiven)
+	slices.SortFunc(next.Assigned, compareAssignedPartitions)
 	return state
 }
 
-func compareGiven(a, b Given) int { return offsets.CompareID(a.ID, b.ID) }
+func compareAssignedPartitions(a, b AssignedPartition) int { return offsets.CompareID(a.ID, b.ID) }
 
 func equalCurrent(a, b CurrentRecord) bool {
 	return a.Version == b.Version && a.Epoch == b.Epoch && a.Previous == b.Previous && a.State == b.State &&
 		slices.Equal(a.Assigned, b.Assigned) && slices.Equal(a.Pending, b.Pending)
 }
 
-// own updates the owners of partitions when a member goes from one state to the next. If
-// another member has taken a partition meanwhile, that member stays its owner.
-func (c *Coordinator) own(member string, before, after CurrentRecord) {
-	for _, all := range [][]Given{before.Assigned, before.Pending} {
+// updateOwners updates the owners map when a member's assignment changes from before to after. A
+// partition that another member has taken in the meantime keeps that owner.
+func (c *Coordinator) updateOwners(member string, before, after CurrentRecord) {
+	for _, all := range [][]AssignedPartition{before.Assigned, before.Pending} {
 		for _, g := range all {
 			if c.owners[g.ID] == member {
 				delete(c.owners, g.ID)
 			}
 		}
 	}
-	for _, all := range [][]Given{after.Assigned, after.Pending} {
+	for _, all := range [][]AssignedPartition{after.Assigned, after.Pending} {
 		for _, g := range all {
 			c.owners[g.ID] = member
 		}
 	}
 }
 
-// disown finds partitions with two owners, and returns the members that must go: of
-// two, the one that has had it for longer, for the other can have got it only after it was free.
-func (c *Coordinator) disown() []string {
-	since := map[partition.ID]Given{}
+// staleOwners finds partitions with two owners in the loaded records, and returns the members to
+// remove. Of two owners, the one that acquired the partition earlier is stale, because the other
+// can have acquired it only after it was freed.
+func (c *Coordinator) staleOwners() []string {
+	since := map[partition.ID]AssignedPartition{}
 	holder := map[partition.ID]string{}
 	var out []string
-	for _, id := range c.order {
+	for _, id := range c.memberIDs {
 		cur := c.members[id].current
 		for _, g := range slices.Concat(cur.Assigned, cur.Pending) {
 			other, taken := holder[g.ID]

@@ -6,10 +6,10 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Record is one change of a group, as its coordinator writes it down. The set is
-// closed. Each record replaces what an earlier one of the same kind, member or
-// partition said, so that the newest of each are all that a later coordinator
-// needs, in whatever order compaction has left them. Gone: there is nothing more to say of it.
+// A Record is one durable change to a group's state. Only this package implements it. Each record
+// replaces the previous one of the same kind for the same member or partition, so a later
+// coordinator needs only the latest of each, in whatever order compaction has left them. A record
+// with Gone set is a tombstone.
 type Record interface{ record() }
 
 type (
@@ -17,27 +17,27 @@ type (
 	EpochRecord struct {
 		Gone    bool
 		Epoch   GroupEpoch
-		Changed int64 // when, in milliseconds since the Unix epoch
+		Changed int64 // time of the change, in Unix milliseconds
 	}
 
-	// GroupRecord sets what holds for the group from its first member on.
+	// GroupRecord stores group-wide settings. It is first written when the first member joins.
 	GroupRecord struct {
 		Gone        bool
-		Began       log.Offset // of the newest metadata that there was then
-		RetentionMs int64      // of commits once there are no members; 0: for ever
+		Began       log.Offset // latest metadata offset when the group was created
+		RetentionMs int64      // retention of commits once the group is empty; 0 means forever
 	}
 
-	// TopicsRecord sets what the group knows of the topics it subscribes to.
+	// TopicsRecord stores the metadata of the topics that the group subscribes to.
 	TopicsRecord struct {
 		Gone   bool
-		Topics []Topic // by rising name
+		Topics []Topic // sorted by name
 	}
 
-	// MemberRecord sets what a member has said of itself.
+	// MemberRecord stores a member's subscription and settings.
 	MemberRecord struct {
 		Gone        bool
 		Member      string
-		Joined      int64 // Sequence of its newest join: what is not newer is of an earlier life
+		Joined      int64 // Sequence of the latest join; lower numbers predate that join
 		Topics      []string
 		SessionMs   int32
 		RebalanceMs int32
@@ -46,14 +46,14 @@ type (
 		Home        Home
 	}
 
-	// OptionsRecord sets what a member has chosen, if it has chosen anything. Earlier releases
-	// skip this record: for them it is a member like any other.
+	// OptionsRecord stores a member's instance ID and assignor, if it has either. Earlier releases
+	// skip this record, and treat the member as an ordinary one.
 	OptionsRecord struct {
 		Gone     bool
 		Member   string
-		Instance string // static membership; empty: none
-		Away     bool   // the member has gone, and keeps its partitions for its instance
-		Assignor string // empty: uniform
+		Instance string // static instance ID, if any
+		Away     bool   // the member has stopped, and its partitions are reserved for its instance
+		Assignor string // empty means the default assignor
 	}
 
 	// TargetEpochRecord sets the assignment epoch.
@@ -62,27 +62,27 @@ type (
 		Epoch GroupEpoch
 	}
 
-	// TargetRecord sets what a member shall hold.
+	// TargetRecord stores a member's target assignment.
 	TargetRecord struct {
 		Gone       bool
 		Member     string
 		Partitions []partition.ID
 	}
 
-	// CurrentRecord sets how far a member has come. No other member has the partitions in
-	// Assigned and Pending.
+	// CurrentRecord stores a member's current assignment and reconciliation state. No other member
+	// holds the partitions in Assigned and Pending.
 	CurrentRecord struct {
 		Gone     bool
 		Member   string
 		Version  Version
 		Epoch    MemberEpoch
-		Previous MemberEpoch // the one before: its bearer may have missed the answer
+		Previous MemberEpoch // previous epoch, which the member still uses if it missed a response
 		State    State
-		Assigned []Given // what it may hold
-		Pending  []Given // what it has yet to give up
+		Assigned []AssignedPartition // partitions that the member may hold
+		Pending  []AssignedPartition // partitions that the member has yet to revoke
 	}
 
-	// CommitRecord sets the group's place in a partition; nil: it has none.
+	// CommitRecord stores the group's committed offset for a partition. A nil Commit deletes it.
 	CommitRecord struct {
 		Partition partition.ID
 		Commit    *offsets.Commit
@@ -99,28 +99,30 @@ func (TargetRecord) record()      {}
 func (CurrentRecord) record()     {}
 func (CommitRecord) record()      {}
 
-// Given is a partition that a member has held since Epoch, an epoch of its own.
-type Given struct {
+// An AssignedPartition is a partition together with the member epoch since which its owner has held
+// it.
+type AssignedPartition struct {
 	ID    partition.ID
 	Epoch MemberEpoch
 }
 
-// A Topic is what a coordinator needs to know of one.
+// A Topic is the topic metadata that a coordinator needs.
 type Topic struct {
 	Name       string
 	ID         partition.UUID
 	Partitions int
 }
 
-// Partition returns the id of a partition of the topic.
+// Partition returns the ID of the topic's partition n.
 func (t Topic) Partition(n int) partition.ID {
 	return partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)}
 }
 
-// Metadata is what a Service needs to know of the cluster. Calls may overlap.
+// Metadata is the cluster metadata that a Service needs. It must be safe for concurrent use.
 type Metadata interface {
+	// Topic returns the ID and partition count of the named topic, and false if it does not exist.
 	Topic(name string) (id partition.UUID, partitions int, ok bool)
-	// Brokers returns all that are registered.
+	// Brokers returns all registered brokers.
 	Brokers() []partition.Broker
 	// CreatedAt returns the offset of the metadata entry that created a partition, and false
 	// if there is no such partition.

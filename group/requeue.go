@@ -9,15 +9,16 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// IsRequeueTopic reports whether package service/handle uses a topic for the dead letters that were
-// sent back to a group: "GROUP.again", or "GROUP.again-" and 16 hexadecimal digits.
+// IsRequeueTopic reports whether topic is one that package service/handle uses for dead letters
+// that were requeued for the group. Such a topic is named "GROUP.again", or "GROUP.again-" followed
+// by 16 hexadecimal digits.
 func IsRequeueTopic(group, topic string) bool {
 	rest, ok := strings.CutPrefix(topic, group+".again")
 	return ok && (rest == "" || len(rest) == 17 && strings.TrimRight(rest, "0123456789abcdef") == "-")
 }
 
-// assignGroup is assign, except that the group's requeue topics are balanced separately. They are
-// nearly always empty, so they must not count as a member's load.
+// assignGroup is like runAssignor, but balances the group's requeue topics separately. They are
+// nearly always empty, so they must not count towards a member's load.
 func assignGroup(group string, a Assignor, members []Subscriber, topics []Topic) ([][]partition.ID, error) {
 	var regular, requeue []Topic
 	for _, t := range topics {
@@ -28,13 +29,13 @@ func assignGroup(group string, a Assignor, members []Subscriber, topics []Topic)
 		}
 	}
 	if len(requeue) == 0 || len(regular) == 0 {
-		return assign(a, members, topics)
+		return runAssignor(a, members, topics)
 	}
 	visible := slices.Clone(members)
-	for i, target := range keep(members, regular) {
+	for i, target := range previousTargets(members, regular) {
 		visible[i].Target = target
 	}
-	targets, err := assign(a, visible, regular)
+	targets, err := runAssignor(a, visible, regular)
 	if err != nil {
 		return nil, err
 	}
@@ -44,20 +45,20 @@ func assignGroup(group string, a Assignor, members []Subscriber, topics []Topic)
 	return targets, nil
 }
 
-// markReset removes the leader epoch from a non-member's commit in the group's ".again" topic, as
-// Kafka's tools may send one. Handlers recognize a reset by the missing epoch, and do not let it
-// skip letters.
+// markReset removes the leader epoch, which Kafka's tools may send, from a non-member's commit to
+// the group's ".again" topic. Handlers recognize an offset reset by the missing epoch, and do not
+// let it skip requeued dead letters.
 func markReset(r offsets.CommitRequest, meta Metadata) offsets.CommitRequest {
 	if r.MemberEpoch > offsets.NoMember {
 		return r
 	}
-	again, _, ok := meta.Topic(r.Group + ".again")
+	requeueTopic, _, ok := meta.Topic(r.Group + ".again")
 	if !ok {
 		return r
 	}
 	r.Partitions = slices.Clone(r.Partitions)
 	for i, p := range r.Partitions {
-		if p.ID.Topic == again && p.Metadata == "" {
+		if p.ID.Topic == requeueTopic && p.Metadata == "" {
 			r.Partitions[i].Epoch = log.NoEpoch
 		}
 	}

@@ -19,7 +19,7 @@ func TestIsRequeueTopic(t *testing.T) {
 	}
 }
 
-func TestRequeueTopicIsNoLoad(t *testing.T) {
+func TestRequeueTopicDoesNotCountAsLoad(t *testing.T) {
 	topics := []Topic{{Name: "a", ID: partition.UUID{1}, Partitions: 1}, {Name: "g.again", ID: partition.UUID{2}, Partitions: 1}, {Name: "t", ID: partition.UUID{3}, Partitions: 3}}
 	for _, a := range []Assignor{Uniform{}, RoundRobin{}} {
 		var members []Subscriber
@@ -38,15 +38,15 @@ func TestRequeueTopicIsNoLoad(t *testing.T) {
 	}
 }
 
-type againMetadata struct{ Metadata }
+type requeueMetadata struct{ Metadata }
 
-func (againMetadata) Topic(name string) (partition.UUID, int, bool) {
+func (requeueMetadata) Topic(name string) (partition.UUID, int, bool) {
 	return partition.UUID{2}, 1, name == "g.again"
 }
 
-func TestResetOfRequeueTopicLosesItsEpoch(t *testing.T) {
-	r := offsets.CommitRequest{Group: "g", MemberEpoch: 1, Partitions: []offsets.PartitionCommit{{ID: id(1, 0), Epoch: 3}, {ID: id(2, 0), Epoch: 3}}}
-	require.Equal(t, r, markReset(r, againMetadata{}))
+func TestMarkResetClearsEpochOnRequeueTopic(t *testing.T) {
+	r := offsets.CommitRequest{Group: "g", MemberEpoch: 1, Partitions: []offsets.PartitionCommit{{ID: partitionID(1, 0), Epoch: 3}, {ID: partitionID(2, 0), Epoch: 3}}}
+	require.Equal(t, r, markReset(r, requeueMetadata{}))
 	r.MemberEpoch = offsets.NoMember
-	require.Equal(t, []offsets.PartitionCommit{{ID: id(1, 0), Epoch: 3}, {ID: id(2, 0), Epoch: log.NoEpoch}}, markReset(r, againMetadata{}).Partitions)
+	require.Equal(t, []offsets.PartitionCommit{{ID: partitionID(1, 0), Epoch: 3}, {ID: partitionID(2, 0), Epoch: log.NoEpoch}}, markReset(r, requeueMetadata{}).Partitions)
 }

@@ -14,114 +14,115 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A ServiceConfig holds what a Service goes by. The zero value is complete.
+// A ServiceConfig configures a [Service]. The zero value is valid.
 type ServiceConfig struct {
 	Config
 
-	// Logger is told when the coordinators are loaded and why they are dropped.
+	// Logger receives events such as failures to load coordinators or to write their records.
 	//
-	// Nil is silent.
+	// Nil disables logging.
 	Logger *slog.Logger
 }
 
-// A Service runs the coordinators of all groups that live in one partition of
-// __consumer_offsets. It serves while Run runs.
+// A Service runs the coordinators of all groups stored in one partition of __consumer_offsets. It
+// serves requests while Run is running.
 //
-// The Service has at most one owner at a time. If a caller finds no owner, it becomes the
-// owner. It carries out the queued tasks, and appends their records, until nothing is left to
-// do. Other callers queue their tasks and wait. No goroutine belongs to a member or a group.
+// All work on the coordinators is done in tasks, which run one at a time from a queue. A caller
+// that finds the queue idle drains it: it runs the queued tasks and appends their records until
+// none are left. Other callers queue their tasks and wait. There is no goroutine per member or
+// group.
 //
-// If the store does not take a record, or cannot say that it is committed, the state may be
-// ahead of the records. Then the Service discards all of its state, answers the waiting callers
-// with NotCoordinator, and loads the state again. A backlog holds the records that the store
-// may take later.
+// If an append fails, or the store cannot confirm that a record is committed, the in-memory state
+// may be ahead of the log. The Service then discards all state, fails the waiting calls with
+// NotCoordinator, and reloads. If the append can be retried, the records wait in a backlog instead.
 type Service struct {
-	cfg   ServiceConfig
-	store offsets.Store
-	meta  Metadata
-	wakes chan struct{} // has room for one: Run should look at next and term
+	cfg    ServiceConfig
+	store  offsets.Store
+	meta   Metadata
+	wakeup chan struct{} // capacity 1; makes Run recompute its next tick
 
-	mu     sync.Mutex // guards queue and active; held for a few instructions only
-	queue  []func()
-	active bool // a caller owns the Service
+	mu       sync.Mutex // guards queue and draining; held only briefly
+	queue    []func()
+	draining bool // a goroutine is running the queued tasks
 
-	// The owner's.
-	term    *term // nil: not serving
-	code    partition.Code
-	token   uint64
-	waiting map[uint64]chan answer
-	stained bool // it may be open whether an appended record gets committed
+	// Only tasks may access the following fields.
+	term            *term // nil while not serving
+	unavailableCode partition.Code
+	lastToken       uint64
+	pendingCalls    map[uint64]chan callResult
+	hasAppended     bool // an append was attempted, so the log may have uncommitted records
 }
 
-// A term is the time from one loading of the coordinators to the next.
+// A term is the period from one load of the coordinators to the next, together with its state.
 type term struct {
-	ctx    context.Context // ends with the term
-	end    context.CancelFunc
-	groups map[string]*Coordinator
-	due    alarm
-	last   log.Offset // the end of what has been appended
-	late   backlog
+	ctx         context.Context // canceled when the term ends
+	cancel      context.CancelFunc
+	groups      map[string]*Coordinator
+	timers      timerHeap
+	appendedEnd log.Offset // offset after the last appended record
+	backlog     backlog
 
-	mu        sync.Mutex
-	committed log.Offset // guarded by mu: all below it is known to be committed
+	mu           sync.Mutex
+	committedEnd log.Offset // guarded by mu; all records below it are known to be committed
 }
 
-// An answer may be given when all below end is committed.
-type answer struct {
+// A callResult is a response that may be returned once all records below end are committed.
+type callResult struct {
 	response any
-	term     *term // nil: may be given at once
+	term     *term // nil if the response may be returned immediately
 	end      log.Offset
 }
 
-// NewService returns a Service that answers NotCoordinator until Run is called.
-// There must be a new one for each reign of the partition's leader.
+// NewService returns a Service that responds with NotCoordinator until Run is called. A broker must
+// create a new Service each time it becomes the partition's leader.
 func NewService(cfg ServiceConfig, store offsets.Store, meta Metadata) *Service {
 	cfg.Config = cfg.withDefaults()
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Service{
-		cfg: cfg, store: store, meta: meta, wakes: make(chan struct{}, 1),
-		code: partition.NotCoordinator, waiting: map[uint64]chan answer{},
+		cfg: cfg, store: store, meta: meta, wakeup: make(chan struct{}, 1),
+		unavailableCode: partition.NotCoordinator, pendingCalls: map[uint64]chan callResult{},
 	}
 }
 
-// Run loads the coordinators and serves until ctx ends. Then it answers the waiting callers
-// with NotCoordinator, and leaves nothing running. Its error is nil.
+// Run loads the coordinators and serves requests until ctx is done. It then fails the waiting calls
+// with NotCoordinator and returns nil, leaving no goroutines behind.
 func (s *Service) Run(ctx context.Context) error {
-	defer s.ask(func() { s.code = partition.NotCoordinator })
-	said := "" // the last failure that has been logged
-	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
-		s.ask(func() { s.code = partition.CoordinatorLoading })
+	defer s.runTask(func() { s.unavailableCode = partition.NotCoordinator })
+	lastLogged := "" // suppresses repeated logging of the same error
+	for backoff := minRetryBackoff; ; backoff = min(2*backoff, maxRetryBackoff) {
+		s.runTask(func() { s.unavailableCode = partition.CoordinatorLoading })
 		t, err := s.load(ctx)
 		if err == nil {
-			pause, said = firstRetry, ""
-			s.ask(func() { s.begin(t) })
+			backoff, lastLogged = minRetryBackoff, ""
+			s.runTask(func() { s.beginTerm(t) })
 			s.serve(t)
-		} else if ctx.Err() == nil && err.Error() != said {
-			said = err.Error()
+		} else if ctx.Err() == nil && err.Error() != lastLogged {
+			lastLogged = err.Error()
 			level := slog.LevelWarn
 			if errors.Is(err, ErrRecord) || errors.Is(err, offsets.ErrRecord) {
-				level = slog.LevelError // it stays like that until a person acts
+				level = slog.LevelError // retrying cannot fix this; an operator must act
 			}
 			s.cfg.Logger.Log(ctx, level, "group coordinators not loaded; trying again", "error", err)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 	}
 }
 
-// load reads all that is committed. What this Service has appended before may
-// be in the log and not yet committed: it is waited for, lest it come up later.
+// load builds a new term from all committed records. Records that this Service appended earlier may
+// be in the log but not yet committed. It first waits for those, behind a barrier record, so that
+// they cannot become visible after the load.
 func (s *Service) load(ctx context.Context) (*term, error) {
 	var end log.Offset
 	var err error
-	s.ask(func() {
-		if s.stained {
-			end, err = s.store.Append([]log.Record{barrier(time.Now().UnixMilli())})
+	s.runTask(func() {
+		if s.hasAppended {
+			end, err = s.store.Append([]log.Record{barrierRecord(time.Now().UnixMilli())})
 		}
 	})
 	if err != nil {
@@ -133,191 +134,192 @@ func (s *Service) load(ctx context.Context) (*term, error) {
 		}
 	}
 	t := &term{groups: map[string]*Coordinator{}}
-	t.ctx, t.end = context.WithCancel(ctx)
+	t.ctx, t.cancel = context.WithCancel(ctx)
 	err = s.store.Scan(ctx, func(r log.Record) error {
 		group, rec, err := DecodeRecord(r.Key, r.Value)
 		if err == nil && rec != nil {
-			t.group(s.cfg.Config, group, true).Load(rec)
+			t.coordinator(s.cfg.Config, group, true).Load(rec)
 		}
 		return err
 	})
 	if err != nil {
-		t.end()
+		t.cancel()
 	}
 	return t, err
 }
 
-// serve ticks groups as they ask for it, until the term ends.
+// serve ticks each group when it is due, until the term ends.
 func (s *Service) serve(t *term) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		var next time.Time
-		heard := time.Now() // what has arrived by now stands in the queue before ring
-		s.ask(func() { next = s.ring(t, heard) })
+		receivedUntil := time.Now() // heartbeats received until now are queued ahead of the task below
+		s.runTask(func() { next = s.tickDueGroups(t, receivedUntil) })
 		if next.IsZero() {
 			timer.Stop()
 		} else {
-			timer.Reset(max(time.Until(next), 1)) // one that has run out when it is set is no wait
+			timer.Reset(max(time.Until(next), 1)) // a positive duration, so that the timer always blocks
 		}
 		select {
 		case <-timer.C:
-		case <-s.wakes:
+		case <-s.wakeup:
 		case <-t.ctx.Done():
-			s.ask(func() { s.drop(t, "end of the term", nil) })
+			s.runTask(func() { s.endTerm(t, "end of the term", nil) })
 			return
 		}
 	}
 }
 
-// ask has a task done, and waits for it.
-func (s *Service) ask(task func()) {
+// runTask submits a task and waits until it has run.
+func (s *Service) runTask(task func()) {
 	done := make(chan struct{})
-	s.leave(func() { task(); close(done) })
+	s.submitTask(func() { task(); close(done) })
 	<-done
 }
 
-// Heartbeat deals with a member's request, parked until there is something to say
-// or the heartbeat interval is over.
+// Heartbeat handles a member's heartbeat. It blocks until there is an update for the member or the
+// heartbeat interval ends.
 func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatResponse {
-	refuse := func(code partition.Code) any { return HeartbeatResponse{Code: code} }
-	return s.call(ctx, refuse, func(t *term, token uint64) {
-		if c := t.group(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
-			s.step(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.look(c.Names(r.Topics))})
+	errorResponse := func(code partition.Code) any { return HeartbeatResponse{Code: code} }
+	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+		if c := t.coordinator(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
+			s.step(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
 			return
 		}
-		s.answer(t, token, HeartbeatResponse{Code: partition.UnknownMember})
+		s.queueReply(t, token, HeartbeatResponse{Code: partition.UnknownMember})
 	}).(HeartbeatResponse)
 }
 
-// Commit commits places of a group.
+// Commit commits offsets for a group.
 func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.CommitResponse {
-	refuse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
+	errorResponse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
 	if r.Group == "" || len(r.Group) > maxName {
 		return offsets.CommitResponse{Code: partition.Malformed}
 	}
-	return s.call(ctx, refuse, func(t *term, token uint64) {
-		if c := t.group(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
+	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+		if c := t.coordinator(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
 			s.step(t, r.Group, c, Commit{Token: token, Request: markReset(r, s.meta)})
 			return
 		}
-		s.answer(t, token, offsets.CommitResponse{Code: partition.UnknownMember})
+		s.queueReply(t, token, offsets.CommitResponse{Code: partition.UnknownMember})
 	}).(offsets.CommitResponse)
 }
 
-// Fetch returns a group's commits. A group that is not known has none.
+// Fetch returns a group's commits. An unknown group has none.
 func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.FetchResponse {
-	refuse := func(code partition.Code) any { return offsets.FetchResponse{Code: code} }
-	return s.call(ctx, refuse, func(t *term, token uint64) {
-		c := t.group(s.cfg.Config, r.Group, false)
+	errorResponse := func(code partition.Code) any { return offsets.FetchResponse{Code: code} }
+	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+		c := t.coordinator(s.cfg.Config, r.Group, false)
 		if c == nil {
 			c = NewCoordinator(r.Group, s.cfg.Config)
 		}
-		s.answer(t, token, s.compare(c, c.Fetch(r)))
+		s.queueReply(t, token, s.markYoungerPartitions(c, c.Fetch(r)))
 	}).(offsets.FetchResponse)
 }
 
-// Describe says how a group stands.
+// Describe returns the state of a group.
 func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
-	refuse := func(code partition.Code) any { return DescribeResponse{Code: code} }
-	return s.call(ctx, refuse, func(t *term, token uint64) {
-		if c := t.group(s.cfg.Config, group, false); c != nil {
-			s.answer(t, token, DescribeResponse{Info: c.Info()})
+	errorResponse := func(code partition.Code) any { return DescribeResponse{Code: code} }
+	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+		if c := t.coordinator(s.cfg.Config, group, false); c != nil {
+			s.queueReply(t, token, DescribeResponse{Info: c.Info()})
 			return
 		}
-		s.answer(t, token, DescribeResponse{Code: partition.UnknownGroup})
+		s.queueReply(t, token, DescribeResponse{Code: partition.UnknownGroup})
 	}).(DescribeResponse)
 }
 
-// List names the groups that have members or commits.
+// List returns the names of the groups that have members or commits.
 func (s *Service) List(ctx context.Context) ListResponse {
-	refuse := func(code partition.Code) any { return ListResponse{Code: code} }
-	return s.call(ctx, refuse, func(t *term, token uint64) {
+	errorResponse := func(code partition.Code) any { return ListResponse{Code: code} }
+	return s.call(ctx, errorResponse, func(t *term, token uint64) {
 		names := slices.Sorted(maps.Keys(t.groups))
-		s.answer(t, token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() })})
+		s.queueReply(t, token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() })})
 	}).(ListResponse)
 }
 
-// MetadataChanged says that Metadata may answer otherwise than before.
+// MetadataChanged notifies the Service that the cluster metadata may have changed.
 func (s *Service) MetadataChanged() {
-	s.leave(func() {
+	s.submitTask(func() {
 		if t := s.term; t != nil {
-			s.refresh(t)
+			s.refreshMetadata(t)
 		}
 	})
 }
 
-// call leaves a task, and waits for the answer with its token, and until that may
-// be given.
-func (s *Service) call(ctx context.Context, refuse func(partition.Code) any, do func(t *term, token uint64)) any {
-	done := make(chan answer, 1) // so that the owner never waits for a caller
+// call runs do as a task with a new token, waits for the response with that token, and then waits
+// until the records that the response depends on are committed. On failure it returns the response
+// that errorResponse builds.
+func (s *Service) call(ctx context.Context, errorResponse func(partition.Code) any, do func(t *term, token uint64)) any {
+	done := make(chan callResult, 1) // buffered, so that a task never blocks on a caller
 	var token uint64
-	s.leave(func() {
+	s.submitTask(func() {
 		if s.term == nil {
-			done <- answer{response: refuse(s.code)}
+			done <- callResult{response: errorResponse(s.unavailableCode)}
 			return
 		}
-		s.token++
-		token = s.token
-		s.waiting[token] = done
+		s.lastToken++
+		token = s.lastToken
+		s.pendingCalls[token] = done
 		do(s.term, token)
 	})
 	select {
-	case a := <-done:
-		if a.response == nil || !s.committed(ctx, a) {
-			return refuse(partition.NotCoordinator)
+	case result := <-done:
+		if result.response == nil || !s.awaitCommit(ctx, result) {
+			return errorResponse(partition.NotCoordinator)
 		}
-		return a.response
+		return result.response
 	case <-ctx.Done():
-		s.leave(func() { s.forget(token) })
-		return refuse(partition.NotCoordinator)
+		s.submitTask(func() { s.cancelCall(token) })
+		return errorResponse(partition.NotCoordinator)
 	}
 }
 
-// committed waits until the answer may be given. If the store cannot say so, the
-// term is over.
-func (s *Service) committed(ctx context.Context, a answer) bool {
-	t := a.term
+// awaitCommit waits until the records that a result depends on are committed, and reports whether
+// the result may be returned. If the store fails, it ends the term.
+func (s *Service) awaitCommit(ctx context.Context, result callResult) bool {
+	t := result.term
 	if t == nil {
 		return true
 	}
 	t.mu.Lock()
-	known := a.end <= t.committed
+	committed := result.end <= t.committedEnd
 	t.mu.Unlock()
-	if known {
+	if committed {
 		return t.ctx.Err() == nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	err := s.store.Wait(ctx, a.end)
+	err := s.store.Wait(ctx, result.end)
 	switch {
 	case err == nil:
 		t.mu.Lock()
-		t.committed = max(t.committed, a.end)
+		t.committedEnd = max(t.committedEnd, result.end)
 		t.mu.Unlock()
 		return t.ctx.Err() == nil
 	case ctx.Err() == nil:
-		s.leave(func() { s.drop(t, "wait for the commit", err) })
+		s.submitTask(func() { s.endTerm(t, "wait for the commit", err) })
 	}
 	return false
 }
 
-// leave queues a task. If the Service has no owner, leave works off the queue.
-func (s *Service) leave(task func()) {
+// submitTask queues a task. If no other goroutine is draining the queue, the caller drains it.
+func (s *Service) submitTask(task func()) {
 	s.mu.Lock()
 	s.queue = append(s.queue, task)
-	owner := !s.active
-	s.active = true
+	drain := !s.draining
+	s.draining = true
 	s.mu.Unlock()
-	if !owner {
-		return // the owner looks once more before it lets go
+	if !drain {
+		return // the draining goroutine checks the queue again before it stops
 	}
 	for {
 		s.mu.Lock()
 		work := s.queue
 		s.queue = nil
-		s.active = len(work) > 0
+		s.draining = len(work) > 0
 		s.mu.Unlock()
 		if len(work) == 0 {
 			return
@@ -328,9 +330,9 @@ func (s *Service) leave(task func()) {
 	}
 }
 
-// The methods below are the owner's.
+// The methods below may be called only from tasks.
 
-// step gives a coordinator one input and carries out what it asks for.
+// step passes one input to a coordinator and performs the resulting actions.
 func (s *Service) step(t *term, name string, c *Coordinator, in Input) {
 	if s.term != t {
 		return
@@ -338,22 +340,22 @@ func (s *Service) step(t *term, name string, c *Coordinator, in Input) {
 	now := time.Now()
 	out := c.Step(now, in)
 	if len(out.Records) > 0 {
-		t.late.batches = append(t.late.batches, encodeBatch(name, out.Records, now.UnixMilli()))
+		t.backlog.batches = append(t.backlog.batches, encodeBatch(name, out.Records, now.UnixMilli()))
 	}
 	for _, r := range out.Replies {
 		if r.AtOnce {
-			s.deliver(t, r.Token, r.Response, 0)
+			s.sendReply(t, r.Token, r.Response, 0)
 		} else {
-			t.late.replies = append(t.late.replies, r)
+			t.backlog.replies = append(t.backlog.replies, r)
 		}
 	}
-	if !t.late.refused {
-		s.append(t)
+	if !t.backlog.blocked {
+		s.flushBacklog(t)
 	}
 	if s.term != t {
 		return
 	}
-	s.tell(name, out.Waiting)
+	s.logWaiting(name, out.Waiting)
 	if out.Fault != nil {
 		s.cfg.Logger.Error("group assignor failed; members keep their partitions", "group", name, "error", out.Fault)
 	}
@@ -363,55 +365,55 @@ func (s *Service) step(t *term, name string, c *Coordinator, in Input) {
 	if c.Gone() {
 		delete(t.groups, name)
 	}
-	if t.due.set(name, out.Wake) {
-		s.wake()
+	if t.timers.set(name, out.Wake) {
+		s.wakeRun()
 	}
 }
 
-// ring ticks the groups that are due, each once, and returns when the next one will be. All
-// heartbeats that arrived before heard have been handled.
-func (s *Service) ring(t *term, heard time.Time) (next time.Time) {
+// tickDueGroups ticks each due group once, and returns when it must be called next. All heartbeats
+// that arrived before receivedUntil have been handled.
+func (s *Service) tickDueGroups(t *term, receivedUntil time.Time) (next time.Time) {
 	var due []string
 	for now := time.Now(); ; {
 		var name string
-		if name, next = t.due.take(now); name == "" {
+		if name, next = t.timers.popDue(now); name == "" {
 			break
 		}
 		due = append(due, name)
 	}
-	if t.late.refused {
-		s.append(t)
-		next = earlier(next, time.Now().Add(backlogPause))
+	if t.backlog.blocked {
+		s.flushBacklog(t)
+		next = earlier(next, time.Now().Add(backlogRetryInterval))
 	}
 	for _, name := range due {
 		if c := t.groups[name]; c != nil {
-			s.step(t, name, c, Tick{Heard: heard}) // it wakes Run if the group wants to be ticked before next
+			s.step(t, name, c, Tick{Heard: receivedUntil}) // wakes Run if the group needs a tick before next
 		}
 	}
 	return next
 }
 
-// drop ends a term. It answers the waiting callers with NotCoordinator. This Service may become
-// the coordinator again.
-func (s *Service) drop(t *term, doing string, err error) {
+// endTerm ends a term and fails the waiting calls with NotCoordinator. The Service may later reload
+// and serve again.
+func (s *Service) endTerm(t *term, operation string, err error) {
 	if s.term != t {
 		return
 	}
 	if err != nil {
-		s.cfg.Logger.Warn("group coordinators dropped; loading them again", "after", doing, "error", err)
+		s.cfg.Logger.Warn("group coordinators dropped; loading them again", "after", operation, "error", err)
 	}
-	s.term, s.code = nil, partition.NotCoordinator
-	t.end()
-	for _, token := range slices.Sorted(maps.Keys(s.waiting)) {
-		s.waiting[token] <- answer{}
-		delete(s.waiting, token)
+	s.term, s.unavailableCode = nil, partition.NotCoordinator
+	t.cancel()
+	for _, token := range slices.Sorted(maps.Keys(s.pendingCalls)) {
+		s.pendingCalls[token] <- callResult{}
+		delete(s.pendingCalls, token)
 	}
-	s.wake()
+	s.wakeRun()
 }
 
-func (s *Service) wake() {
+func (s *Service) wakeRun() {
 	select {
-	case s.wakes <- struct{}{}:
+	case s.wakeup <- struct{}{}:
 	default:
 	}
 }

@@ -17,22 +17,22 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// memStore is a Store whose commits take a moment, and which can be made to fail.
+// memStore is an in-memory Store with configurable latency and failures.
 type memStore struct {
-	mu      sync.Mutex
-	records []log.Record
-	batches int
-	refuse  error         // of Append and of Wait
-	lag     time.Duration // of a commit
-	stall   time.Duration // of an append
+	mu          sync.Mutex
+	records     []log.Record
+	batches     int
+	err         error         // returned by Append and Wait
+	commitDelay time.Duration // latency of Wait
+	appendDelay time.Duration // latency of Append
 }
 
 func (s *memStore) Append(records []log.Record) (log.Offset, error) {
-	time.Sleep(s.stall)
+	time.Sleep(s.appendDelay)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refuse != nil {
-		return 0, s.refuse
+	if s.err != nil {
+		return 0, s.err
 	}
 	s.records = append(s.records, records...)
 	s.batches++
@@ -40,16 +40,16 @@ func (s *memStore) Append(records []log.Record) (log.Offset, error) {
 }
 
 func (s *memStore) Wait(ctx context.Context, _ log.Offset) error {
-	if s.lag > 0 {
+	if s.commitDelay > 0 {
 		select {
-		case <-time.After(s.lag):
+		case <-time.After(s.commitDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.refuse
+	return s.err
 }
 
 func (s *memStore) Scan(_ context.Context, each func(log.Record) error) error {
@@ -67,7 +67,7 @@ func (s *memStore) Scan(_ context.Context, each func(log.Record) error) error {
 func (s *memStore) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refuse = err
+	s.err = err
 }
 
 type memTopics map[string]Topic
@@ -88,12 +88,12 @@ func (m memTopics) Topic(name string) (partition.UUID, int, bool) {
 	return t.ID, t.Partitions, ok
 }
 
-var rides = memTopics{"rides": {ID: partition.UUID{1}, Partitions: 4}}
+var ridesMetadata = memTopics{"rides": {ID: partition.UUID{1}, Partitions: 4}}
 
-// drive is the simplest shell of a member: it gives up at once what it is asked to.
-func drive(ctx context.Context, s *Service, x *Session, observe func(held []partition.ID)) {
+// runSession is a minimal driver for a Session. It completes every revocation immediately.
+func runSession(ctx context.Context, s *Service, x *Session, observe func(held []partition.ID)) {
 	in := make(chan SessionInput, 16)
-	timer := time.NewTimer(1) // with none, the race detector may crash (golang.org/issue/78156)
+	timer := time.NewTimer(1) // with a zero duration, the race detector may crash (golang.org/issue/78156)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for {
@@ -112,9 +112,9 @@ func drive(ctx context.Context, s *Service, x *Session, observe func(held []part
 			}
 			if out.Send != nil {
 				calls.Go(func() {
-					answer := s.Heartbeat(ctx, *out.Send)
+					resp := s.Heartbeat(ctx, *out.Send)
 					select {
-					case in <- Answered{Sequence: out.Send.Sequence, Response: answer}:
+					case in <- Answered{Sequence: out.Send.Sequence, Response: resp}:
 					case <-ctx.Done():
 					}
 				})
@@ -127,11 +127,11 @@ func drive(ctx context.Context, s *Service, x *Session, observe func(held []part
 	}
 }
 
-func TestServiceSharesATopicAmongMembersInRoundTrips(t *testing.T) {
+func TestServiceRebalancesWithinOneHeartbeatInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
-		store := &memStore{lag: time.Millisecond}
-		s := NewService(ServiceConfig{}, store, rides)
+		store := &memStore{commitDelay: time.Millisecond}
+		s := NewService(ServiceConfig{}, store, ridesMetadata)
 		require.Equal(t, partition.NotCoordinator, s.List(ctx).Code, "before it runs")
 
 		var all sync.WaitGroup
@@ -142,7 +142,7 @@ func TestServiceSharesATopicAmongMembersInRoundTrips(t *testing.T) {
 		for i := range held {
 			all.Go(func() {
 				x := NewSession(SessionConfig{Group: "pay", Member: fmt.Sprintf("m%d", i), Topics: []string{"rides"}})
-				drive(ctx, s, x, func(ids []partition.ID) {
+				runSession(ctx, s, x, func(ids []partition.ID) {
 					mu.Lock()
 					defer mu.Unlock()
 					held[i] = ids
@@ -165,17 +165,17 @@ func TestServiceSharesATopicAmongMembersInRoundTrips(t *testing.T) {
 
 		quiet := store.batches
 		time.Sleep(time.Minute)
-		require.Equal(t, quiet, store.batches, "heartbeats of a quiet group write nothing")
+		require.Equal(t, quiet, store.batches, "heartbeats of a stable group write nothing")
 		stop()
 		all.Wait()
-		require.Equal(t, partition.NotCoordinator, s.List(t.Context()).Code, "after its end")
+		require.Equal(t, partition.NotCoordinator, s.List(t.Context()).Code, "after Run has returned")
 	})
 }
 
-func TestServiceAnswersParkedHeartbeatsWhenItEnds(t *testing.T) {
+func TestServiceFailsDelayedHeartbeatsOnShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
-		s := NewService(ServiceConfig{}, &memStore{}, rides)
+		s := NewService(ServiceConfig{}, &memStore{}, ridesMetadata)
 		var run sync.WaitGroup
 		run.Go(func() { _ = s.Run(ctx) })
 		synctest.Wait()
@@ -184,27 +184,27 @@ func TestServiceAnswersParkedHeartbeatsWhenItEnds(t *testing.T) {
 		require.Len(t, joined.Assignment.Partitions, 4)
 
 		begin := time.Now()
-		beat := HeartbeatRequest{Group: "g", Member: "m", Epoch: joined.Epoch, Sequence: 2, Version: joined.Assignment.Version}
-		empty := s.Heartbeat(t.Context(), beat)
+		heartbeat := HeartbeatRequest{Group: "g", Member: "m", Epoch: joined.Epoch, Sequence: 2, Version: joined.Assignment.Version}
+		empty := s.Heartbeat(t.Context(), heartbeat)
 		require.Equal(t, partition.OK, empty.Code)
 		require.Nil(t, empty.Assignment)
-		require.Equal(t, 3*time.Second, time.Since(begin), "parked for the interval")
+		require.Equal(t, 3*time.Second, time.Since(begin), "delayed for the interval")
 
-		beat.Sequence = 3
-		answers := make(chan HeartbeatResponse, 1)
-		go func() { answers <- s.Heartbeat(t.Context(), beat) }()
+		heartbeat.Sequence = 3
+		responses := make(chan HeartbeatResponse, 1)
+		go func() { responses <- s.Heartbeat(t.Context(), heartbeat) }()
 		synctest.Wait()
 		stop()
 		run.Wait()
-		require.Equal(t, partition.NotCoordinator, (<-answers).Code)
+		require.Equal(t, partition.NotCoordinator, (<-responses).Code)
 	})
 }
 
-func TestServiceForgetsACallerThatGivesUp(t *testing.T) {
+func TestServiceDropsCanceledHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		s := NewService(ServiceConfig{}, &memStore{}, rides)
+		s := NewService(ServiceConfig{}, &memStore{}, ridesMetadata)
 		go func() { _ = s.Run(ctx) }()
 		synctest.Wait()
 		joined := s.Heartbeat(ctx, HeartbeatRequest{Group: "g", Member: "m", Sequence: 1, Topics: []string{"rides"}})
@@ -213,24 +213,24 @@ func TestServiceForgetsACallerThatGivesUp(t *testing.T) {
 		got := s.Heartbeat(short, HeartbeatRequest{Group: "g", Member: "m", Epoch: joined.Epoch, Sequence: 2, Version: joined.Assignment.Version})
 		require.NotEqual(t, partition.OK, got.Code)
 		synctest.Wait()
-		require.Empty(t, s.waiting)
-		require.Nil(t, s.term.groups["g"].members["m"].parked)
+		require.Empty(t, s.pendingCalls)
+		require.Nil(t, s.term.groups["g"].members["m"].delayed)
 	})
 }
 
-func TestServiceLoadsAnewAfterAFailure(t *testing.T) {
+func TestServiceReloadsAfterStoreFailure(t *testing.T) {
 	for name, appends := range map[string]bool{"append": true, "wait": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
-				store := &memStore{lag: time.Millisecond}
-				s := NewService(ServiceConfig{}, store, rides)
+				store := &memStore{commitDelay: time.Millisecond}
+				s := NewService(ServiceConfig{}, store, ridesMetadata)
 				go func() { _ = s.Run(ctx) }()
 				synctest.Wait()
 				commit := func(offset log.Offset) partition.Code {
 					r := s.Commit(ctx, offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember,
-						Partitions: []offsets.PartitionCommit{{ID: id(1, 0), Offset: offset}}})
+						Partitions: []offsets.PartitionCommit{{ID: partitionID(1, 0), Offset: offset}}})
 					if r.Code == partition.OK {
 						return r.Partitions[0]
 					}
@@ -243,12 +243,12 @@ func TestServiceLoadsAnewAfterAFailure(t *testing.T) {
 				} else {
 					time.AfterFunc(500*time.Microsecond, func() { store.fail(boom) })
 				}
-				require.Equal(t, partition.NotCoordinator, commit(6), "the outcome is open")
+				require.Equal(t, partition.NotCoordinator, commit(6), "the outcome is unknown")
 				store.fail(nil)
 				time.Sleep(time.Second)
 				got := s.Fetch(ctx, offsets.FetchRequest{Group: "g", MemberEpoch: offsets.NoMember})
 				require.Equal(t, partition.OK, got.Code)
-				want := log.Offset(6) // it had been appended, and so has come true
+				want := log.Offset(6) // the append succeeded, so the commit took effect
 				if appends {
 					want = 5
 				}
@@ -259,7 +259,7 @@ func TestServiceLoadsAnewAfterAFailure(t *testing.T) {
 	}
 }
 
-func TestServiceNoticesThatTopicsHaveChanged(t *testing.T) {
+func TestServiceReassignsAfterMetadataChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -269,23 +269,23 @@ func TestServiceNoticesThatTopicsHaveChanged(t *testing.T) {
 		synctest.Wait()
 		joined := s.Heartbeat(ctx, HeartbeatRequest{Group: "g", Member: "m", Sequence: 1, Topics: []string{"rides"}})
 		require.Empty(t, joined.Assignment.Partitions)
-		answers := make(chan HeartbeatResponse, 1)
+		responses := make(chan HeartbeatResponse, 1)
 		go func() {
-			answers <- s.Heartbeat(ctx, HeartbeatRequest{Group: "g", Member: "m", Epoch: joined.Epoch, Sequence: 2, Version: joined.Assignment.Version})
+			responses <- s.Heartbeat(ctx, HeartbeatRequest{Group: "g", Member: "m", Epoch: joined.Epoch, Sequence: 2, Version: joined.Assignment.Version})
 		}()
 		synctest.Wait()
 		topics["rides"] = Topic{Name: "rides", ID: partition.UUID{1}, Partitions: 2}
 		s.MetadataChanged()
-		require.Len(t, (<-answers).Assignment.Partitions, 2, "the parked heartbeat is answered at once")
+		require.Len(t, (<-responses).Assignment.Partitions, 2, "the delayed heartbeat completes immediately")
 	})
 }
 
-func TestServiceRefusesWithoutKeepingAnything(t *testing.T) {
+func TestServiceKeepsNoStateForRejectedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		store := &memStore{}
-		s := NewService(ServiceConfig{}, store, rides)
+		s := NewService(ServiceConfig{}, store, ridesMetadata)
 		go func() { _ = s.Run(ctx) }()
 		synctest.Wait()
 		for want, r := range map[partition.Code]HeartbeatRequest{

@@ -11,304 +11,313 @@ import (
 	"github.com/samsalog/samsa/partition/pace"
 )
 
-// A SessionConfig describes a member and what it wants.
+// A SessionConfig describes a member and its subscription.
 type SessionConfig struct {
 	Group  string
-	Member string // unique for ever: a new random one for each session
+	Member string // member ID; random, and never reused by another session
 	Topics []string
 
-	// Session is after how long a silence the coordinator takes the member for dead.
+	// Session is the session timeout: the coordinator fences a member that sends no heartbeat for
+	// this long.
 	//
 	// Zero means the coordinator's default.
 	Session time.Duration
 
-	// Rebalance is how long a revocation may take.
+	// Rebalance is the rebalance timeout: the time that a revocation may take.
 	//
-	// Zero means the coordinator's default. -1 ms means as before, for [ResumeSession].
+	// Zero means the coordinator's default. With [ResumeSession], -1 ms keeps the current value.
 	Rebalance time.Duration
 
-	Assignor string // empty: the coordinator's default
-	Instance string // static membership; empty: none
+	Assignor string // empty means the coordinator's default
+	Instance string // static instance ID, if any
 	Rack     string
 	Client   string
-	Home     Home       // where the member's client lives
-	Seen     log.Offset // the newest metadata that the client has now
+	Home     Home       // broker process in which the member's client is embedded
+	Seen     log.Offset // latest metadata offset that the client knows
 
-	// Retention is how long the group's commits are kept once it has no members.
+	// Retention is how long the group's commits are kept after it becomes empty.
 	//
-	// Zero means for as long as their topics exist.
+	// Zero keeps them as long as their topics exist.
 	Retention time.Duration
 }
 
 const (
-	firstRetry      = 20 * time.Millisecond // doubled at each failure in a row
-	lastRetry       = time.Second
-	defaultInterval = 3 * time.Second // until the coordinator says its own
+	minRetryBackoff = 20 * time.Millisecond // doubles with each consecutive failure
+	maxRetryBackoff = time.Second
+	defaultInterval = 3 * time.Second // a Session uses this until the coordinator sends its interval
 	defaultSession  = 30 * time.Second
 )
 
-// A Session is the member's half of the group protocol: what to send to the
-// coordinator and when, which partitions the member holds, and until when. It is a
-// machine like the [Coordinator], and not safe for concurrent use.
+// A Session is the member's side of the group protocol. It decides which heartbeats to send and
+// when, and tracks which partitions the member holds and until when. Like a [Coordinator], it is a
+// state machine without I/O, and is not safe for concurrent use.
 //
-// A member may deliver records of what it holds only while its lease lasts, which
-// is counted from the sending of the newest request that was answered. The
-// coordinator counts from its receipt, so it cannot give a partition away before
-// the lease is over, however late anything arrives.
+// A member may deliver records from its partitions only while its lease is valid. The lease starts
+// when the member sent the latest request that succeeded. The coordinator's timeout starts when
+// that request arrived, so the coordinator cannot reassign a partition before the lease expires,
+// however long messages are delayed.
 type Session struct {
 	cfg SessionConfig
 
-	epoch    MemberEpoch // Join: no member yet, or no more
-	version  Version     // newest assignment taken
+	epoch    MemberEpoch // Join while not a member
+	version  Version     // version of the latest applied assignment
 	assigned []partition.ID
-	owned    []partition.ID // delivered; all of it is in assigned
-	revoking []partition.ID // no more delivered, not yet given up
+	owned    []partition.ID // partitions being delivered; a subset of assigned
+	revoking []partition.ID // partitions no longer delivered, but not yet released
 
-	lease    time.Time // no delivery from here on
-	revokeBy time.Time // everything is lost from here on; zero: the coordinator waits for no revocation
+	leaseEnd       time.Time // delivery must stop at this time
+	revokeDeadline time.Time // all partitions are lost at this time; zero if no revocation is pending
 
-	pace     pace.Pace // of answers that wait for the coordinator's disk
-	sequence int64     // of the newest request
-	sentAt   time.Time // when it was sent
-	out      bool      // it has not been answered
-	sendAt   time.Time // when the next one is due, unless out
-	failures int       // in a row
+	pace     pace.Pace // adapts the timeout for responses that wait for the coordinator's disk
+	sequence int64     // sequence number of the latest request
+	sentAt   time.Time // when the latest request was sent
+	inFlight bool      // the latest request has no response yet
+	sendAt   time.Time // when the next request is due, unless one is in flight
+	failures int       // consecutive failed requests
 
-	subscribed bool // to other topics, and the coordinator has not confirmed it
+	topicsChanged bool // the coordinator has not confirmed the new subscription yet
 
-	interval time.Duration // as the coordinator has it, as is session
-	session  time.Duration
+	interval       time.Duration // as reported by the coordinator, like sessionTimeout
+	sessionTimeout time.Duration
 
-	quitAt time.Time // zero: not leaving
-	over   bool
+	quitAt time.Time // when the member began to leave, or zero
+	ended  bool
 }
 
-// NewSession returns the session of a member that is yet to join: the first Tick
-// makes it send.
+// NewSession returns the session of a member that has not joined yet. The first Tick sends the join
+// request.
 func NewSession(c SessionConfig) *Session {
 	c.Topics = slices.Clone(c.Topics)
 	return &Session{cfg: c, interval: defaultInterval, pace: pace.New(pace.OneBatch, defaultInterval)}
 }
 
-// ResumeSession returns the session of a member that exists. Another process has spoken for the member until now, and m is
-// what the coordinator says of it. The coordinator ignores requests of that process from now on, because sequences begin
-// above its own. They begin with the time, so that a third process can go on too.
+// ResumeSession returns a session for an existing member whose heartbeats another process has sent
+// so far. The argument m is the coordinator's description of the member. The new session's sequence
+// numbers start above those of the other process, so the coordinator ignores that process from then
+// on. They start at the current time, so that a third process can take over in the same way.
 //
-// If the coordinator does not confirm the member within the session, the member loses its partitions.
+// The member loses its partitions unless the coordinator confirms it within the session timeout.
 func ResumeSession(now time.Time, c SessionConfig, m MemberInfo) *Session {
 	s := NewSession(c)
 	s.epoch, s.sequence = m.Epoch, now.UnixMilli()
 	s.owned = union(sorted(m.Assigned), sorted(m.Revoking))
 	s.assigned = s.owned
-	s.lease = now.Add(cmp.Or(c.Session, defaultSession))
+	s.leaseEnd = now.Add(cmp.Or(c.Session, defaultSession))
 	return s
 }
 
-// Epoch is the epoch that commits of this member carry. Join: it is no member now.
+// Epoch returns the epoch for this member's commits. It is Join while the session is not a group
+// member.
 func (s *Session) Epoch() MemberEpoch { return s.epoch }
 
-// Lease is the moment from which nothing may be delivered unless it moves on.
-func (s *Session) Lease() time.Time { return s.lease }
+// Lease returns when the lease expires. No record may be delivered from then on unless the lease is
+// extended.
+func (s *Session) Lease() time.Time { return s.leaseEnd }
 
-// Holds reports whether a record of the partition may be delivered now. It is to be
-// asked at each delivery: the process may have been suspended since the last Tick.
+// Holds reports whether a record of the partition may be delivered at now. Call it for every
+// delivery, because the process may have been suspended since the last Tick.
 func (s *Session) Holds(now time.Time, id partition.ID) bool {
-	return s.alive(now) && contains(s.owned, id)
+	return s.leaseValid(now) && contains(s.owned, id)
 }
 
-// Held returns what the member holds: what it may deliver and what it is giving up.
+// Held returns the partitions that the member holds, including those that it is revoking.
 func (s *Session) Held() []partition.ID { return union(s.owned, s.revoking) }
 
-// Step takes one input and returns what must be done about it.
+// Step processes one input and returns the resulting actions.
 func (s *Session) Step(now time.Time, in SessionInput) SessionOutput {
 	var out SessionOutput
-	if s.over {
+	if s.ended {
 		return out
 	}
-	if s.epoch > Join && !s.alive(now) {
-		s.lose(now, &out)
+	if s.epoch > Join && !s.leaseValid(now) {
+		s.loseAll(now, &out)
 	}
-	news := false // the coordinator should hear of it at once
+	urgent := false // send a heartbeat immediately
 	switch in := in.(type) {
 	case Tick:
 	case Answered:
-		if in.Sequence == s.sequence && s.out {
-			s.answered(now, in.Response, &out)
+		if in.Sequence == s.sequence && s.inFlight {
+			s.handleResponse(now, in.Response, &out)
 		}
 	case Unanswered:
-		if in.Sequence == s.sequence && s.out {
-			s.retry(now)
+		if in.Sequence == s.sequence && s.inFlight {
+			s.scheduleRetry(now)
 		}
 	case Revoked:
-		news = s.revoked(in.Partitions, &out)
+		urgent = s.handleRevoked(in.Partitions, &out)
 	case Subscribe:
-		s.cfg.Topics, s.subscribed = in.Topics, true
-		news = s.quitAt.IsZero()
+		s.cfg.Topics, s.topicsChanged = in.Topics, true
+		urgent = s.quitAt.IsZero()
 	case Quit:
-		news = s.quit(now)
+		urgent = s.handleQuit(now)
 	default:
 		panic(fmt.Sprintf("group: session input of unknown type %T", in))
 	}
-	s.send(now, news, &out)
-	out.Wake = s.wake()
+	s.maybeSend(now, urgent, &out)
+	out.Wake = s.nextWake()
 	return out
 }
 
-// alive reports whether the member may hold anything.
-func (s *Session) alive(now time.Time) bool {
-	return !s.over && s.epoch > Join && before(now, s.lease) && (s.revokeBy.IsZero() || before(now, s.revokeBy))
+// leaseValid reports whether the member is in the group and has missed neither its lease nor its
+// revocation deadline.
+func (s *Session) leaseValid(now time.Time) bool {
+	return !s.ended && s.epoch > Join && beforeOnBothClocks(now, s.leaseEnd) && (s.revokeDeadline.IsZero() || beforeOnBothClocks(now, s.revokeDeadline))
 }
 
-// lose forgets all that is held, and joins again.
-func (s *Session) lose(now time.Time, out *SessionOutput) {
+// loseAll reports all held partitions as lost and schedules a rejoin.
+func (s *Session) loseAll(now time.Time, out *SessionOutput) {
 	out.Lost = s.Held()
 	s.epoch, s.version = Join, 0
 	s.assigned, s.owned, s.revoking = nil, nil, nil
-	s.revokeBy = time.Time{}
-	s.out, s.sendAt = false, now
+	s.revokeDeadline = time.Time{}
+	s.inFlight, s.sendAt = false, now
 }
 
-func (s *Session) answered(now time.Time, r HeartbeatResponse, out *SessionOutput) {
+func (s *Session) handleResponse(now time.Time, r HeartbeatResponse, out *SessionOutput) {
 	switch r.Code {
 	case partition.OK:
-		s.accepted(now, r, out)
+		s.handleSuccess(now, r, out)
 	case partition.UnknownMember, partition.FencedMember:
-		if s.left(out) {
+		if s.endIfLeaving(out) {
 			return
 		}
-		s.lose(now, out)
+		s.loseAll(now, out)
 	case partition.Malformed, partition.Unsupported, partition.Denied, partition.InvalidTopic, partition.FencedInstance:
-		if s.left(out) {
+		if s.endIfLeaving(out) {
 			return
 		}
 		if r.Code == partition.Unsupported && s.cfg.Instance != "" {
-			s.cfg.Instance = "" // an earlier release coordinates the group, and knows no static members
-			s.retry(now)
+			s.cfg.Instance = "" // the coordinator runs an earlier release without static membership
+			s.scheduleRetry(now)
 			return
 		}
-		s.lose(now, out)
-		out.Fatal, s.over = r.Code, true
+		s.loseAll(now, out)
+		out.Fatal, s.ended = r.Code, true
 	default:
-		s.retry(now)
+		s.scheduleRetry(now)
 	}
 }
 
-// left ends the session if the member was about to leave anyway.
-func (s *Session) left(out *SessionOutput) bool {
+// endIfLeaving ends the session if the member was leaving anyway, and reports whether it did.
+func (s *Session) endIfLeaving(out *SessionOutput) bool {
 	if s.quitAt.IsZero() {
 		return false
 	}
-	out.Left, s.over = true, true
+	out.Left, s.ended = true, true
 	return true
 }
 
-func (s *Session) accepted(now time.Time, r HeartbeatResponse, out *SessionOutput) {
-	if s.left(out) {
+func (s *Session) handleSuccess(now time.Time, r HeartbeatResponse, out *SessionOutput) {
+	if s.endIfLeaving(out) {
 		return
 	}
 	s.interval = time.Duration(r.IntervalMs) * time.Millisecond
-	s.session = time.Duration(r.SessionMs) * time.Millisecond
-	lease := s.sentAt.Add(s.session)
-	if !before(now, lease) || s.epoch == Join && r.Assignment == nil {
-		s.retry(now) // so late that it proves nothing; or no answer to a join
+	s.sessionTimeout = time.Duration(r.SessionMs) * time.Millisecond
+	lease := s.sentAt.Add(s.sessionTimeout)
+	if !beforeOnBothClocks(now, lease) || s.epoch == Join && r.Assignment == nil {
+		s.scheduleRetry(now) // the lease would already have expired, or a join got no assignment
 		return
 	}
-	s.lease, s.out, s.failures, s.subscribed = lease, false, 0, false
-	switch news := r.Assignment != nil && r.Assignment.Version != s.version; {
+	s.leaseEnd, s.inFlight, s.failures, s.topicsChanged = lease, false, 0, false
+	switch newAssignment := r.Assignment != nil && r.Assignment.Version != s.version; {
 	case r.RebalanceMs <= 0:
-		s.revokeBy = time.Time{}
-	case news || s.revokeBy.IsZero():
-		// The coordinator's own time runs from its answer, so this one is over first.
-		s.revokeBy = s.sentAt.Add(time.Duration(r.RebalanceMs) * time.Millisecond)
+		s.revokeDeadline = time.Time{}
+	case newAssignment || s.revokeDeadline.IsZero():
+		// The coordinator's deadline counts from its response, so this one expires first.
+		s.revokeDeadline = s.sentAt.Add(time.Duration(r.RebalanceMs) * time.Millisecond)
 	}
 	if r.Assignment == nil {
-		// An empty answer that comes early must not become a busy loop.
+		// Wait before the next request, so that early empty responses cannot cause a busy loop.
 		s.sendAt = s.sentAt.Add(s.interval / 2)
 		return
 	}
 	s.pace.Arrived(pace.OneBatch, now.Sub(s.sentAt))
 	s.epoch, s.sendAt = r.Epoch, now
-	s.take(*r.Assignment, out)
+	s.applyAssignment(*r.Assignment, out)
 }
 
-// take makes what is held agree with a new assignment, as far as it can at once.
-func (s *Session) take(a Assignment, out *SessionOutput) {
+// applyAssignment starts revoking the partitions that a new assignment removes, and takes ownership
+// of those that it adds.
+func (s *Session) applyAssignment(a Assignment, out *SessionOutput) {
 	if a.Version == s.version {
 		return
 	}
 	s.version, s.assigned = a.Version, sorted(a.Partitions)
 	out.Revoke = minus(s.owned, s.assigned)
-	s.owned = common(s.owned, s.assigned)
+	s.owned = intersect(s.owned, s.assigned)
 	s.revoking = union(s.revoking, out.Revoke)
-	// What comes back while it is being given up is taken when that has been done.
+	// A partition that is reassigned while it is being revoked is taken only once the revocation is
+	// complete.
 	out.Assigned = minus(minus(s.assigned, s.owned), s.revoking)
 	s.owned = union(s.owned, out.Assigned)
 }
 
-// revoked reports whether the last revocation has been done.
-func (s *Session) revoked(ids []partition.ID, out *SessionOutput) bool {
-	done := common(sorted(ids), s.revoking)
+// handleRevoked records that partitions have been released, and reports whether that completed the
+// last pending revocation.
+func (s *Session) handleRevoked(ids []partition.ID, out *SessionOutput) bool {
+	done := intersect(sorted(ids), s.revoking)
 	if len(done) == 0 {
-		return false // all of it has been lost meanwhile
+		return false // the partitions were lost in the meantime
 	}
 	s.revoking = minus(s.revoking, done)
-	out.Assigned = common(done, s.assigned)
+	out.Assigned = intersect(done, s.assigned)
 	s.owned = union(s.owned, out.Assigned)
-	// The time for it runs on until the coordinator has heard of it.
+	// The revocation deadline stays in force until the coordinator acknowledges the report.
 	return len(s.revoking) == 0
 }
 
-// quit reports whether the coordinator must be told.
-func (s *Session) quit(now time.Time) bool {
+// handleQuit starts leaving the group, and reports whether the coordinator must be notified.
+func (s *Session) handleQuit(now time.Time) bool {
 	if !s.quitAt.IsZero() {
 		return false
 	}
 	s.assigned, s.owned, s.revoking = nil, nil, nil
-	s.revokeBy = time.Time{}
+	s.revokeDeadline = time.Time{}
 	s.quitAt = now
 	return true
 }
 
-// retry plans the next attempt.
-func (s *Session) retry(now time.Time) {
-	s.out = false
-	s.sendAt = now.Add(min(lastRetry, firstRetry<<min(s.failures, 10)))
+// scheduleRetry schedules the next request with exponential backoff.
+func (s *Session) scheduleRetry(now time.Time) {
+	s.inFlight = false
+	s.sendAt = now.Add(min(maxRetryBackoff, minRetryBackoff<<min(s.failures, 10)))
 	s.failures++
 }
 
-// send sends what is due. A request that has not been answered for long is given
-// up: its answer may have been lost.
-func (s *Session) send(now time.Time, news bool, out *SessionOutput) {
-	if s.over {
+// maybeSend sends a heartbeat if one is due or urgent is set. A request that has timed out is
+// abandoned, because its response may have been lost.
+func (s *Session) maybeSend(now time.Time, urgent bool, out *SessionOutput) {
+	if s.ended {
 		return
 	}
-	if !s.quitAt.IsZero() && (s.sequence == 0 || s.session > 0 && now.Sub(s.quitAt) >= s.session) {
-		out.Left, s.over = true, true // never known, or forgotten by now
+	if !s.quitAt.IsZero() && (s.sequence == 0 || s.sessionTimeout > 0 && now.Sub(s.quitAt) >= s.sessionTimeout) {
+		out.Left, s.ended = true, true // the member never joined, or its session has timed out
 		return
 	}
 	due := s.sendAt
-	if s.out {
-		due = s.sentAt.Add(s.patience())
+	if s.inFlight {
+		due = s.sentAt.Add(s.requestTimeout())
 	}
-	if !news && now.Before(due) {
+	if !urgent && now.Before(due) {
 		return
 	}
-	if s.out && !news {
+	if s.inFlight && !urgent {
 		s.failures++
 		s.pace.TimedOut()
-		out.Late = s.patience()
+		out.Late = s.requestTimeout()
 	}
 	s.sequence++
-	s.sentAt, s.out = now, true
-	out.Send = s.request()
+	s.sentAt, s.inFlight = now, true
+	out.Send = s.buildRequest()
 }
 
-// patience is how long the member waits for an answer. It grows with each one that is late,
-// because an answer with news waits until the coordinator's disk has synced. An answer that
-// comes after the session proves nothing, and one heartbeat in each session must arrive.
-func (s *Session) patience() time.Duration {
-	session := cmp.Or(s.session, s.cfg.Session, defaultSession)
-	if s.epoch == Join { // it is never parked
+// requestTimeout returns how long the member waits for a response. It grows with each timeout,
+// because a response with a new assignment waits for the coordinator's disk to sync. It is limited
+// by the session timeout, because a later response cannot extend the lease, and one heartbeat per
+// session timeout must get through.
+func (s *Session) requestTimeout() time.Duration {
+	session := cmp.Or(s.sessionTimeout, s.cfg.Session, defaultSession)
+	if s.epoch == Join { // the response to a join is never delayed
 		return min(s.pace.Limit(), session)
 	}
 	slack := max(s.interval/2, 10*time.Millisecond)
@@ -318,9 +327,9 @@ func (s *Session) patience() time.Duration {
 	return s.interval + slack
 }
 
-// request builds the newest request: a full one when joining, and when the
-// coordinator may have missed something.
-func (s *Session) request() *HeartbeatRequest {
+// buildRequest builds the next heartbeat. It includes the subscription and settings when the member
+// joins, and whenever the coordinator may have missed them.
+func (s *Session) buildRequest() *HeartbeatRequest {
 	r := &HeartbeatRequest{
 		Group: s.cfg.Group, Member: s.cfg.Member, Sequence: s.sequence,
 		Epoch: s.epoch, Version: s.version, SessionMs: -1, RebalanceMs: -1,
@@ -335,7 +344,7 @@ func (s *Session) request() *HeartbeatRequest {
 	if r.Owned == nil {
 		r.Owned = []partition.ID{}
 	}
-	if s.epoch == Join || s.failures > 0 || s.subscribed {
+	if s.epoch == Join || s.failures > 0 || s.topicsChanged {
 		r.Topics = append([]string{}, s.cfg.Topics...)
 		r.SessionMs = int32(s.cfg.Session.Milliseconds())
 		r.RebalanceMs = int32(s.cfg.Rebalance.Milliseconds())
@@ -348,25 +357,25 @@ func (s *Session) request() *HeartbeatRequest {
 	return r
 }
 
-func (s *Session) wake() time.Time {
-	if s.over {
+func (s *Session) nextWake() time.Time {
+	if s.ended {
 		return time.Time{}
 	}
 	at := s.sendAt
-	if s.out {
-		at = s.sentAt.Add(s.patience())
+	if s.inFlight {
+		at = s.sentAt.Add(s.requestTimeout())
 	}
 	if s.epoch > Join {
-		at = earlier(at, s.lease)
-		at = earlier(at, s.revokeBy)
+		at = earlier(at, s.leaseEnd)
+		at = earlier(at, s.revokeDeadline)
 	}
-	if !s.quitAt.IsZero() && s.session > 0 {
-		at = earlier(at, s.quitAt.Add(s.session))
+	if !s.quitAt.IsZero() && s.sessionTimeout > 0 {
+		at = earlier(at, s.quitAt.Add(s.sessionTimeout))
 	}
 	return at
 }
 
-// earlier returns the first of two moments; zero is none.
+// earlier returns the earlier of two deadlines, where zero means no deadline.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b

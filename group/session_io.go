@@ -6,34 +6,34 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A SessionInput is one thing that has happened to a member. The set is closed:
-// Tick, Answered, Unanswered, Revoked, Subscribe and Quit are all there are.
+// A SessionInput is an event for a [Session]. It is one of Tick, Answered, Unanswered, Revoked,
+// Subscribe and Quit.
 type SessionInput interface{ sessionInput() }
 
 type (
-	// Tick: look at the time. Both the member and the coordinator take it. Heard is for the
-	// coordinator: it has been given every heartbeat that arrived before that moment. A slow
-	// disk may hold the others up, so a member is not silent because of them. Zero means now.
+	// Tick makes a Session or a Coordinator check its deadlines. Only the coordinator uses Heard:
+	// it has been given every heartbeat that arrived before that time. Later ones may be queued
+	// behind a slow disk, which must not make their members time out. A zero Heard means now.
 	Tick struct{ Heard time.Time }
 
-	// Answered: the request of that Sequence has been answered.
+	// Answered carries the response to the request with the given Sequence.
 	Answered struct {
 		Sequence int64
 		Response HeartbeatResponse
 	}
 
-	// Unanswered: the call with that request has failed; whether the coordinator has
-	// seen it is not known.
+	// Unanswered reports that the request with the given Sequence failed. The coordinator may or
+	// may not have received it.
 	Unanswered struct{ Sequence int64 }
 
-	// Revoked: the partitions, which a SessionOutput asked to revoke, have been given up:
-	// nothing of them is being processed, and what was has been committed.
+	// Revoked reports that a revocation requested by a SessionOutput is complete: no record of the
+	// partitions is being processed, and the processed ones have been committed.
 	Revoked struct{ Partitions []partition.ID }
 
-	// Subscribe: the member wants these topics from now on.
+	// Subscribe replaces the member's subscription.
 	Subscribe struct{ Topics []string }
 
-	// Quit: the member has given up all its partitions, and wants to go.
+	// Quit reports that the member has released all its partitions and wants to leave the group.
 	Quit struct{}
 )
 
@@ -44,36 +44,36 @@ func (Revoked) sessionInput()    {}
 func (Subscribe) sessionInput()  {}
 func (Quit) sessionInput()       {}
 
-// A SessionOutput is what the shell of a member must do now, in the order of the
-// fields. The zero SessionOutput is nothing.
+// A SessionOutput lists the actions that the caller of [Session.Step] must perform, in field order.
+// The zero SessionOutput requires no action.
 type SessionOutput struct {
-	// Lost partitions may belong to others already: stop delivering them at once, and
-	// commit nothing of them. It is all that was held, also what was being revoked.
+	// Lost lists partitions that may already belong to other members. Stop delivering them
+	// immediately, and commit nothing for them. A loss always covers all held partitions, including
+	// those being revoked.
 	Lost []partition.ID
 
-	// Revoke asks the member to stop delivering these partitions, and to finish and commit what
-	// has been delivered. Then the member reports with Revoked. If it does not report within
-	// the rebalance timeout, it loses everything.
+	// Revoke lists partitions to release. Stop delivering them, finish and commit the delivered
+	// records, and then report Revoked. If that takes longer than the rebalance timeout, the member
+	// loses all its partitions.
 	Revoke []partition.ID
 
-	// Assigned partitions are the member's from now on. The groups' commits for them are
-	// what their last owners left.
+	// Assigned lists newly assigned partitions. The group's commits for them are the final commits
+	// of their previous owners.
 	Assigned []partition.ID
 
-	// Send is a request for the coordinator. One that is still on its way need not be
-	// waited for; its answer will be ignored.
+	// Send is a request for the coordinator. There is no need to wait for an earlier request that
+	// is still in flight, because its response will be ignored.
 	Send *HeartbeatRequest
 
-	// Late is set when the coordinator has not answered in time: so long is it given for the
-	// next answer.
+	// Late is nonzero if the previous request timed out. It is the timeout of the next request.
 	Late time.Duration
 
-	// Left: the member is out of the group; the session is over.
+	// Left means that the member has left the group and the session has ended.
 	Left bool
 
-	// Fatal is an answer that cannot be mended by trying again. The session is over.
+	// Fatal is an error code that retrying cannot fix. If it is set, the session has ended.
 	Fatal partition.Code
 
-	// Wake is when Tick must come, at the latest. Zero: never.
+	// Wake is the latest time for the next Tick, or zero if none is needed.
 	Wake time.Time
 }

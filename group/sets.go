@@ -7,10 +7,10 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Sets of partitions are slices in the order of offsets.CompareID, without repetition. They are
-// values: once a set is made, it is never written to.
+// A partition set is a slice without duplicates, sorted by offsets.CompareID. Sets are immutable,
+// so they can be shared.
 
-// sorted returns the set of what is in ids.
+// sorted returns the partitions in ids as a new set.
 func sorted(ids []partition.ID) []partition.ID {
 	ids = slices.Clone(ids)
 	slices.SortFunc(ids, offsets.CompareID)
@@ -22,7 +22,7 @@ func contains(set []partition.ID, id partition.ID) bool {
 	return found
 }
 
-// union returns what is in a or in b.
+// union returns the partitions that are in a or b.
 func union(a, b []partition.ID) []partition.ID {
 	if len(a) == 0 {
 		return b
@@ -33,17 +33,17 @@ func union(a, b []partition.ID) []partition.ID {
 	return sorted(slices.Concat(a, b))
 }
 
-// minus returns what is in a and not in b; nil for nothing.
+// minus returns the partitions that are in a but not in b, or nil if there are none.
 func minus(a, b []partition.ID) []partition.ID {
 	return filter(a, func(id partition.ID) bool { return !contains(b, id) })
 }
 
-// common returns what is in both a and b; nil for nothing.
-func common(a, b []partition.ID) []partition.ID {
+// intersect returns the partitions that are in both a and b, or nil if there are none.
+func intersect(a, b []partition.ID) []partition.ID {
 	return filter(a, func(id partition.ID) bool { return contains(b, id) })
 }
 
-// filter returns those of a that keep holds for; nil for none.
+// filter returns the elements of a for which keep is true, or nil if there are none.
 func filter(a []partition.ID, keep func(partition.ID) bool) []partition.ID {
 	var kept []partition.ID
 	for _, id := range a {

@@ -22,32 +22,32 @@ var (
 	simSeeds = flag.Uint64("group.seeds", 20, "run the group simulation with so many seeds")
 )
 
-// The simulation runs one coordinator and some members on one goroutine, over a
-// network that loses, repeats and reorders, with crashes of both and members that
-// fall asleep. After every event it looks for a broken invariant. A seed gives one run.
+// sim runs one coordinator and several members on a single goroutine. The network drops, duplicates
+// and reorders messages, the coordinator and the members crash, and members are suspended. The
+// invariants are checked after every event. A run is determined by its seed.
 type sim struct {
-	t      testing.TB
-	rng    *rand.Rand
-	now    time.Time
-	queue  simQueue
-	serial int
-	calm   bool // no more faults
-	trace  uint64
+	t             testing.TB
+	rng           *rand.Rand
+	now           time.Time
+	queue         simQueue
+	serial        int
+	faultsStopped bool // fault injection has stopped
+	traceHash     uint64
 
-	topics  []Topic
-	brokers []partition.Broker // each keeps its directory, and gets a new incarnation at each start
-	c       *Coordinator       // nil: down
-	term    int
-	log     [][]log.Record // batches
-	commit  int            // how many of them are committed
-	held    []simReply     // replies that wait for the commit
-	wakeAt  time.Time
-	acked   map[partition.ID]log.Offset
-	epochs  map[string]CurrentRecord
-	members []*simMember
-	made    int
-	refused int // members whose instance was in use
-	heirs   int // members that came after another one of their instance
+	topics           []Topic
+	brokers          []partition.Broker // a restart keeps the directory and changes the incarnation
+	c                *Coordinator       // nil while the coordinator is down
+	term             int
+	log              [][]log.Record // appended batches
+	committedBatches int            // number of committed batches
+	pendingReplies   []simReply     // replies that wait for their records to be committed
+	wakeAt           time.Time
+	acked            map[partition.ID]log.Offset
+	lastAssignments  map[string]CurrentRecord
+	members          []*simMember
+	membersCreated   int
+	rejected         int // members rejected because their instance ID was in use
+	takeovers        int // members that took over an instance ID
 }
 
 type simReply struct {
@@ -56,16 +56,16 @@ type simReply struct {
 }
 
 type simMember struct {
-	id       string
-	s        *Session
-	home     Home
-	instance string
-	dead     bool
-	asleep   bool
-	leaving  bool
-	position map[partition.ID]log.Offset // of what is assigned; absent: not fetched yet
-	commits  int64
-	wakeAt   time.Time
+	id        string
+	s         *Session
+	home      Home
+	instance  string
+	dead      bool
+	suspended bool
+	leaving   bool
+	position  map[partition.ID]log.Offset // per assigned partition; absent until the commit is fetched
+	commits   int64
+	wakeAt    time.Time
 }
 
 type simEvent struct {
@@ -93,24 +93,27 @@ func (m *sim) after(d time.Duration, do func()) {
 	heap.Push(&m.queue, simEvent{m.now.Add(d), m.serial, do})
 }
 
-func (m *sim) upTo(most time.Duration) time.Duration { return time.Duration(m.rng.Int64N(int64(most))) }
-func (m *sim) chance(percent int) bool               { return m.rng.IntN(100) < percent }
+func (m *sim) randomDuration(limit time.Duration) time.Duration {
+	return time.Duration(m.rng.Int64N(int64(limit)))
+}
+func (m *sim) withProbability(percent int) bool { return m.rng.IntN(100) < percent }
 
-// carry delivers a message, or does not, or does so twice.
-func (m *sim) carry(deliver func()) {
+// transmit delivers a message after a random delay. While faults are injected, it may drop or
+// duplicate the message.
+func (m *sim) transmit(deliver func()) {
 	copies := 1
-	if !m.calm {
-		if m.chance(8) {
+	if !m.faultsStopped {
+		if m.withProbability(8) {
 			return
 		}
-		if m.chance(8) {
+		if m.withProbability(8) {
 			copies = 2
 		}
 	}
 	for range copies {
-		delay := m.upTo(5 * time.Millisecond)
-		if !m.calm && m.chance(5) {
-			delay = m.upTo(40 * time.Second)
+		delay := m.randomDuration(5 * time.Millisecond)
+		if !m.faultsStopped && m.withProbability(5) {
+			delay = m.randomDuration(40 * time.Second)
 		}
 		m.after(delay, deliver)
 	}
@@ -119,7 +122,7 @@ func (m *sim) carry(deliver func()) {
 func newSim(t testing.TB, seed uint64) *sim {
 	m := &sim{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_700_000_000, 0),
-		acked: map[partition.ID]log.Offset{}, epochs: map[string]CurrentRecord{},
+		acked: map[partition.ID]log.Offset{}, lastAssignments: map[string]CurrentRecord{},
 	}
 	for i := range 1 + m.rng.IntN(3) {
 		m.topics = append(m.topics, Topic{Name: fmt.Sprintf("t%d", i), ID: partition.UUID{byte(i + 1)}, Partitions: 1 + m.rng.IntN(5)})
@@ -129,16 +132,16 @@ func newSim(t testing.TB, seed uint64) *sim {
 			ID: partition.BrokerID(i + 1), Directory: partition.UUID{byte(i + 1)}, Incarnation: partition.UUID{}.WithLife(1),
 		})
 	}
-	m.start()
+	m.startCoordinator()
 	return m
 }
 
-// coordinator
+// Coordinator side.
 
-func (m *sim) start() {
+func (m *sim) startCoordinator() {
 	m.term++
 	c := NewCoordinator("g", Config{})
-	for _, batch := range m.log[:m.commit] {
+	for _, batch := range m.log[:m.committedBatches] {
 		for _, r := range batch {
 			group, rec, err := DecodeRecord(r.Key, r.Value)
 			require.NoError(m.t, err)
@@ -152,40 +155,40 @@ func (m *sim) start() {
 	}
 	m.c = c
 	m.step(Loaded{})
-	m.change()
+	m.sendMetadata()
 }
 
-func (m *sim) change() { m.step(Changed{Topics: m.topics, Brokers: m.brokers}) }
+func (m *sim) sendMetadata() { m.step(Changed{Topics: m.topics, Brokers: m.brokers}) }
 
-// restart ends a broker's process, with all members whose client lives in it, and starts
-// the next one.
-func (m *sim) restart(b int) {
+// restartBroker kills a broker's process, together with the members embedded in it, and starts the
+// next incarnation.
+func (m *sim) restartBroker(b int) {
 	for _, x := range m.members {
 		x.dead = x.dead || x.home.Broker == m.brokers[b].ID
 	}
 	m.brokers = slices.Clone(m.brokers)
-	m.brokers[b].Incarnation = m.brokers[b].Incarnation.WithLife(uint64(m.made) + 2)
-	m.change()
+	m.brokers[b].Incarnation = m.brokers[b].Incarnation.WithLife(uint64(m.membersCreated) + 2)
+	m.sendMetadata()
 }
 
-// buried checks that no member of an ended process is at work in the group.
-func (m *sim) buried() {
-	for _, id := range m.c.order {
-		if x := m.c.members[id]; x.record.Home.ended(m.c.brokers) && !x.options.Away {
+// checkEndedMembersRemoved checks that no active member belongs to a process that has ended.
+func (m *sim) checkEndedMembersRemoved() {
+	for _, id := range m.c.memberIDs {
+		if x := m.c.members[id]; x.record.Home.processEnded(m.c.brokers) && !x.options.Away {
 			m.t.Fatalf("%s is a member, and its process has ended", id)
 		}
 	}
 }
 
-func (m *sim) crash() {
+func (m *sim) crashCoordinator() {
 	if m.c == nil {
 		return
 	}
-	m.c, m.held = nil, nil
+	m.c, m.pendingReplies = nil, nil
 	m.term++
-	m.commit += m.rng.IntN(len(m.log) - m.commit + 1) // what the next leader has
-	m.log = m.log[:m.commit]
-	m.after(m.upTo(5*time.Second), m.start)
+	m.committedBatches += m.rng.IntN(len(m.log) - m.committedBatches + 1) // the next leader keeps a random part of the uncommitted tail
+	m.log = m.log[:m.committedBatches]
+	m.after(m.randomDuration(5*time.Second), m.startCoordinator)
 }
 
 func (m *sim) step(in Input) {
@@ -196,16 +199,16 @@ func (m *sim) step(in Input) {
 	if err := m.c.Check(); err != nil {
 		m.t.Fatalf("after %T: %v", in, err)
 	}
-	m.epochsRise()
+	m.checkEpochsIncrease()
 	if _, loaded := in.(Loaded); !loaded {
-		m.buried()
+		m.checkEndedMembersRemoved()
 	}
 	if len(out.Records) > 0 {
 		m.log = append(m.log, encodeBatch("g", out.Records, m.now.UnixMilli()))
 		term, n := m.term, len(m.log)
-		m.after(m.upTo(20*time.Millisecond), func() {
+		m.after(m.randomDuration(20*time.Millisecond), func() {
 			if m.term == term {
-				m.committed(n)
+				m.advanceCommit(n)
 			}
 		})
 	}
@@ -214,9 +217,9 @@ func (m *sim) step(in Input) {
 		if r.AtOnce {
 			held.batches = 0
 		}
-		m.held = append(m.held, held)
+		m.pendingReplies = append(m.pendingReplies, held)
 	}
-	m.committed(m.commit)
+	m.advanceCommit(m.committedBatches)
 	if out.Wake.IsZero() || out.Wake.Equal(m.wakeAt) {
 		return
 	}
@@ -230,81 +233,81 @@ func (m *sim) step(in Input) {
 	})
 }
 
-// evict has an operator remove a dead member.
-func (m *sim) evict() {
+// evictDeadMember simulates an operator who removes a dead member.
+func (m *sim) evictDeadMember() {
 	for _, x := range m.members {
 		if x.dead && m.c != nil && m.c.members[x.id] != nil {
-			m.step(Heartbeat{Token: m.expect(func(any) {}), Request: HeartbeatRequest{Group: "g", Member: x.id, Epoch: Leave, Sequence: 1 << 62}, Topics: m.topics})
+			m.step(Heartbeat{Token: m.registerReply(func(any) {}), Request: HeartbeatRequest{Group: "g", Member: x.id, Epoch: Leave, Sequence: 1 << 62}, Topics: m.topics})
 			return
 		}
 	}
 }
 
-func (m *sim) committed(n int) {
-	m.commit = max(m.commit, n)
-	waiting := m.held
-	m.held = nil
+func (m *sim) advanceCommit(n int) {
+	m.committedBatches = max(m.committedBatches, n)
+	waiting := m.pendingReplies
+	m.pendingReplies = nil
 	for _, h := range waiting {
-		if h.batches > m.commit {
-			m.held = append(m.held, h)
+		if h.batches > m.committedBatches {
+			m.pendingReplies = append(m.pendingReplies, h)
 			continue
 		}
-		if send := replies[m][h.reply.Token]; send != nil {
+		if send := replyHandlers[m][h.reply.Token]; send != nil {
 			send(h.reply.Response)
 		}
 	}
 }
 
-// epochsRise checks I27 over time.
-func (m *sim) epochsRise() {
-	for _, id := range m.c.order {
+// checkEpochsIncrease checks I27: a member's epoch never decreases until it joins again.
+func (m *sim) checkEpochsIncrease() {
+	for _, id := range m.c.memberIDs {
 		x := m.c.members[id]
 		key := fmt.Sprintf("%s/%d", id, x.record.Joined)
-		before := m.epochs[key]
+		before := m.lastAssignments[key]
 		if x.current.Epoch < before.Epoch && before.Version < x.current.Version {
 			m.t.Fatalf("I27: epoch of %s falls from %d to %d", key, before.Epoch, x.current.Epoch)
 		}
-		m.epochs[key] = x.current
+		m.lastAssignments[key] = x.current
 	}
 }
 
-// replies holds who waits for which token of which simulation.
-var replies = map[*sim]map[uint64]func(any){}
+// replyHandlers holds the callback for each request token, per simulation.
+var replyHandlers = map[*sim]map[uint64]func(any){}
 
-func (m *sim) expect(f func(any)) uint64 {
+func (m *sim) registerReply(f func(any)) uint64 {
 	m.serial++
-	replies[m][uint64(m.serial)] = f
+	replyHandlers[m][uint64(m.serial)] = f
 	return uint64(m.serial)
 }
 
-// members
+// Member side.
 
-func (m *sim) join() {
-	m.made++
-	x := &simMember{id: fmt.Sprintf("m%d", m.made), position: map[partition.ID]log.Offset{}}
+func (m *sim) addMember() {
+	m.membersCreated++
+	x := &simMember{id: fmt.Sprintf("m%d", m.membersCreated), position: map[partition.ID]log.Offset{}}
 	if b := m.rng.IntN(2 * len(m.brokers)); b < len(m.brokers) {
 		x.home = Home{Broker: m.brokers[b].ID, Directory: m.brokers[b].Directory, Incarnation: m.brokers[b].Incarnation}
 	}
 	var names []string
 	for _, t := range m.topics {
-		if m.chance(80) {
+		if m.withProbability(80) {
 			names = append(names, t.Name)
 		}
 	}
-	if m.chance(50) { // its earlier member may be alive, away or dead
+	if m.withProbability(50) { // the instance ID's previous member may be alive, away or dead
 		x.instance = fmt.Sprintf("i%d", m.rng.IntN(3))
 	}
 	x.s = NewSession(SessionConfig{
-		Group: "g", Member: x.id, Topics: names, Home: x.home, Seen: log.Offset(m.made), Instance: x.instance,
+		Group: "g", Member: x.id, Topics: names, Home: x.home, Seen: log.Offset(m.membersCreated), Instance: x.instance,
 		Assignor: []string{"", "range", "roundrobin"}[m.rng.IntN(3)],
 		Session:  time.Duration(6+m.rng.IntN(10)) * time.Second, Rebalance: time.Duration(4+m.rng.IntN(10)) * time.Second,
 	})
 	m.members = append(m.members, x)
-	m.feed(x, Tick{})
+	m.stepMember(x, Tick{})
 }
 
-func (m *sim) feed(x *simMember, in SessionInput) {
-	if x.dead || x.asleep {
+func (m *sim) stepMember(x *simMember, in SessionInput) {
+	if x.dead || x.suspended {
 		return
 	}
 	out := x.s.Step(m.now, in)
@@ -314,19 +317,19 @@ func (m *sim) feed(x *simMember, in SessionInput) {
 		}
 	}
 	if len(out.Revoke) > 0 {
-		m.after(m.upTo(m.patience()), func() { m.finish(x, out.Revoke) })
+		m.after(m.randomDuration(m.maxRevocationTime()), func() { m.finishRevocation(x, out.Revoke) })
 	}
 	for _, id := range out.Assigned {
 		delete(x.position, id)
-		m.fetch(x, id)
+		m.fetchOffset(x, id)
 	}
 	if r := out.Send; r != nil {
-		m.send(x, *r)
+		m.sendHeartbeat(x, *r)
 	}
 	if out.Left || out.Fatal != 0 {
 		if out.Fatal != 0 {
 			require.Equal(m.t, partition.FencedInstance, out.Fatal)
-			m.refused++
+			m.rejected++
 			require.True(m.t, slices.ContainsFunc(m.members, func(y *simMember) bool { return y != x && y.instance == x.instance }), "%s", x.id)
 		}
 		x.dead = true
@@ -337,68 +340,69 @@ func (m *sim) feed(x *simMember, in SessionInput) {
 		m.after(max(out.Wake.Sub(m.now), 0), func() {
 			if x.wakeAt.Equal(out.Wake) {
 				x.wakeAt = time.Time{}
-				m.feed(x, Tick{})
+				m.stepMember(x, Tick{})
 			}
 		})
 	}
 }
 
-// patience is how long a revocation takes; sometimes longer than is allowed.
-func (m *sim) patience() time.Duration {
-	if !m.calm && m.chance(10) {
+// maxRevocationTime returns an upper bound on the duration of a revocation. It sometimes exceeds
+// the rebalance timeout.
+func (m *sim) maxRevocationTime() time.Duration {
+	if !m.faultsStopped && m.withProbability(10) {
 		return 30 * time.Second
 	}
 	return 200 * time.Millisecond
 }
 
-func (m *sim) finish(x *simMember, ids []partition.ID) {
+func (m *sim) finishRevocation(x *simMember, ids []partition.ID) {
 	for _, id := range ids {
-		m.commitOne(x, id)
+		m.processAndCommit(x, id)
 		delete(x.position, id)
 	}
-	m.feed(x, Revoked{Partitions: ids})
+	m.stepMember(x, Revoked{Partitions: ids})
 }
 
-func (m *sim) send(x *simMember, r HeartbeatRequest) {
+func (m *sim) sendHeartbeat(x *simMember, r HeartbeatRequest) {
 	w := encodeMessage(&r)
-	m.carry(func() {
+	m.transmit(func() {
 		in, err := DecodeHeartbeatRequest(w)
 		require.NoError(m.t, err)
 		if m.c == nil {
-			m.carry(func() { m.feed(x, Unanswered{Sequence: r.Sequence}) })
+			m.transmit(func() { m.stepMember(x, Unanswered{Sequence: r.Sequence}) })
 			return
 		}
-		token := m.expect(func(response any) {
-			answer := response.(HeartbeatResponse)
-			m.carry(func() { m.feed(x, Answered{Sequence: r.Sequence, Response: answer}) })
+		token := m.registerReply(func(response any) {
+			resp := response.(HeartbeatResponse)
+			m.transmit(func() { m.stepMember(x, Answered{Sequence: r.Sequence, Response: resp}) })
 		})
-		before := m.c.holder(in.Instance)
+		before := m.c.memberByInstance(in.Instance)
 		m.step(Heartbeat{Token: token, Request: in, Topics: m.topics})
-		if in.Epoch == Join && in.Instance != "" && before != nil && before != m.c.holder(in.Instance) {
-			m.heirs++
+		if in.Epoch == Join && in.Instance != "" && before != nil && before != m.c.memberByInstance(in.Instance) {
+			m.takeovers++
 		}
 	})
 }
 
-func (m *sim) fetch(x *simMember, id partition.ID) {
-	m.after(m.upTo(20*time.Millisecond), func() {
+func (m *sim) fetchOffset(x *simMember, id partition.ID) {
+	m.after(m.randomDuration(20*time.Millisecond), func() {
 		if m.c == nil {
-			m.after(50*time.Millisecond, func() { m.fetch(x, id) })
+			m.after(50*time.Millisecond, func() { m.fetchOffset(x, id) })
 			return
 		}
-		answer := m.c.Fetch(offsets.FetchRequest{Group: "g", Member: x.id, MemberEpoch: x.s.Epoch(), Partitions: []partition.ID{id}})
-		if answer.Code == partition.OK && contains(x.s.owned, id) {
+		resp := m.c.Fetch(offsets.FetchRequest{Group: "g", Member: x.id, MemberEpoch: x.s.Epoch(), Partitions: []partition.ID{id}})
+		if resp.Code == partition.OK && contains(x.s.owned, id) {
 			if _, known := x.position[id]; !known {
-				x.position[id] = answer.Partitions[0].Commit.Offset
+				x.position[id] = resp.Partitions[0].Commit.Offset
 			}
 		}
 	})
 }
 
-// commitOne processes some records of a partition that the member holds, and commits.
-func (m *sim) commitOne(x *simMember, id partition.ID) {
+// processAndCommit processes a few records of a partition that the member holds, and commits them.
+func (m *sim) processAndCommit(x *simMember, id partition.ID) {
 	at, known := x.position[id]
-	if !known || x.dead || x.asleep || !x.s.alive(m.now) || m.c == nil {
+	if !known || x.dead || x.suspended || !x.s.leaseValid(m.now) || m.c == nil {
 		return
 	}
 	at += log.Offset(m.rng.IntN(5))
@@ -407,29 +411,29 @@ func (m *sim) commitOne(x *simMember, id partition.ID) {
 	r := offsets.CommitRequest{Group: "g", Member: x.id, MemberEpoch: x.s.Epoch(), Sequence: x.commits,
 		Partitions: []offsets.PartitionCommit{{ID: id, Offset: at, Epoch: log.NoEpoch}}}
 	term := m.term
-	m.carry(func() {
+	m.transmit(func() {
 		if m.term != term || m.c == nil {
-			return // a connection does not outlive its broker
+			return // the connection was closed when its broker crashed
 		}
-		before, _ := m.c.commits.Get(m.c.key(id))
-		token := m.expect(func(response any) {
-			if answer := response.(offsets.CommitResponse); answer.Code == partition.OK && answer.Partitions[0] == partition.OK {
+		before, _ := m.c.commits.Get(m.c.commitKey(id))
+		token := m.registerReply(func(response any) {
+			if resp := response.(offsets.CommitResponse); resp.Code == partition.OK && resp.Partitions[0] == partition.OK {
 				m.acked[id] = max(m.acked[id], at)
 			}
 		})
 		m.step(Commit{Token: token, Request: r})
-		after, _ := m.c.commits.Get(m.c.key(id))
+		after, _ := m.c.commits.Get(m.c.commitKey(id))
 		if after.Offset < before.Offset {
 			m.t.Fatalf("I28: %s commits %v at %d, below %d", x.id, id, after.Offset, before.Offset)
 		}
 	})
 }
 
-// exclusive checks I26.
-func (m *sim) exclusive() {
+// checkExclusiveOwnership checks I26: two members with valid leases never hold the same partition.
+func (m *sim) checkExclusiveOwnership() {
 	holder := map[partition.ID]string{}
 	for _, x := range m.members {
-		if x.dead || !x.s.alive(m.now) {
+		if x.dead || !x.s.leaseValid(m.now) {
 			continue
 		}
 		for _, id := range x.s.Held() {
@@ -441,8 +445,9 @@ func (m *sim) exclusive() {
 	}
 }
 
-func (m *sim) mischief() {
-	if m.calm {
+// randomEvent performs a random fault or member action, and schedules the next one.
+func (m *sim) randomEvent() {
+	if m.faultsStopped {
 		return
 	}
 	live := slices.DeleteFunc(slices.Clone(m.members), func(x *simMember) bool { return x.dead })
@@ -452,35 +457,35 @@ func (m *sim) mischief() {
 	}
 	switch p := m.rng.IntN(100); {
 	case p < 15 && len(live) < 6 || x == nil:
-		m.join()
+		m.addMember()
 	case p < 20:
-		m.crash()
+		m.crashCoordinator()
 	case p < 24:
 		x.dead = true
-	case p < 28 && !x.asleep:
-		x.asleep = true
-		m.after(m.upTo(40*time.Second), func() {
-			x.asleep = false
-			m.feed(x, Tick{})
+	case p < 28 && !x.suspended:
+		x.suspended = true
+		m.after(m.randomDuration(40*time.Second), func() {
+			x.suspended = false
+			m.stepMember(x, Tick{})
 		})
-	case p < 34 && !x.leaving && !x.asleep:
+	case p < 34 && !x.leaving && !x.suspended:
 		x.leaving = true
-		m.feed(x, Quit{})
+		m.stepMember(x, Quit{})
 	case p == 38:
-		m.evict()
+		m.evictDeadMember()
 	case p < 38 && p >= 36:
-		m.restart(m.rng.IntN(len(m.brokers)))
+		m.restartBroker(m.rng.IntN(len(m.brokers)))
 	case p < 36:
 		t := &m.topics[m.rng.IntN(len(m.topics))]
 		t.Partitions++
 		m.topics = slices.Clone(m.topics)
-		m.change()
+		m.sendMetadata()
 	default:
 		for _, id := range sorted(x.s.owned) {
-			m.commitOne(x, id)
+			m.processAndCommit(x, id)
 		}
 	}
-	m.after(m.upTo(time.Second), m.mischief)
+	m.after(m.randomDuration(time.Second), m.randomEvent)
 }
 
 func (m *sim) run(until time.Duration) {
@@ -489,14 +494,15 @@ func (m *sim) run(until time.Duration) {
 		e := heap.Pop(&m.queue).(simEvent)
 		m.now = e.at
 		e.do()
-		m.exclusive()
-		m.trace = m.trace*1099511628211 ^ uint64(m.now.UnixNano()) ^ uint64(len(m.log))
+		m.checkExclusiveOwnership()
+		m.traceHash = m.traceHash*1099511628211 ^ uint64(m.now.UnixNano()) ^ uint64(len(m.log))
 	}
 	m.now = end
 }
 
-// settled checks I29, and that loading gives the very state that has been running.
-func (m *sim) settled() {
+// checkConverged checks I29: without faults, every live member reaches its target assignment. It
+// also checks that loading the log reproduces the running coordinator's state.
+func (m *sim) checkConverged() {
 	require.NotNil(m.t, m.c)
 	live := 0
 	for _, x := range m.members {
@@ -511,29 +517,29 @@ func (m *sim) settled() {
 		require.Equal(m.t, fmt.Sprint(got.target), fmt.Sprint(sorted(x.s.Held())), "I29: %s", x.id)
 		require.Equal(m.t, got.current.Epoch, x.s.Epoch(), "I29: %s", x.id)
 	}
-	require.Len(m.t, m.c.order, live)
-	again := NewCoordinator("g", Config{})
+	require.Len(m.t, m.c.memberIDs, live)
+	reloaded := NewCoordinator("g", Config{})
 	for _, batch := range m.log {
 		for _, r := range batch {
 			_, rec, err := DecodeRecord(r.Key, r.Value)
 			require.NoError(m.t, err)
-			again.Load(rec)
+			reloaded.Load(rec)
 		}
 	}
-	require.Empty(m.t, again.Step(m.now, Loaded{}).Records)
-	require.Equal(m.t, m.c.about, again.about)
-	require.Equal(m.t, fmt.Sprintf("%+v", m.c.Info()), fmt.Sprintf("%+v", again.Info()), "the fold of the records")
+	require.Empty(m.t, reloaded.Step(m.now, Loaded{}).Records)
+	require.Equal(m.t, m.c.groupRecord, reloaded.groupRecord)
+	require.Equal(m.t, fmt.Sprintf("%+v", m.c.Info()), fmt.Sprintf("%+v", reloaded.Info()), "state rebuilt from the records")
 }
 
 func simulate(t testing.TB, seed uint64) *sim {
 	m := newSim(t, seed)
-	replies[m] = map[uint64]func(any){}
-	defer delete(replies, m)
-	m.mischief()
+	replyHandlers[m] = map[uint64]func(any){}
+	defer delete(replyHandlers, m)
+	m.randomEvent()
 	m.run(3 * time.Minute)
-	m.calm = true
+	m.faultsStopped = true
 	m.run(2 * time.Minute)
-	m.settled()
+	m.checkConverged()
 	return m
 }
 
@@ -542,19 +548,19 @@ func TestSimulation(t *testing.T) {
 	if *simSeed != 0 {
 		first, last = *simSeed, *simSeed
 	}
-	heirs, refused := 0, 0
+	takeovers, rejected := 0, 0
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			m := simulate(t, seed)
-			heirs, refused = heirs+m.heirs, refused+m.refused
+			takeovers, rejected = takeovers+m.takeovers, rejected+m.rejected
 			if seed == first {
-				require.Equal(t, m.trace, simulate(t, seed).trace, "one seed, one run")
+				require.Equal(t, m.traceHash, simulate(t, seed).traceHash, "a seed must reproduce its run")
 			}
 		})
 	}
-	t.Logf("%d static members came back, %d were refused", heirs, refused)
+	t.Logf("%d static members came back, %d were refused", takeovers, rejected)
 	if last-first > 10 {
-		require.Positive(t, heirs)
-		require.Positive(t, refused)
+		require.Positive(t, takeovers)
+		require.Positive(t, rejected)
 	}
 }

@@ -1,17 +1,17 @@
 package group
 
-// A GroupEpoch numbers what a group's members, subscriptions and topics have been.
-// The assignment epoch is the group epoch that the present target was computed for.
+// A GroupEpoch increases whenever a group's members, subscriptions or topics change. The assignment
+// epoch is the group epoch for which the current target assignment was computed.
 type GroupEpoch int32
 
-// A State is how far one member has come towards its target.
+// A State is a member's progress towards its target assignment.
 type State uint8
 
 // The states of a member (KIP-848).
 const (
-	Stable     State = iota // it has been given all of its target, and owes nothing
-	Unrevoked               // it has to give something up first
-	Unreleased              // others have yet to give up some of its target
+	Stable     State = iota // the member has its whole target and nothing to revoke
+	Unrevoked               // the member must revoke partitions first
+	Unreleased              // other members have yet to revoke part of its target
 )
 
 // String returns the state's name.
@@ -27,15 +27,15 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// A Status sums up a group's members.
+// A Status summarizes the state of a group.
 type Status uint8
 
 // The statuses of a group.
 const (
-	Empty       Status = iota // no members
-	Assigning                 // the target is older than the group epoch
+	Empty       Status = iota // the group has no members
+	Assigning                 // the target assignment is older than the group epoch
 	Reconciling               // some member is not yet stable at the assignment epoch
-	Settled                   // every member is
+	Settled                   // every member is stable at the assignment epoch
 )
 
 // String returns the status's name.

@@ -6,25 +6,25 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Static members (KIP-345). A member may name an instance, which outlives it: a program gives the
-// same name at each start. If a member leaves for now, its partitions wait until its session would
-// have ended. The next member of that instance, its heir, gets them at once, and the other members
-// notice nothing.
+// Static membership (KIP-345). A member may have an instance ID, which the application keeps across
+// restarts. When such a member leaves temporarily, its partitions are reserved until its session
+// would have timed out. The next member with that instance ID takes them over immediately, without
+// a rebalance.
 //
-// An instance has one member at a time. A later one is refused while the earlier one may be alive:
-// with UnreleasedInstance as long as that is open, and with FencedInstance once the earlier one has
-// spoken again.
+// An instance ID belongs to one member at a time. A second member is rejected while the first may
+// be alive: with UnreleasedInstance while that is uncertain, and with FencedInstance once a new
+// heartbeat has proved the first one alive.
 
-// takeOver is how long partitions wait for an heir that has already asked for them. It asks again
-// at least once in that time.
-const takeOver = 2 * lastRetry
+// takeoverGrace is how long the partitions of a timed-out static member stay reserved for a member
+// that has already claimed its instance ID. The claimant retries at least once in that time.
+const takeoverGrace = 2 * maxRetryBackoff
 
-// maxClaims bounds what is remembered of members that want an instance.
+// maxClaims limits the number of claimants that are tracked per instance ID.
 const maxClaims = 100
 
-// holder returns the member of an instance, or nil.
-func (c *Coordinator) holder(instance string) *member {
-	for _, id := range c.order {
+// memberByInstance returns the member with the given instance ID, or nil.
+func (c *Coordinator) memberByInstance(instance string) *member {
+	for _, id := range c.memberIDs {
 		if m := c.members[id]; m.options.Instance == instance {
 			return m
 		}
@@ -32,79 +32,82 @@ func (c *Coordinator) holder(instance string) *member {
 	return nil
 }
 
-// claim says whether a member may join with its instance. If another one has it, claims counts the
-// heartbeats that are still missing as a proof that it is alive. One that is on its way proves
-// nothing: it may have been sent before its sender died.
-func (c *Coordinator) claim(r *HeartbeatRequest) partition.Code {
-	m := c.holder(r.Instance)
+// claimInstance decides whether a member may join with its instance ID. If another member has the
+// ID, that member's claimants map counts how many more of its heartbeats are needed to prove it
+// alive. A heartbeat that is already in flight proves nothing, because its sender may have died
+// since.
+func (c *Coordinator) claimInstance(r *HeartbeatRequest) partition.Code {
+	m := c.memberByInstance(r.Instance)
 	switch {
 	case m == nil || m.record.Member == r.Member:
 		return partition.OK
 	case m.options.Away && c.members[r.Member] == nil:
 		return partition.OK
 	}
-	missing, known := m.claims[r.Member]
+	missing, known := m.claimants[r.Member]
 	switch {
 	case known && missing == 0:
-		delete(m.claims, r.Member)
+		delete(m.claimants, r.Member)
 		return partition.FencedInstance
 	case known:
 		return partition.UnreleasedInstance
-	case len(m.claims) >= maxClaims || m.claims == nil:
-		m.claims = make(map[string]int)
+	case len(m.claimants) >= maxClaims || m.claimants == nil:
+		m.claimants = make(map[string]int)
 	}
-	m.claims[r.Member] = 2
-	if m.parked != nil { // none is on its way, and it speaks again soon
-		m.claims[r.Member] = 1
-		c.unpark(m, c.answer(m, m.parked.version))
+	m.claimants[r.Member] = 2
+	if m.delayed != nil { // no heartbeat is in flight, and responding prompts the next one
+		m.claimants[r.Member] = 1
+		c.completeDelayed(m, c.heartbeatResponse(m, m.delayed.version))
 	}
 	return partition.UnreleasedInstance
 }
 
-// heard notes a heartbeat of the member for all that want its instance.
-func (m *member) heard() {
-	for id, missing := range m.claims {
-		m.claims[id] = max(missing-1, 0)
+// noteHeartbeat counts a heartbeat of the member against every claim on its instance ID.
+func (m *member) noteHeartbeat() {
+	for id, missing := range m.claimants {
+		m.claimants[id] = max(missing-1, 0)
 	}
 }
 
-// claimed reports whether another member waits for the instance.
-func (m *member) claimed() bool { return len(m.claims) > 0 && !m.options.Away }
+// hasClaimants reports whether another member is waiting for this member's instance ID.
+func (m *member) hasClaimants() bool { return len(m.claimants) > 0 && !m.options.Away }
 
-// depart notes that a static member is gone and owns nothing. Its partitions wait for its heir.
-func (c *Coordinator) depart(m *member, wait time.Duration) {
-	c.unpark(m, HeartbeatResponse{Code: partition.FencedMember})
+// markAway records that a static member has stopped and owns nothing. Its partitions stay reserved
+// for its instance ID for the given time.
+func (c *Coordinator) markAway(m *member, wait time.Duration) {
+	c.completeDelayed(m, HeartbeatResponse{Code: partition.FencedMember})
 	options := m.options
 	options.Away = true
-	c.choose(m, options)
-	m.reported, m.silent, m.claims = nil, false, nil
-	m.deadline, m.revokeBy = c.now.Add(wait), time.Time{}
+	c.writeOptions(m, options)
+	m.reportedOwned, m.ownedUnknown, m.claimants = nil, false, nil
+	m.sessionDeadline, m.revokeDeadline = c.now.Add(wait), time.Time{}
 }
 
-// succeed gives a new member the place of the last one of its instance, and reports whether there
-// was one.
-func (c *Coordinator) succeed(r *HeartbeatRequest) bool {
-	old := c.holder(r.Instance)
+// takeOverInstance transfers the state of the instance ID's previous member to the joining member,
+// and reports whether there was a previous member.
+func (c *Coordinator) takeOverInstance(r *HeartbeatRequest) bool {
+	old := c.memberByInstance(r.Instance)
 	if r.Instance == "" || old == nil {
 		return false
 	}
 	record, options, current := old.record, old.options, old.current
 	target := TargetRecord{Member: r.Member, Partitions: old.target}
-	c.erase(old)
+	c.writeTombstones(old)
 	record.Member, options.Member, current.Member = r.Member, r.Member, r.Member
 	current.Version++
-	m := c.member(r.Member)
-	m.record, m.options = record, options // join writes its own
-	c.write(target)
-	c.write(current)
+	m := c.getOrCreateMember(r.Member)
+	m.record, m.options = record, options // handleJoin writes these two records
+	c.writeRecord(target)
+	c.writeRecord(current)
 	return true
 }
 
-// choose writes a member's options, if they are others than before.
-func (c *Coordinator) choose(m *member, options OptionsRecord) {
+// writeOptions writes a member's options if they have changed. Empty options are written as a
+// tombstone.
+func (c *Coordinator) writeOptions(m *member, options OptionsRecord) {
 	if options == m.options || options == (OptionsRecord{Member: options.Member}) && m.options == (OptionsRecord{}) {
 		return
 	}
 	options.Gone = options == OptionsRecord{Member: options.Member}
-	c.write(options)
+	c.writeRecord(options)
 }

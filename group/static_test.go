@@ -10,175 +10,176 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// enter has a member of an instance join with topic a.
-func (s *script) enter(member, instance string) string {
-	return s.say(HeartbeatRequest{Member: member, Topics: []string{"a"}, Instance: instance})
+// joinStatic makes a member join with an instance ID and a subscription to topic a.
+func (s *coordinatorDriver) joinStatic(member, instance string) string {
+	return s.call(HeartbeatRequest{Member: member, Topics: []string{"a"}, Instance: instance})
 }
 
-// rest has a static member leave for now.
-func (s *script) rest(member string) string {
-	return s.say(HeartbeatRequest{Member: member, Epoch: LeaveForNow})
+// leaveForNow makes a static member leave temporarily.
+func (s *coordinatorDriver) leaveForNow(member string) string {
+	return s.call(HeartbeatRequest{Member: member, Epoch: LeaveForNow})
 }
 
-// pair makes x, of instance i, and y members of topic a. x has a0 and a1, y has a2 and a3.
-func (s *script) pair() {
-	require.Equal(s.t, "ok e1 v1 a0 a1 a2 a3", s.enter("x", "i"))
-	s.beat("x", 1, 1, "a0 a1 a2 a3")
-	s.enter("y", "j")
-	s.beat("y", 2, 1, "")
-	require.Equal(s.t, "ok e2 v3 a0 a1", s.beat("x", 1, 2, "a0 a1"))
-	s.beat("x", 2, 3, "a0 a1")
-	require.Equal(s.t, "parked", s.beat("y", 2, 2, "a2 a3"))
+// setUpStaticPair makes x (instance i) and y (instance j) subscribers of topic a. Member x owns a0
+// and a1, and y owns a2 and a3.
+func (s *coordinatorDriver) setUpStaticPair() {
+	require.Equal(s.t, "ok e1 v1 a0 a1 a2 a3", s.joinStatic("x", "i"))
+	s.heartbeat("x", 1, 1, "a0 a1 a2 a3")
+	s.joinStatic("y", "j")
+	s.heartbeat("y", 2, 1, "")
+	require.Equal(s.t, "ok e2 v3 a0 a1", s.heartbeat("x", 1, 2, "a0 a1"))
+	s.heartbeat("x", 2, 3, "a0 a1")
+	require.Equal(s.t, "delayed", s.heartbeat("y", 2, 2, "a2 a3"))
 }
 
 func TestStaticMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		do   func(s *script) string
+		do   func(s *coordinatorDriver) string
 		want string
 	}{{
-		name: "an instance that comes back gets its partitions, and the others notice nothing",
-		do: func(s *script) string {
-			s.pair()
-			y, epoch := s.tokens, s.c.epoch
-			require.Equal(s.t, "empty", s.rest("x"))
-			back := s.enter("z", "i")
+		name: "returning instance gets its partitions without a rebalance",
+		do: func(s *coordinatorDriver) string {
+			s.setUpStaticPair()
+			y, epoch := s.lastToken, s.c.epoch
+			require.Equal(s.t, "empty", s.leaveForNow("x"))
+			back := s.joinStatic("z", "i")
 			require.Equal(s.t, epoch, s.c.epoch)
-			return back + ", " + s.answer(y)
+			return back + ", " + s.response(y)
 		},
-		want: "ok e2 v4 a0 a1, parked",
+		want: "ok e2 v4 a0 a1, delayed",
 	}, {
-		name: "it may come back to another coordinator",
-		do: func(s *script) string {
-			s.pair()
-			s.rest("x")
+		name: "instance may return to another coordinator",
+		do: func(s *coordinatorDriver) string {
+			s.setUpStaticPair()
+			s.leaveForNow("x")
 			s.reload()
-			return s.enter("z", "i")
+			return s.joinStatic("z", "i")
 		},
 		want: "ok e2 v4 a0 a1",
 	}, {
-		name: "an instance that does not come back loses its partitions with its session",
-		do: func(s *script) string {
-			s.pair()
-			s.rest("x")
-			s.pass(20 * time.Second)
-			s.beat("y", 2, 2, "a2 a3")
-			s.pass(10*time.Second - 1)
-			before := s.answer(s.tokens)
-			s.beat("y", 2, 2, "a2 a3")
-			s.pass(1)
-			return before + ", " + s.answer(s.tokens)
+		name: "instance that does not return loses its partitions at the session timeout",
+		do: func(s *coordinatorDriver) string {
+			s.setUpStaticPair()
+			s.leaveForNow("x")
+			s.advance(20 * time.Second)
+			s.heartbeat("y", 2, 2, "a2 a3")
+			s.advance(10*time.Second - 1)
+			before := s.response(s.lastToken)
+			s.heartbeat("y", 2, 2, "a2 a3")
+			s.advance(1)
+			return before + ", " + s.response(s.lastToken)
 		},
 		want: "empty, ok e3 v3 a0 a1 a2 a3",
 	}, {
-		name: "a member that is away gives up at once what others shall have",
-		do: func(s *script) string {
-			s.enter("x", "i")
-			s.rest("x")
+		name: "away member releases partitions for other members immediately",
+		do: func(s *coordinatorDriver) string {
+			s.joinStatic("x", "i")
+			s.leaveForNow("x")
 			return s.join("y", "a")
 		},
 		want: "ok e2 v1 a2 a3",
 	}, {
-		name: "with other topics the heir begins a new epoch",
-		do: func(s *script) string {
-			s.enter("x", "i")
-			s.rest("x")
-			return s.say(HeartbeatRequest{Member: "z", Topics: []string{"b"}, Instance: "i"})
+		name: "takeover with other topics starts a new epoch",
+		do: func(s *coordinatorDriver) string {
+			s.joinStatic("x", "i")
+			s.leaveForNow("x")
+			return s.call(HeartbeatRequest{Member: "z", Topics: []string{"b"}, Instance: "i"})
 		},
 		want: "ok e2 v3 b0 b1",
 	}, {
-		name: "the process is over, and its instance comes back",
-		do: func(s *script) string {
+		name: "instance returns after its process has ended",
+		do: func(s *coordinatorDriver) string {
 			home := Home{Broker: 1, Directory: partition.UUID{1}, Incarnation: partition.UUID{}.WithLife(1)}
-			s.say(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Instance: "i", Home: home})
+			s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Instance: "i", Home: home})
 			s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{{ID: 1, Directory: home.Directory, Incarnation: partition.UUID{}.WithLife(2)}}})
 			require.Equal(s.t, GroupEpoch(1), s.c.epoch)
-			return s.enter("z", "i")
+			return s.joinStatic("z", "i")
 		},
 		want: "ok e1 v2 a0 a1 a2 a3",
 	}, {
-		name: "two live members of an instance: the later one is refused once the earlier one has spoken",
-		do: func(s *script) string {
-			s.pair()
-			require.Equal(s.t, "unreleased instance id", s.enter("z", "i"))
-			require.Equal(s.t, "unreleased instance id", s.enter("z", "i"))
-			s.beat("x", 2, 3, "a0 a1")
-			return s.enter("z", "i") + ", " + s.beat("x", 2, 3, "a0 a1")
+		name: "second member of an instance is fenced once the first sends a heartbeat",
+		do: func(s *coordinatorDriver) string {
+			s.setUpStaticPair()
+			require.Equal(s.t, "unreleased instance id", s.joinStatic("z", "i"))
+			require.Equal(s.t, "unreleased instance id", s.joinStatic("z", "i"))
+			s.heartbeat("x", 2, 3, "a0 a1")
+			return s.joinStatic("z", "i") + ", " + s.heartbeat("x", 2, 3, "a0 a1")
 		},
-		want: "fenced instance id, parked",
+		want: "fenced instance id, delayed",
 	}, {
-		name: "a claim has the earlier member speak at once",
-		do: func(s *script) string {
-			s.enter("x", "i")
-			s.beat("x", 1, 1, "a0 a1 a2 a3")
-			s.enter("z", "i")
-			return s.answer(2)
+		name: "claim completes the first member's delayed heartbeat",
+		do: func(s *coordinatorDriver) string {
+			s.joinStatic("x", "i")
+			s.heartbeat("x", 1, 1, "a0 a1 a2 a3")
+			s.joinStatic("z", "i")
+			return s.response(2)
 		},
 		want: "empty",
 	}, {
-		name: "an instance that has crashed is followed when its session ends",
-		do: func(s *script) string {
-			s.pair()
+		name: "crashed instance is taken over at its session timeout",
+		do: func(s *coordinatorDriver) string {
+			s.setUpStaticPair()
 			for range 29 {
-				s.pass(time.Second)
-				s.beat("y", 2, 2, "a2 a3")
-				require.Equal(s.t, "unreleased instance id", s.enter("z", "i"))
+				s.advance(time.Second)
+				s.heartbeat("y", 2, 2, "a2 a3")
+				require.Equal(s.t, "unreleased instance id", s.joinStatic("z", "i"))
 			}
-			s.pass(time.Second)
-			return s.enter("z", "i")
+			s.advance(time.Second)
+			return s.joinStatic("z", "i")
 		},
 		want: "ok e2 v4 a0 a1",
 	}, {
-		name: "what a member says after its instance was followed is refused",
-		do: func(s *script) string {
-			s.pair()
-			s.rest("x")
-			away := s.beat("x", 2, 3, "a0 a1")
-			s.enter("z", "i")
-			return away + ", " + s.beat("x", 2, 3, "a0 a1") + ", " + s.commit("x", 2, "a0") + ", " + s.commit("z", 2, "a0")
+		name: "requests from a replaced member are rejected",
+		do: func(s *coordinatorDriver) string {
+			s.setUpStaticPair()
+			s.leaveForNow("x")
+			away := s.heartbeat("x", 2, 3, "a0 a1")
+			s.joinStatic("z", "i")
+			return away + ", " + s.heartbeat("x", 2, 3, "a0 a1") + ", " + s.commit("x", 2, "a0") + ", " + s.commit("z", 2, "a0")
 		},
 		want: "fenced member epoch, unknown member, unknown member, ok",
 	}, {
 		name: "an operator removes the member of an instance",
-		do: func(s *script) string {
-			s.enter("x", "i")
-			s.say(HeartbeatRequest{Member: "x", Epoch: Leave, Sequence: 1 << 62})
+		do: func(s *coordinatorDriver) string {
+			s.joinStatic("x", "i")
+			s.call(HeartbeatRequest{Member: "x", Epoch: Leave, Sequence: 1 << 62})
 			return s.join("y", "a")
 		},
 		want: "ok e3 v1 a0 a1 a2 a3",
 	}, {
 		name: "an earlier release has removed the member, and compaction has left its options",
-		do: func(s *script) string {
+		do: func(s *coordinatorDriver) string {
 			s.records = []Record{OptionsRecord{Member: "x", Instance: "i"}, EpochRecord{Epoch: 1}, TargetEpochRecord{Epoch: 1}}
 			s.reload()
-			require.Empty(s.t, s.c.order)
+			require.Empty(s.t, s.c.memberIDs)
 			require.Contains(s.t, s.records, OptionsRecord{Gone: true, Member: "x"})
-			return s.enter("y", "i")
+			return s.joinStatic("y", "i")
 		},
 		want: "ok e2 v1 a0 a1 a2 a3",
 	}, {
-		name: "a member without an instance leaves for good",
-		do:   func(s *script) string { s.join("x", "a"); s.rest("x"); return s.join("y", "a") },
+		name: "member without an instance leaves permanently",
+		do:   func(s *coordinatorDriver) string { s.join("x", "a"); s.leaveForNow("x"); return s.join("y", "a") },
 		want: "ok e3 v1 a0 a1 a2 a3",
 	}} {
 		t.Run(tt.name, func(t *testing.T) {
-			require.Equal(t, tt.want, tt.do(newScript(t)))
+			require.Equal(t, tt.want, tt.do(newCoordinatorDriver(t)))
 		})
 	}
 }
 
-func TestSessionOfAnInstance(t *testing.T) {
+func TestStaticMemberSession(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		in   []SessionInput // 10 s apart
-		want string         // the last request: its epoch and instance, or the end
+		in   []SessionInput // sent 10 s apart
+		want string         // epoch and instance ID of the last request, or the fatal error
 	}{
 		{"joins with its instance", []SessionInput{Tick{}}, `0 "i"`},
-		{"asks again while another member may have it", []SessionInput{Tick{}, refused(1, partition.UnreleasedInstance), Tick{}}, `0 "i"`},
-		{"ends when another live member has it", []SessionInput{Tick{}, refused(1, partition.FencedInstance)}, "fatal fenced instance id"},
-		{"leaves for now", []SessionInput{Tick{}, Quit{}}, `-2 ""`},
-		{"is like any other for a coordinator of an earlier release", []SessionInput{Tick{}, refused(1, partition.Unsupported), Tick{}}, `0 ""`},
-		{"and leaves it for good", []SessionInput{Tick{}, refused(1, partition.Unsupported), Tick{}, Quit{}}, `-1 ""`},
+		{"retries while another member may have the instance", []SessionInput{Tick{}, errorResponse(1, partition.UnreleasedInstance), Tick{}}, `0 "i"`},
+		{"ends when another live member has it", []SessionInput{Tick{}, errorResponse(1, partition.FencedInstance)}, "fatal fenced instance id"},
+		{"leaves temporarily", []SessionInput{Tick{}, Quit{}}, `-2 ""`},
+		{"drops the instance for a coordinator of an earlier release", []SessionInput{Tick{}, errorResponse(1, partition.Unsupported), Tick{}}, `0 ""`},
+		{"leaves permanently after dropping the instance", []SessionInput{Tick{}, errorResponse(1, partition.Unsupported), Tick{}, Quit{}}, `-1 ""`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now := time.Unix(1_700_000_000, 0)
@@ -186,7 +187,7 @@ func TestSessionOfAnInstance(t *testing.T) {
 			got := ""
 			for _, in := range tt.in {
 				out := x.Step(now, in)
-				if got = tell(out); out.Send != nil {
+				if got = formatOutput(out); out.Send != nil {
 					got = fmt.Sprintf("%d %q", out.Send.Epoch, out.Send.Instance)
 				}
 				now = now.Add(10 * time.Second)

@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func drawTopics(t *rapid.T) []Topic {
+func genTopics(t *rapid.T) []Topic {
 	var topics []Topic
 	for i := range rapid.IntRange(0, 5).Draw(t, "topics") {
 		topics = append(topics, Topic{
@@ -21,12 +21,12 @@ func drawTopics(t *rapid.T) []Topic {
 	return topics
 }
 
-func drawMembers(t *rapid.T, topics []Topic, alike bool) []Subscriber {
+func genMembers(t *rapid.T, topics []Topic, sameTopics bool) []Subscriber {
 	var members []Subscriber
 	for i := range rapid.IntRange(1, 7).Draw(t, "members") {
 		m := Subscriber{Member: fmt.Sprintf("m%d", i)}
 		for _, topic := range topics {
-			if alike || rapid.Bool().Draw(t, "subscribes") {
+			if sameTopics || rapid.Bool().Draw(t, "subscribes") {
 				m.Topics = append(m.Topics, topic.Name)
 			}
 		}
@@ -35,16 +35,16 @@ func drawMembers(t *rapid.T, topics []Topic, alike bool) []Subscriber {
 	return members
 }
 
-// Whoever can be given a partition is, nobody gets another's, and no single move
-// along any path of members makes two loads more even.
+// Every subscribed partition is assigned to exactly one subscriber, and no path of transfers
+// between members can make the loads more even.
 func TestUniformIsBalanced(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		topics := drawTopics(t)
-		alike := rapid.Bool().Draw(t, "alike")
-		members := drawMembers(t, topics, alike)
-		targets, err := assign(Uniform{}, members, topics)
-		require.NoError(t, err, "twice, or to one who did not ask")
-		again, _ := assign(Uniform{}, members, topics)
+		topics := genTopics(t)
+		sameTopics := rapid.Bool().Draw(t, "alike")
+		members := genMembers(t, topics, sameTopics)
+		targets, err := runAssignor(Uniform{}, members, topics)
+		require.NoError(t, err, "a partition is assigned twice, or to a non-subscriber")
+		again, _ := runAssignor(Uniform{}, members, topics)
 		require.Equal(t, targets, again)
 
 		want, got := 0, len(slices.Concat(targets...))
@@ -53,29 +53,30 @@ func TestUniformIsBalanced(t *testing.T) {
 				want += topic.Partitions
 			}
 		}
-		require.Equal(t, want, got, "all that somebody wants is given")
-		if alike {
+		require.Equal(t, want, got, "every subscribed partition is assigned")
+		if sameTopics {
 			least, most := len(targets[0]), len(targets[0])
 			for _, ids := range targets {
 				least, most = min(least, len(ids)), max(most, len(ids))
 			}
 			require.LessOrEqual(t, most-least, 1)
 		}
-		b := newBalance(members, topics)
+		b := newBalancer(members, topics)
 		for i, ids := range targets {
 			for _, id := range ids {
-				b.give(i, id)
+				b.addPartition(i, id)
 			}
 		}
-		require.False(t, b.even(), "could be more even: %v", targets)
+		require.False(t, b.improveOnce(), "could be more even: %v", targets)
 	})
 }
 
-// With equal subscriptions a member keeps as much as its new share allows.
-func TestUniformMovesAsLittleAsPossible(t *testing.T) {
+// With identical subscriptions, each member keeps as many of its partitions as its new share
+// allows.
+func TestUniformMinimizesPartitionMoves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		topics := drawTopics(t)
-		members := drawMembers(t, topics, true)
+		topics := genTopics(t)
+		members := genMembers(t, topics, true)
 		var free []partition.ID
 		for _, topic := range topics {
 			for p := range topic.Partitions {
@@ -87,50 +88,52 @@ func TestUniformMovesAsLittleAsPossible(t *testing.T) {
 				members[owner].Target = append(members[owner].Target, p)
 			}
 		}
-		targets, err := assign(Uniform{}, members, topics)
+		targets, err := runAssignor(Uniform{}, members, topics)
 		require.NoError(t, err)
-		kept, could := 0, 0
-		share, rest := len(free)/len(members), len(free)%len(members)
+		kept, maxKept := 0, 0
+		share, remainder := len(free)/len(members), len(free)%len(members)
 		for i, m := range members {
-			kept += len(common(targets[i], sorted(m.Target)))
-			could += min(len(m.Target), share)
-			if len(m.Target) > share && rest > 0 {
-				could++
-				rest--
+			kept += len(intersect(targets[i], sorted(m.Target)))
+			maxKept += min(len(m.Target), share)
+			if len(m.Target) > share && remainder > 0 {
+				maxKept++
+				remainder--
 			}
 		}
-		require.Equal(t, could, kept)
+		require.Equal(t, maxKept, kept)
 	})
 }
 
 func TestUniformWithDifferentSubscriptionsMovesAlongAPath(t *testing.T) {
 	topics := []Topic{{"a", partition.UUID{1}, 2}, {"b", partition.UUID{2}, 1}}
 	members := []Subscriber{
-		{Member: "x", Topics: []string{"a"}, Target: []partition.ID{id(1, 0), id(1, 1)}},
-		{Member: "y", Topics: []string{"a", "b"}, Target: []partition.ID{id(2, 0)}},
+		{Member: "x", Topics: []string{"a"}, Target: []partition.ID{partitionID(1, 0), partitionID(1, 1)}},
+		{Member: "y", Topics: []string{"a", "b"}, Target: []partition.ID{partitionID(2, 0)}},
 		{Member: "z", Topics: []string{"b"}},
 	}
-	targets, err := assign(Uniform{}, members, topics)
+	targets, err := runAssignor(Uniform{}, members, topics)
 	require.NoError(t, err)
-	require.Equal(t, [][]partition.ID{{id(1, 0)}, {id(1, 1)}, {id(2, 0)}}, targets)
+	require.Equal(t, [][]partition.ID{{partitionID(1, 0)}, {partitionID(1, 1)}, {partitionID(2, 0)}}, targets)
 }
 
-type badAssignor func(members []Subscriber) [][]partition.ID
+type fakeAssignor func(members []Subscriber) [][]partition.ID
 
-func (f badAssignor) Assign(members []Subscriber, _ []Topic) [][]partition.ID { return f(members) }
+func (f fakeAssignor) Assign(members []Subscriber, _ []Topic) [][]partition.ID { return f(members) }
 
-func TestAssignorIsNotTrusted(t *testing.T) {
+func TestRunAssignorRejectsInvalidResults(t *testing.T) {
 	topics := []Topic{{"a", partition.UUID{1}, 2}}
 	members := []Subscriber{{Member: "x", Topics: []string{"a"}}, {Member: "y"}}
-	for name, f := range map[string]badAssignor{
-		"panics":                      func([]Subscriber) [][]partition.ID { panic("boom") },
-		"forgets a member":            func([]Subscriber) [][]partition.ID { return [][]partition.ID{{id(1, 0)}} },
-		"gives one twice":             func([]Subscriber) [][]partition.ID { return [][]partition.ID{{id(1, 0), id(1, 0)}, nil} },
-		"gives what nobody asked for": func([]Subscriber) [][]partition.ID { return [][]partition.ID{nil, {id(1, 0)}} },
-		"gives what is not there":     func([]Subscriber) [][]partition.ID { return [][]partition.ID{{id(1, 2)}, nil} },
-		"gives an unknown topic":      func([]Subscriber) [][]partition.ID { return [][]partition.ID{{id(2, 0)}, nil} },
+	for name, f := range map[string]fakeAssignor{
+		"panics":         func([]Subscriber) [][]partition.ID { panic("boom") },
+		"omits a member": func([]Subscriber) [][]partition.ID { return [][]partition.ID{{partitionID(1, 0)}} },
+		"assigns a partition twice": func([]Subscriber) [][]partition.ID {
+			return [][]partition.ID{{partitionID(1, 0), partitionID(1, 0)}, nil}
+		},
+		"assigns to a non-subscriber":     func([]Subscriber) [][]partition.ID { return [][]partition.ID{nil, {partitionID(1, 0)}} },
+		"assigns a nonexistent partition": func([]Subscriber) [][]partition.ID { return [][]partition.ID{{partitionID(1, 2)}, nil} },
+		"assigns an unknown topic":        func([]Subscriber) [][]partition.ID { return [][]partition.ID{{partitionID(2, 0)}, nil} },
 	} {
-		_, err := assign(f, members, topics)
+		_, err := runAssignor(f, members, topics)
 		require.Error(t, err, "%s", name)
 	}
 }

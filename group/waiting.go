@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// sayAfter is how long a group waits for its members before people are told. Most
-// partitions change hands much faster.
-const sayAfter = time.Second
+// reportWaitAfter is how long a group waits for a revocation before the wait is reported. Most
+// partitions move much faster.
+const reportWaitAfter = time.Second
 
-// A Waiting names a member that keeps partitions which others shall have, and says when
-// the group stops waiting for it.
+// A Waiting describes a member that still holds partitions which are meant for other members. Until
+// is when the group will stop waiting and fence it.
 type Waiting struct {
 	Member string
 	Client string
-	Broker int32 // the broker that the member's client belongs to; 0: none
+	Broker int32 // broker in which the member's client is embedded, or 0
 	Until  time.Time
 }
 
-// String names the member for people.
+// String returns a human-readable name of the member.
 func (w Waiting) String() string {
 	s := cmp.Or(w.Client, w.Member)
 	if w.Broker != 0 {
@@ -29,40 +29,43 @@ func (w Waiting) String() string {
 	return s
 }
 
-// A vigil is the time during which a group waits for some of its members.
-type vigil struct {
-	since time.Time // zero: it waits for none
-	told  bool
+// A revocationWait tracks a period during which the group is waiting for members to revoke
+// partitions.
+type revocationWait struct {
+	since    time.Time // zero if the group is not waiting
+	reported bool
 }
 
-// watch has people told, once, if the group has been waiting for a while.
-func (c *Coordinator) watch() {
-	holders := c.awaited()
+// trackRevocationWait reports the blocking members in the step's output once the group has waited
+// for reportWaitAfter. Each wait is reported only once.
+func (c *Coordinator) trackRevocationWait() {
+	holders := c.blockingMembers()
 	switch {
 	case len(holders) == 0:
-		c.vigil = vigil{}
-	case c.vigil.since.IsZero():
-		c.vigil.since = c.now
-	case !c.vigil.told && !c.now.Before(c.vigil.since.Add(sayAfter)):
-		c.vigil.told = true
+		c.revocationWait = revocationWait{}
+	case c.revocationWait.since.IsZero():
+		c.revocationWait.since = c.now
+	case !c.revocationWait.reported && !c.now.Before(c.revocationWait.since.Add(reportWaitAfter)):
+		c.revocationWait.reported = true
 		for _, id := range holders {
 			m := c.members[id]
 			c.out.Waiting = append(c.out.Waiting, Waiting{
-				Member: id, Client: m.record.Client, Broker: int32(m.record.Home.Broker), Until: earlier(m.deadline, m.revokeBy),
+				Member: id, Client: m.record.Client, Broker: int32(m.record.Home.Broker), Until: earlier(m.sessionDeadline, m.revokeDeadline),
 			})
 		}
 	}
 }
 
-// awaited returns, in rising order, the members that have partitions which others shall have.
-func (c *Coordinator) awaited() []string {
+// blockingMembers returns the sorted IDs of the members that hold partitions for which other
+// members are waiting.
+func (c *Coordinator) blockingMembers() []string {
 	var holders []string
-	for _, id := range c.order {
+	for _, id := range c.memberIDs {
 		m := c.members[id]
 		if m.current.State != Unreleased {
 			continue
 		}
-		for _, p := range minus(m.target, ids(m.current.Assigned)) {
+		for _, p := range minus(m.target, partitionIDs(m.current.Assigned)) {
 			if owner, owned := c.owners[p]; owned && owner != id {
 				holders = append(holders, owner)
 			}
@@ -72,10 +75,11 @@ func (c *Coordinator) awaited() []string {
 	return slices.Compact(holders)
 }
 
-// sayAt is when people must be told; zero: there is nothing to tell.
-func (c *Coordinator) sayAt() time.Time {
-	if c.vigil.since.IsZero() || c.vigil.told {
+// waitReportTime returns when the current wait must be reported, or zero if there is nothing to
+// report.
+func (c *Coordinator) waitReportTime() time.Time {
+	if c.revocationWait.since.IsZero() || c.revocationWait.reported {
 		return time.Time{}
 	}
-	return c.vigil.since.Add(sayAfter)
+	return c.revocationWait.since.Add(reportWaitAfter)
 }

@@ -13,13 +13,14 @@ func decodeStrings(r *wire.Reader, limit int) []string {
 	return wire.List(r, limit, 1, func() string { return r.String(maxName) })
 }
 
-// optional tells a list that was given and is empty from one that was not given.
-func optional[T any](given bool, all []T) []T {
-	if !given {
+// optional returns nil for an absent list and a non-nil slice for a present one, even if it is
+// empty.
+func optional[T any](present bool, list []T) []T {
+	if !present {
 		return nil
 	}
-	if all == nil {
+	if list == nil {
 		return []T{}
 	}
-	return all
+	return list
 }
