@@ -9,71 +9,73 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// answered takes a leader's answer. The order is part of the protocol: errors, then
-// divergence, which ends it, then records, high watermark, log start.
-func (f *Follower) answered(now time.Time, in Answered) Output {
-	if f.waiting || f.suspended || f.failed != nil || in.Sequence != f.asked ||
+// handleResponse processes the leader's fetch response. The order is part of the protocol: first
+// errors, then divergence, either of which ends the processing, and then records, high watermark
+// and log start.
+func (f *Follower) handleResponse(now time.Time, in Answered) Output {
+	if f.writePending || f.suspended || f.failed != nil || in.Sequence != f.lastSequence ||
 		in.Request.Epoch != f.state.Epoch || in.Request.Fetch != f.end || in.Request.LastEpoch != f.lastEpoch {
-		return Output{} // it answers a question that is no longer asked
+		return Output{} // the response is to an outdated request
 	}
-	f.diverges = false
+	f.diverged = false
 	switch in.Answer.Code {
 	case partition.OK:
 	case partition.FencedEpoch:
-		// The leader knows a newer epoch. So will the metadata here.
+		// The leader has a newer epoch, which this broker will learn from the metadata.
 		f.suspended = true
 		return Output{Suspend: true}
 	case partition.OutOfRange:
-		return f.outOfRange(now, in.Answer)
+		return f.handleOutOfRange(now, in.Answer)
 	case partition.SnapshotRequired:
-		if in.Answer.Start < 0 || in.Answer.Removed <= f.removed {
-			return Output{Delay: f.wait(now)} // it does not fit the question
+		if in.Answer.Start < 0 || in.Answer.Removed <= f.removedBelow {
+			return Output{Delay: f.backOff(now)} // the response is inconsistent with the request
 		}
-		return f.restart(in.Answer)
+		return f.resetLog(in.Answer)
 	default:
-		return Output{Delay: f.wait(now)} // the metadata will settle it
+		return Output{Delay: f.backOff(now)} // a metadata update should resolve the error
 	}
 	if in.Answer.Diverging {
-		return f.diverged(now, in)
+		return f.handleDivergence(now, in)
 	}
-	data := f.behind(in.Data)
-	end, err := f.follows(data)
+	data := f.trimOverlap(in.Data)
+	end, err := f.validateBatches(data)
 	if err != nil {
-		return Output{Fault: err, Delay: f.wait(now)}
+		return Output{Fault: err, Delay: f.backOff(now)}
 	}
 	var out Output
 	if len(data) > 0 {
-		out.Append, out.Lower = data, f.lower(in.Answer)
-		f.waiting = true
+		out.Append, out.Lower = data, f.lowerRemovedBelow(in.Answer)
+		f.writePending = true
 	}
-	f.delay = 0
-	f.high = min(max(in.Answer.HighWatermark, f.start), end)
-	if in.Answer.Start > f.begins() && in.Answer.Start <= f.high {
+	f.backoff = 0
+	f.highWatermark = min(max(in.Answer.HighWatermark, f.start), end)
+	if in.Answer.Start > f.reportedStart() && in.Answer.Start <= f.highWatermark {
 		out.Start = new(in.Answer.Start)
 	}
 	return out
 }
 
-// lower returns the value that Removed must have before the records of an answer are appended.
-// nil means that Removed stays as it is. A rebuilt copy took Removed from the leader of that
-// time, because the records that the tombstones below it delete were gone from that leader's
-// log. The leader that the copy follows now may have removed less. It may still have records
-// that it removes later, and the tombstones that delete them. The copy has yet to see those
+// lowerRemovedBelow returns the value to which the log's removed offset must be lowered before the
+// response's records are appended, or nil if it stays unchanged.
+//
+// A rebuilt replica inherited the offset from its leader at the time, whose log no longer had the
+// records that the tombstones below it delete. The current leader may have compacted less, and may
+// still have such records along with their tombstones. This replica has yet to see those
 // tombstones.
-func (f *Follower) lower(a FetchAnswer) *log.Offset {
-	if seen := max(a.Removed, f.end); seen < f.removed {
+func (f *Follower) lowerRemovedBelow(a FetchAnswer) *log.Offset {
+	if seen := max(a.Removed, f.end); seen < f.removedBelow {
 		return new(seen)
 	}
 	return nil
 }
 
-// behind returns the part of an answer that lies behind this log's end. The leader's compaction
-// may have made one filler of several batches. If this log ends or begins between those
-// batches, the rest of the filler counts.
-func (f *Follower) behind(data []byte) []byte {
+// trimOverlap returns the part of the fetched data that lies beyond the log end. The leader's
+// compaction may have replaced several batches with one empty filler batch. If this log ends in the
+// middle of that filler, only the rest of the filler is returned.
+func (f *Follower) trimOverlap(data []byte) []byte {
 	b, rest, err := log.SplitBatch(data)
 	if err != nil || b.First() >= f.end || b.Check() != nil {
-		return data // it is judged with the others
+		return data // validateBatches reports any problem
 	}
 	if left, ok := b.Rest(f.end); ok {
 		return slices.Concat(left, rest)
@@ -81,9 +83,10 @@ func (f *Follower) behind(data []byte) []byte {
 	return data
 }
 
-// follows checks that batches come next after this log, and returns where it then
-// ends. Compaction leaves no gaps in this release.
-func (f *Follower) follows(data []byte) (log.Offset, error) {
+// validateBatches checks that the batches are intact and continue the log, and returns the log end
+// after appending them. Offsets must be contiguous, because compaction leaves no gaps in this
+// release.
+func (f *Follower) validateBatches(data []byte) (log.Offset, error) {
 	end, epoch := f.end, f.lastEpoch
 	bad := func(err error, format string, args ...any) (log.Offset, error) {
 		return 0, &BadAnswerError{ID: f.id, Offset: end, Reason: fmt.Sprintf(format, args...), Err: err}
@@ -108,65 +111,65 @@ func (f *Follower) follows(data []byte) (log.Offset, error) {
 	return end, nil
 }
 
-// diverged cuts the log where it parts from the leader's, or at least closer to
-// there: several rounds are normal after fast elections (KIP-279). Nothing else of
-// the answer counts (KAFKA-14704).
-func (f *Follower) diverged(now time.Time, in Answered) Output {
-	cut := min(in.Answer.DivergingEnd, f.end)
+// handleDivergence truncates the log to the point where it diverges from the leader's, or at least
+// closer to it: several rounds are normal after elections in quick succession (KIP-279). The rest
+// of the response is ignored (KAFKA-14704).
+func (f *Follower) handleDivergence(now time.Time, in Answered) Output {
+	offset := min(in.Answer.DivergingEnd, f.end)
 	switch {
 	case !in.OwnKnown:
 	case in.OwnEpoch != in.Answer.DivergingEpoch:
-		cut = min(in.OwnEnd, f.end) // where this log's last epoch that the leader may know ends
+		offset = min(in.OwnEnd, f.end) // the end of the last local epoch that the leader may also have
 	default:
-		cut = min(cut, in.OwnEnd)
+		offset = min(offset, in.OwnEnd)
 	}
-	return f.truncate(now, cut, in.Answer)
+	return f.truncate(now, offset, in.Answer)
 }
 
-// outOfRange deals with a log that is nowhere within the leader's.
-func (f *Follower) outOfRange(now time.Time, a FetchAnswer) Output {
+// handleOutOfRange handles a log whose end lies outside the leader's log.
+func (f *Follower) handleOutOfRange(now time.Time, a FetchAnswer) Output {
 	switch {
 	case a.End < f.end:
-		return f.truncate(now, a.End, a) // only an unclean election leads here
+		return f.truncate(now, a.End, a) // possible only after an unclean election
 	case a.Start > f.end:
-		return f.restart(a)
+		return f.resetLog(a)
 	default:
-		return Output{Delay: f.wait(now)}
+		return Output{Delay: f.backOff(now)}
 	}
 }
 
-// truncate cuts the log, also where it ends there already: the epochs of leaders
-// without data go with it.
+// truncate requests a truncation at offset. It does so even if the log already ends there, to
+// remove epochs in which no records were written.
 //
-// The leader cannot compare records that lie before its own log start. If a cut would leave only
-// such records, the follower begins its log again at the leader's log start. A complete replica
-// keeps these records, because they were committed.
-func (f *Follower) truncate(now time.Time, cut log.Offset, a FetchAnswer) Output {
-	if cut < 0 || a.Start < 0 {
-		return Output{Delay: f.wait(now), Fault: &BadAnswerError{ID: f.id, Offset: f.end, Reason: "negative offset"}}
+// The leader cannot verify records below its own log start. If only such records would remain, the
+// follower resets its log to the leader's log start instead. A replica in the ISR or the ELR keeps
+// these records, because they were committed.
+func (f *Follower) truncate(now time.Time, offset log.Offset, a FetchAnswer) Output {
+	if offset < 0 || a.Start < 0 {
+		return Output{Delay: f.backOff(now), Fault: &BadAnswerError{ID: f.id, Offset: f.end, Reason: "negative offset"}}
 	}
-	f.diverges, f.cut = true, cut
-	if cut < f.start || f.start < a.Start && cut <= a.Start && !f.complete() {
-		return f.restart(a)
+	f.diverged, f.divergedAt = true, offset
+	if offset < f.start || f.start < a.Start && offset <= a.Start && !f.inISROrELR() {
+		return f.resetLog(a)
 	}
-	out := Output{Truncate: &cut, Lossy: cut < f.high}
-	f.waiting = true
-	f.high = min(f.high, cut)
+	out := Output{Truncate: &offset, Lossy: offset < f.highWatermark}
+	f.writePending = true
+	f.highWatermark = min(f.highWatermark, offset)
 	return out
 }
 
-// restart gives up the whole log and goes on where the leader's log starts. A replica that
-// counts as complete must first leave ISR and ELR. Otherwise one of its acks or a proposal
-// could speak for records that are gone; see discard.go. Any other replica has told this leader
-// nothing that counts. A leader keeps all records that it has acks for or proposes on, except
-// those below its log start and those that it has compacted away.
-func (f *Follower) restart(a FetchAnswer) Output {
+// resetLog discards the whole log and restarts it at the leader's log start. A replica in the ISR
+// or the ELR must first leave them, because otherwise one of its acks, or a proposal, could vouch
+// for records that are gone; see discard.go. For any other replica the reset is safe, because the
+// leader itself keeps all records that its acks and proposals cover, except those that it has
+// deleted or compacted away.
+func (f *Follower) resetLog(a FetchAnswer) Output {
 	start := a.Start
-	if f.complete() {
+	if f.inISROrELR() {
 		f.failed = &RefetchError{ID: f.id, End: f.end, Start: start}
 		return Output{Fail: f.failed}
 	}
-	f.waiting = true
-	f.high = start
+	f.writePending = true
+	f.highWatermark = start
 	return Output{Reset: &start, Removed: a.Removed}
 }

@@ -7,24 +7,25 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Assignment is what the newest metadata says of one partition to a broker that
-// holds, or shall hold, a copy of it.
+// An Assignment is the latest metadata of one partition, from the point of view of a broker that is
+// assigned a replica of it.
 type Assignment struct {
 	State  *partition.State
 	MinISR int
 	Peers  []Peer // the other replicas
 
-	// Registered says that the registration of the broker's present incarnation is
-	// applied. Before that it may not even follow: the table may name a leader of before
-	// what this log holds, which would have it cut.
+	// Registered means that the metadata includes the registration of the broker's current
+	// incarnation. Until then the broker must not even follow, because the metadata may name a
+	// leader that is older than the local log and would make the broker truncate it.
 	Registered bool
-	// Self is the broker's own epoch; 0 while it may not lead: what the table says of an
-	// earlier incarnation gives this one no right to.
+	// Self is the broker's own epoch, or 0 while it is unregistered or fenced and so must not lead.
+	// Leadership granted to an earlier incarnation does not carry over.
 	Self partition.BrokerEpoch
 }
 
-// Assign reads an assignment of broker self, which was given epoch, or 0, for this
-// life. It is false if the table does not assign the partition to it.
+// Assign returns the assignment of a partition for broker self. epoch is the broker epoch of its
+// current incarnation, or 0 if it has none yet. Assign returns false if the table does not assign
+// the partition to the broker.
 func Assign(t *partition.Table, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) (Assignment, bool) {
 	st, known := t.Partition(id)
 	if !known || !slices.Contains(st.Replicas, self) {
@@ -45,33 +46,34 @@ func Assign(t *partition.Table, id partition.ID, self partition.BrokerID, epoch 
 	return a, true
 }
 
-// Gone reports whether the copy that broker self has of a partition is to be removed,
-// once a committed record has taken it away: the newest table gives it to this broker no
-// more. While its present incarnation, of that epoch or 0, is not registered the metadata
-// may be about to say that the copy is to stay.
+// Gone reports whether broker self should delete its replica of a partition that a committed record
+// has taken away from it. That requires that the latest table does not assign the partition to the
+// broker, and that it includes the registration of the current incarnation (epoch, or 0 if there is
+// none). Until then, later records may still give the replica back.
 func Gone(t *partition.Table, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
 	b, _ := t.Broker(self)
 	st, known := t.Partition(id)
 	return epoch != 0 && b.Epoch == epoch && !(known && slices.Contains(st.Replicas, self))
 }
 
-// A Turn is what becomes of a replica when it is told of newer metadata.
-type Turn uint8
+// A Transition is the effect of a metadata update on a replica's role.
+type Transition uint8
 
-// The turns.
+// The transitions.
 const (
-	Stay   Turn = iota // as it was; the state is newer at most
-	Ignore             // the image is older than what the replica knows
-	Update             // the same role in the same leader epoch: the machine steps Changed
-	Rest               // the role ends, and none begins
-	Lead               // the role ends, and the replica leads
-	Follow             // the role ends, and the replica follows
+	Stay   Transition = iota // the replica had no role and gets none
+	Ignore                   // the metadata is older than the replica's state
+	Update                   // same role and leader epoch; step [MetadataChanged]
+	Resign                   // end the current role without starting another
+	Lead                     // end the current role and become leader
+	Follow                   // end the current role and become follower
 )
 
-// Turn decides what an assignment makes of a replica of broker self, which was told
-// of state was before, nil for none, and leads or follows now. Several changes may have
-// been merged into one, so it compares ends and never steps.
-func (a *Assignment) Turn(self partition.BrokerID, was *partition.State, leading, following bool) Turn {
+// Transition returns the effect of the assignment on the replica of broker self. was is the last
+// state that the replica received, or nil, and leading and following give its current role. Several
+// metadata changes may arrive as one, so Transition compares only the old and the new state and
+// assumes nothing about the steps between them.
+func (a *Assignment) Transition(self partition.BrokerID, was *partition.State, leading, following bool) Transition {
 	if was != nil && a.State.PartitionEpoch < was.PartitionEpoch {
 		return Ignore
 	}
@@ -88,11 +90,11 @@ func (a *Assignment) Turn(self partition.BrokerID, was *partition.State, leading
 	case follows:
 		return Follow
 	}
-	return Rest
+	return Resign
 }
 
-// Admit returns OK, or why a write must be refused unwritten by a leader. epoch is the
-// leader epoch that its sender knows, or log.NoEpoch.
+// Admit returns OK, or the code with which the leader must reject a write before appending it.
+// epoch is the leader epoch in the request, or log.NoEpoch.
 func (l *Leader) Admit(epoch log.Epoch, acks partition.Acks) partition.Code {
 	switch {
 	case epoch != log.NoEpoch && epoch < l.state.Epoch:
@@ -103,20 +105,20 @@ func (l *Leader) Admit(epoch log.Epoch, acks partition.Acks) partition.Code {
 	return l.CanAppend(acks)
 }
 
-// NotLeading is the answer to a fetch from a replica that leads nothing and knows the
-// leader epoch known: the asker may know more than it does, or less.
-func NotLeading(known log.Epoch, asked FetchPartition) FetchAnswer {
-	a := FetchAnswer{ID: asked.ID, Code: partition.NotLeader}
+// NotLeading returns the fetch response of a replica that is not the leader and whose leader epoch
+// is known. The code tells the follower whether its own epoch is newer, older or the same.
+func NotLeading(known log.Epoch, req FetchPartition) FetchAnswer {
+	a := FetchAnswer{ID: req.ID, Code: partition.NotLeader}
 	switch {
-	case asked.Epoch > known:
+	case req.Epoch > known:
 		a.Code = partition.UnknownEpoch
-	case asked.Epoch < known:
+	case req.Epoch < known:
 		a.Code = partition.FencedEpoch
 	}
 	return a
 }
 
-// Answer puts a verdict into the form in which it travels.
+// Answer converts the verdict into the response for partition id.
 func (v *FetchVerdict) Answer(id partition.ID) FetchAnswer {
 	return FetchAnswer{
 		ID: id, Code: v.Code,
@@ -125,29 +127,28 @@ func (v *FetchVerdict) Answer(id partition.ID) FetchAnswer {
 	}
 }
 
-// TombstonesGone reports whether records from an offset on, read for a follower, may
-// lack tombstones that it has not seen: those below removed may be missing from the log
-// that was read, and those below seen from its own.
+// TombstonesGone reports whether a follower that fetches at offset from could miss tombstones.
+// Tombstones may be missing below removed in the leader's log, and below seen in the follower's.
 func TombstonesGone(from, seen, removed log.Offset) bool {
 	return from < removed && seen < removed
 }
 
-// Readable returns OK, or why a reader of committed records may not read from an
-// offset of a leader's log, which ended at begin when its epoch began.
+// Readable returns OK, or the reason why a consumer may not read a leader's log at offset from.
+// high is the high watermark, and begin is the log end at the start of the leader epoch.
 func Readable(from, start, high, end, begin log.Offset) partition.Code {
 	switch {
 	case from < start, from > end:
 		return partition.OutOfRange
 	case from > high && high >= begin:
-		// Once the leader knows its high watermark nothing above it was ever read, so the
-		// asker comes from a history that is gone.
+		// Once the high watermark is authoritative, no consumer can have read beyond it, so this
+		// offset comes from a log history that was lost.
 		return partition.OutOfRange
 	}
 	return partition.OK
 }
 
-// Suspect reports whether a copy may have lost what it acknowledged: lost is what its
-// recovery says, clean that its broker had stopped in order.
+// Suspect reports whether a replica may have lost acknowledged records. lost means that log
+// recovery found data missing, and clean means that the broker had shut down cleanly.
 func Suspect(d partition.Durability, lost, clean bool) bool {
 	return lost || !clean && d != partition.Synced
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A leader proposes for the ISR only whom the controller would take.
-func TestPeersThatMayJoin(t *testing.T) {
+// A leader must propose only followers that the controller would accept into the ISR.
+func TestAssignMarksOnlyEligiblePeersActive(t *testing.T) {
 	table := partition.NewTable()
 	id := partition.ID{Topic: partition.UUID{1}}
 	var register []partition.Record
@@ -35,9 +35,9 @@ func TestPeersThatMayJoin(t *testing.T) {
 	require.Equal(t, []Peer{{ID: 2, Epoch: 1, Active: true}, {ID: 3, Epoch: 1}, {ID: 4, Epoch: 1}, {ID: 5, Epoch: 1}}, a.Peers)
 }
 
-// A copy goes once the metadata gives the partition to others, and only while the broker
-// that asks is the one that the metadata knows.
-func TestACopyIsGoneByTheMetadataOfThisLife(t *testing.T) {
+// A replica is deleted once the metadata no longer assigns it to the broker, but only if the
+// metadata includes the registration of the broker's current incarnation.
+func TestGoneRequiresCurrentRegistration(t *testing.T) {
 	topic := partition.UUID{1}
 	kept := partition.ID{Topic: topic}
 	moved := partition.ID{Topic: topic, Partition: 1}
@@ -63,5 +63,5 @@ func TestACopyIsGoneByTheMetadataOfThisLife(t *testing.T) {
 	require.True(t, Gone(table, deleted, 1, 1))
 	require.False(t, Gone(table, deleted, 1, 0), "not registered")
 	require.False(t, Gone(table, deleted, 1, 7), "the registration is not applied yet")
-	require.False(t, Gone(table, deleted, 3, 0), "nobody knows this broker")
+	require.False(t, Gone(table, deleted, 3, 0), "unknown broker")
 }

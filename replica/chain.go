@@ -6,39 +6,41 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A chain is what a leader knows of the cold fetches of one follower: each but the first
-// names the one before it, so that none is missing. What the leader keeps for the follower
-// stands as long as the chain does.
-type chain struct {
-	broker   partition.BrokerEpoch
-	sequence int64     // of the newest
-	waiting  bool      // it has no answer yet
-	answered time.Time // when the newest before it was
+// A sessionEpoch is the leader's position in the sequence of incremental fetches of one session.
+// Each fetch after the first names its predecessor, so the leader detects any gap. The session is
+// valid only as long as there is none.
+type sessionEpoch struct {
+	brokerEpoch partition.BrokerEpoch
+	sequence    int64     // sequence number of the latest fetch
+	inProgress  bool      // the latest fetch has not been responded to yet
+	respondedAt time.Time // time of the last response
 }
 
-// newChain is the chain that begins with a cold fetch.
-func newChain(req *FetchRequest) chain {
-	return chain{broker: req.BrokerEpoch, sequence: req.Sequence, waiting: true}
+// newSessionEpoch returns the epoch of a session whose first fetch is req.
+func newSessionEpoch(req *FetchRequest) sessionEpoch {
+	return sessionEpoch{brokerEpoch: req.BrokerEpoch, sequence: req.Sequence, inProgress: true}
 }
 
-// newer reports whether a fetch was asked after all of the chain.
-func (c *chain) newer(req *FetchRequest) bool {
-	return req.BrokerEpoch > c.broker || req.BrokerEpoch == c.broker && req.Sequence > c.sequence
+// isNewer reports whether req was sent after every fetch of the session.
+func (c *sessionEpoch) isNewer(req *FetchRequest) bool {
+	return req.BrokerEpoch > c.brokerEpoch || req.BrokerEpoch == c.brokerEpoch && req.Sequence > c.sequence
 }
 
-// goOn makes a fetch the newest of the chain. It is false, and changes nothing, unless the
-// one that it names is the newest and has been answered: this leader has restarted, or an
-// answer was lost, or the fetch comes late or again.
-func (c *chain) goOn(req *FetchRequest) bool {
-	if c.waiting || req.BrokerEpoch != c.broker || req.After != c.sequence || !c.newer(req) {
+// advance makes req the latest fetch of the session, provided that req names the current latest
+// fetch as its predecessor and that one has been responded to. Otherwise it changes nothing and
+// returns false: the leader has restarted, a response was lost, or req is late or a duplicate.
+func (c *sessionEpoch) advance(req *FetchRequest) bool {
+	if c.inProgress || req.BrokerEpoch != c.brokerEpoch || req.After != c.sequence || !c.isNewer(req) {
 		return false
 	}
-	c.sequence, c.waiting = req.Sequence, true
+	c.sequence, c.inProgress = req.Sequence, true
 	return true
 }
 
-// answer notes that the newest has its answer.
-func (c *chain) answer(now time.Time) { c.waiting, c.answered = false, now }
+// markResponded records that the response to the latest fetch was sent.
+func (c *sessionEpoch) markResponded(now time.Time) { c.inProgress, c.respondedAt = false, now }
 
-// idleSince reports whether nothing has been asked since then.
-func (c *chain) idleSince(then time.Time) bool { return !c.waiting && c.answered.Before(then) }
+// idleSince reports whether no fetch has been in progress since then.
+func (c *sessionEpoch) idleSince(then time.Time) bool {
+	return !c.inProgress && c.respondedAt.Before(then)
+}

@@ -8,21 +8,21 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// Bounds of what is taken from a link, far above what a cluster has.
+// Decoding limits, which are far above the needs of any real cluster, and encoded sizes.
 const (
-	maxPartitions = 1 << 16 // in one fetch
-	maxReplicas   = 1 << 10 // of one partition
+	maxPartitions = 1 << 16 // per fetch
+	maxReplicas   = 1 << 10 // per partition
 
-	headBytes   = 4 + 8 + 8 + 4 + 4 + 4 + 1 + 8 + 5 // of a fetch, before its partitions, at most
-	idBytes     = 16 + 4
-	fetchBytes  = idBytes + 4 + 8 + 4 + 8 + 8 + 4 + 8 + 8
-	answerBytes = idBytes + 2 + 1 + 4 + 8 + 8 + 8 + 8 + 8
-	memberBytes = 4 + 8
+	headerBytes         = 4 + 8 + 8 + 4 + 4 + 4 + 1 + 8 + 5 // upper bound on a fetch message without its partitions
+	idBytes             = 16 + 4
+	fetchPartitionBytes = idBytes + 4 + 8 + 4 + 8 + 8 + 4 + 8 + 8
+	fetchAnswerBytes    = idBytes + 2 + 1 + 4 + 8 + 8 + 8 + 8 + 8
+	memberBytes         = 4 + 8
 )
 
 // Encode appends the message to w.
 func (m *FetchRequest) Encode(w *wire.Writer) {
-	w.Grow(headBytes + len(m.Partitions)*fetchBytes)
+	w.Grow(headerBytes + len(m.Partitions)*fetchPartitionBytes)
 	w.Int32(int32(m.From))
 	w.Int64(int64(m.BrokerEpoch))
 	w.Int64(m.Sequence)
@@ -46,7 +46,7 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 	}
 }
 
-// Decode takes a message that Encode has made. It reuses the memory of m.
+// Decode parses a message written by Encode. It reuses the memory of m.
 func (m *FetchRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	*m = FetchRequest{
@@ -60,7 +60,7 @@ func (m *FetchRequest) Decode(b []byte) error {
 		After:       r.Int64(),
 		Partitions:  m.Partitions[:0],
 	}
-	n := r.Count(maxPartitions, fetchBytes)
+	n := r.Count(maxPartitions, fetchPartitionBytes)
 	m.Partitions = slices.Grow(m.Partitions, n)[:n]
 	for i := range m.Partitions {
 		m.Partitions[i] = FetchPartition{
@@ -80,7 +80,7 @@ func (m *FetchRequest) Decode(b []byte) error {
 
 // Encode appends the message to w.
 func (m *FetchResponse) Encode(w *wire.Writer) {
-	w.Grow(headBytes + len(m.Partitions)*answerBytes)
+	w.Grow(headerBytes + len(m.Partitions)*fetchAnswerBytes)
 	w.Int16(int16(m.Code))
 	w.Bool(m.Lost)
 	w.Count(len(m.Partitions))
@@ -117,11 +117,11 @@ func (m *FetchResponse) decodeField(field int, r *wire.Reader) {
 	}
 }
 
-// Decode takes a message that Encode has made. It reuses the memory of m.
+// Decode parses a message written by Encode. It reuses the memory of m.
 func (m *FetchResponse) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	*m = FetchResponse{Code: partition.Code(r.Int16()), Lost: r.Bool(), Partitions: m.Partitions[:0]}
-	n := r.Count(maxPartitions, answerBytes)
+	n := r.Count(maxPartitions, fetchAnswerBytes)
 	m.Partitions = slices.Grow(m.Partitions, n)[:n]
 	for i := range m.Partitions {
 		m.Partitions[i] = FetchAnswer{
@@ -154,7 +154,7 @@ func (m *AlterISR) Encode(w *wire.Writer) {
 	w.Bool(m.Recovered)
 }
 
-// DecodeAlterISR takes a message that Encode has made.
+// DecodeAlterISR parses a message written by [AlterISR.Encode].
 func DecodeAlterISR(b []byte) (AlterISR, error) {
 	r := wire.NewReader(b)
 	m := AlterISR{
@@ -181,7 +181,7 @@ func (m *AlterISRAnswer) Encode(w *wire.Writer) {
 	m.State.Encode(w)
 }
 
-// DecodeAlterISRAnswer takes a message that Encode has made.
+// DecodeAlterISRAnswer parses a message written by [AlterISRAnswer.Encode].
 func DecodeAlterISRAnswer(b []byte) (AlterISRAnswer, error) {
 	r := wire.NewReader(b)
 	m := AlterISRAnswer{
@@ -198,7 +198,7 @@ func (m *Discard) Encode(w *wire.Writer) {
 	w.Int32(int32(m.Epoch))
 }
 
-// DecodeDiscard takes a message that Encode has made.
+// DecodeDiscard parses a message written by [Discard.Encode].
 func DecodeDiscard(b []byte) (Discard, error) {
 	r := wire.NewReader(b)
 	m := Discard{
@@ -214,7 +214,7 @@ func (m *DiscardAnswer) Encode(w *wire.Writer) {
 	w.Int32(int32(m.Controller))
 }
 
-// DecodeDiscardAnswer takes a message that Encode has made.
+// DecodeDiscardAnswer parses a message written by [DiscardAnswer.Encode].
 func DecodeDiscardAnswer(b []byte) (DiscardAnswer, error) {
 	r := wire.NewReader(b)
 	m := DiscardAnswer{Code: partition.Code(r.Int16()), Controller: partition.BrokerID(r.Int32())}

@@ -19,15 +19,15 @@ func encode(m message) []byte {
 }
 
 var (
-	goodFetch = FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 99, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 1 << 20, Cold: true, After: 98,
+	sampleFetchRequest = FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 99, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 1 << 20, Cold: true, After: 98,
 		Partitions: []FetchPartition{{ID: testID, Epoch: 5, Fetch: 10, LastEpoch: -1, Ack: 9, Start: 2, MaxBytes: 100, HighWatermark: 6, Removed: 3}, {}}}
-	goodAnswer = FetchResponse{Code: partition.StaleBroker, Lost: true,
+	sampleFetchResponse = FetchResponse{Code: partition.StaleBroker, Lost: true,
 		Partitions: []FetchAnswer{{ID: testID, Code: partition.OutOfRange, Diverging: true, DivergingEpoch: 3, DivergingEnd: 4, HighWatermark: 5, Start: 6, End: 7, Removed: 8}}}
-	goodAlter       = AlterISR{From: 1, BrokerEpoch: 9, ID: testID, Epoch: 5, PartitionEpoch: 12, ISR: members{{ID: 1, Epoch: 9}, {ID: 2, Epoch: -1}}, Recovered: true}
-	goodAlterAnswer = AlterISRAnswer{Controller: 3, State: partition.State{Replicas: brokers{3, 1, 2}, ISR: brokers{1}, ELR: brokers{2},
+	sampleAlterISR       = AlterISR{From: 1, BrokerEpoch: 9, ID: testID, Epoch: 5, PartitionEpoch: 12, ISR: members{{ID: 1, Epoch: 9}, {ID: 2, Epoch: -1}}, Recovered: true}
+	sampleAlterISRAnswer = AlterISRAnswer{Controller: 3, State: partition.State{Replicas: brokers{3, 1, 2}, ISR: brokers{1}, ELR: brokers{2},
 		LastKnownELR: brokers{3}, Leader: 1, Epoch: 5, PartitionEpoch: 13}}
-	goodDiscard       = Discard{From: 2, BrokerEpoch: 7, ID: testID, Epoch: 5}
-	goodDiscardAnswer = DiscardAnswer{Code: partition.NotEnoughReplicas, Controller: 3}
+	sampleDiscard       = Discard{From: 2, BrokerEpoch: 7, ID: testID, Epoch: 5}
+	sampleDiscardAnswer = DiscardAnswer{Code: partition.NotEnoughReplicas, Controller: 3}
 )
 
 func decodeFetchRequest(b []byte) (m FetchRequest, err error) {
@@ -40,41 +40,41 @@ func decodeFetchResponse(b []byte) (m FetchResponse, err error) {
 	return m, err
 }
 
-func TestMessagesComeBackAsTheyWere(t *testing.T) {
-	fetch, err := decodeFetchRequest(encode(&goodFetch))
+func TestMessagesRoundTrip(t *testing.T) {
+	fetch, err := decodeFetchRequest(encode(&sampleFetchRequest))
 	require.NoError(t, err)
-	require.Equal(t, goodFetch, fetch)
-	answer, err := decodeFetchResponse(encode(&goodAnswer))
+	require.Equal(t, sampleFetchRequest, fetch)
+	answer, err := decodeFetchResponse(encode(&sampleFetchResponse))
 	require.NoError(t, err)
-	require.Equal(t, goodAnswer, answer)
-	alter, err := DecodeAlterISR(encode(&goodAlter))
+	require.Equal(t, sampleFetchResponse, answer)
+	alter, err := DecodeAlterISR(encode(&sampleAlterISR))
 	require.NoError(t, err)
-	require.Equal(t, goodAlter, alter)
-	altered, err := DecodeAlterISRAnswer(encode(&goodAlterAnswer))
+	require.Equal(t, sampleAlterISR, alter)
+	altered, err := DecodeAlterISRAnswer(encode(&sampleAlterISRAnswer))
 	require.NoError(t, err)
-	require.Equal(t, goodAlterAnswer, altered)
-	discard, err := DecodeDiscard(encode(&goodDiscard))
+	require.Equal(t, sampleAlterISRAnswer, altered)
+	discard, err := DecodeDiscard(encode(&sampleDiscard))
 	require.NoError(t, err)
-	require.Equal(t, goodDiscard, discard)
-	discarded, err := DecodeDiscardAnswer(encode(&goodDiscardAnswer))
+	require.Equal(t, sampleDiscard, discard)
+	discarded, err := DecodeDiscardAnswer(encode(&sampleDiscardAnswer))
 	require.NoError(t, err)
-	require.Equal(t, goodDiscardAnswer, discarded)
+	require.Equal(t, sampleDiscardAnswer, discarded)
 }
 
-// What stands on the wire is the same in all releases.
+// The wire format must be the same in all releases.
 func TestGoldenBytes(t *testing.T) {
 	require.Equal(t, "00000001"+"0000000000000009"+"01000000000000000000000000000000"+"00000003"+"00000005"+"0000000c"+
-		"02"+"00000001"+"0000000000000009"+"00000002"+"ffffffffffffffff"+"01", hex.EncodeToString(encode(&goodAlter)))
-	one := FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 99, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 2, Cold: true, After: 98, Partitions: goodFetch.Partitions[:1]}
+		"02"+"00000001"+"0000000000000009"+"00000002"+"ffffffffffffffff"+"01", hex.EncodeToString(encode(&sampleAlterISR)))
+	one := FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 99, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 2, Cold: true, After: 98, Partitions: sampleFetchRequest.Partitions[:1]}
 	require.Equal(t, "00000002"+"0000000000000007"+"0000000000000063"+"000001f4"+"00000001"+"00000002"+"01"+"0000000000000062"+"01"+
 		"01000000000000000000000000000000"+"00000003"+"00000005"+"000000000000000a"+"ffffffff"+"0000000000000009"+"0000000000000002"+
 		"00000064"+"0000000000000006"+"0000000000000003", hex.EncodeToString(encode(&one)))
-	require.Equal(t, "00000002"+"0000000000000007"+"01000000000000000000000000000000"+"00000003"+"00000005", hex.EncodeToString(encode(&goodDiscard)))
-	require.Equal(t, "001e"+"00000003", hex.EncodeToString(encode(&goodDiscardAnswer)))
+	require.Equal(t, "00000002"+"0000000000000007"+"01000000000000000000000000000000"+"00000003"+"00000005", hex.EncodeToString(encode(&sampleDiscard)))
+	require.Equal(t, "001e"+"00000003", hex.EncodeToString(encode(&sampleDiscardAnswer)))
 }
 
 func FuzzDecode(f *testing.F) {
-	for _, m := range []message{&goodFetch, &goodAnswer, &goodAlter, &goodAlterAnswer, &goodDiscard, &goodDiscardAnswer} {
+	for _, m := range []message{&sampleFetchRequest, &sampleFetchResponse, &sampleAlterISR, &sampleAlterISRAnswer, &sampleDiscard, &sampleDiscardAnswer} {
 		f.Add(encode(m))
 	}
 	f.Add([]byte{0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f})

@@ -7,12 +7,12 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// WriteCode tells a producer what became of a batch that the log did not take. But
-// for StorageFailed, certainly nothing was written.
+// WriteCode maps an append error to the code for the producer. Every code except StorageFailed
+// guarantees that nothing was written.
 func WriteCode(err error) partition.Code {
 	switch {
 	case errors.Is(err, log.ErrFailed):
-		return partition.StorageFailed // also where there was no room: it came out of a sync
+		return partition.StorageFailed // even if the disk is full, because the error came from a sync
 	case log.NoRoom(err):
 		return partition.DiskFull
 	case log.Transient(err):
@@ -33,13 +33,13 @@ func WriteCode(err error) partition.Code {
 	return partition.StorageFailed
 }
 
-// ReadCode tells a reader or follower why there are no records.
+// ReadCode maps a read error to the code for the consumer or follower.
 func ReadCode(err error) partition.Code {
 	switch {
 	case errors.Is(err, log.ErrOutOfRange):
 		return partition.OutOfRange
 	case errors.Is(err, log.ErrClosed):
-		return partition.NotLeader // the broker stops
+		return partition.NotLeader // the broker is shutting down
 	case errors.Is(err, log.ErrCorrupt):
 		return partition.CorruptBatch
 	case log.Transient(err):
@@ -48,17 +48,19 @@ func ReadCode(err error) partition.Code {
 	return partition.StorageFailed
 }
 
-// CheckBatch is what a leader demands of a batch that is not a peer's.
+// CheckBatch validates a producer's batch before a leader appends it. If largest is positive, it is
+// the maximum batch size in bytes.
 func CheckBatch(b log.Batch, largest int) partition.Code {
 	return CheckBatchWith(b, largest, log.Batch.CheckRecordsWithin)
 }
 
-// CheckBatchWith is [CheckBatch] with checkRecords in the place of [log.Batch.CheckRecordsWithin].
+// CheckBatchWith is like [CheckBatch], but calls checkRecords instead of
+// [log.Batch.CheckRecordsWithin].
 func CheckBatchWith(b log.Batch, largest int, checkRecords func(b log.Batch, inflated int) error) partition.Code {
 	one, rest, err := log.SplitBatch(b)
 	switch {
 	case err == nil && len(rest) > 0:
-		return partition.CorruptBatch // one batch, and no more
+		return partition.CorruptBatch // exactly one batch is allowed
 	case err == nil && largest > 0 && len(b) > largest:
 		return partition.BatchTooLarge
 	case err == nil:
@@ -75,8 +77,8 @@ func CheckBatchWith(b log.Batch, largest int, checkRecords func(b log.Batch, inf
 	return partition.OK
 }
 
-// CheckBuilt is [CheckBatch] for a batch that this process has built, of that size before compression.
-// Its records are well formed, so that only the sizes are compared.
+// CheckBuilt is like [CheckBatch] for a batch that this process has built, whose size before
+// compression was built. Its records are known to be well formed, so only the sizes are checked.
 func CheckBuilt(b log.Batch, built, largest int) partition.Code {
 	if largest > 0 && len(b) > largest || b.Compression() != log.NoCompression && built-log.BatchOverhead > inflatedLimit(largest) {
 		return partition.BatchTooLarge
@@ -84,13 +86,13 @@ func CheckBuilt(b log.Batch, built, largest int) partition.Code {
 	return partition.OK
 }
 
-// inflatedLimit is how much the records of a batch may inflate to, by what the batch
-// may have. The producers of this module count before they compress and stay below
-// both; those of others count what they send.
+// inflatedLimit returns the maximum decompressed size of a batch's records, given the maximum batch
+// size. Samsa's producers limit the size before compression and so stay below both limits, whereas
+// other clients limit only the compressed size.
 func inflatedLimit(largest int) int {
-	const times = 16
-	if largest <= 0 || largest > log.MaxInflatedBytes/times {
+	const maxRatio = 16
+	if largest <= 0 || largest > log.MaxInflatedBytes/maxRatio {
 		return log.MaxInflatedBytes
 	}
-	return times * largest
+	return maxRatio * largest
 }

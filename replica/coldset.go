@@ -7,116 +7,121 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A ColdSet is what a leader keeps for the cold fetches of one follower: a P at each
-// partition that is named in none of them again until there is news of it. It stands as
-// long as the follower's fetches form a chain; see [Lanes]. Consumers have one each too; see
-// [NewReadSession].
+// A FetchSession is the leader's state for the incremental fetches of one follower. It holds an
+// entry of type P for each watched partition, which the follower omits from its requests until the
+// leader has reported an update for it. The session lasts as long as the fetches form an unbroken
+// sequence; see [FetchScheduler]. Consumers use the same type; see [NewReadSession].
 //
-// A ColdSet is not safe for concurrent use.
-type ColdSet[P comparable] struct {
-	chain chain
-	parts map[partition.ID]coldPart[P]
-	ripe  []partition.ID // of which there is news, in that order
-	gone  bool
+// A FetchSession is not safe for concurrent use.
+type FetchSession[P comparable] struct {
+	epoch      sessionEpoch
+	entries    map[partition.ID]sessionEntry[P]
+	readyQueue []partition.ID // partitions with an update, in the order in which they became ready
+	dropped    bool
 }
 
-// A coldPart is a partition that is kept for a follower.
-type coldPart[P comparable] struct {
-	p    P
-	rung bool // there is news of it
+// A sessionEntry is a partition that a session watches.
+type sessionEntry[P comparable] struct {
+	value P
+	ready bool // the partition has an update to report
 }
 
-// NewColdSet returns the set that begins with a cold fetch.
-func NewColdSet[P comparable](req *FetchRequest) *ColdSet[P] {
-	return &ColdSet[P]{chain: newChain(req), parts: make(map[partition.ID]coldPart[P], len(req.Partitions))}
+// NewFetchSession returns an empty session whose first fetch is req.
+func NewFetchSession[P comparable](req *FetchRequest) *FetchSession[P] {
+	return &FetchSession[P]{epoch: newSessionEpoch(req), entries: make(map[partition.ID]sessionEntry[P], len(req.Partitions))}
 }
 
-// A ColdTurn is what a cold fetch makes of the set that there is.
-type ColdTurn uint8
+// A SessionAction is the effect of an incremental fetch on the follower's existing session.
+type SessionAction uint8
 
 const (
-	// ColdLost changes nothing, and is told so: it does not come after the newest.
-	ColdLost ColdTurn = iota
-	// ColdGoesOn adds its partitions to the set.
-	ColdGoesOn
-	// ColdBegins puts a new set in the place of this one, which is dropped.
-	ColdBegins
+	// SessionLost means that the fetch does not follow the latest one. It changes nothing, and the
+	// response has Lost set.
+	SessionLost SessionAction = iota
+	// SessionContinue means that the fetch adds its partitions to the session.
+	SessionContinue
+	// SessionCreate means that the fetch starts a new session. The caller drops the existing one.
+	SessionCreate
 )
 
-// Next takes the next fetch of the follower. A nil set is none.
-func (k *ColdSet[P]) Next(req *FetchRequest) ColdTurn {
+// Next classifies the follower's next incremental fetch, and advances the session if the fetch
+// continues it. The receiver is nil if the follower has no session.
+func (s *FetchSession[P]) Next(req *FetchRequest) SessionAction {
 	switch {
-	case req.After == 0 && (k == nil || k.chain.newer(req)):
-		return ColdBegins
-	case req.After != 0 && k != nil && !k.gone && k.chain.goOn(req):
-		return ColdGoesOn
+	case req.After == 0 && (s == nil || s.epoch.isNewer(req)):
+		return SessionCreate
+	case req.After != 0 && s != nil && !s.dropped && s.epoch.advance(req):
+		return SessionContinue
 	default:
-		return ColdLost
+		return SessionLost
 	}
 }
 
-// Keep keeps a partition, until there is news of p; false: nothing is kept any more.
-func (k *ColdSet[P]) Keep(id partition.ID, p P) bool {
-	if !k.gone {
-		k.parts[id] = coldPart[P]{p: p}
+// Watch adds a partition with the entry p, replacing any previous entry. It returns false if the
+// session has been dropped.
+func (s *FetchSession[P]) Watch(id partition.ID, p P) bool {
+	if !s.dropped {
+		s.entries[id] = sessionEntry[P]{value: p}
 	}
-	return !k.gone
+	return !s.dropped
 }
 
-// Ring notes that there is news of a partition, and reports whether it is the first.
-func (k *ColdSet[P]) Ring(id partition.ID, p P) bool {
-	c, kept := k.parts[id]
-	if !kept || c.p != p || c.rung {
+// MarkReady records that a partition has an update. It returns false if the partition was already
+// marked or p is not its current entry.
+func (s *FetchSession[P]) MarkReady(id partition.ID, p P) bool {
+	c, ok := s.entries[id]
+	if !ok || c.value != p || c.ready {
 		return false
 	}
-	c.rung = true
-	k.parts[id] = c
-	k.ripe = append(k.ripe, id)
+	c.ready = true
+	s.entries[id] = c
+	s.readyQueue = append(s.readyQueue, id)
 	return true
 }
 
-// Leave forgets a partition, which another request has asked for.
-func (k *ColdSet[P]) Leave(id partition.ID, p P) {
-	if k.parts[id].p == p {
-		delete(k.parts, id)
+// Unwatch removes a partition that another request has taken over, provided that p is its current
+// entry.
+func (s *FetchSession[P]) Unwatch(id partition.ID, p P) {
+	if s.entries[id].value == p {
+		delete(s.entries, id)
 	}
 }
 
-// HasNews reports whether there is something to take.
-func (k *ColdSet[P]) HasNews() bool { return len(k.ripe) > 0 }
+// HasReady reports whether any partition has been marked ready and is waiting to be taken.
+func (s *FetchSession[P]) HasReady() bool { return len(s.readyQueue) > 0 }
 
-// Take returns the partitions of which there is news, and keeps them no more.
-func (k *ColdSet[P]) Take() []P {
-	list := make([]P, 0, len(k.ripe))
-	for _, id := range k.ripe {
-		if p, ok := k.pick(id); ok {
+// Take removes and returns the entries of all ready partitions.
+func (s *FetchSession[P]) Take() []P {
+	list := make([]P, 0, len(s.readyQueue))
+	for _, id := range s.readyQueue {
+		if p, ok := s.takeIfReady(id); ok {
 			list = append(list, p)
 		}
 	}
-	k.ripe = nil
+	s.readyQueue = nil
 	return list
 }
 
-// Answered notes that the newest fetch has its answer.
-func (k *ColdSet[P]) Answered(now time.Time) { k.chain.answer(now) }
+// MarkResponded records that the response to the latest fetch was sent.
+func (s *FetchSession[P]) MarkResponded(now time.Time) { s.epoch.markResponded(now) }
 
-// IdleSince reports whether nothing has been asked since then.
-func (k *ColdSet[P]) IdleSince(then time.Time) bool { return k.chain.idleSince(then) }
+// IdleSince reports whether no fetch has been in progress since then.
+func (s *FetchSession[P]) IdleSince(then time.Time) bool { return s.epoch.idleSince(then) }
 
-// Gone reports whether the set has been dropped.
-func (k *ColdSet[P]) Gone() bool { return k.gone }
+// Dropped reports whether [FetchSession.Drop] has been called.
+func (s *FetchSession[P]) Dropped() bool { return s.dropped }
 
-// Drop returns all that was kept, by id, and keeps nothing any more.
-func (k *ColdSet[P]) Drop() []P {
-	ids := make([]partition.ID, 0, len(k.parts))
-	for id := range k.parts {
+// Drop ends the session and returns all its entries, sorted by partition ID.
+func (s *FetchSession[P]) Drop() []P {
+	ids := make([]partition.ID, 0, len(s.entries))
+	for id := range s.entries {
 		ids = append(ids, id)
 	}
 	slices.SortFunc(ids, partition.ID.Compare)
 	list := make([]P, len(ids))
 	for i, id := range ids {
-		list[i] = k.parts[id].p
+		list[i] = s.entries[id].value
 	}
-	k.gone, k.parts, k.ripe = true, nil, nil
+	s.dropped, s.entries, s.readyQueue = true, nil, nil
 	return list
 }

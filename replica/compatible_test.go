@@ -8,11 +8,11 @@ import (
 
 func TestMessagesOfOtherReleasesDecode(t *testing.T) {
 	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
-		wiretest.Of("FetchRequest", goodFetch, decodeFetchRequest),
-		wiretest.Of("FetchResponse", goodAnswer, decodeFetchResponse),
-		wiretest.Of("AlterISR", goodAlter, DecodeAlterISR),
-		wiretest.Of("AlterISRAnswer", goodAlterAnswer, DecodeAlterISRAnswer),
-		wiretest.Of("Discard", goodDiscard, DecodeDiscard),
-		wiretest.Of("DiscardAnswer", goodDiscardAnswer, DecodeDiscardAnswer),
+		wiretest.Of("FetchRequest", sampleFetchRequest, decodeFetchRequest),
+		wiretest.Of("FetchResponse", sampleFetchResponse, decodeFetchResponse),
+		wiretest.Of("AlterISR", sampleAlterISR, DecodeAlterISR),
+		wiretest.Of("AlterISRAnswer", sampleAlterISRAnswer, DecodeAlterISRAnswer),
+		wiretest.Of("Discard", sampleDiscard, DecodeDiscard),
+		wiretest.Of("DiscardAnswer", sampleDiscardAnswer, DecodeDiscardAnswer),
 	)
 }

@@ -7,74 +7,76 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A copy must be rebuilt if its disk has lost some of it, if it does not fit its leader's log
-// at all, or if it is outdated. The copy may have told its leader of records that it is about
-// to discard. One of its acks may be on the way, or a proposal that counts on it. So the broker
-// takes these steps, in this order:
+// A replica must be rebuilt if its disk has lost data, if its log cannot be reconciled with the
+// leader's, or if it is outdated (see Assignment.Outdated). The replica may have acknowledged
+// records that it is about to discard, and such an ack, or a proposal that relies on it, may still
+// be in flight. The broker therefore takes these steps in order:
 //
-//  1. The copy leaves ISR and ELR by a committed record, which raises the leader epoch. If the
-//     copy leads, another replica leads from then on. If no other replica could lead, nothing
-//     is done, because this copy may be all that is left.
-//  2. The copy says no more in the new epoch. What it said before counts for nothing there,
-//     because every leader begins its epoch knowing nothing of its followers, and every
-//     proposal belongs to one epoch. A new incarnation of the broker has the same effect for
-//     all of its copies. Its suspect copies leave in the entry that registers it.
-//  3. The copy is discarded, and an empty one takes its place. The empty copy follows the
-//     leader from the leader's log start, and joins the ISR like any other.
+//  1. A committed metadata record removes the replica from the ISR and the ELR and increments the
+//     leader epoch. If the replica was the leader, another one takes over. If no other replica
+//     could, nothing is done, because this one may hold the only remaining data.
+//  2. The replica sends nothing in the new epoch. Its earlier acks have no effect there, because
+//     every leader starts its epoch without follower progress and every proposal belongs to one
+//     epoch. A broker restart has the same effect for all of the broker's replicas: those that may
+//     have lost data are removed by the metadata entry that registers the new incarnation.
+//  3. The replica is replaced with an empty one, which fetches from the leader's log start and
+//     joins the ISR like any other follower.
 //
-// If the broker crashes in between, the copy is in neither set, and is either whole or gone.
+// If the broker crashes between these steps, the replica is in neither set, and is either intact or
+// gone.
 
-// A Remedy is the next step of a broker for a copy that must be rebuilt.
-type Remedy uint8
+// A RepairStep is a broker's next action for a replica that must be rebuilt.
+type RepairStep uint8
 
-// The remedies.
+// The repair steps.
 const (
-	Stand    Remedy = iota // as it is: only newer metadata can help
-	Announce               // tell the controller, by a [Discard]
-	Begin                  // discard it: no replica counts on it
+	RepairWait    RepairStep = iota // do nothing until newer metadata arrives
+	RepairNotify                    // send the controller a [Discard] request
+	RepairDiscard                   // discard the replica, on which nothing relies any more
 )
 
-// Remedy returns the next step of broker self for a copy that must be rebuilt. spoke is the
-// newest leader epoch in which the copy has led or followed since the broker was registered, or
-// log.NoEpoch if there is none.
-func (a *Assignment) Remedy(self partition.BrokerID, spoke log.Epoch) Remedy {
-	st, counted := a.State, a.Counts(self)
+// NextRepairStep returns the next action of broker self for a replica that must be rebuilt.
+// lastRoleEpoch is the latest leader epoch in which the replica was leader or follower since the
+// broker registered, or log.NoEpoch if there is none.
+func (a *Assignment) NextRepairStep(self partition.BrokerID, lastRoleEpoch log.Epoch) RepairStep {
+	st, complete := a.State, a.InISROrELR(self)
 	switch {
 	case !a.Registered || st.Leader == partition.NoBroker:
-		return Stand
-	case counted || st.Leader == self || st.Epoch <= spoke:
-		return Announce
+		return RepairWait
+	case complete || st.Leader == self || st.Epoch <= lastRoleEpoch:
+		return RepairNotify
 	}
-	return Begin
+	return RepairDiscard
 }
 
-// Outdated reports whether broker self's copy of a compacted topic is older than the last
-// election that may have given records up. Compaction removes a record because a newer one
-// replaces it. It may have done so here, or at the replica from which the copy was fetched. If
-// the newer record was then given up, no truncation makes the copy a prefix of the leader's
-// log. Keys that the leader has would be gone once this copy leads, so the copy must be
-// rebuilt. since is the leader epoch in which the copy was made, or the epoch of the newest
-// such election after which the controller counted on the copy.
+// Outdated reports whether broker self's replica of a compacted topic predates the last election
+// that may have lost records, and must therefore be rebuilt. Compaction, here or on the replica
+// that this one fetched from, removes a record because a newer one replaces it. If the election
+// then lost the newer record, no truncation can make this log a prefix of the leader's, and keys
+// that the leader has would disappear once this replica became leader.
+//
+// since is the leader epoch in which the replica was created, or the epoch of the latest lossy
+// election after which it was in the ISR or the ELR.
 func (a *Assignment) Outdated(self partition.BrokerID, since log.Epoch) bool {
-	return a.Registered && since < a.State.LossyEpoch && !a.Counts(self)
+	return a.Registered && since < a.State.LossyEpoch && !a.InISROrELR(self)
 }
 
-// Since is the epoch that a copy counts from which is made now, or which the controller
-// counts on.
+// Since returns the since argument of [Assignment.Outdated] for a replica that is created now, or
+// that is in the ISR or the ELR.
 func (a *Assignment) Since() log.Epoch { return max(a.State.Epoch, a.State.LossyEpoch) }
 
-// Counted returns what the label of a copy says from now on, if the controller counts on the
-// copy: whether the copy is behind, and from which epoch it counts. A rebuilt copy is complete
-// once it is in the ISR. A copy that a lossy election has chosen is the one that all others
-// follow.
-func (a *Assignment) Counted(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
+// UpdatedLabel returns the new Behind and Since values for the label file of a replica that is in
+// the ISR or the ELR. A rebuilt replica stops being behind once it is in the ISR. A replica that a
+// lossy election has chosen is not outdated by that election, because all others follow its log.
+func (a *Assignment) UpdatedLabel(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
 	if compacted {
 		since = max(since, a.State.LossyEpoch)
 	}
 	return behind && !slices.Contains(a.State.ISR, self), since
 }
 
-// Counts reports whether the controller counts on the copy of broker self.
-func (a *Assignment) Counts(self partition.BrokerID) bool {
+// InISROrELR reports whether the controller relies on the replica of broker self to hold all
+// committed records.
+func (a *Assignment) InISROrELR(self partition.BrokerID) bool {
 	return slices.Contains(a.State.ISR, self) || slices.Contains(a.State.ELR, self)
 }

@@ -9,28 +9,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each case is of broker 2, in a partition of brokers 1, 2 and 3 that 1 leads in epoch
-// 5, unless it says otherwise.
-func TestRemedy(t *testing.T) {
+// Unless a case says otherwise, it concerns broker 2 in a partition with replicas 1, 2 and 3 that
+// broker 1 leads in epoch 5.
+func TestNextRepairStep(t *testing.T) {
 	for _, tt := range []struct {
-		name         string
-		edit         func(*partition.State)
-		unregistered bool
-		spoke        log.Epoch
-		want         Remedy
+		name          string
+		edit          func(*partition.State)
+		unregistered  bool
+		lastRoleEpoch log.Epoch
+		want          RepairStep
 	}{
-		{"out of both sets, in an epoch after the last one that it spoke in", nil, false, 4, Begin},
-		{"it has not spoken in this life", nil, false, log.NoEpoch, Begin},
-		{"it has spoken in this epoch: an ack, or a proposal, may be under way", nil, false, 5, Announce},
-		{"in the ISR", func(s *partition.State) { s.ISR = brokers{1, 2} }, false, 4, Announce},
-		{"in the ISR, in a new life", func(s *partition.State) { s.ISR = brokers{1, 2} }, false, log.NoEpoch, Announce},
-		{"in the ELR", func(s *partition.State) { s.ELR = brokers{2} }, false, 4, Announce},
-		{"in LastKnownELR alone: the leader has all that counts", func(s *partition.State) { s.LastKnownELR = brokers{2} }, false, 4, Begin},
-		{"it leads", func(s *partition.State) { s.Leader, s.ISR = 2, brokers{2, 3} }, false, 5, Announce},
-		{"it leads alone", func(s *partition.State) { s.Leader, s.ISR = 2, brokers{2} }, false, log.NoEpoch, Announce},
-		{"nobody leads: nobody may have what it has", func(s *partition.State) { s.Leader, s.ISR, s.LastKnownELR = 0, nil, brokers{2} }, false, 4, Stand},
-		{"nobody leads, and it is of the ELR", func(s *partition.State) { s.Leader, s.ISR, s.ELR = 0, nil, brokers{2, 3} }, false, 4, Stand},
-		{"what the table says is of an earlier life", nil, true, log.NoEpoch, Stand},
+		{"outside ISR and ELR, in an epoch after its last role", nil, false, 4, RepairDiscard},
+		{"no role in this incarnation", nil, false, log.NoEpoch, RepairDiscard},
+		{"had a role in this epoch, so an ack or proposal may be in flight", nil, false, 5, RepairNotify},
+		{"in the ISR", func(s *partition.State) { s.ISR = brokers{1, 2} }, false, 4, RepairNotify},
+		{"in the ISR, in a new incarnation", func(s *partition.State) { s.ISR = brokers{1, 2} }, false, log.NoEpoch, RepairNotify},
+		{"in the ELR", func(s *partition.State) { s.ELR = brokers{2} }, false, 4, RepairNotify},
+		{"only in LastKnownELR, so the leader has all committed records", func(s *partition.State) { s.LastKnownELR = brokers{2} }, false, 4, RepairDiscard},
+		{"leader", func(s *partition.State) { s.Leader, s.ISR = 2, brokers{2, 3} }, false, 5, RepairNotify},
+		{"leader and only ISR member", func(s *partition.State) { s.Leader, s.ISR = 2, brokers{2} }, false, log.NoEpoch, RepairNotify},
+		{"no leader, so it may hold the only data", func(s *partition.State) { s.Leader, s.ISR, s.LastKnownELR = 0, nil, brokers{2} }, false, 4, RepairWait},
+		{"no leader, and in the ELR", func(s *partition.State) { s.Leader, s.ISR, s.ELR = 0, nil, brokers{2, 3} }, false, 4, RepairWait},
+		{"metadata predates this incarnation", nil, true, log.NoEpoch, RepairWait},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := Assignment{
@@ -40,27 +40,27 @@ func TestRemedy(t *testing.T) {
 			if tt.edit != nil {
 				tt.edit(a.State)
 			}
-			require.Equal(t, tt.want, a.Remedy(2, tt.spoke))
+			require.Equal(t, tt.want, a.NextRepairStep(2, tt.lastRoleEpoch))
 		})
 	}
 }
 
-// Each case is of broker 2 again; the last lossy election has begun epoch 4.
-func TestOutdated(t *testing.T) {
+// Each case concerns broker 2. The last lossy election started epoch 4.
+func TestOutdatedAfterLossyElection(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		edit  func(*Assignment)
 		since log.Epoch
 		want  bool
 	}{
-		{"of before it", nil, 3, true},
-		{"made in its epoch", nil, 4, false},
-		{"made after it", nil, 5, false},
-		{"of before it, and a member of the ISR: it was the one that was elected", func(a *Assignment) { a.State.ISR = brokers{1, 2} }, 3, false},
-		{"of before it, and of the ELR", func(a *Assignment) { a.State.ISR, a.State.ELR = brokers{1}, brokers{2} }, 3, false},
-		{"there was none", func(a *Assignment) { a.State.LossyEpoch = 0 }, 0, false},
-		{"nobody leads in its epoch yet", func(a *Assignment) { a.State.Epoch, a.State.Leader = 3, 0 }, 3, true},
-		{"what the table says is of an earlier life", func(a *Assignment) { a.Registered = false }, 3, false},
+		{"created before the election", nil, 3, true},
+		{"created in the election's epoch", nil, 4, false},
+		{"created after the election", nil, 5, false},
+		{"created before the election, but elected and in the ISR", func(a *Assignment) { a.State.ISR = brokers{1, 2} }, 3, false},
+		{"created before the election, but in the ELR", func(a *Assignment) { a.State.ISR, a.State.ELR = brokers{1}, brokers{2} }, 3, false},
+		{"no lossy election", func(a *Assignment) { a.State.LossyEpoch = 0 }, 0, false},
+		{"no leader in the election's epoch yet", func(a *Assignment) { a.State.Epoch, a.State.Leader = 3, 0 }, 3, true},
+		{"metadata predates this incarnation", func(a *Assignment) { a.Registered = false }, 3, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := Assignment{
@@ -73,12 +73,12 @@ func TestOutdated(t *testing.T) {
 				tt.edit(&a)
 			}
 			require.Equal(t, tt.want, a.Outdated(2, tt.since))
-			require.False(t, a.Outdated(2, a.Since()), "one that is made now")
+			require.False(t, a.Outdated(2, a.Since()), "a replica created now is not outdated")
 		})
 	}
 }
 
-func TestCounted(t *testing.T) {
+func TestUpdatedLabel(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		isr       brokers
@@ -87,25 +87,25 @@ func TestCounted(t *testing.T) {
 		want      bool
 		since     log.Epoch
 	}{
-		{"one that was made anew is complete in the ISR", brokers{1, 2}, true, false, false, 3},
-		{"and not in the ELR", brokers{1}, true, false, true, 3},
-		{"one that a lossy election has chosen counts from it", brokers{2}, false, true, false, 4},
-		{"both", brokers{2}, true, true, false, 4},
+		{"rebuilt replica is no longer behind in the ISR", brokers{1, 2}, true, false, false, 3},
+		{"rebuilt replica is still behind in the ELR", brokers{1}, true, false, true, 3},
+		{"winner of a lossy election adopts its epoch", brokers{2}, false, true, false, 4},
+		{"rebuilt winner of a lossy election", brokers{2}, true, true, false, 4},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := Assignment{State: &partition.State{ISR: tt.isr, ELR: brokers{2}, Epoch: 5, LossyEpoch: 4}}
-			behind, since := a.Counted(2, tt.behind, 3, tt.compacted)
+			behind, since := a.UpdatedLabel(2, tt.behind, 3, tt.compacted)
 			require.Equal(t, tt.want, behind)
 			require.Equal(t, tt.since, since)
-			_, since = a.Counted(2, false, 5, true)
+			_, since = a.UpdatedLabel(2, false, 5, true)
 			require.Equal(t, log.Epoch(5), since)
 		})
 	}
 }
 
-// What a copy has said in an epoch goes on counting there after it has left the ISR:
-// therefore the epoch ends with that.
-func TestAnAckOutlivesTheCopyWithinItsEpoch(t *testing.T) {
+// A replica's ack stays valid within its leader epoch even after the replica has left the ISR. This
+// is why discarding a replica requires a new epoch.
+func TestLateAckCountsUntilLeaderEpochEnds(t *testing.T) {
 	late := Fetched{From: 2, BrokerEpoch: 7, Sequence: 2, Known: true, LogEpoch: 4, LogEnd: 10,
 		Partition: FetchPartition{ID: testID, Epoch: 5, Fetch: 10, LastEpoch: 4, Ack: 10, MaxBytes: 1}}
 	cfg := LeaderConfig{
@@ -117,9 +117,9 @@ func TestAnAckOutlivesTheCopyWithinItsEpoch(t *testing.T) {
 	l.Step(testStart, Flushed{End: 10})
 	left := cfg.State
 	left.ISR, left.PartitionEpoch = brokers{1}, 13
-	l.Step(testStart, Changed{State: left, MinISR: 1, Peers: cfg.Peers})
+	l.Step(testStart, MetadataChanged{State: left, MinISR: 1, Peers: cfg.Peers})
 	out := l.Step(testStart, late)
-	require.NotNil(t, out.Propose, "the copy may be gone by now")
+	require.NotNil(t, out.Propose, "the late ack counts although the replica may have been discarded")
 
 	cfg.State = left
 	cfg.State.Epoch = 6

@@ -7,9 +7,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// fetched judges a fetch and notes what it proves. The order of the tests is part
-// of the protocol: only a fetch that passes all of them moves the ack.
-func (l *Leader) fetched(now time.Time, in Fetched) *FetchVerdict {
+// handleFetch validates a follower's fetch and updates its progress. The order of the checks is
+// part of the protocol: only a fetch that passes all of them moves the ack.
+func (l *Leader) handleFetch(now time.Time, in Fetched) *FetchVerdict {
 	l.verdict = FetchVerdict{}
 	v := &l.verdict
 	p := l.follower(in.From)
@@ -21,19 +21,19 @@ func (l *Leader) fetched(now time.Time, in Fetched) *FetchVerdict {
 		v.Code = partition.UnknownEpoch
 		return v
 	case p == nil:
-		v.Code = partition.UnknownEpoch // the metadata here may be behind
+		v.Code = partition.UnknownEpoch // this broker's metadata may be out of date
 		return v
-	case in.BrokerEpoch < p.known:
+	case in.BrokerEpoch < p.metadataEpoch:
 		v.Code = partition.StaleBroker
 		return v
-	case !p.newer(in.BrokerEpoch, in.Sequence):
-		v.Stale = true // the follower may have cut since
+	case !p.isNewerFetch(in.BrokerEpoch, in.Sequence):
+		v.Stale = true // the follower may have truncated its log since it sent this fetch
 		return v
 	}
-	p.hear(in.BrokerEpoch, in.Sequence)
-	l.compare(v, in)
+	p.recordSequence(in.BrokerEpoch, in.Sequence)
+	l.checkDivergence(v, in)
 	if v.Code != partition.OK || v.Diverging {
-		p.forget() // KAFKA-13141: it is about to cut, so what it holds is open
+		p.reset() // KAFKA-13141: the follower is about to truncate, which invalidates its ack
 		return v
 	}
 	v.Read = in.Partition.MaxBytes != 0
@@ -41,27 +41,28 @@ func (l *Leader) fetched(now time.Time, in Fetched) *FetchVerdict {
 	if l.synced {
 		ack = min(ack, in.Partition.Ack)
 	}
-	p.hold(now, ack, l.end)
-	p.receive(now, in.Partition.Fetch, l.end)
-	p.start = in.Partition.Start
-	p.told = max(p.told, p.start)
-	if v.Read && p.told < l.firstLive() {
-		v.News, p.told = true, l.firstLive()
+	p.recordAck(now, ack, l.end)
+	p.recordFetchOffset(now, in.Partition.Fetch, l.end)
+	p.logStart = in.Partition.Start
+	p.notifiedStart = max(p.notifiedStart, p.logStart)
+	if v.Read && p.notifiedStart < l.firstLive() {
+		v.News, p.notifiedStart = true, l.firstLive()
 	}
 	return v
 }
 
-// compare finds out whether the follower's log is a prefix of this one.
-func (l *Leader) compare(v *FetchVerdict, in Fetched) {
+// checkDivergence checks that the follower's log is a prefix of the leader's, and sets an error
+// code or the point of divergence in v if it is not.
+func (l *Leader) checkDivergence(v *FetchVerdict, in Fetched) {
 	fetch, last := in.Partition.Fetch, in.Partition.LastEpoch
 	switch {
 	case fetch < l.start:
 		v.Code = partition.OutOfRange
-	case TombstonesGone(fetch, in.Partition.Removed, l.removed):
-		// It may hold what a tombstone that it will never see has deleted.
+	case TombstonesGone(fetch, in.Partition.Removed, l.removedBelow):
+		// The follower may hold records whose tombstones were compacted away before it saw them.
 		v.Code = partition.SnapshotRequired
 	case last == log.NoEpoch:
-		// A log without a batch parts from nothing, if only it begins within this one.
+		// An empty log cannot diverge, but it must start within the leader's log.
 		if fetch > l.end {
 			v.Code = partition.OutOfRange
 		}
@@ -70,21 +71,21 @@ func (l *Leader) compare(v *FetchVerdict, in Fetched) {
 	case in.LogEpoch < last || in.LogEnd < fetch:
 		v.Diverging, v.DivergingEpoch, v.DivergingEnd = true, in.LogEpoch, in.LogEnd
 	case fetch > l.end:
-		v.Code = partition.OutOfRange // never from a follower that was served by verdicts
+		v.Code = partition.OutOfRange // cannot happen if the follower got its records only through verdicts
 	}
 }
 
-// snapshot puts this moment's offsets into a verdict. Those of after the step serve
-// best, and are still from before the read.
-func (l *Leader) snapshot(v *FetchVerdict, asked FetchPartition) {
-	v.HighWatermark, v.Start, v.End, v.Removed = l.high, l.start, l.end, l.removed
+// fillOffsets copies the leader's current offsets into v. It runs at the end of the step, so that
+// the offsets are as recent as possible but still precede the read.
+func (l *Leader) fillOffsets(v *FetchVerdict, req FetchPartition) {
+	v.HighWatermark, v.Start, v.End, v.Removed = l.highWatermark, l.start, l.end, l.removedBelow
 	if v.Code == partition.OK && !v.Diverging {
 		v.Start = l.firstLive()
 	}
 	if v.Stale {
-		// The logs have not been compared, so that a high watermark would make records
-		// readable that may yet be cut. The follower gets back what it said.
-		v.HighWatermark, v.Start, v.Removed = asked.HighWatermark, asked.Start, asked.Removed
+		// The logs have not been compared, so the leader's high watermark could expose records that
+		// the follower may still truncate. Echo the follower's own offsets instead.
+		v.HighWatermark, v.Start, v.Removed = req.HighWatermark, req.Start, req.Removed
 	}
-	v.News = v.News || v.Read && asked.HighWatermark < l.high
+	v.News = v.News || v.Read && req.HighWatermark < l.highWatermark
 }

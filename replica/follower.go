@@ -8,7 +8,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A FollowerConfig is what a follower begins with. No field has a default.
+// A FollowerConfig is the state of a follower at the start of a leader epoch. All fields must be
+// set.
 type FollowerConfig struct {
 	ID    partition.ID
 	Self  partition.BrokerID
@@ -16,161 +17,163 @@ type FollowerConfig struct {
 
 	Start, End, Flushed, HighWatermark log.Offset
 
-	Removed log.Offset // below which tombstones may be missing from the log
+	Removed log.Offset // tombstones below this offset may be missing from the log
 
-	LastEpoch log.Epoch // the newest in the log's epoch history; NoEpoch: it has none
+	LastEpoch log.Epoch // the latest epoch in the log's epoch history, or NoEpoch
 }
 
-// Delays after an answer of no use: they double, and end as soon as the metadata
-// moves, which settles most of what leads to them.
+// Bounds of the exponential backoff after an unusable response. A metadata change ends the backoff,
+// because it resolves most of the causes.
 const (
-	firstDelay = 5 * time.Millisecond
-	lastDelay  = 250 * time.Millisecond
+	minFollowerBackoff = 5 * time.Millisecond
+	maxFollowerBackoff = 250 * time.Millisecond
 )
 
-// A Follower decides for a following replica, during one leader epoch. It truncates nothing
-// when the epoch begins, and leaves the high watermark alone. Only an answer of the leader
-// changes either (KIP-101).
+// A Follower is the state machine of a follower replica for one leader epoch. At the start of the
+// epoch it neither truncates the log nor changes the high watermark. Only a response from the
+// leader does that (KIP-101).
 //
-// A Follower is not safe for concurrent use. The caller of Step owns it.
+// A Follower is not safe for concurrent use.
 type Follower struct {
 	id    partition.ID
 	self  partition.BrokerID
-	state partition.State // the newest known, by its partition epoch
+	state partition.State // the state with the highest partition epoch seen so far
 
-	start     log.Offset
-	below     log.Offset // below which all has been removed that can be, as the leader wished
-	removed   log.Offset // below which tombstones may be missing
-	end       log.Offset
-	flushed   log.Offset
-	high      log.Offset // the high watermark; it may go down (the leader may know less)
-	lastEpoch log.Epoch  // the newest that the log knows; it may have no batch yet
+	start         log.Offset
+	deletedBelow  log.Offset // records below it are deleted, as far as batch boundaries allow
+	removedBelow  log.Offset // tombstones below this offset may be missing
+	end           log.Offset
+	flushed       log.Offset
+	highWatermark log.Offset // may decrease, because a new leader's may be lower
+	lastEpoch     log.Epoch  // the latest epoch in the log's history; it may have no batch yet
 
-	acked     log.Offset    // the flushed end of the newest request
-	asked     int64         // the newest fetch with a request for records; 0: none in this epoch
-	delay     time.Duration // the last one; zero after an answer of use
-	until     time.Time     // the end of the delay
-	waiting   bool          // for the disk: Moved comes next
-	suspended bool          // the leader knows a newer epoch
-	failed    error         // why it stands still
+	acked        log.Offset    // the flushed offset sent in the latest request
+	lastSequence int64         // sequence number of the latest request for records; 0 if none was sent
+	backoff      time.Duration // the last backoff; zero after a usable response
+	backoffUntil time.Time     // no fetch is sent before this time
+	writePending bool          // a disk write is pending, so LogWritten is the next input
+	suspended    bool          // the leader has reported a newer leader epoch
+	failed       error         // the reason why fetching has stopped, or nil
 
-	diverges bool // the last response showed that the leader lacks the records from cut on
-	cut      log.Offset
+	diverged   bool // the last response showed that the leader lacks the records from divergedAt on
+	divergedAt log.Offset
 }
 
-// NewFollower returns the machine that follows the leader of c.State, in its epoch.
+// NewFollower returns the follower for the leader and epoch of c.State.
 func NewFollower(c FollowerConfig) *Follower {
 	return &Follower{
 		id: c.ID, self: c.Self, state: c.State,
-		start: c.Start, removed: c.Removed, end: c.End, flushed: min(c.Flushed, c.End),
-		high:      min(max(c.HighWatermark, c.Start), c.End),
-		lastEpoch: c.LastEpoch, acked: unknown,
+		start: c.Start, removedBelow: c.Removed, end: c.End, flushed: min(c.Flushed, c.End),
+		highWatermark: min(max(c.HighWatermark, c.Start), c.End),
+		lastEpoch:     c.LastEpoch, acked: unknownOffset,
 	}
 }
 
-// Request returns what to ask the leader for in the fetch of that sequence, which is
-// newer than that of any request before it; false: nothing now. An answer for records
-// counts only if it is to the newest request for them.
+// Request returns this partition's part of the fetch with the given sequence number, which must be
+// higher than in all earlier calls. It returns false if the follower must not fetch now. The
+// follower accepts only the response to its latest request for records.
 func (f *Follower) Request(now time.Time, sequence int64, maxBytes int32) (FetchPartition, bool) {
-	if f.waiting || f.suspended || f.failed != nil || now.Before(f.until) ||
+	if f.writePending || f.suspended || f.failed != nil || now.Before(f.backoffUntil) ||
 		f.state.Leader == partition.NoBroker || f.state.Leader == f.self {
 		return FetchPartition{}, false
 	}
 	f.acked = f.flushed
 	if maxBytes > 0 {
-		f.asked = sequence
+		f.lastSequence = sequence
 	}
 	return FetchPartition{
 		ID: f.id, Epoch: f.state.Epoch, Fetch: f.end, LastEpoch: f.lastEpoch,
-		Ack: f.flushed, Start: f.begins(), MaxBytes: maxBytes, HighWatermark: f.high, Removed: f.removed,
+		Ack: f.flushed, Start: f.reportedStart(), MaxBytes: maxBytes, HighWatermark: f.highWatermark, Removed: f.removedBelow,
 	}, true
 }
 
-// Step takes one input and returns what must be done about it.
+// Step processes one input and returns the actions that the caller must perform.
 func (f *Follower) Step(now time.Time, in Input) Output {
 	var out Output
-	high, begins := f.high, f.begins()
+	high, start := f.highWatermark, f.reportedStart()
 	switch in := in.(type) {
 	case Answered:
-		out = f.answered(now, in)
-	case Moved:
-		out = f.moved(now, in)
+		out = f.handleResponse(now, in)
+	case LogWritten:
+		out = f.handleLogWritten(now, in)
 	case Flushed:
 		f.flushed = max(f.flushed, min(in.End, f.end))
-	case Changed:
-		out = f.changed(in)
-	case Started:
+	case MetadataChanged:
+		out = f.handleMetadata(in)
+	case LogTrimmed:
 		f.start = max(f.start, min(in.Start, f.end))
-		f.below = max(f.below, in.Below)
-		f.high = max(f.high, f.start)
-		f.removed = max(f.removed, in.Removed)
+		f.deletedBelow = max(f.deletedBelow, in.Below)
+		f.highWatermark = max(f.highWatermark, f.start)
+		f.removedBelow = max(f.removedBelow, in.Removed)
 	}
-	if f.high != high {
-		out.HighWatermark, out.Moved = f.high, true
+	if f.highWatermark != high {
+		out.HighWatermark, out.Moved = f.highWatermark, true
 	}
 	switch in.(type) {
-	case Flushed, Moved:
-		out.Ack = f.flushed > f.acked && f.acked != unknown
-	case Started:
-		out.Ack = f.begins() > begins && f.acked != unknown
+	case Flushed, LogWritten:
+		out.Ack = f.flushed > f.acked && f.acked != unknownOffset
+	case LogTrimmed:
+		out.Ack = f.reportedStart() > start && f.acked != unknownOffset
 	}
 	return out
 }
 
-// begins is where the log starts, as far as batches can be parted.
-func (f *Follower) begins() log.Offset { return max(f.start, f.below) }
+// reportedStart returns the log start that the follower reports to the leader. It may be inside the
+// first batch.
+func (f *Follower) reportedStart() log.Offset { return max(f.start, f.deletedBelow) }
 
-// moved takes the log as it now is.
-func (f *Follower) moved(now time.Time, in Moved) Output {
+// handleLogWritten adopts the state of the log after a write.
+func (f *Follower) handleLogWritten(now time.Time, in LogWritten) Output {
 	var out Output
-	if f.waiting && in.End == f.end && in.LastEpoch == f.lastEpoch && in.Removed == f.removed {
-		// The log refused, or the cut cut nothing. Asking at once would get the same.
+	if f.writePending && in.End == f.end && in.LastEpoch == f.lastEpoch && in.Removed == f.removedBelow {
+		// The log rejected the write, or the truncation removed nothing. An immediate retry would
+		// have the same result.
 		out.Fault = &UnchangedError{ID: f.id, Offset: in.End}
-		out.Delay = f.wait(now)
+		out.Delay = f.backOff(now)
 	}
-	f.waiting, f.below = false, min(f.below, in.End)
-	f.start, f.end, f.lastEpoch, f.removed = in.Start, in.End, in.LastEpoch, in.Removed
+	f.writePending, f.deletedBelow = false, min(f.deletedBelow, in.End)
+	f.start, f.end, f.lastEpoch, f.removedBelow = in.Start, in.End, in.LastEpoch, in.Removed
 	f.flushed = min(in.Flushed, in.End)
 	f.acked = min(f.acked, f.flushed)
-	f.high = min(max(f.high, f.start), f.end)
+	f.highWatermark = min(max(f.highWatermark, f.start), f.end)
 	return out
 }
 
-// changed takes newer metadata of the same leader epoch.
-func (f *Follower) changed(in Changed) Output {
+// handleMetadata applies newer metadata of the same leader epoch.
+func (f *Follower) handleMetadata(in MetadataChanged) Output {
 	if in.State.Epoch != f.state.Epoch || in.State.PartitionEpoch < f.state.PartitionEpoch {
 		return Output{}
 	}
 	was := slices.Contains(f.state.ISR, f.self)
 	f.state = in.State
-	f.delay, f.until = 0, time.Time{}
-	if !f.complete() {
+	f.backoff, f.backoffUntil = 0, time.Time{}
+	if !f.inISROrELR() {
 		f.failed = nil
 	}
 	return Output{Left: was && !slices.Contains(f.state.ISR, f.self)}
 }
 
-// complete reports whether the controller counts on this replica's log.
-func (f *Follower) complete() bool {
+// inISROrELR reports whether the controller relies on this replica to hold all committed records.
+func (f *Follower) inISROrELR() bool {
 	return slices.Contains(f.state.ISR, f.self) || slices.Contains(f.state.ELR, f.self)
 }
 
-// wait begins the next delay.
-func (f *Follower) wait(now time.Time) time.Duration {
-	f.delay = min(max(2*f.delay, firstDelay), lastDelay)
-	f.until = now.Add(f.delay)
-	return f.delay
+// backOff starts the next backoff period and returns its length.
+func (f *Follower) backOff(now time.Time) time.Duration {
+	f.backoff = min(max(2*f.backoff, minFollowerBackoff), maxFollowerBackoff)
+	f.backoffUntil = now.Add(f.backoff)
+	return f.backoff
 }
 
-// Epoch returns the leader epoch that the machine follows in.
+// Epoch returns the leader epoch.
 func (f *Follower) Epoch() log.Epoch { return f.state.Epoch }
 
-// HighWatermark returns the end of what is committed, as far as is known here.
-func (f *Follower) HighWatermark() log.Offset { return f.high }
+// HighWatermark returns the offset below which this replica knows all records to be committed.
+func (f *Follower) HighWatermark() log.Offset { return f.highWatermark }
 
 // Divergence returns the offset from which the leader lacks this log's records, if that was the reason
 // for the last Truncate or Reset.
-func (f *Follower) Divergence() (log.Offset, bool) { return f.cut, f.diverges }
+func (f *Follower) Divergence() (log.Offset, bool) { return f.divergedAt, f.diverged }
 
-// Failed returns why the replica stands still, or nil.
+// Failed returns the reason why the follower has stopped fetching, or nil. See [Output.Fail].
 func (f *Follower) Failed() error { return f.failed }

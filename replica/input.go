@@ -5,19 +5,21 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Input is one thing that has happened. The set is closed. A machine ignores
-// those that are not for it.
+// An Input is an event for a [Leader] or a [Follower]. Only this package defines inputs. Each state
+// machine ignores the inputs that are meant for the other.
 type Input interface{ input() }
 
-// What a leader takes.
+// Inputs for a leader.
 type (
-	// Appended: the log now ends at End.
+	// Appended reports that an append has moved the log end to End.
 	Appended struct{ End log.Offset }
 
-	// Fetched: a follower has asked for one partition. Known, LogEpoch and LogEnd
-	// are what the log's EndOf says of Partition.LastEpoch, and LogStart is where it starts:
-	// it does before all below has left the disk, which is when Started comes. The output
-	// has a verdict.
+	// Fetched reports a follower's fetch request for one partition. The resulting [Output] has a
+	// [FetchVerdict].
+	//
+	// LogEpoch, LogEnd and Known are the results of [log.Log.EndOf] for Partition.LastEpoch.
+	// LogStart is the current log start, which advances before the records below it have been
+	// deleted from disk and [LogTrimmed] is stepped.
 	Fetched struct {
 		From        partition.BrokerID
 		BrokerEpoch partition.BrokerEpoch
@@ -29,48 +31,48 @@ type (
 		LogStart    log.Offset
 	}
 
-	// Altered: the controller has answered the proposal that was based on
+	// ProposalResult reports the controller's response to the ISR proposal that was based on
 	// PartitionEpoch.
-	Altered struct {
+	ProposalResult struct {
 		PartitionEpoch partition.PartitionEpoch
 		Code           partition.Code
-		State          partition.State // with OK
+		State          partition.State // set if Code is OK
 	}
 
-	// AlterLost: the last proposal got no answer. It may be applied, now or later;
-	// a Tick sends it again as it was.
+	// AlterLost reports that the last ISR proposal got no response. The controller may still apply
+	// it, now or later. The next [Tick] resends it unchanged.
 	AlterLost struct{}
 
-	// Tick: look at the time. It may come at any time, and needs to come only while
-	// [Leader.NeedsTick].
+	// Tick makes the leader check its timeouts. It may be stepped at any time, but is required only
+	// while [Leader.NeedsTick] returns true.
 	Tick struct{}
 )
 
-// What both take.
+// Inputs for both a leader and a follower.
 type (
-	// Flushed: the log is flushed up to, not including, End.
+	// Flushed reports that the log is flushed up to, but not including, End.
 	Flushed struct{ End log.Offset }
 
-	// Started: the log now starts at Start, and tombstones below Removed may be missing.
-	// All below Below has been removed, but for what is in one batch with records that stay:
-	// where compaction has made batches of several the log may start below that.
-	Started struct{ Start, Below, Removed log.Offset }
+	// LogTrimmed reports that records were removed. The log starts at Start, and tombstones below
+	// Removed may be missing. All records below Below are deleted, except those that share a batch
+	// with live records, so Start may be less than Below where compaction has merged batches.
+	LogTrimmed struct{ Start, Below, Removed log.Offset }
 
-	// Changed: the metadata is newer, and the leader epoch is still the machine's.
-	// A follower looks at State alone.
-	Changed struct {
+	// MetadataChanged reports newer metadata within the same leader epoch. A follower uses only
+	// State.
+	MetadataChanged struct {
 		State  partition.State
 		MinISR int
 		Peers  []Peer // the other replicas
 	}
 )
 
-// What a follower takes.
+// Inputs for a follower.
 type (
-	// Answered: the leader has answered. OwnKnown, OwnEpoch and OwnEnd are what this
-	// broker's own log's EndOf says of Answer.DivergingEpoch.
+	// Answered reports the leader's response to a fetch. OwnEpoch, OwnEnd and OwnKnown are the
+	// results of the local log's [log.Log.EndOf] for Answer.DivergingEpoch.
 	Answered struct {
-		Sequence int64 // of the fetch that asked
+		Sequence int64 // sequence number of the fetch request
 		Request  FetchPartition
 		Answer   FetchAnswer
 		Data     []byte
@@ -79,31 +81,31 @@ type (
 		OwnKnown bool
 	}
 
-	// Moved: the shell has carried out Truncate, Reset or Append, or has found that
-	// the log refuses to; the log now is as said here.
-	Moved struct {
+	// LogWritten reports the state of the log after the caller has executed an [Output]'s Truncate,
+	// Reset or Append, or after the log has rejected that operation.
+	LogWritten struct {
 		Start     log.Offset
 		End       log.Offset
 		Flushed   log.Offset
-		LastEpoch log.Epoch // the newest in the log's epoch history
+		LastEpoch log.Epoch // the latest epoch in the log's epoch history
 		Removed   log.Offset
 	}
 )
 
-func (Appended) input()  {}
-func (Fetched) input()   {}
-func (Altered) input()   {}
-func (AlterLost) input() {}
-func (Started) input()   {}
-func (Tick) input()      {}
-func (Flushed) input()   {}
-func (Changed) input()   {}
-func (Answered) input()  {}
-func (Moved) input()     {}
+func (Appended) input()        {}
+func (Fetched) input()         {}
+func (ProposalResult) input()  {}
+func (AlterLost) input()       {}
+func (LogTrimmed) input()      {}
+func (Tick) input()            {}
+func (Flushed) input()         {}
+func (MetadataChanged) input() {}
+func (Answered) input()        {}
+func (LogWritten) input()      {}
 
 // A Peer is another replica of the partition, as this broker's metadata shows it.
 type Peer struct {
 	ID     partition.BrokerID
 	Epoch  partition.BrokerEpoch
-	Active bool // registered, unfenced, not stopping, and its disk is not full
+	Active bool // registered, not fenced, not stopping, and its disk is not full
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Check returns the first of the package's invariants that l breaks, by its number,
-// or nil. A broken one is a mistake in this package. Tests ask after every step.
+// Check returns an error that names the first invariant (see the package documentation) that l
+// violates, or nil. A violation is a bug in this package. Tests call Check after every step.
 func (l *Leader) Check() error {
 	bad := func(rule, format string, args ...any) error {
 		return fmt.Errorf("replica: leader %d of %v in epoch %d breaks %s: %s",
 			l.self, l.id, l.state.Epoch, rule, fmt.Sprintf(format, args...))
 	}
-	if err := checkOffsets(l.start, l.high, l.end, l.flushed); err != "" {
+	if err := checkOffsets(l.start, l.highWatermark, l.end, l.flushed); err != "" {
 		return bad("R1", "%s", err)
 	}
 	var last partition.BrokerID
@@ -24,7 +24,7 @@ func (l *Leader) Check() error {
 		switch {
 		case p.id <= last || p.id == l.self:
 			return bad("R3", "followers do not rise at %d", p.id)
-		case p.ack != unknown && (!p.heard || p.broker < p.known):
+		case p.ack != unknownOffset && (!p.hasFetched || p.brokerEpoch < p.metadataEpoch):
 			return bad("R3", "ack %d of %d is not of its present life", p.ack, p.id)
 		case p.ack > l.end:
 			return bad("R3", "ack %d of %d is above the end %d", p.ack, p.id, l.end)
@@ -56,17 +56,17 @@ func (l *Leader) Check() error {
 	return nil
 }
 
-// Check returns the first of the package's invariants that f breaks, by its number,
-// or nil. A broken one is a mistake in this package. Tests ask after every step.
+// Check returns an error that names the first invariant (see the package documentation) that f
+// violates, or nil. A violation is a bug in this package. Tests call Check after every step.
 func (f *Follower) Check() error {
 	bad := func(rule, format string, args ...any) error {
 		return fmt.Errorf("replica: follower %d of %v in epoch %d breaks %s: %s",
 			f.self, f.id, f.state.Epoch, rule, fmt.Sprintf(format, args...))
 	}
-	if f.waiting {
-		return nil // R10: the disk is on its way to where the machine will be
+	if f.writePending {
+		return nil // R10: the offsets are inconsistent until the pending write completes
 	}
-	if err := checkOffsets(f.start, f.high, f.end, f.flushed); err != "" {
+	if err := checkOffsets(f.start, f.highWatermark, f.end, f.flushed); err != "" {
 		return bad("R1", "%s", err)
 	}
 	if f.lastEpoch > f.state.Epoch {

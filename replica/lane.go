@@ -7,28 +7,31 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A Lane is one of the fetches that a broker has under way with a leader. A followed
-// partition is in one of the first two. See [Lanes].
-type Lane uint8
+// A FetchKind identifies one of the three fetch loops that a broker runs for each leader. Every
+// followed partition belongs to either the Full or the Incremental loop. See [FetchScheduler].
+type FetchKind uint8
 
 const (
-	// Hot fetches name all their partitions each time. These are the partitions that move, and
-	// those that the leader has yet to hear of.
-	Hot Lane = iota
-	// Cold fetches name only what is new to them. The leader keeps the rest, and tells
-	// of what moves.
-	Cold
-	// Beside both go acks of what has been flushed since.
-	Beside
+	// Full fetches list all their partitions in every request. They carry the active partitions and
+	// those that the follower has just started to fetch.
+	Full FetchKind = iota
+	// Incremental fetches list only the partitions that are not yet in the leader's fetch session.
+	// The leader watches the others and reports those that change.
+	Incremental
+	// Ack requests run alongside the other two kinds. They report flushed offsets and fetch no
+	// records.
+	Ack
 
-	lanes
+	numFetchKinds
 )
 
-func (l Lane) String() string {
+// String returns the kind's name in diagnostics: "hot" for Full, "cold" for Incremental and
+// "beside" for Ack.
+func (l FetchKind) String() string {
 	switch l {
-	case Hot:
+	case Full:
 		return "hot"
-	case Cold:
+	case Incremental:
 		return "cold"
 	default:
 		return "beside"
@@ -36,55 +39,58 @@ func (l Lane) String() string {
 }
 
 const (
-	quiet  = 500 * time.Millisecond // without news: cold
-	bustle = 4                      // answers with news within quiet: hot. A lone record makes two: itself, and its commit.
+	idleThreshold   = 500 * time.Millisecond // a partition without updates for this long moves to incremental fetches
+	activeThreshold = 4                      // this many updates within idleThreshold move it back; one record causes two (data, commit)
 )
 
-// A pace decides in which lane a partition is fetched, by how often there is news of
-// it. The thresholds lie apart, so that none goes to and fro. The zero pace is hot,
-// and has not moved.
-type pace struct {
-	lane  Lane
-	since time.Time // hot: the last news; cold: the first that counts
-	news  int       // cold: those since
+// activityTracker chooses a partition's fetch kind from how often it has updates. The thresholds
+// for the two directions are far apart, so that partitions do not flap. The zero value is Full with
+// no updates.
+type activityTracker struct {
+	kind    FetchKind
+	since   time.Time // Full: time of the last update; Incremental: time of the first counted update
+	updates int       // Incremental only: number of updates counted from since
 }
 
-// in returns the lane that the partition is in.
-func (p *pace) in() Lane { return p.lane }
+// current returns the partition's current fetch kind.
+func (p *activityTracker) current() FetchKind { return p.kind }
 
-// enter puts the partition into a lane.
-func (p *pace) enter(now time.Time, lane Lane) { *p = pace{lane: lane, since: now} }
+// switchTo sets the partition's fetch kind and restarts the tracking.
+func (p *activityTracker) switchTo(now time.Time, kind FetchKind) {
+	*p = activityTracker{kind: kind, since: now}
+}
 
-// moved notes an answer with news of the partition.
-func (p *pace) moved(now time.Time) {
+// recordUpdate records that a response had an update for the partition.
+func (p *activityTracker) recordUpdate(now time.Time) {
 	switch {
-	case p.lane == Hot:
+	case p.kind == Full:
 		p.since = now
-	case p.news == 0 || now.Sub(p.since) > quiet:
-		p.since, p.news = now, 1
+	case p.updates == 0 || now.Sub(p.since) > idleThreshold:
+		p.since, p.updates = now, 1
 	default:
-		p.news++
+		p.updates++
 	}
 }
 
-// wants returns the lane that suits the partition now.
-func (p *pace) wants(now time.Time) Lane {
+// preferred returns the fetch kind that suits the partition's recent activity.
+func (p *activityTracker) preferred(now time.Time) FetchKind {
 	switch {
-	case p.lane == Hot && now.Sub(p.since) >= quiet, p.lane == Cold && p.news < bustle:
-		return Cold
+	case p.kind == Full && now.Sub(p.since) >= idleThreshold, p.kind == Incremental && p.updates < activeThreshold:
+		return Incremental
 	default:
-		return Hot
+		return Full
 	}
 }
 
-// MayCool reports whether this follower misses nothing if the leader answers only when there is
-// news. start is the start of the leader's log. The result is false in these cases:
+// CanFetchIncrementally reports whether it is enough for the leader to respond only when the
+// partition changes. start is the leader's log start. The result is false in these cases:
 //
-//   - The follower waits, or asks for nothing now. It has something to ask later.
-//   - It has yet to remove what the leader has removed.
-//   - It is outside the ISR. It joins by fetching, because the leader forgets in time that a
-//     follower had caught up.
-func (f *Follower) MayCool(now time.Time, start log.Offset) bool {
-	return !f.waiting && !f.suspended && f.failed == nil && !now.Before(f.until) &&
-		f.begins() >= start && slices.Contains(f.state.ISR, f.self)
+//   - The follower is waiting for a write, backing off, suspended or stopped, and will need to send
+//     a request later.
+//   - It has not yet deleted the records that the leader has deleted.
+//   - It is not in the ISR. It must keep fetching in order to join, because the leader considers a
+//     follower caught up only for a limited time.
+func (f *Follower) CanFetchIncrementally(now time.Time, start log.Offset) bool {
+	return !f.writePending && !f.suspended && f.failed == nil && !now.Before(f.backoffUntil) &&
+		f.reportedStart() >= start && slices.Contains(f.state.ISR, f.self)
 }

@@ -8,207 +8,217 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Lanes decides what a broker fetches from one leader, and when. It handles all the partitions
-// in which the broker follows that leader. At most two fetches are under way. The hot fetch
-// names each of its partitions every time. The cold fetch stands for the partitions that the
-// leader keeps for it, and names only what is new to them. Acks of what has been flushed since
-// go beside both. A C is what the shell calls a copy of a partition.
+// A FetchScheduler decides when a broker fetches which partitions from one leader. It covers all
+// partitions for which the broker follows that leader. C is the caller's type for a local replica.
 //
-// A partition is in one lane. How often there is news of it decides which lane that is. It
-// changes the lane when the lane that takes it next asks. Until then its old lane serves it as
-// well, so no fetch is ever ended for it.
+// The scheduler drives three fetch loops, one per [FetchKind], each with at most one request in
+// flight. A full fetch lists all its partitions every time. An incremental fetch covers the
+// partitions in the leader's fetch session and lists only additions. Ack requests report flushed
+// offsets alongside both.
 //
-// These rules keep the two lanes from saying different things of one partition:
+// Each partition belongs to either the full or the incremental loop, depending on how often it has
+// updates. It moves when the receiving loop builds its next request. Until then the old loop keeps
+// serving it, so an ordinary move never cancels a fetch.
 //
-//  1. One turn. Requests of both lanes and acks are put together one at a time, from
-//     [Lanes.Begin] to [Lanes.Asked]. In one turn partitions change lanes, the request gets its
-//     number, and the copies are asked what they want. So a higher number never says less of a
-//     copy, and the lane that took a partition last has the higher number.
-//  2. The newest request for records counts. An answer to any other request is dropped, in
-//     whatever order answers come. This type drops it, and [Follower.Step] does if the answer
-//     was overtaken later.
-//  3. A leader has one entry for each partition and follower, that of the highest number. A
-//     newer request of either lane takes the older one's place. An older request that is still
-//     being worked on finds the newer one there and leaves it. See [Lot].
-//  4. The cold fetches of one set are a chain, in which each names the one before it. The
-//     leader may find that the named fetch is not its newest, because the leader has restarted
-//     or an answer was lost, or that it was of another broker epoch. Then the leader changes
-//     nothing and says so. After that, and after any cold call that fails, it is uncertain what
-//     the leader keeps. So the next cold fetch starts a new chain and names all partitions. See
-//     [ColdSet].
-//  5. The leader stops keeping a partition once it has told of it. The follower takes the
-//     answer and names the partition again, with what it holds now. If there was news
-//     meanwhile, the leader tells it at once. So the later of two fetches finds what would go
-//     wrong between them, as if there were one lane.
-//  6. A leader keeps a partition for the role in which it judged it, and tells of any change of
-//     that role. After a new epoch, or a new start of the same epoch, the partition is named
-//     again. At a new epoch the follower, too, begins as hot.
-//  7. A partition is hot if its next fetch is of use even when nothing moves. Such a partition
-//     is delayed or stands still, is not in the ISR, has not removed what the leader has
-//     removed, or may have lost its last ack.
+// These rules keep the two loops consistent for each partition:
 //
-// Each call returns orders, which the shell carries out. The shell makes one call at a time. It
-// takes each lane that has been started through its turns:
+//  1. Requests of all kinds are built one at a time, between [FetchScheduler.Begin] and
+//     [FetchScheduler.BuildRequest]. In that interval partitions move between loops, the request
+//     gets its sequence number, and the replicas are polled. A higher sequence number therefore
+//     never carries older replica state, and the loop that took a partition last has the higher
+//     number.
+//  2. Only the response to a partition's latest request for records is used, whatever the order in
+//     which responses arrive. The scheduler drops the others, and [Follower.Step] drops a response
+//     that is superseded after the scheduler accepted it.
+//  3. The leader has one wait list entry per partition and follower, for the highest sequence
+//     number. A newer request of either kind replaces the entry. An older request that is still
+//     being processed leaves the newer entry in place. See [WaitList].
+//  4. Each incremental fetch of a session names its predecessor. If that is not the leader's latest
+//     fetch, because the leader has restarted or a response was lost, or if the broker epoch
+//     differs, the leader changes nothing and reports the session as lost. After that, or after any
+//     failed incremental fetch, the contents of the session are uncertain, so the next one starts a
+//     new session and lists all partitions. See [FetchSession].
+//  5. The leader removes a partition from the session when it reports it. The follower applies the
+//     response and lists the partition again with its new offsets, and the leader responds
+//     immediately if it has changed in the meantime. Each fetch thus detects any problem that arose
+//     since the previous one, as if there were a single loop.
+//  6. The leader watches a partition for the role in which it validated the fetch, and reports any
+//     change of that role. After a new leader epoch, or a restart of the same one, the partition is
+//     listed again. In a new epoch the follower also starts with full fetches.
+//  7. A partition uses full fetches if it needs to fetch even when idle: it is backing off or
+//     stopped, is not in the ISR, has not deleted the records that the leader has, or its last ack
+//     may have been lost.
 //
-//	for Begin {                   // if false, the lane rests until it is started
-//		ask each copy of the round    // in one turn from Begin to Asked
-//		Asked
-//		send the request              // unless the round is Idle
-//		Told                          // from here on if there is a sound answer
-//		mark the copies with news
-//		News
-//		hand the news to those copies
-//		Ended, and wait
+// Calls return [FetchActions] for the caller to execute. The caller runs each started loop as
+// follows:
+//
+//	for Begin {                           // if false, the loop stops until it is started again
+//		poll each replica of the round    // no other round may begin before BuildRequest
+//		BuildRequest
+//		send the request                  // unless the round is Idle
+//		HandleResponse                    // this and the next three steps need a valid response
+//		set News on the updated replicas
+//		RecordUpdates
+//		pass the response to those replicas
+//		EndRound, then wait for the returned time
 //	}
 //
-// Lanes is not safe for concurrent use.
-type Lanes[C any] struct {
-	cfg LanesConfig
+// A FetchScheduler is not safe for concurrent use.
+type FetchScheduler[C any] struct {
+	cfg FetchSchedulerConfig
 
-	ways     [lanes]way
-	sequence int64 // of the newest request
+	loops    [numFetchKinds]fetchLoop
+	sequence int64 // sequence number of the latest request
 
-	hot    []*Followed[C]
-	next   int            // of the hot ones, to come first in the next fetch
-	coming []*Followed[C] // from the cold lane into the hot one, at its next turn
-	brings bool           // the hot answer at hand brings the next fetch at once, and with it all acks
+	full              []*ScheduledReplica[C]
+	rotation          int                    // index in full of the partition that the latest fetch listed first
+	movingToFull      []*ScheduledReplica[C] // replicas that move to full fetches in the next full round
+	fullFetchImminent bool                   // the last full response had updates, so the next fetch follows at once and carries the acks
 
-	cold  map[partition.ID]*Followed[C]
-	fresh []*Followed[C] // those of the cold lane that the leader does not keep
-	last  int64          // the newest cold fetch, if it has been answered; 0: the next begins a session
+	incremental     map[partition.ID]*ScheduledReplica[C]
+	notInSession    []*ScheduledReplica[C] // incremental replicas that are not in the leader's session
+	lastIncremental int64                  // sequence number of the latest incremental fetch if it succeeded; 0 starts a new session
 
-	acks []*Followed[C] // flushed since the leader was last told
+	pendingAcks []*ScheduledReplica[C] // replicas whose flushed offset must be sent to the leader
 }
 
-// A LanesConfig is what all fetches from one leader have in common. No field has a default.
-type LanesConfig struct {
+// A FetchSchedulerConfig holds the settings for all fetches from one leader. All fields must be
+// set.
+type FetchSchedulerConfig struct {
 	Self           partition.BrokerID
-	Wait           time.Duration // of a fetch, at the leader
-	MaxBytes       int32         // of a fetch
-	PartitionBytes int32         // of one partition in it
+	Wait           time.Duration // how long the leader may delay a fetch
+	MaxBytes       int32         // size limit of a response
+	PartitionBytes int32         // size limit per partition of a response
 }
 
-// A way is how the turns of a lane go.
-type way struct {
-	running bool
-	ended   bool // its call, or the wait after it, has been ended since the turn began
-	restraint
+// fetchLoop is the state of the loop for one fetch kind.
+type fetchLoop struct {
+	running     bool
+	interrupted bool // the request, or the backoff after it, was interrupted during the current round
+	backoff
 }
 
-// A Followed is a copy while it follows the leader in one epoch.
-type Followed[C any] struct {
-	copy   C
-	id     partition.ID
-	pace   pace
-	gone   bool
-	coming bool       // it is to change to the hot lane
-	cools  bool       // nothing but its pace keeps it hot
-	acks   bool       // it is to be acked
-	start  log.Offset // the leader's, as last told
+// A ScheduledReplica is the scheduler's handle for a replica that follows the leader in one leader
+// epoch.
+type ScheduledReplica[C any] struct {
+	replica          C
+	id               partition.ID
+	activity         activityTracker
+	removed          bool
+	movingToFull     bool       // queued in FetchScheduler.movingToFull
+	canGoIncremental bool       // the replica may use incremental fetches once it is idle
+	ackPending       bool       // queued in FetchScheduler.pendingAcks
+	leaderStart      log.Offset // the leader's log start in the last response
 
-	sequence int64          // of the newest request for its records
-	kept     bool           // cold: the leader keeps it
-	part     FetchPartition // of which it keeps this
+	sequence       int64          // sequence number of the latest request for this replica's records
+	inSession      bool           // the partition is in the leader's fetch session
+	sessionRequest FetchPartition // the request that added the partition to the session
 }
 
-// LanesOrders is what the shell must do now.
-type LanesOrders struct {
-	// Start these lanes: they have no turns, and the next one is due.
-	Start [lanes]bool
-	// End the call of these lanes, or the wait after it: their next turn is due.
-	End [lanes]bool
+// FetchActions lists the actions that the caller must perform. Both arrays are indexed by
+// [FetchKind].
+type FetchActions struct {
+	// Start marks the stopped loops that must be started.
+	Start [numFetchKinds]bool
+	// End marks the running loops whose request or backoff must be interrupted, so that their next
+	// round starts immediately.
+	End [numFetchKinds]bool
 }
 
-// NewLanes returns the lanes of a broker that follows a leader in nothing yet.
-func NewLanes[C any](cfg LanesConfig) *Lanes[C] {
-	return &Lanes[C]{cfg: cfg, cold: make(map[partition.ID]*Followed[C])}
+// NewFetchScheduler returns a scheduler without any partitions.
+func NewFetchScheduler[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] {
+	return &FetchScheduler[C]{cfg: cfg, incremental: make(map[partition.ID]*ScheduledReplica[C])}
 }
 
-// Follow takes a copy in, which begins to follow the leader in an epoch.
-func (l *Lanes[C]) Follow(now time.Time, id partition.ID, c C) (*Followed[C], LanesOrders) {
-	m := &Followed[C]{copy: c, id: id}
-	m.pace.enter(now, Hot)
-	l.hot = append(l.hot, m)
-	var do LanesOrders
-	l.hasten(&do, Hot)
-	return m, do
+// Follow adds a replica that starts to follow the leader in a new epoch. It begins with full
+// fetches.
+func (s *FetchScheduler[C]) Follow(now time.Time, id partition.ID, c C) (*ScheduledReplica[C], FetchActions) {
+	m := &ScheduledReplica[C]{replica: c, id: id}
+	m.activity.switchTo(now, Full)
+	s.full = append(s.full, m)
+	var actions FetchActions
+	s.wakeLoop(&actions, Full)
+	return m, actions
 }
 
-// Remove takes out a copy that no longer follows the leader, or no longer in that epoch. If the
-// lane has no other copy, it has nothing to wait for.
-func (l *Lanes[C]) Remove(m *Followed[C]) LanesOrders {
-	var do LanesOrders
-	if m.gone {
-		return do
+// Remove removes a replica that no longer follows the leader, or no longer in that epoch. If it was
+// the last replica of its loop, the loop's request is interrupted.
+func (s *FetchScheduler[C]) Remove(m *ScheduledReplica[C]) FetchActions {
+	var actions FetchActions
+	if m.removed {
+		return actions
 	}
-	m.gone = true
-	l.acks = minus(l.acks, m)
-	lane := m.pace.in()
-	if lane == Cold {
-		delete(l.cold, m.id)
-		l.fresh = minus(l.fresh, m)
+	m.removed = true
+	s.pendingAcks = removeFirst(s.pendingAcks, m)
+	kind := m.activity.current()
+	if kind == Incremental {
+		delete(s.incremental, m.id)
+		s.notInSession = removeFirst(s.notInSession, m)
 	} else {
-		l.hot = minus(l.hot, m)
+		s.full = removeFirst(s.full, m)
 	}
-	if lane == Hot && len(l.hot) == 0 || lane == Cold && len(l.cold) == 0 {
-		l.hasten(&do, lane)
+	if kind == Full && len(s.full) == 0 || kind == Incremental && len(s.incremental) == 0 {
+		s.wakeLoop(&actions, kind)
 	}
-	return do
+	return actions
 }
 
-// Heat has a copy named in the next hot fetch, and that fetch go out now, because what
-// the leader knows of it may be less than it would be told.
-func (l *Lanes[C]) Heat(m *Followed[C]) LanesOrders {
-	var do LanesOrders
-	l.heat(&do, m)
-	return do
+// ForceFull moves a replica from incremental to full fetches and triggers the next full fetch
+// immediately. It is used when the leader's view of the replica may be out of date.
+func (s *FetchScheduler[C]) ForceFull(m *ScheduledReplica[C]) FetchActions {
+	var actions FetchActions
+	s.forceFull(&actions, m)
+	return actions
 }
 
-func (l *Lanes[C]) heat(do *LanesOrders, m *Followed[C]) {
-	if !m.gone && m.pace.in() == Cold {
-		l.warm(m)
-		l.hasten(do, Hot)
-	}
-}
-
-// warm leaves a cold member to the hot lane.
-func (l *Lanes[C]) warm(m *Followed[C]) {
-	if !m.coming {
-		m.coming = true
-		l.coming = append(l.coming, m)
+func (s *FetchScheduler[C]) forceFull(actions *FetchActions, m *ScheduledReplica[C]) {
+	if !m.removed && m.activity.current() == Incremental {
+		s.queueForFull(m)
+		s.wakeLoop(actions, Full)
 	}
 }
 
-// toHot moves a cold member.
-func (l *Lanes[C]) toHot(now time.Time, m *Followed[C]) {
-	delete(l.cold, m.id)
-	m.kept, m.cools = false, false
-	m.pace.enter(now, Hot)
-	l.hot = append(l.hot, m)
+// queueForFull schedules an incremental replica to move to full fetches in the next full round.
+func (s *FetchScheduler[C]) queueForFull(m *ScheduledReplica[C]) {
+	if !m.movingToFull {
+		m.movingToFull = true
+		s.movingToFull = append(s.movingToFull, m)
+	}
 }
 
-// cooling reports whether a hot member is for the cold lane.
-func (m *Followed[C]) cooling(now time.Time) bool { return m.cools && m.pace.wants(now) == Cold }
+// moveToFull moves a replica from incremental to full fetches.
+func (s *FetchScheduler[C]) moveToFull(now time.Time, m *ScheduledReplica[C]) {
+	delete(s.incremental, m.id)
+	m.inSession, m.canGoIncremental = false, false
+	m.activity.switchTo(now, Full)
+	s.full = append(s.full, m)
+}
 
-// start begins the turns of a lane.
-func (l *Lanes[C]) start(do *LanesOrders, lane Lane) {
-	if w := &l.ways[lane]; !w.running {
+// shouldGoIncremental reports whether a replica should move from full to incremental fetches.
+func (m *ScheduledReplica[C]) shouldGoIncremental(now time.Time) bool {
+	return m.canGoIncremental && m.activity.preferred(now) == Incremental
+}
+
+// startLoop requests that a loop be started, unless it is running.
+func (s *FetchScheduler[C]) startLoop(actions *FetchActions, kind FetchKind) {
+	if w := &s.loops[kind]; !w.running {
 		w.running = true
-		do.Start[lane] = true
+		actions.Start[kind] = true
 	}
 }
 
-// hasten has the next turn of a lane come now, so that it sees other members.
-func (l *Lanes[C]) hasten(do *LanesOrders, lane Lane) {
-	if w := &l.ways[lane]; w.running && !do.Start[lane] {
-		w.ended = true
-		do.End[lane] = true
+// wakeLoop makes a loop begin its next round immediately, so that it picks up a change to its
+// partitions.
+func (s *FetchScheduler[C]) wakeLoop(actions *FetchActions, kind FetchKind) {
+	if w := &s.loops[kind]; w.running && !actions.Start[kind] {
+		w.interrupted = true
+		actions.End[kind] = true
 	}
-	l.start(do, lane)
+	s.startLoop(actions, kind)
 }
 
-func minus[T comparable](list []T, gone T) []T {
-	if i := slices.Index(list, gone); i >= 0 {
+func removeFirst[T comparable](list []T, item T) []T {
+	if i := slices.Index(list, item); i >= 0 {
 		return slices.Delete(list, i, i+1)
 	}
 	return list

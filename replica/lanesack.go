@@ -2,49 +2,51 @@ package replica
 
 import "github.com/samsalog/samsa/partition"
 
-// Ack has the leader told, beside the fetches under way, how far a copy is flushed. Acks
-// that come while one is on its way go together with the next. At once says that the copy
-// was flushed with its append: such an ack leaves with the fetch that is about to go.
-func (l *Lanes[C]) Ack(m *Followed[C], atOnce bool) LanesOrders {
-	var do LanesOrders
-	if m.gone || atOnce && l.brings && m.pace.in() == Hot {
-		return do
+// Ack schedules an ack request that reports a replica's flushed offset. Acks that are scheduled
+// while one request is in flight are batched into the next. flushedInline means that the replica
+// was flushed as part of its append, in which case a full fetch that is about to be sent carries
+// the ack instead.
+func (s *FetchScheduler[C]) Ack(m *ScheduledReplica[C], flushedInline bool) FetchActions {
+	var actions FetchActions
+	if m.removed || flushedInline && s.fullFetchImminent && m.activity.current() == Full {
+		return actions
 	}
-	if !m.acks {
-		m.acks = true
-		l.acks = append(l.acks, m)
+	if !m.ackPending {
+		m.ackPending = true
+		s.pendingAcks = append(s.pendingAcks, m)
 	}
-	l.start(&do, Beside)
-	return do
+	s.startLoop(&actions, Ack)
+	return actions
 }
 
-// beginBeside takes over what is to be acked.
-func (l *Lanes[C]) beginBeside(r *LanesRound[C]) {
-	r.take(l.acks)
-	for _, m := range l.acks {
-		m.acks = false
+// beginAck moves the pending acks into the round.
+func (s *FetchScheduler[C]) beginAck(r *FetchRound[C]) {
+	r.addReplicas(s.pendingAcks)
+	for _, m := range s.pendingAcks {
+		m.ackPending = false
 	}
-	clear(l.acks) // removed partitions must not stay reachable
-	l.acks = l.acks[:0]
+	clear(s.pendingAcks) // removed partitions must not stay reachable
+	s.pendingAcks = s.pendingAcks[:0]
 }
 
-// toldBeside heats the partitions whose acks did no good. A fetch has to say the same, and a
-// cold partition may not have one for long.
-func (l *Lanes[C]) toldBeside(r *LanesRound[C], resp *FetchResponse, do *LanesOrders) {
+// handleAckResponse moves the partitions whose ack was rejected to full fetches. A fetch has to
+// repeat the ack, and an incremental partition might not be listed again for a long time.
+func (s *FetchScheduler[C]) handleAckResponse(r *FetchRound[C], resp *FetchResponse, actions *FetchActions) {
 	for i := range r.Asks {
 		if a := &resp.Partitions[i]; a.Code != partition.OK || a.Diverging {
-			l.heat(do, r.Asks[i].member)
+			s.forceFull(actions, r.Asks[i].scheduled)
 		}
 	}
 	r.Asks = r.Asks[:0]
 }
 
-// endedBeside heats the partitions whose acks got no answer. An answer leaves the round empty.
-func (l *Lanes[C]) endedBeside(r *LanesRound[C], do *LanesOrders) {
+// endAck moves the partitions whose ack got no response to full fetches. After a response the round
+// is empty, so there are none.
+func (s *FetchScheduler[C]) endAck(r *FetchRound[C], actions *FetchActions) {
 	if r.Idle {
 		return
 	}
 	for i := range r.Asks {
-		l.heat(do, r.Asks[i].member)
+		s.forceFull(actions, r.Asks[i].scheduled)
 	}
 }

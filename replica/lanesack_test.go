@@ -6,69 +6,70 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAcksThatComeMeanwhileGoTogether(t *testing.T) {
-	x := newLaneRig(t, 1, 2, 3)
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], false))
-	r := x.begin(Beside)
-	require.Equal(t, []int{1}, namedIn(r))
+func TestSchedulerBatchesAcksWhileOneIsInFlight(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2, 3)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false))
+	r := h.begin(Ack)
+	require.Equal(t, []int{1}, requestedReplicas(r))
 	require.Equal(t, FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 1, Partitions: r.Request.Partitions}, r.Request)
-	require.Zero(t, x.l.Ack(x.members[2], false))
-	require.Zero(t, x.l.Ack(x.members[3], false))
-	require.Zero(t, x.l.Ack(x.members[2], false))
-	told, do := x.answer(r, 1)
-	require.Empty(t, told, "nobody is handed an answer to an ack")
-	require.Zero(t, do)
-	require.Equal(t, []int{2, 3}, x.turn(Beside), "each once")
-	require.Nil(t, x.begin(Beside))
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], false))
+	require.Zero(t, h.scheduler.Ack(h.replicas[2], false))
+	require.Zero(t, h.scheduler.Ack(h.replicas[3], false))
+	require.Zero(t, h.scheduler.Ack(h.replicas[2], false))
+	accepted, actions := h.respond(r, 1)
+	require.Empty(t, accepted, "an ack response is not passed to replicas")
+	require.Zero(t, actions)
+	require.Equal(t, []int{2, 3}, h.runRound(Ack), "each replica is acked once")
+	require.Nil(t, h.begin(Ack))
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false))
 }
 
-// Who is not registered says nothing yet, and under the next broker epoch names all anew.
-func TestAnAckThatIsNotSaid(t *testing.T) {
-	x := newLaneRig(t, 1, 2)
-	x.cool()
-	x.l.Ack(x.members[1], false)
-	x.epoch = 0
-	r := x.begin(Beside)
+// An unregistered broker sends no ack. Nothing needs to be retried, because it lists all partitions
+// again under its next broker epoch.
+func TestUnregisteredBrokerSendsNoAck(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2)
+	h.makeAllIncremental()
+	h.scheduler.Ack(h.replicas[1], false)
+	h.epoch = 0
+	r := h.begin(Ack)
 	require.True(t, r.Idle)
-	wait, do := x.fail(r)
+	wait, actions := h.fail(r)
 	require.Zero(t, wait)
-	require.Zero(t, do)
+	require.Zero(t, actions)
 }
 
-// Who is to ack and stops to follow before it does leaves nothing to send.
-func TestAnAckThatIsTakenBack(t *testing.T) {
-	x := newLaneRig(t, 1, 2)
-	x.l.Ack(x.members[1], false)
-	x.remove(1)
-	require.Nil(t, x.begin(Beside))
-	require.Equal(t, started(Beside), x.l.Ack(x.members[2], false))
+// If a replica is removed before its pending ack is sent, there is nothing to send.
+func TestRemovingReplicaCancelsPendingAck(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2)
+	h.scheduler.Ack(h.replicas[1], false)
+	h.remove(1)
+	require.Nil(t, h.begin(Ack))
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[2], false))
 }
 
-func TestAnAckMayLeaveWithTheFetchThatIsAboutToGo(t *testing.T) {
-	x := newLaneRig(t, 1, 2)
-	r := x.begin(Hot)
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], true), "it is under way")
-	require.Nil(t, func() *LanesRound[int] { x.turn(Beside); return x.begin(Beside) }())
-	x.answer(r, 2)
-	require.Zero(t, x.l.Ack(x.members[1], true))
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], false), "that fetch may be late for it")
-	x.turn(Beside)
-	require.Nil(t, x.begin(Beside))
+func TestAckPiggybacksOnImminentFullFetch(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2)
+	r := h.begin(Full)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the full fetch is already in flight")
+	require.Nil(t, func() *FetchRound[int] { h.runRound(Ack); return h.begin(Ack) }())
+	h.respond(r, 2)
+	require.Zero(t, h.scheduler.Ack(h.replicas[1], true))
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false), "a background flush may miss the next fetch")
+	h.runRound(Ack)
+	require.Nil(t, h.begin(Ack))
 
-	x.begin(Hot)
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], true), "it has left")
-	x.turn(Beside)
-	require.Nil(t, x.begin(Beside))
+	h.begin(Full)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the next fetch has already been built")
+	h.runRound(Ack)
+	require.Nil(t, h.begin(Ack))
 
-	r = x.begin(Hot)
-	x.answer(r)
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], true), "nothing brings the next fetch at once")
+	r = h.begin(Full)
+	h.respond(r)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "no fetch is imminent after an empty response")
 
-	x = newLaneRig(t, 1, 2)
-	x.cool()
-	x.follow(3)
-	r = x.begin(Hot)
-	x.answer(r, 3)
-	require.Equal(t, started(Beside), x.l.Ack(x.members[1], true), "it is cold")
+	h = newSchedulerHarness(t, 1, 2)
+	h.makeAllIncremental()
+	h.follow(3)
+	r = h.begin(Full)
+	h.respond(r, 3)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "a full fetch does not carry an incremental partition's ack")
 }

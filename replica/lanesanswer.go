@@ -8,123 +8,125 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-var errLost = errors.New("replica: the leader does not know the cold fetch before")
+var errSessionLost = errors.New("replica: the leader does not know the cold fetch before")
 
-// Err returns why a response tells of nothing, or nil.
+// Err returns the error that applies to the whole response, or nil.
 func (m *FetchResponse) Err() error {
 	if m.Lost {
-		return errLost
+		return errSessionLost
 	}
 	return m.Code.Err()
 }
 
-// Told keeps the partitions in the round that this response answers. It drops a partition if a
-// newer request has asked for it since. The response must be sound, by [FetchResponse.Err].
-// Unless the round is cold, the response answers the request's partitions one by one.
-func (l *Lanes[C]) Told(now time.Time, r *LanesRound[C], resp *FetchResponse) LanesOrders {
-	var do LanesOrders
+// HandleResponse reduces r.Asks to the partitions that the response applies to. It drops a
+// partition if a newer request has fetched it in the meantime. [FetchResponse.Err] must be nil, and
+// unless the round is incremental, the response must have one entry per requested partition, in
+// order.
+func (s *FetchScheduler[C]) HandleResponse(now time.Time, r *FetchRound[C], resp *FetchResponse) FetchActions {
+	var actions FetchActions
 	switch r.Lane {
-	case Hot:
-		l.toldHot(r, resp)
-	case Cold:
-		l.toldCold(now, r, resp, &do)
+	case Full:
+		s.handleFullResponse(r, resp)
+	case Incremental:
+		s.handleIncrementalResponse(now, r, resp, &actions)
 	default:
-		l.toldBeside(r, resp, &do)
+		s.handleAckResponse(r, resp, &actions)
 	}
-	return do
+	return actions
 }
 
-func (l *Lanes[C]) toldHot(r *LanesRound[C], resp *FetchResponse) {
-	told := r.Asks[:0]
+func (s *FetchScheduler[C]) handleFullResponse(r *FetchRound[C], resp *FetchResponse) {
+	accepted := r.Asks[:0]
 	for i := range r.Asks {
-		a, answer := &r.Asks[i], &resp.Partitions[i]
-		if m := a.member; !m.gone && m.sequence == a.Sequence {
-			m.start = answer.Start
-			a.At, a.ok = i, answer.Code == partition.OK
-			told = append(told, *a)
+		a, result := &r.Asks[i], &resp.Partitions[i]
+		if m := a.scheduled; !m.removed && m.sequence == a.Sequence {
+			m.leaderStart = result.Start
+			a.At, a.ok = i, result.Code == partition.OK
+			accepted = append(accepted, *a)
 		}
 	}
-	r.Asks = told
+	r.Asks = accepted
 }
 
-// toldCold notes the partitions in a cold answer. The leader no longer keeps them.
-func (l *Lanes[C]) toldCold(now time.Time, r *LanesRound[C], resp *FetchResponse, do *LanesOrders) {
+// handleIncrementalResponse fills the round with the partitions in an incremental response, which
+// the leader has removed from its session.
+func (s *FetchScheduler[C]) handleIncrementalResponse(now time.Time, r *FetchRound[C], resp *FetchResponse, actions *FetchActions) {
 	r.Asks = r.Asks[:0]
 	for i := range resp.Partitions {
-		answer := &resp.Partitions[i]
-		m := l.cold[answer.ID]
-		if m == nil || !m.kept {
+		result := &resp.Partitions[i]
+		m := s.incremental[result.ID]
+		if m == nil || !m.inSession {
 			continue
 		}
-		m.kept, m.start = false, answer.Start
-		l.fresh = append(l.fresh, m)
-		m.pace.moved(now)
-		if m.pace.wants(now) == Hot {
-			l.warm(m)
-			l.start(do, Hot)
+		m.inSession, m.leaderStart = false, result.Start
+		s.notInSession = append(s.notInSession, m)
+		m.activity.recordUpdate(now)
+		if m.activity.preferred(now) == Full {
+			s.queueForFull(m)
+			s.startLoop(actions, Full)
 		}
-		r.Asks = append(r.Asks, LanesAsk[C]{
-			Copy: m.copy, Sequence: m.sequence, Start: m.start, Part: m.part,
-			At: i, ok: answer.Code == partition.OK, member: m,
+		r.Asks = append(r.Asks, RoundPartition[C]{
+			Copy: m.replica, Sequence: m.sequence, Start: m.leaderStart, Part: m.sessionRequest,
+			At: i, ok: result.Code == partition.OK, scheduled: m,
 		})
 	}
 }
 
-// News notes which of the answered partitions have news. If that brings the next fetch at once,
-// acks may go with it.
-func (l *Lanes[C]) News(now time.Time, r *LanesRound[C]) {
+// RecordUpdates records the partitions for which the caller has set News. If a full fetch had
+// updates, the next one follows immediately and can carry the acks.
+func (s *FetchScheduler[C]) RecordUpdates(now time.Time, r *FetchRound[C]) {
 	for i := range r.Asks {
 		a := &r.Asks[i]
 		if !a.News {
 			continue
 		}
-		r.learned = r.learned || a.ok // others have their delays
-		if r.Lane == Hot {
-			a.member.pace.moved(now) // of a cold one it is news to be told of at all
+		r.hadUpdate = r.hadUpdate || a.ok // a partition with an error has its own backoff
+		if r.Lane == Full {
+			a.scheduled.activity.recordUpdate(now) // handleIncrementalResponse has already counted incremental updates
 		}
 	}
-	if r.Lane == Hot {
-		l.brings = r.learned
+	if r.Lane == Full {
+		s.fullFetchImminent = r.hadUpdate
 	}
 }
 
-// Ended ends a round, which has failed if no sound answer came, and returns how long the
-// lane waits before its next turn.
-func (l *Lanes[C]) Ended(now time.Time, r *LanesRound[C], failed bool) (time.Duration, LanesOrders) {
-	var do LanesOrders
+// EndRound ends a round and returns how long the loop must wait before the next one. failed means
+// that no valid response arrived.
+func (s *FetchScheduler[C]) EndRound(now time.Time, r *FetchRound[C], failed bool) (time.Duration, FetchActions) {
+	var actions FetchActions
 	switch r.Lane {
-	case Hot:
-		l.startCold(now, &do)
-	case Cold:
+	case Full:
+		s.maybeStartIncremental(now, &actions)
+	case Incremental:
 		if !failed {
-			l.last = r.Request.Sequence
+			s.lastIncremental = r.Request.Sequence
 		}
 	default:
-		l.endedBeside(r, &do)
-		return 0, do // the acks of now are others
+		s.endAck(r, &actions)
+		return 0, actions // the next request carries different acks, so it needs no backoff
 	}
-	w := &l.ways[r.Lane]
-	if r.Cut = w.ended; r.Cut {
-		return 0, do // that it has failed says nothing of the leader
+	w := &s.loops[r.Lane]
+	if r.Cut = w.interrupted; r.Cut {
+		return 0, actions // the failure of an interrupted request is not the leader's fault
 	}
-	return w.after(failed, r.learned, now.Sub(r.begun)), do
+	return w.next(failed, r.hadUpdate, now.Sub(r.startedAt)), actions
 }
 
-// startCold starts the cold lane if there is a partition for it.
-func (l *Lanes[C]) startCold(now time.Time, do *LanesOrders) {
-	if l.ways[Cold].running {
+// maybeStartIncremental starts the incremental loop if a partition is ready to move to it.
+func (s *FetchScheduler[C]) maybeStartIncremental(now time.Time, actions *FetchActions) {
+	if s.loops[Incremental].running {
 		return
 	}
-	for _, m := range l.hot {
-		if m.cooling(now) {
-			l.start(do, Cold)
+	for _, m := range s.full {
+		if m.shouldGoIncremental(now) {
+			s.startLoop(actions, Incremental)
 			return
 		}
 	}
 }
 
-// News reports whether an answer has to be handed to a follower: one with that high
-// watermark, which has removed what lies below start. Data has the answer's batches.
-func (a *FetchAnswer) News(data []byte, high, start log.Offset) bool {
+// HasUpdate reports whether the response must be passed to a follower with the given high watermark
+// and log start. data holds the response's batches for the partition.
+func (a *FetchAnswer) HasUpdate(data []byte, high, start log.Offset) bool {
 	return a.Code != partition.OK || a.Diverging || len(data) > 0 || a.HighWatermark != high || a.Start > start
 }

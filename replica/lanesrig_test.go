@@ -10,150 +10,150 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A laneRig is a broker's lanes of one leader, with copies that are numbers.
-type laneRig struct {
-	t       *testing.T
-	l       *Lanes[int]
-	now     time.Time
-	epoch   partition.BrokerEpoch
-	members map[int]*Followed[int]
-	silent  map[int]bool // who want nothing now
-	busy    map[int]bool // who have need of fetches without news
+// schedulerHarness drives a FetchScheduler whose replicas are plain integers.
+type schedulerHarness struct {
+	t             *testing.T
+	scheduler     *FetchScheduler[int]
+	now           time.Time
+	epoch         partition.BrokerEpoch
+	replicas      map[int]*ScheduledReplica[int]
+	declinesFetch map[int]bool // replicas that decline to fetch when polled
+	needsFull     map[int]bool // replicas that cannot use incremental fetches
 }
 
-func newLaneRig(t *testing.T, copies ...int) *laneRig {
-	x := &laneRig{
-		t: t, now: testStart, epoch: 7, members: make(map[int]*Followed[int]),
-		silent: make(map[int]bool), busy: make(map[int]bool),
-		l: NewLanes[int](LanesConfig{Self: 2, Wait: 500 * time.Millisecond, MaxBytes: 800, PartitionBytes: 100}),
+func newSchedulerHarness(t *testing.T, replicas ...int) *schedulerHarness {
+	h := &schedulerHarness{
+		t: t, now: testStart, epoch: 7, replicas: make(map[int]*ScheduledReplica[int]),
+		declinesFetch: make(map[int]bool), needsFull: make(map[int]bool),
+		scheduler: NewFetchScheduler[int](FetchSchedulerConfig{Self: 2, Wait: 500 * time.Millisecond, MaxBytes: 800, PartitionBytes: 100}),
 	}
-	for _, c := range copies {
-		x.follow(c)
+	for _, c := range replicas {
+		h.follow(c)
 	}
-	return x
+	return h
 }
 
-func laneID(c int) partition.ID { return partition.ID{Partition: partition.PartitionID(c)} }
+func partitionID(c int) partition.ID { return partition.ID{Partition: partition.PartitionID(c)} }
 
-func (x *laneRig) sound() { require.NoError(x.t, x.l.Check()) }
+func (h *schedulerHarness) checkInvariants() { require.NoError(h.t, h.scheduler.Check()) }
 
-func (x *laneRig) follow(c int) LanesOrders {
-	m, do := x.l.Follow(x.now, laneID(c), c)
-	x.members[c] = m
-	x.sound()
-	return do
+func (h *schedulerHarness) follow(c int) FetchActions {
+	m, actions := h.scheduler.Follow(h.now, partitionID(c), c)
+	h.replicas[c] = m
+	h.checkInvariants()
+	return actions
 }
 
-func (x *laneRig) remove(c int) LanesOrders {
-	defer x.sound()
-	return x.l.Remove(x.members[c])
+func (h *schedulerHarness) remove(c int) FetchActions {
+	defer h.checkInvariants()
+	return h.scheduler.Remove(h.replicas[c])
 }
 
-// begin puts a lane's next request together; nil: the lane rests.
-func (x *laneRig) begin(lane Lane) *LanesRound[int] {
-	r := &LanesRound[int]{Lane: lane}
-	if !x.l.Begin(x.now, r) {
-		x.sound()
+// begin starts a round and builds its request. It returns nil if the loop has stopped.
+func (h *schedulerHarness) begin(kind FetchKind) *FetchRound[int] {
+	r := &FetchRound[int]{Lane: kind}
+	if !h.scheduler.Begin(h.now, r) {
+		h.checkInvariants()
 		return nil
 	}
-	x.asked(r)
+	h.buildRequest(r)
 	return r
 }
 
-func (x *laneRig) asked(r *LanesRound[int]) LanesOrders {
+func (h *schedulerHarness) buildRequest(r *FetchRound[int]) FetchActions {
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		a.Part = FetchPartition{ID: laneID(a.Copy), Ack: log.Offset(a.Sequence)}
-		a.Wants, a.Cools = !x.silent[a.Copy], !x.busy[a.Copy]
+		a.Part = FetchPartition{ID: partitionID(a.Copy), Ack: log.Offset(a.Sequence)}
+		a.Wants, a.Cools = !h.declinesFetch[a.Copy], !h.needsFull[a.Copy]
 	}
-	do := x.l.Asked(r, x.epoch)
-	x.sound()
-	return do
+	actions := h.scheduler.BuildRequest(r, h.epoch)
+	h.checkInvariants()
+	return actions
 }
 
-// answer answers a round with news of some copies, and ends it. It returns those whom
-// the lanes find told of.
-func (x *laneRig) answer(r *LanesRound[int], news ...int) (told []int, do LanesOrders) {
-	told = x.told(r, partition.OK, news...)
-	_, do = x.l.Ended(x.now, r, false)
-	x.sound()
-	return told, do
+// respond completes a round with a response that has updates for the given replicas. It returns the
+// replicas that the scheduler accepted the response for.
+func (h *schedulerHarness) respond(r *FetchRound[int], updated ...int) (accepted []int, actions FetchActions) {
+	accepted = h.handleResponse(r, partition.OK, updated...)
+	_, actions = h.scheduler.EndRound(h.now, r, false)
+	h.checkInvariants()
+	return accepted, actions
 }
 
-func (x *laneRig) told(r *LanesRound[int], code partition.Code, news ...int) (told []int) {
-	fresh := make(map[int]bool)
+func (h *schedulerHarness) handleResponse(r *FetchRound[int], code partition.Code, updated ...int) (accepted []int) {
+	isUpdated := make(map[int]bool)
 	var resp FetchResponse
-	for _, c := range news {
-		fresh[c] = true
-		if r.Lane == Cold {
-			resp.Partitions = append(resp.Partitions, FetchAnswer{ID: laneID(c), Code: code})
+	for _, c := range updated {
+		isUpdated[c] = true
+		if r.Lane == Incremental {
+			resp.Partitions = append(resp.Partitions, FetchAnswer{ID: partitionID(c), Code: code})
 		}
 	}
-	if r.Lane != Cold {
+	if r.Lane != Incremental {
 		for _, p := range r.Request.Partitions {
 			a := FetchAnswer{ID: p.ID}
-			if fresh[int(p.ID.Partition)] {
+			if isUpdated[int(p.ID.Partition)] {
 				a.Code = code
 			}
 			resp.Partitions = append(resp.Partitions, a)
 		}
 	}
-	x.l.Told(x.now, r, &resp)
+	h.scheduler.HandleResponse(h.now, r, &resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		require.Equal(x.t, laneID(a.Copy), resp.Partitions[a.At].ID)
-		require.Equal(x.t, log.Offset(a.Sequence), a.Part.Ack, "it is handed with its own question")
-		a.News = fresh[a.Copy]
-		told = append(told, a.Copy)
+		require.Equal(h.t, partitionID(a.Copy), resp.Partitions[a.At].ID)
+		require.Equal(h.t, log.Offset(a.Sequence), a.Part.Ack, "the response is paired with its own request")
+		a.News = isUpdated[a.Copy]
+		accepted = append(accepted, a.Copy)
 	}
-	x.l.News(x.now, r)
-	x.sound()
-	return told
+	h.scheduler.RecordUpdates(h.now, r)
+	h.checkInvariants()
+	return accepted
 }
 
-func (x *laneRig) fail(r *LanesRound[int]) (time.Duration, LanesOrders) {
-	defer x.sound()
-	return x.l.Ended(x.now, r, true)
+func (h *schedulerHarness) fail(r *FetchRound[int]) (time.Duration, FetchActions) {
+	defer h.checkInvariants()
+	return h.scheduler.EndRound(h.now, r, true)
 }
 
-// turn is a whole turn of a lane, without news.
-func (x *laneRig) turn(lane Lane) (named []int) {
-	r := x.begin(lane)
-	require.NotNil(x.t, r)
-	named = namedIn(r)
-	x.answer(r)
-	return named
+// runRound runs a whole round without updates, and returns the replicas that the request listed.
+func (h *schedulerHarness) runRound(kind FetchKind) (listed []int) {
+	r := h.begin(kind)
+	require.NotNil(h.t, r)
+	listed = requestedReplicas(r)
+	h.respond(r)
+	return listed
 }
 
-// cool has all copies in the cold lane and kept, by the cold fetch of which the sequence
-// is returned.
-func (x *laneRig) cool() int64 {
-	x.now = x.now.Add(quiet)
-	r := x.begin(Hot)
-	_, do := x.answer(r)
-	require.True(x.t, do.Start[Cold])
-	r = x.begin(Cold)
-	x.answer(r)
-	require.Nil(x.t, x.begin(Hot))
-	_, cold, kept := x.l.Count()
-	require.Equal(x.t, len(x.members), cold)
-	require.Equal(x.t, cold, kept)
+// makeAllIncremental moves all replicas into the fetch session, and returns the sequence number of
+// the incremental fetch that added them.
+func (h *schedulerHarness) makeAllIncremental() int64 {
+	h.now = h.now.Add(idleThreshold)
+	r := h.begin(Full)
+	_, actions := h.respond(r)
+	require.True(h.t, actions.Start[Incremental])
+	r = h.begin(Incremental)
+	h.respond(r)
+	require.Nil(h.t, h.begin(Full))
+	_, incremental, inSession := h.scheduler.Count()
+	require.Equal(h.t, len(h.replicas), incremental)
+	require.Equal(h.t, incremental, inSession)
 	return r.Request.Sequence
 }
 
-func (x *laneRig) count(hot, cold, kept int) {
-	x.t.Helper()
-	h, c, k := x.l.Count()
-	require.Equal(x.t, []int{hot, cold, kept}, []int{h, c, k}, "hot, cold, kept")
+func (h *schedulerHarness) requireCounts(full, incremental, inSession int) {
+	h.t.Helper()
+	gotFull, gotIncremental, gotInSession := h.scheduler.Count()
+	require.Equal(h.t, []int{full, incremental, inSession}, []int{gotFull, gotIncremental, gotInSession}, "full, incremental, in session")
 }
 
-func namedIn(r *LanesRound[int]) (copies []int) {
+func requestedReplicas(r *FetchRound[int]) (replicas []int) {
 	for _, p := range r.Request.Partitions {
-		copies = append(copies, int(p.ID.Partition))
+		replicas = append(replicas, int(p.ID.Partition))
 	}
-	return copies
+	return replicas
 }
 
-func started(lane Lane) (do LanesOrders) { do.Start[lane] = true; return do }
+func startAction(kind FetchKind) (actions FetchActions) { actions.Start[kind] = true; return actions }
 
-func endedNow(lane Lane) (do LanesOrders) { do.End[lane] = true; return do }
+func interruptAction(kind FetchKind) (actions FetchActions) { actions.End[kind] = true; return actions }

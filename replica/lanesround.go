@@ -8,202 +8,204 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A LanesRound is one fetch of a lane. A shell makes it with its Lane, and uses it again
-// for the next one: of a lane there is one round at a time.
-type LanesRound[C any] struct {
-	Lane Lane
+// A FetchRound is one request and response of a fetch loop. The caller creates it with Lane set to
+// the loop's kind and reuses it for the following rounds, because a loop runs one round at a time.
+type FetchRound[C any] struct {
+	Lane FetchKind
 
-	// Asks are, from Begin to Asked, the copies to be asked what they want; then those
-	// that the request names; and from Told on those that the answer tells of.
-	Asks     []LanesAsk[C]
-	MaxBytes int32 // to ask each of them with; 0: for an ack
-	// Request goes to the leader once Asked has returned, unless the round is Idle.
-	// The next round uses its memory again.
+	// Asks holds the replicas to poll after Begin, the replicas in the request after BuildRequest,
+	// and the replicas that the response applies to after HandleResponse.
+	Asks     []RoundPartition[C]
+	MaxBytes int32 // per-partition limit for Follower.Request; 0 in an ack round
+	// Request is ready to be sent after BuildRequest, unless the round is Idle. The next round
+	// reuses its memory.
 	Request FetchRequest
-	Idle    bool // there is no partition to ask for, or no follower
-	Cut     bool // by Ended: an order has ended the call or the wait after it
+	Idle    bool // nothing is sent, because no partition needs a fetch or the broker is not registered
+	Cut     bool // set by EndRound if FetchActions.End interrupted the round
 
-	begun   time.Time
-	learned bool // the answer says something new
+	startedAt time.Time
+	hadUpdate bool // the response had an update for a partition without an error
 }
 
-// A LanesAsk is the part of one copy in a round.
-type LanesAsk[C any] struct {
+// A RoundPartition is one replica's part of a [FetchRound].
+type RoundPartition[C any] struct {
 	Copy     C
-	Sequence int64      // of the request for its records that is put together, or answered
-	Start    log.Offset // of the leader's log, as last told
+	Sequence int64      // sequence number of the request that is being built or responded to
+	Start    log.Offset // the leader's log start in the last response
 
-	// The shell sets these before Asked, by [Follower.Request] and [Follower.MayCool].
+	// The caller sets Part and Wants from [Follower.Request], and Cools from
+	// [Follower.CanFetchIncrementally], before it calls BuildRequest.
 	Part  FetchPartition
 	Wants bool
 	Cools bool
 
-	At   int  // by Told: the place of its answer in the response
-	News bool // the shell sets this before News: it has to be handed that; see [FetchAnswer.News]
+	At   int  // index of the partition in the response; set by HandleResponse
+	News bool // the result of [FetchAnswer.HasUpdate]; the caller sets it before RecordUpdates
 
-	ok     bool // the answer's code
-	member *Followed[C]
+	ok        bool // the partition's response code is OK
+	scheduled *ScheduledReplica[C]
 }
 
-const soon = 20 * time.Millisecond // some are delayed: they are asked again
+const repollWait = 20 * time.Millisecond // maximum wait of a full fetch that omits partitions, so that they are polled again soon
 
-// Begin begins a round of a lane whose turn has come. If it returns false, there is nothing to
-// ask for and the lane rests.
-func (l *Lanes[C]) Begin(now time.Time, r *LanesRound[C]) bool {
+// Begin starts the next round of a loop. It returns false if there is nothing to request, in which
+// case the loop stops.
+func (s *FetchScheduler[C]) Begin(now time.Time, r *FetchRound[C]) bool {
 	r.Asks, r.Idle, r.Cut = r.Asks[:0], false, false
-	r.begun, r.learned = now, false
-	l.ways[r.Lane].ended = false
+	r.startedAt, r.hadUpdate = now, false
+	s.loops[r.Lane].interrupted = false
 	switch r.Lane {
-	case Hot:
-		if l.beginHot(now, r); len(l.hot) == 0 {
-			return l.rest(r)
+	case Full:
+		if s.beginFull(now, r); len(s.full) == 0 {
+			return s.stopLoop(r)
 		}
-	case Cold:
-		if l.beginCold(now, r); len(l.cold) == 0 {
-			return l.rest(r)
+	case Incremental:
+		if s.beginIncremental(now, r); len(s.incremental) == 0 {
+			return s.stopLoop(r)
 		}
 	default:
-		if l.beginBeside(r); len(r.Asks) == 0 {
-			return l.rest(r)
+		if s.beginAck(r); len(r.Asks) == 0 {
+			return s.stopLoop(r)
 		}
 	}
-	l.sequence++
-	r.Request.Sequence = l.sequence
-	if r.MaxBytes = l.cfg.PartitionBytes; r.Lane == Beside {
+	s.sequence++
+	r.Request.Sequence = s.sequence
+	if r.MaxBytes = s.cfg.PartitionBytes; r.Lane == Ack {
 		r.MaxBytes = 0
 	}
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		a.Sequence, a.Start = l.sequence, a.member.start
+		a.Sequence, a.Start = s.sequence, a.scheduled.leaderStart
 	}
 	return true
 }
 
-// rest ends the turns of a lane.
-func (l *Lanes[C]) rest(r *LanesRound[C]) bool {
-	l.ways[r.Lane] = way{}
+// stopLoop marks the round's loop as stopped. It always returns false, for Begin to return.
+func (s *FetchScheduler[C]) stopLoop(r *FetchRound[C]) bool {
+	s.loops[r.Lane] = fetchLoop{}
 	clear(r.Asks[:cap(r.Asks)]) // removed partitions must not stay reachable
 	return false
 }
 
-// beginHot takes over the partitions that have become hot. If the answer is full, the last
-// partitions in it may get nothing. So each partition comes first in its turn.
-func (l *Lanes[C]) beginHot(now time.Time, r *LanesRound[C]) {
-	l.brings = false // what is flushed from now on may be too late for it
-	for _, m := range l.coming {
-		if m.coming = false; !m.gone && m.pace.in() == Cold {
-			l.fresh = minus(l.fresh, m)
-			l.toHot(now, m)
+// beginFull adopts the partitions that are moving to full fetches and fills the round. The order is
+// rotated each round, because the last partitions get no records if the response reaches its size
+// limit.
+func (s *FetchScheduler[C]) beginFull(now time.Time, r *FetchRound[C]) {
+	s.fullFetchImminent = false // a flush from here on may be too late for this request
+	for _, m := range s.movingToFull {
+		if m.movingToFull = false; !m.removed && m.activity.current() == Incremental {
+			s.notInSession = removeFirst(s.notInSession, m)
+			s.moveToFull(now, m)
 		}
 	}
-	clear(l.coming)
-	l.coming = l.coming[:0]
-	if len(l.hot) > 0 {
-		l.next = (l.next + 1) % len(l.hot)
-		r.take(l.hot[l.next:])
-		r.take(l.hot[:l.next])
+	clear(s.movingToFull)
+	s.movingToFull = s.movingToFull[:0]
+	if len(s.full) > 0 {
+		s.rotation = (s.rotation + 1) % len(s.full)
+		r.addReplicas(s.full[s.rotation:])
+		r.addReplicas(s.full[:s.rotation])
 	}
 }
 
-// beginCold takes over the partitions that have cooled down. The request names them together
-// with all others that the leader does not keep.
-func (l *Lanes[C]) beginCold(now time.Time, r *LanesRound[C]) {
-	l.hot = slices.DeleteFunc(l.hot, func(m *Followed[C]) bool {
-		if !m.cooling(now) {
+// beginIncremental adopts the partitions that have become idle, and fills the round with all
+// incremental partitions that are not in the leader's session.
+func (s *FetchScheduler[C]) beginIncremental(now time.Time, r *FetchRound[C]) {
+	s.full = slices.DeleteFunc(s.full, func(m *ScheduledReplica[C]) bool {
+		if !m.shouldGoIncremental(now) {
 			return false
 		}
-		m.pace.enter(now, Cold)
-		l.cold[m.id] = m
-		l.fresh = append(l.fresh, m)
+		m.activity.switchTo(now, Incremental)
+		s.incremental[m.id] = m
+		s.notInSession = append(s.notInSession, m)
 		return true
 	})
-	if len(l.cold) == 0 {
-		l.last = 0
+	if len(s.incremental) == 0 {
+		s.lastIncremental = 0
 	}
-	if l.last == 0 {
-		l.anew()
+	if s.lastIncremental == 0 {
+		s.resetSession()
 	}
-	r.take(l.fresh)
+	r.addReplicas(s.notInSession)
 }
 
-// The next cold fetch names all members of the cold lane again.
-func (l *Lanes[C]) anew() {
-	l.fresh = l.fresh[:0]
-	for _, m := range l.cold {
-		m.kept = false
-		l.fresh = append(l.fresh, m)
+// resetSession makes the next incremental fetch list all incremental partitions again.
+func (s *FetchScheduler[C]) resetSession() {
+	s.notInSession = s.notInSession[:0]
+	for _, m := range s.incremental {
+		m.inSession = false
+		s.notInSession = append(s.notInSession, m)
 	}
-	slices.SortFunc(l.fresh, func(a, b *Followed[C]) int { return a.id.Compare(b.id) })
+	slices.SortFunc(s.notInSession, func(a, b *ScheduledReplica[C]) int { return a.id.Compare(b.id) })
 }
 
-func (r *LanesRound[C]) take(members []*Followed[C]) {
+func (r *FetchRound[C]) addReplicas(members []*ScheduledReplica[C]) {
 	for _, m := range members {
-		r.Asks = append(r.Asks, LanesAsk[C]{Copy: m.copy, member: m})
+		r.Asks = append(r.Asks, RoundPartition[C]{Copy: m.replica, scheduled: m})
 	}
 }
 
-// Asked puts the request together, of what the copies of a round want. It goes out as of
-// that broker epoch; 0: the broker is not registered yet.
-func (l *Lanes[C]) Asked(r *LanesRound[C], epoch partition.BrokerEpoch) LanesOrders {
-	var do LanesOrders
-	asked := len(r.Asks)
+// BuildRequest builds r.Request from the results of polling the round's replicas. epoch is the
+// sender's broker epoch, or 0 if the broker is not registered yet.
+func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.BrokerEpoch) FetchActions {
+	var actions FetchActions
+	polled := len(r.Asks)
 	for i := range r.Asks {
-		r.Asks[i].noted(r.Lane)
+		r.Asks[i].recordPoll(r.Lane)
 	}
-	if r.Lane == Cold {
-		l.keep(r, &do)
+	if r.Lane == Incremental {
+		s.addToSession(r, &actions)
 	}
-	r.Asks = slices.DeleteFunc(r.Asks, func(a LanesAsk[C]) bool { return !a.Wants })
+	r.Asks = slices.DeleteFunc(r.Asks, func(a RoundPartition[C]) bool { return !a.Wants })
 	parts := r.Request.Partitions[:0]
 	for i := range r.Asks {
 		parts = append(parts, r.Asks[i].Part)
 	}
-	r.Request = FetchRequest{From: l.cfg.Self, BrokerEpoch: epoch, Sequence: r.Request.Sequence, Partitions: parts}
-	r.Idle = epoch == 0 || len(parts) == 0 && r.Lane != Cold
-	if r.Lane == Beside {
-		return do
+	r.Request = FetchRequest{From: s.cfg.Self, BrokerEpoch: epoch, Sequence: r.Request.Sequence, Partitions: parts}
+	r.Idle = epoch == 0 || len(parts) == 0 && r.Lane != Incremental
+	if r.Lane == Ack {
+		return actions
 	}
-	wait := l.cfg.Wait
-	if r.Lane == Hot && len(parts) < asked {
-		wait = min(wait, soon)
+	wait := s.cfg.Wait
+	if r.Lane == Full && len(parts) < polled {
+		wait = min(wait, repollWait)
 	}
-	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, l.cfg.MaxBytes
-	if r.Lane == Cold {
-		r.Request.Cold, r.Request.After = true, l.last
-		l.last = 0 // until it is answered it is open what the leader keeps
+	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, s.cfg.MaxBytes
+	if r.Lane == Incremental {
+		r.Request.Cold, r.Request.After = true, s.lastIncremental
+		s.lastIncremental = 0 // the session's contents are uncertain until the response arrives
 	}
-	return do
+	return actions
 }
 
-// noted notes what a copy has said of itself.
-func (a *LanesAsk[C]) noted(lane Lane) {
-	if lane == Beside {
+// recordPoll stores the result of polling the replica in its scheduler state.
+func (a *RoundPartition[C]) recordPoll(kind FetchKind) {
+	if kind == Ack {
 		return
 	}
-	a.member.cools = a.Wants && a.Cools
+	a.scheduled.canGoIncremental = a.Wants && a.Cools
 	if a.Wants {
-		a.member.sequence = a.Sequence
+		a.scheduled.sequence = a.Sequence
 	}
 }
 
-// keep notes which partitions the leader will keep. A partition that wants nothing now, or that
-// needs fetches without news, goes back to the hot lane and is in no cold request. What it
-// would have acked with that request goes out at once.
-func (l *Lanes[C]) keep(r *LanesRound[C], do *LanesOrders) {
+// addToSession records which of the round's partitions the leader will add to its session. A
+// partition that cannot fetch now, or that must fetch even when idle, is left out and moves back to
+// full fetches. The full loop is woken so that the partition's ack is not delayed.
+func (s *FetchScheduler[C]) addToSession(r *FetchRound[C], actions *FetchActions) {
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		m := a.member
+		m := a.scheduled
 		switch {
-		case m.gone:
+		case m.removed:
 			a.Wants = false
-		case m.cools:
-			m.kept, m.part = true, a.Part
+		case m.canGoIncremental:
+			m.inSession, m.sessionRequest = true, a.Part
 		default:
 			a.Wants = false
-			l.toHot(r.begun, m)
-			l.hasten(do, Hot)
+			s.moveToFull(r.startedAt, m)
+			s.wakeLoop(actions, Full)
 		}
 	}
-	clear(l.fresh)
-	l.fresh = l.fresh[:0]
+	clear(s.notInSession)
+	s.notInSession = s.notInSession[:0]
 }

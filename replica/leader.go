@@ -9,168 +9,170 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A LeaderConfig is what a leader begins with, at the moment at which it begins
-// its epoch. No field has a default.
+// A LeaderConfig is the state of a leader at the start of its epoch. All fields must be set unless
+// their comment says otherwise.
 type LeaderConfig struct {
 	ID        partition.ID
 	Self      partition.BrokerID
 	SelfEpoch partition.BrokerEpoch
-	MinISR    int           // more than the replicas means all of them
-	Synced    bool          // what counts is what is flushed; otherwise what is written
-	Lag       time.Duration // how long a follower may stay behind
-	Unfetched time.Duration // how long it may leave records unfetched, at most Lag; 0: as Lag
+	MinISR    int           // a value above the number of replicas means all replicas
+	Synced    bool          // count only flushed records as replicated, instead of written ones
+	Lag       time.Duration // how long a follower may lag before it leaves the ISR
+	Unfetched time.Duration // how long a follower may leave records unfetched; at most Lag, and 0 means Lag
 	State     partition.State
 	Peers     []Peer // the other replicas
 
 	Start, End, Flushed, HighWatermark log.Offset
 
-	Removed log.Offset // below which tombstones may be missing from the log
+	Removed log.Offset // tombstones below this offset may be missing from the log
 }
 
-// A Leader decides for a leading replica, during one leader epoch.
+// A Leader is the state machine of a leader replica for one leader epoch.
 //
-// A Leader is not safe for concurrent use. The caller of Step owns it.
+// A Leader is not safe for concurrent use.
 type Leader struct {
-	id        partition.ID
-	self      partition.BrokerID
-	selfEpoch partition.BrokerEpoch
-	synced    bool
-	lag       time.Duration
-	unfetched time.Duration
+	id          partition.ID
+	self        partition.BrokerID
+	selfEpoch   partition.BrokerEpoch
+	synced      bool
+	maxLag      time.Duration
+	maxFetchLag time.Duration
 
-	state  partition.State // the newest known, by its partition epoch
+	state  partition.State // the state with the highest partition epoch seen so far
 	minISR int
 
-	start   log.Offset
-	removed log.Offset // below which tombstones may be missing
-	end     log.Offset
-	flushed log.Offset
-	high    log.Offset // the high watermark; it never goes down
-	begin   log.Offset // the log end when the epoch began
+	start         log.Offset
+	removedBelow  log.Offset // tombstones below this offset may be missing
+	end           log.Offset
+	flushed       log.Offset
+	highWatermark log.Offset // never decreases
+	epochStart    log.Offset // the log end when the epoch began
 
-	followers []progress // by id; a slice, so that its order is fixed
-	pending   *proposal  // under way to the controller
-	refused   *AlterISR  // what was last refused: not to be repeated before a Tick
+	followers []progress // sorted by ID, so that iteration is deterministic
+	pending   *proposal  // nil if no proposal is in flight
+	rejected  *AlterISR  // the last rejected proposal, which is not repeated before the next Tick
 
-	below log.Offset // records below it are deleted; it may be inside the batch at start
+	deletedBelow log.Offset // records below it are deleted; may be inside the batch at start
 
-	verdict FetchVerdict // of the newest fetch, for the output
+	verdict FetchVerdict // storage for Output.Fetch, reused for each fetch
 }
 
-// NewLeader returns the machine that leads in the epoch of c.State. It knows
-// nothing of any follower, also if the same broker led before. The shell steps
-// Flushed next.
+// NewLeader returns the leader for the epoch of c.State. It starts without any follower progress,
+// even if the same broker led the previous epoch. The caller must step [Flushed] next.
 func NewLeader(now time.Time, c LeaderConfig) *Leader {
 	l := &Leader{
-		id: c.ID, self: c.Self, selfEpoch: c.SelfEpoch, synced: c.Synced, lag: c.Lag, unfetched: cmp.Or(c.Unfetched, c.Lag),
+		id: c.ID, self: c.Self, selfEpoch: c.SelfEpoch, synced: c.Synced, maxLag: c.Lag, maxFetchLag: cmp.Or(c.Unfetched, c.Lag),
 		state: c.State, minISR: c.MinISR,
-		start: c.Start, removed: c.Removed, end: c.End, begin: c.End,
+		start: c.Start, removedBelow: c.Removed, end: c.End, epochStart: c.End,
 		flushed:   min(c.Flushed, c.End),
-		followers: followersOf(&c.State, c.Self, nil, c.End),
+		followers: buildProgress(&c.State, c.Self, nil, c.End),
 	}
-	// After an unclean election this replica may know a high watermark above its own log end.
-	// Cap it at what this replica holds.
-	l.high = max(min(c.HighWatermark, l.held()), c.Start)
-	l.meet(c.Peers)
+	// After an unclean election this replica's high watermark may exceed its own log end, so cap it
+	// at the leader's own ack.
+	l.highWatermark = max(min(c.HighWatermark, l.ownAck()), c.Start)
+	l.updatePeers(c.Peers)
 	for i := range l.followers {
 		p := &l.followers[i]
 		if p.inISR = slices.Contains(c.State.ISR, p.id); p.inISR {
-			p.begin(now, l.end)
+			p.resetLagTimers(now, l.end)
 		}
 	}
 	return l
 }
 
-// Step takes one input and returns what must be done about it.
+// Step processes one input and returns the actions that the caller must perform.
 func (l *Leader) Step(now time.Time, in Input) Output {
 	var out Output
-	high := l.high
+	high := l.highWatermark
 	switch in := in.(type) {
 	case Appended:
-		l.appended(now, in.End)
+		l.handleAppend(now, in.End)
 	case Flushed:
 		l.flushed = max(l.flushed, min(in.End, l.end))
-	case Started:
-		l.startAt(in.Start)
-		l.below = max(l.below, in.Below)
-		l.removed = max(l.removed, in.Removed)
+	case LogTrimmed:
+		l.advanceLogStart(in.Start)
+		l.deletedBelow = max(l.deletedBelow, in.Below)
+		l.removedBelow = max(l.removedBelow, in.Removed)
 	case Fetched:
-		l.startAt(in.LogStart)
-		out.Fetch = l.fetched(now, in)
+		l.advanceLogStart(in.LogStart)
+		out.Fetch = l.handleFetch(now, in)
 		out.Propose = l.propose(now, false)
-	case Changed:
-		l.changed(now, in)
+	case MetadataChanged:
+		l.handleMetadata(now, in)
 		out.Propose = l.propose(now, false)
-	case Altered:
-		l.altered(now, in)
+	case ProposalResult:
+		l.handleProposalResult(now, in)
 		out.Propose = l.propose(now, false)
 	case AlterLost:
-		l.pending.lose(now, l.lag)
+		l.pending.markLost(now, l.maxLag)
 	case Tick:
-		l.refused = nil
+		l.rejected = nil
 		if out.Propose = l.resend(); out.Propose == nil {
 			out.Propose = l.propose(now, true)
 		}
 	}
-	l.advance(now)
-	if l.high > high {
-		out.HighWatermark, out.Moved = l.high, true
+	l.advanceHighWatermark(now)
+	if l.highWatermark > high {
+		out.HighWatermark, out.Moved = l.highWatermark, true
 	}
 	if out.Fetch != nil {
-		l.snapshot(out.Fetch, in.(Fetched).Partition)
+		l.fillOffsets(out.Fetch, in.(Fetched).Partition)
 	}
 	return out
 }
 
-// startAt takes where the log starts. A log of which more has been removed than this leader
-// knows to be committed, by an earlier one, starts no further than that for now.
-func (l *Leader) startAt(start log.Offset) { l.start = max(l.start, min(start, l.high)) }
+// advanceLogStart raises the log start, but not above the high watermark. A previous leader may
+// have deleted records that this leader does not yet know to be committed.
+func (l *Leader) advanceLogStart(start log.Offset) {
+	l.start = max(l.start, min(start, l.highWatermark))
+}
 
 // firstLive returns the offset below which followers must delete their records.
-func (l *Leader) firstLive() log.Offset { return max(l.start, min(l.below, l.high)) }
+func (l *Leader) firstLive() log.Offset { return max(l.start, min(l.deletedBelow, l.highWatermark)) }
 
-// appended takes the log's new end.
-func (l *Leader) appended(now time.Time, end log.Offset) {
+// handleAppend records the new log end.
+func (l *Leader) handleAppend(now time.Time, end log.Offset) {
 	for i := range l.followers {
-		l.followers[i].appended(now, l.end)
+		l.followers[i].beforeAppend(now, l.end)
 	}
 	l.end = max(l.end, end)
 }
 
-// advance raises the high watermark to the lowest end of all replicas that count.
-func (l *Leader) advance(now time.Time) {
-	if !l.enough() {
+// advanceHighWatermark raises the high watermark to the lowest ack among the maximal ISR and the
+// followers that are about to join it.
+func (l *Leader) advanceHighWatermark(now time.Time) {
+	if !l.hasMinISR() {
 		return
 	}
-	held := l.held()
+	lowest := l.ownAck()
 	for i := range l.followers {
 		p := &l.followers[i]
 		// A follower about to join the ISR also holds back the high watermark. Otherwise it
 		// could never catch up, because the high watermark moves with every append.
-		if p.counts() || p.eligible() && l.fresh(p, now) {
-			held = min(held, p.ack)
+		if p.inMaximalISR() || p.eligibleForISR() && l.recentlyCaughtUp(p, now) {
+			lowest = min(lowest, p.ack)
 		}
 	}
-	l.high = max(l.high, held)
+	l.highWatermark = max(l.highWatermark, lowest)
 }
 
-// held is what this broker itself holds.
-func (l *Leader) held() log.Offset {
+// ownAck returns the offset up to which the leader's own log counts as replicated.
+func (l *Leader) ownAck() log.Offset {
 	if l.synced {
 		return l.flushed
 	}
 	return l.end
 }
 
-// enough reports whether the committed ISR allows the high watermark to move. The
-// ELR is asked too: it names replicas only while the controller sees fewer than
-// MinISR, and the answer to a proposal may overtake the metadata that has a new
-// MinISR. Moving on without those of the ELR would leave them incomplete.
-func (l *Leader) enough() bool {
-	return len(l.state.ISR) >= l.least() && len(l.state.ELR) == 0 && len(l.state.LastKnownELR) == 0
+// hasMinISR reports whether the committed ISR is large enough for the high watermark to advance. It
+// also requires an empty ELR. The ELR has members only while the controller sees fewer than MinISR
+// replicas, and the response to a proposal may arrive before the metadata that carries a new
+// MinISR. Advancing in that state would leave the ELR members without committed records.
+func (l *Leader) hasMinISR() bool {
+	return len(l.state.ISR) >= l.effectiveMinISR() && len(l.state.ELR) == 0 && len(l.state.LastKnownELR) == 0
 }
 
-func (l *Leader) least() int { return min(l.minISR, len(l.state.Replicas)) }
+func (l *Leader) effectiveMinISR() int { return min(l.minISR, len(l.state.Replicas)) }
 
 func (l *Leader) follower(id partition.BrokerID) *progress {
 	for i := range l.followers {
@@ -181,62 +183,62 @@ func (l *Leader) follower(id partition.BrokerID) *progress {
 	return nil
 }
 
-// Epoch returns the leader epoch that the machine leads in.
+// Epoch returns the leader epoch.
 func (l *Leader) Epoch() log.Epoch { return l.state.Epoch }
 
-// HighWatermark returns the end of what is committed, as far as is known here.
-func (l *Leader) HighWatermark() log.Offset { return l.high }
+// HighWatermark returns the offset below which this replica knows all records to be committed.
+func (l *Leader) HighWatermark() log.Offset { return l.highWatermark }
 
-// Authoritative reports whether the high watermark covers all that was committed in earlier
-// epochs. Until then the leader must not tell where the log ends.
-func (l *Leader) Authoritative() bool { return l.high >= l.begin }
+// Authoritative reports whether the high watermark covers all records committed in earlier epochs.
+// Until it does, the leader must not report the end offset to clients.
+func (l *Leader) Authoritative() bool { return l.highWatermark >= l.epochStart }
 
-// CanAppend returns OK, or why a write with these acks must be refused unwritten.
+// CanAppend returns OK, or the code with which a write with these acks must be rejected before it
+// is appended.
 func (l *Leader) CanAppend(acks partition.Acks) partition.Code {
-	if acks == partition.AcksAll && !l.enough() {
+	if acks == partition.AcksAll && !l.hasMinISR() {
 		return partition.NotEnoughReplicas
 	}
 	return partition.OK
 }
 
-// CommitCode returns how a write is answered that the high watermark has just passed.
+// CommitCode returns the response code for a write that the high watermark has just passed.
 func (l *Leader) CommitCode() partition.Code {
 	members := 1
 	for i := range l.followers {
-		if l.followers[i].counts() {
+		if l.followers[i].inMaximalISR() {
 			members++
 		}
 	}
-	if members < l.least() {
+	if members < l.effectiveMinISR() {
 		return partition.NotEnoughAfterAppend
 	}
 	return partition.OK
 }
 
-// RemovedCode returns OK if no replica that may lead still has records below start, which have
-// been removed here. Otherwise it returns the reason why such a replica may be left.
+// RemovedCode returns OK if every replica that could be elected has deleted the records below
+// start, as the leader already has. Otherwise the code says why such a replica may still have them.
 func (l *Leader) RemovedCode(start log.Offset) partition.Code {
-	if !l.enough() {
+	if !l.hasMinISR() {
 		return partition.NotEnoughReplicas
 	}
 	for i := range l.followers {
-		if p := &l.followers[i]; p.counts() && p.start < start {
+		if p := &l.followers[i]; p.inMaximalISR() && p.logStart < start {
 			return partition.NotAvailable
 		}
 	}
 	return partition.OK
 }
 
-// ISR returns the committed in-sync set. It must not be changed.
+// ISR returns the committed ISR. The caller must not modify it.
 func (l *Leader) ISR() []partition.BrokerID { return l.state.ISR }
 
-// MaximalISR returns the committed ISR and the replicas that are about to join it, in rising
-// order.
+// MaximalISR returns the committed ISR plus the replicas proposed for it, sorted by ID.
 func (l *Leader) MaximalISR() []partition.BrokerID {
 	ids := make([]partition.BrokerID, 0, 1+len(l.followers))
 	ids = append(ids, l.self)
 	for i := range l.followers {
-		if l.followers[i].counts() {
+		if l.followers[i].inMaximalISR() {
 			ids = append(ids, l.followers[i].id)
 		}
 	}
@@ -244,34 +246,34 @@ func (l *Leader) MaximalISR() []partition.BrokerID {
 	return ids
 }
 
-// NeedsTick reports whether time alone can change anything. An idle partition,
-// where everybody has everything, needs none.
+// NeedsTick reports whether the passage of time alone can change the leader's state. An idle
+// partition whose followers are all caught up needs no ticks.
 func (l *Leader) NeedsTick() bool {
-	if l.refused != nil || l.pending != nil && l.pending.lost || l.state.Recovering && l.pending == nil {
+	if l.rejected != nil || l.pending != nil && l.pending.lost || l.state.Recovering && l.pending == nil {
 		return true
 	}
 	for i := range l.followers {
 		p := &l.followers[i]
-		if p.ack < l.end && (p.inISR || !p.caught.IsZero()) {
+		if p.ack < l.end && (p.inISR || !p.caughtUpAt.IsZero()) {
 			return true
 		}
 	}
 	return false
 }
 
-// A FollowerInfo is what a leader knows of one follower.
+// A FollowerInfo describes the replication progress of one follower.
 type FollowerInfo struct {
 	ID     partition.BrokerID
-	Ack    log.Offset // what counts as held there; -1: not heard of in this epoch
-	Caught time.Time  // when it last had caught up; zero: not yet
+	Ack    log.Offset // the acknowledged offset, or -1 if it is unknown in this epoch
+	Caught time.Time  // when the follower last caught up; zero if it has yet to
 	InISR  bool
 }
 
-// Followers returns what is known of each follower, by rising ID.
+// Followers returns the progress of each follower, sorted by ID.
 func (l *Leader) Followers() []FollowerInfo {
 	list := make([]FollowerInfo, len(l.followers))
 	for i, p := range l.followers {
-		list[i] = FollowerInfo{ID: p.id, Ack: p.ack, Caught: p.caught, InISR: p.inISR}
+		list[i] = FollowerInfo{ID: p.id, Ack: p.ack, Caught: p.caughtUpAt, InISR: p.inISR}
 	}
 	return list
 }

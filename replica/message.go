@@ -5,108 +5,109 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// The messages between brokers that keep copies alike. Batches travel as the Data
-// of the frame, never inside the message.
+// The replication messages between brokers. Record batches travel in the Data of the transport
+// frame, never inside the message.
 type (
-	// FetchRequest asks a leader for what follows a follower's logs, and says how far
-	// they are flushed. It is parked until MinBytes are there, something else is to be
-	// told, or MaxWaitMs is over.
+	// FetchRequest asks a leader for the records after the end of a follower's logs, and reports
+	// how far those logs are flushed. The leader delays the response until MinBytes are available,
+	// there is another update to report, or MaxWaitMs has passed.
 	FetchRequest struct {
 		From        partition.BrokerID
 		BrokerEpoch partition.BrokerEpoch
-		Sequence    int64 // one more at each fetch of From to this leader
+		Sequence    int64 // incremented for each fetch that From sends to this leader
 		MaxWaitMs   int32
 		MinBytes    int32
 		MaxBytes    int32
-		// Cold says that the leader keeps those Partitions of which there is no news, and
-		// tells of them when there is, in this answer or in that of a later cold fetch.
+		// Cold marks an incremental fetch. The leader adds the Partitions that have no update to
+		// the follower's fetch session, and reports them once they have one, in the response to
+		// this or a later incremental fetch.
 		Cold bool
-		// After is the sequence of the cold fetch to whose partitions these are added. If it is
-		// 0, there is no such fetch, and the leader forgets what it kept for From before.
+		// After is the sequence number of the previous fetch of the session. Zero starts a new
+		// session, which replaces any that the leader has for From.
 		After      int64
 		Partitions []FetchPartition
 	}
 
-	// FetchPartition is one partition's part of a fetch.
+	// FetchPartition is the part of a fetch request for one partition.
 	FetchPartition struct {
 		ID        partition.ID
-		Epoch     log.Epoch  // the leader epoch that the follower follows
-		Fetch     log.Offset // its log end
-		LastEpoch log.Epoch  // the newest in the history of its log's epochs; NoEpoch: none
-		Ack       log.Offset // its flushed end
-		Start     log.Offset // its log start
-		MaxBytes  int32      // 0: an ack only, which is never parked
-		// Removed is the offset below which tombstones may be missing from its log.
+		Epoch     log.Epoch  // the follower's current leader epoch
+		Fetch     log.Offset // the follower's log end
+		LastEpoch log.Epoch  // the latest epoch in the follower's log, or NoEpoch
+		Ack       log.Offset // the follower's flushed offset
+		Start     log.Offset // the follower's log start
+		MaxBytes  int32      // 0 for an ack-only request, which is never delayed
+		// Removed is the offset below which tombstones may be missing from the follower's log.
 		Removed log.Offset
-		// HighWatermark is the one that the follower knows: a leader that knows a
-		// higher one answers at once.
+		// HighWatermark is the follower's high watermark. A leader with a higher one responds
+		// without waiting for records.
 		HighWatermark log.Offset
 	}
 
-	// FetchResponse answers each partition in the order of the request; to a cold
-	// fetch, those alone of which there is news, which are then kept no more. Data[i]
-	// of the frame holds the batches of Partitions[i].
+	// FetchResponse has one entry for each requested partition, in request order. The response to
+	// an incremental fetch has only the partitions with an update, and the leader removes those
+	// from the session. Data[i] of the frame holds the batches of Partitions[i].
 	FetchResponse struct {
 		Code partition.Code
-		// Lost answers a cold fetch that follows one which is not the newest here. The fetch
-		// has changed nothing, and the follower starts a new chain of cold fetches.
+		// Lost means that an incremental fetch did not continue the leader's session. The fetch had
+		// no effect, and the follower must start a new session.
 		Lost       bool
 		Partitions []FetchAnswer
 	}
 
-	// FetchAnswer is one partition's answer. HighWatermark, Start and End are the
-	// leader's, taken before the read; they also stand beside OutOfRange. In a response that
-	// can make the follower reset its log, Start is a batch boundary. Otherwise it is the first
-	// live offset, which may be inside a batch.
+	// FetchAnswer is the part of a fetch response for one partition. HighWatermark, Start and End
+	// are the leader's offsets from before the read, and are also set if Code is OutOfRange. In a
+	// response that can make the follower reset its log, Start is a batch boundary. Otherwise it is
+	// the first live offset, which may be inside a batch.
 	FetchAnswer struct {
 		ID             partition.ID
 		Code           partition.Code
-		Diverging      bool // the logs part: cut by the two below
+		Diverging      bool // the logs diverge; the next two fields determine where to truncate
 		DivergingEpoch log.Epoch
 		DivergingEnd   log.Offset
 		HighWatermark  log.Offset
 		Start          log.Offset
 		End            log.Offset
-		Removed        log.Offset // below which tombstones may be missing from the leader's log
+		Removed        log.Offset // tombstones below this offset may be missing from the leader's log
 
 		// FirstArrival and LastArrival are upper bounds, in Unix milliseconds, on when the first
 		// and the last returned record were stored. Zero means just now, or unknown.
 		FirstArrival, LastArrival int64
 	}
 
-	// AlterISR asks the controller to make ISR the in-sync set. It holds only against
-	// PartitionEpoch, so that repeating it is harmless.
+	// AlterISR asks the controller to change a partition's ISR. The controller applies it only if
+	// PartitionEpoch is current, so resending it is harmless.
 	AlterISR struct {
 		From           partition.BrokerID
 		BrokerEpoch    partition.BrokerEpoch
 		ID             partition.ID
 		Epoch          log.Epoch
 		PartitionEpoch partition.PartitionEpoch
-		ISR            []partition.Member // by rising ID; UnknownBrokerEpoch only for one that is in it already
-		Recovered      bool               // the sender has taken over after an unclean election
+		ISR            []partition.Member // sorted by ID; only a current ISR member may have UnknownBrokerEpoch
+		Recovered      bool               // the sender has become leader after an unclean election
 	}
 
-	// Discard tells the controller that a copy must be rebuilt. It holds only while From is
-	// registered under BrokerEpoch. Repeating it is harmless.
+	// Discard notifies the controller that a replica must be rebuilt. It is valid only while From
+	// is registered with BrokerEpoch. Resending it is harmless.
 	Discard struct {
 		From        partition.BrokerID
 		BrokerEpoch partition.BrokerEpoch
 		ID          partition.ID
-		Epoch       log.Epoch // the newest in which the copy has led or followed; NoEpoch: none
+		Epoch       log.Epoch // the latest epoch in which the replica was leader or follower, or NoEpoch
 	}
 
-	// DiscardAnswer answers a Discard. With OK, the copy is in neither ISR nor ELR, in an epoch
-	// above that of the question. With NotEnoughReplicas, no other replica could lead, so the
-	// copy stays where it is. With NotController, Controller is the present controller, or
-	// NoBroker if that is unknown.
+	// DiscardAnswer is the response to a [Discard]. OK means that the replica is in neither the ISR
+	// nor the ELR, in a later leader epoch than the request's. NotEnoughReplicas means that no
+	// other replica could become leader, so nothing was changed. With NotController, Controller is
+	// the current controller, or NoBroker if that is unknown.
 	DiscardAnswer struct {
 		Code       partition.Code
 		Controller partition.BrokerID
 	}
 
-	// AlterISRAnswer answers an AlterISR. With OK, State is the partition's state after the
-	// change. With NotController, Controller is the present controller, or NoBroker if that is
-	// unknown.
+	// AlterISRAnswer is the response to an [AlterISR]. With OK, State is the partition's state
+	// after the change. With NotController, Controller is the current controller, or NoBroker if
+	// that is unknown.
 	AlterISRAnswer struct {
 		Code       partition.Code
 		State      partition.State
@@ -114,11 +115,11 @@ type (
 	}
 )
 
-// Input returns what the answer to the proposal means for its leader. ok is false if there was no
-// answer.
+// Input converts the controller's response to this proposal into an input for the leader. The
+// caller passes false for ok if there was no response.
 func (m *AlterISR) Input(a AlterISRAnswer, ok bool) Input {
 	if !ok || a.Code == partition.NotController {
 		return AlterLost{}
 	}
-	return Altered{PartitionEpoch: m.PartitionEpoch, Code: a.Code, State: a.State}
+	return ProposalResult{PartitionEpoch: m.PartitionEpoch, Code: a.Code, State: a.State}
 }

@@ -24,67 +24,68 @@ const (
 	modelMinISR = 2
 )
 
-// A model is three brokers with one partition, their links, and a controller who
-// knows everything and decides at once. Followers and leaders learn of it late,
-// and several changes at a time.
+// model simulates one partition on three brokers, the network between them, and an omniscient
+// controller that decides instantly. Brokers learn of its decisions late, and sometimes several at
+// once.
 type model struct {
-	rng      *rand.Rand
-	now      time.Time
-	brokers  []*modelBroker // by id
-	versions []modelVersion // what the controller has decided, the newest last
-	last     partition.BrokerEpoch
-	messages []modelMessage
-	written  int
-	storm    int
-	watch    observer
-	story    func(format string, args ...any)
+	rng             *rand.Rand
+	now             time.Time
+	brokers         []*modelBroker // indexed by broker ID - 1
+	versions        []modelVersion // the metadata history, oldest first
+	lastBrokerEpoch partition.BrokerEpoch
+	messages        []modelMessage
+	batchCount      int
+	faultWeight     int
+	observer        observer
+	logf            func(format string, args ...any)
 }
 
-// A modelVersion is one image of the metadata.
+// modelVersion is one version of the metadata.
 type modelVersion struct {
 	state partition.State
 	peers []Peer
 }
 
 type modelBroker struct {
-	id       partition.BrokerID
-	epoch    partition.BrokerEpoch
-	up       bool
-	log      modelLog
-	former   []modelLog // disks that it has lost
-	high     log.Offset
-	view     int // of the versions
-	state    partition.State
-	leader   *Leader
-	follower *Follower
-	waiters  []log.Offset // the ends of writes that wait
-	sequence int64
-	call     int  // the newest to the controller
-	altering bool // it is out
+	id               partition.BrokerID
+	epoch            partition.BrokerEpoch
+	up               bool
+	log              modelLog
+	lostLogs         []modelLog // the logs on disks that the broker has lost
+	highWatermark    log.Offset
+	appliedVersion   int // index in model.versions of the metadata that the broker has applied
+	state            partition.State
+	leader           *Leader
+	follower         *Follower
+	waiters          []log.Offset // end offsets of the writes that are waiting for a commit
+	sequence         int64
+	proposalID       int  // number of the latest request to the controller
+	proposalInFlight bool // that request is in flight
 }
 
-// A modelMessage is on its way until it is delivered, once or more, or dropped.
+// modelMessage is a message in flight. It may be delivered once, delivered several times, or
+// dropped.
 type modelMessage struct {
-	to, from  partition.BrokerID // 0: the controller
-	epoch     partition.BrokerEpoch
-	sequence  int64
-	ask       FetchPartition
-	answer    *FetchAnswer
-	data      []byte
-	alter     *AlterISR
-	altered   *Altered
-	call      int
-	sent      time.Time
-	fetchMost int
+	to, from    partition.BrokerID // 0 is the controller
+	epoch       partition.BrokerEpoch
+	sequence    int64
+	request     FetchPartition
+	response    *FetchAnswer
+	data        []byte
+	alter       *AlterISR
+	alterResult *ProposalResult
+	proposalID  int
+	sent        time.Time
+	maxBatches  int
 }
 
 func newModel(seed uint64) *model {
-	m := &model{rng: rand.New(rand.NewPCG(seed, 1)), now: testStart, storm: 3 << (seed % 6), story: func(string, ...any) {}}
+	m := &model{rng: rand.New(rand.NewPCG(seed, 1)), now: testStart, faultWeight: 3 << (seed % 6), logf: func(string, ...any) {}}
 	v := modelVersion{state: partition.State{Replicas: brokers{1, 2, 3}, ISR: brokers{1, 2, 3}, Leader: 1}}
 	for id := partition.BrokerID(1); id <= 3; id++ {
-		m.last++
-		m.brokers = append(m.brokers, &modelBroker{id: id, epoch: m.last, up: true, view: -1})
-		v.peers = append(v.peers, Peer{ID: id, Epoch: m.last, Active: true})
+		m.lastBrokerEpoch++
+		m.brokers = append(m.brokers, &modelBroker{id: id, epoch: m.lastBrokerEpoch, up: true, appliedVersion: -1})
+		v.peers = append(v.peers, Peer{ID: id, Epoch: m.lastBrokerEpoch, Active: true})
 	}
 	m.versions = append(m.versions, v)
 	return m
@@ -92,51 +93,52 @@ func newModel(seed uint64) *model {
 
 func (m *model) broker(id partition.BrokerID) *modelBroker { return m.brokers[id-1] }
 
-func (m *model) newest() modelVersion { return m.versions[len(m.versions)-1] }
+func (m *model) latestVersion() modelVersion { return m.versions[len(m.versions)-1] }
 
-func (m *model) active(id partition.BrokerID) bool { return m.newest().peers[id-1].Active }
+func (m *model) active(id partition.BrokerID) bool { return m.latestVersion().peers[id-1].Active }
 
-// step does one thing at random.
+// step performs one random action.
 func (m *model) step() {
 	b := m.brokers[m.rng.IntN(len(m.brokers))]
-	// In some seeds little goes wrong, so that much is committed; in others a lot.
-	switch p := m.rng.IntN(860 + m.storm); {
+	// The fault rate depends on the seed: some runs commit many records, and others see many
+	// faults.
+	switch p := m.rng.IntN(860 + m.faultWeight); {
 	case p < 160:
-		m.request(b, m.rng.IntN(4))
+		m.sendFetch(b, m.rng.IntN(4))
 	case p < 500:
 		m.deliver()
 	case p < 560:
-		if l := m.newest().state.Leader; l != partition.NoBroker && m.rng.IntN(4) > 0 {
+		if l := m.latestVersion().state.Leader; l != partition.NoBroker && m.rng.IntN(4) > 0 {
 			b = m.broker(l)
 		}
 		m.produce(b)
 	case p < 640:
 		m.flush(b)
 	case p < 740:
-		m.learn(b, b.view+1+m.rng.IntN(len(m.versions)-b.view))
+		m.applyMetadata(b, b.appliedVersion+1+m.rng.IntN(len(m.versions)-b.appliedVersion))
 	case p < 780:
 		m.tick(b, time.Duration(m.rng.IntN(3000))*time.Millisecond)
 	case p < 790:
-		m.loseCall(b)
+		m.timeOutProposal(b)
 	case p < 825:
 		m.restart(b, m.rng.IntN(4) == 0)
 	case p < 860:
 		m.unfence(b)
 	default:
-		[]func(*modelBroker){m.crash, m.fence, m.transfer}[m.rng.IntN(3)](b)
+		[]func(*modelBroker){m.crash, m.fence, m.transferLeadership}[m.rng.IntN(3)](b)
 	}
 }
 
-// quiesce ends all faults and lets things settle.
+// quiesce stops injecting faults and runs the cluster until it has had time to converge.
 func (m *model) quiesce() {
 	for range 60 {
 		for _, b := range m.brokers {
 			m.restart(b, false)
 			m.unfence(b)
-			m.learn(b, len(m.versions)-1)
+			m.applyMetadata(b, len(m.versions)-1)
 			m.flush(b)
-			m.request(b, 3)
-			m.loseCall(b)
+			m.sendFetch(b, 3)
+			m.timeOutProposal(b)
 			m.tick(b, 100*time.Millisecond)
 		}
 		for len(m.messages) > 0 {
@@ -147,14 +149,14 @@ func (m *model) quiesce() {
 	}
 }
 
-func (m *model) request(b *modelBroker, most int) {
+func (m *model) sendFetch(b *modelBroker, maxBatches int) {
 	if !b.up || b.follower == nil {
 		return
 	}
-	ask, ok := b.follower.Request(m.now, b.sequence+1, int32(most))
+	ask, ok := b.follower.Request(m.now, b.sequence+1, int32(maxBatches))
 	if ok {
 		b.sequence++
-		m.send(modelMessage{to: b.state.Leader, from: b.id, epoch: b.epoch, sequence: b.sequence, ask: ask, fetchMost: most})
+		m.send(modelMessage{to: b.state.Leader, from: b.id, epoch: b.epoch, sequence: b.sequence, request: ask, maxBatches: maxBatches})
 	}
 }
 
@@ -163,7 +165,8 @@ func (m *model) send(msg modelMessage) {
 	m.messages = append(m.messages, msg)
 }
 
-// deliver takes any message, and sometimes loses or repeats it.
+// deliver picks a message in flight and delivers it. It sometimes reorders, drops or duplicates
+// messages.
 func (m *model) deliver() {
 	if len(m.messages) == 0 {
 		return
@@ -173,11 +176,11 @@ func (m *model) deliver() {
 		i = 0
 	}
 	msg := m.messages[i]
-	fate := m.rng.IntN(20)
-	if fate > 1 || msg.alter != nil {
+	outcome := m.rng.IntN(20)
+	if outcome > 1 || msg.alter != nil {
 		m.messages = slices.Delete(m.messages, i, i+1)
 	}
-	if fate != 2 {
+	if outcome != 2 {
 		m.receive(msg)
 	}
 }
@@ -185,18 +188,18 @@ func (m *model) deliver() {
 func (m *model) receive(msg modelMessage) {
 	switch {
 	case msg.alter != nil:
-		if m.now.Sub(msg.sent) < modelLag { // what a shell must keep
-			m.send(modelMessage{to: msg.from, epoch: msg.epoch, altered: m.decide(msg.alter), call: msg.call})
+		if m.now.Sub(msg.sent) < modelLag { // the caller must guarantee that a proposal arrives within Lag or never
+			m.send(modelMessage{to: msg.from, epoch: msg.epoch, alterResult: m.handleAlterISR(msg.alter), proposalID: msg.proposalID})
 		}
-	case msg.altered != nil:
+	case msg.alterResult != nil:
 		if b := m.broker(msg.to); b.up && b.epoch == msg.epoch && b.leader != nil {
-			b.altering = b.altering && b.call != msg.call
-			m.stepLeader(b, *msg.altered)
+			b.proposalInFlight = b.proposalInFlight && b.proposalID != msg.proposalID
+			m.stepLeader(b, *msg.alterResult)
 		}
-	case msg.answer != nil:
+	case msg.response != nil:
 		if b := m.broker(msg.to); b.up && b.epoch == msg.epoch && b.follower != nil {
-			in := Answered{Sequence: msg.sequence, Request: msg.ask, Answer: *msg.answer, Data: msg.data}
-			in.OwnEpoch, in.OwnEnd, in.OwnKnown = b.log.endOf(msg.answer.DivergingEpoch)
+			in := Answered{Sequence: msg.sequence, Request: msg.request, Answer: *msg.response, Data: msg.data}
+			in.OwnEpoch, in.OwnEnd, in.OwnKnown = b.log.endOf(msg.response.DivergingEpoch)
 			m.stepFollower(b, in)
 		}
 	default:
@@ -206,23 +209,23 @@ func (m *model) receive(msg modelMessage) {
 	}
 }
 
-// serve answers a fetch as a broker does.
+// serve handles a fetch request as a broker would.
 func (m *model) serve(b *modelBroker, msg modelMessage) {
 	a := &FetchAnswer{Code: partition.NotLeader}
-	reply := modelMessage{to: msg.from, epoch: msg.epoch, sequence: msg.sequence, ask: msg.ask, answer: a}
+	reply := modelMessage{to: msg.from, epoch: msg.epoch, sequence: msg.sequence, request: msg.request, response: a}
 	switch {
 	case b.leader != nil:
-		in := Fetched{From: msg.from, BrokerEpoch: msg.epoch, Sequence: msg.sequence, Partition: msg.ask}
-		in.LogEpoch, in.LogEnd, in.Known = b.log.endOf(msg.ask.LastEpoch)
+		in := Fetched{From: msg.from, BrokerEpoch: msg.epoch, Sequence: msg.sequence, Partition: msg.request}
+		in.LogEpoch, in.LogEnd, in.Known = b.log.endOf(msg.request.LastEpoch)
 		v := m.stepLeader(b, in).Fetch
 		*a = FetchAnswer{Code: v.Code, Diverging: v.Diverging, DivergingEpoch: v.DivergingEpoch, DivergingEnd: v.DivergingEnd,
 			HighWatermark: v.HighWatermark, Start: v.Start, End: v.End}
 		if v.Read {
-			reply.data = b.log.read(msg.ask.Fetch, v.End, msg.fetchMost)
+			reply.data = b.log.read(msg.request.Fetch, v.End, msg.maxBatches)
 		}
-	case msg.ask.Epoch > b.state.Epoch:
+	case msg.request.Epoch > b.state.Epoch:
 		a.Code = partition.UnknownEpoch
-	case msg.ask.Epoch < b.state.Epoch:
+	case msg.request.Epoch < b.state.Epoch:
 		a.Code = partition.FencedEpoch
 	}
 	m.send(reply)
@@ -230,18 +233,18 @@ func (m *model) serve(b *modelBroker, msg modelMessage) {
 
 func (m *model) stepLeader(b *modelBroker, in Input) Output {
 	out := b.leader.Step(m.now, in)
-	b.high = b.leader.HighWatermark()
+	b.highWatermark = b.leader.HighWatermark()
 	if out.Propose != nil {
-		b.call, b.altering = b.call+1, true
-		m.send(modelMessage{from: b.id, epoch: b.epoch, alter: out.Propose, call: b.call})
+		b.proposalID, b.proposalInFlight = b.proposalID+1, true
+		m.send(modelMessage{from: b.id, epoch: b.epoch, alter: out.Propose, proposalID: b.proposalID})
 	}
-	m.watch.leads(m, b)
+	m.observer.checkLeaderStep(m, b)
 	b.waiters = slices.DeleteFunc(b.waiters, func(end log.Offset) bool {
-		if end > b.high {
+		if end > b.highWatermark {
 			return false
 		}
 		if b.leader.CommitCode() == partition.OK {
-			m.watch.acked(m, end)
+			m.observer.checkAckedWrite(m, end)
 		}
 		return true
 	})
@@ -251,11 +254,11 @@ func (m *model) stepLeader(b *modelBroker, in Input) Output {
 func (m *model) stepFollower(b *modelBroker, in Input) {
 	out := b.follower.Step(m.now, in)
 	if out.Lossy || out.Fail != nil || out.Reset != nil || out.Fault != nil {
-		m.watch.fail("broker %d: %+v of %+v", b.id, out, in)
+		m.observer.fail("broker %d: %+v of %+v", b.id, out, in)
 	}
 	switch {
 	case out.Truncate != nil:
-		m.story("broker %d cuts at %d", b.id, *out.Truncate)
+		m.logf("broker %d cuts at %d", b.id, *out.Truncate)
 		b.log.truncate(*out.Truncate)
 	case out.Append != nil:
 		for data := out.Append; len(data) > 0; {
@@ -264,26 +267,26 @@ func (m *model) stepFollower(b *modelBroker, in Input) {
 				err = b.log.append(batch)
 			}
 			if err != nil {
-				m.watch.fail("broker %d: %v", b.id, err)
+				m.observer.fail("broker %d: %v", b.id, err)
 				break
 			}
 			data = rest
 		}
 	}
 	if out.Truncate != nil || out.Append != nil {
-		m.stepFollower(b, Moved{End: b.log.end(), Flushed: b.log.flushed, LastEpoch: b.log.lastEpoch()})
+		m.stepFollower(b, LogWritten{End: b.log.end(), Flushed: b.log.flushed, LastEpoch: b.log.lastEpoch()})
 	}
-	b.high = b.follower.HighWatermark()
+	b.highWatermark = b.follower.HighWatermark()
 }
 
 func (m *model) produce(b *modelBroker) {
 	if !b.up || b.leader == nil || b.leader.CanAppend(partition.AcksAll) != partition.OK {
 		return
 	}
-	m.written++
-	data := log.Batch(batch(b.log.end(), b.leader.Epoch(), 1+m.rng.IntN(3), fmt.Sprintf("%d of %d", m.written, b.id)))
+	m.batchCount++
+	data := log.Batch(encodeBatch(b.log.end(), b.leader.Epoch(), 1+m.rng.IntN(3), fmt.Sprintf("%d of %d", m.batchCount, b.id)))
 	if err := b.log.append(data); err != nil {
-		m.watch.fail("broker %d: %v", b.id, err)
+		m.observer.fail("broker %d: %v", b.id, err)
 		return
 	}
 	b.waiters = append(b.waiters, data.Next())
@@ -295,10 +298,10 @@ func (m *model) flush(b *modelBroker) {
 		return
 	}
 	b.log.flushed = b.log.end()
-	m.both(b, Flushed{b.log.flushed})
+	m.stepReplica(b, Flushed{b.log.flushed})
 }
 
-func (m *model) both(b *modelBroker, in Input) {
+func (m *model) stepReplica(b *modelBroker, in Input) {
 	switch {
 	case b.leader != nil:
 		m.stepLeader(b, in)
@@ -314,50 +317,50 @@ func (m *model) tick(b *modelBroker, d time.Duration) {
 	}
 }
 
-// loseCall gives up waiting for the controller, whose answer may come yet.
-func (m *model) loseCall(b *modelBroker) {
-	if b.up && b.altering && b.leader != nil {
-		b.altering = false
+// timeOutProposal stops waiting for the controller's response, which may still arrive.
+func (m *model) timeOutProposal(b *modelBroker) {
+	if b.up && b.proposalInFlight && b.leader != nil {
+		b.proposalInFlight = false
 		m.stepLeader(b, AlterLost{})
 	}
 }
 
-// learn shows a broker a newer image. It compares ends and never steps, as a broker
-// does.
-func (m *model) learn(b *modelBroker, version int) {
-	if !b.up || version <= b.view || version >= len(m.versions) {
+// applyMetadata gives a broker a newer metadata version. Like a real broker, it compares only the
+// old and the new state and skips the versions between them.
+func (m *model) applyMetadata(b *modelBroker, version int) {
+	if !b.up || version <= b.appliedVersion || version >= len(m.versions) {
 		return
 	}
 	v := m.versions[version]
-	same := b.view >= 0 && b.state.Epoch == v.state.Epoch && b.state.Leader == v.state.Leader
+	same := b.appliedVersion >= 0 && b.state.Epoch == v.state.Epoch && b.state.Leader == v.state.Leader
 	leads := v.state.Leader == b.id && v.peers[b.id-1] == Peer{b.id, b.epoch, true}
 	follows := !leads && v.state.Leader != partition.NoBroker && v.state.Leader != b.id
-	b.view = version
+	b.appliedVersion = version
 	if v.state.PartitionEpoch < b.state.PartitionEpoch {
 		return
 	}
 	b.state = v.state
 	peers := slices.DeleteFunc(slices.Clone(v.peers), func(p Peer) bool { return p.ID == b.id })
 	if same && (leads && b.leader != nil || follows && b.follower != nil) {
-		m.both(b, Changed{State: v.state, MinISR: modelMinISR, Peers: peers})
+		m.stepReplica(b, MetadataChanged{State: v.state, MinISR: modelMinISR, Peers: peers})
 		return
 	}
-	b.leader, b.follower, b.waiters, b.altering = nil, nil, nil, false
+	b.leader, b.follower, b.waiters, b.proposalInFlight = nil, nil, nil, false
 	switch {
 	case leads:
-		m.story("broker %d leads in epoch %d from %d, high watermark %d", b.id, v.state.Epoch, b.log.end(), b.high)
-		b.log.assign(v.state.Epoch, b.log.end())
+		m.logf("broker %d leads in epoch %d from %d, high watermark %d", b.id, v.state.Epoch, b.log.end(), b.highWatermark)
+		b.log.startEpoch(v.state.Epoch, b.log.end())
 		b.leader = NewLeader(m.now, LeaderConfig{ID: testID, Self: b.id, SelfEpoch: b.epoch, MinISR: modelMinISR, Synced: true,
-			Lag: modelLag, State: v.state, Peers: peers, End: b.log.end(), Flushed: b.log.flushed, HighWatermark: b.high})
+			Lag: modelLag, State: v.state, Peers: peers, End: b.log.end(), Flushed: b.log.flushed, HighWatermark: b.highWatermark})
 		m.stepLeader(b, Flushed{b.log.flushed})
 	case follows:
 		b.follower = NewFollower(FollowerConfig{ID: testID, Self: b.id, State: v.state, End: b.log.end(), Flushed: b.log.flushed,
-			HighWatermark: b.high, LastEpoch: b.log.lastEpoch()})
+			HighWatermark: b.highWatermark, LastEpoch: b.log.lastEpoch()})
 	}
 }
 
-// The model runs many seeds. Every event is followed by the observer's checks; at
-// the end faults stop, and all replicas must come to be alike and in sync.
+// TestModel runs the model with many seeds, and checks the invariants after every event. At the end
+// of a run the faults stop, and all replicas must converge and be in the ISR.
 func TestModel(t *testing.T) {
 	first, runs := uint64(1), *modelRuns
 	if *oneSeed != 0 {
@@ -370,18 +373,18 @@ func TestModel(t *testing.T) {
 	for seed := first; seed < first+runs; seed++ {
 		m := newModel(seed)
 		if *oneSeed != 0 {
-			m.story = t.Logf
+			m.logf = t.Logf
 		}
-		for n := 0; n < 2000 && m.watch.broken == nil; n++ {
+		for n := 0; n < 2000 && m.observer.violation == nil; n++ {
 			m.step()
-			m.watch.check(m)
+			m.observer.check(m)
 		}
 		m.quiesce()
-		m.watch.check(m)
-		require.NoError(t, m.watch.broken, "replay with -run TestModel -replica.seed=%d", seed)
-		require.NoError(t, m.settled(), "replay with -run TestModel -replica.seed=%d", seed)
-		total.acks += m.watch.acks
-		total.epochs += m.watch.epochs
+		m.observer.check(m)
+		require.NoError(t, m.observer.violation, "replay with -run TestModel -replica.seed=%d", seed)
+		require.NoError(t, m.checkConverged(), "replay with -run TestModel -replica.seed=%d", seed)
+		total.acks += m.observer.acks
+		total.epochs += m.observer.epochs
 	}
 	t.Logf("%d seeds: %d acknowledged writes in %d epochs", runs, total.acks, total.epochs)
 }

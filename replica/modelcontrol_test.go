@@ -8,10 +8,11 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// change makes a new image: isr without suspects shall be the ISR, unless it is as
-// before, and brokers stand as peers says.
-func (m *model) change(isr brokers, peers []Peer, suspect ...partition.BrokerID) {
-	v := modelVersion{state: m.newest().state, peers: peers}
+// changeISR publishes a metadata version with the given broker states, in which the ISR is isr
+// without the suspect replicas. The partition state stays the same if the ISR does, unless there
+// are suspects or a leader must be elected.
+func (m *model) changeISR(isr brokers, peers []Peer, suspect ...partition.BrokerID) {
+	v := modelVersion{state: m.latestVersion().state, peers: peers}
 	old := v.state
 	active := func(id partition.BrokerID) bool { return peers[id-1].Active }
 	stuck := len(suspect) > 0 || old.Leader == partition.NoBroker || !active(old.Leader)
@@ -19,23 +20,23 @@ func (m *model) change(isr brokers, peers []Peer, suspect ...partition.BrokerID)
 		!slices.Equal(next.ISR, old.ISR) {
 		v.state = next
 	}
-	m.push(v)
+	m.publishVersion(v)
 }
 
-func (m *model) push(v modelVersion) {
-	old := m.newest().state
+func (m *model) publishVersion(v modelVersion) {
+	old := m.latestVersion().state
 	m.versions = append(m.versions, v)
-	m.story("state %+v peers %+v", v.state, v.peers)
+	m.logf("state %+v peers %+v", v.state, v.peers)
 	if v.state.Leader != old.Leader && v.state.Leader != partition.NoBroker {
-		m.watch.epochs++
-		if l := &m.broker(v.state.Leader).log; l.flushed < m.watch.high {
-			m.watch.fail("I2: %d is elected with a flushed end of %d, below %d", v.state.Leader, l.flushed, m.watch.high)
+		m.observer.epochs++
+		if l := &m.broker(v.state.Leader).log; l.flushed < m.observer.highWatermark {
+			m.observer.fail("I2: %d is elected with a flushed end of %d, below %d", v.state.Leader, l.flushed, m.observer.highWatermark)
 		}
 	}
 }
 
 func (m *model) peersWith(p Peer) []Peer {
-	peers := slices.Clone(m.newest().peers)
+	peers := slices.Clone(m.latestVersion().peers)
 	peers[p.ID-1] = p
 	return peers
 }
@@ -44,63 +45,64 @@ func without(ids brokers, id partition.BrokerID) brokers {
 	return slices.DeleteFunc(slices.Clone(ids), func(other partition.BrokerID) bool { return other == id })
 }
 
-// fence takes a broker for dead, rightly or not.
+// fence declares a broker dead, whether or not it is.
 func (m *model) fence(b *modelBroker) {
-	if p := m.newest().peers[b.id-1]; p.Active {
-		m.change(without(m.newest().state.ISR, b.id), m.peersWith(Peer{b.id, p.Epoch, false}))
+	if p := m.latestVersion().peers[b.id-1]; p.Active {
+		m.changeISR(without(m.latestVersion().state.ISR, b.id), m.peersWith(Peer{b.id, p.Epoch, false}))
 	}
 }
 
 func (m *model) unfence(b *modelBroker) {
-	if p := m.newest().peers[b.id-1]; b.up && !p.Active && p.Epoch == b.epoch {
-		m.change(m.newest().state.ISR, m.peersWith(Peer{b.id, p.Epoch, true}))
+	if p := m.latestVersion().peers[b.id-1]; b.up && !p.Active && p.Epoch == b.epoch {
+		m.changeISR(m.latestVersion().state.ISR, m.peersWith(Peer{b.id, p.Epoch, true}))
 	}
 }
 
-// transfer moves the leadership to b, whatever the reason.
-func (m *model) transfer(b *modelBroker) {
-	v := m.newest()
+// transferLeadership makes b the leader if it is an active ISR member.
+func (m *model) transferLeadership(b *modelBroker) {
+	v := m.latestVersion()
 	if v.state.Leader != b.id && m.active(b.id) && slices.Contains(v.state.ISR, b.id) {
 		v.state.Leader = b.id
 		v.state.Epoch++
 		v.state.PartitionEpoch++
-		m.push(v)
+		m.publishVersion(v)
 	}
 }
 
 func (m *model) crash(b *modelBroker) {
 	if b.up {
-		b.up, b.leader, b.follower, b.waiters, b.altering = false, nil, nil, nil, false
+		b.up, b.leader, b.follower, b.waiters, b.proposalInFlight = false, nil, nil, nil, false
 		b.log.powerFail(m.rng)
-		b.high = min(b.high, b.log.end()) * log.Offset(m.rng.IntN(2)) // its checkpoint may be old
-		m.story("broker %d crashes: end %d", b.id, b.log.end())
+		b.highWatermark = min(b.highWatermark, b.log.end()) * log.Offset(m.rng.IntN(2)) // the checkpointed high watermark may be stale
+		m.logf("broker %d crashes: end %d", b.id, b.log.end())
 	}
 }
 
-// restart registers a broker anew, perhaps with an empty disk if others have all.
+// restart registers a crashed broker with a new epoch. If wipe is set and another replica has all
+// committed records, the broker comes back with an empty disk.
 func (m *model) restart(b *modelBroker, wipe bool) {
 	if b.up {
 		return
 	}
 	m.fence(b)
 	var suspect brokers
-	s := m.newest().state
+	s := m.latestVersion().state
 	if others := without(slices.Concat(s.ISR, s.ELR), b.id); wipe && len(others) > 0 {
-		m.story("broker %d loses its disk", b.id)
-		b.former = append(b.former, b.log)
-		b.log, b.high, suspect = modelLog{}, 0, brokers{b.id}
+		m.logf("broker %d loses its disk", b.id)
+		b.lostLogs = append(b.lostLogs, b.log)
+		b.log, b.highWatermark, suspect = modelLog{}, 0, brokers{b.id}
 	}
-	m.last++
-	b.epoch, b.up, b.sequence, b.state = m.last, true, 0, partition.State{}
-	m.change(without(s.ISR, b.id), m.peersWith(Peer{b.id, b.epoch, false}), suspect...)
-	b.view = -1
-	m.learn(b, len(m.versions)-1)
+	m.lastBrokerEpoch++
+	b.epoch, b.up, b.sequence, b.state = m.lastBrokerEpoch, true, 0, partition.State{}
+	m.changeISR(without(s.ISR, b.id), m.peersWith(Peer{b.id, b.epoch, false}), suspect...)
+	b.appliedVersion = -1
+	m.applyMetadata(b, len(m.versions)-1)
 }
 
-// decide is the controller's answer to a proposal.
-func (m *model) decide(req *AlterISR) *Altered {
-	v := m.newest()
-	answer := &Altered{PartitionEpoch: req.PartitionEpoch}
+// handleAlterISR returns the controller's response to a proposal.
+func (m *model) handleAlterISR(req *AlterISR) *ProposalResult {
+	v := m.latestVersion()
+	answer := &ProposalResult{PartitionEpoch: req.PartitionEpoch}
 	isr := brokers{}
 	for _, member := range req.ISR {
 		p := v.peers[member.ID-1]
@@ -118,79 +120,79 @@ func (m *model) decide(req *AlterISR) *Altered {
 	case req.PartitionEpoch != v.state.PartitionEpoch:
 		answer.Code = partition.StalePartitionEpoch
 	case answer.Code == partition.OK:
-		m.change(isr, v.peers)
-		answer.State = m.newest().state
+		m.changeISR(isr, v.peers)
+		answer.State = m.latestVersion().state
 	}
 	return answer
 }
 
-// An observer stands outside and knows what has ever been committed.
+// observer checks the global invariants. It remembers every record that was ever committed.
 type observer struct {
-	high      log.Offset            // the highest that any leader ever reached
-	committed map[log.Offset]uint64 // the sum of all below each batch that is
-	reigns    map[log.Epoch]Peer
-	highs     map[log.Epoch]log.Offset
-	acks      int
-	epochs    int
-	broken    error
+	highWatermark        log.Offset            // the highest high watermark that any leader has reached
+	committed            map[log.Offset]uint64 // the prefix hash at the end of each committed batch
+	leaderByEpoch        map[log.Epoch]Peer
+	highWatermarkByEpoch map[log.Epoch]log.Offset
+	acks                 int
+	epochs               int
+	violation            error
 }
 
 func (o *observer) fail(format string, args ...any) {
-	if o.broken == nil {
-		o.broken = fmt.Errorf(format, args...)
+	if o.violation == nil {
+		o.violation = fmt.Errorf(format, args...)
 	}
 }
 
-// leads looks at a leader after each of its steps.
-func (o *observer) leads(m *model, b *modelBroker) {
-	if o.reigns == nil {
-		o.reigns, o.highs, o.committed = map[log.Epoch]Peer{}, map[log.Epoch]log.Offset{}, map[log.Offset]uint64{}
+// checkLeaderStep checks a leader after each of its steps, and records newly committed batches.
+func (o *observer) checkLeaderStep(m *model, b *modelBroker) {
+	if o.leaderByEpoch == nil {
+		o.leaderByEpoch, o.highWatermarkByEpoch, o.committed = map[log.Epoch]Peer{}, map[log.Epoch]log.Offset{}, map[log.Offset]uint64{}
 	}
 	epoch, me := b.leader.Epoch(), Peer{ID: b.id, Epoch: b.epoch}
-	if other, ok := o.reigns[epoch]; ok && other != me {
+	if other, ok := o.leaderByEpoch[epoch]; ok && other != me {
 		o.fail("I7: %+v and %+v lead in epoch %d", other, me, epoch)
 	}
-	if o.reigns[epoch] = me; b.high < o.highs[epoch] {
-		o.fail("I8: high watermark of epoch %d goes down from %d to %d", epoch, o.highs[epoch], b.high)
+	if o.leaderByEpoch[epoch] = me; b.highWatermark < o.highWatermarkByEpoch[epoch] {
+		o.fail("I8: high watermark of epoch %d goes down from %d to %d", epoch, o.highWatermarkByEpoch[epoch], b.highWatermark)
 	}
-	o.highs[epoch] = b.high
-	if b.high > o.high {
-		if b.log.sum(o.high) != o.committed[o.high] {
+	o.highWatermarkByEpoch[epoch] = b.highWatermark
+	if b.highWatermark > o.highWatermark {
+		if b.log.prefixHash(o.highWatermark) != o.committed[o.highWatermark] {
 			o.fail("I1: leader %d of epoch %d commits another past", b.id, epoch)
 		}
 		for _, batch := range b.log.batches {
-			if end := batch.Next(); end > o.high && end <= b.high {
-				o.committed[end] = batch.sum
+			if end := batch.Next(); end > o.highWatermark && end <= b.highWatermark {
+				o.committed[end] = batch.hash
 			}
 		}
-		o.high = b.high
-		m.story("broker %d commits up to %d in epoch %d", b.id, b.high, epoch)
+		o.highWatermark = b.highWatermark
+		m.logf("broker %d commits up to %d in epoch %d", b.id, b.highWatermark, epoch)
 	}
 }
 
-// acked looks at a write that is acknowledged.
-func (o *observer) acked(m *model, end log.Offset) {
+// checkAckedWrite checks that an acknowledged write is committed and stored on MinISR replicas.
+func (o *observer) checkAckedWrite(m *model, end log.Offset) {
 	o.acks++
 	holders := 0
 	for _, b := range m.brokers {
-		// An ack may be under way when its disk goes up in smoke.
-		if slices.ContainsFunc(append(b.former[:len(b.former):len(b.former)], b.log), func(l modelLog) bool {
-			return l.flushed >= end && l.sum(end) == o.committed[end]
+		// Lost disks count too, because a disk may be lost while its ack is in flight.
+		if slices.ContainsFunc(append(b.lostLogs[:len(b.lostLogs):len(b.lostLogs)], b.log), func(l modelLog) bool {
+			return l.flushed >= end && l.prefixHash(end) == o.committed[end]
 		}) {
 			holders++
 		}
 	}
-	if end > o.high || holders < modelMinISR {
-		o.fail("I9: %d is acknowledged, %d replicas hold it, %d is committed", end, holders, o.high)
+	if end > o.highWatermark || holders < modelMinISR {
+		o.fail("I9: %d is acknowledged, %d replicas hold it, %d is committed", end, holders, o.highWatermark)
 	}
 }
 
-// check looks at everything.
+// check verifies the invariants across all brokers.
 func (o *observer) check(m *model) {
-	s := m.newest().state
+	s := m.latestVersion().state
 	for _, id := range slices.Concat(s.ISR, s.ELR) {
-		if b := m.broker(id); b.log.flushed < o.high || b.log.sum(o.high) != o.committed[o.high] {
-			o.fail("I3: %d of ISR %v, ELR %v holds %d of what is committed below %d", id, s.ISR, s.ELR, b.log.flushed, o.high)
+		if b := m.broker(id); b.log.flushed < o.highWatermark || b.log.prefixHash(o.highWatermark) != o.committed[o.highWatermark] {
+			o.fail("I3: %d of ISR %v, ELR %v holds %d of what is committed below %d", id, s.ISR, s.ELR, b.log.flushed, o.highWatermark)
 		}
 	}
 	for _, b := range m.brokers {
@@ -198,7 +200,7 @@ func (o *observer) check(m *model) {
 			o.fail("%w", err)
 		}
 		for _, c := range m.brokers[b.id:] {
-			if err := b.log.agree(&c.log, min(b.high, c.high)); err != nil {
+			if err := b.log.checkMatches(&c.log, min(b.highWatermark, c.highWatermark)); err != nil {
 				o.fail("I5: brokers %d and %d: %w", b.id, c.id, err)
 			}
 		}
@@ -217,11 +219,11 @@ func (m *model) checkMachine(b *modelBroker, s partition.State) error {
 	case b.leader == nil:
 		return nil
 	}
-	if err := b.leader.Check(); err != nil || b.leader.Epoch() != s.Epoch || !b.leader.enough() {
+	if err := b.leader.Check(); err != nil || b.leader.Epoch() != s.Epoch || !b.leader.hasMinISR() {
 		return err
 	}
-	if b.log.sum(m.watch.high) != m.watch.committed[m.watch.high] {
-		return fmt.Errorf("I1: leader %d of epoch %d lacks what is committed below %d", b.id, s.Epoch, m.watch.high)
+	if b.log.prefixHash(m.observer.highWatermark) != m.observer.committed[m.observer.highWatermark] {
+		return fmt.Errorf("I1: leader %d of epoch %d lacks what is committed below %d", b.id, s.Epoch, m.observer.highWatermark)
 	}
 	for _, id := range slices.Concat(s.ISR, s.ELR) {
 		if !slices.Contains(b.leader.MaximalISR(), id) {
@@ -231,17 +233,18 @@ func (m *model) checkMachine(b *modelBroker, s partition.State) error {
 	return nil
 }
 
-// settled reports what has not become alike.
-func (m *model) settled() error {
-	s := m.newest().state
+// checkConverged returns an error unless all replicas are in the ISR and have flushed and committed
+// the same log end.
+func (m *model) checkConverged() error {
+	s := m.latestVersion().state
 	if s.Leader == partition.NoBroker || !slices.Equal(s.ISR, brokers{1, 2, 3}) {
 		return fmt.Errorf("leader %d, ISR %v, ELR %v", s.Leader, s.ISR, s.ELR)
 	}
 	end := m.broker(s.Leader).log.end()
 	for _, b := range m.brokers {
-		if b.log.end() != end || b.high != end || b.log.flushed != end {
+		if b.log.end() != end || b.highWatermark != end || b.log.flushed != end {
 			return fmt.Errorf("broker %d ends at %d, flushed %d, high watermark %d; leader %d ends at %d",
-				b.id, b.log.end(), b.log.flushed, b.high, s.Leader, end)
+				b.id, b.log.end(), b.log.flushed, b.highWatermark, s.Leader, end)
 		}
 	}
 	return nil

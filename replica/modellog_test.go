@@ -10,17 +10,17 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A modelLog is a log as plain as can be: what package log promises, in slices.
+// modelLog is a minimal in-memory implementation of the contract of package log.
 type modelLog struct {
 	batches []modelBatch
 	epochs  []epochStart
 	flushed log.Offset
 }
 
-// A modelBatch is a batch with the sum of all bytes of the log up to its end.
+// modelBatch is a batch with a running hash of the log up to the batch's end.
 type modelBatch struct {
 	log.Batch
-	sum uint64
+	hash uint64
 }
 
 type epochStart struct {
@@ -42,7 +42,7 @@ func (l *modelLog) lastEpoch() log.Epoch {
 	return l.epochs[len(l.epochs)-1].epoch
 }
 
-// endOf returns the newest epoch at or below q, and where it ends.
+// endOf returns the latest epoch at or below q and its end offset, like log.Log.EndOf.
 func (l *modelLog) endOf(q log.Epoch) (log.Epoch, log.Offset, bool) {
 	switch last := l.lastEpoch(); {
 	case q == last:
@@ -57,8 +57,8 @@ func (l *modelLog) endOf(q log.Epoch) (log.Epoch, log.Offset, bool) {
 	return l.epochs[above-1].epoch, l.epochs[above].start, true
 }
 
-// assign notes where an epoch starts (KAFKA-7415).
-func (l *modelLog) assign(epoch log.Epoch, start log.Offset) {
+// startEpoch records the start offset of an epoch, and drops conflicting entries (KAFKA-7415).
+func (l *modelLog) startEpoch(epoch log.Epoch, start log.Offset) {
 	if epoch == l.lastEpoch() {
 		return
 	}
@@ -70,9 +70,9 @@ func (l *modelLog) append(b log.Batch) error {
 	if b.First() != l.end() || b.Epoch() < l.lastEpoch() {
 		return fmt.Errorf("batch of offset %d, epoch %d, at the end %d, epoch %d", b.First(), b.Epoch(), l.end(), l.lastEpoch())
 	}
-	l.assign(b.Epoch(), b.First())
+	l.startEpoch(b.Epoch(), b.First())
 	h := fnv.New64a()
-	h.Write(binary.BigEndian.AppendUint64(nil, l.sum(l.end())))
+	h.Write(binary.BigEndian.AppendUint64(nil, l.prefixHash(l.end())))
 	h.Write(b)
 	l.batches = append(l.batches, modelBatch{b, h.Sum64()})
 	return nil
@@ -84,7 +84,7 @@ func (l *modelLog) truncate(end log.Offset) {
 	l.flushed = min(l.flushed, l.end())
 }
 
-// powerFail takes some of what was not flushed.
+// powerFail discards a random suffix of the unflushed batches.
 func (l *modelLog) powerFail(rng *rand.Rand) {
 	kept := l.flushed
 	for _, b := range l.batches {
@@ -102,38 +102,40 @@ func (l *modelLog) powerFail(rng *rand.Rand) {
 	l.flushed = l.end()
 }
 
-// read returns the batches in [from, upTo), a few of them at most.
-func (l *modelLog) read(from, upTo log.Offset, most int) []byte {
+// read returns up to maxBatches batches in [from, upTo).
+func (l *modelLog) read(from, upTo log.Offset, maxBatches int) []byte {
 	var data []byte
 	for _, b := range l.batches {
-		if b.First() >= from && b.Next() <= upTo && most > 0 {
+		if b.First() >= from && b.Next() <= upTo && maxBatches > 0 {
 			data = append(data, b.Batch...)
-			most--
+			maxBatches--
 		}
 	}
 	return data
 }
 
-// sum stands for all bytes below end: logs with equal sums are alike up to there.
-func (l *modelLog) sum(end log.Offset) uint64 {
+// prefixHash returns a hash of all batches below end. Logs with equal hashes are identical up to
+// there.
+func (l *modelLog) prefixHash(end log.Offset) uint64 {
 	for i := len(l.batches) - 1; i >= 0; i-- {
 		if l.batches[i].Next() <= end {
-			return l.batches[i].sum
+			return l.batches[i].hash
 		}
 	}
 	return 0
 }
 
-// agree reports whether two logs are alike below both ends, and, as far as they
-// have an epoch in common somewhere, up to there (log matching).
-func (l *modelLog) agree(o *modelLog, below log.Offset) error {
-	if end := min(below, l.end(), o.end()); l.sum(end) != o.sum(end) {
+// checkMatches returns an error unless the two logs are identical up to below, as far as both
+// reach, and up to the last batch that has the same offset and epoch in both (the log matching
+// property).
+func (l *modelLog) checkMatches(o *modelLog, below log.Offset) error {
+	if end := min(below, l.end(), o.end()); l.prefixHash(end) != o.prefixHash(end) {
 		return fmt.Errorf("they part below %d", end)
 	}
 	for i := min(len(l.batches), len(o.batches)) - 1; i >= 0; i-- {
 		if l.batches[i].First() == o.batches[i].First() && l.batches[i].Epoch() == o.batches[i].Epoch() {
 			end := l.batches[i].Next()
-			if l.batches[i].sum != o.batches[i].sum {
+			if l.batches[i].hash != o.batches[i].hash {
 				return fmt.Errorf("they part below %d, where both have epoch %d", end, l.batches[i].Epoch())
 			}
 			break

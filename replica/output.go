@@ -8,63 +8,64 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Output is what the shell must do now, from the first field to the last: disk,
-// high watermark, messages, then waiting callers. If the disk does not obey,
-// nothing further is done. The zero Output is nothing.
+// An Output lists the actions that the caller must perform, in field order: write to disk, publish
+// the high watermark, send messages, and finally complete waiting requests. If the disk write
+// fails, the remaining actions are skipped. The zero Output requires no action.
 type Output struct {
-	// At most one of Truncate, Reset and Append is set. When it has been carried out,
-	// and is durable where the log says so, the shell steps Moved.
+	// At most one of Truncate, Reset and Append is set. The caller steps [LogWritten] once the
+	// operation is done, and is as durable as the log promises.
 
-	// Truncate cuts the log to this end, and its epochs too, even if the log ends
-	// there already (KAFKA-10706).
+	// Truncate is the offset at which to truncate the log and its epoch history. It must be
+	// executed even if the log already ends there (KAFKA-10706).
 	Truncate *log.Offset
-	// Lossy says that the cut goes below the high watermark, which only an election
-	// of an incomplete replica explains: to be logged loudly and counted.
+	// Lossy means that the truncation goes below the high watermark, which happens only after an
+	// incomplete replica was elected. The caller should report it prominently.
 	Lossy bool
-	// Reset forgets the whole log, which begins again here; of what follows,
-	// tombstones below Removed may be missing.
+	// Reset discards the whole log and restarts it at this offset. In the records fetched
+	// afterwards, tombstones below Removed may be missing.
 	Reset   *log.Offset
 	Removed log.Offset
 
-	// Lower comes before Append: what the log has of missing tombstones is lowered to it.
+	// Lower is passed to [log.Log.LowerRemoved] before Append is executed.
 	Lower *log.Offset
-	// Append holds whole batches, checked, to be appended as they are.
+	// Append holds whole, validated batches to append unchanged.
 	Append []byte
-	// Start is the leader's log start: what is below it may go.
+	// Start is the leader's log start. Records below it may be deleted.
 	Start *log.Offset
 
-	// HighWatermark has moved to here if Moved is set.
+	// HighWatermark is the new high watermark. It is valid only if Moved is set.
 	HighWatermark log.Offset
 	Moved         bool
 
-	// Fetch is the verdict on a Fetched. It holds until the next step.
+	// Fetch is the result of a [Fetched] input. It is valid until the next step.
 	Fetch *FetchVerdict
-	// Propose goes to the controller now. It must not be changed.
+	// Propose is an ISR change to send to the controller. The caller must not modify it.
 	Propose *AlterISR
-	// Ack says that the leader does not know yet how far this log is flushed, or what has
-	// been removed from it: if no fetch is about to go, one with MaxBytes 0 should.
+	// Ack means that the leader has not been sent this log's current flushed offset or log start.
+	// Unless a fetch is about to be sent anyway, the caller should send one with MaxBytes 0.
 	Ack bool
-	// Delay is how long the follower asks for nothing, unless the metadata changes.
+	// Delay is how long the follower backs off before it fetches again. A metadata change ends the
+	// backoff early.
 	Delay time.Duration
-	// Suspend says that the follower asks for nothing more in this epoch.
+	// Suspend means that the follower sends no more fetches in this leader epoch.
 	Suspend bool
-	// Fault says why the follower waits, if it is worth a line in a log.
+	// Fault is the reason for the backoff, if it is worth logging.
 	Fault error
-	// Fail says why the follower stands still: its copy must be rebuilt, and counts as
-	// complete. The shell tells the controller by a [Discard], until metadata takes the replica
-	// out of ISR and ELR. Then the follower goes on.
+	// Fail is the reason why the follower has stopped fetching: its log must be rebuilt, but it is
+	// still in the ISR or the ELR. The caller sends the controller [Discard] requests until the
+	// metadata removes the replica from both. The follower then resumes.
 	Fail error
 
-	// Left says that the follower is out of the ISR, in which it was: it joins by fetching,
-	// also if nothing moves. See [Lanes.Heat].
+	// Left means that the follower was just removed from the ISR. To rejoin it must keep fetching,
+	// even if the partition is idle. See [FetchScheduler.ForceFull].
 	Left bool
 }
 
-// A FetchVerdict is what the leader says of one partition of a fetch. The offsets
-// are of the moment before the read.
+// A FetchVerdict is the leader's decision on one partition of a fetch request. Its offsets are
+// taken before the log is read.
 type FetchVerdict struct {
 	Code           partition.Code
-	Stale          bool // late or repeated: it is answered empty, with the follower's own offsets
+	Stale          bool // late or duplicate fetch; the response is empty and echoes the follower's offsets
 	Diverging      bool
 	DivergingEpoch log.Epoch
 	DivergingEnd   log.Offset
@@ -73,21 +74,21 @@ type FetchVerdict struct {
 	End            log.Offset
 	Removed        log.Offset
 
-	// Read says that the follower gets what there is from its Fetch up to End; if
-	// that is nothing, and there is no News, the fetch may be parked.
+	// Read means that the follower gets the records from its fetch offset up to End. If there are
+	// none and News is false, the fetch may be delayed.
 	Read bool
-	// News says that the follower knows a lower high watermark than this one, or has not
-	// been told of what this log has removed. A fetch that is not parked for it leaves
-	// followers behind by its whole wait.
+	// News means that the follower's high watermark is out of date, or that it has not been
+	// notified of the current log start. If the fetch were delayed, the follower would learn of the
+	// change only after the maximum wait time.
 	News bool
 }
 
-// A RefetchError says that a replica's log does not fit its leader's at all and
-// has to be fetched from the start, while the replica counts as complete.
+// A RefetchError means that a replica's log cannot be reconciled with its leader's and must be
+// fetched from the start, while the replica is still in the ISR or the ELR.
 type RefetchError struct {
 	ID    partition.ID
-	End   log.Offset // of the replica's log
-	Start log.Offset // of the leader's
+	End   log.Offset // the replica's log end
+	Start log.Offset // the leader's log start
 }
 
 func (e *RefetchError) Error() string {
@@ -95,8 +96,8 @@ func (e *RefetchError) Error() string {
 		e.ID, e.End, e.Start)
 }
 
-// An UnchangedError says that the log took none of the records that a leader sent. Usually the
-// disk refused them.
+// An UnchangedError means that the log accepted none of the records that the leader sent, usually
+// because a disk write failed.
 type UnchangedError struct {
 	ID     partition.ID
 	Offset log.Offset // the end of the log
@@ -106,8 +107,8 @@ func (e *UnchangedError) Error() string {
 	return fmt.Sprintf("replica: partition %v, offset %d: the log took none of the fetched records", e.ID, e.Offset)
 }
 
-// A BadAnswerError says that what a leader sent does not follow this log. Nothing
-// of it was taken.
+// A BadAnswerError means that a fetch response is invalid or does not continue the follower's log.
+// None of its records were appended.
 type BadAnswerError struct {
 	ID     partition.ID
 	Offset log.Offset // the end of the log

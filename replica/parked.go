@@ -8,114 +8,117 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A FetchNumber orders the requests of one follower.
+// A FetchNumber orders the fetch requests of one follower, across restarts.
 type FetchNumber struct {
 	Broker   partition.BrokerEpoch
 	Sequence int64
 }
 
-// Number returns the request's number.
+// Number returns the request's position among the follower's fetches.
 func (m *FetchRequest) Number() FetchNumber { return FetchNumber{m.BrokerEpoch, m.Sequence} }
 
-// Before reports whether n was asked before m.
+// Before reports whether request n was sent before request m.
 func (n FetchNumber) Before(m FetchNumber) bool {
 	return n.Broker < m.Broker || n.Broker == m.Broker && n.Sequence < m.Sequence
 }
 
-// A Parked is what a request that waits at one partition has seen there: one that is
-// still not satisfied, because it wants more bytes, must not be woken for the same again.
-type Parked struct {
-	Follower partition.BrokerID // NoBroker: a reader
-	Number   FetchNumber        // of a follower's request
+// A Delayed holds the offsets that a delayed request has already seen in one partition. They
+// prevent a request that is waiting for more bytes from being woken again for the same change.
+type Delayed struct {
+	Follower partition.BrokerID // NoBroker for a consumer
+	Number   FetchNumber        // set only for a follower
 
 	High  log.Offset
-	End   log.Offset // of no interest to a reader
-	Start log.Offset // a follower's: that of the log that it has, or was asked to have
-	Cold  bool       // of a cold fetch, which may be the last for long
+	End   log.Offset // ignored for a consumer
+	Start log.Offset // the log start that the follower has, or was told to adopt; ignored for a consumer
+	Cold  bool       // the fetch is incremental, so the next one may be a long time away
 }
 
-// Lull is how long a follower that has everything may go without hearing that the
-// high watermark has moved. It has no use for that but to begin with, should it be
-// elected, and under load the next records come sooner and bring it along: without
-// a lull each batch would cost a follower two fetches.
-const Lull = time.Millisecond
+// HighWatermarkDelay is how long a leader may wait before it sends a new high watermark to a
+// follower that has all records. The follower needs the value only as a starting point if it is
+// elected, and under load the next records arrive sooner and carry it along. Without the delay,
+// each batch would cost a follower two fetches.
+const HighWatermarkDelay = time.Millisecond
 
-// A Ripeness says when a request that waits is told what it waits for.
-type Ripeness uint8
+// A Readiness says when a delayed request must be completed.
+type Readiness uint8
 
-// When a request is told: not yet, within a [Lull], or now.
+// A delayed request keeps waiting, is completed within [HighWatermarkDelay], or is completed
+// immediately.
 const (
-	Unripe Ripeness = iota
-	Ripening
-	Ripe
+	NotReady Readiness = iota
+	ReadySoon
+	Ready
 )
 
-// Look reports when the request is to be told of what the copy says now. A hot fetch is
-// not alone, so that it can be patient.
-func (p *Parked) Look(now View) Ripeness {
-	reads := p.Follower == partition.NoBroker
+// Readiness returns when the request must be completed, given the replica's current state. If only
+// the high watermark has advanced, a follower's full fetch may wait briefly, because more records
+// are likely to follow.
+func (p *Delayed) Readiness(now View) Readiness {
+	isConsumer := p.Follower == partition.NoBroker
 	switch {
-	case !now.Leads, now.High > p.High && (reads || p.Cold), !reads && (now.End > p.End || now.start() > p.Start):
-		return Ripe
+	case !now.Leads, now.High > p.High && (isConsumer || p.Cold), !isConsumer && (now.End > p.End || now.reportedStart() > p.Start):
+		return Ready
 	case now.High > p.High:
-		return Ripening
+		return ReadySoon
 	default:
-		return Unripe
+		return NotReady
 	}
 }
 
-// Seen returns p itself: of what it is embedded in.
-func (p *Parked) Seen() *Parked { return p }
+// Seen returns p, so that types that embed a Delayed implement [Waiter].
+func (p *Delayed) Seen() *Delayed { return p }
 
-// A Lot has the requests that wait at one partition. A follower has one there, its
-// newest: an older one, which is still being worked on, finds its place taken, and hears
-// no more of the partition. The zero Lot has none.
-type Lot[P Waiter] struct{ list []P }
+// A WaitList holds the delayed requests of one partition. It has at most one entry per follower,
+// for that follower's latest request. An older request that is still being processed cannot
+// displace the entry, and gets no more updates for the partition. The zero value is an empty list.
+type WaitList[P Waiter] struct{ list []P }
 
-// A Waiter is a shell's request that waits at a partition.
+// A Waiter is the caller's representation of a delayed request in a [WaitList].
 type Waiter interface {
 	comparable
-	Seen() *Parked
+	Seen() *Delayed
 }
 
-// Park leaves a request in the lot. It returns the one that has no place there any more,
-// which may be p itself; or the zero P.
-func (l *Lot[P]) Park(p P) (out P) {
+// Add adds p to the list and returns the request that loses its entry as a result: the follower's
+// previous request, or p itself if the list has a newer one. It returns the zero P if no request is
+// displaced.
+func (l *WaitList[P]) Add(p P) (displaced P) {
 	if s := p.Seen(); s.Follower != partition.NoBroker {
-		if i := l.of(s.Follower); i >= 0 {
+		if i := l.indexOf(s.Follower); i >= 0 {
 			q := l.list[i]
 			if s.Number.Before(q.Seen().Number) {
 				return p
 			}
 			if l.list = slices.Delete(l.list, i, i+1); q != p {
-				out = q
+				displaced = q
 			}
 		}
 	}
 	l.list = append(l.list, p)
-	return out
+	return displaced
 }
 
-// Overtake takes a follower's request out if it is older than another. It returns that
-// or the zero P.
-func (l *Lot[P]) Overtake(follower partition.BrokerID, by FetchNumber) (out P) {
-	if i := l.of(follower); i >= 0 && l.list[i].Seen().Number.Before(by) {
+// RemoveOlder removes and returns the follower's request if it was sent before request by.
+// Otherwise it returns the zero P.
+func (l *WaitList[P]) RemoveOlder(follower partition.BrokerID, by FetchNumber) (out P) {
+	if i := l.indexOf(follower); i >= 0 && l.list[i].Seen().Number.Before(by) {
 		out = l.list[i]
 		l.list = slices.Delete(l.list, i, i+1)
 	}
 	return out
 }
 
-func (l *Lot[P]) of(follower partition.BrokerID) int {
+func (l *WaitList[P]) indexOf(follower partition.BrokerID) int {
 	return slices.IndexFunc(l.list, func(p P) bool { return p.Seen().Follower == follower })
 }
 
-// Unpark takes a request out, if it is there.
-func (l *Lot[P]) Unpark(p P) { l.list = minus(l.list, p) }
+// Remove removes p from the list if it is present.
+func (l *WaitList[P]) Remove(p P) { l.list = removeFirst(l.list, p) }
 
-// Wake takes those out that are told of what they wait for.
-func (l *Lot[P]) Wake(told func(P) bool) { l.list = slices.DeleteFunc(l.list, told) }
+// Wake calls wake for each request, and removes those for which it returns true.
+func (l *WaitList[P]) Wake(wake func(P) bool) { l.list = slices.DeleteFunc(l.list, wake) }
 
-// All returns the requests that wait. It must not be changed, and holds until something
-// else is done with the lot.
-func (l *Lot[P]) All() []P { return l.list }
+// All returns the delayed requests. The slice must not be modified, and is valid only until the
+// list changes.
+func (l *WaitList[P]) All() []P { return l.list }

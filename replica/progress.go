@@ -8,120 +8,123 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// unknown stands for an ack that has not been heard in this epoch.
-const unknown log.Offset = -1
+// unknownOffset marks a follower offset that the leader has no valid report of in this epoch.
+const unknownOffset log.Offset = -1
 
-// A progress is what a leader knows of one follower in its epoch.
+// progress is the leader's view of one follower during the current leader epoch.
 type progress struct {
-	id     partition.BrokerID
-	known  partition.BrokerEpoch // its incarnation, as the metadata shows it; 0: none
-	active bool                  // likewise
+	id            partition.BrokerID
+	metadataEpoch partition.BrokerEpoch // the follower's broker epoch in the metadata, or 0 if it has none
+	active        bool                  // Peer.Active from the metadata
 
-	heard    bool                  // it has fetched in this epoch
-	broker   partition.BrokerEpoch // of its newest fetch, as is sequence
-	sequence int64
-	ack      log.Offset // what it holds for good, by its newest fetch; or unknown
-	start    log.Offset // below which it holds nothing any more, likewise; 0 with unknown
-	told     log.Offset // where it was last told that the leader's log starts, and no less than start
+	hasFetched    bool                  // the follower has fetched in this leader epoch
+	brokerEpoch   partition.BrokerEpoch // broker epoch of the latest fetch; sequence is that fetch's number
+	sequence      int64
+	ack           log.Offset // acknowledged offset in the latest fetch, or unknownOffset
+	logStart      log.Offset // log start in the latest fetch; 0 if ack is unknown
+	notifiedStart log.Offset // the leader's log start as last sent to the follower; at least logStart
 
-	mark   log.Offset // what it must hold to have caught up; it moves only when reached
-	caught time.Time  // when it last had; zero: not since it began to follow
+	ackTarget  log.Offset // offset that ack must reach to count as caught up; advances only when reached
+	caughtUpAt time.Time  // when ack last reached ackTarget; zero if it has yet to
 
-	fetched log.Offset // where its newest fetch began: it has received all below; or unknown
-	target  log.Offset // mark, for what it has received
-	arrived time.Time  // caught, for what it has received
+	fetchOffset     log.Offset // offset of the latest fetch, or unknownOffset; all records below it were received
+	fetchTarget     log.Offset // like ackTarget, for fetchOffset
+	fetchCaughtUpAt time.Time  // like caughtUpAt, for fetchOffset
 
-	inISR    bool // of the committed ISR
-	proposed bool // of the ISR that is proposed
+	inISR    bool // member of the committed ISR
+	proposed bool // member of the ISR in the pending proposal
 }
 
-// counts reports whether the follower is of the maximal ISR.
-func (p *progress) counts() bool { return p.inISR || p.proposed }
+// inMaximalISR reports whether the follower is in the committed or the proposed ISR.
+func (p *progress) inMaximalISR() bool { return p.inISR || p.proposed }
 
-// newer reports whether a fetch comes after all that were heard.
-func (p *progress) newer(broker partition.BrokerEpoch, sequence int64) bool {
-	return !p.heard || broker > p.broker || broker == p.broker && sequence > p.sequence
+// isNewerFetch reports whether a fetch was sent after all fetches received from the follower so
+// far.
+func (p *progress) isNewerFetch(broker partition.BrokerEpoch, sequence int64) bool {
+	return !p.hasFetched || broker > p.brokerEpoch || broker == p.brokerEpoch && sequence > p.sequence
 }
 
-// hear notes which fetch is the newest. What an earlier incarnation held, and when
-// it had caught up, proves nothing about this one.
-func (p *progress) hear(broker partition.BrokerEpoch, sequence int64) {
-	if p.heard && broker != p.broker {
-		p.forget()
+// recordSequence records the identity of the latest fetch. If the follower has restarted, its
+// progress is reset, because the acks of an earlier incarnation prove nothing about the new one.
+func (p *progress) recordSequence(broker partition.BrokerEpoch, sequence int64) {
+	if p.hasFetched && broker != p.brokerEpoch {
+		p.reset()
 	}
-	p.heard, p.broker, p.sequence = true, broker, sequence
+	p.hasFetched, p.brokerEpoch, p.sequence = true, broker, sequence
 }
 
-// forget takes away what the follower has proved.
-func (p *progress) forget() {
-	p.ack, p.fetched, p.start, p.told = unknown, unknown, 0, 0
+// reset discards the offsets that the follower has reported.
+func (p *progress) reset() {
+	p.ack, p.fetchOffset, p.logStart, p.notifiedStart = unknownOffset, unknownOffset, 0, 0
 	if !p.inISR {
-		p.caught = time.Time{}
+		p.caughtUpAt = time.Time{}
 	}
 }
 
-// hold notes what the follower holds. The mark stands until it is reached, because
-// several fetches go by during one flush: against the newest end a healthy
-// follower under load would never have caught up.
-func (p *progress) hold(now time.Time, ack, end log.Offset) {
+// recordAck records the follower's acknowledged offset, given the leader's log end. The target
+// stays fixed until it is reached, because several fetches happen during one flush: compared with
+// the current log end, a healthy follower under load would never count as caught up.
+func (p *progress) recordAck(now time.Time, ack, end log.Offset) {
 	p.ack = ack
-	if ack >= p.mark {
-		p.mark, p.caught = end, now
+	if ack >= p.ackTarget {
+		p.ackTarget, p.caughtUpAt = end, now
 	}
 }
 
-// receive notes where a fetch began. A follower with a slow disk receives records long before
-// it holds them; one behind a dead link receives none.
-func (p *progress) receive(now time.Time, from, end log.Offset) {
-	p.fetched = from
-	if from >= p.target {
-		p.target, p.arrived = end, now
+// recordFetchOffset records the offset that the follower fetches from. Tracking it separately from
+// the ack distinguishes a follower with a slow disk, which receives records long before it flushes
+// them, from one with a broken connection, which receives none.
+func (p *progress) recordFetchOffset(now time.Time, from, end log.Offset) {
+	p.fetchOffset = from
+	if from >= p.fetchTarget {
+		p.fetchTarget, p.fetchCaughtUpAt = end, now
 	}
 }
 
-// begin starts the follower's allowance, as it joins the ISR.
-func (p *progress) begin(now time.Time, end log.Offset) {
-	p.mark, p.caught = end, now
-	p.target, p.arrived = end, now
+// resetLagTimers restarts the measurement of the follower's lag when it joins or leaves the ISR.
+func (p *progress) resetLagTimers(now time.Time, end log.Offset) {
+	p.ackTarget, p.caughtUpAt = end, now
+	p.fetchTarget, p.fetchCaughtUpAt = end, now
 }
 
-// appended notes that the log is about to grow beyond end. A follower that had everything
-// until now had caught up until now, however long ago its last fetch was.
-func (p *progress) appended(now time.Time, end log.Offset) {
-	if p.caught.IsZero() {
+// beforeAppend is called before the log grows beyond end. A follower that had all records counts as
+// caught up until now, however long ago it last fetched.
+func (p *progress) beforeAppend(now time.Time, end log.Offset) {
+	if p.caughtUpAt.IsZero() {
 		return
 	}
 	if p.ack >= end {
-		p.caught = now
+		p.caughtUpAt = now
 	}
-	if p.fetched >= end {
-		p.arrived = now
+	if p.fetchOffset >= end {
+		p.fetchCaughtUpAt = now
 	}
 }
 
-// fresh reports whether the follower had caught up a short while ago.
-func (l *Leader) fresh(p *progress, now time.Time) bool {
-	return !p.caught.IsZero() && now.Sub(p.caught) <= l.lag && (p.fetched >= l.end || now.Sub(p.arrived) <= l.unfetched)
+// recentlyCaughtUp reports whether the follower is within both lag limits, the one for acks and the
+// one for fetches.
+func (l *Leader) recentlyCaughtUp(p *progress, now time.Time) bool {
+	return !p.caughtUpAt.IsZero() && now.Sub(p.caughtUpAt) <= l.maxLag && (p.fetchOffset >= l.end || now.Sub(p.fetchCaughtUpAt) <= l.maxFetchLag)
 }
 
-// eligible reports whether the follower may stand in the ISR: alive, and heard in
-// the very incarnation that the metadata shows (KIP-903).
-func (p *progress) eligible() bool {
-	return p.active && p.heard && p.ack != unknown && p.broker == p.known
+// eligibleForISR reports whether the follower is active and has sent a valid ack from the
+// incarnation that the metadata shows (KIP-903).
+func (p *progress) eligibleForISR() bool {
+	return p.active && p.hasFetched && p.ack != unknownOffset && p.brokerEpoch == p.metadataEpoch
 }
 
-// member is how the follower is named in a proposal. For a member of old that has
-// not been heard yet the controller's own knowledge has to do.
+// member returns the follower's entry for an ISR proposal. An existing ISR member that has not
+// fetched yet gets UnknownBrokerEpoch, so the controller relies on its own metadata.
 func (p *progress) member() partition.Member {
-	if !p.heard {
+	if !p.hasFetched {
 		return partition.Member{ID: p.id, Epoch: partition.UnknownBrokerEpoch}
 	}
-	return partition.Member{ID: p.id, Epoch: p.broker}
+	return partition.Member{ID: p.id, Epoch: p.brokerEpoch}
 }
 
-// followersOf makes the followers that a state names, by id, keeping those that are
-// there already.
-func followersOf(s *partition.State, self partition.BrokerID, old []progress, end log.Offset) []progress {
+// buildProgress returns the progress of every follower in s, sorted by ID. It reuses the entries in
+// old for followers that are already tracked.
+func buildProgress(s *partition.State, self partition.BrokerID, old []progress, end log.Offset) []progress {
 	list := make([]progress, 0, len(s.Replicas))
 	for _, id := range s.Replicas {
 		if id == self {
@@ -131,7 +134,7 @@ func followersOf(s *partition.State, self partition.BrokerID, old []progress, en
 			list = append(list, old[i])
 			continue
 		}
-		list = append(list, progress{id: id, ack: unknown, fetched: unknown, mark: end, target: end})
+		list = append(list, progress{id: id, ack: unknownOffset, fetchOffset: unknownOffset, ackTarget: end, fetchTarget: end})
 	}
 	slices.SortFunc(list, func(a, b progress) int { return int(a.id) - int(b.id) })
 	return list

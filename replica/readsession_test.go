@@ -6,46 +6,46 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEpochsOfAReadSession(t *testing.T) {
-	k := NewReadSession[int]()
-	require.False(t, k.GoOn(1), "the first request has no answer yet")
+func TestReadSessionRequiresConsecutiveEpochs(t *testing.T) {
+	s := NewReadSession[int]()
+	require.False(t, s.Continue(1), "the first request has no response yet")
 	for epoch := range int32(3) {
-		k.Answered(testStart)
-		require.False(t, k.GoOn(epoch), "again")
-		require.False(t, k.GoOn(epoch+2), "one is missing")
-		require.True(t, k.GoOn(epoch+1))
+		s.MarkResponded(testStart)
+		require.False(t, s.Continue(epoch), "duplicate epoch")
+		require.False(t, s.Continue(epoch+2), "skipped epoch")
+		require.True(t, s.Continue(epoch+1))
 	}
-	k.Answered(testStart)
-	k.Drop()
-	require.False(t, k.GoOn(4))
+	s.MarkResponded(testStart)
+	s.Drop()
+	require.False(t, s.Continue(4))
 }
 
-func TestAFullAnswerLeavesTheOtherPartitionsTheirPlaces(t *testing.T) {
-	k := NewReadSession[string]()
+func TestTakeFirstPreservesReadyOrder(t *testing.T) {
+	s := NewReadSession[string]()
 	for c, p := range []string{"a", "b", "c", "d", "e"} {
-		k.Keep(laneID(c), p)
+		s.Watch(partitionID(c), p)
 	}
 	for _, c := range []int{3, 1, 4, 0} {
-		require.True(t, k.Ring(laneID(c), string(rune('a'+c))))
+		require.True(t, s.MarkReady(partitionID(c), string(rune('a'+c))))
 	}
 	first := func(want string) {
 		t.Helper()
-		p, ok := k.First()
+		p, ok := s.TakeFirst()
 		require.Equal(t, want != "", ok)
 		require.Equal(t, want, p)
 	}
 	first("d")
-	k.Keep(laneID(3), "d")
-	k.Ring(laneID(3), "d")
-	_, kept := k.Forget(laneID(1))
-	require.True(t, kept)
-	_, kept = k.Forget(laneID(1))
-	require.False(t, kept)
-	k.Keep(laneID(4), "E") // asked for again, and without news
+	s.Watch(partitionID(3), "d")
+	s.MarkReady(partitionID(3), "d")
+	_, found := s.Forget(partitionID(1))
+	require.True(t, found)
+	_, found = s.Forget(partitionID(1))
+	require.False(t, found)
+	s.Watch(partitionID(4), "E") // requested again, which clears its ready mark
 	first("a")
 	first("d")
 	first("")
-	require.False(t, k.HasNews())
-	k.Ring(laneID(4), "E")
+	require.False(t, s.HasReady())
+	s.MarkReady(partitionID(4), "E")
 	first("E")
 }

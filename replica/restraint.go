@@ -3,26 +3,27 @@ package replica
 import "time"
 
 const (
-	quick      = time.Millisecond // an answer that comes faster was not parked
+	minBackoff = time.Millisecond // a faster response was not delayed by the leader
 	maxBackoff = 100 * time.Millisecond
 )
 
-// A restraint keeps a lane from asking in vain again and again.
-type restraint struct {
-	backoff time.Duration
-	empty   bool // the last answer came at once and said nothing
+// backoff keeps a fetch loop from spinning on failures or on immediate empty responses.
+type backoff struct {
+	delay        time.Duration
+	lastWasEmpty bool // the previous response was immediate and had no update
 }
 
-// after returns how long to wait before the next fetch.
-func (p *restraint) after(failed, learned bool, took time.Duration) time.Duration {
+// next returns how long to wait before the next fetch, given the outcome and duration of the last
+// one.
+func (b *backoff) next(failed, hadUpdate bool, took time.Duration) time.Duration {
 	switch {
-	case !failed && (learned || took >= quick):
-		*p = restraint{}
-	case !failed && !p.empty:
-		p.empty = true // it may have crossed an ack, which made it the older one
+	case !failed && (hadUpdate || took >= minBackoff):
+		*b = backoff{}
+	case !failed && !b.lastWasEmpty:
+		b.lastWasEmpty = true // tolerate one, because an ack may have overtaken the fetch and made it stale
 	default:
-		p.backoff = min(max(2*p.backoff, quick), maxBackoff)
-		return p.backoff
+		b.delay = min(max(2*b.delay, minBackoff), maxBackoff)
+		return b.delay
 	}
 	return 0
 }

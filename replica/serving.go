@@ -5,123 +5,129 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Serving is one request of a follower or a reader that is being answered: what it is
-// given, and when that is enough. The shell reads the logs for it, and waits.
+// A Serving tracks the response to one fetch request of a follower or a consumer. It decides which
+// records to read and when the response is complete. The caller does the reading and the waiting.
 //
-// Each time that something may have come the shell gathers: [Serving.Begin], then for
-// each partition [Served.Refresh], unless it was judged a moment ago, and [Serving.Next]
-// for what to read, if anything; what has come of the read goes to [Serving.Take] or
-// [Serving.Fail]. Until [Serving.Enough] the request is parked as [Served.Parked] says.
+// Whenever new data may be available, the caller rebuilds the response. It calls [Serving.Begin],
+// and then for each partition [Serving.Refresh], unless the partition was validated just now, and
+// [Serving.Next] to learn the range to read. It reports the outcome of each read to [Serving.Take]
+// or [Serving.Fail]. Until [Serving.Enough] returns true, the request waits as [Serving.Delayed]
+// specifies.
 //
-// The verdicts are those of the moment when the request came. They hold while the leader
-// epoch lasts, since a leader never cuts its log. Once it is over they say nothing, also
-// of what was read a moment before: records of another history may stand there by now,
-// that must not come behind those which the follower has (KIP-279).
+// The leader validates each partition once, when the request arrives. The verdict stays valid for
+// the leader epoch, because a leader never truncates its log. Once the epoch ends it is void, even
+// for data read a moment earlier: the log may by then hold records of a different history, which
+// must not be appended to the follower's log (KIP-279).
 type Serving struct {
-	Follower partition.BrokerID // NoBroker: a reader, which sees committed records
-	Number   FetchNumber        // a follower's
-	Budget   int                // bytes; above it is only what is read first
-	Least    int                // bytes, if there is nothing else to say
+	Follower partition.BrokerID // NoBroker for a consumer, which sees only committed records
+	Number   FetchNumber        // set only for a follower
+	Budget   int                // maximum response size in bytes; only the first read may exceed it
+	Least    int                // minimum response size in bytes, unless there is another update to report
 
-	bytes int  // gathered
-	told  bool // there is something to say beside records
+	bytes     int  // record bytes read so far
+	hasUpdate bool // there is an error or an offset change to report, regardless of bytes
 }
 
-// A Served is one partition of a request that is being answered. Its answer is an error until a
-// later step sets it.
+// A Served is the state of one partition of a request that is being served. Its Answer holds an
+// error code until the partition has been validated.
 type Served struct {
 	Answer  FetchAnswer
 	From    log.Offset
-	Max     int        // bytes
-	Removed log.Offset // below which tombstones may be missing from a follower's log
-	Read    bool       // there may be records for the asker, now or later
-	Stale   bool       // see FetchVerdict
-	News    bool       // likewise
+	Max     int        // maximum bytes to read
+	Removed log.Offset // tombstones below this offset may be missing from the follower's log
+	Read    bool       // the request may get records from this partition, now or later
+	Stale   bool       // see FetchVerdict.Stale
+	News    bool       // see FetchVerdict.News
 }
 
-// A View is what a copy of a partition says of itself, before it is read.
+// A View is a snapshot of a replica's role and offsets, taken before its log is read.
 type View struct {
-	Leads bool // still in the role in which it was asked
+	Leads bool // the replica still has the role in which it accepted the request
 	Start log.Offset
 	High  log.Offset
 	End   log.Offset
 }
 
-// start is where the log starts as a leader tells it; see Leader.startAt.
-func (v View) start() log.Offset { return min(v.Start, v.High) }
+// reportedStart returns the log start that a leader reports, which never exceeds the high
+// watermark; see Leader.advanceLogStart.
+func (v View) reportedStart() log.Offset { return min(v.Start, v.High) }
 
-// ServeFetch begins a partition's part of a fetch that no leader has judged yet.
-func ServeFetch(asked *FetchPartition, code partition.Code) Served {
+// ServeFetch returns the initial state for one partition of a follower's fetch. The response has
+// the given code until [Served.SetVerdict] is called.
+func ServeFetch(req *FetchPartition, code partition.Code) Served {
 	return Served{
-		From: asked.Fetch, Max: int(asked.MaxBytes), Removed: asked.Removed,
-		Answer: FetchAnswer{ID: asked.ID, Code: code},
+		From: req.Fetch, Max: int(req.MaxBytes), Removed: req.Removed,
+		Answer: FetchAnswer{ID: req.ID, Code: code},
 	}
 }
 
-// Judge notes what the leader has said.
-func (s *Served) Judge(v *FetchVerdict) {
+// SetVerdict stores the leader's verdict on the partition.
+func (s *Served) SetVerdict(v *FetchVerdict) {
 	s.Answer = v.Answer(s.Answer.ID)
 	s.Read, s.Stale, s.News = v.Read && s.Max > 0, v.Stale, v.News
 }
 
-// ServeCold goes on with a partition of a cold fetch that has been parked as p.
-func ServeCold(asked *FetchPartition, p *Parked) Served {
-	s := ServeFetch(asked, partition.OK)
+// ServeIncremental returns the state for resuming a partition that has been waiting in a fetch
+// session as p.
+func ServeIncremental(req *FetchPartition, p *Delayed) Served {
+	s := ServeFetch(req, partition.OK)
 	s.Read = true
 	s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = p.High, p.Start, p.End
 	return s
 }
 
-// ServeRead begins a partition's part of a reader's request. begin is the log end at which the
-// leader's epoch began.
-func ServeRead(asked *partition.ReadPartition, now View, begin log.Offset) Served {
-	s := Served{From: asked.From, Max: int(asked.MaxBytes), Answer: FetchAnswer{
-		ID: asked.ID, Code: Readable(asked.From, now.start(), now.High, now.End, begin),
-		HighWatermark: now.High, Start: now.start(), End: now.End,
+// ServeRead returns the initial state for one partition of a consumer's request. begin is the log
+// end at the start of the leader epoch.
+func ServeRead(req *partition.ReadPartition, now View, begin log.Offset) Served {
+	s := Served{From: req.From, Max: int(req.MaxBytes), Answer: FetchAnswer{
+		ID: req.ID, Code: Readable(req.From, now.reportedStart(), now.High, now.End, begin),
+		HighWatermark: now.High, Start: now.reportedStart(), End: now.End,
 	}}
 	s.Read = s.Answer.Code == partition.OK
 	return s
 }
 
-// RefuseRead is ServeRead at a broker that does not lead the partition, or is not known to.
-func RefuseRead(asked *partition.ReadPartition, code partition.Code) Served {
-	return Served{From: asked.From, Max: int(asked.MaxBytes), Answer: FetchAnswer{ID: asked.ID, Code: code}}
+// RefuseRead is like [ServeRead], but rejects the partition with code. It is for a broker that is
+// not, or does not know that it is, the partition's leader.
+func RefuseRead(req *partition.ReadPartition, code partition.Code) Served {
+	return Served{From: req.From, Max: int(req.MaxBytes), Answer: FetchAnswer{ID: req.ID, Code: code}}
 }
 
-// Settled reports whether the partition has an answer that must not wait.
-func (s *Served) Settled() bool {
+// IsFinal reports whether the partition's result must be sent without delay: an error, a
+// divergence, or the reply to a stale fetch.
+func (s *Served) IsFinal() bool {
 	return s.Answer.Code != partition.OK || s.Answer.Diverging || s.Stale
 }
 
-// Begin begins to gather.
-func (q *Serving) Begin() { q.bytes, q.told = 0, false }
+// Begin starts a new pass over the request's partitions.
+func (q *Serving) Begin() { q.bytes, q.hasUpdate = 0, false }
 
-// Refresh takes what the copy says now, before it is read.
+// Refresh updates a partition's result from the replica's current state, before the log is read.
 func (q *Serving) Refresh(s *Served, now View) {
 	switch {
-	case s.Settled():
+	case s.IsFinal():
 	case !now.Leads:
 		s.Answer.Code = partition.NotLeader
 	default:
-		if q.follows() && (now.High > s.Answer.HighWatermark || now.start() > s.Answer.Start) {
-			q.told = true
+		if q.isFollower() && (now.High > s.Answer.HighWatermark || now.reportedStart() > s.Answer.Start) {
+			q.hasUpdate = true
 		}
-		s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = now.High, now.start(), now.End
-		if !q.follows() && s.From < s.Answer.Start {
+		s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = now.High, now.reportedStart(), now.End
+		if !q.isFollower() && s.From < s.Answer.Start {
 			s.Answer.Code = partition.OutOfRange
 		}
 	}
 }
 
-// Next returns what to read of a partition from its From on: whole batches below upTo, and
-// at most limit bytes but one batch at least; false: nothing.
+// Next returns the range to read from a partition, starting at s.From: whole batches below upTo,
+// totalling at most limit bytes, but at least one batch. ok is false if there is nothing to read.
 func (q *Serving) Next(s *Served) (upTo log.Offset, limit int, ok bool) {
-	if s.Settled() {
-		q.told = true
+	if s.IsFinal() {
+		q.hasUpdate = true
 		return 0, 0, false
 	}
 	upTo = s.Answer.End
-	if !q.follows() {
+	if !q.isFollower() {
 		upTo = s.Answer.HighWatermark
 	}
 	if !s.Read || s.From >= upTo || q.bytes >= q.Budget && q.bytes > 0 {
@@ -130,16 +136,16 @@ func (q *Serving) Next(s *Served) (upTo log.Offset, limit int, ok bool) {
 	return upTo, min(s.Max, max(q.Budget-q.bytes, 1)), true
 }
 
-// Take notes that n bytes were read of a partition, and reports whether the asker gets
-// them. What else it is told is of after the read: whether the copy still leads as it did,
-// and below which offset tombstones may be missing from its log, since a compaction may
-// have come.
+// Take accounts for n bytes read from a partition, and reports whether they may be sent. The other
+// arguments must be sampled after the read, because an election or a compaction may have happened
+// during it: leads is whether the replica still has the same role, and removed is the offset below
+// which tombstones may be missing from its log.
 func (q *Serving) Take(s *Served, n int, leads bool, removed log.Offset) bool {
 	switch {
 	case !leads:
 		q.Fail(s, partition.NotLeader)
 		return false
-	case q.follows() && TombstonesGone(s.From, s.Removed, removed):
+	case q.isFollower() && TombstonesGone(s.From, s.Removed, removed):
 		s.Answer.Removed = removed
 		q.Fail(s, partition.SnapshotRequired)
 		return false
@@ -148,25 +154,26 @@ func (q *Serving) Take(s *Served, n int, leads bool, removed log.Offset) bool {
 	return true
 }
 
-// Fail notes why a partition could not be read: NotLeader, if the copy has lost its role
-// meanwhile, for the log is another's by now.
+// Fail records why a partition could not be read. The code must be NotLeader if the replica has
+// lost its role in the meantime, because the log may then follow another leader.
 func (q *Serving) Fail(s *Served, code partition.Code) {
 	s.Answer.Code = code
-	q.told = true
+	q.hasUpdate = true
 }
 
-// Enough reports whether what was gathered is to be told now.
+// Enough reports whether the response should be sent now.
 func (q *Serving) Enough() bool {
-	return q.told || q.bytes >= min(max(q.Least, 1), max(q.Budget, 1))
+	return q.hasUpdate || q.bytes >= min(max(q.Least, 1), max(q.Budget, 1))
 }
 
-// Parked returns how the request waits at a partition; false: not at this one.
-func (q *Serving) Parked(s *Served) (Parked, bool) {
-	if s.Settled() || !s.Read {
-		return Parked{}, false
+// Delayed returns the wait list entry with which the request waits on a partition, or false if it
+// has nothing to wait for there.
+func (q *Serving) Delayed(s *Served) (Delayed, bool) {
+	if s.IsFinal() || !s.Read {
+		return Delayed{}, false
 	}
-	p := Parked{Follower: q.Follower, Number: q.Number, High: s.Answer.HighWatermark, End: s.Answer.End, Start: s.Answer.Start}
-	if q.follows() {
+	p := Delayed{Follower: q.Follower, Number: q.Number, High: s.Answer.HighWatermark, End: s.Answer.End, Start: s.Answer.Start}
+	if q.isFollower() {
 		p.End = max(p.End, s.From)
 	} else {
 		p.High = max(p.High, s.From)
@@ -174,4 +181,4 @@ func (q *Serving) Parked(s *Served) (Parked, bool) {
 	return p, true
 }
 
-func (q *Serving) follows() bool { return q.Follower != partition.NoBroker }
+func (q *Serving) isFollower() bool { return q.Follower != partition.NoBroker }

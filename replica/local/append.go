@@ -12,16 +12,17 @@ import (
 	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
-// An Appended is where a producer's batch stands in the log.
+// An Appended is the offset range of a producer's batch in the log.
 type Appended struct {
 	First, End log.Offset
-	Known      bool // an earlier attempt has written it, and nothing was appended now
+	Known      bool // the batch is a duplicate of an earlier attempt, so nothing was appended
 }
 
-// Append appends a producer's batch, once. The copy must lead. If the log has the batch from an
-// earlier attempt, Append returns its place. It may not be committed there yet.
-func (c *Copy) Append(b log.Batch) (Appended, error) {
-	if len(b) > int(c.maxBatch.Load())+log.BatchOverhead {
+// Append appends a producer's batch idempotently. The replica must be the leader. If the log
+// already has the batch from an earlier attempt, Append returns its offsets, which may not be
+// committed yet.
+func (c *Replica) Append(b log.Batch) (Appended, error) {
+	if len(b) > int(c.maxBatchBytes.Load())+log.BatchOverhead {
 		return Appended{}, fmt.Errorf("%w: %d bytes", log.ErrTooLarge, len(b))
 	}
 	first, known, err := c.Log.CheckProducer(b)
@@ -35,35 +36,36 @@ func (c *Copy) Append(b log.Batch) (Appended, error) {
 	return Appended{First: first, End: c.Log.End()}, err
 }
 
-// Keep notes how the copy's topic is kept by the newest metadata.
-func (c *Copy) Keep(t partition.TopicConfig) {
+// SetTopicConfig applies the topic's latest compaction, batch size and retention settings.
+func (c *Replica) SetTopicConfig(t partition.TopicConfig) {
 	c.compacted.Store(t.Compact)
-	c.maxBatch.Store(int64(t.MaxBatchBytes))
-	c.life.mu.Lock()
-	defer c.life.mu.Unlock()
-	c.life.policy = retention.PolicyOf(t)
+	c.maxBatchBytes.Store(int64(t.MaxBatchBytes))
+	c.retention.mu.Lock()
+	defer c.retention.mu.Unlock()
+	c.retention.policy = retention.PolicyOf(t)
 }
 
 // MaxBatchBytes returns the size of the largest batch that the replica accepts from a producer.
-func (c *Copy) MaxBatchBytes() int { return int(c.maxBatch.Load()) }
+func (c *Replica) MaxBatchBytes() int { return int(c.maxBatchBytes.Load()) }
 
-// CheckBatch returns why a producer's batch must be refused, or OK. It may be called at any time.
-// If this process has just built the batch, built is its size before compression; otherwise it is 0.
-func (c *Copy) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
+// CheckBatch returns OK, or the code with which a producer's batch must be rejected. It may be
+// called from any goroutine. If this process has just built the batch, built is its size before
+// compression; otherwise it is 0.
+func (c *Replica) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
 	_, code := c.Validate(context.Background(), b, built, now)
 	return code
 }
 
-// Validate is [Copy.CheckBatch] that waits for decompression memory only until ctx ends. It returns
-// the batch to append; see [log.Log.Validate].
-func (c *Copy) Validate(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
+// Validate is like [Replica.CheckBatch], but stops waiting for decompression memory when ctx ends.
+// It returns the batch to append; see [log.Log.Validate].
+func (c *Replica) Validate(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
 	var code partition.Code
 	var err error
 	needsKeys, keyed := c.compacted.Load(), false
-	if most := c.MaxBatchBytes(); built > 0 && !needsKeys {
-		code = replica.CheckBuilt(b, built, most)
+	if maxBytes := c.MaxBatchBytes(); built > 0 && !needsKeys {
+		code = replica.CheckBuilt(b, built, maxBytes)
 	} else {
-		code = replica.CheckBatchWith(b, most, func(one log.Batch, inflated int) error {
+		code = replica.CheckBatchWith(b, maxBytes, func(one log.Batch, inflated int) error {
 			b, keyed, err = c.Log.Validate(ctx, one, inflated)
 			return err
 		})

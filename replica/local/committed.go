@@ -2,25 +2,25 @@ package local
 
 import "github.com/samsalog/samsa/log"
 
-// setHigh publishes a new high watermark. Only a rise is evidence of a commit: after a truncation
-// the remaining records may still belong to a history that was given up.
-func (c *Copy) setHigh(high log.Offset) {
+// setHighWatermark publishes a new high watermark. Only an increase is evidence of a commit,
+// because the records that remain after a truncation may still belong to an abandoned log history.
+func (c *Replica) setHighWatermark(high log.Offset) {
 	if high > c.HighWatermark() && len(c.State.Replicas) > 1 {
 		c.committed.Raise(high, c.State)
 	}
 	c.High.Store(int64(high))
 }
 
-// saveCommitted precedes a truncation or reset. If that removes committed records which the leader
-// lacks, and no election gave them up, this may be their last replica. So it saves them in a file
-// (rule R12), and reports whether it did.
-func (c *Copy) saveCommitted() (bool, error) {
-	cut, diverged := c.Follower.Divergence()
+// saveCommitted is called before a truncation or reset. If that would remove committed records that
+// the leader lacks, and no lossy election has abandoned them, this may be their last copy.
+// saveCommitted then saves them in a file (rule R12). It reports whether there were such records.
+func (c *Replica) saveCommitted() (bool, error) {
+	divergedAt, diverged := c.Follower.Divergence()
 	committed, epoch := c.committed.Load()
-	if !diverged || epoch < c.State.LossyEpoch || cut >= committed {
+	if !diverged || epoch < c.State.LossyEpoch || divergedAt >= committed {
 		return false, nil
 	}
-	from := max(cut, c.Log.Start())
+	from := max(divergedAt, c.Log.Start())
 	if from >= min(committed, c.Log.End()) {
 		return false, nil
 	}

@@ -11,18 +11,18 @@ import (
 // PrepareCompaction returns the configuration of the replica's next compaction. If a record has
 // waited as long as the topic allows, or if force is set, the compaction runs however few records
 // are new, and the active segment is rolled first if it must be included. PrepareCompaction runs
-// beside the owner.
-func (c *Copy) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
-	if !c.life.loaded.Load() {
+// off the owner goroutine.
+func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
+	if !c.retention.loaded.Load() {
 		return log.CompactConfig{} // the metadata may be out of date
 	}
 	dirty, active := c.Log.CompactedBelow(), c.Log.ActiveBase()
-	if dirty < c.Log.Start() { // overwritten values below the start are on the disk while their segment is
-		dirty = max(dirty, c.oldestStored())
+	if dirty < c.Log.Start() { // overwritten values below the log start stay on disk as long as their segment does
+		dirty = max(dirty, c.oldestStoredOffset())
 	}
 	l := c.lockArrivals()
 	p := l.policy
-	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinLag, TombstoneAge: p.Tombstones}
+	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinLag, TombstoneAge: p.TombstoneAge}
 	if p.MinLag > 0 {
 		cfg.UpTo = min(cfg.UpTo, l.arrivals.OlderThan(now, p.MinLag))
 	}
@@ -47,18 +47,18 @@ func (c *Copy) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
 	return cfg
 }
 
-// oldestStored returns the first offset on the disk, which may be below the start of the log.
-func (c *Copy) oldestStored() log.Offset {
+// oldestStoredOffset returns the first offset on the disk, which may be below the start of the log.
+func (c *Replica) oldestStoredOffset() log.Offset {
 	if segments := c.Log.Segments(); len(segments) > 0 {
 		return segments[0].Base
 	}
 	return c.Log.Start()
 }
 
-// expireTogether reports whether two segments, given by their ends, expire at about the same time.
-// A merged segment expires with its newest record, so unrestricted merging would keep old keys for
-// ever.
-func (c *Copy) expireTogether(end, otherEnd log.Offset) bool {
+// expireTogether reports whether two segments, given by their end offsets, expire at about the same
+// time. A merged segment expires with its newest record, so unrestricted merging would keep old
+// keys forever.
+func (c *Replica) expireTogether(end, otherEnd log.Offset) bool {
 	l := c.lockArrivals()
 	defer l.unlock()
 	period := l.policy.MergeWithin.Milliseconds()

@@ -1,12 +1,12 @@
-// Package local runs this broker's copy of one partition. Applications should not import this
-// package, because only what package samsa names from it is stable.
+// Package local runs a broker's local replica of one partition. Applications should not import this
+// package, because only the names that package samsa re-exports are stable.
 //
-// It gives the copy its role as leader or follower. It hands the machines of package replica
-// their inputs, and carries out their outputs on the log. It reads the log for followers and
-// readers, and keeps their requests until there is something to say.
+// It switches the replica between the leader and follower roles, feeds inputs to the state machines
+// of package replica, and executes their outputs on the log. It also reads the log for followers
+// and consumers, and delays their requests until there is something to return.
 //
-// A [Copy] starts no goroutine, reads no clock and sends nothing. Apart from the log, it gets
-// everything that it needs from its [Host]. So a broker and the simulator run the same code.
+// A [Replica] starts no goroutines, reads no clock and sends no messages. Apart from the log, it
+// gets everything that it needs from its [Host], so the broker and the simulator run the same code.
 package local
 
 import (
@@ -20,74 +20,81 @@ import (
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
-// A Host is the broker around a [Copy], or the simulator in its place. The copy calls these
-// methods in an order that is part of the protocol. They do not wait, and they do not call
-// the copy, except for Own.
+// A Host is the environment of a [Replica]: the broker or the simulator. The order in which the
+// replica calls these methods is part of the protocol. Unless a method's comment says otherwise, it
+// must not block or call back into the replica.
 type Host interface {
-	// Cuts is called before the log is cut, and Resets before it begins again at an offset.
-	// Wrote is called after either of them, and after an append, with the result.
+	// Cuts is called before the log is truncated, and Resets before it is discarded and restarted
+	// at an offset. Wrote is called with the result after either of them, and after a follower's
+	// append.
 	Cuts(to log.Offset, lossy bool)
 	Resets(to log.Offset)
 	Wrote(batches []byte, err error)
 
-	// Work runs do soon, on another goroutine than the owner's.
+	// Work runs do in the background, off the replica's owner goroutine.
 	Work(do func())
-	// Own has the copy's owner run do and then answer waiting callers.
+	// Own runs do on the replica's owner goroutine, and then completes the requests that are ready.
+	// do may call the replica.
 	Own(do func(now time.Time))
-	// Due asks for a call of [Copy.FlushDirty] within a second.
+	// Due requests a call of [Replica.FlushDirty] within a second.
 	Due()
-	// Trim calls [Copy.Trim] soon, beside the owner.
+	// Trim calls [Replica.Trim] in the background.
 	Trim(start log.Offset)
-	// Roll has the owner begin a new segment, and waits for that. It is false if there is none.
+	// Roll has the owner goroutine start a new segment, and waits for it. It returns false if no
+	// segment was started.
 	Roll() bool
-	// Trimmed reports that records were removed. The log began at before.
+	// Trimmed reports that records were deleted. before is the previous log start.
 	Trimmed(before log.Offset)
-	// Keeps reports an error that keeps records from being removed, in some step.
+	// Keeps reports an error that prevented records from being deleted. step names the operation
+	// that failed.
 	Keeps(step string, err error)
 
-	// Propose sends a change of the ISR to the controller.
+	// Propose sends an ISR change to the controller.
 	Propose(alter replica.AlterISR)
-	// Follow begins to fetch from a leader, and Unfollow ends it.
+	// Follow starts fetching from a leader, and Unfollow stops it.
 	Follow(now time.Time, leader partition.BrokerID)
 	Unfollow()
-	// Ack tells the leader how far the log is flushed. Fetch fetches at once.
+	// Ack sends the leader the log's flushed offset. Fetch triggers an immediate fetch.
 	Ack()
 	Fetch()
-	// Halts reports that the copy fetches nothing until it has left ISR and ELR.
+	// Halts reports that the replica has stopped fetching until it has left the ISR and the ELR.
 	Halts(err error)
-	// Waits reports that the leader has sent something that does not fit the log.
+	// Waits reports that the follower is backing off, because a fetch response was invalid or could
+	// not be applied to the log.
 	Waits(err error)
 
-	// Begins reports the start of a leader epoch in the log, or why it failed. Leads is
-	// called next, unless it failed.
+	// Begins reports the result of starting a leader epoch in the log. If err is nil, Leads is
+	// called next.
 	Begins(err error)
 	Leads()
 	// Appended reports that a producer's batch was appended.
 	Appended(b log.Batch, at Appended)
 
-	// Unread reports a read that failed, from an offset.
+	// Unread reports that a read at offset from has failed.
 	Unread(from log.Offset, err error)
-	// NoRoom reports a full disk. Behind says that the copy is being rebuilt.
+	// NoRoom reports that the disk is full. behind is true if the replica is being rebuilt.
 	NoRoom(behind bool)
-	// Damaged reports that the disk has lost some of the log.
+	// Damaged reports that part of the log is corrupt or unreadable.
 	Damaged(err error)
-	// Offline ends the broker, because its disk cannot be trusted. Down reports that it has.
+	// Offline shuts the broker down because its disk cannot be trusted. Down reports whether that
+	// has happened.
 	Offline(err error)
 	Down() bool
 }
 
-// A Config says what all copies of a broker have in common.
+// A Config holds the settings that all replicas of a broker share.
 type Config struct {
 	Self      partition.BrokerID
-	Lag       time.Duration // after which a follower leaves the ISR
-	Unfetched time.Duration // likewise, while it does not even fetch; 0: as Lag
+	Lag       time.Duration // how long a follower may lag before it leaves the ISR
+	Unfetched time.Duration // the same limit for a follower that does not even fetch; 0 means Lag
 	Dir       *datadir.Dir
-	Eager     bool // a flush costs nothing: each append is flushed at once
+	Eager     bool // flushes are free, so each append is flushed inline
 }
 
-// A Copy is a broker's copy of one partition. One goroutine at a time owns it and calls its
-// methods. The atomic fields may be read at any time.
-type Copy struct {
+// A Replica is a broker's local replica of one partition. At any time one goroutine, called the
+// owner, may call its methods, except where a method's comment says otherwise. The atomic fields
+// may be read from any goroutine.
+type Replica struct {
 	cfg  Config
 	host Host
 
@@ -96,123 +103,123 @@ type Copy struct {
 	Path  string
 	Log   *log.Log
 
-	State    *partition.State  // the newest that it was told
-	Leader   *replica.Leader   // nil unless it leads
-	Follower *replica.Follower // nil unless it follows
+	State    *partition.State  // the latest state passed to Assign
+	Leader   *replica.Leader   // nil unless the replica is the leader
+	Follower *replica.Follower // nil unless the replica is a follower
 
-	High   atomic.Int64 // the high watermark, as known here
-	Behind atomic.Bool  // its label says so
-	Since  atomic.Int64 // as does that
-	Spoke  atomic.Int64 // the newest epoch in which it has led or followed; NoEpoch: none
-	Stuck  atomic.Bool  // it fetches nothing until it has left ISR and ELR
-	Lost   atomic.Bool  // its log is to be used no more
-	Noted  atomic.Int64 // the flushed end that a leader has stepped
+	High   atomic.Int64 // the high watermark
+	Behind atomic.Bool  // datadir.Label.Behind: rebuilt, and not in the ISR since
+	Since  atomic.Int64 // datadir.Label.Since; see replica.Assignment.Outdated
+	Spoke  atomic.Int64 // the latest epoch in which the replica was leader or follower, or NoEpoch
+	Stuck  atomic.Bool  // fetching has stopped until the replica has left the ISR and the ELR
+	Lost   atomic.Bool  // the log must no longer be used
+	Noted  atomic.Int64 // the highest flushed offset that Flushed has passed to the current Leader
 	Health Health
 
 	committed *datadir.Watermark // unlike High, it survives a restart
 
-	role  atomic.Pointer[Role]
-	alone atomic.Bool // the ISR has no other replica
+	role          atomic.Pointer[Role]
+	soleISRMember atomic.Bool // the ISR has at most one member
 
-	compacted atomic.Bool  // by the newest metadata: each record needs a key
-	maxBatch  atomic.Int64 // likewise: the largest batch of a producer
-	lot       lot
-	life      lifecycle
+	compacted     atomic.Bool  // the topic is compacted, so every record needs a key
+	maxBatchBytes atomic.Int64 // the topic's maximum batch size in bytes
+	waitList      lockedWaitList
+	retention     retentionState
 
-	producers producers // the owner's
+	producers waitingProducers // accessed only by the owner
 
-	flushing atomic.Int64 // calls of FlushSoon that the flush beside the owner has not covered yet
-	dirty    atomic.Bool  // to be flushed when the clock comes by
+	flushRequests atomic.Int64 // FlushSoon calls since the background flush was started; 0 if none is running
+	dirty         atomic.Bool  // the next FlushDirty must flush the log
 }
 
-// Init makes the copy that was found on the disk.
-func (c *Copy) Init(cfg Config, host Host, f datadir.Found) {
+// Init initializes the replica from the state found on disk.
+func (c *Replica) Init(cfg Config, host Host, f datadir.Found) {
 	c.cfg, c.host = cfg, host
 	c.ID, c.Topic, c.Path, c.Log = f.ID, f.Topic, f.Path, f.Log
-	c.Keep(f.Topic)
+	c.SetTopicConfig(f.Topic)
 	c.High.Store(int64(f.Log.Start()))
 	c.Spoke.Store(int64(log.NoEpoch))
 	c.committed = cfg.Dir.Watermark(f.ID)
 	c.setLabel(f.Label)
 	c.Retire()
 	if f.Damage != nil {
-		c.Health.damage.Store(&damage{err: f.Damage, noted: true})
+		c.Health.damage.Store(&damage{err: f.Damage, persisted: true})
 	}
 }
 
-// HighWatermark returns the high watermark, as known here.
-func (c *Copy) HighWatermark() log.Offset { return log.Offset(c.High.Load()) }
+// HighWatermark returns the offset below which this replica knows all records to be committed.
+func (c *Replica) HighWatermark() log.Offset { return log.Offset(c.High.Load()) }
 
-// Label is what the copy's partition file says.
-func (c *Copy) Label() datadir.Label {
+// Label returns the contents of the replica's label file.
+func (c *Replica) Label() datadir.Label {
 	return datadir.Label{ID: c.ID, Topic: c.Topic, Behind: c.Behind.Load(), Since: log.Epoch(c.Since.Load())}
 }
 
-func (c *Copy) setLabel(l datadir.Label) {
+func (c *Replica) setLabel(l datadir.Label) {
 	c.Behind.Store(l.Behind)
 	c.Since.Store(int64(l.Since))
 }
 
-// Counted notes, durably, that the controller counts on the copy.
-func (c *Copy) Counted(a *replica.Assignment, compacts bool) error {
+// UpdateLabel durably records in the label file that the replica is in the ISR or the ELR.
+func (c *Replica) UpdateLabel(a *replica.Assignment, compacts bool) error {
 	l, err := c.cfg.Dir.Counted(a, c.Path, c.Label(), compacts)
 	c.setLabel(l)
 	return err
 }
 
-// Assign gives the copy the role that the newest metadata has for it, and reports whether
-// that is another than before.
-func (c *Copy) Assign(now time.Time, a *replica.Assignment) bool {
-	if a.Registered && !c.life.loaded.Load() {
+// Assign gives the replica the role that the latest metadata assigns to it, and reports whether it
+// started a new role or ended the old one.
+func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
+	if a.Registered && !c.retention.loaded.Load() {
 		c.loadArrivals(now)
 	}
-	turn := a.Turn(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
-	switch turn {
+	transition := a.Transition(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
+	switch transition {
 	case replica.Ignore:
 		return false
 	case replica.Stay:
-		c.learn(a.State)
+		c.setState(a.State)
 		return false
 	case replica.Update:
-		c.learn(a.State)
-		c.Step(now, replica.Changed{State: *a.State, MinISR: a.MinISR, Peers: a.Peers})
+		c.setState(a.State)
+		c.Step(now, replica.MetadataChanged{State: *a.State, MinISR: a.MinISR, Peers: a.Peers})
 		if c.Follower != nil && c.Follower.Failed() == nil {
-			c.Stuck.Store(false) // it is out of ISR and ELR, and follows again
+			c.Stuck.Store(false) // the replica has left the ISR and the ELR and can fetch again
 		}
 		return false
-	case replica.Rest, replica.Lead, replica.Follow:
+	case replica.Resign, replica.Lead, replica.Follow:
 	}
-	c.Leave(partition.Resigned)
-	c.learn(a.State)
-	switch turn {
+	c.EndRole(partition.Resigned)
+	c.setState(a.State)
+	switch transition {
 	case replica.Lead:
-		c.lead(now, a)
+		c.becomeLeader(now, a)
 	case replica.Follow:
-		c.follow(now)
+		c.becomeFollower(now)
 	default:
 	}
 	if first := c.Log.FirstLive(); first > c.Log.Start() {
-		c.Step(now, replica.Started{Below: first})
+		c.Step(now, replica.LogTrimmed{Below: first})
 	}
-	c.publish()
+	c.publishRole()
 	return true
 }
 
-func (c *Copy) learn(s *partition.State) {
+func (c *Replica) setState(s *partition.State) {
 	c.State = s
-	c.alone.Store(len(s.ISR) < 2)
+	c.soleISRMember.Store(len(s.ISR) < 2)
 }
 
-func (c *Copy) lead(now time.Time, a *replica.Assignment) {
+func (c *Replica) becomeLeader(now time.Time, a *replica.Assignment) {
 	c.Spoke.Store(int64(a.State.Epoch))
 	err := c.Log.BeginEpoch(a.State.Epoch)
 	if err == nil {
-		err = c.Log.LowerRemoved(c.Log.End()) // an unclean election may have come while it was being copied
+		err = c.Log.LowerRemoved(c.Log.End()) // an unclean election may have interrupted a rebuild
 	}
 	switch {
 	case err == nil:
 		c.host.Begins(nil)
-	case log.Transient(err), errors.Is(err, log.ErrOutOfOrder): // it concerns this copy alone
+	case log.Transient(err), errors.Is(err, log.ErrOutOfOrder): // these errors affect only this replica
 		c.host.Begins(err)
 		return
 	default:
@@ -224,22 +231,22 @@ func (c *Copy) lead(now time.Time, a *replica.Assignment) {
 		Synced: c.Topic.Durability == partition.Synced, Lag: c.cfg.Lag, Unfetched: c.cfg.Unfetched,
 		State: *a.State, Peers: a.Peers,
 		Start: c.Log.Start(), Removed: c.Log.RemovedBelow(), End: c.Log.End(), Flushed: c.Log.Flushed(),
-		HighWatermark: c.knownCommitted(),
+		HighWatermark: c.initialHighWatermark(),
 	})
 	c.High.Store(int64(c.Leader.HighWatermark()))
 	c.host.Leads()
-	// What stood in the log at the start of the epoch counts only once it is flushed here;
-	// and a sole member commits with this very step.
+	// Records from before this epoch count only once they are flushed locally. If the leader is the
+	// only ISR member, the Flushed step below commits them.
 	if c.Log.Flushed() < c.Log.End() {
-		c.FlushInTurn()
+		c.ScheduleFlush()
 	}
 	c.Step(now, replica.Flushed{End: c.Log.Flushed()})
 	if a.State.Recovering {
-		c.Step(now, replica.Tick{}) // it reports that it leads
+		c.Step(now, replica.Tick{}) // sends the proposal that reports the recovery
 	}
 }
 
-func (c *Copy) follow(now time.Time) {
+func (c *Replica) becomeFollower(now time.Time) {
 	c.Spoke.Store(int64(c.State.Epoch))
 	c.Follower = replica.NewFollower(replica.FollowerConfig{
 		ID: c.ID, Self: c.cfg.Self, State: *c.State,
@@ -247,30 +254,31 @@ func (c *Copy) follow(now time.Time) {
 		LastEpoch: c.Log.LastEpoch(), HighWatermark: c.HighWatermark(),
 	})
 	if c.Log.Flushed() < c.Log.End() {
-		c.FlushInTurn()
+		c.ScheduleFlush()
 	}
 	c.host.Follow(now, c.State.Leader)
 }
 
-// Leave ends the present role; callers under way get code.
-func (c *Copy) Leave(code partition.Code) {
-	c.AnswerProducers() // what is committed is committed, whatever becomes of the role
+// EndRole ends the current role. Producers that are still waiting for a commit or a flush fail with
+// code.
+func (c *Replica) EndRole(code partition.Code) {
+	c.AnswerProducers() // writes that are already committed succeed despite the role change
 	c.host.Unfollow()
 	c.Leader, c.Follower = nil, nil
 	c.Stuck.Store(false)
 	c.Noted.Store(0)
-	c.answerAll(code)
+	c.failProducers(code)
 }
 
-// Fail takes the copy, and with it the broker, out of service.
-func (c *Copy) Fail(err error) {
+// Fail takes the replica out of service after a storage failure, and shuts the broker down.
+func (c *Replica) Fail(err error) {
 	c.Lost.Store(true)
-	c.Leave(partition.StorageFailed)
+	c.EndRole(partition.StorageFailed)
 	c.host.Offline(err)
 }
 
-// Step hands the machine of the present role one input and carries out its orders.
-func (c *Copy) Step(now time.Time, in replica.Input) replica.Output {
+// Step passes one input to the state machine of the current role and executes its output.
+func (c *Replica) Step(now time.Time, in replica.Input) replica.Output {
 	var out replica.Output
 	switch {
 	case c.Leader != nil:
@@ -280,22 +288,22 @@ func (c *Copy) Step(now time.Time, in replica.Input) replica.Output {
 	default:
 		return out
 	}
-	c.Carry(now, out)
+	c.Apply(now, out)
 	return out
 }
 
-// Carry carries out a machine's orders: disk, high watermark, messages. Waiting callers
-// come last: the host answers them after each input.
-func (c *Copy) Carry(now time.Time, out replica.Output) {
-	if !c.carryDisk(now, out) {
+// Apply executes a state machine's output in order: disk writes, high watermark, messages. Waiting
+// requests come last, and the host completes them after each input.
+func (c *Replica) Apply(now time.Time, out replica.Output) {
+	if !c.applyWrite(now, out) {
 		return
 	}
 	if out.Moved {
 		high := out.HighWatermark
 		if c.Follower != nil {
-			high = c.Follower.HighWatermark() // the disk may have had the last word
+			high = c.Follower.HighWatermark() // the result of the write may have changed it
 		}
-		c.setHigh(high)
+		c.setHighWatermark(high)
 	}
 	if out.Start != nil {
 		c.host.Trim(*out.Start)
@@ -318,10 +326,10 @@ func (c *Copy) Carry(now time.Time, out replica.Output) {
 	}
 }
 
-// carryDisk reports whether the disk did as it was told, or refused without harm. After a
-// failed order the machine and the disk disagree: the broker is offline, and nothing more
-// is stepped.
-func (c *Copy) carryDisk(now time.Time, out replica.Output) bool {
+// applyWrite executes the output's disk write, and reports whether it succeeded or was rejected
+// without harm. After any other failure the state machine and the disk disagree, so the broker goes
+// offline and no more inputs are stepped.
+func (c *Replica) applyWrite(now time.Time, out replica.Output) bool {
 	if out.Truncate == nil && out.Reset == nil && len(out.Append) == 0 {
 		return true
 	}
@@ -333,15 +341,15 @@ func (c *Copy) carryDisk(now time.Time, out replica.Output) bool {
 		c.Fail(err)
 		return false
 	case len(out.Append) == 0 && errors.Is(err, log.ErrCorrupt):
-		c.host.Damaged(err) // what stands before the cut is not what was written
+		c.host.Damaged(err) // the data before the truncation point is corrupt
 	case log.NoRoom(err):
 		c.host.NoRoom(c.Behind.Load())
 	}
 	if c.host.Down() {
 		return false
 	}
-	if c.Follower != nil { // after a refusal it waits a while, and asks again
-		c.Carry(now, c.Follower.Step(now, replica.Moved{
+	if c.Follower != nil { // if the write was rejected, the follower backs off and fetches again
+		c.Apply(now, c.Follower.Step(now, replica.LogWritten{
 			Start: c.Log.Start(), End: c.Log.End(), Flushed: c.Log.Flushed(), LastEpoch: c.Log.LastEpoch(),
 			Removed: c.Log.RemovedBelow(),
 		}))
@@ -352,9 +360,9 @@ func (c *Copy) carryDisk(now time.Time, out replica.Output) bool {
 	return !c.host.Down()
 }
 
-func (c *Copy) write(out replica.Output) error {
+func (c *Replica) write(out replica.Output) error {
 	if out.Truncate != nil || out.Reset != nil {
-		return c.cut(out)
+		return c.truncateOrReset(out)
 	}
 	if out.Lower != nil {
 		if err := c.Log.LowerRemoved(*out.Lower); err != nil {
@@ -365,8 +373,8 @@ func (c *Copy) write(out replica.Output) error {
 	return err
 }
 
-// cut truncates or resets the log.
-func (c *Copy) cut(out replica.Output) error {
+// truncateOrReset executes the output's Truncate or Reset.
+func (c *Replica) truncateOrReset(out replica.Output) error {
 	saved, err := c.saveCommitted()
 	switch {
 	case err != nil:
@@ -382,7 +390,7 @@ func (c *Copy) cut(out replica.Output) error {
 	return err
 }
 
-func (c *Copy) reset(start, removed log.Offset) error {
+func (c *Replica) reset(start, removed log.Offset) error {
 	c.host.Resets(start)
 	l, err := c.cfg.Dir.Rebuild(c.Path, c.Label(), c.State.Epoch)
 	c.setLabel(l)

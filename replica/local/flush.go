@@ -9,8 +9,9 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// FlushInTurn sees to it that the log is flushed when its topic's durability asks for it.
-func (c *Copy) FlushInTurn() {
+// ScheduleFlush arranges the flush that the topic's durability requires: immediately for Synced,
+// within a second for Replicated, and none for Unsynced.
+func (c *Replica) ScheduleFlush() {
 	switch c.Topic.Durability {
 	case partition.Synced:
 		c.FlushSoon()
@@ -21,24 +22,24 @@ func (c *Copy) FlushInTurn() {
 	}
 }
 
-// FlushDirty flushes what has waited for the clock.
-func (c *Copy) FlushDirty() {
+// FlushDirty starts the periodic flush of a Replicated topic, if one has been scheduled.
+func (c *Replica) FlushDirty() {
 	if c.dirty.Swap(false) {
 		c.FlushSoon()
 	}
 }
 
-// FlushAppended flushes what the owner has just appended: at once where a flush costs
-// nothing, otherwise in turn.
-func (c *Copy) FlushAppended(now time.Time) {
-	if !c.FlushAtOnce(now) {
-		c.FlushInTurn()
+// FlushAppended flushes the records that the owner has just appended: inline if flushes are free,
+// and otherwise as the topic's durability requires.
+func (c *Replica) FlushAppended(now time.Time) {
+	if !c.FlushInline(now) {
+		c.ScheduleFlush()
 	}
 }
 
-// FlushAtOnce flushes what was just appended if that costs nothing, and reports whether it
-// has.
-func (c *Copy) FlushAtOnce(now time.Time) bool {
+// FlushInline flushes the log of a Synced topic on the calling goroutine if flushes are free (see
+// [Config.Eager]), and reports whether it tried.
+func (c *Replica) FlushInline(now time.Time) bool {
 	if !c.cfg.Eager || c.Topic.Durability != partition.Synced || c.host.Down() {
 		return false
 	}
@@ -52,34 +53,34 @@ func (c *Copy) FlushAtOnce(now time.Time) bool {
 	return true
 }
 
-// FlushSoon has all that the log holds now flushed beside the owner. It never waits for the
+// FlushSoon starts a background flush of everything that is in the log. It never waits for the
 // disk.
-func (c *Copy) FlushSoon() {
-	if c.flushing.Add(1) == 1 {
+func (c *Replica) FlushSoon() {
+	if c.flushRequests.Add(1) == 1 {
 		c.host.Work(c.flush)
 	}
 }
 
-func (c *Copy) flush() {
-	covered := c.flushing.Load()
+func (c *Replica) flush() {
+	covered := c.flushRequests.Load()
 	if c.Lost.Load() {
-		c.flushing.Store(0)
+		c.flushRequests.Store(0)
 		return
 	}
 	end, err := c.timedFlush()
 	if err != nil {
-		c.flushing.Store(0)
+		c.flushRequests.Store(0)
 		if errors.Is(err, log.ErrClosed) {
 			return
 		}
 		c.host.Own(func(time.Time) { c.Fail(err) })
-		if !c.host.Down() { // the owner may wait for the same disk
+		if !c.host.Down() { // the owner may be blocked on the same disk
 			c.host.Offline(err)
 		}
 		return
 	}
 	c.host.Own(func(now time.Time) { c.Flushed(now, end) })
-	if !c.flushing.CompareAndSwap(covered, 0) {
+	if !c.flushRequests.CompareAndSwap(covered, 0) {
 		c.host.Work(c.flush)
 		return
 	}
@@ -88,9 +89,10 @@ func (c *Copy) flush() {
 	}
 }
 
-// Flushed tells the machine how far the log is flushed.
-func (c *Copy) Flushed(now time.Time, end log.Offset) {
-	// A cut may have come between the flush and now; what it took is not flushed.
+// Flushed notifies the state machine that the log is flushed up to end.
+func (c *Replica) Flushed(now time.Time, end log.Offset) {
+	// The log may have been truncated since the flush, and the removed offsets do not count as
+	// flushed.
 	end = min(end, c.Log.Flushed())
 	if c.Leader != nil {
 		c.Noted.Store(max(c.Noted.Load(), int64(end)))

@@ -2,21 +2,21 @@ package local
 
 import "sync/atomic"
 
-// A Health says whether the disk has lost some of a copy's log. All its methods but
-// [Health.IsNoted], [Health.Noted] and [Health.Recover] may be called at any time.
+// A Health tracks whether a replica's log is damaged on disk. Its methods may be called
+// concurrently, except for [Health.IsPersisted], [Health.MarkPersisted] and [Health.Recover].
 type Health struct {
-	damage atomic.Pointer[damage] // nil: none is known
-	faults atomic.Int64           // counts the times that damage was met
-	sound  atomic.Bool            // all of the log has been read since, and was sound
+	damage   atomic.Pointer[damage] // nil if no damage is known
+	faults   atomic.Int64           // number of times that damage was detected
+	verified atomic.Bool            // a full scrub since the damage was detected found no error
 }
 
-// A damage is the reason why a copy must be rebuilt.
+// damage is the reason why a replica must be rebuilt.
 type damage struct {
-	err   error
-	noted bool // on the disk
+	err       error
+	persisted bool // the damage has been recorded on disk
 }
 
-// Damage returns why the copy must be rebuilt, or nil.
+// Damage returns the reason why the replica must be rebuilt, or nil.
 func (h *Health) Damage() error {
 	if d := h.damage.Load(); d != nil {
 		return d.err
@@ -24,33 +24,37 @@ func (h *Health) Damage() error {
 	return nil
 }
 
-// Ail notes that the disk has lost some of the log. It is false if that is known.
-func (h *Health) Ail(err error) bool {
+// MarkDamaged records that the log is damaged. It returns false if it was already marked.
+func (h *Health) MarkDamaged(err error) bool {
 	h.faults.Add(1)
 	return h.damage.CompareAndSwap(nil, &damage{err: err})
 }
 
-// Faults returns how often damage was met.
+// Faults returns the number of times that damage was detected.
 func (h *Health) Faults() int64 { return h.faults.Load() }
 
-// Read notes that all of the log was read and is sound. Faults is their count when the reading
-// began: damage that was met since may lie in a part that had been read already. It is false if
-// that changes nothing.
-func (h *Health) Read(faults int64) bool {
-	return h.damage.Load() != nil && h.faults.Load() == faults && h.sound.CompareAndSwap(false, true)
+// MarkVerified records that the whole log was read without error, and reports whether that newly
+// clears a damaged replica. faults is the result of [Health.Faults] from before the read. If it has
+// changed, the call has no effect, because the new damage may lie in a part that had already been
+// read.
+func (h *Health) MarkVerified(faults int64) bool {
+	return h.damage.Load() != nil && h.faults.Load() == faults && h.verified.CompareAndSwap(false, true)
 }
 
-// Sound reports whether a damaged copy has been found sound since.
-func (h *Health) Sound() bool { return h.sound.Load() }
+// Verified reports whether a replica that was marked damaged has since been read in full without
+// error.
+func (h *Health) Verified() bool { return h.verified.Load() }
 
-// Recover forgets the damage of a copy that is sound.
+// Recover clears the damage of a verified replica.
 func (h *Health) Recover() {
-	h.sound.Store(false)
+	h.verified.Store(false)
 	h.damage.Store(nil)
 }
 
-// IsNoted reports whether the damage is noted on the disk.
-func (h *Health) IsNoted() bool { return h.damage.Load().noted }
+// IsPersisted reports whether the damage has been recorded on disk. The replica must be marked
+// damaged.
+func (h *Health) IsPersisted() bool { return h.damage.Load().persisted }
 
-// Noted says that it is.
-func (h *Health) Noted() { h.damage.Load().noted = true }
+// MarkPersisted notes that the damage has been recorded on disk. The replica must be marked
+// damaged.
+func (h *Health) MarkPersisted() { h.damage.Load().persisted = true }

@@ -8,187 +8,193 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A Kept is what a broker keeps for the incremental fetches of one follower, or for the fetch session
-// of a consumer: an entry at each partition that no request names again until there is news of it.
-// Work is done for the news alone, however many partitions there are. It is the [Bell] of its entries.
-type Kept struct {
-	follower partition.BrokerID // NoBroker: a consumer
-	wake     func()             // has the request that waits look again; it does not wait
+// A SessionState is a broker's state for the fetch session of one follower or consumer. It keeps an
+// entry in the wait list of each partition in the session, and acts as the [Waker] of those
+// entries. The cost of a fetch therefore depends only on the number of partitions with updates, not
+// on the size of the session.
+type SessionState struct {
+	follower partition.BrokerID // NoBroker for a consumer
+	wake     func()             // wakes the session's delayed request; must not block
 
-	mu  sync.Mutex // guards set; taken after a copy's, and never before one
-	set *replica.ColdSet[*Parked]
+	mu      sync.Mutex // guards session; acquired after a replica's wait list lock, never before
+	session *replica.FetchSession[*Delayed]
 }
 
-// A keptPart is a partition that is kept.
-type keptPart struct {
-	copy *Copy
-	part replica.FetchPartition
+// sessionPartition is a partition in a fetch session, with the request that added it.
+type sessionPartition struct {
+	replica *Replica
+	request replica.FetchPartition
 }
 
-// Init begins with a set. wake is called when there is news.
-func (k *Kept) Init(follower partition.BrokerID, set *replica.ColdSet[*Parked], wake func()) {
-	k.follower, k.set, k.wake = follower, set, wake
+// Init initializes the state with a session. wake is called whenever a partition becomes ready.
+func (s *SessionState) Init(follower partition.BrokerID, session *replica.FetchSession[*Delayed], wake func()) {
+	s.follower, s.session, s.wake = follower, session, wake
 }
 
-// Next takes the follower's next fetch. k may be nil.
-func (k *Kept) Next(req *replica.FetchRequest) replica.ColdTurn {
-	if k == nil {
-		return (*replica.ColdSet[*Parked])(nil).Next(req)
+// Next classifies the follower's next incremental fetch; see [replica.FetchSession.Next]. The
+// receiver may be nil.
+func (s *SessionState) Next(req *replica.FetchRequest) replica.SessionAction {
+	if s == nil {
+		return (*replica.FetchSession[*Delayed])(nil).Next(req)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.set.Next(req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.session.Next(req)
 }
 
-// GoOn takes the next request of a consumer's session. It is false if the session is lost.
-func (k *Kept) GoOn(epoch int32) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.set.GoOn(epoch)
+// Continue advances a consumer's session to the request with this epoch. It returns false if the
+// session is lost.
+func (s *SessionState) Continue(epoch int32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.session.Continue(epoch)
 }
 
-// HasNews reports whether there is something to take.
-func (k *Kept) HasNews() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.set.HasNews()
+// HasReady reports whether any partition has been marked ready and is waiting to be taken.
+func (s *SessionState) HasReady() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.session.HasReady()
 }
 
-// IsGone reports whether nothing is kept any more.
-func (k *Kept) IsGone() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.set.Gone()
+// Dropped reports whether [SessionState.Drop] has been called.
+func (s *SessionState) Dropped() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.session.Dropped()
 }
 
-// Answered notes that the newest request has its answer.
-func (k *Kept) Answered(now time.Time) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.set.Answered(now)
+// MarkResponded records that the response to the latest request was sent.
+func (s *SessionState) MarkResponded(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.session.MarkResponded(now)
 }
 
-// IdleSince reports whether nothing has been asked since then.
-func (k *Kept) IdleSince(then time.Time) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.set.IdleSince(then)
+// IdleSince reports whether no request has been in progress since then.
+func (s *SessionState) IdleSince(then time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.session.IdleSince(then)
 }
 
-// Keep parks a request for one partition until there is news of it, which there may be already.
-func (k *Kept) Keep(n replica.FetchNumber, at *Part, asked replica.FetchPartition) {
-	var m struct { // in one piece
-		Parked
-		keptPart
+// Watch adds a partition to the session and to its replica's wait list. If the partition already
+// has an update, it becomes ready immediately.
+func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.FetchPartition) {
+	var m struct { // one allocation for both
+		Delayed
+		sessionPartition
 	}
-	e := &m.Parked
-	m.keptPart = keptPart{copy: at.Copy, part: asked}
-	m.Parked = Parked{
-		Bell: k, Role: at.Role, kept: &m.keptPart,
-		Parked: replica.Parked{
-			Follower: k.follower, Number: n, High: asked.HighWatermark, End: asked.Fetch, Cold: true, Start: asked.Start,
+	e := &m.Delayed
+	m.sessionPartition = sessionPartition{replica: part.Copy, request: req}
+	m.Delayed = Delayed{
+		Bell: s, Role: part.Role, inSession: &m.sessionPartition,
+		Parked: replica.Delayed{
+			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: true, Start: req.Start,
 		},
 	}
-	if !k.add(e) {
+	if !s.addEntry(e) {
 		return
 	}
-	at.Copy.Park(e)
-	if k.IsGone() {
-		at.Copy.Unpark(e) // it was dropped before it stood there
+	part.Copy.AddDelayed(e)
+	if s.Dropped() {
+		part.Copy.RemoveDelayed(e) // the session was dropped before the entry reached the wait list
 	}
 }
 
-func (k *Kept) add(e *Parked) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.set.Keep(e.kept.part.ID, e)
+func (s *SessionState) addEntry(e *Delayed) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.session.Watch(e.inSession.request.ID, e)
 }
 
-// Ring implements [Bell].
-func (k *Kept) Ring(p *Parked) {
-	k.mu.Lock()
-	fresh := k.set.Ring(p.kept.part.ID, p)
-	k.mu.Unlock()
-	if fresh {
-		k.wake()
+// Ring implements [Waker] by marking the entry's partition as ready.
+func (s *SessionState) Ring(p *Delayed) {
+	s.mu.Lock()
+	newlyReady := s.session.MarkReady(p.inSession.request.ID, p)
+	s.mu.Unlock()
+	if newlyReady {
+		s.wake()
 	}
 }
 
-// Soon implements [Bell]. No entry of a Kept can be patient.
-func (k *Kept) Soon() {}
+// Soon implements [Waker]. It does nothing, because session entries are never [replica.ReadySoon].
+func (s *SessionState) Soon() {}
 
-// Left implements [Bell].
-func (k *Kept) Left(p *Parked) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.set.Leave(p.kept.part.ID, p)
+// Left implements [Waker] by removing the entry from the session.
+func (s *SessionState) Left(p *Delayed) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.session.Unwatch(p.inSession.request.ID, p)
 }
 
-// Take returns the partitions of which there is news, and keeps them no more.
-func (k *Kept) Take() []Part {
-	k.mu.Lock()
-	ripe := k.set.Take()
-	k.mu.Unlock()
-	list := make([]Part, len(ripe))
-	for i, p := range ripe {
-		list[i] = p.part()
+// Take removes and returns all ready partitions.
+func (s *SessionState) Take() []Part {
+	s.mu.Lock()
+	ready := s.session.Take()
+	s.mu.Unlock()
+	list := make([]Part, len(ready))
+	for i, p := range ready {
+		list[i] = p.resume()
 	}
 	return list
 }
 
-// part goes on with a partition that was kept.
-func (p *Parked) part() Part {
-	p.kept.copy.Unpark(p)
-	return Part{Copy: p.kept.copy, Role: p.Role, Served: replica.ServeCold(&p.kept.part, &p.Parked)}
+// resume removes a session entry from its wait list and returns the partition for serving.
+func (p *Delayed) resume() Part {
+	p.inSession.replica.RemoveDelayed(p)
+	return Part{Copy: p.inSession.replica, Role: p.Role, Served: replica.ServeIncremental(&p.inSession.request, &p.Parked)}
 }
 
-// First returns the partition that has had news for longest, and what was asked of it. It is kept no
-// more. First returns false if there is none.
-func (k *Kept) First() (at Part, asked replica.FetchPartition, ok bool) {
-	k.mu.Lock()
-	p, ok := k.set.First()
-	k.mu.Unlock()
+// TakeFirst removes and returns the partition that has been ready the longest, along with the
+// request that added it. It returns false if none is ready.
+func (s *SessionState) TakeFirst() (part Part, req replica.FetchPartition, ok bool) {
+	s.mu.Lock()
+	p, ok := s.session.TakeFirst()
+	s.mu.Unlock()
 	if !ok {
-		return at, asked, false
+		return part, req, false
 	}
-	return p.part(), p.kept.part, true
+	return p.resume(), p.inSession.request, true
 }
 
-// Forget keeps a partition no more.
-func (k *Kept) Forget(id partition.ID) {
-	k.mu.Lock()
-	p, kept := k.set.Forget(id)
-	k.mu.Unlock()
-	if kept {
-		p.kept.copy.Unpark(p)
+// Forget removes a partition from the session.
+func (s *SessionState) Forget(id partition.ID) {
+	s.mu.Lock()
+	p, ok := s.session.Forget(id)
+	s.mu.Unlock()
+	if ok {
+		p.inSession.replica.RemoveDelayed(p)
 	}
 }
 
-// Drop keeps nothing any more. It reports whether it did until now.
-func (k *Kept) Drop() bool {
-	k.mu.Lock()
-	was := !k.set.Gone()
-	parts := k.set.Drop()
-	k.mu.Unlock()
+// Drop ends the session and removes its entries from their wait lists. It returns false if the
+// session had already been dropped.
+func (s *SessionState) Drop() bool {
+	s.mu.Lock()
+	wasActive := !s.session.Dropped()
+	parts := s.session.Drop()
+	s.mu.Unlock()
 	for _, p := range parts {
-		p.kept.copy.Unpark(p)
+		p.inSession.replica.RemoveDelayed(p)
 	}
-	return was
+	return wasActive
 }
 
-// Add adds a partition to a fetch that has been judged: to the answer if it has one, otherwise to
-// what is kept.
-func (k *Kept) Add(q *Request, at *Part, asked *replica.FetchPartition) {
-	if at.Settled() || !at.Read {
-		q.Parts = append(q.Parts, *at)
+// Add handles a validated partition of an incremental fetch. If its result is final or it requests
+// no records, Add appends it to the response. Otherwise the session watches it.
+func (s *SessionState) Add(q *Request, part *Part, req *replica.FetchPartition) {
+	if part.IsFinal() || !part.Read {
+		q.Parts = append(q.Parts, *part)
 	} else {
-		k.Keep(q.Number, at, *asked)
+		s.Watch(q.Number, part, *req)
 	}
 }
 
-// Answer completes the answer to a fetch with all partitions of which there is news.
-func (k *Kept) Answer(now func() time.Time, q *Request) {
-	q.Parts = append(q.Parts, k.Take()...)
+// Complete adds all ready partitions to the response, reads their records, and marks the fetch as
+// responded to.
+func (s *SessionState) Complete(now func() time.Time, q *Request) {
+	q.Parts = append(q.Parts, s.Take()...)
 	q.Gather(true)
-	k.Answered(now())
+	s.MarkResponded(now())
 }

@@ -8,95 +8,99 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A Parked entry is one request that waits at one copy. A request may wait at many copies. All its
-// entries share one bell.
-type Parked struct {
-	replica.Parked
-	Role *Role // in which the request came
-	Bell Bell
-	kept *keptPart // with a [Kept]
+// A Delayed is the entry of a delayed request in one replica's wait list. A request may wait on
+// many replicas, and all its entries share one [Waker].
+type Delayed struct {
+	// The deprecated alias of replica.Delayed keeps the name of this released field.
+	replica.Parked //nolint:staticcheck // see above
+
+	Role      *Role // the replica's role when the request arrived
+	Bell      Waker
+	inSession *sessionPartition // nil unless the entry belongs to a [SessionState]
 }
 
-// A Bell wakes a request that waits. Its methods are called with the lock of a copy. They do not
-// wait.
-type Bell interface {
-	Ring(p *Parked) // what it waits for is there
-	Soon()          // it ends within a lull
-	Left(p *Parked) // a newer request has taken the place of p
+// A Waker wakes a delayed request. Its methods may be called with the replica's wait list locked,
+// and must not block.
+type Waker interface {
+	Ring(p *Delayed) // the entry is ready, so the request must be completed now
+	Soon()           // the request must be completed within replica.HighWatermarkDelay
+	Left(p *Delayed) // a newer request has displaced p from the wait list
 }
 
-// A lot has the requests that wait at a copy.
-type lot struct {
-	mu sync.Mutex // guards all; the lock of a [Kept] comes after it
-	replica.Lot[*Parked]
+// lockedWaitList holds the delayed requests of a replica.
+type lockedWaitList struct {
+	mu sync.Mutex // guards the list; acquired before the lock of a [SessionState]
+	replica.WaitList[*Delayed]
 }
 
-// look rings if the request is ripe, and reports whether it is.
-func (c *Copy) look(p *Parked) bool { return c.lookAt(p, ring) }
+// wakeIfReady wakes the request if it is ready, and reports whether it is.
+func (c *Replica) wakeIfReady(p *Delayed) bool { return c.checkReady(p, wakeRequest) }
 
-func ring(p *Parked) { p.Bell.Ring(p) }
+func wakeRequest(p *Delayed) { p.Bell.Ring(p) }
 
-func (c *Copy) lookAt(p *Parked, ripe func(*Parked)) bool {
-	switch p.Look(c.View(p.Role)) {
-	case replica.Ripe:
-		ripe(p)
+func (c *Replica) checkReady(p *Delayed, onReady func(*Delayed)) bool {
+	switch p.Readiness(c.View(p.Role)) {
+	case replica.Ready:
+		onReady(p)
 		return true
-	case replica.Ripening:
+	case replica.ReadySoon:
 		p.Bell.Soon()
-	case replica.Unripe:
+	case replica.NotReady:
 	}
 	return false
 }
 
-// Park leaves a request at the copy until it is ripe, unless a newer one has its place.
-func (c *Copy) Park(p *Parked) {
-	c.lot.mu.Lock()
-	out := c.lot.Park(p)
-	out.leave()
-	c.lot.mu.Unlock()
-	if out != p {
-		c.look(p) // what it waits for may have come before the entry
+// AddDelayed adds a request to the wait list, unless the list has a newer one from the same
+// follower.
+func (c *Replica) AddDelayed(p *Delayed) {
+	c.waitList.mu.Lock()
+	displaced := c.waitList.Add(p)
+	displaced.notifyDisplaced()
+	c.waitList.mu.Unlock()
+	if displaced != p {
+		c.wakeIfReady(p) // the awaited change may have happened before the entry was added
 	}
 }
 
-func (p *Parked) leave() {
+func (p *Delayed) notifyDisplaced() {
 	if p != nil {
 		p.Bell.Left(p)
 	}
 }
 
-// Unpark takes a request out, if it is there.
-func (c *Copy) Unpark(p *Parked) {
-	c.lot.mu.Lock()
-	defer c.lot.mu.Unlock()
-	c.lot.Unpark(p)
+// RemoveDelayed removes a request from the wait list if it is present.
+func (c *Replica) RemoveDelayed(p *Delayed) {
+	c.waitList.mu.Lock()
+	defer c.waitList.mu.Unlock()
+	c.waitList.Remove(p)
 }
 
-// Overtake takes out the request of a follower if it is older than this one.
-func (c *Copy) Overtake(follower partition.BrokerID, by replica.FetchNumber) {
-	c.lot.mu.Lock()
-	defer c.lot.mu.Unlock()
-	c.lot.Overtake(follower, by).leave()
+// RemoveOlderFetch removes the follower's delayed fetch if it was sent before request by.
+func (c *Replica) RemoveOlderFetch(follower partition.BrokerID, by replica.FetchNumber) {
+	c.waitList.mu.Lock()
+	defer c.waitList.mu.Unlock()
+	c.waitList.RemoveOlder(follower, by).notifyDisplaced()
 }
 
-// WakeParked wakes the requests that are ripe. It follows each input.
-func (c *Copy) WakeParked() {
-	c.lot.mu.Lock()
-	defer c.lot.mu.Unlock()
-	c.lot.Wake(c.look)
+// WakeDelayed removes and wakes the delayed requests that are ready. The host calls it after each
+// input.
+func (c *Replica) WakeDelayed() {
+	c.waitList.mu.Lock()
+	defer c.waitList.mu.Unlock()
+	c.waitList.Wake(c.wakeIfReady)
 }
 
-// TakeParked takes out the requests that are ripe, and hands them to ripe. It is WakeParked for a
-// caller that rings their bells itself. The lock of the copy is held during the calls.
-func (c *Copy) TakeParked(ripe func(*Parked)) {
-	c.lot.mu.Lock()
-	defer c.lot.mu.Unlock()
-	c.lot.Wake(func(p *Parked) bool { return c.lookAt(p, ripe) })
+// TakeDelayed is like [Replica.WakeDelayed], but passes the ready requests to onReady instead of
+// waking them. The wait list is locked during the calls.
+func (c *Replica) TakeDelayed(onReady func(*Delayed)) {
+	c.waitList.mu.Lock()
+	defer c.waitList.mu.Unlock()
+	c.waitList.Wake(func(p *Delayed) bool { return c.checkReady(p, onReady) })
 }
 
-// Waiting returns the requests that wait at the copy.
-func (c *Copy) Waiting() []*Parked {
-	c.lot.mu.Lock()
-	defer c.lot.mu.Unlock()
-	return slices.Clone(c.lot.All())
+// Waiting returns a copy of the wait list.
+func (c *Replica) Waiting() []*Delayed {
+	c.waitList.mu.Lock()
+	defer c.waitList.mu.Unlock()
+	return slices.Clone(c.waitList.All())
 }

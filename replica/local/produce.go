@@ -10,32 +10,32 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A Producer is a caller with one batch. After the append it waits until the batch is as safe as it
-// has asked.
+// A Producer is a produce request with one batch. After the append it waits until the batch is as
+// durable as Acks requires.
 type Producer struct {
-	Epoch log.Epoch // asked for, then the one that the batch has got
+	Epoch log.Epoch // the leader epoch in the request; Produce sets it to the current one
 	Acks  partition.Acks
-	Batch log.Batch // nil once it is in the log
-	Early bool      // an earlier batch of the same producer must come first
+	Batch log.Batch // nil once the batch has been appended
+	Early bool      // the batch is out of order and waits in the reorder buffer
 	First log.Offset
 	End   log.Offset
-	// Done takes the answer. For an early batch, OK means that it can be tried again. Done does not
-	// wait, and does not call the copy.
+	// Done is called with the result. If Early is set, OK means that the batch can be retried. Done
+	// must not block or call the replica.
 	Done func(partition.Code)
 }
 
-// producers are the callers that wait at a leader.
-type producers struct {
-	committed []*Producer // for the high watermark, by rising end
-	synced    []*Producer // for the flushed end alone, likewise
-	early     replica.Early[*Producer]
+// waitingProducers holds the produce requests that are waiting at a leader.
+type waitingProducers struct {
+	awaitingCommit []*Producer // waiting for the high watermark, sorted by End
+	awaitingFlush  []*Producer // waiting only for the leader's flush, sorted by End
+	outOfOrder     replica.ReorderBuffer[*Producer]
 }
 
-// Produce appends a producer's batch. The copy's owner calls it, and answers waiting callers after
-// it. If the code is not OK, nothing was written, unless it is StorageFailed.
-func (c *Copy) Produce(now time.Time, p *Producer) partition.Code {
+// Produce appends a producer's batch. The owner calls it, and completes waiting requests
+// afterwards. Every error code except StorageFailed guarantees that nothing was written.
+func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 	if c.Leader == nil {
-		return partition.NotLeader // or its disk has failed
+		return partition.NotLeader // also after a disk failure
 	}
 	if code := c.Leader.Admit(p.Epoch, p.Acks); code != partition.OK {
 		return code
@@ -50,82 +50,86 @@ func (c *Copy) Produce(now time.Time, p *Producer) partition.Code {
 		case partition.DiskFull:
 			c.host.NoRoom(false)
 		case partition.OutOfSequence, partition.UnknownProducer:
-			p.Early = c.producers.early.Wait(p.Batch, p)
+			p.Early = c.producers.outOfOrder.Wait(p.Batch, p)
 		default:
 		}
 		return code
 	}
 	p.First, p.End = at.First, at.End
-	if next, ok := c.producers.early.Next(p.Batch); ok {
+	if next, ok := c.producers.outOfOrder.Next(p.Batch); ok {
 		next.Done(partition.OK)
 	}
 	if !at.Known {
 		c.host.Appended(p.Batch, at)
 	}
-	p.Batch = nil // the caller's again
+	p.Batch = nil // the caller may reuse the buffer
 	switch {
 	case p.Acks == partition.AcksAll:
-		c.producers.committed = p.queue(c.producers.committed)
-	case c.Waits(p.Acks):
-		c.producers.synced = p.queue(c.producers.synced)
+		c.producers.awaitingCommit = p.insertInto(c.producers.awaitingCommit)
+	case c.WaitsAfterAppend(p.Acks):
+		c.producers.awaitingFlush = p.insertInto(c.producers.awaitingFlush)
 	}
 	if !at.Known {
 		c.Step(now, replica.Appended{End: p.End})
-		c.FlushAtOnce(now)
+		c.FlushInline(now)
 	}
 	return partition.OK
 }
 
-// Waits reports whether a producer that asks for these acks waits after the append.
-func (c *Copy) Waits(acks partition.Acks) bool {
+// WaitsAfterAppend reports whether a producer with these acks has to wait for a commit or a flush
+// after the append.
+func (c *Replica) WaitsAfterAppend(acks partition.Acks) bool {
 	return acks == partition.AcksAll || acks == partition.AcksLeader && c.Topic.Durability == partition.Synced
 }
 
-// queue adds p to the callers that wait, in the order of the ends of their batches.
-func (p *Producer) queue(waiters []*Producer) []*Producer {
+// insertInto inserts p into waiters, which is sorted by End.
+func (p *Producer) insertInto(waiters []*Producer) []*Producer {
 	i := len(waiters)
-	for i > 0 && waiters[i-1].End > p.End { // only before others if it has been sent again
+	for i > 0 && waiters[i-1].End > p.End { // only a retried batch can end before those already waiting
 		i--
 	}
 	return slices.Insert(waiters, i, p)
 }
 
-// Withdraw forgets a producer that no longer waits.
-func (c *Copy) Withdraw(p *Producer) {
+// Withdraw removes a producer that has stopped waiting.
+func (c *Replica) Withdraw(p *Producer) {
 	same := func(other *Producer) bool { return other == p }
-	c.producers.committed = slices.DeleteFunc(c.producers.committed, same)
-	c.producers.synced = slices.DeleteFunc(c.producers.synced, same)
-	c.producers.early.Leave(p)
+	c.producers.awaitingCommit = slices.DeleteFunc(c.producers.awaitingCommit, same)
+	c.producers.awaitingFlush = slices.DeleteFunc(c.producers.awaitingFlush, same)
+	c.producers.outOfOrder.Leave(p)
 }
 
-// HasProducers reports whether a producer waits for its batch to be safe.
-func (c *Copy) HasProducers() bool { return len(c.producers.committed)+len(c.producers.synced) > 0 }
+// HasProducers reports whether any producer is waiting for a commit or a flush.
+func (c *Replica) HasProducers() bool {
+	return len(c.producers.awaitingCommit)+len(c.producers.awaitingFlush) > 0
+}
 
-// AnswerProducers answers the producers whose batch the high watermark has passed, or the flushed
-// end where the leader's own copy is enough. It follows each input.
-func (c *Copy) AnswerProducers() {
+// AnswerProducers completes the producers whose batch is below the high watermark, or below the
+// flushed offset if they wait only for the leader. The host calls it after each input.
+func (c *Replica) AnswerProducers() {
 	if c.Leader == nil {
 		return
 	}
-	if len(c.producers.committed) > 0 {
-		c.producers.committed = answerBelow(c.producers.committed, c.HighWatermark(), c.Leader.CommitCode())
+	if len(c.producers.awaitingCommit) > 0 {
+		c.producers.awaitingCommit = completeUpTo(c.producers.awaitingCommit, c.HighWatermark(), c.Leader.CommitCode())
 	}
-	if len(c.producers.synced) > 0 {
-		c.producers.synced = answerBelow(c.producers.synced, c.Log.Flushed(), partition.OK)
+	if len(c.producers.awaitingFlush) > 0 {
+		c.producers.awaitingFlush = completeUpTo(c.producers.awaitingFlush, c.Log.Flushed(), partition.OK)
 	}
 }
 
-// answerAll answers all producers that wait. Of the early ones nothing was written.
-func (c *Copy) answerAll(code partition.Code) {
-	c.producers.committed = answerBelow(c.producers.committed, math.MaxInt64, code)
-	c.producers.synced = answerBelow(c.producers.synced, math.MaxInt64, code)
-	for _, p := range c.producers.early.All() {
+// failProducers completes all waiting producers with code. Those in the reorder buffer get
+// NotLeader, because their batches were not written.
+func (c *Replica) failProducers(code partition.Code) {
+	c.producers.awaitingCommit = completeUpTo(c.producers.awaitingCommit, math.MaxInt64, code)
+	c.producers.awaitingFlush = completeUpTo(c.producers.awaitingFlush, math.MaxInt64, code)
+	for _, p := range c.producers.outOfOrder.All() {
 		p.Done(partition.NotLeader)
 	}
 }
 
-// answerBelow answers the producers whose batches end at end or before, and returns the others.
-func answerBelow(waiters []*Producer, end log.Offset, code partition.Code) []*Producer {
+// completeUpTo completes the producers whose batches end at or before end, and returns the others.
+func completeUpTo(waiters []*Producer, end log.Offset, code partition.Code) []*Producer {
 	n := 0
 	for n < len(waiters) && waiters[n].End <= end {
 		waiters[n].Done(code)

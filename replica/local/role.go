@@ -6,20 +6,20 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A Role is what a copy does in one leader epoch. It is a value: a change of role makes a new one.
-// So a request compares pointers to find out whether its role still lasts.
+// A Role is a replica's role in one leader epoch. It is immutable and every role change creates a
+// new one, so a request can compare pointers to detect that the role has changed.
 type Role struct {
-	Epoch  log.Epoch // NoEpoch: the copy has no role
+	Epoch  log.Epoch // NoEpoch if the replica has no role
 	Leader partition.BrokerID
-	Leads  bool       // this copy leads, and may answer as leader
-	Begin  log.Offset // a leader's log end at the start of its epoch
+	Leads  bool       // the replica is the leader and may serve requests
+	Begin  log.Offset // the leader's log end at the start of its epoch
 }
 
-// Role returns the present role. It may be called at any time.
-func (c *Copy) Role() *Role { return c.role.Load() }
+// Role returns the current role. It may be called from any goroutine.
+func (c *Replica) Role() *Role { return c.role.Load() }
 
-// publish makes the role visible that the copy has just taken.
-func (c *Copy) publish() {
+// publishRole makes the replica's new role visible to other goroutines.
+func (c *Replica) publishRole() {
 	r := &Role{Epoch: c.State.Epoch, Leader: c.State.Leader, Leads: c.Leader != nil}
 	if r.Leads {
 		r.Begin = c.Log.End()
@@ -27,20 +27,20 @@ func (c *Copy) publish() {
 	c.role.Store(r)
 }
 
-// Retire makes known that the copy has no role any more.
-func (c *Copy) Retire() { c.role.Store(&Role{Epoch: log.NoEpoch}) }
+// Retire publishes that the replica has no role.
+func (c *Replica) Retire() { c.role.Store(&Role{Epoch: log.NoEpoch}) }
 
-// View is what the copy says of itself to a request that came in a role.
-func (c *Copy) View(in *Role) replica.View {
+// View returns the replica's current state for a request that was accepted in the role in.
+func (c *Replica) View(in *Role) replica.View {
 	return replica.View{Leads: c.Role() == in, Start: c.Log.FirstLive(), High: c.HighWatermark(), End: c.Log.End()}
 }
 
-// Admit decides about a request for a partition that must be led here. st is the newest metadata of
-// the partition, or nil. role is that of the copy, or nil if there is none. epoch is the leader epoch
-// that the request names, or NoEpoch.
+// Admit returns OK, or the code with which to reject a request that needs this broker to be the
+// partition's leader. st is the partition's latest metadata, or nil. role is the local replica's
+// role, or nil if there is no replica. epoch is the leader epoch in the request, or NoEpoch.
 //
-// If the code is NotLeader, the copy may still be about to take its role. If it is UnknownPartition or
-// UnknownEpoch, newer metadata may be on their way.
+// NotLeader may mean that the replica is about to become leader. UnknownPartition and UnknownEpoch
+// may mean that this broker's metadata is out of date.
 func Admit(st *partition.State, role *Role, epoch log.Epoch) partition.Code {
 	switch {
 	case st == nil:

@@ -8,52 +8,54 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A Request is a fetch of a follower, or a read, that is being answered. The broker around it waits.
+// A Request is a fetch from a follower or a consumer that is being served. The host does the
+// waiting.
 type Request struct {
 	replica.Serving
 	Parts []Part
-	Data  [][]byte // what was gathered, by part; the asker keeps it
+	Data  [][]byte // the batches read, indexed like Parts; the requester may keep them
 }
 
 // A Part is one partition of a request.
 type Part struct {
 	replica.Served
-	Copy   *Copy // nil: there is none
-	Role   *Role // in which it was admitted
-	parked *Parked
-	entry  Parked // for parked to point at
+	Copy    *Replica // nil if the broker has no replica of the partition
+	Role    *Role    // the replica's role when the request was accepted
+	delayed *Delayed
+	entry   Delayed // storage for delayed, which saves an allocation
 }
 
-// Judge has a leader judge its part of a fetch. The copy's owner calls it. Judge returns the role of
-// that moment, and the verdict. The verdict is nil if there is none.
-func (c *Copy) Judge(now time.Time, from partition.BrokerID, n replica.FetchNumber, asked *replica.FetchPartition, s *replica.Served) (*Role, *replica.FetchVerdict) {
+// HandleFetch has the leader validate one partition of a follower's fetch, and stores the result in
+// s. The owner calls it. It returns the replica's current role and the verdict, which is nil if the
+// replica is not the leader.
+func (c *Replica) HandleFetch(now time.Time, from partition.BrokerID, n replica.FetchNumber, req *replica.FetchPartition, s *replica.Served) (*Role, *replica.FetchVerdict) {
 	role := c.Role()
 	s.Answer.Code = partition.NotLeader
 	if c.Lost.Load() || c.State == nil {
 		return role, nil
 	}
 	if c.Leader == nil {
-		s.Answer = replica.NotLeading(c.State.Epoch, *asked)
+		s.Answer = replica.NotLeading(c.State.Epoch, *req)
 		return role, nil
 	}
-	e, end, known := c.Log.EndOf(asked.LastEpoch)
+	e, end, known := c.Log.EndOf(req.LastEpoch)
 	v := c.Step(now, replica.Fetched{
-		From: from, BrokerEpoch: n.Broker, Sequence: n.Sequence, Partition: *asked,
+		From: from, BrokerEpoch: n.Broker, Sequence: n.Sequence, Partition: *req,
 		LogEpoch: e, LogEnd: end, Known: known, LogStart: c.Log.Start(),
 	}).Fetch
 	if v == nil {
 		return role, nil
 	}
-	s.Judge(v)
-	if asked.MaxBytes != 0 && (v.Read || v.Diverging) {
-		c.Overtake(from, n)
+	s.SetVerdict(v)
+	if req.MaxBytes != 0 && (v.Read || v.Diverging) {
+		c.RemoveOlderFetch(from, n)
 	}
 	return role, v
 }
 
-// Gather reads what the asker may have, and reports whether that is to be told now.
-// again says that the partitions were looked at some time ago.
-func (q *Request) Gather(again bool) bool {
+// Gather reads the records for the response, and reports whether the response should be sent now.
+// refresh must be true unless the partitions were validated just now.
+func (q *Request) Gather(refresh bool) bool {
 	if q.Data == nil {
 		q.Data = make([][]byte, len(q.Parts))
 	}
@@ -61,7 +63,7 @@ func (q *Request) Gather(again bool) bool {
 	for i := range q.Parts {
 		p := &q.Parts[i]
 		q.Data[i] = nil
-		if again && p.Copy != nil {
+		if refresh && p.Copy != nil {
 			q.Refresh(&p.Served, p.Copy.View(p.Role))
 		}
 		upTo, limit, ok := q.Next(&p.Served)
@@ -70,8 +72,8 @@ func (q *Request) Gather(again bool) bool {
 		}
 		b, err := p.Copy.Log.Read(p.From, upTo, limit)
 		if err != nil {
-			q.Fail(&p.Served, p.fault(err))
-		} else if q.Take(&p.Served, len(b), p.leads(), p.Copy.Log.RemovedBelow()) {
+			q.Fail(&p.Served, p.readErrorCode(err))
+		} else if q.Take(&p.Served, len(b), p.stillLeader(), p.Copy.Log.RemovedBelow()) {
 			q.Data[i] = b
 		}
 		switch {
@@ -85,61 +87,63 @@ func (q *Request) Gather(again bool) bool {
 	return q.Enough()
 }
 
-// leads reports whether the copy is still in the role in which it was asked.
-func (p *Part) leads() bool { return p.Copy.Role() == p.Role }
+// stillLeader reports whether the replica still has the role in which it accepted the request.
+func (p *Part) stillLeader() bool { return p.Copy.Role() == p.Role }
 
-func (p *Part) fault(err error) partition.Code {
-	if !p.leads() {
+func (p *Part) readErrorCode(err error) partition.Code {
+	if !p.stillLeader() {
 		return partition.NotLeader
 	}
 	return p.Copy.ReadFault(p.From, err)
 }
 
-// ReadFault notes that a read has failed, and returns what the asker is told. While another replica
-// may take over, it asks again there.
-func (c *Copy) ReadFault(from log.Offset, err error) partition.Code {
+// ReadFault reports a failed read to the host and returns the code for the requester. If the log is
+// damaged and another replica can take over, the code is NotLeader, so that the requester retries
+// there.
+func (c *Replica) ReadFault(from log.Offset, err error) partition.Code {
 	c.host.Unread(from, err)
 	if !log.Unreadable(err) {
 		return replica.ReadCode(err)
 	}
 	c.host.Damaged(err)
-	if !c.alone.Load() {
+	if !c.soleISRMember.Load() {
 		return partition.NotLeader
 	}
-	return partition.CorruptBatch // no other copy can help
+	return partition.CorruptBatch // no other replica can take over
 }
 
-// Park parks the request at each partition that may have something for it.
-func (q *Request) Park(b Bell) {
+// StartWaiting adds the request to the wait list of each partition that may get records for it.
+func (q *Request) StartWaiting(w Waker) {
 	for i := range q.Parts {
 		p := &q.Parts[i]
-		at, ok := q.Parked(&p.Served)
+		seen, ok := q.Delayed(&p.Served)
 		if !ok {
 			continue
 		}
-		p.unpark()
-		p.entry = Parked{Bell: b, Role: p.Role, Parked: at}
-		p.parked = &p.entry
-		p.Copy.Park(p.parked)
+		p.stopWaiting()
+		p.entry = Delayed{Bell: w, Role: p.Role, Parked: seen}
+		p.delayed = &p.entry
+		p.Copy.AddDelayed(p.delayed)
 	}
 }
 
-// Unpark takes all entries of the request out.
-func (q *Request) Unpark() {
+// StopWaiting removes the request from all wait lists.
+func (q *Request) StopWaiting() {
 	for i := range q.Parts {
-		q.Parts[i].unpark()
+		q.Parts[i].stopWaiting()
 	}
 }
 
-func (p *Part) unpark() {
-	if p.parked != nil {
-		p.Copy.Unpark(p.parked)
-		p.parked = nil
+func (p *Part) stopWaiting() {
+	if p.delayed != nil {
+		p.Copy.RemoveDelayed(p.delayed)
+		p.delayed = nil
 	}
 }
 
-// HasNews reports whether a follower that waits must hear something within a lull.
-func (q *Request) HasNews() bool {
+// HasUpdate reports whether the follower must get a response within [replica.HighWatermarkDelay],
+// even without records.
+func (q *Request) HasUpdate() bool {
 	for i := range q.Parts {
 		if q.Parts[i].News {
 			return true
@@ -148,8 +152,8 @@ func (q *Request) HasNews() bool {
 	return false
 }
 
-// Tell puts the answers into a response.
-func (q *Request) Tell(resp *replica.FetchResponse) {
+// FillResponse appends the result of each partition to resp.
+func (q *Request) FillResponse(resp *replica.FetchResponse) {
 	for i := range q.Parts {
 		resp.Partitions = append(resp.Partitions, q.Parts[i].Answer)
 	}

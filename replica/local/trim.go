@@ -10,17 +10,17 @@ import (
 	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
-// KeptFor returns how long a topic keeps records by their time; 0: for good.
-func KeptFor(t partition.TopicConfig) time.Duration {
+// RetentionTime returns how long a topic retains records, or 0 if they never expire.
+func RetentionTime(t partition.TopicConfig) time.Duration {
 	if t.Compact && !t.CompactAndDelete {
 		return 0
 	}
 	return max(t.Retention, 0)
 }
 
-// Retain removes the segments that the topic does not keep. The copy must lead: followers go
-// after their leader. Retain runs beside the owner.
-func (c *Copy) Retain(now time.Time, t partition.TopicConfig) {
+// Retain deletes the segments that exceed the topic's retention limits. The replica must be the
+// leader, because followers adopt their leader's log start. Retain runs off the owner goroutine.
+func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 	p, high := retention.PolicyOf(t), c.HighWatermark()
 	l := c.lockArrivals()
 	old := min(l.arrivals.OlderThan(now, p.Age), high)
@@ -41,19 +41,19 @@ func (c *Copy) Retain(now time.Time, t partition.TopicConfig) {
 // ShortenGrace removes the segments that are kept only because of an upgrade, and that the earlier
 // release would have deleted by now: full segments whose timestamps have expired. It is for a
 // leader whose disk is nearly full, and reports whether it removed any.
-func (c *Copy) ShortenGrace(now time.Time, t partition.TopicConfig) bool {
+func (c *Replica) ShortenGrace(now time.Time, t partition.TopicConfig) bool {
 	start := c.Log.Start()
 	l := c.lockArrivals()
 	upTo := min(l.arrivals.Upgrade.End-1, c.HighWatermark()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
-		c.expire(now, log.Retention{Age: KeptFor(t)}, upTo)
+		c.expire(now, log.Retention{Age: RetentionTime(t)}, upTo)
 	}
 	return c.Log.Start() > start
 }
 
-// expire removes the segments below upTo that keep does not cover.
-func (c *Copy) expire(now time.Time, keep log.Retention, upTo log.Offset) {
+// expire deletes the segments below upTo that exceed the limits in keep.
+func (c *Replica) expire(now time.Time, keep log.Retention, upTo log.Offset) {
 	start, roll, err := c.Log.Expired(now, keep, upTo)
 	if err == nil && roll && c.host.Roll() {
 		start, _, err = c.Log.Expired(now, keep, upTo)
@@ -62,12 +62,12 @@ func (c *Copy) expire(now time.Time, keep log.Retention, upTo log.Offset) {
 		c.host.Keeps("retention", err)
 		return
 	}
-	_ = c.Trim(start) // the host knows
+	_ = c.Trim(start) // Trim reports errors to the host
 }
 
-// Trim removes what lies below start, and tells the machine where the log starts now. It runs
-// beside the owner.
-func (c *Copy) Trim(start log.Offset) error {
+// Trim deletes the records below start and notifies the state machine of the new log start. It runs
+// off the owner goroutine.
+func (c *Replica) Trim(start log.Offset) error {
 	before := c.Log.Start()
 	deleteBefore := c.Log.DeleteBefore
 	if c.mayWriteNewFormats() {
@@ -75,7 +75,7 @@ func (c *Copy) Trim(start log.Offset) error {
 	}
 	err := deleteBefore(start)
 	now := c.Log.Start()
-	if err == nil && now == c.Log.End() && c.Log.ActiveBase() < now && c.host.Roll() { // all of it is gone, and its segment can go too
+	if err == nil && now == c.Log.End() && c.Log.ActiveBase() < now && c.host.Roll() { // every record is deleted, so the active segment can be deleted too
 		err = c.Log.DeleteBefore(now)
 	}
 	if err != nil {
@@ -91,25 +91,26 @@ func (c *Copy) Trim(start log.Offset) error {
 		if err == nil {
 			below = max(below, start)
 		}
-		c.TakenOut(below)
+		c.NotifyRemoved(below)
 	}
 	return err
 }
 
-// TakenOut tells the machine that something was taken out of the log: all below an offset, or
-// superseded records.
-func (c *Copy) TakenOut(below log.Offset) {
+// NotifyRemoved notifies the state machine that records were removed from the log, either by
+// deleting everything below an offset or by compaction.
+func (c *Replica) NotifyRemoved(below log.Offset) {
 	c.host.Own(func(now time.Time) {
 		if c.Leader != nil {
 			below = c.Log.FirstLive() // followers must delete no more than the leader has
 		}
-		c.Step(now, replica.Started{Start: c.Log.Start(), Below: below, Removed: c.Log.RemovedBelow()})
+		c.Step(now, replica.LogTrimmed{Start: c.Log.Start(), Below: below, Removed: c.Log.RemovedBelow()})
 	})
 }
 
-// knownCommitted returns the high watermark that a new leader starts with. Only committed records
-// are deleted, so a partly deleted batch is committed, even if a restart has lost that knowledge.
-func (c *Copy) knownCommitted() log.Offset {
+// initialHighWatermark returns the high watermark that a new leader starts with. Only committed
+// records are deleted, so a partly deleted batch is committed, even if a restart has lost that
+// knowledge.
+func (c *Replica) initialHighWatermark() log.Offset {
 	high, first := c.HighWatermark(), c.Log.FirstLive()
 	if first <= max(high, c.Log.Start()) {
 		return high

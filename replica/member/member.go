@@ -1,8 +1,9 @@
-// Package member decides what a broker tells the controller about itself. Applications should not
-// import this package, because only what package samsa names from it is stable.
+// Package member holds a broker's side of cluster membership: registration, heartbeats and reports
+// of damaged replicas. Applications should not import this package, because only the names that
+// package samsa re-exports are stable.
 //
-// A [Member] is pure. The broker around it, or the simulator, sends the requests and hands it the
-// answers.
+// A [Member] does no I/O. The broker or the simulator sends the requests and passes it the
+// responses.
 package member
 
 import (
@@ -16,153 +17,160 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// A Member is a broker in one life, as the controller knows it.
+// A Member is the membership state of one incarnation of a broker.
 //
-// Methods that return news say whether the heartbeat under way tells something else. Then it is
-// ended, and the next one follows at once. A Member is not safe for concurrent use.
+// A method that returns changed reports whether the heartbeat in flight has become out of date. If
+// so, the caller cancels it and sends the next one immediately. A Member is not safe for concurrent
+// use.
 type Member struct {
-	self    partition.BrokerID
-	rest    time.Duration // how long a disk that was full must have refused nothing
-	epoch   partition.BrokerEpoch
-	stops   bool
-	stalled bool
-	full    bool
-	refused time.Time // when the full disk last refused a record
+	self         partition.BrokerID
+	fullCooldown time.Duration // how long after the last failed write the disk still counts as full
+	epoch        partition.BrokerEpoch
+	stopping     bool
+	diskStalled  bool
+	diskFull     bool
+	lastFullAt   time.Time // when a write last failed because the disk was full
 
-	duplicate time.Time // since when the controller has refused the broker ID as that of a live broker; zero: it has not
-	warned    bool      // this has been reported
+	duplicateSince    time.Time // when the controller first rejected the broker ID as a duplicate; zero if it has not
+	duplicateReported bool      // the duplicate ID has been reported
 
-	telling map[partition.ID]bool // damaged copies of which the controller is being told
-	again   map[partition.ID]bool // those of which it must be told again
+	discardsInFlight map[partition.ID]bool // replicas with a Discard request in flight
+	discardRetries   map[partition.ID]bool // replicas whose Discard request failed and must be resent
 }
 
-// New returns a member that is not registered.
-func New(self partition.BrokerID, rest time.Duration) *Member {
-	return &Member{self: self, rest: rest, telling: make(map[partition.ID]bool), again: make(map[partition.ID]bool)}
+// New returns an unregistered member. fullCooldown is how long a full disk must go without a failed
+// write before it can be reported as usable again.
+func New(self partition.BrokerID, fullCooldown time.Duration) *Member {
+	return &Member{self: self, fullCooldown: fullCooldown, discardsInFlight: make(map[partition.ID]bool), discardRetries: make(map[partition.ID]bool)}
 }
 
-// Epoch returns the broker epoch of this life, or 0 while it is not registered.
+// Epoch returns the broker epoch of this incarnation, or 0 while it is not registered.
 func (m *Member) Epoch() partition.BrokerEpoch { return m.epoch }
 
-// Register notes the broker epoch that the controller has given.
+// Register records the broker epoch that the controller has assigned.
 func (m *Member) Register(epoch partition.BrokerEpoch) {
-	m.epoch, m.duplicate, m.warned = epoch, time.Time{}, false
+	m.epoch, m.duplicateSince, m.duplicateReported = epoch, time.Time{}, false
 }
 
-// Refused takes the refusal of a registration. It reports, once, that another live broker has this
-// broker's ID. It waits for two sessions, because the controller may take a dead broker for a live
-// one that long.
-func (m *Member) Refused(now time.Time, code partition.Code, session time.Duration) (news bool) {
+// Refused handles a rejected registration. It returns true, once, when the caller should warn that
+// another live broker has this broker's ID. It waits for two session timeouts first, because the
+// controller may consider a dead broker alive for that long.
+func (m *Member) Refused(now time.Time, code partition.Code, session time.Duration) (warn bool) {
 	if code != partition.DuplicateBroker {
 		return false
 	}
-	if m.duplicate.IsZero() {
-		m.duplicate = now
+	if m.duplicateSince.IsZero() {
+		m.duplicateSince = now
 	}
-	news = !m.warned && now.Sub(m.duplicate) >= 2*session
-	m.warned = m.warned || news
-	return news
+	warn = !m.duplicateReported && now.Sub(m.duplicateSince) >= 2*session
+	m.duplicateReported = m.duplicateReported || warn
+	return warn
 }
 
 // Duplicate reports whether the controller refuses to register this broker, because another live
 // broker has its ID.
-func (m *Member) Duplicate() bool { return !m.duplicate.IsZero() }
+func (m *Member) Duplicate() bool { return !m.duplicateSince.IsZero() }
 
 // Heartbeat returns the next heartbeat of a broker that has applied the metadata up to an offset.
 func (m *Member) Heartbeat(applied log.Offset) control.HeartbeatRequest {
 	return control.HeartbeatRequest{
 		Level: partition.NewestLevel, Broker: m.self, Epoch: m.epoch, Applied: applied,
-		WantStop: m.stops, Full: m.full || m.stalled,
+		WantStop: m.stopping, Full: m.diskFull || m.diskStalled,
 	}
 }
 
-// Leave returns the last heartbeat of a broker whose disk has failed: others must lead at once.
+// Leave returns the final heartbeat of a broker whose disk has failed. It asks to be fenced, so
+// that other brokers take over its partitions immediately.
 func (m *Member) Leave(applied log.Offset) control.HeartbeatRequest {
 	req := m.Heartbeat(applied)
 	req.WantStop, req.Full, req.WantFence = false, false, true
 	return req
 }
 
-// A Turn says when a broker sends its next request.
-type Turn uint8
+// A Schedule says when a broker sends its next request to the controller.
+type Schedule uint8
 
-// Pause is how long a broker waits after a refusal that no event ends.
+// Pause is how long a broker waits before it retries a rejected request.
 const Pause = 20 * time.Millisecond
 
-// The turns.
+// The schedules.
 const (
-	AtOnce     Turn = iota
-	AtNews          // when the metadata change, or after a pause
-	Later           // after a pause
-	Superseded      // never: another process has this broker's id
+	AtOnce           Schedule = iota
+	OnMetadataChange          // when the metadata changes, or after Pause
+	Later                     // after Pause
+	Superseded                // never, because another process has registered with this broker's ID
 )
 
-// Answered takes the answer to a heartbeat.
-func (m *Member) Answered(resp control.HeartbeatResponse) Turn {
+// Answered handles a heartbeat response and returns when to send the next request.
+func (m *Member) Answered(resp control.HeartbeatResponse) Schedule {
 	switch {
 	case resp.Code == partition.StaleBroker:
 		return Superseded
 	case resp.Code == partition.UnknownBroker:
-		m.epoch = 0 // it registers again
+		m.epoch = 0 // the broker must register again
 		return AtOnce
 	case resp.Code != partition.OK:
 		return Later
 	case resp.Fenced:
-		return AtNews // what it asks for comes as a record
+		return OnMetadataChange // the unfencing arrives as a metadata record
 	default:
-		return AtOnce // the controller has kept the heartbeat for its interval
+		return AtOnce // the controller has already delayed the response by the heartbeat interval
 	}
 }
 
-// Stop asks the controller to let the broker go.
-func (m *Member) Stop() { m.stops = true }
+// Stop makes the following heartbeats request a controlled shutdown.
+func (m *Member) Stop() { m.stopping = true }
 
-// Stall notes whether the disk answers. The controller treats a disk that does not as a full one.
-func (m *Member) Stall(on bool) { m.stalled = on }
+// Stall sets whether the disk is unresponsive. Heartbeats report an unresponsive disk as full.
+func (m *Member) Stall(on bool) { m.diskStalled = on }
 
-// NoRoom notes that there was no room for a record, or for a new copy.
-func (m *Member) NoRoom(now time.Time) (news bool) {
-	news = !m.full
-	m.full, m.refused = true, now
-	return news
+// MarkFull records that a write, or the creation of a replica, failed because the disk is full.
+func (m *Member) MarkFull(now time.Time) (changed bool) {
+	changed = !m.diskFull
+	m.diskFull, m.lastFullAt = true, now
+	return changed
 }
 
-// Rested reports whether a full disk has refused nothing for a while. If it also has ample space,
-// Room takes back that it is full. So a few bytes that are freed do not move leaders to and fro.
-func (m *Member) Rested(now time.Time) bool { return m.full && now.Sub(m.refused) >= m.rest }
-
-// Room notes that the disk has ample space again.
-func (m *Member) Room(now time.Time) (news bool) {
-	news = m.Rested(now)
-	m.full = m.full && !news
-	return news
+// CooledDown reports whether the disk is marked full but no write has failed for the cooldown
+// period. The cooldown keeps a few freed bytes from moving leadership back and forth.
+func (m *Member) CooledDown(now time.Time) bool {
+	return m.diskFull && now.Sub(m.lastFullAt) >= m.fullCooldown
 }
 
-// Discard returns the request to have a damaged copy rebuilt. It is false while the controller is
-// being told. The decision comes as metadata. Spoke is the newest epoch in which the copy has
-// had a role.
-func (m *Member) Discard(id partition.ID, spoke log.Epoch) (replica.Discard, bool) {
-	if m.telling[id] {
+// ClearFull is called when the disk has ample free space. It clears the full mark if
+// [Member.CooledDown] is true.
+func (m *Member) ClearFull(now time.Time) (changed bool) {
+	changed = m.CooledDown(now)
+	m.diskFull = m.diskFull && !changed
+	return changed
+}
+
+// Discard returns the request that asks the controller to let a damaged replica be rebuilt, or
+// false if one is already in flight. The decision arrives through the metadata. lastRoleEpoch is
+// the latest epoch in which the replica was leader or follower.
+func (m *Member) Discard(id partition.ID, lastRoleEpoch log.Epoch) (replica.Discard, bool) {
+	if m.discardsInFlight[id] {
 		return replica.Discard{}, false
 	}
-	m.telling[id] = true
-	return replica.Discard{From: m.self, BrokerEpoch: m.epoch, ID: id, Epoch: spoke}, true
+	m.discardsInFlight[id] = true
+	return replica.Discard{From: m.self, BrokerEpoch: m.epoch, ID: id, Epoch: lastRoleEpoch}, true
 }
 
-// Discarded takes the answer to such a request. If it failed, it is sent again; see [Member.Again].
+// Discarded records that a Discard request has finished. A failed one is queued for
+// [Member.TakeDiscardRetries].
 func (m *Member) Discarded(id partition.ID, failed bool) {
-	delete(m.telling, id)
+	delete(m.discardsInFlight, id)
 	if failed {
-		m.again[id] = true
+		m.discardRetries[id] = true
 	}
 }
 
-// Again returns the copies of which the controller must be told again, once.
-func (m *Member) Again() []partition.ID {
-	if len(m.again) == 0 {
+// TakeDiscardRetries returns and clears the partitions whose Discard request must be resent.
+func (m *Member) TakeDiscardRetries() []partition.ID {
+	if len(m.discardRetries) == 0 {
 		return nil
 	}
-	ids := slices.SortedFunc(maps.Keys(m.again), partition.ID.Compare)
-	clear(m.again)
+	ids := slices.SortedFunc(maps.Keys(m.discardRetries), partition.ID.Compare)
+	clear(m.discardRetries)
 	return ids
 }

@@ -10,61 +10,61 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-func TestAnswersDecideWhatFollows(t *testing.T) {
+func TestHeartbeatResponseSchedulesNextRequest(t *testing.T) {
 	for _, tt := range []struct {
-		resp  control.HeartbeatResponse
-		turn  Turn
-		epoch partition.BrokerEpoch
+		resp     control.HeartbeatResponse
+		schedule Schedule
+		epoch    partition.BrokerEpoch
 	}{
 		{control.HeartbeatResponse{}, AtOnce, 7},
-		{control.HeartbeatResponse{Fenced: true}, AtNews, 7},
+		{control.HeartbeatResponse{Fenced: true}, OnMetadataChange, 7},
 		{control.HeartbeatResponse{Code: partition.NotController}, Later, 7},
 		{control.HeartbeatResponse{Code: partition.UnknownBroker}, AtOnce, 0},
 		{control.HeartbeatResponse{Code: partition.StaleBroker}, Superseded, 7},
 	} {
 		m := New(1, time.Second)
 		m.Register(7)
-		require.Equal(t, tt.turn, m.Answered(tt.resp), "%+v", tt.resp)
+		require.Equal(t, tt.schedule, m.Answered(tt.resp), "%+v", tt.resp)
 		require.Equal(t, tt.epoch, m.Epoch(), "%+v", tt.resp)
 	}
 }
 
-// A disk that was full counts as full until it has refused nothing for a while.
-func TestAFullDiskIsReported(t *testing.T) {
+// A full disk is reported as full until no write has failed for the cooldown period.
+func TestHeartbeatReportsFullDisk(t *testing.T) {
 	m := New(1, time.Second)
 	now := time.Unix(1, 0)
 	require.False(t, m.Heartbeat(0).Full)
-	require.True(t, m.NoRoom(now))
-	require.False(t, m.NoRoom(now.Add(time.Second)), "it is known")
+	require.True(t, m.MarkFull(now))
+	require.False(t, m.MarkFull(now.Add(time.Second)), "already reported")
 	require.True(t, m.Heartbeat(0).Full)
-	require.False(t, m.Room(now.Add(1500*time.Millisecond)), "it has refused a record half a second ago")
+	require.False(t, m.ClearFull(now.Add(1500*time.Millisecond)), "a write failed half a second ago")
 	require.True(t, m.Heartbeat(0).Full)
-	require.True(t, m.Room(now.Add(2*time.Second)))
+	require.True(t, m.ClearFull(now.Add(2*time.Second)))
 	require.False(t, m.Heartbeat(0).Full)
 	m.Stall(true)
 	require.True(t, m.Heartbeat(0).Full)
 	require.Equal(t, control.HeartbeatRequest{Level: partition.NewestLevel, Broker: 1, Applied: 3, WantFence: true}, m.Leave(3))
 }
 
-func TestADiscardIsToldUntilItIsAnswered(t *testing.T) {
+func TestDiscardIsRetriedUntilItSucceeds(t *testing.T) {
 	m := New(1, time.Second)
 	id := partition.ID{Partition: 4}
 	d, ok := m.Discard(id, 5)
 	require.True(t, ok)
 	require.Equal(t, id, d.ID)
 	_, ok = m.Discard(id, 5)
-	require.False(t, ok, "the controller is being told")
+	require.False(t, ok, "a request is in flight")
 	m.Discarded(id, true)
-	require.Equal(t, []partition.ID{id}, m.Again())
-	require.Empty(t, m.Again())
+	require.Equal(t, []partition.ID{id}, m.TakeDiscardRetries())
+	require.Empty(t, m.TakeDiscardRetries())
 	_, ok = m.Discard(id, 5)
 	require.True(t, ok)
 	m.Discarded(id, false)
-	require.Empty(t, m.Again())
+	require.Empty(t, m.TakeDiscardRetries())
 }
 
-// The controller may take a dead broker for a live one for a while, so the warning waits.
-func TestADuplicateIDIsReportedOnce(t *testing.T) {
+// The warning is delayed, because the controller may consider a dead broker alive for a while.
+func TestDuplicateBrokerIDIsReportedOnce(t *testing.T) {
 	m, now := New(1, time.Second), time.Unix(1, 0)
 	refused := func(after time.Duration, code partition.Code) bool {
 		return m.Refused(now.Add(after), code, time.Second)
@@ -76,8 +76,8 @@ func TestADuplicateIDIsReportedOnce(t *testing.T) {
 	require.False(t, refused(1900*time.Millisecond, partition.DuplicateBroker))
 	require.False(t, refused(2*time.Second, partition.NotController))
 	require.True(t, refused(2*time.Second, partition.DuplicateBroker))
-	require.False(t, refused(time.Minute, partition.DuplicateBroker), "it is known")
+	require.False(t, refused(time.Minute, partition.DuplicateBroker), "already reported")
 	m.Register(7)
 	require.False(t, m.Duplicate())
-	require.False(t, refused(time.Hour, partition.DuplicateBroker), "another refusal, which has just begun")
+	require.False(t, refused(time.Hour, partition.DuplicateBroker), "registration restarts the wait")
 }

@@ -6,14 +6,15 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Awaited reports whether a broker waits to be let go until all others have applied the newest
-// metadata. Then each broker sends its next heartbeat at once.
-func Awaited(t *partition.Table) bool {
+// ShutdownPending reports whether some broker's controlled shutdown is waiting for all other
+// brokers to apply the latest metadata. If so, each broker sends its next heartbeat immediately.
+func ShutdownPending(t *partition.Table) bool {
 	return slices.ContainsFunc(t.Brokers(), func(b partition.Broker) bool { return b.Stopping && !b.Fenced })
 }
 
-// MayGo reports whether a broker that stops leads nothing any more, or is the last one.
-func MayGo(t *partition.Table, self partition.BrokerID) bool {
+// CanShutDown reports whether a stopping broker may exit: it is fenced and leads no partition, or
+// it is the last broker.
+func CanShutDown(t *partition.Table, self partition.BrokerID) bool {
 	if Alone(t, self) {
 		return true
 	}

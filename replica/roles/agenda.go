@@ -8,121 +8,123 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// An Agenda has the partitions whose roles must be looked at. Its methods must not overlap.
-// Make it with [NewAgenda].
-type Agenda struct {
-	self    partition.BrokerID
-	table   *partition.Table
-	has     func(partition.ID) bool // whether there is a copy here, or one is being made
-	pending map[partition.ID]bool
-	all     bool                  // a broker has changed: the peers of every copy may differ
-	later   bool                  // all must be looked at when the disk may have room
-	gone    map[partition.ID]bool // copies that a committed record has taken from this broker
+// A DirtySet tracks the partitions whose local replicas must be reconciled with the metadata.
+// Create one with [NewDirtySet]. It is not safe for concurrent use.
+type DirtySet struct {
+	self       partition.BrokerID
+	table      *partition.Table
+	hasReplica func(partition.ID) bool // reports whether a local replica exists or is being created
+	dirty      map[partition.ID]bool
+	allDirty   bool                  // every partition is dirty, for example because a broker has changed
+	postponed  bool                  // the next Resume marks every partition, to retry after a disk error
+	unassigned map[partition.ID]bool // replicas that a committed record has taken away from this broker
 }
 
-// NewAgenda returns an empty agenda of a broker. The table is the newest metadata. Has reports whether
-// the broker has a copy of a partition, or is making one.
-func NewAgenda(self partition.BrokerID, table *partition.Table, has func(partition.ID) bool) Agenda {
-	return Agenda{self: self, table: table, has: has, pending: make(map[partition.ID]bool), gone: make(map[partition.ID]bool)}
+// NewDirtySet returns an empty set for broker self. table is the latest metadata. hasReplica
+// reports whether the broker has, or is creating, a replica of a partition.
+func NewDirtySet(self partition.BrokerID, table *partition.Table, hasReplica func(partition.ID) bool) DirtySet {
+	return DirtySet{self: self, table: table, hasReplica: hasReplica, dirty: make(map[partition.ID]bool), unassigned: make(map[partition.ID]bool)}
 }
 
-// Applied notes what an entry has changed in the table.
-func (g *Agenda) Applied(changes partition.Changes) {
-	g.Look(changes.Partitions...)
-	g.noteGone(changes.Partitions)
-	for _, id := range changes.Topics { // all its partitions may be kept otherwise
-		topic, _ := g.table.TopicByID(id)
+// Applied marks the partitions that a metadata entry has affected.
+func (d *DirtySet) Applied(changes partition.Changes) {
+	d.Mark(changes.Partitions...)
+	d.updateUnassigned(changes.Partitions)
+	for _, id := range changes.Topics { // a configuration change affects all of the topic's partitions
+		topic, _ := d.table.TopicByID(id)
 		for i := range topic.Partitions {
-			g.pending[partition.ID{Topic: id, Partition: partition.PartitionID(i)}] = true
+			d.dirty[partition.ID{Topic: id, Partition: partition.PartitionID(i)}] = true
 		}
 	}
-	g.all = g.all || len(changes.Brokers) > 0 || changes.Level
+	d.allDirty = d.allDirty || len(changes.Brokers) > 0 || changes.Level
 }
 
-// Restored notes that the table is another one. A topic that was deleted meanwhile is in no
-// record that comes, so copies are all that this broker has.
-func (g *Agenda) Restored(copies []partition.ID) {
-	g.Look(copies...)
-	g.noteGone(copies)
-	g.all = true
+// Restored marks every partition after the table was replaced from a snapshot. replicas must list
+// all local replicas, because no later record mentions a topic that was deleted before the
+// snapshot.
+func (d *DirtySet) Restored(replicas []partition.ID) {
+	d.Mark(replicas...)
+	d.updateUnassigned(replicas)
+	d.allDirty = true
 }
 
-// noteGone remembers the partitions of which this broker has a copy and shall have none. A copy is
-// named by its topic's id, so no late news of a topic touches another one of its name.
-func (g *Agenda) noteGone(ids []partition.ID) {
+// updateUnassigned records which of the partitions have a local replica but are no longer assigned
+// to this broker. Replicas are identified by topic ID, so a late update for a topic cannot affect
+// another topic of the same name.
+func (d *DirtySet) updateUnassigned(ids []partition.ID) {
 	for _, id := range ids {
-		st, known := g.table.Partition(id)
-		if mine := known && slices.Contains(st.Replicas, g.self); !mine && g.has(id) {
-			g.gone[id] = true
+		st, known := d.table.Partition(id)
+		if mine := known && slices.Contains(st.Replicas, d.self); !mine && d.hasReplica(id) {
+			d.unassigned[id] = true
 		} else {
-			delete(g.gone, id)
+			delete(d.unassigned, id)
 		}
 	}
 }
 
-// Look has some partitions looked at.
-func (g *Agenda) Look(ids ...partition.ID) {
+// Mark marks partitions as dirty.
+func (d *DirtySet) Mark(ids ...partition.ID) {
 	for _, id := range ids {
-		g.pending[id] = true
+		d.dirty[id] = true
 	}
 }
 
-// LookAtAll has all partitions of this broker looked at.
-func (g *Agenda) LookAtAll() { g.all = true }
+// MarkAll marks all of this broker's partitions as dirty.
+func (d *DirtySet) MarkAll() { d.allDirty = true }
 
-// PutOff has all partitions looked at after the next call of [Agenda.Resume], because the disk has
-// refused something that may work later.
-func (g *Agenda) PutOff() { g.later = true }
+// Postpone makes the next call of [DirtySet.Resume] mark all partitions. It is used to retry after
+// a transient disk error.
+func (d *DirtySet) Postpone() { d.postponed = true }
 
-// Resume reports whether something was put off, which must be looked at now.
-func (g *Agenda) Resume() bool {
-	put := g.later
-	g.all, g.later = g.all || put, false
-	return put
+// Resume marks all partitions if work was postponed, and reports whether it was.
+func (d *DirtySet) Resume() bool {
+	postponed := d.postponed
+	d.allDirty, d.postponed = d.allDirty || postponed, false
+	return postponed
 }
 
-// IsEmpty reports whether the roles have caught up with the table.
-func (g *Agenda) IsEmpty() bool { return len(g.pending) == 0 && !g.all }
+// IsEmpty reports whether no partition is dirty.
+func (d *DirtySet) IsEmpty() bool { return len(d.dirty) == 0 && !d.allDirty }
 
-// Take returns the partitions that must be looked at, and empties the agenda.
-func (g *Agenda) Take() []partition.ID {
-	if g.all {
-		g.Look(g.table.PartitionsOf(g.self)...)
-		for id := range g.gone {
-			g.pending[id] = true
+// Take returns the dirty partitions, sorted by ID, and empties the set.
+func (d *DirtySet) Take() []partition.ID {
+	if d.allDirty {
+		d.Mark(d.table.PartitionsOf(d.self)...)
+		for id := range d.unassigned {
+			d.dirty[id] = true
 		}
 	}
-	ids := slices.SortedFunc(maps.Keys(g.pending), partition.ID.Compare)
-	clear(g.pending)
-	g.all = false
+	ids := slices.SortedFunc(maps.Keys(d.dirty), partition.ID.Compare)
+	clear(d.dirty)
+	d.allDirty = false
 	return ids
 }
 
-// View is what the table says of one partition. Epoch is that of the broker.
-func (g *Agenda) View(id partition.ID, epoch partition.BrokerEpoch) View {
-	a, mine := replica.Assign(g.table, id, g.self, epoch)
-	topic, _ := g.table.TopicByID(id.Topic)
+// View returns the metadata of one partition. epoch is this broker's epoch.
+func (d *DirtySet) View(id partition.ID, epoch partition.BrokerEpoch) View {
+	a, mine := replica.Assign(d.table, id, d.self, epoch)
+	topic, _ := d.table.TopicByID(id.Topic)
 	return View{
-		Assignment: a, Topic: topic.Config, Mine: mine, Gone: g.gone[id] && replica.Gone(g.table, id, g.self, epoch),
-		Level: g.table.Level(), Predates: g.table.PredatesLifecycle(id),
+		Assignment: a, Topic: topic.Config, Mine: mine, Gone: d.unassigned[id] && replica.Gone(d.table, id, d.self, epoch),
+		Level: d.table.Level(), Predates: d.table.PredatesLifecycle(id),
 	}
 }
 
-// Assigned returns the partitions that this broker must have. It is false while the broker is not
-// registered with that epoch.
-func (g *Agenda) Assigned(epoch partition.BrokerEpoch) ([]partition.ID, bool) {
-	b, ok := g.table.Broker(g.self)
+// Assigned returns the partitions that are assigned to this broker. It returns false unless the
+// metadata shows the broker as registered with epoch.
+func (d *DirtySet) Assigned(epoch partition.BrokerEpoch) ([]partition.ID, bool) {
+	b, ok := d.table.Broker(d.self)
 	if !ok || epoch == 0 || b.Epoch != epoch {
 		return nil, false
 	}
-	return g.table.PartitionsOf(g.self), true
+	return d.table.PartitionsOf(d.self), true
 }
 
-// SetGone says whether the copy of a partition is still to be removed.
-func (g *Agenda) SetGone(id partition.ID, gone bool) {
+// SetGone sets whether a partition's local replica is still waiting to be deleted.
+func (d *DirtySet) SetGone(id partition.ID, gone bool) {
 	if gone {
-		g.gone[id] = true
+		d.unassigned[id] = true
 	} else {
-		delete(g.gone, id)
+		delete(d.unassigned, id)
 	}
 }

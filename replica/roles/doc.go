@@ -1,15 +1,16 @@
-// Package roles brings the copies of a broker in line with the newest metadata. Applications
-// should not import this package, because only what package samsa names from it is stable.
+// Package roles reconciles a broker's local replicas with the latest metadata. Applications should
+// not import this package, because only the names that package samsa re-exports are stable.
 //
-// An [Agenda] knows which partitions must be looked at. [Roles] looks at them:
+// A [DirtySet] tracks the partitions that need attention, and [Roles] reconciles them:
 //
-//   - A copy that the metadata gives to this broker is opened, or made, and gets its role.
-//   - A copy that a committed record has taken from this broker is removed with its files. That
-//     the metadata does not know a partition is no reason: it may not be complete yet, or be
-//     another cluster's.
-//   - A copy that the disk has damaged, or that is outdated, is rebuilt. First it must stop
-//     counting, as replica.Assignment.Remedy decides. Then datadir.Dir.Discard replaces it.
+//   - A replica that the metadata assigns to this broker is opened or created, and is given its
+//     role.
+//   - A replica that a committed record has taken away from this broker is deleted, with its files.
+//     A partition's mere absence from the metadata is no reason to delete it, because the metadata
+//     may be incomplete or belong to another cluster.
+//   - A damaged or outdated replica is rebuilt. It must first leave the ISR and the ELR, as
+//     [replica.Assignment.NextRepairStep] decides. Then [datadir.Dir.Discard] replaces it.
 //
-// The package starts no goroutine, reads no clock and sends nothing. A broker and the simulator
-// run the same code.
+// The package starts no goroutines, reads no clock and sends no messages, so the broker and the
+// simulator run the same code.
 package roles

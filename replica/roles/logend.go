@@ -8,13 +8,13 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// LogEnd says how complete this broker's copy of a partition is, by what counts for an
-// acknowledgement of its topic. c is the copy in use, or nil. It is false if there is no copy, or
-// if it is being opened: then the controller asks again.
-func LogEnd(dir *datadir.Dir, c *local.Copy, id partition.ID, d partition.Durability) (control.LogEnd, bool) {
+// LogEnd describes the local replica's log for the controller's leader election. The end offset is
+// the one that counts for acks under durability d. c is the running replica, or nil. LogEnd returns
+// false if the replica does not exist or is being opened, in which case the controller asks again.
+func LogEnd(dir *datadir.Dir, c *local.Replica, id partition.ID, d partition.Durability) (control.LogEnd, bool) {
 	f, _ := dir.Found(id)
 	l, damaged := f.Log, f.Behind || f.Damage != nil
-	var role log.Epoch // read before the log end, which it vouches for
+	var role log.Epoch // read before the log end, so that the end is at least as recent as the role
 	switch {
 	case c != nil:
 		role = max(c.Role().Epoch, 0)
@@ -32,6 +32,6 @@ func LogEnd(dir *datadir.Dir, c *local.Copy, id partition.ID, d partition.Durabi
 	if !ok {
 		epoch = log.NoEpoch
 	}
-	committed, in := dir.Watermark(id).Load()
-	return control.LogEnd{ID: id, LastEpoch: epoch, End: end, Damaged: damaged, Committed: committed, CommittedIn: in, RoleEpoch: role}, true
+	committed, committedEpoch := dir.Watermark(id).Load()
+	return control.LogEnd{ID: id, LastEpoch: epoch, End: end, Damaged: damaged, Committed: committed, CommittedIn: committedEpoch, RoleEpoch: role}, true
 }

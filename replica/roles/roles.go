@@ -10,60 +10,61 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A Host is the broker around [Roles], or the simulator in its place.
+// A Host is the environment of [Roles]: the broker or the simulator.
 type Host interface {
-	// Agenda calls do with the agenda and the broker epoch. Nothing else uses the agenda meanwhile.
-	Agenda(do func(g *Agenda, epoch partition.BrokerEpoch))
-	// Copy returns the copy of a partition that is in use, or nil.
-	Copy(id partition.ID) *local.Copy
+	// Agenda calls do with the dirty set and the broker epoch. do has exclusive access to the set.
+	Agenda(do func(d *DirtySet, epoch partition.BrokerEpoch))
+	// Copy returns the running replica of a partition, or nil.
+	Copy(id partition.ID) *local.Replica
 
-	// Start takes a copy into use.
-	Start(f datadir.Found) *local.Copy
-	// Give has the copy's owner give it the role that it is assigned, and waits for that.
-	Give(c *local.Copy, a *replica.Assignment)
-	// Quit ends the use of a copy for good. Its log stays open.
-	Quit(c *local.Copy)
+	// Start starts running a replica that was found or created on disk.
+	Start(f datadir.Found) *local.Replica
+	// Give calls [local.Replica.Assign] on the replica's owner goroutine and waits for it.
+	Give(c *local.Replica, a *replica.Assignment)
+	// Quit stops a replica permanently. Its log stays open.
+	Quit(c *local.Replica)
 
-	// Announce tells the controller that a copy must be rebuilt, which has led or followed in
-	// the epoch spoke at last. It does not wait.
-	Announce(id partition.ID, spoke log.Epoch)
-	// Sound reports that a copy is not damaged after all.
+	// Announce notifies the controller that a replica must be rebuilt. lastRoleEpoch is the latest
+	// epoch in which the replica was leader or follower. Announce does not block.
+	Announce(id partition.ID, lastRoleEpoch log.Epoch)
+	// Sound reports that a replica that was marked damaged has turned out to be intact.
 	Sound(id partition.ID)
-	// Refused reports that the disk does not give a copy. It passes, unless err is of the kind
-	// log.ErrCorrupt: then the copy is damaged.
+	// Refused reports that a replica could not be opened or created. If err matches log.ErrCorrupt,
+	// the replica is damaged. Otherwise the error is transient.
 	Refused(id partition.ID, t partition.TopicConfig, err error)
-	// Later reports that the disk has refused a small file, which is tried again soon.
+	// Later reports a transient error in updating a bookkeeping file. The update is retried soon.
 	Later(err error)
-	// Offline ends the broker, because its disk cannot be trusted. Down reports that it has.
+	// Offline shuts the broker down because its disk cannot be trusted. Down reports whether that
+	// has happened.
 	Offline(err error)
 	Down() bool
 }
 
-// A View is what the newest metadata says of a partition.
+// A View is the latest metadata of one partition.
 type View struct {
 	replica.Assignment
 	Topic partition.TopicConfig
-	Mine  bool // this broker is to have a copy
-	Gone  bool // a committed record has taken the copy from this broker
+	Mine  bool // the partition is assigned to this broker
+	Gone  bool // a committed record has taken the replica away from this broker
 
-	Level    int32 // of the metadata
+	Level    int32 // the cluster's metadata level
 	Predates bool  // see partition.Table.PredatesLifecycle
 }
 
-// Roles brings the copies of a broker in line with the metadata. Its calls must not overlap.
+// Roles reconciles a broker's local replicas with the metadata. It is not safe for concurrent use.
 type Roles struct {
-	self partition.BrokerID
-	dir  *datadir.Dir
-	host Host
-	seen View // by the last call of view, which needs no new memory for it
+	self     partition.BrokerID
+	dir      *datadir.Dir
+	host     Host
+	lastView View // result of the last call of view, kept here to avoid an allocation
 }
 
-// New returns the roles of a broker's copies.
+// New returns the reconciler for the replicas that broker self stores in dir.
 func New(self partition.BrokerID, dir *datadir.Dir, host Host) *Roles {
 	return &Roles{self: self, dir: dir, host: host}
 }
 
-// Update looks at some partitions.
+// Update reconciles the local replicas of the given partitions with the metadata.
 func (r *Roles) Update(ids []partition.ID) {
 	r.startAll(ids)
 	var gone []partition.ID
@@ -72,7 +73,7 @@ func (r *Roles) Update(ids []partition.ID) {
 			return
 		}
 		if v := r.view(id); v.Mine {
-			r.update(id, &v)
+			r.reconcile(id, &v)
 		} else if v.Gone {
 			gone = append(gone, id)
 		}
@@ -81,13 +82,13 @@ func (r *Roles) Update(ids []partition.ID) {
 	if r.host.Down() {
 		return
 	}
-	if err := r.list(); err != nil {
-		r.later(err)
+	if err := r.saveReplicaList(); err != nil {
+		r.retryIfTransient(err)
 	}
 }
 
-// startAll takes copies into use, and makes those that are not there. All new ones are made together,
-// and listed together.
+// startAll starts the assigned replicas that are not running yet. Those that do not exist on disk
+// are created, and added to the directory's replica list, in one batch.
 func (r *Roles) startAll(ids []partition.ID) {
 	var wanted []datadir.Label
 	for _, id := range ids {
@@ -103,52 +104,54 @@ func (r *Roles) startAll(ids []partition.ID) {
 	}
 	for i, err := range r.dir.Make(wanted) {
 		if l := wanted[i]; err != nil {
-			r.refuse(l.ID, l.Topic, err)
+			r.handleOpenError(l.ID, l.Topic, err)
 		} else if f, ok := r.dir.Take(l.ID); ok {
 			r.host.Start(f)
 		}
 	}
 }
 
-// update brings one copy in line that this broker is to have.
-func (r *Roles) update(id partition.ID, v *View) {
-	c := r.treat(id, v, r.host.Copy(id))
+// reconcile repairs, starts and assigns a role to one replica that is assigned to this broker.
+func (r *Roles) reconcile(id partition.ID, v *View) {
+	c := r.repair(id, v, r.host.Copy(id))
 	if c == nil && !r.host.Down() {
 		c = r.start(id, v)
 	}
 	if c == nil || r.host.Down() {
 		return
 	}
-	if err := r.dir.List(); err != nil { // a new copy does nothing before it stands there
-		r.later(err)
+	if err := r.dir.List(); err != nil { // a new replica must be in the durable replica list before it takes a role
+		r.retryIfTransient(err)
 		return
 	}
-	if v.Registered && v.Counts(r.self) {
-		// Until the label is written the copy's word counts for less than it might.
-		if err := c.Counted(&v.Assignment, v.Topic.Compact); err != nil && !r.later(err) {
+	if v.Registered && v.InISROrELR(r.self) {
+		// A transient failure is safe, because the old label only understates how complete the
+		// replica is.
+		if err := c.UpdateLabel(&v.Assignment, v.Topic.Compact); err != nil && !r.retryIfTransient(err) {
 			return
 		}
 	}
-	c.Keep(v.Topic)
+	c.SetTopicConfig(v.Topic)
 	c.SetLevel(v.Level, v.Predates)
-	a := v.Assignment // the host may keep it; the rest of v needs no new memory
+	a := v.Assignment // the host may keep the pointer; copying keeps the rest of v off the heap
 	r.host.Give(c, &a)
 }
 
-// view returns what the newest metadata says of a partition.
+// view returns the latest metadata of a partition.
 func (r *Roles) view(id partition.ID) View {
-	r.host.Agenda(func(g *Agenda, epoch partition.BrokerEpoch) { r.seen = g.View(id, epoch) })
-	return r.seen
+	r.host.Agenda(func(d *DirtySet, epoch partition.BrokerEpoch) { r.lastView = d.View(id, epoch) })
+	return r.lastView
 }
 
-// start takes the copy of a partition into use. It is nil if there can be none now.
-func (r *Roles) start(id partition.ID, v *View) *local.Copy {
+// start opens or creates a partition's replica and starts it. It returns nil if that is not
+// possible now.
+func (r *Roles) start(id partition.ID, v *View) *local.Replica {
 	if _, found := r.dir.Found(id); !v.Registered && !found {
-		return nil // whether a new copy is complete only its registration tells
+		return nil // only the broker's registration determines whether a new replica counts as complete
 	}
 	f, ok, err := r.dir.Use(&v.Assignment, id, v.Topic)
 	if err != nil {
-		r.refuse(id, v.Topic, err)
+		r.handleOpenError(id, v.Topic, err)
 	}
 	if err != nil || !ok {
 		return nil
@@ -156,21 +159,22 @@ func (r *Roles) start(id partition.ID, v *View) *local.Copy {
 	return r.host.Start(f)
 }
 
-// list makes durable which copies there are, and that these are all, once they are.
-func (r *Roles) list() error {
+// saveReplicaList persists the directory's list of replicas, and marks the list as complete once it
+// has every assigned partition.
+func (r *Roles) saveReplicaList() error {
 	if err := r.dir.List(); err != nil || r.dir.IsComplete() {
 		return err
 	}
 	var assigned []partition.ID
 	var registered bool
-	r.host.Agenda(func(g *Agenda, epoch partition.BrokerEpoch) { assigned, registered = g.Assigned(epoch) })
+	r.host.Agenda(func(d *DirtySet, epoch partition.BrokerEpoch) { assigned, registered = d.Assigned(epoch) })
 	if !registered {
 		return nil
 	}
 	return r.dir.Complete(assigned)
 }
 
-// remove ends this broker's copies of some partitions.
+// remove stops and deletes the local replicas of the given partitions.
 func (r *Roles) remove(ids []partition.ID) {
 	var unwanted []datadir.Unwanted
 	for _, id := range ids {
@@ -187,45 +191,46 @@ func (r *Roles) remove(ids []partition.ID) {
 		unwanted = append(unwanted, u)
 	}
 	for i, err := range r.dir.Remove(unwanted) {
-		if err == nil || r.later(err) {
+		if err == nil || r.retryIfTransient(err) {
 			r.setGone(unwanted[i].ID, err != nil)
 		}
 	}
 }
 
-// setGone says whether the copy of a partition is still to be removed.
+// setGone sets whether a partition's local replica is still waiting to be deleted.
 func (r *Roles) setGone(id partition.ID, gone bool) {
-	r.host.Agenda(func(g *Agenda, _ partition.BrokerEpoch) { g.SetGone(id, gone) })
+	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.SetGone(id, gone) })
 }
 
-// refuse says why a partition has no copy here. Damage concerns it alone, and a full disk may
-// have room later. Any other fault concerns the whole directory.
-func (r *Roles) refuse(id partition.ID, t partition.TopicConfig, err error) {
+// handleOpenError handles a failure to open or create a replica. Corruption affects only that
+// replica, and a transient error such as a full disk is retried. Any other error takes the broker
+// offline.
+func (r *Roles) handleOpenError(id partition.ID, t partition.TopicConfig, err error) {
 	switch {
 	case errors.Is(err, log.ErrCorrupt):
 		r.host.Refused(id, t, err)
 		r.dir.Refuse(id, t, err)
 	case log.Transient(err):
 		r.host.Refused(id, t, err)
-		r.putOff()
+		r.scheduleRetry()
 	default:
 		r.host.Offline(err)
 	}
 }
 
-// later deals with an error of a small file, and reports whether the error may pass. If it may,
-// the roles are looked at again soon. Otherwise the broker goes offline.
-func (r *Roles) later(err error) bool {
+// retryIfTransient handles an error in updating a bookkeeping file, and reports whether it is
+// transient. If so, the reconciliation is retried soon. Otherwise the broker goes offline.
+func (r *Roles) retryIfTransient(err error) bool {
 	if !log.Transient(err) {
 		r.host.Offline(err)
 		return false
 	}
 	r.host.Later(err)
-	r.putOff()
+	r.scheduleRetry()
 	return true
 }
 
-// putOff has the roles looked at again soon.
-func (r *Roles) putOff() {
-	r.host.Agenda(func(g *Agenda, _ partition.BrokerEpoch) { g.PutOff() })
+// scheduleRetry arranges for all partitions to be reconciled again soon.
+func (r *Roles) scheduleRetry() {
+	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.Postpone() })
 }

@@ -9,66 +9,68 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// errOutdated says why a copy is rebuilt that may lack keys of the leader's.
+// errOutdated is the reason for rebuilding a replica that [replica.Assignment.Outdated] reports.
 var errOutdated = errors.New("copy predates an unclean election and may lack keys that the leader has")
 
-// treat brings a copy that must be rebuilt a step further: it asks the controller, or discards
-// the copy. It returns the copy that is in use afterwards. c may be nil.
-func (r *Roles) treat(id partition.ID, v *View, c *local.Copy) *local.Copy {
-	spoke, why := r.ailment(id, c)
-	damaged := why != nil
-	if !damaged && v.Topic.Compact && r.outdated(id, v, c) {
-		why = errOutdated
+// repair takes the next step for a replica that must be rebuilt: it notifies the controller or
+// discards the replica. c is the running replica, or nil. repair returns c, or nil if it tried to
+// discard the replica.
+func (r *Roles) repair(id partition.ID, v *View, c *local.Replica) *local.Replica {
+	lastRoleEpoch, reason := r.checkDamage(id, c)
+	damaged := reason != nil
+	if !damaged && v.Topic.Compact && r.isOutdated(id, v, c) {
+		reason = errOutdated
 	}
-	if why == nil {
-		if c != nil && c.Stuck.Load() && v.Counts(r.self) {
-			r.host.Announce(id, spoke)
+	if reason == nil {
+		if c != nil && c.Stuck.Load() && v.InISROrELR(r.self) {
+			r.host.Announce(id, lastRoleEpoch)
 		}
 		return c
 	}
-	if c != nil && damaged && !c.Health.IsNoted() {
-		err := r.dir.NoteDamage(c.Path, why)
-		if err != nil && !r.later(err) {
+	if c != nil && damaged && !c.Health.IsPersisted() {
+		err := r.dir.NoteDamage(c.Path, reason)
+		if err != nil && !r.retryIfTransient(err) {
 			return c
 		}
 		if err == nil {
-			c.Health.Noted()
+			c.Health.MarkPersisted()
 		}
 	}
-	switch v.Remedy(r.self, spoke) {
-	case replica.Stand:
-	case replica.Announce:
-		r.host.Announce(id, spoke)
-	case replica.Begin:
-		if err := r.discard(id, v, c, why); err != nil {
-			r.refuse(id, v.Topic, err)
+	switch v.NextRepairStep(r.self, lastRoleEpoch) {
+	case replica.RepairWait:
+	case replica.RepairNotify:
+		r.host.Announce(id, lastRoleEpoch)
+	case replica.RepairDiscard:
+		if err := r.discard(id, v, c, reason); err != nil {
+			r.handleOpenError(id, v.Topic, err)
 		}
-		return nil // the empty one is found
+		return nil // the caller starts the empty replacement
 	}
 	return c
 }
 
-// ailment returns the newest leader epoch in which a copy has led or followed, and why the copy
-// must be rebuilt, or nil.
-func (r *Roles) ailment(id partition.ID, c *local.Copy) (log.Epoch, error) {
+// checkDamage returns the latest leader epoch in which the replica was leader or follower, and the
+// damage that requires a rebuild, or nil. It first clears the damage of a replica that a scrub has
+// verified.
+func (r *Roles) checkDamage(id partition.ID, c *local.Replica) (log.Epoch, error) {
 	if c == nil {
 		f, _ := r.dir.Found(id)
 		return log.NoEpoch, f.Damage
 	}
-	if c.Health.Sound() {
+	if c.Health.Verified() {
 		switch err := r.dir.ForgetDamage(c.Path); {
 		case err == nil:
 			c.Health.Recover()
 			r.host.Sound(id)
 		default:
-			r.later(err)
+			r.retryIfTransient(err)
 		}
 	}
 	return log.Epoch(c.Spoke.Load()), c.Health.Damage()
 }
 
-// outdated reports whether there is a copy, and it is one from before a lossy election.
-func (r *Roles) outdated(id partition.ID, v *View, c *local.Copy) bool {
+// isOutdated reports whether the replica exists and predates a lossy election.
+func (r *Roles) isOutdated(id partition.ID, v *View, c *local.Replica) bool {
 	if c != nil {
 		return v.Outdated(r.self, log.Epoch(c.Since.Load()))
 	}
@@ -76,11 +78,12 @@ func (r *Roles) outdated(id partition.ID, v *View, c *local.Copy) bool {
 	return ok && v.Outdated(r.self, f.Since)
 }
 
-// discard quarantines a copy that no longer counts, and puts an empty one in its place.
-func (r *Roles) discard(id partition.ID, v *View, c *local.Copy, why error) error {
+// discard quarantines a replica that has left the ISR and the ELR, and replaces it with an empty
+// one.
+func (r *Roles) discard(id partition.ID, v *View, c *local.Replica, reason error) error {
 	if c != nil {
-		r.dir.Vacate(c.Label(), c.Path, c.Log, why)
+		r.dir.Vacate(c.Label(), c.Path, c.Log, reason)
 		r.host.Quit(c)
 	}
-	return r.dir.Discard(&v.Assignment, id, v.Topic, why)
+	return r.dir.Discard(&v.Assignment, id, v.Topic, reason)
 }

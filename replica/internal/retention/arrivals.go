@@ -10,10 +10,10 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A Mark says that all records below End had arrived by Time.
+// A Mark records that all records below End had arrived by Time.
 type Mark struct {
 	End   log.Offset
-	Epoch log.Epoch // of the record at End-1; it reveals a truncation after the mark was made
+	Epoch log.Epoch // epoch of the record at End-1, used to detect a later truncation
 	Time  int64     // Unix milliseconds
 }
 
@@ -23,10 +23,10 @@ type Arrivals struct {
 	// which they were found. It is zero if there were none.
 	Upgrade Mark
 
-	marks []Mark // by strictly increasing End
+	marks []Mark // sorted by strictly increasing End
 }
 
-// End returns the offset below which all records have a bound.
+// End returns the offset below which all records have an arrival time bound.
 func (a *Arrivals) End() log.Offset {
 	if len(a.marks) == 0 {
 		return 0
@@ -34,14 +34,16 @@ func (a *Arrivals) End() log.Offset {
 	return a.marks[len(a.marks)-1].End
 }
 
-// covering returns the index of the first mark that covers off, or the number of marks.
-func (a *Arrivals) covering(off log.Offset) int {
+// coveringIndex returns the index of the first mark that covers off, or the number of marks if none
+// does.
+func (a *Arrivals) coveringIndex(off log.Offset) int {
 	return sort.Search(len(a.marks), func(i int) bool { return a.marks[i].End > off })
 }
 
-// At returns the bound for the record at off, or 0 if it has none yet.
+// At returns the latest time, in Unix milliseconds, at which the record at off can have arrived, or
+// 0 if no mark covers it yet.
 func (a *Arrivals) At(off log.Offset) int64 {
-	if i := a.covering(off); i < len(a.marks) {
+	if i := a.coveringIndex(off); i < len(a.marks) {
 		return a.marks[i].Time
 	}
 	return 0
@@ -64,17 +66,17 @@ func (a *Arrivals) OlderThan(now time.Time, age time.Duration) log.Offset {
 	return end
 }
 
-// Append adds a local observation, unless its records have a bound already. It leaves older marks
-// alone, so that a clock that jumps back cannot age them.
+// Append adds a locally observed mark, unless its records are already covered. It never changes
+// older marks, so that a backward clock jump cannot make their records look older.
 func (a *Arrivals) Append(m Mark) {
 	if m.End > a.End() {
 		a.marks = append(a.marks, m)
 	}
 }
 
-// Adopt adds a bound that the leader has reported, and drops the weaker ones that it replaces.
+// Adopt adds a mark that the leader has reported, and drops the marks that it makes redundant.
 func (a *Arrivals) Adopt(m Mark) {
-	to := a.covering(m.End)
+	to := a.coveringIndex(m.End)
 	from := to
 	for from > 0 && a.marks[from-1].Time >= m.Time {
 		from--
@@ -118,10 +120,11 @@ func (a *Arrivals) Prune(segments []log.SegmentInfo) {
 	a.marks = kept
 }
 
-// The file "arrivals" in a partition's directory is a small file of [log.WriteFile]. Version 1:
+// The file "arrivals" in a partition's directory is written with [log.WriteFile]. The payload of
+// version 1 is:
 //
 //	upgrade  mark
-//	marks    uvarint and that many of mark
+//	marks    uvarint count, followed by that many marks
 //	mark     end int64, epoch int32, time int64
 const (
 	File        = "arrivals"
@@ -131,7 +134,7 @@ const (
 	markBytes = 8 + 4 + 8
 )
 
-// Encode returns the payload of the file.
+// Encode returns the payload of the arrivals file.
 func (a *Arrivals) Encode() []byte {
 	var w wire.Writer
 	put := func(m Mark) {

@@ -11,9 +11,10 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// The model keeps the true arrival time of each record of a real log, which is appended to, rolled
-// and truncated while the arrivals are updated, pruned and replaced by stale files.
-func TestArrivalsNeverUnderestimate(t *testing.T) {
+// The test tracks the true arrival time of each record in a real log. The log is appended to,
+// rolled and truncated at random, while the marks are updated, pruned and reloaded from stale
+// files.
+func TestArrivalBoundsAreNeverTooEarly(t *testing.T) {
 	var builder log.Builder
 	builder.Append(0, nil, nil, nil)
 	batch := builder.Build()

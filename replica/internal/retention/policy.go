@@ -20,22 +20,22 @@ const Interval = 10 * time.Second
 // Never is the duration of a limit that does not apply.
 const Never time.Duration = math.MaxInt64
 
-// compactionGrace is the Grace of a compacted topic whose Retention is unlimited.
+// compactionGrace is the Policy.Grace of a compacted topic with unlimited retention.
 const compactionGrace = 7 * 24 * time.Hour
 
 // A Policy holds the limits that follow from a topic's configuration.
 type Policy struct {
-	Age   time.Duration // after which a record expires
-	Bytes int64         // kept of each partition; 0 means no limit
+	Age   time.Duration // age at which a record expires
+	Bytes int64         // size limit per partition; 0 means no limit
 
-	RollAfter time.Duration // from the first arrival in a segment until it is closed
-	SaveEvery time.Duration // minimum time between two writes of the arrivals
-	Grace     time.Duration // for which records of an earlier release are exempt from the limits
+	RollAfter time.Duration // time from a segment's first arrival until the segment is closed
+	SaveEvery time.Duration // minimum time between two writes of the arrivals file
+	Grace     time.Duration // how long records written by an earlier release are exempt from the limits
 
-	MinLag       time.Duration // for which a record is safe from compaction
-	CompactAfter time.Duration // from the arrival of a record until a compaction must cover it
-	Tombstones   time.Duration // for which a tombstone survives its first compaction
-	MergeWithin  time.Duration // compaction merges only segments that end in the same such period
+	MinLag       time.Duration // how long a new record is exempt from compaction
+	CompactAfter time.Duration // time from a record's arrival until a compaction must cover it
+	TombstoneAge time.Duration // how long a tombstone survives after its first compaction
+	MergeWithin  time.Duration // compaction merges only segments that end in the same period of this length
 }
 
 // PolicyOf returns the policy of a topic.
@@ -58,10 +58,10 @@ func PolicyOf(t partition.TopicConfig) Policy {
 
 func (p *Policy) setCompaction(t partition.TopicConfig) {
 	p.MinLag = max(t.MinCompactionLag, 0)
-	p.Tombstones = orNever(cmp.Or(t.TombstoneRetention, partition.DefaultTombstoneRetention))
+	p.TombstoneAge = orNever(cmp.Or(t.TombstoneRetention, partition.DefaultTombstoneRetention))
 	switch {
 	case t.MaxCompactionLag != 0:
-		p.Grace = 0 // the user has chosen the schedule
+		p.Grace = 0 // the user has configured the compaction schedule explicitly
 	case p.Grace == Never:
 		p.Grace = compactionGrace
 	}

@@ -1,0 +1,189 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// This file keeps the exported names of earlier releases working.
+
+type (
+	// Deprecated: Use [ProposalResult].
+	Altered = ProposalResult
+	// Deprecated: Use [MetadataChanged].
+	Changed = MetadataChanged
+	// Deprecated: Use [FetchSession].
+	ColdSet[P comparable] = FetchSession[P]
+	// Deprecated: Use [SessionAction].
+	ColdTurn = SessionAction
+	// Deprecated: Use [ReorderBuffer].
+	Early[W comparable] = ReorderBuffer[W]
+	// Deprecated: Use [ScheduledReplica].
+	Followed[C any] = ScheduledReplica[C]
+	// Deprecated: Use [FetchKind].
+	Lane = FetchKind
+	// Deprecated: Use [FetchScheduler].
+	Lanes[C any] = FetchScheduler[C]
+	// Deprecated: Use [RoundPartition].
+	LanesAsk[C any] = RoundPartition[C]
+	// Deprecated: Use [FetchSchedulerConfig].
+	LanesConfig = FetchSchedulerConfig
+	// Deprecated: Use [FetchActions].
+	LanesOrders = FetchActions
+	// Deprecated: Use [FetchRound].
+	LanesRound[C any] = FetchRound[C]
+	// Deprecated: Use [WaitList].
+	Lot[P Waiter] = WaitList[P]
+	// Deprecated: Use [LogWritten].
+	Moved = LogWritten
+	// Deprecated: Use [Delayed].
+	Parked = Delayed
+	// Deprecated: Use [RepairStep].
+	Remedy = RepairStep
+	// Deprecated: Use [Readiness].
+	Ripeness = Readiness
+	// Deprecated: Use [LogTrimmed].
+	Started = LogTrimmed
+	// Deprecated: Use [Transition].
+	Turn = Transition
+)
+
+const (
+	// Deprecated: Use [Full].
+	Hot = Full
+	// Deprecated: Use [Incremental].
+	Cold = Incremental
+	// Deprecated: Use [Ack].
+	Beside = Ack
+	// Deprecated: Use [SessionLost].
+	ColdLost = SessionLost
+	// Deprecated: Use [SessionContinue].
+	ColdGoesOn = SessionContinue
+	// Deprecated: Use [SessionCreate].
+	ColdBegins = SessionCreate
+	// Deprecated: Use [NotReady].
+	Unripe = NotReady
+	// Deprecated: Use [ReadySoon].
+	Ripening = ReadySoon
+	// Deprecated: Use [Ready].
+	Ripe = Ready
+	// Deprecated: Use [RepairWait].
+	Stand = RepairWait
+	// Deprecated: Use [RepairNotify].
+	Announce = RepairNotify
+	// Deprecated: Use [RepairDiscard].
+	Begin = RepairDiscard
+	// Deprecated: Use [Resign].
+	Rest = Resign
+	// Deprecated: Use [HighWatermarkDelay].
+	Lull = HighWatermarkDelay
+	// Deprecated: Use [ReorderTimeout].
+	EarlyWait = ReorderTimeout
+)
+
+// Deprecated: Use [NewFetchSession].
+func NewColdSet[P comparable](req *FetchRequest) *FetchSession[P] { return NewFetchSession[P](req) }
+
+// Deprecated: Use [NewFetchScheduler].
+func NewLanes[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] { return NewFetchScheduler[C](cfg) }
+
+// Deprecated: Use [ServeIncremental].
+func ServeCold(req *FetchPartition, p *Delayed) Served { return ServeIncremental(req, p) }
+
+// Deprecated: Use [Assignment.UpdatedLabel].
+func (a *Assignment) Counted(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
+	return a.UpdatedLabel(self, behind, since, compacted)
+}
+
+// Deprecated: Use [Assignment.InISROrELR].
+func (a *Assignment) Counts(self partition.BrokerID) bool { return a.InISROrELR(self) }
+
+// Deprecated: Use [Assignment.NextRepairStep].
+func (a *Assignment) Remedy(self partition.BrokerID, lastRoleEpoch log.Epoch) RepairStep {
+	return a.NextRepairStep(self, lastRoleEpoch)
+}
+
+// Deprecated: Use [Assignment.Transition].
+func (a *Assignment) Turn(self partition.BrokerID, was *partition.State, leading, following bool) Transition {
+	return a.Transition(self, was, leading, following)
+}
+
+// Deprecated: Use [Delayed.Readiness].
+func (p *Delayed) Look(now View) Readiness { return p.Readiness(now) }
+
+// Deprecated: Use [FetchAnswer.HasUpdate].
+func (a *FetchAnswer) News(data []byte, high, start log.Offset) bool {
+	return a.HasUpdate(data, high, start)
+}
+
+// Deprecated: Use [FetchScheduler.BuildRequest].
+func (s *FetchScheduler[C]) Asked(r *FetchRound[C], epoch partition.BrokerEpoch) FetchActions {
+	return s.BuildRequest(r, epoch)
+}
+
+// Deprecated: Use [FetchScheduler.EndRound].
+func (s *FetchScheduler[C]) Ended(now time.Time, r *FetchRound[C], failed bool) (time.Duration, FetchActions) {
+	return s.EndRound(now, r, failed)
+}
+
+// Deprecated: Use [FetchScheduler.ForceFull].
+func (s *FetchScheduler[C]) Heat(m *ScheduledReplica[C]) FetchActions { return s.ForceFull(m) }
+
+// Deprecated: Use [FetchScheduler.RecordUpdates].
+func (s *FetchScheduler[C]) News(now time.Time, r *FetchRound[C]) { s.RecordUpdates(now, r) }
+
+// Deprecated: Use [FetchScheduler.HandleResponse].
+func (s *FetchScheduler[C]) Told(now time.Time, r *FetchRound[C], resp *FetchResponse) FetchActions {
+	return s.HandleResponse(now, r, resp)
+}
+
+// Deprecated: Use [FetchSession.MarkResponded].
+func (s *FetchSession[P]) Answered(now time.Time) { s.MarkResponded(now) }
+
+// Deprecated: Use [FetchSession.TakeFirst].
+func (s *FetchSession[P]) First() (P, bool) { return s.TakeFirst() }
+
+// Deprecated: Use [FetchSession.Continue].
+func (s *FetchSession[P]) GoOn(epoch int32) bool { return s.Continue(epoch) }
+
+// Deprecated: Use [FetchSession.Dropped].
+func (s *FetchSession[P]) Gone() bool { return s.Dropped() }
+
+// Deprecated: Use [FetchSession.HasReady].
+func (s *FetchSession[P]) HasNews() bool { return s.HasReady() }
+
+// Deprecated: Use [FetchSession.Watch].
+func (s *FetchSession[P]) Keep(id partition.ID, p P) bool { return s.Watch(id, p) }
+
+// Deprecated: Use [FetchSession.Unwatch].
+func (s *FetchSession[P]) Leave(id partition.ID, p P) { s.Unwatch(id, p) }
+
+// Deprecated: Use [FetchSession.MarkReady].
+func (s *FetchSession[P]) Ring(id partition.ID, p P) bool { return s.MarkReady(id, p) }
+
+// Deprecated: Use [Follower.CanFetchIncrementally].
+func (f *Follower) MayCool(now time.Time, start log.Offset) bool {
+	return f.CanFetchIncrementally(now, start)
+}
+
+// Deprecated: Use [Served.SetVerdict].
+func (s *Served) Judge(v *FetchVerdict) { s.SetVerdict(v) }
+
+// Deprecated: Use [Served.IsFinal].
+func (s *Served) Settled() bool { return s.IsFinal() }
+
+// Deprecated: Use [Serving.Delayed].
+func (q *Serving) Parked(s *Served) (Delayed, bool) { return q.Delayed(s) }
+
+// Deprecated: Use [WaitList.RemoveOlder].
+func (l *WaitList[P]) Overtake(follower partition.BrokerID, by FetchNumber) P {
+	return l.RemoveOlder(follower, by)
+}
+
+// Deprecated: Use [WaitList.Add].
+func (l *WaitList[P]) Park(p P) P { return l.Add(p) }
+
+// Deprecated: Use [WaitList.Remove].
+func (l *WaitList[P]) Unpark(p P) { l.Remove(p) }

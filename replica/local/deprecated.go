@@ -1,0 +1,133 @@
+package local
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica"
+)
+
+// This file keeps the exported names of earlier releases working.
+
+type (
+	// Deprecated: Use [Waker].
+	Bell = Waker
+	// Deprecated: Use [Replica].
+	Copy = Replica
+	// Deprecated: Use [SessionState].
+	Kept = SessionState
+	// Deprecated: Use [Delayed].
+	Parked = Delayed
+)
+
+// Deprecated: Use [RetentionTime].
+func KeptFor(t partition.TopicConfig) time.Duration { return RetentionTime(t) }
+
+// Deprecated: Use [Health.MarkDamaged].
+func (h *Health) Ail(err error) bool { return h.MarkDamaged(err) }
+
+// Deprecated: Use [Health.IsPersisted].
+func (h *Health) IsNoted() bool { return h.IsPersisted() }
+
+// Deprecated: Use [Health.MarkPersisted].
+func (h *Health) Noted() { h.MarkPersisted() }
+
+// Deprecated: Use [Health.MarkVerified].
+func (h *Health) Read(faults int64) bool { return h.MarkVerified(faults) }
+
+// Deprecated: Use [Health.Verified].
+func (h *Health) Sound() bool { return h.Verified() }
+
+// Deprecated: Use [Replica.HandleFetchResponse].
+func (c *Replica) Answered(now time.Time, sequence int64, req replica.FetchPartition, a replica.FetchAnswer, data []byte) replica.Output {
+	return c.HandleFetchResponse(now, sequence, req, a, data)
+}
+
+// Deprecated: Use [Replica.Apply].
+func (c *Replica) Carry(now time.Time, out replica.Output) { c.Apply(now, out) }
+
+// Deprecated: Use [Replica.UpdateLabel].
+func (c *Replica) Counted(a *replica.Assignment, compacts bool) error {
+	return c.UpdateLabel(a, compacts)
+}
+
+// Deprecated: Use [Replica.FlushInline].
+func (c *Replica) FlushAtOnce(now time.Time) bool { return c.FlushInline(now) }
+
+// Deprecated: Use [Replica.ScheduleFlush].
+func (c *Replica) FlushInTurn() { c.ScheduleFlush() }
+
+// Deprecated: Use [Replica.HandleFetch].
+func (c *Replica) Judge(now time.Time, from partition.BrokerID, n replica.FetchNumber, req *replica.FetchPartition, s *replica.Served) (*Role, *replica.FetchVerdict) {
+	return c.HandleFetch(now, from, n, req, s)
+}
+
+// Deprecated: Use [Replica.SetTopicConfig].
+func (c *Replica) Keep(t partition.TopicConfig) { c.SetTopicConfig(t) }
+
+// Deprecated: Use [Replica.EndRole].
+func (c *Replica) Leave(code partition.Code) { c.EndRole(code) }
+
+// Deprecated: Use [Replica.RemoveOlderFetch].
+func (c *Replica) Overtake(follower partition.BrokerID, by replica.FetchNumber) {
+	c.RemoveOlderFetch(follower, by)
+}
+
+// Deprecated: Use [Replica.AddDelayed].
+func (c *Replica) Park(p *Delayed) { c.AddDelayed(p) }
+
+// Deprecated: Use [Replica.TakeDelayed].
+func (c *Replica) TakeParked(onReady func(*Delayed)) { c.TakeDelayed(onReady) }
+
+// Deprecated: Use [Replica.NotifyRemoved].
+func (c *Replica) TakenOut(below log.Offset) { c.NotifyRemoved(below) }
+
+// Deprecated: Use [Replica.RemoveDelayed].
+func (c *Replica) Unpark(p *Delayed) { c.RemoveDelayed(p) }
+
+// Deprecated: Use [Replica.WaitsAfterAppend].
+func (c *Replica) Waits(acks partition.Acks) bool { return c.WaitsAfterAppend(acks) }
+
+// Deprecated: Use [Replica.WakeDelayed].
+func (c *Replica) WakeParked() { c.WakeDelayed() }
+
+// Deprecated: Use [Replica.NextFetch].
+func (c *Replica) Wants(now time.Time, leader partition.BrokerID, sequence int64, maxBytes int32, start log.Offset) (part replica.FetchPartition, ok, incremental bool) {
+	return c.NextFetch(now, leader, sequence, maxBytes, start)
+}
+
+// Deprecated: Use [Request.HasUpdate].
+func (q *Request) HasNews() bool { return q.HasUpdate() }
+
+// Deprecated: Use [Request.StartWaiting].
+func (q *Request) Park(w Waker) { q.StartWaiting(w) }
+
+// Deprecated: Use [Request.FillResponse].
+func (q *Request) Tell(resp *replica.FetchResponse) { q.FillResponse(resp) }
+
+// Deprecated: Use [Request.StopWaiting].
+func (q *Request) Unpark() { q.StopWaiting() }
+
+// Deprecated: Use [SessionState.Complete].
+func (s *SessionState) Answer(now func() time.Time, q *Request) { s.Complete(now, q) }
+
+// Deprecated: Use [SessionState.MarkResponded].
+func (s *SessionState) Answered(now time.Time) { s.MarkResponded(now) }
+
+// Deprecated: Use [SessionState.TakeFirst].
+func (s *SessionState) First() (Part, replica.FetchPartition, bool) { return s.TakeFirst() }
+
+// Deprecated: Use [SessionState.Continue].
+func (s *SessionState) GoOn(epoch int32) bool { return s.Continue(epoch) }
+
+// Deprecated: Use [SessionState.HasReady].
+func (s *SessionState) HasNews() bool { return s.HasReady() }
+
+// Deprecated: Use [SessionState.Dropped].
+func (s *SessionState) IsGone() bool { return s.Dropped() }
+
+// Deprecated: Use [SessionState.Watch].
+func (s *SessionState) Keep(n replica.FetchNumber, part *Part, req replica.FetchPartition) {
+	s.Watch(n, part, req)
+}

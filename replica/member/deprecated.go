@@ -1,0 +1,33 @@
+package member
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+// This file keeps the exported names of earlier releases working.
+
+// Deprecated: Use [Schedule].
+type Turn = Schedule
+
+// Deprecated: Use [OnMetadataChange].
+const AtNews = OnMetadataChange
+
+// Deprecated: Use [ShutdownPending].
+func Awaited(t *partition.Table) bool { return ShutdownPending(t) }
+
+// Deprecated: Use [CanShutDown].
+func MayGo(t *partition.Table, self partition.BrokerID) bool { return CanShutDown(t, self) }
+
+// Deprecated: Use [Member.TakeDiscardRetries].
+func (m *Member) Again() []partition.ID { return m.TakeDiscardRetries() }
+
+// Deprecated: Use [Member.MarkFull].
+func (m *Member) NoRoom(now time.Time) bool { return m.MarkFull(now) }
+
+// Deprecated: Use [Member.CooledDown].
+func (m *Member) Rested(now time.Time) bool { return m.CooledDown(now) }
+
+// Deprecated: Use [Member.ClearFull].
+func (m *Member) Room(now time.Time) bool { return m.ClearFull(now) }
