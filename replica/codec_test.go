@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 type message interface{ Encode(*wire.Writer) }
@@ -119,4 +120,15 @@ func TestFetchResponseCarriesArrivalTimes(t *testing.T) {
 	got, err := decodeFetchResponse(w.Bytes())
 	require.NoError(t, err)
 	require.Equal(t, sent, got)
+}
+
+func TestMessagesOfOtherReleasesDecode(t *testing.T) {
+	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
+		wiretest.Of("FetchRequest", sampleFetchRequest, decodeFetchRequest),
+		wiretest.Of("FetchResponse", sampleFetchResponse, decodeFetchResponse),
+		wiretest.Of("AlterISR", sampleAlterISR, DecodeAlterISR),
+		wiretest.Of("AlterISRAnswer", sampleAlterISRAnswer, DecodeAlterISRAnswer),
+		wiretest.Of("Discard", sampleDiscard, DecodeDiscard),
+		wiretest.Of("DiscardAnswer", sampleDiscardAnswer, DecodeDiscardAnswer),
+	)
 }

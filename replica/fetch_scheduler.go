@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -222,4 +224,527 @@ func removeFirst[T comparable](list []T, item T) []T {
 		return slices.Delete(list, i, i+1)
 	}
 	return list
+}
+
+// A FetchRound is one request and response of a fetch loop. The caller creates it with Lane set to
+// the loop's kind and reuses it for the following rounds, because a loop runs one round at a time.
+type FetchRound[C any] struct {
+	Lane FetchKind
+
+	// Asks holds the replicas to poll after Begin, the replicas in the request after BuildRequest,
+	// and the replicas that the response applies to after HandleResponse.
+	Asks     []RoundPartition[C]
+	MaxBytes int32 // per-partition limit for Follower.Request; 0 in an ack round
+	// Request is ready to be sent after BuildRequest, unless the round is Idle. The next round
+	// reuses its memory.
+	Request FetchRequest
+	Idle    bool // nothing is sent, because no partition needs a fetch or the broker is not registered
+	Cut     bool // set by EndRound if FetchActions.End interrupted the round
+
+	startedAt time.Time
+	hadUpdate bool // the response had an update for a partition without an error
+}
+
+// A RoundPartition is one replica's part of a [FetchRound].
+type RoundPartition[C any] struct {
+	Copy     C
+	Sequence int64      // sequence number of the request that is being built or responded to
+	Start    log.Offset // the leader's log start in the last response
+
+	// The caller sets Part and Wants from [Follower.Request], and Cools from
+	// [Follower.CanFetchIncrementally], before it calls BuildRequest.
+	Part  FetchPartition
+	Wants bool
+	Cools bool
+
+	At   int  // index of the partition in the response; set by HandleResponse
+	News bool // the result of [FetchAnswer.HasUpdate]; the caller sets it before RecordUpdates
+
+	ok        bool // the partition's response code is OK
+	scheduled *ScheduledReplica[C]
+}
+
+const repollWait = 20 * time.Millisecond // maximum wait of a full fetch that omits partitions, so that they are polled again soon
+
+// Begin starts the next round of a loop. It returns false if there is nothing to request, in which
+// case the loop stops.
+func (s *FetchScheduler[C]) Begin(now time.Time, r *FetchRound[C]) bool {
+	r.Asks, r.Idle, r.Cut = r.Asks[:0], false, false
+	r.startedAt, r.hadUpdate = now, false
+	s.loops[r.Lane].interrupted = false
+	switch r.Lane {
+	case Full:
+		if s.beginFull(now, r); len(s.full) == 0 {
+			return s.stopLoop(r)
+		}
+	case Incremental:
+		if s.beginIncremental(now, r); len(s.incremental) == 0 {
+			return s.stopLoop(r)
+		}
+	default:
+		if s.beginAck(r); len(r.Asks) == 0 {
+			return s.stopLoop(r)
+		}
+	}
+	s.sequence++
+	r.Request.Sequence = s.sequence
+	if r.MaxBytes = s.cfg.PartitionBytes; r.Lane == Ack {
+		r.MaxBytes = 0
+	}
+	for i := range r.Asks {
+		a := &r.Asks[i]
+		a.Sequence, a.Start = s.sequence, a.scheduled.leaderStart
+	}
+	return true
+}
+
+// stopLoop marks the round's loop as stopped. It always returns false, for Begin to return.
+func (s *FetchScheduler[C]) stopLoop(r *FetchRound[C]) bool {
+	s.loops[r.Lane] = fetchLoop{}
+	clear(r.Asks[:cap(r.Asks)]) // removed partitions must not stay reachable
+	return false
+}
+
+// beginFull adopts the partitions that are moving to full fetches and fills the round. The order is
+// rotated each round, because the last partitions get no records if the response reaches its size
+// limit.
+func (s *FetchScheduler[C]) beginFull(now time.Time, r *FetchRound[C]) {
+	s.fullFetchImminent = false // a flush from here on may be too late for this request
+	for _, m := range s.movingToFull {
+		if m.movingToFull = false; !m.removed && m.activity.current() == Incremental {
+			s.notInSession = removeFirst(s.notInSession, m)
+			s.moveToFull(now, m)
+		}
+	}
+	clear(s.movingToFull)
+	s.movingToFull = s.movingToFull[:0]
+	if len(s.full) > 0 {
+		s.rotation = (s.rotation + 1) % len(s.full)
+		r.addReplicas(s.full[s.rotation:])
+		r.addReplicas(s.full[:s.rotation])
+	}
+}
+
+// beginIncremental adopts the partitions that have become idle, and fills the round with all
+// incremental partitions that are not in the leader's session.
+func (s *FetchScheduler[C]) beginIncremental(now time.Time, r *FetchRound[C]) {
+	s.full = slices.DeleteFunc(s.full, func(m *ScheduledReplica[C]) bool {
+		if !m.shouldGoIncremental(now) {
+			return false
+		}
+		m.activity.switchTo(now, Incremental)
+		s.incremental[m.id] = m
+		s.notInSession = append(s.notInSession, m)
+		return true
+	})
+	if len(s.incremental) == 0 {
+		s.lastIncremental = 0
+	}
+	if s.lastIncremental == 0 {
+		s.resetSession()
+	}
+	r.addReplicas(s.notInSession)
+}
+
+// resetSession makes the next incremental fetch list all incremental partitions again.
+func (s *FetchScheduler[C]) resetSession() {
+	s.notInSession = s.notInSession[:0]
+	for _, m := range s.incremental {
+		m.inSession = false
+		s.notInSession = append(s.notInSession, m)
+	}
+	slices.SortFunc(s.notInSession, func(a, b *ScheduledReplica[C]) int { return a.id.Compare(b.id) })
+}
+
+func (r *FetchRound[C]) addReplicas(members []*ScheduledReplica[C]) {
+	for _, m := range members {
+		r.Asks = append(r.Asks, RoundPartition[C]{Copy: m.replica, scheduled: m})
+	}
+}
+
+// BuildRequest builds r.Request from the results of polling the round's replicas. epoch is the
+// sender's broker epoch, or 0 if the broker is not registered yet.
+func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.BrokerEpoch) FetchActions {
+	var actions FetchActions
+	polled := len(r.Asks)
+	for i := range r.Asks {
+		r.Asks[i].recordPoll(r.Lane)
+	}
+	if r.Lane == Incremental {
+		s.addToSession(r, &actions)
+	}
+	r.Asks = slices.DeleteFunc(r.Asks, func(a RoundPartition[C]) bool { return !a.Wants })
+	parts := r.Request.Partitions[:0]
+	for i := range r.Asks {
+		parts = append(parts, r.Asks[i].Part)
+	}
+	r.Request = FetchRequest{From: s.cfg.Self, BrokerEpoch: epoch, Sequence: r.Request.Sequence, Partitions: parts}
+	r.Idle = epoch == 0 || len(parts) == 0 && r.Lane != Incremental
+	if r.Lane == Ack {
+		return actions
+	}
+	wait := s.cfg.Wait
+	if r.Lane == Full && len(parts) < polled {
+		wait = min(wait, repollWait)
+	}
+	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, s.cfg.MaxBytes
+	if r.Lane == Incremental {
+		r.Request.Cold, r.Request.After = true, s.lastIncremental
+		s.lastIncremental = 0 // the session's contents are uncertain until the response arrives
+	}
+	return actions
+}
+
+// recordPoll stores the result of polling the replica in its scheduler state.
+func (a *RoundPartition[C]) recordPoll(kind FetchKind) {
+	if kind == Ack {
+		return
+	}
+	a.scheduled.canGoIncremental = a.Wants && a.Cools
+	if a.Wants {
+		a.scheduled.sequence = a.Sequence
+	}
+}
+
+// addToSession records which of the round's partitions the leader will add to its session. A
+// partition that cannot fetch now, or that must fetch even when idle, is left out and moves back to
+// full fetches. The full loop is woken so that the partition's ack is not delayed.
+func (s *FetchScheduler[C]) addToSession(r *FetchRound[C], actions *FetchActions) {
+	for i := range r.Asks {
+		a := &r.Asks[i]
+		m := a.scheduled
+		switch {
+		case m.removed:
+			a.Wants = false
+		case m.canGoIncremental:
+			m.inSession, m.sessionRequest = true, a.Part
+		default:
+			a.Wants = false
+			s.moveToFull(r.startedAt, m)
+			s.wakeLoop(actions, Full)
+		}
+	}
+	clear(s.notInSession)
+	s.notInSession = s.notInSession[:0]
+}
+
+var errSessionLost = errors.New("replica: the leader does not know the cold fetch before")
+
+// Err returns the error that applies to the whole response, or nil.
+func (m *FetchResponse) Err() error {
+	if m.Lost {
+		return errSessionLost
+	}
+	return m.Code.Err()
+}
+
+// HandleResponse reduces r.Asks to the partitions that the response applies to. It drops a
+// partition if a newer request has fetched it in the meantime. [FetchResponse.Err] must be nil, and
+// unless the round is incremental, the response must have one entry per requested partition, in
+// order.
+func (s *FetchScheduler[C]) HandleResponse(now time.Time, r *FetchRound[C], resp *FetchResponse) FetchActions {
+	var actions FetchActions
+	switch r.Lane {
+	case Full:
+		s.handleFullResponse(r, resp)
+	case Incremental:
+		s.handleIncrementalResponse(now, r, resp, &actions)
+	default:
+		s.handleAckResponse(r, resp, &actions)
+	}
+	return actions
+}
+
+func (s *FetchScheduler[C]) handleFullResponse(r *FetchRound[C], resp *FetchResponse) {
+	accepted := r.Asks[:0]
+	for i := range r.Asks {
+		a, result := &r.Asks[i], &resp.Partitions[i]
+		if m := a.scheduled; !m.removed && m.sequence == a.Sequence {
+			m.leaderStart = result.Start
+			a.At, a.ok = i, result.Code == partition.OK
+			accepted = append(accepted, *a)
+		}
+	}
+	r.Asks = accepted
+}
+
+// handleIncrementalResponse fills the round with the partitions in an incremental response, which
+// the leader has removed from its session.
+func (s *FetchScheduler[C]) handleIncrementalResponse(now time.Time, r *FetchRound[C], resp *FetchResponse, actions *FetchActions) {
+	r.Asks = r.Asks[:0]
+	for i := range resp.Partitions {
+		result := &resp.Partitions[i]
+		m := s.incremental[result.ID]
+		if m == nil || !m.inSession {
+			continue
+		}
+		m.inSession, m.leaderStart = false, result.Start
+		s.notInSession = append(s.notInSession, m)
+		m.activity.recordUpdate(now)
+		if m.activity.preferred(now) == Full {
+			s.queueForFull(m)
+			s.startLoop(actions, Full)
+		}
+		r.Asks = append(r.Asks, RoundPartition[C]{
+			Copy: m.replica, Sequence: m.sequence, Start: m.leaderStart, Part: m.sessionRequest,
+			At: i, ok: result.Code == partition.OK, scheduled: m,
+		})
+	}
+}
+
+// RecordUpdates records the partitions for which the caller has set News. If a full fetch had
+// updates, the next one follows immediately and can carry the acks.
+func (s *FetchScheduler[C]) RecordUpdates(now time.Time, r *FetchRound[C]) {
+	for i := range r.Asks {
+		a := &r.Asks[i]
+		if !a.News {
+			continue
+		}
+		r.hadUpdate = r.hadUpdate || a.ok // a partition with an error has its own backoff
+		if r.Lane == Full {
+			a.scheduled.activity.recordUpdate(now) // handleIncrementalResponse has already counted incremental updates
+		}
+	}
+	if r.Lane == Full {
+		s.fullFetchImminent = r.hadUpdate
+	}
+}
+
+// EndRound ends a round and returns how long the loop must wait before the next one. failed means
+// that no valid response arrived.
+func (s *FetchScheduler[C]) EndRound(now time.Time, r *FetchRound[C], failed bool) (time.Duration, FetchActions) {
+	var actions FetchActions
+	switch r.Lane {
+	case Full:
+		s.maybeStartIncremental(now, &actions)
+	case Incremental:
+		if !failed {
+			s.lastIncremental = r.Request.Sequence
+		}
+	default:
+		s.endAck(r, &actions)
+		return 0, actions // the next request carries different acks, so it needs no backoff
+	}
+	w := &s.loops[r.Lane]
+	if r.Cut = w.interrupted; r.Cut {
+		return 0, actions // the failure of an interrupted request is not the leader's fault
+	}
+	return w.next(failed, r.hadUpdate, now.Sub(r.startedAt)), actions
+}
+
+// maybeStartIncremental starts the incremental loop if a partition is ready to move to it.
+func (s *FetchScheduler[C]) maybeStartIncremental(now time.Time, actions *FetchActions) {
+	if s.loops[Incremental].running {
+		return
+	}
+	for _, m := range s.full {
+		if m.shouldGoIncremental(now) {
+			s.startLoop(actions, Incremental)
+			return
+		}
+	}
+}
+
+// HasUpdate reports whether the response must be passed to a follower with the given high watermark
+// and log start. data holds the response's batches for the partition.
+func (a *FetchAnswer) HasUpdate(data []byte, high, start log.Offset) bool {
+	return a.Code != partition.OK || a.Diverging || len(data) > 0 || a.HighWatermark != high || a.Start > start
+}
+
+// Ack schedules an ack request that reports a replica's flushed offset. Acks that are scheduled
+// while one request is in flight are batched into the next. flushedInline means that the replica
+// was flushed as part of its append, in which case a full fetch that is about to be sent carries
+// the ack instead.
+func (s *FetchScheduler[C]) Ack(m *ScheduledReplica[C], flushedInline bool) FetchActions {
+	var actions FetchActions
+	if m.removed || flushedInline && s.fullFetchImminent && m.activity.current() == Full {
+		return actions
+	}
+	if !m.ackPending {
+		m.ackPending = true
+		s.pendingAcks = append(s.pendingAcks, m)
+	}
+	s.startLoop(&actions, Ack)
+	return actions
+}
+
+// beginAck moves the pending acks into the round.
+func (s *FetchScheduler[C]) beginAck(r *FetchRound[C]) {
+	r.addReplicas(s.pendingAcks)
+	for _, m := range s.pendingAcks {
+		m.ackPending = false
+	}
+	clear(s.pendingAcks) // removed partitions must not stay reachable
+	s.pendingAcks = s.pendingAcks[:0]
+}
+
+// handleAckResponse moves the partitions whose ack was rejected to full fetches. A fetch has to
+// repeat the ack, and an incremental partition might not be listed again for a long time.
+func (s *FetchScheduler[C]) handleAckResponse(r *FetchRound[C], resp *FetchResponse, actions *FetchActions) {
+	for i := range r.Asks {
+		if a := &resp.Partitions[i]; a.Code != partition.OK || a.Diverging {
+			s.forceFull(actions, r.Asks[i].scheduled)
+		}
+	}
+	r.Asks = r.Asks[:0]
+}
+
+// endAck moves the partitions whose ack got no response to full fetches. After a response the round
+// is empty, so there are none.
+func (s *FetchScheduler[C]) endAck(r *FetchRound[C], actions *FetchActions) {
+	if r.Idle {
+		return
+	}
+	for i := range r.Asks {
+		s.forceFull(actions, r.Asks[i].scheduled)
+	}
+}
+
+// Count returns the number of replicas that use full and incremental fetches, and how many of the
+// latter are in the leader's session.
+func (s *FetchScheduler[C]) Count() (full, incremental, inSession int) {
+	return len(s.full), len(s.incremental), len(s.incremental) - len(s.notInSession)
+}
+
+// Check returns an error if one of these invariants is violated. Each replica is in exactly the
+// loop that its activity tracker names. An incremental replica is either in the leader's session or
+// queued for the next incremental fetch. Every loop that has work is running.
+func (s *FetchScheduler[C]) Check() error {
+	for _, m := range s.full {
+		if m.removed || m.inSession || m.activity.current() != Full {
+			return fmt.Errorf("replica: hot partition %v: %+v", m.id, *m)
+		}
+	}
+	queued := make(map[*ScheduledReplica[C]]bool, len(s.notInSession))
+	for _, m := range s.notInSession {
+		queued[m] = true
+	}
+	for id, m := range s.incremental {
+		if m.removed || m.id != id || m.activity.current() != Incremental || m.inSession == queued[m] {
+			return fmt.Errorf("replica: cold partition %v, to be named %t: %+v", id, queued[m], *m)
+		}
+	}
+	if len(queued) > len(s.incremental) || len(queued) != len(s.notInSession) {
+		return fmt.Errorf("replica: %d partitions to be named of %d cold ones", len(s.notInSession), len(s.incremental))
+	}
+	for kind, waiting := range [numFetchKinds]int{len(s.full) + len(s.movingToFull), len(s.incremental), len(s.pendingAcks)} {
+		if waiting > 0 && !s.loops[kind].running {
+			return fmt.Errorf("replica: %d partitions wait for the %v lane, which rests", waiting, FetchKind(kind))
+		}
+	}
+	return nil
+}
+
+// A FetchKind identifies one of the three fetch loops that a broker runs for each leader. Every
+// followed partition belongs to either the Full or the Incremental loop. See [FetchScheduler].
+type FetchKind uint8
+
+const (
+	// Full fetches list all their partitions in every request. They carry the active partitions and
+	// those that the follower has just started to fetch.
+	Full FetchKind = iota
+	// Incremental fetches list only the partitions that are not yet in the leader's fetch session.
+	// The leader watches the others and reports those that change.
+	Incremental
+	// Ack requests run alongside the other two kinds. They report flushed offsets and fetch no
+	// records.
+	Ack
+
+	numFetchKinds
+)
+
+// String returns the kind's name in diagnostics: "hot" for Full, "cold" for Incremental and
+// "beside" for Ack.
+func (l FetchKind) String() string {
+	switch l {
+	case Full:
+		return "hot"
+	case Incremental:
+		return "cold"
+	default:
+		return "beside"
+	}
+}
+
+const (
+	idleThreshold   = 500 * time.Millisecond // a partition without updates for this long moves to incremental fetches
+	activeThreshold = 4                      // this many updates within idleThreshold move it back; one record causes two (data, commit)
+)
+
+// activityTracker chooses a partition's fetch kind from how often it has updates. The thresholds
+// for the two directions are far apart, so that partitions do not flap. The zero value is Full with
+// no updates.
+type activityTracker struct {
+	kind    FetchKind
+	since   time.Time // Full: time of the last update; Incremental: time of the first counted update
+	updates int       // Incremental only: number of updates counted from since
+}
+
+// current returns the partition's current fetch kind.
+func (p *activityTracker) current() FetchKind { return p.kind }
+
+// switchTo sets the partition's fetch kind and restarts the tracking.
+func (p *activityTracker) switchTo(now time.Time, kind FetchKind) {
+	*p = activityTracker{kind: kind, since: now}
+}
+
+// recordUpdate records that a response had an update for the partition.
+func (p *activityTracker) recordUpdate(now time.Time) {
+	switch {
+	case p.kind == Full:
+		p.since = now
+	case p.updates == 0 || now.Sub(p.since) > idleThreshold:
+		p.since, p.updates = now, 1
+	default:
+		p.updates++
+	}
+}
+
+// preferred returns the fetch kind that suits the partition's recent activity.
+func (p *activityTracker) preferred(now time.Time) FetchKind {
+	switch {
+	case p.kind == Full && now.Sub(p.since) >= idleThreshold, p.kind == Incremental && p.updates < activeThreshold:
+		return Incremental
+	default:
+		return Full
+	}
+}
+
+// CanFetchIncrementally reports whether it is enough for the leader to respond only when the
+// partition changes. start is the leader's log start. The result is false in these cases:
+//
+//   - The follower is waiting for a write, backing off, suspended or stopped, and will need to send
+//     a request later.
+//   - It has not yet deleted the records that the leader has deleted.
+//   - It is not in the ISR. It must keep fetching in order to join, because the leader considers a
+//     follower caught up only for a limited time.
+func (f *Follower) CanFetchIncrementally(now time.Time, start log.Offset) bool {
+	return !f.writePending && !f.suspended && f.failed == nil && !now.Before(f.backoffUntil) &&
+		f.reportedStart() >= start && slices.Contains(f.state.ISR, f.self)
+}
+
+const (
+	minBackoff = time.Millisecond // a faster response was not delayed by the leader
+	maxBackoff = 100 * time.Millisecond
+)
+
+// backoff keeps a fetch loop from spinning on failures or on immediate empty responses.
+type backoff struct {
+	delay        time.Duration
+	lastWasEmpty bool // the previous response was immediate and had no update
+}
+
+// next returns how long to wait before the next fetch, given the outcome and duration of the last
+// one.
+func (b *backoff) next(failed, hadUpdate bool, took time.Duration) time.Duration {
+	switch {
+	case !failed && (hadUpdate || took >= minBackoff):
+		*b = backoff{}
+	case !failed && !b.lastWasEmpty:
+		b.lastWasEmpty = true // tolerate one, because an ack may have overtaken the fetch and made it stale
+	default:
+		b.delay = min(max(2*b.delay, minBackoff), maxBackoff)
+		return b.delay
+	}
+	return 0
 }

@@ -2,9 +2,11 @@ package replica
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -270,3 +272,357 @@ func TestPartitionThatMustKeepFetchingUsesFullFetches(t *testing.T) {
 		}
 	})
 }
+
+func TestSchedulerBatchesAcksWhileOneIsInFlight(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2, 3)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false))
+	r := h.begin(Ack)
+	require.Equal(t, []int{1}, requestedReplicas(r))
+	require.Equal(t, FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 1, Partitions: r.Request.Partitions}, r.Request)
+	require.Zero(t, h.scheduler.Ack(h.replicas[2], false))
+	require.Zero(t, h.scheduler.Ack(h.replicas[3], false))
+	require.Zero(t, h.scheduler.Ack(h.replicas[2], false))
+	accepted, actions := h.respond(r, 1)
+	require.Empty(t, accepted, "an ack response is not passed to replicas")
+	require.Zero(t, actions)
+	require.Equal(t, []int{2, 3}, h.runRound(Ack), "each replica is acked once")
+	require.Nil(t, h.begin(Ack))
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false))
+}
+
+// An unregistered broker sends no ack. Nothing needs to be retried, because it lists all partitions
+// again under its next broker epoch.
+func TestUnregisteredBrokerSendsNoAck(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2)
+	h.makeAllIncremental()
+	h.scheduler.Ack(h.replicas[1], false)
+	h.epoch = 0
+	r := h.begin(Ack)
+	require.True(t, r.Idle)
+	wait, actions := h.fail(r)
+	require.Zero(t, wait)
+	require.Zero(t, actions)
+}
+
+// If a replica is removed before its pending ack is sent, there is nothing to send.
+func TestRemovingReplicaCancelsPendingAck(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2)
+	h.scheduler.Ack(h.replicas[1], false)
+	h.remove(1)
+	require.Nil(t, h.begin(Ack))
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[2], false))
+}
+
+func TestAckPiggybacksOnImminentFullFetch(t *testing.T) {
+	h := newSchedulerHarness(t, 1, 2)
+	r := h.begin(Full)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the full fetch is already in flight")
+	require.Nil(t, func() *FetchRound[int] { h.runRound(Ack); return h.begin(Ack) }())
+	h.respond(r, 2)
+	require.Zero(t, h.scheduler.Ack(h.replicas[1], true))
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false), "a background flush may miss the next fetch")
+	h.runRound(Ack)
+	require.Nil(t, h.begin(Ack))
+
+	h.begin(Full)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the next fetch has already been built")
+	h.runRound(Ack)
+	require.Nil(t, h.begin(Ack))
+
+	r = h.begin(Full)
+	h.respond(r)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "no fetch is imminent after an empty response")
+
+	h = newSchedulerHarness(t, 1, 2)
+	h.makeAllIncremental()
+	h.follow(3)
+	r = h.begin(Full)
+	h.respond(r, 3)
+	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "a full fetch does not carry an incremental partition's ack")
+}
+
+func TestActivityTrackerChoosesFetchKind(t *testing.T) {
+	at := func(ms int) time.Time { return time.Unix(100, 0).Add(time.Duration(ms) * time.Millisecond) }
+	for _, tt := range []struct {
+		name    string
+		initial FetchKind
+		updates []int // ms after it entered
+		checkAt int
+		want    FetchKind
+	}{
+		{"full, just added", Full, nil, 499, Full},
+		{"full, never updated", Full, nil, 500, Incremental},
+		{"full, recently updated", Full, []int{400, 800}, 1299, Full},
+		{"full, updates have stopped", Full, []int{400, 800}, 1300, Incremental},
+		{"incremental, idle", Incremental, nil, 9999, Incremental},
+		{"incremental, one record", Incremental, []int{10, 11}, 11, Incremental},
+		{"incremental, two records close together", Incremental, []int{10, 11, 50, 51}, 51, Full},
+		{"incremental, records far apart", Incremental, []int{10, 11, 511, 512, 1100, 1101}, 1101, Incremental},
+		{"incremental, burst after a pause", Incremental, []int{0, 1, 2, 600, 601, 602, 603}, 603, Full},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			var p activityTracker
+			p.switchTo(at(0), tt.initial)
+			for _, ms := range tt.updates {
+				p.recordUpdate(at(ms))
+			}
+			require.Equal(t, tt.initial, p.current(), "only switchTo changes the kind")
+			require.Equal(t, tt.want, p.preferred(at(tt.checkAt)))
+		})
+	}
+	require.Equal(t, "hot", Full.String())
+	require.Equal(t, "cold", Incremental.String())
+	require.Equal(t, "beside", Ack.String())
+}
+
+func TestCanFetchIncrementally(t *testing.T) {
+	now := time.Unix(100, 0)
+	for _, tt := range []struct {
+		name string
+		edit func(*Follower)
+		want bool
+	}{
+		{"in the ISR, and nothing to do", func(*Follower) {}, true},
+		{"write is pending", func(f *Follower) { f.writePending = true }, false},
+		{"waits for metadata", func(f *Follower) { f.suspended = true }, false},
+		{"has stopped", func(f *Follower) { f.failed = partition.Unsupported }, false},
+		{"is backing off", func(f *Follower) { f.backoffUntil = now.Add(1) }, false},
+		{"backoff has ended", func(f *Follower) { f.backoffUntil = now }, true},
+		{"is not in the ISR", func(f *Follower) { f.state.ISR = brokers{1} }, false},
+		{"has deleted less than the leader", func(f *Follower) { f.start = 2 }, false},
+		{"has deleted more than the leader", func(f *Follower) { f.start = 4 }, true},
+		{"is only in the ELR", func(f *Follower) { f.state.ISR, f.state.ELR = brokers{1}, brokers{2} }, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := NewFollower(FollowerConfig{ID: testID, Self: 2, Start: 3, End: 5, State: partition.State{
+				Replicas: brokers{1, 2}, ISR: brokers{1, 2}, Leader: 1, Epoch: 5,
+			}})
+			tt.edit(f)
+			require.Equal(t, tt.want, f.CanFetchIncrementally(now, 3))
+		})
+	}
+}
+
+func TestBackoffAfterFailedOrEmptyFetches(t *testing.T) {
+	const ms = time.Millisecond
+	type outcome struct {
+		failed, hadUpdate bool
+		took              time.Duration
+		want              time.Duration
+	}
+	empty := func(want time.Duration) outcome { return outcome{want: want} }
+	failed := func(want time.Duration) outcome { return outcome{failed: true, took: time.Second, want: want} }
+	for _, tt := range []struct {
+		name     string
+		outcomes []outcome
+	}{
+		{"delayed by the leader", []outcome{{took: minBackoff}, {took: 500 * ms}, {took: minBackoff}}},
+		{"continuous updates", []outcome{{hadUpdate: true}, {hadUpdate: true}, {hadUpdate: true}}},
+		{"immediate empty responses", []outcome{empty(0), empty(1 * ms), empty(2 * ms), empty(4 * ms)}},
+		{"alternating empty responses", []outcome{empty(0), {hadUpdate: true}, empty(0), {took: minBackoff}, empty(0)}},
+		{"failures", []outcome{failed(1 * ms), failed(2 * ms), failed(4 * ms), failed(8 * ms), failed(16 * ms), failed(32 * ms), failed(64 * ms), failed(100 * ms), failed(100 * ms)}},
+		{"success resets the backoff", []outcome{failed(1 * ms), failed(2 * ms), {hadUpdate: true}, failed(1 * ms)}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			var p backoff
+			for i, e := range tt.outcomes {
+				require.Equal(t, e.want, p.next(e.failed, e.hadUpdate, e.took), "response %d", i)
+			}
+		})
+	}
+}
+
+// A request that the scheduler itself interrupted is not a failure of the leader.
+func TestInterruptedFetchCausesNoBackoff(t *testing.T) {
+	h := newSchedulerHarness(t, 1)
+	for range 5 {
+		r := h.begin(Full)
+		h.follow(2)
+		wait, _ := h.fail(r)
+		require.Zero(t, wait)
+		require.True(t, r.Cut)
+	}
+	r := h.begin(Full)
+	wait, _ := h.fail(r)
+	require.Equal(t, minBackoff, wait, "first real failure")
+	require.False(t, r.Cut)
+	r = h.begin(Full)
+	h.handleResponse(r, partition.NotLeader, 1)
+	wait, _ = h.scheduler.EndRound(h.now, r, false)
+	require.Zero(t, wait, "an error counts as an empty response, and the first is tolerated")
+	r = h.begin(Full)
+	h.handleResponse(r, partition.NotLeader, 1)
+	wait, _ = h.scheduler.EndRound(h.now, r, false)
+	require.Equal(t, 2*minBackoff, wait)
+	r = h.begin(Full)
+	h.handleResponse(r, partition.OK, 1)
+	wait, _ = h.scheduler.EndRound(h.now, r, false)
+	require.Zero(t, wait)
+}
+
+func TestFetchAnswerHasUpdate(t *testing.T) {
+	same := FetchAnswer{HighWatermark: 5, Start: 2}
+	for name, tt := range map[string]struct {
+		answer FetchAnswer
+		data   []byte
+		want   bool
+	}{
+		"nothing new":            {answer: same},
+		"records":                {answer: same, data: []byte{1}, want: true},
+		"another high watermark": {answer: with(same, func(a *FetchAnswer) { a.HighWatermark = 4 }), want: true},
+		"a higher log start":     {answer: with(same, func(a *FetchAnswer) { a.Start = 3 }), want: true},
+		"a lower log start":      {answer: with(same, func(a *FetchAnswer) { a.Start = 1 })},
+		"a divergence":           {answer: with(same, func(a *FetchAnswer) { a.Diverging = true }), want: true},
+		"an error":               {answer: with(same, func(a *FetchAnswer) { a.Code = partition.NotLeader }), want: true},
+	} {
+		require.Equal(t, tt.want, tt.answer.HasUpdate(tt.data, 5, 2), name)
+	}
+}
+
+// schedulerHarness drives a FetchScheduler whose replicas are plain integers.
+type schedulerHarness struct {
+	t             *testing.T
+	scheduler     *FetchScheduler[int]
+	now           time.Time
+	epoch         partition.BrokerEpoch
+	replicas      map[int]*ScheduledReplica[int]
+	declinesFetch map[int]bool // replicas that decline to fetch when polled
+	needsFull     map[int]bool // replicas that cannot use incremental fetches
+}
+
+func newSchedulerHarness(t *testing.T, replicas ...int) *schedulerHarness {
+	h := &schedulerHarness{
+		t: t, now: testStart, epoch: 7, replicas: make(map[int]*ScheduledReplica[int]),
+		declinesFetch: make(map[int]bool), needsFull: make(map[int]bool),
+		scheduler: NewFetchScheduler[int](FetchSchedulerConfig{Self: 2, Wait: 500 * time.Millisecond, MaxBytes: 800, PartitionBytes: 100}),
+	}
+	for _, c := range replicas {
+		h.follow(c)
+	}
+	return h
+}
+
+func partitionID(c int) partition.ID { return partition.ID{Partition: partition.PartitionID(c)} }
+
+func (h *schedulerHarness) checkInvariants() { require.NoError(h.t, h.scheduler.Check()) }
+
+func (h *schedulerHarness) follow(c int) FetchActions {
+	m, actions := h.scheduler.Follow(h.now, partitionID(c), c)
+	h.replicas[c] = m
+	h.checkInvariants()
+	return actions
+}
+
+func (h *schedulerHarness) remove(c int) FetchActions {
+	defer h.checkInvariants()
+	return h.scheduler.Remove(h.replicas[c])
+}
+
+// begin starts a round and builds its request. It returns nil if the loop has stopped.
+func (h *schedulerHarness) begin(kind FetchKind) *FetchRound[int] {
+	r := &FetchRound[int]{Lane: kind}
+	if !h.scheduler.Begin(h.now, r) {
+		h.checkInvariants()
+		return nil
+	}
+	h.buildRequest(r)
+	return r
+}
+
+func (h *schedulerHarness) buildRequest(r *FetchRound[int]) FetchActions {
+	for i := range r.Asks {
+		a := &r.Asks[i]
+		a.Part = FetchPartition{ID: partitionID(a.Copy), Ack: log.Offset(a.Sequence)}
+		a.Wants, a.Cools = !h.declinesFetch[a.Copy], !h.needsFull[a.Copy]
+	}
+	actions := h.scheduler.BuildRequest(r, h.epoch)
+	h.checkInvariants()
+	return actions
+}
+
+// respond completes a round with a response that has updates for the given replicas. It returns the
+// replicas that the scheduler accepted the response for.
+func (h *schedulerHarness) respond(r *FetchRound[int], updated ...int) (accepted []int, actions FetchActions) {
+	accepted = h.handleResponse(r, partition.OK, updated...)
+	_, actions = h.scheduler.EndRound(h.now, r, false)
+	h.checkInvariants()
+	return accepted, actions
+}
+
+func (h *schedulerHarness) handleResponse(r *FetchRound[int], code partition.Code, updated ...int) (accepted []int) {
+	isUpdated := make(map[int]bool)
+	var resp FetchResponse
+	for _, c := range updated {
+		isUpdated[c] = true
+		if r.Lane == Incremental {
+			resp.Partitions = append(resp.Partitions, FetchAnswer{ID: partitionID(c), Code: code})
+		}
+	}
+	if r.Lane != Incremental {
+		for _, p := range r.Request.Partitions {
+			a := FetchAnswer{ID: p.ID}
+			if isUpdated[int(p.ID.Partition)] {
+				a.Code = code
+			}
+			resp.Partitions = append(resp.Partitions, a)
+		}
+	}
+	h.scheduler.HandleResponse(h.now, r, &resp)
+	for i := range r.Asks {
+		a := &r.Asks[i]
+		require.Equal(h.t, partitionID(a.Copy), resp.Partitions[a.At].ID)
+		require.Equal(h.t, log.Offset(a.Sequence), a.Part.Ack, "the response is paired with its own request")
+		a.News = isUpdated[a.Copy]
+		accepted = append(accepted, a.Copy)
+	}
+	h.scheduler.RecordUpdates(h.now, r)
+	h.checkInvariants()
+	return accepted
+}
+
+func (h *schedulerHarness) fail(r *FetchRound[int]) (time.Duration, FetchActions) {
+	defer h.checkInvariants()
+	return h.scheduler.EndRound(h.now, r, true)
+}
+
+// runRound runs a whole round without updates, and returns the replicas that the request listed.
+func (h *schedulerHarness) runRound(kind FetchKind) (listed []int) {
+	r := h.begin(kind)
+	require.NotNil(h.t, r)
+	listed = requestedReplicas(r)
+	h.respond(r)
+	return listed
+}
+
+// makeAllIncremental moves all replicas into the fetch session, and returns the sequence number of
+// the incremental fetch that added them.
+func (h *schedulerHarness) makeAllIncremental() int64 {
+	h.now = h.now.Add(idleThreshold)
+	r := h.begin(Full)
+	_, actions := h.respond(r)
+	require.True(h.t, actions.Start[Incremental])
+	r = h.begin(Incremental)
+	h.respond(r)
+	require.Nil(h.t, h.begin(Full))
+	_, incremental, inSession := h.scheduler.Count()
+	require.Equal(h.t, len(h.replicas), incremental)
+	require.Equal(h.t, incremental, inSession)
+	return r.Request.Sequence
+}
+
+func (h *schedulerHarness) requireCounts(full, incremental, inSession int) {
+	h.t.Helper()
+	gotFull, gotIncremental, gotInSession := h.scheduler.Count()
+	require.Equal(h.t, []int{full, incremental, inSession}, []int{gotFull, gotIncremental, gotInSession}, "full, incremental, in session")
+}
+
+func requestedReplicas(r *FetchRound[int]) (replicas []int) {
+	for _, p := range r.Request.Partitions {
+		replicas = append(replicas, int(p.ID.Partition))
+	}
+	return replicas
+}
+
+func startAction(kind FetchKind) (actions FetchActions) { actions.Start[kind] = true; return actions }
+
+func interruptAction(kind FetchKind) (actions FetchActions) { actions.End[kind] = true; return actions }

@@ -125,3 +125,91 @@ func (s *FetchSession[P]) Drop() []P {
 	s.dropped, s.entries, s.readyQueue = true, nil, nil
 	return list
 }
+
+// NewReadSession returns an empty fetch session for a consumer (KIP-227). The session's first
+// request has epoch 0.
+func NewReadSession[P comparable]() *FetchSession[P] { return NewFetchSession[P](new(FetchRequest)) }
+
+// Continue advances a consumer's session to the request with this epoch. It returns false if the
+// session has been dropped, or if the previous request is missing or has not been responded to.
+func (s *FetchSession[P]) Continue(epoch int32) bool {
+	c := &s.epoch
+	if s.dropped || c.inProgress || c.sequence+1 != int64(epoch) {
+		return false
+	}
+	c.sequence, c.inProgress = int64(epoch), true
+	return true
+}
+
+// TakeFirst removes and returns the entry of the partition that has been ready the longest, or
+// false if none is ready. The others keep their order, so partitions that do not fit into one
+// response come first in the next.
+func (s *FetchSession[P]) TakeFirst() (p P, ok bool) {
+	for !ok && len(s.readyQueue) > 0 {
+		p, ok = s.takeIfReady(s.readyQueue[0])
+		if len(s.readyQueue) == 1 {
+			s.readyQueue = s.readyQueue[:0] // keep the capacity for reuse
+		} else {
+			s.readyQueue = s.readyQueue[1:]
+		}
+	}
+	return p, ok
+}
+
+// takeIfReady removes and returns a partition's entry if it is ready. An ID in the ready queue may
+// not be, if the partition has since been requested again or removed.
+func (s *FetchSession[P]) takeIfReady(id partition.ID) (p P, ok bool) {
+	c := s.entries[id]
+	if !c.ready {
+		return p, false
+	}
+	delete(s.entries, id)
+	return c.value, true
+}
+
+// Forget removes and returns a partition's entry. It returns false if the partition is not in the
+// session.
+func (s *FetchSession[P]) Forget(id partition.ID) (P, bool) {
+	c, ok := s.entries[id]
+	delete(s.entries, id)
+	return c.value, ok
+}
+
+// A sessionEpoch is the leader's position in the sequence of incremental fetches of one session.
+// Each fetch after the first names its predecessor, so the leader detects any gap. The session is
+// valid only as long as there is none.
+type sessionEpoch struct {
+	brokerEpoch partition.BrokerEpoch
+	sequence    int64     // sequence number of the latest fetch
+	inProgress  bool      // the latest fetch has not been responded to yet
+	respondedAt time.Time // time of the last response
+}
+
+// newSessionEpoch returns the epoch of a session whose first fetch is req.
+func newSessionEpoch(req *FetchRequest) sessionEpoch {
+	return sessionEpoch{brokerEpoch: req.BrokerEpoch, sequence: req.Sequence, inProgress: true}
+}
+
+// isNewer reports whether req was sent after every fetch of the session.
+func (c *sessionEpoch) isNewer(req *FetchRequest) bool {
+	return req.BrokerEpoch > c.brokerEpoch || req.BrokerEpoch == c.brokerEpoch && req.Sequence > c.sequence
+}
+
+// advance makes req the latest fetch of the session, provided that req names the current latest
+// fetch as its predecessor and that one has been responded to. Otherwise it changes nothing and
+// returns false: the leader has restarted, a response was lost, or req is late or a duplicate.
+func (c *sessionEpoch) advance(req *FetchRequest) bool {
+	if c.inProgress || req.BrokerEpoch != c.brokerEpoch || req.After != c.sequence || !c.isNewer(req) {
+		return false
+	}
+	c.sequence, c.inProgress = req.Sequence, true
+	return true
+}
+
+// markResponded records that the response to the latest fetch was sent.
+func (c *sessionEpoch) markResponded(now time.Time) { c.inProgress, c.respondedAt = false, now }
+
+// idleSince reports whether no fetch has been in progress since then.
+func (c *sessionEpoch) idleSince(then time.Time) bool {
+	return !c.inProgress && c.respondedAt.Before(then)
+}

@@ -85,3 +85,72 @@ func TestFetchSessionReportsEachUpdateOnce(t *testing.T) {
 	require.Empty(t, s.Drop())
 	require.False(t, s.MarkReady(partitionID(0), "first"))
 }
+
+func TestReadSessionRequiresConsecutiveEpochs(t *testing.T) {
+	s := NewReadSession[int]()
+	require.False(t, s.Continue(1), "the first request has no response yet")
+	for epoch := range int32(3) {
+		s.MarkResponded(testStart)
+		require.False(t, s.Continue(epoch), "duplicate epoch")
+		require.False(t, s.Continue(epoch+2), "skipped epoch")
+		require.True(t, s.Continue(epoch+1))
+	}
+	s.MarkResponded(testStart)
+	s.Drop()
+	require.False(t, s.Continue(4))
+}
+
+func TestTakeFirstPreservesReadyOrder(t *testing.T) {
+	s := NewReadSession[string]()
+	for c, p := range []string{"a", "b", "c", "d", "e"} {
+		s.Watch(partitionID(c), p)
+	}
+	for _, c := range []int{3, 1, 4, 0} {
+		require.True(t, s.MarkReady(partitionID(c), string(rune('a'+c))))
+	}
+	first := func(want string) {
+		t.Helper()
+		p, ok := s.TakeFirst()
+		require.Equal(t, want != "", ok)
+		require.Equal(t, want, p)
+	}
+	first("d")
+	s.Watch(partitionID(3), "d")
+	s.MarkReady(partitionID(3), "d")
+	_, found := s.Forget(partitionID(1))
+	require.True(t, found)
+	_, found = s.Forget(partitionID(1))
+	require.False(t, found)
+	s.Watch(partitionID(4), "E") // requested again, which clears its ready mark
+	first("a")
+	first("d")
+	first("")
+	require.False(t, s.HasReady())
+	s.MarkReady(partitionID(4), "E")
+	first("E")
+}
+
+func TestSessionEpochRejectsGapsAndDuplicates(t *testing.T) {
+	at := time.Unix(100, 0)
+	fetch := func(sequence, after int64) *FetchRequest {
+		return &FetchRequest{From: 2, BrokerEpoch: 7, Sequence: sequence, After: after}
+	}
+	c := newSessionEpoch(fetch(3, 0))
+	require.False(t, c.advance(fetch(5, 3)), "the previous fetch has no response yet")
+	require.False(t, c.idleSince(at.Add(time.Hour)))
+	c.markResponded(at)
+	require.False(t, c.idleSince(at))
+	require.True(t, c.idleSince(at.Add(1)))
+	require.False(t, c.advance(fetch(5, 2)), "wrong predecessor")
+	require.False(t, c.advance(fetch(3, 3)), "same sequence number")
+	require.False(t, c.advance(&FetchRequest{From: 2, BrokerEpoch: 8, Sequence: 5, After: 3}), "different broker epoch")
+	require.True(t, c.advance(fetch(5, 3)))
+	require.False(t, c.advance(fetch(5, 3)), "duplicate")
+	c.markResponded(at)
+	require.False(t, c.advance(fetch(6, 3)), "a fetch is missing")
+
+	require.True(t, c.isNewer(fetch(6, 0)))
+	require.False(t, c.isNewer(fetch(5, 0)))
+	require.True(t, c.isNewer(&FetchRequest{From: 2, BrokerEpoch: 8, Sequence: 1}))
+	require.False(t, c.isNewer(&FetchRequest{From: 2, BrokerEpoch: 6, Sequence: 9}))
+}

@@ -304,3 +304,20 @@ func TestLeaderTracksReplicaReassignment(t *testing.T) {
 	out := runLeader(t, l, ackedFetch(4, 1, 12))
 	require.Equal(t, members{{ID: 1, Epoch: 9}, {ID: 3, Epoch: 7}, {ID: 4, Epoch: 7}}, out.Propose.ISR)
 }
+
+// After an unclean election the leader's first proposal reports that it has recovered, even if the
+// ISR does not change (A.9). The leader needs ticks until that proposal is sent.
+func TestLeaderReportsRecoveryAfterUncleanElection(t *testing.T) {
+	l := newTestLeader(func(c *LeaderConfig) {
+		c.State = leaderState(12, brokers{1}, nil)
+		c.State.Recovering, c.MinISR = true, 1
+	})
+	require.True(t, l.NeedsTick())
+	report := alterISRRequest(12, partition.Member{ID: 1, Epoch: 9})
+	report.Recovered = true
+	require.Equal(t, report, runLeader(t, l, Tick{}).Propose)
+	require.False(t, l.NeedsTick(), "the proposal is in flight")
+	require.Equal(t, report, runLeader(t, l, AlterLost{}, Tick{}).Propose, "a lost proposal is resent")
+	require.Nil(t, runLeader(t, l, ProposalResult{PartitionEpoch: 12, State: leaderState(13, brokers{1}, nil)}, Tick{}).Propose)
+	require.False(t, l.NeedsTick())
+}

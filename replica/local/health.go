@@ -1,6 +1,11 @@
 package local
 
-import "sync/atomic"
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/samsalog/samsa/log"
+)
 
 // A Health tracks whether a replica's log is damaged on disk. Its methods may be called
 // concurrently, except for [Health.IsPersisted], [Health.MarkPersisted] and [Health.Recover].
@@ -58,3 +63,29 @@ func (h *Health) IsPersisted() bool { return h.damage.Load().persisted }
 // MarkPersisted notes that the damage has been recorded on disk. The replica must be marked
 // damaged.
 func (h *Health) MarkPersisted() { h.damage.Load().persisted = true }
+
+// Scrub verifies all flushed records by reading them from disk, bypassing the cache. It calls pause
+// after each chunk, and stops if pause returns an error. whole reports whether the entire log was
+// read, and verified whether that clears a replica that was marked damaged. Scrub runs off the
+// owner goroutine.
+func (c *Replica) Scrub(buf []byte, pause func() error) (whole, verified bool, err error) {
+	before := c.Health.Faults()
+	for at := c.Log.Start(); ; {
+		next, err := c.Log.Scrub(at, buf)
+		switch {
+		case errors.Is(err, log.ErrOutOfRange) && at < c.Log.Start():
+			next = c.Log.Start() // retention has deleted these records in the meantime
+		case log.Unreadable(err):
+			c.host.Damaged(err)
+			return false, false, nil
+		case err != nil:
+			return false, false, err
+		case next == at:
+			return true, c.Health.MarkVerified(before), nil
+		}
+		at = next
+		if err := pause(); err != nil {
+			return false, false, err
+		}
+	}
+}
