@@ -39,7 +39,7 @@ func TestAssignMarksOnlyEligiblePeersActive(t *testing.T) {
 // metadata includes the registration of the broker's current incarnation.
 func TestGoneRequiresCurrentRegistration(t *testing.T) {
 	topic := partition.UUID{1}
-	kept := partition.ID{Topic: topic}
+	assigned := partition.ID{Topic: topic}
 	moved := partition.ID{Topic: topic, Partition: 1}
 	deleted := partition.ID{Topic: partition.UUID{2}}
 	table := partition.NewTable()
@@ -58,7 +58,7 @@ func TestGoneRequiresCurrentRegistration(t *testing.T) {
 		},
 		Members: members,
 	}})
-	require.False(t, Gone(table, kept, 1, 1))
+	require.False(t, Gone(table, assigned, 1, 1))
 	require.True(t, Gone(table, moved, 1, 1))
 	require.True(t, Gone(table, deleted, 1, 1))
 	require.False(t, Gone(table, deleted, 1, 0), "not registered")

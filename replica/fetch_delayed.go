@@ -28,7 +28,7 @@ type Delayed struct {
 	Follower partition.BrokerID // NoBroker for a consumer
 	Number   FetchNumber        // set only for a follower
 
-	High  log.Offset
+	High  log.Offset // the high watermark
 	End   log.Offset // ignored for a consumer
 	Start log.Offset // the log start that the follower has, or was told to adopt; ignored for a consumer
 	Cold  bool       // the fetch is incremental, so the next one may be a long time away

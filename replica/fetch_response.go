@@ -32,7 +32,7 @@ type Serving struct {
 // error code until the partition has been validated.
 type Served struct {
 	Answer  FetchAnswer
-	From    log.Offset
+	From    log.Offset // the offset to read from
 	Max     int        // maximum bytes to read
 	Removed log.Offset // tombstones below this offset may be missing from the follower's log
 	Read    bool       // the request may get records from this partition, now or later
@@ -44,7 +44,7 @@ type Served struct {
 type View struct {
 	Leads bool // the replica still has the role in which it accepted the request
 	Start log.Offset
-	High  log.Offset
+	High  log.Offset // the high watermark
 	End   log.Offset
 }
 

@@ -48,7 +48,7 @@ import (
 //     change of that role. After a new leader epoch, or a restart of the same one, the partition is
 //     listed again. In a new epoch the follower also starts with full fetches.
 //  7. A partition uses full fetches if it needs to fetch even when idle: it is backing off or
-//     stopped, is not in the ISR, has not deleted the records that the leader has, or its last ack
+//     stopped, is not in the ISR, still has records that the leader has deleted, or its last ack
 //     may have been lost.
 //
 // Calls return [FetchActions] for the caller to execute. The caller runs each started loop as
@@ -229,7 +229,7 @@ func removeFirst[T comparable](list []T, item T) []T {
 // A FetchRound is one request and response of a fetch loop. The caller creates it with Lane set to
 // the loop's kind and reuses it for the following rounds, because a loop runs one round at a time.
 type FetchRound[C any] struct {
-	Lane FetchKind
+	Lane FetchKind // the loop that runs this round
 
 	// Asks holds the replicas to poll after Begin, the replicas in the request after BuildRequest,
 	// and the replicas that the response applies to after HandleResponse.
@@ -247,7 +247,7 @@ type FetchRound[C any] struct {
 
 // A RoundPartition is one replica's part of a [FetchRound].
 type RoundPartition[C any] struct {
-	Copy     C
+	Copy     C          // the replica, as passed to FetchScheduler.Follow
 	Sequence int64      // sequence number of the request that is being built or responded to
 	Start    log.Offset // the leader's log start in the last response
 
@@ -264,7 +264,9 @@ type RoundPartition[C any] struct {
 	scheduled *ScheduledReplica[C]
 }
 
-const repollWait = 20 * time.Millisecond // maximum wait of a full fetch that omits partitions, so that they are polled again soon
+// repollWait caps the wait time of a full fetch that omits some partitions, so that those are polled
+// again soon.
+const repollWait = 20 * time.Millisecond
 
 // Begin starts the next round of a loop. It returns false if there is nothing to request, in which
 // case the loop stops.
@@ -655,8 +657,8 @@ const (
 
 // String returns the kind's name in diagnostics: "hot" for Full, "cold" for Incremental and
 // "beside" for Ack.
-func (l FetchKind) String() string {
-	switch l {
+func (k FetchKind) String() string {
+	switch k {
 	case Full:
 		return "hot"
 	case Incremental:
@@ -667,8 +669,11 @@ func (l FetchKind) String() string {
 }
 
 const (
-	idleThreshold   = 500 * time.Millisecond // a partition without updates for this long moves to incremental fetches
-	activeThreshold = 4                      // this many updates within idleThreshold move it back; one record causes two (data, commit)
+	// idleThreshold is how long a partition must go without updates to move to incremental fetches.
+	idleThreshold = 500 * time.Millisecond
+	// activeThreshold is the number of updates within idleThreshold that moves a partition back to
+	// full fetches. A single record causes two updates: its data and its commit.
+	activeThreshold = 4
 )
 
 // activityTracker chooses a partition's fetch kind from how often it has updates. The thresholds
@@ -724,7 +729,7 @@ func (f *Follower) CanFetchIncrementally(now time.Time, start log.Offset) bool {
 }
 
 const (
-	minBackoff = time.Millisecond // a faster response was not delayed by the leader
+	minBackoff = time.Millisecond // also the time below which a response counts as immediate
 	maxBackoff = 100 * time.Millisecond
 )
 

@@ -104,8 +104,8 @@ func (l *Leader) isLagging(p *progress, now time.Time) bool {
 
 // canJoinISR reports whether a follower may be proposed for the ISR. Reaching the high watermark is
 // not enough, because a new leader's high watermark may be out of date (KAFKA-7128). The follower
-// must also have deleted the records that the leader has, because clients have been told that they
-// are gone.
+// must also have caught up with the leader's log start, because clients have been told that the
+// records below it are gone.
 func (l *Leader) canJoinISR(p *progress, now time.Time) bool {
 	return !p.inISR && p.eligibleForISR() && l.recentlyCaughtUp(p, now) && p.ack >= max(l.highWatermark, l.epochStart) && p.logStart >= l.firstLive()
 }

@@ -102,28 +102,28 @@ func (m *model) restart(b *modelBroker, wipe bool) {
 // handleAlterISR returns the controller's response to a proposal.
 func (m *model) handleAlterISR(req *AlterISR) *ProposalResult {
 	v := m.latestVersion()
-	answer := &ProposalResult{PartitionEpoch: req.PartitionEpoch}
+	result := &ProposalResult{PartitionEpoch: req.PartitionEpoch}
 	isr := brokers{}
 	for _, member := range req.ISR {
 		p := v.peers[member.ID-1]
 		known := member.Epoch == p.Epoch || member.Epoch == partition.UnknownBrokerEpoch && slices.Contains(v.state.ISR, member.ID)
 		if !p.Active || !known {
-			answer.Code = partition.IneligibleReplica
+			result.Code = partition.IneligibleReplica
 		}
 		isr = append(isr, member.ID)
 	}
 	switch {
 	case v.peers[req.From-1].Epoch != req.BrokerEpoch:
-		answer.Code = partition.StaleBroker
+		result.Code = partition.StaleBroker
 	case req.Epoch != v.state.Epoch || req.From != v.state.Leader:
-		answer.Code = partition.FencedEpoch
+		result.Code = partition.FencedEpoch
 	case req.PartitionEpoch != v.state.PartitionEpoch:
-		answer.Code = partition.StalePartitionEpoch
-	case answer.Code == partition.OK:
+		result.Code = partition.StalePartitionEpoch
+	case result.Code == partition.OK:
 		m.changeISR(isr, v.peers)
-		answer.State = m.latestVersion().state
+		result.State = m.latestVersion().state
 	}
-	return answer
+	return result
 }
 
 // observer checks the global invariants. It remembers every record that was ever committed.

@@ -153,10 +153,10 @@ func (m *model) sendFetch(b *modelBroker, maxBatches int) {
 	if !b.up || b.follower == nil {
 		return
 	}
-	ask, ok := b.follower.Request(m.now, b.sequence+1, int32(maxBatches))
+	req, ok := b.follower.Request(m.now, b.sequence+1, int32(maxBatches))
 	if ok {
 		b.sequence++
-		m.send(modelMessage{to: b.state.Leader, from: b.id, epoch: b.epoch, sequence: b.sequence, request: ask, maxBatches: maxBatches})
+		m.send(modelMessage{to: b.state.Leader, from: b.id, epoch: b.epoch, sequence: b.sequence, request: req, maxBatches: maxBatches})
 	}
 }
 

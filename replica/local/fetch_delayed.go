@@ -11,11 +11,11 @@ import (
 // A Delayed is the entry of a delayed request in one replica's wait list. A request may wait on
 // many replicas, and all its entries share one [Waker].
 type Delayed struct {
-	// The deprecated alias of replica.Delayed keeps the name of this released field.
-	replica.Parked //nolint:staticcheck // see above
+	// This embeds replica.Delayed through its deprecated alias, because the field name is released.
+	replica.Parked //nolint:staticcheck // keeps the released field name
 
-	Role      *Role // the replica's role when the request arrived
-	Bell      Waker
+	Role      *Role             // the replica's role when the request arrived
+	Bell      Waker             // wakes the request
 	inSession *sessionPartition // nil unless the entry belongs to a [SessionState]
 }
 

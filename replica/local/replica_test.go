@@ -30,8 +30,10 @@ func (r *recordingHost) record(format string, args ...any) {
 	r.calls = append(r.calls, fmt.Sprintf(format, args...))
 }
 
-func (r *recordingHost) Cuts(to log.Offset, lossy bool) { r.record("cuts to %d, lossy %v", to, lossy) }
-func (r *recordingHost) Resets(to log.Offset)           { r.record("resets to %d", to) }
+func (r *recordingHost) Cuts(to log.Offset, lossy bool) {
+	r.record("truncate to %d, lossy %v", to, lossy)
+}
+func (r *recordingHost) Resets(to log.Offset) { r.record("reset to %d", to) }
 func (r *recordingHost) Wrote(batches []byte, err error) {
 	r.record("wrote %v, failed %v", len(batches) > 0, err != nil)
 }
