@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func incarnation(n uint64) partition.UUID { return partition.UUID{9}.WithLife(n) }
+func incarnation(n uint64) partition.UUID { return partition.UUID{9}.WithStartCount(n) }
 
 func TestMemberIsRemovedWhenItsProcessEnds(t *testing.T) {
 	dir, other := partition.UUID{1}, partition.UUID{2}

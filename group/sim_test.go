@@ -129,7 +129,7 @@ func newSim(t testing.TB, seed uint64) *sim {
 	}
 	for i := range 3 {
 		m.brokers = append(m.brokers, partition.Broker{
-			ID: partition.BrokerID(i + 1), Directory: partition.UUID{byte(i + 1)}, Incarnation: partition.UUID{}.WithLife(1),
+			ID: partition.BrokerID(i + 1), Directory: partition.UUID{byte(i + 1)}, Incarnation: partition.UUID{}.WithStartCount(1),
 		})
 	}
 	m.startCoordinator()
@@ -167,7 +167,7 @@ func (m *sim) restartBroker(b int) {
 		x.dead = x.dead || x.home.Broker == m.brokers[b].ID
 	}
 	m.brokers = slices.Clone(m.brokers)
-	m.brokers[b].Incarnation = m.brokers[b].Incarnation.WithLife(uint64(m.membersCreated) + 2)
+	m.brokers[b].Incarnation = m.brokers[b].Incarnation.WithStartCount(uint64(m.membersCreated) + 2)
 	m.sendMetadata()
 }
 

@@ -90,9 +90,9 @@ func TestStaticMembers(t *testing.T) {
 	}, {
 		name: "instance returns after its process has ended",
 		do: func(s *coordinatorDriver) string {
-			home := Home{Broker: 1, Directory: partition.UUID{1}, Incarnation: partition.UUID{}.WithLife(1)}
+			home := Home{Broker: 1, Directory: partition.UUID{1}, Incarnation: partition.UUID{}.WithStartCount(1)}
 			s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Instance: "i", Home: home})
-			s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{{ID: 1, Directory: home.Directory, Incarnation: partition.UUID{}.WithLife(2)}}})
+			s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{{ID: 1, Directory: home.Directory, Incarnation: partition.UUID{}.WithStartCount(2)}}})
 			require.Equal(s.t, GroupEpoch(1), s.c.epoch)
 			return s.joinStatic("z", "i")
 		},

@@ -25,7 +25,7 @@ type sessionModel struct {
 	parts    []*partitionState
 	inFlight []*modelRequest // at most two
 
-	brokerSessions map[int64]*replica.ColdSet[*modelEntry]
+	brokerSessions map[int64]*replica.FetchSession[*modelEntry]
 	sessionsOpened int64
 	delayed        *modelRequest // request that the broker is delaying
 }
@@ -33,7 +33,7 @@ type sessionModel struct {
 type modelRequest struct {
 	req           partition.SessionRequest
 	generation    int
-	brokerSession *replica.ColdSet[*modelEntry]
+	brokerSession *replica.FetchSession[*modelEntry]
 	id            int64 // session ID in the response
 
 	received, done, lost bool
@@ -51,7 +51,7 @@ func TestFetchSessionDeliversEveryRecordOnce(t *testing.T) {
 	for seed := range int64(500) {
 		m := &sessionModel{
 			t: t, rng: rand.New(rand.NewSource(seed)), endOffsets: make([]log.Offset, 5),
-			s: newFetchSession(), brokerSessions: make(map[int64]*replica.ColdSet[*modelEntry]),
+			s: newFetchSession(), brokerSessions: make(map[int64]*replica.FetchSession[*modelEntry]),
 		}
 		for n := range m.endOffsets {
 			m.parts = append(m.parts, &partitionState{id: partID(n)})
@@ -140,7 +140,7 @@ func (m *sessionModel) receive(f *modelRequest) {
 			f.id = m.sessionsOpened
 			m.brokerSessions[f.id] = f.brokerSession
 		}
-	} else if f.brokerSession == nil || !f.brokerSession.GoOn(f.req.Epoch) {
+	} else if f.brokerSession == nil || !f.brokerSession.Continue(f.req.Epoch) {
 		delete(m.brokerSessions, f.req.Session)
 		f.done, f.lost = true, true
 		return
@@ -151,9 +151,9 @@ func (m *sessionModel) receive(f *modelRequest) {
 	for _, p := range f.req.Partitions {
 		e := &modelEntry{partition: int(p.ID.Partition), from: p.From}
 		f.brokerSession.Forget(p.ID)
-		f.brokerSession.Keep(p.ID, e)
+		f.brokerSession.Watch(p.ID, e)
 		if m.endOffsets[e.partition] > e.from {
-			f.brokerSession.Ring(p.ID, e)
+			f.brokerSession.MarkReady(p.ID, e)
 		}
 	}
 	m.delayed = f
@@ -162,7 +162,7 @@ func (m *sessionModel) receive(f *modelRequest) {
 // notifySessions notifies all sessions that partition n has new records or, if moved is set, a new
 // leader.
 func (m *sessionModel) notifySessions(n int, moved bool) {
-	sets := make([]*replica.ColdSet[*modelEntry], 0, len(m.brokerSessions)+1)
+	sets := make([]*replica.FetchSession[*modelEntry], 0, len(m.brokerSessions)+1)
 	for _, k := range m.brokerSessions {
 		sets = append(sets, k)
 	}
@@ -172,8 +172,8 @@ func (m *sessionModel) notifySessions(n int, moved bool) {
 	for _, k := range sets {
 		if e, ok := k.Forget(partID(n)); ok {
 			e.leaderChanged = e.leaderChanged || moved
-			k.Keep(partID(n), e)
-			k.Ring(partID(n), e)
+			k.Watch(partID(n), e)
+			k.MarkReady(partID(n), e)
 		}
 	}
 }
@@ -186,12 +186,12 @@ func (m *sessionModel) respond(limit int) {
 	}
 	m.delayed = nil
 	for range limit {
-		if e, ok := f.brokerSession.First(); ok {
+		if e, ok := f.brokerSession.TakeFirst(); ok {
 			e.to = m.endOffsets[e.partition]
 			f.responses = append(f.responses, *e)
 		}
 	}
-	f.brokerSession.Answered(time.Time{})
+	f.brokerSession.MarkResponded(time.Time{})
 	f.done = true
 }
 

@@ -76,7 +76,7 @@ func TestLivesFileCountsStarts(t *testing.T) {
 		got, err := incrementStartCount(fsys, "data")
 		require.NoError(t, err)
 		require.Equal(t, life, got)
-		now, next := partition.UUID{9}.WithLife(got), partition.UUID{1}.WithLife(got+1)
+		now, next := partition.UUID{9}.WithStartCount(got), partition.UUID{1}.WithStartCount(got+1)
 		require.True(t, now.Before(next) && !next.Before(now) && !now.Before(now))
 		require.False(t, partition.UUID{1}.Before(now) || now.Before(partition.UUID{1}), "not counted")
 	}

@@ -72,7 +72,7 @@ func (d *Dir) replaceLostStartCount() error {
 // stop, or nil if the metadata does not yet show the cause. It may be called concurrently with any
 // method.
 func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) error {
-	registeredCount := registered.Incarnation.Life()
+	registeredCount := registered.Incarnation.StartCount()
 	if registered.Directory != d.id || registeredCount < d.startCount {
 		return nil
 	}

@@ -41,7 +41,7 @@ func TestStaleRegistrationMarksOnlyWithProof(t *testing.T) {
 			d, err := openDir(disk)
 			require.NoError(t, err)
 			require.NoError(t, writeStartCount(disk, "data", tt.onDisk))
-			registered := partition.Broker{Directory: partition.UUID{tt.directory}, Incarnation: partition.UUID{}.WithLife(tt.life)}
+			registered := partition.Broker{Directory: partition.UUID{tt.directory}, Incarnation: partition.UUID{}.WithStartCount(tt.life)}
 			require.Equal(t, tt.stops, d.StaleRegistration(registered, tt.soleVoter) != nil)
 			require.Equal(t, tt.marked, checkOldMarker(disk, "data") != nil)
 		})

@@ -208,7 +208,7 @@ func (d *Dir) finishDiscard(id partition.ID, path string) error {
 // the new label. Once the replica is complete, any quarantined segments are deleted.
 func (d *Dir) Counted(a *replica.Assignment, path string, l Label, compacts bool) (Label, error) {
 	old := l
-	l.Behind, l.Since = a.Counted(d.cfg.Self, old.Behind, old.Since, compacts)
+	l.Behind, l.Since = a.UpdatedLabel(d.cfg.Self, old.Behind, old.Since, compacts)
 	if l == old {
 		return l, nil
 	}

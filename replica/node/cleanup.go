@@ -218,7 +218,7 @@ func (j *logMaintainer) compact(r *Replica, force bool) {
 		done, err := r.Log.Compact(r.ctx, time.Now(), cfg)
 		if done.Ran {
 			j.logger.Debug("log compacted", "partition", r.name(), "below", done.CleanTo, "records", done.RecordsIn, "left", done.RecordsOut)
-			r.TakenOut(0)
+			r.NotifyRemoved(0)
 		}
 		switch {
 		case err != nil:

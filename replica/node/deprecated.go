@@ -4,3 +4,6 @@ package node
 //
 // Deprecated: Use LeaderLog.
 type Led = LeaderLog
+
+// Deprecated: Use [Replica.WakeDelayed].
+func (r *Replica) WakeParked() { r.WakeDelayed() }

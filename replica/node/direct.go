@@ -43,8 +43,8 @@ func (c *core) isDirect(id partition.BrokerID) bool {
 // directReplicator collects the delayed fetches that a producer serves itself after its append.
 type directReplicator struct {
 	fetches     []*activeFetch
-	collectFunc func(*local.Parked) // the collect method, bound once to avoid an allocation
-	shouldYield bool                // yield first, so that other producers can add to the next batch
+	collectFunc func(*local.Delayed) // the collect method, bound once to avoid an allocation
+	shouldYield bool                 // yield first, so that other producers can add to the next batch
 }
 
 // yieldPolicy decides when a producer yields to other goroutines before it replicates its batch.
@@ -79,7 +79,7 @@ func (r *Replica) replicatorFor(o *produceOp) *directReplicator {
 
 // collect takes over a ready fetch if it allows direct replication, and otherwise wakes its
 // goroutine.
-func (c *directReplicator) collect(p *local.Parked) {
+func (c *directReplicator) collect(p *local.Delayed) {
 	if b, ok := p.Bell.(*requestWaker); ok && b.directFetch != nil {
 		c.fetches = append(c.fetches, b.directFetch)
 		return
@@ -105,15 +105,15 @@ func (c *directReplicator) replicate() {
 	c.fetches = c.fetches[:0]
 }
 
-// WakeParked wakes the delayed requests that are ready, or hands them to the current producer for
+// WakeDelayed wakes the delayed requests that are ready, or hands them to the current producer for
 // direct replication. It is called after each op.
-func (r *Replica) WakeParked() {
+func (r *Replica) WakeDelayed() {
 	if c := r.replicator; c != nil {
 		r.replicator = nil
-		r.TakeParked(c.collectFunc)
+		r.TakeDelayed(c.collectFunc)
 		return
 	}
-	r.Copy.WakeParked()
+	r.Copy.WakeDelayed()
 }
 
 // tryOwn makes the caller the owner of the replica if it is idle, and reports whether it was.
@@ -152,7 +152,7 @@ type roundKey struct{}
 // contextWithRound returns the context for a round's call. For a full fetch from a leader in this
 // process, the context carries the round, so that the leader can use direct replication.
 func contextWithRound(r *fetchRound) context.Context {
-	if r.plan.Lane != replica.Hot || !r.fetcher.isDirect(r.fetcher.leader) {
+	if r.plan.Lane != replica.Full || !r.fetcher.isDirect(r.fetcher.leader) {
 		return r.ctx
 	}
 	return context.WithValue(r.ctx, roundKey{}, r)
@@ -185,14 +185,14 @@ func (s *activeFetch) tryDirectRound(now time.Time) bool {
 	if r.progress != progressSent || s.ctx.Err() != nil || !f.isDirect(f.leader) || !f.tryClaimRound(now, r) {
 		return false
 	}
-	s.Unpark()
+	s.StopWaiting()
 	if !s.Gather(true) {
 		f.releaseRound(now, r)
-		s.Park(&s.waker)
+		s.StartWaiting(&s.waker)
 		return true
 	}
 	r.resp = replica.FetchResponse{Partitions: r.resp.Partitions[:0]}
-	s.Tell(&r.resp)
+	s.FillResponse(&r.resp)
 	if !r.canApplyDirectly(s.Data) {
 		f.releaseRound(now, r)
 		return false
@@ -206,11 +206,11 @@ func (s *activeFetch) tryDirectRound(now time.Time) bool {
 	if s.Gather(false) {
 		return false
 	}
-	s.waker.arm(time.Duration(r.req.MaxWaitMs)*time.Millisecond, replica.Lull)
-	if s.HasNews() {
+	s.waker.arm(time.Duration(r.req.MaxWaitMs)*time.Millisecond, replica.HighWatermarkDelay)
+	if s.HasUpdate() {
 		s.waker.Soon()
 	}
-	s.Park(&s.waker)
+	s.StartWaiting(&s.waker)
 	return true
 }
 
@@ -302,7 +302,7 @@ func (r *fetchRound) canApplyDirectly(data [][]byte) bool {
 			return false
 		}
 		size += len(d)
-		updated = updated || a.News(d, c.HighWatermark(), r.plan.Asks[i].Part.Start)
+		updated = updated || a.HasUpdate(d, c.HighWatermark(), r.plan.Asks[i].Part.Start)
 	}
 	return updated && size <= maxDirectBytes
 }
@@ -323,7 +323,7 @@ func (f *fetcher) advanceRound(now time.Time, r *fetchRound, data [][]byte) roun
 	f.recordResponse(now, r, data)
 	for i := range r.plan.Asks {
 		if a := &r.plan.Asks[i]; a.News {
-			a.Copy.Answered(now, a.Sequence, a.Part, r.resp.Partitions[a.At], partitionData(data, a.At))
+			a.Copy.HandleFetchResponse(now, a.Sequence, a.Part, r.resp.Partitions[a.At], partitionData(data, a.At))
 		}
 	}
 	f.endRound(now, r, nil) // a response with an update is never followed by a backoff
@@ -342,7 +342,7 @@ func (f *fetcher) advanceRound(now time.Time, r *fetchRound, data [][]byte) roun
 			return progressBegun
 		}
 	}
-	f.buildRequest(r, func(a *replica.LanesAsk[*Replica]) {
+	f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) {
 		r.buildOp.entry = a
 		r.buildOp.perform(a.Copy, now)
 	})
@@ -360,7 +360,7 @@ func (f *fetcher) nextRound(now time.Time, r *fetchRound) *fetchRound {
 	case progressBuilt:
 		return r
 	case progressBegun:
-		f.buildRequest(r, func(a *replica.LanesAsk[*Replica]) { r.buildOp.run(now, a) })
+		f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) { r.buildOp.run(now, a) })
 		return r
 	default:
 		return f.prepareRound(now, r.plan.Lane)

@@ -35,7 +35,7 @@ func newDirectCluster(t *testing.T, cfg partition.TopicConfig) (*testCluster, pa
 	c, id := newUnsyncedCluster(t, cfg)
 	for range 10 {
 		require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
-		time.Sleep(2 * replica.Lull)
+		time.Sleep(2 * replica.HighWatermarkDelay)
 	}
 	return c, id, c.leader(id)
 }
@@ -55,7 +55,7 @@ func TestDirectReplicationAvoidsFetchCalls(t *testing.T) {
 			return c.brokers[n.self].fetchCount() - before
 		}
 		require.Less(t, send(200), 5)
-		time.Sleep(10 * replica.Lull)
+		time.Sleep(10 * replica.HighWatermarkDelay)
 		for _, m := range c.brokers {
 			require.Equal(t, log.Offset(210), m.node.replica(id).HighWatermark(), "broker %d", m.id)
 		}
@@ -119,7 +119,7 @@ func TestHungFollowerWriteBlocksOnlyOneProducer(t *testing.T) {
 			t.Cleanup(release)
 			held := make(chan partition.Code, 1)
 			go func() { held <- n.Produce(context.Background(), acksAllRequest(id), newBatch(1, 10)).Code }()
-			time.Sleep(2 * replica.Lull)
+			time.Sleep(2 * replica.HighWatermarkDelay)
 			require.Equal(t, end+1, other.replica(id).Log.End())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			require.Equal(t, partition.TimedOut, n.Produce(ctx, acksAllRequest(id), newBatch(1, 10)).Code)
@@ -128,10 +128,10 @@ func TestHungFollowerWriteBlocksOnlyOneProducer(t *testing.T) {
 			release()
 			require.Equal(t, partition.OK, <-held)
 			for range 2 {
-				time.Sleep(2 * replica.Lull)
+				time.Sleep(2 * replica.HighWatermarkDelay)
 				require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 			}
-			time.Sleep(2 * replica.Lull)
+			time.Sleep(2 * replica.HighWatermarkDelay)
 		}
 	})
 }
@@ -217,7 +217,7 @@ func TestFetchLoopTakesOverFromDirectReplication(t *testing.T) {
 			release()
 			began := time.Now()
 			require.Equal(t, partition.OK, <-sent, name)
-			require.Less(t, time.Since(began), 2*replica.Lull, name)
+			require.Less(t, time.Since(began), 2*replica.HighWatermarkDelay, name)
 			before := c.brokers[n.self].fetchCount()
 			for range 100 {
 				require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(first), newBatch(1, 10)).Code, name)

@@ -12,7 +12,7 @@ import (
 
 // markDiskFull records that a record or a new replica did not fit on the disk.
 func (m *membership) markDiskFull() {
-	if m.updateStatus(func() bool { return m.status.NoRoom(time.Now()) }) {
+	if m.updateStatus(func() bool { return m.status.MarkFull(time.Now()) }) {
 		m.logger.Warn("disk filled up", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }
@@ -22,9 +22,9 @@ func (m *membership) markDiskFull() {
 func (m *membership) checkDiskSpaceFreed() {
 	now := time.Now()
 	m.mu.RLock()
-	noRecentFailure := m.status.Rested(now)
+	noRecentFailure := m.status.CooledDown(now)
 	m.mu.RUnlock()
-	if noRecentFailure && m.space.Ample() && m.updateStatus(func() bool { return m.status.Room(now) }) {
+	if noRecentFailure && m.space.Ample() && m.updateStatus(func() bool { return m.status.ClearFull(now) }) {
 		m.logger.Info("disk space freed", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }

@@ -68,7 +68,7 @@ func (n *Node) serveFetch(ctx context.Context, req *replica.FetchRequest, resp *
 			return nil // a producer has already delivered the response
 		}
 	}
-	s.Tell(resp)
+	s.FillResponse(resp)
 	return data
 }
 
@@ -161,7 +161,7 @@ func (o *admitFetchOp) reset(from partition.BrokerID, n replica.FetchNumber, p *
 }
 
 func (o *admitFetchOp) perform(r *Replica, now time.Time) {
-	o.role, _ = r.Judge(now, o.from, o.number, &o.part, o.result)
+	o.role, _ = r.HandleFetch(now, o.from, o.number, &o.part, o.result)
 }
 
 // activeFetch is the state of a follower's fetch or a consumer's read that is being served.
@@ -221,18 +221,18 @@ func (s *activeFetch) readOrWait(ctx context.Context, timeout time.Duration, r *
 	defer func() { <-s.lock }()
 	soonDelay := remoteWatermarkDelay
 	if r != nil {
-		soonDelay = replica.Lull
+		soonDelay = replica.HighWatermarkDelay
 		s.round, s.ctx, s.waker.directFetch = r, ctx, s
 		defer func() { s.round, s.ctx, s.waker.directFetch = nil, nil, nil }()
 	}
 	s.waker.arm(timeout, soonDelay)
 	defer s.waker.disarm()
-	defer s.Unpark()
-	if s.HasNews() {
+	defer s.StopWaiting()
+	if s.HasUpdate() {
 		s.waker.Soon()
 	}
 	for {
-		s.Park(&s.waker)
+		s.StartWaiting(&s.waker)
 		switch expired := s.sleep(ctx); {
 		case r != nil && r.progress != progressSent, ctx.Err() != nil:
 			return s.Data
@@ -260,7 +260,7 @@ func (s *activeFetch) sleep(ctx context.Context) (expired bool) {
 // watermark to a follower in another process. If the next record arrives sooner, one response
 // carries both, which saves a fetch. Within one process a fetch is only a function call, so the
 // shorter replica.Lull applies.
-const remoteWatermarkDelay = 10 * replica.Lull
+const remoteWatermarkDelay = 10 * replica.HighWatermarkDelay
 
 // requestWaker wakes a delayed request. It implements the waker interface of package local, and can
 // be armed again after disarm.
@@ -292,7 +292,7 @@ func (b *requestWaker) disarm() {
 }
 
 // Ring wakes the request at once.
-func (b *requestWaker) Ring(*local.Parked) {
+func (b *requestWaker) Ring(*local.Delayed) {
 	select {
 	case b.wake <- struct{}{}:
 	default:
@@ -307,4 +307,4 @@ func (b *requestWaker) Soon() {
 }
 
 // Left does nothing. A request keeps waiting when a newer one replaces it in a wait list.
-func (b *requestWaker) Left(*local.Parked) {}
+func (b *requestWaker) Left(*local.Delayed) {}

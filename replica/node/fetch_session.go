@@ -16,7 +16,7 @@ import (
 // between its requests. A follower's session lasts as long as each incremental fetch continues the
 // previous one.
 type fetchSession struct {
-	local.Kept
+	local.SessionState
 	follower       partition.BrokerID
 	dropped        chan struct{} // closed when the session is dropped
 	timer          *time.Timer   // for the waiting request; only one waits at a time
@@ -24,7 +24,7 @@ type fetchSession struct {
 	queuedRequests atomic.Int32  // number of a consumer's requests queued behind the current one
 }
 
-func (k *fetchSession) init(follower partition.BrokerID, set *replica.ColdSet[*local.Parked]) {
+func (k *fetchSession) init(follower partition.BrokerID, set *replica.FetchSession[*local.Delayed]) {
 	k.follower, k.dropped, k.wake = follower, make(chan struct{}), make(chan struct{}, 1)
 	k.Init(follower, set, k.notify)
 }
@@ -59,8 +59,8 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 		resp.Lost = true
 		return nil
 	}
-	k.Answer(time.Now, &s.Request)
-	s.Tell(resp)
+	k.Complete(time.Now, &s.Request)
+	s.FillResponse(resp)
 	return s.Data
 }
 
@@ -93,7 +93,7 @@ func (k *fetchSession) wait(ctx, nodeCtx context.Context, timeout time.Duration)
 	return ctx.Err() == nil
 }
 
-func (k *fetchSession) shouldRespond() bool { return k.queuedRequests.Load() > 0 || k.HasNews() }
+func (k *fetchSession) shouldRespond() bool { return k.queuedRequests.Load() > 0 || k.HasReady() }
 
 // notify makes wait re-check its condition.
 func (k *fetchSession) notify() {
@@ -121,25 +121,25 @@ func (s *followerSessions) sessionFor(req *replica.FetchRequest) *fetchSession {
 	s.mu.Lock()
 	k := s.sessions[req.From]
 	switch k.state().Next(req) {
-	case replica.ColdBegins:
+	case replica.SessionCreate:
 		k = new(fetchSession)
-		k.init(req.From, replica.NewColdSet[*local.Parked](req))
+		k.init(req.From, replica.NewFetchSession[*local.Delayed](req))
 		s.replaceAndUnlock(req.From, k)
 		return k
-	case replica.ColdLost:
+	case replica.SessionLost:
 		k = nil
-	case replica.ColdGoesOn:
+	case replica.SessionContinue:
 	}
 	s.mu.Unlock()
 	return k
 }
 
 // state returns the session's state, or nil if k is nil.
-func (k *fetchSession) state() *local.Kept {
+func (k *fetchSession) state() *local.SessionState {
 	if k == nil {
 		return nil
 	}
-	return &k.Kept
+	return &k.SessionState
 }
 
 // sessionCache holds the fetch sessions of followers or consumers between their requests. The zero

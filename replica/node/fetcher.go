@@ -20,13 +20,13 @@ type fetcher struct {
 	buildLock chan struct{} // semaphore: held while a request is being built
 
 	mu        sync.Mutex // guards the fields below; held only briefly
-	scheduler *replica.Lanes[*Replica]
-	loops     [replica.Beside + 1]fetchLoop
+	scheduler *replica.FetchScheduler[*Replica]
+	loops     [replica.Ack + 1]fetchLoop
 	pace      pace.Pace // request size and timeout, adapted to the link to the leader
 }
 
 // followedReplica is the scheduler's handle for a replica.
-type followedReplica = replica.Followed[*Replica]
+type followedReplica = replica.ScheduledReplica[*Replica]
 
 // fetchLoop is the state of one fetch loop and its request in flight.
 type fetchLoop struct {
@@ -48,12 +48,12 @@ const (
 func newFetcher(c *core, leader partition.BrokerID) *fetcher {
 	f := &fetcher{
 		core: c, leader: leader, buildLock: make(chan struct{}, 1), pace: pace.New(maxFetchBytes, c.cfg.CallTimeout),
-		scheduler: replica.NewLanes[*Replica](replica.LanesConfig{
+		scheduler: replica.NewFetchScheduler[*Replica](replica.FetchSchedulerConfig{
 			Self: c.self, Wait: c.cfg.FetchWait, MaxBytes: maxFetchBytes, PartitionBytes: maxPartitionFetchBytes,
 		}),
 	}
 	for lane := range f.loops {
-		f.loops[lane].run = func() { f.run(replica.Lane(lane)) }
+		f.loops[lane].run = func() { f.run(replica.FetchKind(lane)) }
 	}
 	return f
 }
@@ -93,7 +93,7 @@ func (f *fetcher) remove(m *followedReplica) {
 // fetchNow includes a replica in a full fetch that is sent at once.
 func (f *fetcher) fetchNow(m *followedReplica) {
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.Heat(m))
+	f.unlockAndExecute(f.scheduler.ForceFull(m))
 }
 
 // ack reports a replica's flushed offset to the leader.
@@ -104,7 +104,7 @@ func (f *fetcher) ack(m *followedReplica) {
 
 // unlockAndExecute interrupts and starts fetch loops as the scheduler has decided. The caller must
 // hold f.mu, which is released.
-func (f *fetcher) unlockAndExecute(actions replica.LanesOrders) {
+func (f *fetcher) unlockAndExecute(actions replica.FetchActions) {
 	for lane, end := range actions.End {
 		if c := &f.loops[lane]; end && c.cancel != nil {
 			c.interrupted = true
@@ -121,11 +121,11 @@ func (f *fetcher) unlockAndExecute(actions replica.LanesOrders) {
 
 // beginCall starts the timeout of a loop's next call, and returns the call's context. The caller
 // must hold f.mu.
-func (f *fetcher) beginCall(lane replica.Lane) context.Context {
+func (f *fetcher) beginCall(lane replica.FetchKind) context.Context {
 	c := &f.loops[lane]
 	c.pace = f.pace
 	timeout := c.pace.Limit()
-	if lane != replica.Beside {
+	if lane != replica.Ack {
 		timeout += f.cfg.FetchWait
 	}
 	c.timedOut, c.interrupted = false, false
@@ -156,12 +156,12 @@ func (f *fetcher) timeOutCall(c *fetchLoop) {
 }
 
 // stopLoop releases the resources of a loop that has no more work. The caller must hold f.mu.
-func (f *fetcher) stopLoop(lane replica.Lane) {
+func (f *fetcher) stopLoop(lane replica.FetchKind) {
 	c := &f.loops[lane]
 	if c.timer != nil { // nil if the loop's work was withdrawn before its first call
 		c.timer.Stop()
 	}
-	if lane == replica.Beside {
+	if lane == replica.Ack {
 		return // acks arrive one at a time, so keep the resources for the next
 	}
 	if c.cancel != nil {
@@ -216,8 +216,8 @@ func samePartitions(requested []replica.FetchPartition, returned []replica.Fetch
 // implements the rule.
 
 // recordThroughput adapts the pace to the size and latency of a response.
-func (f *fetcher) recordThroughput(lane replica.Lane, data [][]byte, took time.Duration) {
-	if lane == replica.Beside {
+func (f *fetcher) recordThroughput(lane replica.FetchKind, data [][]byte, took time.Duration) {
+	if lane == replica.Ack {
 		return // acks carry no records
 	}
 	size := 0
@@ -236,13 +236,13 @@ func (f *fetcher) recordThroughput(lane replica.Lane, data [][]byte, took time.D
 // handleFetchError adapts the pace if a call timed out. A dead link says nothing about the right
 // request size, so the leader must first respond to a ping. That also shows that the late response
 // no longer occupies the link.
-func (f *fetcher) handleFetchError(lane replica.Lane, err error) {
+func (f *fetcher) handleFetchError(lane replica.FetchKind, err error) {
 	c := &f.loops[lane]
 	f.mu.Lock()
 	if errors.Is(err, ErrUnreachable) {
 		f.pace = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
 	}
-	timedOut := c.timedOut && !c.interrupted && lane != replica.Beside
+	timedOut := c.timedOut && !c.interrupted && lane != replica.Ack
 	if timedOut {
 		c.renewContext(f.ctx)
 	}

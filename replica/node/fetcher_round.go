@@ -14,7 +14,7 @@ import (
 type fetchRound struct {
 	fetchBuffers
 	fetcher *fetcher
-	plan    replica.LanesRound[*Replica]
+	plan    replica.FetchRound[*Replica]
 	ctx     context.Context // canceled to abort the call
 	buildOp *buildFetchOp
 	applyOp *applyResponseOp
@@ -26,12 +26,12 @@ type fetchRound struct {
 	claimed  []*Replica    // the replicas that this producer owns
 }
 
-func (f *fetcher) newRound(lane replica.Lane) *fetchRound {
-	return &fetchRound{fetcher: f, plan: replica.LanesRound[*Replica]{Lane: lane}, buildOp: newBuildFetchOp(f.leader), applyOp: newApplyResponseOp()}
+func (f *fetcher) newRound(lane replica.FetchKind) *fetchRound {
+	return &fetchRound{fetcher: f, plan: replica.FetchRound[*Replica]{Lane: lane}, buildOp: newBuildFetchOp(f.leader), applyOp: newApplyResponseOp()}
 }
 
 // run runs a fetch loop until it has nothing more to fetch.
-func (f *fetcher) run(lane replica.Lane) {
+func (f *fetcher) run(lane replica.FetchKind) {
 	now := time.Now()
 	for r := f.prepareRound(now, lane); r != nil; r = f.nextRound(now, r) {
 		err := f.fetch(r)
@@ -56,27 +56,27 @@ func (f *fetcher) run(lane replica.Lane) {
 
 // prepareRound begins a loop's next round and builds its request. It returns nil if the loop has
 // nothing to fetch or the broker is stopping.
-func (f *fetcher) prepareRound(now time.Time, lane replica.Lane) *fetchRound {
+func (f *fetcher) prepareRound(now time.Time, lane replica.FetchKind) *fetchRound {
 	f.buildLock <- struct{}{}
 	r := f.beginRound(now, lane)
 	if r == nil {
 		<-f.buildLock
 		return nil
 	}
-	f.buildRequest(r, func(a *replica.LanesAsk[*Replica]) { r.buildOp.run(now, a) })
+	f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) { r.buildOp.run(now, a) })
 	return r
 }
 
 // buildRequest builds a round's request, calling each to obtain every replica's part. The caller
 // must hold buildLock, which is released.
-func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.LanesAsk[*Replica])) {
+func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.RoundPartition[*Replica])) {
 	defer func() { <-f.buildLock }()
 	r.buildOp.maxBytes = r.plan.MaxBytes
 	for i := range r.plan.Asks {
 		each(&r.plan.Asks[i])
 	}
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.Asked(&r.plan, f.Epoch()))
+	f.unlockAndExecute(f.scheduler.BuildRequest(&r.plan, f.Epoch()))
 	r.req = r.plan.Request
 	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.loops[r.plan.Lane].pace.Bytes()))
 	r.sentAt = time.Now()
@@ -84,7 +84,7 @@ func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.LanesAsk[*Repli
 
 // beginRound begins a loop's next round, or returns nil if there is none. The caller must hold
 // buildLock.
-func (f *fetcher) beginRound(now time.Time, lane replica.Lane) *fetchRound {
+func (f *fetcher) beginRound(now time.Time, lane replica.FetchKind) *fetchRound {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ctx.Err() != nil {
@@ -129,19 +129,19 @@ func (f *fetcher) fetch(r *fetchRound) error {
 // an update.
 func (f *fetcher) recordResponse(now time.Time, r *fetchRound, data [][]byte) {
 	f.mu.Lock()
-	actions := f.scheduler.Told(now, &r.plan, &r.resp)
+	actions := f.scheduler.HandleResponse(now, &r.plan, &r.resp)
 	for i := range r.plan.Asks {
 		a := &r.plan.Asks[i]
-		a.News = r.resp.Partitions[a.At].News(partitionData(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
+		a.News = r.resp.Partitions[a.At].HasUpdate(partitionData(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
 	}
-	f.scheduler.News(now, &r.plan)
+	f.scheduler.RecordUpdates(now, &r.plan)
 	f.unlockAndExecute(actions)
 }
 
 // endRound ends a round, and returns the backoff before the next.
 func (f *fetcher) endRound(now time.Time, r *fetchRound, err error) time.Duration {
 	f.mu.Lock()
-	backoff, actions := f.scheduler.Ended(now, &r.plan, err != nil)
+	backoff, actions := f.scheduler.EndRound(now, &r.plan, err != nil)
 	f.unlockAndExecute(actions)
 	return backoff
 }
@@ -153,7 +153,7 @@ var errNothingToFetch = errors.New("nothing to fetch now")
 type buildFetchOp struct {
 	leader   partition.BrokerID
 	maxBytes int32
-	entry    *replica.LanesAsk[*Replica]
+	entry    *replica.RoundPartition[*Replica]
 	done     chan struct{}
 }
 
@@ -162,20 +162,20 @@ func newBuildFetchOp(leader partition.BrokerID) *buildFetchOp {
 }
 
 // run performs the op on a's replica and waits for it.
-func (o *buildFetchOp) run(now time.Time, a *replica.LanesAsk[*Replica]) {
+func (o *buildFetchOp) run(now time.Time, a *replica.RoundPartition[*Replica]) {
 	o.entry = a
 	a.Copy.submitAndWait(now, o, o.done, nil)
 }
 
 func (o *buildFetchOp) perform(r *Replica, now time.Time) {
 	a := o.entry
-	a.Part, a.Wants, a.Cools = r.Wants(now, o.leader, a.Sequence, o.maxBytes, a.Start)
+	a.Part, a.Wants, a.Cools = r.NextFetch(now, o.leader, a.Sequence, o.maxBytes, a.Start)
 }
 
 // applyResponseOp passes the leader's response to a follower replica. It can be reused once it has
 // completed.
 type applyResponseOp struct {
-	entry *replica.LanesAsk[*Replica]
+	entry *replica.RoundPartition[*Replica]
 	resp  replica.FetchAnswer
 	data  []byte
 	done  chan struct{}
@@ -183,11 +183,11 @@ type applyResponseOp struct {
 
 func newApplyResponseOp() *applyResponseOp { return &applyResponseOp{done: make(chan struct{}, 1)} }
 
-func (o *applyResponseOp) run(now time.Time, a *replica.LanesAsk[*Replica], resp replica.FetchAnswer, data []byte) {
+func (o *applyResponseOp) run(now time.Time, a *replica.RoundPartition[*Replica], resp replica.FetchAnswer, data []byte) {
 	o.entry, o.resp, o.data = a, resp, data
 	a.Copy.submitAndWait(now, o, o.done, nil)
 }
 
 func (o *applyResponseOp) perform(r *Replica, now time.Time) {
-	r.Answered(now, o.entry.Sequence, o.entry.Part, o.resp, o.data)
+	r.HandleFetchResponse(now, o.entry.Sequence, o.entry.Part, o.resp, o.data)
 }

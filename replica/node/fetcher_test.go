@@ -119,7 +119,7 @@ func TestPartitionUsesFullFetchesOnlyWhileBusy(t *testing.T) {
 		f := other.env.fetchers.forLeader(n.self)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		require.Nil(t, f.loops[replica.Hot].ctx, "the loop stops when it has no partitions")
+		require.Nil(t, f.loops[replica.Full].ctx, "the loop stops when it has no partitions")
 	})
 }
 
@@ -169,8 +169,8 @@ func TestFollowerDropsResponseToSupersededFetch(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		c.waitAllInSessions(1)
 		r := c.node(3 - n.self).replica(ids[0])
-		build := func(sequence int64) *replica.LanesAsk[*Replica] {
-			a := &replica.LanesAsk[*Replica]{Copy: r, Sequence: sequence}
+		build := func(sequence int64) *replica.RoundPartition[*Replica] {
+			a := &replica.RoundPartition[*Replica]{Copy: r, Sequence: sequence}
 			o := newBuildFetchOp(n.self)
 			o.maxBytes = 1
 			o.run(time.Now(), a)
@@ -239,18 +239,18 @@ func TestOlderFetchDoesNotReplaceNewerInWaitList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		r := n.replica(id)
-		at := func(seq int64) *local.Parked {
-			return &local.Parked{Bell: new(requestWaker), Role: r.Role(), Parked: replica.Parked{
+		at := func(seq int64) *local.Delayed {
+			return &local.Delayed{Bell: new(requestWaker), Role: r.Role(), Parked: replica.Delayed{
 				Follower: follower, Number: replica.FetchNumber{Broker: 1, Sequence: seq}, High: 9, End: 9,
 			}}
 		}
 		older, newer := at(1), at(2)
-		r.Park(newer)
-		r.Park(older)
-		require.Equal(t, []*local.Parked{newer}, r.Waiting())
-		r.Overtake(follower, replica.FetchNumber{Broker: 1, Sequence: 2})
-		require.Equal(t, []*local.Parked{newer}, r.Waiting())
-		r.Overtake(follower, replica.FetchNumber{Broker: 2, Sequence: 1})
+		r.AddDelayed(newer)
+		r.AddDelayed(older)
+		require.Equal(t, []*local.Delayed{newer}, r.Waiting())
+		r.RemoveOlderFetch(follower, replica.FetchNumber{Broker: 1, Sequence: 2})
+		require.Equal(t, []*local.Delayed{newer}, r.Waiting())
+		r.RemoveOlderFetch(follower, replica.FetchNumber{Broker: 2, Sequence: 1})
 		require.Empty(t, r.Waiting())
 	})
 }
@@ -364,11 +364,11 @@ func TestAckLoopStopsWhenReplicaIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFetcher(newCore(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true), 1)
 		m, _ := f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
-		require.True(t, f.scheduler.Ack(m, false).Start[replica.Beside])
+		require.True(t, f.scheduler.Ack(m, false).Start[replica.Ack])
 		f.remove(m)
-		require.Nil(t, f.prepareRound(time.Now(), replica.Beside))
+		require.Nil(t, f.prepareRound(time.Now(), replica.Ack))
 		m, _ = f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
-		require.True(t, f.scheduler.Ack(m, false).Start[replica.Beside], "the loop had stopped")
+		require.True(t, f.scheduler.Ack(m, false).Start[replica.Ack], "the loop had stopped")
 	})
 }
 

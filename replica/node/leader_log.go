@@ -48,7 +48,7 @@ func (l *LeaderLog) Append(records []log.Record) (log.Offset, error) {
 	if code != partition.OK {
 		return 0, fmt.Errorf("append to %s: %w", l.r.name(), code)
 	}
-	l.r.FlushInTurn()
+	l.r.ScheduleFlush()
 	return end, nil
 }
 
@@ -78,15 +78,15 @@ func (l *LeaderLog) Wait(ctx context.Context, end log.Offset) error {
 		if l.r.HighWatermark() >= end {
 			return nil
 		}
-		p := &local.Parked{Bell: b, Role: s, Parked: replica.Parked{High: end - 1}}
-		l.r.Park(p)
+		p := &local.Delayed{Bell: b, Role: s, Parked: replica.Delayed{High: end - 1}}
+		l.r.AddDelayed(p)
 		select {
 		case <-b.wake:
 		case <-ctx.Done():
-			l.r.Unpark(p)
+			l.r.RemoveDelayed(p)
 			return context.Cause(ctx)
 		}
-		l.r.Unpark(p)
+		l.r.RemoveDelayed(p)
 	}
 }
 

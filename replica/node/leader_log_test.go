@@ -63,7 +63,7 @@ func TestLeaderLogScanSkipsEmptyBatches(t *testing.T) {
 			require.Equal(t, partition.OK, o.code)
 			n.env.releaseProduceOp(o)
 		}
-		r.FlushInTurn()
+		r.ScheduleFlush()
 		require.NoError(t, l.Wait(t.Context(), 43))
 		var got []log.Offset
 		require.NoError(t, l.Scan(t.Context(), func(rec log.Record) error {

@@ -201,7 +201,7 @@ func (m *membership) heartbeat() (bool, error) {
 		return false, ErrSuperseded
 	case member.Later:
 		return false, resp.Code
-	case member.AtNews:
+	case member.OnMetadataChange:
 		pause := time.NewTimer(member.Pause)
 		defer pause.Stop()
 		select {
@@ -276,7 +276,7 @@ func (m *membership) HandOver(ctx context.Context) error {
 	for {
 		_, changed := m.Changed()
 		status, quorumChanged := m.quorum.Watch()
-		if m.checkMetadata(member.MayGo) {
+		if m.checkMetadata(member.CanShutDown) {
 			return nil
 		}
 		if status.Leader != partition.NoBroker {

@@ -91,7 +91,7 @@ func (n *Node) logEnd(id partition.ID) (control.LogEnd, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	t, _ := n.table.TopicByID(id.Topic)
-	var c *local.Copy
+	var c *local.Replica
 	if r := n.replicas[id]; r != nil {
 		c = &r.Copy
 	}

@@ -54,7 +54,7 @@ func (n *Node) Apply(index log.Offset, data []byte) {
 	changes := n.table.Apply(index, records)
 	output := n.control.Step(time.Now(), control.Applied{Offset: index, Changes: changes})
 	n.dirty.Applied(changes)
-	if member.Awaited(n.table) {
+	if member.ShutdownPending(n.table) {
 		n.interruptHeartbeat()
 	}
 	n.notifyChanged()

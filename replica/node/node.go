@@ -119,9 +119,9 @@ func Open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.markOldDirectory = n.dir.MarkOld
-	cfg.Incarnation = cfg.Incarnation.WithLife(n.dir.Life())
+	cfg.Incarnation = cfg.Incarnation.WithStartCount(n.dir.Life())
 	n.controllerRunner = newControllerRunner(n.core)
-	n.roleTracker = &roleTracker{core: n.core, dirty: roles.NewAgenda(cfg.Self, n.table, n.dir.Has)}
+	n.roleTracker = &roleTracker{core: n.core, dirty: roles.NewDirtySet(cfg.Self, n.table, n.dir.Has)}
 	n.membership = newMembership(n.core, n.dir, n.space, watch, n.roleTracker)
 	n.env = replicaEnv{
 		core: n.core, dir: n.dir, roles: n.roleTracker, membership: n.membership,

@@ -123,9 +123,9 @@ func (r *Replica) append(abort <-chan struct{}, now time.Time, o *produceOp, do 
 // non-zero timeout expires. It leaves the flush to another goroutine, because the disk may hang.
 func (r *Replica) awaitAcks(ctx context.Context, o *produceOp, timeout time.Duration) partition.Code {
 	if r.Topic.Durability != partition.Synced || r.Noted.Load() < int64(o.End) { // the log may be flushed further than the leader state machine knows
-		r.FlushInTurn()
+		r.ScheduleFlush()
 	}
-	if !r.Waits(o.Acks) {
+	if !r.WaitsAfterAppend(o.Acks) {
 		return partition.OK
 	}
 	select {
@@ -160,7 +160,7 @@ func (r *Replica) awaitResult(ctx context.Context, o *produceOp, timeout time.Du
 // awaitEarlierBatch waits until the producer's preceding batch is in the log. It returns OK if o
 // should be retried. Otherwise nothing was written, and the owner may still send a result to o.
 func (r *Replica) awaitEarlierBatch(ctx context.Context, o *produceOp) partition.Code {
-	code, _ := r.awaitResult(ctx, o, replica.EarlyWait)
+	code, _ := r.awaitResult(ctx, o, replica.ReorderTimeout)
 	return code
 }
 

@@ -510,7 +510,7 @@ func TestOutOfOrderBatchWaitsForPredecessor(t *testing.T) {
 			synctest.Wait()
 		}
 		sending.Wait()
-		require.Less(t, time.Since(began), replica.EarlyWait)
+		require.Less(t, time.Since(began), replica.ReorderTimeout)
 	})
 }
 
@@ -536,7 +536,7 @@ func TestOutOfOrderBatchWaitIsBounded(t *testing.T) {
 			synctest.Wait()
 		}
 		sending.Wait()
-		require.Equal(t, map[time.Duration]int{0: 1, replica.EarlyWait: 4}, waits, "the reorder buffer holds four batches per producer")
+		require.Equal(t, map[time.Duration]int{0: 1, replica.ReorderTimeout: 4}, waits, "the reorder buffer holds four batches per producer")
 
 		var code partition.Code
 		sending.Go(func() { code = leader.Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, 2)).Code })
@@ -565,7 +565,7 @@ func TestIdleProducerStateExpires(t *testing.T) {
 }
 
 func TestReorderBufferReleasesBatchesInSequence(t *testing.T) {
-	var e replica.Early[int]
+	var e replica.ReorderBuffer[int]
 	for n := range 4 {
 		require.True(t, e.Wait(idempotentBatch(5, 0, int32(2*n+2)), n))
 	}

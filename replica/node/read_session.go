@@ -44,11 +44,11 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 		p := &req.Partitions[i]
 		k.Forget(p.ID)
 		part := n.admitRead(ctx, p)
-		if part.Settled() {
+		if part.IsFinal() {
 			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue
 		}
-		k.Keep(replica.FetchNumber{}, &part, replica.FetchPartition{ // wakes the session at once if records are available
+		k.Watch(replica.FetchNumber{}, &part, replica.FetchPartition{ // wakes the session at once if records are available
 			ID: p.ID, Fetch: p.From, MaxBytes: p.MaxBytes, HighWatermark: p.From,
 		})
 	}
@@ -61,7 +61,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 		return partition.SessionResponse{Lost: true}, nil
 	}
 	data := n.readSessionPartitions(k, &resp, int(req.MaxBytes))
-	if k.Answered(time.Now()); k.id == 0 {
+	if k.MarkResponded(time.Now()); k.id == 0 {
 		k.drop()
 	}
 	return resp, data
@@ -74,16 +74,16 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 	defer n.releaseActiveFetch(s)
 	data := make([][]byte, len(resp.Partitions))
 	for s.Budget > 0 {
-		part, requested, ok := k.First()
+		part, requested, ok := k.TakeFirst()
 		if !ok {
 			break
 		}
 		s.Parts[0] = part
 		at := &s.Parts[0]
 		s.Gather(true)
-		if high, idle := s.Parked(&at.Served); idle && len(s.Data[0]) == 0 { // compaction has removed all records in that range
+		if high, idle := s.Delayed(&at.Served); idle && len(s.Data[0]) == 0 { // compaction has removed all records in that range
 			requested.HighWatermark = high.High
-			k.Keep(replica.FetchNumber{}, at, requested)
+			k.Watch(replica.FetchNumber{}, at, requested)
 			continue
 		}
 		resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(at.Answer.ID, at))
@@ -119,7 +119,7 @@ func (k *consumerSession) beginRequest(ctx context.Context, epoch int32) bool {
 			return false
 		}
 	}
-	if !k.GoOn(epoch) {
+	if !k.Continue(epoch) {
 		k.endRequest()
 		return false
 	}
@@ -168,7 +168,7 @@ func (s *consumerSessions) sessionFor(req *partition.SessionRequest) *consumerSe
 		delete(s.sessions, k.id)
 	}
 	k = &consumerSession{requestLock: make(chan struct{}, 1)}
-	k.init(partition.NoBroker, replica.NewReadSession[*local.Parked]())
+	k.init(partition.NoBroker, replica.NewReadSession[*local.Delayed]())
 	k.requestLock <- struct{}{}
 	if req.Epoch < 0 || len(s.sessions) >= maxConsumerSessions {
 		s.mu.Unlock()

@@ -222,7 +222,7 @@ func TestReadSessionReportsLostLeadership(t *testing.T) {
 		synctest.Wait()
 		copied := n.replica(nthPartition(topic, 4))
 		copied.Retire()
-		copied.WakeParked()
+		copied.WakeDelayed()
 		res := <-got
 		require.Equal(t, []int{4}, partitionsIn(res))
 		require.Equal(t, partition.NotLeader, res.resp.Partitions[0].Code)

@@ -14,7 +14,7 @@ import (
 // markDamaged records that the disk has lost or corrupted part of the log, so that the replica is
 // rebuilt as soon as possible. It may be called concurrently with any other method.
 func (r *Replica) markDamaged(err error) {
-	if r.Lost.Load() || !r.Health.Ail(err) {
+	if r.Lost.Load() || !r.Health.MarkDamaged(err) {
 		return
 	}
 	level := slog.LevelWarn // another replica can supply the records
@@ -71,7 +71,7 @@ func (m *membership) requestRebuild(id partition.ID, lastActive log.Epoch) {
 func (m *membership) takeRebuildRetries() []partition.ID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.status.Again()
+	return m.status.TakeDiscardRetries()
 }
 
 // A broker periodically reads all of its logs (scrubbing). That finds damage while another broker

@@ -14,8 +14,8 @@ import (
 // A Replica is this broker's replica of one partition. Its operations run one at a time on the
 // goroutine that currently owns it; see the package documentation.
 type Replica struct {
-	local.Copy
-	env *replicaEnv
+	local.Copy //nolint:staticcheck // the released field name is Copy
+	env        *replicaEnv
 
 	// Only the owner may access these fields.
 	fetcher            *fetcher         // the fetcher for the current leader; nil unless following
@@ -178,7 +178,7 @@ func (r *Replica) afterOp() {
 	if len(r.deleteWaiters) > 0 {
 		r.completeDeleteWaiters()
 	}
-	r.WakeParked()
+	r.WakeDelayed()
 	if r.Leader != nil && !r.tickScheduled.Load() && r.Leader.NeedsTick() {
 		r.scheduleTick()
 	}

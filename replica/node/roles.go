@@ -36,14 +36,14 @@ func (n *Node) runRoles() {
 // guards its fields.
 type roleTracker struct {
 	*core
-	dirty roles.Agenda
+	dirty roles.DirtySet
 }
 
 // markAllDirty schedules the roles of all replicas for re-evaluation.
 func (a *roleTracker) markAllDirty() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dirty.LookAtAll()
+	a.dirty.MarkAll()
 	a.notifyChanged()
 }
 
@@ -51,7 +51,7 @@ func (a *roleTracker) markAllDirty() {
 func (a *roleTracker) markDirty(ids ...partition.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dirty.Look(ids...)
+	a.dirty.Mark(ids...)
 	if len(ids) > 0 {
 		a.notifyChanged()
 	}
@@ -82,7 +82,7 @@ func (a *roleTracker) logTransientWriteError(err error) {
 func (a *roleTracker) scheduleRetry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dirty.PutOff()
+	a.dirty.Postpone()
 }
 
 // runScheduledRetry wakes runRoles if a retry has been scheduled.
@@ -98,14 +98,14 @@ func (a *roleTracker) runScheduledRetry() {
 type rolesHost struct{ n *Node }
 
 // Agenda calls do with the set of dirty partitions, under the metadata lock.
-func (h rolesHost) Agenda(do func(*roles.Agenda, partition.BrokerEpoch)) {
+func (h rolesHost) Agenda(do func(*roles.DirtySet, partition.BrokerEpoch)) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
 	do(&h.n.dirty, h.n.Epoch())
 }
 
 // Copy returns the local replica of a partition, or nil.
-func (h rolesHost) Copy(id partition.ID) *local.Copy {
+func (h rolesHost) Copy(id partition.ID) *local.Replica {
 	if r := h.n.replica(id); r != nil {
 		return &r.Copy
 	}
@@ -113,7 +113,7 @@ func (h rolesHost) Copy(id partition.ID) *local.Copy {
 }
 
 // Start puts a replica from the data directory into service.
-func (h rolesHost) Start(f datadir.Found) *local.Copy {
+func (h rolesHost) Start(f datadir.Found) *local.Replica {
 	n, r := h.n, newReplica(&h.n.env, f)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -122,20 +122,20 @@ func (h rolesHost) Start(f datadir.Found) *local.Copy {
 }
 
 // Give applies an assignment on the replica's owner, and waits for it.
-func (h rolesHost) Give(c *local.Copy, a *replica.Assignment) {
+func (h rolesHost) Give(c *local.Replica, a *replica.Assignment) {
 	r := h.n.replica(c.ID)
 	r.runAsOwner(func(now time.Time) { r.assign(now, a) })
 	h.n.warnUpgradeDeletion(r)
 }
 
 // Quit takes a replica out of service, and waits for any background writes to its directory.
-func (h rolesHost) Quit(c *local.Copy) {
+func (h rolesHost) Quit(c *local.Replica) {
 	n, r := h.n, h.n.replica(c.ID)
 	n.mu.Lock()
 	delete(n.replicas, c.ID)
 	n.mu.Unlock()
 	r.runAsOwner(func(time.Time) {
-		r.Leave(partition.Resigned)
+		r.EndRole(partition.Resigned)
 		r.Lost.Store(true)
 		r.retire()
 	})
@@ -201,7 +201,7 @@ func (r *Replica) notifyRoleChange() {
 func (n *Node) resignAll() {
 	for _, r := range n.allReplicas() {
 		r.runAsOwner(func(time.Time) {
-			r.Leave(partition.Resigned)
+			r.EndRole(partition.Resigned)
 			r.retire()
 		})
 	}
@@ -217,7 +217,7 @@ func (r *Replica) retire() {
 // A replica is created only for a committed partition. Once the table has this process's
 // registration, it has that partition too, unless a deletion or a snapshot has scheduled the replica
 // for removal.
-func isOrphan(t *partition.Table, dirty *roles.Agenda, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
+func isOrphan(t *partition.Table, dirty *roles.DirtySet, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
 	_, known := t.Partition(id)
 	return !known && replica.Gone(t, id, self, epoch) && !dirty.View(id, epoch).Gone
 }

@@ -15,7 +15,7 @@ const scrubPace = 2 * time.Second
 
 // ail notes that the disk has lost some of what the log holds.
 func (c *copyOf) ail(err error) {
-	if c.Lost.Load() || !c.Health.Ail(err) {
+	if c.Lost.Load() || !c.Health.MarkDamaged(err) {
 		return
 	}
 	c.p.w.note("damaged", c.p.id, int64(c.ID.Partition), 0)
@@ -76,6 +76,6 @@ func (p *process) Announce(id partition.ID, spoke log.Epoch) {
 
 // lookAgain has the role of one copy looked at again.
 func (p *process) lookAgain(id partition.ID) {
-	p.agenda.Look(id)
+	p.agenda.Mark(id)
 	p.moved()
 }

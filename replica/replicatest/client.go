@@ -148,7 +148,7 @@ func (c *client) produce() {
 		return
 	}
 	id := w.watch.ids[c.rng.IntN(len(w.watch.ids))]
-	if s := c.stream(id); s.window.Room() && !(c.w.setup.lulls && s.part.rests(c.rng)) {
+	if s := c.stream(id); s.window.CanSend() && !(c.w.setup.lulls && s.part.rests(c.rng)) {
 		c.send(s)
 	}
 }

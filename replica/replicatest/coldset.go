@@ -20,22 +20,22 @@ type coldSet struct {
 // after the newest, and changes nothing.
 func (p *process) nextCold(req replica.FetchRequest) *coldSet {
 	k := p.cold[req.From]
-	var kept *local.Kept
+	var kept *local.SessionState
 	if k != nil {
 		kept = &k.Kept
 	}
 	switch kept.Next(&req) {
-	case replica.ColdLost:
+	case replica.SessionLost:
 		return nil
-	case replica.ColdGoesOn:
+	case replica.SessionContinue:
 		return k
-	case replica.ColdBegins:
+	case replica.SessionCreate:
 	}
 	if k != nil {
 		k.drop()
 	}
 	k = &coldSet{p: p, follower: req.From}
-	k.Init(req.From, replica.NewColdSet[*local.Parked](&req), k.wake)
+	k.Init(req.From, replica.NewFetchSession[*local.Delayed](&req), k.wake)
 	p.cold[req.From] = k
 	return k
 }
@@ -60,7 +60,7 @@ func (p *process) serveCold(k *coldSet, req replica.FetchRequest, answer func(*f
 			answer(lostFetch())
 			return
 		}
-		k.Answer(p.w.clock, &s.Request)
+		k.Complete(p.w.clock, &s.Request)
 		answer(s.fetchAnswer())
 	})
 }
@@ -70,8 +70,8 @@ func lostFetch() *fetchAnswer { return &fetchAnswer{resp: replica.FetchResponse{
 // wait calls done when there is something to tell, or the limit is over. there is false if
 // there is no follower to tell it to.
 func (k *coldSet) wait(limit time.Duration, done func(there bool)) {
-	if k.IsGone() || k.HasNews() || limit <= 0 {
-		done(!k.IsGone())
+	if k.Dropped() || k.HasReady() || limit <= 0 {
+		done(!k.Dropped())
 		return
 	}
 	over := false
@@ -82,12 +82,12 @@ func (k *coldSet) wait(limit time.Duration, done func(there bool)) {
 		}
 	}
 	end := k.waiting
-	k.p.w.atUnless(&over, limit, k.p.b, disk, "wait over", func() { end(!k.IsGone()) })
+	k.p.w.atUnless(&over, limit, k.p.b, disk, "wait over", func() { end(!k.Dropped()) })
 }
 
 func (k *coldSet) wake() {
 	if end := k.waiting; end != nil {
-		k.p.w.at(0, k.p.b, disk, "woken", func() { end(!k.IsGone()) })
+		k.p.w.at(0, k.p.b, disk, "woken", func() { end(!k.Dropped()) })
 	}
 }
 

@@ -246,7 +246,7 @@ func (c *copyOf) compact() {
 	if done.Ran {
 		c.p.w.note("compacted", c.p.id, done.RecordsIn, done.RecordsOut)
 		c.p.w.watch.counts.Compacted += int(done.RecordsIn - done.RecordsOut)
-		c.TakenOut(0)
+		c.NotifyRemoved(0)
 		c.p.w.watch.compacted(c)
 		c.settle()
 	}

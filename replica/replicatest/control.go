@@ -144,10 +144,10 @@ func (p *process) clock() {
 		return
 	}
 	now := p.w.clock()
-	if p.life.Rested(now) && p.space.Ample() && p.life.Room(now) {
+	if p.life.CooledDown(now) && p.space.Ample() && p.life.ClearFull(now) {
 		p.hurry()
 	}
-	for _, id := range p.life.Again() {
+	for _, id := range p.life.TakeDiscardRetries() {
 		p.lookAgain(id)
 	}
 	p.expireCold()

@@ -18,7 +18,7 @@ type copyOf struct {
 	mirror *mirror
 
 	fetcher  *fetcher
-	followed *replica.Followed[*copyOf]
+	followed *replica.ScheduledReplica[*copyOf]
 
 	trimming bool
 	resets   bool // its log is about to begin again
@@ -63,5 +63,5 @@ func (c *copyOf) settle() {
 		return
 	}
 	c.AnswerProducers()
-	c.WakeParked()
+	c.WakeDelayed()
 }

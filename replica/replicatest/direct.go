@@ -32,20 +32,20 @@ func (s *serving) goOn() bool {
 		return false
 	}
 	f := q.fetchers[i]
-	t := &f.turns[replica.Hot]
+	t := &f.turns[replica.Full]
 	if t.out == nil || t.round.Request.Number() != s.Number {
 		return false // it has given this one up
 	}
 	t.out.drop()
 	t.out = nil
 	s.over = true
-	s.Unpark()
+	s.StopWaiting()
 	r := t.round
 	f.answered(r, s.fetchAnswer())
 	if q.dead {
 		return true
 	}
-	wait, do := f.lanes.Ended(s.p.w.clock(), r, false)
+	wait, do := f.lanes.EndRound(s.p.w.clock(), r, false)
 	f.plan(r.Lane, wait)
 	f.obey(do)
 	if wait == 0 && s.p.w.direct(s.p.b, q.b) {

@@ -13,8 +13,8 @@ import (
 type fetcher struct {
 	p      *process
 	leader partition.BrokerID
-	lanes  *replica.Lanes[*copyOf]
-	turns  [replica.Beside + 1]laneTurn
+	lanes  *replica.FetchScheduler[*copyOf]
+	turns  [replica.Ack + 1]laneTurn
 	direct bool // the request that is about to go arrives at once
 }
 
@@ -28,7 +28,7 @@ func (p *process) fetcher(leader partition.BrokerID) *fetcher {
 	if i := slices.IndexFunc(p.fetchers, func(f *fetcher) bool { return f.leader == leader }); i >= 0 {
 		return p.fetchers[i]
 	}
-	f := &fetcher{p: p, leader: leader, lanes: replica.NewLanes[*copyOf](replica.LanesConfig{
+	f := &fetcher{p: p, leader: leader, lanes: replica.NewFetchScheduler[*copyOf](replica.FetchSchedulerConfig{
 		Self: p.id, Wait: fetchWait, MaxBytes: fetchBytes, PartitionBytes: p.w.setup.share,
 	})}
 	p.fetchers = append(p.fetchers, f)
@@ -44,7 +44,7 @@ func (p *process) follow(c *copyOf, leader partition.BrokerID) {
 
 func (f *fetcher) remove(c *copyOf) { f.obey(f.lanes.Remove(c.followed)) }
 
-func (f *fetcher) heat(c *copyOf) { f.obey(f.lanes.Heat(c.followed)) }
+func (f *fetcher) heat(c *copyOf) { f.obey(f.lanes.ForceFull(c.followed)) }
 
 func (f *fetcher) ack(c *copyOf) { f.obey(f.lanes.Ack(c.followed, f.p.b.volatile())) }
 
@@ -80,12 +80,12 @@ func (f *fetcher) send(req replica.FetchRequest, limit time.Duration, done func(
 }
 
 // hand gives a copy the leader's answer.
-func (c *copyOf) hand(ask *replica.LanesAsk[*copyOf], a replica.FetchAnswer, data []byte) {
+func (c *copyOf) hand(ask *replica.RoundPartition[*copyOf], a replica.FetchAnswer, data []byte) {
 	if c.p.dead {
 		return
 	}
 	c.p.w.watch.touch(c)
-	out := c.Answered(c.now(), ask.Sequence, ask.Part, a, data)
+	out := c.HandleFetchResponse(c.now(), ask.Sequence, ask.Part, a, data)
 	c.learns(replica.Answered{Answer: a}, out)
 	c.settle()
 }

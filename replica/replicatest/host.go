@@ -126,7 +126,7 @@ func (h host) Begins(err error) {
 	case errors.Is(err, log.ErrOutOfOrder):
 		c.p.w.fail("I6", "broker %d cannot lead %s, whose log has newer epochs than the metadata: %v", c.p.id, c.mirror.part.name, err)
 	default:
-		c.p.agenda.PutOff()
+		c.p.agenda.Postpone()
 	}
 }
 

@@ -8,28 +8,28 @@ import (
 
 // A laneTurn is where a lane's turns are.
 type laneTurn struct {
-	round *replica.LanesRound[*copyOf]
+	round *replica.FetchRound[*copyOf]
 	out   *call // under way
 	due   int   // counts the turns that were planned; a later one makes those before void
 }
 
 // obey does what the lanes say.
-func (f *fetcher) obey(do replica.LanesOrders) {
+func (f *fetcher) obey(do replica.FetchActions) {
 	for lane, end := range do.End {
 		if end {
-			f.end(replica.Lane(lane))
+			f.end(replica.FetchKind(lane))
 		}
 	}
 	for lane, start := range do.Start {
 		if start {
-			f.plan(replica.Lane(lane), 0)
+			f.plan(replica.FetchKind(lane), 0)
 		}
 	}
 	f.p.w.watch.sound(f.lanes.Check())
 }
 
 // end ends a lane's call, or the wait after it.
-func (f *fetcher) end(lane replica.Lane) {
+func (f *fetcher) end(lane replica.FetchKind) {
 	t := &f.turns[lane]
 	switch {
 	case t.out != nil:
@@ -43,7 +43,7 @@ func (f *fetcher) end(lane replica.Lane) {
 }
 
 // plan plans a lane's next turn.
-func (f *fetcher) plan(lane replica.Lane, after time.Duration) {
+func (f *fetcher) plan(lane replica.FetchKind, after time.Duration) {
 	t := &f.turns[lane]
 	t.round = nil
 	t.due++
@@ -56,25 +56,25 @@ func (f *fetcher) plan(lane replica.Lane, after time.Duration) {
 }
 
 // turn sends a lane's next request.
-func (f *fetcher) turn(lane replica.Lane) {
+func (f *fetcher) turn(lane replica.FetchKind) {
 	// What is sent is not copied: a round's memory serves once.
-	r := &replica.LanesRound[*copyOf]{Lane: lane}
+	r := &replica.FetchRound[*copyOf]{Lane: lane}
 	if !f.lanes.Begin(f.p.w.clock(), r) {
 		return
 	}
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		a.Part, a.Wants, a.Cools = a.Copy.Wants(a.Copy.now(), f.leader, a.Sequence, r.MaxBytes, a.Start)
+		a.Part, a.Wants, a.Cools = a.Copy.NextFetch(a.Copy.now(), f.leader, a.Sequence, r.MaxBytes, a.Start)
 	}
 	t := &f.turns[lane]
 	t.round = r
-	f.obey(f.lanes.Asked(r, f.p.life.Epoch()))
+	f.obey(f.lanes.BuildRequest(r, f.p.life.Epoch()))
 	if r.Idle {
 		f.ended(r, true)
 		return
 	}
 	limit := callTime
-	if lane != replica.Beside {
+	if lane != replica.Ack {
 		limit += fetchWait
 	}
 	t.out = f.send(r.Request, limit, func(got *fetchAnswer) {
@@ -91,16 +91,16 @@ func (f *fetcher) turn(lane replica.Lane) {
 }
 
 // answered hands an answer to the copies for which it has news.
-func (f *fetcher) answered(r *replica.LanesRound[*copyOf], got *fetchAnswer) {
+func (f *fetcher) answered(r *replica.FetchRound[*copyOf], got *fetchAnswer) {
 	now := f.p.w.clock()
-	do := f.lanes.Told(now, r, &got.resp)
+	do := f.lanes.HandleResponse(now, r, &got.resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		a.News = got.resp.Partitions[a.At].News(got.dataOf(a.At), a.Copy.HighWatermark(), a.Part.Start)
+		a.News = got.resp.Partitions[a.At].HasUpdate(got.dataOf(a.At), a.Copy.HighWatermark(), a.Part.Start)
 	}
-	f.lanes.News(now, r)
+	f.lanes.RecordUpdates(now, r)
 	f.obey(do)
-	if r.Lane == replica.Cold {
+	if r.Lane == replica.Incremental {
 		f.p.w.watch.counts.Cold++
 	}
 	for i := range r.Asks {
@@ -111,8 +111,8 @@ func (f *fetcher) answered(r *replica.LanesRound[*copyOf], got *fetchAnswer) {
 }
 
 // ended plans the lane's next turn by what the last brought.
-func (f *fetcher) ended(r *replica.LanesRound[*copyOf], failed bool) {
-	wait, do := f.lanes.Ended(f.p.w.clock(), r, failed)
+func (f *fetcher) ended(r *replica.FetchRound[*copyOf], failed bool) {
+	wait, do := f.lanes.EndRound(f.p.w.clock(), r, failed)
 	f.plan(r.Lane, wait)
 	f.obey(do)
 }

@@ -114,7 +114,7 @@ func (p *process) heartbeat() {
 			p.superseded()
 		case member.Later:
 			p.again(member.Pause)
-		case member.AtNews:
+		case member.OnMetadataChange:
 			applied, turn := p.table.Offset(), p.turn
 			p.await(member.Pause, func(last bool) bool {
 				news := last || p.table.Offset() > applied
@@ -164,7 +164,7 @@ func (p *process) keep(from partition.BrokerID, answer func()) {
 
 // noteFull notes that there was no room for a record, or for a new copy.
 func (p *process) noteFull() {
-	if p.life.NoRoom(p.w.clock()) {
+	if p.life.MarkFull(p.w.clock()) {
 		p.hurry()
 	}
 }
@@ -190,7 +190,7 @@ func (p *process) handOver(limit time.Duration) {
 	p.life.Stop()
 	p.hurry()
 	p.stopped = func() {
-		if member.MayGo(p.table, p.id) {
+		if member.CanShutDown(p.table, p.id) {
 			p.stop()
 		}
 	}

@@ -37,7 +37,7 @@ func (p *process) Apply(index log.Offset, data []byte) {
 	p.w.watch.applied(p)
 	orders := p.control.Step(p.w.clock(), control.Applied{Offset: index, Changes: changes})
 	p.agenda.Applied(changes)
-	if member.Awaited(p.table) {
+	if member.ShutdownPending(p.table) {
 		p.hurry()
 	}
 	p.moved()
@@ -78,7 +78,7 @@ func (p *process) Restore(index log.Offset, state []byte) error {
 
 // touch has the roles of all copies looked at again.
 func (p *process) touch() {
-	p.agenda.LookAtAll()
+	p.agenda.MarkAll()
 	p.moved()
 }
 

@@ -177,7 +177,7 @@ func TestNewLeadersNoteTheirEpoch(t *testing.T) {
 	a := replica.Assignment{State: &st, Registered: true, Self: 1, Peers: []replica.Peer{{ID: 2, Epoch: 1, Active: true}}}
 	found, _, err := dir.Use(&a, id, topic)
 	require.NoError(t, err)
-	var c local.Copy
+	var c local.Replica
 	c.Init(local.Config{Self: 1, Lag: time.Second, Dir: dir}, idle{}, found)
 	require.True(t, c.Assign(begin, &a))
 	require.Equal(t, st.Epoch, c.Log.LastEpoch())

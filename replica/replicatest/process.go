@@ -38,7 +38,7 @@ type process struct {
 	kept    []*held // requests to the controller
 
 	copies   []*copyOf // by id
-	agenda   roles.Agenda
+	agenda   roles.DirtySet
 	roles    *roles.Roles
 	fetchers []*fetcher
 	cold     map[partition.BrokerID]*coldSet // of its followers
@@ -67,9 +67,9 @@ func openProcess(b *broker) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.agenda, p.roles = roles.NewAgenda(p.id, p.table, p.dir.Has), roles.New(p.id, p.dir, p)
+	p.agenda, p.roles = roles.NewDirtySet(p.id, p.table, p.dir.Has), roles.New(p.id, p.dir, p)
 	b.directory = p.dir.ID()
-	p.incarnation = p.incarnation.WithLife(p.dir.Life())
+	p.incarnation = p.incarnation.WithStartCount(p.dir.Life())
 	w.watch.openedAll(p)
 	p.engine, err = quorum.OpenEngine(quorum.Config{
 		Self: p.id, Addr: addr(p.id), Directory: p.dir.ID(), Dir: quorumDir, FS: p.fs, Voters: w.voters(),
@@ -191,9 +191,9 @@ func (p *process) Offline(err error) {
 // do. It reports whether the stop was clean.
 func (p *process) close(clean bool) bool {
 	for _, c := range p.copies {
-		c.Leave(partition.Resigned)
+		c.EndRole(partition.Resigned)
 		c.Retire()
-		c.WakeParked()
+		c.WakeDelayed()
 	}
 	errs := []error{p.engine.Close()}
 	for _, c := range p.copies {

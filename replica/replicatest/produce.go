@@ -46,13 +46,13 @@ func (c *copyOf) produce(req partition.ProduceRequest, batch log.Batch, answer f
 	limit := time.Duration(req.TimeoutMs) * time.Millisecond
 	switch {
 	case w.Early:
-		limit = replica.EarlyWait
+		limit = replica.ReorderTimeout
 	case code != partition.OK:
 		w.Done(code)
 		return
 	default:
-		c.FlushInTurn()
-		if !c.Waits(req.Acks) {
+		c.ScheduleFlush()
+		if !c.WaitsAfterAppend(req.Acks) {
 			w.Done(partition.OK)
 		}
 		code = partition.TimedOut

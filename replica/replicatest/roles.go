@@ -13,25 +13,25 @@ import (
 
 // The methods of this file implement [roles.Host], with Announce and Offline.
 
-func (p *process) Agenda(do func(*roles.Agenda, partition.BrokerEpoch)) {
+func (p *process) Agenda(do func(*roles.DirtySet, partition.BrokerEpoch)) {
 	do(&p.agenda, p.life.Epoch())
 }
 
-func (p *process) Copy(id partition.ID) *local.Copy {
+func (p *process) Copy(id partition.ID) *local.Replica {
 	if c := p.copy(id); c != nil {
 		return &c.Copy
 	}
 	return nil
 }
 
-func (p *process) Start(f datadir.Found) *local.Copy {
+func (p *process) Start(f datadir.Found) *local.Replica {
 	c := newCopy(p, f)
 	i, _ := slices.BinarySearchFunc(p.copies, f.ID, func(c *copyOf, id partition.ID) int { return c.ID.Compare(id) })
 	p.copies = slices.Insert(p.copies, i, c)
 	return &c.Copy
 }
 
-func (p *process) Give(c *local.Copy, a *replica.Assignment) {
+func (p *process) Give(c *local.Replica, a *replica.Assignment) {
 	mine := p.copy(c.ID)
 	p.w.watch.touch(mine)
 	c.Assign(mine.now(), a)
@@ -39,12 +39,12 @@ func (p *process) Give(c *local.Copy, a *replica.Assignment) {
 	mine.settle()
 }
 
-func (p *process) Quit(c *local.Copy) {
+func (p *process) Quit(c *local.Replica) {
 	mine := p.copy(c.ID)
-	c.Leave(partition.Resigned)
+	c.EndRole(partition.Resigned)
 	c.Lost.Store(true)
 	c.Retire()
-	c.WakeParked()
+	c.WakeDelayed()
 	p.copies = slices.DeleteFunc(p.copies, func(o *copyOf) bool { return o == mine })
 }
 

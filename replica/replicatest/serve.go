@@ -65,7 +65,7 @@ func (p *process) fetched(req replica.FetchRequest, part replica.FetchPartition)
 	}
 	p.w.watch.touch(c)
 	high := c.HighWatermark()
-	role, v := c.Judge(c.now(), req.From, req.Number(), &part, &s.Served)
+	role, v := c.HandleFetch(c.now(), req.From, req.Number(), &part, &s.Served)
 	s.Copy, s.Role = &c.Copy, role
 	if v == nil {
 		return s
@@ -108,10 +108,10 @@ func (s *serving) begin() {
 		return
 	}
 	s.until(s.limit)
-	if s.HasNews() {
+	if s.HasUpdate() {
 		s.Soon()
 	}
-	s.Park(s)
+	s.StartWaiting(s)
 }
 
 // until has the wait end.
@@ -122,18 +122,18 @@ func (s *serving) until(limit time.Duration) {
 	})
 }
 
-func (s *serving) Left(*local.Parked) {}
+func (s *serving) Left(*local.Delayed) {}
 
 // Soon has the wait end within a lull.
 func (s *serving) Soon() {
 	if !s.hurry {
 		s.hurry = true
-		s.until(replica.Lull)
+		s.until(replica.HighWatermarkDelay)
 	}
 }
 
 // Ring wakes the request, once for all that has come.
-func (s *serving) Ring(*local.Parked) {
+func (s *serving) Ring(*local.Delayed) {
 	if s.ringing || s.over {
 		return
 	}
@@ -143,7 +143,7 @@ func (s *serving) Ring(*local.Parked) {
 		switch {
 		case s.over:
 		case !s.Gather(true):
-			s.Park(s)
+			s.StartWaiting(s)
 		case !s.goOn():
 			s.end()
 		}
@@ -155,12 +155,12 @@ func (s *serving) end() {
 		return
 	}
 	s.over = true
-	s.Unpark()
+	s.StopWaiting()
 	s.answer()
 }
 
 func (s *serving) fetchAnswer() *fetchAnswer {
 	a := &fetchAnswer{data: s.Data}
-	s.Tell(&a.resp)
+	s.FillResponse(&a.resp)
 	return a
 }

@@ -57,7 +57,7 @@ func (s *stream) leave(o *op, b *log.Builder) {
 	if s.c.repeats {
 		f.until += span(s.c.rng, time.Second, 8*time.Second)
 	}
-	s.window.Leave(w.clock(), &f.Flight, b.Count())
+	s.window.Add(w.clock(), &f.Flight, b.Count())
 	s.flights = append(s.flights, f)
 	s.attempt(f)
 }
@@ -100,14 +100,14 @@ func (s *stream) settle() {
 	w := s.c.w
 	for len(s.flights) > 0 && !s.flights[0].out {
 		f := s.flights[0]
-		if f.verdict == window.Again && w.now < f.until {
+		if f.verdict == window.Retry && w.now < f.until {
 			f.out = true
 			w.at(span(s.c.rng, time.Millisecond, 100*time.Millisecond), nil, always, "client", func() { s.attempt(f) })
 			return
 		}
 		f.end(s.part)
 		s.flights = s.flights[1:]
-		s.window.Land(f.verdict == window.Written)
+		s.window.RemoveOldest(f.verdict == window.Written)
 	}
 }
 
