@@ -146,7 +146,7 @@ func (l *Log) begin(base Offset) error {
 // syncNames makes durable the names of directories that Open left for later.
 func (l *Log) syncNames() error {
 	for _, dir := range l.unnamed {
-		if err := syncOld(l.fsys, dir); err != nil {
+		if err := syncExistingDirEntry(l.fsys, dir); err != nil {
 			return l.fail(err)
 		}
 	}

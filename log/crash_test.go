@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
 
@@ -154,5 +155,47 @@ func TestOpenIsWholeAfterAFailedOne(t *testing.T) {
 		_, err := w.open()
 		require.NoError(t, err)
 		w.check(crashed)
+	}
+}
+
+// A process that dies within it leaves names that only it and the next one have seen.
+func TestADirectoryIsDurableOnceItIsLockedOrHasABatch(t *testing.T) {
+	for name, use := range map[string]func(d *logtest.Disk) error{
+		"LockDir": func(d *logtest.Disk) error {
+			unlock, err := log.LockDir(d, "a/b/c")
+			if err != nil {
+				return err
+			}
+			return errors.Join(log.WriteFile(d, "a/b/c/f", 1, 1, nil), unlock())
+		},
+		"Open": func(d *logtest.Disk) error {
+			l, _, err := log.Open(d, "a/b/c", log.Config{})
+			if err != nil {
+				return err
+			}
+			defer l.Close()
+			if _, err := l.Append(0, batchOf("x")); err != nil {
+				return err
+			}
+			_, err = l.Flush()
+			return err
+		},
+	} {
+		for n := 1; ; n++ {
+			d := logtest.NewDisk(log.NewMemFS())
+			d.Crash(n)
+			first := use(d)
+			d.Revive()
+			if first != nil {
+				require.NoError(t, use(d), "%s, change %d", name, n)
+			}
+			require.NoError(t, d.PowerFail(nil))
+			names, err := d.ReadDir("a/b/c")
+			require.NoError(t, err, "%s, change %d", name, n)
+			require.NotEmpty(t, names)
+			if first == nil {
+				break
+			}
+		}
 	}
 }

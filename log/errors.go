@@ -9,13 +9,8 @@ import (
 var (
 	// ErrClosed: the log was closed before the call, or while the call waited.
 	ErrClosed = errors.New("log: closed")
-	// ErrFailed: a write could not be made durable, now or earlier. The log takes no more
-	// writes. Open it in a new process to learn what the disk has kept.
-	ErrFailed = errors.New("log: the disk has failed")
 	// ErrOutOfRange: the log does not have that offset. See [RangeError].
 	ErrOutOfRange = errors.New("log: offset out of range")
-	// ErrCorrupt: some bytes are not what was written. See [CorruptError].
-	ErrCorrupt = errors.New("log: corrupt")
 	// ErrNewer: a later version of this package has written the file. Nothing was changed.
 	ErrNewer = errors.New("log: written by a newer release; open it with that one")
 	// ErrUnsupported: the batch uses a feature that this version cannot read, such as
@@ -31,28 +26,7 @@ var (
 	ErrOutOfOrder = errors.New("log: out of order")
 	// ErrReadOnly: the log was opened with [View]. Nothing was written.
 	ErrReadOnly = errors.New("log: opened for reading alone")
-	// ErrFull: the disk has too little free space. See [FullError]. Nothing was written.
-	ErrFull = errors.New("log: disk is full")
-	// ErrLocked: the directory is locked. See [LockedError].
-	ErrLocked = errors.New("log: directory is locked")
 )
-
-// A LockedError names the process that has locked a directory. It matches [ErrLocked].
-type LockedError struct {
-	Dir    string
-	Holder string // text such as "process 4711 on host"; empty: not known
-}
-
-func (e *LockedError) Error() string {
-	holder := e.Holder
-	if holder == "" {
-		holder = "another holder"
-	}
-	return fmt.Sprintf("log: directory %s is locked by %s; stop that one, or use another directory", e.Dir, holder)
-}
-
-// Is makes errors.Is(err, ErrLocked) true.
-func (e *LockedError) Is(target error) bool { return target == ErrLocked }
 
 // A RangeError names an offset that the log does not have. It matches [ErrOutOfRange].
 //

@@ -3,6 +3,8 @@ package log
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // A FileLimit limits how many files are open at one time, among all logs that share it. If a
@@ -128,7 +130,7 @@ func (l *limitedFS) Create(name string) (File, error) { return l.file(l.FS.Creat
 func (l *limitedFS) file(open func(string) (File, error), name string) (File, error) {
 	l.limit.enter(&l.user)
 	f, err := open(name)
-	if isShort(err) && l.limit.relieve() {
+	if fsutil.IsResourceShortage(err) && l.limit.relieve() {
 		f, err = open(name)
 	}
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // Small-file format
@@ -31,25 +33,13 @@ const (
 	fileCRC     = 12
 	maxFileSize = 1 << 30
 	tempSuffix  = ".tmp"
+
+	maxMemReplaceSize = 256 << 10 // largest file that is written with MemFS.Replace
 )
-
-// A syncError is an error of a sync, which is final, where others may pass. It matches
-// [ErrFailed].
-type syncError struct{ err error }
-
-func (e *syncError) Error() string        { return ErrFailed.Error() + ": " + e.err.Error() }
-func (e *syncError) Is(target error) bool { return target == ErrFailed }
-func (e *syncError) Unwrap() error        { return e.err }
-
-// final tells whether err came out of a sync.
-func final(err error) bool {
-	_, ok := errors.AsType[*syncError](err)
-	return ok
-}
 
 func syncFile(f File) error {
 	if err := f.Sync(); err != nil {
-		return &syncError{err}
+		return &fsutil.SyncError{Err: err}
 	}
 	return nil
 }
@@ -64,8 +54,8 @@ func WriteFile(fsys FS, name string, magic uint32, version uint16, payload []byt
 		return fmt.Errorf("log: %s: %d bytes are too many for one file", filepath.Base(name), len(payload))
 	}
 	b := smallFile(magic, version, payload)
-	if m, ok := fsys.(*MemFS); ok && len(b) <= memPage {
-		return m.replace(name, b) // as below, in less time
+	if m, ok := fsys.(*MemFS); ok && len(b) <= maxMemReplaceSize {
+		return m.Replace(name, b) // as below, in less time
 	}
 	if err := writeTemp(fsys, name, b, true); err != nil {
 		return err

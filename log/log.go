@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // A Config says how a log is kept. The zero value is ready for use.
@@ -233,7 +235,7 @@ func (l *Log) fail(err error) error {
 
 // failFinal is fail for errors of a sync; others pass, and may be tried again.
 func (l *Log) failFinal(err error) error {
-	if final(err) {
+	if fsutil.IsSyncError(err) {
 		return l.fail(err)
 	}
 	return err

@@ -22,14 +22,14 @@ func TestAMemFSReplacesSmallFiles(t *testing.T) {
 	_, err = old.ReadAt(was, fileHeader)
 	require.NoError(t, err)
 	require.Equal(t, "old", string(was))
-	require.EqualValues(t, fileHeader+5, m.used.Load())
+	require.EqualValues(t, fileHeader+5, m.Used())
 
 	f, err := m.Open("d/f")
 	require.NoError(t, err)
 	_, err = f.WriteAt(make([]byte, 1000), 0)
 	require.NoError(t, err)
 	require.NoError(t, m.Remove("d/f"))
-	require.Zero(t, m.used.Load())
+	require.Zero(t, m.Used())
 
 	require.Error(t, WriteFile(m, "none/f", 7, 1, nil))
 	require.NoError(t, m.MkdirAll("d/dir"))

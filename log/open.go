@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // A Recovery says what [Open] has found.
@@ -291,4 +293,32 @@ func (o *opening) isEmpty(s *segment) (bool, error) {
 	}
 	sc := scanner{file: f, size: size, want: scanStep}
 	return sc.zeros(0)
+}
+
+// makeParent makes the directories above one, if they are missing. The name of the
+// lowest, if it was there, is left for later.
+func makeParent(fsys FS, dir string) (unnamed []string, err error) {
+	up := filepath.Dir(dir)
+	made, _, err := fsutil.MissingDirs(fsys, up)
+	if err != nil {
+		return nil, err
+	}
+	if len(made) == 0 {
+		return []string{up}, nil
+	}
+	return nil, MakeDir(fsys, up)
+}
+
+// syncExistingDirEntry makes the entry of dir in its parent durable, in case an earlier process
+// created dir and crashed. As in [MakeDir], a parent that cannot be synced is not an error, because
+// no Samsa process can then have created dir.
+func syncExistingDirEntry(fsys FS, dir string) error {
+	parent := filepath.Dir(dir)
+	if parent == dir {
+		return nil
+	}
+	if err := SyncDir(fsys, parent); !fsutil.CannotSyncDir(err) {
+		return err
+	}
+	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // CheckProducer checks if a batch of an idempotent producer follows the producer's previous
@@ -67,7 +69,7 @@ func (l *Log) saveProducers(sync bool) error {
 	for _, d := range due {
 		err := WriteFile(l.fsys, snapshotPath(l.dir, d.at), snapshotMagic, snapshotVersion, d.payload)
 		switch {
-		case final(err):
+		case fsutil.IsSyncError(err):
 			return l.fail(err)
 		case err == nil:
 			l.snapshots, l.synced = append(l.snapshots, d.at), d.at

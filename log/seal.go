@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // Seal, version 1: the payload of "<first offset>.sum", in the manner of
@@ -143,7 +145,7 @@ func (l *Log) sealFull() error {
 			err = l.sealOne(s)
 		}
 		l.done(s)
-		if final(err) {
+		if fsutil.IsSyncError(err) {
 			failed = err
 		}
 		l.mu.Lock()

@@ -3,14 +3,9 @@ package log
 import (
 	"fmt"
 	"sync/atomic"
-)
 
-// A Roomer is an [FS] that can say how much free space it has.
-type Roomer interface {
-	// Room returns the number of bytes that this process can still write to the disk of a
-	// directory. It may overlap all other calls.
-	Room(dir string) (int64, error)
-}
+	"github.com/samsalog/samsa/log/internal/fsutil"
+)
 
 // A Space keeps part of a disk free. A log needs that part even when it takes no more records,
 // for checkpoints, the flushed end and a clean stop.
@@ -95,5 +90,5 @@ func (e *FullError) Error() string {
 
 // Is makes errors.Is(err, ErrFull) true.
 func (e *FullError) Is(target error) bool {
-	return target == ErrFull || target == error(errNoSpace)
+	return target == ErrFull || target == error(fsutil.ErrNoSpace)
 }

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
+	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
 // Truncate removes the batch that holds end, and all later batches. The log then ends where
@@ -265,7 +267,7 @@ func (l *Log) Reset(start Offset) error {
 // the new files, the log is empty, and the next append completes the reset.
 func (l *Log) completeReset(old []*segment) error {
 	err := l.finishReset(old)
-	if err == nil || final(err) {
+	if err == nil || fsutil.IsSyncError(err) {
 		return l.failFinal(err)
 	}
 	l.mu.Lock()

@@ -1,5 +1,0 @@
-package log_test
-
-import "syscall"
-
-var systemErrors = []systemError{{syscall.Errno(97), lost}}

@@ -1,7 +1,0 @@
-package log
-
-import "syscall"
-
-// ownLostErrors are those of Linux alone. XFS and ext4 return EUCLEAN for damaged
-// metadata. The block layer returns ENODATA for a sector that the disk cannot read.
-var ownLostErrors = []error{syscall.EUCLEAN, syscall.ENODATA}

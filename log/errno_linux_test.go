@@ -1,5 +1,0 @@
-package log_test
-
-import "syscall"
-
-var systemErrors = []systemError{{syscall.EUCLEAN, lost}, {syscall.ENODATA, lost}, {syscall.EAGAIN, other}}

@@ -1,0 +1,5 @@
+package vfs_test
+
+import "syscall"
+
+var systemErrors = []systemError{{syscall.Errno(97), lost}}

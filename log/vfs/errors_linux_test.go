@@ -1,0 +1,5 @@
+package vfs_test
+
+import "syscall"
+
+var systemErrors = []systemError{{syscall.EUCLEAN, lost}, {syscall.ENODATA, lost}, {syscall.EAGAIN, other}}

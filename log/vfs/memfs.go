@@ -1,0 +1,421 @@
+package vfs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
+
+// A MemFS is a disk in memory. Its files exist as long as the MemFS does. A log can be closed
+// and opened again, but does not survive the process. Syncs are free, and nothing is lost in a
+// crash. A MemFS is a [SpaceReporter]: see [NewLimitedMemFS].
+type MemFS struct {
+	mu    sync.Mutex // guards all below; file contents have locks of their own
+	dirs  map[string]memDir
+	locks map[string]bool // directories
+
+	limit int64        // of used; see Room
+	used  atomic.Int64 // bytes of the pages of all files that have a name
+}
+
+// A memDir has the files of one directory, by name. The file of a directory in it is nil. There is no
+// map of all files, because it would be large, and each new file would have to find its place there.
+type memDir map[string]*memFile
+
+// NewMemFS returns an empty disk.
+func NewMemFS() *MemFS {
+	return &MemFS{
+		dirs:  map[string]memDir{".": {}, string(filepath.Separator): {}},
+		locks: map[string]bool{},
+		limit: math.MaxInt64,
+	}
+}
+
+func memError(op, name string, err error) error {
+	return &fs.PathError{Op: op, Path: name, Err: err}
+}
+
+var errNotEmpty = errors.New("directory not empty")
+
+// splitPath returns the directory of a clean path, and the name there.
+func splitPath(path string) (dir, name string) {
+	if i := strings.LastIndexByte(path, filepath.Separator); i > len(filepath.VolumeName(path)) {
+		return path[:i], path[i+1:] // as below, in less time
+	}
+	return filepath.Dir(path), filepath.Base(path)
+}
+
+// file returns the file with a clean path, or nil; m.mu is held.
+func (m *MemFS) file(path string) *memFile {
+	dir, name := splitPath(path)
+	return m.dirs[dir][name]
+}
+
+// Open implements [FS].
+func (m *MemFS) Open(name string) (File, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := m.file(filepath.Clean(name))
+	if f == nil {
+		return nil, memError("open", name, fs.ErrNotExist)
+	}
+	return &memHandle{file: f, name: name}, nil
+}
+
+// Create implements [FS].
+func (m *MemFS) Create(name string) (File, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	path := filepath.Clean(name)
+	parent, base := splitPath(path)
+	dir := m.dirs[parent]
+	if dir == nil {
+		return nil, memError("create", name, fs.ErrNotExist)
+	}
+	if m.dirs[path] != nil {
+		return nil, memError("create", name, fs.ErrExist)
+	}
+	f := dir[base]
+	if f == nil {
+		f = &memFile{used: &m.used}
+		dir[base] = f
+	}
+	f.truncate(0)
+	return &memHandle{file: f, name: name}, nil
+}
+
+// Replace atomically creates or replaces a file with the contents b. It has the effect of writing
+// a temporary file and renaming it, so open handles keep the old contents. The file takes
+// ownership of b, which the caller must not use afterwards.
+func (m *MemFS) Replace(name string, b []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	path := filepath.Clean(name)
+	parent, base := splitPath(path)
+	dir := m.dirs[parent]
+	if dir == nil {
+		return memError("create", name, fs.ErrNotExist)
+	}
+	if m.dirs[path] != nil {
+		return memError("create", name, fs.ErrExist)
+	}
+	if old := dir[base]; old != nil {
+		old.unname()
+	}
+	f := &memFile{used: &m.used, size: int64(len(b))}
+	for page := range slices.Chunk(b, memPage) {
+		f.pages = append(f.pages, page)
+	}
+	f.hold(len(b))
+	dir[base] = f
+	return nil
+}
+
+// Rename implements [FS]. It renames files, not directories.
+func (m *MemFS) Rename(from, to string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a, b := filepath.Clean(from), filepath.Clean(to)
+	fromDir, fromName := splitPath(a)
+	toDir, toName := splitPath(b)
+	f, dir := m.dirs[fromDir][fromName], m.dirs[toDir]
+	if f == nil || dir == nil {
+		return memError("rename", from, fs.ErrNotExist)
+	}
+	if m.dirs[b] != nil {
+		return memError("rename", to, fs.ErrExist)
+	}
+	if old := dir[toName]; old != nil && old != f {
+		old.unname()
+	}
+	delete(m.dirs[fromDir], fromName)
+	dir[toName] = f
+	return nil
+}
+
+// Remove implements [FS].
+func (m *MemFS) Remove(name string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	path := filepath.Clean(name)
+	parent, base := splitPath(path)
+	dir, isDir := m.dirs[path]
+	f := m.dirs[parent][base]
+	switch {
+	case !isDir && f == nil:
+		return memError("remove", name, fs.ErrNotExist)
+	case len(dir) > 0:
+		return memError("remove", name, errNotEmpty)
+	case f != nil:
+		f.unname()
+	}
+	delete(m.dirs, path)
+	delete(m.dirs[parent], base)
+	return nil
+}
+
+// MkdirAll implements [FS].
+func (m *MemFS) MkdirAll(dir string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	path := filepath.Clean(dir)
+	for p := path; m.dirs[p] == nil; p = filepath.Dir(p) {
+		if m.file(p) != nil {
+			return memError("mkdir", dir, fs.ErrExist)
+		}
+		if p == filepath.Dir(p) {
+			break // a volume
+		}
+	}
+	m.mkdir(path)
+	return nil
+}
+
+// mkdir makes a directory and those above it, unless they exist; m.mu is held.
+func (m *MemFS) mkdir(path string) {
+	if m.dirs[path] != nil {
+		return
+	}
+	m.dirs[path] = memDir{}
+	if parent := filepath.Dir(path); parent != path {
+		m.mkdir(parent)
+		m.dirs[parent][filepath.Base(path)] = nil
+	}
+}
+
+// ReadDir implements [FS].
+func (m *MemFS) ReadDir(dir string) ([]string, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	path := filepath.Clean(dir)
+	entries, found := m.dirs[path]
+	if !found {
+		return nil, memError("readdir", dir, fs.ErrNotExist)
+	}
+	names := make([]string, 0, len(entries))
+	for name := range entries {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// SyncDir implements [FS].
+func (m *MemFS) SyncDir(dir string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.dirs[filepath.Clean(dir)] == nil {
+		return memError("syncdir", dir, fs.ErrNotExist)
+	}
+	return nil
+}
+
+// Lock implements [Locker]. It keeps out other users of the same MemFS.
+func (m *MemFS) Lock(dir string) (unlock func() error, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	path := filepath.Clean(dir)
+	switch {
+	case m.dirs[path] == nil:
+		return nil, memError("lock", dir, fs.ErrNotExist)
+	case m.locks[path]:
+		return nil, &LockedError{Dir: dir, Holder: "this process"}
+	}
+	m.locks[path] = true
+	return sync.OnceValue(func() error {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.locks, path)
+		return nil
+	}), nil
+}
+
+// memPage is the unit in which files grow. The first page begins small, so that
+// a small file is.
+const (
+	memPage  = 256 << 10
+	memFirst = 128
+)
+
+// A memFile is the contents of a file: pages, of which one that was never
+// written is nil, and the first may be short. Both stand for zeros.
+type memFile struct {
+	mu    sync.RWMutex // guards all below
+	pages [][]byte
+	size  int64
+	held  int64         // bytes of the pages
+	used  *atomic.Int64 // held counts there; nil: the file has no name any more
+}
+
+// hold counts n bytes more; f.mu is held.
+func (f *memFile) hold(n int) {
+	f.held += int64(n)
+	if f.used != nil {
+		f.used.Add(int64(n))
+	}
+}
+
+// unname uncounts a file that has lost its name.
+func (f *memFile) unname() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.used.Add(-f.held)
+	f.used = nil
+}
+
+// put writes p into page i, from at on; f.mu is held.
+func (f *memFile) put(i int64, at int, p []byte) {
+	for int64(len(f.pages)) <= i {
+		f.pages = append(f.pages, nil)
+	}
+	old, n := f.pages[i], at+len(p)
+	switch {
+	case n <= len(old):
+		copy(old[at:], p)
+		return
+	case len(p) == memPage:
+		f.hold(memPage - len(old))
+		f.pages[i] = slices.Clone(p) // memory that is filled at once is not cleared first
+		return
+	}
+	size := memPage
+	if i == 0 {
+		size = memFirst
+		for size < n {
+			size *= 2
+		}
+	}
+	f.hold(size - len(old))
+	grown := make([]byte, size)
+	copy(grown, old)
+	copy(grown[at:], p)
+	f.pages[i] = grown
+}
+
+func (f *memFile) writeAt(p []byte, off int64) {
+	if len(p) == 0 {
+		return // nothing was written there, so that the file ends where it did
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for len(p) > 0 {
+		i, at := off/memPage, int(off%memPage)
+		n := min(len(p), memPage-at)
+		f.put(i, at, p[:n])
+		p, off = p[n:], off+int64(n)
+	}
+	f.size = max(f.size, off)
+}
+
+func (f *memFile) readAt(p []byte, off int64) int {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if off >= f.size {
+		return 0
+	}
+	p = p[:min(int64(len(p)), f.size-off)]
+	for rest := p; len(rest) > 0; {
+		i, at := off/memPage, int(off%memPage)
+		part := rest[:min(len(rest), memPage-at)]
+		n := 0
+		if i < int64(len(f.pages)) && at < len(f.pages[i]) {
+			n = copy(part, f.pages[i][at:])
+		}
+		clear(part[n:])
+		rest, off = rest[len(part):], off+int64(len(part))
+	}
+	return len(p)
+}
+
+// truncate drops what lies behind size, so that growing again finds zeros.
+func (f *memFile) truncate(size int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.size = size
+	full := (size + memPage - 1) / memPage
+	if int64(len(f.pages)) > full {
+		for _, p := range f.pages[full:] {
+			f.hold(-len(p))
+		}
+		clear(f.pages[full:])
+		f.pages = f.pages[:full]
+	}
+	if at := int(size % memPage); at > 0 && int64(len(f.pages)) == full && at < len(f.pages[full-1]) {
+		clear(f.pages[full-1][at:])
+	}
+}
+
+// A memHandle is an open memFile.
+type memHandle struct {
+	file   *memFile
+	name   string
+	mu     sync.RWMutex // guards closed
+	closed bool
+}
+
+func (h *memHandle) check(op string, off int64) error {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	switch {
+	case h.closed:
+		return memError(op, h.name, fs.ErrClosed)
+	case off < 0:
+		return memError(op, h.name, fmt.Errorf("negative offset %d", off))
+	}
+	return nil
+}
+
+func (h *memHandle) ReadAt(p []byte, off int64) (int, error) {
+	if err := h.check("read", off); err != nil {
+		return 0, err
+	}
+	n := h.file.readAt(p, off)
+	if n < len(p) {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+func (h *memHandle) WriteAt(p []byte, off int64) (int, error) {
+	if err := h.check("write", off); err != nil {
+		return 0, err
+	}
+	h.file.writeAt(p, off)
+	return len(p), nil
+}
+
+func (h *memHandle) Truncate(size int64) error {
+	if err := h.check("truncate", size); err != nil {
+		return err
+	}
+	h.file.truncate(size)
+	return nil
+}
+
+func (h *memHandle) Sync() error { return h.check("sync", 0) }
+
+func (h *memHandle) Size() (int64, error) {
+	if err := h.check("stat", 0); err != nil {
+		return 0, err
+	}
+	h.file.mu.RLock()
+	defer h.file.mu.RUnlock()
+	return h.file.size, nil
+}
+
+func (h *memHandle) Close() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closed {
+		return memError("close", h.name, fs.ErrClosed)
+	}
+	h.closed = true
+	return nil
+}
