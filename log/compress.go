@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/samsalog/samsa/log/internal/compress"
 )
 
 // Compression is the codec with which the records of a batch are compressed, as one block. The
@@ -45,9 +47,6 @@ func (c Compression) Check() error {
 	}
 }
 
-// errInflated says that a block holds more than the limit.
-var errInflated = errors.New("it inflates to more than the limit")
-
 // inflate returns what src was made of, in memory of its own; without a codec that
 // is src itself. If it is more than limit bytes the error matches [ErrTooLarge],
 // and if src is not a whole block [ErrCorrupt]. No more memory is taken than src
@@ -67,18 +66,18 @@ func inflateInto(dst []byte, codec Compression, src []byte, limit int) ([]byte, 
 	case NoCompression:
 		return src, nil
 	case Gzip:
-		dst, err = inflateGzip(dst[:0], src, limit)
+		dst, err = compress.DecodeGzip(dst[:0], src, limit)
 	case Snappy:
-		dst, err = inflateSnappy(dst[:0], src, limit)
+		dst, err = compress.DecodeSnappy(dst[:0], src, limit)
 	case LZ4:
-		dst, err = inflateLZ4(dst[:0], src, limit)
+		dst, err = compress.DecodeLZ4(dst[:0], src, limit)
 	case Zstd:
-		dst, err = inflateZstd(dst[:0], src, limit)
+		dst, err = compress.DecodeZstd(dst[:0], src, limit)
 	default:
 		return nil, codec.Check()
 	}
 	switch {
-	case errors.Is(err, errInflated):
+	case errors.Is(err, compress.ErrLimitExceeded):
 		return nil, fmt.Errorf("%w: the records, compressed by %v, inflate to more than %d bytes", ErrTooLarge, codec, limit)
 	case err != nil:
 		return nil, badBatch(fmt.Sprintf("%v data: %v", codec, err))
@@ -97,13 +96,13 @@ func deflate(codec Compression, dst, src []byte) ([]byte, bool) {
 	var err error
 	switch codec {
 	case Gzip:
-		out, err = deflateGzip(dst, src)
+		out, err = compress.EncodeGzip(dst, src)
 	case Snappy:
-		out = deflateSnappy(dst, src)
+		out = compress.EncodeSnappy(dst, src)
 	case LZ4:
-		out = deflateLZ4(dst, src)
+		out = compress.EncodeLZ4(dst, src)
 	case Zstd:
-		out, err = deflateZstd(dst, src)
+		out, err = compress.EncodeZstd(dst, src)
 	default:
 		return dst, false
 	}
@@ -111,14 +110,6 @@ func deflate(codec Compression, dst, src []byte) ([]byte, bool) {
 		return dst, false
 	}
 	return out, true
-}
-
-// An appender is a writer into memory.
-type appender struct{ b []byte }
-
-func (a *appender) Write(p []byte) (int, error) {
-	a.b = append(a.b, p...)
-	return len(p), nil
 }
 
 // A scratch is memory for what is looked at and not kept.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log/internal/compress"
 )
 
 // Most inputs of these targets are put behind a checksum that fits: what is hit by
@@ -105,13 +107,13 @@ func FuzzCompressedBatch(f *testing.F) {
 func pack(c Compression, section []byte) ([]byte, error) {
 	switch c {
 	case Gzip:
-		return deflateGzip(nil, section)
+		return compress.EncodeGzip(nil, section)
 	case Zstd:
-		return deflateZstd(nil, section)
+		return compress.EncodeZstd(nil, section)
 	case LZ4:
-		return deflateLZ4(nil, section), nil
+		return compress.EncodeLZ4(nil, section), nil
 	default:
-		return deflateSnappy(nil, section), nil
+		return compress.EncodeSnappy(nil, section), nil
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log/internal/compress"
 )
 
 // bomb returns size zeros, compressed as far as the codec can.
@@ -44,7 +46,7 @@ func bomb(t *testing.T, codec Compression, size int) []byte {
 		}
 		require.NoError(t, w.Close())
 	default:
-		out.WriteString(snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01")
+		out.WriteString("\x82SNAPPY\x00" + "\x00\x00\x00\x01\x00\x00\x00\x01")
 		block := snappy.Encode(nil, piece)
 		for range size / len(piece) {
 			out.Write(binary.BigEndian.AppendUint32(nil, uint32(len(block))))
@@ -83,48 +85,9 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// A few bytes that claim to be much are believed no further than they could be.
-func TestClaimsAreNotBelieved(t *testing.T) {
-	const limit = 32 << 20
-	size := binary.BigEndian.AppendUint32(nil, 30)
-	header := []byte(snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01")
-	huge := binary.AppendUvarint(nil, limit-1)
-	frame := func(size uint32) []byte { // of one byte
-		return append(binary.LittleEndian.AppendUint32([]byte("\x28\xb5\x2f\xfd\xa0"), size), 1|1<<3, 0, 0, 'x')
-	}
-	one, err := inflate(Zstd, frame(1), limit)
-	require.NoError(t, err)
-	require.Equal(t, "x", string(one))
-	_, err = inflate(Zstd, frame(limit+1), limit)
-	require.ErrorIs(t, err, ErrCorrupt)
-	for name, c := range map[string]struct {
-		codec Compression
-		data  []byte
-	}{
-		"zstd: size in front":   {Zstd, frame(limit - 1)},
-		"gzip: size at the end": {Gzip, append(gzipped(t, ride(1))[:40], 0, 0, 0, 1)},
-		"lz4: size in front":    {LZ4, lz4Claim(limit - 1)},
-		"lz4: blocks of 4 MiB":  {LZ4, lz4Claim(1 << 20)},
-		"snappy: size in front": {Snappy, append(huge[:len(huge):len(huge)], make([]byte, 26)...)},
-		"snappy: of a block":    {Snappy, append(append(append(header, size...), huge...), make([]byte, 26)...)},
-	} {
-		var err error
-		used := allocated(func() { _, err = inflate(c.codec, c.data, limit) })
-		require.ErrorIs(t, err, ErrCorrupt, name)
-		require.Less(t, used, uint64(1<<20), name)
-	}
-}
-
-// lz4Claim returns a frame of one byte that claims another size, and blocks of 4 MiB.
-func lz4Claim(size uint64) []byte {
-	head := binary.LittleEndian.AppendUint64([]byte{0x68, 0x70}, size)
-	frame := append([]byte(lz4Header[:4]), head...)
-	return append(frame, byte(xxh32(head)>>8), 1, 0, 0, 0x80, 'x', 0, 0, 0, 0)
-}
-
 func gzipped(t *testing.T, data []byte) []byte {
 	t.Helper()
-	out, err := deflateGzip(nil, data)
+	out, err := compress.EncodeGzip(nil, data)
 	require.NoError(t, err)
 	return out
 }
@@ -187,4 +150,16 @@ func TestTheLimitIsExact(t *testing.T) {
 	out, err = inflate(NoCompression, data, 1)
 	require.NoError(t, err)
 	require.Equal(t, data, out)
+}
+
+// framed compresses data with the frame writer of the library.
+func framed(t *testing.T, data []byte, options ...lz4.Option) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	w := lz4.NewWriter(&out)
+	require.NoError(t, w.Apply(append(options, lz4.ConcurrencyOption(1))...))
+	_, err := w.Write(data)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	return out.Bytes()
 }

@@ -6,6 +6,8 @@ import (
 	"iter"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/samsalog/samsa/log/internal/compress"
 )
 
 const (
@@ -103,25 +105,18 @@ func (b Batch) InflatedSize() int {
 	var err error
 	switch src := b[BatchOverhead:]; b.Compression() {
 	case Gzip:
-		size = gzipSize(src, MaxInflatedBytes)
+		size = compress.GzipSize(src, MaxInflatedBytes)
 	case Snappy:
-		if snappyFramed(src) {
-			size, err = framedSize(src, MaxInflatedBytes)
-		} else {
-			size, err = snappySize(src, MaxInflatedBytes)
-		}
+		size, err = compress.SnappySize(src, MaxInflatedBytes)
 	case LZ4:
-		var f lz4Frame
-		if f, err = readLZ4Header(src); err == nil {
-			size, err = f.inflated(MaxInflatedBytes)
-		}
+		size, err = compress.LZ4Size(src, MaxInflatedBytes)
 	case Zstd:
 		var most uint64
-		most, err = zstdSize(src)
+		most, err = compress.ZstdSize(src)
 		size = int(min(most, MaxInflatedBytes))
 	default:
 	}
-	if errors.Is(err, errInflated) {
+	if errors.Is(err, compress.ErrLimitExceeded) {
 		return MaxInflatedBytes
 	}
 	return size // after other errors it is 0: decompression fails before it allocates

@@ -1,4 +1,4 @@
-package log
+package compress
 
 import (
 	"encoding/binary"
@@ -52,7 +52,7 @@ var (
 	errLZ4Rest    = errors.New("data behind the frame")
 )
 
-func deflateLZ4(dst, src []byte) []byte {
+func EncodeLZ4(dst, src []byte) []byte {
 	dst = append(dst, lz4Header...)
 	for block := range slices.Chunk(src, lz4Block) {
 		dst = slices.Grow(dst, 4+len(block))
@@ -68,7 +68,7 @@ func deflateLZ4(dst, src []byte) []byte {
 	return append(dst, 0, 0, 0, 0)
 }
 
-func inflateLZ4(dst, src []byte, limit int) ([]byte, error) {
+func DecodeLZ4(dst, src []byte, limit int) ([]byte, error) {
 	f, err := readLZ4Header(src)
 	if err != nil {
 		return nil, err
@@ -103,6 +103,16 @@ func inflateLZ4(dst, src []byte, limit int) ([]byte, error) {
 		return nil, errLZ4Sum
 	}
 	return dst, nil
+}
+
+// LZ4Size returns the decompressed size of src, or [ErrLimitExceeded] if that is more than limit.
+// It parses every block, which takes about as long as decompressing.
+func LZ4Size(src []byte, limit int) (int, error) {
+	f, err := readLZ4Header(src)
+	if err != nil {
+		return 0, err
+	}
+	return f.inflated(limit)
 }
 
 // An lz4Frame is what the header of a frame says.
@@ -162,7 +172,7 @@ func (f *lz4Frame) inflated(limit int) (int, error) {
 			return 0, errLZ4Block
 		}
 		if total += size; total > limit {
-			return 0, errInflated
+			return 0, ErrLimitExceeded
 		}
 	}
 	if f.flags&lz4ContentSum != 0 {

@@ -1,4 +1,4 @@
-package log
+package compress
 
 import (
 	"encoding/binary"

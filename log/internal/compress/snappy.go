@@ -1,4 +1,4 @@
-package log
+package compress
 
 import (
 	"bytes"
@@ -38,7 +38,7 @@ var (
 	errSnappyLength  = errors.New("length of a block")
 )
 
-func deflateSnappy(dst, src []byte) []byte {
+func EncodeSnappy(dst, src []byte) []byte {
 	dst = append(dst, snappyMagic...)
 	dst = binary.BigEndian.AppendUint32(dst, snappyVersion)
 	dst = binary.BigEndian.AppendUint32(dst, snappyVersion)
@@ -54,7 +54,7 @@ func deflateSnappy(dst, src []byte) []byte {
 
 func snappyFramed(src []byte) bool { return bytes.HasPrefix(src, []byte(snappyMagic)) }
 
-func inflateSnappy(dst, src []byte, limit int) ([]byte, error) {
+func DecodeSnappy(dst, src []byte, limit int) ([]byte, error) {
 	if !snappyFramed(src) {
 		size, err := snappySize(src, limit)
 		if err != nil {
@@ -78,6 +78,15 @@ func inflateSnappy(dst, src []byte, limit int) ([]byte, error) {
 		dst = dst[:end]
 	}
 	return dst, nil
+}
+
+// SnappySize returns the decompressed size that src declares, or [ErrLimitExceeded] if that is
+// more than limit.
+func SnappySize(src []byte, limit int) (int, error) {
+	if snappyFramed(src) {
+		return framedSize(src, limit)
+	}
+	return snappySize(src, limit)
 }
 
 // framedSize returns what framed blocks inflate to, by their own word.
@@ -116,7 +125,7 @@ func snappySize(block []byte, limit int) (int, error) {
 	case err != nil:
 		return 0, err
 	case size > limit:
-		return 0, errInflated
+		return 0, ErrLimitExceeded
 	case size/22 > len(block):
 		return 0, errSnappyLength
 	}

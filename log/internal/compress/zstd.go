@@ -1,4 +1,4 @@
-package log
+package compress
 
 import (
 	"errors"
@@ -31,8 +31,8 @@ var (
 	errZstdSize  = errors.New("size of a frame")
 )
 
-func inflateZstd(dst, src []byte, limit int) ([]byte, error) {
-	most, err := zstdSize(src)
+func DecodeZstd(dst, src []byte, limit int) ([]byte, error) {
+	most, err := ZstdSize(src)
 	if err != nil {
 		return nil, err
 	}
@@ -44,16 +44,16 @@ func inflateZstd(dst, src []byte, limit int) ([]byte, error) {
 	out, err := zstdDecoder.DecodeAll(src, dst[:0:room])
 	switch {
 	case len(out) > limit || errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		return nil, errInflated
+		return nil, ErrLimitExceeded
 	case err != nil:
 		return nil, err
 	}
 	return out, nil
 }
 
-// zstdSize returns how much the frames of src inflate to, at most: what they say,
+// ZstdSize returns how much the frames of src inflate to, at most: what they say,
 // or, where their writer did not know, what their blocks can hold.
-func zstdSize(src []byte) (uint64, error) {
+func ZstdSize(src []byte) (uint64, error) {
 	total := uint64(0)
 	for len(src) > 0 {
 		var h zstd.Header
@@ -133,7 +133,7 @@ var zstdWriters = sync.Pool{New: func() any {
 	return w
 }}
 
-func deflateZstd(dst, src []byte) ([]byte, error) {
+func EncodeZstd(dst, src []byte) ([]byte, error) {
 	w := zstdWriters.Get().(*zstdWriter)
 	w.out.b = dst
 	w.z.ResetContentSize(&w.out, int64(len(src)))

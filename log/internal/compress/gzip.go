@@ -1,4 +1,4 @@
-package log
+package compress
 
 import (
 	"bytes"
@@ -30,13 +30,13 @@ var (
 	}}
 )
 
-func inflateGzip(dst, src []byte, limit int) ([]byte, error) {
+func DecodeGzip(dst, src []byte, limit int) ([]byte, error) {
 	r := gzipReaders.Get().(*gzipReader)
 	defer func() {
 		r.src.Reset(nil)
 		gzipReaders.Put(r)
 	}()
-	dst = grow(dst, gzipSize(src, limit)+1) // one more, for the end to be seen
+	dst = grow(dst, GzipSize(src, limit)+1) // one more, for the end to be seen
 	size, err := r.read(dst[:cap(dst)], src, limit)
 	if err == nil && size > cap(dst) { // the data has several members
 		dst = grow(dst, size+1)
@@ -63,7 +63,7 @@ func (r *gzipReader) read(dst, src []byte, limit int) (size int, err error) {
 		n, err := r.z.Read(into)
 		switch size += n; {
 		case size > limit:
-			return 0, errInflated
+			return 0, ErrLimitExceeded
 		case errors.Is(err, io.EOF):
 			return size, nil
 		case err != nil:
@@ -72,9 +72,9 @@ func (r *gzipReader) read(dst, src []byte, limit int) (size int, err error) {
 	}
 }
 
-// gzipSize is the size that the last four bytes claim, as far as deflate can
+// GzipSize is the size that the last four bytes claim, as far as deflate can
 // compress: that is 1,032 times at best.
-func gzipSize(src []byte, limit int) int {
+func GzipSize(src []byte, limit int) int {
 	if len(src) < 4 {
 		return 0
 	}
@@ -82,7 +82,7 @@ func gzipSize(src []byte, limit int) int {
 	return int(min(claim, uint64(len(src))*1032, uint64(limit)))
 }
 
-func deflateGzip(dst, src []byte) ([]byte, error) {
+func EncodeGzip(dst, src []byte) ([]byte, error) {
 	w := gzipWriters.Get().(*gzipWriter)
 	w.out.b = dst
 	w.z.Reset(&w.out)
@@ -99,12 +99,4 @@ func unexpected(err error) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
-}
-
-// grow returns dst, which is empty, with room for n bytes.
-func grow(dst []byte, n int) []byte {
-	if cap(dst) < n {
-		return make([]byte, 0, n)
-	}
-	return dst
 }

@@ -1,4 +1,4 @@
-package log
+package compress
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ func TestLZ4FramesAreThoseOfTheJavaClient(t *testing.T) {
 	noise := make([]byte, 70_000)
 	rand.New(rand.NewSource(1)).Read(noise)
 	data := append([]byte(strings.Repeat("samsa", 20_000)), noise...)
-	out := deflateLZ4(nil, data)
+	out := EncodeLZ4(nil, data)
 	require.Equal(t, "\x04\x22\x4d\x18\x60\x40\x82", string(out[:7]), "blocks of 64 KiB, no checksums")
 	var plain []bool
 	rest := out[7:]
@@ -62,7 +62,7 @@ func TestLZ4OfOtherWriters(t *testing.T) {
 			framed(t, data, lz4.BlockSizeOption(size), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data)))),
 			framed(t, data, lz4.BlockSizeOption(size), lz4.CompressionLevelOption(lz4.Level9)),
 		} {
-			out, err := inflate(LZ4, src, len(data))
+			out, err := DecodeLZ4(nil, src, len(data))
 			require.NoError(t, err, size)
 			require.True(t, bytes.Equal(data, out))
 		}
@@ -72,7 +72,7 @@ func TestLZ4OfOtherWriters(t *testing.T) {
 func TestBadLZ4Frames(t *testing.T) {
 	data := []byte(strings.Repeat("samsa", 1000))
 	good := framed(t, data, lz4.BlockSizeOption(lz4.Block64Kb), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data))))
-	_, err := inflate(LZ4, good, 1<<20)
+	_, err := DecodeLZ4(nil, good, 1<<20)
 	require.NoError(t, err)
 	const header = 15
 	// header returns the frame with other flags, block size or size, and a checksum that fits.
@@ -112,21 +112,20 @@ func TestBadLZ4Frames(t *testing.T) {
 		{"a match without literals behind it", small(4, 0, 0, 0, 0x10, 'x', 1, 0, 0, 0, 0, 0), errLZ4Block},
 		{"a second frame", append(small(0, 0, 0, 0), small(0, 0, 0, 0)...), errLZ4Rest},
 	} {
-		_, err := inflateLZ4(nil, tt.src, 1<<20)
+		_, err := DecodeLZ4(nil, tt.src, 1<<20)
 		require.ErrorIs(t, err, tt.want, tt.name)
-		_, err = inflate(LZ4, tt.src, 1<<20)
-		require.ErrorIs(t, err, ErrCorrupt, tt.name)
+		requireMalformed(t, err, tt.name)
 	}
 	// A match that lies before the start is seen by the library.
-	_, err = inflate(LZ4, small(6, 0, 0, 0, 0x10, 'x', 9, 0, 0x10, 'x', 0, 0, 0, 0), 1<<20)
-	require.ErrorIs(t, err, ErrCorrupt)
-	none, err := inflate(LZ4, small(0, 0, 0, 0), 1<<20)
+	_, err = DecodeLZ4(nil, small(6, 0, 0, 0, 0x10, 'x', 9, 0, 0x10, 'x', 0, 0, 0, 0), 1<<20)
+	requireMalformed(t, err)
+	none, err := DecodeLZ4(nil, small(0, 0, 0, 0), 1<<20)
 	require.NoError(t, err)
 	require.Empty(t, none)
 
 	// One block may not hold more than the frame says, whatever the limit.
 	large := framed(t, make([]byte, 256<<10), lz4.BlockSizeOption(lz4.Block256Kb), lz4.ChecksumOption(false))
 	large[5], large[6] = lz4Header[5], lz4Header[6]
-	_, err = inflateLZ4(nil, large, 1<<20)
+	_, err = DecodeLZ4(nil, large, 1<<20)
 	require.ErrorIs(t, err, errLZ4Block)
 }
