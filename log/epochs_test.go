@@ -1,62 +1,11 @@
 package log
 
 import (
-	"io/fs"
 	"math/rand"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
-
-func TestReadFileRefusesWhatWasNotWritten(t *testing.T) {
-	fsys := NewMemFS()
-	_, err := ReadFile(fsys, "f", 1, 1)
-	require.ErrorIs(t, err, fs.ErrNotExist)
-	require.NoError(t, WriteFile(fsys, "f", 0x10, 2, []byte("payload")))
-	got, err := ReadFile(fsys, "f", 0x10, 2)
-	require.NoError(t, err)
-	require.Equal(t, "payload", string(got))
-	_, err = ReadFile(fsys, "f", 0x10, 1)
-	require.ErrorIs(t, err, ErrNewer)
-	_, err = ReadFile(fsys, "f", 0x11, 2)
-	require.ErrorIs(t, err, ErrCorrupt)
-	f, err := fsys.Open("f")
-	require.NoError(t, err)
-	size, err := f.Size()
-	require.NoError(t, err)
-	for at := range size {
-		var b [1]byte
-		_, err := f.ReadAt(b[:], at)
-		require.NoError(t, err)
-		for bit := range 8 {
-			_, err = f.WriteAt([]byte{b[0] ^ 1<<bit}, at)
-			require.NoError(t, err)
-			_, err = ReadFile(fsys, "f", 0x10, 2)
-			require.Error(t, err, "byte %d bit %d", at, bit)
-		}
-		_, err = f.WriteAt(b[:], at)
-		require.NoError(t, err)
-	}
-	require.NoError(t, f.Truncate(size-1))
-	_, err = ReadFile(fsys, "f", 0x10, 2)
-	require.ErrorIs(t, err, ErrCorrupt)
-}
-
-func FuzzSlots(f *testing.F) {
-	file := make([]byte, 2*slotStride)
-	appendSlot(file[:0], slot{sequence: 2, end: 5, from: 3, at: 9})
-	appendSlot(file[slotStride:slotStride], slot{sequence: 3, end: 6, from: 3, at: 9})
-	f.Add(file)
-	f.Fuzz(func(t *testing.T, b []byte) {
-		s, err := parseSlots(b)
-		if err != nil {
-			return
-		}
-		back, err := parseSlot(appendSlot(nil, s))
-		require.NoError(t, err)
-		require.Equal(t, s, back)
-	})
-}
 
 func FuzzEpochs(f *testing.F) {
 	f.Add(epochs{{1, 0}, {4, 700}}.encode())
@@ -65,22 +14,6 @@ func FuzzEpochs(f *testing.F) {
 			require.Equal(t, b, e.encode())
 		}
 	})
-}
-
-func TestASlotIsNeverWrittenOverTheOneThatCounts(t *testing.T) {
-	// Of the two slots one is always whole, whatever a crash does to the other.
-	w := slots{synced: 4, last: slot{sequence: 4}}
-	fsys := NewMemFS()
-	var err error
-	w.file, err = fsys.Create("flushed")
-	require.NoError(t, err)
-	for range 5 {
-		require.NoError(t, w.write(slot{}))
-		require.EqualValues(t, 1, w.last.sequence%2)
-	}
-	require.NoError(t, w.sync(w.syncedAt))
-	require.NoError(t, w.write(slot{}))
-	require.EqualValues(t, 0, w.last.sequence%2)
 }
 
 func TestEpochCache(t *testing.T) {

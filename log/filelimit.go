@@ -1,6 +1,9 @@
 package log
 
 import (
+	"container/heap"
+	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -163,4 +166,146 @@ type limitedFile struct {
 func (f *limitedFile) Close() error {
 	defer f.fsys.limit.leave(&f.fsys.user)
 	return f.File.Close()
+}
+
+// A fileUser is a log that has files open. Its moments are numbers that rise with each file
+// that any log opens. So a log that is in constant use writes its moment seldom.
+type fileUser struct {
+	used atomic.Int64 // the moment of its last use
+
+	// The FileLimit guards these.
+	open     int    // files
+	shed     func() // closes those that no call uses; nil: it cannot yet
+	shedding bool   // shed is running
+	place    int    // in recentUsers, plus 1; 0: it is not there
+	key      int64  // used, as recentUsers saw it last
+}
+
+// recentUsers finds the log whose last use is the longest ago. It is a heap by key. A key may
+// be older than the log's last use, and is corrected before it counts.
+type recentUsers []*fileUser
+
+func (r *recentUsers) add(u *fileUser) {
+	if u.place == 0 {
+		u.key = u.used.Load()
+		heap.Push(r, u)
+	}
+}
+
+func (r *recentUsers) remove(u *fileUser) {
+	if u.place > 0 {
+		heap.Remove(r, u.place-1)
+	}
+}
+
+// takeOldest removes the log whose last use is the longest ago, and returns it. It returns nil
+// if there is none.
+func (r *recentUsers) takeOldest() *fileUser {
+	for len(*r) > 0 {
+		u := (*r)[0]
+		used := u.used.Load()
+		if used == u.key {
+			heap.Pop(r)
+			return u
+		}
+		u.key = used
+		heap.Fix(r, 0)
+	}
+	return nil
+}
+
+// Len, Less, Swap, Push and Pop implement [heap.Interface].
+func (r recentUsers) Len() int           { return len(r) }
+func (r recentUsers) Less(i, j int) bool { return r[i].key < r[j].key }
+
+func (r recentUsers) Swap(i, j int) {
+	r[i], r[j] = r[j], r[i]
+	r[i].place, r[j].place = i+1, j+1
+}
+
+func (r *recentUsers) Push(x any) {
+	u, _ := x.(*fileUser)
+	*r = append(*r, u)
+	u.place = len(*r)
+}
+
+func (r *recentUsers) Pop() any {
+	n := len(*r) - 1
+	u := (*r)[n]
+	(*r)[n] = nil
+	*r = (*r)[:n]
+	u.place = 0
+	return u
+}
+
+// shed closes the files that no call uses, for a [FileLimit]. If the log is being flushed, cut
+// or closed, shed does nothing.
+//
+// What was written to a file is synced before. If it were not, an error of the disk might be
+// reported nowhere: not to the closed file, and not to the one that is opened next.
+func (l *Log) shed() {
+	l.mu.Lock()
+	err := l.state.usable()
+	if l.state.busy || err != nil && !errors.Is(err, ErrReadOnly) {
+		l.mu.Unlock()
+		return
+	}
+	l.state.busy = true
+	dirty := slices.ContainsFunc(l.state.segments, func(s *segment) bool { return s.dirty })
+	l.mu.Unlock()
+	defer l.release()
+	if dirty {
+		if err := l.flushOnce(); err != nil {
+			return // the log has failed
+		}
+	}
+	_ = closeAll(l.unused()) // all that was written through them is synced
+	if l.slots == nil {
+		return
+	}
+	if dirty {
+		_ = l.mark(false) // as after any flush; an error that is not final is harmless
+	}
+	_ = closeAll(l.slots.letGo())
+}
+
+// unused takes the segments' files that no call uses.
+func (l *Log) unused() []File {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	st := &l.state
+	var files []File
+	for i, s := range st.segments {
+		appending := st.writing && i == len(st.segments)-1
+		if s.file == nil || s.refs > 0 || s.dirty || appending {
+			continue
+		}
+		files = append(files, s.file)
+		s.file = nil
+		if i < len(st.segments)-1 {
+			s.index.forget()
+		}
+	}
+	st.warm = nil
+	l.noteResting()
+	return files
+}
+
+// wake returns the file of the active segment for an append, after shed has closed it. The
+// segment is pinned, and state.writing is set.
+func (l *Log) wake(s *segment) (File, error) {
+	defer l.done(s)
+	file, _, err := l.open(s)
+	if err != nil { // nothing was written
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.state.writing = false
+	}
+	return file, err
+}
+
+// noteResting notes whether the file of the active segment is closed. l.mu is held.
+func (l *Log) noteResting() {
+	n := len(l.state.segments)
+	l.resting.Store(n > 0 && l.state.segments[n-1].file == nil)
 }

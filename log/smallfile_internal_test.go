@@ -1,6 +1,7 @@
 package log
 
 import (
+	"io/fs"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,4 +38,38 @@ func TestAMemFSReplacesSmallFiles(t *testing.T) {
 	names, err := m.ReadDir("d")
 	require.NoError(t, err)
 	require.Equal(t, []string{"dir"}, names)
+}
+
+func TestReadFileRefusesWhatWasNotWritten(t *testing.T) {
+	fsys := NewMemFS()
+	_, err := ReadFile(fsys, "f", 1, 1)
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	require.NoError(t, WriteFile(fsys, "f", 0x10, 2, []byte("payload")))
+	got, err := ReadFile(fsys, "f", 0x10, 2)
+	require.NoError(t, err)
+	require.Equal(t, "payload", string(got))
+	_, err = ReadFile(fsys, "f", 0x10, 1)
+	require.ErrorIs(t, err, ErrNewer)
+	_, err = ReadFile(fsys, "f", 0x11, 2)
+	require.ErrorIs(t, err, ErrCorrupt)
+	f, err := fsys.Open("f")
+	require.NoError(t, err)
+	size, err := f.Size()
+	require.NoError(t, err)
+	for at := range size {
+		var b [1]byte
+		_, err := f.ReadAt(b[:], at)
+		require.NoError(t, err)
+		for bit := range 8 {
+			_, err = f.WriteAt([]byte{b[0] ^ 1<<bit}, at)
+			require.NoError(t, err)
+			_, err = ReadFile(fsys, "f", 0x10, 2)
+			require.Error(t, err, "byte %d bit %d", at, bit)
+		}
+		_, err = f.WriteAt(b[:], at)
+		require.NoError(t, err)
+	}
+	require.NoError(t, f.Truncate(size-1))
+	_, err = ReadFile(fsys, "f", 0x10, 2)
+	require.ErrorIs(t, err, ErrCorrupt)
 }
