@@ -5,14 +5,13 @@ import (
 	"fmt"
 )
 
-// Append writes a leader's batch at the end of the log, and returns the offset of its first
-// record. It writes the offset and the epoch into a copy, and b stays unchanged. Check b
-// before, because Append checks only its length.
+// Append writes a batch at the end of the leader's log and returns the offset of its first record.
+// The offset and the epoch are assigned in a copy, so b is not modified. Append checks little more
+// than the length of b, so validate it first.
 //
-// If the epoch is older than the last one, the error matches [ErrOutOfOrder]. The same error
-// means that too few offsets are left. If the batch is above the limit, the error matches
-// [ErrTooLarge]. After any error that does not match [ErrFailed] the log is unchanged, and a
-// later attempt may succeed.
+// The error matches [ErrOutOfOrder] if epoch is older than the last epoch or the offsets would
+// overflow, and [ErrTooLarge] if the batch exceeds the size limit. After any error that does not
+// match [ErrFailed], the log is unchanged and a retry may succeed.
 func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 	whole, rest, err := SplitBatch(b)
 	if err != nil {
@@ -35,8 +34,8 @@ func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 		return 0, fmt.Errorf("%w: no offset is left for %d records from %d on", ErrOutOfOrder, count, first)
 	}
 	before := l.state.epochs
-	if err = l.prepare(epochs{{epoch, first}}, len(b), first+count-1); err == nil {
-		err = l.write(b, first, first+count, epoch)
+	if err = l.prepareAppend(epochCache{{epoch, first}}, len(b), first+count-1); err == nil {
+		err = l.writeBatches(b, first, first+count, epoch)
 	}
 	if err != nil {
 		l.setEpochs(before)
@@ -45,64 +44,65 @@ func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 	return first, nil
 }
 
-// fits tells whether n bytes up to an offset may go into a segment of that size.
-// An empty one takes whatever comes.
-func (l *Log) fits(base Offset, size int64, n int, last Offset) bool {
-	const most = 1<<31 - 1 // what an entry of the index can say
-	return size == 0 || size+int64(n) <= l.cfg.SegmentBytes && last-base <= most
+// fitsSegment reports whether n bytes ending at offset last fit into a segment with the given base
+// offset and size. An empty segment accepts anything.
+func (l *Log) fitsSegment(base Offset, size int64, n int, last Offset) bool {
+	const maxRelativeOffset = 1<<31 - 1 // largest relative offset in an index entry
+	return size == 0 || size+int64(n) <= l.cfg.SegmentBytes && last-base <= maxRelativeOffset
 }
 
-// activeTakes reports whether n bytes up to an offset may go into the active segment.
-func (l *Log) activeTakes(n int, last Offset) bool {
+// fitsActive reports whether n bytes ending at offset last may be appended to the active segment.
+func (l *Log) fitsActive(n int, last Offset) bool {
 	a := l.active
-	return a != nil && (a.size == 0 || !a.closed.Load()) && l.fits(a.base, a.size, n, last)
+	return a != nil && (a.size == 0 || !a.closed.Load()) && l.fitsSegment(a.base, a.size, n, last)
 }
 
-// prepare makes the log ready for n bytes up to an offset: the epochs that begin
-// in them are durable, and there is a segment that takes them.
-func (l *Log) prepare(starts epochs, n int, last Offset) error {
-	e, active := l.state.epochs, l.active // the writer alone changes these, and reads them without the mutex
-	fresh := len(starts) > 1 || len(starts) == 1 && e.last() != starts[0].epoch
-	room := l.activeTakes(n, last)
-	if !fresh && room && !l.unsaved && !l.unsynced {
-		return l.cfg.Space.take(n) // as nearly always; write looks whether the log is usable
+// prepareAppend prepares a write of n bytes ending at offset last. It makes the epochs in starts
+// durable, and creates or rolls the active segment if necessary.
+func (l *Log) prepareAppend(starts epochCache, n int, last Offset) error {
+	e, active := l.state.epochs, l.active // only the writer changes these, so it needs no lock
+	newEpoch := len(starts) > 1 || len(starts) == 1 && e.last() != starts[0].epoch
+	fits := l.fitsActive(n, last)
+	if !newEpoch && fits && !l.epochsDirty && !l.dirDirty {
+		return l.cfg.Space.charge(n) // common case; writeBatches checks that the log is writable
 	}
 	l.mu.Lock()
-	err := l.state.usable()
+	err := l.state.checkWritable()
 	l.mu.Unlock()
 	if err == nil {
-		err = l.cfg.Space.take(n)
+		err = l.cfg.Space.charge(n)
 	}
 	if err != nil {
 		return err
 	}
-	if fresh {
-		e = e.truncateStart(l.base())
+	if newEpoch {
+		e = e.truncateStart(l.oldestBase())
 		for _, s := range starts {
 			e = e.assign(s.epoch, s.start)
 		}
 		l.setEpochs(e)
 	}
-	if err := l.syncFound(); err != nil {
+	if err := l.syncRecoveredTail(); err != nil {
 		return err
 	}
 	switch {
 	case active == nil:
-		err = l.begin(l.End())
-	case !room:
+		err = l.createFirstSegment(l.End())
+	case !fits:
 		err = l.roll()
 	}
 	if err != nil {
 		return err
 	}
-	if l.unsaved || l.unsynced {
+	if l.epochsDirty || l.dirDirty {
 		return l.saveEpochs()
 	}
 	return nil
 }
 
-// base returns the first offset of the oldest segment, which the start may lie behind.
-func (l *Log) base() Offset {
+// oldestBase returns the base offset of the oldest segment, which may be below the start of the
+// log.
+func (l *Log) oldestBase() Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.state.segments) == 0 {
@@ -111,53 +111,55 @@ func (l *Log) base() Offset {
 	return l.state.segments[0].base
 }
 
-// begin makes the files of a log that has none: the flushed end first.
-func (l *Log) begin(base Offset) error {
-	if err := l.acquire(); err != nil { // the flushed end is not the writer's own
+// createFirstSegment creates the files of a log that has no segments, starting with the flush
+// checkpoint.
+func (l *Log) createFirstSegment(base Offset) error {
+	if err := l.acquireBusy(); err != nil { // the checkpoint is guarded by state.busy
 		return err
 	}
-	defer l.release()
+	defer l.releaseBusy()
 	if l.bounds.reset {
-		old := l.leftover
-		l.leftover = nil
-		return l.completeReset(old)
+		old := l.pendingRemoval
+		l.pendingRemoval = nil
+		return l.tryFinishReset(old)
 	}
-	if l.slots == nil {
-		if err := l.syncNames(); err != nil {
+	if l.checkpoint == nil {
+		if err := l.syncDirEntries(); err != nil {
 			return err
 		}
-		w, err := createSlots(l.fsys, l.dir, startSlot(base), l.cfg.Now())
+		w, err := createCheckpoint(l.fsys, l.dir, initialSlot(base), l.cfg.Now())
 		if err != nil {
-			return l.failFinal(err)
+			return l.failOnSyncError(err)
 		}
-		l.slots = w
+		l.checkpoint = w
 	}
-	if l.slots.last.end != base { // an earlier attempt got this far, and no further
-		if err := l.slots.write(startSlot(base)); err != nil {
-			return l.failFinal(err)
+	if l.checkpoint.last.end != base { // left over from an earlier attempt that failed
+		if err := l.checkpoint.write(initialSlot(base)); err != nil {
+			return l.failOnSyncError(err)
 		}
-		if err := l.slots.sync(l.cfg.Now()); err != nil {
+		if err := l.checkpoint.sync(l.cfg.Now()); err != nil {
 			return l.fail(err)
 		}
 	}
 	return l.addSegment(base)
 }
 
-// syncNames makes durable the names of directories that Open left for later.
-func (l *Log) syncNames() error {
-	for _, dir := range l.unnamed {
+// syncDirEntries makes the directories in l.unsyncedDirs durable. Open defers this until the first
+// write.
+func (l *Log) syncDirEntries() error {
+	for _, dir := range l.unsyncedDirs {
 		if err := syncExistingDirEntry(l.fsys, dir); err != nil {
 			return l.fail(err)
 		}
 	}
-	l.unnamed = nil
+	l.unsyncedDirs = nil
 	return nil
 }
 
-// roll begins a new segment at the end of the log. The old one is left to the
+// roll starts a new segment at the end of the log. The previous segment is synced and sealed by the
 // next flush.
 func (l *Log) roll() error {
-	if err := l.trim(l.active); err != nil {
+	if err := l.trimPreallocated(l.active); err != nil {
 		return err
 	}
 	if err := l.addSegment(l.End()); err != nil {
@@ -165,52 +167,58 @@ func (l *Log) roll() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dueAtRoll()
+	l.queueSnapshot()
 	return nil
 }
 
-// addSegment makes an empty segment; its name is synced before the first batch.
+// addSegment creates an empty active segment. The directory is synced later, before the first batch
+// is written.
 func (l *Log) addSegment(base Offset) error {
-	s := &segment{base: base, path: segmentPath(l.dir, base), digest: newDigest(), digested: true}
-	s.index = index{loaded: true, whole: true}
-	if !l.bare {
-		if err := l.removeBeside(s); err != nil {
+	s := &segment{base: base, path: segmentPath(l.dir, base), digest: newDigest(), hasDigest: true}
+	s.index = segmentIndex{loaded: true, complete: true}
+	if !l.noSidecars {
+		if err := l.removeSidecars(s); err != nil {
 			return err
 		}
 	}
-	l.bare = false
-	f, err := l.fsys.Create(s.path) // last: a file that is not in use must not be there
+	l.noSidecars = false
+	f, err := l.fsys.Create(s.path) // last, so that an error leaves no unused segment file
 	if err != nil {
 		return err
 	}
-	l.unsynced = true
+	l.dirDirty = true
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.state.usable(); err != nil { // the log would never close f
+	if err := l.state.checkWritable(); err != nil { // closed or failed meanwhile, so nothing else would close f
 		return errors.Join(err, f.Close())
 	}
 	s.file = f
 	n := len(l.state.segments)
 	l.state.segments = append(l.state.segments[:n:n], s)
-	l.noteResting()
-	l.state.unsealed = l.state.unsealed || n > 0
+	l.updateActiveClosed()
+	l.state.needsSealing = l.state.needsSealing || n > 0
 	l.active = s
 	return nil
 }
 
-// keepEpochs tells write to take batches as they are.
+// keepEpochs, passed as an epoch, means that the batches already have their offsets and epochs.
 const keepEpochs = NoEpoch
 
-// write puts the bytes of batches behind the last one, on disk and in the tail.
-func (l *Log) write(data []byte, first, end Offset, epoch Epoch) error {
+// writeBatches appends data, which covers the offsets [first, end), to the active segment and the
+// tail cache. Unless epoch is keepEpochs, data is a single batch to which first and epoch are
+// assigned.
+func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
 	s := l.active
 	pos := s.size
 	after := pos + int64(len(data))
 	l.mu.Lock()
-	err, file := l.state.usable(), s.file
-	h, most := &l.state.habit, l.cfg.ZerosAhead
-	fill := max(h.zeros(s.ahead-after, most), h.stride(after-pos, after, s.ahead, most, l.cfg.SegmentBytes))
-	l.state.writing = err == nil
+	err, file := l.state.checkWritable(), s.file
+	h, maxZeros := &l.state.flushPattern, l.cfg.ZerosAhead
+	zeroBytes := max(
+		h.preallocForFlushes(s.preallocEnd-after, maxZeros),
+		h.preallocForAppends(after-pos, after, s.preallocEnd, maxZeros, l.cfg.SegmentBytes),
+	)
+	l.state.appending = err == nil
 	if err == nil && file == nil {
 		s.pin()
 	}
@@ -220,71 +228,71 @@ func (l *Log) write(data []byte, first, end Offset, epoch Epoch) error {
 	}
 	l.limited.touch()
 	if file == nil {
-		if file, err = l.wake(s); err != nil {
+		if file, err = l.reopenActive(s); err != nil {
 			return err
 		}
 	}
 
-	kept := true
+	cached := true
 	switch t, m := &l.state.tail, l.cfg.Memory; {
-	case epoch == keepEpochs && m.borrows(len(data)):
+	case epoch == keepEpochs && m.shouldBorrow(len(data)):
 		t.borrow(s, pos, first, data)
 		_, err = file.WriteAt(data, pos)
-	case epoch != keepEpochs && m.copies(len(data)):
+	case epoch != keepEpochs && m.shouldCopy(len(data)):
 		buf := t.put(s, pos, first, data)
 		if epoch != keepEpochs {
 			Batch(buf).Place(first, epoch)
 		}
 		_, err = file.WriteAt(buf, pos)
 	default:
-		kept = false
-		err = writeLarge(file, pos, data, first, epoch)
+		cached = false
+		err = writeUncached(file, pos, data, first, epoch)
 	}
 	if err != nil {
-		return l.undo(s, file, pos, err)
+		return l.rollBackWrite(s, file, pos, err)
 	}
-	ahead := s.ahead
-	if fill > 0 {
-		if ahead, err = l.fill(file, after, ahead, fill); err != nil {
-			return l.undo(s, file, pos, err)
+	preallocEnd := s.preallocEnd
+	if zeroBytes > 0 {
+		if preallocEnd, err = l.preallocate(file, after, preallocEnd, zeroBytes); err != nil {
+			return l.rollBackWrite(s, file, pos, err)
 		}
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state.writing = false
-	if err := l.state.usable(); err != nil {
+	l.state.appending = false
+	if err := l.state.checkWritable(); err != nil {
 		return err
 	}
-	if kept {
-		l.state.tail.extend(len(data), end)
+	if cached {
+		l.state.tail.commit(len(data), end)
 	}
-	l.note(s, data, pos, first, epoch)
-	l.noteProducers(data, first, epoch)
-	s.size, s.ahead = after, ahead
+	l.indexBatches(s, data, pos, first, epoch)
+	l.updateProducers(data, first, epoch)
+	s.size, s.preallocEnd = after, preallocEnd
 	s.dirty = true
 	l.end.Store(int64(end))
 	return nil
 }
 
-// note takes the batches that were written at pos into the index and the digest of
-// their segment; l.mu is held.
-func (l *Log) note(s *segment, data []byte, pos int64, first Offset, epoch Epoch) {
+// indexBatches adds the batches written at pos to their segment's index and digest. l.mu must be
+// held if s is part of the log.
+func (l *Log) indexBatches(s *segment, data []byte, pos int64, first Offset, epoch Epoch) {
 	for at := int64(0); at < int64(len(data)); {
 		b := Batch(data[at:])
 		n := b.size()
 		if epoch != keepEpochs {
-			b = append(Batch(l.head[:0]), b[:BatchOverhead]...)
+			b = append(Batch(l.headerBuf[:0]), b[:BatchOverhead]...)
 			b.Place(first, epoch)
 		}
 		s.digest.add(b, s.base)
-		s.index.note(int64(b.Last()-s.base), pos+at, s.digest, l.cfg.IndexInterval)
+		s.index.maybeAdd(int64(b.Last()-s.base), pos+at, s.digest, l.cfg.IndexInterval)
 		at += n
 	}
 }
 
-// noteProducers passes the appended batches to the table of producers; l.mu is held.
-func (l *Log) noteProducers(data []byte, first Offset, epoch Epoch) {
+// updateProducers applies the appended batches to the producer table. l.mu must be held.
+func (l *Log) updateProducers(data []byte, first Offset, epoch Epoch) {
 	for len(data) > 0 {
 		b := Batch(data)
 		data = data[b.size():]
@@ -292,17 +300,17 @@ func (l *Log) noteProducers(data []byte, first Offset, epoch Epoch) {
 			continue
 		}
 		if epoch != keepEpochs {
-			b = append(Batch(l.head[:0]), b[:BatchOverhead]...)
+			b = append(Batch(l.headerBuf[:0]), b[:BatchOverhead]...)
 			b.Place(first, epoch)
 		}
 		l.producers.update(b[:min(int64(len(b)), b.size())], l.cfg.Now().UnixMilli())
 	}
 }
 
-// writeLarge writes what would push all else out of the tail: without a copy,
-// as that takes longer than another call. A batch that is to be placed has its
-// header written apart, since the bytes are not ours to change.
-func writeLarge(file File, pos int64, data []byte, first Offset, epoch Epoch) error {
+// writeUncached writes data that bypasses the tail cache. If the offset and epoch must be assigned,
+// it writes a copy of the header separately, because data must not be modified and a second system
+// call is cheaper than copying a large batch.
+func writeUncached(file File, pos int64, data []byte, first Offset, epoch Epoch) error {
 	if epoch != keepEpochs {
 		header := Batch(append([]byte(nil), data[:BatchOverhead]...))
 		header.Place(first, epoch)
@@ -315,32 +323,33 @@ func writeLarge(file File, pos int64, data []byte, first Offset, epoch Epoch) er
 	return err
 }
 
-// undo takes back what a write that failed has left from pos on.
-func (l *Log) undo(s *segment, file File, pos int64, err error) error {
+// rollBackWrite truncates the file to pos after a write failed with err. If that fails too, the log
+// fails permanently.
+func (l *Log) rollBackWrite(s *segment, file File, pos int64, err error) error {
 	l.mu.Lock()
-	unusable := l.state.usable()
+	fatal := l.state.checkWritable()
 	l.mu.Unlock()
-	if unusable == nil {
-		if undo := Patiently(func() error { return file.Truncate(pos) }); undo != nil {
-			unusable = l.fail(errors.Join(err, undo))
+	if fatal == nil {
+		if truncErr := Patiently(func() error { return file.Truncate(pos) }); truncErr != nil {
+			fatal = l.fail(errors.Join(err, truncErr))
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state.writing = false
-	if unusable != nil {
-		return unusable
+	l.state.appending = false
+	if fatal != nil {
+		return fatal
 	}
-	s.ahead = 0
+	s.preallocEnd = 0
 	return err
 }
 
-// BeginEpoch notes that the owner of this log leads from its end on, in epoch (KAFKA-7415). The
-// note becomes durable with the first batch of the epoch. If the epoch is older than the last
-// one, the error matches [ErrOutOfOrder].
+// BeginEpoch records that a leader epoch begins at the current end of the log (KAFKA-7415). Call it
+// when the replica becomes the leader. The entry becomes durable with the first batch of the epoch.
+// If epoch is older than the last one, the error matches [ErrOutOfOrder].
 func (l *Log) BeginEpoch(epoch Epoch) error {
 	l.mu.Lock()
-	err, e := l.state.usable(), l.state.epochs
+	err, e := l.state.checkWritable(), l.state.epochs
 	l.mu.Unlock()
 	switch {
 	case err != nil:
@@ -352,10 +361,10 @@ func (l *Log) BeginEpoch(epoch Epoch) error {
 	return nil
 }
 
-// OnlyWrites reports whether an append of n bytes in an epoch would only write them. If it
-// returns false, the append also opens a file, begins a segment or an epoch, or syncs names.
-// On a slow disk that may take long. Only the writer may call OnlyWrites.
+// OnlyWrites reports whether appending n bytes in the given epoch needs nothing but a write. If
+// not, the append also has to open a file, start a segment or an epoch, or sync the directory,
+// which can take a long time on a slow disk. Only the writer may call OnlyWrites.
 func (l *Log) OnlyWrites(epoch Epoch, n int) bool {
-	return !l.resting.Load() && l.state.epochs.last() == epoch && !l.unsaved && !l.unsynced &&
-		l.activeTakes(n, l.End()+Offset(n))
+	return !l.activeClosed.Load() && l.state.epochs.last() == epoch && !l.epochsDirty && !l.dirDirty &&
+		l.fitsActive(n, l.End()+Offset(n))
 }

@@ -5,13 +5,13 @@ import (
 	"encoding/binary"
 )
 
-// A Batch holds the bytes of exactly one batch. Make it with [SplitBatch] or a [Builder]. All
-// methods except Check expect at least a whole header.
+// A Batch is exactly one encoded record batch, as returned by [SplitBatch] or a [Builder]. Except
+// for Check, its methods assume that the header is complete.
 type Batch []byte
 
-// SplitBatch splits the first batch off data. It looks only at the length and the magic byte.
-// If data ends before the batch does, the error matches [ErrShort]. If data does not begin with
-// a batch, the error matches [ErrCorrupt].
+// SplitBatch splits the first batch off data, checking only the length and the magic byte. The
+// error matches [ErrShort] if data ends in the middle of the batch, and [ErrCorrupt] if data does
+// not begin with a batch.
 func SplitBatch(data []byte) (b Batch, rest []byte, err error) {
 	if len(data) < atMagic+1 {
 		return nil, data, ErrShort
@@ -30,7 +30,7 @@ func SplitBatch(data []byte) (b Batch, rest []byte, err error) {
 }
 
 // First returns the offset of the first record.
-func (b Batch) First() Offset { return Offset(binary.BigEndian.Uint64(b[atFirst:])) }
+func (b Batch) First() Offset { return Offset(binary.BigEndian.Uint64(b[atFirstOffset:])) }
 
 // Last returns the offset of the last record.
 func (b Batch) Last() Offset { return b.First() + Offset(b.lastDelta()) }
@@ -38,18 +38,18 @@ func (b Batch) Last() Offset { return b.First() + Offset(b.lastDelta()) }
 // Next returns the offset that follows the batch.
 func (b Batch) Next() Offset { return b.Last() + 1 }
 
-// Epoch returns the epoch of the leader that placed the batch.
+// Epoch returns the epoch of the leader that appended the batch.
 func (b Batch) Epoch() Epoch { return Epoch(binary.BigEndian.Uint32(b[atEpoch:])) }
 
 // Count returns the number of records.
 func (b Batch) Count() int { return int(int32(binary.BigEndian.Uint32(b[atCount:]))) }
 
-// BaseTimestamp returns the base time of the batch, in milliseconds since the Unix epoch. Each
-// record stores only the difference to it.
-func (b Batch) BaseTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[atBase:])) }
+// BaseTimestamp returns the timestamp to which the records' timestamps are relative, in
+// milliseconds since the Unix epoch.
+func (b Batch) BaseTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[atBaseTimestamp:])) }
 
-// MaxTimestamp returns the latest time of a record, in milliseconds since the Unix epoch.
-func (b Batch) MaxTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[atMax:])) }
+// MaxTimestamp returns the greatest record timestamp, in milliseconds since the Unix epoch.
+func (b Batch) MaxTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[atMaxTimestamp:])) }
 
 // Attributes returns the attribute bits. See format.go for their meaning.
 func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[atAttrs:]) }
@@ -58,36 +58,35 @@ func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[atAttrs:])
 func (b Batch) ProducerID() int64 { return int64(binary.BigEndian.Uint64(b[atProducer:])) }
 
 // ProducerEpoch returns the epoch of the idempotent producer, or -1 if there is none.
-func (b Batch) ProducerEpoch() int16 { return int16(binary.BigEndian.Uint16(b[atPEpoch:])) }
+func (b Batch) ProducerEpoch() int16 { return int16(binary.BigEndian.Uint16(b[atProducerEpoch:])) }
 
 // BaseSequence returns the producer's sequence number of the first record, or -1 if there is no
 // idempotent producer.
 func (b Batch) BaseSequence() int32 { return int32(binary.BigEndian.Uint32(b[atSequence:])) }
 
-// Compression returns the codec of the records. For a batch without records the result has no
-// meaning.
+// Compression returns the codec of the records. It is meaningless for a batch without records.
 func (b Batch) Compression() Compression { return Compression(b.Attributes() & attrCodec) }
 
-func (b Batch) lastDelta() int32 { return int32(binary.BigEndian.Uint32(b[atDelta:])) }
+func (b Batch) lastDelta() int32 { return int32(binary.BigEndian.Uint32(b[atLastDelta:])) }
 
-// size returns the length that the header claims, of the batch as a whole.
+// size returns the total size of the batch according to its header.
 func (b Batch) size() int64 {
 	return lengthEnd + int64(int32(binary.BigEndian.Uint32(b[atLength:])))
 }
 
-// Place writes the offset of the first record and the leader epoch into b. The checksum does
-// not cover them.
+// Place assigns the offset of the first record and the leader epoch, modifying b in place. The
+// checksum does not cover these fields.
 func (b Batch) Place(first Offset, epoch Epoch) {
-	binary.BigEndian.PutUint64(b[atFirst:], uint64(first))
+	binary.BigEndian.PutUint64(b[atFirstOffset:], uint64(first))
 	binary.BigEndian.PutUint32(b[atEpoch:], uint32(epoch))
 }
 
-// Check returns nil if b is one whole, unchanged batch. It checks the length, magic byte,
-// checksum, attributes and counts. If the batch is damaged, the error matches [ErrCorrupt]. If
-// this version cannot read an undamaged batch, the error matches [ErrUnsupported].
+// Check verifies that b is exactly one intact batch, by its length, magic byte, checksum,
+// attributes and counts. The error matches [ErrCorrupt] if the batch is corrupt, and
+// [ErrUnsupported] if it is intact but this version cannot read it.
 //
-// Check does not look at the records. It cannot judge the offset and the epoch, because they
-// depend on the batch before.
+// Check does not decode the records. It cannot verify the offset and the epoch either, because they
+// depend on the preceding batch.
 func (b Batch) Check() error {
 	switch {
 	case len(b) < BatchOverhead:
@@ -104,25 +103,24 @@ func (b Batch) Check() error {
 		return badBatch("counts")
 	case b.Count() == 0 && len(b) > BatchOverhead:
 		return badBatch("bytes in a batch without records")
-	case b.First() < 0 || b.Next() < 0: // the end must be an offset too
+	case b.First() < 0 || b.Next() < 0: // the next offset must not overflow
 		return badBatch("offset")
 	}
 	if b.Count() == 0 {
-		return nil // there is nothing to inflate
+		return nil // no records, so the codec is irrelevant
 	}
 	return b.Compression().Check()
 }
 
-// CheckRecords calls [Batch.Check], and also checks what a leader requires of a client's batch.
-// The batch must have at least one record, and no gap in its offsets. Every record must be well
-// formed, and nothing may follow the last one. Attributes that a client may not set must be
-// zero. Compressed records may expand to at most [MaxInflatedBytes], and a record may have at most
-// [MaxHeaders] headers.
+// CheckRecords calls [Batch.Check] and also applies a leader's rules for a client's batch. There
+// must be at least one record, the offsets must be consecutive, every record must be well formed,
+// and nothing may follow the last one. Attributes that clients may not set must be zero. Compressed
+// records may expand to at most [MaxInflatedBytes], and a record may have at most [MaxHeaders]
+// headers.
 func (b Batch) CheckRecords() error { return b.CheckRecordsWithin(MaxInflatedBytes) }
 
-// CheckRecordsWithin is [Batch.CheckRecords] with a limit for the size of the expanded records.
-// If they are larger, the error matches [ErrTooLarge]. If inflated is above [MaxInflatedBytes],
-// that constant is the limit.
+// CheckRecordsWithin is like [Batch.CheckRecords], but fails with [ErrTooLarge] if compressed
+// records expand to more than inflated bytes. The limit is capped at [MaxInflatedBytes].
 func (b Batch) CheckRecordsWithin(inflated int) error {
 	_, err := b.validate(context.Background(), unbudgeted, inflated)
 	return err

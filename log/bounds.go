@@ -7,42 +7,44 @@ import (
 	"path/filepath"
 )
 
-// Bounds: the payload of the file "bounds", in the format of [WriteFile]. It says
-// what was removed from a log on purpose. So missing records do not count as damage, and
-// removed records that are still on the disk do not count as present. If nothing was removed,
-// the log has no such file.
+// Bounds file format
 //
-//	start    int64  offset below which records were removed
+// The file "bounds" is a small file (see [WriteFile]) that records deliberate removals. Recovery
+// needs it so that it neither reports removed records as corruption nor resurrects those that are
+// still on disk. The file does not exist until something has been removed. Its payload is:
+//
+//	start    int64  offset below which records have been removed
 //	removed  int64  offset below which tombstones may have been removed
-//	cleaned  int64  offset below which a compaction has seen every key
-//	horizon  int64  when the first tombstone below it may go, in milliseconds;
-//	                2^63-1 for never
-//	reset    uint8  1: ignore everything on the disk; the log begins again at start
+//	cleaned  int64  offset below which compaction has seen every key
+//	horizon  int64  earliest time at which a tombstone below cleaned may be removed, in
+//	                milliseconds; 2^63-1 for never
+//	reset    uint8  1 if all other files are to be ignored, and the log restarts at start
 //	first    int64  version 2 only: the first live offset, inside the batch at start
 //
 // Version 2 is written only while first is above start.
 //
-// The file is durable before the change that it describes:
+// The file is made durable before the change that it describes, that is:
 //
 //   - before the segments below start are removed
-//   - before a compaction replaces its originals without the tombstones
+//   - before a compaction that dropped tombstones replaces the original segments
 //   - before a reset removes its first file
 const (
 	boundsFile    = "bounds"
 	boundsMagic   = 0x53424E44 // "SBND"
 	boundsVersion = 2
-	boundsSize    = 33 // of version 1
+	boundsSize    = 33 // payload size in version 1
 )
 
+// bounds is the decoded contents of the bounds file.
 type bounds struct {
-	start, removed, cleaned Offset
-	horizon                 int64
-	reset                   bool
-	first                   Offset // ignored unless it is above start
+	start, removedBelow, compactedBelow Offset
+	nextHorizon                         int64
+	reset                               bool
+	firstLive                           Offset // ignored unless it is above start
 }
 
 func (b bounds) version() uint16 {
-	if b.first > b.start {
+	if b.firstLive > b.start {
 		return 2
 	}
 	return 1
@@ -50,15 +52,15 @@ func (b bounds) version() uint16 {
 
 func (b bounds) encode() []byte {
 	p := binary.BigEndian.AppendUint64(make([]byte, 0, boundsSize), uint64(b.start))
-	p = binary.BigEndian.AppendUint64(p, uint64(b.removed))
-	p = binary.BigEndian.AppendUint64(p, uint64(b.cleaned))
-	p = binary.BigEndian.AppendUint64(p, uint64(b.horizon))
+	p = binary.BigEndian.AppendUint64(p, uint64(b.removedBelow))
+	p = binary.BigEndian.AppendUint64(p, uint64(b.compactedBelow))
+	p = binary.BigEndian.AppendUint64(p, uint64(b.nextHorizon))
 	p = append(p, 0)
 	if b.reset {
 		p[boundsSize-1] = 1
 	}
-	if b.first > b.start {
-		p = binary.BigEndian.AppendUint64(p, uint64(b.first))
+	if b.firstLive > b.start {
+		p = binary.BigEndian.AppendUint64(p, uint64(b.firstLive))
 	}
 	return p
 }
@@ -69,29 +71,29 @@ func decodeBounds(p []byte) (bounds, error) {
 		return bounds{}, bad
 	}
 	b := bounds{
-		start:   Offset(binary.BigEndian.Uint64(p)),
-		removed: Offset(binary.BigEndian.Uint64(p[8:])),
-		cleaned: Offset(binary.BigEndian.Uint64(p[16:])),
-		horizon: int64(binary.BigEndian.Uint64(p[24:])),
-		reset:   p[32] == 1,
+		start:          Offset(binary.BigEndian.Uint64(p)),
+		removedBelow:   Offset(binary.BigEndian.Uint64(p[8:])),
+		compactedBelow: Offset(binary.BigEndian.Uint64(p[16:])),
+		nextHorizon:    int64(binary.BigEndian.Uint64(p[24:])),
+		reset:          p[32] == 1,
 	}
 	if len(p) > boundsSize {
-		if b.first = Offset(binary.BigEndian.Uint64(p[boundsSize:])); b.first <= b.start {
+		if b.firstLive = Offset(binary.BigEndian.Uint64(p[boundsSize:])); b.firstLive <= b.start {
 			return bounds{}, bad
 		}
 	}
-	if b.start < 0 || b.removed < 0 || b.cleaned < 0 {
+	if b.start < 0 || b.removedBelow < 0 || b.compactedBelow < 0 {
 		return bounds{}, bad
 	}
 	return b, nil
 }
 
-// readBounds reads the bounds of a log; without the file, those of one that nothing
-// was taken out of.
+// readBounds reads the bounds file. If there is none, it returns the bounds of a log from which
+// nothing has been removed.
 func readBounds(fsys FS, dir string) (bounds, error) {
 	p, err := ReadFile(fsys, filepath.Join(dir, boundsFile), boundsMagic, boundsVersion)
 	if errors.Is(err, fs.ErrNotExist) {
-		return bounds{horizon: noHorizon}, nil
+		return bounds{nextHorizon: noHorizon}, nil
 	}
 	if err != nil {
 		return bounds{}, err
@@ -99,13 +101,13 @@ func readBounds(fsys FS, dir string) (bounds, error) {
 	return decodeBounds(p)
 }
 
-// saveBounds writes b durably, and then makes it the bounds of the log. state.busy is held.
+// saveBounds durably writes b and then makes it the log's bounds. state.busy must be held.
 func (l *Log) saveBounds(b bounds) error {
 	if b == l.bounds {
 		return nil
 	}
 	if err := WriteFile(l.fsys, filepath.Join(l.dir, boundsFile), boundsMagic, b.version(), b.encode()); err != nil {
-		return l.failFinal(err)
+		return l.failOnSyncError(err)
 	}
 	l.bounds = b
 	l.publishBounds()
@@ -114,53 +116,52 @@ func (l *Log) saveBounds(b bounds) error {
 
 // publishBounds makes the bounds visible to calls that do not hold state.busy.
 func (l *Log) publishBounds() {
-	l.removed.Store(int64(l.bounds.removed))
-	l.cleaned.Store(int64(l.bounds.cleaned))
-	l.first.Store(int64(l.bounds.first))
+	l.removedBelow.Store(int64(l.bounds.removedBelow))
+	l.compactedBelow.Store(int64(l.bounds.compactedBelow))
+	l.firstLive.Store(int64(l.bounds.firstLive))
 }
 
-// FirstLive returns the offset below which records are deleted. It equals [Log.Start], unless
-// [Log.DeleteRecordsBefore] has deleted a part of the oldest batch.
-func (l *Log) FirstLive() Offset { return max(l.Start(), Offset(l.first.Load())) }
+// FirstLive returns the first offset that has not been deleted. It equals [Log.Start] unless
+// [Log.DeleteRecordsBefore] has deleted part of the oldest batch.
+func (l *Log) FirstLive() Offset { return max(l.Start(), Offset(l.firstLive.Load())) }
 
 // CompactedBelow returns the offset up to which [Log.Compact] has processed the log.
-func (l *Log) CompactedBelow() Offset { return Offset(l.cleaned.Load()) }
+func (l *Log) CompactedBelow() Offset { return Offset(l.compactedBelow.Load()) }
 
-// RemovedBelow returns the offset below which tombstones may be missing. [Log.Compact] may have
-// removed them here, or in a replica from which this log was copied.
+// RemovedBelow returns the offset below which tombstones may be missing, because [Log.Compact]
+// removed them from this log or from the replica that it was copied from.
 //
-// If a follower's log ends below this offset, the follower may keep a key that was deleted. It
-// must rebuild its log: see [Log.Reset].
-func (l *Log) RemovedBelow() Offset { return Offset(l.removed.Load()) }
+// A follower whose log ends below this offset may still hold keys that have been deleted, so it
+// must rebuild its log. See [Log.Reset].
+func (l *Log) RemovedBelow() Offset { return Offset(l.removedBelow.Load()) }
 
-// NoteRemoved durably raises the result of [Log.RemovedBelow] to below. Call it for a follower
-// that rebuilds its log from one in which tombstones are missing.
+// NoteRemoved durably raises [Log.RemovedBelow] to below. A follower calls it when it rebuilds its
+// log from a leader that has removed tombstones.
 func (l *Log) NoteRemoved(below Offset) error {
 	if below <= l.RemovedBelow() {
 		return nil
 	}
-	if err := l.acquire(); err != nil {
+	if err := l.acquireBusy(); err != nil {
 		return err
 	}
-	defer l.release()
-	if err := l.syncNames(); err != nil {
+	defer l.releaseBusy()
+	if err := l.syncDirEntries(); err != nil {
 		return err
 	}
 	b := l.bounds
-	b.removed = max(b.removed, below)
+	b.removedBelow = max(b.removedBelow, below)
 	return l.saveBounds(b)
 }
 
-// LowerRemoved durably lowers the result of [Log.RemovedBelow] to below, or to the end of the
-// log if that is higher. Call it if this log is an unfinished copy of another log, and now
-// continues with other records. Tombstones for those records may still arrive, at offsets below
-// the old value.
+// LowerRemoved durably lowers [Log.RemovedBelow] to below, or to the end of the log if that is
+// higher. Call it when a partly rebuilt log is to continue with different records than those of its
+// original source, because their tombstones may still arrive at offsets below the old value.
 func (l *Log) LowerRemoved(below Offset) error {
-	if err := l.acquire(); err != nil {
+	if err := l.acquireBusy(); err != nil {
 		return err
 	}
-	defer l.release()
+	defer l.releaseBusy()
 	b := l.bounds
-	b.removed = min(b.removed, max(below, l.End()))
+	b.removedBelow = min(b.removedBelow, max(below, l.End()))
 	return l.saveBounds(b)
 }

@@ -5,33 +5,32 @@ import (
 	"slices"
 )
 
-// A Builder makes a batch of records. The zero value is an empty batch, ready for use.
+// A Builder encodes records into a batch. The zero value is an empty batch, ready to use.
 type Builder struct {
-	buf       []byte // the header's room, then the records
-	packed    []byte // likewise, of a batch that was compressed
-	count     int
-	base, max int64 // times: of the first record, and the latest
+	buf                         []byte // space for the header, followed by the records
+	compressed                  []byte // buffer for the result of Compress
+	count                       int
+	baseTimestamp, maxTimestamp int64 // timestamp of the first record, and maximum timestamp
 
-	identified    bool // by those that follow
+	hasProducer   bool // whether the three fields below are set
 	producer      int64
 	producerEpoch int16
 	sequence      int32
 }
 
-// Identify marks the batch as one of an idempotent producer. sequence is the producer's number
-// of the first record. [Builder.Reset] removes the mark.
+// Identify sets the idempotent producer's ID and epoch, and the sequence number of the first
+// record. [Builder.Reset] clears them.
 func (b *Builder) Identify(producer int64, epoch int16, sequence int32) {
-	b.identified, b.producer, b.producerEpoch, b.sequence = true, producer, epoch, sequence
+	b.hasProducer, b.producer, b.producerEpoch, b.sequence = true, producer, epoch, sequence
 }
 
-// Reset drops all records, and builds the next batch in buf. The contents of buf are lost, and
-// the builder allocates more memory when it needs some. If buf is nil, the builder keeps its
-// current buffer.
+// Reset discards all records and builds the next batch in buf, overwriting its contents and growing
+// it as needed. If buf is nil, the builder reuses its current buffer.
 func (b *Builder) Reset(buf []byte) {
 	if buf == nil {
 		buf = b.buf
 	}
-	*b = Builder{buf: buf[:0], packed: b.packed[:0]}
+	*b = Builder{buf: buf[:0], compressed: b.compressed[:0]}
 }
 
 // Count returns the number of records in the batch.
@@ -50,17 +49,17 @@ func (b *Builder) Size() int {
 // the Unix epoch.
 func (b *Builder) Append(timestamp int64, key, value []byte, headers []Header) {
 	if b.count == 0 {
-		b.base, b.max = timestamp, timestamp
+		b.baseTimestamp, b.maxTimestamp = timestamp, timestamp
 		b.buf = append(b.buf[:0], make([]byte, BatchOverhead)...)
 	}
-	b.max = max(b.max, timestamp)
-	delta, offset := timestamp-b.base, int64(b.count)
+	b.maxTimestamp = max(b.maxTimestamp, timestamp)
+	delta, offset := timestamp-b.baseTimestamp, int64(b.count)
 
 	body := 1 + varintSize(delta) + varintSize(offset) + bytesSize(key) + bytesSize(value) + varintSize(int64(len(headers)))
 	for _, h := range headers {
 		body += varintSize(int64(len(h.Key))) + len(h.Key) + bytesSize(h.Value)
 	}
-	buf := appendVarint(roomFor(b.buf, binary.MaxVarintLen64+body), int64(body))
+	buf := appendVarint(growDoubling(b.buf, binary.MaxVarintLen64+body), int64(body))
 	buf = append(buf, 0)
 	buf = appendVarint(buf, delta)
 	buf = appendVarint(buf, offset)
@@ -76,16 +75,17 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers []Header) {
 	b.count++
 }
 
-// roomFor returns buf with room for n more bytes. If it has to grow, it at least doubles. The append
-// function adds a quarter at a time, and so copies a large batch five times while it fills up.
-func roomFor(buf []byte, n int) []byte {
+// growDoubling returns buf with capacity for n more bytes, at least doubling it if it has to grow.
+// The built-in append grows large slices by a quarter, which would copy a large batch five times
+// over while it fills.
+func growDoubling(buf []byte, n int) []byte {
 	if cap(buf)-len(buf) >= n {
 		return buf
 	}
 	return slices.Grow(buf, max(n, cap(buf)))
 }
 
-// appendVarint is [binary.AppendVarint], which is slower for small numbers.
+// appendVarint is [binary.AppendVarint] with a fast path for one-byte values.
 func appendVarint(buf []byte, v int64) []byte {
 	if v >= -64 && v < 64 {
 		return append(buf, byte(v<<1)^byte(v>>63))
@@ -93,64 +93,62 @@ func appendVarint(buf []byte, v int64) []byte {
 	return binary.AppendVarint(buf, v)
 }
 
-// Build completes the batch, with first offset 0 and epoch -1. If there are no records, it
-// returns nil. The batch uses the memory of the builder. It is valid until the next call of
-// Append, Reset or Compress.
+// Build returns the batch, with first offset 0 and epoch -1, or nil if there are no records. The
+// batch aliases the builder's buffer and is valid until the next call to Append, Reset or Compress.
 func (b *Builder) Build() Batch {
 	if b.count == 0 {
 		return nil
 	}
-	return b.complete(b.buf, NoCompression)
+	return b.fillHeader(b.buf, NoCompression)
 }
 
-// Compress is [Builder.Build] with compressed records. In three cases the batch stays
-// uncompressed: if it would not get smaller, if it is above [MaxInflatedBytes], and if
-// [Compression.Check] refuses codec. The batch is valid until the next call of Append, Reset,
-// Build or Compress.
+// Compress is like [Builder.Build], but compresses the records. The batch stays uncompressed if it
+// would not shrink, if it exceeds [MaxInflatedBytes], or if [Compression.Check] rejects codec. It
+// is valid until the next call to Append, Reset, Build or Compress.
 func (b *Builder) Compress(codec Compression) Batch {
 	if b.count == 0 || codec == NoCompression {
 		return b.Build()
 	}
-	packed := append(b.packed[:0], b.buf[:BatchOverhead]...)
-	packed, smaller := deflate(codec, packed, b.buf[BatchOverhead:])
-	b.packed = packed
+	compressed := append(b.compressed[:0], b.buf[:BatchOverhead]...)
+	compressed, smaller := deflate(codec, compressed, b.buf[BatchOverhead:])
+	b.compressed = compressed
 	if !smaller {
 		return b.Build()
 	}
-	return b.complete(packed, codec)
+	return b.fillHeader(compressed, codec)
 }
 
-// complete fills in the header in front of the records.
-func (b *Builder) complete(h []byte, codec Compression) Batch {
+// fillHeader writes the batch header into the start of h, which already holds the records.
+func (b *Builder) fillHeader(h []byte, codec Compression) Batch {
 	batch := Batch(h[:len(h):len(h)])
 	batch.Place(0, NoEpoch)
 	binary.BigEndian.PutUint32(h[atLength:], uint32(len(h)-lengthEnd))
 	h[atMagic] = batchMagic
 	binary.BigEndian.PutUint16(h[atAttrs:], uint16(codec))
-	binary.BigEndian.PutUint32(h[atDelta:], uint32(b.count-1))
-	binary.BigEndian.PutUint64(h[atBase:], uint64(b.base))
-	binary.BigEndian.PutUint64(h[atMax:], uint64(b.max))
+	binary.BigEndian.PutUint32(h[atLastDelta:], uint32(b.count-1))
+	binary.BigEndian.PutUint64(h[atBaseTimestamp:], uint64(b.baseTimestamp))
+	binary.BigEndian.PutUint64(h[atMaxTimestamp:], uint64(b.maxTimestamp))
 	producer, producerEpoch, sequence := int64(noProducer), int16(-1), int32(-1)
-	if b.identified {
+	if b.hasProducer {
 		producer, producerEpoch, sequence = b.producer, b.producerEpoch, b.sequence
 	}
 	binary.BigEndian.PutUint64(h[atProducer:], uint64(producer))
-	binary.BigEndian.PutUint16(h[atPEpoch:], uint16(producerEpoch))
+	binary.BigEndian.PutUint16(h[atProducerEpoch:], uint16(producerEpoch))
 	binary.BigEndian.PutUint32(h[atSequence:], uint32(sequence))
 	binary.BigEndian.PutUint32(h[atCount:], uint32(b.count))
 	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
 	return batch
 }
 
-// RecordSize returns an upper limit for the bytes that [Builder.Append] adds for a record. The
-// header of the batch is not included.
+// RecordSize returns an upper bound on the bytes that [Builder.Append] adds for a record, excluding
+// the batch header.
 func RecordSize(key, value []byte, headers []Header) int {
 	const (
-		lengths  = 5     // the most that a length takes
-		overhead = 5 + 1 // the record's length, attributes
-		place    = 10 + 5
+		lengths  = 5     // maximum size of a length varint
+		overhead = 5 + 1 // record length and attributes
+		deltas   = 10 + 5
 	)
-	n := overhead + place + 3*lengths + len(key) + len(value)
+	n := overhead + deltas + 3*lengths + len(key) + len(value)
 	for _, h := range headers {
 		n += 2*lengths + len(h.Key) + len(h.Value)
 	}

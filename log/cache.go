@@ -6,106 +6,105 @@ import (
 	"sync"
 )
 
-// A Memory keeps the newest batches of the logs that share it. So followers, and readers at the
-// end of a log, need no disk. When the Memory is full, the batches that were appended longest
-// ago leave first, whichever log they belong to. So idle logs take no memory from busy ones.
+// A Memory caches the newest batches of the logs that share it, so that followers and other readers
+// at the end of a log need no disk I/O. When it is full, it evicts the least recently appended
+// batches of any log, so idle logs do not take memory from busy ones.
 //
-// Batches that a reader has got never change. Their memory is not reused, and the garbage
-// collector frees it. Memory that no reader has seen is reused, because new memory causes page
-// faults. Without readers these would take longer than the write.
+// Batches that have been returned to a reader never change: their buffers are left to the garbage
+// collector. Buffers that no reader has seen are reused, because the page faults of fresh memory
+// would otherwise take longer than the write itself.
 //
-// Apart from its size, a Memory allows its logs 96 MiB for the batches that they decompress at one
-// time to validate, search or compact them. Further batches wait.
+// In addition to its size, a Memory allows its logs 96 MiB in total for decompressing batches
+// during validation, timestamp lookup and compaction. Decompression waits while that budget is used
+// up.
 type Memory struct {
-	budget    int
-	inflating *inflateBudget
+	budget        int
+	inflateBudget *inflateBudget
 
-	// mu guards all below and the links of chunks. The mutex of a log may be held
-	// when it is taken, and that of a tail may be taken under it; never the other
-	// way round, and never the mutex of a log or of a tail beside another's.
+	// mu guards the fields below and the LRU links of all chunks. The lock order is Log.mu,
+	// Memory.mu, tailCache.mu. The mutexes of two logs, or of two tail caches, are never held
+	// together.
 	mu   sync.Mutex
-	held int   // by all chunks
-	ends chunk // of a ring: next is the chunk appended to longest ago
+	used int        // bytes charged for all chunks
+	lru  cacheChunk // sentinel of a circular list; next is the least recently appended chunk
 }
 
-// NewMemory returns a memory of the given size. It allocates only what it needs. If bytes is 0,
-// it keeps nothing.
+// NewMemory returns a cache of the given size in bytes, which allocates memory on demand. If bytes
+// is 0, nothing is cached.
 func NewMemory(bytes int) *Memory {
-	m := &Memory{budget: bytes, inflating: newInflateBudget()}
-	m.ends.prev, m.ends.next = &m.ends, &m.ends
+	m := &Memory{budget: bytes, inflateBudget: newInflateBudget()}
+	m.lru.prev, m.lru.next = &m.lru, &m.lru
 	return m
 }
 
 const (
-	memoryBytes  = 1 << 20   // of a log that shares none
-	firstChunk   = 4 << 10   // of a log; each of the following has twice as much
-	largestChunk = 256 << 10 // but for a run that is longer
-	chunkShare   = 4         // nor more of the budget than one part in this many
+	defaultMemoryBytes = 1 << 20   // cache size if Config.Memory is nil
+	minChunkSize       = 4 << 10   // size of a log's first chunk; each further chunk doubles it
+	maxChunkSize       = 256 << 10 // exceeded only to fit a single larger write
+	chunkBudgetDivisor = 4         // a chunk is also limited to the budget divided by this
 
-	// If a run is longer than half of the budget, it is not kept, because it would push
-	// everything else out.
+	// A write larger than budget/maxWriteDivisor is not cached, because it would evict everything
+	// else.
 	//
-	// If a leader's run is longer than largestCopy, it is not copied, because the copy takes
-	// longer than it saves. A follower copies no run, because clients do not read from it
-	// before it leads. It keeps the bytes that it was given. If such a run is shorter than
-	// leastBorrowed, it is not kept. It may be a small part of a larger piece of memory, which
-	// could then not be freed.
-	runShare      = 2
-	largestCopy   = 512 << 10
-	leastBorrowed = 32 << 10
+	// A leader caches a copy of each write, unless it exceeds maxCopySize, where copying costs more
+	// than it saves. A follower never copies, because clients do not read from it. It retains the
+	// caller's buffer instead, unless the write is below minBorrowSize: a small slice could pin a
+	// much larger allocation.
+	maxWriteDivisor = 2
+	maxCopySize     = 512 << 10
+	minBorrowSize   = 32 << 10
 )
 
-// copies tells whether a leader's run of n bytes is to be kept, which takes a copy.
-func (m *Memory) copies(n int) bool { return n <= m.budget/runShare && n <= largestCopy }
+// shouldCopy reports whether a leader's write of n bytes should be copied into the cache.
+func (m *Memory) shouldCopy(n int) bool { return n <= m.budget/maxWriteDivisor && n <= maxCopySize }
 
-// borrows tells whether a follower's run of n bytes, which never change, is to be kept.
-func (m *Memory) borrows(n int) bool { return n <= m.budget/runShare && n >= leastBorrowed }
+// shouldBorrow reports whether the cache should retain a follower's immutable buffer of n bytes.
+func (m *Memory) shouldBorrow(n int) bool { return n <= m.budget/maxWriteDivisor && n >= minBorrowSize }
 
-// A run is consecutive batches of one segment.
-type run struct {
+// A batchRun is a sequence of consecutive batches of one segment.
+type batchRun struct {
 	segment    *segment
-	pos        int64 // of buf[0] in the segment
+	pos        int64 // position of buf[0] in the segment
 	first, end Offset
 	buf        []byte
 }
 
-// A chunk is a piece of a Memory and what a tail keeps there. Its place in the
-// ring is guarded by the memory's mutex, the rest by the tail's.
-type chunk struct {
-	prev, next *chunk
-	tail       *tail
+// A cacheChunk is the unit of allocation and eviction in a Memory, and holds one run of a log's
+// batches. Memory.mu guards prev and next, and tailCache.mu guards the other fields.
+type cacheChunk struct {
+	prev, next *cacheChunk
+	tail       *tailCache
 
-	run
-	held     int  // bytes that it counts for; set before other goroutines see it
-	lent     bool // a reader may hold a part of buf
-	borrowed bool // buf is not ours to fill
-	filling  bool // the writer has room in it
-	touched  bool // appended to since it got its place in the ring
+	batchRun
+	charged          int  // bytes charged to the budget; set before the chunk is shared
+	sharedWithReader bool // a reader may hold part of buf, so it cannot be reused
+	borrowed         bool // buf belongs to the caller of Replicate and must not be written
+	filling          bool // an append in progress is using the spare capacity of buf
+	touched          bool // appended to since it was last moved in the LRU list
 }
 
-// link puts c at the end of the ring; m.mu is held.
-func (m *Memory) link(c *chunk) {
-	c.prev, c.next = m.ends.prev, &m.ends
+// link appends c to the LRU list as its most recent chunk. m.mu must be held.
+func (m *Memory) link(c *cacheChunk) {
+	c.prev, c.next = m.lru.prev, &m.lru
 	c.prev.next, c.next.prev = c, c
 }
 
-func (c *chunk) unlink() {
+func (c *cacheChunk) unlink() {
 	c.prev.next, c.next.prev = c.next, c.prev
 	c.prev, c.next = nil, nil
 }
 
-// reserve makes room for size bytes by dropping the oldest chunks, and returns a
-// chunk that counts for them. If it is to be filled, and one that was dropped fits
-// without much to spare, it comes with the memory of that one; otherwise it has
-// none.
-func (m *Memory) reserve(size int, fill bool) *chunk {
+// reserve evicts the oldest chunks until size bytes fit into the budget, and returns a chunk that
+// is charged for them. If fill is true and an evicted buffer is reusable and has between one and
+// two times that size, the chunk comes with that buffer. Otherwise its buf is nil.
+func (m *Memory) reserve(size int, fill bool) *cacheChunk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var c *chunk
+	var c *cacheChunk
 	need := size
-	for m.held+need > m.budget && m.ends.next != &m.ends {
-		old := m.ends.next
-		switch free := m.drop(old); {
+	for m.used+need > m.budget && m.lru.next != &m.lru {
+		old := m.lru.next
+		switch free := m.evict(old); {
 		case !free:
 		case fill && (c == nil || c.buf == nil) && cap(old.buf) >= size && cap(old.buf) <= 2*size:
 			c, need = old, cap(old.buf)
@@ -115,17 +114,17 @@ func (m *Memory) reserve(size int, fill bool) *chunk {
 		}
 	}
 	if c == nil {
-		c = &chunk{}
+		c = &cacheChunk{}
 	}
-	c.held = need
-	m.held += need
+	c.charged = need
+	m.used += need
 	return c
 }
 
-// drop removes the oldest chunk from its tail. If the chunk was appended to since it got its
-// place in the ring, it stays, and gets a new place. free reports whether the chunk is gone and
-// its memory can be used again. m.mu is held.
-func (m *Memory) drop(c *chunk) (free bool) {
+// evict removes c, the oldest chunk in the LRU list, from its log's cache. If c has been appended
+// to since it was last moved, it gets a second chance and moves to the end of the list instead.
+// free reports whether c was evicted and its buffer can be reused. m.mu must be held.
+func (m *Memory) evict(c *cacheChunk) (free bool) {
 	t := c.tail
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,25 +134,25 @@ func (m *Memory) drop(c *chunk) (free bool) {
 		m.link(c)
 		return false
 	}
-	m.held -= c.held
-	t.dropOldest() // it is c: a tail's chunks stand in the ring in their order
-	return !c.lent && !c.borrowed && !c.filling
+	m.used -= c.charged
+	t.dropOldest() // this is c, because a log's chunks are in the LRU list in offset order
+	return !c.sharedWithReader && !c.borrowed && !c.filling
 }
 
-// A tail is what a Memory keeps of one log: its newest batches, but for what was
-// too large.
-type tail struct {
+// A tailCache is one log's part of a Memory. It holds the log's newest batches, except for writes
+// that were not cached because of their size.
+type tailCache struct {
 	memory *Memory
 
-	mu     sync.Mutex // guards all below, and the chunks; see Memory.mu for the order
-	chunks []*chunk   // oldest first; a hole is where a run was not to be kept
-	grow   int        // capacity of the next one
-	closed bool       // it takes no more
+	mu            sync.Mutex    // guards the fields below and the chunks; see Memory.mu for the lock order
+	chunks        []*cacheChunk // oldest first, with gaps where writes were not cached
+	nextChunkSize int           // capacity of the next chunk
+	closed        bool          // no more chunks are accepted
 }
 
-// put puts a copy of data behind the last batch and returns it. It is not part of the
-// tail before extend, nor if the log was closed. One call at a time.
-func (t *tail) put(s *segment, pos int64, first Offset, data []byte) []byte {
+// put copies data into the cache after the last batch, and returns the copy. Readers see it only
+// after commit, and never if the log has been closed. Only the writer may call put.
+func (t *tailCache) put(s *segment, pos int64, first Offset, data []byte) []byte {
 	n := len(data)
 	t.mu.Lock()
 	if c := t.last(); c != nil && !c.borrowed && c.segment == s && c.pos+int64(len(c.buf)) == pos {
@@ -164,13 +163,13 @@ func (t *tail) put(s *segment, pos int64, first Offset, data []byte) []byte {
 			return free[:n:n]
 		}
 	}
-	if pos == 0 { // a segment that rolls by age may never fill its first chunk
-		t.grow = 0
+	if pos == 0 { // start small again, because a segment that rolls by age may never fill a chunk
+		t.nextChunkSize = 0
 	}
-	size := max(n, min(max(t.grow, firstChunk), largestChunk, max(t.memory.budget/chunkShare, firstChunk)))
-	t.grow = 2 * size
-	if n > firstChunk {
-		size -= size % n // if the next runs are as long, no room is left over
+	size := max(n, min(max(t.nextChunkSize, minChunkSize), maxChunkSize, max(t.memory.budget/chunkBudgetDivisor, minChunkSize)))
+	t.nextChunkSize = 2 * size
+	if n > minChunkSize {
+		size -= size % n // waste no space if the next writes have the same size
 	}
 	t.mu.Unlock()
 
@@ -179,37 +178,36 @@ func (t *tail) put(s *segment, pos int64, first Offset, data []byte) []byte {
 	case c.buf != nil:
 		copy(c.buf[:n], data)
 	case size == n:
-		c.buf = slices.Clone(data)[:0:n] // memory that is filled at once is not cleared first
+		c.buf = slices.Clone(data)[:0:n] // unlike make, Clone does not zero the memory first
 	default:
 		c.buf = make([]byte, 0, size)
 		copy(c.buf[:n], data)
 	}
-	c.run = run{segment: s, pos: pos, first: first, end: first, buf: c.buf[:0]}
+	c.batchRun = batchRun{segment: s, pos: pos, first: first, end: first, buf: c.buf[:0]}
 	t.push(c)
 	return c.buf[:n:n]
 }
 
-// borrow makes data, which never changes, what is behind the last batch. One
-// call at a time, of it and of put.
-func (t *tail) borrow(s *segment, pos int64, first Offset, data []byte) {
+// borrow is like put, but retains data, which must never change, instead of copying it.
+func (t *tailCache) borrow(s *segment, pos int64, first Offset, data []byte) {
 	c := t.memory.reserve(len(data), false)
-	c.run = run{segment: s, pos: pos, first: first, end: first, buf: data[:0:len(data)]}
+	c.batchRun = batchRun{segment: s, pos: pos, first: first, end: first, buf: data[:0:len(data)]}
 	c.borrowed = true
 	t.push(c)
 }
 
 // push adds a chunk for which memory was reserved, unless the log was closed.
-func (t *tail) push(c *chunk) {
+func (t *tailCache) push(c *cacheChunk) {
 	m := t.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		m.held -= c.held
+		m.used -= c.charged
 		return
 	}
-	if last := t.last(); last != nil && last.touched { // no more from now on: this is its place for good
+	if last := t.last(); last != nil && last.touched { // last gets no more appends, so move it to its final LRU position
 		last.touched = false
 		last.unlink()
 		m.link(last)
@@ -219,9 +217,9 @@ func (t *tail) push(c *chunk) {
 	m.link(c)
 }
 
-// extend makes the n bytes that put or borrow set apart last part of the tail,
-// unless they had to leave it meanwhile.
-func (t *tail) extend(n int, end Offset) {
+// commit makes the n bytes from the last put or borrow visible to readers, unless they have been
+// evicted in the meantime.
+func (t *tailCache) commit(n int, end Offset) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c := t.last(); c != nil && c.filling {
@@ -230,38 +228,40 @@ func (t *tail) extend(n int, end Offset) {
 	}
 }
 
-// last returns the newest chunk; t.mu is held.
-func (t *tail) last() *chunk {
+// last returns the newest chunk, or nil. t.mu must be held.
+func (t *tailCache) last() *cacheChunk {
 	if n := len(t.chunks); n > 0 {
 		return t.chunks[n-1]
 	}
 	return nil
 }
 
-// dropOldest forgets the oldest chunk; t.mu is held. A log that has lost all of
-// them has been idle, and begins small again.
-func (t *tail) dropOldest() {
+// dropOldest removes the oldest chunk. A log that loses all of its chunks has been idle, so its
+// chunk size starts small again. t.mu must be held.
+func (t *tailCache) dropOldest() {
 	t.chunks = slices.Delete(t.chunks, 0, 1)
 	if len(t.chunks) == 0 {
-		t.grow = 0
+		t.nextChunkSize = 0
 	}
 }
 
-// lend returns the run that holds off, for a reader to keep.
-func (t *tail) lend(off Offset) (run, bool) {
+// lend returns the cached run that contains off, and marks its buffer as not reusable so that the
+// reader may keep it.
+func (t *tailCache) lend(off Offset) (batchRun, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].first > off }) - 1
 	if i < 0 || off >= t.chunks[i].end {
-		return run{}, false
+		return batchRun{}, false
 	}
-	t.chunks[i].lent = true
-	return t.chunks[i].run, true
+	t.chunks[i].sharedWithReader = true
+	return t.chunks[i].batchRun, true
 }
 
-// cut drops the batches from end on. pos is the place of end in segment s. If a part of a chunk
-// stays, it is not appended to, because a reader may hold the bytes that were cut.
-func (t *tail) cut(s *segment, pos int64, end Offset) {
+// truncate drops the batches from offset end on, which is at position pos of segment s. A chunk
+// that is only partly dropped is never appended to again, because a reader may hold the dropped
+// bytes.
+func (t *tailCache) truncate(s *segment, pos int64, end Offset) {
 	m := t.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -279,22 +279,22 @@ func (t *tail) cut(s *segment, pos int64, end Offset) {
 		t.dropLast()
 		return
 	}
-	c.buf, c.end, c.lent = c.buf[:keep:keep], end, true
+	c.buf, c.end, c.sharedWithReader = c.buf[:keep:keep], end, true
 }
 
-// dropLast forgets the newest chunk; both mutexes are held.
-func (t *tail) dropLast() {
+// dropLast removes the newest chunk. Both t.mu and t.memory.mu must be held.
+func (t *tailCache) dropLast() {
 	n := len(t.chunks) - 1
 	c := t.chunks[n]
 	c.unlink()
-	t.memory.held -= c.held
+	t.memory.used -= c.charged
 	t.chunks[n] = nil
 	t.chunks = t.chunks[:n]
 }
 
-// forget drops what lies below an offset as a whole: it was removed, or is another on
-// the disk.
-func (t *tail) forget(below Offset) {
+// dropBelow drops the chunks that lie entirely below an offset, after their batches have been
+// deleted or compacted.
+func (t *tailCache) dropBelow(below Offset) {
 	m := t.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -303,14 +303,14 @@ func (t *tail) forget(below Offset) {
 	n := 0
 	for n < len(t.chunks) && t.chunks[n].end <= below && !t.chunks[n].filling {
 		t.chunks[n].unlink()
-		m.held -= t.chunks[n].held
+		m.used -= t.chunks[n].charged
 		n++
 	}
 	t.chunks = slices.Delete(t.chunks, 0, n)
 }
 
-// clear drops everything; after the last time nothing more is taken.
-func (t *tail) clear(last bool) {
+// clear drops all chunks. If closing is true, the cache accepts no new ones.
+func (t *tailCache) clear(closing bool) {
 	m := t.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -319,17 +319,17 @@ func (t *tail) clear(last bool) {
 	for len(t.chunks) > 0 {
 		t.dropLast()
 	}
-	t.grow, t.closed = 0, t.closed || last
+	t.nextChunkSize, t.closed = 0, t.closed || closing
 }
 
-// read returns whole batches of the run from the one that holds from on: at most
-// limit bytes, but one batch at least, all below upTo. entries is the index of the
-// segment.
-func (r run) read(from, upTo Offset, limit int, entries []indexEntry) []byte {
+// read returns whole batches of the run, starting with the one that contains from and ending below
+// upTo. It returns at most limit bytes, unless the first batch alone is larger. entries is the
+// segment's offset index.
+func (r batchRun) read(from, upTo Offset, limit int, entries []indexEntry) []byte {
 	rest := r.buf
 	if e, ok := findEntry(entries, r.segment.base, from); ok && int64(e.position) > r.pos && int64(e.position)-r.pos < int64(len(r.buf)) {
-		// As on the disk, an entry counts if the batch is there that it names: one
-		// from an index file may be of before a cut.
+		// As for disk reads, trust the entry only if it points to the expected batch. An entry
+		// loaded from an index file may predate a truncation.
 		b, _, err := SplitBatch(r.buf[int64(e.position)-r.pos:])
 		if err == nil && b.Last() == r.segment.base+Offset(e.offset) && b.First() <= b.Last() && b.First() >= r.first {
 			rest = r.buf[int64(e.position)-r.pos:]
@@ -355,22 +355,22 @@ func (r run) read(from, upTo Offset, limit int, entries []indexEntry) []byte {
 	return rest[:n:n]
 }
 
-// hints remember where the next read of a few sequential readers begins, so
-// that they need no index.
-type hints struct {
-	places [4]hint
-	next   int
+// readCursors remembers the file positions at which a few sequential readers will continue, so that
+// they need no index lookup.
+type readCursors struct {
+	cursors    [4]readCursor
+	nextVictim int
 }
 
-type hint struct {
+type readCursor struct {
 	offset  Offset
 	segment *segment
 	pos     int64
 }
 
-// find returns the place of off in s; -1 if it is not known.
-func (h *hints) find(s *segment, off Offset) int64 {
-	for _, p := range h.places {
+// find returns the position of off in s, or -1 if no cursor is there.
+func (h *readCursors) find(s *segment, off Offset) int64 {
+	for _, p := range h.cursors {
 		if p.segment == s && p.offset == off {
 			return p.pos
 		}
@@ -378,14 +378,15 @@ func (h *hints) find(s *segment, off Offset) int64 {
 	return -1
 }
 
-// move notes that the reader that was at from in s has come to h2.
-func (h *hints) move(from Offset, to hint) {
-	for i := range h.places {
-		if p := &h.places[i]; p.segment == to.segment && (p.offset == from || p.offset == to.offset) {
+// move records that the reader at offset from has advanced to the given cursor. A new reader
+// replaces the cursors in round-robin order.
+func (h *readCursors) move(from Offset, to readCursor) {
+	for i := range h.cursors {
+		if p := &h.cursors[i]; p.segment == to.segment && (p.offset == from || p.offset == to.offset) {
 			*p = to
 			return
 		}
 	}
-	h.places[h.next] = to
-	h.next = (h.next + 1) % len(h.places)
+	h.cursors[h.nextVictim] = to
+	h.nextVictim = (h.nextVictim + 1) % len(h.cursors)
 }

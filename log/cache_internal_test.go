@@ -29,20 +29,20 @@ func batchOfSize(n int) Batch {
 func kept(t *testing.T, m *Memory, logs ...*Log) []int {
 	t.Helper()
 	held, sizes := 0, make([]int, len(logs))
-	var places []*chunk
+	var places []*cacheChunk
 	for i, l := range logs {
 		for _, c := range l.state.tail.chunks {
-			held += c.held
+			held += c.charged
 			sizes[i] += len(c.buf)
-			require.LessOrEqual(t, len(c.buf), c.held)
+			require.LessOrEqual(t, len(c.buf), c.charged)
 			places = append(places, c)
 		}
 	}
-	require.Equal(t, held, m.held)
-	require.LessOrEqual(t, m.held, m.budget)
+	require.Equal(t, held, m.used)
+	require.LessOrEqual(t, m.used, m.budget)
 	n := 0
-	next := map[*tail]int{}
-	for c := m.ends.next; c != &m.ends; c = c.next {
+	next := map[*tailCache]int{}
+	for c := m.lru.next; c != &m.lru; c = c.next {
 		require.Same(t, c, c.tail.chunks[next[c.tail]], "the ring has a tail's chunks in their order")
 		next[c.tail]++
 		n++
@@ -87,7 +87,7 @@ func TestLogsShareOneMemory(t *testing.T) {
 
 	for i := range logs {
 		add(i, 1000)
-		require.True(t, i == 0 || logs[i].state.tail.last().held == firstChunk, "an idle log begins small again")
+		require.True(t, i == 0 || logs[i].state.tail.last().charged == minChunkSize, "an idle log begins small again")
 	}
 	require.NoError(t, logs[0].Truncate(50))
 	kept(t, m, logs...)
@@ -98,7 +98,7 @@ func TestLogsShareOneMemory(t *testing.T) {
 		require.NoError(t, l.Close())
 	}
 	require.Equal(t, []int{0, 0, 0, 0}, kept(t, m, logs...))
-	require.Zero(t, m.held)
+	require.Zero(t, m.used)
 }
 
 // Room that is left over at the end of a chunk is cleared for nothing, and counts as held.
@@ -110,7 +110,7 @@ func TestLongBatchesLeaveNoRoomInAChunk(t *testing.T) {
 	}
 	chunks := l.state.tail.chunks
 	for _, c := range chunks[:len(chunks)-1] {
-		require.Equal(t, len(c.buf), c.held)
+		require.Equal(t, len(c.buf), c.charged)
 	}
 	require.Greater(t, len(chunks[2].buf), 2*70_000, "a reader gets several batches at a time")
 }
@@ -131,12 +131,12 @@ func TestAChunkThatIsBeingFilledIsNotFilledByAnother(t *testing.T) {
 	}
 	require.Equal(t, want, buf)
 	require.Zero(t, kept(t, m, a, b)[0])
-	tail.extend(100, 2)
+	tail.commit(100, 2)
 	require.Zero(t, kept(t, m, a, b)[0])
 
 	require.NoError(t, errors.Join(a.Close(), b.Close()))
 	tail.put(a.active, 0, 2, want)
-	require.Zero(t, m.held, "a log that was closed takes nothing more")
+	require.Zero(t, m.used, "a log that was closed takes nothing more")
 }
 
 func TestAMemoryOfNothingKeepsNothing(t *testing.T) {
@@ -178,7 +178,7 @@ func TestReplicateKeepsWhatIsLongAndCopiesNothing(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 		require.Equal(t, c.shared, &got[0] == &data[0])
-		require.Equal(t, c.shared, m.held > 0, "what is short is on the disk alone")
+		require.Equal(t, c.shared, m.used > 0, "what is short is on the disk alone")
 		_, err = l.Replicate(placed(l.End(), 1, 10))
 		require.NoError(t, err)
 		require.Equal(t, before, data)
@@ -283,7 +283,7 @@ func TestWhatIsReadFromASharedMemoryStaysTrue(t *testing.T) {
 		})
 	}
 	all.Wait()
-	require.LessOrEqual(t, m.held, m.budget)
+	require.LessOrEqual(t, m.used, m.budget)
 }
 
 func TestSmallSegmentsGetSmallChunks(t *testing.T) {
@@ -295,5 +295,5 @@ func TestSmallSegmentsGetSmallChunks(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, l.Roll())
 	}
-	require.Equal(t, segments*firstChunk, m.held)
+	require.Equal(t, segments*minChunkSize, m.used)
 }

@@ -11,12 +11,11 @@ import (
 	"time"
 )
 
-// Flushed-end file format, version 1
+// Flush checkpoint format, version 1
 //
-// The file "flushed" says how much of its log is known to be on the disk, so
-// that recovery can tell a torn tail from damage. It holds two slots, at bytes
-// 0 and 512, so that no sector holds both; the rest is zeros up to byte 1,024.
-// All integers are big-endian.
+// The file "flushed" records how much of the log is known to be durable, so that recovery can
+// distinguish a torn tail from corruption. It has two slots, at bytes 0 and 512 so that they are in
+// different sectors, and is padded with zeros to 1,024 bytes. All integers are big-endian.
 //
 //	byte   0       4     6     8              16
 //	       +-------+-----+-----+---------------+
@@ -28,137 +27,135 @@ import (
 //	      +---------------+---------------+-------+-------+
 //	byte  40              48      52      56      60      64
 //	      +---------------+-------+-------+-------+-------+
-//	      | maxTime       | maxAt |entries| times | crc   |
+//	      | maxTime       | maxTimeOffset |entries| times | crc   |
 //	      +---------------+-------+-------+-------+-------+
 //
 //	magic     uint32  0x53464C53, "SFLS"
-//	ver       uint16  1; a reader refuses a greater one, of which the crc holds. That
-//	                  stays where it is, so that a damaged version is no later one
-//	flags     uint16  bit 0: the log may know of producers below the recovery point,
-//	                  see snapshot.go; the rest must be 0
-//	sequence  uint64  from 1, rising with each write; even in slot 0, odd in slot 1
-//	end       int64   flushed end: every batch below it was synced before the write
-//	from      int64   recovery point: the offset at which recovery begins to scan,
-//	                  at most end, and within 4 MiB of it
-//	at        uint32  byte position of that offset in its segment, or where the one
-//	                  before ends if a new one has begun there
-//	heads, maxTime, maxAt  as in a seal, for the batches of that segment below it
-//	entries   uint32  CRC-32C of the entries of its .index file below it
-//	times     uint32  CRC-32C of the entries of its .timeindex file below it
+//	ver       uint16  1; a reader rejects a newer version if the CRC is valid. The CRC never
+//	                  moves, so a corrupt version field is not mistaken for a newer version
+//	flags     uint16  bit 0: there may be producer state below the recovery point (see
+//	                  producer_snapshot.go); all other bits must be 0
+//	sequence  uint64  starts at 1 and increases with each write; even in slot 0, odd in slot 1
+//	end       int64   flushed end: every batch below it was synced before this write
+//	from      int64   recovery point: the offset at which recovery starts to scan; at most
+//	                  end, and within 4 MiB of it
+//	at        uint32  byte position of from in its segment; if a new segment begins at from,
+//	                  this may be the end of the previous segment
+//	heads, maxTime, maxTimeOffset  as in a seal, for that segment's batches below the recovery point
+//	entries   uint32  CRC-32C of that segment's .index entries below the recovery point
+//	times     uint32  CRC-32C of that segment's .timeindex entries below the recovery point
 //	crc       uint32  CRC-32C of bytes 0 to 59
 //
-// Reading. The valid slot with the higher sequence counts, because the other may be torn. If no
-// slot is valid and a segment has bytes, the log is damaged, because the file is written and
-// synced before the first segment. If the log ends below end, it is damaged too.
+// A reader uses the valid slot with the higher sequence, since the other one may be torn. If no
+// slot is valid and a segment contains data, the log is corrupt, because the file is written and
+// synced before the first segment. The log is also corrupt if it ends below end.
 //
-// If the other slot is neither valid nor zeros, the valid one may be the older of two synced
-// slots. A compaction may have rewritten the segment of its recovery point since. Then at
-// counts only if the batches below it are still the same.
+// If the other slot is neither valid nor all zeros, the valid slot may be the older of two synced
+// ones, and compaction may since have rewritten the segment that contains its recovery point. In
+// that case at is trusted only if the batches below it are unchanged.
 //
-// Writing. After each flush, the slot that was not synced last is overwritten in place. So one
-// slot is whole, whatever a crash tears. While flushes go on, the file is synced within a
-// second. If a sync takes longer than 250 ms, the file is synced less often. The file may lag
-// behind the truth, but never leads it. Before a truncation below end, the lower end is written
-// and synced.
+// After each flush, the writer overwrites the slot that was not synced last, so one slot always
+// survives a torn write. While flushes continue, the file is synced about once a second, or less
+// often if a sync takes longer than 250 ms. The recorded end may lag behind the real flushed end,
+// but is never ahead of it: before a truncation below end, the lower value is written and synced.
 //
-// Changing any of this needs a new version and a new file in testdata.
+// Changing any of this requires a new version and a new golden file in testdata.
 const (
-	slotFile    = "flushed"
-	slotMagic   = 0x53464C53
-	slotVersion = 1
-	slotSize    = 64
-	slotCRC     = 60  // the checksum covers the bytes before it
-	slotStride  = 512 // from one slot to the next: a sector
-	slotPace    = time.Second
-	slotShare   = 4 // on a slow disk: a sync of the file is followed by none for so many times as long
+	checkpointFileName    = "flushed"
+	slotMagic             = 0x53464C53
+	slotVersion           = 1
+	slotSize              = 64
+	atSlotCRC             = 60  // the checksum covers the bytes before it
+	slotStride            = 512 // distance between the slots: one sector
+	minCheckpointInterval = time.Second
+	slowSyncBackoffFactor = 4 // after a slow sync, wait this many times its duration
 )
 
-// A slot is the contents of one slot of the flushed-end file.
-type slot struct {
-	sequence  uint64
-	end, from Offset
-	at        uint32
-	producers bool      // there may be some below from
-	digest    digest    // of the segment, below from
-	sums      indexSums // the checksums alone: of its index, below from
+// A checkpointSlot is the decoded contents of one slot of the flush checkpoint.
+type checkpointSlot struct {
+	sequence           uint64
+	end, recoveryPoint Offset
+	recoveryPos        uint32
+	hasProducers       bool          // there may be producer state below the recovery point
+	digest             segmentDigest // segment digest up to the recovery point
+	sums               indexSums     // index checksums up to the recovery point; the counts are unused
 }
 
-func appendSlot(b []byte, s slot) []byte {
+func appendSlot(b []byte, s checkpointSlot) []byte {
 	n := len(b)
 	b = binary.BigEndian.AppendUint32(b, slotMagic)
 	b = binary.BigEndian.AppendUint16(b, slotVersion)
 	b = binary.BigEndian.AppendUint16(b, s.flags())
 	b = binary.BigEndian.AppendUint64(b, s.sequence)
 	b = binary.BigEndian.AppendUint64(b, uint64(s.end))
-	b = binary.BigEndian.AppendUint64(b, uint64(s.from))
-	b = binary.BigEndian.AppendUint32(b, s.at)
-	b = binary.BigEndian.AppendUint32(b, s.digest.heads)
+	b = binary.BigEndian.AppendUint64(b, uint64(s.recoveryPoint))
+	b = binary.BigEndian.AppendUint32(b, s.recoveryPos)
+	b = binary.BigEndian.AppendUint32(b, s.digest.headersCRC)
 	b = binary.BigEndian.AppendUint64(b, uint64(s.digest.maxTime))
-	b = binary.BigEndian.AppendUint32(b, uint32(s.digest.maxAt))
+	b = binary.BigEndian.AppendUint32(b, uint32(s.digest.maxTimeOffset))
 	b = binary.BigEndian.AppendUint32(b, s.sums.entriesCRC)
 	b = binary.BigEndian.AppendUint32(b, s.sums.timesCRC)
 	return binary.BigEndian.AppendUint32(b, checksum(b[n:]))
 }
 
-const slotProducers = 1
+const slotFlagProducers = 1
 
-func (s slot) flags() uint16 {
-	if s.producers {
-		return slotProducers
+func (s checkpointSlot) flags() uint16 {
+	if s.hasProducers {
+		return slotFlagProducers
 	}
 	return 0
 }
 
-// errNoSlot says that a slot holds nothing to go by: it is torn, or was never
-// written.
+// errNoSlot means that a slot is torn, corrupt or has never been written.
 var errNoSlot = errors.New("log: no valid slot")
 
-func parseSlot(b []byte) (slot, error) {
+func parseSlot(b []byte) (checkpointSlot, error) {
 	if len(b) < slotSize || binary.BigEndian.Uint32(b) != slotMagic {
-		return slot{}, errNoSlot
+		return checkpointSlot{}, errNoSlot
 	}
-	if binary.BigEndian.Uint32(b[slotCRC:]) != checksum(b[:slotCRC]) {
-		return slot{}, errNoSlot
+	if binary.BigEndian.Uint32(b[atSlotCRC:]) != checksum(b[:atSlotCRC]) {
+		return checkpointSlot{}, errNoSlot
 	}
 	if binary.BigEndian.Uint16(b[4:]) > slotVersion {
-		return slot{}, fmt.Errorf("%s: %w", slotFile, ErrNewer)
+		return checkpointSlot{}, fmt.Errorf("%s: %w", checkpointFileName, ErrNewer)
 	}
-	s := slot{
-		sequence: binary.BigEndian.Uint64(b[8:]),
-		end:      Offset(binary.BigEndian.Uint64(b[16:])),
-		from:     Offset(binary.BigEndian.Uint64(b[24:])),
-		at:       binary.BigEndian.Uint32(b[32:]),
-		digest:   digest{binary.BigEndian.Uint32(b[36:]), int64(binary.BigEndian.Uint64(b[40:])), int32(binary.BigEndian.Uint32(b[48:]))},
-		sums:     indexSums{entriesCRC: binary.BigEndian.Uint32(b[52:]), timesCRC: binary.BigEndian.Uint32(b[56:])},
+	s := checkpointSlot{
+		sequence:      binary.BigEndian.Uint64(b[8:]),
+		end:           Offset(binary.BigEndian.Uint64(b[16:])),
+		recoveryPoint: Offset(binary.BigEndian.Uint64(b[24:])),
+		recoveryPos:   binary.BigEndian.Uint32(b[32:]),
+		digest:        segmentDigest{binary.BigEndian.Uint32(b[36:]), int64(binary.BigEndian.Uint64(b[40:])), int32(binary.BigEndian.Uint32(b[48:]))},
+		sums:          indexSums{entriesCRC: binary.BigEndian.Uint32(b[52:]), timesCRC: binary.BigEndian.Uint32(b[56:])},
 	}
 	flags := binary.BigEndian.Uint16(b[6:])
-	s.producers = flags&slotProducers != 0
-	if flags != s.flags() || s.sequence == 0 || s.from < 0 || s.end < s.from {
-		return slot{}, errNoSlot
+	s.hasProducers = flags&slotFlagProducers != 0
+	if flags != s.flags() || s.sequence == 0 || s.recoveryPoint < 0 || s.end < s.recoveryPoint {
+		return checkpointSlot{}, errNoSlot
 	}
 	return s, nil
 }
 
-// parseSlots returns the slot of a flushed-end file that counts.
-func parseSlots(b []byte) (slot, error) {
-	best := slot{}
+// parseSlots returns the newest valid slot of a flush checkpoint.
+func parseSlots(b []byte) (checkpointSlot, error) {
+	best := checkpointSlot{}
 	for i := range 2 {
 		at := i * slotStride
 		s, err := parseSlot(b[min(at, len(b)):])
 		switch {
 		case errors.Is(err, ErrNewer):
-			return slot{}, err
+			return checkpointSlot{}, err
 		case err == nil && s.sequence%2 == uint64(i) && s.sequence > best.sequence:
 			best = s
 		}
 	}
 	if best.sequence == 0 {
-		return slot{}, errNoSlot
+		return checkpointSlot{}, errNoSlot
 	}
 	return best, nil
 }
 
-// hasBadSlot reports whether one of the two has been damaged, or torn.
+// hasBadSlot reports whether either slot has been written but is torn or corrupt.
 func hasBadSlot(b []byte) bool {
 	for i := range 2 {
 		s := b[min(i*slotStride, len(b)):min(i*slotStride+slotSize, len(b))]
@@ -170,45 +167,49 @@ func hasBadSlot(b []byte) bool {
 	return false
 }
 
-// startSlot is the slot of a log that begins at an offset, and has no batch.
-func startSlot(at Offset) slot { return slot{end: at, from: at, digest: newDigest()} }
-
-// A slots is the open flushed-end file. It has one user at a time.
-type slots struct {
-	fsys FS
-	path string
-	file File // nil: closed; see shed.go
-	// again: last must be written once more before a sync of the file covers it.
-	again bool
-	// last was written last; it may be unsynced.
-	last slot
-	// synced is the sequence of the slot that was synced last, and syncedAt when.
-	synced   uint64
-	syncedAt time.Time
-	pace     time.Duration // to the next sync; less than slotPace means slotPace
-	// unsure is set while synced is only what was read: a process that died may
-	// have left it unsynced.
-	unsure bool
-	old    bool           // what was read may be older than the segments are
-	buf    [slotSize]byte // of what is written
+// initialSlot returns the slot of an empty log that starts at the given offset.
+func initialSlot(at Offset) checkpointSlot {
+	return checkpointSlot{end: at, recoveryPoint: at, digest: newDigest()}
 }
 
-// newSlots has the bytes of new files. All but the second slot are zeros.
-var newSlots = sync.Pool{New: func() any { return new([2 * slotStride]byte) }}
+// A checkpointFile reads and writes the flush checkpoint. It is not safe for concurrent use.
+type checkpointFile struct {
+	fsys FS
+	path string
+	file File // nil while closed; see detach
+	// needsRewrite is set if last must be written again before a sync can be trusted to cover it.
+	needsRewrite bool
+	// last is the most recently written slot, which may not be durable yet.
+	last checkpointSlot
+	// syncedSequence is the sequence of the last synced slot, and syncedAt the time of that sync.
+	syncedSequence uint64
+	syncedAt       time.Time
+	syncInterval   time.Duration // wait until the next sync, if above minCheckpointInterval
+	// maybeUnsynced is set from opening the file until its first sync. The slot that was read may
+	// exist only in the page cache, if the previous process crashed.
+	maybeUnsynced bool
+	maybeStale    bool           // the other slot was bad, so last may predate a compaction
+	buf           [slotSize]byte // encoding buffer
+}
 
-// createSlots makes the file with a first slot, and syncs it, but not its name.
-func createSlots(fsys FS, dir string, s slot, now time.Time) (*slots, error) {
-	path := filepath.Join(dir, slotFile)
+// checkpointBuffers pools the initial contents of new files. Only the second slot is ever written,
+// so the rest stays zero.
+var checkpointBuffers = sync.Pool{New: func() any { return new([2 * slotStride]byte) }}
+
+// createCheckpoint creates and syncs the file with s as its first slot. It does not sync the
+// directory.
+func createCheckpoint(fsys FS, dir string, s checkpointSlot, now time.Time) (*checkpointFile, error) {
+	path := filepath.Join(dir, checkpointFileName)
 	f, err := fsys.Create(path)
 	if err != nil {
 		return nil, err
 	}
-	w := &slots{fsys: fsys, path: path, file: f, last: s, syncedAt: now}
+	w := &checkpointFile{fsys: fsys, path: path, file: f, last: s, syncedAt: now}
 	w.last.sequence = 1
-	b := newSlots.Get().(*[2 * slotStride]byte)
+	b := checkpointBuffers.Get().(*[2 * slotStride]byte)
 	appendSlot(b[slotStride:slotStride], w.last)
 	_, err = f.WriteAt(b[:], 0)
-	newSlots.Put(b)
+	checkpointBuffers.Put(b)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -218,10 +219,10 @@ func createSlots(fsys FS, dir string, s slot, now time.Time) (*slots, error) {
 	return w, nil
 }
 
-// openSlots opens the file and reads the slot that counts. The error matches
-// fs.ErrNotExist, errNoSlot or ErrNewer.
-func openSlots(fsys FS, dir string, now time.Time) (*slots, error) {
-	path := filepath.Join(dir, slotFile)
+// openCheckpoint opens the file and reads its newest valid slot. Apart from I/O errors, it fails
+// with fs.ErrNotExist, errNoSlot or ErrNewer.
+func openCheckpoint(fsys FS, dir string, now time.Time) (*checkpointFile, error) {
+	path := filepath.Join(dir, checkpointFileName)
 	f, err := fsys.Open(path)
 	if err != nil {
 		return nil, err
@@ -235,27 +236,30 @@ func openSlots(fsys FS, dir string, now time.Time) (*slots, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &slots{fsys: fsys, path: path, file: f, last: s, synced: s.sequence, syncedAt: now, unsure: true, old: hasBadSlot(b[:n])}, nil
+	return &checkpointFile{
+		fsys: fsys, path: path, file: f, last: s, syncedSequence: s.sequence, syncedAt: now,
+		maybeUnsynced: true, maybeStale: hasBadSlot(b[:n]),
+	}, nil
 }
 
-// write puts s where the slot that was synced last is not.
-func (w *slots) write(s slot) error {
-	if err := w.settle(w.syncedAt); err != nil {
+// write assigns s the next sequence and writes it to the slot that was not synced last.
+func (w *checkpointFile) write(s checkpointSlot) error {
+	if err := w.syncIfRecovered(w.syncedAt); err != nil {
 		return err
 	}
 	s.sequence = w.last.sequence + 1
-	if s.sequence%2 == w.synced%2 {
+	if s.sequence%2 == w.syncedSequence%2 {
 		s.sequence++
 	}
-	if err := w.put(s); err != nil {
+	if err := w.writeSlot(s); err != nil {
 		return err
 	}
-	w.last, w.again = s, false
+	w.last, w.needsRewrite = s, false
 	return nil
 }
 
-// put writes s where it belongs.
-func (w *slots) put(s slot) error {
+// writeSlot writes s to the slot that its sequence selects, reopening the file if necessary.
+func (w *checkpointFile) writeSlot(s checkpointSlot) error {
 	if w.file == nil {
 		f, err := w.fsys.Open(w.path)
 		if err != nil {
@@ -267,96 +271,100 @@ func (w *slots) put(s slot) error {
 	return err
 }
 
-// letGo returns the file to be closed, if it is open. The next write opens it again. If the last
-// slot was not synced, it is written once more before the next sync. So if the disk loses it
-// while the file is closed, that does no harm.
-func (w *slots) letGo() []File {
+// detach returns the open file, if any, for the caller to close. The next write reopens it. An
+// unsynced slot is rewritten before the next sync, in case its writeback fails unnoticed while the
+// file is closed.
+func (w *checkpointFile) detach() []File {
 	if w.file == nil {
 		return nil
 	}
 	f := w.file
-	w.file, w.again = nil, w.again || w.pending()
+	w.file, w.needsRewrite = nil, w.needsRewrite || w.needsSync()
 	return []File{f}
 }
 
 // sync makes the last slot durable.
-func (w *slots) sync(now time.Time) error {
-	if !w.pending() {
+func (w *checkpointFile) sync(now time.Time) error {
+	if !w.needsSync() {
 		return nil
 	}
-	if w.unsure || w.again { // a sync of it may have failed: see opening.renew
-		if err := w.put(w.last); err != nil {
+	if w.maybeUnsynced || w.needsRewrite { // an earlier sync may have failed; see opener.rewriteUnsynced
+		if err := w.writeSlot(w.last); err != nil {
 			return err
 		}
 	}
 	if err := syncFile(w.file); err != nil {
 		return err
 	}
-	w.synced, w.syncedAt, w.unsure, w.again = w.last.sequence, now, false, false
+	w.syncedSequence, w.syncedAt, w.maybeUnsynced, w.needsRewrite = w.last.sequence, now, false, false
 	return nil
 }
 
-// settle makes sure that what was read at the start is what a crash would leave.
-func (w *slots) settle(now time.Time) error {
-	if !w.unsure {
+// syncIfRecovered makes the slot that was read from disk durable, unless the file has been synced
+// since it was opened.
+func (w *checkpointFile) syncIfRecovered(now time.Time) error {
+	if !w.maybeUnsynced {
 		return nil
 	}
 	return w.sync(now)
 }
 
-// isFound reports whether the file is as the log's Open has found it, and says that the log ends at
-// end with nothing to scan. Then all below end was synced before the slot was written. If a crash
-// takes the slot, the next Open finds the end by itself.
-func (w *slots) isFound(end Offset) bool {
-	return w.unsure && !w.again && w.synced == w.last.sequence && w.last.end == end && w.last.from == end
+// unchangedAt reports whether the file has not been written since it was opened, and has both its
+// flushed end and its recovery point at end. All data below end was then synced before the slot was
+// written, so if a crash loses the slot, the next Open finds the same end by scanning.
+func (w *checkpointFile) unchangedAt(end Offset) bool {
+	return w.maybeUnsynced && !w.needsRewrite && w.syncedSequence == w.last.sequence && w.last.end == end && w.last.recoveryPoint == end
 }
 
-// pending tells whether the last slot may be unsynced.
-func (w *slots) pending() bool { return w.unsure || w.synced != w.last.sequence }
-
-// due tells whether it has waited long enough.
-func (w *slots) due(now time.Time) bool {
-	return w.pending() && now.Sub(w.syncedAt) >= max(slotPace, w.pace)
+// needsSync reports whether the last slot may not be durable.
+func (w *checkpointFile) needsSync() bool {
+	return w.maybeUnsynced || w.syncedSequence != w.last.sequence
 }
 
-// settleTime is how long a system takes to write most of what a process has written to a file.
-// After that a sync costs little.
-const settleTime = 20 * time.Second
-
-// A lastCheckpoint is what a log remembers of a checkpoint.
-type lastCheckpoint struct {
-	at   time.Time
-	full Offset // all segments before the one that holds it were full
+// syncDue reports whether a sync is needed and the interval since the previous one has passed.
+func (w *checkpointFile) syncDue(now time.Time) bool {
+	return w.needsSync() && now.Sub(w.syncedAt) >= max(minCheckpointInterval, w.syncInterval)
 }
 
-// Checkpoint writes and syncs the record of the flushed end. [Log.Flush] syncs that record at
-// most once a second, so call Checkpoint when appends have stopped. After an error that does
-// not match [ErrFailed] the older record remains, and a later attempt may succeed.
+// writebackDelay is the time after which the operating system has usually written back most dirty
+// pages, so that a sync is cheap.
+const writebackDelay = 20 * time.Second
+
+// fullSegmentSync records when Checkpoint last synced full segments.
+type fullSegmentSync struct {
+	at         time.Time
+	activeBase Offset // the segments before the one containing this offset were full at the time
+}
+
+// Checkpoint writes and syncs the flush checkpoint. [Log.Flush] syncs it at most once a second, so
+// call Checkpoint when appends have stopped. After an error that does not match [ErrFailed], the
+// previous checkpoint remains valid and a retry may succeed.
 //
-// If the log is never flushed, call Checkpoint about twice a minute. It syncs the segments that
-// were full at an earlier call, at least 20 s ago. Most systems have written them by then. So
-// after the death of the process [Open] need not read them.
+// If the log is never flushed, call Checkpoint about twice a minute. It also syncs the segments
+// that were already full at a call at least 20 seconds earlier, which is cheap because most systems
+// have written them back by then. [Open] then need not scan them after a process crash.
 func (l *Log) Checkpoint() error {
-	if err := l.acquire(); err != nil {
+	if err := l.acquireBusy(); err != nil {
 		return err
 	}
-	defer l.release()
-	if l.slots == nil {
+	defer l.releaseBusy()
+	if l.checkpoint == nil {
 		return nil
 	}
-	if now, last := l.cfg.Now(), l.checkpoint; now.Sub(last.at) >= settleTime {
-		if err := l.flush(func() flushPlace { return l.takeFull(last.full) }); err != nil {
+	if now, last := l.cfg.Now(), l.lastFullSync; now.Sub(last.at) >= writebackDelay {
+		if err := l.flushSegments(func() logPosition { return l.collectFull(last.activeBase) }); err != nil {
 			return err
 		}
-		l.checkpoint = lastCheckpoint{now, l.ActiveBase()}
+		l.lastFullSync = fullSegmentSync{now, l.ActiveBase()}
 	}
-	if err := l.mark(false); err != nil {
+	if err := l.writeCheckpoint(false); err != nil {
 		return err
 	}
-	return l.syncSlots()
+	return l.syncCheckpoint()
 }
 
-// ActiveBase returns the first offset of the newest segment. It may overlap all other calls.
+// ActiveBase returns the base offset of the active segment, or 0 if there is none. It is safe for
+// concurrent use.
 func (l *Log) ActiveBase() Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -366,16 +374,16 @@ func (l *Log) ActiveBase() Offset {
 	return 0
 }
 
-// takeFull is takeDirty for the segments before the one that holds full. They are flushed
-// already, or full.
-func (l *Log) takeFull(full Offset) flushPlace {
+// collectFull is like collectDirty, but covers only the segments before the one that contains the
+// offset full.
+func (l *Log) collectFull(full Offset) logPosition {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := &l.flushing
+	w := &l.flushSet
 	w.dirty, w.files = w.dirty[:0], w.files[:0]
 	i := findSegment(l.state.segments, full)
 	if i < 1 || l.state.segments[i].base <= l.Flushed() {
-		return flushPlace{}
+		return logPosition{}
 	}
 	for _, s := range l.state.segments[:i] {
 		if s.dirty {

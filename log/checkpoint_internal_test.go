@@ -8,8 +8,8 @@ import (
 
 func FuzzSlots(f *testing.F) {
 	file := make([]byte, 2*slotStride)
-	appendSlot(file[:0], slot{sequence: 2, end: 5, from: 3, at: 9})
-	appendSlot(file[slotStride:slotStride], slot{sequence: 3, end: 6, from: 3, at: 9})
+	appendSlot(file[:0], checkpointSlot{sequence: 2, end: 5, recoveryPoint: 3, recoveryPos: 9})
+	appendSlot(file[slotStride:slotStride], checkpointSlot{sequence: 3, end: 6, recoveryPoint: 3, recoveryPos: 9})
 	f.Add(file)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := parseSlots(b)
@@ -24,16 +24,16 @@ func FuzzSlots(f *testing.F) {
 
 func TestASlotIsNeverWrittenOverTheOneThatCounts(t *testing.T) {
 	// Of the two slots one is always whole, whatever a crash does to the other.
-	w := slots{synced: 4, last: slot{sequence: 4}}
+	w := checkpointFile{syncedSequence: 4, last: checkpointSlot{sequence: 4}}
 	fsys := NewMemFS()
 	var err error
 	w.file, err = fsys.Create("flushed")
 	require.NoError(t, err)
 	for range 5 {
-		require.NoError(t, w.write(slot{}))
+		require.NoError(t, w.write(checkpointSlot{}))
 		require.EqualValues(t, 1, w.last.sequence%2)
 	}
 	require.NoError(t, w.sync(w.syncedAt))
-	require.NoError(t, w.write(slot{}))
+	require.NoError(t, w.write(checkpointSlot{}))
 	require.EqualValues(t, 0, w.last.sequence%2)
 }

@@ -7,47 +7,46 @@ import (
 	"time"
 )
 
-// A CompactConfig says how a log is compacted. Only UpTo is needed. The zero value of every
-// other field is its default.
+// CompactConfig configures a compaction pass. Only UpTo is required.
 type CompactConfig struct {
-	// UpTo is the offset up to which records may be compacted. A segment that reaches above it
-	// is left alone. For a replica, give the high watermark, because records above it may still
-	// be truncated.
+	// UpTo is the offset below which records may be compacted. A segment that extends beyond it is
+	// skipped. For a replica, pass the high watermark, because records above it may still be
+	// truncated.
 	//
 	// Zero means that nothing is compacted.
 	UpTo Offset
 
-	// MinLag is how long every record stays at least, even if a newer one has the same key.
+	// MinLag is the minimum time for which a record is kept, even if it has been superseded.
 	//
-	// Zero means no time.
+	// Zero means no minimum.
 	MinLag time.Duration
 
-	// TombstoneAge is how long a tombstone stays after the first pass over it. Readers that are
-	// slower may miss the deletion.
+	// TombstoneAge is how long a tombstone is kept after the first pass over it. A reader that lags
+	// by more than this may miss the deletion.
 	//
 	// Zero means 24 hours.
 	TombstoneAge time.Duration
 
-	// MinDirty says when a pass is worth its work. It is the share of bytes that no pass has
-	// covered yet, above 0 and up to 1.
+	// MinDirty is the fraction of the compactable bytes that must be uncompacted for a pass to run.
+	// It is greater than 0 and at most 1.
 	//
 	// Zero means 0.5.
 	MinDirty float64
 
-	// Memory limits the bytes in which a pass remembers keys, 24 for each. If they are full,
-	// the pass ends there, and the next one continues.
+	// Memory limits the size in bytes of the pass's key map, whose entries take 24 bytes each. If
+	// the map fills up, the pass ends at that offset and the next pass continues from there.
 	//
-	// Zero means 16 MiB, for about 500,000 keys. The smallest value is 48, for one key.
+	// Zero means 16 MiB, enough for about 500,000 keys. The minimum is 48, enough for one key.
 	Memory int
 
-	// Throttle is called after every few hundred thousand bytes that were read or written. It
-	// may sleep to slow the pass down, because the log stays usable meanwhile. If it returns an
-	// error, the pass ends.
+	// Throttle is called after every few hundred kilobytes read or written. It may sleep to slow
+	// the pass down, which does not block other users of the log. If it returns an error, the pass
+	// ends.
 	//
-	// Nil means full speed.
+	// Nil means no throttling.
 	Throttle func(ctx context.Context, bytes int) error
 
-	// MayMerge reports whether two small segments, given by their end offsets, may become one.
+	// MayMerge reports whether two small segments, identified by their end offsets, may be merged.
 	//
 	// Nil means that they always may.
 	MayMerge func(end, otherEnd Offset) bool
@@ -67,128 +66,127 @@ func (c CompactConfig) withDefaults() CompactConfig {
 	if c.Memory <= 0 {
 		c.Memory = 16 << 20
 	}
-	c.Memory = max(c.Memory, 2*keyEntrySize) // a pass that remembers no key would come nowhere
+	c.Memory = max(c.Memory, 2*keyEntrySize) // a pass needs at least one key to make progress
 	if c.Throttle == nil {
 		c.Throttle = func(context.Context, int) error { return nil }
 	}
 	return c
 }
 
-// A Compaction says what a pass has done.
+// Compaction reports the result of a compaction pass.
 type Compaction struct {
-	Ran bool // false: a pass was not worth its work
+	Ran bool // false if there was too little to compact
 
 	RecordsIn, RecordsOut int64
 	BytesIn, BytesOut     int64
-	Tombstones            int64 // removed tombstones
+	Tombstones            int64 // number of tombstones removed
 
-	// CleanTo is the offset below which the pass has seen every key. Below it, each key has
-	// only its newest record from below it.
+	// CleanTo is the offset below which the pass has seen every key. Among the records below it,
+	// only the newest one of each key remains.
 	CleanTo Offset
-	// More says that the keys did not all fit into memory. Then another pass is worth its work
-	// at once.
+	// More is true if the key map filled up, in which case another pass should run immediately.
 	More bool
 }
 
-// errMoved ends a look at segments that are not there any more.
-var errMoved = errors.New("log: cut or compacted while it was read")
+// errSegmentChanged aborts a compaction pass or a timestamp lookup whose segments were truncated,
+// replaced or removed concurrently.
+var errSegmentChanged = errors.New("log: cut or compacted while it was read")
 
-// Compact makes one pass over the full segments below UpTo, if that is worth its work. It keeps
-// the newest record of each key, and removes old tombstones. Offsets do not change. format.go
-// says what takes the place of removed records. After a crash at any moment, each segment is
-// either unchanged or completely compacted.
+// Compact runs one compaction pass over the full segments below cfg.UpTo, if enough of them is
+// uncompacted or a tombstone has expired. It keeps the newest record of each key and removes
+// expired tombstones. Records keep their offsets, and batches without records cover the removed
+// ranges. After a crash, each segment is either unchanged or completely compacted.
 //
-// Calls of Compact must not overlap each other. They may overlap all other calls. If ctx ends
-// or the log is truncated, the pass stops without harm, and the next pass starts again.
+// Calls to Compact must not run concurrently with each other, but may with all other methods. If
+// ctx is done or the log is truncated, the pass stops safely and the next pass starts over.
 //
-// After [Log.Close] a running Compact ends soon. Do not open the directory again before it has
-// returned.
+// A running Compact returns soon after [Log.Close]. Do not reopen the directory until it has.
 func (l *Log) Compact(ctx context.Context, now time.Time, cfg CompactConfig) (Compaction, error) {
-	p := pass{l: l, ctx: ctx, cfg: cfg.withDefaults(), now: now.UnixMilli()}
-	if err := l.acquire(); err != nil {
+	p := compactPass{l: l, ctx: ctx, cfg: cfg.withDefaults(), now: now.UnixMilli()}
+	if err := l.acquireBusy(); err != nil {
 		return Compaction{}, err
 	}
 	p.bounds = l.bounds
-	l.release()
+	l.releaseBusy()
 	err := p.run()
-	if errors.Is(err, errMoved) {
+	if errors.Is(err, errSegmentChanged) {
 		err = nil
 	}
-	return p.done, err
+	return p.result, err
 }
 
-// A pass is one compaction under way.
-type pass struct {
-	l      *Log
-	ctx    context.Context
-	cfg    CompactConfig
-	now    int64
-	bounds bounds // as they were at the start
-	cuts   int
-	done   Compaction
+// A compactPass holds the state of one call to Compact.
+type compactPass struct {
+	l           *Log
+	ctx         context.Context
+	cfg         CompactConfig
+	now         int64
+	bounds      bounds // as of the start of the pass
+	truncations int
+	result      Compaction
 }
 
-func (p *pass) run() error {
+func (p *compactPass) run() error {
 	policy := compactPolicy{
 		segmentBytes: p.l.cfg.SegmentBytes, minLag: p.cfg.MinLag.Milliseconds(), dirtyRatio: p.cfg.MinDirty,
 		mayMerge: p.cfg.MayMerge,
 	}
-	p.cuts = p.l.cuts()
-	segments, described, err := p.survey()
+	p.truncations = p.l.truncations()
+	segments, described, err := p.listSegments()
 	if err != nil {
 		return err
 	}
 	chosen := policy.compactable(described, p.cfg.UpTo, p.now)
-	if !policy.pays(chosen, p.bounds.cleaned, p.bounds.horizon, p.now) {
+	if !policy.worthwhile(chosen, p.bounds.compactedBelow, p.bounds.nextHorizon, p.now) {
 		return nil
 	}
-	p.done.Ran = true
+	p.result.Ran = true
 	segments = segments[:len(chosen)]
-	keys, err := p.cover(segments, chosen)
+	keys, err := p.buildKeyMap(segments, chosen)
 	if err != nil {
 		return err
 	}
-	c := compaction{
+	c := compactParams{
 		keys: keys, now: p.now, tombstoneAge: p.cfg.TombstoneAge.Milliseconds(), limit: MaxInflatedBytes,
-		isLast: p.l.producers.holdsLast,
+		isProducersLast: p.l.producers.isLastBatch,
 	}
 	total := compactStats{nextHorizon: noHorizon}
-	for _, g := range policy.groups(chosen, keys.end) {
-		run := segments[:len(g)]
+	for _, g := range policy.mergeGroups(chosen, keys.end) {
+		group := segments[:len(g)]
 		segments = segments[len(g):]
-		stats, err := p.rewrite(c, run, g[len(g)-1].end)
+		stats, err := p.rewriteGroup(c, group, g[len(g)-1].end)
 		if err != nil {
 			return err
 		}
 		total.add(stats)
 	}
-	p.note(total, keys.end)
-	return p.finish(keys.end, total.nextHorizon)
+	p.setResult(total, keys.end)
+	return p.saveProgress(keys.end, total.nextHorizon)
 }
 
-func (p *pass) note(s compactStats, end Offset) {
-	p.done.RecordsIn, p.done.RecordsOut = s.recordsIn, s.recordsOut
-	p.done.BytesIn, p.done.BytesOut = s.bytesIn, s.bytesOut
-	p.done.Tombstones, p.done.CleanTo = s.tombstones, end
+func (p *compactPass) setResult(s compactStats, end Offset) {
+	p.result.RecordsIn, p.result.RecordsOut = s.recordsIn, s.recordsOut
+	p.result.BytesIn, p.result.BytesOut = s.bytesIn, s.bytesOut
+	p.result.Tombstones, p.result.CleanTo = s.tombstones, end
 }
 
-// finish makes durable how far the pass came.
-func (p *pass) finish(end Offset, horizon int64) error {
-	if err := p.l.acquire(); err != nil {
+// saveProgress durably records the offset that the pass has reached and the next delete horizon.
+func (p *compactPass) saveProgress(end Offset, horizon int64) error {
+	if err := p.l.acquireBusy(); err != nil {
 		return err
 	}
-	defer p.l.release()
-	if p.l.cuts() != p.cuts {
-		return errMoved
+	defer p.l.releaseBusy()
+	if p.l.truncations() != p.truncations {
+		return errSegmentChanged
 	}
 	b := p.l.bounds
-	b.cleaned, b.horizon = end, horizon
+	b.compactedBelow, b.nextHorizon = end, horizon
 	return p.l.saveBounds(b)
 }
 
-// survey returns the segments, and what the choice of them goes by.
-func (p *pass) survey() ([]*segment, []compactSegment, error) {
-	segments, sizes, times, err := p.l.survey()
+// listSegments returns the log's segments, and a description of each for the compactPolicy.
+func (p *compactPass) listSegments() ([]*segment, []compactSegment, error) {
+	segments, sizes, times, err := p.l.segmentStats()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -203,19 +201,19 @@ func (p *pass) survey() ([]*segment, []compactSegment, error) {
 	return segments, described, nil
 }
 
-// cover reads the keys of what no pass has seen yet, as far as memory goes.
-func (p *pass) cover(segments []*segment, chosen []compactSegment) (*keyMap, error) {
+// buildKeyMap reads the keys of the uncompacted part of the chosen segments, until the map is full.
+func (p *compactPass) buildKeyMap(segments []*segment, chosen []compactSegment) (*keyMap, error) {
 	last := chosen[len(chosen)-1].end
-	keys := newKeyMap(p.cfg.Memory, max(p.bounds.cleaned, segments[0].base), last)
-	keys.inflating = p.l.cfg.Memory.inflating
+	keys := newKeyMap(p.cfg.Memory, max(p.bounds.compactedBelow, segments[0].base), last)
+	keys.inflateBudget = p.l.cfg.Memory.inflateBudget
 	for i, s := range segments {
 		if chosen[i].end <= keys.end {
 			continue
 		}
 		full := false
-		err := p.walk(s, func(b Batch) (err error) {
+		err := p.forEachBatch(s, func(b Batch) (err error) {
 			if b.Next() > keys.end && !full {
-				full, err = keys.cover(b, MaxInflatedBytes)
+				full, err = keys.addBatch(b, MaxInflatedBytes)
 			}
 			return err
 		})
@@ -223,42 +221,43 @@ func (p *pass) cover(segments []*segment, chosen []compactSegment) (*keyMap, err
 			return nil, err
 		}
 		if full {
-			p.done.More = keys.end > keys.start
+			p.result.More = keys.end > keys.start
 			break
 		}
 	}
 	return keys, nil
 }
 
-// walk gives each batch of a segment, which holds until the next one.
-func (p *pass) walk(s *segment, each func(Batch) error) error {
+// forEachBatch calls each for every batch of a segment, throttling as it goes. A batch is valid
+// only during the call.
+func (p *compactPass) forEachBatch(s *segment, each func(Batch) error) error {
 	l := p.l
 	l.mu.Lock()
-	if l.state.cuts != p.cuts || s.dead {
+	if l.state.truncations != p.truncations || s.dead {
 		l.mu.Unlock()
-		return errMoved
+		return errSegmentChanged
 	}
 	s.pin()
 	e := l.state.epochs
 	l.mu.Unlock()
-	defer l.done(s)
-	file, size, err := l.open(s)
+	defer l.unpin(s)
+	file, size, err := l.openPinned(s)
 	if err != nil {
 		return err
 	}
-	w := newWalk(file, size, s.base, e)
-	told := int64(0)
+	w := newBatchWalker(file, size, s.base, e)
+	throttledPos := int64(0)
 	for w.pos < size {
-		b, err := w.step()
+		b, err := w.nextBatch()
 		if err != nil {
-			return place(err, s.name(), w.pos, w.next)
+			return withLocation(err, s.name(), w.pos, w.next)
 		}
 		if err := each(b); err != nil {
-			return place(err, s.name(), w.pos-int64(len(b)), b.First())
+			return withLocation(err, s.name(), w.pos-int64(len(b)), b.First())
 		}
-		if n := w.pos - told; n >= scanStep || w.pos == size {
-			told = w.pos
-			if err := p.pause(int(n)); err != nil {
+		if n := w.pos - throttledPos; n >= scanBufferSize || w.pos == size {
+			throttledPos = w.pos
+			if err := p.throttle(int(n)); err != nil {
 				return err
 			}
 		}
@@ -266,34 +265,34 @@ func (p *pass) walk(s *segment, each func(Batch) error) error {
 	return nil
 }
 
-// pause lets others have the disk.
-func (p *pass) pause(bytes int) error {
+// throttle checks for cancellation and calls the Throttle callback.
+func (p *compactPass) throttle(bytes int) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
 	return p.cfg.Throttle(p.ctx, bytes)
 }
 
-// A compactSegment is what the choice of what to compact looks at in a segment.
+// A compactSegment describes a segment to the compactPolicy.
 type compactSegment struct {
 	base, end    Offset
 	size         int64 // bytes
 	maxTimestamp int64 // milliseconds since the Unix epoch
 }
 
-// A compactPolicy says what a log compacts, and when that pays.
+// A compactPolicy decides which segments to compact and merge, and whether a pass is worthwhile.
 type compactPolicy struct {
-	segmentBytes int64   // what segments become when they are merged, at most
-	minLag       int64   // milliseconds for which a record is not compacted
-	dirtyRatio   float64 // the share of bytes not compacted yet at which a pass pays
+	segmentBytes int64   // maximum size of a merged segment
+	minLag       int64   // minimum age of a compactable record, in milliseconds
+	dirtyRatio   float64 // minimum fraction of uncompacted bytes
 
 	mayMerge func(end, otherEnd Offset) bool // nil means always
 }
 
-// compactable returns the oldest segments, up to the first that must be left
-// alone: the active one, which is the last one given; one that holds an offset at
-// or above upTo, since what is not committed may yet be cut; one with a record
-// younger than the minimum lag, by which a reader is promised to see every record.
+// compactable returns the longest prefix of segments that may be compacted. It excludes the last
+// segment, which is the active one, any segment with an offset at or above upTo, which may still be
+// truncated, and any segment with a record younger than minLag, within which readers are guaranteed
+// to see every record.
 func (p compactPolicy) compactable(segments []compactSegment, upTo Offset, now int64) []compactSegment {
 	for i, s := range segments {
 		young := p.minLag > 0 && s.maxTimestamp > now-p.minLag
@@ -304,10 +303,9 @@ func (p compactPolicy) compactable(segments []compactSegment, upTo Offset, now i
 	return nil
 }
 
-// pays tells whether a pass over compactable segments is worth its reading and
-// writing: enough of them lies above the end of the last pass, cleanTo, or a
-// tombstone is due, as the statistics of that pass have it.
-func (p compactPolicy) pays(segments []compactSegment, cleanTo Offset, nextHorizon, now int64) bool {
+// worthwhile reports whether a pass over the compactable segments justifies its I/O: either enough
+// of their bytes lie above cleanTo, where the last pass ended, or a tombstone's horizon has passed.
+func (p compactPolicy) worthwhile(segments []compactSegment, cleanTo Offset, nextHorizon, now int64) bool {
 	var dirty, all int64
 	for _, s := range segments {
 		all += s.size
@@ -321,11 +319,11 @@ func (p compactPolicy) pays(segments []compactSegment, cleanTo Offset, nextHoriz
 	return dirty > 0 && float64(dirty) >= p.dirtyRatio*float64(all) || nextHorizon <= now
 }
 
-// groups returns the segments that a pass rewrites, which are those that begin
-// below end, as runs of neighbours, oldest first. Each run becomes one segment.
-// A run of several stays within the size of a segment and the reach of an index
-// entry; horizons may make what comes out a little larger.
-func (p compactPolicy) groups(segments []compactSegment, end Offset) [][]compactSegment {
+// mergeGroups divides the segments that begin below end into groups of adjacent segments, oldest
+// first. Each group is rewritten into one segment. A group of several segments stays within the
+// segment size and the offset range of an index entry, although adding delete horizons may make the
+// output slightly larger.
+func (p compactPolicy) mergeGroups(segments []compactSegment, end Offset) [][]compactSegment {
 	var groups [][]compactSegment
 	first, size := 0, int64(0)
 	for i, s := range segments {

@@ -6,36 +6,35 @@ import (
 	"math/bits"
 )
 
-// A keyMap holds the last offset of each key in a range of offsets. Compaction looks up each
-// record in it. If the map has the record's key at a higher offset, the record is superseded.
+// A keyMap maps each key in a range of offsets to its last offset. A record is superseded if the
+// map has a higher offset for its key.
 //
-// The map stores a hash of 128 bits instead of the key, so that an entry takes 24 bytes however
-// long the key is. If two keys had the same hash, a record would be lost. Each map draws new
-// seeds, which never leave it, so that a client cannot choose such keys. For a hundred million
-// keys, the probability of such a pair by chance is below 2^-75. The map allocates all its
-// memory at the start.
+// The map stores a 128-bit hash instead of the key, so an entry takes 24 bytes however long the key
+// is. A hash collision would lose a record, so each map uses new, secret random seeds, which keeps
+// clients from constructing collisions. For a hundred million keys, the probability of an
+// accidental collision is below 2^-75. All memory is allocated up front.
 type keyMap struct {
-	// The range covered. It begins where the log is not compacted yet, and may
-	// end within a batch, where the map was full.
+	// [start, end) is the range of offsets in the map. It starts at the first uncompacted offset,
+	// and may end inside a batch if the map filled up there.
 	start, end Offset
 
 	seeds   [2]maphash.Seed
 	entries []keyEntry // open addressing, linear probing
 	used    int
-	room    int // entries that may be used: three quarters, so that a probe is short
+	maxKeys int // three quarters of entries, to keep probe sequences short
 
-	inflating *inflateBudget // for all batches of the compaction
+	inflateBudget *inflateBudget // decompression budget for the whole pass
 }
 
 type keyEntry struct {
 	hash [2]uint64
-	next Offset // one past the last offset of the key; 0: the entry is free
+	next Offset // last offset of the key plus 1, or 0 if the entry is free
 }
 
 const keyEntrySize = 24
 
-// newKeyMap returns a map of at most limit bytes for the keys from start on. It
-// takes no more than upTo-start records can need.
+// newKeyMap returns an empty map of at most limit bytes for the keys from start on. It allocates no
+// more than upTo-start records could need.
 func newKeyMap(limit int, start, upTo Offset) *keyMap {
 	slots := int64(max(limit, 0) / keyEntrySize)
 	if span := int64(max(upTo-start, 0)); span < slots {
@@ -45,19 +44,17 @@ func newKeyMap(limit int, start, upTo Offset) *keyMap {
 		start: start, end: start,
 		seeds:   [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
 		entries: make([]keyEntry, slots),
-		room:    int(slots * 3 / 4),
+		maxKeys: int(slots * 3 / 4),
 	}
 }
 
-// cover adds the keys of the batch that holds the end of the range, and moves the end behind
-// that batch. If the map has no room for all keys, full is true, and the range ends within the
-// batch or before it. Then the pass compacts the log up to there, and the next pass continues
-// from there.
+// addBatch adds the keys of b, which must contain m.end, and advances m.end past it. If the map
+// fills up, full is true and m.end stops at the first record that did not fit. The pass then
+// compacts up to there, and the next pass continues.
 //
-// A transactional batch supersedes nothing, because the log does not know which transactions
-// were aborted. Control records have no user keys. limit bounds the inflated records of a
-// compressed batch, in bytes.
-func (m *keyMap) cover(b Batch, limit int) (full bool, err error) {
+// Transactional batches supersede nothing, because the log does not know which transactions were
+// aborted, and control records have no user keys. limit is the maximum decompressed size of b.
+func (m *keyMap) addBatch(b Batch, limit int) (full bool, err error) {
 	if err := b.Check(); err != nil {
 		return false, err
 	}
@@ -68,15 +65,15 @@ func (m *keyMap) cover(b Batch, limit int) (full bool, err error) {
 		m.end = b.Next()
 		return false, nil
 	}
-	err = m.inflating.withRecords(context.Background(), b, limit, func(records []byte) (err error) {
-		full, err = m.coverRecords(b, records)
+	err = m.inflateBudget.withRecords(context.Background(), b, limit, func(records []byte) (err error) {
+		full, err = m.addRecords(b, records)
 		return err
 	})
 	return full, err
 }
 
-// coverRecords is cover for the decompressed records of b.
-func (m *keyMap) coverRecords(b Batch, records []byte) (full bool, err error) {
+// addRecords implements addBatch for the decompressed records of b.
+func (m *keyMap) addRecords(b Batch, records []byte) (full bool, err error) {
 	start := m.end
 	for r, err := range recordHeads(b, records) {
 		switch {
@@ -93,8 +90,8 @@ func (m *keyMap) coverRecords(b Batch, records []byte) (full bool, err error) {
 	return false, nil
 }
 
-// put notes that key has a record at off. It is false, and nothing has changed,
-// if the map has no room for one more key.
+// put records that key occurs at off. It returns false, changing nothing, if the key is new and the
+// map is full.
 func (m *keyMap) put(key []byte, off Offset) bool {
 	hash := m.hash(key)
 	e := m.probe(hash)
@@ -104,7 +101,7 @@ func (m *keyMap) put(key []byte, off Offset) bool {
 	case e.next != 0:
 		e.next = max(e.next, off+1)
 		return true
-	case m.used == m.room:
+	case m.used == m.maxKeys:
 		return false
 	}
 	*e = keyEntry{hash: hash, next: off + 1}
@@ -125,8 +122,8 @@ func (m *keyMap) hash(key []byte) [2]uint64 {
 	return [2]uint64{maphash.Bytes(m.seeds[0], key), maphash.Bytes(m.seeds[1], key)}
 }
 
-// probe returns the entry of a hash, or the free one that it would take: there
-// always is one, unless the map has no entries at all.
+// probe returns the entry for hash, or the free entry where it belongs. It returns nil only if the
+// map has no entries at all.
 func (m *keyMap) probe(hash [2]uint64) *keyEntry {
 	if len(m.entries) == 0 {
 		return nil

@@ -108,7 +108,7 @@ func splitRecord(r string) (key, value []byte) {
 func TestKeyMapCoversARange(t *testing.T) {
 	m := newKeyMap(1<<10, 1, 100)
 	cover := func(b Batch) bool {
-		full, err := m.cover(b, 1<<20)
+		full, err := m.addBatch(b, 1<<20)
 		require.NoError(t, err)
 		return full
 	}
@@ -130,18 +130,18 @@ func TestKeyMapCoversARange(t *testing.T) {
 	require.EqualValues(t, 10, m.end)
 	require.Equal(t, []Offset{-1, 4, 5, -1}, []Offset{find("before"), find("a"), find("b"), find("c")})
 
-	_, err := m.cover(keyed(11, 1, 0, "a=5"), 1<<20)
+	_, err := m.addBatch(keyed(11, 1, 0, "a=5"), 1<<20)
 	require.ErrorIs(t, err, ErrCorrupt, "a hole")
-	_, err = m.cover(keyed(8, 1, 0, "a=5"), 1<<20)
+	_, err = m.addBatch(keyed(8, 1, 0, "a=5"), 1<<20)
 	require.ErrorIs(t, err, ErrCorrupt, "a batch that is covered already")
 	damaged := keyed(10, 1, 0, "a=5")
 	damaged[BatchOverhead+5] ^= 1
-	_, err = m.cover(damaged, 1<<20)
+	_, err = m.addBatch(damaged, 1<<20)
 	require.ErrorIs(t, err, ErrCorrupt)
 	for _, codec := range []byte{5, 7} {
 		b := keyed(10, 1, 0, "a=5")
 		b[atAttrs+1] = codec
-		_, err = m.cover(reseal(b), 1<<20)
+		_, err = m.addBatch(reseal(b), 1<<20)
 		require.ErrorIs(t, err, ErrUnsupported, "codec %d", codec)
 	}
 	require.Equal(t, []Offset{10, 4}, []Offset{m.end, find("a")}, "what is refused covers nothing")
@@ -150,7 +150,7 @@ func TestKeyMapCoversARange(t *testing.T) {
 func TestKeyMapEndsWhereItIsFull(t *testing.T) {
 	m := newKeyMap(4*keyEntrySize, 0, 100) // room for three
 	b := keyed(0, 1, 0, "a=1", "b=1", "a=2", "c=1", "b=2", "d=1", "a=3")
-	full, err := m.cover(b, 1<<20)
+	full, err := m.addBatch(b, 1<<20)
 	require.NoError(t, err)
 	require.True(t, full)
 	require.EqualValues(t, 5, m.end)
@@ -159,7 +159,7 @@ func TestKeyMapEndsWhereItIsFull(t *testing.T) {
 
 	// The next pass goes on within the batch.
 	m = newKeyMap(4*keyEntrySize, m.end, 100)
-	full, err = m.cover(b, 1<<20)
+	full, err = m.addBatch(b, 1<<20)
 	require.NoError(t, err)
 	require.False(t, full)
 	require.EqualValues(t, 7, m.end)
@@ -167,7 +167,7 @@ func TestKeyMapEndsWhereItIsFull(t *testing.T) {
 	require.False(t, ok)
 
 	m = newKeyMap(0, 0, 100)
-	full, err = m.cover(b, 1<<20)
+	full, err = m.addBatch(b, 1<<20)
 	require.NoError(t, err)
 	require.True(t, full)
 	require.Zero(t, m.end)

@@ -126,10 +126,10 @@ func (c *compacted) compact() {
 		return
 	}
 	upTo := views[len(views)-1].end
-	pass := compaction{
+	pass := compactParams{
 		keys: newKeyMap(rapid.IntRange(2, 20).Draw(c.T, "keys")*keyEntrySize, c.cleanTo, upTo),
 		now:  c.now, tombstoneAge: testAge, limit: 1 << 20,
-		isLast: func(b Batch) bool {
+		isProducersLast: func(b Batch) bool {
 			last, ok := c.last[b.ProducerID()]
 			return ok && last == b.Last()
 		},
@@ -138,13 +138,13 @@ func (c *compacted) compact() {
 		if b.Next() <= c.cleanTo || b.First() >= upTo {
 			continue
 		}
-		full, err := pass.keys.cover(b, 1<<20)
+		full, err := pass.keys.addBatch(b, 1<<20)
 		require.NoError(c, err)
 		if full {
 			break
 		}
 	}
-	groups := c.policy.groups(views, pass.keys.end)
+	groups := c.policy.mergeGroups(views, pass.keys.end)
 	whole := true
 	stats := compactStats{nextHorizon: noHorizon}
 	for i, g := range groups { // those before are one segment each by now
@@ -163,7 +163,7 @@ func (c *compacted) compact() {
 }
 
 // rewrite puts one segment in the place of those from at on.
-func (c *compacted) rewrite(pass compaction, at int, group []compactSegment) compactStats {
+func (c *compacted) rewrite(pass compactParams, at int, group []compactSegment) compactStats {
 	size := int64(0)
 	for _, g := range group {
 		size += g.size
@@ -236,7 +236,7 @@ func (c *compacted) check() {
 }
 
 // checkClean looks at what must be gone below the end of a pass.
-func (c *compacted) checkClean(pass compaction) {
+func (c *compacted) checkClean(pass compactParams) {
 	newest := map[string]Offset{}
 	for _, r := range c.written[:pass.keys.end] {
 		if r.Key != nil {
@@ -251,7 +251,7 @@ func (c *compacted) checkClean(pass compaction) {
 			}
 			require.Equal(c, newest[string(r.Key)], r.Offset, "%q comes again", r.Key)
 			if r.Value == nil {
-				require.NotZero(c, b.Attributes()&attrHorizon)
+				require.NotZero(c, b.Attributes()&attrDeleteHorizon)
 				require.Greater(c, b.BaseTimestamp(), c.now, "tombstone %d is due", r.Offset)
 				pending = min(pending, b.BaseTimestamp())
 			}

@@ -55,7 +55,7 @@ func TestWhetherAPassPays(t *testing.T) {
 		"nothing new, none due yet":       {segments, 0.5, 30, 5001, false},
 	} {
 		p := compactPolicy{dirtyRatio: c.ratio}
-		require.Equal(t, c.want, p.pays(c.segments, c.cleanTo, c.horizon, 5000), name)
+		require.Equal(t, c.want, p.worthwhile(c.segments, c.cleanTo, c.horizon, 5000), name)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestNeighboursAreMergedUpToASegment(t *testing.T) {
 		p := compactPolicy{segmentBytes: 100}
 		var got []int
 		var all []compactSegment
-		for _, g := range p.groups(c.segments, c.end) {
+		for _, g := range p.mergeGroups(c.segments, c.end) {
 			got, all = append(got, len(g)), append(all, g...)
 		}
 		require.Equal(t, c.want, got, name)

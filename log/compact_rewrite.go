@@ -7,63 +7,63 @@ import (
 	"math"
 )
 
-// Compaction keeps the last record of each key (KIP-534). It rewrites the log, and the
-// remaining records keep their offsets. A pass has three steps:
+// compactParams holds the inputs for rewriting batches in one compaction pass.
 //
-//  1. It covers the part of the log that is not compacted yet with a [keyMap].
-//  2. It rewrites everything from the start of the log to the end of that map, group by group,
-//     oldest first. Each group durably replaces its originals before the next group does. So a
-//     tombstone is removed only after the records that it deletes, because they lie before it.
-//  3. The log is now compacted up to the end of the map. The next pass begins there.
+// Compaction keeps the last record of each key (KIP-534), at its original offset. A pass has three
+// steps:
 //
-// A record without a key stays, because nothing says which record supersedes it. A tombstone
-// supersedes earlier records like any value. The first pass over a tombstone sets a delete
-// horizon in the header of its batch. A pass at or after that time removes the tombstone. If a
-// reader gets from the deleted record to the tombstone before that time, it misses no deletion.
-// A replica may be slower: see compactStats.removedBelow.
+//  1. It builds a [keyMap] of the uncompacted part of the log.
+//  2. It rewrites everything from the start of the log to the end of that map, one group of
+//     segments at a time, oldest first. Each group durably replaces its originals before the next
+//     one does, so a tombstone is removed only after the earlier records that it deletes.
+//  3. It records the end of the map, where the next pass begins.
 //
-// Offsets have no holes. If all records of a batch are removed, a filler covers its offsets:
-// see filler.go.
-type compaction struct {
+// Records without a key are kept, because nothing supersedes them. A tombstone supersedes earlier
+// records like any other value. The first pass over a tombstone stores a delete horizon in its
+// batch header, and a pass at or after that time removes it. A reader that gets from a record to
+// its tombstone before the horizon misses no deletion. For slower replicas, see
+// compactStats.removedBelow.
+//
+// The offset ranges of batches stay contiguous: if all records of a batch are removed, a [filler]
+// covers its offsets.
+type compactParams struct {
 	keys *keyMap
 	now  int64 // milliseconds since the Unix epoch
 
-	// tombstoneAge is how long a tombstone stays after the first pass over it, in
-	// milliseconds.
+	// tombstoneAge is how long a tombstone is kept after the first pass over it, in milliseconds.
 	tombstoneAge int64
 
-	// isLast tells whether a batch is the last one of a producer that is still
-	// active: it stays, if without records, since recovery learns from it which
-	// sequence comes next. Nil means that no producer is active.
-	isLast func(Batch) bool
+	// isProducersLast reports whether a batch is the last one of an active producer. The header of
+	// such a batch is kept even if its records are not, because recovery derives the producer's
+	// next sequence from it. Nil means that no producer is active.
+	isProducersLast func(Batch) bool
 
-	// limit is how many bytes of records a batch may hold, inflated. No batch is
-	// made longer than that.
+	// limit is the maximum decompressed size of a batch's records. Rewriting never grows a batch
+	// beyond it.
 	limit int
 }
 
-// compactStats says what a pass has done, or a part of it.
+// compactStats holds the statistics of a pass, or of one group in it.
 type compactStats struct {
 	recordsIn, recordsOut int64
 	bytesIn, bytesOut     int64
 
-	changed    bool  // what came out is not what went in
+	changed    bool  // the output differs from the input
 	tombstones int64 // removed because their horizon has passed
 
-	// removedBelow is one past the last of those tombstones, or 0 if there is none. If a
-	// replica's log ends below it, the replica may have records that these tombstones deleted.
-	// It will never see the tombstones, so it must rebuild its log. So removedBelow must be
-	// durable before the rewritten segments replace their originals.
+	// removedBelow is the offset after the last removed tombstone, or 0 if there is none. A replica
+	// whose log ends below it may hold records that those tombstones deleted. It will never see the
+	// tombstones, so it must rebuild its log. removedBelow must therefore be durable before the
+	// rewritten segments replace their originals.
 	removedBelow Offset
 
-	// nextHorizon is the earliest time at which another pass can remove a
-	// tombstone; noHorizon if there is none to remove.
+	// nextHorizon is the earliest time at which another pass can remove a tombstone, or noHorizon.
 	nextHorizon int64
 }
 
 const noHorizon int64 = math.MaxInt64
 
-// add takes in what another part of the pass has done.
+// add merges o into s.
 func (s *compactStats) add(o compactStats) {
 	s.recordsIn += o.recordsIn
 	s.recordsOut += o.recordsOut
@@ -75,37 +75,35 @@ func (s *compactStats) add(o compactStats) {
 	s.nextHorizon = min(s.nextHorizon, o.nextHorizon)
 }
 
-// A rewriter rewrites the batches of adjacent segments into those of one. It
-// holds one batch and a filler, whatever their number.
+// A rewriter turns the batches of adjacent segments into those of one compacted segment. It
+// streams, buffering at most one batch and one filler.
 type rewriter struct {
-	compaction
-	stats compactStats
-	size  int64 // bytes of the batches that are to come in all
-	room  int64 // bytes that horizons may let what comes out grow to
+	compactParams
+	stats         compactStats
+	inputSize     int64 // total size of the input batches
+	maxOutputSize int64 // size to which delete horizons may grow the output
 
-	next   Offset // what the next batch begins with
-	epoch  Epoch  // of the last one
+	next   Offset // expected first offset of the next batch
+	epoch  Epoch  // epoch of the previous batch
 	filler filler
 
-	kept, shifted []byte // records, kept from batch to batch for their memory
+	keptBuf, shiftedBuf []byte // record buffers, reused between batches
 }
 
-// newRewriter returns a rewriter of the batches from first on, which are size
-// bytes in all.
-func newRewriter(c compaction, first Offset, size int64) *rewriter {
+// newRewriter returns a rewriter for size bytes of batches that start at offset first.
+func newRewriter(c compactParams, first Offset, size int64) *rewriter {
 	return &rewriter{
-		compaction: c, next: first, epoch: NoEpoch, size: size,
-		stats: compactStats{nextHorizon: noHorizon},
-		room:  math.MaxInt32, // an index entry must be able to say where a batch lies
+		compactParams: c, next: first, epoch: NoEpoch, inputSize: size,
+		stats:         compactStats{nextHorizon: noHorizon},
+		maxOutputSize: math.MaxInt32, // every position must fit into an index entry
 	}
 }
 
-// rewrite appends to dst what is left of b, and what of earlier batches was held
-// back; maybe nothing. The batches come in order, without a hole, and each is
-// checked, so that no damage gets a new checksum. After an error the whole
-// output is void.
+// rewrite appends the compacted form of b to dst, after any pending filler. It may append nothing.
+// Batches must be passed in order and without gaps. Each is validated first, so that corrupt data
+// never gets a new checksum. After an error the entire output must be discarded.
 func (r *rewriter) rewrite(dst []byte, b Batch) ([]byte, error) {
-	if err := r.follow(b); err != nil {
+	if err := r.acceptBatch(b); err != nil {
 		return dst, err
 	}
 	control := b.Attributes()&attrControl != 0
@@ -114,39 +112,39 @@ func (r *rewriter) rewrite(dst []byte, b Batch) ([]byte, error) {
 		if len(b) != BatchOverhead {
 			return dst, badBatch("bytes behind the last record")
 		}
-		if r.active(b) {
-			return r.pass(dst, b), nil
+		if r.isLastOfProducer(b) {
+			return r.appendUnchanged(dst, b), nil
 		}
-		return r.fill(dst, b), nil
+		return r.replaceWithFiller(dst, b), nil
 	case control, b.First() >= r.keys.end:
-		return r.pass(dst, b), nil
+		return r.appendUnchanged(dst, b), nil
 	}
-	err := r.keys.inflating.withRecords(context.Background(), b, r.limit, func(records []byte) (err error) {
+	err := r.keys.inflateBudget.withRecords(context.Background(), b, r.limit, func(records []byte) (err error) {
 		dst, err = r.rewriteRecords(dst, b, records)
 		return err
 	})
 	return dst, err
 }
 
-// rewriteRecords is rewrite for the decompressed records of b.
+// rewriteRecords implements rewrite for the decompressed records of b.
 func (r *rewriter) rewriteRecords(dst []byte, b Batch, records []byte) ([]byte, error) {
-	s, err := r.sift(b, records)
+	s, err := r.filterBatch(b, records)
 	switch {
 	case err != nil:
 		return dst, err
 	case s.count > 0:
-		return r.write(dst, b, s)
-	case r.active(b):
-		return r.empty(dst, b), nil
+		return r.appendFiltered(dst, b, s)
+	case r.isLastOfProducer(b):
+		return r.appendEmptied(dst, b), nil
 	}
-	return r.fill(dst, b), nil
+	return r.replaceWithFiller(dst, b), nil
 }
 
-// finish appends what was held back. Nothing may be rewritten after it.
-func (r *rewriter) finish(dst []byte) []byte { return r.flush(dst) }
+// finish appends the pending filler, if any. It must be the last call.
+func (r *rewriter) finish(dst []byte) []byte { return r.flushFiller(dst) }
 
-// follow tells whether b is sound and comes next.
-func (r *rewriter) follow(b Batch) error {
+// acceptBatch verifies that b is intact and follows the previous batch, and counts it as input.
+func (r *rewriter) acceptBatch(b Batch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
@@ -162,34 +160,34 @@ func (r *rewriter) follow(b Batch) error {
 	return nil
 }
 
-func (r *rewriter) active(b Batch) bool {
-	return b.ProducerID() >= 0 && r.isLast != nil && r.isLast(b)
+func (r *rewriter) isLastOfProducer(b Batch) bool {
+	return b.ProducerID() >= 0 && r.isProducersLast != nil && r.isProducersLast(b)
 }
 
-// pass appends b as it is.
-func (r *rewriter) pass(dst []byte, b Batch) []byte {
-	dst = r.flush(dst)
-	return r.emit(append(dst, b...), len(dst))
+// appendUnchanged appends b to dst as it is.
+func (r *rewriter) appendUnchanged(dst []byte, b Batch) []byte {
+	dst = r.flushFiller(dst)
+	return r.countOutput(append(dst, b...), len(dst))
 }
 
-// emit counts the batch that begins at a place in dst.
-func (r *rewriter) emit(dst []byte, at int) []byte {
+// countOutput adds the batch at dst[at:] to the statistics and returns dst.
+func (r *rewriter) countOutput(dst []byte, at int) []byte {
 	r.stats.bytesOut += int64(len(dst) - at)
 	r.stats.recordsOut += int64(Batch(dst[at:]).Count())
 	return dst
 }
 
-// A recordHead is what compaction looks at in a record.
+// A recordHead holds the fields of a record that compaction and lookups need.
 type recordHead struct {
-	at, end   int // the record's place in the records of its batch
-	offset    Offset
-	time      int64
-	key       []byte // nil: none
-	tombstone bool
+	start, end int // byte range of the record within the batch's decompressed records
+	offset     Offset
+	time       int64
+	key        []byte // nil if the record has no key
+	tombstone  bool
 }
 
-// recordHeads returns the heads of the records of b, which are given as they are
-// without compression. An error ends the loop; it matches [ErrCorrupt].
+// recordHeads iterates over the records of b, given in decompressed form. An error ends the
+// iteration and matches [ErrCorrupt].
 func recordHeads(b Batch, records []byte) iter.Seq2[recordHead, error] {
 	return func(yield func(recordHead, error) bool) {
 		rest, last := records, int64(-1)
@@ -201,7 +199,7 @@ func recordHeads(b Batch, records []byte) iter.Seq2[recordHead, error] {
 			}
 			p := recordParser{rest: body, ok: len(body) > 0}
 			p.skip(1) // attributes: unused
-			h := recordHead{at: len(records) - len(rest), end: len(records) - len(after)}
+			h := recordHead{start: len(records) - len(rest), end: len(records) - len(after)}
 			h.time = b.BaseTimestamp() + p.varint()
 			delta := p.varint()
 			h.key = p.bytes()
@@ -226,40 +224,39 @@ func recordHeads(b Batch, records []byte) iter.Seq2[recordHead, error] {
 	}
 }
 
-// A sifted is what remains of the records of a batch.
-type sifted struct {
-	records    []byte
-	count      int
-	dropped    int
-	tombstones int   // of those that remain; they wait for a horizon
-	max        int64 // the latest time of those that remain
+// filteredRecords holds the records of a batch that survive compaction.
+type filteredRecords struct {
+	records      []byte
+	count        int
+	dropped      int
+	tombstones   int   // surviving tombstones, which need a delete horizon
+	maxTimestamp int64 // maximum timestamp of the surviving records
 }
 
-// sift drops the records of b that are superseded, and the tombstones that have
-// had their time.
-func (r *rewriter) sift(b Batch, records []byte) (sifted, error) {
-	s := sifted{}
-	expired := r.expired(b)
-	kept, copied := r.kept[:0], 0 // what lies before copied is dropped, or in kept
+// filterBatch drops the superseded records and expired tombstones of b.
+func (r *rewriter) filterBatch(b Batch, records []byte) (filteredRecords, error) {
+	s := filteredRecords{}
+	expired := r.horizonPassed(b)
+	kept, copied := r.keptBuf[:0], 0 // records[:copied] has been dropped or appended to kept
 	for h, err := range recordHeads(b, records) {
 		if err != nil {
-			return sifted{}, err
+			return filteredRecords{}, err
 		}
-		gone := h.tombstone && expired && r.settled(h)
+		drop := h.tombstone && expired && r.isOnlyVersion(h)
 		switch {
-		case gone:
+		case drop:
 			r.stats.tombstones++
 			r.stats.removedBelow = max(r.stats.removedBelow, h.offset+1)
 		case r.superseded(h):
-			gone = true
+			drop = true
 		}
-		if gone {
+		if drop {
 			s.dropped++
-			kept, copied = append(kept, records[copied:h.at]...), h.end
+			kept, copied = append(kept, records[copied:h.start]...), h.end
 			continue
 		}
-		if s.count == 0 || h.time > s.max {
-			s.max = h.time
+		if s.count == 0 || h.time > s.maxTimestamp {
+			s.maxTimestamp = h.time
 		}
 		s.count++
 		if h.tombstone && h.key != nil {
@@ -268,13 +265,13 @@ func (r *rewriter) sift(b Batch, records []byte) (sifted, error) {
 	}
 	s.records = records
 	if s.dropped > 0 {
-		r.kept = append(kept, records[copied:]...)
-		s.records = r.kept
+		r.keptBuf = append(kept, records[copied:]...)
+		s.records = r.keptBuf
 	}
 	return s, nil
 }
 
-// superseded tells whether the key of a record comes again.
+// superseded reports whether a later record has the same key as h.
 func (r *rewriter) superseded(h recordHead) bool {
 	if h.key == nil {
 		return false
@@ -283,9 +280,9 @@ func (r *rewriter) superseded(h recordHead) bool {
 	return ok && last > h.offset
 }
 
-// settled tells whether a record is the last of its key, in a part of the log in
-// which nothing before it has that key any more once this pass is over.
-func (r *rewriter) settled(h recordHead) bool {
+// isOnlyVersion reports whether h is the last record of its key and this pass leaves no earlier
+// record of that key. Only then may a tombstone be removed.
+func (r *rewriter) isOnlyVersion(h recordHead) bool {
 	if h.key == nil || h.offset >= r.keys.end {
 		return false
 	}
@@ -293,30 +290,30 @@ func (r *rewriter) settled(h recordHead) bool {
 	return ok && last == h.offset || !ok && h.offset < r.keys.start
 }
 
-// expired tells whether the tombstones of b have had their time. One of a
-// transaction stays: it covers nothing in the map, so what it deletes stays too.
-func (r *rewriter) expired(b Batch) bool {
-	return b.Attributes()&(attrHorizon|attrTransactional) == attrHorizon && b.BaseTimestamp() <= r.now
+// horizonPassed reports whether the tombstones of b have expired. Transactional tombstones never
+// do: they are not in the key map, so the records that they delete are still there.
+func (r *rewriter) horizonPassed(b Batch) bool {
+	return b.Attributes()&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && b.BaseTimestamp() <= r.now
 }
 
-// write appends b with the records that remain.
-func (r *rewriter) write(dst []byte, b Batch, s sifted) ([]byte, error) {
-	attrs, base, latest := b.Attributes(), b.BaseTimestamp(), s.max
-	if s.tombstones > 0 && attrs&(attrHorizon|attrTransactional) == 0 {
+// appendFiltered appends b with only its surviving records, and sets a delete horizon if needed.
+func (r *rewriter) appendFiltered(dst []byte, b Batch, s filteredRecords) ([]byte, error) {
+	attrs, base, latest := b.Attributes(), b.BaseTimestamp(), s.maxTimestamp
+	if s.tombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == 0 {
 		if horizon, ok := r.setHorizon(b, &s); ok {
-			attrs, base = attrs|attrHorizon, horizon
+			attrs, base = attrs|attrDeleteHorizon, horizon
 		}
 	}
-	if s.tombstones > 0 && attrs&(attrHorizon|attrTransactional) == attrHorizon && !r.expired(b) {
+	if s.tombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && !r.horizonPassed(b) {
 		r.stats.nextHorizon = min(r.stats.nextHorizon, base)
 	}
 	if s.dropped == 0 && attrs == b.Attributes() {
-		return r.pass(dst, b), nil
+		return r.appendUnchanged(dst, b), nil
 	}
 	if attrs&attrAppendTime != 0 {
-		latest = b.MaxTimestamp() // it is the time of each record
+		latest = b.MaxTimestamp() // with log append time, this is every record's timestamp
 	}
-	dst = r.flush(dst)
+	dst = r.flushFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
 	if packed, smaller := deflate(b.Compression(), dst, s.records); smaller {
@@ -328,32 +325,31 @@ func (r *rewriter) write(dst []byte, b Batch, s sifted) ([]byte, error) {
 	h := Batch(dst[at:])
 	binary.BigEndian.PutUint32(h[atLength:], uint32(len(h)-lengthEnd))
 	binary.BigEndian.PutUint16(h[atAttrs:], attrs)
-	binary.BigEndian.PutUint64(h[atBase:], uint64(base))
-	binary.BigEndian.PutUint64(h[atMax:], uint64(latest))
+	binary.BigEndian.PutUint64(h[atBaseTimestamp:], uint64(base))
+	binary.BigEndian.PutUint64(h[atMaxTimestamp:], uint64(latest))
 	binary.BigEndian.PutUint32(h[atCount:], uint32(s.count))
 	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
 	r.stats.changed = true
-	return r.emit(dst, at), nil
+	return r.countOutput(dst, at), nil
 }
 
-// setHorizon puts the records of a batch at times relative to its delete
-// horizon, which takes the place of its base. That makes them longer: a batch
-// that would become longer than a batch may be, or than its file may be, does not
-// get one now, and keeps its tombstones until it has shrunk.
-func (r *rewriter) setHorizon(b Batch, s *sifted) (horizon int64, ok bool) {
+// setHorizon chooses a delete horizon for b and re-encodes the timestamps in s relative to it,
+// because the horizon replaces the base timestamp. That makes the records larger. If the batch or
+// the segment would exceed its size limit, ok is false, and the batch keeps its tombstones until it
+// has shrunk.
+func (r *rewriter) setHorizon(b Batch, s *filteredRecords) (horizon int64, ok bool) {
 	horizon = r.now + min(max(r.tombstoneAge, 0), noHorizon-max(r.now, 0))
-	r.shifted = shiftTimes(r.shifted[:0], s.records, b.BaseTimestamp()-horizon)
-	n := len(r.shifted)
-	ahead := r.size - r.stats.bytesIn // bytes that may come out as they are
-	if n > r.limit || r.stats.bytesOut+2*BatchOverhead+int64(n)+ahead > r.room {
+	r.shiftedBuf = shiftTimes(r.shiftedBuf[:0], s.records, b.BaseTimestamp()-horizon)
+	n := len(r.shiftedBuf)
+	remaining := r.inputSize - r.stats.bytesIn // remaining input, which may be output unchanged
+	if n > r.limit || r.stats.bytesOut+2*BatchOverhead+int64(n)+remaining > r.maxOutputSize {
 		return 0, false
 	}
-	s.records = r.shifted
+	s.records = r.shiftedBuf
 	return horizon, true
 }
 
-// shiftTimes appends records to dst with by added to each time. All else is as
-// it was.
+// shiftTimes appends records to dst, adding by to each timestamp delta.
 func shiftTimes(dst, records []byte, by int64) []byte {
 	for len(records) > 0 {
 		body, rest, _ := cutRecord(records)
@@ -367,10 +363,10 @@ func shiftTimes(dst, records []byte, by int64) []byte {
 	return dst
 }
 
-// CheckKeys returns nil if every record of a checked batch has a key. A compacted log needs
-// that. Otherwise the error matches [ErrCorrupt].
+// CheckKeys verifies that every record has a key, as a compacted log requires. Otherwise the error
+// matches [ErrCorrupt]. b must have passed [Batch.Check].
 func (b Batch) CheckKeys() error {
-	records, err := b.section()
+	records, err := b.recordBytes()
 	if err != nil {
 		return err
 	}
@@ -385,43 +381,41 @@ func (b Batch) CheckKeys() error {
 	return nil
 }
 
-// A filler is a batch without records. It covers offsets after their records were removed, so
-// that each batch of a log begins where the previous one ends. It has the epoch of those
-// offsets, no producer, no attributes, and -1 for both times.
+// A filler is a batch without records that covers the offsets of removed records, so that every
+// batch in a log begins where the previous one ends. It has the epoch of those offsets, no
+// producer, no attributes, and -1 for both timestamps.
 //
-// Consecutive fillers of one epoch become one, as far as the offset delta of a batch reaches.
-// For that the rewriter holds the newest filler back. It holds only a header, because a filler
-// has nothing else.
+// Consecutive fillers of the same epoch are merged as far as the offset delta allows, so the
+// rewriter keeps the newest filler pending until another kind of batch follows.
 type filler struct {
-	header [BatchOverhead]byte
-	held   bool
+	header  [BatchOverhead]byte
+	pending bool
 }
 
-// fill covers the offsets of b with the filler that is held back, or begins a
-// new one.
-func (r *rewriter) fill(dst []byte, b Batch) []byte {
+// replaceWithFiller extends the pending filler over the offsets of b, or starts a new one.
+func (r *rewriter) replaceWithFiller(dst []byte, b Batch) []byte {
 	f := &r.filler
 	first := b.First()
-	if f.held {
+	if f.pending {
 		h := Batch(f.header[:])
 		if h.Epoch() == b.Epoch() && b.Last()-h.First() <= math.MaxInt32 {
 			r.stats.changed = true
 			f.set(h.First(), b.Last(), b.Epoch())
 			return dst
 		}
-		dst = r.flush(dst)
+		dst = r.flushFiller(dst)
 	}
 	f.set(first, b.Last(), b.Epoch())
 	r.stats.changed = r.stats.changed || string(b) != string(f.header[:])
 	return dst
 }
 
-// Rest returns a batch without records that covers the offsets of b from from on. A follower
-// needs it if its log ends in the middle of b. That may happen after compaction, because one
-// such batch may replace several earlier ones.
+// Rest returns a batch without records that covers the offsets of b starting at from. A follower
+// needs it when its log ends in the middle of b, which can happen because compaction merges several
+// emptied batches into one.
 //
-// If b has records, an idempotent producer or a control record, Rest returns false. It also
-// returns false if from is not above b's first offset, or is above its last one.
+// Rest returns false if b has records or a producer ID, or is a control batch. It also returns
+// false unless b.First() < from <= b.Last().
 func (b Batch) Rest(from Offset) (Batch, bool) {
 	if b.Count() != 0 || b.ProducerID() >= 0 || b.Attributes()&attrControl != 0 || from <= b.First() || from >= b.Next() {
 		return nil, false
@@ -431,29 +425,29 @@ func (b Batch) Rest(from Offset) (Batch, bool) {
 	return f.header[:], true
 }
 
-// flush appends the filler that is held back.
-func (r *rewriter) flush(dst []byte) []byte {
-	if !r.filler.held {
+// flushFiller appends the pending filler, if any.
+func (r *rewriter) flushFiller(dst []byte) []byte {
+	if !r.filler.pending {
 		return dst
 	}
-	r.filler.held = false
-	return r.emit(append(dst, r.filler.header[:]...), len(dst))
+	r.filler.pending = false
+	return r.countOutput(append(dst, r.filler.header[:]...), len(dst))
 }
 
-// empty appends b without its records. It keeps the latest time of those that it
-// had; compressed it is not, as there is nothing to compress.
-func (r *rewriter) empty(dst []byte, b Batch) []byte {
-	dst = r.flush(dst)
+// appendEmptied appends the header of b without its records. The maximum timestamp is kept, and the
+// codec and the delete horizon are cleared.
+func (r *rewriter) appendEmptied(dst []byte, b Batch) []byte {
+	dst = r.flushFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
 	h := Batch(dst[at:])
 	binary.BigEndian.PutUint32(h[atLength:], minLength)
-	binary.BigEndian.PutUint16(h[atAttrs:], b.Attributes()&^(attrCodec|attrHorizon))
-	binary.BigEndian.PutUint64(h[atBase:], ^uint64(0))
+	binary.BigEndian.PutUint16(h[atAttrs:], b.Attributes()&^(attrCodec|attrDeleteHorizon))
+	binary.BigEndian.PutUint64(h[atBaseTimestamp:], ^uint64(0))
 	binary.BigEndian.PutUint32(h[atCount:], 0)
 	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
 	r.stats.changed = true
-	return r.emit(dst, at)
+	return r.countOutput(dst, at)
 }
 
 func (f *filler) set(first, last Offset, epoch Epoch) {
@@ -462,12 +456,12 @@ func (f *filler) set(first, last Offset, epoch Epoch) {
 	h.Place(first, epoch)
 	binary.BigEndian.PutUint32(h[atLength:], minLength)
 	h[atMagic] = batchMagic
-	binary.BigEndian.PutUint32(h[atDelta:], uint32(last-first))
-	binary.BigEndian.PutUint64(h[atBase:], ^uint64(0))
-	binary.BigEndian.PutUint64(h[atMax:], ^uint64(0))
+	binary.BigEndian.PutUint32(h[atLastDelta:], uint32(last-first))
+	binary.BigEndian.PutUint64(h[atBaseTimestamp:], ^uint64(0))
+	binary.BigEndian.PutUint64(h[atMaxTimestamp:], ^uint64(0))
 	binary.BigEndian.PutUint64(h[atProducer:], ^uint64(0))
-	binary.BigEndian.PutUint16(h[atPEpoch:], ^uint16(0))
+	binary.BigEndian.PutUint16(h[atProducerEpoch:], ^uint16(0))
 	binary.BigEndian.PutUint32(h[atSequence:], ^uint32(0))
 	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
-	f.held = true
+	f.pending = true
 }

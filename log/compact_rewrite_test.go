@@ -16,7 +16,7 @@ const testAge = 1000 // of tombstones, in milliseconds
 
 // compactOnce runs a pass over a whole log at a time, all of it covered from
 // start on.
-func compactOnce(t require.TestingT, batches []Batch, start Offset, c compaction) ([]Batch, compactStats) {
+func compactOnce(t require.TestingT, batches []Batch, start Offset, c compactParams) ([]Batch, compactStats) {
 	first, size := Offset(0), int64(0)
 	if len(batches) > 0 {
 		first = batches[0].First()
@@ -28,7 +28,7 @@ func compactOnce(t require.TestingT, batches []Batch, start Offset, c compaction
 			if b.Next() <= start {
 				continue
 			}
-			full, err := c.keys.cover(b, 1<<20)
+			full, err := c.keys.addBatch(b, 1<<20)
 			require.NoError(t, err)
 			require.False(t, full)
 		}
@@ -116,7 +116,7 @@ func rawBatch(first Offset, epoch Epoch, record string) Batch {
 func withProducer(b Batch, id int64, epoch int16, sequence int32) Batch {
 	return patched(b, func(h Batch) {
 		binary.BigEndian.PutUint64(h[atProducer:], uint64(id))
-		binary.BigEndian.PutUint16(h[atPEpoch:], uint16(epoch))
+		binary.BigEndian.PutUint16(h[atProducerEpoch:], uint16(epoch))
 		binary.BigEndian.PutUint32(h[atSequence:], uint32(sequence))
 	})
 }
@@ -173,10 +173,10 @@ func TestCompactionKeepsTheLastOfEachKey(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out, stats := compactOnce(t, c.in, 0, compaction{now: 5000})
+			out, stats := compactOnce(t, c.in, 0, compactParams{now: 5000})
 			require.Equal(t, c.want, show(t, out))
 			require.True(t, stats.changed || len(c.in) == 0)
-			again, stats := compactOnce(t, out, 0, compaction{now: 5000})
+			again, stats := compactOnce(t, out, 0, compactParams{now: 5000})
 			require.Equal(t, out, again, "the same pass changes nothing more")
 			require.False(t, stats.changed)
 		})
@@ -227,10 +227,10 @@ func TestWhatNothingWasDroppedFromPassesAsItIs(t *testing.T) {
 		withProducer(keyed(4, 1, 5, "d=1"), 8, 1, math.MaxInt32),
 		withAttrs(keyed(5, 1, 5, "f=0"), attrControl),
 		withAttrs(keyed(6, 2, 5, "a=2", "e"), attrTransactional),
-		patched(keyed(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[atMax:], 9_000) }),
+		patched(keyed(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[atMaxTimestamp:], 9_000) }),
 		patched(keyed(10, 2, 5, "h=1", "i=1"), func(h Batch) { h[BatchOverhead+1] = 0xff }), // attributes of a record
 	}
-	out, stats := compactOnce(t, in, 0, compaction{now: 5000})
+	out, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 	require.Equal(t, in, out)
 	require.False(t, stats.changed)
 	require.Equal(t, stats.recordsIn, stats.recordsOut)
@@ -241,12 +241,12 @@ func TestWhatIsKeptOfABatchStaysAsItIs(t *testing.T) {
 	for _, attrs := range []uint16{0, attrAppendTime, attrTransactional} {
 		in := withProducer(keyed(10, 3, 500, "a=1", "b=1", "=1", "a=2", "c=1"), 77, 5, math.MaxInt32-1)
 		in = withAttrs(in, attrs)
-		out, stats := compactOnce(t, []Batch{in, keyed(15, 3, 5, "c=2", "a=3")}, 0, compaction{now: 5000})
+		out, stats := compactOnce(t, []Batch{in, keyed(15, 3, 5, "c=2", "a=3")}, 0, compactParams{now: 5000})
 		require.Len(t, out, 2)
 		b := out[0]
 		want := patched(in, func(h Batch) {
 			if attrs&attrAppendTime == 0 {
-				binary.BigEndian.PutUint64(h[atMax:], 502)
+				binary.BigEndian.PutUint64(h[atMaxTimestamp:], 502)
 			}
 			binary.BigEndian.PutUint32(h[atCount:], 2)
 			binary.BigEndian.PutUint32(h[atLength:], uint32(len(b)-lengthEnd))
@@ -269,11 +269,11 @@ func TestWhatIsKeptOfABatchStaysAsItIs(t *testing.T) {
 }
 
 func TestTheLastBatchOfAnActiveProducerStays(t *testing.T) {
-	for _, attrs := range []uint16{0, attrAppendTime, attrHorizon} {
+	for _, attrs := range []uint16{0, attrAppendTime, attrDeleteHorizon} {
 		old := withAttrs(withProducer(keyed(1, 1, 10, "a=1", "b=1"), 7, 2, 30), attrs)
 		in := []Batch{keyed(0, 1, 10, "a=0"), old, keyed(3, 1, 10, "a=2", "b=2"), withProducer(keyed(5, 1, 10, "a=3"), 8, 0, 0), keyed(6, 1, 10, "a=4")}
 		var asked []Offset
-		active := compaction{now: 5000, isLast: func(b Batch) bool {
+		active := compactParams{now: 5000, isProducersLast: func(b Batch) bool {
 			asked = append(asked, b.First())
 			return b.ProducerID() == 7
 		}}
@@ -291,7 +291,7 @@ func TestTheLastBatchOfAnActiveProducerStays(t *testing.T) {
 		again, stats := compactOnce(t, out, 0, active)
 		require.Equal(t, out, again)
 		require.False(t, stats.changed)
-		later, stats := compactOnce(t, out, 0, compaction{now: 5000})
+		later, stats := compactOnce(t, out, 0, compactParams{now: 5000})
 		require.Equal(t, []string{"0-2 e1:", "3-4 e1: 4/b=2", "5-5 e1:", "6-6 e1: 6/a=4"}, show(t, later))
 		require.True(t, stats.changed)
 	}
@@ -299,7 +299,7 @@ func TestTheLastBatchOfAnActiveProducerStays(t *testing.T) {
 
 func TestABatchThatIsEmptiedIsAChange(t *testing.T) {
 	in := []Batch{withProducer(keyed(0, 1, 10, "a=1"), 7, 2, 30), keyed(1, 1, 10, "a=2")}
-	_, stats := compactOnce(t, in, 0, compaction{now: 5000, isLast: func(Batch) bool { return true }})
+	_, stats := compactOnce(t, in, 0, compactParams{now: 5000, isProducersLast: func(Batch) bool { return true }})
 	require.True(t, stats.changed)
 }
 
@@ -309,7 +309,7 @@ func TestCompactionKeepsTheCodec(t *testing.T) {
 		rides(&b, 8<<10)
 		b.Append(1_700_000_000_000, []byte("zone-0"), ride(0), nil) // newer than the first record
 		batch := append(Batch(nil), b.Compress(codec)...)
-		out, stats := compactOnce(t, []Batch{batch}, 0, compaction{now: 5000, isLast: func(Batch) bool { return false }})
+		out, stats := compactOnce(t, []Batch{batch}, 0, compactParams{now: 5000, isProducersLast: func(Batch) bool { return false }})
 		require.True(t, stats.changed)
 		require.Len(t, out, 1)
 		require.Equal(t, codec, out[0].Compression())
@@ -340,7 +340,7 @@ func TestARewriterRefusesWhatIsNotSound(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			keys := newKeyMap(1<<10, 0, 10)
 			keys.end = 10
-			r := newRewriter(compaction{keys: keys, limit: 1 << 20}, 0, 1000)
+			r := newRewriter(compactParams{keys: keys, limit: 1 << 20}, 0, 1000)
 			out, err := r.rewrite(nil, keyed(0, 1, 10, "c=1", "d=1", "e=1"))
 			require.NoError(t, err)
 			same, err := r.rewrite(out, c.b)
@@ -348,7 +348,7 @@ func TestARewriterRefusesWhatIsNotSound(t *testing.T) {
 			require.Equal(t, out, same)
 		})
 	}
-	out, err := newRewriter(compaction{keys: newKeyMap(0, 0, 0)}, 3, 1000).rewrite(nil, good)
+	out, err := newRewriter(compactParams{keys: newKeyMap(0, 0, 0)}, 3, 1000).rewrite(nil, good)
 	require.NoError(t, err)
 	require.Equal(t, good, Batch(out))
 }
@@ -368,10 +368,10 @@ func FuzzCompact(f *testing.F) {
 			return
 		}
 		keys := newKeyMap(64*keyEntrySize, b.First(), b.Next())
-		if _, err := keys.cover(b, limit); err != nil {
+		if _, err := keys.addBatch(b, limit); err != nil {
 			return
 		}
-		c := compaction{keys: keys, now: now, tombstoneAge: testAge, limit: limit}
+		c := compactParams{keys: keys, now: now, tombstoneAge: testAge, limit: limit}
 		r := newRewriter(c, b.First(), int64(len(b)))
 		out, err := r.rewrite(nil, b)
 		if err != nil {
@@ -414,10 +414,10 @@ func TestThePartsOfAPassAddUp(t *testing.T) {
 
 func TestATombstoneStaysUntilItsHorizon(t *testing.T) {
 	in := []Batch{keyed(0, 1, 10, "a=1", "b=1"), withProducer(keyed(2, 1, 10, "a", "=1", "b=2"), 4, 0, 9)}
-	first, stats := compactOnce(t, in, 0, compaction{now: 5000})
+	first, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 	require.Equal(t, []string{"0-1 e1:", "2-4 e1: 2/a 3/=1 4/b=2"}, show(t, first))
 	b := first[1]
-	require.EqualValues(t, attrHorizon, b.Attributes())
+	require.EqualValues(t, attrDeleteHorizon, b.Attributes())
 	require.EqualValues(t, 6000, b.BaseTimestamp())
 	require.EqualValues(t, 12, b.MaxTimestamp())
 	require.Equal(t, []int64{4, 9}, []int64{b.ProducerID(), int64(b.BaseSequence())})
@@ -426,14 +426,14 @@ func TestATombstoneStaysUntilItsHorizon(t *testing.T) {
 	require.Zero(t, stats.removedBelow)
 
 	// A later pass neither moves the horizon nor removes the tombstone before it.
-	out, stats := compactOnce(t, first, 5, compaction{now: 5999})
+	out, stats := compactOnce(t, first, 5, compactParams{now: 5999})
 	require.Equal(t, first, out)
 	require.EqualValues(t, 6000, stats.nextHorizon)
 
 	for name, start := range map[string]Offset{"compacted before": 5, "covered now": 0} {
-		out, stats = compactOnce(t, first, start, compaction{now: 6000})
+		out, stats = compactOnce(t, first, start, compactParams{now: 6000})
 		require.Equal(t, []string{"0-1 e1:", "2-4 e1: 3/=1 4/b=2"}, show(t, out), name)
-		require.EqualValues(t, attrHorizon, out[1].Attributes())
+		require.EqualValues(t, attrDeleteHorizon, out[1].Attributes())
 		require.Equal(t, records(t, in[1])[1:], records(t, out[1]))
 		require.EqualValues(t, 3, stats.removedBelow)
 		require.EqualValues(t, 1, stats.tombstones)
@@ -443,13 +443,13 @@ func TestATombstoneStaysUntilItsHorizon(t *testing.T) {
 
 func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
 	dead := func(b Batch) Batch { // its horizon has passed
-		out, _ := compactOnce(t, []Batch{b}, b.First(), compaction{now: 0})
+		out, _ := compactOnce(t, []Batch{b}, b.First(), compactParams{now: 0})
 		return out[0]
 	}
 	t.Run("not behind the map", func(t *testing.T) {
 		in := []Batch{keyed(0, 1, 10, "a=1"), dead(keyed(1, 1, 10, "a")), keyed(2, 1, 10, "b")}
-		c := compaction{now: 5000, keys: newKeyMap(1<<10, 0, 10)}
-		_, err := c.keys.cover(in[0], 1<<20)
+		c := compactParams{now: 5000, keys: newKeyMap(1<<10, 0, 10)}
+		_, err := c.keys.addBatch(in[0], 1<<20)
 		require.NoError(t, err)
 		out, stats := compactOnce(t, in, 0, c)
 		require.Equal(t, in, out)
@@ -457,9 +457,9 @@ func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
 	})
 	t.Run("not behind the end of a map within its batch", func(t *testing.T) {
 		in := []Batch{keyed(0, 1, 10, "a=1"), dead(keyed(1, 1, 10, "b", "a"))}
-		c := compaction{now: 5000, keys: newKeyMap(3*keyEntrySize, 0, 10)} // room for two
+		c := compactParams{now: 5000, keys: newKeyMap(3*keyEntrySize, 0, 10)} // room for two
 		for _, b := range in {
-			_, err := c.keys.cover(b, 1<<20)
+			_, err := c.keys.addBatch(b, 1<<20)
 			require.NoError(t, err)
 		}
 		c.keys.end = 2
@@ -470,30 +470,30 @@ func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
 	})
 	t.Run("not if it should be in the map and is not", func(t *testing.T) {
 		in := []Batch{dead(keyed(0, 1, 10, "a"))}
-		c := compaction{now: 5000, keys: newKeyMap(1<<10, 0, 10)}
+		c := compactParams{now: 5000, keys: newKeyMap(1<<10, 0, 10)}
 		c.keys.end = 1
 		out, _ := compactOnce(t, in, 0, c)
 		require.Equal(t, in, out)
 	})
 	t.Run("superseded it is none that a replica could miss", func(t *testing.T) {
 		in := []Batch{dead(keyed(0, 1, 10, "a", "b")), keyed(2, 1, 10, "a=1")}
-		_, stats := compactOnce(t, in, 0, compaction{now: 5000})
+		_, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 		require.Equal(t, []int64{1, 2}, []int64{stats.tombstones, int64(stats.removedBelow)})
 	})
 	t.Run("one of a transaction deletes nothing yet", func(t *testing.T) {
 		in := []Batch{keyed(0, 1, 10, "a=1"), withAttrs(keyed(1, 1, 10, "a"), attrTransactional)}
-		out, _ := compactOnce(t, in, 0, compaction{now: 5000})
+		out, _ := compactOnce(t, in, 0, compactParams{now: 5000})
 		require.Equal(t, in, out)
-		in[1] = withAttrs(in[1], attrTransactional|attrHorizon)
-		out, _ = compactOnce(t, in, 2, compaction{now: 5000})
+		in[1] = withAttrs(in[1], attrTransactional|attrDeleteHorizon)
+		out, _ = compactOnce(t, in, 2, compactParams{now: 5000})
 		require.Equal(t, in, out)
 	})
 	t.Run("nor does one without a key", func(t *testing.T) {
 		var b Builder
 		b.Append(1, nil, nil, nil)
-		for _, attrs := range []uint16{0, attrHorizon} {
+		for _, attrs := range []uint16{0, attrDeleteHorizon} {
 			in := []Batch{withAttrs(b.Build(), attrs)}
-			out, stats := compactOnce(t, in, 1, compaction{now: 5000})
+			out, stats := compactOnce(t, in, 1, compactParams{now: 5000})
 			require.Equal(t, in, out)
 			require.Equal(t, noHorizon, stats.nextHorizon)
 		}
@@ -501,36 +501,36 @@ func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
 }
 
 func TestAHorizonWithoutTombstonesIsNotWaitedFor(t *testing.T) {
-	in := []Batch{withAttrs(keyed(0, 1, 9000, "a=1"), attrHorizon)}
-	out, stats := compactOnce(t, in, 0, compaction{now: 5000})
+	in := []Batch{withAttrs(keyed(0, 1, 9000, "a=1"), attrDeleteHorizon)}
+	out, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 	require.Equal(t, in, out)
 	require.Equal(t, noHorizon, stats.nextHorizon)
 }
 
 func TestAHorizonLeavesTheAttributesOfRecords(t *testing.T) {
 	in := []Batch{rawBatch(0, 1, "0e 7f 00 00 02 61 01 00")}
-	out, _ := compactOnce(t, in, 0, compaction{now: 5000})
-	require.EqualValues(t, attrHorizon, out[0].Attributes())
+	out, _ := compactOnce(t, in, 0, compactParams{now: 5000})
+	require.EqualValues(t, attrDeleteHorizon, out[0].Attributes())
 	require.EqualValues(t, 0x7f, out[0][BatchOverhead+1])
 }
 
 func TestAHorizonMakesNoBatchTooLong(t *testing.T) {
 	in := []Batch{keyed(0, 1, 10, "a", "b"), keyed(2, 1, 10, "c=1")}
-	grown, _ := compactOnce(t, in, 0, compaction{now: 1 << 40})
+	grown, _ := compactOnce(t, in, 0, compactParams{now: 1 << 40})
 	n := len(grown[0]) - BatchOverhead
 	require.Greater(t, n, len(in[0])-BatchOverhead)
-	out, _ := compactOnce(t, in, 0, compaction{now: 1 << 40, limit: n})
+	out, _ := compactOnce(t, in, 0, compactParams{now: 1 << 40, limit: n})
 	require.Equal(t, grown, out)
-	out, stats := compactOnce(t, in, 0, compaction{now: 1 << 40, limit: n - 1})
+	out, stats := compactOnce(t, in, 0, compactParams{now: 1 << 40, limit: n - 1})
 	require.Equal(t, in, out)
 	require.Equal(t, noHorizon, stats.nextHorizon)
 
 	// Nor a file.
 	rewriteAll := func(room int64) int {
-		c := compaction{now: 1 << 40, limit: 1 << 20, keys: newKeyMap(1<<10, 0, 10)}
+		c := compactParams{now: 1 << 40, limit: 1 << 20, keys: newKeyMap(1<<10, 0, 10)}
 		r := newRewriter(c, 0, int64(len(in[0])+len(in[1])))
 		c.keys.end = 3
-		r.room = room
+		r.maxOutputSize = room
 		var out []byte
 		for _, b := range in {
 			var err error
@@ -546,7 +546,7 @@ func TestAHorizonMakesNoBatchTooLong(t *testing.T) {
 
 func TestAHorizonBeyondTime(t *testing.T) {
 	b := keyed(0, 1, math.MinInt64/2, "a", "b=1")
-	c := compaction{now: 5000, tombstoneAge: math.MaxInt64, limit: 1 << 20, keys: newKeyMap(1<<10, 0, 10)}
+	c := compactParams{now: 5000, tombstoneAge: math.MaxInt64, limit: 1 << 20, keys: newKeyMap(1<<10, 0, 10)}
 	c.keys.end = 2
 	out, err := newRewriter(c, 0, int64(len(b))).rewrite(nil, b)
 	require.NoError(t, err)

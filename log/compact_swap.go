@@ -8,20 +8,19 @@ import (
 	"strings"
 )
 
-// Compaction writes the remaining batches of adjacent segments into one file. That file then
-// replaces the segments:
+// Compaction writes the surviving batches of adjacent segments into one file, which then replaces
+// those segments in five steps:
 //
-//	1  <first>.cleaned is written and synced
-//	2  it is renamed to <first>-<end>.swap, and the directory is synced: from here on
-//	   it is what counts, and its name says what it stands for
-//	3  the originals lose what lies beside them, and become <offset>.deleted; the
-//	   directory is synced
-//	4  the .swap is renamed to <first>.log, and the directory is synced
-//	5  the .deleted are removed
+//  1. <first>.cleaned is written and synced.
+//  2. It is renamed to <first>-<end>.swap, and the directory is synced. This is the commit point,
+//     and the name gives the range of offsets that the file replaces.
+//  3. The originals' sidecar files are removed, the originals are renamed to <offset>.deleted, and
+//     the directory is synced.
+//  4. The .swap file is renamed to <first>.log, and the directory is synced.
+//  5. The .deleted files are removed.
 //
-// Open removes a .cleaned and a .deleted file. If it finds a .swap file, it continues after
-// step 2. A reader of an original has the file open, under whatever name, until the read is
-// done.
+// Open removes any .cleaned and .deleted files, and resumes at step 3 if it finds a .swap file.
+// Readers of an original segment keep its file open, whatever its name, until they are done.
 const (
 	cleanedSuffix = ".cleaned"
 	swapSuffix    = ".swap"
@@ -32,7 +31,7 @@ func (l *Log) swapPath(base, end Offset) string {
 	return filepath.Join(l.dir, fmt.Sprintf("%020d-%020d%s", base, end, swapSuffix))
 }
 
-// parseSwap tells whether a file name is that of a finished compaction, and of what.
+// parseSwap returns the offset range in the name of a .swap file, or false for any other name.
 func parseSwap(name string) (base, end Offset, ok bool) {
 	rest, ok := strings.CutSuffix(name, swapSuffix)
 	if !ok {
@@ -50,187 +49,189 @@ func parseSwap(name string) (base, end Offset, ok bool) {
 	return base, end, ok && base < end
 }
 
-// A rewritten is a segment that is to take the place of others.
-type rewritten struct {
+// A compactedSegment is the output of compaction that replaces a group of segments.
+type compactedSegment struct {
 	*segment
 	end Offset
 }
 
-// rewrite compacts a run of segments into one, which takes their place.
-func (p *pass) rewrite(c compaction, run []*segment, end Offset) (stats compactStats, err error) {
+// rewriteGroup compacts a group of adjacent segments into one segment, which replaces them.
+func (p *compactPass) rewriteGroup(c compactParams, group []*segment, end Offset) (stats compactStats, err error) {
 	l := p.l
 	size := int64(0)
-	for _, s := range run {
-		n, err := l.pinOpen(s, p.cuts)
+	for _, s := range group {
+		n, err := l.pinAndOpen(s, p.truncations)
 		if err != nil {
 			return stats, err
 		}
-		defer l.done(s)
+		defer l.unpin(s)
 		size += n
 	}
-	base := run[0].base
-	made := rewritten{&segment{base: base, path: segmentPath(l.dir, base), digest: newDigest(), digested: true}, end}
-	made.index = index{loaded: true, whole: true}
-	temp := made.beside(cleanedSuffix)
-	if made.file, err = l.fsys.Create(temp); err != nil {
+	base := group[0].base
+	output := compactedSegment{&segment{base: base, path: segmentPath(l.dir, base), digest: newDigest(), hasDigest: true}, end}
+	output.index = segmentIndex{loaded: true, complete: true}
+	temp := output.pathWithSuffix(cleanedSuffix)
+	if output.file, err = l.fsys.Create(temp); err != nil {
 		return stats, err
 	}
 	r := newRewriter(c, base, size)
-	err = p.write(r, run, made)
-	if err == nil && (r.stats.changed || len(run) > 1) {
-		var placed bool
-		if placed, err = l.swap(p.cuts, run, made, r.stats.removedBelow); placed {
+	err = p.writeCompacted(r, group, output)
+	if err == nil && (r.stats.changed || len(group) > 1) {
+		var installed bool
+		if installed, err = l.swapSegments(p.truncations, group, output, r.stats.removedBelow); installed {
 			return r.stats, err
 		}
 	}
-	// Written in vain. If that fails too, the next Open removes it.
-	return r.stats, errors.Join(err, made.file.Close(), ignoreAbsent(l.fsys.Remove(temp)))
+	// The output is unchanged or incomplete, so discard it. If that fails, the next Open removes
+	// it.
+	return r.stats, errors.Join(err, output.file.Close(), ignoreNotExist(l.fsys.Remove(temp)))
 }
 
-// pinOpen keeps the file of a segment open until done, from now on, and returns the
-// bytes of batches in it.
-func (l *Log) pinOpen(s *segment, cuts int) (size int64, err error) {
+// pinAndOpen pins a segment, opens its file and returns the size of its batches. On success the
+// caller must call unpin.
+func (l *Log) pinAndOpen(s *segment, truncations int) (size int64, err error) {
 	l.mu.Lock()
-	if l.state.cuts != cuts || s.dead {
+	if l.state.truncations != truncations || s.dead {
 		l.mu.Unlock()
-		return 0, errMoved
+		return 0, errSegmentChanged
 	}
 	s.pin()
 	l.mu.Unlock()
-	if _, size, err = l.open(s); err != nil {
-		l.done(s)
+	if _, size, err = l.openPinned(s); err != nil {
+		l.unpin(s)
 	}
 	return size, err
 }
 
-// write writes what is left of a run of segments, and syncs it.
-func (p *pass) write(r *rewriter, run []*segment, made rewritten) error {
+// writeCompacted writes the surviving batches of group to output and syncs it.
+func (p *compactPass) writeCompacted(r *rewriter, group []*segment, output compactedSegment) error {
 	var buf []byte
-	out := func(most int) error {
-		if len(buf) < most {
+	flush := func(minBytes int) error {
+		if len(buf) < minBytes {
 			return nil
 		}
-		if err := p.l.cfg.Space.take(len(buf)); err != nil && !p.cfg.UseReserve {
+		if err := p.l.cfg.Space.charge(len(buf)); err != nil && !p.cfg.UseReserve {
 			return err
 		}
-		if _, err := made.file.WriteAt(buf, made.size); err != nil {
+		if _, err := output.file.WriteAt(buf, output.size); err != nil {
 			return err
 		}
-		p.l.note(made.segment, buf, made.size, 0, keepEpochs)
-		made.size += int64(len(buf))
-		err := p.pause(len(buf))
+		p.l.indexBatches(output.segment, buf, output.size, 0, keepEpochs)
+		output.size += int64(len(buf))
+		err := p.throttle(len(buf))
 		buf = buf[:0]
 		return err
 	}
-	for _, s := range run {
-		err := p.walk(s, func(b Batch) (err error) {
+	for _, s := range group {
+		err := p.forEachBatch(s, func(b Batch) (err error) {
 			if buf, err = r.rewrite(buf, b); err != nil {
 				return err
 			}
-			return out(scanStep)
+			return flush(scanBufferSize)
 		})
 		if err != nil {
 			return err
 		}
 	}
 	buf = r.finish(buf)
-	if err := out(1); err != nil {
+	if err := flush(1); err != nil {
 		return err
 	}
-	if err := made.file.Sync(); err != nil {
+	if err := output.file.Sync(); err != nil {
 		return p.l.fail(err)
 	}
 	return nil
 }
 
-// swap replaces a run of segments by made, which is complete and synced. The files of the run
-// are open and pinned. If placed is true, made belongs to the log, even if there is an error.
-func (l *Log) swap(cuts int, run []*segment, made rewritten, removed Offset) (placed bool, err error) {
-	if err := l.acquire(); err != nil {
+// swapSegments replaces group with output, which must be complete and synced. The segments of group
+// must be open and pinned. If installed is true, the log owns output, even if there is an error.
+func (l *Log) swapSegments(truncations int, group []*segment, output compactedSegment, removed Offset) (installed bool, err error) {
+	if err := l.acquireBusy(); err != nil {
 		return false, err
 	}
-	defer l.release()
-	// What recovery scans must not be what is swapped.
-	if err := l.settle(); err != nil {
+	defer l.releaseBusy()
+	// Move the recovery point past the group, so that recovery never scans a swapped segment.
+	if err := l.flushAndCheckpoint(); err != nil {
 		return false, err
 	}
-	i := l.findRun(cuts, run)
+	i := l.findGroup(truncations, group)
 	if i < 0 {
-		return false, errMoved
+		return false, errSegmentChanged
 	}
 	b := l.bounds
-	b.removed = max(b.removed, removed)
+	b.removedBelow = max(b.removedBelow, removed)
 	if err := l.saveBounds(b); err != nil {
 		return false, err
 	}
-	if err := l.swapFiles(run, made); err != nil {
+	if err := l.swapFiles(group, output); err != nil {
 		return false, err
 	}
 	l.mu.Lock()
 	st := &l.state
-	i = slices.Index(st.segments, run[0])
-	st.segments = slices.Concat(st.segments[:i], []*segment{made.segment}, st.segments[i+len(run):])
-	st.hints = hints{}
-	st.tail.forget(made.end)
-	st.unsealed = true
-	if slices.Contains(run, st.warm) {
-		st.warm = nil
+	i = slices.Index(st.segments, group[0])
+	st.segments = slices.Concat(st.segments[:i], []*segment{output.segment}, st.segments[i+len(group):])
+	st.cursors = readCursors{}
+	st.tail.dropBelow(output.end)
+	st.needsSealing = true
+	if slices.Contains(group, st.lastUsed) {
+		st.lastUsed = nil
 	}
-	made.pin() // as if it were in use, so that it is closed when it is not
-	files := l.retire(run)
+	output.pin() // the unpin below then closes the file or keeps it as lastUsed
+	files := l.retireSegments(group)
 	l.mu.Unlock()
-	l.done(made.segment)
+	l.unpin(output.segment)
 	_ = closeAll(files)
-	if err := l.removeAside(run); err != nil {
-		return true, err // the next Open removes it
+	if err := l.removeOriginals(group); err != nil {
+		return true, err // the next Open removes the files
 	}
-	return true, l.sealFull()
+	return true, l.sealFullSegments()
 }
 
-// removeAside does step 5.
-func (l *Log) removeAside(run []*segment) error {
-	for _, s := range run {
-		if err := ignoreAbsent(l.fsys.Remove(s.beside(deletedSuffix))); err != nil {
+// removeOriginals performs step 5.
+func (l *Log) removeOriginals(group []*segment) error {
+	for _, s := range group {
+		if err := ignoreNotExist(l.fsys.Remove(s.pathWithSuffix(deletedSuffix))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// findRun returns where a run of segments is in the log; -1 if it is there no more.
-func (l *Log) findRun(cuts int, run []*segment) int {
+// findGroup returns the index of a group of segments in the log, or -1 if the log has been
+// truncated or the group is no longer intact.
+func (l *Log) findGroup(truncations int, group []*segment) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.cuts != cuts {
+	if l.state.truncations != truncations {
 		return -1
 	}
-	i := slices.Index(l.state.segments, run[0])
-	if i < 0 || i+len(run) >= len(l.state.segments) || !slices.Equal(l.state.segments[i:i+len(run)], run) {
+	i := slices.Index(l.state.segments, group[0])
+	if i < 0 || i+len(group) >= len(l.state.segments) || !slices.Equal(l.state.segments[i:i+len(group)], group) {
 		return -1
 	}
 	return i
 }
 
-// swapFiles does steps 2 to 4. Behind step 2 an error is final: the disk is neither
-// as it was nor as it is to be, and the next Open knows what to do.
-func (l *Log) swapFiles(run []*segment, made rewritten) error {
-	swap := l.swapPath(made.base, made.end)
-	if err := l.fsys.Rename(made.beside(cleanedSuffix), swap); err != nil {
+// swapFiles performs steps 2 to 4. An error after the first rename fails the log, because the
+// directory is in an intermediate state that only the next Open can resolve.
+func (l *Log) swapFiles(group []*segment, output compactedSegment) error {
+	swap := l.swapPath(output.base, output.end)
+	if err := l.fsys.Rename(output.pathWithSuffix(cleanedSuffix), swap); err != nil {
 		return err
 	}
 	if err := SyncDir(l.fsys, l.dir); err != nil {
 		return l.fail(err)
 	}
-	if err := Patiently(func() error { return l.finishSwap(run, swap, made.base) }); err != nil {
+	if err := Patiently(func() error { return l.finishSwap(group, swap, output.base) }); err != nil {
 		return l.fail(err)
 	}
 	return nil
 }
 
-// finishSwap does steps 3 and 4, however far an earlier attempt came.
-func (l *Log) finishSwap(run []*segment, swap string, base Offset) error {
-	for _, s := range run {
-		if err := l.setAside(s); err != nil {
+// finishSwap performs steps 3 and 4. It can resume an interrupted attempt.
+func (l *Log) finishSwap(group []*segment, swap string, base Offset) error {
+	for _, s := range group {
+		if err := l.markDeleted(s); err != nil {
 			return err
 		}
 	}
@@ -243,10 +244,10 @@ func (l *Log) finishSwap(run []*segment, swap string, base Offset) error {
 	return SyncDir(l.fsys, l.dir)
 }
 
-// setAside does step 3 for one segment, unless it was done before.
-func (l *Log) setAside(s *segment) error {
-	if err := l.removeBeside(s); err != nil {
+// markDeleted performs step 3 for one segment. It is idempotent.
+func (l *Log) markDeleted(s *segment) error {
+	if err := l.removeSidecars(s); err != nil {
 		return err
 	}
-	return ignoreAbsent(l.fsys.Rename(s.path, s.beside(deletedSuffix)))
+	return ignoreNotExist(l.fsys.Rename(s.path, s.pathWithSuffix(deletedSuffix)))
 }

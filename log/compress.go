@@ -13,22 +13,22 @@ import (
 	"github.com/samsalog/samsa/log/internal/compress"
 )
 
-// Compression is the codec with which the records of a batch are compressed, as one block. The
-// batch attributes name it. Zero means no compression.
+// Compression identifies the codec that compresses the records of a batch, as one block. It is
+// stored in the batch attributes. The zero value means no compression.
 type Compression uint8
 
-// The codecs: those of Kafka.
+// The codecs and their numbers are the same as in Kafka.
 const (
 	NoCompression Compression = 0
 	Gzip          Compression = 1
-	Snappy        Compression = 2 // in the framing of Kafka's own clients; see snappy.go
-	LZ4           Compression = 3 // in frames; see lz4.go
+	Snappy        Compression = 2 // with the snappy-java framing that Kafka's Java client uses
+	LZ4           Compression = 3 // with the LZ4 frame format
 	Zstd          Compression = 4
 )
 
-// MaxInflatedBytes is the largest size of the records of a compressed batch after expansion: 64
-// MiB. Larger batches are not compressed. If a batch would expand to more, its reader gets an
-// error that matches [ErrTooLarge], and uses no more memory than this.
+// MaxInflatedBytes is the maximum decompressed size of a batch's records, 64 MiB. Larger batches
+// are not compressed. Reading a batch that would expand further fails with [ErrTooLarge], without
+// allocating much more than this limit.
 const MaxInflatedBytes = 64 << 20
 
 var codecNames = [...]string{"none", "gzip", "snappy", "lz4", "zstd"}
@@ -40,8 +40,8 @@ func (c Compression) String() string {
 	return fmt.Sprintf("codec %d", uint8(c))
 }
 
-// Check returns nil if batches can use c, which may be [NoCompression]. Otherwise the error
-// matches [ErrUnsupported] and names the codec.
+// Check returns nil if c is a supported codec or [NoCompression]. Otherwise the error matches
+// [ErrUnsupported] and names the codec.
 func (c Compression) Check() error {
 	switch c {
 	case NoCompression, Gzip, Snappy, LZ4, Zstd:
@@ -51,19 +51,19 @@ func (c Compression) Check() error {
 	}
 }
 
-// inflate returns what src was made of, in memory of its own; without a codec that
-// is src itself. If it is more than limit bytes the error matches [ErrTooLarge],
-// and if src is not a whole block [ErrCorrupt]. No more memory is taken than src
-// can inflate to, whatever it claims, nor much more than limit.
+// inflate decompresses src into a new buffer, or returns src itself for NoCompression. The error
+// matches [ErrTooLarge] if the result would exceed limit bytes, and [ErrCorrupt] if src is
+// malformed. Whatever size src declares, inflate allocates no more than src could expand to, and
+// not much more than limit.
 func inflate(codec Compression, src []byte, limit int) ([]byte, error) {
 	out, err := inflateInto(nil, codec, src, limit)
 	if cap(out) > 2*len(out) && codec != NoCompression {
-		out = bytes.Clone(out) // a reader may keep it for ever
+		out = bytes.Clone(out) // drop the excess capacity, since readers may keep the result
 	}
 	return out, err
 }
 
-// inflateInto is inflate into the memory of dst, if that has room.
+// inflateInto is like inflate, but reuses dst if it has enough capacity.
 func inflateInto(dst []byte, codec Compression, src []byte, limit int) ([]byte, error) {
 	var err error
 	switch codec {
@@ -89,9 +89,9 @@ func inflateInto(dst []byte, codec Compression, src []byte, limit int) ([]byte, 
 	return dst, nil
 }
 
-// deflate appends src to dst, compressed. If it returns false, dst is unchanged, and src must
-// stay uncompressed. Then src would not get smaller, or it is above [MaxInflatedBytes], or
-// there is no such codec.
+// deflate appends the compressed form of src to dst. It returns dst unchanged and false if src must
+// stay uncompressed, because it would not shrink, it exceeds [MaxInflatedBytes], or the codec is
+// NoCompression or unknown.
 func deflate(codec Compression, dst, src []byte) ([]byte, bool) {
 	if len(src) > MaxInflatedBytes {
 		return dst, false
@@ -116,58 +116,62 @@ func deflate(codec Compression, dst, src []byte) ([]byte, bool) {
 	return out, true
 }
 
-// A scratch is memory for what is looked at and not kept.
-type scratch struct{ b []byte }
+// A scratchBuffer is a pooled buffer for decompressed records that are inspected and then
+// discarded.
+type scratchBuffer struct{ b []byte }
 
-// A scratch that has grown above keptScratch is not used again.
-const keptScratch = 1 << 20
+// maxPooledScratch is the largest capacity of a buffer that is returned to the pool.
+const maxPooledScratch = 1 << 20
 
-var scratches = sync.Pool{New: func() any { return new(scratch) }}
+var scratchPool = sync.Pool{New: func() any { return new(scratchBuffer) }}
 
-func (s *scratch) free() {
-	if cap(s.b) <= keptScratch {
-		scratches.Put(s)
+func (s *scratchBuffer) release() {
+	if cap(s.b) <= maxPooledScratch {
+		scratchPool.Put(s)
 	}
 }
 
 const (
-	smallInflated = 1 << 20  // the largest batch that counts as small, after decompression
-	smallBudget   = 32 << 20 // for all small batches together
-	decoderBytes  = 64 << 10 // a codec's own state, and so the least that a batch is charged
+	maxSmallBatchBytes = 1 << 20  // largest decompressed size of a small batch
+	smallBatchBudget   = 32 << 20 // memory budget shared by all small batches
+	decoderBytes       = 64 << 10 // allowance for the decoder's state; the minimum charge per batch
 )
 
-// An inflateBudget bounds the memory of the batches that are decompressed at one time. Small batches
-// have their own share, so they never queue behind large ones. A holder neither waits for a second
-// reservation nor uses the disk, so every wait ends. A nil budget has no limit.
+// An inflateBudget limits the memory of the batches that are being decompressed at any time. Small
+// batches have a separate budget, so they never queue behind large ones. The holder of a
+// reservation neither waits for a second one nor does I/O, so every wait ends. A nil budget is
+// unlimited.
 type inflateBudget struct{ small, large *semaphore.Weighted }
 
 func newInflateBudget() *inflateBudget {
-	return &inflateBudget{semaphore.NewWeighted(smallBudget), semaphore.NewWeighted(MaxInflatedBytes)}
+	return &inflateBudget{semaphore.NewWeighted(smallBatchBudget), semaphore.NewWeighted(MaxInflatedBytes)}
 }
 
-// withRecords calls use with the encoded records of b, which are valid until use returns. A
-// compressed batch may expand to limit bytes, and first waits for its memory until ctx ends.
+// withRecords calls use with the decompressed, still encoded records of b, which are valid until
+// use returns. A compressed batch may expand to at most limit bytes. withRecords waits for that
+// memory to be available, or for ctx to be done.
 func (g *inflateBudget) withRecords(ctx context.Context, b Batch, limit int, use func(records []byte) error) error {
 	if b.Compression() == NoCompression || b.Count() == 0 {
 		return use(b[BatchOverhead:])
 	}
 	limit = min(limit, MaxInflatedBytes)
-	size := min(smallInflated, limit)
+	size := min(maxSmallBatchBytes, limit)
 	if b.Compression() != LZ4 { // measuring LZ4 takes about as long as decompressing it
 		size = min(b.InflatedSize(), limit)
 	}
-	fits, err := g.try(ctx, b, size, use)
+	fits, err := g.tryWithRecords(ctx, b, size, use)
 	if !fits && size < limit { // the estimate was too low
-		_, err = g.try(ctx, b, limit, use)
+		_, err = g.tryWithRecords(ctx, b, limit, use)
 	}
 	return err
 }
 
-// try is withRecords with a reservation of size bytes. If the records are larger, fits is false.
-func (g *inflateBudget) try(ctx context.Context, b Batch, size int, use func([]byte) error) (fits bool, err error) {
+// tryWithRecords is like withRecords, but reserves exactly size bytes. fits is false if the records
+// are larger.
+func (g *inflateBudget) tryWithRecords(ctx context.Context, b Batch, size int, use func([]byte) error) (fits bool, err error) {
 	if g != nil {
 		share, cost := g.small, int64(max(size, decoderBytes))
-		if size > smallInflated {
+		if size > maxSmallBatchBytes {
 			share = g.large
 		}
 		if !share.TryAcquire(cost) {
@@ -177,8 +181,8 @@ func (g *inflateBudget) try(ctx context.Context, b Batch, size int, use func([]b
 		}
 		defer share.Release(cost)
 	}
-	s := scratches.Get().(*scratch)
-	defer s.free()
+	s := scratchPool.Get().(*scratchBuffer)
+	defer s.release()
 	records, err := inflateInto(s.b, b.Compression(), b[BatchOverhead:], size)
 	if err != nil {
 		return !errors.Is(err, ErrTooLarge), err
@@ -187,15 +191,15 @@ func (g *inflateBudget) try(ctx context.Context, b Batch, size int, use func([]b
 	return true, use(records)
 }
 
-// unbudgeted serves the methods of [Batch], whose callers account for memory themselves.
+// unbudgeted is the nil budget for the methods of [Batch], whose callers do their own accounting.
 var unbudgeted *inflateBudget
 
-// Keys is [Batch.Records] within the decompression budget of m, for which it waits until ctx ends.
-// The records have only Offset, Timestamp and Key. A key is valid until the loop ends. The body of
-// the loop holds a part of the budget, so it must not block.
+// Keys is like [Batch.Records], but decompresses within the memory budget of m, for which it waits
+// until ctx is done. The records have only Offset, Timestamp and Key set, and the keys are valid
+// until the loop ends. The loop body holds part of the budget, so it must not block.
 func (m *Memory) Keys(ctx context.Context, b Batch) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		err := m.inflating.withRecords(ctx, b, MaxInflatedBytes, func(records []byte) error {
+		err := m.inflateBudget.withRecords(ctx, b, MaxInflatedBytes, func(records []byte) error {
 			for h, err := range recordHeads(b, records) {
 				if b.Attributes()&attrAppendTime != 0 {
 					h.time = b.MaxTimestamp()
@@ -212,11 +216,11 @@ func (m *Memory) Keys(ctx context.Context, b Batch) iter.Seq2[Record, error] {
 	}
 }
 
-// InflatedSize estimates the bytes that decompressing b allocates, from the codec's framing and
+// InflatedSize estimates how many bytes decompressing b allocates, from the codec's framing and
 // without decompressing. It is 0 for an uncompressed batch, and at most [MaxInflatedBytes].
 //
-// For a valid batch it is an upper bound, except for gzip data of several members, which states
-// only the size of the last one.
+// For a valid batch it is an upper bound, except for multi-member gzip data, whose trailer gives
+// only the size of the last member.
 func (b Batch) InflatedSize() int {
 	if b.Count() == 0 {
 		return 0
@@ -239,5 +243,5 @@ func (b Batch) InflatedSize() int {
 	if errors.Is(err, compress.ErrLimitExceeded) {
 		return MaxInflatedBytes
 	}
-	return size // after other errors it is 0: decompression fails before it allocates
+	return size // 0 for malformed data, where decompression fails before it allocates
 }

@@ -57,7 +57,7 @@ func TestCompressedBatchesComeBackWhole(t *testing.T) {
 				require.Less(t, len(packed), len(plain)/2)
 				require.Equal(t, codec, packed.Compression())
 				require.NoError(t, packed.CheckRecords())
-				require.Equal(t, plain[atDelta:BatchOverhead], packed[atDelta:BatchOverhead], "the header is that of the plain batch")
+				require.Equal(t, plain[atLastDelta:BatchOverhead], packed[atLastDelta:BatchOverhead], "the header is that of the plain batch")
 				var got []Record
 				for r, err := range packed.Records() {
 					require.NoError(t, err)
@@ -137,7 +137,7 @@ func sealed(codec Compression, count int, section []byte) Batch {
 		b.Append(1, nil, nil, nil)
 	}
 	h := append(b.Build()[:BatchOverhead:BatchOverhead], section...)
-	return b.complete(h, codec)
+	return b.fillHeader(h, codec)
 }
 
 func TestAnUnknownCodecIsRefusedByName(t *testing.T) {
@@ -164,8 +164,8 @@ func emptyBatch(first, last Offset, epoch Epoch, attrs uint16) Batch {
 	binary.BigEndian.PutUint32(b[atLength:], minLength)
 	b[atMagic] = batchMagic
 	binary.BigEndian.PutUint16(b[atAttrs:], attrs)
-	binary.BigEndian.PutUint32(b[atDelta:], uint32(last-first))
-	for i := atBase; i < atCount; i++ {
+	binary.BigEndian.PutUint32(b[atLastDelta:], uint32(last-first))
+	for i := atBaseTimestamp; i < atCount; i++ {
 		b[i] = 0xff // times, producer, sequence: -1
 	}
 	return reseal(b)

@@ -1,61 +1,72 @@
-// Package log stores the records of one partition in order, on one disk.
+// Package log stores the records of one partition, in order, on one disk.
 //
-// A [Log] is a directory of segment files. Batches are appended at the end, and can be read
-// from any offset. The package knows nothing of topics, replicas or the network. It starts no
-// goroutine: every call does its work and returns.
+// A [Log] is a directory of segment files. Batches are appended at the end and can be read from any
+// offset. The package knows nothing about topics, replicas or the network, and it starts no
+// goroutines: all work is done in the caller's goroutine.
 //
-// # What a caller may rely on
+// # Terms
 //
-//   - After [Log.Append] or [Log.Replicate] has returned nil, the records survive the death of
-//     the process. Records below the flushed end also survive a power cut. [Log.Flush] moves
-//     the flushed end and returns it. One Flush covers everything that was appended before it
-//     began. To promise that records are synced, acknowledge only those below the flushed end.
+//   - The active segment is the newest one, which receives appends. All others are full.
+//   - A segment's sidecar files are its offset index, its time index and its seal. The seal holds
+//     checksums of a full segment and of its indexes.
+//   - The flushed end is the offset below which all records are known to be durable.
+//   - The recovery point is the offset from which [Open] scans the log after a restart.
+//   - The flush checkpoint is the file that stores the flushed end and the recovery point. The
+//     epoch checkpoint stores the offset at which each leader epoch began.
+//
+// # Guarantees
+//
+//   - Once [Log.Append] or [Log.Replicate] has returned nil, the records survive a crash of the
+//     process. Records below the flushed end also survive a power failure. [Log.Flush] syncs
+//     everything that was appended before the call, and returns the new flushed end. To promise
+//     durability, acknowledge only records below it.
 //   - A leader epoch is durable in the epoch checkpoint before its first batch is written.
-//   - After [Log.Truncate] has returned, no crash brings the removed records back.
-//   - After a crash [Open] removes an incomplete end of the log, at or above the recorded
-//     flushed end. [Recovery] says if bytes were lost. A bad batch below the flushed end is
-//     damage. Then Open returns a [*CorruptError] that names the batch, and it removes and
-//     skips nothing.
-//   - Every batch from a disk is checked before a caller gets it. The bytes that [Log.Read]
-//     returns never change. The caller may keep them, but must not write to them.
-//   - An error of Flush is final. The log takes no more writes. Only the records below the last
-//     flushed end are known to be on the disk.
-//   - After a [Transient] error, such as that of a full disk, the log stays usable. [Transient]
-//     and [Unreadable] say for all packages what an error of a disk means.
-//   - Old records leave in whole segments. [Log.Expired] finds them, and [Log.DeleteBefore]
-//     removes them. [Log.Compact] keeps the newest record of each key, and leaves no gap in the
-//     offsets. If a crash interrupts either of them, each step has happened completely or not
-//     at all. Readers never wait for them.
-//   - [Log.OffsetAt] finds a record by its time. [Log.CheckProducer] recognizes a batch that
-//     was sent again, even after a restart.
-//   - Indexes only save time. Open uses an index if a checksum confirms it, and rebuilds it
-//     otherwise. The checksum is in the seal of a full segment, or beside the flushed end. So
-//     Open reads at most 4 MiB and what was not flushed, however large the log is.
-//   - Logs can share limits. [Memory] limits what is kept for readers, [FlushLimit] the syncs
-//     at one time, [FileLimit] the open files, and [Space] the use of the disk.
+//   - Once [Log.Truncate] has returned, no crash brings the removed records back.
+//   - After a crash, [Open] truncates a torn tail at or above the checkpointed flushed end, and
+//     [Recovery] reports whether data was lost. An invalid batch below the flushed end is
+//     corruption: Open returns a [*CorruptError] that identifies it, and neither removes nor skips
+//     anything.
+//   - Every batch read from disk is validated before it is returned. The bytes that [Log.Read]
+//     returns never change. The caller may keep them, but must not modify them.
+//   - An error from Flush is permanent. The log accepts no more writes, and only the records below
+//     the last flushed end are known to be durable.
+//   - The log remains usable after a [Transient] error, such as a full disk. Package vfs describes
+//     how disk errors are classified.
+//   - Retention removes whole segments: [Log.Expired] selects them and [Log.DeleteBefore] removes
+//     them. [Log.Compact] keeps the newest record of each key, and leaves no gaps between the
+//     offset ranges of batches. Each step of either operation is atomic with respect to crashes,
+//     and neither blocks readers.
+//   - [Log.OffsetAt] finds a record by timestamp. [Log.CheckProducer] detects a resent batch, even
+//     after a restart.
+//   - Indexes are only an optimization. An index is used if its checksum in the seal or the flush
+//     checkpoint matches, and rebuilt otherwise. Open therefore scans at most 4 MiB plus the
+//     unflushed data, however large the log is.
+//   - Logs can share limits: [Memory] for cached batches, [FlushLimit] for concurrent syncs,
+//     [FileLimit] for open files, and [Space] for disk usage.
 //
 // # Tools
 //
 //   - [View] reads a log that another process has open.
-//   - [Verify] checks every byte of a log against its checksum. [Log.Scrub] does this step by
-//     step while the log is in use.
-//   - [Repair] removes what is damaged, and keeps it in other files. Call it only on purpose,
-//     because acknowledged records may be lost.
-//   - [SetAside] makes room for a new copy, if another replica has the records.
+//   - [Verify] checks every byte of a log against its checksum. [Log.Scrub] checks the batches
+//     incrementally while the log is in use.
+//   - [Repair] moves corrupt data out of a log into separate files. It may lose acknowledged
+//     records, so it should never run automatically.
+//   - [SetAside] quarantines a log's segments, so that it can be rebuilt from another replica.
 //
-// # What this package does not promise
+// # Concurrency and limitations
 //
-// A Log has one writer. Calls of Append, Replicate, ReplicateChecked, BeginEpoch, Roll,
-// Truncate, Reset, CheckProducer and OnlyWrites must not overlap each other. Calls of Compact
-// must not overlap each other either. Everything else may overlap.
+// A Log has a single writer: calls to Append, Replicate, ReplicateChecked, BeginEpoch, Roll,
+// Truncate, Reset, CheckProducer and OnlyWrites must not run concurrently with each other. Calls to
+// Compact must not run concurrently with each other either. Unless documented otherwise, all other
+// methods are safe for concurrent use.
 //
-// [Open] does not lock the directory. To keep out other processes, and other Logs of this
-// process, call [LockDir] for it or for a directory above it.
+// [Open] does not lock the directory. To exclude other processes, and other Logs in this process,
+// call [LockDir] on it or on one of its ancestors.
 //
-// Compaction and removal rename and remove files while readers have them open. On Windows the
-// package opens files in a way that allows this. It does not sync directories there, because
-// Windows journals their changes.
+// Compaction and retention rename and remove files while readers have them open. On Windows, files
+// are opened in a mode that allows this. Directories are not synced there, because Windows journals
+// their changes.
 //
-// Batches have the format of Kafka's RecordBatch v2, which format.go describes. The format of
-// each other file is described beside its codec.
+// Batches use Kafka's RecordBatch v2 format, which is described in format.go. Every other file
+// format is described next to its encoder.
 package log

@@ -5,28 +5,28 @@ import (
 	"sort"
 )
 
-// An epochStart says that the batches from start on are of epoch, until the next
-// one says otherwise.
+// An epochStart records the offset at which a leader epoch begins.
 type epochStart struct {
 	epoch Epoch
 	start Offset
 }
 
-// epochs is the leader-epoch cache (KIP-101): both fields rise strictly. Values
-// are never changed in place, so that readers may hold one.
-type epochs []epochStart
+// An epochCache is the leader epoch cache (KIP-101). Epochs and start offsets both increase
+// strictly. Entries are never modified in place, so readers may use a copy of the slice without a
+// lock.
+type epochCache []epochStart
 
-// last returns the newest epoch, NoEpoch if there is none.
-func (e epochs) last() Epoch {
+// last returns the newest epoch, or NoEpoch if there is none.
+func (e epochCache) last() Epoch {
 	if len(e) == 0 {
 		return NoEpoch
 	}
 	return e[len(e)-1].epoch
 }
 
-// assign notes that epoch begins at start, unless it has begun before. What
-// contradicts that leaves: a newer epoch, and one that begins later or at start.
-func (e epochs) assign(epoch Epoch, start Offset) epochs {
+// assign returns e with epoch beginning at start, unless it began earlier. It drops conflicting
+// entries: newer epochs, and other epochs that begin at or after start.
+func (e epochCache) assign(epoch Epoch, start Offset) epochCache {
 	n := len(e)
 	for n > 0 && (e[n-1].epoch > epoch || e[n-1].start > start || e[n-1].start == start && e[n-1].epoch != epoch) {
 		n--
@@ -38,7 +38,7 @@ func (e epochs) assign(epoch Epoch, start Offset) epochs {
 }
 
 // truncateEnd drops the epochs that begin at end or later.
-func (e epochs) truncateEnd(end Offset) epochs {
+func (e epochCache) truncateEnd(end Offset) epochCache {
 	n := len(e)
 	for n > 0 && e[n-1].start >= end {
 		n--
@@ -46,11 +46,11 @@ func (e epochs) truncateEnd(end Offset) epochs {
 	return e[:n:n]
 }
 
-// truncateStart drops the epochs that end before start. The one that ends there stays,
-// as what lies behind it may be cut: then it is the last. The one that holds start keeps
-// its own, by which it is told from one that has no batch yet: that begins where the log
-// ends.
-func (e epochs) truncateStart(start Offset) epochs {
+// truncateStart drops the epochs that end before start. An epoch that ends exactly at start is
+// kept, because it becomes the last epoch if the log is truncated to there. The epoch that contains
+// start keeps its original start offset, which distinguishes it from an epoch without batches,
+// whose start is the end of the log.
+func (e epochCache) truncateStart(start Offset) epochCache {
 	n := 0
 	for n+1 < len(e) && e[n+1].start < start {
 		n++
@@ -59,7 +59,7 @@ func (e epochs) truncateStart(start Offset) epochs {
 }
 
 // at returns the epoch that off belongs to.
-func (e epochs) at(off Offset) (Epoch, bool) {
+func (e epochCache) at(off Offset) (Epoch, bool) {
 	i := sort.Search(len(e), func(i int) bool { return e[i].start > off })
 	if i == 0 {
 		return NoEpoch, false
@@ -67,8 +67,8 @@ func (e epochs) at(off Offset) (Epoch, bool) {
 	return e[i-1].epoch, true
 }
 
-// endOf answers where an epoch ends in a log that ends at end; see [Log.EndOf].
-func (e epochs) endOf(epoch Epoch, end Offset) (Epoch, Offset, bool) {
+// endOf implements [Log.EndOf] for a log that ends at end.
+func (e epochCache) endOf(epoch Epoch, end Offset) (Epoch, Offset, bool) {
 	switch last := e.last(); {
 	case epoch == last:
 		return epoch, end, true
@@ -82,14 +82,15 @@ func (e epochs) endOf(epoch Epoch, end Offset) (Epoch, Offset, bool) {
 	return e[i-1].epoch, e[i].start, true
 }
 
-// Epoch checkpoint, version 1: the payload of the file
-// "leader-epoch-checkpoint", in the manner of [WriteFile].
+// Epoch checkpoint format, version 1
+//
+// The file "leader-epoch-checkpoint" is a small file (see [WriteFile]) with this payload:
 //
 //	count   uint32
-//	then for each: epoch int32, start int64; both rise strictly, from 0
+//	then for each entry: epoch int32, start int64; both non-negative and strictly increasing
 //
-// An epoch is durable in this file before its first batch is written. If the file does not have
-// the epoch of a batch at the offset of that batch, the batch is bad.
+// An epoch is durable in this file before its first batch is written. A batch whose epoch differs
+// from the file's epoch for its offset is therefore invalid.
 const (
 	epochsFile    = "leader-epoch-checkpoint"
 	epochsMagic   = 0x534C4543 // "SLEC"
@@ -97,7 +98,7 @@ const (
 	epochSize     = 12
 )
 
-func (e epochs) encode() []byte {
+func (e epochCache) encode() []byte {
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(e)*epochSize), uint32(len(e)))
 	for _, s := range e {
 		b = binary.BigEndian.AppendUint32(b, uint32(s.epoch))
@@ -106,12 +107,12 @@ func (e epochs) encode() []byte {
 	return b
 }
 
-func decodeEpochs(b []byte) (epochs, error) {
+func decodeEpochs(b []byte) (epochCache, error) {
 	bad := &CorruptError{File: epochsFile, Offset: -1, Reason: "epochs"}
 	if len(b) < 4 || int64(len(b)-4) != int64(binary.BigEndian.Uint32(b))*epochSize {
 		return nil, bad
 	}
-	var e epochs
+	var e epochCache
 	last := epochStart{NoEpoch, -1}
 	for b = b[4:]; len(b) > 0; b = b[epochSize:] {
 		s := epochStart{Epoch(binary.BigEndian.Uint32(b)), Offset(binary.BigEndian.Uint64(b[4:]))}

@@ -8,7 +8,7 @@ import (
 )
 
 func FuzzEpochs(f *testing.F) {
-	f.Add(epochs{{1, 0}, {4, 700}}.encode())
+	f.Add(epochCache{{1, 0}, {4, 700}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e, err := decodeEpochs(b); err == nil {
 			require.Equal(t, b, e.encode())
@@ -17,21 +17,21 @@ func FuzzEpochs(f *testing.F) {
 }
 
 func TestEpochCache(t *testing.T) {
-	e := epochs{}.assign(1, 0).assign(3, 10).assign(3, 15).assign(5, 20)
-	require.Equal(t, epochs{{1, 0}, {3, 10}, {5, 20}}, e)
-	for name, c := range map[string]struct{ got, want epochs }{
-		"a newer epoch at the same place replaces":      {e.assign(6, 20), epochs{{1, 0}, {3, 10}, {6, 20}}},
-		"an older epoch drops the newer":                {e.assign(4, 15), epochs{{1, 0}, {3, 10}, {4, 15}}},
-		"the epoch before the marker goes on":           {e.assign(3, 20), epochs{{1, 0}, {3, 10}}},
-		"an earlier start drops what begins later":      {e.assign(7, 5), epochs{{1, 0}, {7, 5}}},
-		"truncateEnd drops what begins there":           {e.truncateEnd(10), epochs{{1, 0}}},
-		"truncateEnd keeps what begins before":          {e.truncateEnd(11), epochs{{1, 0}, {3, 10}}},
-		"truncateStart leaves the one that holds it":    {e.truncateStart(12), epochs{{3, 10}, {5, 20}}},
-		"truncateStart leaves the one that ends there":  {e.truncateStart(20), epochs{{3, 10}, {5, 20}}},
+	e := epochCache{}.assign(1, 0).assign(3, 10).assign(3, 15).assign(5, 20)
+	require.Equal(t, epochCache{{1, 0}, {3, 10}, {5, 20}}, e)
+	for name, c := range map[string]struct{ got, want epochCache }{
+		"a newer epoch at the same place replaces":      {e.assign(6, 20), epochCache{{1, 0}, {3, 10}, {6, 20}}},
+		"an older epoch drops the newer":                {e.assign(4, 15), epochCache{{1, 0}, {3, 10}, {4, 15}}},
+		"the epoch before the marker goes on":           {e.assign(3, 20), epochCache{{1, 0}, {3, 10}}},
+		"an earlier start drops what begins later":      {e.assign(7, 5), epochCache{{1, 0}, {7, 5}}},
+		"truncateEnd drops what begins there":           {e.truncateEnd(10), epochCache{{1, 0}}},
+		"truncateEnd keeps what begins before":          {e.truncateEnd(11), epochCache{{1, 0}, {3, 10}}},
+		"truncateStart leaves the one that holds it":    {e.truncateStart(12), epochCache{{3, 10}, {5, 20}}},
+		"truncateStart leaves the one that ends there":  {e.truncateStart(20), epochCache{{3, 10}, {5, 20}}},
 		"truncateStart before all":                      {e.truncateStart(-1), e},
-		"truncateStart of one that begins later":        {epochs{{1, 5}}.truncateStart(3), epochs{{1, 5}}},
-		"of a log whose records were all removed":       {e.truncateEnd(50).truncateStart(50), epochs{{5, 20}}},
-		"the first epoch is that of the first batch on": {epochs(nil).assign(9, 100), epochs{{9, 100}}},
+		"truncateStart of one that begins later":        {epochCache{{1, 5}}.truncateStart(3), epochCache{{1, 5}}},
+		"of a log whose records were all removed":       {e.truncateEnd(50).truncateStart(50), epochCache{{5, 20}}},
+		"the first epoch is that of the first batch on": {epochCache(nil).assign(9, 100), epochCache{{9, 100}}},
 	} {
 		require.Equal(t, c.want, c.got, name)
 	}
@@ -46,17 +46,17 @@ func TestEpochCache(t *testing.T) {
 		epoch, end, ok := e.endOf(c.ask, 99)
 		require.Equal(t, []any{c.epoch, c.end, c.ok}, []any{epoch, end, ok}, "endOf(%d)", c.ask)
 	}
-	epoch, end, ok := epochs(nil).endOf(NoEpoch, 7)
+	epoch, end, ok := epochCache(nil).endOf(NoEpoch, 7)
 	require.Equal(t, []any{NoEpoch, Offset(7), true}, []any{epoch, end, ok})
-	_, _, ok = epochs(nil).endOf(0, 7)
+	_, _, ok = epochCache(nil).endOf(0, 7)
 	require.False(t, ok)
 }
 
 func TestEpochValuesAreNotChangedInPlace(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
-	e := epochs{}
+	e := epochCache{}
 	for i := range 200 {
-		before, held := append(epochs{}, e...), e
+		before, held := append(epochCache{}, e...), e
 		switch rng.Intn(3) {
 		case 0:
 			e = e.truncateEnd(Offset(rng.Intn(i + 1)))
@@ -65,7 +65,7 @@ func TestEpochValuesAreNotChangedInPlace(t *testing.T) {
 		default:
 			e = e.assign(Epoch(rng.Intn(i+1)), Offset(rng.Intn(i+1)))
 		}
-		require.Equal(t, before, append(epochs{}, held...))
+		require.Equal(t, before, append(epochCache{}, held...))
 		for i := 1; i < len(e); i++ {
 			require.Less(t, e[i-1].epoch, e[i].epoch)
 			require.Less(t, e[i-1].start, e[i].start)

@@ -5,35 +5,36 @@ import (
 	"fmt"
 )
 
-// The errors of a log. Test for them with [errors.Is].
+// Test for these errors with [errors.Is]. See also [ErrFailed], [ErrCorrupt], [ErrFull] and
+// [ErrLocked].
 var (
-	// ErrClosed: the log was closed before the call, or while the call waited.
+	// ErrClosed means that the log was closed before the call, or while the call was waiting.
 	ErrClosed = errors.New("log: closed")
-	// ErrOutOfRange: the log does not have that offset. See [RangeError].
+	// ErrOutOfRange means that the offset is not in the log. See [RangeError].
 	ErrOutOfRange = errors.New("log: offset out of range")
-	// ErrNewer: a later version of this package has written the file. Nothing was changed.
+	// ErrNewer means that a file was written in a newer format version. Nothing was changed.
 	ErrNewer = errors.New("log: written by a newer release; open it with that one")
-	// ErrUnsupported: the batch uses a feature that this version cannot read, such as
+	// ErrUnsupported means that a batch uses a feature that this version does not support, such as
 	// an unknown codec.
 	ErrUnsupported = errors.New("log: unsupported")
-	// ErrShort: the bytes end before the batch does.
+	// ErrShort means that the data ends in the middle of a batch.
 	ErrShort = errors.New("log: incomplete batch")
-	// ErrTooLarge: the batch is above Config.MaxBatchBytes, or its records expand to more than
-	// their limit.
+	// ErrTooLarge means that a batch exceeds Config.MaxBatchBytes, the limit on its decompressed
+	// size, or [MaxHeaders].
 	ErrTooLarge = errors.New("log: batch too large")
-	// ErrOutOfOrder: the offset does not follow the end of the log, or the epoch is older than
-	// the last one. Nothing was written.
+	// ErrOutOfOrder means that a batch does not begin at the end of the log, or that its epoch is
+	// older than the last one. Nothing was written.
 	ErrOutOfOrder = errors.New("log: out of order")
-	// ErrReadOnly: the log was opened with [View]. Nothing was written.
+	// ErrReadOnly means that the log was opened with [View]. Nothing was written.
 	ErrReadOnly = errors.New("log: opened for reading alone")
 )
 
-// A RangeError names an offset that the log does not have. It matches [ErrOutOfRange].
+// A RangeError reports an offset that is not in the log. It matches [ErrOutOfRange].
 //
-// If Want is below First, the record was removed: read from First on. If Want is above Next,
-// the record was never written here.
+// If Want is below First, the record has been removed, and reading can resume at First. If Want is
+// above Next, the record has not been written to this log.
 type RangeError struct {
-	Want  Offset // the offset asked for
+	Want  Offset // the requested offset
 	First Offset // the oldest offset in the log
 	Next  Offset // the offset that the next record will get
 }
@@ -45,12 +46,12 @@ func (e *RangeError) Error() string {
 // Is makes errors.Is(err, ErrOutOfRange) true.
 func (e *RangeError) Is(target error) bool { return target == ErrOutOfRange }
 
-// A CorruptError says which bytes are damaged, and which check has found it. It matches
+// A CorruptError reports the location of corrupt data and the check that detected it. It matches
 // [ErrCorrupt].
 type CorruptError struct {
-	File   string // name without its directory; empty: the bytes are in memory
-	At     int64  // byte position of the damaged batch in the file
-	Offset Offset // the offset expected there; -1: not known
+	File   string // base name of the file, or empty for data in memory
+	At     int64  // byte position of the corrupt batch in the file
+	Offset Offset // offset expected at that position, or -1 if unknown
 	Reason string // the check that failed, such as "checksum"
 }
 
@@ -67,12 +68,12 @@ func (e *CorruptError) Error() string {
 // Is makes errors.Is(err, ErrCorrupt) true.
 func (e *CorruptError) Is(target error) bool { return target == ErrCorrupt }
 
-// badBatch is the CorruptError of a batch that is not in a file.
+// badBatch returns a CorruptError without a location. withLocation can add one.
 func badBatch(reason string) error { return &CorruptError{Offset: -1, Reason: reason} }
 
-// place returns err with the place of a batch filled in, if it is a
-// CorruptError of a batch in memory.
-func place(err error, file string, at int64, offset Offset) error {
+// withLocation adds the file, position and offset of a batch to err. ErrShort becomes a
+// CorruptError, because a file must not end in the middle of a batch.
+func withLocation(err error, file string, at int64, offset Offset) error {
 	if e, ok := errors.AsType[*CorruptError](err); ok && e.File == "" {
 		return &CorruptError{File: file, At: at, Offset: offset, Reason: e.Reason}
 	}

@@ -10,32 +10,30 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// A FileLimit limits how many files are open at one time, among all logs that share it. If a
-// log needs one more, the log whose last use is the longest ago closes its files. It opens them
-// again when it needs them.
+// A FileLimit limits the number of open files among all logs that share it. When a log needs
+// another file, the least recently used log closes its files, and reopens them on demand.
 //
-// Before a log closes a file, it syncs what was written to it. So a log that is flushed seldom
-// may be flushed earlier. Files that calls are using stay open, even if they are above the
-// limit.
+// A log syncs a file before closing it, so a log that is rarely flushed may be flushed earlier than
+// requested. Files that are in use stay open even if that exceeds the limit.
 //
-// If the process or the system has no file descriptor left, the logs close some files too.
+// The logs also close some files when the process or the system runs out of file descriptors.
 type FileLimit struct {
 	limit int
-	clock atomic.Int64 // the moment: see fileUser
+	clock atomic.Int64 // logical clock, which advances whenever a file is opened
 
-	mu    sync.Mutex // guards all below, and the fields of fileUser that say so
+	mu    sync.Mutex // guards the fields below, and most fields of each fileUser
 	open  int
-	users recentUsers // those that have files open and can close them
+	users userHeap // logs that have open files and are able to close them
 }
 
-// otherFiles is the limit on a system that does not limit the files of a process.
-const otherFiles = 10_000
+// defaultFileLimit applies on systems that have no per-process limit on open files.
+const defaultFileLimit = 10_000
 
-// NewFileLimit returns a limit of n open files. If n is 0, the limit is half of what this
-// process may open (RLIMIT_NOFILE), or 10,000 if the system has no such limit.
+// NewFileLimit returns a limit of n open files. If n is 0, the limit is half of the process's
+// RLIMIT_NOFILE, or 10,000 on systems without such a limit.
 func NewFileLimit(n int) *FileLimit {
 	if n <= 0 {
-		n = max(processFiles()/2, 1)
+		n = max(processFileLimit()/2, 1)
 	}
 	return &FileLimit{limit: n}
 }
@@ -50,46 +48,49 @@ func (f *FileLimit) Open() int {
 	return f.open
 }
 
-// enter counts a file that a log is about to open, and makes room for it.
-func (f *FileLimit) enter(u *fileUser) {
+// acquire counts a file that a log is about to open, and evicts other files if that exceeds the
+// limit.
+func (f *FileLimit) acquire(u *fileUser) {
 	f.mu.Lock()
 	f.open++
 	u.open++
-	u.used.Store(f.clock.Add(2) - 1) // after all uses so far, and before the next
-	f.place(u)
-	over := f.open > f.limit && !u.shedding
+	u.lastUse.Store(f.clock.Add(2) - 1) // later than all previous uses, earlier than the next
+	f.updateEvictable(u)
+	over := f.open > f.limit && !u.evicting
 	f.mu.Unlock()
 	if over {
 		f.shrink(f.limit)
 	}
 }
 
-// leave uncounts a file that was closed, or could not be opened.
-func (f *FileLimit) leave(u *fileUser) {
+// release stops counting a file that was closed or could not be opened.
+func (f *FileLimit) release(u *fileUser) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open--
 	u.open--
-	f.place(u)
+	f.updateEvictable(u)
 }
 
-// touch notes that a log is in use. It may be called at any time.
+// touch marks a log as recently used. It takes no lock.
 func (f *FileLimit) touch(u *fileUser) {
-	if now := f.clock.Load(); u.used.Load() != now {
-		u.used.Store(now)
+	if now := f.clock.Load(); u.lastUse.Load() != now {
+		u.lastUse.Store(now)
 	}
 }
 
-// place puts a log among those that can close files, or takes it away. f.mu is held.
-func (f *FileLimit) place(u *fileUser) {
-	if u.open > 0 && u.shed != nil && !u.shedding {
+// updateEvictable adds u to f.users if it has files that it can close, and otherwise removes it.
+// f.mu must be held.
+func (f *FileLimit) updateEvictable(u *fileUser) {
+	if u.open > 0 && u.closeIdle != nil && !u.evicting {
 		f.users.add(u)
 	} else {
 		f.users.remove(u)
 	}
 }
 
-// shrink has logs close files until at most n are open. It asks each log once at most.
+// shrink makes the least recently used logs close their files until at most n are open. It makes at
+// most one attempt per log.
 func (f *FileLimit) shrink(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,25 +102,25 @@ func (f *FileLimit) shrink(n int) {
 		if u == nil {
 			return
 		}
-		u.shedding = true
+		u.evicting = true
 		f.mu.Unlock()
-		u.shed()
+		u.closeIdle()
 		f.mu.Lock()
-		u.shedding = false
-		u.used.Store(f.clock.Load()) // what it has open still is in use
-		f.place(u)
+		u.evicting = false
+		u.lastUse.Store(f.clock.Load()) // any files that remain open are in use
+		f.updateEvictable(u)
 	}
 }
 
-// relieve has logs close some files, because the process has no descriptor left. It reports
-// whether there is one more now.
-func (f *FileLimit) relieve() bool {
+// freeDescriptors closes some files after the process has run out of file descriptors. It reports
+// whether any were closed.
+func (f *FileLimit) freeDescriptors() bool {
 	before := f.Open()
-	f.shrink(before - 1 - before/8) // others need descriptors too
+	f.shrink(before - 1 - before/8) // leave some descriptors for the rest of the process
 	return f.Open() < before
 }
 
-// A limitedFS is the disk of one log that shares a [FileLimit].
+// A limitedFS wraps the FS of one log and counts its open files against a [FileLimit].
 type limitedFS struct {
 	FS
 	limit *FileLimit
@@ -127,31 +128,32 @@ type limitedFS struct {
 }
 
 // Open and Create implement [FS].
-func (l *limitedFS) Open(name string) (File, error)   { return l.file(l.FS.Open, name) }
-func (l *limitedFS) Create(name string) (File, error) { return l.file(l.FS.Create, name) }
+func (l *limitedFS) Open(name string) (File, error)   { return l.openCounted(l.FS.Open, name) }
+func (l *limitedFS) Create(name string) (File, error) { return l.openCounted(l.FS.Create, name) }
 
-func (l *limitedFS) file(open func(string) (File, error), name string) (File, error) {
-	l.limit.enter(&l.user)
+func (l *limitedFS) openCounted(open func(string) (File, error), name string) (File, error) {
+	l.limit.acquire(&l.user)
 	f, err := open(name)
-	if fsutil.IsResourceShortage(err) && l.limit.relieve() {
+	if fsutil.IsResourceShortage(err) && l.limit.freeDescriptors() {
 		f, err = open(name)
 	}
 	if err != nil {
-		l.limit.leave(&l.user)
+		l.limit.release(&l.user)
 		return nil, err
 	}
 	return &limitedFile{f, l}, nil
 }
 
-// ready says how the log closes files. Before that it keeps what it opens.
-func (l *limitedFS) ready(shed func()) {
+// enableEviction registers the function that closes the log's idle files. Until then the log's
+// files are never evicted.
+func (l *limitedFS) enableEviction(closeIdle func()) {
 	l.limit.mu.Lock()
 	defer l.limit.mu.Unlock()
-	l.user.shed = shed
-	l.limit.place(&l.user)
+	l.user.closeIdle = closeIdle
+	l.limit.updateEvictable(&l.user)
 }
 
-// touch notes that the log is in use. A log without a limit has a nil limitedFS.
+// touch marks the log as recently used. It does nothing if l is nil, as for a log without a limit.
 func (l *limitedFS) touch() {
 	if l != nil {
 		l.limit.touch(&l.user)
@@ -164,46 +166,44 @@ type limitedFile struct {
 }
 
 func (f *limitedFile) Close() error {
-	defer f.fsys.limit.leave(&f.fsys.user)
+	defer f.fsys.limit.release(&f.fsys.user)
 	return f.File.Close()
 }
 
-// A fileUser is a log that has files open. Its moments are numbers that rise with each file
-// that any log opens. So a log that is in constant use writes its moment seldom.
+// A fileUser is a FileLimit's record of one log.
 type fileUser struct {
-	used atomic.Int64 // the moment of its last use
+	lastUse atomic.Int64 // FileLimit.clock at the last use; rarely changes, so it is rarely written
 
-	// The FileLimit guards these.
-	open     int    // files
-	shed     func() // closes those that no call uses; nil: it cannot yet
-	shedding bool   // shed is running
-	place    int    // in recentUsers, plus 1; 0: it is not there
-	key      int64  // used, as recentUsers saw it last
+	// FileLimit.mu guards the remaining fields.
+	open      int    // number of open files
+	closeIdle func() // closes the files that are not in use; nil during Open
+	evicting  bool   // closeIdle is running
+	heapIndex int    // index in the userHeap plus 1, or 0 if absent
+	key       int64  // value of lastUse by which the heap is ordered
 }
 
-// recentUsers finds the log whose last use is the longest ago. It is a heap by key. A key may
-// be older than the log's last use, and is corrected before it counts.
-type recentUsers []*fileUser
+// A userHeap finds the least recently used log. It is a min-heap ordered by key. A key may lag
+// behind lastUse, and is refreshed lazily when its entry reaches the top.
+type userHeap []*fileUser
 
-func (r *recentUsers) add(u *fileUser) {
-	if u.place == 0 {
-		u.key = u.used.Load()
+func (r *userHeap) add(u *fileUser) {
+	if u.heapIndex == 0 {
+		u.key = u.lastUse.Load()
 		heap.Push(r, u)
 	}
 }
 
-func (r *recentUsers) remove(u *fileUser) {
-	if u.place > 0 {
-		heap.Remove(r, u.place-1)
+func (r *userHeap) remove(u *fileUser) {
+	if u.heapIndex > 0 {
+		heap.Remove(r, u.heapIndex-1)
 	}
 }
 
-// takeOldest removes the log whose last use is the longest ago, and returns it. It returns nil
-// if there is none.
-func (r *recentUsers) takeOldest() *fileUser {
+// takeOldest removes and returns the least recently used log, or nil if the heap is empty.
+func (r *userHeap) takeOldest() *fileUser {
 	for len(*r) > 0 {
 		u := (*r)[0]
-		used := u.used.Load()
+		used := u.lastUse.Load()
 		if used == u.key {
 			heap.Pop(r)
 			return u
@@ -215,37 +215,37 @@ func (r *recentUsers) takeOldest() *fileUser {
 }
 
 // Len, Less, Swap, Push and Pop implement [heap.Interface].
-func (r recentUsers) Len() int           { return len(r) }
-func (r recentUsers) Less(i, j int) bool { return r[i].key < r[j].key }
+func (r userHeap) Len() int           { return len(r) }
+func (r userHeap) Less(i, j int) bool { return r[i].key < r[j].key }
 
-func (r recentUsers) Swap(i, j int) {
+func (r userHeap) Swap(i, j int) {
 	r[i], r[j] = r[j], r[i]
-	r[i].place, r[j].place = i+1, j+1
+	r[i].heapIndex, r[j].heapIndex = i+1, j+1
 }
 
-func (r *recentUsers) Push(x any) {
+func (r *userHeap) Push(x any) {
 	u, _ := x.(*fileUser)
 	*r = append(*r, u)
-	u.place = len(*r)
+	u.heapIndex = len(*r)
 }
 
-func (r *recentUsers) Pop() any {
+func (r *userHeap) Pop() any {
 	n := len(*r) - 1
 	u := (*r)[n]
 	(*r)[n] = nil
 	*r = (*r)[:n]
-	u.place = 0
+	u.heapIndex = 0
 	return u
 }
 
-// shed closes the files that no call uses, for a [FileLimit]. If the log is being flushed, cut
-// or closed, shed does nothing.
+// closeIdleFiles closes the files that are not in use, on behalf of a [FileLimit]. It does nothing
+// if state.busy is held or the log is closed or failed.
 //
-// What was written to a file is synced before. If it were not, an error of the disk might be
-// reported nowhere: not to the closed file, and not to the one that is opened next.
-func (l *Log) shed() {
+// Dirty files are synced first. Otherwise a writeback error might be reported neither on the closed
+// descriptor nor on the next one that is opened.
+func (l *Log) closeIdleFiles() {
 	l.mu.Lock()
-	err := l.state.usable()
+	err := l.state.checkWritable()
 	if l.state.busy || err != nil && !errors.Is(err, ErrReadOnly) {
 		l.mu.Unlock()
 		return
@@ -253,59 +253,60 @@ func (l *Log) shed() {
 	l.state.busy = true
 	dirty := slices.ContainsFunc(l.state.segments, func(s *segment) bool { return s.dirty })
 	l.mu.Unlock()
-	defer l.release()
+	defer l.releaseBusy()
 	if dirty {
-		if err := l.flushOnce(); err != nil {
+		if err := l.flushAll(); err != nil {
 			return // the log has failed
 		}
 	}
-	_ = closeAll(l.unused()) // all that was written through them is synced
-	if l.slots == nil {
+	_ = closeAll(l.detachUnusedFiles()) // all writes to these files have been synced
+	if l.checkpoint == nil {
 		return
 	}
 	if dirty {
-		_ = l.mark(false) // as after any flush; an error that is not final is harmless
+		_ = l.writeCheckpoint(false) // as after any flush; a non-fatal error is harmless
 	}
-	_ = closeAll(l.slots.letGo())
+	_ = closeAll(l.checkpoint.detach())
 }
 
-// unused takes the segments' files that no call uses.
-func (l *Log) unused() []File {
+// detachUnusedFiles detaches the segment files that are clean and not in use, and returns them for
+// the caller to close.
+func (l *Log) detachUnusedFiles() []File {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	st := &l.state
 	var files []File
 	for i, s := range st.segments {
-		appending := st.writing && i == len(st.segments)-1
+		appending := st.appending && i == len(st.segments)-1
 		if s.file == nil || s.refs > 0 || s.dirty || appending {
 			continue
 		}
 		files = append(files, s.file)
 		s.file = nil
 		if i < len(st.segments)-1 {
-			s.index.forget()
+			s.index.unload()
 		}
 	}
-	st.warm = nil
-	l.noteResting()
+	st.lastUsed = nil
+	l.updateActiveClosed()
 	return files
 }
 
-// wake returns the file of the active segment for an append, after shed has closed it. The
-// segment is pinned, and state.writing is set.
-func (l *Log) wake(s *segment) (File, error) {
-	defer l.done(s)
-	file, _, err := l.open(s)
+// reopenActive reopens the active segment's file for an append, after closeIdleFiles has closed it.
+// The caller has pinned s and set state.appending. reopenActive unpins s.
+func (l *Log) reopenActive(s *segment) (File, error) {
+	defer l.unpin(s)
+	file, _, err := l.openPinned(s)
 	if err != nil { // nothing was written
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.state.writing = false
+		l.state.appending = false
 	}
 	return file, err
 }
 
-// noteResting notes whether the file of the active segment is closed. l.mu is held.
-func (l *Log) noteResting() {
+// updateActiveClosed updates l.activeClosed. l.mu must be held.
+func (l *Log) updateActiveClosed() {
 	n := len(l.state.segments)
-	l.resting.Store(n > 0 && l.state.segments[n-1].file == nil)
+	l.activeClosed.Store(n > 0 && l.state.segments[n-1].file == nil)
 }

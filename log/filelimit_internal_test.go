@@ -26,16 +26,16 @@ func TestTheLogUsedLongestAgoIsFound(t *testing.T) {
 			users := map[string]*fileUser{}
 			user := func(name string) *fileUser {
 				if users[name] == nil {
-					users[name] = &fileUser{shed: func() {}}
+					users[name] = &fileUser{closeIdle: func() {}}
 				}
 				return users[name]
 			}
 			for _, step := range strings.Fields(script) {
 				switch name := step[1:]; step[0] {
 				case '+':
-					f.enter(user(name))
+					f.acquire(user(name))
 				case '-':
-					f.leave(user(name))
+					f.release(user(name))
 				case '?':
 					require.Same(t, users[name], f.users.takeOldest(), step)
 				default:
@@ -51,17 +51,17 @@ func TestALimitAsksEachLogOnce(t *testing.T) {
 	f := NewFileLimit(2)
 	asked := ""
 	stubborn, willing := &fileUser{}, &fileUser{}
-	stubborn.shed = func() { asked += "s" }
-	willing.shed = func() {
+	stubborn.closeIdle = func() { asked += "s" }
+	willing.closeIdle = func() {
 		asked += "w"
-		f.leave(willing)
+		f.release(willing)
 	}
-	f.enter(stubborn)
-	f.enter(willing)
-	f.enter(&fileUser{}) // it opens, so it closes nothing yet
+	f.acquire(stubborn)
+	f.acquire(willing)
+	f.acquire(&fileUser{}) // it opens, so it closes nothing yet
 	require.Equal(t, "sw", asked)
 	require.Equal(t, 2, f.Open())
-	f.enter(&fileUser{})
+	f.acquire(&fileUser{})
 	require.Equal(t, "sws", asked)
 	require.Equal(t, 3, f.Open(), "files in use stay open above the limit")
 }

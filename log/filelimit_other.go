@@ -2,5 +2,5 @@
 
 package log
 
-// processFiles returns how many files this process may have open.
-func processFiles() int { return 2 * otherFiles }
+// processFileLimit returns the assumed limit on this process's open files.
+func processFileLimit() int { return 2 * defaultFileLimit }

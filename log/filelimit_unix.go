@@ -7,15 +7,15 @@ import (
 	"syscall"
 )
 
-// processFiles returns how many files this process may have open.
-func processFiles() int {
+// processFileLimit returns the limit on this process's open files.
+func processFileLimit() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return 2 * otherFiles
+		return 2 * defaultFileLimit
 	}
-	return countFiles(limit.Cur)
+	return rlimitToInt(limit.Cur)
 }
 
-// countFiles returns a limit as an int. Its type differs among systems. Where it is signed, a
-// negative one means no limit.
-func countFiles[T int64 | uint64](n T) int { return int(min(uint64(n), math.MaxInt32)) }
+// rlimitToInt converts a resource limit, whose type depends on the system, to an int. Where the
+// type is signed, a negative value means unlimited.
+func rlimitToInt[T int64 | uint64](n T) int { return int(min(uint64(n), math.MaxInt32)) }

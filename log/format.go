@@ -23,50 +23,52 @@ import (
 //	epoch     int32   leader epoch; set by the leader
 //	magic     int8    2
 //	crc       uint32  CRC-32C of everything after this field
-//	attrs     int16   bits 0-2: codec; 3: the broker has set the time; 4: transactional;
+//	attrs     int16   bits 0-2: codec; 3: timestamps are log append time; 4: transactional;
 //	                  5: control; 6: base is a delete horizon; all others must be 0
 //	delta     int32   offset of the last record, minus first
-//	base, max int64   time of the first record and the latest time, in milliseconds
-//	producer  int64, int16, int32  producer id, its epoch, first sequence; -1: none
+//	base, max int64   timestamp of the first record and maximum timestamp, in milliseconds
+//	producer  int64, int16, int32  producer ID, producer epoch, first sequence; -1 if none
 //	count     int32   number of records: delta+1, or fewer after compaction
-//	records   count records, one after another; with a codec, compressed as one block
+//	records   count records, concatenated; with a codec, compressed as one block
 //
 // The codecs are 0 for none, 1 for gzip, 2 for snappy, 3 for lz4 and 4 for zstd.
 //
-// A record:
+// A record consists of:
 //
-//	length varint   bytes after this field
-//	attributes int8 0
-//	time varlong    minus base
-//	offset varint   minus first
-//	key, value      length varint (-1: none), bytes
-//	headers varint  number of headers; then for each: key length varint (not -1), key,
-//	                value length varint (-1: none), value
+//	length      varint   bytes after this field
+//	attributes  int8     0
+//	timestamp   varlong  minus base
+//	offset      varint   minus first
+//	key, value  length varint (-1 for null), bytes
+//	headers     varint   number of headers; then for each: key length varint (not -1), key,
+//	                     value length varint (-1 for null), value
 //
-// The crc does not cover bytes 0 to 16. So a leader can set the offset and the epoch without
-// reading the batch. A reader therefore checks both: first must follow the previous batch, and
-// epoch must be the one in the epoch checkpoint.
+// The CRC does not cover bytes 0 to 16, so a leader can assign the offset and the epoch without
+// reading the whole batch. A reader must therefore check both separately: first must follow the
+// previous batch, and epoch must agree with the epoch checkpoint.
+//
+// The constants named atX are the byte positions of the header fields.
 const (
-	atFirst    = 0
-	atLength   = 8
-	atEpoch    = 12
-	atMagic    = 16
-	atCRC      = 17
-	atAttrs    = 21
-	atDelta    = 23
-	atBase     = 27
-	atMax      = 35
-	atProducer = 43
-	atPEpoch   = 51
-	atSequence = 53
-	atCount    = 57
+	atFirstOffset   = 0
+	atLength        = 8
+	atEpoch         = 12
+	atMagic         = 16
+	atCRC           = 17
+	atAttrs         = 21
+	atLastDelta     = 23
+	atBaseTimestamp = 27
+	atMaxTimestamp  = 35
+	atProducer      = 43
+	atProducerEpoch = 51
+	atSequence      = 53
+	atCount         = 57
 
-	// BatchOverhead is the size of a batch without its records.
+	// BatchOverhead is the size of a batch header in bytes.
 	BatchOverhead = 61
 
 	batchMagic = 2
-	lengthEnd  = 12                        // length counts the bytes from here
-	minLength  = BatchOverhead - lengthEnd // of a batch without records
+	lengthEnd  = 12                        // the length field counts the bytes after this position
+	minLength  = BatchOverhead - lengthEnd // length field of a batch without records
 )
 
 // The attribute bits of a batch.
@@ -75,7 +77,7 @@ const (
 	attrAppendTime    = 0x08
 	attrTransactional = 0x10
 	attrControl       = 0x20
-	attrHorizon       = 0x40
+	attrDeleteHorizon = 0x40
 	attrUnknown       = ^uint16(0x7f)
 )
 
@@ -85,7 +87,7 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 func updateChecksum(crc uint32, b []byte) uint32 { return crc32.Update(crc, castagnoli, b) }
 
-// varintSize is the number of bytes that v takes as a zig-zag varint.
+// varintSize returns the size of v as a zig-zag varint.
 func varintSize(v int64) int {
 	u := uint64(v)<<1 ^ uint64(v>>63)
 	n := 1
@@ -96,9 +98,10 @@ func varintSize(v int64) int {
 	return n
 }
 
-// varint decodes a zig-zag varint at the start of b. n is 0 if there is none.
+// varint decodes a zig-zag varint at the start of b. It returns n == 0 if b is truncated or
+// invalid.
 func varint(b []byte) (v int64, n int) {
-	switch { // nearly all have one byte or two
+	switch { // fast paths for the common one- and two-byte cases
 	case len(b) > 0 && b[0] < 0x80:
 		return int64(b[0]>>1) ^ -int64(b[0]&1), 1
 	case len(b) > 1 && b[1] < 0x80:

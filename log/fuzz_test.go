@@ -125,8 +125,8 @@ func FuzzSmallFile(f *testing.F) {
 	f.Add(whole, true)
 	f.Fuzz(func(t *testing.T, data []byte, fits bool) {
 		data = bytes.Clone(data)
-		if fits && len(data) >= fileHeader {
-			binary.BigEndian.PutUint32(data[fileCRC:], fileChecksum(data))
+		if fits && len(data) >= fileHeaderSize {
+			binary.BigEndian.PutUint32(data[atFileCRC:], fileChecksum(data))
 		}
 		fsys := NewMemFS()
 		putFile(t, fsys, "f", data)
@@ -179,7 +179,7 @@ func FuzzTimeIndex(f *testing.F) {
 }
 
 func FuzzSeal(f *testing.F) {
-	f.Add((&seal{base: 5, end: 9, size: 100, digest: digest{7, 8, 3}, sums: indexSums{entriesCRC: 1, timesCRC: 2}}).encode())
+	f.Add((&seal{base: 5, end: 9, size: 100, digest: segmentDigest{7, 8, 3}, sums: indexSums{entriesCRC: 1, timesCRC: 2}}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s, err := decodeSeal(data, "x.sum")
 		if err != nil {
@@ -191,7 +191,7 @@ func FuzzSeal(f *testing.F) {
 }
 
 func FuzzBounds(f *testing.F) {
-	f.Add(bounds{start: 1, removed: 2, cleaned: 3, horizon: noHorizon, reset: true}.encode())
+	f.Add(bounds{start: 1, removedBelow: 2, compactedBelow: 3, nextHorizon: noHorizon, reset: true}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, err := decodeBounds(data)
 		if err != nil {

@@ -12,30 +12,30 @@ import (
 
 // goldenSlots are those of a log that had no producers when the older one was
 // written.
-func goldenSlots() (even, odd slot) {
-	even = slot{
-		sequence: 8, end: 1_000_000, from: 999_900, at: 4_096, producers: true,
-		digest: digest{0x01020304, 1_700_000_000_000, 99_000}, sums: indexSums{entriesCRC: 0x11121314, timesCRC: 0x21222324},
+func goldenSlots() (even, odd checkpointSlot) {
+	even = checkpointSlot{
+		sequence: 8, end: 1_000_000, recoveryPoint: 999_900, recoveryPos: 4_096, hasProducers: true,
+		digest: segmentDigest{0x01020304, 1_700_000_000_000, 99_000}, sums: indexSums{entriesCRC: 0x11121314, timesCRC: 0x21222324},
 	}
-	odd = startSlot(999_900)
+	odd = initialSlot(999_900)
 	odd.sequence, odd.end = 7, 999_950
-	odd.sums = indexSums{entriesCRC: notSummed, timesCRC: notSummed}
+	odd.sums = indexSums{entriesCRC: noIndexChecksum, timesCRC: noIndexChecksum}
 	return even, odd
 }
 
 func TestGoldenFlushedEnd(t *testing.T) {
 	even, odd := goldenSlots()
 	fsys := NewMemFS()
-	f, err := fsys.Create(slotFile)
+	f, err := fsys.Create(checkpointFileName)
 	require.NoError(t, err)
 	require.NoError(t, f.Truncate(2*slotStride))
-	w := slots{file: f, last: slot{sequence: 6}, synced: 6}
-	for _, s := range []slot{odd, even} {
+	w := checkpointFile{file: f, last: checkpointSlot{sequence: 6}, syncedSequence: 6}
+	for _, s := range []checkpointSlot{odd, even} {
 		s.sequence = 0 // write knows it
 		require.NoError(t, w.write(s))
 		require.NoError(t, w.sync(w.syncedAt))
 	}
-	got, err := readWhole(fsys, slotFile, 1<<20)
+	got, err := readWhole(fsys, checkpointFileName, 1<<20)
 	require.NoError(t, err)
 
 	want, err := hex.DecodeString(readGoldenHex(t, "flushed-1"))
@@ -45,7 +45,7 @@ func TestGoldenFlushedEnd(t *testing.T) {
 	require.Equal(t, hex.EncodeToString(want[:slotSize])+hex.EncodeToString(gap)+
 		hex.EncodeToString(want[slotSize:])+hex.EncodeToString(gap), hex.EncodeToString(got))
 
-	for i, s := range []slot{even, odd} {
+	for i, s := range []checkpointSlot{even, odd} {
 		back, err := parseSlot(want[i*slotSize:])
 		require.NoError(t, err)
 		require.Equal(t, s, back)
@@ -56,13 +56,13 @@ func TestGoldenFlushedEnd(t *testing.T) {
 }
 
 func TestGoldenSmallFiles(t *testing.T) {
-	e := epochs{{1, 0}, {4, 700}}
+	e := epochCache{{1, 0}, {4, 700}}
 	sum := &seal{
-		base: 70_000, end: 71_000, size: 4_438, digest: digest{0x01020304, 1_700_000_001_039, 43},
+		base: 70_000, end: 71_000, size: 4_438, digest: segmentDigest{0x01020304, 1_700_000_001_039, 43},
 		sums: indexSums{entriesCRC: 0x11121314, timesCRC: 0x21222324},
 	}
-	taken := bounds{start: 70_000, removed: 70_500, cleaned: 71_000, horizon: 1_700_000_000_000}
-	reset := bounds{start: 5, removed: 70_500, horizon: noHorizon, reset: true}
+	taken := bounds{start: 70_000, removedBelow: 70_500, compactedBelow: 71_000, nextHorizon: 1_700_000_000_000}
+	reset := bounds{start: 5, removedBelow: 70_500, nextHorizon: noHorizon, reset: true}
 	for _, c := range []struct {
 		name    string // of the golden file
 		file    string

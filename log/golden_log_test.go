@@ -239,7 +239,7 @@ func TestGoldenLogIsWritten(t *testing.T) {
 	want := goldenLogFiles(t)
 	require.Equal(t, slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(files)))
 	for name, b := range want {
-		if name != slotFile {
+		if name != checkpointFileName {
 			require.Equal(t, b, files[name], name)
 			continue
 		}
@@ -290,22 +290,22 @@ func TestGoldenLogWithAFileOfALaterVersion(t *testing.T) {
 func laterVersion(name string, b []byte) []byte {
 	b = slices.Clone(b)
 	switch filepath.Ext(name) {
-	case segmentSuffix, indexSuffix, timesSuffix:
+	case segmentSuffix, indexSuffix, timeIndexSuffix:
 		return nil
 	}
-	if name != slotFile {
+	if name != checkpointFileName {
 		newest := binary.BigEndian.Uint16(b[4:])
 		if name == boundsFile {
 			newest = boundsVersion // the file is written in the oldest version that fits
 		}
 		binary.BigEndian.PutUint16(b[4:], newest+1)
-		binary.BigEndian.PutUint32(b[fileCRC:], fileChecksum(b))
+		binary.BigEndian.PutUint32(b[atFileCRC:], fileChecksum(b))
 		return b
 	}
 	for at := 0; at < len(b); at += slotStride {
 		s := b[at : at+slotSize]
 		binary.BigEndian.PutUint16(s[4:], slotVersion+1)
-		binary.BigEndian.PutUint32(s[slotCRC:], checksum(s[:slotCRC]))
+		binary.BigEndian.PutUint32(s[atSlotCRC:], checksum(s[:atSlotCRC]))
 	}
 	return b
 }

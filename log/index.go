@@ -8,19 +8,19 @@ import (
 	"sort"
 )
 
-// Index format: Kafka's .index
+// Offset index format: Kafka's .index
 //
-// Entries of 8 bytes, rising strictly in both fields, big-endian, no header:
+// The file has no header. Its entries are 8 bytes each, big-endian, and strictly increasing in both
+// fields:
 //
-//	offset    int32  last offset of a batch, less the first offset of the segment
-//	position  int32  of that batch in the segment
+//	offset    int32  last offset of a batch, relative to the segment's base offset
+//	position  int32  byte position of that batch in the segment
 //
-// There is one entry at most for every Config.IndexInterval bytes.
+// There is at most one entry per Config.IndexInterval bytes.
 //
-// Neither this file nor the time index has a checksum of its own. They are hints, and count
-// only if a checksum elsewhere confirms them. The seal has that checksum for a sealed segment.
-// The flushed-end file has it for the active segment, below the recovery point. Entries that
-// are not confirmed are rebuilt from the batches.
+// Neither this file nor the time index contains a checksum. They are trusted only if they match a
+// checksum stored elsewhere: in the seal for a full segment, and in the flush checkpoint for the
+// part of the active segment below the recovery point. Otherwise they are rebuilt from the batches.
 const (
 	indexSuffix    = ".index"
 	indexEntrySize = 8
@@ -31,35 +31,35 @@ type indexEntry struct {
 	position int32
 }
 
-// An index is what is known in memory of where one segment's batches lie, and when
-// they were made. The log's mutex guards it; entries are only added, so that a copy
-// of a slice stays true.
-type index struct {
-	entries []indexEntry
-	times   []timeEntry
-	loaded  bool // entries and times have all that is to be had
-	whole   bool // they reach back to the start of the segment
+// A segmentIndex is the in-memory form of a segment's offset index and time index. Log.mu guards
+// it. Entries are never modified in place, so a copy of either slice can be used without the lock.
+type segmentIndex struct {
+	entries  []indexEntry
+	times    []timeEntry
+	loaded   bool // there is nothing more to load from the index files
+	complete bool // the entries cover the segment from its start
 
-	// What the files hold of them, and whether nothing lies behind it there.
+	// savedEntries and savedTimes count the entries that are in the files. filesExact is set if the
+	// files contain nothing after those entries.
 	savedEntries, savedTimes int
-	clean                    bool
-	// What of them was summed so far, for the flushed-end file.
+	filesExact               bool
+	// sums holds the running checksums for the flush checkpoint and the seal.
 	sums indexSums
 }
 
-// indexSums are the checksums of the first entries of both files.
+// indexSums holds the checksums of a prefix of each index, and the lengths of those prefixes.
 type indexSums struct {
 	entries, times       int
 	entriesCRC, timesCRC uint32
 }
 
-// notSummed stands for the checksum of an index that is not whole; that of an empty
-// one is 0.
-const notSummed = ^uint32(0)
+// noIndexChecksum is stored as the checksum of an incomplete index. The checksum of an empty index
+// is 0.
+const noIndexChecksum = ^uint32(0)
 
-// note adds the batch from pos on if it lies far enough behind the entry before. d
-// is the segment's digest, that batch included.
-func (x *index) note(last, pos int64, d digest, interval int) {
+// maybeAdd adds entries for the batch at pos, whose last relative offset is last, if it is at least
+// interval bytes after the previous entry. d is the segment's digest including that batch.
+func (x *segmentIndex) maybeAdd(last, pos int64, d segmentDigest, interval int) {
 	at := int64(0)
 	if n := len(x.entries); n > 0 {
 		at = int64(x.entries[n-1].position)
@@ -68,37 +68,36 @@ func (x *index) note(last, pos int64, d digest, interval int) {
 		return
 	}
 	x.entries = append(x.entries, indexEntry{int32(last), int32(pos)})
-	if n := len(x.times); d.maxTime != noTime && (n == 0 || x.times[n-1].time < d.maxTime && x.times[n-1].offset < d.maxAt) {
-		x.times = append(x.times, timeEntry{d.maxTime, d.maxAt})
+	if n := len(x.times); d.maxTime != noTime && (n == 0 || x.times[n-1].time < d.maxTime && x.times[n-1].offset < d.maxTimeOffset) {
+		x.times = append(x.times, timeEntry{d.maxTime, d.maxTimeOffset})
 	}
 }
 
-// cut drops the entries from a position on, where the segment has come to offset
-// end, less its first.
-func (x *index) cut(pos, end int64) {
+// truncate drops the entries at or after position pos and relative offset end.
+func (x *segmentIndex) truncate(pos, end int64) {
 	n := x.entriesBelow(pos)
 	x.entries = x.entries[:n:n]
 	m := x.timesBelow(end)
 	x.times = x.times[:m:m]
-	if x.savedEntries > n || x.savedTimes > m || !x.clean {
-		x.savedEntries, x.savedTimes, x.clean = min(x.savedEntries, n), min(x.savedTimes, m), false
+	if x.savedEntries > n || x.savedTimes > m || !x.filesExact {
+		x.savedEntries, x.savedTimes, x.filesExact = min(x.savedEntries, n), min(x.savedTimes, m), false
 	}
 	if x.sums.entries > n || x.sums.times > m {
 		x.sums = indexSums{}
 	}
 }
 
-func (x *index) entriesBelow(pos int64) int {
+func (x *segmentIndex) entriesBelow(pos int64) int {
 	return sort.Search(len(x.entries), func(i int) bool { return int64(x.entries[i].position) >= pos })
 }
 
-func (x *index) timesBelow(end int64) int {
+func (x *segmentIndex) timesBelow(end int64) int {
 	return sort.Search(len(x.times), func(i int) bool { return int64(x.times[i].offset) >= end })
 }
 
-// sum returns the checksums of the entries below a place. Places rise from call to
-// call, or everything is summed again.
-func (x *index) sum(pos, end int64) indexSums {
+// checksumsBelow returns the checksums of the entries below position pos and relative offset end.
+// It works incrementally as long as the arguments do not decrease.
+func (x *segmentIndex) checksumsBelow(pos, end int64) indexSums {
 	n, m := x.entriesBelow(pos), x.timesBelow(end)
 	if x.sums.entries > n || x.sums.times > m {
 		x.sums = indexSums{}
@@ -110,10 +109,10 @@ func (x *index) sum(pos, end int64) indexSums {
 	return *s
 }
 
-// forget frees the memory of a sealed segment's index if the index files have all of it.
-func (x *index) forget() {
-	if x.loaded && x.clean && x.savedEntries == len(x.entries) && x.savedTimes == len(x.times) {
-		*x = index{}
+// unload frees the index of a full segment if it can be reloaded from the index files.
+func (x *segmentIndex) unload() {
+	if x.loaded && x.filesExact && x.savedEntries == len(x.entries) && x.savedTimes == len(x.times) {
+		*x = segmentIndex{}
 	}
 }
 
@@ -125,7 +124,8 @@ func appendEntries(b []byte, entries []indexEntry) []byte {
 	return b
 }
 
-// parseEntries reads entries up to a position, as far as they make sense.
+// parseEntries decodes offset index entries. It stops at the first one that is out of order or
+// whose position is not less than below.
 func parseEntries(b []byte, below int64) []indexEntry {
 	var entries []indexEntry
 	last := indexEntry{-1, 0}
@@ -139,7 +139,7 @@ func parseEntries(b []byte, below int64) []indexEntry {
 	return entries
 }
 
-// findEntry returns the last entry at off or before; false if there is none.
+// findEntry returns the last entry at or before off, or false if there is none.
 func findEntry(entries []indexEntry, base, off Offset) (indexEntry, bool) {
 	i := sort.Search(len(entries), func(i int) bool { return base+Offset(entries[i].offset) > off })
 	if i == 0 {
@@ -148,16 +148,16 @@ func findEntry(entries []indexEntry, base, off Offset) (indexEntry, bool) {
 	return entries[i-1], true
 }
 
-// readHints reads both index files of a segment with so many bytes of batches: no more of
-// them than there can be entries, and a byte, by which one that is longer is told. One
-// that is missing is empty.
-func readHints(fsys FS, s *segment, size int64) (entries, times []byte, err error) {
-	most := size / BatchOverhead // one for each batch
+// readIndexFiles reads both index files of a segment that has size bytes of batches. It reads no
+// more than the maximum possible number of entries, plus one byte so that an oversized file fails
+// its checksum. A missing file is treated as empty.
+func readIndexFiles(fsys FS, s *segment, size int64) (entries, times []byte, err error) {
+	maxEntries := size / BatchOverhead // at most one entry per batch
 	for _, f := range []struct {
 		name  string
 		limit int64
 		to    *[]byte
-	}{{s.indexPath(), most*indexEntrySize + 1, &entries}, {s.timesPath(), most*timeEntrySize + 1, &times}} {
+	}{{s.indexPath(), maxEntries*indexEntrySize + 1, &entries}, {s.timeIndexPath(), maxEntries*timeEntrySize + 1, &times}} {
 		*f.to, err = readPrefix(fsys, f.name, f.limit)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, nil, err
@@ -166,80 +166,81 @@ func readHints(fsys FS, s *segment, size int64) (entries, times []byte, err erro
 	return entries, times, nil
 }
 
-// readIndexBelow reads the index of an active segment up to the recovery point, if
-// its checksums bear it out; if not, it is empty, and not whole.
-func readIndexBelow(fsys FS, s *segment, pos, end int64, sums indexSums) (index, error) {
-	e, t, err := readHints(fsys, s, pos)
+// readIndexBelow reads the indexes of a segment up to the recovery point. If they do not match
+// sums, it returns an empty index that is not marked complete.
+func readIndexBelow(fsys FS, s *segment, pos, end int64, sums indexSums) (segmentIndex, error) {
+	e, t, err := readIndexFiles(fsys, s, pos)
 	if err != nil {
-		return index{}, err
+		return segmentIndex{}, err
 	}
-	x := index{entries: parseEntries(e, pos), times: parseTimes(t, end), loaded: true, whole: true}
-	got := x.sum(pos, end)
+	x := segmentIndex{entries: parseEntries(e, pos), times: parseTimes(t, end), loaded: true, complete: true}
+	got := x.checksumsBelow(pos, end)
 	if sums.entriesCRC != got.entriesCRC || sums.timesCRC != got.timesCRC {
-		return index{loaded: true}, nil
+		return segmentIndex{loaded: true}, nil
 	}
 	x.savedEntries, x.savedTimes = len(x.entries), len(x.times)
 	x.entries, x.times = x.entries[:len(x.entries):len(x.entries)], x.times[:len(x.times):len(x.times)]
 	return x, nil
 }
 
-// loadIndex returns the index of a segment that is in use. The first time it reads
-// the files, or, if no checksum bears them out, the segment.
+// loadIndex returns the indexes of a pinned segment. On first use it loads them from the index
+// files, or rebuilds them from the segment if their checksums cannot be verified.
 func (l *Log) loadIndex(s *segment, file File, size int64) (entries []indexEntry, times []timeEntry, err error) {
 	l.mu.Lock()
-	x, e, cuts := s.index, l.state.epochs, l.state.cuts
-	size = min(size, s.size) // a cut may have come since the caller asked
+	x, e, truncations := s.index, l.state.epochs, l.state.truncations
+	size = min(size, s.size) // the segment may have been truncated since the caller got its size
 	l.mu.Unlock()
-	if x.loaded && x.whole {
+	if x.loaded && x.complete {
 		return x.entries, x.times, nil
 	}
 	if !x.loaded {
-		read, seal, err := readSealed(l.fsys, s, size)
+		read, seal, err := readSealedIndex(l.fsys, s, size)
 		if err != nil {
 			return nil, nil, err
 		}
 		if read.loaded {
-			return l.keepIndex(s, read, seal, cuts)
+			return l.installIndex(s, read, seal, truncations)
 		}
 	}
-	return l.rebuildIndex(s, file, size, e, cuts)
+	return l.rebuildIndex(s, file, size, e, truncations)
 }
 
-// keepIndex takes over what was read of a sealed segment, unless a cut came since.
-func (l *Log) keepIndex(s *segment, x index, found *seal, cuts int) ([]indexEntry, []timeEntry, error) {
+// installIndex stores the index and seal that were read for s, unless another call was faster or
+// the log has been truncated since.
+func (l *Log) installIndex(s *segment, x segmentIndex, found *seal, truncations int) ([]indexEntry, []timeEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case s.index.loaded && s.index.whole:
+	case s.index.loaded && s.index.complete:
 		x = s.index
-	case l.state.cuts == cuts: // else what was read may be of before the cut
-		s.index, s.seal, s.digest, s.digested = x, found, found.digest, true
+	case l.state.truncations == truncations: // otherwise x may predate a truncation
+		s.index, s.seal, s.digest, s.hasDigest = x, found, found.digest, true
 	}
 	return x.entries, x.times, nil
 }
 
-// rebuildIndex rebuilds the index from the batches of the segment, up to the first bad one.
-func (l *Log) rebuildIndex(s *segment, file File, size int64, e epochs, cuts int) ([]indexEntry, []timeEntry, error) {
-	x := index{loaded: true, whole: true}
-	w := newWalk(file, size, s.base, e)
+// rebuildIndex rebuilds the index by scanning the segment, up to its first invalid batch.
+func (l *Log) rebuildIndex(s *segment, file File, size int64, e epochCache, truncations int) ([]indexEntry, []timeEntry, error) {
+	x := segmentIndex{loaded: true, complete: true}
+	w := newBatchWalker(file, size, s.base, e)
 	for w.pos < size {
 		at := w.pos
-		b, err := w.step()
-		if damaged(err) {
+		b, err := w.nextBatch()
+		if isInvalidData(err) {
 			break
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		x.note(int64(b.Last()-s.base), at, w.digest, l.cfg.IndexInterval)
+		x.maybeAdd(int64(b.Last()-s.base), at, w.digest, l.cfg.IndexInterval)
 	}
 	entries, times := x.entries[:len(x.entries):len(x.entries)], x.times[:len(x.times):len(x.times)]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.cuts != cuts || s.index.loaded && s.index.whole {
+	if l.state.truncations != truncations || s.index.loaded && s.index.complete {
 		return entries, times, nil
 	}
-	for _, e := range s.index.entries { // of batches appended meanwhile
+	for _, e := range s.index.entries { // keep the entries of batches appended during the scan
 		if int64(e.position) >= size {
 			x.entries = append(x.entries, e)
 		}
@@ -251,40 +252,41 @@ func (l *Log) rebuildIndex(s *segment, file File, size int64, e epochs, cuts int
 	}
 	s.index = x
 	if n := len(l.state.segments); n > 0 && s != l.state.segments[n-1] && !s.dead {
-		whole := w.pos == size && w.next == l.state.endOf(s) // a file cut short may end with a batch
-		s.digest, s.digested, s.sealed, s.seal = w.digest, whole, false, nil
-		l.state.unsealed = true
+		complete := w.pos == size && w.next == l.state.endOf(s) // a shortened file may still end at a batch boundary
+		s.digest, s.hasDigest, s.sealed, s.seal = w.digest, complete, false, nil
+		l.state.needsSealing = true
 	}
 	return entries, times, nil
 }
 
-// saveIndex appends the new entries of a segment's index to its files. If sync is true, it also
-// syncs the files. state.busy is held.
+// saveIndex appends the new entries of a segment's indexes to their files, and optionally syncs
+// them. state.busy must be held.
 func (l *Log) saveIndex(s *segment, sync bool) error {
 	l.mu.Lock()
 	x := s.index
 	l.mu.Unlock()
-	if !x.loaded || !x.whole {
+	if !x.loaded || !x.complete {
 		return nil
 	}
 	entries := appendEntries(nil, x.entries[x.savedEntries:])
 	times := appendTimes(nil, x.times[x.savedTimes:])
 	err := errors.Join(
-		l.saveHint(s.indexPath(), entries, int64(x.savedEntries)*indexEntrySize, x.clean, sync),
-		l.saveHint(s.timesPath(), times, int64(x.savedTimes)*timeEntrySize, x.clean, sync),
+		l.writeIndexFile(s.indexPath(), entries, int64(x.savedEntries)*indexEntrySize, x.filesExact, sync),
+		l.writeIndexFile(s.timeIndexPath(), times, int64(x.savedTimes)*timeEntrySize, x.filesExact, sync),
 	)
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.index.savedEntries, s.index.savedTimes, s.index.clean = len(x.entries), len(x.times), true
+	s.index.savedEntries, s.index.savedTimes, s.index.filesExact = len(x.entries), len(x.times), true
 	return nil
 }
 
-// saveHint writes b at a place of a file, where it ends then.
-func (l *Log) saveHint(name string, b []byte, at int64, clean, sync bool) error {
-	if len(b) == 0 && clean && !sync {
+// writeIndexFile writes b at position at. Unless exact is true, it also truncates any stale data
+// that follows.
+func (l *Log) writeIndexFile(name string, b []byte, at int64, exact, sync bool) error {
+	if len(b) == 0 && exact && !sync {
 		return nil
 	}
 	f, err := l.fsys.Open(name)
@@ -297,7 +299,7 @@ func (l *Log) saveHint(name string, b []byte, at int64, clean, sync bool) error 
 	if len(b) > 0 {
 		_, err = f.WriteAt(b, at)
 	}
-	if err == nil && !clean {
+	if err == nil && !exact {
 		err = f.Truncate(at + int64(len(b)))
 	}
 	if err == nil && sync {
@@ -308,18 +310,19 @@ func (l *Log) saveHint(name string, b []byte, at int64, clean, sync bool) error 
 
 // Time index format: Kafka's .timeindex
 //
-// Entries of 12 bytes, rising strictly in both fields, big-endian, no header:
+// The file has no header. Its entries are 12 bytes each, big-endian, and strictly increasing in
+// both fields:
 //
-//	time    int64  the latest time of a record in the segment so far, in milliseconds
-//	offset  int32  last offset of the first batch with it, less the first offset of
-//	               the segment
+//	time    int64  maximum record timestamp in the segment so far, in milliseconds
+//	offset  int32  last offset of the first batch with that timestamp, relative to the
+//	               segment's base offset
 //
-// An entry is written where one of the index is, if the time has risen; so no
-// record up to an entry's offset is younger than its time. The latest time of the
-// segment as a whole is in its seal.
+// An entry is added along with an offset index entry if the maximum timestamp has increased. No
+// record up to an entry's offset has a timestamp greater than the entry's. The maximum timestamp of
+// the whole segment is in its seal.
 const (
-	timesSuffix   = ".timeindex"
-	timeEntrySize = 12
+	timeIndexSuffix = ".timeindex"
+	timeEntrySize   = 12
 )
 
 type timeEntry struct {
@@ -327,7 +330,7 @@ type timeEntry struct {
 	offset int32
 }
 
-// noTime is the latest time of a segment without records.
+// noTime is the maximum timestamp of a segment without records.
 const noTime = math.MinInt64
 
 func appendTimes(b []byte, times []timeEntry) []byte {
@@ -338,7 +341,8 @@ func appendTimes(b []byte, times []timeEntry) []byte {
 	return b
 }
 
-// parseTimes reads entries up to an offset, as far as they make sense.
+// parseTimes decodes time index entries. It stops at the first one that is out of order or whose
+// relative offset is not less than below.
 func parseTimes(b []byte, below int64) []timeEntry {
 	var times []timeEntry
 	last := timeEntry{noTime, -1}
@@ -352,8 +356,8 @@ func parseTimes(b []byte, below int64) []timeEntry {
 	return times
 }
 
-// findTime returns where in a segment to look for the first record at t or later:
-// all up to and with the offset returned are earlier.
+// findTime returns an offset up to and including which all of the segment's records have timestamps
+// before t. A search for t can start after it.
 func findTime(times []timeEntry, base Offset, t int64) Offset {
 	i := sort.Search(len(times), func(i int) bool { return times[i].time >= t })
 	if i == 0 {

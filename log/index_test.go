@@ -40,7 +40,7 @@ func TestAnIndexOfBeforeACutIsNotKept(t *testing.T) {
 	l.mu.Lock()
 	s.pin()
 	l.mu.Unlock()
-	file, size, err := l.open(s)
+	file, size, err := l.openPinned(s)
 	require.NoError(t, err)
 	called := false
 	d.before = func() {
@@ -50,7 +50,7 @@ func TestAnIndexOfBeforeACutIsNotKept(t *testing.T) {
 	}
 	require.NoError(t, l.Truncate(5))
 	require.True(t, called)
-	l.done(s)
+	l.unpin(s)
 	for _, e := range s.index.entries {
 		require.Less(t, e.offset, int32(5))
 	}

@@ -12,56 +12,57 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// A Config says how a log is kept. The zero value is ready for use.
+// Config configures a log. The zero value is ready to use.
 type Config struct {
-	// SegmentBytes is the size at which the log begins a new segment file. Batches are never
-	// split.
+	// SegmentBytes is the size at which the log rolls to a new segment file. A batch is never split
+	// across segments.
 	//
-	// Zero means 64 MiB. The limit is 1 GiB.
+	// Zero means 64 MiB. The maximum is 1 GiB.
 	SegmentBytes int64
 
-	// IndexInterval is the number of bytes between two entries of the index.
+	// IndexInterval is the minimum number of segment bytes between two index entries.
 	//
 	// Zero means 4 KiB.
 	IndexInterval int
 
-	// MaxBatchBytes is the largest size of the records of a batch, as they are stored.
-	// [MaxInflatedBytes] limits compressed records after expansion.
+	// MaxBatchBytes limits the stored size of a batch, excluding its header. The size after
+	// decompression is limited by [MaxInflatedBytes].
 	//
-	// Zero means 1 MiB. The limit is 1 GiB.
+	// Zero means 1 MiB. The maximum is 1 GiB.
 	MaxBatchBytes int
 
-	// Memory keeps the newest batches of all logs that share it, so that readers need no disk.
-	// It keeps no write above half of its size. [Log.Append] also keeps no batch above 512 KiB,
-	// and [Log.Replicate] no write below 32 KiB.
+	// Memory caches the newest batches of all logs that share it, so that readers at the tail need
+	// no disk I/O. A write is not cached if it exceeds half of the cache, if it comes from
+	// [Log.Append] and exceeds 512 KiB, or if it comes from [Log.Replicate] and is below 32 KiB.
 	//
-	// Nil means 1 MiB for this log alone.
+	// Nil means a private cache of 1 MiB.
 	Memory *Memory
 
-	// ZerosAhead limits the zeros after the last batch. A log writes them ahead if it gets many
-	// small batches, or is flushed often. Then most appends and flushes need not make the file
-	// longer, which takes less time. Close removes them.
+	// ZerosAhead limits how many zero bytes are preallocated after the last batch. A log
+	// preallocates if it receives many small batches or is flushed often, because writes and syncs
+	// are faster when they do not extend the file. Close removes the zeros.
 	//
-	// Zero means 4 MiB. A negative value means none, for a disk on which Sync costs nothing,
-	// such as a [MemFS].
+	// Zero means 4 MiB. A negative value disables preallocation, which suits a file system whose
+	// syncs are free, such as a [MemFS].
 	ZerosAhead int64
 
-	// Flushes limits the syncs at one time, among all logs that share it.
+	// Flushes limits the concurrent flushes of all logs that share it.
 	//
-	// Nil means no limit. Each log has at most one sync at a time.
+	// Nil means no limit. A single log never runs more than one flush at a time.
 	Flushes *FlushLimit
 
-	// Space keeps part of the disk free, among all logs that share it.
+	// Space reserves free disk space on behalf of all logs that share it.
 	//
-	// Nil means that a log writes until the disk is full.
+	// Nil means that the log writes until the disk is full.
 	Space *Space
 
-	// Files limits how many files are open at one time, among all logs that share it.
+	// Files limits the open files of all logs that share it.
 	//
-	// Nil means no limit. Each log keeps up to three files open.
+	// Nil means no limit. Each log then keeps up to three files open between calls.
 	Files *FileLimit
 
-	// Now returns the time. It says when the record of the flushed end is synced next.
+	// Now returns the current time. The log uses it to pace checkpoint syncs and preallocation, and
+	// to record when each producer was last active.
 	//
 	// Nil means [time.Now].
 	Now func() time.Time
@@ -80,11 +81,11 @@ func (c Config) withDefaults() Config {
 		c.MaxBatchBytes = 1 << 20
 	}
 	if c.Memory == nil {
-		c.Memory = NewMemory(memoryBytes)
+		c.Memory = NewMemory(defaultMemoryBytes)
 	}
 	switch {
 	case c.ZerosAhead == 0:
-		c.ZerosAhead = zerosBytes
+		c.ZerosAhead = defaultPreallocBytes
 	case c.ZerosAhead < 0:
 		c.ZerosAhead = 0
 	}
@@ -96,66 +97,68 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// A Log holds the records of one partition on one disk. See the package comment for the calls
-// that may overlap.
+// A Log holds the records of one partition on one disk. The package documentation says which
+// methods may be called concurrently.
 type Log struct {
-	fsys FS
-	dir  string
-	cfg  Config
-	view bool // see View
+	fsys     FS
+	dir      string
+	cfg      Config
+	readOnly bool // opened with View
 
-	limited *limitedFS  // fsys, if the log shares a limit of files; otherwise nil
-	resting atomic.Bool // the file of the active segment is closed
+	limited      *limitedFS  // same as fsys if Config.Files is set, otherwise nil
+	activeClosed atomic.Bool // the FileLimit has closed the active segment's file
 
-	// start, end and flushed bound what the log holds; flushed is at most end.
-	// They are written under mu and read anywhere.
-	start, end, flushed     atomic.Int64
-	removed, cleaned, first atomic.Int64 // copies of those bounds, for readers
+	// start, end and flushed are the log's start, end and flushed end, with flushed <= end. They
+	// are written under mu and may be read without it.
+	start, end, flushed                     atomic.Int64
+	removedBelow, compactedBelow, firstLive atomic.Int64 // lock-free copies of fields of bounds
 
-	mu      sync.Mutex // guards state; never held across a call of a File or an FS
-	state   state
-	changed sync.Cond // state.busy or state.err has changed; uses mu
+	mu           sync.Mutex // guards state; never held during a call to a File or an FS
+	state        sharedState
+	stateChanged sync.Cond // signaled when state.busy or state.err changes; uses mu
 
-	// These fields belong to the writer and to the holder of state.busy. The writer uses a
-	// field without state.busy only if appends alone touch it.
-	active   *segment            // the last one; nil until the first batch
-	unnamed  []string            // directories with names that may not be durable yet
-	saved    epochs              // what the epoch checkpoint holds
-	unsaved  bool                // state.epochs differs from saved
-	bare     bool                // nothing lies beside a segment, because there was never one
-	unsynced bool                // the directory has names that were not synced
-	unsure   bool                // so may be the end of the active segment, as Open found it
-	head     [BatchOverhead]byte // room for the header of the batch being appended
+	// These fields are owned by the writer and by the holder of state.busy. The writer may use a
+	// field without state.busy only if nothing but appends touches it.
+	active            *segment            // nil until the first batch
+	unsyncedDirs      []string            // directories whose entry in their parent may not be durable
+	savedEpochs       epochCache          // contents of the epoch checkpoint file
+	epochsDirty       bool                // state.epochs differs from savedEpochs
+	noSidecars        bool                // no segment has existed yet, so there are no stale sidecar files
+	dirDirty          bool                // dir has entries that have not been synced
+	tailMaybeUnsynced bool                // the active segment's size, as Open found it, may not be durable
+	headerBuf         [BatchOverhead]byte // scratch copy of the header of the batch being appended
 
-	place      flushPlace     // of the flushed end; belongs to the holder of state.busy
-	flushing   flushing       // likewise
-	checkpoint lastCheckpoint // likewise
-	slots      *slots         // nil until the first batch; belongs to the holder of state.busy
+	// These fields are owned by the holder of state.busy, as are bounds, pendingRemoval and the
+	// snapshot offsets below.
+	flushedPos   logPosition     // position of the flushed end
+	flushSet     flushSet        // segments of the flush in progress
+	lastFullSync fullSegmentSync // used by Checkpoint
+	checkpoint   *checkpointFile // nil until the first batch
 
-	bounds   bounds     // what the file has; belongs to the holder of state.busy
-	leftover []*segment // removed from the log, and not yet from the disk; likewise
+	bounds         bounds     // contents of the bounds file
+	pendingRemoval []*segment // removed from the log, but not yet from disk
 
-	producers *producers
-	snapshots []Offset // of producers; belongs to the holder of state.busy
-	synced    Offset   // the newest of them that is on the disk; -1: none is known to be
+	producers      *producerTable
+	snapshots      []Offset // offsets of the producer snapshots on disk
+	syncedSnapshot Offset   // newest snapshot known to be durable, or -1
 }
 
-// A state is what the writer and the readers of a log share.
-type state struct {
-	segments []*segment // oldest first; the last one is active. None until the first batch
-	epochs   epochs
-	tail     tail
-	hints    hints
-	warm     *segment    // the sealed segment that was used last; its file stays open
-	habit    flushHabit  // how the log is flushed
-	writing  bool        // an append is under way
-	cuts     int         // rises when a cut begins: what was read before it may be false
-	busy     bool        // a call flushes, cuts or closes; others wait
-	next     *flushGroup // waits for its turn to flush; nil: no caller waits
-	unsealed bool        // there may be full segments without a seal
-	due      []producersDue
-	closed   bool
-	err      error // final
+// sharedState is the state that the writer and the readers of a log share. Log.mu guards it.
+type sharedState struct {
+	segments         []*segment // oldest first, active last; empty until the first batch
+	epochs           epochCache
+	tail             tailCache
+	cursors          readCursors
+	lastUsed         *segment     // most recently used full segment, whose file stays open
+	flushPattern     flushPattern // drives preallocation
+	appending        bool         // an append is writing to the active segment
+	truncations      int          // incremented by each truncation, to invalidate concurrent reads
+	busy             bool         // exclusive right to flush, truncate, remove or swap segments, or close
+	nextFlush        *flushGroup  // callers waiting for the next flush, or nil
+	needsSealing     bool         // some full segments may lack a seal
+	pendingSnapshots []pendingSnapshot
+	closed           bool
+	err              error // permanent failure, or ErrReadOnly
 }
 
 // Start returns the oldest offset in the log.
@@ -164,14 +167,15 @@ func (l *Log) Start() Offset { return Offset(l.start.Load()) }
 // End returns the offset that the next record will get.
 func (l *Log) End() Offset { return Offset(l.end.Load()) }
 
-// Flushed returns the flushed end. All records below it are known to be on the disk.
+// Flushed returns the flushed end: all records below it are known to be durable.
 func (l *Log) Flushed() Offset { return Offset(l.flushed.Load()) }
 
-// LastEpoch returns the newest epoch that the log knows. The epoch may have no batch yet. If
-// the log knows none, LastEpoch returns [NoEpoch].
+// LastEpoch returns the newest leader epoch, which may have no batches yet, or [NoEpoch] if the log
+// has no epochs.
 func (l *Log) LastEpoch() Epoch { return l.epochs().last() }
 
-// EpochAt returns the epoch of the batch that holds off. If no batch does, it returns false.
+// EpochAt returns the leader epoch of the batch that contains off, or false if off is not in the
+// log.
 func (l *Log) EpochAt(off Offset) (Epoch, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -181,33 +185,33 @@ func (l *Log) EpochAt(off Offset) (Epoch, bool) {
 	return l.state.epochs.at(off)
 }
 
-// EndOf returns where an epoch has ended in this log (KIP-101). e is the newest epoch here that
-// is not above the given one. end is the offset at which the next epoch begins, or the end of
-// the log. If all epochs here are newer, e is the given epoch, and end is where the oldest
-// epoch begins.
+// EndOf returns the end offset of a leader epoch (KIP-101). e is the log's newest epoch that is not
+// greater than the given one, and end is the offset at which the next epoch begins, or the end of
+// the log. If all of the log's epochs are newer, e is the given epoch and end is the start of the
+// oldest one.
 //
-// If the given epoch is above all epochs here, ok is false. [NoEpoch] counts as an epoch below
-// all others. It is the last epoch of a log without epochs.
+// ok is false if the given epoch is greater than all of the log's epochs. [NoEpoch] sorts below all
+// other epochs, and is the last epoch of a log that has none.
 func (l *Log) EndOf(epoch Epoch) (e Epoch, end Offset, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.epochs.endOf(epoch, l.End())
 }
 
-func (l *Log) cuts() int {
+func (l *Log) truncations() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state.cuts
+	return l.state.truncations
 }
 
-func (l *Log) epochs() epochs {
+func (l *Log) epochs() epochCache {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.epochs
 }
 
-// usable returns why the log takes no more writes; l.mu is held.
-func (s *state) usable() error {
+// checkWritable returns an error if the log is closed, failed or read-only. l.mu must be held.
+func (s *sharedState) checkWritable() error {
 	switch {
 	case s.closed:
 		return ErrClosed
@@ -217,8 +221,9 @@ func (s *state) usable() error {
 	return nil
 }
 
-// fail makes an error final, if it came out of a sync or left the disk in a
-// state not known.
+// fail puts the log into the permanently failed state and returns the first error that did so,
+// which matches ErrFailed. It is for failed syncs and for errors that leave the disk in an unknown
+// state.
 func (l *Log) fail(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -229,53 +234,55 @@ func (l *Log) fail(err error) error {
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	l.state.err = err
-	l.changed.Broadcast()
+	l.stateChanged.Broadcast()
 	return err
 }
 
-// failFinal is fail for errors of a sync; others pass, and may be tried again.
-func (l *Log) failFinal(err error) error {
+// failOnSyncError calls fail if err comes from a sync. It returns other errors unchanged, because
+// the operation may be retried.
+func (l *Log) failOnSyncError(err error) error {
 	if fsutil.IsSyncError(err) {
 		return l.fail(err)
 	}
 	return err
 }
 
-// acquire waits until no other call flushes, cuts or closes. Then it takes state.busy for the
-// caller.
-func (l *Log) acquire() error {
+// acquireBusy waits until state.busy is clear and then sets it. If the log is not writable, it
+// returns an error instead.
+func (l *Log) acquireBusy() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.state.busy {
-		l.changed.Wait()
+		l.stateChanged.Wait()
 	}
-	if err := l.state.usable(); err != nil {
+	if err := l.state.checkWritable(); err != nil {
 		return err
 	}
 	l.state.busy = true
 	return nil
 }
 
-// release gives up state.busy, so that the next call can take it.
-func (l *Log) release() {
+// releaseBusy clears state.busy and wakes the calls that wait for it.
+func (l *Log) releaseBusy() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.state.busy = false
-	l.changed.Broadcast()
+	l.stateChanged.Broadcast()
 }
 
-// Close flushes and closes the log. Running reads continue. Later calls of Close return nil.
+// Close flushes and closes the log. Reads in progress complete normally. Further calls to Close
+// return nil.
 func (l *Log) Close() error {
-	err := l.acquire()
+	err := l.acquireBusy()
 	if errors.Is(err, ErrClosed) {
 		return nil
 	}
-	failed := err != nil // then nothing more is written, and no right is held
+	failed := err != nil // if so, write nothing more; state.busy is not held
 	if errors.Is(err, ErrReadOnly) {
 		err = nil
 	}
-	if !failed && !l.isIdle() {
-		err = l.settle()
+	if !failed && !l.unchangedSinceOpen() {
+		err = l.flushAndCheckpoint()
 	}
 	l.mu.Lock()
 	if l.state.closed {
@@ -283,71 +290,72 @@ func (l *Log) Close() error {
 		return nil
 	}
 	l.state.closed = true
-	trimmed := l.trimming(failed)
-	files := l.retire(l.state.segments)
+	trimmed := l.pinIfPreallocated(failed)
+	files := l.retireSegments(l.state.segments)
 	l.state.tail.clear(true)
 	l.state.busy = l.state.busy && failed
-	l.changed.Broadcast()
+	l.stateChanged.Broadcast()
 	l.mu.Unlock()
 	if trimmed != nil {
-		err = errors.Join(err, l.cutZeros(trimmed))
-		l.done(trimmed)
+		err = errors.Join(err, l.trimOnClose(trimmed))
+		l.unpin(trimmed)
 	}
-	if l.slots != nil {
-		files = append(files, l.slots.letGo()...)
+	if l.checkpoint != nil {
+		files = append(files, l.checkpoint.detach()...)
 	}
 	return errors.Join(err, closeAll(files))
 }
 
-// trimming returns the active segment, pinned, if it has zeros behind it that are
-// to go with the log. While an append is under way they stay: a cut might take a
-// half of it, which would look like a loss. l.mu is held.
-func (l *Log) trimming(failed bool) *segment {
+// pinIfPreallocated pins and returns the active segment if Close should trim its preallocated
+// zeros, and otherwise returns nil. The zeros stay if an append is in progress, because the trim
+// could tear that write, which recovery would report as data loss. l.mu must be held.
+func (l *Log) pinIfPreallocated(failed bool) *segment {
 	a := l.active
-	if a == nil || a.ahead <= a.size || failed || l.state.writing {
+	if a == nil || a.preallocEnd <= a.size || failed || l.state.appending {
 		return nil
 	}
 	a.pin()
 	return a
 }
 
-// cutZeros removes the zeros behind the batches of a pinned segment, durably.
-func (l *Log) cutZeros(s *segment) error {
-	file, _, err := l.open(s)
+// trimOnClose durably removes the preallocated zeros of a pinned segment.
+func (l *Log) trimOnClose(s *segment) error {
+	file, _, err := l.openPinned(s)
 	if err != nil {
 		return err
 	}
 	return errors.Join(file.Truncate(s.size), syncFile(file))
 }
 
-// isIdle reports whether nothing has been written since Open, which has found a log that was settled.
-// state.busy is held.
-func (l *Log) isIdle() bool {
+// unchangedSinceOpen reports whether Open found the log fully checkpointed and nothing has been
+// written since. state.busy must be held.
+func (l *Log) unchangedSinceOpen() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.slots != nil && l.slots.isFound(l.End()) && !l.state.unsealed
+	return l.checkpoint != nil && l.checkpoint.unchangedAt(l.End()) && !l.state.needsSealing
 }
 
-// settle leaves the disk as recovery likes it best: nothing to scan.
-func (l *Log) settle() error {
-	if err := l.flushOnce(); err != nil || l.slots == nil {
+// flushAndCheckpoint flushes the log, durably moves the recovery point to its end and seals full
+// segments, so that recovery has nothing to scan. state.busy must be held.
+func (l *Log) flushAndCheckpoint() error {
+	if err := l.flushAll(); err != nil || l.checkpoint == nil {
 		return err
 	}
 	if err := l.saveProducers(true); errors.Is(err, ErrFailed) {
 		return err
 	}
-	if err := l.mark(true); err != nil {
+	if err := l.writeCheckpoint(true); err != nil {
 		return err
 	}
-	if err := l.syncSlots(); err != nil {
+	if err := l.syncCheckpoint(); err != nil {
 		return err
 	}
-	return l.sealFull()
+	return l.sealFullSegments()
 }
 
-// retire marks segments dead, and returns the files that no call reads. The last reader closes
-// each of the others. l.mu is held.
-func (l *Log) retire(segments []*segment) []File {
+// retireSegments marks segments as dead and returns those of their files that are not in use, for
+// the caller to close. The other files are closed by their last user. l.mu must be held.
+func (l *Log) retireSegments(segments []*segment) []File {
 	var files []File
 	for _, s := range segments {
 		s.dead = true
@@ -367,69 +375,70 @@ func closeAll(files []File) error {
 	return errors.Join(errs...)
 }
 
-// saveEpochs writes the epoch checkpoint if it is not up to date, and otherwise
-// syncs the directory if that is due. Then a batch may be written.
+// saveEpochs writes the epoch checkpoint if it is out of date, and makes sure that the directory is
+// synced. Both must happen before a batch is written.
 func (l *Log) saveEpochs() error {
-	if l.unsaved {
+	if l.epochsDirty {
 		e := l.epochs()
 		if err := WriteFile(l.fsys, filepath.Join(l.dir, epochsFile), epochsMagic, epochsVersion, e.encode()); err != nil {
-			return l.failFinal(err)
+			return l.failOnSyncError(err)
 		}
-		l.saved, l.unsaved, l.unsynced = e, false, false
+		l.savedEpochs, l.epochsDirty, l.dirDirty = e, false, false
 	}
 	return l.syncDir()
 }
 
-// syncDir makes the names of new and removed files durable.
+// syncDir syncs the log's directory if files have been created or removed since the last sync.
 func (l *Log) syncDir() error {
-	if !l.unsynced {
+	if !l.dirDirty {
 		return nil
 	}
 	if err := SyncDir(l.fsys, l.dir); err != nil {
 		return l.fail(err)
 	}
-	l.unsynced = false
+	l.dirDirty = false
 	return nil
 }
 
-// syncFound makes durable where the last segment ended when it was opened. A
-// process that died within a cut may have left that to the page cache: then what
-// was cut would come back, behind what is written now or in front of it.
-func (l *Log) syncFound() error {
-	if a := l.active; l.unsure && a != nil {
-		file, err := l.hold(a)
+// syncRecoveredTail makes the active segment's size durable before the first write after Open. A
+// process that crashed during a truncation may have left it only in the page cache. After a power
+// failure the truncated batches could then reappear before or after the new ones.
+func (l *Log) syncRecoveredTail() error {
+	if a := l.active; l.tailMaybeUnsynced && a != nil {
+		file, err := l.pinWritable(a)
 		if err != nil {
 			return err
 		}
-		defer l.done(a)
+		defer l.unpin(a)
 		if err := file.Sync(); err != nil {
 			return l.fail(err)
 		}
 	}
-	l.unsure = false
+	l.tailMaybeUnsynced = false
 	return nil
 }
 
-// hold returns the file of the active segment, which stays open until done.
-func (l *Log) hold(s *segment) (File, error) {
+// pinWritable pins the active segment and returns its file, or fails if the log is not writable. On
+// success the caller must call unpin.
+func (l *Log) pinWritable(s *segment) (File, error) {
 	l.mu.Lock()
-	if err := l.state.usable(); err != nil {
+	if err := l.state.checkWritable(); err != nil {
 		l.mu.Unlock()
 		return nil, err
 	}
 	s.pin()
 	l.mu.Unlock()
-	file, _, err := l.open(s)
+	file, _, err := l.openPinned(s)
 	if err != nil {
-		l.done(s)
+		l.unpin(s)
 	}
 	return file, err
 }
 
-// setEpochs replaces the cache.
-func (l *Log) setEpochs(e epochs) {
+// setEpochs replaces the epoch cache, and records whether it differs from the epoch checkpoint.
+func (l *Log) setEpochs(e epochCache) {
 	l.mu.Lock()
 	l.state.epochs = e
 	l.mu.Unlock()
-	l.unsaved = !slices.Equal(e, l.saved)
+	l.epochsDirty = !slices.Equal(e, l.savedEpochs)
 }

@@ -9,66 +9,65 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// A Recovery says what [Open] has found.
+// Recovery reports what [Open] found.
 type Recovery struct {
-	// Lost says that Open had to remove bytes that were not zero. It stays true at later Opens
-	// until [Log.Reported] is called. The bytes lay at or above the recorded flushed end. That
-	// record may be a second old, or older on a slow disk, so synced records may be among them.
+	// Lost is true if Open had to discard non-zero bytes, and stays true in later calls to Open
+	// until [Log.Reported] is called. The bytes were at or above the checkpointed flushed end. The
+	// checkpoint may lag by a second, or more on a slow disk, so they may include synced records.
 	Lost bool
-	// CutAt is the offset at which Open has truncated the log. It is -1 if nothing was removed.
+	// CutAt is the offset at which Open truncated the log, or -1 if it did not.
 	CutAt Offset
 	// Scanned is the number of bytes of batches that Open has read and checked.
 	Scanned int64
 }
 
-// Open opens the log in a directory. If the directory does not exist, Open makes it. The files
-// of a new log are written with its first batch.
+// Open opens the log in dir, creating the directory if necessary. The files of a new log are
+// created with its first batch.
 //
-// Open checks the batches above the recovery point. If it finds a bad batch at or above the
-// flushed end, it removes that batch and everything after it. If it finds a bad batch below, it
-// returns a [*CorruptError] and changes nothing: see [Repair]. If a file has a later version,
-// the error matches [ErrNewer].
+// Open validates the batches above the recovery point. An invalid batch at or above the flushed end
+// is a torn write, and Open truncates the log there. For an invalid batch below the flushed end,
+// Open returns a [*CorruptError] and truncates nothing; see [Repair]. If a file has a newer format
+// version, the error matches [ErrNewer].
 //
-// If a sync fails, the error matches [ErrFailed]. Then call Open again only in a new process,
-// because this one could take lost data for durable.
+// If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
+// could mistake lost data for durable data.
 //
-// Open does not lock the directory. If others may use it, call [LockDir] before, and unlock it
-// after [Log.Close].
+// Open does not lock the directory. If others may use it, call [LockDir] first, and unlock it after
+// [Log.Close].
 func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 	l := newLog(fsys, dir, cfg)
 	names, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		l.unnamed, err = makeParent(fsys, dir)
+		l.unsyncedDirs, err = makeParent(fsys, dir)
 		if err == nil {
 			err = fsys.MkdirAll(dir)
 		}
 	}
 	if err != nil {
-		return nil, Recovery{}, l.failFinal(err)
+		return nil, Recovery{}, l.failOnSyncError(err)
 	}
-	l.unnamed = append(l.unnamed, dir) // the process that made it may not have synced its name
-	return l.recover(&opening{log: l, recovery: Recovery{CutAt: -1}}, names)
+	l.unsyncedDirs = append(l.unsyncedDirs, dir) // the process that created dir may not have synced its parent
+	return l.recover(&opener{log: l, recovery: Recovery{CutAt: -1}}, names)
 }
 
-// View opens the log in a directory for reading only. It writes and locks nothing, and another
-// process may append to the log meanwhile. The result shows the log as it was when View was
-// called. To see more, call View again. If the newest batches are not complete yet, the log
-// ends before them. Calls that would write return [ErrReadOnly].
+// View opens the log in dir read-only. It writes and locks nothing, so another process may append
+// to the log at the same time. The result is a snapshot that ends at the last complete batch; call
+// View again to see newer ones. Methods that would write return [ErrReadOnly].
 //
-// The other process may truncate, compact or remove what View or a later Read looks at. Then
-// they may return a [*CorruptError] or an error that matches [fs.ErrNotExist]. Call View again.
+// If the other process truncates, compacts or removes segments, View or a later Read may fail with
+// a [*CorruptError] or [fs.ErrNotExist]. In that case, call View again.
 func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 	l := newLog(fsys, dir, cfg)
-	l.view, l.state.err = true, ErrReadOnly
-	// Before the names: a flushed end may name none but segments that are among them.
-	// What is wrong with it is found again.
-	l.slots, _ = openSlots(fsys, dir, l.cfg.Now())
+	l.readOnly, l.state.err = true, ErrReadOnly
+	// Read the checkpoint before listing the directory, so that it refers only to listed segments.
+	// If this fails, opener.run tries again and reports the error.
+	l.checkpoint, _ = openCheckpoint(fsys, dir, l.cfg.Now())
 	names, err := fsys.ReadDir(dir)
 	if err != nil {
-		(&opening{log: l}).abandon()
+		(&opener{log: l}).closeFiles()
 		return nil, Recovery{}, err
 	}
-	return l.recover(&opening{log: l, view: true, recovery: Recovery{CutAt: -1}}, names)
+	return l.recover(&opener{log: l, readOnly: true, recovery: Recovery{CutAt: -1}}, names)
 }
 
 func newLog(fsys FS, dir string, cfg Config) *Log {
@@ -77,44 +76,45 @@ func newLog(fsys FS, dir string, cfg Config) *Log {
 		l.limited = &limitedFS{FS: fsys, limit: cfg.Files}
 		l.fsys = l.limited
 	}
-	l.changed.L = &l.mu
+	l.stateChanged.L = &l.mu
 	l.state.tail.memory = l.cfg.Memory
-	l.producers, l.synced = newProducers(), -1
+	l.producers, l.syncedSnapshot = newProducerTable(), -1
 	return l
 }
 
-func (l *Log) recover(o *opening, names []string) (*Log, Recovery, error) {
-	l.bare = !slices.ContainsFunc(names, func(name string) bool { return '0' <= name[0] && name[0] <= '9' })
+func (l *Log) recover(o *opener, names []string) (*Log, Recovery, error) {
+	l.noSidecars = !slices.ContainsFunc(names, func(name string) bool { return '0' <= name[0] && name[0] <= '9' })
 	if err := o.run(names); err != nil {
-		if errors.Is(err, ErrCorrupt) && l.slots != nil && !o.view {
-			// By what a process that was killed has left unsynced there this is damage. Were
-			// it to go with the power, the next Open would take it for a torn tail, and cut.
-			if serr := l.slots.sync(l.cfg.Now()); serr != nil {
+		if errors.Is(err, ErrCorrupt) && l.checkpoint != nil && !o.readOnly {
+			// The corruption was diagnosed against a checkpoint that a killed process may have left
+			// unsynced. If a power failure lost it, the next Open would see a torn tail and
+			// truncate.
+			if serr := l.checkpoint.sync(l.cfg.Now()); serr != nil {
 				err = serr
 			}
 		}
-		o.abandon()
-		return nil, Recovery{}, l.failFinal(err)
+		o.closeFiles()
+		return nil, Recovery{}, l.failOnSyncError(err)
 	}
 	if l.limited != nil {
-		l.limited.ready(l.shed)
+		l.limited.enableEviction(l.closeIdleFiles)
 	}
 	return l, o.recovery, nil
 }
 
-// The file "lost" says that a recovery has cut bytes that were not zeros. It has a header and
-// no payload. It is written before the cut, and stays until [Log.Reported] is called.
+// The file "lost" records that recovery has discarded non-zero bytes. It is a small file without a
+// payload. It is written before the truncation, and stays until [Log.Reported] is called.
 const (
 	lostFile    = "lost"
 	lostMagic   = 0x534C5354 // "SLST"
 	lostVersion = 1
 )
 
-// Reported says that the replicas of this log know about a loss that [Recovery] has named.
-// After that, Recovery.Lost reports only new losses. On a log from [View], Reported returns
-// [ErrReadOnly]. It may overlap all other calls.
+// Reported clears the data loss marker. Call it once the other replicas know about the loss in
+// [Recovery], so that Recovery.Lost reports only new losses from then on. It returns [ErrReadOnly]
+// for a log opened with [View]. It is safe for concurrent use.
 func (l *Log) Reported() error {
-	if l.view {
+	if l.readOnly {
 		return ErrReadOnly
 	}
 	err := l.fsys.Remove(filepath.Join(l.dir, lostFile))
@@ -127,97 +127,98 @@ func (l *Log) Reported() error {
 	return SyncDir(l.fsys, l.dir)
 }
 
-// An opening is the recovery of one log. It has the log to itself.
-type opening struct {
+// An opener recovers one log. It has exclusive access to the log, so it needs no locks.
+type opener struct {
 	log      *Log
-	view     bool // nothing may be written
+	readOnly bool // set for View and Verify
 	recovery Recovery
 	segments []*segment
-	epochs   epochs
-	// noEpochs is why the epoch checkpoint cannot be used; nil if it can.
-	noEpochs error
-	doubt    *tip // the first batch that no sync is known to cover; nil: there is none
-	bytes    bool // some segment has bytes that are not zeros
-	touched  bool // files were changed
-	produced bool // a batch behind the recovery point has a producer
+	epochs   epochCache
+	// epochsErr is non-nil if the epoch checkpoint is missing or corrupt.
+	epochsErr     error
+	firstUnsynced *scanPosition // first batch at or above the flushed end, or nil
+	hasData       bool          // some segment contains non-zero bytes
+	truncated     bool          // recovery has truncated the log
+	sawProducer   bool          // a batch after the recovery point has a producer ID
 }
 
-func (o *opening) abandon() {
+// closeFiles closes all files after a failed recovery.
+func (o *opener) closeFiles() {
 	for _, s := range o.segments {
 		if s.file != nil {
 			_ = s.file.Close()
 		}
 	}
-	if w := o.log.slots; w != nil {
-		_ = closeAll(w.letGo())
+	if w := o.log.checkpoint; w != nil {
+		_ = closeAll(w.detach())
 	}
 }
 
-func (o *opening) run(names []string) error {
+func (o *opener) run(names []string) error {
 	l := o.log
 	var err error
 	if l.bounds, err = readBounds(l.fsys, l.dir); err != nil {
 		return err
 	}
 	l.publishBounds()
-	if l.bounds != (bounds{horizon: noHorizon}) && !o.view {
-		if err := o.durable(); err != nil {
+	if l.bounds != (bounds{nextHorizon: noHorizon}) && !o.readOnly {
+		if err := o.syncDir(); err != nil {
 			return err
 		}
 	}
-	known, err := o.tidy(names)
+	initialized, err := o.loadDirectory(names)
 	if err != nil {
 		return err
 	}
 	if l.bounds.reset {
-		if err := o.reset(); err != nil {
+		if err := o.resumeReset(); err != nil {
 			return err
 		}
-		if o.view {
-			return nil // Close closes the flushed end
+		if o.readOnly {
+			return nil // Log.Close closes the flush checkpoint
 		}
-		known = true
+		initialized = true
 	}
-	if len(o.segments) == 0 && !known {
+	if len(o.segments) == 0 && !initialized {
 		return nil
 	}
 	if err := o.readEpochs(); err != nil {
 		return err
 	}
-	if l.slots == nil {
-		l.slots, err = openSlots(l.fsys, l.dir, l.cfg.Now())
+	if l.checkpoint == nil {
+		l.checkpoint, err = openCheckpoint(l.fsys, l.dir, l.cfg.Now())
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoSlot) {
-		return o.unborn("no valid slot")
+		return o.openNeverWritten("no valid slot")
 	}
 	if err != nil {
 		return err
 	}
 	if len(o.segments) == 0 {
-		if l.slots.last.sequence > 1 {
-			return &CorruptError{File: slotFile, Offset: l.slots.last.end, Reason: "the segments are missing"}
+		if l.checkpoint.last.sequence > 1 {
+			return &CorruptError{File: checkpointFileName, Offset: l.checkpoint.last.end, Reason: "the segments are missing"}
 		}
-		return o.unborn("no segment")
+		return o.openNeverWritten("no segment")
 	}
 	return o.scan()
 }
 
-// reset finishes what a crash has left of [Log.Reset].
-func (o *opening) reset() error {
+// resumeReset completes a [Log.Reset] that a crash interrupted.
+func (o *opener) resumeReset() error {
 	l := o.log
 	old := o.segments
 	o.segments = nil
-	if o.view {
+	if o.readOnly {
 		l.start.Store(int64(l.bounds.start))
 		l.end.Store(int64(l.bounds.start))
 		l.flushed.Store(int64(l.bounds.start))
 		return nil
 	}
-	w, err := openSlots(l.fsys, l.dir, l.cfg.Now())
+	w, err := openCheckpoint(l.fsys, l.dir, l.cfg.Now())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errNoSlot) {
 		return err
 	}
-	l.slots = w // nil: finishReset makes it
+	l.checkpoint = w // if nil, finishReset creates the file
 	err = l.finishReset(old)
 	if err != nil && l.active != nil {
 		err = errors.Join(err, l.active.close())
@@ -229,34 +230,34 @@ func (o *opening) reset() error {
 	return o.segments[0].close()
 }
 
-// durable syncs the directory, because a process that died may have left it unsynced. Otherwise
-// a crash could undo what the directory says after a caller was told of it, or after files were
-// removed because of it.
-func (o *opening) durable() error {
+// syncDir syncs the directory, which a crashed process may have left unsynced. Otherwise a power
+// failure could revert its entries after they have been reported to the caller, or after files have
+// been removed on their account.
+func (o *opener) syncDir() error {
 	return SyncDir(o.log.fsys, o.log.dir)
 }
 
-// readEpochs reads the checkpoint. That it cannot be used is an error later, if
-// there are batches.
-func (o *opening) readEpochs() error {
+// readEpochs reads the epoch checkpoint. If it is missing or corrupt, the error is saved in
+// o.epochsErr, because it matters only if the log has batches.
+func (o *opener) readEpochs() error {
 	b, err := ReadFile(o.log.fsys, filepath.Join(o.log.dir, epochsFile), epochsMagic, epochsVersion)
 	if err == nil {
 		o.epochs, err = decodeEpochs(b)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		o.noEpochs = &CorruptError{File: epochsFile, Offset: -1, Reason: "missing"}
+		o.epochsErr = &CorruptError{File: epochsFile, Offset: -1, Reason: "missing"}
 		return nil
 	case errors.Is(err, ErrCorrupt):
-		o.noEpochs = err
+		o.epochsErr = err
 		return nil
 	}
 	return err
 }
 
-// unborn opens a directory in which the first batch was never written: a crash
-// came while its files were made. With bytes in a segment that is damage.
-func (o *opening) unborn(reason string) error {
+// openNeverWritten handles a log that crashed while its files were being created, before the first
+// batch. If a segment does contain data, it returns a CorruptError with the given reason.
+func (o *opener) openNeverWritten(reason string) error {
 	l := o.log
 	for _, s := range o.segments {
 		empty, err := o.isEmpty(s)
@@ -264,24 +265,24 @@ func (o *opening) unborn(reason string) error {
 			return err
 		}
 		if !empty {
-			return &CorruptError{File: slotFile, Offset: -1, Reason: reason}
+			return &CorruptError{File: checkpointFileName, Offset: -1, Reason: reason}
 		}
 	}
-	if l.slots != nil {
-		if err := closeAll(l.slots.letGo()); err != nil {
+	if l.checkpoint != nil {
+		if err := closeAll(l.checkpoint.detach()); err != nil {
 			return err
 		}
-		l.slots = nil
+		l.checkpoint = nil
 	}
-	gone := o.segments
-	o.segments, l.unsaved = nil, true
-	if o.view {
+	obsolete := o.segments
+	o.segments, l.epochsDirty = nil, true
+	if o.readOnly {
 		return nil
 	}
-	return l.removeSegments(gone)
+	return l.removeSegments(obsolete)
 }
 
-func (o *opening) isEmpty(s *segment) (bool, error) {
+func (o *opener) isEmpty(s *segment) (bool, error) {
 	f, err := o.log.fsys.Open(s.path)
 	if err != nil {
 		return false, err
@@ -291,22 +292,22 @@ func (o *opening) isEmpty(s *segment) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	sc := scanner{file: f, size: size, want: scanStep}
-	return sc.zeros(0)
+	sc := segmentScanner{file: f, size: size, readSize: scanBufferSize}
+	return sc.onlyZerosFrom(0)
 }
 
-// makeParent makes the directories above one, if they are missing. The name of the
-// lowest, if it was there, is left for later.
-func makeParent(fsys FS, dir string) (unnamed []string, err error) {
-	up := filepath.Dir(dir)
-	made, _, err := fsutil.MissingDirs(fsys, up)
+// makeParent durably creates the missing ancestors of dir. If the parent already exists, makeParent
+// returns it instead, so that the caller can make its entry durable later.
+func makeParent(fsys FS, dir string) (unsynced []string, err error) {
+	parent := filepath.Dir(dir)
+	missing, _, err := fsutil.MissingDirs(fsys, parent)
 	if err != nil {
 		return nil, err
 	}
-	if len(made) == 0 {
-		return []string{up}, nil
+	if len(missing) == 0 {
+		return []string{parent}, nil
 	}
-	return nil, MakeDir(fsys, up)
+	return nil, MakeDir(fsys, parent)
 }
 
 // syncExistingDirEntry makes the entry of dir in its parent durable, in case an earlier process
@@ -323,16 +324,16 @@ func syncExistingDirEntry(fsys FS, dir string) error {
 	return nil
 }
 
-// unfinished are the suffixes of files that a crash has left of what was not completed.
-var unfinished = []string{cleanedSuffix, deletedSuffix, sealSuffix + tempSuffix, snapshotSuffix + tempSuffix}
+// temporarySuffixes identifies the files that an interrupted operation can leave behind.
+var temporarySuffixes = []string{cleanedSuffix, deletedSuffix, sealSuffix + tempSuffix, snapshotSuffix + tempSuffix}
 
-// tidy sorts the names of a log's directory, and finishes what a crash has left
-// undone: files that are not complete or not needed any more are removed, whichever
-// way round the crash left them. known: the log has been begun.
-func (o *opening) tidy(names []string) (known bool, err error) {
+// loadDirectory finds the segments and snapshots among the directory's entries, and cleans up after
+// a crash: it completes a committed compaction, and removes temporary files, orphaned sidecar files
+// and segments below the start. initialized reports whether either checkpoint file exists.
+func (o *opener) loadDirectory(names []string) (initialized bool, err error) {
 	l := o.log
 	sealed := map[Offset]bool{}
-	swaps := map[Offset]Offset{} // the first offset and the end of each finished compaction
+	swaps := map[Offset]Offset{} // base offset to end offset of each .swap file
 	for _, name := range names {
 		if base, ok := parseSegment(name); ok {
 			o.segments = append(o.segments, &segment{base: base, path: segmentPath(l.dir, base), size: -1, digest: newDigest()})
@@ -346,12 +347,12 @@ func (o *opening) tidy(names []string) (known bool, err error) {
 		if base, end, ok := parseSwap(name); ok {
 			swaps[base] = end
 		}
-		known = known || name == slotFile || name == epochsFile
+		initialized = initialized || name == checkpointFileName || name == epochsFile
 		o.recovery.Lost = o.recovery.Lost || name == lostFile
 	}
-	for base, end := range swaps { // there is one at most
-		if err := o.finishSwap(base, end); err != nil {
-			return known, err
+	for base, end := range swaps { // there is at most one
+		if err := o.resumeSwap(base, end); err != nil {
+			return initialized, err
 		}
 		sealed[base] = false
 	}
@@ -359,39 +360,39 @@ func (o *opening) tidy(names []string) (known bool, err error) {
 	for n+1 < len(o.segments) && o.segments[n+1].base <= l.bounds.start {
 		n++
 	}
-	gone := o.segments[:n:n]
+	obsolete := o.segments[:n:n]
 	o.segments = o.segments[n:]
-	here := map[Offset]bool{}
+	present := map[Offset]bool{}
 	for _, s := range o.segments {
 		s.sealed = sealed[s.base]
-		here[s.base] = true
+		present[s.base] = true
 	}
-	if o.view {
-		return known, nil
+	if o.readOnly {
+		return initialized, nil
 	}
 	for _, name := range names {
-		for _, suffix := range []string{indexSuffix, timesSuffix, sealSuffix} {
-			if base, ok := parseName(name, suffix); ok && !here[base] {
-				gone = append(gone, &segment{base: base, path: segmentPath(l.dir, base)})
+		for _, suffix := range []string{indexSuffix, timeIndexSuffix, sealSuffix} {
+			if base, ok := parseName(name, suffix); ok && !present[base] {
+				obsolete = append(obsolete, &segment{base: base, path: segmentPath(l.dir, base)})
 			}
 		}
-		for _, suffix := range unfinished {
+		for _, suffix := range temporarySuffixes {
 			if _, ok := parseName(name, suffix); !ok {
 				continue
 			}
-			if err := ignoreAbsent(l.fsys.Remove(filepath.Join(l.dir, name))); err != nil {
-				return known, err
+			if err := ignoreNotExist(l.fsys.Remove(filepath.Join(l.dir, name))); err != nil {
+				return initialized, err
 			}
 		}
 	}
-	return known, l.removeSegments(gone)
+	return initialized, l.removeSegments(obsolete)
 }
 
-// finishSwap puts a finished compaction in the place of what it was made from. A
-// view reads it where it is.
-func (o *opening) finishSwap(base, end Offset) error {
+// resumeSwap replaces the original segments of a committed compaction with its .swap file. In
+// read-only mode the file is used under its current name.
+func (o *opener) resumeSwap(base, end Offset) error {
 	l := o.log
-	made := &segment{base: base, path: l.swapPath(base, end), size: -1, digest: newDigest()}
+	output := &segment{base: base, path: l.swapPath(base, end), size: -1, digest: newDigest()}
 	first := 0
 	for first < len(o.segments) && o.segments[first].base < base {
 		first++
@@ -400,17 +401,17 @@ func (o *opening) finishSwap(base, end Offset) error {
 	for last < len(o.segments) && o.segments[last].base < end {
 		last++
 	}
-	run := o.segments[first:last]
-	if !o.view {
-		if err := o.durable(); err != nil {
+	group := o.segments[first:last]
+	if !o.readOnly {
+		if err := o.syncDir(); err != nil {
 			return err
 		}
-		run = append(slices.Clone(run), &segment{base: base, path: segmentPath(l.dir, base)})
-		if err := errors.Join(l.finishSwap(run, made.path, base), l.removeAside(run)); err != nil {
+		group = append(slices.Clone(group), &segment{base: base, path: segmentPath(l.dir, base)})
+		if err := errors.Join(l.finishSwap(group, output.path, base), l.removeOriginals(group)); err != nil {
 			return err
 		}
-		made.path = segmentPath(l.dir, base)
+		output.path = segmentPath(l.dir, base)
 	}
-	o.segments = slices.Concat(o.segments[:first], []*segment{made}, o.segments[last:])
+	o.segments = slices.Concat(o.segments[:first], []*segment{output}, o.segments[last:])
 	return nil
 }

@@ -2,107 +2,112 @@ package log
 
 import "time"
 
-// Zeros ahead are zeros behind the last batch of the active segment. The next batches go into them. Recovery takes
-// them for the end of the log. There are two reasons to write some:
+// A log preallocates by writing zeros after the last batch of the active segment. Later batches
+// overwrite them, and recovery treats them as the end of the log. This helps in two cases:
 //
-//   - A log is flushed often and little. A flush of bytes over blocks that were written before changes no metadata. So
-//     it takes about 0.6 of the time of a flush after which the file is longer. The flush before it makes the zeros
-//     durable.
-//   - A log gets many small batches between two flushes. ext4 takes less time to write over bytes that a file has than to
-//     make the file longer with each write. Writes of 1 KiB take 0.8 of the time, zeros included, and those of 16 KiB 0.6.
+//   - Frequent small flushes. Overwriting allocated blocks changes no file metadata, so the sync
+//     takes about 0.6 times as long as one that extends the file. The zeros themselves become
+//     durable with the preceding flush.
+//   - Many small batches between flushes. On ext4, overwriting is faster than extending the file
+//     with each write. Including the cost of the zeros, writes of 1 KiB take 0.8 times as long, and
+//     writes of 16 KiB 0.6 times.
 //
-// Each byte is then written twice. That pays as long as the batches and the flushes are small.
+// Every byte is then written twice, which pays off only while batches or flushes are small.
 const (
-	zerosBytes   = 4 << 20     // the default of Config.ZerosAhead
-	littleFlush  = 16 << 10    // a flush that is not longer is little
-	littleInARow = 8           // so many of them begin it
-	firstZeros   = 64 << 10    // a step doubles up to what zerosFlushes take
-	zerosFlushes = 128         // so that fewer than one flush in a hundred pays for a step
-	oftenEnough  = time.Second // from one flush to the next
-	strideBytes  = 64 << 10    // zeros for small batches end at a multiple of it
+	defaultPreallocBytes   = 4 << 20     // default for Config.ZerosAhead
+	maxSmallFlushBytes     = 16 << 10    // largest flush that counts as small
+	minSmallFlushStreak    = 8           // consecutive small flushes that enable preallocation
+	minPreallocStep        = 64 << 10    // first step; each further step doubles
+	flushesPerPreallocStep = 128         // flushes that a full step lasts, so under 1% pay for one
+	maxFlushGap            = time.Second // a longer pause between flushes ends a streak
+	preallocAlignment      = 64 << 10    // alignment of the zeros written for small appends
 )
 
-var zeros [64 << 10]byte
+var zeroBlock [64 << 10]byte
 
-// A flushHabit is how a log was flushed lately. The log's mutex guards it.
-type flushHabit struct {
-	little int   // flushes in a row that were little, and not long apart
-	bytes  int64 // that they covered
-	last   time.Time
-	step   int64 // of zeros, the last one
-	since  int64 // bytes that were appended after last
+// A flushPattern tracks a log's recent flushes and appends to decide how much to preallocate.
+// Log.mu guards it.
+type flushPattern struct {
+	smallFlushes   int   // length of the current streak of small, frequent flushes
+	bytes          int64 // total bytes flushed in that streak
+	lastFlush      time.Time
+	step           int64 // size of the last preallocation step
+	unflushedBytes int64 // bytes appended since the last flush
 }
 
-// flushed notes a flush of so many bytes.
-func (h *flushHabit) flushed(bytes int64, now time.Time) {
-	if bytes > littleFlush || now.Sub(h.last) > oftenEnough {
-		*h = flushHabit{}
+// recordFlush records a flush of the given number of bytes.
+func (h *flushPattern) recordFlush(bytes int64, now time.Time) {
+	if bytes > maxSmallFlushBytes || now.Sub(h.lastFlush) > maxFlushGap {
+		*h = flushPattern{}
 	}
-	if bytes > 0 && bytes <= littleFlush {
-		h.little++
+	if bytes > 0 && bytes <= maxSmallFlushBytes {
+		h.smallFlushes++
 		h.bytes += bytes
 	}
-	h.last, h.since = now, 0
+	h.lastFlush, h.unflushedBytes = now, 0
 }
 
-// zeros returns how many are to be written, at most limit, where left bytes of
-// them are there; 0 if none.
-func (h *flushHabit) zeros(left, limit int64) int64 {
-	if h.little < littleInARow {
+// preallocForFlushes returns how many zeros to write for frequent small flushes, at most limit,
+// given that left preallocated bytes remain.
+func (h *flushPattern) preallocForFlushes(left, limit int64) int64 {
+	if h.smallFlushes < minSmallFlushStreak {
 		return 0
 	}
-	mean := h.bytes / int64(h.little)
+	mean := h.bytes / int64(h.smallFlushes)
 	if left >= mean {
 		return 0
 	}
-	h.step = min(max(2*h.step, firstZeros), max(mean*zerosFlushes, firstZeros), limit)
+	h.step = min(max(2*h.step, minPreallocStep), max(mean*flushesPerPreallocStep, minPreallocStep), limit)
 	return h.step
 }
 
-// stride returns how many zeros to write behind an append of n bytes that ends at end, so that the next appends do not
-// make the file longer. The present zeros end at ahead. If the log has got few bytes since its last flush, stride returns
-// 0, because the next flush has to write the zeros too. Near the end of a segment it also returns 0, because trim would
-// have to sync the whole segment.
-func (h *flushHabit) stride(n, end, ahead, limit, segment int64) int64 {
-	h.since += n
-	step := min(strideBytes, limit)
-	if step == 0 || h.since < step || n > step/2 || ahead >= end+n {
+// preallocForAppends records an append of n bytes that ends at position end, and returns how many
+// zeros to write after it so that the next appends do not extend the file. The existing zeros end
+// at preallocEnd.
+//
+// It returns 0 if little has been appended since the last flush, because the next flush would have
+// to write the zeros too. It also returns 0 near the end of the segment, because trimPreallocated
+// would then have to sync the whole segment.
+func (h *flushPattern) preallocForAppends(n, end, preallocEnd, limit, segmentBytes int64) int64 {
+	h.unflushedBytes += n
+	step := min(preallocAlignment, limit)
+	if step == 0 || h.unflushedBytes < step || n > step/2 || preallocEnd >= end+n {
 		return 0
 	}
 	to := (end + n + step - 1) / step * step
-	if to > segment-segment/16 {
+	if to > segmentBytes-segmentBytes/16 {
 		return 0
 	}
 	return to - end
 }
 
-// fill writes n zeros behind the batches of the active segment, which end at end,
-// and returns where the file ends. That it cannot is no harm if it leaves the file
-// as it was. The writer alone calls it, before it publishes end.
-func (l *Log) fill(file File, end, ahead, n int64) (int64, error) {
+// preallocate extends the zeros of the active segment to n bytes after end, where its batches end,
+// and returns the new end of the zeros. A failed write is not an error if the file can be truncated
+// back to end. Only the writer calls preallocate, before it publishes the append.
+func (l *Log) preallocate(file File, end, preallocEnd, n int64) (int64, error) {
 	to := min(end+n, l.cfg.SegmentBytes)
-	for at := max(end, ahead); at < to; {
-		part := zeros[:min(to-at, int64(len(zeros)))]
+	for at := max(end, preallocEnd); at < to; {
+		part := zeroBlock[:min(to-at, int64(len(zeroBlock)))]
 		if _, err := file.WriteAt(part, at); err != nil {
 			l.mu.Lock()
-			l.state.habit = flushHabit{}
+			l.state.flushPattern = flushPattern{}
 			l.mu.Unlock()
 			return 0, file.Truncate(end)
 		}
 		at += int64(len(part))
 	}
-	return max(ahead, to), nil
+	return max(preallocEnd, to), nil
 }
 
-// trim cuts off the zeros of a segment that is to take no more batches, durably, so
-// that no sealed segment has any after any crash.
-func (l *Log) trim(s *segment) error {
-	file, err := l.hold(s)
+// trimPreallocated durably removes the zeros of a segment that is about to be rolled, so that a
+// full segment never ends in zeros, even after a crash.
+func (l *Log) trimPreallocated(s *segment) error {
+	file, err := l.pinWritable(s)
 	if err != nil {
 		return err
 	}
-	defer l.done(s)
-	if s.ahead <= s.size {
+	defer l.unpin(s)
+	if s.preallocEnd <= s.size {
 		return nil
 	}
 	if err := file.Truncate(s.size); err != nil {
@@ -113,6 +118,6 @@ func (l *Log) trim(s *segment) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.ahead = 0
+	s.preallocEnd = 0
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // A modelled is a log of batches of producers, and what the table must say of
 // them by the rules, found by going through all of it.
 type modelled struct {
-	table      *producers
+	table      *producerTable
 	log        []Batch
 	appended   map[int64]int64 // of the producers not forgotten
 	forgotten  map[int64]int   // batches of the log that do not count any more
@@ -156,7 +156,7 @@ func (m *modelled) truncate(t *rapid.T) {
 		return
 	}
 	// Made anew from the batches, as after a start without a snapshot.
-	m.table = newProducers()
+	m.table = newProducerTable()
 	for id := range m.appended {
 		delete(m.appended, id)
 	}
@@ -192,7 +192,7 @@ func (m *modelled) restart(t *rapid.T) {
 
 func TestProducersModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &modelled{table: newProducers(), appended: map[int64]int64{}, forgotten: map[int64]int{}, now: 1000}
+		m := &modelled{table: newProducerTable(), appended: map[int64]int64{}, forgotten: map[int64]int{}, now: 1000}
 		if rapid.Bool().Draw(t, "near the greatest sequence") {
 			for id := range int64(4) {
 				m.append(sent(id+1, 0, math.MaxInt32-int32(rapid.IntRange(0, 6).Draw(t, "below")), 1))
@@ -216,7 +216,7 @@ func (m *modelled) checkLasts(t *rapid.T) {
 	for i, b := range m.log {
 		own := m.of(b.ProducerID())
 		want := len(own) > 0 && own[len(own)-1].First() == b.First()
-		require.Equal(t, want, m.table.holdsLast(b), "batch %d", i)
+		require.Equal(t, want, m.table.isLastBatch(b), "batch %d", i)
 	}
 }
 
@@ -224,13 +224,13 @@ func (m *modelled) checkLinks(t *rapid.T) {
 	require.Equal(t, len(m.appended), m.table.count())
 	require.Equal(t, m.incomplete, m.table.incomplete)
 	n, before := 0, int32(-1)
-	for i := m.table.oldest; i >= 0; i = m.table.all[i].newer {
-		p := m.table.all[i]
+	for i := m.table.oldest; i >= 0; i = m.table.entries[i].newer {
+		p := m.table.entries[i]
 		require.Equal(t, before, p.older)
-		require.Equal(t, m.table.at[p.id], i)
-		require.Equal(t, m.appended[p.id], p.appended)
+		require.Equal(t, m.table.indexByID[p.id], i)
+		require.Equal(t, m.appended[p.id], p.lastAppendTime)
 		n, before = n+1, i
 	}
 	require.Equal(t, before, m.table.latest)
-	require.Equal(t, len(m.table.all), n, fmt.Sprint(m.table.at))
+	require.Equal(t, len(m.table.entries), n, fmt.Sprint(m.table.indexByID))
 }

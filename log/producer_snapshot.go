@@ -6,81 +6,82 @@ import (
 	"path/filepath"
 )
 
-// Producer snapshot, version 2: the payload of the file "<offset in 20
-// digits>.snapshot", in the manner of [WriteFile].
+// Producer snapshot format, version 2
 //
-//	offset       int64   the state is that of the batches below; it is the one in
-//	                     the name, or the file is refused
-//	flags        uint16  bit 0: producers may have been forgotten; the rest must be 0
+// The file "<offset in 20 digits>.snapshot" is a small file (see [WriteFile]) with this payload:
+//
+//	offset       int64   the snapshot covers the batches below this offset, which must
+//	                     equal the one in the file name
+//	flags        uint16  bit 0: producers may be missing; all other bits must be 0
 //	count        uint32
-//	then for each producer, the one silent the longest first:
-//	id           int64   at least 0, and no other's
+//	then for each producer, least recently active first:
+//	id           int64   non-negative and unique
 //	epoch        int16
-//	coordinator  int32   epoch of the coordinator of the last transaction; -1: none
-//	transaction  int64   first offset of the one under way; -1: none
-//	appended     int64   when the last batch was, in milliseconds
+//	coordinator  int32   coordinator epoch of the last transaction marker, or -1
+//	transaction  int64   first offset of the open transaction, or -1
+//	appended     int64   time of the last append, in milliseconds
 //	batches      uint8   at most 5
-//	then for each batch of the epoch, oldest first, at rising offsets:
-//	first, last  int32   sequences, at least 0; 0 follows 2^31-1
-//	offset       int64   of the last record
-//	timestamp    int64   the latest of its records, in milliseconds
+//	then for each batch of the epoch, in offset order:
+//	first, last  int32   non-negative sequence numbers, which wrap from 2^31-1 to 0
+//	offset       int64   offset of the last record
+//	timestamp    int64   maximum timestamp, in milliseconds
 //
-// Version 1 is Kafka's, which has the last batch alone. It was never written
-// here.
+// Version 1 is Kafka's format, which has only the last batch of each producer. Samsa has never
+// written it.
 //
-// Changing any of this needs a new version and a new file in testdata/golden.
+// Changing any of this requires a new version and a new file in testdata/golden.
 const (
 	snapshotMagic   = 0x53505253 // "SPRS"
 	snapshotVersion = 2
 	snapshotSuffix  = ".snapshot"
 
-	snapshotHead      = 14
-	snapshotProducer  = 31
-	snapshotBatch     = 24
-	snapshotForgotten = 1
+	snapshotHeaderSize     = 14
+	snapshotProducerSize   = 31
+	snapshotBatchSize      = 24
+	snapshotFlagIncomplete = 1
 )
 
 func snapshotPath(dir string, at Offset) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", at, snapshotSuffix))
 }
 
-// encode returns the payload of a snapshot. All batches below at were noted, and
-// no others.
-func (t *producers) encode(at Offset) []byte {
+// encode returns the payload of a snapshot at the given offset. The table must reflect exactly the
+// batches below it.
+func (t *producerTable) encode(at Offset) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	b := make([]byte, 0, snapshotHead+len(t.all)*(snapshotProducer+producerWindow*snapshotBatch))
+	b := make([]byte, 0, snapshotHeaderSize+len(t.entries)*(snapshotProducerSize+producerWindow*snapshotBatchSize))
 	b = binary.BigEndian.AppendUint64(b, uint64(at))
 	flags := uint16(0)
 	if t.incomplete {
-		flags = snapshotForgotten
+		flags = snapshotFlagIncomplete
 	}
 	b = binary.BigEndian.AppendUint16(b, flags)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(t.all)))
-	for i := t.oldest; i >= 0; i = t.all[i].newer {
-		b = t.all[i].encode(b)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(t.entries)))
+	for i := t.oldest; i >= 0; i = t.entries[i].newer {
+		b = t.entries[i].encode(b)
 	}
 	return b
 }
 
-func (p *producer) encode(b []byte) []byte {
+func (p *producerEntry) encode(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(p.id))
 	b = binary.BigEndian.AppendUint16(b, uint16(p.epoch))
 	b = binary.BigEndian.AppendUint32(b, uint32(p.coordinatorEpoch))
-	b = binary.BigEndian.AppendUint64(b, uint64(p.transaction))
-	b = binary.BigEndian.AppendUint64(b, uint64(p.appended))
+	b = binary.BigEndian.AppendUint64(b, uint64(p.txnFirstOffset))
+	b = binary.BigEndian.AppendUint64(b, uint64(p.lastAppendTime))
 	b = append(b, p.count)
-	for _, have := range p.batches[:p.count] {
-		b = binary.BigEndian.AppendUint32(b, uint32(have.firstSequence))
-		b = binary.BigEndian.AppendUint32(b, uint32(have.lastSequence))
-		b = binary.BigEndian.AppendUint64(b, uint64(have.last))
-		b = binary.BigEndian.AppendUint64(b, uint64(have.timestamp))
+	for _, batch := range p.batches[:p.count] {
+		b = binary.BigEndian.AppendUint32(b, uint32(batch.firstSequence))
+		b = binary.BigEndian.AppendUint32(b, uint32(batch.lastSequence))
+		b = binary.BigEndian.AppendUint64(b, uint64(batch.last))
+		b = binary.BigEndian.AppendUint64(b, uint64(batch.timestamp))
 	}
 	return b
 }
 
 // readProducers reads the snapshot that was taken at an offset.
-func readProducers(fsys FS, dir string, at Offset) (*producers, error) {
+func readProducers(fsys FS, dir string, at Offset) (*producerTable, error) {
 	b, err := ReadFile(fsys, snapshotPath(dir, at), snapshotMagic, snapshotVersion)
 	if err != nil {
 		return nil, err
@@ -88,28 +89,28 @@ func readProducers(fsys FS, dir string, at Offset) (*producers, error) {
 	return decodeProducers(b, at)
 }
 
-// decodeProducers returns the producers of a snapshot that was taken at an
-// offset. The error matches [ErrCorrupt] if it was not, or is none.
-func decodeProducers(b []byte, at Offset) (*producers, error) {
+// decodeProducers decodes the payload of the snapshot at the given offset. The error matches
+// [ErrCorrupt] if the payload is malformed or belongs to another offset.
+func decodeProducers(b []byte, at Offset) (*producerTable, error) {
 	bad := func(reason string) error {
 		return &CorruptError{File: filepath.Base(snapshotPath("", at)), Offset: -1, Reason: reason}
 	}
-	if len(b) < snapshotHead {
+	if len(b) < snapshotHeaderSize {
 		return nil, bad("producers")
 	}
 	flags, count := binary.BigEndian.Uint16(b[8:]), binary.BigEndian.Uint32(b[10:])
 	switch {
 	case Offset(binary.BigEndian.Uint64(b)) != at:
 		return nil, bad("offset")
-	case flags&^snapshotForgotten != 0:
+	case flags&^snapshotFlagIncomplete != 0:
 		return nil, bad("flags")
 	}
-	t := newProducers()
+	t := newProducerTable()
 	t.incomplete = flags != 0
-	b = b[snapshotHead:]
+	b = b[snapshotHeaderSize:]
 	for range count {
 		p, rest, ok := decodeProducer(b, at)
-		if _, twice := t.at[p.id]; !ok || twice {
+		if _, twice := t.indexByID[p.id]; !ok || twice {
 			return nil, bad("producer")
 		}
 		t.insert(p)
@@ -121,36 +122,36 @@ func decodeProducers(b []byte, at Offset) (*producers, error) {
 	return t, nil
 }
 
-func decodeProducer(b []byte, at Offset) (p producer, rest []byte, ok bool) {
-	if len(b) < snapshotProducer {
+func decodeProducer(b []byte, at Offset) (p producerEntry, rest []byte, ok bool) {
+	if len(b) < snapshotProducerSize {
 		return p, b, false
 	}
-	p = producer{
+	p = producerEntry{
 		id:               int64(binary.BigEndian.Uint64(b)),
 		epoch:            int16(binary.BigEndian.Uint16(b[8:])),
 		coordinatorEpoch: int32(binary.BigEndian.Uint32(b[10:])),
-		transaction:      Offset(binary.BigEndian.Uint64(b[14:])),
-		appended:         int64(binary.BigEndian.Uint64(b[22:])),
+		txnFirstOffset:   Offset(binary.BigEndian.Uint64(b[14:])),
+		lastAppendTime:   int64(binary.BigEndian.Uint64(b[22:])),
 		count:            b[30],
 	}
-	b = b[snapshotProducer:]
-	if p.id < 0 || p.transaction < -1 || p.transaction >= at ||
-		p.count > producerWindow || len(b) < int(p.count)*snapshotBatch {
+	b = b[snapshotProducerSize:]
+	if p.id < 0 || p.txnFirstOffset < -1 || p.txnFirstOffset >= at ||
+		p.count > producerWindow || len(b) < int(p.count)*snapshotBatchSize {
 		return p, b, false
 	}
 	next := Offset(0)
 	for i := range p.batches[:p.count] {
-		have := producerBatch{
+		batch := producerBatch{
 			firstSequence: int32(binary.BigEndian.Uint32(b)),
 			lastSequence:  int32(binary.BigEndian.Uint32(b[4:])),
 			last:          Offset(binary.BigEndian.Uint64(b[8:])),
 			timestamp:     int64(binary.BigEndian.Uint64(b[16:])),
 		}
-		if have.firstSequence < 0 || have.lastSequence < 0 || have.first() < next || have.last >= at {
+		if batch.firstSequence < 0 || batch.lastSequence < 0 || batch.first() < next || batch.last >= at {
 			return p, b, false
 		}
-		p.batches[i], next = have, have.last+1
-		b = b[snapshotBatch:]
+		p.batches[i], next = batch, batch.last+1
+		b = b[snapshotBatchSize:]
 	}
 	return p, b, true
 }

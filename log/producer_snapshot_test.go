@@ -11,8 +11,8 @@ import (
 
 // goldenProducers have a window that is full and went around, one that is empty,
 // and a transaction under way.
-func goldenProducers() *producers {
-	t := newProducers()
+func goldenProducers() *producerTable {
+	t := newProducerTable()
 	for i := range int32(6) {
 		t.update(sentAt(Offset(i)*10, 9, 1, addSequence(math.MaxInt32-4, 2*i), 2), 1_000+int64(i))
 	}
@@ -56,7 +56,7 @@ func TestSnapshotGolden(t *testing.T) {
 }
 
 func TestASnapshotOfNobody(t *testing.T) {
-	table, err := decodeProducers(newProducers().encode(0), 0)
+	table, err := decodeProducers(newProducerTable().encode(0), 0)
 	require.NoError(t, err)
 	require.Zero(t, table.count())
 	require.False(t, table.incomplete)
@@ -67,17 +67,17 @@ func TestSnapshotsKeepTheOrderOfUse(t *testing.T) {
 	back, err := decodeProducers(table.encode(4), 4)
 	require.NoError(t, err)
 	var ids []int64
-	for i := back.oldest; i >= 0; i = back.all[i].newer {
-		ids = append(ids, back.all[i].id)
+	for i := back.oldest; i >= 0; i = back.entries[i].newer {
+		ids = append(ids, back.entries[i].id)
 	}
 	require.Equal(t, []int64{2, 3, 1}, ids)
 }
 
 func TestASnapshotIsRefused(t *testing.T) {
 	golden := goldenProducers().encode(goldenSnapshotAt)
-	const full = snapshotHead                               // the producer whose window is full
-	const empty = full + snapshotProducer + 5*snapshotBatch // the one without batches
-	const open = empty + snapshotProducer                   // the one with a transaction
+	const full = snapshotHeaderSize                                 // the producer whose window is full
+	const empty = full + snapshotProducerSize + 5*snapshotBatchSize // the one without batches
+	const open = empty + snapshotProducerSize                       // the one with a transaction
 	put8 := func(at int, v int64) func(b []byte) []byte {
 		return func(b []byte) []byte {
 			binary.BigEndian.PutUint64(b[at:], uint64(v))
@@ -96,18 +96,18 @@ func TestASnapshotIsRefused(t *testing.T) {
 		"with fewer producers than there are": put1(13, 2),
 		"with bytes behind it":                func(b []byte) []byte { return append(b, 0) },
 		"with bytes missing":                  func(b []byte) []byte { return b[:len(b)-1] },
-		"with half a head":                    func(b []byte) []byte { return b[:snapshotHead-1] },
+		"with half a head":                    func(b []byte) []byte { return b[:snapshotHeaderSize-1] },
 		"with a negative id":                  put8(full, -1),
 		"with one id twice":                   put8(empty, 9),
 		"with six batches":                    put1(full+30, 6),
 		"with a transaction before all":       put8(open+14, -2),
 		"with a transaction beyond it":        put8(open+14, goldenSnapshotAt),
-		"with a negative sequence":            put8(full+snapshotProducer, -1<<32),                  // -1 to 0
-		"with a negative last sequence":       put8(full+snapshotProducer, math.MaxInt32<<32|1<<31), // 2^31-1 to what follows as an int32
-		"with a batch before all":             put8(full+snapshotProducer+8, -1),
-		"with a batch that begins before 0":   put8(full+snapshotProducer+8, 0),
-		"with batches out of order":           put8(full+snapshotProducer+8, 21),
-		"with a batch beyond it":              put8(full+snapshotProducer+4*snapshotBatch+8, goldenSnapshotAt),
+		"with a negative sequence":            put8(full+snapshotProducerSize, -1<<32),                  // -1 to 0
+		"with a negative last sequence":       put8(full+snapshotProducerSize, math.MaxInt32<<32|1<<31), // 2^31-1 to what follows as an int32
+		"with a batch before all":             put8(full+snapshotProducerSize+8, -1),
+		"with a batch that begins before 0":   put8(full+snapshotProducerSize+8, 0),
+		"with batches out of order":           put8(full+snapshotProducerSize+8, 21),
+		"with a batch beyond it":              put8(full+snapshotProducerSize+4*snapshotBatchSize+8, goldenSnapshotAt),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := decodeProducers(change(append([]byte(nil), golden...)), goldenSnapshotAt)
@@ -122,27 +122,27 @@ func TestASnapshotIsRefused(t *testing.T) {
 }
 
 func TestASnapshotOfTooManyProducersKeepsTheLast(t *testing.T) {
-	table := newProducers()
+	table := newProducerTable()
 	for id := range int64(maxProducers) {
 		table.update(sentAt(Offset(id), id, 0, 0, 1), 1000)
 	}
 	b := table.encode(maxProducers + 1)
 	one := newProducersOf(sentAt(maxProducers, maxProducers, 0, 0, 1)).encode(maxProducers + 1)
-	b = append(b, one[snapshotHead:]...)
+	b = append(b, one[snapshotHeaderSize:]...)
 	binary.BigEndian.PutUint32(b[10:], maxProducers+1)
 	back, err := decodeProducers(b, maxProducers+1)
 	require.NoError(t, err)
 	require.Equal(t, maxProducers, back.count())
 	require.True(t, back.incomplete)
-	_, known := back.at[0]
+	_, known := back.indexByID[0]
 	require.False(t, known)
-	_, known = back.at[maxProducers]
+	_, known = back.indexByID[maxProducers]
 	require.True(t, known)
 }
 
 func FuzzProducers(f *testing.F) {
 	f.Add(goldenProducers().encode(goldenSnapshotAt))
-	f.Add(newProducers().encode(0))
+	f.Add(newProducerTable().encode(0))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) < 8 {
 			return
@@ -156,7 +156,7 @@ func FuzzProducers(f *testing.F) {
 		if binary.BigEndian.Uint32(b[10:]) <= maxProducers {
 			require.Equal(t, b, table.encode(at))
 		}
-		for id := range table.at {
+		for id := range table.indexByID {
 			_, _, _ = table.check(sent(id, 0, 0, 1))
 		}
 		table.truncateEnd(at / 2)

@@ -13,39 +13,39 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// The reasons for which [Log.CheckProducer] refuses a batch. The text of the error names the
-// producer. Nothing was written.
+// [Log.CheckProducer] rejects a batch with one of these errors, wrapped in a message that
+// identifies the producer.
 var (
-	// ErrStaleProducer: the producer's id is in use with a newer epoch. Another producer has
-	// replaced the sender of this batch. The sender must stop.
+	// ErrStaleProducer means that the producer ID is in use with a newer epoch. The sender has been
+	// fenced and must stop.
 	ErrStaleProducer = errors.New("log: stale producer")
-	// ErrOutOfSequence: the producer's previous batch is missing here. It may still be on its
-	// way. Send both again, in order.
+	// ErrOutOfSequence means that the producer's previous batch is not in the log, although it may
+	// still be in flight. The producer should resend both in order.
 	ErrOutOfSequence = errors.New("log: out of sequence")
-	// ErrUnknownProducer: the log does not know the producer, and the batch is not its first
-	// one. The log may have forgotten the producer. So it cannot say if earlier batches are in
-	// the log.
+	// ErrUnknownProducer means that the log has no state for the producer, and the batch does not
+	// start at sequence 0. The state may have been discarded, so the log cannot tell whether it
+	// contains the earlier batches.
 	ErrUnknownProducer = errors.New("log: unknown producer")
 )
 
 const (
 	noProducer = -1
 
-	// producerWindow is how many batches of a producer are told from new ones
-	// when they come again: as many as it may have under way at a time.
+	// producerWindow is the number of batches per producer that are remembered to detect
+	// duplicates. It equals the number that a producer may have in flight.
 	producerWindow = 5
 
-	// maxProducers bounds what a log remembers, to about 2 MB. One producer more
-	// costs the one that has been silent the longest.
+	// maxProducers limits the producer table to about 2 MB. Beyond it, the least recently active
+	// producer is evicted.
 	maxProducers = 10_000
 )
 
-// A producerBatch is what is remembered of a batch. Its sequences and its offsets
-// run side by side, so that the first offset need not be kept.
+// A producerBatch describes a recent batch of a producer. Sequences and offsets advance together,
+// so the first offset can be derived.
 type producerBatch struct {
 	firstSequence, lastSequence int32
 	last                        Offset
-	timestamp                   int64 // the latest of its records
+	timestamp                   int64 // maximum timestamp of the batch
 }
 
 // first returns the offset of the first record.
@@ -53,56 +53,51 @@ func (p producerBatch) first() Offset {
 	return p.last - Offset((p.lastSequence-p.firstSequence)&math.MaxInt32)
 }
 
-// A producer is what a log remembers of a producer id.
-type producer struct {
-	id       int64
-	epoch    int16
-	count    uint8                         // of batches
-	batches  [producerWindow]producerBatch // of this epoch, oldest first
-	appended int64                         // when the last batch was, in milliseconds since the Unix epoch
+// A producerEntry is the state of one producer ID.
+type producerEntry struct {
+	id             int64
+	epoch          int16
+	count          uint8                         // number of valid elements in batches
+	batches        [producerWindow]producerBatch // most recent batches of this epoch, oldest first
+	lastAppendTime int64                         // time of the last append, in Unix milliseconds
 
-	coordinatorEpoch int32  // of the last end of a transaction; -1: none
-	transaction      Offset // first offset of the transaction under way; -1: none
+	coordinatorEpoch int32  // from the last transaction marker, or -1
+	txnFirstOffset   Offset // first offset of the open transaction, or -1
 
-	older, newer int32 // its neighbours in the order of use; -1: none
+	older, newer int32 // neighbors in the LRU list, as indexes into the table, or -1
 }
 
-// newest returns the last batch of the epoch; nil if there is none, and the next
-// one begins at 0.
-func (p *producer) newest() *producerBatch {
+// newest returns the producer's last batch in this epoch. If it returns nil, the next batch must
+// start at sequence 0.
+func (p *producerEntry) newest() *producerBatch {
 	if p.count == 0 {
 		return nil
 	}
 	return &p.batches[p.count-1]
 }
 
-// A producers remembers the idempotent producers of a log, so that the log recognizes a batch
-// that is sent again (KIP-98). Its state follows from the batches of the log and the times at
-// which they came. So every replica has it, and recovery can rebuild it. Replicas differ only
-// in what they have forgotten.
+// A producerTable tracks the idempotent producers of a log, to detect duplicate batches (KIP-98).
+// It is derived from the log's batches and their append times, so every replica has it and recovery
+// can rebuild it. Replicas differ only in which producers they have expired or evicted.
 //
-// Its calls may overlap. A call that appends allocates nothing for a known producer, and
-// touches nothing for a batch without a producer.
-type producers struct {
-	mu         sync.Mutex      // guards all that follows; held for no I/O
-	at         map[int64]int32 // where an id is in all
-	all        []producer
-	oldest     int32 // the one silent the longest; -1: none
+// It is safe for concurrent use. An append allocates nothing for a known producer, and does not
+// take the lock for a batch without a producer ID.
+type producerTable struct {
+	mu         sync.Mutex      // guards the fields below; never held during I/O
+	indexByID  map[int64]int32 // producer ID to index in entries
+	entries    []producerEntry
+	oldest     int32 // least recently active producer, or -1
 	latest     int32
-	incomplete bool // producers may have been forgotten
+	incomplete bool // some producers in the log may be missing from the table
 }
 
-func newProducers() *producers {
-	return &producers{at: map[int64]int32{}, oldest: -1, latest: -1}
+func newProducerTable() *producerTable {
+	return &producerTable{indexByID: map[int64]int32{}, oldest: -1, latest: -1}
 }
 
-// check judges a client's batch. If it is one of the last ones of its producer,
-// it is a duplicate, first is where it is, and it must not be appended again;
-// it is acknowledged as soon as the high watermark covers it there.
-//
-// An error matches [ErrStaleProducer], [ErrOutOfSequence], [ErrUnknownProducer],
-// or [ErrCorrupt] for a batch that no producer makes.
-func (t *producers) check(b Batch) (first Offset, duplicate bool, err error) {
+// check implements [Log.CheckProducer]. The error matches [ErrStaleProducer], [ErrOutOfSequence] or
+// [ErrUnknownProducer], or [ErrCorrupt] if the producer fields are invalid.
+func (t *producerTable) check(b Batch) (first Offset, duplicate bool, err error) {
 	if len(b) < BatchOverhead {
 		return 0, false, badBatch("length")
 	}
@@ -118,22 +113,22 @@ func (t *producers) check(b Batch) (first Offset, duplicate bool, err error) {
 	if !known {
 		return 0, false, t.checkUnknown(b)
 	}
-	return t.all[i].check(b)
+	return t.entries[i].check(b)
 }
 
-// find returns where a producer is in all. Most batches come from the producer of the batch before,
-// which needs no search. The caller holds mu.
-func (t *producers) find(id int64) (i int32, known bool) {
-	if i = t.latest; i >= 0 && t.all[i].id == id {
+// find returns the index of a producer in t.entries. Consecutive batches usually come from the same
+// producer, which avoids the map lookup. t.mu must be held.
+func (t *producerTable) find(id int64) (i int32, known bool) {
+	if i = t.latest; i >= 0 && t.entries[i].id == id {
 		return i, true
 	}
-	i, known = t.at[id]
+	i, known = t.indexByID[id]
 	return i, known
 }
 
-// checkUnknown takes the first batch of a producer alone. A later one would hide
-// that the first is missing (KAFKA-15591).
-func (t *producers) checkUnknown(b Batch) error {
+// checkUnknown accepts a batch from an unknown producer only if it starts at sequence 0. Accepting
+// a later batch would hide the loss of the first one (KAFKA-15591).
+func (t *producerTable) checkUnknown(b Batch) error {
 	switch {
 	case b.BaseSequence() == 0:
 		return nil
@@ -143,7 +138,7 @@ func (t *producers) checkUnknown(b Batch) error {
 	return fmt.Errorf("%w: producer %d begins at sequence %d", ErrOutOfSequence, b.ProducerID(), b.BaseSequence())
 }
 
-func (p *producer) check(b Batch) (first Offset, duplicate bool, err error) {
+func (p *producerEntry) check(b Batch) (first Offset, duplicate bool, err error) {
 	next := int32(0)
 	switch epoch := b.ProducerEpoch(); {
 	case epoch < p.epoch:
@@ -151,8 +146,8 @@ func (p *producer) check(b Batch) (first Offset, duplicate bool, err error) {
 	case epoch == p.epoch:
 		last := addSequence(b.BaseSequence(), b.lastDelta())
 		for i := int(p.count) - 1; i >= 0; i-- {
-			if have := &p.batches[i]; have.firstSequence == b.BaseSequence() && have.lastSequence == last {
-				return have.first(), true, nil
+			if batch := &p.batches[i]; batch.firstSequence == b.BaseSequence() && batch.lastSequence == last {
+				return batch.first(), true, nil
 			}
 		}
 		if newest := p.newest(); newest != nil {
@@ -166,14 +161,13 @@ func (p *producer) check(b Batch) (first Offset, duplicate bool, err error) {
 	return 0, false, nil
 }
 
-// addSequence returns the sequence that is n behind s: 0 follows 2^31-1.
+// addSequence returns s+n, wrapping from 2^31-1 to 0.
 func addSequence(s, n int32) int32 { return int32((int64(s) + int64(n)) & math.MaxInt32) }
 
-// update notes a batch that was appended, at a time in milliseconds since the
-// Unix epoch. Recovery, which cannot know that time, gives the present: a
-// producer is remembered for too long rather than not long enough. Nothing is
-// judged.
-func (t *producers) update(b Batch, now int64) {
+// update applies an appended batch without validating it. now is the append time in Unix
+// milliseconds. Recovery does not know that time and passes the current one, so producers expire
+// too late rather than too early.
+func (t *producerTable) update(b Batch, now int64) {
 	if b.ProducerID() < 0 {
 		return
 	}
@@ -181,11 +175,11 @@ func (t *producers) update(b Batch, now int64) {
 	defer t.mu.Unlock()
 	i, known := t.find(b.ProducerID())
 	if !known {
-		i = t.insert(producer{id: b.ProducerID(), epoch: b.ProducerEpoch(), coordinatorEpoch: -1, transaction: -1})
+		i = t.insert(producerEntry{id: b.ProducerID(), epoch: b.ProducerEpoch(), coordinatorEpoch: -1, txnFirstOffset: -1})
 	}
-	t.use(i)
-	p := &t.all[i]
-	p.appended = now
+	t.touch(i)
+	p := &t.entries[i]
+	p.lastAppendTime = now
 	if p.epoch != b.ProducerEpoch() {
 		p.epoch, p.count = b.ProducerEpoch(), 0
 	}
@@ -193,14 +187,15 @@ func (t *producers) update(b Batch, now int64) {
 	case attrs&attrControl != 0:
 		p.endTransaction(b)
 		return
-	case attrs&attrTransactional != 0 && p.transaction < 0:
-		p.transaction = b.First()
+	case attrs&attrTransactional != 0 && p.txnFirstOffset < 0:
+		p.txnFirstOffset = b.First()
 	}
-	p.note(b)
+	p.addBatch(b)
 }
 
-// note puts a batch behind the others, unless it is there.
-func (p *producer) note(b Batch) {
+// addBatch records b as the producer's newest batch, unless it has no sequence or is already
+// recorded.
+func (p *producerEntry) addBatch(b Batch) {
 	if newest := p.newest(); b.BaseSequence() < 0 || newest != nil && b.First() <= newest.last {
 		return
 	}
@@ -215,22 +210,22 @@ func (p *producer) note(b Batch) {
 	p.count++
 }
 
-// endTransaction notes the end of a transaction: the next batch begins at 0.
-func (p *producer) endTransaction(b Batch) {
-	p.count, p.transaction = 0, -1
+// endTransaction applies a transaction marker. The producer's next batch starts at sequence 0.
+func (p *producerEntry) endTransaction(b Batch) {
+	p.count, p.txnFirstOffset = 0, -1
 	if b.Compression() != NoCompression {
-		return // no writer compresses one, and readers would wait while it is inflated
+		return // markers are never compressed, and decompressing under the lock would block readers
 	}
 	for r, err := range b.Records() {
-		if err == nil && len(r.Value) >= 6 { // its version, then the coordinator's epoch
+		if err == nil && len(r.Value) >= 6 { // the value is a version followed by the coordinator epoch
 			p.coordinatorEpoch = int32(binary.BigEndian.Uint32(r.Value[2:]))
 		}
 	}
 }
 
-// holdsLast tells whether b is the last batch of a producer that is remembered,
-// which compaction must keep.
-func (t *producers) holdsLast(b Batch) bool {
+// isLastBatch reports whether b is the last batch of a producer in the table. Compaction must keep
+// the header of such a batch.
+func (t *producerTable) isLastBatch(b Batch) bool {
 	if b.ProducerID() < 0 {
 		return false
 	}
@@ -240,27 +235,27 @@ func (t *producers) holdsLast(b Batch) bool {
 	if !known {
 		return false
 	}
-	newest := t.all[i].newest()
+	newest := t.entries[i].newest()
 	return newest != nil && newest.last == b.Last()
 }
 
-// truncateEnd forgets the batches from end on. If a producer has no other batch left, exact is
-// false, because its earlier batches are not remembered here. Then the table must be rebuilt
-// from a snapshot at or below end, and the batches after it.
-func (t *producers) truncateEnd(end Offset) (exact bool) {
+// truncateEnd removes the batches at or after end. exact is false if that leaves a producer without
+// batches, because the log may hold earlier ones that the table no longer has. The table must then
+// be rebuilt from a snapshot at or below end and the batches after it.
+func (t *producerTable) truncateEnd(end Offset) (exact bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	exact = true
-	for i := int32(0); i < int32(len(t.all)); {
-		p := &t.all[i]
-		if p.transaction >= end {
-			p.transaction = -1
+	for i := int32(0); i < int32(len(t.entries)); {
+		p := &t.entries[i]
+		if p.txnFirstOffset >= end {
+			p.txnFirstOffset = -1
 		}
 		for p.count > 0 && p.batches[p.count-1].last >= end {
 			p.count--
 		}
 		if p.count == 0 {
-			t.remove(i) // another is at i now
+			t.remove(i) // moves another producer to index i
 			t.incomplete, exact = true, false
 			continue
 		}
@@ -269,15 +264,15 @@ func (t *producers) truncateEnd(end Offset) (exact bool) {
 	return exact
 }
 
-// expire forgets the producers that appended their last batch age milliseconds ago or earlier.
-// It keeps a producer with an open transaction. It returns the number of forgotten producers.
-func (t *producers) expire(now, age int64) int {
+// expire removes the producers that have not appended for at least age milliseconds and have no
+// open transaction. It returns how many it removed.
+func (t *producerTable) expire(now, age int64) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := 0
-	for i := int32(0); i < int32(len(t.all)); {
-		p := &t.all[i]
-		if p.transaction >= 0 || p.appended > now-age {
+	for i := int32(0); i < int32(len(t.entries)); {
+		p := &t.entries[i]
+		if p.txnFirstOffset >= 0 || p.lastAppendTime > now-age {
 			i++
 			continue
 		}
@@ -288,56 +283,56 @@ func (t *producers) expire(now, age int64) int {
 	return n
 }
 
-// setIncomplete says that producers may have been forgotten: such as when a log
-// that does not begin at 0, or was compacted, has no snapshot.
-func (t *producers) setIncomplete() {
+// setIncomplete records that producers may be missing from the table, for example because a log
+// that was compacted or does not start at 0 has no snapshot.
+func (t *producerTable) setIncomplete() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.incomplete = true
 }
 
-// known tells whether there is anything to keep.
-func (t *producers) known() bool {
+// hasState reports whether the table differs from a new one, and so needs a snapshot.
+func (t *producerTable) hasState() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.all) > 0 || t.incomplete
+	return len(t.entries) > 0 || t.incomplete
 }
 
-// become takes over the contents of o, which no other call may use.
-func (t *producers) become(o *producers) {
+// replaceWith takes over the contents of o, which must not be used elsewhere.
+func (t *producerTable) replaceWith(o *producerTable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.at, t.all, t.oldest, t.latest, t.incomplete = o.at, o.all, o.oldest, o.latest, o.incomplete
+	t.indexByID, t.entries, t.oldest, t.latest, t.incomplete = o.indexByID, o.entries, o.oldest, o.latest, o.incomplete
 }
 
-// count returns how many producers are remembered.
-func (t *producers) count() int {
+// count returns the number of producers in the table.
+func (t *producerTable) count() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.all)
+	return len(t.entries)
 }
 
-// The producers of a log are in one slice. They are linked in the order of their last use, so
-// that the one silent the longest is found at once when there is no room. t.mu is held during
-// all calls below.
+// The methods from insert to setOlderOf maintain an LRU list that is linked by indexes into
+// t.entries, so that eviction finds the least recently active producer without a search. They
+// require t.mu to be held.
 
-// insert adds a producer as the one used last, and returns where it is.
-func (t *producers) insert(p producer) int32 {
-	if len(t.all) >= maxProducers {
+// insert adds p as the most recently active producer and returns its index.
+func (t *producerTable) insert(p producerEntry) int32 {
+	if len(t.entries) >= maxProducers {
 		t.evict()
 	}
-	i := int32(len(t.all))
-	t.all = append(t.all, p)
-	t.at[p.id] = i
+	i := int32(len(t.entries))
+	t.entries = append(t.entries, p)
+	t.indexByID[p.id] = i
 	t.link(i)
 	return i
 }
 
-// evict forgets the producer that was silent the longest. It skips producers with an open
-// transaction, because the transaction coordinator limits their number.
-func (t *producers) evict() {
-	for i := t.oldest; i >= 0; i = t.all[i].newer {
-		if t.all[i].transaction < 0 {
+// evict removes the least recently active producer. It skips producers with an open transaction,
+// whose number the transaction coordinator limits.
+func (t *producerTable) evict() {
+	for i := t.oldest; i >= 0; i = t.entries[i].newer {
+		if t.entries[i].txnFirstOffset < 0 {
 			t.remove(i)
 			t.incomplete = true
 			return
@@ -345,138 +340,135 @@ func (t *producers) evict() {
 	}
 }
 
-// use makes a producer the one used last.
-func (t *producers) use(i int32) {
+// touch makes the producer at index i the most recently active one.
+func (t *producerTable) touch(i int32) {
 	if t.latest != i {
 		t.unlink(i)
 		t.link(i)
 	}
 }
 
-// remove forgets the producer at i. The last one takes its place.
-func (t *producers) remove(i int32) {
+// remove deletes the producer at index i, and moves the last entry into the gap.
+func (t *producerTable) remove(i int32) {
 	t.unlink(i)
-	delete(t.at, t.all[i].id)
-	last := int32(len(t.all) - 1)
+	delete(t.indexByID, t.entries[i].id)
+	last := int32(len(t.entries) - 1)
 	if i != last {
-		p := t.all[last]
-		t.all[i] = p
-		t.at[p.id] = i
-		t.joinOlder(p.older, i)
-		t.joinNewer(p.newer, i)
+		p := t.entries[last]
+		t.entries[i] = p
+		t.indexByID[p.id] = i
+		t.setNewerOf(p.older, i)
+		t.setOlderOf(p.newer, i)
 	}
-	t.all = t.all[:last]
+	t.entries = t.entries[:last]
 }
 
-func (t *producers) link(i int32) {
-	t.all[i].older, t.all[i].newer = t.latest, -1
-	t.joinOlder(t.latest, i)
+func (t *producerTable) link(i int32) {
+	t.entries[i].older, t.entries[i].newer = t.latest, -1
+	t.setNewerOf(t.latest, i)
 	t.latest = i
 }
 
-func (t *producers) unlink(i int32) {
-	p := &t.all[i]
-	t.joinOlder(p.older, p.newer)
-	t.joinNewer(p.newer, p.older)
+func (t *producerTable) unlink(i int32) {
+	p := &t.entries[i]
+	t.setNewerOf(p.older, p.newer)
+	t.setOlderOf(p.newer, p.older)
 }
 
-// joinOlder makes i come after older, which is -1 if i is the first.
-func (t *producers) joinOlder(older, i int32) {
+// setNewerOf makes i the successor of older, or the head of the list if older is -1.
+func (t *producerTable) setNewerOf(older, i int32) {
 	if older < 0 {
 		t.oldest = i
 		return
 	}
-	t.all[older].newer = i
+	t.entries[older].newer = i
 }
 
-// joinNewer makes i come before newer, which is -1 if i is the last.
-func (t *producers) joinNewer(newer, i int32) {
+// setOlderOf makes i the predecessor of newer, or the tail of the list if newer is -1.
+func (t *producerTable) setOlderOf(newer, i int32) {
 	if newer < 0 {
 		t.latest = i
 		return
 	}
-	t.all[newer].older = i
+	t.entries[newer].older = i
 }
 
-// CheckProducer checks if a batch of an idempotent producer follows the producer's previous
-// batch. Only the writer may call it. It must append nothing between CheckProducer and
+// CheckProducer checks that a batch from an idempotent producer follows that producer's previous
+// batch. Only the writer may call it, and it must append nothing else before passing b to
 // [Log.Append].
 //
-// If the batch is one of the producer's last five, duplicate is true, and first is the offset
-// at which the log has it. Do not append it again. Acknowledge it as soon as the high watermark
-// has passed it there.
+// If b repeats one of the producer's last five batches, duplicate is true and first is the offset
+// of the original. Do not append it again, and acknowledge it once the high watermark has passed
+// the original.
 //
-// If the batch must be refused, the error matches [ErrStaleProducer], [ErrOutOfSequence] or
-// [ErrUnknownProducer]. A batch without an idempotent producer is always accepted.
+// If b must be rejected, the error matches [ErrStaleProducer], [ErrOutOfSequence] or
+// [ErrUnknownProducer]. A batch without a producer ID is always accepted.
 func (l *Log) CheckProducer(b Batch) (first Offset, duplicate bool, err error) {
 	return l.producers.check(b)
 }
 
-// ExpireProducers forgets the idempotent producers that have sent nothing for the duration
-// silent. It returns their number. It may overlap all other calls.
-func (l *Log) ExpireProducers(now time.Time, silent time.Duration) int {
-	return l.producers.expire(now.UnixMilli(), silent.Milliseconds())
+// ExpireProducers discards the state of the idempotent producers that have not appended for at
+// least the duration idle, and returns their number. It is safe for concurrent use.
+func (l *Log) ExpireProducers(now time.Time, idle time.Duration) int {
+	return l.producers.expire(now.UnixMilli(), idle.Milliseconds())
 }
 
-// What a log knows of its producers is kept in snapshots: one at the first offset of
-// each segment, made when it began and synced by a later flush, and one at the
-// recovery point, which is not synced. Recovery takes the newest one that is whole,
-// and the batches behind it.
+// Producer state is persisted in snapshots. One is taken at the base offset of each new segment,
+// and written durably by a later flush. Another is written, without a sync, whenever the recovery
+// point moves. Recovery loads the newest intact snapshot and replays the batches after it.
 
-// A producersDue is a snapshot that is still to be written.
-type producersDue struct {
+// A pendingSnapshot is an encoded producer snapshot that has not been written yet.
+type pendingSnapshot struct {
 	at      Offset
 	payload []byte
 }
 
-// dueAtRoll takes a snapshot where a segment is about to begin; l.mu is held.
-func (l *Log) dueAtRoll() {
-	if l.producers.known() {
-		l.state.due = append(l.state.due, producersDue{l.End(), l.producers.encode(l.End())})
+// queueSnapshot takes a producer snapshot at the base offset of a new segment. l.mu must be held.
+func (l *Log) queueSnapshot() {
+	if l.producers.hasState() {
+		l.state.pendingSnapshots = append(l.state.pendingSnapshots, pendingSnapshot{l.End(), l.producers.encode(l.End())})
 	}
 }
 
-// saveProducers writes the snapshots that are due, and one of the present state. If sync is
-// true, that one is synced. It also removes the snapshots that are no longer needed. state.busy
-// is held.
+// saveProducers writes the pending snapshots and one of the current state, which is synced only if
+// sync is true. It also removes obsolete snapshots. state.busy must be held.
 //
-// While the batches exist, snapshots are optional, like an index: without one, recovery reads
-// more of the log. So only a failed sync is an error. If sync is true, every failed write is an
-// error.
+// As long as the batches exist, snapshots only shorten recovery, so a failed write is ignored
+// unless sync is true. A failed sync is always an error.
 func (l *Log) saveProducers(sync bool) error {
 	l.mu.Lock()
-	due := l.state.due
-	l.state.due = nil
-	now := producersDue{at: l.End()}
-	if l.producers.known() && l.synced != now.at && (sync || !slices.Contains(l.snapshots, now.at)) {
-		now.payload = l.producers.encode(now.at)
+	pending := l.state.pendingSnapshots
+	l.state.pendingSnapshots = nil
+	current := pendingSnapshot{at: l.End()}
+	if l.producers.hasState() && l.syncedSnapshot != current.at && (sync || !slices.Contains(l.snapshots, current.at)) {
+		current.payload = l.producers.encode(current.at)
 	}
 	l.mu.Unlock()
-	if sync && now.payload != nil {
-		due = append(due, now)
+	if sync && current.payload != nil {
+		pending = append(pending, current)
 	}
-	for _, d := range due {
+	for _, d := range pending {
 		err := WriteFile(l.fsys, snapshotPath(l.dir, d.at), snapshotMagic, snapshotVersion, d.payload)
 		switch {
 		case fsutil.IsSyncError(err):
 			return l.fail(err)
 		case err == nil:
-			l.snapshots, l.synced = append(l.snapshots, d.at), d.at
+			l.snapshots, l.syncedSnapshot = append(l.snapshots, d.at), d.at
 		case sync:
 			return err
 		}
 	}
-	if !sync && now.payload != nil {
-		if err := writeUnsynced(l.fsys, snapshotPath(l.dir, now.at), snapshotMagic, snapshotVersion, now.payload); err == nil {
-			l.snapshots = append(l.snapshots, now.at)
+	if !sync && current.payload != nil {
+		if err := writeUnsynced(l.fsys, snapshotPath(l.dir, current.at), snapshotMagic, snapshotVersion, current.payload); err == nil {
+			l.snapshots = append(l.snapshots, current.at)
 		}
 	}
 	l.pruneSnapshots()
 	return nil
 }
 
-// pruneSnapshots removes those that are neither at the beginning of a segment nor the
-// newest that a crash leaves.
+// pruneSnapshots removes the snapshots that are older than the newest one sure to survive a crash,
+// except for those at the base offset of a segment.
 func (l *Log) pruneSnapshots() {
 	if len(l.snapshots) < 2 {
 		return
@@ -486,52 +478,51 @@ func (l *Log) pruneSnapshots() {
 	segments := l.state.segments
 	l.mu.Unlock()
 	newest := Offset(-1)
-	if l.synced <= l.Flushed() {
-		newest = l.synced
+	if l.syncedSnapshot <= l.Flushed() {
+		newest = l.syncedSnapshot
 	}
 	l.snapshots = slices.DeleteFunc(slices.Compact(l.snapshots), func(at Offset) bool {
 		i := findSegment(segments, at)
 		if at >= newest || i >= 0 && segments[i].base == at {
 			return false
 		}
-		return ignoreAbsent(l.fsys.Remove(snapshotPath(l.dir, at))) == nil
+		return ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at))) == nil
 	})
 }
 
-// cutSnapshots removes the snapshots behind an end; that is durable before the next
-// batch is written.
-func (l *Log) cutSnapshots(end Offset) error {
+// removeSnapshotsAfter removes the snapshots above end. The directory is synced later, before the
+// next batch is written.
+func (l *Log) removeSnapshotsAfter(end Offset) error {
 	l.mu.Lock()
-	l.state.due = slices.DeleteFunc(l.state.due, func(d producersDue) bool { return d.at > end })
+	l.state.pendingSnapshots = slices.DeleteFunc(l.state.pendingSnapshots, func(d pendingSnapshot) bool { return d.at > end })
 	l.mu.Unlock()
 	for _, at := range l.snapshots {
 		if at <= end {
 			continue
 		}
-		l.unsynced = true
-		if err := ignoreAbsent(l.fsys.Remove(snapshotPath(l.dir, at))); err != nil {
+		l.dirDirty = true
+		if err := ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at))); err != nil {
 			return err
 		}
 	}
 	l.snapshots = slices.DeleteFunc(l.snapshots, func(at Offset) bool { return at > end })
-	if l.synced > end {
-		l.synced = -1
+	if l.syncedSnapshot > end {
+		l.syncedSnapshot = -1
 	}
 	return nil
 }
 
-// recallProducers rebuilds the state of the producers, up to the end of the log, from a
-// snapshot and the batches after it. empty is an offset at which there was no producer, or -1
-// if none is known.
-func (l *Log) recallProducers(empty Offset) error {
+// rebuildProducers rebuilds the producer table from the newest usable snapshot and the batches
+// after it. emptyAt is an offset at which the table is known to have been empty, or -1.
+func (l *Log) rebuildProducers(emptyAt Offset) error {
 	slices.Sort(l.snapshots)
-	from, found := max(empty, l.Start()), newProducers()
-	if empty < 0 && (from > 0 || l.bounds.cleaned > 0) {
+	from, found := max(emptyAt, l.Start()), newProducerTable()
+	if emptyAt < 0 && (from > 0 || l.bounds.compactedBelow > 0) {
 		found.setIncomplete()
 	}
 	for i := len(l.snapshots) - 1; i >= 0; i-- {
 		at := l.snapshots[i]
-		if at > l.End() || at < empty {
+		if at > l.End() || at < emptyAt {
 			continue
 		}
 		t, err := l.readSnapshot(at)
@@ -546,26 +537,27 @@ func (l *Log) recallProducers(empty Offset) error {
 	if err := l.replayProducers(found, from); err != nil {
 		return err
 	}
-	l.producers.become(found)
+	l.producers.replaceWith(found)
 	return nil
 }
 
-// readSnapshot returns nil for one that is damaged, which is removed.
-func (l *Log) readSnapshot(at Offset) (*producers, error) {
+// readSnapshot reads the producer snapshot at an offset. If it is corrupt or missing, readSnapshot
+// removes it and returns nil.
+func (l *Log) readSnapshot(at Offset) (*producerTable, error) {
 	t, err := readProducers(l.fsys, l.dir, at)
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
-		return nil, ignoreAbsent(l.fsys.Remove(snapshotPath(l.dir, at)))
+		return nil, ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at)))
 	}
 	return t, err
 }
 
-// replayProducers notes the batches from an offset on.
-func (l *Log) replayProducers(t *producers, from Offset) error {
+// replayProducers applies the batches from the given offset to the end of the log to t.
+func (l *Log) replayProducers(t *producerTable, from Offset) error {
 	if from >= l.End() {
-		return nil // as nearly always
+		return nil // common case, which needs no buffer
 	}
 	now := l.cfg.Now().UnixMilli()
-	buf := make([]byte, scanStep)
+	buf := make([]byte, scanBufferSize)
 	for from < l.End() {
 		data, err := l.ReadInto(buf, from, l.End())
 		if err != nil {

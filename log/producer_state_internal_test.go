@@ -23,8 +23,8 @@ func sentAt(first Offset, id int64, epoch int16, sequence int32, n int) Batch {
 	return b
 }
 
-func newProducersOf(batches ...Batch) *producers {
-	t := newProducers()
+func newProducersOf(batches ...Batch) *producerTable {
+	t := newProducerTable()
 	for _, b := range batches {
 		t.update(b, 1000)
 	}
@@ -33,14 +33,14 @@ func newProducersOf(batches ...Batch) *producers {
 
 func TestWhatAProducerMaySend(t *testing.T) {
 	const most = math.MaxInt32
-	five := func() *producers {
+	five := func() *producerTable {
 		return newProducersOf(
 			sentAt(0, 7, 3, 0, 1), sentAt(10, 7, 3, 1, 2), sentAt(12, 7, 3, 3, 1),
 			sentAt(20, 7, 3, 4, 3), sentAt(30, 7, 3, 7, 1), sentAt(40, 7, 3, 8, 2), // up to 9
 		)
 	}
 	for name, c := range map[string]struct {
-		table     *producers
+		table     *producerTable
 		b         Batch
 		duplicate Offset // -1: none
 		err       error
@@ -88,7 +88,7 @@ func TestWhatAProducerMaySend(t *testing.T) {
 // KAFKA-15591: of a new producer's batches the second arrives first. To take it
 // would make the first one a step back, and lose it.
 func TestTheFirstBatchOfAProducerMayArriveLate(t *testing.T) {
-	table := newProducers()
+	table := newProducerTable()
 	arrive := func(b Batch, at Offset) error {
 		_, duplicate, err := table.check(b)
 		if err == nil && !duplicate {
@@ -102,7 +102,7 @@ func TestTheFirstBatchOfAProducerMayArriveLate(t *testing.T) {
 	require.NoError(t, arrive(sent(7, 0, 3, 2), 3))
 
 	// Where producers may have been forgotten, nobody can tell.
-	table = newProducers()
+	table = newProducerTable()
 	table.setIncomplete()
 	require.ErrorIs(t, arrive(sent(7, 0, 3, 2), 0), ErrUnknownProducer)
 	require.NoError(t, arrive(sent(7, 0, 0, 3), 0))
@@ -110,7 +110,7 @@ func TestTheFirstBatchOfAProducerMayArriveLate(t *testing.T) {
 }
 
 func TestProducersExpire(t *testing.T) {
-	table := newProducers()
+	table := newProducerTable()
 	table.update(sentAt(0, 1, 0, 0, 1), 1000)
 	table.update(sentAt(1, 2, 0, 0, 1), 2000)
 	table.update(withAttrs(sentAt(2, 3, 0, 0, 1), attrTransactional), 1000)
@@ -131,7 +131,7 @@ func TestProducersExpire(t *testing.T) {
 }
 
 func TestTheProducerSilentTheLongestGoes(t *testing.T) {
-	table := newProducers()
+	table := newProducerTable()
 	table.update(withAttrs(sentAt(0, 0, 0, 0, 1), attrTransactional), 1000)
 	for id := range int64(maxProducers) {
 		table.update(sentAt(Offset(id)+1, id, 0, int32(min(1, 1-min(id, 1))), 1), 1000)
@@ -155,13 +155,13 @@ func TestTheProducerSilentTheLongestGoes(t *testing.T) {
 		table.update(sentAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000)
 	}
 	require.Equal(t, maxProducers, table.count())
-	_, known := table.at[0]
+	_, known := table.indexByID[0]
 	require.False(t, known, "its transaction is over")
 }
 
 func TestATruncationThatIsNotExactSaysSo(t *testing.T) {
-	full := func() *producers {
-		table := newProducers()
+	full := func() *producerTable {
+		table := newProducerTable()
 		for i := range int32(7) {
 			table.update(sentAt(Offset(i)*10, 7, 1, i, 1), 1000)
 		}
@@ -191,13 +191,13 @@ func TestATruncationThatIsNotExactSaysSo(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnknownProducer)
 
 	table = newProducersOf(withAttrs(sentAt(0, 7, 0, 0, 1), attrTransactional), sentAt(1, 7, 0, 1, 1))
-	require.EqualValues(t, 0, table.all[0].transaction)
+	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
 	table.update(withAttrs(sentAt(2, 7, 0, 2, 1), attrTransactional), 1)
-	require.EqualValues(t, 0, table.all[0].transaction)
+	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
 	table = newProducersOf(sentAt(0, 7, 0, 0, 1), withAttrs(sentAt(1, 7, 0, 1, 1), attrTransactional))
-	require.EqualValues(t, 1, table.all[0].transaction)
+	require.EqualValues(t, 1, table.entries[0].txnFirstOffset)
 	require.True(t, table.truncateEnd(1))
-	require.EqualValues(t, -1, table.all[0].transaction)
+	require.EqualValues(t, -1, table.entries[0].txnFirstOffset)
 }
 
 func TestTheEndOfATransaction(t *testing.T) {
@@ -206,15 +206,15 @@ func TestTheEndOfATransaction(t *testing.T) {
 	end := withAttrs(withProducer(b.Build(), 7, 2, -1), attrControl|attrTransactional)
 	end.Place(11, 1)
 	table := newProducersOf(withAttrs(sentAt(10, 7, 1, 0, 1), attrTransactional), end)
-	p := table.all[0]
-	require.Equal(t, []int64{2, 0, 9, -1}, []int64{int64(p.epoch), int64(p.count), int64(p.coordinatorEpoch), int64(p.transaction)})
+	p := table.entries[0]
+	require.Equal(t, []int64{2, 0, 9, -1}, []int64{int64(p.epoch), int64(p.count), int64(p.coordinatorEpoch), int64(p.txnFirstOffset)})
 	_, _, err := table.check(sent(7, 2, 0, 1))
 	require.NoError(t, err)
 	_, _, err = table.check(sent(7, 2, 1, 1))
 	require.ErrorIs(t, err, ErrOutOfSequence)
 	_, _, err = table.check(sent(7, 1, 1, 1))
 	require.ErrorIs(t, err, ErrStaleProducer)
-	require.False(t, table.holdsLast(end))
+	require.False(t, table.isLastBatch(end))
 	same := newProducersOf(sentAt(10, 7, 2, 0, 1), end)
 	_, _, err = same.check(sent(7, 2, 1, 1))
 	require.ErrorIs(t, err, ErrOutOfSequence, "sequences begin anew")
@@ -228,7 +228,7 @@ func TestABatchIsRememberedOnce(t *testing.T) {
 
 func TestABatchWithoutASequenceIsNotRemembered(t *testing.T) {
 	table := newProducersOf(sentAt(0, 7, 1, -1, 1))
-	require.Nil(t, table.all[0].newest())
+	require.Nil(t, table.entries[0].newest())
 	_, err := decodeProducers(table.encode(1), 1)
 	require.NoError(t, err)
 }
@@ -236,12 +236,12 @@ func TestABatchWithoutASequenceIsNotRemembered(t *testing.T) {
 func TestProducersKnowTheLastBatchOfEach(t *testing.T) {
 	old, last := sentAt(0, 7, 0, 0, 2), sentAt(2, 7, 0, 2, 2)
 	table := newProducersOf(old, last)
-	require.False(t, table.holdsLast(old))
-	require.True(t, table.holdsLast(last))
-	require.False(t, table.holdsLast(sentAt(2, 8, 0, 2, 2)))
-	require.False(t, table.holdsLast(keyed(2, 0, 0, "a", "b")))
+	require.False(t, table.isLastBatch(old))
+	require.True(t, table.isLastBatch(last))
+	require.False(t, table.isLastBatch(sentAt(2, 8, 0, 2, 2)))
+	require.False(t, table.isLastBatch(keyed(2, 0, 0, "a", "b")))
 	table.expire(5000, 1)
-	require.False(t, table.holdsLast(last))
+	require.False(t, table.isLastBatch(last))
 }
 
 func TestAProducerThatIsKnownCostsNoMemory(t *testing.T) {

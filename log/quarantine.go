@@ -8,71 +8,71 @@ import (
 	"strings"
 )
 
-// asideSuffix is that of segments which [SetAside] has set aside.
-const asideSuffix = ".aside"
+// quarantineSuffix is appended to the names of the segments that [SetAside] quarantines.
+const quarantineSuffix = ".aside"
 
-// SetAside turns the directory of a log into that of a new log, and keeps the old segments
-// under other names. No log may have the directory open. Use it when a copy is rebuilt from
-// another replica. Until the new copy is complete, the old segments may hold the only copy of
-// some records. Then call [DropAside].
+// SetAside quarantines the segments of a log by renaming them, so that the directory holds a new,
+// empty log. The log must not be open. Use it before rebuilding a replica from another one: until
+// the rebuild is complete, the old segments may hold the only copy of some records. Afterwards,
+// call [DropAside].
 //
-// The other files of the log are removed. Files that do not belong to a log stay. If an earlier
-// call has kept a segment under the same name, that one stays and the newer one is removed.
+// The log's other files are removed, and unrelated files are left alone. If an earlier call has
+// quarantined a segment of the same name, that segment is kept and the newer one is removed.
 //
-// After a crash during SetAside the log may be damaged, shorter, or new. So note durably,
-// before the call, that it must be repeated.
+// A crash during SetAside may leave the log corrupt, shorter or empty. The caller must therefore
+// durably record beforehand that the call has to be repeated.
 //
-// If a sync fails, the error of SetAside and DropAside matches [ErrFailed]. Then repeat the
-// call only in a new process, because this one could take lost data for durable.
+// If a sync fails in SetAside or DropAside, the error matches [ErrFailed]. Retry only in a new
+// process, because this one could mistake lost data for durable data.
 func SetAside(fsys FS, dir string) error {
 	names, err := fsys.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	var rest []string
+	var metadata []string
 	for _, name := range slices.Backward(names) { // the newest segment first
 		_, segment := parseSegment(name)
 		_, _, swap := parseSwap(name)
 		switch {
 		case segment || swap:
-			if err := setAside(fsys, filepath.Join(dir, name), slices.Contains(names, name+asideSuffix)); err != nil {
+			if err := quarantineFile(fsys, filepath.Join(dir, name), slices.Contains(names, name+quarantineSuffix)); err != nil {
 				return err
 			}
-		case besideSegments(name):
-			rest = append(rest, name)
+		case isMetadataFile(name):
+			metadata = append(metadata, name)
 		}
 	}
-	for _, name := range rest {
-		if err := ignoreAbsent(fsys.Remove(filepath.Join(dir, name))); err != nil {
+	for _, name := range metadata {
+		if err := ignoreNotExist(fsys.Remove(filepath.Join(dir, name))); err != nil {
 			return err
 		}
 	}
 	return SyncDir(fsys, dir)
 }
 
-func setAside(fsys FS, path string, taken bool) error {
-	if taken {
+func quarantineFile(fsys FS, path string, exists bool) error {
+	if exists {
 		return fsys.Remove(path)
 	}
-	return fsys.Rename(path, path+asideSuffix)
+	return fsys.Rename(path, path+quarantineSuffix)
 }
 
-// besideSegments tells whether a file is a log's, and no segment of it.
-func besideSegments(name string) bool {
-	for _, suffix := range append([]string{indexSuffix, timesSuffix, sealSuffix, snapshotSuffix}, unfinished...) {
+// isMetadataFile reports whether name belongs to a log but is not a segment.
+func isMetadataFile(name string) bool {
+	for _, suffix := range append([]string{indexSuffix, timeIndexSuffix, sealSuffix, snapshotSuffix}, temporarySuffixes...) {
 		if _, ok := parseName(name, suffix); ok {
 			return true
 		}
 	}
 	switch strings.TrimSuffix(name, tempSuffix) {
-	case slotFile, epochsFile, boundsFile, lostFile:
+	case checkpointFileName, epochsFile, boundsFile, lostFile:
 		return true
 	}
 	return false
 }
 
-// DropAside durably removes the segments that [SetAside] has kept in a directory. It reports
-// whether there were any. It may run while the log in that directory is in use.
+// DropAside durably removes the segments that [SetAside] has quarantined in dir, and reports
+// whether there were any. The log in dir may be open and in use.
 func DropAside(fsys FS, dir string) (bool, error) {
 	names, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -83,10 +83,10 @@ func DropAside(fsys FS, dir string) (bool, error) {
 	}
 	dropped := false
 	for _, name := range names {
-		if !strings.HasSuffix(name, asideSuffix) {
+		if !strings.HasSuffix(name, quarantineSuffix) {
 			continue
 		}
-		if err := ignoreAbsent(fsys.Remove(filepath.Join(dir, name))); err != nil {
+		if err := ignoreNotExist(fsys.Remove(filepath.Join(dir, name))); err != nil {
 			return dropped, err
 		}
 		dropped = true

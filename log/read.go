@@ -7,139 +7,138 @@ import (
 	"sort"
 )
 
-// Read returns whole batches, beginning with the one that holds from. It returns at most
-// maxBytes, but at least one batch. All offsets of these batches are below upTo. If there is no
-// such batch, for example at the end of the log, the result is empty.
+// Read returns whole batches, starting with the one that contains from, whose offsets are all below
+// upTo. It returns at most maxBytes, unless the first batch alone is larger. If there is no such
+// batch, as at the end of the log, the result is empty.
 //
-// One call may return only a part of what follows. To continue, call Read again with the offset
-// after the last batch.
+// Read may return fewer batches than would fit. To continue, call it again with the offset after
+// the last batch.
 //
-// If from is before the start or after the end, the error is a [*RangeError]. If the disk
-// returns damaged bytes, it is a [*CorruptError]. The result never changes, and the caller may
-// keep it.
+// The error is a [*RangeError] if from is before the start or after the end of the log, and a
+// [*CorruptError] if the data on disk is corrupt. The result never changes, and the caller may keep
+// it.
 func (l *Log) Read(from, upTo Offset, maxBytes int) ([]byte, error) {
 	return l.readInto(nil, from, upTo, maxBytes)
 }
 
-// ReadInto is [Log.Read] for callers that do not keep the result. It returns at most len(buf)
-// bytes, and uses buf for bytes from the disk. So it normally allocates no memory. If a single
-// batch is longer than buf, ReadInto allocates memory for it. The result is valid until buf is
-// used again.
+// ReadInto is like [Log.Read] with a limit of len(buf), but reads from disk into buf, so it
+// allocates only if a single batch is larger than buf. The result is valid until buf is reused.
 func (l *Log) ReadInto(buf []byte, from, upTo Offset) ([]byte, error) {
 	return l.readInto(buf, from, upTo, len(buf))
 }
 
 func (l *Log) readInto(buf []byte, from, upTo Offset, maxBytes int) ([]byte, error) {
 	for {
-		r, data, err := l.plan(from, upTo, maxBytes, true)
+		r, data, err := l.planRead(from, upTo, maxBytes, true)
 		if err != nil || r.segment == nil {
 			return data, err
 		}
 		data, err = l.readDisk(&r, buf)
-		if l.finish(&r, err == nil) {
+		if l.finishRead(&r, err == nil) {
 			return data, err
 		}
 	}
 }
 
-// Scrub reads flushed batches from the disk, even if memory has them, and checks them. It
-// begins with the batch that holds from. It reads as many as fit into buf, but at least one.
-// Scrub returns the offset for the next call. If no batch follows, that is from. The errors are
-// those of [Log.Read]. Scrub may overlap all other calls.
+// Scrub validates flushed batches on disk, bypassing the cache. It starts with the batch that
+// contains from, and reads as many as fit into buf, but at least one. It returns the offset for the
+// next call, which is from if there are no more batches. Its errors are those of [Log.Read]. It is
+// safe for concurrent use.
 func (l *Log) Scrub(from Offset, buf []byte) (Offset, error) {
 	for {
-		r, _, err := l.plan(from, l.Flushed(), len(buf), false)
+		r, _, err := l.planRead(from, l.Flushed(), len(buf), false)
 		if err != nil || r.segment == nil {
 			return from, err
 		}
 		_, err = l.readDisk(&r, buf)
-		if l.finish(&r, err == nil) {
+		if l.finishRead(&r, err == nil) {
 			return max(from, r.next), err
 		}
 	}
 }
 
-// A reading is a read of one segment's file. It begins with the state of the log at one moment.
-// If a cut begins before the read has ended, the read starts again.
-type reading struct {
-	segment  *segment
-	from, to Offset // to is where the segment, the log, or the caller's bound ends
-	edge     Offset // where the segment or the log ends: no batch reaches over it
-	limit    int
-	epochs   epochs
-	cuts     int
+// A diskRead is one read from a segment file, based on a snapshot of the log's state. If the log is
+// truncated before the read finishes, the read is retried.
+type diskRead struct {
+	segment     *segment
+	from, to    Offset // to is the lower of segmentEnd and the caller's bound
+	segmentEnd  Offset // end of the segment, which no valid batch crosses
+	limit       int
+	epochs      epochCache
+	truncations int
 
-	// Where the batch lies that holds from; pos is -1 until that is known.
+	// pos and first locate the batch that contains from. pos is -1 until it has been found.
 	pos   int64
 	first Offset
-	// Where the batches end that were read.
+	// next and nextPos locate the end of the batches that were read.
 	next    Offset
 	nextPos int64
 }
 
-// plan serves a read from memory, if it may, or returns what to read from the disk:
-// then the reading has a segment.
-func (l *Log) plan(from, upTo Offset, maxBytes int, memory bool) (reading, []byte, error) {
+// planRead serves a read from the tail cache if useCache is true and the batches are there. If the
+// read needs the disk, planRead returns a diskRead whose segment is set and pinned.
+func (l *Log) planRead(from, upTo Offset, maxBytes int, useCache bool) (diskRead, []byte, error) {
 	l.mu.Lock()
 	st := &l.state
 	start, end := l.Start(), l.End()
 	switch {
 	case st.closed:
 		l.mu.Unlock()
-		return reading{}, nil, ErrClosed
+		return diskRead{}, nil, ErrClosed
 	case from < start || from > end:
 		l.mu.Unlock()
-		return reading{}, nil, &RangeError{Want: from, First: start, Next: end}
+		return diskRead{}, nil, &RangeError{Want: from, First: start, Next: end}
 	}
-	to, edge := min(upTo, end), end
+	to, segmentEnd := min(upTo, end), end
 	if from >= to {
 		l.mu.Unlock()
-		return reading{}, nil, nil
+		return diskRead{}, nil, nil
 	}
-	if memory {
+	if useCache {
 		if c, ok := st.tail.lend(from); ok {
 			entries := c.segment.index.entries
 			l.mu.Unlock()
-			return reading{}, c.read(from, to, maxBytes, entries), nil
+			return diskRead{}, c.read(from, to, maxBytes, entries), nil
 		}
 	}
 	defer l.mu.Unlock()
 	i := findSegment(st.segments, from)
 	s := st.segments[i]
 	if i+1 < len(st.segments) {
-		edge = st.segments[i+1].base
-		to = min(to, edge)
+		segmentEnd = st.segments[i+1].base
+		to = min(to, segmentEnd)
 	}
 	s.pin()
-	r := reading{
-		segment: s, from: from, to: to, edge: edge, limit: maxBytes, epochs: st.epochs, cuts: st.cuts,
-		pos: st.hints.find(s, from), first: from,
+	r := diskRead{
+		segment: s, from: from, to: to, segmentEnd: segmentEnd, limit: maxBytes, epochs: st.epochs, truncations: st.truncations,
+		pos: st.cursors.find(s, from), first: from,
 	}
 	if r.pos >= 0 {
-		r.limit = wholeBatches(s.index.entries, r.pos, maxBytes)
+		r.limit = alignToBatch(s.index.entries, r.pos, maxBytes)
 	}
 	return r, nil, nil
 }
 
-// finish ends a reading; false says that it is void: a cut has come, or another file
-// has taken the place of the segment.
-func (l *Log) finish(r *reading, good bool) bool {
-	l.done(r.segment)
+// finishRead unpins the segment of r and advances the read cursor. It returns false if the read
+// must be retried, because the log was truncated, or the read failed on a segment that has been
+// replaced or removed.
+func (l *Log) finishRead(r *diskRead, succeeded bool) bool {
+	l.unpin(r.segment)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if (l.state.cuts != r.cuts || r.segment.dead && !good) && !l.state.closed {
+	if (l.state.truncations != r.truncations || r.segment.dead && !succeeded) && !l.state.closed {
 		return false
 	}
-	if good && r.nextPos > 0 {
-		l.state.hints.move(r.from, hint{offset: r.next, segment: r.segment, pos: r.nextPos})
+	if succeeded && r.nextPos > 0 {
+		l.state.cursors.move(r.from, readCursor{offset: r.next, segment: r.segment, pos: r.nextPos})
 	}
 	return true
 }
 
-// wholeBatches returns limit, or what of it ends with a batch, as far as the index
-// tells: so that no part of a batch is read in vain, and once more with the next.
-// A wrong entry costs no more than that.
-func wholeBatches(entries []indexEntry, pos int64, limit int) int {
+// alignToBatch lowers limit so that a read from pos ends at a batch boundary known from the index.
+// This avoids reading part of a batch that the next read would fetch again. A wrong index entry
+// only loses that optimization.
+func alignToBatch(entries []indexEntry, pos int64, limit int) int {
 	i := sort.Search(len(entries), func(i int) bool { return int64(entries[i].position) > pos+int64(limit) }) - 1
 	if i < 0 || i == len(entries)-1 || int64(entries[i].position) <= pos {
 		return limit
@@ -147,10 +146,10 @@ func wholeBatches(entries []indexEntry, pos int64, limit int) int {
 	return int(int64(entries[i].position) - pos)
 }
 
-// readDisk reads and checks the batches that r asks for, into memory of its own
-// unless into has room.
-func (l *Log) readDisk(r *reading, into []byte) ([]byte, error) {
-	file, size, err := l.open(r.segment)
+// readDisk reads and validates the batches of r. It uses into as the buffer if that is large
+// enough.
+func (l *Log) readDisk(r *diskRead, into []byte) ([]byte, error) {
+	file, size, err := l.openPinned(r.segment)
 	if err != nil {
 		return nil, err
 	}
@@ -161,25 +160,25 @@ func (l *Log) readDisk(r *reading, into []byte) ([]byte, error) {
 	}
 	buf, err := readBatches(into, file, r.pos, size, r.limit)
 	if err != nil {
-		return nil, place(err, r.segment.name(), r.pos, r.first)
+		return nil, withLocation(err, r.segment.name(), r.pos, r.first)
 	}
 	n, next := 0, r.first
 	for n < len(buf) {
 		b, _, err := SplitBatch(buf[n:])
 		if err == nil {
-			err = b.fits(next, r.epochs)
+			err = b.checkOffsetAndEpoch(next, r.epochs)
 		}
 		if err == nil {
 			err = b.Check()
 		}
-		if err == nil && b.Last() >= r.edge {
+		if err == nil && b.Last() >= r.segmentEnd {
 			err = badBatch("last offset")
 		}
 		if err != nil && n == 0 {
-			return nil, place(err, r.segment.name(), r.pos, r.first)
+			return nil, withLocation(err, r.segment.name(), r.pos, r.first)
 		}
 		if err != nil || b.Last() >= r.to {
-			break // a bad batch is an error only for a read that begins with it
+			break // an invalid batch is reported only by a read that starts with it
 		}
 		n, next = n+len(b), b.Next()
 	}
@@ -190,7 +189,7 @@ func (l *Log) readDisk(r *reading, into []byte) ([]byte, error) {
 	return buf[:n:n], nil
 }
 
-// readBatches reads limit bytes from pos on, but not less than the batch there.
+// readBatches reads up to limit bytes at pos, or the whole first batch if that is larger.
 func readBatches(into []byte, file File, pos, size int64, limit int) ([]byte, error) {
 	buf, err := readExactly(into, file, pos, min(max(int64(limit), BatchOverhead), size-pos))
 	if err != nil {
@@ -207,7 +206,8 @@ func readBatches(into []byte, file File, pos, size int64, limit int) ([]byte, er
 	return readExactly(into, file, pos, n)
 }
 
-// readExactly reads n bytes, into memory of its own unless into has room.
+// readExactly reads n bytes at pos, or fails with ErrShort. It uses into as the buffer if that is
+// large enough.
 func readExactly(into []byte, file File, pos, n int64) ([]byte, error) {
 	if n <= 0 {
 		return nil, ErrShort
@@ -227,18 +227,18 @@ func readExactly(into []byte, file File, pos, n int64) ([]byte, error) {
 	return nil, err
 }
 
-const seekStep = 8 << 10 // a little more than lies between two index entries
+const seekReadSize = 8 << 10 // a little more than the default distance between index entries
 
-// seek finds the batch that holds r.from, by the index, and by its neighbours'
-// headers from there on.
-func (l *Log) seek(r *reading, file File, size int64) error {
+// seek sets r.pos and r.first to the batch that contains r.from. It starts at the nearest index
+// entry and follows the batch headers from there.
+func (l *Log) seek(r *diskRead, file File, size int64) error {
 	s := r.segment
 	entries, _, err := l.loadIndex(s, file, size)
 	if err != nil {
 		return err
 	}
-	sc := &scanner{file: file, size: size, want: seekStep}
-	pos, first, err := anchor(r, sc, entries)
+	sc := &segmentScanner{file: file, size: size, readSize: seekReadSize}
+	pos, first, err := seekStart(r, sc, entries)
 	if err != nil {
 		return err
 	}
@@ -246,13 +246,13 @@ func (l *Log) seek(r *reading, file File, size int64) error {
 	for {
 		b, err := sc.header(pos)
 		if err == nil {
-			err = b.fits(first, r.epochs)
+			err = b.checkOffsetAndEpoch(first, r.epochs)
 		}
 		if err != nil {
-			if cause := checkAt(sc, before); cause != nil {
-				err, pos, first = cause, before, beforeFirst // it led astray
+			if cause := corruptionAt(sc, before); cause != nil {
+				err, pos, first = cause, before, beforeFirst // a corrupt previous header led to the wrong position
 			}
-			return place(err, s.name(), pos, first)
+			return withLocation(err, s.name(), pos, first)
 		}
 		if b.Last() >= r.from {
 			r.pos, r.first = pos, first
@@ -263,21 +263,21 @@ func (l *Log) seek(r *reading, file File, size int64) error {
 	}
 }
 
-// checkAt returns what is wrong with the batch at pos, as far as its own bytes tell.
-func checkAt(sc *scanner, pos int64) error {
+// corruptionAt returns an error if the batch at pos is invalid in itself. It ignores I/O errors.
+func corruptionAt(sc *segmentScanner, pos int64) error {
 	b, err := sc.batch(pos)
 	if err == nil {
 		err = b.Check()
 	}
-	if damaged(err) {
+	if isInvalidData(err) {
 		return err
 	}
 	return nil
 }
 
-// anchor returns a batch at or before r.from, by the index: the first of the segment
-// if the batch that the index names is another.
-func anchor(r *reading, sc *scanner, entries []indexEntry) (pos int64, first Offset, err error) {
+// seekStart uses the index to find a batch at or before r.from. It falls back to the start of the
+// segment if the index entry does not point to the expected batch.
+func seekStart(r *diskRead, sc *segmentScanner, entries []indexEntry) (pos int64, first Offset, err error) {
 	s := r.segment
 	e, found := findEntry(entries, s.base, r.from)
 	if !found {
@@ -286,26 +286,25 @@ func anchor(r *reading, sc *scanner, entries []indexEntry) (pos int64, first Off
 	pos = int64(e.position)
 	b, err := sc.batch(pos)
 	if err == nil {
-		err = errors.Join(b.fits(b.First(), r.epochs), b.Check())
+		err = errors.Join(b.checkOffsetAndEpoch(b.First(), r.epochs), b.Check())
 	}
 	switch {
 	case err == nil && b.Last() == s.base+Offset(e.offset):
 		return pos, b.First(), nil
-	case err == nil || damaged(err):
+	case err == nil || isInvalidData(err):
 		return 0, s.base, nil
 	}
 	return 0, 0, err
 }
 
-// OffsetAt returns the offset of the first record with time t or later, in milliseconds since
-// the Unix epoch. It looks only at records below upTo. If there is no such record, ok is false.
-// Later records may have earlier times, because times need not rise with offsets. OffsetAt may
-// overlap all other calls.
+// OffsetAt returns the offset of the first record below upTo whose timestamp is at least t, in
+// milliseconds since the Unix epoch. ok is false if there is none. Timestamps need not increase
+// with offsets, so later records may have earlier timestamps. It is safe for concurrent use.
 func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
 	for {
 		off, ok, err = l.findTime(t, upTo)
-		// What a reader had in hand may have been removed under it; then it looks again.
-		if !errors.Is(err, ErrOutOfRange) && !errors.Is(err, errMoved) {
+		// Retry if segments were removed or replaced during the search.
+		if !errors.Is(err, ErrOutOfRange) && !errors.Is(err, errSegmentChanged) {
 			return off, ok, err
 		}
 	}
@@ -327,7 +326,7 @@ func (l *Log) findTime(t int64, upTo Offset) (Offset, bool, error) {
 		if i+1 < len(segments) {
 			to = min(to, segments[i+1].base)
 		}
-		from, found, err := l.timeHint(s, t)
+		from, found, err := l.timeSearchStart(s, t)
 		if err != nil {
 			return 0, false, err
 		}
@@ -342,20 +341,20 @@ func (l *Log) findTime(t int64, upTo Offset) (Offset, bool, error) {
 	return 0, false, nil
 }
 
-// timeHint returns where in a segment to begin to look for time t; false if all of
-// it is earlier.
-func (l *Log) timeHint(s *segment, t int64) (from Offset, found bool, err error) {
-	_, d, err := l.describe(s)
+// timeSearchStart returns the offset in s at which to start searching for timestamp t. found is
+// false if all of its records are older.
+func (l *Log) timeSearchStart(s *segment, t int64) (from Offset, found bool, err error) {
+	_, d, err := l.sizeAndDigest(s)
 	if err != nil || d.maxTime < t {
 		return 0, false, err
 	}
 	l.mu.Lock()
 	s.pin()
 	l.mu.Unlock()
-	defer l.done(s)
-	file, size, err := l.open(s)
-	if l.gone(s, err) {
-		return 0, false, errMoved
+	defer l.unpin(s)
+	file, size, err := l.openPinned(s)
+	if l.wasRemoved(s, err) {
+		return 0, false, errSegmentChanged
 	}
 	if err != nil {
 		return 0, false, err
@@ -364,22 +363,23 @@ func (l *Log) timeHint(s *segment, t int64) (from Offset, found bool, err error)
 	return findTime(times, s.base, t) + 1, true, err
 }
 
-// scanTimes looks at the records from an offset on, up to another.
+// scanTimes returns the first record from offset from on whose timestamp is at least t, searching
+// the batches that end below to.
 func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
 	for from < to {
-		data, err := l.Read(from, to, seekStep)
+		data, err := l.Read(from, to, seekReadSize)
 		if err != nil {
 			return 0, false, err
 		}
 		if len(data) == 0 {
-			break // the batch that holds from ends behind to
+			break // the batch that contains from extends beyond to
 		}
 		for len(data) > 0 {
 			var b Batch
 			if b, data, err = SplitBatch(data); err != nil {
 				return 0, false, err
 			}
-			if off, ok, err := b.offsetAt(l.cfg.Memory.inflating, t, from); err != nil || ok {
+			if off, ok, err := b.offsetAt(l.cfg.Memory.inflateBudget, t, from); err != nil || ok {
 				return off, ok, err
 			}
 			from = b.Next()
@@ -388,18 +388,19 @@ func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
 	return 0, false, nil
 }
 
-// offsetAt returns the first record of b at from or behind, and at t or later.
+// offsetAt returns the first record of b whose offset is at least from and whose timestamp is at
+// least t.
 func (b Batch) offsetAt(budget *inflateBudget, t int64, from Offset) (off Offset, found bool, err error) {
 	if b.Count() == 0 || b.MaxTimestamp() < t {
 		return 0, false, nil
 	}
-	stamped := b.Attributes()&attrAppendTime != 0 // every record has the batch's time
+	useAppendTime := b.Attributes()&attrAppendTime != 0 // every record has the batch's maximum timestamp
 	err = budget.withRecords(context.Background(), b, MaxInflatedBytes, func(records []byte) error {
 		for h, err := range recordHeads(b, records) {
 			if err != nil {
 				return err
 			}
-			if h.offset >= from && (stamped || h.time >= t) {
+			if h.offset >= from && (useAppendTime || h.time >= t) {
 				off, found = h.offset, true
 				break
 			}

@@ -2,40 +2,38 @@ package log
 
 import "iter"
 
-// An Offset is the number of a record in its partition. The first record has 0, and each
-// following record has one more. No offset is used twice. The end of a range is exclusive.
+// An Offset is the position of a record in its partition. Offsets start at 0, increase by one for
+// each record, and are never reused. The end of a range of offsets is exclusive.
 type Offset int64
 
-// An Epoch is a leader epoch: it rises with each change of a partition's leader. The first one
-// is 0.
+// An Epoch is a leader epoch. It starts at 0 and increases whenever the partition's leader changes.
 type Epoch int32
 
 // NoEpoch means that there is no epoch, as in a log without batches.
 const NoEpoch Epoch = -1
 
-// A Header is a named value that belongs to a record. Keys may repeat.
+// A Header is a key-value pair attached to a record. A record may have several with the same key.
 type Header struct {
 	Key   string
 	Value []byte // nil is not the same as empty
 }
 
-// A Record is one entry of a log. Its slices may share the memory of the log. A caller may keep
-// them, but must not write to them.
+// A Record is one entry of a log. Its slices may alias the log's memory, so the caller may keep
+// them but must not modify them.
 type Record struct {
 	Offset    Offset
 	Timestamp int64  // milliseconds since the Unix epoch
-	Key       []byte // nil: the record has no key
-	Value     []byte // nil: the record is a tombstone
+	Key       []byte // nil if the record has no key
+	Value     []byte // nil if the record is a tombstone
 	Headers   []Header
 }
 
-// Records returns the records of a checked batch in order. Keys and values share the memory of
-// b. If the batch is compressed, each loop expands it once, into new memory. Headers are always
-// allocated.
+// Records iterates over the records of a batch that has passed [Batch.Check]. Keys and values alias
+// b or, if the batch is compressed, a buffer that is allocated once per iteration over the batch.
+// Headers are always allocated.
 //
-// An error ends the loop. It matches [ErrCorrupt] if the batch is damaged, and [ErrUnsupported]
-// if the codec is not supported. If the records expand to more than [MaxInflatedBytes], it
-// matches [ErrTooLarge].
+// An error ends the iteration. It matches [ErrCorrupt] if the batch is corrupt, [ErrUnsupported] if
+// the codec is unknown, and [ErrTooLarge] if the records expand to more than [MaxInflatedBytes].
 func (b Batch) Records() iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		var rec Record
@@ -51,38 +49,39 @@ func (b Batch) Records() iter.Seq2[Record, error] {
 	}
 }
 
-// A RecordReader reads the records of a batch one by one, each into memory of the caller. It can
-// stop and go on later. [Batch.Records] is easier to use, and copies each record once more.
+// A RecordReader decodes the records of a batch one at a time into a Record that the caller
+// provides, and can be paused between records. [Batch.Records] is more convenient, but copies each
+// Record once more.
 type RecordReader struct {
-	rest  []byte
-	left  int
-	first Offset
-	base  int64 // the time to which the records' own are added
-	now   int64 // the time of all records, if stamped is set
-	err   error
+	rest          []byte
+	left          int
+	first         Offset
+	baseTimestamp int64 // base timestamp, to which the records' deltas are added
+	appendTime    int64 // timestamp of all records if useAppendTime is set
+	err           error
 
-	allocated int
-	stamped   bool
+	allocated     int
+	useAppendTime bool
 }
 
-// Reader returns a reader of a checked batch, which begins at the first record. The records are as
-// those of [Batch.Records].
+// Reader returns a reader positioned at the first record of b, which must have passed
+// [Batch.Check]. It yields the same records as [Batch.Records].
 func (b Batch) Reader() RecordReader {
-	section, err := b.section()
+	records, err := b.recordBytes()
 	if err != nil {
 		return RecordReader{err: err}
 	}
 	allocated := 0
 	if b.Compression() != NoCompression {
-		allocated = cap(section)
+		allocated = cap(records)
 	}
 	return RecordReader{
-		allocated: allocated, rest: section, left: b.Count(), first: b.First(), base: b.BaseTimestamp(),
-		now: b.MaxTimestamp(), stamped: b.Attributes()&attrAppendTime != 0,
+		allocated: allocated, rest: records, left: b.Count(), first: b.First(), baseTimestamp: b.BaseTimestamp(),
+		appendTime: b.MaxTimestamp(), useAppendTime: b.Attributes()&attrAppendTime != 0,
 	}
 }
 
-// Next writes the next record to rec. It returns false after the last record, and after an error.
+// Next decodes the next record into rec. It returns false at the end of the batch or on an error.
 func (r *RecordReader) Next(rec *Record) bool {
 	if r.left <= 0 {
 		if len(r.rest) != 0 {
@@ -98,38 +97,39 @@ func (r *RecordReader) Next(rec *Record) bool {
 		return r.fail("record")
 	}
 	for i := range rec.Headers {
-		r.allocated += headerBytes + len(rec.Headers[i].Key)
+		r.allocated += headerStructSize + len(rec.Headers[i].Key)
 	}
 	r.rest = after
 	r.left--
 	rec.Offset += r.first
-	if rec.Timestamp += r.base; r.stamped {
-		rec.Timestamp = r.now
+	if rec.Timestamp += r.baseTimestamp; r.useAppendTime {
+		rec.Timestamp = r.appendTime
 	}
 	return true
 }
 
-func (r *RecordReader) fail(why string) bool {
-	r.rest, r.left, r.err = nil, 0, badBatch(why)
+func (r *RecordReader) fail(reason string) bool {
+	r.rest, r.left, r.err = nil, 0, badBatch(reason)
 	return false
 }
 
-// Left returns the number of records that are still to come.
+// Left returns the number of unread records.
 func (r *RecordReader) Left() int { return r.left }
 
-// Allocated returns the bytes that the reader has allocated so far: the decompressed records, and the
-// headers that Next has decoded. A record keeps its headers and all decompressed records in memory.
+// Allocated returns the bytes that the reader has allocated so far, for the decompressed records
+// and for the headers that Next has decoded. Retaining a record retains its headers and the whole
+// decompressed buffer.
 func (r *RecordReader) Allocated() int { return r.allocated }
 
-// headerBytes is the size of a [Header] on a 64-bit system.
-const headerBytes = 40
+// headerStructSize is the size of a [Header] on a 64-bit system.
+const headerStructSize = 40
 
-// Err returns the error that ended the records, or nil.
+// Err returns the error that stopped Next, or nil.
 func (r *RecordReader) Err() error { return r.err }
 
-// section returns the encoded records of a batch. They share its memory unless it
-// is compressed. A batch without records has nothing to inflate, whatever its codec.
-func (b Batch) section() ([]byte, error) {
+// recordBytes returns the encoded records of b, decompressing them if necessary. Uncompressed
+// records alias b. The codec of a batch without records is ignored.
+func (b Batch) recordBytes() ([]byte, error) {
 	switch {
 	case len(b) < BatchOverhead:
 		return nil, badBatch("header")
@@ -139,7 +139,7 @@ func (b Batch) section() ([]byte, error) {
 	return inflate(b.Compression(), b[BatchOverhead:], MaxInflatedBytes)
 }
 
-// cutRecord takes one record's body off data.
+// cutRecord splits the first length-prefixed record off data and returns its body.
 func cutRecord(data []byte) (body, rest []byte, ok bool) {
 	size, n := varint(data)
 	if n == 0 || size < 0 || size > int64(len(data)-n) {
@@ -149,10 +149,10 @@ func cutRecord(data []byte) (body, rest []byte, ok bool) {
 	return data[n:end:end], data[end:], true
 }
 
-// parse decodes the body of a record; its offset and time are relative to those of the batch. It works
-// with positions, because readers spend most of their time here.
+// parse decodes the body of a record, leaving its offset and timestamp relative to the batch. It
+// uses indexes instead of a recordParser for speed, because readers spend most of their time here.
 func (r *Record) parse(body []byte) bool {
-	timestamp, at := varintAt(body, 1) // behind the attributes, which are unused
+	timestamp, at := varintAt(body, 1) // skip the attributes, which are unused
 	offset, at := varintAt(body, at)
 	r.Timestamp, r.Offset = timestamp, Offset(offset)
 	r.Key, at = bytesAt(body, at)
@@ -162,7 +162,7 @@ func (r *Record) parse(body []byte) bool {
 		return false
 	}
 	if at == len(body)-1 && body[at] == 0 {
-		return true // no headers, as most records
+		return true // common case: no headers
 	}
 	p := recordParser{rest: body[at:], ok: true}
 	if count := p.count(); count > 0 {
@@ -174,8 +174,8 @@ func (r *Record) parse(body []byte) bool {
 	return p.ok && len(p.rest) == 0
 }
 
-// varintAt decodes the number at a position, and returns the position behind it. That is -1 if there
-// is no number, and also if at is -1.
+// varintAt decodes the varint at b[at:] and returns the index after it. next is -1 if the varint is
+// invalid or at is -1, so calls can be chained and checked once.
 func varintAt(b []byte, at int) (v int64, next int) {
 	if uint(at) >= uint(len(b)) {
 		return 0, -1
@@ -187,7 +187,8 @@ func varintAt(b []byte, at int) (v int64, next int) {
 	return v, at + n
 }
 
-// bytesAt is varintAt for a length and as many bytes. It returns nil for none; empty is not nil.
+// bytesAt is like varintAt for a length-prefixed byte string. It returns nil for a null string, and
+// a non-nil slice for an empty one.
 func bytesAt(b []byte, at int) (data []byte, next int) {
 	size, at := varintAt(b, at)
 	switch {
@@ -200,8 +201,8 @@ func bytesAt(b []byte, at int) (data []byte, next int) {
 	return b[at:next:next], next
 }
 
-// A recordParser eats the body of a record; ok is false from the first misfit
-// on, and all that is read then is zero.
+// A recordParser consumes the body of a record. After the first malformed field, ok is false and
+// all methods return zero values.
 type recordParser struct {
 	rest []byte
 	ok   bool
@@ -222,7 +223,8 @@ func (p *recordParser) varint() int64 {
 	return v
 }
 
-// bytes returns nil for none; empty is not nil.
+// bytes reads a length-prefixed byte string. It returns nil for a null string, and a non-nil slice
+// for an empty one.
 func (p *recordParser) bytes() []byte {
 	size := p.varint()
 	if !p.ok || size == -1 {
@@ -236,8 +238,8 @@ func (p *recordParser) bytes() []byte {
 	return b
 }
 
-// count reads a number of headers. Each takes two bytes at least, so that a
-// false number allocates no more than the record itself.
+// count reads the number of headers. Each header takes at least two bytes, so count rejects a
+// number that the remaining data cannot hold, which bounds the allocation for a forged record.
 func (p *recordParser) count() int {
 	n := p.varint()
 	if p.ok = p.ok && n >= 0 && n <= int64(len(p.rest)/2); !p.ok {

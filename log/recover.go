@@ -7,71 +7,72 @@ import (
 	"slices"
 )
 
-// A tip is where a scan has come to: the end of the log, when it is over.
-type tip struct {
-	i      int // of the segment
-	pos    int64
-	next   Offset
-	digest digest // of the segment, below pos
-	rest   bool   // bytes that are not zeros follow in this segment
-	why    error
+// A scanPosition is the position that the recovery scan has reached. When the scan ends, it is the
+// end of the log.
+type scanPosition struct {
+	segmentIdx int // index into opener.segments
+	pos        int64
+	next       Offset
+	digest     segmentDigest // covers the segment's batches below pos
+	torn       bool          // non-zero bytes follow that are not a valid batch
+	cause      error
 }
 
-// scan checks the batches from the recovery point on, cuts what is torn, and
-// completes the log.
-func (o *opening) scan() error {
+// scan validates the batches from the recovery point on, truncates a torn tail, and initializes the
+// log.
+func (o *opener) scan() error {
 	l := o.log
-	mark := l.slots.last
-	if err := o.checkFirst(); err != nil {
+	checkpoint := l.checkpoint.last
+	if err := o.checkFirstSegment(); err != nil {
 		return err
 	}
-	first := findSegment(o.segments, mark.from)
+	first := findSegment(o.segments, checkpoint.recoveryPoint)
 	if first < 0 {
-		return &CorruptError{File: o.segments[0].name(), Offset: mark.from, Reason: "an earlier segment is missing"}
+		return &CorruptError{File: o.segments[0].name(), Offset: checkpoint.recoveryPoint, Reason: "an earlier segment is missing"}
 	}
-	t := tip{i: first, pos: int64(mark.at), next: mark.from, digest: mark.digest}
-	if o.segments[first].base == mark.from {
+	t := scanPosition{segmentIdx: first, pos: int64(checkpoint.recoveryPos), next: checkpoint.recoveryPoint, digest: checkpoint.digest}
+	if o.segments[first].base == checkpoint.recoveryPoint {
 		t.pos, t.digest = 0, newDigest()
 	} else if t.pos == 0 {
-		return &CorruptError{File: filepath.Base(segmentPath("", mark.from)), Offset: mark.from, Reason: "missing"}
+		return &CorruptError{File: filepath.Base(segmentPath("", checkpoint.recoveryPoint)), Offset: checkpoint.recoveryPoint, Reason: "missing"}
 	}
-	if t.pos > 0 && l.slots.old {
-		there, err := o.leadsTo(o.segments[first], mark)
+	if t.pos > 0 && l.checkpoint.maybeStale {
+		matches, err := o.recoveryPointMatches(o.segments[first], checkpoint)
 		if err != nil {
 			return err
 		}
-		if !there {
+		if !matches {
 			t.pos, t.next, t.digest = 0, o.segments[first].base, newDigest()
 		}
 	}
-	o.bytes = t.pos > 0 || first > 0
+	o.hasData = t.pos > 0 || first > 0
 	from := t
-	if err := o.follow(&t); err != nil {
+	if err := o.scanSegments(&t); err != nil {
 		return err
 	}
-	s := o.segments[t.i]
+	s := o.segments[t.segmentIdx]
 	switch {
-	case t.next < mark.end && t.why != nil:
-		return place(t.why, s.name(), t.pos, t.next)
-	case t.next < max(mark.end, l.bounds.start):
-		return &CorruptError{File: s.name(), At: t.pos, Offset: t.next, Reason: fmt.Sprintf("the log ends below its flushed end, %d", max(mark.end, l.bounds.start))}
-	case o.bytes && o.noEpochs != nil:
-		return o.noEpochs
-	case errors.Is(t.why, ErrUnsupported):
-		return place(t.why, s.name(), t.pos, t.next) // sound, and not ours to cut
+	case t.next < checkpoint.end && t.cause != nil:
+		return withLocation(t.cause, s.name(), t.pos, t.next)
+	case t.next < max(checkpoint.end, l.bounds.start):
+		return &CorruptError{File: s.name(), At: t.pos, Offset: t.next, Reason: fmt.Sprintf("the log ends below its flushed end, %d", max(checkpoint.end, l.bounds.start))}
+	case o.hasData && o.epochsErr != nil:
+		return o.epochsErr
+	case errors.Is(t.cause, ErrUnsupported):
+		return withLocation(t.cause, s.name(), t.pos, t.next) // the batch is intact, so it must not be truncated
 	}
-	if o.view {
-		return o.look(t)
+	if o.readOnly {
+		return o.finishReadOnly(t)
 	}
-	if err := o.cut(t); err != nil {
+	if err := o.truncateTail(t); err != nil {
 		return err
 	}
-	return o.complete(from, t, mark)
+	return o.finishRecovery(from, t, checkpoint)
 }
 
-// leadsTo reports whether the recovery point of a slot is where it says in its segment:
-// the batches below are those that were there when it was written.
-func (o *opening) leadsTo(s *segment, mark slot) (there bool, err error) {
+// recoveryPointMatches reports whether the batches of s below the slot's recovery point are still
+// those that the slot was written for.
+func (o *opener) recoveryPointMatches(s *segment, checkpoint checkpointSlot) (matches bool, err error) {
 	f, err := o.log.fsys.Open(s.path)
 	if err != nil {
 		return false, err
@@ -81,21 +82,21 @@ func (o *opening) leadsTo(s *segment, mark slot) (there bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	at := int64(mark.at)
-	w := newWalk(f, min(size, at), s.base, o.epochs)
+	at := int64(checkpoint.recoveryPos)
+	w := newBatchWalker(f, min(size, at), s.base, o.epochs)
 	for w.pos < at {
-		if _, err := w.step(); damaged(err) {
+		if _, err := w.nextBatch(); isInvalidData(err) {
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
 	}
-	return w.next == mark.from && w.digest == mark.digest, nil
+	return w.next == checkpoint.recoveryPoint && w.digest == checkpoint.digest, nil
 }
 
-// checkFirst finds out whether segments are missing at the front: records are only
-// taken away from there once the bounds say so.
-func (o *opening) checkFirst() error {
+// checkFirstSegment returns an error if the oldest segments are missing. Deliberate removals are
+// always recorded in the bounds first.
+func (o *opener) checkFirstSegment() error {
 	s := o.segments[0]
 	start := o.log.bounds.start
 	if start == 0 && len(o.epochs) > 0 {
@@ -109,25 +110,25 @@ func (o *opening) checkFirst() error {
 	return nil
 }
 
-// follow moves t over good batches, segment by segment.
-func (o *opening) follow(t *tip) error {
+// scanSegments advances t over all valid batches, from one segment to the next.
+func (o *opener) scanSegments(t *scanPosition) error {
 	for {
-		s := o.segments[t.i]
+		s := o.segments[t.segmentIdx]
 		if err := o.openSegment(s); err != nil {
 			return err
 		}
-		if err := o.followSegment(s, t); err != nil {
+		if err := o.scanSegment(s, t); err != nil {
 			return err
 		}
-		if t.rest || t.i+1 == len(o.segments) || o.segments[t.i+1].base != t.next {
+		if t.torn || t.segmentIdx+1 == len(o.segments) || o.segments[t.segmentIdx+1].base != t.next {
 			return nil
 		}
 		s.size = t.pos
-		t.i, t.pos, t.digest = t.i+1, 0, newDigest()
+		t.segmentIdx, t.pos, t.digest = t.segmentIdx+1, 0, newDigest()
 	}
 }
 
-func (o *opening) openSegment(s *segment) error {
+func (o *opener) openSegment(s *segment) error {
 	f, err := o.log.fsys.Open(s.path)
 	if err != nil {
 		return err
@@ -137,63 +138,64 @@ func (o *opening) openSegment(s *segment) error {
 	return err
 }
 
-// followSegment moves t to the end of the good batches of one segment.
-func (o *opening) followSegment(s *segment, t *tip) error {
+// scanSegment advances t over the valid batches of s, and indexes them.
+func (o *opener) scanSegment(s *segment, t *scanPosition) error {
 	if t.pos > s.size {
-		// All below the recovery point was flushed. To go on would be to append where
-		// the offsets are not.
+		// Everything below the recovery point was flushed, so data is missing. Continuing would
+		// append at a position that does not match the offsets.
 		return &CorruptError{File: s.name(), At: s.size, Offset: t.next, Reason: "the file ends before the recovery point"}
 	}
-	s.index = index{loaded: true, whole: true}
-	if t.pos > 0 { // below the recovery point the files know best
-		x, err := readIndexBelow(o.log.fsys, s, t.pos, int64(t.next-s.base), o.log.slots.last.sums)
+	s.index = segmentIndex{loaded: true, complete: true}
+	if t.pos > 0 { // take the entries below the recovery point from the index files
+		x, err := readIndexBelow(o.log.fsys, s, t.pos, int64(t.next-s.base), o.log.checkpoint.last.sums)
 		if err != nil {
 			return err
 		}
 		s.index = x
 	}
-	w := newWalk(s.file, s.size, s.base, o.epochs)
+	w := newBatchWalker(s.file, s.size, s.base, o.epochs)
 	w.pos, w.next, w.digest = t.pos, t.next, t.digest
 	for w.pos < s.size {
 		at := w.pos
-		b, err := w.step()
+		b, err := w.nextBatch()
 		if err != nil {
 			t.pos, t.next, t.digest = w.pos, w.next, w.digest
 			s.digest = t.digest
-			return o.judge(&w.scanner, t, err)
+			return o.classifyTail(&w.segmentScanner, t, err)
 		}
-		o.bytes, o.produced = true, o.produced || b.ProducerID() >= 0
-		if o.doubt == nil && b.First() >= o.log.slots.last.end {
-			o.doubt = &tip{i: t.i, pos: at}
+		o.hasData, o.sawProducer = true, o.sawProducer || b.ProducerID() >= 0
+		if o.firstUnsynced == nil && b.First() >= o.log.checkpoint.last.end {
+			o.firstUnsynced = &scanPosition{segmentIdx: t.segmentIdx, pos: at}
 		}
-		s.index.note(int64(b.Last()-s.base), at, w.digest, o.log.cfg.IndexInterval)
+		s.index.maybeAdd(int64(b.Last()-s.base), at, w.digest, o.log.cfg.IndexInterval)
 		o.recovery.Scanned += int64(len(b))
 	}
 	t.pos, t.next, t.digest = w.pos, w.next, w.digest
-	s.digest, s.digested = t.digest, true
+	s.digest, s.hasDigest = t.digest, true
 	return nil
 }
 
-// judge tells the zeros behind a log from a bad batch.
-func (o *opening) judge(sc *scanner, t *tip, err error) error {
-	if !damaged(err) {
+// classifyTail handles the error that stopped the scan at t. Preallocated zeros are a clean end,
+// and any other invalid data is recorded in t. Only I/O errors are returned.
+func (o *opener) classifyTail(sc *segmentScanner, t *scanPosition, err error) error {
+	if !isInvalidData(err) {
 		return err
 	}
-	zeros, zerr := sc.zeros(t.pos)
+	zeros, zerr := sc.onlyZerosFrom(t.pos)
 	if zerr != nil {
 		return zerr
 	}
 	if !zeros {
-		t.rest, t.why, o.bytes = true, err, true
+		t.torn, t.cause, o.hasData = true, err, true
 	}
 	return nil
 }
 
-// look completes a view: the log ends at t, whatever lies behind.
-func (o *opening) look(t tip) error {
+// finishReadOnly initializes a read-only log that ends at t, ignoring any data after it.
+func (o *opener) finishReadOnly(t scanPosition) error {
 	l := o.log
-	o.recovery.Lost = o.recovery.Lost || t.rest
-	o.segments = o.segments[:t.i+1]
+	o.recovery.Lost = o.recovery.Lost || t.torn
+	o.segments = o.segments[:t.segmentIdx+1]
 	for _, s := range o.segments {
 		if s.file == nil {
 			continue
@@ -202,22 +204,22 @@ func (o *opening) look(t tip) error {
 			return err
 		}
 	}
-	o.take(t)
-	l.flushed.Store(int64(min(t.next, l.slots.last.end)))
-	if o.noEpochs == nil {
+	o.installSegments(t)
+	l.flushed.Store(int64(min(t.next, l.checkpoint.last.end)))
+	if o.epochsErr == nil {
 		l.state.epochs = o.epochs
 	}
-	err := closeAll(l.slots.letGo())
-	l.slots = nil
+	err := closeAll(l.checkpoint.detach())
+	l.checkpoint = nil
 	return err
 }
 
-// cut removes what lies behind t, newest first.
-func (o *opening) cut(t tip) error {
+// truncateTail removes everything after t, newest segment first.
+func (o *opener) truncateTail(t scanPosition) error {
 	l := o.log
-	gone := o.segments[t.i+1:]
-	lost := t.rest
-	for _, s := range gone {
+	removed := o.segments[t.segmentIdx+1:]
+	lost := t.torn
+	for _, s := range removed {
 		empty, err := o.isEmpty(s)
 		if err != nil {
 			return err
@@ -225,28 +227,29 @@ func (o *opening) cut(t tip) error {
 		lost = lost || !empty
 	}
 	if lost {
-		// A crash after the cut leaves nothing to see, so the loss is noted before it.
-		if err := o.noteLoss(); err != nil {
+		// Record the loss first, because a crash after the truncation would leave no evidence of
+		// it.
+		if err := o.recordLoss(); err != nil {
 			return err
 		}
 		o.recovery.Lost = true
 	}
-	if err := l.removeSegments(gone); err != nil {
+	if err := l.removeSegments(removed); err != nil {
 		return err
 	}
-	o.segments = o.segments[:t.i+1]
-	s := o.segments[t.i]
-	if len(gone) > 0 || t.rest {
-		o.recovery.CutAt, o.touched = t.next, true
+	o.segments = o.segments[:t.segmentIdx+1]
+	s := o.segments[t.segmentIdx]
+	if len(removed) > 0 || t.torn {
+		o.recovery.CutAt, o.truncated = t.next, true
 	}
-	if err := l.unseal(s); err != nil { // it is the active one now
+	if err := l.unseal(s); err != nil { // s becomes the active segment
 		return err
 	}
 	if s.size == t.pos {
 		return nil
 	}
-	if !t.rest {
-		s.size, s.ahead = t.pos, s.size // the log goes on in its zeros
+	if !t.torn {
+		s.size, s.preallocEnd = t.pos, s.size // keep the preallocated zeros for further appends
 		return nil
 	}
 	s.size = t.pos
@@ -256,80 +259,82 @@ func (o *opening) cut(t tip) error {
 	return syncFile(s.file)
 }
 
-// noteLoss makes the file "lost" durable. If it exists, its writer may have died before the sync.
-func (o *opening) noteLoss() error {
+// recordLoss makes the file "lost" durable. An existing file needs a directory sync, because its
+// writer may have crashed before doing one.
+func (o *opener) recordLoss() error {
 	if o.recovery.Lost {
-		return o.durable()
+		return o.syncDir()
 	}
 	return MarkLost(o.log.fsys, o.log.dir)
 }
 
-// complete fills in the log. Batches that were scanned above the flushed end may be in the page
-// cache alone. So complete syncs them before they count as flushed. The same holds for the name
-// of an empty segment, which a reset leaves. It also holds for the cut of a recovery that died
-// before its end. Otherwise the next recovery could find and report that loss again.
-func (o *opening) complete(from, t tip, mark slot) error {
+// finishRecovery initializes a writable log that ends at t.
+//
+// Batches above the checkpointed flushed end may exist only in the page cache, so they are synced
+// before they count as flushed. So is the directory entry of an empty segment left by a reset, and
+// the truncation done by an interrupted recovery, which a later recovery could otherwise find and
+// report again.
+func (o *opener) finishRecovery(from, t scanPosition, checkpoint checkpointSlot) error {
 	l := o.log
-	l.unsure = true
-	if l.slots.old { // the other slot is no second chance: this one is made durable now
-		if err := l.slots.sync(l.cfg.Now()); err != nil {
+	l.tailMaybeUnsynced = true
+	if l.checkpoint.maybeStale { // the other slot is no fallback, so make this one durable now
+		if err := l.checkpoint.sync(l.cfg.Now()); err != nil {
 			return err
 		}
 	}
-	if t.next > mark.end || t.next == o.segments[0].base || o.touched || o.recovery.Lost {
-		l.unsure = false
-		l.cfg.Flushes.enter()
-		defer l.cfg.Flushes.leave()
-		if err := o.renew(t); err != nil {
+	if t.next > checkpoint.end || t.next == o.segments[0].base || o.truncated || o.recovery.Lost {
+		l.tailMaybeUnsynced = false
+		l.cfg.Flushes.acquire()
+		defer l.cfg.Flushes.release()
+		if err := o.rewriteUnsynced(t); err != nil {
 			return err
 		}
-		for _, s := range o.segments[from.i : t.i+1] {
+		for _, s := range o.segments[from.segmentIdx : t.segmentIdx+1] {
 			if err := syncFile(s.file); err != nil {
 				return err
 			}
 		}
-		l.unsynced = true
+		l.dirDirty = true
 		if err := l.syncDir(); err != nil {
 			return err
 		}
 	}
-	for _, s := range o.segments[from.i:t.i] {
+	for _, s := range o.segments[from.segmentIdx:t.segmentIdx] {
 		if err := s.close(); err != nil {
 			return err
 		}
 	}
-	l.saved, l.unsaved, l.unsynced = o.epochs, true, true
-	o.take(t)
-	if o.noEpochs == nil {
+	l.savedEpochs, l.epochsDirty, l.dirDirty = o.epochs, true, true
+	o.installSegments(t)
+	if o.epochsErr == nil {
 		l.setEpochs(o.epochs.truncateEnd(t.next).truncateStart(o.segments[0].base))
 	}
-	if err := o.recall(mark); err != nil {
+	if err := o.recoverProducers(checkpoint); err != nil {
 		return err
 	}
-	active := o.segments[t.i]
-	l.place = flushPlace{end: t.next, segment: active, pos: t.pos, digest: t.digest}
-	if t.next > mark.end {
-		return l.mark(false)
+	active := o.segments[t.segmentIdx]
+	l.flushedPos = logPosition{end: t.next, segment: active, pos: t.pos, digest: t.digest}
+	if t.next > checkpoint.end {
+		return l.writeCheckpoint(false)
 	}
 	return nil
 }
 
-// renew writes once more what lies at or above the flushed end, up to t. A sync of it may
-// have failed in another process: then there are systems that have what they could not
-// write in memory still, and count it as written, so that no sync of it alone makes it
-// durable.
-func (o *opening) renew(t tip) error {
-	if o.doubt == nil {
+// rewriteUnsynced rewrites the data between the flushed end and t. A sync of it may have failed in
+// an earlier process. Some systems then keep the pages in memory but mark them clean, so that
+// another sync alone would not make them durable.
+func (o *opener) rewriteUnsynced(t scanPosition) error {
+	if o.firstUnsynced == nil {
 		return nil
 	}
-	buf := make([]byte, scanStep)
-	for i, pos := o.doubt.i, o.doubt.pos; i <= t.i; i, pos = i+1, 0 {
+	buf := make([]byte, scanBufferSize)
+	for i, pos := o.firstUnsynced.segmentIdx, o.firstUnsynced.pos; i <= t.segmentIdx; i, pos = i+1, 0 {
 		s, end := o.segments[i], o.segments[i].size
-		if i == t.i {
+		if i == t.segmentIdx {
 			end = t.pos
 		}
 		for pos < end {
-			b, err := readExactly(buf, s.file, pos, min(end-pos, scanStep))
+			b, err := readExactly(buf, s.file, pos, min(end-pos, scanBufferSize))
 			if err != nil {
 				return err
 			}
@@ -342,30 +347,30 @@ func (o *opening) renew(t tip) error {
 	return nil
 }
 
-// recall restores the state of the producers that have written to the log.
-func (o *opening) recall(mark slot) error {
+// recoverProducers restores the producer state.
+func (o *opener) recoverProducers(checkpoint checkpointSlot) error {
 	l := o.log
-	if err := l.cutSnapshots(l.End()); err != nil {
+	if err := l.removeSnapshotsAfter(l.End()); err != nil {
 		return err
 	}
 	switch {
-	case mark.producers:
-		return l.recallProducers(-1)
-	case o.produced:
-		return l.recallProducers(mark.from)
+	case checkpoint.hasProducers:
+		return l.rebuildProducers(-1)
+	case o.sawProducer:
+		return l.rebuildProducers(checkpoint.recoveryPoint)
 	}
 	return nil
 }
 
-// take gives the log its segments and where it begins and ends.
-func (o *opening) take(t tip) {
+// installSegments hands the segments over to the log and sets its start and end offsets.
+func (o *opener) installSegments(t scanPosition) {
 	l := o.log
-	active := o.segments[t.i]
-	active.size, active.digest, active.digested = t.pos, t.digest, true
+	active := o.segments[t.segmentIdx]
+	active.size, active.digest, active.hasDigest = t.pos, t.digest, true
 	active.sealed = false
 	l.active = active
 	l.state.segments = o.segments
-	l.state.unsealed = slices.ContainsFunc(o.segments[:t.i], func(s *segment) bool { return !s.sealed })
+	l.state.needsSealing = slices.ContainsFunc(o.segments[:t.segmentIdx], func(s *segment) bool { return !s.sealed })
 	l.start.Store(int64(max(o.segments[0].base, l.bounds.start)))
 	l.end.Store(int64(t.next))
 	l.flushed.Store(int64(t.next))

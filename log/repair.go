@@ -10,50 +10,50 @@ import (
 	"strings"
 )
 
-// Repairs says what [Repair] has done.
+// Repairs reports the result of [Repair].
 type Repairs struct {
-	// End is the offset at which the log ends now. Everything after it was taken out.
+	// End is the new end of the log. Everything after it has been removed.
 	End Offset
-	// Aside lists the files that now hold the removed data, without their directory. The
-	// package never reads or removes these files.
+	// Aside lists the base names of the files that hold the removed data. This package never reads
+	// or removes them.
 	Aside []string
 }
 
 const damagedSuffix = ".damaged"
 
-// Repair makes a damaged log usable again. It takes out the damaged part and everything after
-// it, and keeps both in other files of the directory. Acknowledged records may be lost with
-// them, so call it only on purpose. Use it only if no other replica has the records. Otherwise
-// rebuild the copy from that replica.
+// Repair makes a corrupt log usable again by moving the corrupt data, and everything after it, into
+// separate files in the same directory. This may lose acknowledged records, so it should never run
+// automatically. If another replica has the records, rebuild from that replica instead.
 //
-// Repair also rebuilds a damaged epoch checkpoint, bounds file or flushed end from the batches.
-// Afterwards [Recovery] reports a loss until [Log.Reported] is called. An undamaged log stays
-// as it is.
+// Repair also rebuilds a corrupt epoch checkpoint, bounds file or flush checkpoint from the
+// batches. Afterwards, [Recovery] reports a loss until [Log.Reported] is called. An intact log is
+// left unchanged.
 //
-// If all segments are missing, the log continues empty at the highest offset that its other
-// files record, so that no offset is used twice. If such a replica later leads, its followers delete
-// their records below that offset.
+// If all segments are missing, the log restarts empty at the highest offset that its other files
+// record, so that no offset is reused. If such a replica later becomes the leader, its followers
+// delete their records below that offset.
 //
-// If a [Log.Reset] was interrupted, Repair changes nothing, because Open completes the reset.
-// If a compaction was interrupted, Repair completes it first. After a crash during Repair, the
-// log is either still damaged or repaired.
+// If a [Log.Reset] was interrupted, Repair changes nothing, because Open completes the reset. If a
+// compaction was interrupted, Repair completes it first. After a crash during Repair, the log is
+// either still corrupt or repaired.
 //
-// If a sync fails, the error matches [ErrFailed]. Then repeat the call only in a new process,
-// because this one could take lost data for durable. Nothing else may have the directory open:
-// see [LockDir].
+// If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
+// could mistake lost data for durable data. Nothing else may use the directory during Repair; see
+// [LockDir].
 func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 	x, err := inspect(fsys, dir)
 	if err != nil {
 		return Repairs{}, err
 	}
 	if x.bounds.reset {
-		return Repairs{End: x.bounds.start}, nil // Open goes on with that
+		return Repairs{End: x.bounds.start}, nil // Open completes the reset
 	}
-	if end, whole := x.whole(); whole {
+	if end, intact := x.isIntact(); intact {
 		return Repairs{End: end}, nil
 	}
-	if x.swapping() {
-		// What the compaction was made from would come back beside what is set aside.
+	if x.hasSwapFile() {
+		// Complete the swap first, or the original segments would reappear once the .swap file is
+		// quarantined.
 		if err := x.finishSwap(); err != nil {
 			return Repairs{}, err
 		}
@@ -61,11 +61,11 @@ func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 			return Repairs{}, err
 		}
 	}
-	n := x.sound()
+	n := x.intactSegments()
 	if n == 0 {
 		return x.resetToLastKnownEnd(cfg)
 	}
-	r := &repair{inspection: x, n: n, cfg: cfg.withDefaults()}
+	r := &repairer{inspection: x, keepSegments: n, cfg: cfg.withDefaults()}
 	err = r.run()
 	return r.Repairs, err
 }
@@ -75,26 +75,26 @@ func MarkLost(fsys FS, dir string) error {
 	return WriteFile(fsys, filepath.Join(dir, lostFile), lostMagic, lostVersion, nil)
 }
 
-// whole tells whether there is nothing to repair, and where the log ends then.
-func (x *inspection) whole() (end Offset, whole bool) {
+// isIntact reports whether there is nothing to repair, and if so returns the end of the log.
+func (x *inspection) isIntact() (end Offset, intact bool) {
 	if len(x.segments) == 0 {
 		return x.slot.end, !x.segmentsMissing()
 	}
-	n := x.sound()
-	if n < len(x.segments) || x.badBounds != nil || x.badEpochs != nil || x.badSlot != nil {
+	n := x.intactSegments()
+	if n < len(x.segments) || x.boundsErr != nil || x.epochsErr != nil || x.checkpointErr != nil {
 		return 0, false
 	}
-	end = x.walks[n-1].next
-	return end, end >= x.flushed() && !x.missingFront()
+	end = x.walkers[n-1].next
+	return end, end >= x.requiredEnd() && !x.missingFirstSegments()
 }
 
 // resetToLastKnownEnd repairs a log without segments. It records a [Log.Reset] in the bounds, which
 // is atomic, and lets Open complete it.
 func (x *inspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
 	end := x.lastKnownEnd()
-	b := bounds{start: end, removed: x.bounds.removed, horizon: noHorizon, reset: true}
-	if x.badBounds != nil {
-		b.removed = end // any tombstone may be missing
+	b := bounds{start: end, removedBelow: x.bounds.removedBelow, nextHorizon: noHorizon, reset: true}
+	if x.boundsErr != nil {
+		b.removedBelow = end // any tombstone may be missing
 	}
 	if err := MarkLost(x.fsys, x.dir); err != nil {
 		return Repairs{}, err
@@ -109,44 +109,44 @@ func (x *inspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
 	return Repairs{End: end}, l.Close()
 }
 
-// swapping tells whether a compaction was cut short behind its step 2.
-func (x *inspection) swapping() bool {
+// hasSwapFile reports whether a compaction was interrupted after its commit point.
+func (x *inspection) hasSwapFile() bool {
 	return slices.ContainsFunc(x.segments, func(s *segment) bool { return strings.HasSuffix(s.path, swapSuffix) })
 }
 
-// finishSwap completes that compaction, as Open does.
+// finishSwap completes an interrupted compaction in the same way as Open.
 func (x *inspection) finishSwap() error {
 	names, err := x.fsys.ReadDir(x.dir)
 	if err != nil {
 		return err
 	}
-	o := opening{log: &Log{fsys: x.fsys, dir: x.dir, bounds: x.bounds}}
-	_, err = o.tidy(names)
+	o := opener{log: &Log{fsys: x.fsys, dir: x.dir, bounds: x.bounds}}
+	_, err = o.loadDirectory(names)
 	return err
 }
 
-// A repair keeps the first n segments of what was inspected, the last of them as far
-// as it is sound.
-type repair struct {
+// A repairer keeps the first segments of an inspected log, the last of them only up to its first
+// invalid batch.
+type repairer struct {
 	*inspection
 	Repairs
-	n   int
-	cfg Config
+	keepSegments int
+	cfg          Config
 }
 
-func (r *repair) run() error {
+func (r *repairer) run() error {
 	if err := WriteFile(r.fsys, filepath.Join(r.dir, lostFile), lostMagic, lostVersion, nil); err != nil {
 		return err
 	}
-	last, w := r.segments[r.n-1], r.walks[r.n-1]
+	last, w := r.segments[r.keepSegments-1], r.walkers[r.keepSegments-1]
 	r.End = w.next
-	if err := r.setAside(last, w); err != nil {
+	if err := r.quarantine(last, w); err != nil {
 		return err
 	}
-	if err := r.mend(last, w); err != nil {
+	if err := r.rewriteMetadata(last, w); err != nil {
 		return err
 	}
-	// From here on the log is as Open finds it after a crash.
+	// The log now looks like one with a torn tail, which Open could also truncate.
 	file, err := r.fsys.Open(last.path)
 	if err != nil {
 		return err
@@ -157,44 +157,43 @@ func (r *repair) run() error {
 	return SyncDir(r.fsys, r.dir)
 }
 
-// setAside gives the segments that are given up other names, newest first, and
-// copies the one of which a part is kept.
-func (r *repair) setAside(last *segment, w *walk) error {
-	for i := len(r.segments) - 1; i >= r.n; i-- {
+// quarantine renames the segments that are dropped entirely, newest first. If only part of last is
+// kept, it saves a copy of the whole file.
+func (r *repairer) quarantine(last *segment, w *batchWalker) error {
+	for i := len(r.segments) - 1; i >= r.keepSegments; i-- {
 		s := r.segments[i]
-		aside, err := r.aside(s)
+		path, err := r.quarantinePath(s)
 		if err != nil {
 			return err
 		}
-		if err := r.fsys.Rename(s.path, aside); err != nil {
+		if err := r.fsys.Rename(s.path, path); err != nil {
 			return err
 		}
-		r.Aside = append(r.Aside, filepath.Base(aside))
-		for _, name := range []string{s.sealPath(), s.indexPath(), s.timesPath()} {
-			if err := ignoreAbsent(r.fsys.Remove(name)); err != nil {
+		r.Aside = append(r.Aside, filepath.Base(path))
+		for _, name := range []string{s.sealPath(), s.indexPath(), s.timeIndexPath()} {
+			if err := ignoreNotExist(r.fsys.Remove(name)); err != nil {
 				return err
 			}
 		}
 	}
 	if w.pos < w.size {
-		aside, err := r.aside(last)
+		path, err := r.quarantinePath(last)
 		if err != nil {
 			return err
 		}
-		if err := copyFile(r.fsys, last.path, aside); err != nil {
+		if err := copyFile(r.fsys, last.path, path); err != nil {
 			return err
 		}
-		r.Aside = append(r.Aside, filepath.Base(aside))
+		r.Aside = append(r.Aside, filepath.Base(path))
 	}
-	if err := ignoreAbsent(r.fsys.Remove(last.sealPath())); err != nil {
+	if err := ignoreNotExist(r.fsys.Remove(last.sealPath())); err != nil {
 		return err
 	}
 	return SyncDir(r.fsys, r.dir)
 }
 
-// aside returns a name for what is given up of a segment, which no earlier repair has
-// taken.
-func (r *repair) aside(s *segment) (string, error) {
+// quarantinePath returns a path for the dropped data of s that no earlier repair has used.
+func (r *repairer) quarantinePath(s *segment) (string, error) {
 	name := s.path + damagedSuffix
 	for n := 2; ; n++ {
 		f, err := r.fsys.Open(name)
@@ -211,59 +210,60 @@ func (r *repair) aside(s *segment) (string, error) {
 	}
 }
 
-// mend writes the small files that were damaged, and the flushed end last: while it
-// lies above the end of the log, the log counts as damaged.
-func (r *repair) mend(last *segment, w *walk) error {
+// rewriteMetadata rewrites the bounds and the epoch checkpoint if necessary, and then the flush
+// checkpoint. That comes last, because the log still counts as corrupt while its flushed end is
+// above its end.
+func (r *repairer) rewriteMetadata(last *segment, w *batchWalker) error {
 	write := func(name string, magic uint32, version uint16, b []byte) error {
 		return WriteFile(r.fsys, filepath.Join(r.dir, name), magic, version, b)
 	}
 	b := r.bounds
-	b.first = min(b.first, r.End)
-	b.cleaned = min(b.cleaned, r.End) // what is written behind it was seen by no compaction
-	if r.badBounds != nil || b != r.bounds || b.start > r.End || r.missingFront() {
+	b.firstLive = min(b.firstLive, r.End)
+	b.compactedBelow = min(b.compactedBelow, r.End) // new records from End on will not have been compacted
+	if r.boundsErr != nil || b != r.bounds || b.start > r.End || r.missingFirstSegments() {
 		b.start = min(max(b.start, r.segments[0].base), r.End)
-		if r.badBounds != nil {
-			b.removed = r.End // any tombstone may be missing, so a follower that is behind must rebuild its log
+		if r.boundsErr != nil {
+			b.removedBelow = r.End // any tombstone may be missing, so a lagging follower must rebuild its log
 		}
 		if err := write(boundsFile, boundsMagic, b.version(), b.encode()); err != nil {
 			return err
 		}
 	}
-	if r.badEpochs != nil {
+	if r.epochsErr != nil {
 		e := r.epochs.truncateEnd(r.End)
 		if err := write(epochsFile, epochsMagic, epochsVersion, e.encode()); err != nil {
 			return err
 		}
 	}
-	s := slot{
-		end: r.End, from: r.End, at: uint32(w.pos), digest: w.digest,
-		sums: indexSums{entriesCRC: notSummed, timesCRC: notSummed},
+	s := checkpointSlot{
+		end: r.End, recoveryPoint: r.End, recoveryPos: uint32(w.pos), digest: w.digest,
+		sums: indexSums{entriesCRC: noIndexChecksum, timesCRC: noIndexChecksum},
 	}
 	if w.pos == 0 {
-		s = startSlot(last.base)
+		s = initialSlot(last.base)
 	}
-	s.producers = r.End > 0 // there may be some below
-	return r.mark(s)
+	s.hasProducers = r.End > 0 // the kept batches may have producer IDs
+	return r.writeCheckpoint(s)
 }
 
-// mark makes s the flushed end.
-func (r *repair) mark(s slot) error {
+// writeCheckpoint durably stores s in the flush checkpoint, recreating the file if it is corrupt.
+func (r *repairer) writeCheckpoint(s checkpointSlot) error {
 	now := r.cfg.Now()
-	if r.badSlot != nil {
-		made, err := createSlots(r.fsys, r.dir, s, now)
+	if r.checkpointErr != nil {
+		created, err := createCheckpoint(r.fsys, r.dir, s, now)
 		if err != nil {
 			return err
 		}
-		return errors.Join(made.file.Close(), SyncDir(r.fsys, r.dir))
+		return errors.Join(created.file.Close(), SyncDir(r.fsys, r.dir))
 	}
-	there, err := openSlots(r.fsys, r.dir, now)
+	existing, err := openCheckpoint(r.fsys, r.dir, now)
 	if err != nil {
 		return err
 	}
-	return errors.Join(there.write(s), there.sync(now), closeAll(there.letGo()))
+	return errors.Join(existing.write(s), existing.sync(now), closeAll(existing.detach()))
 }
 
-// copyFile copies a file durably, its name apart.
+// copyFile copies a file and syncs the copy, but not its directory.
 func copyFile(fsys FS, from, to string) error {
 	in, err := fsys.Open(from)
 	if err != nil {
@@ -274,7 +274,7 @@ func copyFile(fsys FS, from, to string) error {
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, scanStep)
+	buf := make([]byte, scanBufferSize)
 	for at := int64(0); ; {
 		n, err := in.ReadAt(buf, at)
 		if n > 0 {

@@ -2,44 +2,42 @@ package log
 
 import "fmt"
 
-// Replicate writes batches from a leader without changing them, and returns the new end of the
-// log. It first checks every batch. The batches must follow the end of the log without a gap,
-// and their epochs must not fall. Otherwise nothing is written. If batches is empty, Replicate
-// does nothing.
+// Replicate appends batches fetched from the leader, unchanged, and returns the new end of the log.
+// It validates all batches first, and writes nothing unless they are intact, follow the end of the
+// log without gaps, and have non-decreasing epochs. An empty slice is a no-op.
 //
-// Never change the bytes of batches afterwards, even if the call fails, because the log may
-// keep them for readers.
+// The caller must never modify batches afterwards, even if the call fails, because the log may
+// retain the slice in its cache.
 func (l *Log) Replicate(batches []byte) (end Offset, err error) {
 	return l.replicate(batches, Batch.Check)
 }
 
-// ReplicateChecked is [Log.Replicate] for batches that the caller has just checked with
-// [Batch.Check]. So the bytes are not read twice. It still checks that the batches follow the
-// end of the log.
+// ReplicateChecked is like [Log.Replicate] for batches that have just passed [Batch.Check], and
+// avoids computing their checksums twice. It still checks their offsets and epochs.
 func (l *Log) ReplicateChecked(batches []byte) (end Offset, err error) {
 	return l.replicate(batches, func(Batch) error { return nil })
 }
 
 func (l *Log) replicate(batches []byte, check func(Batch) error) (end Offset, err error) {
 	end = l.End()
-	var room [1]epochStart // as nearly always
-	starts, next, err := l.checkRun(room[:0], batches, end, check)
+	var startsBuf [1]epochStart // avoids an allocation in the common case of one epoch
+	starts, next, err := l.checkReplicated(startsBuf[:0], batches, end, check)
 	if err != nil || len(batches) == 0 {
 		return end, err
 	}
 	before := l.state.epochs
 	for len(batches) > 0 {
-		// One write a segment: a batch that does not fit begins the next one.
-		run := l.fit(batches)
+		// Issue one write per segment. A batch that does not fit starts the next segment.
+		run := l.prefixForSegment(batches)
 		last := Batch(nil)
 		for rest := run; len(rest) > 0; {
 			last, rest, _ = SplitBatch(rest)
 		}
-		if err = l.prepare(starts, len(run), last.Last()); err == nil {
-			err = l.write(run, l.End(), last.Next(), keepEpochs)
+		if err = l.prepareAppend(starts, len(run), last.Last()); err == nil {
+			err = l.writeBatches(run, l.End(), last.Next(), keepEpochs)
 		}
 		if err != nil {
-			l.forgetEpochs(before, starts)
+			l.rollBackEpochs(before, starts)
 			return l.End(), err
 		}
 		batches = batches[len(run):]
@@ -47,10 +45,9 @@ func (l *Log) replicate(batches []byte, check func(Batch) error) (end Offset, er
 	return next, nil
 }
 
-// forgetEpochs takes back the epochs that were to begin in batches that could not
-// be written. A disk that has them knows of epochs without batches, which is no
-// harm.
-func (l *Log) forgetEpochs(before, starts epochs) {
+// rollBackEpochs removes the epochs that begin in batches that could not be written. They may
+// remain in the epoch checkpoint, where epochs without batches are harmless.
+func (l *Log) rollBackEpochs(before, starts epochCache) {
 	for _, s := range starts {
 		if s.start < l.End() {
 			before = before.assign(s.epoch, s.start)
@@ -59,10 +56,10 @@ func (l *Log) forgetEpochs(before, starts epochs) {
 	l.setEpochs(before)
 }
 
-// checkRun checks batches that are to follow end, and appends the epochs that begin
-// in them to starts.
-func (l *Log) checkRun(starts epochs, batches []byte, end Offset, check func(Batch) error) (_ epochs, next Offset, err error) {
-	last, _ := l.epochs().at(end - 1) // removed or not
+// checkReplicated validates batches that are to be appended at offset end. It appends to starts an
+// entry for the first batch and for each change of epoch.
+func (l *Log) checkReplicated(starts epochCache, batches []byte, end Offset, check func(Batch) error) (_ epochCache, next Offset, err error) {
+	last, _ := l.epochs().at(end - 1) // known even if that record has been deleted
 	next = end
 	for rest := batches; len(rest) > 0; {
 		var b Batch
@@ -87,9 +84,9 @@ func (l *Log) checkRun(starts epochs, batches []byte, end Offset, check func(Bat
 	return starts, next, nil
 }
 
-// fit returns the batches that go into one segment: the active one, or, if the
-// first of them does not fit there, the next.
-func (l *Log) fit(batches []byte) []byte {
+// prefixForSegment returns the leading batches that fit into the active segment, or into a new
+// segment if the first batch does not fit into the active one.
+func (l *Log) prefixForSegment(batches []byte) []byte {
 	base, size := l.End(), int64(0)
 	if a := l.active; a != nil {
 		base, size = a.base, a.size
@@ -98,7 +95,7 @@ func (l *Log) fit(batches []byte) []byte {
 	for rest := batches; len(rest) > 0; {
 		var b Batch
 		b, rest, _ = SplitBatch(rest)
-		if !l.fits(base, size, len(b), b.Last()) {
+		if !l.fitsSegment(base, size, len(b), b.Last()) {
 			if n > 0 {
 				return batches[:n]
 			}

@@ -8,27 +8,29 @@ import (
 	"time"
 )
 
-// A Retention says how much of a log is kept. Whole segments are removed, the oldest first.
+// Retention is a retention policy. Segments are removed whole, oldest first.
 type Retention struct {
-	// Age is how long a record is kept at least. The latest time in its segment counts.
+	// Age is the minimum time for which a record is kept, measured from the maximum timestamp in
+	// its segment.
 	//
-	// Zero means for ever.
+	// Zero means no limit.
 	Age time.Duration
-	// Bytes is how much of the log is kept at least.
+	// Bytes is the size above which old segments are removed, as long as at least this much
+	// remains.
 	//
 	// Zero means no limit.
 	Bytes int64
 }
 
-// Expired returns the offset up to which records may be removed. Pass it to [Log.DeleteBefore].
-// If nothing may be removed, it is the start of the log. Records at or above upTo never expire.
-// For a replica, give the high watermark.
+// Expired returns the offset below which the retention policy allows records to be removed, for use
+// with [Log.DeleteBefore]. If nothing has expired, that is the start of the log. Records at or
+// above upTo never expire; for a replica, pass the high watermark.
 //
-// The newest segment never expires. If it is old or large enough to be removed, roll is true.
-// To remove it, call [Log.Roll], and then Expired again. Expired may overlap all other calls.
+// The result never covers the active segment. If that segment has expired too, roll is true: call
+// [Log.Roll] and then Expired again to remove it. Expired is safe for concurrent use.
 func (l *Log) Expired(now time.Time, keep Retention, upTo Offset) (start Offset, roll bool, err error) {
 	start = l.Start()
-	segments, sizes, times, err := l.survey()
+	segments, sizes, times, err := l.segmentStats()
 	if err != nil {
 		return start, false, err
 	}
@@ -58,13 +60,13 @@ func (l *Log) Expired(now time.Time, keep Retention, upTo Offset) (start Offset,
 	return start, false, nil
 }
 
-// survey returns the segments, with their bytes and latest times.
-func (l *Log) survey() (segments []*segment, sizes, times []int64, err error) {
+// segmentStats returns the segments with their sizes and maximum timestamps.
+func (l *Log) segmentStats() (segments []*segment, sizes, times []int64, err error) {
 	l.mu.Lock()
 	segments = l.state.segments
 	l.mu.Unlock()
 	for _, s := range segments {
-		size, d, err := l.describe(s)
+		size, d, err := l.sizeAndDigest(s)
 		if err != nil {
 			return nil, nil, nil, err
 		}
@@ -73,58 +75,58 @@ func (l *Log) survey() (segments []*segment, sizes, times []int64, err error) {
 	return segments, sizes, times, nil
 }
 
-// describe returns the size of a segment in bytes, and its digest. If the segment was not read
-// yet, its seal has the digest. If the segment is damaged, its latest time is unknown, and
-// counts as the latest possible one. So the segment does not expire by its age, and a search by
-// time reads it and reports the damage.
-func (l *Log) describe(s *segment) (size int64, d digest, err error) {
+// sizeAndDigest returns the size and the digest of a segment, loading the digest from the seal or
+// the batches if necessary. The maximum timestamp of a corrupt segment is unknown and is reported
+// as math.MaxInt64, so that the segment does not expire by age, and a timestamp lookup reads it and
+// reports the corruption.
+func (l *Log) sizeAndDigest(s *segment) (size int64, d segmentDigest, err error) {
 	l.mu.Lock()
-	if s.digested || s.dead {
+	if s.hasDigest || s.dead {
 		defer l.mu.Unlock()
 		return max(s.size, 0), s.digest, nil
 	}
 	s.pin()
 	l.mu.Unlock()
-	defer l.done(s)
-	file, size, err := l.open(s)
-	if l.gone(s, err) {
+	defer l.unpin(s)
+	file, size, err := l.openPinned(s)
+	if l.wasRemoved(s, err) {
 		return 0, newDigest(), nil
 	}
 	if err != nil {
-		return 0, digest{}, err
+		return 0, segmentDigest{}, err
 	}
-	cuts := l.cuts()
+	truncations := l.truncations()
 	found, err := readSeal(l.fsys, s, size)
 	if err != nil {
-		return 0, digest{}, err
+		return 0, segmentDigest{}, err
 	}
 	if found == nil {
 		if _, _, err := l.loadIndex(s, file, size); err != nil {
-			return 0, digest{}, err
+			return 0, segmentDigest{}, err
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if found != nil && l.state.cuts == cuts && !s.digested {
-		s.digest, s.digested, s.seal = found.digest, true, found
+	if found != nil && l.state.truncations == truncations && !s.hasDigest {
+		s.digest, s.hasDigest, s.seal = found.digest, true, found
 	}
 	d = s.digest
-	if !s.digested {
+	if !s.hasDigest {
 		d.maxTime = math.MaxInt64
 	}
 	return size, d, nil
 }
 
-// gone tells whether an error is no more than that a segment was removed meanwhile.
-func (l *Log) gone(s *segment, err error) bool {
+// wasRemoved reports whether err only means that s has been removed concurrently.
+func (l *Log) wasRemoved(s *segment, err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return s.dead && errors.Is(err, fs.ErrNotExist)
 }
 
-// Size returns the size of all batches in bytes. It may overlap all other calls.
+// Size returns the total size of all batches in bytes. It is safe for concurrent use.
 func (l *Log) Size() (int64, error) {
-	_, sizes, _, err := l.survey()
+	_, sizes, _, err := l.segmentStats()
 	total := int64(0)
 	for _, size := range sizes {
 		total += size
@@ -134,11 +136,11 @@ func (l *Log) Size() (int64, error) {
 
 // A SegmentInfo describes one segment of a log.
 type SegmentInfo struct {
-	Base Offset // its first offset, which may be below the start of the log
+	Base Offset // first offset, which may be below the start of the log
 	Size int64  // in bytes; 0 if the segment has not been used since Open
 }
 
-// Segments lists the segments, oldest first. It does no I/O, and may overlap all other calls.
+// Segments lists the segments, oldest first. It does no I/O and is safe for concurrent use.
 func (l *Log) Segments() []SegmentInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,8 +151,8 @@ func (l *Log) Segments() []SegmentInfo {
 	return infos
 }
 
-// CloseSegment makes the next append begin a new segment, if the active segment begins at base and
-// is not empty. Unlike [Log.Roll] it does no I/O, and may overlap all other calls.
+// CloseSegment makes the next append start a new segment, provided that the active segment begins
+// at base and is not empty. Unlike [Log.Roll], it does no I/O and is safe for concurrent use.
 func (l *Log) CloseSegment(base Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -159,83 +161,82 @@ func (l *Log) CloseSegment(base Offset) {
 	}
 }
 
-// Roll begins a new segment. If the newest segment has no batches, Roll does nothing. Only the
-// writer may call it.
+// Roll starts a new segment, unless the active segment is empty. Only the writer may call it.
 func (l *Log) Roll() error {
 	a := l.active
 	if a == nil || a.size == 0 {
 		return nil
 	}
 	l.mu.Lock()
-	err := l.state.usable()
+	err := l.state.checkWritable()
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	if err := l.syncFound(); err != nil {
+	if err := l.syncRecoveredTail(); err != nil {
 		return err
 	}
 	return l.roll()
 }
 
-// DeleteBefore removes the records below off for good. Batches are not split. So the log then
-// starts with the batch that holds off. Segments before that batch are deleted from the disk,
-// except for the newest segment.
+// DeleteBefore durably removes the records below off. Batches are not split, so the log then starts
+// with the batch that contains off. The segments before that batch are removed from disk. The
+// active segment is not removed, even if all of its records are deleted; call [Log.Roll] first to
+// reclaim its space.
 //
-// If off is below the start of the log, DeleteBefore does nothing. If off is after the end, the
-// error is a [*RangeError]. DeleteBefore may overlap all other calls, and running reads
-// continue.
+// An offset below the start of the log deletes no further records, and one after the end yields a
+// [*RangeError]. DeleteBefore is safe for concurrent use, and reads in progress complete normally.
 func (l *Log) DeleteBefore(off Offset) error { return l.deleteBefore(off, 0) }
 
-// DeleteRecordsBefore is [Log.DeleteBefore], and also moves [Log.FirstLive] to exactly off.
-// [Log.Read] still returns the whole batch that holds off, as replication requires, so readers must
-// skip the records below FirstLive. While FirstLive is inside a batch, releases that lack this
-// method refuse the log with [ErrNewer].
+// DeleteRecordsBefore is like [Log.DeleteBefore], but also moves [Log.FirstLive] to exactly off.
+// [Log.Read] still returns the whole batch that contains off, as replication requires, so readers
+// must skip the records below FirstLive. While FirstLive is inside a batch, releases that predate
+// this method reject the log with [ErrNewer].
 func (l *Log) DeleteRecordsBefore(off Offset) error { return l.deleteBefore(off, off) }
 
 func (l *Log) deleteBefore(off, first Offset) error {
-	if off <= l.FirstLive() && !l.leftBelow() {
+	if off <= l.FirstLive() && !l.hasSegmentBelowStart() {
 		return nil
 	}
-	if err := l.acquire(); err != nil {
+	if err := l.acquireBusy(); err != nil {
 		return err
 	}
-	defer l.release()
+	defer l.releaseBusy()
 	off, err := l.batchStart(off)
 	if err != nil {
 		return err
 	}
 	off = max(off, l.Start())
 	if off == l.Start() && first <= l.FirstLive() {
-		return l.dropBelow(off) // a segment that was active at the last call may have been rolled
+		return l.advanceStart(off) // the segment that was active at the last call may have been rolled since
 	}
-	// A crash must find a log that reaches to its start, and a recovery point in a
-	// segment that is there.
-	if err := l.settle(); err != nil {
+	// After a crash the log must still extend to its new start, and the recovery point must be in a
+	// segment that still exists.
+	if err := l.flushAndCheckpoint(); err != nil {
 		return err
 	}
-	// Save the producers first, because the removed batches will no longer show them.
+	// Snapshot the producer state, which cannot be rebuilt from batches that have been removed.
 	if err := l.saveProducers(true); err != nil {
 		return err
 	}
 	b := l.bounds
-	b.start, b.first = off, max(b.first, first)
+	b.start, b.firstLive = off, max(b.firstLive, first)
 	if err := l.saveBounds(b); err != nil {
 		return err
 	}
-	return l.dropBelow(off)
+	return l.advanceStart(off)
 }
 
-// leftBelow tells whether a segment lies below the start as a whole.
-func (l *Log) leftBelow() bool {
+// hasSegmentBelowStart reports whether a full segment lies entirely below the start of the log.
+func (l *Log) hasSegmentBelowStart() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	segments := l.state.segments
 	return len(segments) > 1 && segments[1].base <= l.Start()
 }
 
-// batchStart returns the first offset of the batch that holds off, which it checks: what
-// the header alone says of where a batch ends may be damaged, and would move the start.
+// batchStart returns the first offset of the batch that contains off. It verifies that batch's
+// checksum, because a corrupt header could otherwise move the start of the log to a wrong offset.
 func (l *Log) batchStart(off Offset) (Offset, error) {
 	switch start, end := l.Start(), l.End(); {
 	case off <= start || off == end:
@@ -246,34 +247,34 @@ func (l *Log) batchStart(off Offset) (Offset, error) {
 	l.mu.Lock()
 	st := &l.state
 	s := st.segments[findSegment(st.segments, off)]
-	if s.base == off { // a segment begins with a batch
+	if s.base == off { // a segment always begins at a batch boundary
 		l.mu.Unlock()
 		return off, nil
 	}
 	s.pin()
-	r := &reading{segment: s, from: off, epochs: st.epochs, cuts: st.cuts}
+	r := &diskRead{segment: s, from: off, epochs: st.epochs, truncations: st.truncations}
 	l.mu.Unlock()
-	defer l.done(s)
-	file, size, err := l.open(s)
+	defer l.unpin(s)
+	file, size, err := l.openPinned(s)
 	if err != nil {
 		return off, err
 	}
 	if err := l.seek(r, file, size); err != nil {
 		return off, err
 	}
-	sc := scanner{file: file, size: size}
+	sc := segmentScanner{file: file, size: size}
 	b, err := sc.batch(r.pos)
 	if err == nil {
 		err = b.Check()
 	}
 	if err != nil {
-		return off, place(err, s.name(), r.pos, r.first)
+		return off, withLocation(err, s.name(), r.pos, r.first)
 	}
 	return r.first, nil
 }
 
-// dropBelow moves the start of the log, and removes what lies below it.
-func (l *Log) dropBelow(start Offset) error {
+// advanceStart moves the start of the log and removes the full segments that lie entirely below it.
+func (l *Log) advanceStart(start Offset) error {
 	l.mu.Lock()
 	st := &l.state
 	l.start.Store(int64(start))
@@ -281,85 +282,83 @@ func (l *Log) dropBelow(start Offset) error {
 	for n+1 < len(st.segments) && st.segments[n+1].base <= start {
 		n++
 	}
-	gone := st.segments[:n]
+	removed := st.segments[:n]
 	st.segments = st.segments[n:]
-	st.hints = hints{}
-	st.tail.forget(start)
-	files := l.retire(gone)
-	if st.warm != nil && st.warm.dead { // one that holds the start stays open
-		st.warm = nil
+	st.cursors = readCursors{}
+	st.tail.dropBelow(start)
+	files := l.retireSegments(removed)
+	if st.lastUsed != nil && st.lastUsed.dead { // a segment that is still part of the log stays open
+		st.lastUsed = nil
 	}
 	l.mu.Unlock()
-	if n == 0 && len(l.leftover) == 0 {
+	if n == 0 && len(l.pendingRemoval) == 0 {
 		return nil
 	}
-	_ = closeAll(files) // nothing was written through them
-	// The newest segment may have a name that no sync covers yet.
+	_ = closeAll(files) // the files are about to be removed
+	// Make the active segment's directory entry durable before removing the older segments.
 	if err := SyncDir(l.fsys, l.dir); err != nil {
 		return l.fail(err)
 	}
-	gone = slices.Concat(l.leftover, gone)
-	for i, s := range gone {
+	removed = slices.Concat(l.pendingRemoval, removed)
+	for i, s := range removed {
 		if err := l.removeFiles(s); err != nil {
-			l.leftover = gone[i:] // for the next removal, or Open
+			l.pendingRemoval = removed[i:] // retried by the next deletion, or by Open
 			return err
 		}
 	}
-	l.leftover = nil
+	l.pendingRemoval = nil
 	if err := SyncDir(l.fsys, l.dir); err != nil {
 		return l.fail(err)
 	}
 	return nil
 }
 
-// An Excess is what [Oldest] has chosen of a log. To delete it, call [Log.DeleteBefore].
+// An Excess is the part of one log that [Oldest] has selected for deletion with [Log.DeleteBefore].
 type Excess struct {
-	Below Offset // delete the records below it; the start of the log: nothing is chosen
-	Roll  bool   // call [Log.Roll] before, because the newest segment is chosen too
+	Below Offset // offset to delete below; the start of the log if nothing was selected
+	Roll  bool   // the active segment is included, so call [Log.Roll] first
 }
 
-// Oldest chooses records of several logs that take at least so many bytes together, the oldest
-// first. It chooses whole segments, and the latest time in a segment counts. Of log i it chooses
-// no records at or above upTo[i]. For a replica, give the high watermark. It may overlap all
-// other calls.
+// Oldest selects the oldest segments across several logs, by maximum timestamp, until their total
+// size is at least bytes. It selects no records of logs[i] at or above upTo[i]; for a replica, pass
+// the high watermark. A log that cannot be read is skipped. Oldest is safe for concurrent use.
 //
-// Use it for logs that share a [Space], when the Space has a [Space.Shortage]. A log that cannot
-// be read keeps its records.
+// Use it to free disk space when a [Space] that the logs share reports a [Space.Shortage].
 func Oldest(logs []*Log, upTo []Offset, bytes int64) []Excess {
-	all := make([][]spare, len(logs))
+	all := make([][]deletableSegment, len(logs))
 	chosen := make([]Excess, len(logs))
 	for i, l := range logs {
 		chosen[i].Below = l.Start()
-		all[i] = l.spares(upTo[i])
+		all[i] = l.deletableSegments(upTo[i])
 	}
-	for i, n := range oldest(all, bytes) {
+	for i, n := range selectOldest(all, bytes) {
 		if n > 0 {
 			last := all[i][n-1]
-			chosen[i] = Excess{Below: last.end, Roll: last.newest}
+			chosen[i] = Excess{Below: last.end, Roll: last.active}
 		}
 	}
 	return chosen
 }
 
-// A spare is a segment that may be deleted after those before it.
-type spare struct {
-	end    Offset
-	size   int64
-	time   int64 // the latest of its records
-	newest bool
+// A deletableSegment describes a segment that may be deleted once its predecessors have been.
+type deletableSegment struct {
+	end          Offset
+	size         int64
+	maxTimestamp int64 // maximum record timestamp
+	active       bool
 }
 
-// spares returns the segments that end at an offset or before.
-func (l *Log) spares(upTo Offset) []spare {
-	end := l.End() // before the sizes: what is appended meanwhile is not chosen
-	segments, sizes, times, err := l.survey()
+// deletableSegments returns the leading non-empty segments that end at or before upTo.
+func (l *Log) deletableSegments(upTo Offset) []deletableSegment {
+	end := l.End() // read before the sizes, so that concurrent appends are not selected
+	segments, sizes, times, err := l.segmentStats()
 	if err != nil {
 		return nil
 	}
-	var all []spare
+	var all []deletableSegment
 	for i := range segments {
-		s := spare{end: end, size: sizes[i], time: times[i], newest: i+1 == len(segments)}
-		if !s.newest {
+		s := deletableSegment{end: end, size: sizes[i], maxTimestamp: times[i], active: i+1 == len(segments)}
+		if !s.active {
 			s.end = segments[i+1].base
 		}
 		if s.end > upTo || s.size == 0 {
@@ -370,9 +369,9 @@ func (l *Log) spares(upTo Offset) []spare {
 	return all
 }
 
-// oldest returns how many segments of each log to delete, so that at least so many bytes go. If
-// two segments are equally old, the log of which more is left gives first.
-func oldest(logs [][]spare, bytes int64) []int {
+// selectOldest returns how many segments of each log to delete in order to free at least the given
+// number of bytes. Ties in age go to the log with more deletable data left.
+func selectOldest(logs [][]deletableSegment, bytes int64) []int {
 	counts, left := make([]int, len(logs)), make([]int64, len(logs))
 	for i, segments := range logs {
 		for _, s := range segments {
@@ -389,7 +388,7 @@ func oldest(logs [][]spare, bytes int64) []int {
 				next = i
 				continue
 			}
-			a, b := segments[counts[i]].time, logs[next][counts[next]].time
+			a, b := segments[counts[i]].maxTimestamp, logs[next][counts[next]].maxTimestamp
 			if a < b || a == b && left[i] > left[next] {
 				next = i
 			}

@@ -6,33 +6,32 @@ import (
 	"io"
 )
 
-const scanStep = 256 << 10
+const scanBufferSize = 256 << 10
 
-// A scanner reads the batches of a segment file through a buffer. What it
-// returns holds until the next call.
-type scanner struct {
-	file File
-	size int64 // bytes of the file that may be read
-	want int   // bytes to read at once
-	buf  []byte
-	at   int64 // place of buf[0] in the file
+// A segmentScanner is a buffered reader for a segment file. The slices that it returns are valid
+// until the next call.
+type segmentScanner struct {
+	file     File
+	size     int64 // number of readable bytes in the file
+	readSize int   // preferred size of a read
+	buf      []byte
+	bufPos   int64 // file position of buf[0]
 }
 
-// bytes returns n bytes at pos. The error matches ErrShort if the file ends
-// before.
-func (sc *scanner) bytes(pos, n int64) ([]byte, error) {
+// bytes returns the n bytes at pos, or ErrShort if the file ends before them.
+func (sc *segmentScanner) bytes(pos, n int64) ([]byte, error) {
 	if n > sc.size-pos {
 		return nil, ErrShort
 	}
-	if i := pos - sc.at; i >= 0 && i+n <= int64(len(sc.buf)) {
+	if i := pos - sc.bufPos; i >= 0 && i+n <= int64(len(sc.buf)) {
 		return sc.buf[i : i+n : i+n], nil
 	}
-	want := min(max(n, int64(sc.want)), sc.size-pos)
+	want := min(max(n, int64(sc.readSize)), sc.size-pos)
 	if int64(cap(sc.buf)) < want {
 		sc.buf = make([]byte, want)
 	}
 	got, err := sc.file.ReadAt(sc.buf[:want], pos)
-	sc.buf, sc.at = sc.buf[:got], pos
+	sc.buf, sc.bufPos = sc.buf[:got], pos
 	switch {
 	case int64(got) >= n:
 		return sc.buf[:n:n], nil
@@ -42,9 +41,9 @@ func (sc *scanner) bytes(pos, n int64) ([]byte, error) {
 	return nil, err
 }
 
-// header returns the header of the batch at pos, without the records. If the file does not have
-// the whole batch, the error matches ErrShort.
-func (sc *scanner) header(pos int64) (Batch, error) {
+// header returns the header of the batch at pos, or ErrShort if the file does not contain the whole
+// batch.
+func (sc *segmentScanner) header(pos int64) (Batch, error) {
 	b, err := sc.bytes(pos, BatchOverhead)
 	if err != nil {
 		return nil, err
@@ -58,8 +57,8 @@ func (sc *scanner) header(pos int64) (Batch, error) {
 	return b, nil
 }
 
-// batch returns the batch at pos, not yet checked.
-func (sc *scanner) batch(pos int64) (Batch, error) {
+// batch returns the batch at pos without verifying its checksum.
+func (sc *segmentScanner) batch(pos int64) (Batch, error) {
 	h, err := sc.header(pos)
 	if err != nil {
 		return nil, err
@@ -67,16 +66,16 @@ func (sc *scanner) batch(pos int64) (Batch, error) {
 	return sc.bytes(pos, h.size())
 }
 
-// zeros tells whether nothing but zeros lies behind pos.
-func (sc *scanner) zeros(pos int64) (bool, error) {
+// onlyZerosFrom reports whether all bytes from pos to the end of the file are zero.
+func (sc *segmentScanner) onlyZerosFrom(pos int64) (bool, error) {
 	for pos < sc.size {
-		b, err := sc.bytes(pos, min(int64(sc.want), sc.size-pos))
+		b, err := sc.bytes(pos, min(int64(sc.readSize), sc.size-pos))
 		if err != nil {
 			return false, err
 		}
 		for rest := b; len(rest) > 0; {
-			n := min(len(rest), len(zeros))
-			if !bytes.Equal(rest[:n], zeros[:n]) {
+			n := min(len(rest), len(zeroBlock))
+			if !bytes.Equal(rest[:n], zeroBlock[:n]) {
 				return false, nil
 			}
 			rest = rest[n:]
@@ -86,34 +85,34 @@ func (sc *scanner) zeros(pos int64) (bool, error) {
 	return true, nil
 }
 
-// A walk goes through the batches of a segment one by one, and checks each.
-type walk struct {
-	scanner
+// A batchWalker iterates over the batches of a segment and validates each one.
+type batchWalker struct {
+	segmentScanner
 	base   Offset
-	epochs epochs
-	pos    int64  // where the next batch begins
-	next   Offset // its first offset
-	digest digest // of those before it
+	epochs epochCache
+	pos    int64         // position of the next batch
+	next   Offset        // first offset of the next batch
+	digest segmentDigest // covers the batches before pos
 
-	batches int64 // how many those are
-	learn   bool  // the epochs are those of the batches, as they come
+	batches     int64 // number of batches returned so far
+	learnEpochs bool  // derive epochs from the batches instead of a checkpoint
 }
 
-func newWalk(file File, size int64, base Offset, e epochs) *walk {
-	return &walk{
-		scanner: scanner{file: file, size: size, want: scanStep},
-		base:    base, epochs: e, next: base, digest: newDigest(),
+func newBatchWalker(file File, size int64, base Offset, e epochCache) *batchWalker {
+	return &batchWalker{
+		segmentScanner: segmentScanner{file: file, size: size, readSize: scanBufferSize},
+		base:           base, epochs: e, next: base, digest: newDigest(),
 	}
 }
 
-// step returns the next batch, which holds until the step after.
-func (w *walk) step() (Batch, error) {
+// nextBatch validates and returns the next batch, which is valid until the following call.
+func (w *batchWalker) nextBatch() (Batch, error) {
 	b, err := w.batch(w.pos)
-	if err == nil && w.learn && b.Epoch() >= 0 && b.Epoch() > w.epochs.last() {
+	if err == nil && w.learnEpochs && b.Epoch() >= 0 && b.Epoch() > w.epochs.last() {
 		w.epochs = append(w.epochs[:len(w.epochs):len(w.epochs)], epochStart{b.Epoch(), w.next})
 	}
 	if err == nil {
-		err = b.fits(w.next, w.epochs)
+		err = b.checkOffsetAndEpoch(w.next, w.epochs)
 	}
 	if err == nil {
 		err = b.Check()
@@ -127,14 +126,14 @@ func (w *walk) step() (Batch, error) {
 	return b, nil
 }
 
-// damaged tells errors of what is on the disk from those of the disk.
-func damaged(err error) bool {
+// isInvalidData reports whether err is about the contents of a file, as opposed to an I/O error.
+func isInvalidData(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrShort) || errors.Is(err, ErrUnsupported)
 }
 
-// fits tells whether b may stand where first follows: what its checksum does not
-// cover.
-func (b Batch) fits(first Offset, e epochs) error {
+// checkOffsetAndEpoch verifies the header fields that the checksum does not cover: b must start at
+// offset first, and have the epoch that e records for that offset.
+func (b Batch) checkOffsetAndEpoch(first Offset, e epochCache) error {
 	if b.First() != first {
 		return badBatch("offset")
 	}

@@ -10,29 +10,29 @@ import (
 	"sync/atomic"
 )
 
-// A segment is one file of batches, named after its first offset. Its fields but
-// the first two are guarded by the mutex of its log.
+// A segment is one file of batches, named after its first offset. base and path never change,
+// closed is atomic, and Log.mu guards the other fields.
 type segment struct {
-	closed atomic.Bool // it takes no more batches; see Log.CloseSegment
+	closed atomic.Bool // accepts no more batches; see Log.CloseSegment
 
 	base Offset
 	path string
 
-	file File  // nil: not open
-	refs int   // calls that use file now
-	dead bool  // removed, or the log is closed: the last user closes file
-	size int64 // bytes of batches; -1 for a sealed one that was not opened yet
-	// ahead is where the zeros end that follow the batches; at most size: there
-	// are none.
-	ahead int64
-	// dirty: it has bytes that no Sync covers.
+	file File  // nil if not open
+	refs int   // number of pins, which keep file open
+	dead bool  // removed, or the log is closed; the last unpin closes file
+	size int64 // bytes of batches, or -1 if the file has not been opened yet
+	// preallocEnd is the position at which the preallocated zeros end. If it is not above size,
+	// there are none.
+	preallocEnd int64
+	// dirty is set if the file has unsynced writes.
 	dirty bool
-	index index
-	// digest is that of all its batches, if digested.
-	digest   digest
-	digested bool
-	// sealed: its seal is on the disk, as far as is known; seal is what it says, once
-	// it was read and found to fit.
+	index segmentIndex
+	// digest covers all of the segment's batches if hasDigest is set.
+	digest    segmentDigest
+	hasDigest bool
+	// sealed is set if the seal file is believed to exist. seal holds its contents once it has been
+	// written, or read and matched against the segment.
 	sealed bool
 	seal   *seal
 }
@@ -43,22 +43,22 @@ func segmentPath(dir string, base Offset) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", base, segmentSuffix))
 }
 
-// The names of the files beside a segment's.
-func (s *segment) indexPath() string { return s.beside(indexSuffix) }
-func (s *segment) timesPath() string { return s.beside(timesSuffix) }
-func (s *segment) sealPath() string  { return s.beside(sealSuffix) }
+// indexPath, timeIndexPath and sealPath return the paths of the segment's sidecar files.
+func (s *segment) indexPath() string     { return s.pathWithSuffix(indexSuffix) }
+func (s *segment) timeIndexPath() string { return s.pathWithSuffix(timeIndexSuffix) }
+func (s *segment) sealPath() string      { return s.pathWithSuffix(sealSuffix) }
 
-func (s *segment) beside(suffix string) string {
+func (s *segment) pathWithSuffix(suffix string) string {
 	return strings.TrimSuffix(s.path, segmentSuffix) + suffix
 }
 
-// name is what errors call a segment.
+// name returns the segment's file name, for use in errors.
 func (s *segment) name() string { return filepath.Base(s.path) }
 
-// parseSegment tells whether a file name is that of a segment.
+// parseSegment returns the base offset in a segment's file name, or false for any other name.
 func parseSegment(name string) (Offset, bool) { return parseName(name, segmentSuffix) }
 
-// parseName takes an offset of 20 digits off a file name with that suffix.
+// parseName parses a file name that consists of a 20-digit offset and the given suffix.
 func parseName(name, suffix string) (Offset, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 20 {
@@ -68,24 +68,26 @@ func parseName(name, suffix string) (Offset, bool) {
 	return Offset(base), err == nil && digits[0] != '+'
 }
 
-// findSegment returns the index of the segment that holds off: the last one that
-// begins at off or before. -1 if none does.
+// findSegment returns the index of the last segment whose base is at most off, or -1 if there is
+// none.
 func findSegment(segments []*segment, off Offset) int {
 	return sort.Search(len(segments), func(i int) bool { return segments[i].base > off }) - 1
 }
 
-// close closes the file of a segment. No call may be reading it.
+// close closes the segment's file, which must not be in use.
 func (s *segment) close() error {
 	f := s.file
 	s.file = nil
 	return f.Close()
 }
 
-// pin keeps the file of a segment open, once it is, until done; l.mu is held.
+// pin prevents the segment's file from being closed until Log.unpin. It does not open the file.
+// l.mu must be held.
 func (s *segment) pin() { s.refs++ }
 
-// open returns the file of a pinned segment and the bytes of batches in it.
-func (l *Log) open(s *segment) (file File, size int64, err error) {
+// openPinned returns the file of a pinned segment, opening it if necessary, and the size of its
+// batches.
+func (l *Log) openPinned(s *segment) (file File, size int64, err error) {
 	l.limited.touch()
 	l.mu.Lock()
 	file, size = s.file, s.size
@@ -95,7 +97,7 @@ func (l *Log) open(s *segment) (file File, size int64, err error) {
 	}
 	file, err = l.fsys.Open(s.path)
 	if err != nil {
-		// A compaction that has it open may have renamed it in this moment.
+		// A concurrent compaction may just have opened the file and renamed it.
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if s.file != nil && s.size >= 0 {
@@ -112,9 +114,9 @@ func (l *Log) open(s *segment) (file File, size int64, err error) {
 	var extra []File
 	if s.file == nil {
 		s.file = file
-		l.noteResting()
+		l.updateActiveClosed()
 	} else {
-		extra = []File{file} // another reader was faster
+		extra = []File{file} // another reader opened the file first
 	}
 	if s.size < 0 {
 		s.size = size
@@ -125,36 +127,37 @@ func (l *Log) open(s *segment) (file File, size int64, err error) {
 	return file, size, nil
 }
 
-// done ends what pin began. One sealed file, the last used, stays open beside
-// the active one; a handle that was only read from has nothing to lose.
-func (l *Log) done(s *segment) {
+// unpin releases a pin and closes files that are no longer needed. Only the active segment and the
+// most recently used full segment stay open. Close errors are ignored, because these files have no
+// unsynced writes.
+func (l *Log) unpin(s *segment) {
 	l.mu.Lock()
 	s.refs--
-	files := l.idle(s)
+	files := l.detachIdleFiles(s)
 	l.mu.Unlock()
 	_ = closeAll(files)
 }
 
-// idle takes the files that need not stay open now that s has one user less;
-// l.mu is held.
-func (l *Log) idle(s *segment) []File {
+// detachIdleFiles detaches the files that need not stay open after s has been unpinned, and returns
+// them for the caller to close. l.mu must be held.
+func (l *Log) detachIdleFiles(s *segment) []File {
 	st := &l.state
 	if s.refs > 0 {
 		return nil
 	}
 	if s.dead {
-		return l.retire([]*segment{s})
+		return l.retireSegments([]*segment{s})
 	}
 	if n := len(st.segments); n > 0 && s == st.segments[n-1] {
 		return nil
 	}
-	old := st.warm
-	st.warm = s
+	old := st.lastUsed
+	st.lastUsed = s
 	if old == nil || old == s || old.refs > 0 || old.dead || old.dirty || old.file == nil || old == st.segments[len(st.segments)-1] {
 		return nil
 	}
 	f := old.file
 	old.file = nil
-	old.index.forget()
+	old.index.unload()
 	return []File{f}
 }

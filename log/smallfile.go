@@ -12,27 +12,27 @@ import (
 
 // Small-file format
 //
-// A small file is replaced as a whole: written beside itself, synced, renamed,
-// and the directory synced. All integers are big-endian.
+// A small file is replaced atomically: the new contents are written to a temporary file, which is
+// synced and renamed, and then the directory is synced. All integers are big-endian.
 //
 //	byte  0       4     6     8        12      16
 //	      +-------+-----+-----+--------+-------+---------
 //	      | magic | ver |zero | length | crc   | payload
 //	      +-------+-----+-----+--------+-------+---------
 //
-//	magic    uint32  which file this is
-//	ver      uint16  of the payload; a reader refuses a greater one. The head is the
-//	                 same in all versions, so that a damaged version is told from a
-//	                 later one
+//	magic    uint32  identifies the kind of file
+//	ver      uint16  payload version; a reader rejects a newer one. The header is the
+//	                 same in all versions, so that the CRC distinguishes a newer
+//	                 version from a corrupt version field
 //	zero     uint16  must be 0
-//	length   uint32  of the payload; nothing may follow it
+//	length   uint32  payload size; nothing may follow the payload
 //	crc      uint32  CRC-32C of bytes 0 to 11 and of the payload
 const (
-	fileHeader  = 16
-	fileLength  = 8
-	fileCRC     = 12
-	maxFileSize = 1 << 30
-	tempSuffix  = ".tmp"
+	fileHeaderSize = 16
+	atFileLength   = 8
+	atFileCRC      = 12
+	maxFileSize    = 1 << 30
+	tempSuffix     = ".tmp"
 
 	maxMemReplaceSize = 256 << 10 // largest file that is written with MemFS.Replace
 )
@@ -44,18 +44,18 @@ func syncFile(f File) error {
 	return nil
 }
 
-// WriteFile durably replaces a small file in one step. After a crash the file has either the
-// old payload or the new one. Calls for one name must not overlap.
+// WriteFile atomically and durably replaces a small file. After a crash the file has either the old
+// payload or the new one. Calls for the same name must not run concurrently.
 //
-// If a sync fails, the error matches [ErrFailed]. Then repeat the call only in a new process,
-// because this one could take lost data for durable.
+// If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
+// could mistake lost data for durable data.
 func WriteFile(fsys FS, name string, magic uint32, version uint16, payload []byte) error {
 	if len(payload) > maxFileSize {
 		return fmt.Errorf("log: %s: %d bytes are too many for one file", filepath.Base(name), len(payload))
 	}
-	b := smallFile(magic, version, payload)
+	b := encodeSmallFile(magic, version, payload)
 	if m, ok := fsys.(*MemFS); ok && len(b) <= maxMemReplaceSize {
-		return m.Replace(name, b) // as below, in less time
+		return m.Replace(name, b) // fast path with the same effect
 	}
 	if err := writeTemp(fsys, name, b, true); err != nil {
 		return err
@@ -66,7 +66,7 @@ func WriteFile(fsys FS, name string, magic uint32, version uint16, payload []byt
 	return SyncDir(fsys, filepath.Dir(name))
 }
 
-// writeTemp writes what a file is to hold beside it.
+// writeTemp writes b to the temporary file for name, and optionally syncs it.
 func writeTemp(fsys FS, name string, b []byte, sync bool) error {
 	temp := name + tempSuffix
 	f, err := fsys.Create(temp)
@@ -82,33 +82,33 @@ func writeTemp(fsys FS, name string, b []byte, sync bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// smallFile returns the bytes of a small file.
-func smallFile(magic uint32, version uint16, payload []byte) []byte {
-	b := make([]byte, fileHeader, fileHeader+len(payload))
+// encodeSmallFile returns the header and payload of a small file.
+func encodeSmallFile(magic uint32, version uint16, payload []byte) []byte {
+	b := make([]byte, fileHeaderSize, fileHeaderSize+len(payload))
 	binary.BigEndian.PutUint32(b, magic)
 	binary.BigEndian.PutUint16(b[4:], version)
-	binary.BigEndian.PutUint32(b[fileLength:], uint32(len(payload)))
+	binary.BigEndian.PutUint32(b[atFileLength:], uint32(len(payload)))
 	b = append(b, payload...)
-	binary.BigEndian.PutUint32(b[fileCRC:], fileChecksum(b))
+	binary.BigEndian.PutUint32(b[atFileCRC:], fileChecksum(b))
 	return b
 }
 
-// writeUnsynced writes a small file that a crash may take, or tear: its checksum
-// tells.
+// writeUnsynced writes a small file in place without syncing it. A crash may lose the file or tear
+// it, which the checksum detects.
 func writeUnsynced(fsys FS, name string, magic uint32, version uint16, payload []byte) error {
 	f, err := fsys.Create(name)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(smallFile(magic, version, payload), 0)
+	_, err = f.WriteAt(encodeSmallFile(magic, version, payload), 0)
 	return errors.Join(err, f.Close())
 }
 
-// ReadFile returns the payload that [WriteFile] has written. If the file does not exist, the
-// error matches [fs.ErrNotExist]. If the file has a later version, the error matches
-// [ErrNewer]. If the file is damaged, the error matches [ErrCorrupt].
+// ReadFile returns the payload of a file written by [WriteFile]. The error matches [fs.ErrNotExist]
+// if the file does not exist, [ErrNewer] if its version is greater than version, and [ErrCorrupt]
+// if it is corrupt.
 func ReadFile(fsys FS, name string, magic uint32, version uint16) ([]byte, error) {
-	b, err := readWhole(fsys, name, fileHeader+maxFileSize)
+	b, err := readWhole(fsys, name, fileHeaderSize+maxFileSize)
 	if err != nil {
 		return nil, err
 	}
@@ -116,37 +116,37 @@ func ReadFile(fsys FS, name string, magic uint32, version uint16) ([]byte, error
 		return &CorruptError{File: filepath.Base(name), Offset: -1, Reason: reason}
 	}
 	switch {
-	case len(b) < fileHeader:
+	case len(b) < fileHeaderSize:
 		return nil, bad("header")
 	case binary.BigEndian.Uint32(b) != magic:
 		return nil, bad("magic")
-	case int64(binary.BigEndian.Uint32(b[fileLength:])) != int64(len(b)-fileHeader):
+	case int64(binary.BigEndian.Uint32(b[atFileLength:])) != int64(len(b)-fileHeaderSize):
 		return nil, bad("length")
-	case binary.BigEndian.Uint32(b[fileCRC:]) != fileChecksum(b):
+	case binary.BigEndian.Uint32(b[atFileCRC:]) != fileChecksum(b):
 		return nil, bad("checksum")
 	case binary.BigEndian.Uint16(b[4:]) > version:
 		return nil, fmt.Errorf("%s: %w", filepath.Base(name), ErrNewer)
 	case binary.BigEndian.Uint16(b[6:]) != 0:
 		return nil, bad("reserved bytes")
 	}
-	return b[fileHeader:], nil
+	return b[fileHeaderSize:], nil
 }
 
 func fileChecksum(b []byte) uint32 {
-	head := checksum(b[:fileCRC])
-	return updateChecksum(head, b[fileHeader:])
+	head := checksum(b[:atFileCRC])
+	return updateChecksum(head, b[fileHeaderSize:])
 }
 
-// readWhole reads a file of at most limit bytes.
+// readWhole reads an entire file. A file of more than limit bytes is reported as corrupt.
 func readWhole(fsys FS, name string, limit int64) ([]byte, error) {
-	b, err := readPrefix(fsys, name, limit+1) // one that is longer has that byte
+	b, err := readPrefix(fsys, name, limit+1) // the extra byte reveals an oversized file
 	if err == nil && int64(len(b)) > limit {
 		return nil, &CorruptError{File: filepath.Base(name), Offset: -1, Reason: "size"}
 	}
 	return b, err
 }
 
-// readPrefix reads what a file begins with: limit bytes of it at most.
+// readPrefix reads at most limit bytes from the start of a file.
 func readPrefix(fsys FS, name string, limit int64) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -173,15 +173,14 @@ type SmallFile struct {
 	Payload []byte
 }
 
-// WriteFiles does for many files what [WriteFile] does for one. It writes all of them before it
-// syncs the first, and syncs each directory once. So a disk can do much of the work together. All
-// names must be different.
+// WriteFiles is like [WriteFile] for many files, which must have distinct names. It writes all of
+// them before syncing any, and syncs each directory once, so that the disk can batch the work.
 //
-// errs has an element for each file. WriteFiles leaves out the files that have an error already. It
-// returns errs with the errors of the others.
+// errs has one element per file. WriteFiles skips the files whose element is already non-nil,
+// stores the errors of the other files, and returns errs.
 //
-// WriteFiles calls each for every step. each calls do with 0 to n-1, and returns when all these calls
-// have returned. If they overlap, so do the syncs.
+// The function each runs one phase: it must call do(i) for every i from 0 to n-1, and return once
+// all those calls have returned. If it makes the calls concurrently, the syncs run concurrently.
 func WriteFiles(fsys FS, files []SmallFile, errs []error, each func(n int, do func(i int))) []error {
 	forAll := func(do func(f *SmallFile) error) {
 		each(len(files), func(i int) {
@@ -190,27 +189,27 @@ func WriteFiles(fsys FS, files []SmallFile, errs []error, each func(n int, do fu
 			}
 		})
 	}
-	if _, ok := fsys.(*MemFS); ok { // which has nothing to sync
+	if _, ok := fsys.(*MemFS); ok { // nothing to sync, so nothing to batch
 		forAll(func(f *SmallFile) error { return WriteFile(fsys, f.Name, f.Magic, f.Version, f.Payload) })
 		return errs
 	}
 	forAll(func(f *SmallFile) error {
-		return writeTemp(fsys, f.Name, smallFile(f.Magic, f.Version, f.Payload), false)
+		return writeTemp(fsys, f.Name, encodeSmallFile(f.Magic, f.Version, f.Payload), false)
 	})
-	forAll(func(f *SmallFile) error { return syncNamed(fsys, f.Name+tempSuffix) })
+	forAll(func(f *SmallFile) error { return syncByName(fsys, f.Name+tempSuffix) })
 	forAll(func(f *SmallFile) error { return fsys.Rename(f.Name+tempSuffix, f.Name) })
 	syncDirs(fsys, files, errs, each)
 	return errs
 }
 
-// syncNamed syncs a file that is closed.
-func syncNamed(fsys FS, name string) error {
+// syncByName opens, syncs and closes a file.
+func syncByName(fsys FS, name string) error {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return err
 	}
 	if err := syncFile(f); err != nil {
-		_ = f.Close() // the file is not to be trusted anyway
+		_ = f.Close() // the sync error takes precedence
 		return err
 	}
 	return f.Close()
@@ -218,12 +217,12 @@ func syncNamed(fsys FS, name string) error {
 
 // syncDirs syncs the directories of the files that have no error yet.
 func syncDirs(fsys FS, files []SmallFile, errs []error, each func(n int, do func(i int))) {
-	place := make(map[string]int)
+	dirIndex := make(map[string]int)
 	var dirs []string
 	for i, f := range files {
 		dir := filepath.Dir(f.Name)
-		if _, known := place[dir]; !known && errs[i] == nil {
-			place[dir] = len(dirs)
+		if _, known := dirIndex[dir]; !known && errs[i] == nil {
+			dirIndex[dir] = len(dirs)
 			dirs = append(dirs, dir)
 		}
 	}
@@ -231,7 +230,7 @@ func syncDirs(fsys FS, files []SmallFile, errs []error, each func(n int, do func
 	each(len(dirs), func(i int) { synced[i] = SyncDir(fsys, dirs[i]) })
 	for i, f := range files {
 		if errs[i] == nil {
-			errs[i] = synced[place[filepath.Dir(f.Name)]]
+			errs[i] = synced[dirIndex[filepath.Dir(f.Name)]]
 		}
 	}
 }

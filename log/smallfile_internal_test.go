@@ -20,10 +20,10 @@ func TestAMemFSReplacesSmallFiles(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "newer", string(b))
 	was := make([]byte, 3)
-	_, err = old.ReadAt(was, fileHeader)
+	_, err = old.ReadAt(was, fileHeaderSize)
 	require.NoError(t, err)
 	require.Equal(t, "old", string(was))
-	require.EqualValues(t, fileHeader+5, m.Used())
+	require.EqualValues(t, fileHeaderSize+5, m.Used())
 
 	f, err := m.Open("d/f")
 	require.NoError(t, err)

@@ -7,20 +7,20 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// A Space keeps part of a disk free. A log needs that part even when it takes no more records,
-// for checkpoints, the flushed end and a clean stop.
+// A Space keeps a reserve of free disk space. A log needs the reserve for its checkpoints and for a
+// clean shutdown, even when it accepts no more records.
 //
-// Logs share a Space through their [Config]. If an append would leave too little free space,
-// the log refuses it before it writes. The error matches [ErrFull]. When there is enough space
-// again, appends succeed again.
+// Logs share a Space through their [Config]. An append that would cut into the reserve is rejected
+// with [ErrFull] before anything is written. Appends succeed again once space has been freed.
 //
-// A Space asks the disk again when half of the free space may have been used, and whenever
-// there is too little. If the disk is no [Roomer], the log writes until the disk is full.
+// A Space queries the file system again once half of the available space may have been used, and on
+// every append while space is short. If the FS is not a [Roomer], logs write until the disk is
+// full.
 type Space struct {
-	fsys    Roomer // nil: not to be had
-	dir     string
-	reserve int64
-	left    atomic.Int64 // bytes that may be appended before it is asked again
+	fsys      Roomer // nil if the FS cannot report its free space
+	dir       string
+	reserve   int64
+	allowance atomic.Int64 // bytes that may be appended before the next query
 }
 
 // NewSpace returns a Space that keeps reserve bytes free on the disk that holds dir.
@@ -30,57 +30,58 @@ func NewSpace(fsys FS, dir string, reserve int64) *Space {
 	return s
 }
 
-// mostUnasked is how much is appended at most without asking: others write too.
-const mostUnasked = 16 << 20
+// maxSpaceAllowance limits the bytes appended between two queries, because other programs use the
+// disk too.
+const maxSpaceAllowance = 16 << 20
 
-// take says that n bytes are going to be written, or why they must not be.
-func (s *Space) take(n int) error {
-	if s == nil || s.fsys == nil || s.left.Add(-int64(n)) >= 0 {
+// charge accounts for a write of n bytes, or returns an error if the write would cut into the
+// reserve.
+func (s *Space) charge(n int) error {
+	if s == nil || s.fsys == nil || s.allowance.Add(-int64(n)) >= 0 {
 		return nil
 	}
-	room, err := s.fsys.Room(s.dir)
+	free, err := s.fsys.Room(s.dir)
 	if err != nil {
 		return err
 	}
-	free := room - s.reserve - int64(n)
-	if free < 0 {
-		s.left.Store(0)
-		return &FullError{Dir: s.dir, Room: room, Reserve: s.reserve}
+	surplus := free - s.reserve - int64(n)
+	if surplus < 0 {
+		s.allowance.Store(0)
+		return &FullError{Dir: s.dir, Room: free, Reserve: s.reserve}
 	}
-	s.left.Store(min(free/2, mostUnasked))
+	s.allowance.Store(min(surplus/2, maxSpaceAllowance))
 	return nil
 }
 
-// Ample asks the disk, and reports whether there is plenty of space for records. That is at
-// least half of the reserve, in addition to the reserve itself. If the disk is no [Roomer],
-// Ample returns true.
+// Ample reports whether the free space is at least one and a half times the reserve. It queries the
+// file system, and returns true if the FS is not a [Roomer].
 func (s *Space) Ample() bool {
 	if s == nil || s.fsys == nil {
 		return true
 	}
-	room, err := s.fsys.Room(s.dir)
-	return err == nil && room-s.reserve >= s.reserve/2
+	free, err := s.fsys.Room(s.dir)
+	return err == nil && free-s.reserve >= s.reserve/2
 }
 
-// Shortage asks the disk, and returns how many bytes to delete before records are refused. If
-// four times the reserve is free, or if the disk is no [Roomer], it returns 0. Otherwise it
-// returns what is missing to five times the reserve.
+// Shortage returns how many bytes should be deleted to keep the disk from filling up. If the free
+// space is below four times the reserve, that is the amount needed to reach five times the reserve.
+// Otherwise, or if the free space cannot be determined, it is 0.
 func (s *Space) Shortage() int64 {
 	if s == nil || s.fsys == nil {
 		return 0
 	}
-	room, err := s.fsys.Room(s.dir)
-	if err != nil || room >= 4*s.reserve {
+	free, err := s.fsys.Room(s.dir)
+	if err != nil || free >= 4*s.reserve {
 		return 0
 	}
-	return 5*s.reserve - room
+	return 5*s.reserve - free
 }
 
-// A FullError says that a disk has too little free space. It matches [ErrFull]. It also matches
-// syscall.ENOSPC, the error of a disk that is completely full.
+// A FullError reports that a disk has too little free space. It matches [ErrFull], and also
+// syscall.ENOSPC, like the error from a disk that is completely full.
 type FullError struct {
 	Dir     string
-	Room    int64 // bytes that are free
+	Room    int64 // free bytes
 	Reserve int64 // bytes that must stay free
 }
 

@@ -10,81 +10,80 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// Truncate removes the batch that holds end, and all later batches. The log then ends where
-// that batch began. If a batch begins at end, the log ends at end. When Truncate has returned,
-// this is durable, and no crash brings the removed batches back.
+// Truncate durably removes the batch that contains end and all later batches. The log then ends at
+// the first offset of that batch, which may be below end. Once Truncate has returned, no crash
+// brings the removed batches back.
 //
-// If end is at or after the end of the log, Truncate removes only epochs that have no batch
-// (KAFKA-10706). If end is before the start, the error is a [*RangeError]: see [Log.Reset].
+// If end is at or after the end of the log, Truncate removes only the epochs that have no batches
+// (KAFKA-10706). If end is before the start, the error is a [*RangeError]; use [Log.Reset] instead.
 func (l *Log) Truncate(end Offset) error {
-	if err := l.acquire(); err != nil {
+	if err := l.acquireBusy(); err != nil {
 		return err
 	}
-	defer l.release()
+	defer l.releaseBusy()
 	if end < l.Start() {
 		return &RangeError{Want: end, First: l.Start(), Next: l.End()}
 	}
 	end = min(end, l.End())
 	if end < l.End() {
-		place, err := l.findCut(end)
+		pos, err := l.findTruncationPoint(end)
 		if err != nil {
 			return err
 		}
-		end = place.end
-		if err := l.soil(end); err != nil {
+		end = pos.end
+		if err := l.lowerBounds(end); err != nil {
 			return err
 		}
-		if err := l.cut(place); err != nil {
+		if err := l.truncateTo(pos); err != nil {
 			return l.fail(err)
 		}
 	}
 	l.setEpochs(l.epochs().truncateEnd(end))
-	if l.unsaved {
+	if l.epochsDirty {
 		if err := l.saveEpochs(); err != nil {
 			return err
 		}
 	}
 	if !l.producers.truncateEnd(end) {
-		return l.recallProducers(-1)
+		return l.rebuildProducers(-1)
 	}
 	return nil
 }
 
-// soil says that no compaction has seen the keys from an offset on. What is written
-// there next would else count as compacted, and a tombstone might go before what it
-// deletes. Nor must the new records count as deleted.
-func (l *Log) soil(from Offset) error {
+// lowerBounds lowers the compacted offset and the first live offset to from, before a truncation.
+// Otherwise new records at those offsets would count as deleted, or as compacted, in which case a
+// tombstone could be removed before the records that it deletes.
+func (l *Log) lowerBounds(from Offset) error {
 	b := l.bounds
-	b.cleaned, b.first = min(b.cleaned, from), min(b.first, from)
+	b.compactedBelow, b.firstLive = min(b.compactedBelow, from), min(b.firstLive, from)
 	return l.saveBounds(b)
 }
 
-// findCut returns the place of the batch that holds end. end must be before the end of the log.
-// findCut checks all earlier batches of that segment, and computes the segment's digest from
-// them.
-func (l *Log) findCut(end Offset) (flushPlace, error) {
+// findTruncationPoint returns the position of the batch that contains end, which must be below the
+// end of the log. It validates all earlier batches of that segment and computes their digest.
+func (l *Log) findTruncationPoint(end Offset) (logPosition, error) {
 	l.mu.Lock()
 	st := &l.state
 	s := st.segments[findSegment(st.segments, end)]
 	s.pin()
 	e := st.epochs
 	l.mu.Unlock()
-	defer l.done(s)
-	file, size, err := l.open(s)
+	defer l.unpin(s)
+	file, size, err := l.openPinned(s)
 	if err != nil {
-		return flushPlace{}, err
+		return logPosition{}, err
 	}
-	w := newWalk(file, size, s.base, e)
+	w := newBatchWalker(file, size, s.base, e)
 	for {
-		p := flushPlace{end: w.next, segment: s, pos: w.pos, digest: w.digest}
+		p := logPosition{end: w.next, segment: s, pos: w.pos, digest: w.digest}
 		if w.next == end {
 			return p, nil
 		}
-		if w.pos == size { // what is missing may have been acknowledged: that is no cut
+		if w.pos == size { // the missing records may have been acknowledged, so report them
 			return p, &CorruptError{File: s.name(), At: w.pos, Offset: w.next, Reason: "the file ends before the next segment begins"}
 		}
-		if _, err := w.step(); err != nil {
-			return flushPlace{}, place(err, s.name(), w.pos, w.next)
+		if _, err := w.nextBatch(); err != nil {
+			return logPosition{}, withLocation(err, s.name(), w.pos, w.next)
 		}
 		if w.next > end {
 			return p, nil
@@ -92,51 +91,52 @@ func (l *Log) findCut(end Offset) (flushPlace, error) {
 	}
 }
 
-// cut makes the log end at p: first for readers, then the flushed-end file, then
-// the segments, newest first.
-func (l *Log) cut(p flushPlace) error {
+// truncateTo makes the log end at p. It updates the in-memory state first, then the flush
+// checkpoint, and then the segment files, newest first.
+func (l *Log) truncateTo(p logPosition) error {
 	s := p.segment
 	l.mu.Lock()
 	st := &l.state
-	st.cuts++
+	st.truncations++
 	n := findSegment(st.segments, s.base) + 1
-	gone := st.segments[n:]
+	removed := st.segments[n:]
 	st.segments = st.segments[:n:n]
-	st.tail.cut(s, p.pos, p.end)
-	st.hints = hints{}
-	s.size, s.ahead = p.pos, 0
-	s.digest, s.digested, s.sealed, s.seal = p.digest, true, false, nil
-	s.index.cut(p.pos, int64(p.end-s.base))
+	st.tail.truncate(s, p.pos, p.end)
+	st.cursors = readCursors{}
+	s.size, s.preallocEnd = p.pos, 0
+	s.digest, s.hasDigest, s.sealed, s.seal = p.digest, true, false, nil
+	s.index.truncate(p.pos, int64(p.end-s.base))
 	s.pin()
 	l.active = s
-	st.epochs = st.epochs.truncateEnd(p.end) // with the end, so that none begins behind it
+	st.epochs = st.epochs.truncateEnd(p.end) // in the same critical section, so that no epoch begins after the end
 	l.end.Store(int64(p.end))
 	l.flushed.Store(min(l.flushed.Load(), int64(p.end)))
-	if l.place.end >= p.end {
-		l.place = p
+	if l.flushedPos.end >= p.end {
+		l.flushedPos = p
 	}
-	files := l.retire(gone)
-	l.noteResting()
-	if w := st.warm; w != nil && (w.dead || w == s) {
-		st.warm = nil
+	files := l.retireSegments(removed)
+	l.updateActiveClosed()
+	if w := st.lastUsed; w != nil && (w.dead || w == s) {
+		st.lastUsed = nil
 	}
 	l.mu.Unlock()
-	defer l.done(s)
+	defer l.unpin(s)
 
-	err := Patiently(func() error { return l.lowerSlot(p) })
+	err := Patiently(func() error { return l.lowerCheckpoint(p) })
 	if err := errors.Join(err, closeAll(files)); err != nil {
 		return err
 	}
-	return Patiently(func() error { return l.cutFiles(p, gone) })
+	return Patiently(func() error { return l.truncateFiles(p, removed) })
 }
 
-// cutFiles makes the files of the log end at p, however far an earlier attempt came.
-func (l *Log) cutFiles(p flushPlace, gone []*segment) error {
-	if err := l.removeSegments(gone); err != nil {
+// truncateFiles removes the segments in removed and truncates the segment of p. It can resume an
+// interrupted attempt.
+func (l *Log) truncateFiles(p logPosition, removed []*segment) error {
+	if err := l.removeSegments(removed); err != nil {
 		return err
 	}
 	s := p.segment
-	file, _, err := l.open(s)
+	file, _, err := l.openPinned(s)
 	if err != nil {
 		return err
 	}
@@ -146,96 +146,95 @@ func (l *Log) cutFiles(p flushPlace, gone []*segment) error {
 	if err := syncFile(file); err != nil {
 		return err
 	}
-	return errors.Join(l.unseal(s), l.cutSnapshots(p.end))
+	return errors.Join(l.unseal(s), l.removeSnapshotsAfter(p.end))
 }
 
-// unseal removes the seal of a segment that is going to grow again, if it has one.
-// It is gone for good before the next batch is written, as saveEpochs sees to.
+// unseal durably removes the seal, if any, of a segment that becomes the active one again.
 func (l *Log) unseal(s *segment) error {
 	err := l.fsys.Remove(s.sealPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	l.unsynced = true
+	l.dirDirty = true
 	if err != nil {
 		return err
 	}
 	return l.syncDir()
 }
 
-// lowerSlot makes durable that nothing from p on is flushed.
-func (l *Log) lowerSlot(p flushPlace) error {
-	s := l.slots.last
+// lowerCheckpoint ensures that the durable flushed end and recovery point are not above p.
+func (l *Log) lowerCheckpoint(p logPosition) error {
+	s := l.checkpoint.last
 	if s.end <= p.end {
-		return l.slots.settle(l.cfg.Now())
+		return l.checkpoint.syncIfRecovered(l.cfg.Now())
 	}
 	s.end = p.end
-	if s.from > s.end {
-		s = l.recoverFrom(s, p)
+	if s.recoveryPoint > s.end {
+		s = l.withRecoveryPoint(s, p)
 	}
-	if err := l.slots.write(s); err != nil {
+	if err := l.checkpoint.write(s); err != nil {
 		return err
 	}
-	return l.slots.sync(l.cfg.Now())
+	return l.checkpoint.sync(l.cfg.Now())
 }
 
-// removeSegments removes the files of segments, newest first.
-func (l *Log) removeSegments(gone []*segment) error {
-	for i := len(gone) - 1; i >= 0; i-- {
-		if err := l.removeFiles(gone[i]); err != nil {
+// removeSegments durably removes the files of the given segments, newest first.
+func (l *Log) removeSegments(removed []*segment) error {
+	for i := len(removed) - 1; i >= 0; i-- {
+		if err := l.removeFiles(removed[i]); err != nil {
 			return err
 		}
 	}
-	if len(gone) == 0 {
+	if len(removed) == 0 {
 		return nil
 	}
-	l.unsynced = true
+	l.dirDirty = true
 	return l.syncDir()
 }
 
-// removeFiles removes a segment and what lies beside it.
+// removeFiles removes a segment's file and its sidecar files.
 func (l *Log) removeFiles(s *segment) error {
-	if err := l.removeBeside(s); err != nil {
+	if err := l.removeSidecars(s); err != nil {
 		return err
 	}
-	return ignoreAbsent(l.fsys.Remove(s.path))
+	return ignoreNotExist(l.fsys.Remove(s.path))
 }
 
-// removeBeside removes what lies beside a segment: the seal first, so that none
-// speaks of files that are gone.
-func (l *Log) removeBeside(s *segment) error {
-	for _, name := range []string{s.sealPath(), s.indexPath(), s.timesPath()} {
-		if err := ignoreAbsent(l.fsys.Remove(name)); err != nil {
+// removeSidecars removes a segment's sidecar files. The seal goes first, so that it never refers to
+// missing indexes.
+func (l *Log) removeSidecars(s *segment) error {
+	for _, name := range []string{s.sealPath(), s.indexPath(), s.timeIndexPath()} {
+		if err := ignoreNotExist(l.fsys.Remove(name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ignoreAbsent returns err, unless it says that there is no such file.
-func ignoreAbsent(err error) error {
+// ignoreNotExist returns nil if err matches fs.ErrNotExist, and err otherwise.
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// Reset removes everything, and the log continues at start like a new one. Only the result of
-// [Log.RemovedBelow] stays.
+// Reset removes all records and restarts the log, empty, at start. Only [Log.RemovedBelow] is
+// preserved.
 //
-// After a crash during Reset, the log is either unchanged or empty. The same holds after an
-// error that does not match [ErrFailed]. [Log.Start] shows which of the two it is.
+// After a crash during Reset, or an error that does not match [ErrFailed], the log is either
+// unchanged or empty. [Log.Start] shows which.
 func (l *Log) Reset(start Offset) error {
 	if start < 0 {
 		return fmt.Errorf("%w: start %d", ErrOutOfOrder, start)
 	}
-	if err := l.acquire(); err != nil {
+	if err := l.acquireBusy(); err != nil {
 		return err
 	}
-	defer l.release()
+	defer l.releaseBusy()
 	b := l.bounds
-	b.start, b.first, b.cleaned, b.horizon, b.reset = start, 0, 0, noHorizon, true
-	if err := l.syncNames(); err != nil {
+	b.start, b.firstLive, b.compactedBelow, b.nextHorizon, b.reset = start, 0, 0, noHorizon, true
+	if err := l.syncDirEntries(); err != nil {
 		return err
 	}
 	if err := l.saveBounds(b); err != nil {
@@ -244,89 +243,90 @@ func (l *Log) Reset(start Offset) error {
 	l.mu.Lock()
 	st := &l.state
 	old := st.segments
-	st.cuts++
-	st.segments, st.hints, st.warm, st.epochs = nil, hints{}, nil, nil
+	st.truncations++
+	st.segments, st.cursors, st.lastUsed, st.epochs = nil, readCursors{}, nil, nil
 	st.tail.clear(false)
-	files := l.retire(old)
-	l.place = flushPlace{}
+	files := l.retireSegments(old)
+	l.flushedPos = logPosition{}
 	l.active = nil
 	l.end.Store(int64(start))
 	l.flushed.Store(int64(start))
 	l.start.Store(int64(start))
 	l.mu.Unlock()
 	l.setEpochs(nil)
-	// An earlier removal may have left segments on the disk. They go too, because a log that
-	// begins again below them would reach their offsets.
-	old = append(l.leftover, old...)
-	l.leftover = nil
+	// Also remove any segments that an earlier deletion left on disk, because a log that restarts
+	// below them would eventually reach their offsets.
+	old = append(l.pendingRemoval, old...)
+	l.pendingRemoval = nil
 	_ = closeAll(files) // they are about to be removed
-	return l.completeReset(old)
+	return l.tryFinishReset(old)
 }
 
-// completeReset finishes a reset after its bounds have become durable. If there is no room for
-// the new files, the log is empty, and the next append completes the reset.
-func (l *Log) completeReset(old []*segment) error {
+// tryFinishReset calls finishReset. If that fails other than in a sync, for example on a full disk,
+// the log is left empty and the next append completes the reset.
+func (l *Log) tryFinishReset(old []*segment) error {
 	err := l.finishReset(old)
 	if err == nil || fsutil.IsSyncError(err) {
-		return l.failFinal(err)
+		return l.failOnSyncError(err)
 	}
 	l.mu.Lock()
-	l.leftover = slices.Concat(old, l.state.segments) // the new one may have a file
-	files := l.retire(l.state.segments)
+	l.pendingRemoval = slices.Concat(old, l.state.segments) // the new segment may already have a file
+	files := l.retireSegments(l.state.segments)
 	l.state.segments, l.active = nil, nil
 	l.mu.Unlock()
 	return errors.Join(err, closeAll(files))
 }
 
-// finishReset does what the bounds say of a reset, however far an earlier attempt
-// came: they are durable.
+// finishReset carries out the reset that is durably recorded in the bounds. It can resume an
+// interrupted attempt.
 func (l *Log) finishReset(old []*segment) error {
 	b := l.bounds
-	begin := startSlot(b.start)
-	begin.producers = b.start > 0 // the producers of the records below are unknown here
-	if err := errors.Join(l.removeSegments(old), l.cutSnapshots(-1)); err != nil {
+	begin := initialSlot(b.start)
+	begin.hasProducers = b.start > 0 // the producers of the records below start are unknown
+	if err := errors.Join(l.removeSegments(old), l.removeSnapshotsAfter(-1)); err != nil {
 		return err
 	}
-	fresh := newProducers()
+	fresh := newProducerTable()
 	if b.start > 0 {
 		fresh.setIncomplete()
 	}
-	l.producers.become(fresh)
-	if l.slots == nil {
-		w, err := createSlots(l.fsys, l.dir, begin, l.cfg.Now())
+	l.producers.replaceWith(fresh)
+	if l.checkpoint == nil {
+		w, err := createCheckpoint(l.fsys, l.dir, begin, l.cfg.Now())
 		if err != nil {
 			return err
 		}
 		l.mu.Lock()
-		l.slots = w
+		l.checkpoint = w
 		l.mu.Unlock()
-	} else if err := errors.Join(l.slots.write(begin), l.slots.sync(l.cfg.Now())); err != nil {
+	} else if err := errors.Join(l.checkpoint.write(begin), l.checkpoint.sync(l.cfg.Now())); err != nil {
 		return err
 	}
 	if err := l.addSegment(b.start); err != nil {
 		return err
 	}
-	// The epochs of what was forgotten go too. This syncs the directory.
-	if err := WriteFile(l.fsys, filepath.Join(l.dir, epochsFile), epochsMagic, epochsVersion, epochs(nil).encode()); err != nil {
+	// Clear the epoch checkpoint. This also syncs the directory.
+	if err := WriteFile(l.fsys, filepath.Join(l.dir, epochsFile), epochsMagic, epochsVersion, epochCache(nil).encode()); err != nil {
 		return err
 	}
-	l.saved, l.unsynced = nil, false
-	l.setEpochs(l.epochs()) // one may have begun since an earlier attempt
+	l.savedEpochs, l.dirDirty = nil, false
+	l.setEpochs(l.epochs()) // an epoch may have begun since an earlier attempt
 	b.reset = false
 	return l.saveBounds(b)
 }
 
-// truncatedSuffix is that of the files that [Log.SaveTail] writes.
+// truncatedSuffix is the suffix of the files that [Log.SaveTail] writes.
 const truncatedSuffix = ".truncated"
 
-// SaveTail durably copies the batch that holds from, and all later ones, into a file in the log's
+// SaveTail durably copies the batch that contains from, and all later ones, to a file in the log's
 // directory, and returns its path. Call it before a [Log.Truncate] or [Log.Reset] that removes
-// records which someone may want back. It must not overlap those calls, or an append.
+// records which an operator may want to recover. It must not run concurrently with those methods or
+// with an append.
 //
 // The file is named "<from>-<end>-<last epoch>.truncated" and has the format of a segment. The log
-// never reads or removes it. If a batch is damaged, the file ends before it.
+// never reads or removes it. The copy stops at the first corrupt batch.
 func (l *Log) SaveTail(from Offset) (string, error) {
-	if l.view {
+	if l.readOnly {
 		return "", ErrReadOnly
 	}
 	path := filepath.Join(l.dir, fmt.Sprintf("%020d-%020d-%d%s", from, l.End(), l.LastEpoch(), truncatedSuffix))
@@ -345,14 +345,14 @@ func (l *Log) SaveTail(from Offset) (string, error) {
 }
 
 func (l *Log) copyTail(f File, from Offset) error {
-	buf := make([]byte, scanStep)
+	buf := make([]byte, scanBufferSize)
 	for pos := int64(0); ; {
 		data, err := l.ReadInto(buf, max(from, l.Start()), l.End())
 		if errors.Is(err, ErrCorrupt) || err == nil && len(data) == 0 {
 			return syncFile(f)
 		}
 		if err == nil {
-			err = l.cfg.Space.take(len(data))
+			err = l.cfg.Space.charge(len(data))
 		}
 		if err == nil {
 			_, err = f.WriteAt(data, pos)

@@ -8,23 +8,25 @@ import (
 	"slices"
 )
 
-// MaxHeaders is the largest number of headers in a new record. An empty header takes 2 bytes in a
-// batch and 40 in a reader. Readers apply no limit, so stored records with more stay readable.
+// MaxHeaders is the maximum number of headers in a new record. It exists because an empty header
+// takes 2 bytes in a batch but 40 once decoded. Readers apply no limit, so stored records with more
+// headers remain readable.
 const MaxHeaders = 1 << 16
 
-// Validate is [Batch.CheckRecordsWithin] for a batch that is to be appended to l. Decompression
-// waits, until ctx ends, for the budget of the log's [Memory]. Validate may overlap all other calls.
+// Validate is like [Batch.CheckRecordsWithin] for a batch that is to be appended to l.
+// Decompression waits for the budget of the log's [Memory] until ctx is done. Validate is safe for
+// concurrent use.
 //
-// It returns the batch to append: b, or a corrected copy if the header misstates the latest
-// timestamp, on which searches and retention rely. keyed reports whether every record has a key.
+// It returns the batch to append: b, or a corrected copy if the header misstates the maximum
+// timestamp, on which lookups and retention rely. keyed reports whether every record has a key.
 func (l *Log) Validate(ctx context.Context, b Batch, inflated int) (valid Batch, keyed bool, err error) {
-	s, err := b.validate(ctx, l.cfg.Memory.inflating, inflated)
+	s, err := b.validate(ctx, l.cfg.Memory.inflateBudget, inflated)
 	if err != nil {
 		return nil, false, err
 	}
 	if s.maxTimestamp != b.MaxTimestamp() && b.Attributes()&attrAppendTime == 0 {
 		b = slices.Clone(b)
-		binary.BigEndian.PutUint64(b[atMax:], uint64(s.maxTimestamp))
+		binary.BigEndian.PutUint64(b[atMaxTimestamp:], uint64(s.maxTimestamp))
 		binary.BigEndian.PutUint32(b[atCRC:], checksum(b[atAttrs:]))
 	}
 	return b, s.keyed, nil
@@ -43,20 +45,20 @@ func (b Batch) validate(ctx context.Context, budget *inflateBudget, inflated int
 	switch attrs := b.Attributes(); {
 	case attrs&attrTransactional != 0:
 		return s, fmt.Errorf("%w: transactions", ErrUnsupported)
-	case attrs&(attrControl|attrHorizon) != 0:
+	case attrs&(attrControl|attrDeleteHorizon) != 0:
 		return s, badBatch("attributes of a client's batch")
 	case b.Count() < 1 || int64(b.Count()) != int64(b.lastDelta())+1:
 		return s, badBatch("counts of a client's batch")
 	}
 	err = budget.withRecords(ctx, b, inflated, func(records []byte) (err error) {
-		s, err = checkSection(records, b.Count(), b.BaseTimestamp())
+		s, err = checkClientRecords(records, b.Count(), b.BaseTimestamp())
 		return err
 	})
 	return s, err
 }
 
-// checkSection checks the records of a client's batch, and allocates nothing.
-func checkSection(rest []byte, count int, baseTimestamp int64) (batchSummary, error) {
+// checkClientRecords validates the decompressed records of a client's batch without allocating.
+func checkClientRecords(rest []byte, count int, baseTimestamp int64) (batchSummary, error) {
 	s := batchSummary{maxTimestamp: math.MinInt64, keyed: true}
 	for i := range count {
 		body, after, ok := cutRecord(rest)
@@ -84,7 +86,7 @@ func checkSection(rest []byte, count int, baseTimestamp int64) (batchSummary, er
 	return s, nil
 }
 
-// checkHeaders checks the end of a record, from its number of headers on.
+// checkHeaders validates the last part of a record, starting at its header count.
 func checkHeaders(data []byte) error {
 	p := recordParser{rest: data, ok: true}
 	count := p.count()

@@ -47,7 +47,7 @@ func TestHeaderLimitAppliesOnlyToNewBatches(t *testing.T) {
 		before := r.Allocated()
 		require.True(t, r.Next(&rec))
 		require.Len(t, rec.Headers, MaxHeaders+1)
-		require.Equal(t, (MaxHeaders+1)*headerBytes, r.Allocated()-before)
+		require.Equal(t, (MaxHeaders+1)*headerStructSize, r.Allocated()-before)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestValidateCorrectsMaxTimestamp(t *testing.T) {
 	b.Append(7, []byte("key"), nil, nil)
 	for _, stated := range []int64{-1, 9, 100} {
 		sent := slices.Clone(b.Build())
-		binary.BigEndian.PutUint64(sent[atMax:], uint64(stated))
+		binary.BigEndian.PutUint64(sent[atMaxTimestamp:], uint64(stated))
 		binary.BigEndian.PutUint32(sent[atCRC:], checksum(sent[atAttrs:]))
 		valid, keyed, err := l.Validate(t.Context(), sent, MaxInflatedBytes)
 		require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestValidateCorrectsMaxTimestamp(t *testing.T) {
 }
 
 func TestDecompressionWaitsForBudget(t *testing.T) {
-	large, small := singleRecord(Gzip, 2*smallInflated, 0), singleRecord(Gzip, 1000, 0)
+	large, small := singleRecord(Gzip, 2*maxSmallBatchBytes, 0), singleRecord(Gzip, 1000, 0)
 	for name, decode := range map[string]func(context.Context, *Log) error{
 		"validation": func(ctx context.Context, l *Log) error {
 			_, _, err := l.Validate(ctx, large, MaxInflatedBytes)
@@ -98,7 +98,7 @@ func TestDecompressionWaitsForBudget(t *testing.T) {
 			require.NoError(t, l.Roll())
 			_, err = l.Flush()
 			require.NoError(t, err)
-			budget := l.cfg.Memory.inflating.large
+			budget := l.cfg.Memory.inflateBudget.large
 			require.True(t, budget.TryAcquire(MaxInflatedBytes))
 			done := make(chan error, 1)
 			go func() { done <- decode(t.Context(), l) }()
@@ -120,7 +120,7 @@ func TestDecompressionWaitsForBudget(t *testing.T) {
 }
 
 func TestUnderstatedGzipSizeIsChargedInFull(t *testing.T) {
-	records := singleRecord(NoCompression, 2*smallInflated, 0)[BatchOverhead:]
+	records := singleRecord(NoCompression, 2*maxSmallBatchBytes, 0)[BatchOverhead:]
 	last := len(records) - 1
 	b := sealed(Gzip, 1, append(gzipped(t, records[:last]), gzipped(t, records[last:])...))
 	require.Equal(t, 1, b.InflatedSize())
@@ -128,7 +128,7 @@ func TestUnderstatedGzipSizeIsChargedInFull(t *testing.T) {
 	require.NoError(t, budget.withRecords(t.Context(), b, MaxInflatedBytes, func(got []byte) error {
 		calls++
 		require.True(t, bytes.Equal(records, got))
-		require.False(t, budget.large.TryAcquire(MaxInflatedBytes-smallInflated))
+		require.False(t, budget.large.TryAcquire(MaxInflatedBytes-maxSmallBatchBytes))
 		return nil
 	}))
 	require.Equal(t, 1, calls)
@@ -140,7 +140,7 @@ func FuzzInflatedSize(f *testing.F) {
 		f.Add(uint8(codec), []byte(singleRecord(codec, 500, 3)[BatchOverhead:]))
 	}
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
-		const limit = 2 * smallInflated
+		const limit = 2 * maxSmallBatchBytes
 		b := sealed(Compression(codec%5), 1, data)
 		want, wantErr := inflate(b.Compression(), data, limit)
 		err := newInflateBudget().withRecords(t.Context(), b, limit, func(got []byte) error {

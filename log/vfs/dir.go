@@ -7,14 +7,14 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// LockDir locks a directory. If the directory does not exist, LockDir first makes it durably.
-// If fsys is no [Locker], nothing is locked, and unlock does nothing.
+// LockDir locks a directory exclusively, after durably creating it if necessary. If fsys is not a
+// [Locker], nothing is locked and unlock does nothing.
 //
-// If a sync fails, the error matches [ErrFailed]. Then repeat the call only in a new process,
-// because this one could take lost names for durable.
+// If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
+// could mistake lost directory entries for durable ones.
 func LockDir(fsys FS, dir string) (unlock func() error, err error) {
-	made, _, err := fsutil.MissingDirs(fsys, dir)
-	if err == nil && len(made) > 0 {
+	missing, _, err := fsutil.MissingDirs(fsys, dir)
+	if err == nil && len(missing) > 0 {
 		err = MakeDir(fsys, dir)
 	}
 	if err != nil {
@@ -26,74 +26,74 @@ func LockDir(fsys FS, dir string) (unlock func() error, err error) {
 			return nil, err
 		}
 	}
-	if len(made) == 0 { // an earlier process may have made it, and died before the sync
-		if err := syncOld(fsys, dir); err != nil {
+	if len(missing) == 0 { // an earlier process may have created dir and crashed before the sync
+		if err := syncExistingDirEntry(fsys, dir); err != nil {
 			return nil, errors.Join(err, unlock())
 		}
 	}
 	return unlock, nil
 }
 
-// MakeDir durably makes a directory, and all missing directories above it. It begins with the
-// highest one, and syncs the name of each before it makes the next. If an earlier process has
-// died during MakeDir, at most one existing name is not synced. MakeDir syncs that one too.
+// MakeDir durably creates a directory and its missing ancestors. It works from the top down and
+// syncs each new entry before creating the next, so a crash leaves at most one unsynced entry,
+// which the next call to MakeDir syncs.
 //
-// If a sync fails, the error matches [ErrFailed]. Then repeat the call only in a new process,
-// because this one could take lost names for durable.
+// If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
+// could mistake lost directory entries for durable ones.
 func MakeDir(fsys FS, dir string) error {
-	made, there, err := fsutil.MissingDirs(fsys, dir)
+	missing, existing, err := fsutil.MissingDirs(fsys, dir)
 	if err != nil {
 		return err
 	}
-	if err := syncOld(fsys, there); err != nil {
+	if err := syncExistingDirEntry(fsys, existing); err != nil {
 		return err
 	}
-	for _, m := range made {
+	for _, m := range missing {
 		if err := fsys.MkdirAll(m); err != nil {
 			return err
 		}
-		if err := syncName(fsys, m); err != nil {
+		if err := syncDirEntry(fsys, m); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// syncName makes durable that there is a directory. The highest one always is there.
-func syncName(fsys FS, dir string) error {
-	up := filepath.Dir(dir)
-	if up == dir {
+// syncDirEntry makes the entry of dir in its parent durable. A root directory needs no sync.
+func syncDirEntry(fsys FS, dir string) error {
+	parent := filepath.Dir(dir)
+	if parent == dir {
 		return nil
 	}
-	return SyncDir(fsys, up)
+	return SyncDir(fsys, parent)
 }
 
-// syncOld is syncName of a directory that was there. If the directory above it cannot be
-// synced by this process, neither it nor an earlier one has made dir.
-func syncOld(fsys FS, dir string) error {
-	err := syncName(fsys, dir)
+// syncExistingDirEntry is like syncDirEntry for a directory that already existed. A parent that
+// cannot be synced is not an error, because no Samsa process can then have created dir.
+func syncExistingDirEntry(fsys FS, dir string) error {
+	err := syncDirEntry(fsys, dir)
 	if fsutil.CannotSyncDir(err) {
 		return nil
 	}
 	return err
 }
 
-// SyncDir makes the names in a directory durable. The error of a failed sync matches
-// [ErrFailed]. Then repeat the call only in a new process, because this one could take lost
-// names for durable.
+// SyncDir makes the entries of a directory durable. If the sync fails, the error matches
+// [ErrFailed]. Retry only in a new process, because this one could mistake lost directory entries
+// for durable ones.
 //
-// On most systems the sync needs a file descriptor. If the process has none left, SyncDir waits
-// for one, because most callers cannot undo their renames and removals.
+// On most systems the sync needs a file descriptor. If the process has none left, SyncDir waits for
+// one, because most callers cannot undo their renames and removals.
 func SyncDir(fsys FS, dir string) error {
 	return RetryTransient(func() error {
 		err := fsys.SyncDir(dir)
-		switch failed, synced := errors.AsType[*fsutil.SyncError](err); {
+		switch syncErr, isSyncErr := errors.AsType[*fsutil.SyncError](err); {
 		case fsutil.IsSyncUnsupported(err):
 			return &fsutil.SyncError{Err: &fsutil.SyncUnsupportedError{Dir: dir, Err: err}}
-		case synced:
-			return failed
+		case isSyncErr:
+			return syncErr
 		case err == nil, fsutil.IsResourceShortage(err):
-			return err // the directory was not even opened
+			return err // after a shortage the directory was not opened, so a retry is safe
 		}
 		return &fsutil.SyncError{Err: err}
 	})

@@ -21,27 +21,27 @@ var (
 	ErrLocked = errors.New("log: directory is locked")
 )
 
-// Transient reports whether err may pass by itself. Either the disk is full, or the process has
-// no file descriptor or no memory left. Nothing was written, and another attempt may succeed.
-// An error of a sync is never transient, because the disk may have lost what was to be synced.
+// Transient reports whether a retry may succeed after err, because the disk was full or the process
+// was out of file descriptors or memory. The error of a sync is never transient, because the
+// unsynced data may have been lost.
 func Transient(err error) bool {
 	return (isFull(err) || fsutil.IsResourceShortage(err)) && !errors.Is(err, ErrFailed)
 }
 
-// DiskFull reports whether err says that the disk is full. Such an error is [Transient].
+// DiskFull reports whether err means that the disk is full. Such an error is also [Transient].
 func DiskFull(err error) bool { return isFull(err) && !errors.Is(err, ErrFailed) }
 
-// Unreadable reports whether an error of an open or a read says that data on the disk is lost.
-// Either the bytes have changed, or the disk cannot read them.
+// Unreadable reports whether err, returned by an open or a read, means that stored data is lost
+// because it is corrupt or the disk cannot read it.
 func Unreadable(err error) bool {
 	return (errors.Is(err, ErrCorrupt) || fsutil.IsDataLoss(err)) && !errors.Is(err, ErrFailed)
 }
 
 func isFull(err error) bool { return errors.Is(err, ErrFull) || fsutil.IsNoSpace(err) }
 
-// RetryTransient calls step until its error is no longer [Transient], and returns that error. Use it
-// if half of the work is done, so that the rest cannot be refused. step must allow repeated
-// calls.
+// RetryTransient calls step, with exponential backoff of up to a second, until it returns nil or an
+// error that is not [Transient]. Use it for an operation that is partly done and cannot be rolled
+// back. step must be safe to repeat.
 func RetryTransient(step func() error) error {
 	for wait := time.Millisecond; ; wait = min(2*wait, time.Second) {
 		err := step()
@@ -52,10 +52,10 @@ func RetryTransient(step func() error) error {
 	}
 }
 
-// A LockedError names the process that has locked a directory. It matches [ErrLocked].
+// A LockedError identifies the holder of a directory lock. It matches [ErrLocked].
 type LockedError struct {
 	Dir    string
-	Holder string // text such as "process 4711 on host"; empty: not known
+	Holder string // such as "process 4711 on host", or empty if unknown
 }
 
 func (e *LockedError) Error() string {

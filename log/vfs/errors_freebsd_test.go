@@ -2,4 +2,4 @@ package vfs_test
 
 import "syscall"
 
-var systemErrors = []systemError{{syscall.Errno(97), lost}}
+var systemErrors = []systemError{{syscall.Errno(97), classDataLoss}}

@@ -2,4 +2,4 @@ package vfs_test
 
 import "syscall"
 
-var systemErrors = []systemError{{syscall.EUCLEAN, lost}, {syscall.ENODATA, lost}, {syscall.EAGAIN, other}}
+var systemErrors = []systemError{{syscall.EUCLEAN, classDataLoss}, {syscall.ENODATA, classDataLoss}, {syscall.EAGAIN, classOther}}

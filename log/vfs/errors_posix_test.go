@@ -2,4 +2,4 @@
 
 package vfs_test
 
-var systemErrors []systemError // POSIX names all that count here
+var systemErrors []systemError // this system has only the POSIX errors

@@ -14,55 +14,55 @@ import (
 	"github.com/samsalog/samsa/log/vfs"
 )
 
-// What an error of the system says.
-type meaning int
+// An errorClass is the expected classification of a system error.
+type errorClass int
 
 const (
-	full  meaning = iota // the disk has no room
-	short                // the process has no descriptor or no memory left
-	lost                 // the disk has lost what was there
-	other                // anything else
+	classFull     errorClass = iota // the disk is full
+	classShortage                   // the process is out of file descriptors or memory
+	classDataLoss                   // stored data is unreadable
+	classOther                      // anything else
 )
 
-// A systemError is an error that this system returns. The table of each system is in its own
-// file errno_*_test.go.
+// A systemError is a test case: an error and its class. The cases that are specific to one
+// operating system are in errors_*_test.go.
 type systemError struct {
-	err  error
-	says meaning
+	err   error
+	class errorClass
 }
 
 var posixErrors = []systemError{
-	{syscall.ENOSPC, full}, {syscall.EDQUOT, full},
-	{syscall.EMFILE, short}, {syscall.ENFILE, short}, {syscall.ENOMEM, short},
-	{syscall.EIO, lost}, {syscall.EBADMSG, lost}, {syscall.ESTALE, lost},
-	{syscall.EROFS, other}, {syscall.EACCES, other}, {syscall.ENOENT, other}, {syscall.EFBIG, other},
+	{syscall.ENOSPC, classFull}, {syscall.EDQUOT, classFull},
+	{syscall.EMFILE, classShortage}, {syscall.ENFILE, classShortage}, {syscall.ENOMEM, classShortage},
+	{syscall.EIO, classDataLoss}, {syscall.EBADMSG, classDataLoss}, {syscall.ESTALE, classDataLoss},
+	{syscall.EROFS, classOther}, {syscall.EACCES, classOther}, {syscall.ENOENT, classOther}, {syscall.EFBIG, classOther},
 }
 
-// The disk returns each error of the system from each kind of call.
-func TestWhatTheErrorsOfADiskSay(t *testing.T) {
+// Each system error is injected into each kind of file operation.
+func TestSystemErrorsAreClassified(t *testing.T) {
 	for _, e := range append(posixErrors, systemErrors...) {
 		t.Run(fmt.Sprint(e.err), func(t *testing.T) {
 			disk := logtest.NewDisk(vfs.NewMemFS())
 			require.NoError(t, vfs.MakeDir(disk, "d"))
-			judge := func(err error, transient, noRoom, unreadable bool) {
+			requireClass := func(err error, transient, diskFull, unreadable bool) {
 				t.Helper()
 				require.ErrorIs(t, err, e.err)
-				require.Equal(t, []bool{transient, noRoom, unreadable},
+				require.Equal(t, []bool{transient, diskFull, unreadable},
 					[]bool{vfs.Transient(err), vfs.DiskFull(err), vfs.Unreadable(err)}, "%v", err)
 			}
 			for _, op := range []logtest.Op{logtest.Create, logtest.Write, logtest.Rename} {
 				disk.FailNth(op, 1, e.err)
-				judge(log.WriteFile(disk, "d/x", 1, 1, nil), e.says == full || e.says == short, e.says == full, e.says == lost)
+				requireClass(log.WriteFile(disk, "d/x", 1, 1, nil), e.class == classFull || e.class == classShortage, e.class == classFull, e.class == classDataLoss)
 			}
 			disk.FailNth(logtest.Open, 1, e.err)
 			_, err := log.ReadFile(disk, "d/x", 1, 1)
-			judge(err, e.says == full || e.says == short, e.says == full, e.says == lost)
+			requireClass(err, e.class == classFull || e.class == classShortage, e.class == classFull, e.class == classDataLoss)
 
-			// Nobody knows what a failed sync has written.
+			// A failed sync is a disk failure, whatever its cause.
 			disk.FailNth(logtest.Sync, 1, e.err)
 			err = log.WriteFile(disk, "d/x", 1, 1, nil)
 			require.ErrorIs(t, err, vfs.ErrFailed)
-			judge(err, false, false, false)
+			requireClass(err, false, false, false)
 		})
 	}
 	require.False(t, vfs.Transient(nil) || vfs.DiskFull(nil) || vfs.Unreadable(nil))
@@ -70,9 +70,9 @@ func TestWhatTheErrorsOfADiskSay(t *testing.T) {
 	require.True(t, vfs.Unreadable(fmt.Errorf("read: %w", &log.CorruptError{})))
 }
 
-// Files were renamed or removed before the process ran out of descriptors: the names of the
-// others become durable once it has some again.
-func TestADirectoryIsSyncedOnceThereAreDescriptors(t *testing.T) {
+// SyncDir retries while the process is out of file descriptors, so that earlier changes to the
+// directory still become durable.
+func TestSyncDirWaitsForFileDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(vfs.NewMemFS())
 		require.NoError(t, vfs.MakeDir(disk, "d"))
@@ -90,13 +90,13 @@ func TestADirectoryIsSyncedOnceThereAreDescriptors(t *testing.T) {
 	})
 }
 
-// Some network file systems cannot sync a directory. The error says what to do.
-func TestAFileSystemThatCannotSyncDirectories(t *testing.T) {
+// Some network file systems cannot sync a directory. The error must name the remedy.
+func TestUnsupportedDirectorySyncIsExplained(t *testing.T) {
 	disk := logtest.NewDisk(vfs.NewMemFS())
 	require.NoError(t, vfs.MakeDir(disk, "mnt"))
 	disk.Inject(logtest.Fault{Op: logtest.SyncDir, Every: 1, Err: syscall.EINVAL})
 	unlock, err := vfs.LockDir(disk, "mnt")
-	require.NoError(t, err, "that a directory which was there stays is not this process's doing")
+	require.NoError(t, err, "an existing directory need not be syncable")
 	require.NoError(t, unlock())
 	err = log.WriteFile(disk, "mnt/x", 1, 1, nil)
 	require.ErrorIs(t, err, vfs.ErrFailed)

@@ -3,10 +3,10 @@ package vfs_test
 import "syscall"
 
 var systemErrors = []systemError{
-	{syscall.Errno(39), full}, {syscall.Errno(112), full}, {syscall.Errno(1295), full},
-	{syscall.Errno(4), short}, {syscall.Errno(8), short}, {syscall.Errno(14), short}, {syscall.Errno(32), short},
-	{syscall.Errno(1450), short}, {syscall.Errno(1455), short},
-	{syscall.Errno(23), lost}, {syscall.Errno(27), lost}, {syscall.Errno(30), lost}, {syscall.Errno(323), lost},
-	{syscall.Errno(483), lost}, {syscall.Errno(1117), lost}, {syscall.Errno(1392), lost}, {syscall.Errno(1393), lost},
-	{syscall.ERROR_ACCESS_DENIED, other}, {syscall.ERROR_PATH_NOT_FOUND, other},
+	{syscall.Errno(39), classFull}, {syscall.Errno(112), classFull}, {syscall.Errno(1295), classFull},
+	{syscall.Errno(4), classShortage}, {syscall.Errno(8), classShortage}, {syscall.Errno(14), classShortage}, {syscall.Errno(32), classShortage},
+	{syscall.Errno(1450), classShortage}, {syscall.Errno(1455), classShortage},
+	{syscall.Errno(23), classDataLoss}, {syscall.Errno(27), classDataLoss}, {syscall.Errno(30), classDataLoss}, {syscall.Errno(323), classDataLoss},
+	{syscall.Errno(483), classDataLoss}, {syscall.Errno(1117), classDataLoss}, {syscall.Errno(1392), classDataLoss}, {syscall.Errno(1393), classDataLoss},
+	{syscall.ERROR_ACCESS_DENIED, classOther}, {syscall.ERROR_PATH_NOT_FOUND, classOther},
 }

@@ -2,10 +2,10 @@ package vfs
 
 import "syscall"
 
-// roomOf returns the free bytes. Linux counts blocks in units of f_frsize. f_bsize is the
-// size of a good transfer, which may be much more. A file system of before Linux 2.6 leaves
-// f_frsize 0.
-func roomOf(st *syscall.Statfs_t) int64 {
+// freeBytes returns the space available to this process. Linux counts blocks in units of f_frsize,
+// while f_bsize is the preferred transfer size and may be much larger. Before Linux 2.6, f_frsize
+// is 0.
+func freeBytes(st *syscall.Statfs_t) int64 {
 	unit := int64(st.Frsize) //nolint:unconvert // other processors have other types
 	if unit == 0 {
 		unit = int64(st.Bsize) //nolint:unconvert // as above

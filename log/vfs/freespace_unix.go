@@ -13,7 +13,7 @@ func (osFS) Room(dir string) (int64, error) {
 	for {
 		switch err := syscall.Statfs(dir, &st); err {
 		case nil:
-			return roomOf(&st), nil
+			return freeBytes(&st), nil
 		case syscall.EINTR:
 		default:
 			return 0, &os.PathError{Op: "statfs", Path: dir, Err: err}

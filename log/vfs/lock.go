@@ -12,22 +12,22 @@ import (
 	"sync"
 )
 
-// The operating system keeps the lock of a directory on the file "lock" in it, and releases the
-// lock when the process ends. The file has a line for people that names the holder. Without a
-// holder it is empty, unless the last holder was killed. It is never removed, because two
-// processes could then each lock a different file of that name.
+// A directory is locked with an operating system lock on the file "lock" in it, which is released
+// when the process exits. The file holds a human-readable line that names the holder. It is empty
+// while unlocked, unless the last holder was killed. It is never removed, because two processes
+// could then lock different files of the same name.
 const (
-	lockFile    = "lock"
-	maxLockFile = 512 // bytes of it that are read
+	lockFileName    = "lock"
+	maxLockFileSize = 512 // maximum number of bytes read from the file
 )
 
-// locked keeps the files of all locks reachable. Otherwise the garbage collector would close
-// the file of a caller that does not keep its unlock, and that would release the lock.
-var locked sync.Map // *os.File: struct{}
+// heldLockFiles keeps the files of all held locks reachable. Otherwise, if a caller dropped its
+// unlock function, the garbage collector would close the file and so release the lock.
+var heldLockFiles sync.Map // set of *os.File
 
 // Lock implements [Locker].
 func (osFS) Lock(dir string) (unlock func() error, err error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, lockFileName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -39,18 +39,18 @@ func (osFS) Lock(dir string) (unlock func() error, err error) {
 		return nil, errors.Join(&LockedError{Dir: dir, Holder: readHolder(f)}, f.Close())
 	}
 	writeHolder(f)
-	locked.Store(f, struct{}{})
+	heldLockFiles.Store(f, struct{}{})
 	return sync.OnceValue(func() error {
-		locked.Delete(f)
-		_ = f.Truncate(0) // as writeHolder
-		// Closing would do, but for a process that is being started at this moment and
-		// has a copy of the file until it runs its program.
-		return errors.Join(freeLock(f), f.Close())
+		heldLockFiles.Delete(f)
+		_ = f.Truncate(0) // best effort, as in writeHolder
+		// Closing alone is not enough: a child process that is being started shares the descriptor
+		// until it calls exec.
+		return errors.Join(releaseLock(f), f.Close())
 	}), nil
 }
 
-// writeHolder writes which process holds the lock. It ignores errors, such as those of a full
-// disk, because the lock works without that line.
+// writeHolder records which process holds the lock. It ignores errors, such as a full disk, because
+// the lock works without this line.
 func writeHolder(f *os.File) {
 	holder := fmt.Sprintf("process %d", os.Getpid())
 	if host, err := os.Hostname(); err == nil {
@@ -61,9 +61,9 @@ func writeHolder(f *os.File) {
 	}
 }
 
-// readHolder returns what the holder has written, or nothing if it has not yet.
+// readHolder returns the line that the holder wrote, or "" if it has not written one yet.
 func readHolder(f *os.File) string {
-	b, _ := io.ReadAll(io.NewSectionReader(f, 0, maxLockFile))
+	b, _ := io.ReadAll(io.NewSectionReader(f, 0, maxLockFileSize))
 	line, _, _ := strings.Cut(string(b), "\n")
 	return strings.TrimSpace(line)
 }

@@ -18,24 +18,24 @@ import (
 	"github.com/samsalog/samsa/log/vfs"
 )
 
-// syncedDirs notes which directories were synced.
-type syncedDirs struct {
+// A syncRecorder records the directories that are synced.
+type syncRecorder struct {
 	vfs.FS
 	dirs []string
 }
 
-func (s *syncedDirs) SyncDir(dir string) error {
+func (s *syncRecorder) SyncDir(dir string) error {
 	s.dirs = append(s.dirs, filepath.ToSlash(dir))
 	return s.FS.SyncDir(dir)
 }
 
-func TestLockDirMakesTheDirectoryDurably(t *testing.T) {
-	fsys := &syncedDirs{FS: vfs.NewMemFS()} // no Locker
+func TestLockDirCreatesDirectoryDurably(t *testing.T) {
+	fsys := &syncRecorder{FS: vfs.NewMemFS()} // the wrapper hides Lock
 	require.NoError(t, fsys.MkdirAll("a"))
-	for _, synced := range [][]string{{".", "a", "a/b"}, {"a/b"}} { // whoever made it may have died before
+	for _, synced := range [][]string{{".", "a", "a/b"}, {"a/b"}} { // the second call syncs in case the creator crashed
 		fsys.dirs = nil
 		unlock, err := vfs.LockDir(fsys, "a/b/c")
-		require.NoError(t, err, "nothing is locked")
+		require.NoError(t, err, "an FS without locks is not an error")
 		names, err := fsys.ReadDir("a/b/c")
 		require.NoError(t, err)
 		require.Empty(t, names)
@@ -44,21 +44,21 @@ func TestLockDirMakesTheDirectoryDurably(t *testing.T) {
 	}
 }
 
-func TestLockDirFailsWithTheDisk(t *testing.T) {
+func TestLockDirReturnsDiskErrors(t *testing.T) {
 	broken := fmt.Errorf("broken")
 	for _, op := range []logtest.Op{logtest.Read, logtest.Mkdir, logtest.SyncDir, logtest.Lock} {
 		disk := logtest.NewDisk(vfs.NewMemFS())
 		disk.FailNth(op, 1, broken)
 		_, err := vfs.LockDir(disk, "a/b")
 		require.ErrorIs(t, err, broken, "%b", op)
-		require.Equal(t, op == logtest.SyncDir, errors.Is(err, vfs.ErrFailed), "what was not synced once may never be")
+		require.Equal(t, op == logtest.SyncDir, errors.Is(err, vfs.ErrFailed), "only a failed sync is permanent")
 		unlock, err := vfs.LockDir(disk, "a/b")
 		require.NoError(t, err)
 		require.NoError(t, unlock())
 	}
 }
 
-// osLocker returns the system's disk, which on some systems locks nothing.
+// osLocker returns the OS file system, or skips the test if it does not support locks.
 func osLocker(t *testing.T) vfs.FS {
 	if _, ok := vfs.OS().(vfs.Locker); !ok {
 		t.Skip("no locks on " + runtime.GOOS)
@@ -66,7 +66,7 @@ func osLocker(t *testing.T) vfs.FS {
 	return vfs.OS()
 }
 
-func TestTheLockFileNamesTheHolder(t *testing.T) {
+func TestLockFileNamesHolder(t *testing.T) {
 	fsys, dir := osLocker(t), filepath.Join(t.TempDir(), "a", "b")
 	unlock, err := vfs.LockDir(fsys, dir)
 	require.NoError(t, err)
@@ -84,13 +84,13 @@ func TestTheLockFileNamesTheHolder(t *testing.T) {
 	}
 	require.NoError(t, unlock())
 	left, err := os.Stat(name)
-	require.NoError(t, err, "it stays")
+	require.NoError(t, err, "the lock file is not removed")
 	require.True(t, os.SameFile(info, left))
-	require.Zero(t, left.Size(), "and names nobody")
+	require.Zero(t, left.Size(), "the lock file is emptied")
 }
 
-// A holder that nobody is named by is one that has just come.
-func TestALockedDirectoryWhoseHolderIsNotKnown(t *testing.T) {
+// The lock file is empty between a holder's taking the lock and writing its name.
+func TestLockedErrorWithUnknownHolder(t *testing.T) {
 	fsys, dir := osLocker(t), t.TempDir()
 	unlock, err := vfs.LockDir(fsys, dir)
 	require.NoError(t, err)
@@ -100,8 +100,8 @@ func TestALockedDirectoryWhoseHolderIsNotKnown(t *testing.T) {
 	require.NoError(t, unlock())
 }
 
-// holderEnv makes the test binary a process that locks the directory it names, and
-// keeps no unlock: the collector closes files that nobody refers to.
+// holderEnv makes the test binary lock the named directory instead of running tests. It drops the
+// unlock function and runs the garbage collector, which must not release the lock.
 const holderEnv = "SAMSA_TEST_LOCK_DIR"
 
 func TestMain(m *testing.M) {
@@ -112,14 +112,15 @@ func TestMain(m *testing.M) {
 			runtime.Gosched()
 		}
 		fmt.Println("locked:", err)
-		_, _ = io.Copy(io.Discard, os.Stdin) // until it is killed, or the test is gone
+		_, _ = io.Copy(io.Discard, os.Stdin) // wait until this process is killed or the parent exits
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// otherProcess starts a process that locks dir, and returns what came of it.
-func otherProcess(t *testing.T, dir string) (*exec.Cmd, string) {
+// lockInSubprocess starts a process that tries to lock dir, and returns it with the error that it
+// printed.
+func lockInSubprocess(t *testing.T, dir string) (*exec.Cmd, string) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.Command(self)
@@ -133,27 +134,27 @@ func otherProcess(t *testing.T, dir string) (*exec.Cmd, string) {
 		_ = in.Close()
 		_ = cmd.Wait()
 	})
-	said, err := bufio.NewReader(out).ReadString('\n')
+	output, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
-	return cmd, strings.TrimSpace(strings.TrimPrefix(said, "locked: "))
+	return cmd, strings.TrimSpace(strings.TrimPrefix(output, "locked: "))
 }
 
-func TestALockEndsWithItsProcess(t *testing.T) {
+func TestLockIsReleasedWhenProcessExits(t *testing.T) {
 	fsys, dir := osLocker(t), t.TempDir()
-	other, said := otherProcess(t, dir)
-	require.Equal(t, "<nil>", said)
+	other, output := lockInSubprocess(t, dir)
+	require.Equal(t, "<nil>", output)
 	_, err := vfs.LockDir(fsys, dir)
 	require.ErrorIs(t, err, vfs.ErrLocked)
 	require.ErrorContains(t, err, fmt.Sprintf("process %d", other.Process.Pid))
 
 	require.NoError(t, other.Process.Kill())
-	_ = other.Wait() // it was killed
+	_ = other.Wait() // the error only reports the kill
 	unlock, err := vfs.LockDir(fsys, dir)
 	require.NoError(t, err)
 
-	_, said = otherProcess(t, dir)
-	require.Contains(t, said, fmt.Sprintf("is locked by process %d", os.Getpid()), "not by the one that was killed")
+	_, output = lockInSubprocess(t, dir)
+	require.Contains(t, output, fmt.Sprintf("is locked by process %d", os.Getpid()), "the killed holder is not named")
 	require.NoError(t, unlock())
-	_, said = otherProcess(t, dir)
-	require.Equal(t, "<nil>", said)
+	_, output = lockInSubprocess(t, dir)
+	require.Equal(t, "<nil>", output)
 }

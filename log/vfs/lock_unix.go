@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// tryLock locks an open file, against all other open ones of its name, in this
-// process too. It returns false if one of them has the lock.
+// tryLock takes an exclusive lock on f. It returns false if another open file, in any process
+// including this one, holds the lock.
 func tryLock(f *os.File) (bool, error) {
 	err := flock(f, syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -18,7 +18,7 @@ func tryLock(f *os.File) (bool, error) {
 	return err == nil, err
 }
 
-func freeLock(f *os.File) error { return flock(f, syscall.LOCK_UN) }
+func releaseLock(f *os.File) error { return flock(f, syscall.LOCK_UN) }
 
 func flock(f *os.File, how int) error {
 	for {

@@ -19,12 +19,12 @@ const (
 	errorLockViolation  = syscall.Errno(33)
 )
 
-// lockRange is the one byte that is locked. Others cannot read what is locked, so
-// it lies far behind the text of the file.
+// lockRange returns the position of the single byte that is locked. Other processes cannot read
+// locked bytes, so it lies far beyond the file's contents.
 func lockRange() *syscall.Overlapped { return &syscall.Overlapped{OffsetHigh: 1 << 30} }
 
-// tryLock locks an open file, against all other open ones of its name, in this
-// process too. It returns false if one of them has the lock.
+// tryLock takes an exclusive lock on f. It returns false if another open file, in any process
+// including this one, holds the lock.
 func tryLock(f *os.File) (bool, error) {
 	if err := lockFileEx.Find(); err != nil {
 		return false, err
@@ -39,7 +39,7 @@ func tryLock(f *os.File) (bool, error) {
 	return false, err
 }
 
-func freeLock(f *os.File) error {
+func releaseLock(f *os.File) error {
 	ok, _, err := unlockFileEx.Call(f.Fd(), 0, 1, 0, uintptr(unsafe.Pointer(lockRange())))
 	if ok != 0 {
 		return nil

@@ -13,23 +13,23 @@ import (
 	"sync/atomic"
 )
 
-// A MemFS is a disk in memory. Its files exist as long as the MemFS does. A log can be closed
-// and opened again, but does not survive the process. Syncs are free, and nothing is lost in a
-// crash. A MemFS is a [SpaceReporter]: see [NewLimitedMemFS].
+// A MemFS is an in-memory [FS], which also implements [Locker] and [SpaceReporter]. A log on it can
+// be closed and reopened, but does not survive the process. Syncs do nothing, and crashes are not
+// simulated. See [NewLimitedMemFS] for a MemFS with a capacity.
 type MemFS struct {
-	mu    sync.Mutex // guards all below; file contents have locks of their own
+	mu    sync.Mutex // guards dirs and locks; each file has a lock for its contents
 	dirs  map[string]memDir
-	locks map[string]bool // directories
+	locks map[string]bool // set of locked directories
 
-	limit int64        // of used; see Room
-	used  atomic.Int64 // bytes of the pages of all files that have a name
+	limit int64        // capacity that Room reports against
+	used  atomic.Int64 // bytes allocated by all files that have not been removed
 }
 
-// A memDir has the files of one directory, by name. The file of a directory in it is nil. There is no
-// map of all files, because it would be large, and each new file would have to find its place there.
+// A memDir maps the names in a directory to their files, or to nil for subdirectories. Inserting
+// into a map per directory is faster than into one large map of all paths.
 type memDir map[string]*memFile
 
-// NewMemFS returns an empty disk.
+// NewMemFS returns an empty MemFS without a size limit.
 func NewMemFS() *MemFS {
 	return &MemFS{
 		dirs:  map[string]memDir{".": {}, string(filepath.Separator): {}},
@@ -44,15 +44,15 @@ func memError(op, name string, err error) error {
 
 var errNotEmpty = errors.New("directory not empty")
 
-// splitPath returns the directory of a clean path, and the name there.
+// splitPath splits a cleaned path into its directory and base name.
 func splitPath(path string) (dir, name string) {
 	if i := strings.LastIndexByte(path, filepath.Separator); i > len(filepath.VolumeName(path)) {
-		return path[:i], path[i+1:] // as below, in less time
+		return path[:i], path[i+1:] // fast path with the same result
 	}
 	return filepath.Dir(path), filepath.Base(path)
 }
 
-// file returns the file with a clean path, or nil; m.mu is held.
+// file returns the file at a cleaned path, or nil. m.mu must be held.
 func (m *MemFS) file(path string) *memFile {
 	dir, name := splitPath(path)
 	return m.dirs[dir][name]
@@ -84,7 +84,7 @@ func (m *MemFS) Create(name string) (File, error) {
 	}
 	f := dir[base]
 	if f == nil {
-		f = &memFile{used: &m.used}
+		f = &memFile{fsUsed: &m.used}
 		dir[base] = f
 	}
 	f.truncate(0)
@@ -107,13 +107,13 @@ func (m *MemFS) Replace(name string, b []byte) error {
 		return memError("create", name, fs.ErrExist)
 	}
 	if old := dir[base]; old != nil {
-		old.unname()
+		old.unlink()
 	}
-	f := &memFile{used: &m.used, size: int64(len(b))}
-	for page := range slices.Chunk(b, memPage) {
+	f := &memFile{fsUsed: &m.used, size: int64(len(b))}
+	for page := range slices.Chunk(b, memPageSize) {
 		f.pages = append(f.pages, page)
 	}
-	f.hold(len(b))
+	f.charge(len(b))
 	dir[base] = f
 	return nil
 }
@@ -133,7 +133,7 @@ func (m *MemFS) Rename(from, to string) error {
 		return memError("rename", to, fs.ErrExist)
 	}
 	if old := dir[toName]; old != nil && old != f {
-		old.unname()
+		old.unlink()
 	}
 	delete(m.dirs[fromDir], fromName)
 	dir[toName] = f
@@ -154,7 +154,7 @@ func (m *MemFS) Remove(name string) error {
 	case len(dir) > 0:
 		return memError("remove", name, errNotEmpty)
 	case f != nil:
-		f.unname()
+		f.unlink()
 	}
 	delete(m.dirs, path)
 	delete(m.dirs[parent], base)
@@ -171,14 +171,14 @@ func (m *MemFS) MkdirAll(dir string) error {
 			return memError("mkdir", dir, fs.ErrExist)
 		}
 		if p == filepath.Dir(p) {
-			break // a volume
+			break // reached the root of a volume
 		}
 	}
 	m.mkdir(path)
 	return nil
 }
 
-// mkdir makes a directory and those above it, unless they exist; m.mu is held.
+// mkdir creates a directory and its missing ancestors. m.mu must be held.
 func (m *MemFS) mkdir(path string) {
 	if m.dirs[path] != nil {
 		return
@@ -217,7 +217,7 @@ func (m *MemFS) SyncDir(dir string) error {
 	return nil
 }
 
-// Lock implements [Locker]. It keeps out other users of the same MemFS.
+// Lock implements [Locker]. It excludes other users of the same MemFS.
 func (m *MemFS) Lock(dir string) (unlock func() error, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -237,41 +237,41 @@ func (m *MemFS) Lock(dir string) (unlock func() error, err error) {
 	}), nil
 }
 
-// memPage is the unit in which files grow. The first page begins small, so that
-// a small file is.
+// Files grow in pages of memPageSize bytes. To keep small files small, the first page starts at
+// minFirstPageSize and doubles as needed.
 const (
-	memPage  = 256 << 10
-	memFirst = 128
+	memPageSize      = 256 << 10
+	minFirstPageSize = 128
 )
 
-// A memFile is the contents of a file: pages, of which one that was never
-// written is nil, and the first may be short. Both stand for zeros.
+// A memFile holds the contents of a file as a list of pages. A page may be nil or short, in which
+// case its missing bytes read as zeros.
 type memFile struct {
-	mu    sync.RWMutex // guards all below
-	pages [][]byte
-	size  int64
-	held  int64         // bytes of the pages
-	used  *atomic.Int64 // held counts there; nil: the file has no name any more
+	mu        sync.RWMutex // guards the fields below
+	pages     [][]byte
+	size      int64
+	allocated int64         // total size of the pages
+	fsUsed    *atomic.Int64 // points to MemFS.used, or nil once the file is unlinked
 }
 
-// hold counts n bytes more; f.mu is held.
-func (f *memFile) hold(n int) {
-	f.held += int64(n)
-	if f.used != nil {
-		f.used.Add(int64(n))
+// charge adds n bytes to the file's memory usage. f.mu must be held.
+func (f *memFile) charge(n int) {
+	f.allocated += int64(n)
+	if f.fsUsed != nil {
+		f.fsUsed.Add(int64(n))
 	}
 }
 
-// unname uncounts a file that has lost its name.
-func (f *memFile) unname() {
+// unlink stops counting a removed or replaced file against its MemFS. Open handles remain usable.
+func (f *memFile) unlink() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.used.Add(-f.held)
-	f.used = nil
+	f.fsUsed.Add(-f.allocated)
+	f.fsUsed = nil
 }
 
-// put writes p into page i, from at on; f.mu is held.
-func (f *memFile) put(i int64, at int, p []byte) {
+// writePage writes p into page i at position at. f.mu must be held.
+func (f *memFile) writePage(i int64, at int, p []byte) {
 	for int64(len(f.pages)) <= i {
 		f.pages = append(f.pages, nil)
 	}
@@ -280,19 +280,19 @@ func (f *memFile) put(i int64, at int, p []byte) {
 	case n <= len(old):
 		copy(old[at:], p)
 		return
-	case len(p) == memPage:
-		f.hold(memPage - len(old))
-		f.pages[i] = slices.Clone(p) // memory that is filled at once is not cleared first
+	case len(p) == memPageSize:
+		f.charge(memPageSize - len(old))
+		f.pages[i] = slices.Clone(p) // unlike make, Clone does not zero the memory first
 		return
 	}
-	size := memPage
+	size := memPageSize
 	if i == 0 {
-		size = memFirst
+		size = minFirstPageSize
 		for size < n {
 			size *= 2
 		}
 	}
-	f.hold(size - len(old))
+	f.charge(size - len(old))
 	grown := make([]byte, size)
 	copy(grown, old)
 	copy(grown[at:], p)
@@ -301,14 +301,14 @@ func (f *memFile) put(i int64, at int, p []byte) {
 
 func (f *memFile) writeAt(p []byte, off int64) {
 	if len(p) == 0 {
-		return // nothing was written there, so that the file ends where it did
+		return // an empty write does not extend the file
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for len(p) > 0 {
-		i, at := off/memPage, int(off%memPage)
-		n := min(len(p), memPage-at)
-		f.put(i, at, p[:n])
+		i, at := off/memPageSize, int(off%memPageSize)
+		n := min(len(p), memPageSize-at)
+		f.writePage(i, at, p[:n])
 		p, off = p[n:], off+int64(n)
 	}
 	f.size = max(f.size, off)
@@ -322,8 +322,8 @@ func (f *memFile) readAt(p []byte, off int64) int {
 	}
 	p = p[:min(int64(len(p)), f.size-off)]
 	for rest := p; len(rest) > 0; {
-		i, at := off/memPage, int(off%memPage)
-		part := rest[:min(len(rest), memPage-at)]
+		i, at := off/memPageSize, int(off%memPageSize)
+		part := rest[:min(len(rest), memPageSize-at)]
 		n := 0
 		if i < int64(len(f.pages)) && at < len(f.pages[i]) {
 			n = copy(part, f.pages[i][at:])
@@ -334,20 +334,21 @@ func (f *memFile) readAt(p []byte, off int64) int {
 	return len(p)
 }
 
-// truncate drops what lies behind size, so that growing again finds zeros.
+// truncate sets the size and discards the data beyond it, so that growing the file again yields
+// zeros.
 func (f *memFile) truncate(size int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.size = size
-	full := (size + memPage - 1) / memPage
+	full := (size + memPageSize - 1) / memPageSize
 	if int64(len(f.pages)) > full {
 		for _, p := range f.pages[full:] {
-			f.hold(-len(p))
+			f.charge(-len(p))
 		}
 		clear(f.pages[full:])
 		f.pages = f.pages[:full]
 	}
-	if at := int(size % memPage); at > 0 && int64(len(f.pages)) == full && at < len(f.pages[full-1]) {
+	if at := int(size % memPageSize); at > 0 && int64(len(f.pages)) == full && at < len(f.pages[full-1]) {
 		clear(f.pages[full-1][at:])
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/log/vfs"
 )
 
-// A file in memory is made of pages, of which some are written as a whole, some bit by
-// bit, and some never. It reads as one piece.
-func TestAFileInMemoryHoldsWhatWasWritten(t *testing.T) {
+// Random writes and truncations leave pages that are fully written, partly written or absent. The
+// file must always read back like a flat byte slice.
+func TestMemFSFileMatchesByteArray(t *testing.T) {
 	eachSeed(t, 3, func(t *testing.T, seed int64) {
 		rng := rand.New(rand.NewSource(seed))
 		f, err := vfs.NewMemFS().Create("file")
@@ -41,7 +41,7 @@ func TestAFileInMemoryHoldsWhatWasWritten(t *testing.T) {
 				require.NoError(t, err)
 				resize(max(len(want), at+len(p)))
 				copy(want[at:], p)
-				clear(p) // the file has a copy
+				clear(p) // the file must not alias p
 			}
 			got := make([]byte, len(want))
 			if len(got) > 0 {
@@ -53,7 +53,7 @@ func TestAFileInMemoryHoldsWhatWasWritten(t *testing.T) {
 	})
 }
 
-func TestADirectoryInMemoryListsWhatItHas(t *testing.T) {
+func TestMemFSDirectoryOperations(t *testing.T) {
 	fsys := vfs.NewMemFS()
 	list := func(dir string) []string {
 		names, err := fsys.ReadDir(dir)
@@ -89,15 +89,15 @@ var (
 	firstFlag = flag.Int64("log.first", 0, "the first seed of each random test, as it was printed by one that failed; 0: the time")
 )
 
-// eachSeed runs a random test for some seeds, which name the subtests. What fails
-// is run again with -log.first and the seed.
-func eachSeed(t *testing.T, usual int, run func(t *testing.T, seed int64)) {
+// eachSeed runs a randomized test once per seed, in subtests named after the seeds. To reproduce a
+// failure, pass its seed as -log.first.
+func eachSeed(t *testing.T, defaultSeeds int, run func(t *testing.T, seed int64)) {
 	first, n := *firstFlag, *seedsFlag
 	if first == 0 {
 		first = time.Now().UnixNano()
 	}
 	if n == 0 {
-		n = usual
+		n = defaultSeeds
 	}
 	for i := range int64(n) {
 		seed := first + i

@@ -9,25 +9,24 @@ import (
 	"strings"
 )
 
-// memoryShare is the part of the process's memory that a MemFS may take by default. The garbage
-// collector may let the heap grow to twice of what is in use, and the program needs memory too.
-const memoryShare = 4
+// memoryDivisor determines a MemFS's default share of the process's memory. The garbage collector
+// may let the heap grow to twice the live data, and the rest of the program needs memory too.
+const memoryDivisor = 4
 
-// unknownMemory is assumed where the system does not say how much memory the process may use.
-const unknownMemory = 4 << 30
+// fallbackProcessMemory is assumed if the process's memory limit cannot be determined.
+const fallbackProcessMemory = 4 << 30
 
-// NewLimitedMemFS returns an empty disk with room for so many bytes. It does not refuse writes
-// itself. It tells a [Space] how much room is left, and logs that share the Space refuse records
-// when there is too little.
+// NewLimitedMemFS returns an empty MemFS with a capacity of the given number of bytes. The MemFS
+// does not reject writes itself. It reports its free space through [MemFS.Room], and logs that
+// share a log.Space reject appends when too little is left.
 //
-// If bytes is 0, the disk has a quarter of the memory that this process may use. That is the
-// least of GOMEMLIMIT, the limits of its control groups, and the machine's memory. Only Linux
-// tells the last two. On other systems the process counts as one that may use 4 GiB, unless
-// GOMEMLIMIT is set.
+// If bytes is 0, the capacity is a quarter of the memory available to the process, which is the
+// minimum of GOMEMLIMIT, the cgroup limits and the machine's memory. The last two are known only on
+// Linux. On other systems, 4 GiB is assumed unless GOMEMLIMIT is set.
 func NewLimitedMemFS(bytes int64) *MemFS {
 	m := NewMemFS()
 	if m.limit = bytes; bytes <= 0 {
-		m.limit = processMemory(readText, debug.SetMemoryLimit(-1)) / memoryShare
+		m.limit = processMemory(readText, debug.SetMemoryLimit(-1)) / memoryDivisor
 	}
 	return m
 }
@@ -40,40 +39,40 @@ func (m *MemFS) Room(string) (int64, error) {
 	return max(m.limit-m.used.Load(), 0), nil
 }
 
-// Used returns how many bytes of memory the files take.
+// Used returns the number of bytes of memory that the files occupy.
 func (m *MemFS) Used() int64 { return m.used.Load() }
 
 func readText(name string) string {
-	b, _ := os.ReadFile(name) // a file that is not there limits nothing
+	b, _ := os.ReadFile(name) // a missing file imposes no limit
 	return string(b)
 }
 
-// processMemory returns how many bytes this process may use. goLimit is GOMEMLIMIT, or
-// math.MaxInt64.
+// processMemory returns the number of bytes available to this process. goLimit is GOMEMLIMIT, or
+// math.MaxInt64 if that is not set.
 func processMemory(read func(file string) string, goLimit int64) int64 {
-	least := goLimit
-	for _, file := range groupFiles(read("/proc/self/cgroup")) {
+	limit := goLimit
+	for _, file := range cgroupLimitFiles(read("/proc/self/cgroup")) {
 		if n, err := strconv.ParseInt(strings.TrimSpace(read(file)), 10, 64); err == nil && n > 0 {
-			least = min(least, n) // without a limit, version 2 says "max", and version 1 a huge number
+			limit = min(limit, n) // for no limit, cgroup v2 has "max" and v1 a huge number
 		}
 	}
 	for line := range strings.Lines(read("/proc/meminfo")) {
 		f := strings.Fields(line)
 		if len(f) == 3 && f[0] == "MemTotal:" {
 			if n, err := strconv.ParseInt(f[1], 10, 64); err == nil && n > 0 {
-				return min(least, n<<10)
+				return min(limit, n<<10)
 			}
 		}
 	}
-	if least == math.MaxInt64 {
-		return unknownMemory
+	if limit == math.MaxInt64 {
+		return fallbackProcessMemory
 	}
-	return least
+	return limit
 }
 
-// groupFiles returns the files that may limit the memory of a process, by the text of its file
-// /proc/self/cgroup. The limit of each group holds for the groups below it.
-func groupFiles(groups string) []string {
+// cgroupLimitFiles returns the files that may limit a process's memory, given the contents of
+// /proc/self/cgroup. They include those of all ancestor groups, whose limits also apply.
+func cgroupLimitFiles(groups string) []string {
 	var files []string
 	for line := range strings.Lines(groups) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -81,7 +80,7 @@ func groupFiles(groups string) []string {
 			continue
 		}
 		root, name := "/sys/fs/cgroup", "memory.max"
-		if f[1] != "" { // version 1
+		if f[1] != "" { // cgroup v1
 			root, name = root+"/memory", "memory.limit_in_bytes"
 		}
 		if f[1] != "" && f[1] != "memory" {
@@ -89,7 +88,7 @@ func groupFiles(groups string) []string {
 		}
 		for dir := path.Clean("/" + f[2]); ; dir = path.Dir(dir) {
 			files = append(files, path.Join(root, dir, name))
-			if dir == "/" { // a container sees its own group there
+			if dir == "/" { // a container sees its own group at the root
 				break
 			}
 		}

@@ -8,24 +8,24 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAProcessKnowsItsMemory(t *testing.T) {
+func TestProcessMemoryUsesLowestLimit(t *testing.T) {
 	const machine = "MemFree: 5 kB\nMemTotal:       8388608 kB\n"
 	for name, tt := range map[string]struct {
 		files   map[string]string
 		goLimit int64
 		want    int64
 	}{
-		"nothing is known":        {nil, math.MaxInt64, 4 << 30},
-		"GOMEMLIMIT alone":        {nil, 1 << 30, 1 << 30},
-		"the machine":             {map[string]string{"/proc/meminfo": machine}, math.MaxInt64, 8 << 30},
-		"GOMEMLIMIT is the least": {map[string]string{"/proc/meminfo": machine}, 2 << 30, 2 << 30},
+		"no limit is known":        {nil, math.MaxInt64, 4 << 30},
+		"GOMEMLIMIT alone":         {nil, 1 << 30, 1 << 30},
+		"machine memory":           {map[string]string{"/proc/meminfo": machine}, math.MaxInt64, 8 << 30},
+		"GOMEMLIMIT is the lowest": {map[string]string{"/proc/meminfo": machine}, 2 << 30, 2 << 30},
 		"version 2, in a container": {map[string]string{
 			"/proc/meminfo": machine, "/proc/self/cgroup": "0::/\n", "/sys/fs/cgroup/memory.max": "536870912\n",
 		}, math.MaxInt64, 512 << 20},
 		"version 2, no limit": {map[string]string{
 			"/proc/meminfo": machine, "/proc/self/cgroup": "0::/a\n", "/sys/fs/cgroup/a/memory.max": "max\n",
 		}, math.MaxInt64, 8 << 30},
-		"version 2, a group above has the limit": {map[string]string{
+		"version 2, an ancestor group has the limit": {map[string]string{
 			"/proc/meminfo": machine, "/proc/self/cgroup": "0::/a/b\n",
 			"/sys/fs/cgroup/a/b/memory.max": "2147483648", "/sys/fs/cgroup/a/memory.max": "1073741824",
 		}, math.MaxInt64, 1 << 30},
@@ -41,9 +41,9 @@ func TestAProcessKnowsItsMemory(t *testing.T) {
 	}
 }
 
-func TestAMemFSCountsItsMemory(t *testing.T) {
+func TestMemFSTracksMemoryUsage(t *testing.T) {
 	m := NewLimitedMemFS(10 << 20)
-	room := func() int64 {
+	freeSpace := func() int64 {
 		n, err := m.Room("")
 		require.NoError(t, err)
 		require.Equal(t, 10<<20-m.Used(), n)
@@ -58,19 +58,19 @@ func TestAMemFSCountsItsMemory(t *testing.T) {
 		require.NoError(t, err)
 		files[name] = f
 	}
-	require.EqualValues(t, 6<<20, room())
+	require.EqualValues(t, 6<<20, freeSpace())
 	require.NoError(t, files["0"].Truncate(512<<10))
-	require.EqualValues(t, 6<<20+512<<10, room())
+	require.EqualValues(t, 6<<20+512<<10, freeSpace())
 	require.NoError(t, m.Rename("0", "1"))
-	require.EqualValues(t, 7<<20+512<<10, room())
+	require.EqualValues(t, 7<<20+512<<10, freeSpace())
 	require.NoError(t, m.Remove("2"))
 	_, err := files["2"].WriteAt(make([]byte, 3<<20), 0)
-	require.NoError(t, err, "it is open still, and counts no more")
-	require.EqualValues(t, 8<<20+512<<10, room())
+	require.NoError(t, err, "a removed file stays writable but is not counted")
+	require.EqualValues(t, 8<<20+512<<10, freeSpace())
 	_, err = m.Create("3")
 	require.NoError(t, err)
 	require.NoError(t, m.Remove("1"))
-	require.EqualValues(t, 10<<20, room())
+	require.EqualValues(t, 10<<20, freeSpace())
 	_, err = m.Create("small")
 	require.NoError(t, err)
 	_, err = files["3"].WriteAt([]byte("x"), 0)

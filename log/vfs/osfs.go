@@ -9,18 +9,18 @@ import (
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
-// OS returns the disk of the operating system. Only the owner may use the directories (mode
-// 0700) and the files (mode 0600) that it makes.
+// OS returns the operating system's file system. The directories and files that it creates are
+// accessible only to their owner (modes 0700 and 0600).
 //
-// On Linux, macOS, the BSDs, illumos and Windows it is a [Locker]. The lock of a directory is
-// on the file "lock" in it, which stays there. Other systems lock nothing. On Linux, macOS,
+// On Linux, macOS, the BSDs, illumos and Windows it is a [Locker], which locks a directory through
+// a file named "lock" that stays in it. On other systems nothing is locked. On Linux, macOS,
 // FreeBSD, DragonFly and Windows it is also a [SpaceReporter].
 func OS() FS { return osFS{} }
 
 type osFS struct{}
 
-// Open opens a file for reading alone if this process may not write it, which is
-// enough for [View] and [Verify].
+// Open falls back to read-only access if the process may not write the file, which is enough for
+// log.View and log.Verify.
 func (osFS) Open(name string) (File, error) {
 	f, err := openOS(name, os.O_RDWR)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fsutil.ErrReadOnlyFS) {
@@ -57,8 +57,7 @@ func (osFS) ReadDir(dir string) ([]string, error) {
 	return names, nil
 }
 
-// SyncDir does nothing on Windows, where a directory cannot be synced and its
-// changes are journalled.
+// SyncDir does nothing on Windows, which cannot sync a directory but journals its changes.
 func (osFS) SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil

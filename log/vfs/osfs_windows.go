@@ -5,11 +5,10 @@ import (
 	"syscall"
 )
 
-// openFile opens a file so that it can be renamed and removed while it is open, as
-// everywhere else: os.OpenFile does not ask for that. A removed file keeps its name
-// until its last handle is closed on systems before Windows 10, version 1809; a
-// segment that readers hold is then in the way of nothing but a log that is reset to
-// the same offset, which fails, and may be tried again.
+// openFile opens a file with FILE_SHARE_DELETE, which os.OpenFile does not request, so that it can
+// be renamed and removed while open as on other systems. Before Windows 10 version 1809, a removed
+// file keeps its name until its last handle is closed. That only affects a log that is reset to the
+// base offset of a segment that readers still hold: the reset fails and can be retried.
 func openFile(name string, flag int) (*os.File, error) {
 	path, err := syscall.UTF16PtrFromString(name)
 	if err != nil {

@@ -6,26 +6,25 @@ import (
 	"syscall"
 )
 
-// datasync makes what a file holds durable by fdatasync(2), which leaves out no
-// more than its times: it covers the bytes, and of what the file system notes all
-// that finding them takes, the size and new blocks among it. So it is as good as
-// fsync(2) for a file that grew or was cut. Where neither has happened, it spares
-// the disk the journal.
+// datasync makes a file's contents durable with fdatasync(2). That skips the timestamps but covers
+// all metadata needed to read the data, including the size and new blocks, so it is as safe as
+// fsync(2) for a file that has grown or been truncated. For plain overwrites it avoids a journal
+// commit.
 func datasync(f *os.File) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var failed error
+	var syncErr error
 	err = conn.Control(func(fd uintptr) {
 		for {
-			if failed = syscall.Fdatasync(int(fd)); !errors.Is(failed, syscall.EINTR) {
+			if syncErr = syscall.Fdatasync(int(fd)); !errors.Is(syncErr, syscall.EINTR) {
 				return
 			}
 		}
 	})
-	if err == nil && failed != nil {
-		err = &os.PathError{Op: "fdatasync", Path: f.Name(), Err: failed}
+	if err == nil && syncErr != nil {
+		err = &os.PathError{Op: "fdatasync", Path: f.Name(), Err: syncErr}
 	}
 	return err
 }

@@ -4,6 +4,6 @@ package vfs
 
 import "os"
 
-// datasync makes what a file holds durable. On macOS that is F_FULLFSYNC, since
-// fsync(2) stops at the drive's own cache there.
+// datasync makes a file's contents durable. On macOS, File.Sync uses F_FULLFSYNC, because fsync(2)
+// does not flush the drive's cache there.
 func datasync(f *os.File) error { return f.Sync() }

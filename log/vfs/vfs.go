@@ -18,65 +18,64 @@ package vfs
 
 import "io"
 
-// An FS is a disk for logs. A name is a path as [path/filepath] makes it. If a name does not
-// exist, the error matches [fs.ErrNotExist]. Calls may overlap. An FS may also be a [Locker]
-// and a [SpaceReporter].
+// An FS is a file system on which logs can be stored. Names are paths in the form of
+// [path/filepath], and the error for a name that does not exist matches [fs.ErrNotExist]. An FS
+// must be safe for concurrent use. It may also implement [Locker] and [SpaceReporter].
 //
-// A crash of the machine may take two things, and change nothing else. It may take any of the
-// bytes that were written to a file since its last Sync. It may undo any Create, Rename and
-// Remove since the last SyncDir of the directory.
+// A machine crash may have two effects and no others: it may lose any of the bytes written to a
+// file since its last Sync, and it may undo any Create, Rename or Remove since the last SyncDir of
+// the directory.
 //
-// If a Sync fails, no later Sync covers the bytes that were written before it, in this process
-// or another. They must be written again.
+// After a failed Sync, no later Sync makes the earlier writes durable, in this process or another.
+// They must be written again.
 type FS interface {
 	// Open opens a file for reading and writing.
 	Open(name string) (File, error)
-	// Create makes an empty file. If the file exists, Create empties it.
+	// Create creates an empty file, truncating it if it exists.
 	Create(name string) (File, error)
-	// Rename gives a file a new name in one step. If another file has that name, Rename
-	// replaces it.
+	// Rename atomically renames a file, replacing any file that has the new name.
 	Rename(from, to string) error
 	// Remove removes a file, or an empty directory.
 	Remove(name string) error
-	// MkdirAll makes a directory, and all missing directories above it.
+	// MkdirAll creates a directory and its missing ancestors.
 	MkdirAll(dir string) error
-	// ReadDir returns the names in a directory, in rising order.
+	// ReadDir returns the names in a directory, sorted in ascending order.
 	ReadDir(dir string) ([]string, error)
-	// SyncDir makes the names in a directory durable. If the process lacks a file descriptor or
-	// memory to open the directory, the error matches EMFILE, ENFILE or ENOMEM. Then SyncDir is
-	// called again. Any other error is final.
+	// SyncDir makes the entries of a directory durable. If the process lacks a file descriptor or
+	// the memory to open the directory, the error matches EMFILE, ENFILE or ENOMEM, and the call is
+	// retried. Any other error counts as a disk failure.
 	SyncDir(dir string) error
 }
 
-// A File is an open file of an [FS]. Calls may overlap. A read sees every write that has
-// returned before it.
+// A File is an open file of an [FS]. It must be safe for concurrent use, and a read must see every
+// write that returned before the read began.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	// Truncate sets the size of the file. If the file grows, the new bytes are zero.
 	Truncate(size int64) error
-	// Sync makes all writes durable that have returned before the call.
+	// Sync makes all writes that returned before the call durable.
 	Sync() error
 	// Size returns the size of the file in bytes.
 	Size() (int64, error)
 	Close() error
 }
 
-// A Locker is an [FS] that can lock a directory for one holder. An FS that wraps a Locker must
-// pass Lock on. An FS that is no Locker keeps nothing out.
+// A Locker is an [FS] that can lock a directory exclusively. A wrapper around a Locker must forward
+// Lock, because an FS that does not implement Locker is never locked.
 type Locker interface {
-	// Lock locks an existing directory. If it is already locked, in this process or in another
-	// process that uses the disk, Lock returns a [*LockedError] at once.
+	// Lock locks an existing directory. If this or another process already holds the lock, Lock
+	// returns a [*LockedError] without waiting.
 	//
-	// The lock ends when unlock is called, or when the process ends in any way. unlock may be
-	// called at any time, and a second call has no effect. The lock does not affect other calls
-	// of the FS.
+	// The lock is released when unlock is called or the process exits for any reason. unlock may be
+	// called at any time, and more than once. The lock is advisory: it does not affect the other
+	// methods of the FS.
 	Lock(dir string) (unlock func() error, err error)
 }
 
-// A SpaceReporter is an [FS] that can say how much free space it has.
+// A SpaceReporter is an [FS] that can report its free space.
 type SpaceReporter interface {
-	// Room returns the number of bytes that this process can still write to the disk of a
-	// directory. It may overlap all other calls.
+	// Room returns the number of bytes that this process can still write to the disk that holds
+	// dir. It must be safe for concurrent use.
 	Room(dir string) (int64, error)
 }

@@ -17,16 +17,16 @@ import "errors"
 // ErrLimitExceeded means that the decompressed data would be larger than the caller's limit.
 var ErrLimitExceeded = errors.New("it inflates to more than the limit")
 
-// An appender is a writer into memory.
-type appender struct{ b []byte }
+// An appendWriter is an io.Writer that appends to a byte slice.
+type appendWriter struct{ b []byte }
 
-func (a *appender) Write(p []byte) (int, error) {
+func (a *appendWriter) Write(p []byte) (int, error) {
 	a.b = append(a.b, p...)
 	return len(p), nil
 }
 
-// grow returns dst, which is empty, with room for n bytes.
-func grow(dst []byte, n int) []byte {
+// ensureCap returns the empty slice dst if its capacity is at least n, and otherwise a new one.
+func ensureCap(dst []byte, n int) []byte {
 	if cap(dst) < n {
 		return make([]byte, 0, n)
 	}

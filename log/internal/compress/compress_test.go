@@ -8,13 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A few bytes that claim to be much are believed no further than they could be.
-func TestClaimsAreNotBelieved(t *testing.T) {
+// A tiny input that declares a huge decompressed size must be rejected without allocating that
+// size.
+func TestDecodersDistrustDeclaredSizes(t *testing.T) {
 	const limit = 32 << 20
 	size := binary.BigEndian.AppendUint32(nil, 30)
 	header := []byte(snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01")
 	huge := binary.AppendUvarint(nil, limit-1)
-	frame := func(size uint32) []byte { // of one byte
+	frame := func(size uint32) []byte { // a zstd frame with one byte of content
 		return append(binary.LittleEndian.AppendUint32([]byte("\x28\xb5\x2f\xfd\xa0"), size), 1|1<<3, 0, 0, 'x')
 	}
 	one, err := DecodeZstd(nil, frame(1), limit)
@@ -28,28 +29,29 @@ func TestClaimsAreNotBelieved(t *testing.T) {
 		decode func(dst, src []byte, limit int) ([]byte, error)
 		data   []byte
 	}{
-		"zstd: size in front":   {DecodeZstd, frame(limit - 1)},
-		"gzip: size at the end": {DecodeGzip, append(gzipped[:40], 0, 0, 0, 1)},
-		"lz4: size in front":    {DecodeLZ4, lz4Claim(limit - 1)},
-		"lz4: blocks of 4 MiB":  {DecodeLZ4, lz4Claim(1 << 20)},
-		"snappy: size in front": {DecodeSnappy, append(huge[:len(huge):len(huge)], make([]byte, 26)...)},
-		"snappy: of a block":    {DecodeSnappy, append(append(append(header, size...), huge...), make([]byte, 26)...)},
+		"zstd: declared size":                     {DecodeZstd, frame(limit - 1)},
+		"gzip: declared size":                     {DecodeGzip, append(gzipped[:40], 0, 0, 0, 1)},
+		"lz4: declared size":                      {DecodeLZ4, lz4FrameDeclaring(limit - 1)},
+		"lz4: blocks of 4 MiB":                    {DecodeLZ4, lz4FrameDeclaring(1 << 20)},
+		"snappy: declared size":                   {DecodeSnappy, append(huge[:len(huge):len(huge)], make([]byte, 26)...)},
+		"snappy: declared size of a framed block": {DecodeSnappy, append(append(append(header, size...), huge...), make([]byte, 26)...)},
 	} {
 		var err error
-		used := allocated(func() { _, err = c.decode(nil, c.data, limit) })
+		used := bytesAllocatedBy(func() { _, err = c.decode(nil, c.data, limit) })
 		requireMalformed(t, err, name)
 		require.Less(t, used, uint64(1<<20), name)
 	}
 }
 
-// lz4Claim returns a frame of one byte that claims another size, and blocks of 4 MiB.
-func lz4Claim(size uint64) []byte {
+// lz4FrameDeclaring returns a frame with one byte of content that declares the given content size
+// and a block size of 4 MiB.
+func lz4FrameDeclaring(size uint64) []byte {
 	head := binary.LittleEndian.AppendUint64([]byte{0x68, 0x70}, size)
 	frame := append([]byte(lz4Header[:4]), head...)
 	return append(frame, byte(xxh32(head)>>8), 1, 0, 0, 0x80, 'x', 0, 0, 0, 0)
 }
 
-func allocated(f func()) uint64 {
+func bytesAllocatedBy(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()

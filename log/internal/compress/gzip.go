@@ -17,7 +17,7 @@ type gzipReader struct {
 }
 
 type gzipWriter struct {
-	out appender
+	out appendWriter
 	z   *gzip.Writer
 }
 
@@ -30,16 +30,17 @@ var (
 	}}
 )
 
+// DecodeGzip decompresses gzip data, which may have several members.
 func DecodeGzip(dst, src []byte, limit int) ([]byte, error) {
 	r := gzipReaders.Get().(*gzipReader)
 	defer func() {
 		r.src.Reset(nil)
 		gzipReaders.Put(r)
 	}()
-	dst = grow(dst, GzipSize(src, limit)+1) // one more, for the end to be seen
+	dst = ensureCap(dst, GzipSize(src, limit)+1) // the extra byte leaves space for the read that returns EOF
 	size, err := r.read(dst[:cap(dst)], src, limit)
-	if err == nil && size > cap(dst) { // the data has several members
-		dst = grow(dst, size+1)
+	if err == nil && size > cap(dst) { // the trailer understates the size of multi-member data
+		dst = ensureCap(dst, size+1)
 		size, err = r.read(dst[:cap(dst)], src, limit)
 	}
 	if err != nil {
@@ -53,7 +54,7 @@ func DecodeGzip(dst, src []byte, limit int) ([]byte, error) {
 func (r *gzipReader) read(dst, src []byte, limit int) (size int, err error) {
 	r.src.Reset(src)
 	if err := r.z.Reset(&r.src); err != nil {
-		return 0, unexpected(err)
+		return 0, noEOF(err)
 	}
 	for {
 		into := r.discard[:]
@@ -72,16 +73,17 @@ func (r *gzipReader) read(dst, src []byte, limit int) (size int, err error) {
 	}
 }
 
-// GzipSize is the size that the last four bytes claim, as far as deflate can
-// compress: that is 1,032 times at best.
+// GzipSize returns the size declared in the trailer of src, capped at limit and at deflate's
+// maximum ratio of 1,032 to 1. For multi-member data, it is the size of the last member only.
 func GzipSize(src []byte, limit int) int {
 	if len(src) < 4 {
 		return 0
 	}
-	claim := uint64(binary.LittleEndian.Uint32(src[len(src)-4:]))
-	return int(min(claim, uint64(len(src))*1032, uint64(limit)))
+	declared := uint64(binary.LittleEndian.Uint32(src[len(src)-4:]))
+	return int(min(declared, uint64(len(src))*1032, uint64(limit)))
 }
 
+// EncodeGzip appends src to dst as one gzip member.
 func EncodeGzip(dst, src []byte) ([]byte, error) {
 	w := gzipWriters.Get().(*gzipWriter)
 	w.out.b = dst
@@ -93,8 +95,8 @@ func EncodeGzip(dst, src []byte) ([]byte, error) {
 	return dst, err
 }
 
-// unexpected returns err, but for the end of the data where more must follow.
-func unexpected(err error) error {
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
+func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

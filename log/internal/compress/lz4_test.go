@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// framed compresses data with the frame writer of the library.
-func framed(t *testing.T, data []byte, options ...lz4.Option) []byte {
+// libraryLZ4Frame compresses data with the lz4 library's frame writer.
+func libraryLZ4Frame(t *testing.T, data []byte, options ...lz4.Option) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w := lz4.NewWriter(&out)
@@ -32,7 +32,7 @@ func TestXXH32(t *testing.T) {
 	}
 }
 
-func TestLZ4FramesAreThoseOfTheJavaClient(t *testing.T) {
+func TestEncodeLZ4MatchesJavaClientFraming(t *testing.T) {
 	noise := make([]byte, 70_000)
 	rand.New(rand.NewSource(1)).Read(noise)
 	data := append([]byte(strings.Repeat("samsa", 20_000)), noise...)
@@ -45,22 +45,22 @@ func TestLZ4FramesAreThoseOfTheJavaClient(t *testing.T) {
 		if rest = rest[4:]; length == 0 {
 			break
 		}
-		plain = append(plain, length&lz4Plain != 0)
-		rest = rest[length&^lz4Plain:]
+		plain = append(plain, length&lz4Uncompressed != 0)
+		rest = rest[length&^lz4Uncompressed:]
 	}
 	require.Empty(t, rest)
 	require.Equal(t, []bool{false, false, true}, plain[:3])
 	require.Less(t, len(out), 70_000+10_000)
 }
 
-func TestLZ4OfOtherWriters(t *testing.T) {
+func TestDecodeLZ4AcceptsLibraryFrames(t *testing.T) {
 	data := bytes.Repeat([]byte("samsa and the others"), 250_000) // 5 MB
 	for _, size := range []lz4.BlockSize{lz4.Block64Kb, lz4.Block256Kb, lz4.Block1Mb, lz4.Block4Mb} {
 		for _, src := range [][]byte{
-			framed(t, data, lz4.BlockSizeOption(size)),
-			framed(t, data, lz4.BlockSizeOption(size), lz4.ChecksumOption(false)),
-			framed(t, data, lz4.BlockSizeOption(size), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data)))),
-			framed(t, data, lz4.BlockSizeOption(size), lz4.CompressionLevelOption(lz4.Level9)),
+			libraryLZ4Frame(t, data, lz4.BlockSizeOption(size)),
+			libraryLZ4Frame(t, data, lz4.BlockSizeOption(size), lz4.ChecksumOption(false)),
+			libraryLZ4Frame(t, data, lz4.BlockSizeOption(size), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data)))),
+			libraryLZ4Frame(t, data, lz4.BlockSizeOption(size), lz4.CompressionLevelOption(lz4.Level9)),
 		} {
 			out, err := DecodeLZ4(nil, src, len(data))
 			require.NoError(t, err, size)
@@ -69,13 +69,13 @@ func TestLZ4OfOtherWriters(t *testing.T) {
 	}
 }
 
-func TestBadLZ4Frames(t *testing.T) {
+func TestDecodeLZ4RejectsMalformedFrames(t *testing.T) {
 	data := []byte(strings.Repeat("samsa", 1000))
-	good := framed(t, data, lz4.BlockSizeOption(lz4.Block64Kb), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data))))
+	good := libraryLZ4Frame(t, data, lz4.BlockSizeOption(lz4.Block64Kb), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data))))
 	_, err := DecodeLZ4(nil, good, 1<<20)
 	require.NoError(t, err)
 	const header = 15
-	// header returns the frame with other flags, block size or size, and a checksum that fits.
+	// change returns the frame with one header byte replaced and the header checksum recomputed.
 	change := func(at int, b byte) []byte {
 		bad := slices.Clone(good)
 		bad[at] = b
@@ -94,38 +94,38 @@ func TestBadLZ4Frames(t *testing.T) {
 		want error
 	}{
 		{"no magic", flip(0), errLZ4Header},
-		{"another version", change(4, 0x80|good[4]&0x3f), errLZ4Header},
+		{"unknown version", change(4, 0x80|good[4]&0x3f), errLZ4Header},
 		{"a dictionary", change(4, good[4]|1), errLZ4Header},
-		{"blocks that depend on each other", change(4, good[4]&^lz4Independent), errLZ4Depends},
-		{"blocks of no size", change(5, 0x30), errLZ4Header},
+		{"blocks that depend on each other", change(4, good[4]&^lz4FlagIndependent), errLZ4DependentBlocks},
+		{"invalid block size", change(5, 0x30), errLZ4Header},
 		{"unknown bits", change(5, 0x41), errLZ4Header},
-		{"another size", change(6, good[6]+1), errLZ4Size},
-		{"a checksum of the header", flip(header - 1), errLZ4Sum},
-		{"a checksum of a block", flip(len(good) - 9), errLZ4Sum},
-		{"a checksum of the content", flip(len(good) - 1), errLZ4Sum},
-		{"no checksum of the content", good[:len(good)-1], errLZ4Sum},
-		{"no end", small(1, 0, 0, 0x80, 'x'), errLZ4Block},
-		{"a block beyond the end", small(2, 0, 0, 0x80, 'x'), errLZ4Block},
-		{"an empty block", small(0, 0, 0, 0x80, 0, 0, 0, 0), errLZ4Block},
-		{"literals beyond the end", small(2, 0, 0, 0, 0x50, 'x', 0, 0, 0, 0), errLZ4Block},
-		{"a length without an end", small(2, 0, 0, 0, 0xf0, 255, 0, 0, 0, 0), errLZ4Block},
-		{"a match without literals behind it", small(4, 0, 0, 0, 0x10, 'x', 1, 0, 0, 0, 0, 0), errLZ4Block},
-		{"a second frame", append(small(0, 0, 0, 0), small(0, 0, 0, 0)...), errLZ4Rest},
+		{"wrong content size", change(6, good[6]+1), errLZ4Size},
+		{"bad header checksum", flip(header - 1), errLZ4Checksum},
+		{"bad block checksum", flip(len(good) - 9), errLZ4Checksum},
+		{"bad content checksum", flip(len(good) - 1), errLZ4Checksum},
+		{"truncated content checksum", good[:len(good)-1], errLZ4Checksum},
+		{"no end marker", small(1, 0, 0, 0x80, 'x'), errLZ4BlockLength},
+		{"truncated block", small(2, 0, 0, 0x80, 'x'), errLZ4BlockLength},
+		{"an empty block", small(0, 0, 0, 0x80, 0, 0, 0, 0), errLZ4BlockLength},
+		{"truncated literals", small(2, 0, 0, 0, 0x50, 'x', 0, 0, 0, 0), errLZ4BlockLength},
+		{"truncated length", small(2, 0, 0, 0, 0xf0, 255, 0, 0, 0, 0), errLZ4BlockLength},
+		{"block that ends in a match", small(4, 0, 0, 0, 0x10, 'x', 1, 0, 0, 0, 0, 0), errLZ4BlockLength},
+		{"a second frame", append(small(0, 0, 0, 0), small(0, 0, 0, 0)...), errLZ4TrailingData},
 	} {
 		_, err := DecodeLZ4(nil, tt.src, 1<<20)
 		require.ErrorIs(t, err, tt.want, tt.name)
 		requireMalformed(t, err, tt.name)
 	}
-	// A match that lies before the start is seen by the library.
+	// The library detects a match that refers to data before the start of the block.
 	_, err = DecodeLZ4(nil, small(6, 0, 0, 0, 0x10, 'x', 9, 0, 0x10, 'x', 0, 0, 0, 0), 1<<20)
 	requireMalformed(t, err)
 	none, err := DecodeLZ4(nil, small(0, 0, 0, 0), 1<<20)
 	require.NoError(t, err)
 	require.Empty(t, none)
 
-	// One block may not hold more than the frame says, whatever the limit.
-	large := framed(t, make([]byte, 256<<10), lz4.BlockSizeOption(lz4.Block256Kb), lz4.ChecksumOption(false))
+	// A block must not exceed the frame's maximum block size, even within the caller's limit.
+	large := libraryLZ4Frame(t, make([]byte, 256<<10), lz4.BlockSizeOption(lz4.Block256Kb), lz4.ChecksumOption(false))
 	large[5], large[6] = lz4Header[5], lz4Header[6]
 	_, err = DecodeLZ4(nil, large, 1<<20)
-	require.ErrorIs(t, err, errLZ4Block)
+	require.ErrorIs(t, err, errLZ4BlockLength)
 }

@@ -11,9 +11,9 @@ import (
 
 // Snappy framing
 //
-// A snappy block is one piece, with its size in front. Kafka's clients for the JVM
-// write several, framed by the stream format of the snappy-java library, and read
-// nothing else. Integers are big-endian.
+// A raw snappy block starts with its decompressed size. Kafka's Java clients write a series of
+// blocks in the stream format of the snappy-java library, and read nothing else. Integers are
+// big-endian.
 //
 //	byte  0        8         12           16
 //	      +--------+---------+------------+--------+-------+--------+---
@@ -21,16 +21,16 @@ import (
 //	      +--------+---------+------------+--------+-------+--------+---
 //
 //	magic       8 bytes  0x82 "SNAPPY" 0
-//	version     int32    1, of the writer
-//	compatible  int32    1, the lowest version that can read it
-//	length      int32    of the block that follows; up to the end
+//	version     int32    1, the writer's version
+//	compatible  int32    1, the lowest version that can read the stream
+//	length      int32    size of the following block; blocks repeat until the data ends
 //
-// Other clients write one block without a frame, which is read too.
+// Other clients write a single unframed block, which the decoder also accepts.
 const (
-	snappyMagic   = "\x82SNAPPY\x00"
-	snappyHeader  = 16
-	snappyVersion = 1
-	snappyBlock   = 32 << 10 // of input
+	snappyMagic      = "\x82SNAPPY\x00"
+	snappyHeaderSize = 16
+	snappyVersion    = 1
+	snappyBlockSize  = 32 << 10 // input bytes per block
 )
 
 var (
@@ -38,38 +38,40 @@ var (
 	errSnappyLength  = errors.New("length of a block")
 )
 
+// EncodeSnappy appends src to dst in the snappy-java stream format.
 func EncodeSnappy(dst, src []byte) []byte {
 	dst = append(dst, snappyMagic...)
 	dst = binary.BigEndian.AppendUint32(dst, snappyVersion)
 	dst = binary.BigEndian.AppendUint32(dst, snappyVersion)
-	for block := range slices.Chunk(src, snappyBlock) {
-		most := snappy.MaxEncodedLen(len(block))
-		dst = slices.Grow(dst, 4+most)
+	for block := range slices.Chunk(src, snappyBlockSize) {
+		maxLen := snappy.MaxEncodedLen(len(block))
+		dst = slices.Grow(dst, 4+maxLen)
 		at := len(dst) + 4
-		n := len(snappy.Encode(dst[at:at+most], block))
+		n := len(snappy.Encode(dst[at:at+maxLen], block))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(n))[:at+n]
 	}
 	return dst
 }
 
-func snappyFramed(src []byte) bool { return bytes.HasPrefix(src, []byte(snappyMagic)) }
+func isSnappyStream(src []byte) bool { return bytes.HasPrefix(src, []byte(snappyMagic)) }
 
+// DecodeSnappy decompresses a snappy-java stream or a single unframed block.
 func DecodeSnappy(dst, src []byte, limit int) ([]byte, error) {
-	if !snappyFramed(src) {
-		size, err := snappySize(src, limit)
+	if !isSnappyStream(src) {
+		size, err := snappyBlockDecodedSize(src, limit)
 		if err != nil {
 			return nil, err
 		}
-		return snappy.DecodeStrict(grow(dst, size)[:size], src)
+		return snappy.DecodeStrict(ensureCap(dst, size)[:size], src)
 	}
-	total, err := framedSize(src, limit)
+	total, err := snappyStreamSize(src, limit)
 	if err != nil {
 		return nil, err
 	}
-	dst = grow(dst, total)
-	for rest := src[snappyHeader:]; len(rest) > 0; {
+	dst = ensureCap(dst, total)
+	for rest := src[snappyHeaderSize:]; len(rest) > 0; {
 		var block []byte
-		block, rest, _ = cutBlock(rest)
+		block, rest, _ = cutSnappyBlock(rest)
 		size, _ := snappy.DecodedLen(block)
 		end := len(dst) + size
 		if _, err := snappy.DecodeStrict(dst[len(dst):end:end], block); err != nil {
@@ -83,24 +85,24 @@ func DecodeSnappy(dst, src []byte, limit int) ([]byte, error) {
 // SnappySize returns the decompressed size that src declares, or [ErrLimitExceeded] if that is
 // more than limit.
 func SnappySize(src []byte, limit int) (int, error) {
-	if snappyFramed(src) {
-		return framedSize(src, limit)
+	if isSnappyStream(src) {
+		return snappyStreamSize(src, limit)
 	}
-	return snappySize(src, limit)
+	return snappyBlockDecodedSize(src, limit)
 }
 
-// framedSize returns what framed blocks inflate to, by their own word.
-func framedSize(src []byte, limit int) (int, error) {
-	if len(src) < snappyHeader || binary.BigEndian.Uint32(src[12:]) > snappyVersion {
+// snappyStreamSize returns the total decompressed size that the blocks of a framed stream declare.
+func snappyStreamSize(src []byte, limit int) (int, error) {
+	if len(src) < snappyHeaderSize || binary.BigEndian.Uint32(src[12:]) > snappyVersion {
 		return 0, errSnappyVersion
 	}
 	total := 0
-	for rest := src[snappyHeader:]; len(rest) > 0; {
-		block, after, err := cutBlock(rest)
+	for rest := src[snappyHeaderSize:]; len(rest) > 0; {
+		block, after, err := cutSnappyBlock(rest)
 		if err != nil {
 			return 0, err
 		}
-		size, err := snappySize(block, limit-total)
+		size, err := snappyBlockDecodedSize(block, limit-total)
 		if err != nil {
 			return 0, err
 		}
@@ -109,7 +111,7 @@ func framedSize(src []byte, limit int) (int, error) {
 	return total, nil
 }
 
-func cutBlock(b []byte) (block, rest []byte, err error) {
+func cutSnappyBlock(b []byte) (block, rest []byte, err error) {
 	if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
 		return nil, nil, errSnappyLength
 	}
@@ -117,9 +119,9 @@ func cutBlock(b []byte) (block, rest []byte, err error) {
 	return b[4:end], b[end:], nil
 }
 
-// snappySize returns what one block inflates to, by its own word. It is not
-// believed beyond what the format can do, which is 64 bytes out of 3.
-func snappySize(block []byte, limit int) (int, error) {
+// snappyBlockDecodedSize returns the decompressed size that one block declares. It rejects a size
+// beyond the format's maximum ratio of 64 to 3.
+func snappyBlockDecodedSize(block []byte, limit int) (int, error) {
 	size, err := snappy.DecodedLen(block)
 	switch {
 	case err != nil:

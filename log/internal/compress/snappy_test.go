@@ -19,13 +19,13 @@ func TestSnappyFraming(t *testing.T) {
 		n := binary.BigEndian.Uint32(rest)
 		block, err := snappy.Decode(nil, rest[4:4+n])
 		require.NoError(t, err)
-		require.True(t, bytes.HasPrefix(data[blocks*snappyBlock:], block))
+		require.True(t, bytes.HasPrefix(data[blocks*snappyBlockSize:], block))
 		rest = rest[4+n:]
 	}
 	require.Equal(t, 4, blocks)
 
-	// Two letters, six more by looking back two, and four by repeating that look:
-	// the last is none of snappy but of an extension.
+	// This block has two literals, a copy of six bytes from distance two, and a copy of four bytes
+	// that repeats the last distance. The repeat is an S2 extension, not standard snappy.
 	repeat := []byte{12, 4, 'a', 'b', 0x01 | 2<<2, 2, 0x01, 0}
 	extended, err := snappy.Decode(nil, repeat)
 	require.NoError(t, err)
@@ -35,13 +35,13 @@ func TestSnappyFraming(t *testing.T) {
 	newer := append([]byte(nil), out...)
 	newer[15] = 2
 	for name, bad := range map[string][]byte{
-		"a version that nobody knows": newer,
-		"the end within the header":   out[:15],
-		"the end within a length":     append(head, 0, 0, 0),
-		"a length beyond the end":     append(head, 0, 0, 0, 2, 0),
-		"an empty block":              append(head, 0, 0, 0, 0),
-		"an extension":                repeat,
-		"an extension in a frame":     append(append(head, 0, 0, 0, 8), repeat...),
+		"unknown version":         newer,
+		"truncated header":        out[:15],
+		"truncated length":        append(head, 0, 0, 0),
+		"truncated block":         append(head, 0, 0, 0, 2, 0),
+		"an empty block":          append(head, 0, 0, 0, 0),
+		"an extension":            repeat,
+		"an extension in a frame": append(append(head, 0, 0, 0, 8), repeat...),
 	} {
 		_, err := DecodeSnappy(nil, bad, 1<<20)
 		requireMalformed(t, err, name)

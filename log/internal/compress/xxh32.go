@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// xxh32 returns the xxHash32 of b with seed 0: the checksum of lz4 frames.
+// xxh32 returns the xxHash32 of b with seed 0, which is the checksum of LZ4 frames.
 func xxh32(b []byte) uint32 {
 	const (
 		prime1 = 2654435761

@@ -8,22 +8,21 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// The decoder serves everybody, as many at once as there are processors; others
-// wait. It hands its parts on through a channel. A channel belongs to the
-// [testing/synctest] bubble in which it is made and is of no use outside, so it is
-// made before there is one, and not at first use. What costs memory is made at
-// first use all the same.
+// zstdDecoder is shared by all callers. It runs as many decompressions at once as there are CPUs,
+// and further ones wait. It pools its internal state in a channel, and a channel created inside a
+// [testing/synctest] bubble cannot be used outside it, so the decoder is created at package
+// initialization instead of on first use. Its large buffers are still allocated lazily.
 var zstdDecoder = newZstdDecoder()
 
 func newZstdDecoder() *zstd.Decoder {
-	d, _ := zstd.NewReader(nil, // no error: there is nothing wrong with these options
+	d, _ := zstd.NewReader(nil, // cannot fail with these options
 		zstd.WithDecoderConcurrency(0), zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true))
 	return d
 }
 
 const (
-	zstdBlock = 128 << 10 // what one block can hold
-	zstdSlack = 16        // behind the output it lets the decoder copy in larger steps
+	zstdMaxBlockSize = 128 << 10 // maximum decompressed size of a block
+	zstdSlack        = 16        // spare capacity that lets the decoder copy in larger steps
 )
 
 var (
@@ -31,17 +30,18 @@ var (
 	errZstdSize  = errors.New("size of a frame")
 )
 
+// DecodeZstd decompresses a series of zstd frames.
 func DecodeZstd(dst, src []byte, limit int) ([]byte, error) {
-	most, err := ZstdSize(src)
+	maxSize, err := ZstdSize(src)
 	if err != nil {
 		return nil, err
 	}
-	room := int(min(most, uint64(limit))) + zstdSlack
-	if most > uint64(limit) {
-		room += zstdBlock // so that the block that goes beyond the limit is seen to
+	capacity := int(min(maxSize, uint64(limit))) + zstdSlack
+	if maxSize > uint64(limit) {
+		capacity += zstdMaxBlockSize // so that the block that crosses the limit is decoded and detected
 	}
-	dst = grow(dst, room)
-	out, err := zstdDecoder.DecodeAll(src, dst[:0:room])
+	dst = ensureCap(dst, capacity)
+	out, err := zstdDecoder.DecodeAll(src, dst[:0:capacity])
 	switch {
 	case len(out) > limit || errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		return nil, ErrLimitExceeded
@@ -51,8 +51,8 @@ func DecodeZstd(dst, src []byte, limit int) ([]byte, error) {
 	return out, nil
 }
 
-// ZstdSize returns how much the frames of src inflate to, at most: what they say,
-// or, where their writer did not know, what their blocks can hold.
+// ZstdSize returns an upper bound on the decompressed size of src. For each frame it uses the
+// declared size or, if there is none, the capacity of its blocks.
 func ZstdSize(src []byte) (uint64, error) {
 	total := uint64(0)
 	for len(src) > 0 {
@@ -63,7 +63,7 @@ func ZstdSize(src []byte) (uint64, error) {
 		}
 		size, tail := uint64(0), int64(h.SkippableSize)
 		if !h.Skippable {
-			if size, rest, err = zstdBlocks(rest); err != nil {
+			if size, rest, err = zstdBlocksSize(rest); err != nil {
 				return 0, err
 			}
 			if h.HasFCS && h.FrameContentSize > size {
@@ -84,10 +84,11 @@ func ZstdSize(src []byte) (uint64, error) {
 	return total, nil
 }
 
-// zstdBlocks returns what the blocks of a frame can hold, and what follows them.
-func zstdBlocks(b []byte) (size uint64, rest []byte, err error) {
+// zstdBlocksSize returns an upper bound on the decompressed size of one frame's blocks, and the
+// data after them.
+func zstdBlocksSize(b []byte) (size uint64, rest []byte, err error) {
 	const (
-		repeated   = 1
+		runLength  = 1
 		compressed = 2
 		reserved   = 3
 	)
@@ -97,42 +98,43 @@ func zstdBlocks(b []byte) (size uint64, rest []byte, err error) {
 		}
 		h := int(b[0]) | int(b[1])<<8 | int(b[2])<<16
 		b, last = b[3:], h&1 != 0
-		holds, takes := h>>3, h>>3
+		decodedSize, encodedSize := h>>3, h>>3
 		switch h >> 1 & 3 {
-		case repeated:
-			takes = 1
+		case runLength:
+			encodedSize = 1
 		case compressed:
-			holds = zstdBlock
+			decodedSize = zstdMaxBlockSize
 		case reserved:
 			return 0, nil, errZstdBlock
 		}
-		if holds > zstdBlock || takes > len(b) {
+		if decodedSize > zstdMaxBlockSize || encodedSize > len(b) {
 			return 0, nil, errZstdBlock
 		}
-		size, b = size+uint64(holds), b[takes:]
+		size, b = size+uint64(decodedSize), b[encodedSize:]
 	}
 	return size, b, nil
 }
 
 type zstdWriter struct {
-	out appender
+	out appendWriter
 	z   *zstd.Encoder
 }
 
-// zstdWindow is how far back a match may lie. Few batches are larger, and each
-// writer has as much memory.
+// zstdWindow is the maximum match distance. Few batches are larger, and each encoder allocates this
+// much memory.
 const zstdWindow = 1 << 20
 
-// A writer is used as a stream, in the caller's goroutine: so it has no channel,
-// which could not leave its bubble; see zstdDecoder.
+// zstdWriters pools the encoders. They are used as single-threaded streams, which need no channel
+// and so can move between synctest bubbles; see zstdDecoder.
 var zstdWriters = sync.Pool{New: func() any {
 	w := new(zstdWriter)
-	w.z, _ = zstd.NewWriter(nil, // no error: there is nothing wrong with these options
+	w.z, _ = zstd.NewWriter(nil, // cannot fail with these options
 		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindow), zstd.WithLowerEncoderMem(true),
-		zstd.WithEncoderCRC(false)) // the batch has one
+		zstd.WithEncoderCRC(false)) // the batch has its own checksum
 	return w
 }}
 
+// EncodeZstd appends src to dst as one zstd frame.
 func EncodeZstd(dst, src []byte) ([]byte, error) {
 	w := zstdWriters.Get().(*zstdWriter)
 	w.out.b = dst

@@ -7,16 +7,17 @@ import (
 	"syscall"
 )
 
-// What the errors of a POSIX system say. See fault.go.
+// These lists classify the errors of POSIX systems.
 var (
 	fullErrors     = []error{syscall.ENOSPC, syscall.EDQUOT}
 	shortageErrors = []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
-	// ESTALE is what NFS says of a file that its server has lost.
+	// NFS returns ESTALE for a file that the server no longer has.
 	dataLossErrors        = slices.Concat([]error{syscall.EIO, syscall.EBADMSG, syscall.ESTALE}, platformDataLossErrors)
 	syncUnsupportedErrors = []error{syscall.EINVAL, syscall.ENOTSUP, syscall.EOPNOTSUPP}
 )
 
 const (
+	// ErrNoSpace and ErrReadOnlyFS are the system's errors for a full and a read-only file system.
 	ErrNoSpace    = syscall.ENOSPC
 	ErrReadOnlyFS = syscall.EROFS
 )

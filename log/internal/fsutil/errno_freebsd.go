@@ -2,6 +2,6 @@ package fsutil
 
 import "syscall"
 
-// platformDataLossErrors are those of FreeBSD alone. UFS and ZFS return EINTEGRITY, 97, for a wrong
-// checksum.
+// platformDataLossErrors is specific to FreeBSD, where UFS and ZFS return EINTEGRITY (97) for a
+// checksum mismatch.
 var platformDataLossErrors = []error{syscall.Errno(97)}

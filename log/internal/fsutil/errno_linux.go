@@ -2,6 +2,6 @@ package fsutil
 
 import "syscall"
 
-// platformDataLossErrors are those of Linux alone. XFS and ext4 return EUCLEAN for damaged
-// metadata. The block layer returns ENODATA for a sector that the disk cannot read.
+// platformDataLossErrors is specific to Linux. XFS and ext4 return EUCLEAN for corrupt metadata,
+// and the block layer returns ENODATA for an unreadable sector.
 var platformDataLossErrors = []error{syscall.EUCLEAN, syscall.ENODATA}

@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// Plan 9 says most of these in the words of each file server, so that no error matches
-// them. See fault.go.
+// Plan 9 has no error numbers, and each file server words its errors differently, so most real
+// errors match none of these values.
 var (
 	ErrNoSpace    = errors.New("no space left on device")
 	ErrReadOnlyFS = errors.New("read-only file system")

@@ -2,5 +2,5 @@
 
 package fsutil
 
-// platformDataLossErrors are errors for lost bytes that POSIX does not name.
+// platformDataLossErrors is empty on systems that report data loss only with POSIX errors.
 var platformDataLossErrors []error

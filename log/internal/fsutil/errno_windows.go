@@ -2,8 +2,8 @@ package fsutil
 
 import "syscall"
 
-// What the errors of Windows say. See fault.go. The system never returns the POSIX names
-// that package syscall has there, but another [FS] may.
+// These lists classify the errors of Windows. The system never returns the POSIX values that
+// package syscall defines there, but another vfs.FS may.
 var (
 	fullErrors = []error{
 		syscall.ENOSPC, syscall.EDQUOT,
@@ -34,6 +34,7 @@ var (
 	syncUnsupportedErrors []error // directories are not synced
 )
 
+// ErrNoSpace and ErrReadOnlyFS are the system's errors for a full and a read-only file system.
 const (
 	ErrNoSpace    = syscall.ENOSPC
 	ErrReadOnlyFS = syscall.Errno(19) // ERROR_WRITE_PROTECT
