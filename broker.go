@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/broker"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -33,7 +34,7 @@ type Broker struct {
 	quorum *quorum.Quorum
 	link   transport.Node // nil for a broker alone
 	client *Client
-	groups *cluster.Coordinators
+	groups *broker.Coordinators
 
 	started chan struct{}   // closed when requests can be handled
 	ctx     context.Context // ends when the broker begins to stop
@@ -72,7 +73,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	case dir == "":
 		dir = "samsa"
 	}
-	b.groups = cluster.NewCoordinators(cfg.Logger, cfg.Assignors)
+	b.groups = broker.NewCoordinators(cfg.Logger, cfg.Assignors)
 	var err error
 	b.node, err = node.Open(node.Config{
 		Self: cfg.ID, Addr: cfg.Addr, Rack: cfg.Rack, Dir: dir, FS: fsys, InMemory: inMemory, Voters: cfg.Voters, VoterOnly: cfg.VoterOnly, OpenFiles: cfg.OpenFiles,
