@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // DeleteTopic deletes a topic with all its records. If the topic does not exist, the error
@@ -22,8 +22,8 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.cluster.Change(ctx, what, cluster.KindDeleteTopic, func(seen log.Offset, w *wire.Writer) {
-		(&partition.DeleteTopicRequest{Seen: seen, Name: name, Topic: found.ID}).Encode(w)
+	_, err = cluster.Change(ctx, c.cluster, what, protocol.DeleteTopic, func(seen log.Offset) partition.DeleteTopicRequest {
+		return partition.DeleteTopicRequest{Seen: seen, Name: name, Topic: found.ID}
 	})
 	return err
 }
@@ -38,8 +38,8 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 	if err != nil {
 		return err
 	}
-	resp, err := c.cluster.Change(ctx, what, cluster.KindAddPartitions, func(seen log.Offset, w *wire.Writer) {
-		(&partition.AddPartitionsRequest{Seen: seen, Topic: found.ID, Total: total}).Encode(w)
+	resp, err := cluster.Change(ctx, c.cluster, what, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
+		return partition.AddPartitionsRequest{Seen: seen, Topic: found.ID, Total: total}
 	}, partition.InvalidReplicas)
 	if err != nil {
 		return err
@@ -64,12 +64,12 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 	if _, err := found.Config.With(TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
 		return cluster.Wrap(what, err)
 	}
-	kind := cluster.KindAlterTopic
+	method := protocol.AlterTopic
 	if cfg.Level() >= partition.LevelOfLifecycle {
-		kind = cluster.KindAlterExtended
+		method = protocol.AlterExtended
 	}
-	_, err = c.cluster.Change(ctx, what, kind, func(seen log.Offset, w *wire.Writer) {
-		(&partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}).Encode(w)
+	_, err = cluster.Change(ctx, c.cluster, what, method, func(seen log.Offset) partition.AlterTopicRequest {
+		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
 	})
 	if err == nil {
 		c.cluster.WarnSettings(cfg)
@@ -102,8 +102,8 @@ func (c *Client) CancelReassign(ctx context.Context, topic string, p PartitionID
 }
 
 func (c *Client) reassign(ctx context.Context, topic string, p PartitionID, replicas []BrokerID) error {
-	_, err := c.cluster.ChangeAt(ctx, "reassign", topic, p, cluster.KindReassign, func(seen log.Offset, id partition.ID, w *wire.Writer) {
-		(&partition.ReassignRequest{Seen: seen, ID: id, Replicas: replicas}).Encode(w)
+	_, err := cluster.ChangePartition(ctx, c.cluster, "reassign", topic, p, protocol.Reassign, func(seen log.Offset, id partition.ID) partition.ReassignRequest {
+		return partition.ReassignRequest{Seen: seen, ID: id, Replicas: replicas}
 	})
 	return err
 }
@@ -112,8 +112,8 @@ func (c *Client) reassign(ctx context.Context, topic string, p PartitionID, repl
 // which is the first in the list of replicas. Producers and consumers follow by themselves. If
 // that broker is not alive or not in sync, the error matches [ErrIneligible].
 func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID, to BrokerID) error {
-	_, err := c.cluster.ChangeAt(ctx, "transfer the leadership of", topic, p, cluster.KindTransfer, func(seen log.Offset, id partition.ID, w *wire.Writer) {
-		(&partition.TransferRequest{Seen: seen, ID: id, To: to}).Encode(w)
+	_, err := cluster.ChangePartition(ctx, c.cluster, "transfer the leadership of", topic, p, protocol.Transfer, func(seen log.Offset, id partition.ID) partition.TransferRequest {
+		return partition.TransferRequest{Seen: seen, ID: id, To: to}
 	})
 	return err
 }
@@ -126,8 +126,8 @@ func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID
 // lost. A compacted topic may lose whole keys, because older records of a key may be compacted
 // away. If the partition has a leader, or can get one without loss, nothing is lost.
 func (c *Client) ElectUnclean(ctx context.Context, topic string, p PartitionID, to BrokerID) (loss string, err error) {
-	resp, err := c.cluster.ChangeAt(ctx, "elect a leader of", topic, p, cluster.KindElect, func(seen log.Offset, id partition.ID, w *wire.Writer) {
-		(&partition.ElectRequest{Seen: seen, ID: id, To: to}).Encode(w)
+	resp, err := cluster.ChangePartition(ctx, c.cluster, "elect a leader of", topic, p, protocol.Elect, func(seen log.Offset, id partition.ID) partition.ElectRequest {
+		return partition.ElectRequest{Seen: seen, ID: id, To: to}
 	})
 	return resp.Text, err
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/replica/quorum"
-	"github.com/samsalog/samsa/transport"
 )
 
 // What is not worth an option yet.
@@ -29,19 +28,19 @@ const (
 // A Broker keeps copies of partitions, and serves them to clients and other brokers. Its
 // methods may be called at any time, from any goroutine.
 type Broker struct {
-	cfg    Config
-	node   *node.Node
-	quorum *quorum.Quorum
-	link   transport.Node // nil for a broker alone
-	client *Client
-	groups *broker.Coordinators
+	cfg     Config
+	node    *node.Node
+	quorum  *quorum.Quorum
+	network *broker.Network
+	server  *broker.Server
+	client  *Client
+	groups  *broker.Coordinators
 
-	started chan struct{}   // closed when requests can be handled
-	ctx     context.Context // ends when the broker begins to stop
-	cancel  context.CancelFunc
-	idle    chan struct{} // closed when all that start began has ended
-	done    chan struct{}
-	err     error // valid once done is closed
+	ctx    context.Context // ends when the broker begins to stop
+	cancel context.CancelFunc
+	idle   chan struct{} // closed when all that start began has ended
+	done   chan struct{}
+	err    error // valid once done is closed
 
 	closing  sync.Once
 	closed   chan struct{} // closed when stop has ended
@@ -62,7 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("samsa: open broker %d: %w", cfg.ID, context.Cause(ctx))
 	}
-	b := &Broker{cfg: cfg, started: make(chan struct{}), idle: make(chan struct{}), done: make(chan struct{}), closed: make(chan struct{})}
+	b := &Broker{cfg: cfg, idle: make(chan struct{}), done: make(chan struct{}), closed: make(chan struct{})}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	fsys, dir, inMemory := cfg.FS, cfg.Dir, false
 	switch {
@@ -80,37 +79,55 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		Incarnation: cluster.NewUUID(), Fresh: cluster.NewUUID(),
 		HeartbeatInterval: cfg.HeartbeatInterval, SessionTimeout: cfg.SessionTimeout,
 		ReplicaLag: cfg.ReplicaLag, FetchWait: fetchWait, CallTimeout: callTimeout,
-		Logger: cfg.Logger, OnRole: b.roleChanged,
+		Logger: cfg.Logger, OnRole: b.groups.RoleChanged,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err)
 	}
 	b.groups.Attach(b.node)
+	b.network = broker.NewNetwork(b.onTransportClosed)
 	b.quorum, err = quorum.Open(quorum.Config{
 		Self: cfg.ID, Addr: cfg.Addr, Directory: b.node.Directory(), Dir: filepath.Join(dir, quorumDir), FS: b.node.FS(), Voters: cfg.Voters,
 		Tick: cfg.ElectionTimeout / 10, ElectionTicks: 10, Logger: cfg.Logger,
-	}, quorumPeers{b}, b.node)
+	}, b.network.QuorumPeers(), b.node)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.node.Close())
 	}
-	b.node.Attach(nodePeers{b}, b.quorum)
+	b.node.Attach(b.network.NodePeers(), b.quorum)
+	authorize := adaptAuthorize(cfg.Authorize)
+	b.server = broker.NewServer(broker.Config{
+		ID: cfg.ID, Node: b.node, Quorum: b.quorum, Groups: b.groups, Network: b.network, Authorize: authorize,
+	})
 	if cfg.Transport != nil {
-		b.link, err = cfg.Transport.Join(transport.Addr(cfg.Addr), b.handle)
-		if err != nil {
+		if err := b.network.Join(cfg.Transport, cfg.Addr, b.server.Handle); err != nil {
 			return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.quorum.Close(), b.node.Close())
 		}
 	}
-	b.client = newClient(cluster.New(localView{b.node, b.quorum}, localLink(b), cfg.Logger))
+	b.client = newClient(b.newRouter())
 	b.client.cluster.Home, b.client.cluster.Append = cfg.ID, b.node.Produce
 	b.client.home = group.Home{Broker: cfg.ID, Directory: b.node.Directory(), Incarnation: b.node.Incarnation()}
-	b.client.authorize = cfg.Authorize
+	b.client.authorize = authorize
 	b.start()
 	return b, nil
 }
 
+// newRouter returns a router that uses this broker's metadata, and calls this broker directly.
+func (b *Broker) newRouter() *cluster.Router {
+	return cluster.New(b.server.View(), b.server.Call, b.cfg.Logger)
+}
+
+// onTransportClosed fails the broker if its transport node was closed while the broker was still
+// running, because the broker is then off the network for good.
+func (b *Broker) onTransportClosed(err error) {
+	if b.ctx.Err() == nil {
+		b.node.Fail(err)
+		b.cancel()
+	}
+}
+
 // start runs what works for as long as the broker lives.
 func (b *Broker) start() {
-	close(b.started)
+	b.server.Start(b.client.cluster)
 	context.AfterFunc(b.ctx, b.client.cluster.Close) // callers that wait for this broker would wait for ever
 	var running sync.WaitGroup
 	failed := make(chan error, 3) // room for all
@@ -118,10 +135,8 @@ func (b *Broker) start() {
 		running.Go(func() {
 			if err := run(b.ctx); err != nil {
 				failed <- err
-				b.node.Fail(err) // whatever failed: no mark of a clean stop
-				if b.link != nil {
-					_ = b.link.Close() // the others learn of the failure from the broken link
-				}
+				b.node.Fail(err)  // whatever failed: no mark of a clean stop
+				b.network.Close() // the others learn of the failure from the broken link
 			}
 			b.cancel() // one without the other is no broker
 		})
@@ -129,9 +144,7 @@ func (b *Broker) start() {
 	go func() {
 		running.Wait()
 		b.groups.Close()
-		if b.link != nil {
-			_ = b.link.Close() // a failed broker must not answer others
-		}
+		b.network.Close() // a failed broker must not answer others
 		close(b.idle)
 	}()
 	context.AfterFunc(b.ctx, func() {
@@ -179,7 +192,7 @@ func (b *Broker) Ready(ctx context.Context) error {
 	asking, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
-	router := cluster.New(localView{b.node, b.quorum}, localLink(b), b.cfg.Logger) // the broker's client may be closed
+	router := b.newRouter() // the broker's client may be closed
 	defer router.Close()
 	err := router.Sync(asking)
 	if err == nil {
@@ -273,9 +286,7 @@ func (b *Broker) close(ctx context.Context) error {
 	if b.node.AwaitDisk(ctx, b.closed, diskPatience) || b.node.AwaitDisk(context.Background(), b.closed, lastPatience) {
 		return b.closeErr
 	}
-	if b.link != nil {
-		go func() { _ = b.link.Close() }() // so that others take over
-	}
+	go b.network.Close() // so that others take over
 	err := fmt.Errorf("samsa: close broker %d: the disk does not answer; the directory stays locked until it does, or the process ends", b.cfg.ID)
 	return errors.Join(err, context.Cause(ctx))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition/produce"
-	"github.com/samsalog/samsa/replica/control"
 )
 
 // A Client uses a cluster. It comes from [Broker.Client] or from [Dial]; both kinds offer the
@@ -24,9 +24,9 @@ import (
 // The exception is [Client.DeleteTopic], which fails if the topic does not exist.
 type Client struct {
 	cluster   *cluster.Router
-	release   func()              // what Dial made; nil for a broker's own client
-	home      group.Home          // the broker that this client belongs to; zero: none
-	authorize func(Request) error // Config.Authorize of that broker, for callers that another module serves
+	release   func()                // what Dial made; nil for a broker's own client
+	home      group.Home            // the broker that this client belongs to; zero: none
+	authorize cluster.AuthorizeFunc // Config.Authorize of that broker, for callers that another module serves
 	sent      produce.Counts
 	read      consume.Counts
 
@@ -37,6 +37,15 @@ type Client struct {
 	producers map[*Producer]struct{}
 	consumers map[*Consumer]struct{}
 }
+
+// The Kafka listener works through a Client, and reaches its internals with cluster.Of.
+var _ = cluster.Show(func(client any) cluster.Behind {
+	c, ok := client.(*Client)
+	if !ok || c == nil {
+		return cluster.Behind{}
+	}
+	return cluster.Behind{Router: c.cluster, Home: c.home, Authorize: c.authorize}
+})
 
 func newClient(r *cluster.Router) *Client {
 	return &Client{cluster: r, closing: make(chan struct{}, 1), producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{})}
@@ -167,7 +176,7 @@ func (c *Client) Topics() []string {
 	c.cluster.Refresh()
 	var names []string
 	for _, t := range c.cluster.View.Topics() {
-		if t.Config.Name != control.OffsetsTopic {
+		if !protocol.IsInternalTopic(t.Config.Name) {
 			names = append(names, t.Config.Name)
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/quorum"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // A QuorumStatus is the agreement of the voters as one broker sees it.
@@ -61,9 +61,9 @@ func (c *Client) changeVoters(ctx context.Context, what string, req partition.Vo
 	if max(req.Add, req.Remove) < 1 {
 		return fmt.Errorf("samsa: %s: %w: broker ids begin at 1", what, ErrInvalidVoters)
 	}
-	_, err := c.cluster.Change(ctx, what, cluster.KindVoter, func(seen log.Offset, w *wire.Writer) {
+	_, err := cluster.Change(ctx, c.cluster, what, protocol.Voter, func(seen log.Offset) partition.VoterRequest {
 		req.Seen = seen
-		req.Encode(w)
+		return req
 	})
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/node"
 )
 
 // A Host is the metadata of a broker with group coordinators. Its methods are those of [View],
@@ -60,7 +61,7 @@ func (c *Coordinators) Attach(h Host) { c.host = h }
 
 // RoleChanged says that the broker begins to lead a partition with its records in store. If store
 // is nil, the broker no longer leads it. RoleChanged does not block.
-func (c *Coordinators) RoleChanged(id partition.ID, topic string, store offsets.Store) {
+func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *node.Led) {
 	if topic != control.OffsetsTopic {
 		return
 	}
@@ -70,13 +71,13 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, store offsets.
 		old.cancel()
 		delete(c.services, id.Partition)
 	}
-	if store == nil || c.closed {
+	if leaderLog == nil || c.closed {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
-	k := &coordinator{cancel: cancel, service: group.NewService(config, store, metadata{c.host})}
+	k := &coordinator{cancel: cancel, service: group.NewService(config, leaderLog, metadata{c.host})}
 	c.services[id.Partition] = k
 	c.running.Go(func() { _ = k.service.Run(ctx) }) // it ends with ctx, and says just that
 }

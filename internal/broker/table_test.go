@@ -1,272 +1,29 @@
-package broker_test
+package broker
 
 import (
-	"context"
-	"errors"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/offsets"
-	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
-var testPeer = transport.Peer{Name: "billing", Remote: "127.0.0.1:9"}
-
-// A testBroker is a broker whose transport handler the test calls directly. It records the calls
-// of Config.Authorize.
-type testBroker struct {
-	*samsa.Broker
-	network transport.Transport
-	handler transport.Handler
-
-	mu      sync.Mutex
-	allow   func(samsa.Request) bool // nil denies everything
-	checked []samsa.Request
-}
-
-// openBroker opens a broker at address "a", and closes it when the test ends.
-func openBroker(t *testing.T, voters ...samsa.Voter) *testBroker {
-	t.Helper()
-	b := &testBroker{network: transport.NewNetwork()}
-	var err error
-	b.Broker, err = samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: b, Voters: voters, Authorize: b.authorize})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, b.Close()) })
-	return b
-}
-
-// Join implements [transport.Transport], and captures the broker's handler.
-func (b *testBroker) Join(addr transport.Addr, h transport.Handler) (transport.Node, error) {
-	b.handler = h
-	return b.network.Join(addr, h)
-}
-
-func (b *testBroker) authorize(req samsa.Request) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.checked = append(b.checked, req)
-	if b.allow == nil || !b.allow(req) {
-		return errors.New("no rights")
+func TestEveryMethodHasExactlyOneRow(t *testing.T) {
+	rows := make(map[transport.Kind]int)
+	for _, r := range NewServer(Config{Node: new(node.Node)}).rows() {
+		rows[r.kind()]++
 	}
-	return nil
-}
-
-// call passes a frame from testPeer to the broker, and returns the response and the authorization
-// checks that the frame caused. An empty from makes the caller a client.
-func (b *testBroker) call(t *testing.T, from transport.Addr, f transport.Frame) (transport.Frame, []samsa.Request, error) {
-	ctx, cancel := context.WithTimeout(transport.WithPeer(t.Context(), testPeer), time.Second)
-	defer cancel()
-	resp, err := b.handler(ctx, from, f)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	checked := b.checked
-	b.checked = nil
-	return resp, checked, err
-}
-
-// createTopic creates a topic through the broker's own client, and returns its first partition.
-func (b *testBroker) createTopic(t *testing.T, name string) partition.ID {
-	t.Helper()
-	require.NoError(t, b.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: name}))
-	topic, _ := cluster.Of(b.Client()).Router.View.Topic(name)
-	return partition.ID{Topic: topic.ID}
-}
-
-type message interface{ Encode(*wire.Writer) }
-
-func encode(m message) []byte {
-	w := wire.NewWriter(nil)
-	if m != nil {
-		m.Encode(w)
+	for _, m := range protocol.Methods() {
+		require.Equal(t, 1, rows[m.Kind], "rows for protocol.%s", m.Name)
 	}
-	return w.Bytes()
+	require.Len(t, rows, len(protocol.Methods()))
 }
 
-// An authorizationCase describes how a broker treats a request from a client without any rights.
-type authorizationCase struct {
-	name      string
-	kind      transport.Kind // a literal, so that the test also pins the wire format
-	request   message
-	checks    []samsa.Request // the expected calls of Config.Authorize, in order
-	rejection message         // nil if the request is served anyway
-	dataSlots int             // the expected length of the rejection's Frame.Data
-}
-
-// authorizationCases returns at least one case for each kind of request. rides and fares are
-// partitions of the topics with those names.
-func authorizationCases(rides, fares partition.ID) []authorizationCase {
-	on := func(topic, group string, ops ...samsa.Operation) (checks []samsa.Request) {
-		for _, op := range ops {
-			checks = append(checks, samsa.Request{Peer: testPeer, Operation: op, Topic: topic, Group: group})
-		}
-		return checks
-	}
-	const denied = partition.Denied
-	var (
-		unknown      = partition.ID{Topic: partition.UUID{7}}
-		create       = &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: "new"}}
-		createDenied = &partition.CreateTopicResponse{Code: denied, Text: "no rights"}
-		changeDenied = &partition.ChangeResponse{Code: denied, Text: "no rights"}
-		reads        = []partition.ReadPartition{{ID: rides}, {ID: fares}, {ID: rides}, {ID: unknown}}
-		readChecks   = append(on("rides", "", samsa.OpRead), on("fares", "", samsa.OpRead)...)
-		readDenied   partition.ReadResponse
-		session      partition.SessionResponse
-	)
-	for i, code := range []partition.Code{denied, denied, denied, partition.UnknownTopic} {
-		result := partition.ReadAnswer{Code: code}
-		readDenied.Partitions = append(readDenied.Partitions, result)
-		session.Partitions = append(session.Partitions, partition.SessionAnswer{ID: reads[i].ID, ReadAnswer: result})
-	}
-	return []authorizationCase{
-		{"Metadata", 32, &partition.MetadataRequest{}, nil, nil, 0},
-		{"CreateTopic", 33, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"CreateTopic of the offsets topic", 33, &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: control.OffsetsTopic}}, nil, nil, 0},
-		{"Produce", 34, &partition.ProduceRequest{ID: rides}, on("rides", "", samsa.OpWrite), &partition.ProduceResponse{Code: denied}, 0},
-		{"Produce to an unknown topic", 34, &partition.ProduceRequest{ID: unknown}, nil, &partition.ProduceResponse{Code: partition.UnknownTopic}, 0},
-		{"Read", 35, &partition.ReadRequest{Partitions: reads}, readChecks, &readDenied, 4},
-		{"Info", 36, &partition.InfoRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.InfoResponse{Code: denied}, 0},
-		{"GroupHeartbeat", 37, &group.HeartbeatRequest{Group: "g", Member: "m"}, on("", "g", samsa.OpJoin), &group.HeartbeatResponse{Code: denied}, 0},
-		{"Commit", 38, &offsets.CommitRequest{Group: "g"}, on("", "g", samsa.OpJoin), &offsets.CommitResponse{Code: denied}, 0},
-		{"FetchOffsets", 39, &offsets.FetchRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &offsets.FetchResponse{Code: denied}, 0},
-		{"DescribeGroup", 40, &group.DescribeRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &group.DescribeResponse{Code: denied}, 0},
-		{"FindTime", 41, &partition.FindTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
-		{"DeleteBefore", 42, &partition.DeleteBeforeRequest{ID: rides}, on("rides", "", samsa.OpDelete), &partition.DeleteBeforeResponse{Code: denied}, 0},
-		{"DeleteTopic by name", 43, &partition.DeleteTopicRequest{Name: "rides"}, on("rides", "", samsa.OpDelete), changeDenied, 0},
-		{"DeleteTopic by ID ignores the name", 43, &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, on("rides", "", samsa.OpDelete), changeDenied, 0},
-		{"DeleteTopic of an unknown ID", 43, &partition.DeleteTopicRequest{Topic: unknown.Topic}, nil, nil, 0},
-		{"AddPartitions", 44, &partition.AddPartitionsRequest{Topic: rides.Topic, Total: 2}, on("rides", "", samsa.OpAlter), changeDenied, 0},
-		{"AlterTopic", 45, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
-		{"Reassign", 46, &partition.ReassignRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
-		{"Transfer", 47, &partition.TransferRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
-		{"Elect", 48, &partition.ElectRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
-		{"Voter", 49, &partition.VoterRequest{Add: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
-		{"ListGroups", 50, &group.ListRequest{}, on("", "", samsa.OpDescribe), &group.ListResponse{Code: denied}, 0},
-		{"Sync", 51, nil, nil, nil, 0},
-		{"Ping", 52, nil, nil, nil, 0},
-		{"ReadSession", 53, &partition.SessionRequest{Partitions: reads}, readChecks, &session, 4},
-		{"CreateHashed", 54, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"RemoveBroker", 55, &partition.RemoveBrokerRequest{Broker: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
-		{"CreateExtended", 56, create, on("new", "", samsa.OpCreate), createDenied, 0},
-		{"AlterExtended", 57, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
-	}
-}
-
-// forEachCase runs test for each authorization case, against a new broker.
-func forEachCase(t *testing.T, test func(*testing.T, *testBroker, authorizationCase, transport.Frame)) {
-	for i, c := range authorizationCases(partition.ID{}, partition.ID{}) {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b := openBroker(t)
-				c := authorizationCases(b.createTopic(t, "rides"), b.createTopic(t, "fares"))[i]
-				test(t, b, c, transport.Frame{Kind: c.kind, Head: encode(c.request)})
-			})
-		})
-	}
-}
-
-func TestClientWithoutRightsIsRejected(t *testing.T) {
-	forEachCase(t, func(t *testing.T, b *testBroker, c authorizationCase, f transport.Frame) {
-		resp, checked, err := b.call(t, "", f)
-		require.NoError(t, err, "a denial is a response code, not a transport error")
-		require.Equal(t, c.checks, checked)
-		require.Equal(t, c.kind, resp.Kind)
-		require.Len(t, resp.Data, c.dataSlots)
-		require.Equal(t, []string{"fares", "rides"}, b.Client().Topics())
-		if c.rejection != nil {
-			require.Equal(t, encode(c.rejection), resp.Head)
-			return
-		}
-		served, _, err := b.call(t, "b", f)
-		require.NoError(t, err)
-		require.Equal(t, served.Head, resp.Head, "the client gets the same response as a broker")
-	})
-}
-
-func TestClientWithRightsIsServed(t *testing.T) {
-	forEachCase(t, func(t *testing.T, b *testBroker, c authorizationCase, f transport.Frame) {
-		b.allow = func(samsa.Request) bool { return true }
-		resp, checked, err := b.call(t, "", f)
-		require.NoError(t, err)
-		if len(c.checks) > 0 {
-			require.Equal(t, c.checks[0], checked[0])
-			require.NotEqual(t, encode(c.rejection), resp.Head)
-		}
-	})
-}
-
-func TestBrokersAreNotSubjectToAuthorization(t *testing.T) {
-	forEachCase(t, func(t *testing.T, b *testBroker, _ authorizationCase, f transport.Frame) {
-		_, checked, err := b.call(t, "b", f)
-		require.NoError(t, err)
-		require.Empty(t, checked)
-	})
-}
-
-func TestMalformedRequestFailsBeforeAuthorization(t *testing.T) {
-	forEachCase(t, func(t *testing.T, b *testBroker, c authorizationCase, f transport.Frame) {
-		f.Head = []byte{0xff}
-		_, checked, err := b.call(t, "", f)
-		require.Empty(t, checked)
-		if c.name == "Ping" { // its head is ignored
-			require.NoError(t, err)
-			return
-		}
-		require.Error(t, err)
-		require.NotErrorIs(t, err, transport.ErrUnknownKind)
-	})
-}
-
-// An incremental fetch does not name its partitions, so only the check of the response can notice
-// that a permission has been revoked.
-func TestFetchSessionResponseIsAuthorizedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := openBroker(t)
-		rides := b.createTopic(t, "rides")
-		fetch := func(req partition.SessionRequest) (partition.SessionResponse, [][]byte) {
-			req.MaxBytes = 1 << 20
-			f, _, err := b.call(t, "", transport.Frame{Kind: 53, Head: encode(&req)})
-			require.NoError(t, err)
-			resp, err := partition.DecodeSessionResponse(f.Head)
-			require.NoError(t, err)
-			return resp, f.Data
-		}
-		b.allow = func(samsa.Request) bool { return true }
-		opened, _ := fetch(partition.SessionRequest{Partitions: []partition.ReadPartition{{ID: rides, Epoch: log.NoEpoch, MaxBytes: 1 << 20}}})
-		require.NotZero(t, opened.Session)
-
-		b.allow = nil
-		producer, err := b.Client().NewProducer(samsa.ProducerConfig{})
-		require.NoError(t, err)
-		_, err = producer.Send(t.Context(), samsa.Record{Topic: "rides", Value: []byte("v")})
-		require.NoError(t, err)
-		resp, data := fetch(partition.SessionRequest{Session: opened.Session, Epoch: 1})
-		require.Len(t, resp.Partitions, 1)
-		require.Equal(t, partition.Denied, resp.Partitions[0].Code)
-		require.Equal(t, [][]byte{nil}, data)
-	})
-}
-
-// The permitted partitions of a rejected fetch get a retriable code, so that the client fetches
-// them again without the denied ones.
-func TestPartlyDeniedFetchIsRetriable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := openBroker(t)
-		b.allow = func(req samsa.Request) bool { return req.Topic == "fares" }
-		req := partition.ReadRequest{Partitions: []partition.ReadPartition{{ID: b.createTopic(t, "rides")}, {ID: b.createTopic(t, "fares")}}}
-		resp, _, err := b.call(t, "", transport.Frame{Kind: 35, Head: encode(&req)})
-		require.NoError(t, err)
-		want := partition.ReadResponse{Partitions: []partition.ReadAnswer{{Code: partition.Denied}, {Code: partition.NotAvailable}}}
-		require.Equal(t, encode(&want), resp.Head)
-	})
+func TestRowRequiresPolicy(t *testing.T) {
+	s := new(Server)
+	require.Panics(t, func() { newRow(protocol.Ping, nil, s.ping) })
+	require.Panics(t, func() { newDataRow(protocol.Produce, nil, s.produce) })
+	require.Panics(t, func() { newControllerRow(s, protocol.DeleteTopic, nil) })
 }

@@ -5,70 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 )
-
-// CreateTopic creates a topic and waits until each of its partitions has a leader.
-func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	what, waitsFor := fmt.Sprintf("create topic %q", cfg.Name), noController+": "
-	req, kind := partition.CreateTopicRequest{Config: cfg}, KindCreateTopic
-	switch cfg.Level() {
-	case partition.LevelOfKeyHash:
-		kind = KindCreateHashed
-	case partition.LevelOfLifecycle:
-		kind = KindCreateExtended
-	}
-	for {
-		_, changed := r.View.Changed()
-		resp, err := decoded(partition.DecodeCreateTopicResponse)(r.askController(ctx, encoded(kind, req.Encode)))
-		switch {
-		case ctx.Err() != nil:
-			return fmt.Errorf("samsa: %s: %s%w", what, waitsFor, context.Cause(ctx))
-		case r.ctx.Err() != nil:
-			return Wrap(what, ErrClosed)
-		case err == nil && resp.Code == partition.OK:
-			err := r.AllLed(ctx, resp.Topic, resp.Offset)
-			r.WarnSettings(cfg)
-			return Wrap(what+": wait for leaders", err)
-		case kind == KindCreateExtended && errors.Is(err, transport.ErrUnknownKind):
-			return Wrap(what, errOldController)
-		case err == nil && !resp.Code.Retriable():
-			return Wrap(what, refusal(resp.Code, resp.Text))
-		}
-		if errors.Is(err, transport.ErrUnknownKind) {
-			waitsFor = "the controller runs an earlier release, which does not know KeyHash; upgrade all brokers: "
-		}
-		// The controller may be just being elected, or brokers be on their way.
-		if err == nil && resp.Text != "" {
-			waitsFor = resp.Text + ": "
-		} else if err == nil && !slices.Contains(comeAgain, resp.Code) {
-			waitsFor = ""
-		}
-		_ = r.Pause(ctx, changed)
-	}
-}
-
-// AllLed waits until each partition of a topic has a destination. The topic is in the metadata at
-// offset. If it has been deleted since, the error is TopicDeleted.
-func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offset) error {
-	deleted := false
-	err := r.Until(ctx, func() bool {
-		have, _ := r.View.Changed()
-		t, ok := r.View.TopicByID(id)
-		deleted = !ok && have >= offset
-		return deleted || ok && have >= offset && !slices.ContainsFunc(t.Partitions, func(st *partition.State) bool {
-			return destination(st) == partition.NoBroker
-		})
-	})
-	if deleted {
-		return partition.TopicDeleted
-	}
-	return err
-}
 
 // noController says in errors why a call has waited until its time was over.
 const noController = "no controller has answered"
@@ -83,35 +26,39 @@ func (r *Router) lacking(err error) error {
 }
 
 // askController sends one request to the controller, if one is known.
-func (r *Router) askController(ctx context.Context, f transport.Frame) (transport.Frame, error) {
+func invokeController[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], req Req) (resp Resp, err error) {
 	at := r.View.Controller()
 	if at == partition.NoBroker {
-		return transport.Frame{}, fmt.Errorf("no controller is known: %w", transport.ErrRefused)
+		return resp, fmt.Errorf("no controller is known: %w", transport.ErrRefused)
 	}
-	return r.call(ctx, at, f, func() bool { return r.View.Controller() == at })
+	return invoke(ctx, r, m, at, req, func() bool { return r.View.Controller() == at })
 }
+
+// A changeMethod is a request that the controller answers with a ChangeResponse.
+type changeMethod[Req any] = protocol.Method[Req, partition.ChangeResponse]
 
 // Change sends a request to the controller until the answer is final, and then waits until
 // this client's metadata includes the change. encode gets the offset of the metadata that
 // this client has seen. The codes of again are not final, because the cluster may still be
 // starting.
-func (r *Router) Change(ctx context.Context, what string, kind transport.Kind, encode func(seen log.Offset, w *wire.Writer), again ...partition.Code) (partition.ChangeResponse, error) {
-	resp, err := r.change(ctx, kind, encode, again)
+func Change[Req any](ctx context.Context, r *Router, what string, m *changeMethod[Req], build func(seen log.Offset) Req, again ...partition.Code) (partition.ChangeResponse, error) {
+	resp, err := change(ctx, r, m, build, again)
 	return resp, Wrap(what, err)
 }
 
-func (r *Router) change(ctx context.Context, kind transport.Kind, encode func(seen log.Offset, w *wire.Writer), again []partition.Code) (partition.ChangeResponse, error) {
+// change is [Change] without the prefix in its error.
+func change[Req any](ctx context.Context, r *Router, m *changeMethod[Req], build func(seen log.Offset) Req, again []partition.Code) (partition.ChangeResponse, error) {
 	var waitsFor error
 	for {
 		seen, changed := r.View.Changed()
-		resp, err := decoded(partition.DecodeChangeResponse)(r.askController(ctx, encoded(kind, func(w *wire.Writer) { encode(seen, w) })))
+		resp, err := invokeController(ctx, r, m, build(seen))
 		if err == nil && resp.Code == partition.OK {
 			return resp, r.Until(ctx, func() bool {
 				have, _ := r.View.Changed()
 				return have >= resp.Offset
 			})
 		}
-		if kind == KindAlterExtended && errors.Is(err, transport.ErrUnknownKind) {
+		if m.Kind == protocol.AlterExtended.Kind && errors.Is(err, transport.ErrUnknownKind) {
 			return resp, errOldController
 		}
 		if err == nil && resp.Code == partition.NotAttempted && resp.Text != "" {
@@ -136,13 +83,13 @@ func (r *Router) change(ctx context.Context, kind transport.Kind, encode func(se
 }
 
 // ChangeAt is [Router.Change] for one partition.
-func (r *Router) ChangeAt(ctx context.Context, verb, topic string, p partition.PartitionID, kind transport.Kind, encode func(log.Offset, partition.ID, *wire.Writer)) (partition.ChangeResponse, error) {
+func ChangePartition[Req any](ctx context.Context, r *Router, verb, topic string, p partition.PartitionID, m *changeMethod[Req], build func(seen log.Offset, id partition.ID) Req) (partition.ChangeResponse, error) {
 	what := fmt.Sprintf("%s %.300s/%d", verb, topic, p)
 	id, err := r.Place(ctx, topic, p)
 	if err != nil {
 		return partition.ChangeResponse{}, Wrap(what, err)
 	}
-	return r.Change(ctx, what, kind, func(seen log.Offset, w *wire.Writer) { encode(seen, id, w) })
+	return Change(ctx, r, what, m, func(seen log.Offset) Req { return build(seen, id) })
 }
 
 var errOldController = refusal(partition.Unsupported,
@@ -165,4 +112,48 @@ func Wrap(what string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("samsa: %s: %w", what, err)
+}
+
+// Sync waits until the view includes every change that was agreed on before the call. The
+// controller answers after a majority of the voters has confirmed that it still leads.
+func (r *Router) Sync(ctx context.Context) error {
+	_, err := change(ctx, r, protocol.Sync, func(log.Offset) protocol.SyncRequest { return protocol.SyncRequest{} }, nil)
+	return err
+}
+
+// patience bounds the calls that have no ctx.
+const patience = 5 * time.Second
+
+// Refresh is [Router.Sync] for calls that have neither ctx nor error. It waits for at most
+// 5 s. If that was in vain, the next calls do not wait until a controller is known.
+func (r *Router) Refresh() {
+	if r.gaveUp.Load() && r.View.Controller() == partition.NoBroker {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	defer cancel()
+	r.gaveUp.Store(r.Sync(ctx) != nil)
+}
+
+// RemoveBroker has the cluster forget a broker that is gone for good. If there is no such broker,
+// it returns nil.
+func (r *Router) RemoveBroker(ctx context.Context, id partition.BrokerID) error {
+	what := fmt.Sprintf("remove broker %d", id)
+	if id <= partition.NoBroker {
+		return Wrap(what, fmt.Errorf("%w: broker ids begin at 1", partition.UnknownBroker))
+	}
+	if err := r.Sync(ctx); err != nil {
+		return Wrap(what, err)
+	}
+	b, ok := r.View.Broker(id)
+	switch {
+	case !ok:
+		return nil
+	case slices.Contains(r.View.Voters(), id):
+		return Wrap(what, refusal(partition.BrokerInUse, "it has a vote; take that away first, with Client.RemoveVoter"))
+	}
+	_, err := Change(ctx, r, what, protocol.RemoveBroker, func(seen log.Offset) partition.RemoveBrokerRequest {
+		return partition.RemoveBrokerRequest{Seen: seen, Broker: id, Epoch: b.Epoch}
+	})
+	return err
 }

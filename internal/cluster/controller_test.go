@@ -7,9 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // A topic may be deleted before its creator has seen it. The creator must not wait for it.
@@ -60,7 +62,7 @@ func TestAnOlderControllerCreatesNoTopicWithAKeyHash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
-			require.Equal(t, KindCreateHashed, f.Kind)
+			require.Equal(t, protocol.CreateHashed.Kind, f.Kind)
 			return transport.Frame{}, transport.ErrUnknownKind
 		}, v.logger)
 		defer r.Close()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/samsalog/samsa/partition"
 )
@@ -50,4 +52,28 @@ func (r *Router) topicDamaged(ctx context.Context, t partition.Topic) error {
 		return r.damaged(ctx, t, partition.PartitionID(p))
 	}
 	return nil
+}
+
+// Damages asks brokers what is wrong with their copies of a partition. Brokers that do not
+// answer within 1 s are left out.
+func (r *Router) Damages(ctx context.Context, id partition.ID, brokers []partition.BrokerID) map[partition.BrokerID]string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	found := make(map[partition.BrokerID]string)
+	var asking sync.WaitGroup
+	var mu sync.Mutex
+	for _, b := range brokers {
+		if at, _ := r.View.Broker(b); at.Fenced {
+			continue
+		}
+		asking.Go(func() {
+			if resp, err := r.Info(ctx, b, partition.InfoRequest{ID: id}); err == nil && resp.Damage != "" {
+				mu.Lock()
+				defer mu.Unlock()
+				found[b] = resp.Damage
+			}
+		})
+	}
+	asking.Wait()
+	return found
 }

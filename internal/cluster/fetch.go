@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )
@@ -53,18 +55,14 @@ func (r *Router) EndSession(at partition.BrokerID, session int64) {
 // readSession sends a request of a fetch session. The call ends early if the broker is fenced. The
 // consumer ends it if the broker no longer leads any of its partitions.
 func (r *Router) readSession(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
-	got, err := r.call(ctx, from, encoded(KindReadSession, req.Encode), func() bool {
+	resp, data, err := invokeForData(ctx, r, protocol.ReadSession, from, req, func() bool {
 		b, ok := r.View.Broker(from)
 		return ok && !b.Fenced
 	})
-	if err != nil {
-		return partition.SessionResponse{}, nil, err
+	if err == nil && len(data) != len(resp.Partitions) {
+		err = fmt.Errorf("samsa: broker %d answered %d partitions with the records of %d", from, len(resp.Partitions), len(data))
 	}
-	resp, err := partition.DecodeSessionResponse(got.Head)
-	if err == nil && len(got.Data) != len(resp.Partitions) {
-		err = fmt.Errorf("samsa: broker %d answered %d partitions with the records of %d", from, len(resp.Partitions), len(got.Data))
-	}
-	return resp, got.Data, err
+	return resp, data, err
 }
 
 // readAll sends a request without a session. It names all partitions. The call ends early if one of
@@ -79,4 +77,44 @@ func (r *Router) readAll(ctx context.Context, from partition.BrokerID, req parti
 		all.Partitions[i] = partition.SessionAnswer{ID: req.Partitions[i].ID, ReadAnswer: a}
 	}
 	return all, data, nil
+}
+
+// Fetch reads from partitions that one broker leads. data has the batches of each partition, in the
+// order of the request. The call ends early if one of them gets another leader.
+func (r *Router) Fetch(ctx context.Context, from partition.BrokerID, req partition.ReadRequest) (resp partition.ReadResponse, data [][]byte, err error) {
+	resp, data, err = invokeForData(ctx, r, protocol.Read, from, req, func() bool {
+		for i := range req.Partitions {
+			if st, ok := r.route(req.Partitions[i].ID); !ok || st.Leader != from {
+				return false
+			}
+		}
+		return true
+	})
+	if err == nil && (len(resp.Partitions) != len(req.Partitions) || len(data) != len(req.Partitions)) {
+		err = fmt.Errorf("samsa: broker %d answered %d partitions with %d", from, len(req.Partitions), len(resp.Partitions))
+	}
+	return resp, data, err
+}
+
+// Topics implements [consume.Cluster].
+func (r *Router) Topics(names []string) ([]consume.Topic, <-chan struct{}) {
+	_, changed := r.View.Changed()
+	all := make([]consume.Topic, 0, len(names))
+	for _, name := range names {
+		t, _ := r.View.Topic(name)
+		all = append(all, consume.Topic{Name: name, ID: t.ID, Partitions: len(t.Partitions)})
+	}
+	return all, changed
+}
+
+// Leaders implements [consume.Cluster].
+func (r *Router) Leaders(ids []partition.ID) ([]consume.Leader, <-chan struct{}) {
+	_, changed := r.View.Changed()
+	all := make([]consume.Leader, len(ids))
+	for i, id := range ids {
+		if st, ok := r.route(id); ok {
+			all[i] = consume.Leader{Broker: st.Leader, Epoch: st.Epoch}
+		}
+	}
+	return all, changed
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -173,4 +174,81 @@ func members(in group.Info) string {
 		names = append(names, m.ID)
 	}
 	return strings.Join(names, ", ")
+}
+
+// coordinate sends one request to the coordinator of a group.
+func invokeCoordinator[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], groupName string, req Req) (resp Resp, err error) {
+	t, err := r.offsetsTopic(ctx)
+	if err != nil {
+		return resp, err
+	}
+	id := partition.ID{Topic: t.ID, Partition: group.PartitionOf(groupName, len(t.Partitions))}
+	st, err := r.leader(ctx, id)
+	if err == nil {
+		err = r.damaged(ctx, t, id.Partition)
+	}
+	if err != nil {
+		return resp, err
+	}
+	return invoke(ctx, r, m, st.Leader, req, r.leads(id, st))
+}
+
+// Heartbeat implements [consume.Cluster].
+func (r *Router) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	return invokeCoordinator(ctx, r, protocol.GroupHeartbeat, req.Group, req)
+}
+
+// Commit implements [consume.Cluster].
+func (r *Router) Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
+	return invokeCoordinator(ctx, r, protocol.Commit, req.Group, req)
+}
+
+// FetchOffsets implements [consume.Cluster].
+func (r *Router) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error) {
+	return invokeCoordinator(ctx, r, protocol.FetchOffsets, req.Group, req)
+}
+
+// Describe asks a group's coordinator about it.
+func (r *Router) Describe(ctx context.Context, name string) (group.DescribeResponse, error) {
+	req := group.DescribeRequest{Group: name}
+	return invokeCoordinator(ctx, r, protocol.DescribeGroup, name, req)
+}
+
+// ListGroups asks the leader of a partition of __consumer_offsets for its groups.
+func (r *Router) ListGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
+	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.damaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
+		return group.ListResponse{Code: partition.ReplicaDamaged}, nil
+	}
+	req := group.ListRequest{Partition: id.Partition}
+	return invoke(ctx, r, protocol.ListGroups, leader, req, r.isLeader(id, leader))
+}
+
+// offsetsTopic waits for the topic of the groups' records, which is made at the
+// first use of a group.
+func (r *Router) offsetsTopic(ctx context.Context) (partition.Topic, error) {
+	if t, ok := r.View.Topic(control.OffsetsTopic); ok {
+		return t, nil
+	}
+	if err := r.CreateTopic(ctx, partition.TopicConfig{Name: control.OffsetsTopic}); err != nil {
+		return partition.Topic{}, err
+	}
+	t, _ := r.View.Topic(control.OffsetsTopic)
+	return t, nil
+}
+
+// Stranded reports whether a group's coordinator can reach too few in-sync replicas to commit
+// anything. An empty name returns false. If the view is old, Stranded asks the brokers themselves,
+// for at most 1 s. So an election does not look like the end of all brokers.
+func (r *Router) Stranded(name string) bool {
+	t, ok := r.View.Topic(control.OffsetsTopic)
+	if !ok || name == "" {
+		return false
+	}
+	st, ok := r.View.State(partition.ID{Topic: t.ID, Partition: group.PartitionOf(name, len(t.Partitions))})
+	if !ok || len(st.ISR) < t.Config.MinISR {
+		return ok
+	}
+	silent := r.Unreachable()
+	reached := slices.DeleteFunc(slices.Clone(st.ISR), func(b partition.BrokerID) bool { return silent[b] })
+	return len(reached) < t.Config.MinISR
 }

@@ -7,10 +7,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // A consumer that closes has less time if its group's coordinator can commit nothing. A view that

@@ -1,11 +1,7 @@
 package cluster
 
 import (
-	"context"
-	"fmt"
-
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -28,26 +24,8 @@ type Behind struct {
 	Router *Router
 	Home   group.Home // the broker that the client belongs to; zero: none
 	// Authorize asks Config.Authorize of that broker. Nil: there is none, and everything is allowed.
-	Authorize func(peer transport.Peer, operation, topic, group string) error
+	Authorize AuthorizeFunc
 }
 
-// Fetch reads from partitions that one broker leads. data has the batches of each partition, in the
-// order of the request. The call ends early if one of them gets another leader.
-func (r *Router) Fetch(ctx context.Context, from partition.BrokerID, req partition.ReadRequest) (resp partition.ReadResponse, data [][]byte, err error) {
-	got, err := r.call(ctx, from, encoded(KindRead, req.Encode), func() bool {
-		for i := range req.Partitions {
-			if st, ok := r.route(req.Partitions[i].ID); !ok || st.Leader != from {
-				return false
-			}
-		}
-		return true
-	})
-	if err != nil {
-		return partition.ReadResponse{}, nil, err
-	}
-	resp, err = partition.DecodeReadResponse(got.Head)
-	if err == nil && (len(resp.Partitions) != len(req.Partitions) || len(got.Data) != len(req.Partitions)) {
-		err = fmt.Errorf("samsa: broker %d answered %d partitions with %d", from, len(req.Partitions), len(resp.Partitions))
-	}
-	return resp, got.Data, err
-}
+// AuthorizeFunc is samsa.Config.Authorize with the fields of a samsa.Request as parameters.
+type AuthorizeFunc = func(peer transport.Peer, operation, topic, group string) error

@@ -2,8 +2,8 @@ package cluster
 
 import "github.com/samsalog/samsa/transport"
 
-// The kinds of messages between clients and brokers. Package node has those between
-// brokers, which are lower. A number is never used again for another message.
+// The kinds of the requests that transport/kafka/remote, in an older version, may refer to. The
+// list is frozen: new code uses the methods of package protocol, and new requests get no constant.
 const (
 	KindMetadata transport.Kind = iota + 32
 	KindCreateTopic
@@ -27,8 +27,8 @@ const (
 	KindSync
 	KindPing
 	KindReadSession
-	KindCreateHashed // as KindCreateTopic, with a KeyHash, which earlier releases would skip
+	KindCreateHashed
 	KindRemoveBroker
-	KindCreateExtended // as KindCreateTopic, with lifecycle settings, which earlier releases would skip
-	KindAlterExtended  // as KindAlterTopic, likewise
+	KindCreateExtended
+	KindAlterExtended
 )

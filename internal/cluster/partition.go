@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -116,4 +117,50 @@ func (r *Router) AskLeader(ctx context.Context, topic string, p partition.Partit
 // name returns the name of a partition in errors.
 func name(topic string, p partition.PartitionID) string {
 	return fmt.Sprintf("partition %.300s/%d", topic, p)
+}
+
+// Info implements [consume.Cluster]. While the partition has no leader, other brokers may be
+// asked too.
+func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
+	st, _ := r.route(req.ID)
+	return invoke(ctx, r, protocol.Info, from, req, r.isLeader(req.ID, st.Leader))
+}
+
+// FindTime implements [consume.Cluster].
+func (r *Router) FindTime(ctx context.Context, from partition.BrokerID, req partition.FindTimeRequest) (partition.FindTimeResponse, error) {
+	return invoke(ctx, r, protocol.FindTime, from, req, r.isLeader(req.ID, from))
+}
+
+// DeleteBefore asks a partition's leader to remove records.
+func (r *Router) DeleteBefore(ctx context.Context, from partition.BrokerID, req partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
+	return invoke(ctx, r, protocol.DeleteBefore, from, req, r.isLeader(req.ID, from))
+}
+
+// Bounds returns the ID of a partition, its oldest offset and its high watermark. It waits for a
+// leader.
+func (r *Router) Bounds(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, start, end log.Offset, err error) {
+	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
+		resp, err := r.Info(ctx, leader, partition.InfoRequest{ID: found})
+		id, start, end = found, resp.Start, resp.HighWatermark
+		return resp.Code, err
+	})
+	return id, start, end, err
+}
+
+// Place returns the ID of a topic's partition. Like [Router.Find], it does not trust an old
+// view.
+func (r *Router) Place(ctx context.Context, topic string, p partition.PartitionID) (partition.ID, error) {
+	found, err := r.Find(ctx, topic)
+	if err == nil && int(p) >= len(found.Partitions) {
+		if err = r.Sync(ctx); err == nil {
+			found, err = r.Find(ctx, topic)
+		}
+	}
+	if err != nil {
+		return partition.ID{}, err
+	}
+	if p < 0 || int(p) >= len(found.Partitions) {
+		return partition.ID{}, fmt.Errorf("%w: topic %q has %d partitions", partition.UnknownPartition, topic, len(found.Partitions))
+	}
+	return partition.ID{Topic: found.ID, Partition: p}, nil
 }

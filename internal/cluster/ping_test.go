@@ -6,9 +6,11 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // Each broker says whether it has an open listener. One of an earlier release does not know.
@@ -22,12 +24,15 @@ func TestListening(t *testing.T) {
 		return transport.Frame{Kind: f.Kind, Head: head}, err
 	}, v.logger)
 	defer r.Close()
+	pong := func() []byte {
+		return protocol.Ping.ResponseFrame(protocol.PingResponse{Listening: r.HasOpenListener()}, nil).Head
+	}
 	asked := func() bool {
 		open, err := r.Listening(t.Context(), 1)
 		require.NoError(t, err)
 		return open
 	}
-	answer = func() ([]byte, error) { return r.Pong(), nil }
+	answer = func() ([]byte, error) { return pong(), nil }
 	require.False(t, asked())
 	first, second := r.Listens(), r.Listens()
 	require.True(t, asked())
@@ -36,7 +41,7 @@ func TestListening(t *testing.T) {
 	require.True(t, asked())
 	second()
 	require.False(t, asked())
-	require.Equal(t, []byte{1, 1, 0}, r.Pong(), "releases must agree on it")
+	require.Equal(t, []byte{1, 1, 0}, pong(), "releases must agree on it")
 
 	answer = func() ([]byte, error) { return nil, nil }
 	require.True(t, asked(), "an earlier release")

@@ -4,24 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
-	"time"
+	"sync/atomic"
 
-	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
-	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/wire"
-)
-
-var (
-	_ produce.Cluster = (*Router)(nil)
-	_ consume.Cluster = (*Router)(nil)
 )
 
 // Produce implements [produce.Cluster].
@@ -61,147 +51,50 @@ func (r *Router) produce(ctx context.Context, st partition.State, req partition.
 	w := wire.NewWriter(m.head[:0])
 	req.Encode(w)
 	m.data[0] = batch
-	f := transport.Frame{Kind: KindProduce, Head: w.Bytes(), Data: m.data[:]}
-	return decoded(partition.DecodeProduceResponse)(r.call(ctx, st.Leader, f, r.leads(req.ID, st)))
-}
-
-// Topics implements [consume.Cluster].
-func (r *Router) Topics(names []string) ([]consume.Topic, <-chan struct{}) {
-	_, changed := r.View.Changed()
-	all := make([]consume.Topic, 0, len(names))
-	for _, name := range names {
-		t, _ := r.View.Topic(name)
-		all = append(all, consume.Topic{Name: name, ID: t.ID, Partitions: len(t.Partitions)})
+	f := transport.Frame{Kind: protocol.Produce.Kind, Head: w.Bytes(), Data: m.data[:], Bulk: protocol.Produce.Bulk}
+	if f, err = r.call(ctx, st.Leader, f, r.leads(req.ID, st)); err != nil {
+		return resp, err
 	}
-	return all, changed
+	return protocol.Produce.DecodeResponse(f.Head)
 }
 
-// Leaders implements [consume.Cluster].
-func (r *Router) Leaders(ids []partition.ID) ([]consume.Leader, <-chan struct{}) {
-	_, changed := r.View.Changed()
-	all := make([]consume.Leader, len(ids))
-	for i, id := range ids {
-		if st, ok := r.route(id); ok {
-			all[i] = consume.Leader{Broker: st.Leader, Epoch: st.Epoch}
-		}
+// Topic implements [produce.Cluster]. It waits for a topic that does not exist, and says so
+// in the log.
+func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) {
+	if err := errors.Join(partition.CheckName(name), NotOwn(name)); err != nil {
+		return produce.Topic{}, err
 	}
-	return all, changed
-}
-
-// Info implements [consume.Cluster]. While the partition has no leader, other brokers may be
-// asked too.
-func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
-	st, _ := r.route(req.ID)
-	return decoded(partition.DecodeInfoResponse)(r.call(ctx, from, encoded(KindInfo, req.Encode), r.isLeader(req.ID, st.Leader)))
-}
-
-// Damages asks brokers what is wrong with their copies of a partition. Brokers that do not
-// answer within 1 s are left out.
-func (r *Router) Damages(ctx context.Context, id partition.ID, brokers []partition.BrokerID) map[partition.BrokerID]string {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	found := make(map[partition.BrokerID]string)
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	for _, b := range brokers {
-		if at, _ := r.View.Broker(b); at.Fenced {
-			continue
-		}
-		asking.Go(func() {
-			if resp, err := r.Info(ctx, b, partition.InfoRequest{ID: id}); err == nil && resp.Damage != "" {
-				mu.Lock()
-				defer mu.Unlock()
-				found[b] = resp.Damage
-			}
+	t, err := r.Find(ctx, name)
+	if errors.Is(err, partition.UnknownTopic) {
+		r.warnMissing(name)
+		waited := r.Until(ctx, func() (ok bool) {
+			t, ok = r.View.Topic(name)
+			return ok
 		})
+		if waited != nil {
+			return produce.Topic{}, fmt.Errorf("%w: %w", err, waited)
+		}
+	} else if err != nil {
+		return produce.Topic{}, err
 	}
-	asking.Wait()
-	return found
+	r.setMissing(name, false)
+	return forProducer(t)
 }
 
-// FindTime implements [consume.Cluster].
-func (r *Router) FindTime(ctx context.Context, from partition.BrokerID, req partition.FindTimeRequest) (partition.FindTimeResponse, error) {
-	return decoded(partition.DecodeFindTimeResponse)(r.call(ctx, from, encoded(KindFindTime, req.Encode), r.isLeader(req.ID, from)))
-}
-
-// DeleteBefore asks a partition's leader to remove records.
-func (r *Router) DeleteBefore(ctx context.Context, from partition.BrokerID, req partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
-	return decoded(partition.DecodeDeleteBeforeResponse)(r.call(ctx, from, encoded(KindDeleteBefore, req.Encode), r.isLeader(req.ID, from)))
-}
-
-// coordinate sends one request to the coordinator of a group.
-func (r *Router) coordinate(ctx context.Context, name string, f transport.Frame) (transport.Frame, error) {
-	t, err := r.offsetsTopic(ctx)
-	if err != nil {
-		return transport.Frame{}, err
+// CachedTopic is [Router.Topic] from the view alone. Producers use it to refresh their topics.
+func (r *Router) CachedTopic(name string) (produce.Topic, error) {
+	t, ok := r.View.Topic(name)
+	if !ok {
+		return produce.Topic{}, partition.UnknownTopic
 	}
-	id := partition.ID{Topic: t.ID, Partition: group.PartitionOf(name, len(t.Partitions))}
-	st, err := r.leader(ctx, id)
-	if err == nil {
-		err = r.damaged(ctx, t, id.Partition)
-	}
-	if err != nil {
-		return transport.Frame{}, err
-	}
-	return r.call(ctx, st.Leader, f, r.leads(id, st))
+	return forProducer(t)
 }
 
-// Heartbeat implements [consume.Cluster].
-func (r *Router) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
-	return decoded(group.DecodeHeartbeatResponse)(r.coordinate(ctx, req.Group, encoded(KindGroupHeartbeat, req.Encode)))
-}
+// Outdated returns a flag that is set at the next change of the view.
+func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 
-// Commit implements [consume.Cluster].
-func (r *Router) Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
-	return decoded(offsets.DecodeCommitResponse)(r.coordinate(ctx, req.Group, encoded(KindCommit, req.Encode)))
-}
-
-// FetchOffsets implements [consume.Cluster].
-func (r *Router) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error) {
-	return decoded(offsets.DecodeFetchResponse)(r.coordinate(ctx, req.Group, encoded(KindFetchOffsets, req.Encode)))
-}
-
-// Describe asks a group's coordinator about it.
-func (r *Router) Describe(ctx context.Context, name string) (group.DescribeResponse, error) {
-	req := group.DescribeRequest{Group: name}
-	return decoded(group.DecodeDescribeResponse)(r.coordinate(ctx, name, encoded(KindDescribeGroup, req.Encode)))
-}
-
-// ListGroups asks the leader of a partition of __consumer_offsets for its groups.
-func (r *Router) ListGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
-	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.damaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
-		return group.ListResponse{Code: partition.ReplicaDamaged}, nil
-	}
-	req := group.ListRequest{Partition: id.Partition}
-	return decoded(group.DecodeListResponse)(r.call(ctx, leader, encoded(KindListGroups, req.Encode), r.isLeader(id, leader)))
-}
-
-// offsetsTopic waits for the topic of the groups' records, which is made at the
-// first use of a group.
-func (r *Router) offsetsTopic(ctx context.Context) (partition.Topic, error) {
-	if t, ok := r.View.Topic(control.OffsetsTopic); ok {
-		return t, nil
-	}
-	if err := r.CreateTopic(ctx, partition.TopicConfig{Name: control.OffsetsTopic}); err != nil {
-		return partition.Topic{}, err
-	}
-	t, _ := r.View.Topic(control.OffsetsTopic)
-	return t, nil
-}
-
-// Stranded reports whether a group's coordinator can reach too few in-sync replicas to commit
-// anything. An empty name returns false. If the view is old, Stranded asks the brokers themselves,
-// for at most 1 s. So an election does not look like the end of all brokers.
-func (r *Router) Stranded(name string) bool {
-	t, ok := r.View.Topic(control.OffsetsTopic)
-	if !ok || name == "" {
-		return false
-	}
-	st, ok := r.View.State(partition.ID{Topic: t.ID, Partition: group.PartitionOf(name, len(t.Partitions))})
-	if !ok || len(st.ISR) < t.Config.MinISR {
-		return ok
-	}
-	silent := r.Unreachable()
-	reached := slices.DeleteFunc(slices.Clone(st.ISR), func(b partition.BrokerID) bool { return silent[b] })
-	return len(reached) < t.Config.MinISR
+func forProducer(t partition.Topic) (produce.Topic, error) {
+	return produce.Topic{
+		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: t.Config.MaxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
+	}, t.Config.KeyHash.Check()
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -157,7 +158,7 @@ func (v *remoteView) ask(ctx context.Context, addr string, wait time.Duration) e
 	req := partition.MetadataRequest{After: now.Offset, Controller: now.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: now.Cluster}
 	v.silence++
 	sent := time.Now()
-	got, err := v.link.Call(asking, transport.Addr(addr), encoded(KindMetadata, req.Encode))
+	got, err := v.link.Call(asking, transport.Addr(addr), protocol.Metadata.RequestFrame(req))
 	if err != nil {
 		if asking.Err() != nil && ctx.Err() == nil {
 			v.limit = min(2*v.limit, longestTimeout)
@@ -165,7 +166,7 @@ func (v *remoteView) ask(ctx context.Context, addr string, wait time.Duration) e
 		return err
 	}
 	v.limit = max(callTimeout, min(v.limit, 2*time.Since(sent)))
-	image, err := partition.DecodeImage(got.Head)
+	image, err := protocol.Metadata.DecodeResponse(got.Head)
 	if err != nil {
 		return err
 	}
@@ -229,3 +230,5 @@ func (v *remoteView) Changed() (log.Offset, <-chan struct{}) {
 	now := v.known.Load()
 	return now.image.Offset, now.changed
 }
+
+func (v *remoteView) MetadataLevel() int32 { return v.known.Load().Level() }

@@ -4,15 +4,19 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 // A client that follows one broker must go on to another when that one has no more to
@@ -36,7 +40,7 @@ func TestWhoTellsNothingNewIsLeftAlone(t *testing.T) {
 			server, err := net.Join("a", func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
 				told := known
 				tt.change(&told)
-				return encoded(f.Kind, told.Encode), nil
+				return protocol.Metadata.ResponseFrame(told, nil), nil
 			})
 			require.NoError(t, err)
 			defer server.Close()
@@ -60,7 +64,7 @@ func TestTablesThatAreLeftOutStay(t *testing.T) {
 	net := transport.NewNetwork()
 	server, err := net.Join("a", func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
 		told := partition.Image{Cluster: known.Cluster, Offset: known.Offset, Controller: 2}
-		return encoded(f.Kind, told.Encode), nil
+		return protocol.Metadata.ResponseFrame(told, nil), nil
 	})
 	require.NoError(t, err)
 	defer server.Close()
@@ -89,7 +93,7 @@ func TestAnotherClusterIsBelievedWhenNobodyIsLeft(t *testing.T) {
 		}}
 		server, err := net.Join(transport.Addr(addr), func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
 			told := images[addr]
-			return encoded(f.Kind, told.Encode), nil
+			return protocol.Metadata.ResponseFrame(told, nil), nil
 		})
 		require.NoError(t, err, i)
 		defer server.Close()
@@ -130,7 +134,7 @@ func TestMetadataArriveOverABusyLink(t *testing.T) {
 				return transport.Frame{}, context.Cause(ctx)
 			}
 			image := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}}
-			return encoded(f.Kind, image.Encode), nil
+			return protocol.Metadata.ResponseFrame(image, nil), nil
 		})
 		require.NoError(t, err)
 		defer server.Close()
@@ -186,4 +190,38 @@ func TestDialThatReachesNoBrokerIsLogged(t *testing.T) {
 		require.Equal(t, 2, strings.Count(log.String(), "no broker reached; trying again"), log.String())
 		require.Contains(t, log.String(), "nothing listens at the address")
 	})
+}
+
+// A lateNode calls a broker that is found from the sixth call on. It finds no other address well
+// formed.
+type lateNode struct {
+	transport.Node
+	calls int
+}
+
+func (n *lateNode) Call(_ context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
+	n.calls++
+	switch {
+	case to != "a:1":
+		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, &net.AddrError{Err: "missing port in address", Addr: string(to)})
+	case n.calls < 6:
+		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, &net.DNSError{Err: "no such host", Name: "a", IsNotFound: true})
+	}
+	known := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a:1"}}}
+	return protocol.Metadata.ResponseFrame(known, nil), nil
+}
+
+// One address that may be right is enough to go on trying.
+func TestDialNeedsOneWellFormedAddress(t *testing.T) {
+	for _, addrs := range [][]string{{"a:1", "b"}, {"b", "a:1"}, {"a:1"}} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			n := new(lateNode)
+			v := newRemoteView(addrs, n, slog.New(slog.DiscardHandler))
+			require.NoError(t, v.first(ctx))
+			require.GreaterOrEqual(t, n.calls, 6)
+		})
+	}
+	require.False(t, mayPass(errors.Join(transport.ErrRefused, &net.AddrError{})))
 }

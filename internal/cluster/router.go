@@ -4,8 +4,6 @@
 // A [Router] finds that broker in the client's view of the metadata. It waits while the
 // view names none, and ends a call once newer metadata names another broker. It
 // implements what producers and consumers need from a cluster.
-//
-// [Coordinators] are the other side: the groups that one broker coordinates.
 package cluster
 
 import (
@@ -17,11 +15,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/span"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // ErrClosed says that the client has been closed.
@@ -85,6 +85,11 @@ type Router struct {
 	sessionless map[partition.BrokerID]partition.BrokerEpoch
 }
 
+var (
+	_ produce.Cluster = (*Router)(nil)
+	_ consume.Cluster = (*Router)(nil)
+)
+
 // New returns a router that finds brokers in v and reaches them by l. Close it when it is
 // no longer needed.
 func New(v View, l Link, logger *slog.Logger) *Router {
@@ -137,9 +142,24 @@ func (r *Router) watch() {
 	}
 }
 
+// invoke sends one request to one broker and decodes the response. See [Router.call] for right.
+func invoke[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, right func() bool) (Resp, error) {
+	resp, _, err := invokeForData(ctx, r, m, to, req, right)
+	return resp, err
+}
+
+// invokeForData is like [invoke], but also returns the record batches of the response.
+func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, right func() bool) (resp Resp, data [][]byte, err error) {
+	f, err := r.call(ctx, to, m.RequestFrame(req), right)
+	if err != nil {
+		return resp, nil, err
+	}
+	resp, err = m.DecodeResponse(f.Head)
+	return resp, f.Data, err
+}
+
 // call sends one request to one broker. The call ends early once right returns false.
 func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Frame, right func() bool) (got transport.Frame, err error) {
-	f.Bulk = f.Kind == KindProduce || f.Kind == KindRead || f.Kind == KindReadSession
 	err = r.reach(ctx, to, right, func(ctx context.Context, b partition.Broker) (err error) {
 		got, err = r.link(ctx, b, f)
 		if errors.Is(err, transport.ErrClosed) {
@@ -181,24 +201,6 @@ func (r *Router) reach(ctx context.Context, to partition.BrokerID, right func() 
 	return send(s.Ctx, b)
 }
 
-// encoded returns the frame of a request.
-func encoded(kind transport.Kind, encode func(*wire.Writer)) transport.Frame {
-	w := wire.NewWriter(nil)
-	encode(w)
-	return transport.Frame{Kind: kind, Head: w.Bytes()}
-}
-
-// decoded returns a function that decodes the frame of an answer, or returns its error.
-func decoded[T any](decode func([]byte) (T, error)) func(transport.Frame, error) (T, error) {
-	return func(f transport.Frame, err error) (T, error) {
-		if err != nil {
-			var none T
-			return none, err
-		}
-		return decode(f.Head)
-	}
-}
-
 // Until calls look at each change of the metadata until it returns true. It returns an
 // error if ctx or the client ends first.
 func (r *Router) Until(ctx context.Context, look func() bool) error {
@@ -231,4 +233,12 @@ func (r *Router) Pause(ctx context.Context, changed <-chan struct{}) error {
 		return ErrClosed
 	}
 	return nil
+}
+
+// MetadataLevel returns the level of the cluster's metadata, as far as the view knows it.
+func (r *Router) MetadataLevel() int32 {
+	if v, ok := r.View.(interface{ MetadataLevel() int32 }); ok {
+		return v.MetadataLevel()
+	}
+	return 1
 }

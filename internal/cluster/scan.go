@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -15,17 +17,6 @@ const (
 	rangeBytes  = 1 << 20 // that one request of Router.Range reads, or one batch
 	rangeWaitMs = 500     // for a new leader that does not know yet what is committed
 )
-
-// Bounds returns the ID of a partition, its oldest offset and its high watermark. It waits for a
-// leader.
-func (r *Router) Bounds(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, start, end log.Offset, err error) {
-	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
-		resp, err := r.Info(ctx, leader, partition.InfoRequest{ID: found})
-		id, start, end = found, resp.Start, resp.HighWatermark
-		return resp.Code, err
-	})
-	return id, start, end, err
-}
 
 // Range returns a loop over the records of a partition from one offset up to, but not including,
 // another. If to is -1, the loop ends at the high watermark of its beginning.
@@ -88,15 +79,14 @@ func (r *Router) batches(ctx context.Context, topic string, id partition.ID, fro
 		if found != id {
 			return partition.TopicDeleted, nil // another topic has that name now
 		}
-		got, err := r.call(ctx, leader, encoded(KindRead, req.Encode), r.isLeader(id, leader))
-		resp, err := decoded(partition.DecodeReadResponse)(got, err)
-		if err == nil && (len(resp.Partitions) != 1 || len(got.Data) != 1) {
+		resp, fetched, err := invokeForData(ctx, r, protocol.Read, leader, req, r.isLeader(id, leader))
+		if err == nil && (len(resp.Partitions) != 1 || len(fetched) != 1) {
 			err = fmt.Errorf("broker %d answered one partition with %d", leader, len(resp.Partitions))
 		}
 		if err != nil {
 			return partition.OK, err
 		}
-		data = got.Data[0]
+		data = fetched[0]
 		return resp.Partitions[0].Code, nil
 	})
 	var all []log.Batch
@@ -111,4 +101,49 @@ func (r *Router) batches(ctx context.Context, topic string, id partition.ID, fro
 		all = append(all, b)
 	}
 	return all, err
+}
+
+// Records returns a loop over the records of a partition from an offset on. At the end it waits for
+// new records. It ends without an error when ctx ends.
+func (r *Router) Records(ctx context.Context, topic string, p partition.PartitionID, from log.Offset) iter.Seq2[consume.Record, error] {
+	return func(yield func(consume.Record, error) bool) {
+		fail := func(err error) { yield(consume.Record{}, Wrap(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
+		c, err := consume.New(consume.Config{
+			Partitions: []consume.Place{{Topic: topic, Partition: p}},
+			Start:      consume.At, From: from, Logger: r.Logger,
+		}, r)
+		if err != nil {
+			fail(err)
+			return
+		}
+		defer func() { _ = c.Close(context.Background()) }() // there is no group to leave
+		switch _, err := r.Place(ctx, topic, p); {
+		case errors.Is(err, partition.UnknownPartition):
+			fail(err)
+			return
+		case errors.Is(err, partition.UnknownTopic):
+			r.Expect(topic)
+		}
+		if r.ctx.Err() != nil {
+			fail(ErrClosed)
+			return
+		}
+		defer context.AfterFunc(r.ctx, func() {
+			ended, cancel := context.WithCancel(context.Background())
+			cancel()
+			_ = c.Close(ended)
+		})()
+		for rec, err := range c.Records(ctx) {
+			if errors.Is(err, consume.ErrClosed) {
+				err = ErrClosed // the client is
+			}
+			if err != nil {
+				fail(err)
+				return
+			}
+			if !yield(rec, nil) {
+				return
+			}
+		}
+	}
 }

@@ -6,8 +6,69 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
 )
+
+// CreateTopic creates a topic and waits until each of its partitions has a leader.
+func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
+	what, waitsFor := fmt.Sprintf("create topic %q", cfg.Name), noController+": "
+	req, method := partition.CreateTopicRequest{Config: cfg}, protocol.CreateTopic
+	switch cfg.Level() {
+	case partition.LevelOfKeyHash:
+		method = protocol.CreateHashed
+	case partition.LevelOfLifecycle:
+		method = protocol.CreateExtended
+	}
+	for {
+		_, changed := r.View.Changed()
+		resp, err := invokeController(ctx, r, method, req)
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("samsa: %s: %s%w", what, waitsFor, context.Cause(ctx))
+		case r.ctx.Err() != nil:
+			return Wrap(what, ErrClosed)
+		case err == nil && resp.Code == partition.OK:
+			err := r.AllLed(ctx, resp.Topic, resp.Offset)
+			r.WarnSettings(cfg)
+			return Wrap(what+": wait for leaders", err)
+		case method == protocol.CreateExtended && errors.Is(err, transport.ErrUnknownKind):
+			return Wrap(what, errOldController)
+		case err == nil && !resp.Code.Retriable():
+			return Wrap(what, refusal(resp.Code, resp.Text))
+		}
+		if errors.Is(err, transport.ErrUnknownKind) {
+			waitsFor = "the controller runs an earlier release, which does not know KeyHash; upgrade all brokers: "
+		}
+		// The controller may be just being elected, or brokers be on their way.
+		if err == nil && resp.Text != "" {
+			waitsFor = resp.Text + ": "
+		} else if err == nil && !slices.Contains(comeAgain, resp.Code) {
+			waitsFor = ""
+		}
+		_ = r.Pause(ctx, changed)
+	}
+}
+
+// AllLed waits until each partition of a topic has a destination. The topic is in the metadata at
+// offset. If it has been deleted since, the error is TopicDeleted.
+func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offset) error {
+	deleted := false
+	err := r.Until(ctx, func() bool {
+		have, _ := r.View.Changed()
+		t, ok := r.View.TopicByID(id)
+		deleted = !ok && have >= offset
+		return deleted || ok && have >= offset && !slices.ContainsFunc(t.Partitions, func(st *partition.State) bool {
+			return destination(st) == partition.NoBroker
+		})
+	})
+	if deleted {
+		return partition.TopicDeleted
+	}
+	return err
+}
 
 // CreateUserTopic is [Router.CreateTopic] for an application. It validates the name, and has the
 // leaders of an existing topic confirm their role.

@@ -1,8 +1,6 @@
-package samsa
+package broker_test
 
 import (
-	"context"
-	"errors"
 	"math"
 	"testing"
 	"testing/synctest"
@@ -10,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/broker"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -17,21 +17,23 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// withRouter runs a test against one broker. Calls of the router skip the checks of [Client].
-func withRouter(t *testing.T, test func(t *testing.T, own *Client, r *cluster.Router)) {
+// withRouter runs test against a single broker. own is the broker's own client. r belongs to a
+// dialled client, and lets the test send requests that [samsa.Client] would reject itself.
+func withRouter(t *testing.T, test func(t *testing.T, own *samsa.Client, r *cluster.Router)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		b, err := Open(t.Context(), Config{Addr: "a", Transport: network})
+		b, err := samsa.Open(t.Context(), samsa.Config{Addr: "a", Transport: network})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, b.Close()) }()
-		client, err := Dial(t.Context(), DialConfig{Addrs: []string{"a"}, Transport: network})
+		client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, client.Close()) }()
-		require.NoError(t, client.CreateTopic(t.Context(), TopicConfig{Name: "orders"}))
-		test(t, b.Client(), client.cluster)
+		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
+		test(t, b.Client(), cluster.Of(client).Router)
 	})
 }
 
+// produceRaw sends one record to partition 0, bypassing the checks of a producer.
 func produceRaw(t *testing.T, r *cluster.Router, topic string, valueBytes, headers int) (partition.ID, partition.Code) {
 	t.Helper()
 	id, _, _, err := r.Bounds(t.Context(), topic, 0)
@@ -44,25 +46,25 @@ func produceRaw(t *testing.T, r *cluster.Router, topic string, valueBytes, heade
 }
 
 func TestBrokerProtectsOffsetsTopic(t *testing.T) {
-	withRouter(t, func(t *testing.T, own *Client, r *cluster.Router) {
+	withRouter(t, func(t *testing.T, own *samsa.Client, r *cluster.Router) {
 		ctx := t.Context()
-		require.ErrorIs(t, r.CreateTopic(ctx, TopicConfig{Name: "__Consumer_Offsets"}), ErrInvalidTopic)
-		require.NoError(t, r.CreateTopic(ctx, TopicConfig{Name: control.OffsetsTopic, Partitions: 3, SegmentBytes: 4096}))
+		require.ErrorIs(t, r.CreateTopic(ctx, samsa.TopicConfig{Name: "__Consumer_Offsets"}), samsa.ErrInvalidTopic)
+		require.NoError(t, r.CreateTopic(ctx, samsa.TopicConfig{Name: control.OffsetsTopic, Partitions: 3, SegmentBytes: 4096}))
 		topic, _ := r.View.Topic(control.OffsetsTopic)
 		require.Len(t, topic.Partitions, 8)
-		require.Equal(t, TopicConfig{}.WithDefaults(1, true).SegmentBytes, topic.Config.SegmentBytes)
+		require.Equal(t, samsa.TopicConfig{}.WithDefaults(1, true).SegmentBytes, topic.Config.SegmentBytes)
 
 		id, code := produceRaw(t, r, control.OffsetsTopic, 1, 0)
 		require.Equal(t, partition.InvalidTopic, code)
 		deleted, err := r.DeleteBefore(ctx, 1, partition.DeleteBeforeRequest{ID: id, Before: -1})
 		require.NoError(t, err)
 		require.Equal(t, partition.InvalidTopic, deleted.Code)
-		require.NoError(t, own.Group("mail").Reset(ctx, StartEarliest, "orders"))
+		require.NoError(t, own.Group("mail").Reset(ctx, samsa.StartEarliest, "orders"))
 	})
 }
 
-func TestBrokerLimitsHeadersAndResponses(t *testing.T) {
-	withRouter(t, func(t *testing.T, _ *Client, r *cluster.Router) {
+func TestBrokerLimitsHeaderCountAndFetchSize(t *testing.T) {
+	withRouter(t, func(t *testing.T, _ *samsa.Client, r *cluster.Router) {
 		id, code := produceRaw(t, r, "orders", 0, log.MaxHeaders+1)
 		require.Equal(t, partition.BatchTooLarge, code)
 		for range 20 {
@@ -72,26 +74,9 @@ func TestBrokerLimitsHeadersAndResponses(t *testing.T) {
 		all := []partition.ReadPartition{{ID: id, Epoch: log.NoEpoch, MaxBytes: math.MaxInt32}}
 		_, data, err := r.Fetch(t.Context(), 1, partition.ReadRequest{MaxBytes: math.MaxInt32, Partitions: all})
 		require.NoError(t, err)
-		require.InDelta(t, maxReadBytes, len(data[0]), 1<<20)
+		require.InDelta(t, broker.MaxReadBytes, len(data[0]), 1<<20)
 		_, data, err = r.Read(t.Context(), 1, partition.SessionRequest{MaxBytes: math.MaxInt32, Partitions: all})
 		require.NoError(t, err)
-		require.InDelta(t, maxReadBytes, len(data[0]), 1<<20)
-	})
-}
-
-// A broker that cannot confirm its metadata must not conclude that a topic needs no protection.
-func TestUnknownTopicIsNotAuthorizedOnStaleMetadata(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b, err := Open(t.Context(), Config{
-			ID: 1, Addr: "a", Transport: transport.NewNetwork(), Voters: []Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}},
-			Authorize: func(Request) error { return errors.New("no rights") },
-		})
-		require.NoError(t, err)
-		defer func() { require.NoError(t, b.Close()) }()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		p := &permit{b: b}
-		require.Equal(t, partition.NotController, p.change(ctx, OpDelete, partition.UUID{1}).Code)
-		require.Equal(t, partition.NotController, p.code)
+		require.InDelta(t, broker.MaxReadBytes, len(data[0]), 1<<20)
 	})
 }

@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
+)
+
+// An operation is the value of a samsa.Operation, which this package cannot import.
+type operation string
+
+const (
+	opRead     operation = "read"
+	opWrite    operation = "write"
+	opCreate   operation = "create"
+	opAlter    operation = "alter"
+	opDelete   operation = "delete"
+	opJoin     operation = "join"
+	opDescribe operation = "describe"
+	opOperate  operation = "operate"
+)
+
+// topicResolver is the part of [LocalView] that an authorizer uses. Most requests identify a topic
+// by ID, while permissions refer to its name.
+type topicResolver interface {
+	TopicByID(id partition.UUID) (partition.Topic, bool)
+	Controller() partition.BrokerID
+	confirmCurrent(ctx context.Context) bool
+}
+
+// An authorizer checks the permissions of the client that sent a request. Its check methods return
+// OK if the operation is allowed. After Denied, reason is the text of the application's error.
+type authorizer struct {
+	authorize cluster.AuthorizeFunc
+	peer      transport.Peer
+	metadata  topicResolver
+}
+
+// check checks an operation on a topic or a group, or on the cluster if both names are empty.
+func (a *authorizer) check(op operation, topic, group string) (code partition.Code, reason string) {
+	err := a.authorize(a.peer, string(op), topic, group)
+	// A client that may read a topic, or join a group, may also describe it.
+	if err != nil && op == opDescribe && topic != "" {
+		err = a.authorize(a.peer, string(opRead), topic, group)
+	}
+	if err != nil && op == opDescribe && group != "" {
+		err = a.authorize(a.peer, string(opJoin), topic, group)
+	}
+	if err != nil {
+		return partition.Denied, err.Error()
+	}
+	return partition.OK, ""
+}
+
+// checkTopicID checks an operation on the topic with the given ID. It returns UnknownTopic if this
+// broker does not know the topic, which may be too new.
+func (a *authorizer) checkTopicID(op operation, id partition.UUID) (code partition.Code, reason string) {
+	t, ok := a.metadata.TopicByID(id)
+	if !ok {
+		return partition.UnknownTopic, ""
+	}
+	return a.check(op, t.Config.Name, "")
+}
+
+// topicChange decides on a request to the controller that changes the topic with the given ID.
+//
+// If the latest metadata has no such topic, there is nothing to protect, so the request is allowed
+// and the controller responds itself. Stale metadata proves nothing, because this broker may catch
+// up between the check and the handler.
+func (a *authorizer) topicChange(ctx context.Context, op operation, id partition.UUID) changeDecision {
+	if _, ok := a.metadata.TopicByID(id); !ok {
+		if !a.metadata.confirmCurrent(ctx) {
+			return changeDecision{rejection: partition.ChangeResponse{Code: partition.NotController, Controller: a.metadata.Controller()}}
+		}
+		if _, ok := a.metadata.TopicByID(id); !ok {
+			return changeDecision{allowed: true}
+		}
+	}
+	return decideChange(a.checkTopicID(op, id))
+}

@@ -1,0 +1,81 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa/replica/node"
+	"github.com/samsalog/samsa/replica/quorum"
+	"github.com/samsalog/samsa/transport"
+)
+
+// A Network is a broker's connection to its transport. A standalone broker never calls
+// [Network.Join], and all its outgoing calls fail.
+type Network struct {
+	link     transport.Node // nil until Join
+	onClosed func(error)
+}
+
+// NewNetwork returns a Network that has not joined a transport yet. onClosed is called with the
+// error of each call that fails because the broker's own transport node is closed.
+func NewNetwork(onClosed func(error)) *Network { return &Network{onClosed: onClosed} }
+
+// Join attaches the broker to a transport. It must not run concurrently with other methods.
+func (n *Network) Join(t transport.Transport, addr string, h transport.Handler) (err error) {
+	n.link, err = t.Join(transport.Addr(addr), h)
+	return err
+}
+
+// Close detaches the broker from its transport, if it has one. It may be called more than once.
+func (n *Network) Close() {
+	if n.link != nil {
+		_ = n.link.Close()
+	}
+}
+
+// NodePeers returns the adapter through which the replica node calls other brokers.
+func (n *Network) NodePeers() node.DirectPeers { return nodePeers{n} }
+
+// QuorumPeers returns the adapter through which the quorum calls other brokers.
+func (n *Network) QuorumPeers() quorum.Peers { return quorumPeers{n} }
+
+func (n *Network) call(ctx context.Context, addr string, f transport.Frame) (transport.Frame, error) {
+	if n.link == nil {
+		return transport.Frame{}, fmt.Errorf("%w: this broker has no transport", transport.ErrRefused)
+	}
+	resp, err := n.link.Call(ctx, transport.Addr(addr), f)
+	if errors.Is(err, transport.ErrClosed) {
+		n.onClosed(err)
+	}
+	return resp, err
+}
+
+type nodePeers struct{ *Network }
+
+// Call implements [node.Peers]. The error matches [node.ErrUnreachable] if the other broker is
+// down. If the transport cannot distinguish that from a busy broker, any refused call counts.
+func (p nodePeers) Call(ctx context.Context, addr string, m node.Message) (node.Message, error) {
+	f, err := p.call(ctx, addr, transport.Frame{Kind: transport.Kind(m.Kind), Head: m.Head, Data: m.Data, Bulk: m.Kind == node.KindFetch})
+	errDown := transport.ErrRefused
+	if p.link != nil && transport.ReportsGone(p.link) {
+		errDown = transport.ErrGone
+	}
+	if errors.Is(err, errDown) {
+		err = fmt.Errorf("%w: %w", node.ErrUnreachable, err)
+	}
+	return node.Message{Kind: m.Kind, Head: f.Head, Data: f.Data}, err
+}
+
+// Direct implements [node.DirectPeers].
+func (p nodePeers) Direct(addr string) bool {
+	return p.link != nil && transport.Direct(p.link, transport.Addr(addr))
+}
+
+type quorumPeers struct{ *Network }
+
+// Call implements [quorum.Peers].
+func (p quorumPeers) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
+	f, err := p.call(ctx, addr, transport.Frame{Kind: transport.Kind(node.KindQuorum), Head: msg})
+	return f.Head, err
+}

@@ -1,0 +1,55 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/replica/node"
+	"github.com/samsalog/samsa/transport"
+)
+
+// failingNode is a transport node whose calls all fail with err.
+type failingNode struct{ err error }
+
+func (f failingNode) Call(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+	return transport.Frame{}, f.err
+}
+func (failingNode) Close() error { return nil }
+
+// goneReportingNode is a failingNode whose transport distinguishes a closed peer from a busy one.
+type goneReportingNode struct{ failingNode }
+
+func (goneReportingNode) ReportsGone() bool { return true }
+
+// An unreachable broker gets fenced, which must not happen to one that is merely busy.
+func TestNodePeersReportOnlyDownBrokersAsUnreachable(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		link        transport.Node
+		unreachable bool
+	}{
+		{"gone", goneReportingNode{failingNode{transport.ErrGone}}, true},
+		{"busy", goneReportingNode{failingNode{transport.ErrRefused}}, false},
+		{"broken", goneReportingNode{failingNode{transport.ErrBroken}}, false},
+		{"refused by a transport that never reports ErrGone", failingNode{transport.ErrRefused}, true},
+	} {
+		_, err := (&Network{link: c.link}).NodePeers().Call(t.Context(), "b", node.Message{Kind: node.KindPing})
+		require.Equal(t, c.unreachable, errors.Is(err, node.ErrUnreachable), c.name)
+	}
+}
+
+// Brokers in the same process acknowledge replicated records by function call.
+func TestNodePeersInSameProcessAreDirect(t *testing.T) {
+	network := transport.NewNetwork()
+	echo := func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) { return f, nil }
+	a := NewNetwork(nil)
+	require.NoError(t, a.Join(network, "a", echo))
+	_, err := network.Join("b", echo)
+	require.NoError(t, err)
+	require.True(t, a.NodePeers().Direct("b"))
+	require.False(t, a.NodePeers().Direct("c"))
+	require.False(t, NewNetwork(nil).NodePeers().Direct("b"), "a broker without a transport")
+}

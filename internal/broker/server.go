@@ -1,0 +1,117 @@
+// Package broker serves the requests that reach a broker. The root package assembles it with a
+// replica node and a metadata quorum.
+//
+// A [Server] dispatches incoming frames. Messages between brokers go to the node or the quorum.
+// Client requests go through the table in table.go, which has one row for each method of package
+// protocol, with its authorization policy and its handler.
+//
+// [Network] carries the broker's outgoing calls, [Coordinators] runs its group coordinators, and
+// [LocalView] exposes its metadata to its own client.
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/node"
+	"github.com/samsalog/samsa/replica/quorum"
+	"github.com/samsalog/samsa/transport"
+)
+
+// Config holds the parts of a broker that a [Server] needs. Only Authorize is optional.
+type Config struct {
+	ID      partition.BrokerID
+	Node    *node.Node
+	Quorum  *quorum.Quorum
+	Groups  *Coordinators
+	Network *Network
+
+	// Authorize is consulted for the requests of clients that arrive over the transport. If it is
+	// nil, all requests are allowed.
+	Authorize cluster.AuthorizeFunc
+}
+
+// A Server serves the requests of one broker. It is safe for concurrent use.
+type Server struct {
+	cfg     Config
+	view    LocalView
+	table   map[transport.Kind]row
+	router  *cluster.Router // the router of the broker's own client; set by Start
+	started chan struct{}   // closed by Start
+}
+
+// NewServer returns a server whose Handle method blocks until [Server.Start] is called.
+func NewServer(cfg Config) *Server {
+	s := &Server{
+		cfg:     cfg,
+		view:    LocalView{cfg.Node, cfg.Quorum},
+		table:   make(map[transport.Kind]row),
+		started: make(chan struct{}),
+	}
+	for _, r := range s.rows() {
+		s.table[r.kind()] = r
+	}
+	return s
+}
+
+// Start lets the server handle requests. router belongs to the broker's own client.
+func (s *Server) Start(router *cluster.Router) {
+	s.router = router
+	close(s.started)
+}
+
+// Handle is the broker's [transport.Handler]. A caller without an address is a client, and any
+// other caller is a broker. Only clients are subject to authorization.
+func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
+	<-s.started // Start follows right after the broker has joined the transport.
+	fromClient := from == ""
+	if f.Kind < protocol.FirstClientKind {
+		if fromClient {
+			return transport.Frame{}, fmt.Errorf("samsa: messages of kind %d are for brokers, and the caller is a client", f.Kind)
+		}
+		return s.serveBrokerMessage(ctx, f)
+	}
+	if fromClient && s.cfg.Authorize != nil {
+		peer, _ := transport.PeerOf(ctx)
+		return s.serve(ctx, f, &authorizer{authorize: s.cfg.Authorize, peer: peer, metadata: s.view})
+	}
+	return s.serve(ctx, f, nil)
+}
+
+// serveBrokerMessage passes a message from another broker to the quorum or the node.
+func (s *Server) serveBrokerMessage(ctx context.Context, f transport.Frame) (transport.Frame, error) {
+	if f.Kind == transport.Kind(node.KindQuorum) {
+		head, err := s.cfg.Quorum.Handle(ctx, f.Head)
+		return transport.Frame{Kind: f.Kind, Head: head}, err
+	}
+	m, err := s.cfg.Node.Handle(ctx, node.Message{Kind: node.Kind(f.Kind), Head: f.Head, Data: f.Data})
+	if errors.Is(err, node.ErrUnknownKind) {
+		err = transport.ErrUnknownKind
+	}
+	return transport.Frame{Kind: f.Kind, Head: m.Head, Data: m.Data}, err
+}
+
+// serve dispatches a request through the table. auth is nil if the caller is trusted.
+func (s *Server) serve(ctx context.Context, f transport.Frame, auth *authorizer) (transport.Frame, error) {
+	r, ok := s.table[f.Kind]
+	if !ok {
+		return transport.Frame{}, transport.ErrUnknownKind
+	}
+	return r.serve(ctx, f, auth)
+}
+
+// View returns the broker's own metadata.
+func (s *Server) View() LocalView { return s.view }
+
+// Call is the [cluster.Link] of the broker's own client. It serves a request to this broker by a
+// function call, without authorization, and sends any other over the network.
+func (s *Server) Call(ctx context.Context, to partition.Broker, f transport.Frame) (transport.Frame, error) {
+	if to.ID == s.cfg.ID {
+		return s.serve(ctx, f, nil)
+	}
+	return s.cfg.Network.call(ctx, to.Addr, f)
+}

@@ -1,0 +1,105 @@
+// Package protocol declares the requests that a client can send to a broker. Each request is one
+// [Method], which ties a frame kind to the codecs of its request and response. The client's router
+// (internal/cluster), the broker's table (internal/broker) and the bridge to Apache Kafka
+// (transport/kafka/remote) all use these values. The message types are defined in the packages
+// that act on them, such as partition, group and offsets.
+//
+// To add a request:
+//
+//  1. Declare a Method in requests.go, with the next unused kind.
+//  2. Add a row with its authorization policy and handler to the table in internal/broker.
+//  3. Add a method to cluster.Router that sends it.
+//
+// Applications may combine an older transport/kafka/remote with this package, so exported names
+// that it uses must stay.
+package protocol
+
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/transport"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// FirstClientKind is the lowest kind of a [Method]. Lower kinds belong to the messages between
+// brokers (see package replica/node), which clients may not send.
+const FirstClientKind transport.Kind = 32
+
+// A Descriptor is the part of a [Method] that does not depend on its message types.
+type Descriptor struct {
+	Kind transport.Kind
+	Name string // the name of the Method's variable
+}
+
+// declared lists all methods. It is complete once the package is initialized.
+var declared []Descriptor
+
+// Methods returns the descriptors of all methods.
+func Methods() []Descriptor { return slices.Clone(declared) }
+
+// A Method is one kind of request, with request type Req and response type Resp. The messages are
+// encoded in Frame.Head. Record batches travel separately, in Frame.Data.
+type Method[Req, Resp any] struct {
+	Descriptor
+
+	// Bulk reports whether the request or its response carries record batches. It is copied to
+	// the request's [transport.Frame.Bulk].
+	Bulk bool
+
+	// DecodeRequest and DecodeResponse decode the head of a frame.
+	DecodeRequest  func(head []byte) (Req, error)
+	DecodeResponse func(head []byte) (Resp, error)
+
+	encodeRequest  func(*Req, *wire.Writer)
+	encodeResponse func(*Resp, *wire.Writer)
+}
+
+// encodable is satisfied by *M if the message type M has an Encode method.
+type encodable[M any] interface {
+	*M
+	Encode(*wire.Writer)
+}
+
+// declare returns a new method and adds it to [Methods]. The message types are inferred from the
+// decoders, and are encoded by their Encode methods.
+func declare[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
+	kind transport.Kind, name string, decodeRequest func([]byte) (Req, error), decodeResponse func([]byte) (Resp, error),
+) *Method[Req, Resp] {
+	m := &Method[Req, Resp]{
+		Descriptor:     Descriptor{Kind: kind, Name: name},
+		DecodeRequest:  decodeRequest,
+		DecodeResponse: decodeResponse,
+		encodeRequest:  func(req *Req, w *wire.Writer) { PReq(req).Encode(w) },
+		encodeResponse: func(resp *Resp, w *wire.Writer) { PResp(resp).Encode(w) },
+	}
+	declared = append(declared, m.Descriptor)
+	return m
+}
+
+// bulk sets m.Bulk and returns m.
+func (m *Method[Req, Resp]) bulk() *Method[Req, Resp] {
+	m.Bulk = true
+	return m
+}
+
+// RequestFrame returns the frame that carries req.
+func (m *Method[Req, Resp]) RequestFrame(req Req) transport.Frame {
+	return transport.Frame{Kind: m.Kind, Head: encode(req, m.encodeRequest), Bulk: m.Bulk}
+}
+
+// ResponseFrame returns the frame that carries resp and its record batches, if it has any.
+func (m *Method[Req, Resp]) ResponseFrame(resp Resp, data [][]byte) transport.Frame {
+	return transport.Frame{Kind: m.Kind, Head: encode(resp, m.encodeResponse), Data: data}
+}
+
+func encode[M any](message M, encoder func(*M, *wire.Writer)) []byte {
+	// The message and the writer both escape through the indirect call. One struct makes that a
+	// single allocation.
+	state := struct {
+		message M
+		w       wire.Writer
+	}{message: message}
+	state.w.Grow(64) // enough for most messages
+	encoder(&state.message, &state.w)
+	return state.w.Bytes()
+}
