@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -16,21 +16,21 @@ import (
 
 // groupKinds are the messages of serveGroup.
 var groupKinds = []transport.Kind{
-	cluster.KindGroupHeartbeat, cluster.KindCommit, cluster.KindFetchOffsets, cluster.KindDescribeGroup, cluster.KindListGroups,
+	protocol.GroupHeartbeat.Kind, protocol.Commit.Kind, protocol.FetchOffsets.Kind, protocol.DescribeGroup.Kind, protocol.ListGroups.Kind,
 }
 
 func (l *link) serveGroup(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case cluster.KindGroupHeartbeat:
-		return answer(ctx, f, group.DecodeHeartbeatRequest, l.heartbeat, (*group.HeartbeatResponse).Encode)
-	case cluster.KindCommit:
-		return answer(ctx, f, offsets.DecodeCommitRequest, l.commit, (*offsets.CommitResponse).Encode)
-	case cluster.KindFetchOffsets:
-		return answer(ctx, f, offsets.DecodeFetchRequest, l.committed, (*offsets.FetchResponse).Encode)
-	case cluster.KindDescribeGroup:
-		return answer(ctx, f, group.DecodeDescribeRequest, l.describe, (*group.DescribeResponse).Encode)
+	case protocol.GroupHeartbeat.Kind:
+		return answer(ctx, f, protocol.GroupHeartbeat, l.heartbeat)
+	case protocol.Commit.Kind:
+		return answer(ctx, f, protocol.Commit, l.commit)
+	case protocol.FetchOffsets.Kind:
+		return answer(ctx, f, protocol.FetchOffsets, l.committed)
+	case protocol.DescribeGroup.Kind:
+		return answer(ctx, f, protocol.DescribeGroup, l.describe)
 	default:
-		return answer(ctx, f, group.DecodeListRequest, l.list, (*group.ListResponse).Encode)
+		return answer(ctx, f, protocol.ListGroups, l.list)
 	}
 }
 

@@ -8,10 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -105,7 +104,7 @@ func (n *node) Call(ctx context.Context, to transport.Addr, f transport.Frame) (
 	if err != nil {
 		return transport.Frame{}, n.failure(ctx, err)
 	}
-	got.Kind = f.Kind
+	got.Kind = f.Kind // Kinds that have the same messages share one case, and one method.
 	return got, nil
 }
 
@@ -129,32 +128,33 @@ func (l *link) failure(ctx context.Context, err error) error {
 
 func (l *link) serve(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case cluster.KindMetadata:
-		return answer(ctx, f, partition.DecodeMetadataRequest, func(ctx context.Context, r partition.MetadataRequest) (partition.Image, error) {
+	case protocol.Metadata.Kind:
+		return answer(ctx, f, protocol.Metadata, func(ctx context.Context, r partition.MetadataRequest) (partition.Image, error) {
 			return l.view.ask(ctx, to, r)
-		}, (*partition.Image).Encode)
-	case cluster.KindSync:
-		return change(l.view.offset(l.view.refresh(ctx)))
-	case cluster.KindProduce:
-		return answer(ctx, f, partition.DecodeProduceRequest, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
+		})
+	case protocol.Sync.Kind:
+		resp, err := l.view.offset(l.view.refresh(ctx))
+		return protocol.Sync.ResponseFrame(resp, nil), err
+	case protocol.Produce.Kind:
+		return answer(ctx, f, protocol.Produce, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
 			if len(f.Data) != 1 {
 				return partition.ProduceResponse{Code: partition.Malformed}, nil
 			}
 			return l.produce(ctx, to, r, f.Data[0])
-		}, (*partition.ProduceResponse).Encode)
-	case cluster.KindRead:
-		req, err := partition.DecodeReadRequest(f.Head)
+		})
+	case protocol.Read.Kind:
+		req, err := protocol.Read.DecodeRequest(f.Head)
 		if err != nil {
 			return transport.Frame{}, err
 		}
 		resp, data, err := l.read(ctx, to, req)
-		return frame(&resp, (*partition.ReadResponse).Encode, data), err
-	case cluster.KindInfo:
-		return answer(ctx, f, partition.DecodeInfoRequest, l.info, (*partition.InfoResponse).Encode)
-	case cluster.KindFindTime:
-		return answer(ctx, f, partition.DecodeFindTimeRequest, l.findTime, (*partition.FindTimeResponse).Encode)
-	case cluster.KindDeleteBefore:
-		return answer(ctx, f, partition.DecodeDeleteBeforeRequest, l.deleteBefore, (*partition.DeleteBeforeResponse).Encode)
+		return protocol.Read.ResponseFrame(resp, data), err
+	case protocol.Info.Kind:
+		return answer(ctx, f, protocol.Info, l.info)
+	case protocol.FindTime.Kind:
+		return answer(ctx, f, protocol.FindTime, l.findTime)
+	case protocol.DeleteBefore.Kind:
+		return answer(ctx, f, protocol.DeleteBefore, l.deleteBefore)
 	}
 	if slices.Contains(groupKinds, f.Kind) {
 		return l.serveGroup(ctx, f)
@@ -163,8 +163,8 @@ func (l *link) serve(ctx context.Context, to transport.Addr, f transport.Frame) 
 }
 
 // answer decodes a request, and encodes what do makes of it.
-func answer[Q, A any](ctx context.Context, f transport.Frame, decode func([]byte) (Q, error), do func(context.Context, Q) (A, error), encode func(*A, *wire.Writer)) (transport.Frame, error) {
-	q, err := decode(f.Head)
+func answer[Q, A any](ctx context.Context, f transport.Frame, m *protocol.Method[Q, A], do func(context.Context, Q) (A, error)) (transport.Frame, error) {
+	q, err := m.DecodeRequest(f.Head)
 	if err != nil {
 		return transport.Frame{}, err
 	}
@@ -172,11 +172,5 @@ func answer[Q, A any](ctx context.Context, f transport.Frame, decode func([]byte
 	if err != nil {
 		return transport.Frame{}, err
 	}
-	return frame(&a, encode, nil), nil
-}
-
-func frame[A any](a *A, encode func(*A, *wire.Writer), data [][]byte) transport.Frame {
-	w := wire.NewWriter(nil)
-	encode(a, w)
-	return transport.Frame{Head: w.Bytes(), Data: data}
+	return m.ResponseFrame(a, nil), nil
 }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,25 +17,22 @@ import (
 // administer serves what changes topics. Samsa's other changes have no counterpart in Kafka.
 func (l *link) administer(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case cluster.KindCreateTopic, cluster.KindCreateHashed, cluster.KindCreateExtended:
-		return answer(ctx, f, partition.DecodeCreateTopicRequest, l.create, (*partition.CreateTopicResponse).Encode)
-	case cluster.KindDeleteTopic:
-		return answer(ctx, f, partition.DecodeDeleteTopicRequest, l.delete, (*partition.ChangeResponse).Encode)
-	case cluster.KindAddPartitions:
-		return answer(ctx, f, partition.DecodeAddPartitionsRequest, l.addPartitions, (*partition.ChangeResponse).Encode)
-	case cluster.KindAlterTopic, cluster.KindAlterExtended:
-		return answer(ctx, f, partition.DecodeAlterTopicRequest, l.alter, (*partition.ChangeResponse).Encode)
-	case cluster.KindReassign, cluster.KindTransfer, cluster.KindElect, cluster.KindVoter:
-		return change(partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}, nil)
-	case cluster.KindPing:
+	case protocol.CreateTopic.Kind, protocol.CreateHashed.Kind, protocol.CreateExtended.Kind:
+		return answer(ctx, f, protocol.CreateTopic, l.create)
+	case protocol.DeleteTopic.Kind:
+		return answer(ctx, f, protocol.DeleteTopic, l.delete)
+	case protocol.AddPartitions.Kind:
+		return answer(ctx, f, protocol.AddPartitions, l.addPartitions)
+	case protocol.AlterTopic.Kind, protocol.AlterExtended.Kind:
+		return answer(ctx, f, protocol.AlterTopic, l.alter)
+	case protocol.Reassign.Kind, protocol.Transfer.Kind, protocol.Elect.Kind, protocol.Voter.Kind:
+		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}
+		return protocol.Reassign.ResponseFrame(resp, nil), nil
+	case protocol.Ping.Kind:
 		return transport.Frame{}, nil
 	default:
 		return transport.Frame{}, transport.ErrUnknownKind
 	}
-}
-
-func change(a partition.ChangeResponse, err error) (transport.Frame, error) {
-	return frame(&a, (*partition.ChangeResponse).Encode, nil), err
 }
 
 func (l *link) create(ctx context.Context, r partition.CreateTopicRequest) (partition.CreateTopicResponse, error) {
