@@ -10,80 +10,81 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// DeleteTopic deletes a topic with all its records. If the topic does not exist, the error
-// matches [ErrUnknownTopic].
+// DeleteTopic deletes a topic and all its records. If the topic does not exist, the error matches
+// [ErrUnknownTopic].
 //
-// A topic that is created later with the same name is another topic. Records that were
-// buffered for the old topic fail with [ErrUnknownTopic]. So does one more record of a producer
-// that wrote to it within the last 10 s. All later records go to the new topic.
+// A topic that is later created with the same name is a different topic. Records that were buffered
+// for the old topic fail with [ErrUnknownTopic]. So does the next record of a producer that wrote
+// to the old topic within the last 10 s. All later records go to the new topic.
 func (c *Client) DeleteTopic(ctx context.Context, name string) error {
-	what := fmt.Sprintf("delete topic %.300q", name)
-	found, err := c.cluster.Known(ctx, what, name)
+	op := fmt.Sprintf("delete topic %.300q", name)
+	found, err := c.router.FindUserTopic(ctx, op, name)
 	if err != nil {
 		return err
 	}
-	_, err = cluster.Change(ctx, c.cluster, what, protocol.DeleteTopic, func(seen log.Offset) partition.DeleteTopicRequest {
+	_, err = cluster.Change(ctx, c.router, op, protocol.DeleteTopic, func(seen log.Offset) partition.DeleteTopicRequest {
 		return partition.DeleteTopicRequest{Seen: seen, Name: name, Topic: found.ID}
 	})
 	return err
 }
 
-// AddPartitions adds partitions to a topic until it has total. Existing records stay where they
-// are, but a key may belong to another partition from now on. A topic cannot lose partitions:
-// the error then matches [ErrInvalidTopic]. Like [Client.CreateTopic], AddPartitions waits for
-// brokers that can keep the replicas.
+// AddPartitions raises the number of partitions of a topic to total. Existing records stay where
+// they are, but a key may map to a different partition from then on. If total is lower than the
+// current number, the error matches [ErrInvalidTopic]. Like [Client.CreateTopic], AddPartitions
+// waits for enough brokers to host the replicas, and for the leaders.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int) error {
-	what := fmt.Sprintf("add partitions to topic %.300q", topic)
-	found, err := c.cluster.Known(ctx, what, topic)
+	op := fmt.Sprintf("add partitions to topic %.300q", topic)
+	found, err := c.router.FindUserTopic(ctx, op, topic)
 	if err != nil {
 		return err
 	}
-	resp, err := cluster.Change(ctx, c.cluster, what, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
+	resp, err := cluster.Change(ctx, c.router, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
 		return partition.AddPartitionsRequest{Seen: seen, Topic: found.ID, Total: total}
 	}, partition.InvalidReplicas)
 	if err != nil {
 		return err
 	}
-	c.cluster.WarnRepartitioned(found.Config, total)
-	return cluster.Wrap(what+": wait for leaders", c.cluster.AllLed(ctx, found.ID, resp.Offset))
+	c.router.WarnRepartitioned(found.Config, total)
+	return cluster.Wrap(op+": wait for leaders", c.router.AwaitLeaders(ctx, found.ID, resp.Offset))
 }
 
-// AlterTopic changes MinISR, MaxBatchBytes, SegmentAge, or the retention and compaction settings of
-// the topic cfg.Name. Zero fields stay as they are. MaxBatchBytes can only be raised. Compact can be
-// switched on, but not off: to get rid of it, copy the records to another topic.
+// AlterTopic changes the configuration of the topic cfg.Name. It can change MinISR, MaxBatchBytes,
+// SegmentAge, and the retention and compaction settings. Fields that are zero in cfg keep their
+// values. MaxBatchBytes can only be raised. Compact can be turned on but not off; to stop
+// compacting, copy the records to another topic.
 //
-// A change of another field is refused with an error that matches [ErrInvalidTopic] and says
-// what to do instead. MinISR cannot exceed the number of replicas that are in sync now: the
+// An attempt to change any other field fails with an error that matches [ErrInvalidTopic] and says
+// what to do instead. If MinISR exceeds the number of replicas that are currently in sync, the
 // error matches [ErrNotEnoughReplicas].
 func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
-	what := fmt.Sprintf("alter topic %.300q", cfg.Name)
-	found, err := c.cluster.Known(ctx, what, cfg.Name)
+	op := fmt.Sprintf("alter topic %.300q", cfg.Name)
+	found, err := c.router.FindUserTopic(ctx, op, cfg.Name)
 	if err != nil {
 		return err
 	}
 	if _, err := found.Config.With(TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
-		return cluster.Wrap(what, err)
+		return cluster.Wrap(op, err)
 	}
 	method := protocol.AlterTopic
 	if cfg.Level() >= partition.LevelOfLifecycle {
 		method = protocol.AlterExtended
 	}
-	_, err = cluster.Change(ctx, c.cluster, what, method, func(seen log.Offset) partition.AlterTopicRequest {
+	_, err = cluster.Change(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {
 		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
 	})
 	if err == nil {
-		c.cluster.WarnSettings(cfg)
+		c.router.WarnSettings(cfg)
 	}
 	return err
 }
 
-// Reassign moves a partition to other brokers, given in order of preference. It returns when
-// the move has begun. The new brokers copy the data and join the ISR. Then the brokers that are
-// not in the list delete their copies. Meanwhile the partition works as before.
+// Reassign moves a partition to the given brokers, listed in order of leader preference. It returns
+// as soon as the move has started. The new replicas copy the data and join the ISR, and then the
+// brokers that are not listed delete their replicas. The partition stays available throughout.
 //
-// [Partition.AwaitReassigned] waits for the end, and [Partition.Info] shows the progress. A
-// second call replaces the first. If the list is impossible, the error matches
-// [ErrInvalidReplicas].
+// Use [Partition.AwaitReassigned] to wait for completion, and [Partition.Info] to see the progress.
+// A second call replaces a reassignment that is in progress. If the list is invalid, the error
+// matches [ErrInvalidReplicas].
 func (c *Client) Reassign(ctx context.Context, topic string, p PartitionID, replicas []BrokerID) error {
 	if len(replicas) == 0 {
 		return fmt.Errorf("samsa: reassign %.300s/%d: %w: no broker is named", topic, p, ErrInvalidReplicas)
@@ -94,39 +95,41 @@ func (c *Client) Reassign(ctx context.Context, topic string, p PartitionID, repl
 	return c.reassign(ctx, topic, p, replicas)
 }
 
-// CancelReassign leaves a partition with the brokers that had it before its reassignment. If
-// fewer than MinISR of them are in sync, the error matches [ErrNotEnoughReplicas], and the move
-// goes on.
+// CancelReassign cancels a reassignment, so that the partition keeps its original replicas. If
+// fewer than MinISR of those are in sync, the error matches [ErrNotEnoughReplicas] and the
+// reassignment continues.
 func (c *Client) CancelReassign(ctx context.Context, topic string, p PartitionID) error {
 	return c.reassign(ctx, topic, p, nil)
 }
 
 func (c *Client) reassign(ctx context.Context, topic string, p PartitionID, replicas []BrokerID) error {
-	_, err := cluster.ChangePartition(ctx, c.cluster, "reassign", topic, p, protocol.Reassign, func(seen log.Offset, id partition.ID) partition.ReassignRequest {
+	_, err := cluster.ChangePartition(ctx, c.router, "reassign", topic, p, protocol.Reassign, func(seen log.Offset, id partition.ID) partition.ReassignRequest {
 		return partition.ReassignRequest{Seen: seen, ID: id, Replicas: replicas}
 	})
 	return err
 }
 
-// TransferLeader makes another replica the leader of a partition. Zero means the preferred one,
-// which is the first in the list of replicas. Producers and consumers follow by themselves. If
-// that broker is not alive or not in sync, the error matches [ErrIneligible].
+// TransferLeader moves the leadership of a partition to the given broker. If that is 0, it chooses
+// the preferred leader, which is the first in the list of replicas. Producers and consumers switch
+// to the new leader automatically. If the broker is not alive or not in sync, the error matches
+// [ErrIneligible].
 func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID, to BrokerID) error {
-	_, err := cluster.ChangePartition(ctx, c.cluster, "transfer the leadership of", topic, p, protocol.Transfer, func(seen log.Offset, id partition.ID) partition.TransferRequest {
+	_, err := cluster.ChangePartition(ctx, c.router, "transfer the leadership of", topic, p, protocol.Transfer, func(seen log.Offset, id partition.ID) partition.TransferRequest {
 		return partition.TransferRequest{Seen: seen, ID: id, To: to}
 	})
 	return err
 }
 
 // ElectUnclean makes an incomplete replica the leader of a partition that has no leader.
-// ACKNOWLEDGED RECORDS MAY BE LOST FOR GOOD, even if other replicas still have them. Use it
-// only if those replicas will never come back.
+// ACKNOWLEDGED RECORDS MAY BE LOST PERMANENTLY, even if other replicas still have them. Use it only
+// if those replicas will never come back.
 //
-// Zero means the most complete replica that is alive. The result says in words what may be
-// lost. A compacted topic may lose whole keys, because older records of a key may be compacted
-// away. If the partition has a leader, or can get one without loss, nothing is lost.
+// If to is 0, it chooses the most complete replica that is alive. The returned text describes what
+// may have been lost. A compacted topic may lose keys entirely, because their older records may
+// already have been compacted away. If the partition has a leader, or can get one without data
+// loss, nothing is lost.
 func (c *Client) ElectUnclean(ctx context.Context, topic string, p PartitionID, to BrokerID) (loss string, err error) {
-	resp, err := cluster.ChangePartition(ctx, c.cluster, "elect a leader of", topic, p, protocol.Elect, func(seen log.Offset, id partition.ID) partition.ElectRequest {
+	resp, err := cluster.ChangePartition(ctx, c.router, "elect a leader of", topic, p, protocol.Elect, func(seen log.Offset, id partition.ID) partition.ElectRequest {
 		return partition.ElectRequest{Seen: seen, ID: id, To: to}
 	})
 	return resp.Text, err

@@ -5,30 +5,31 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A Request is what a client wants to do. See [Config.Authorize].
+// A Request describes an operation that a client wants to perform. See [Config.Authorize].
 type Request struct {
-	// Peer is the client, as the transport has verified it. Peer.Name is the first name of its
-	// certificate. The zero value means that the transport verifies no clients.
+	// Peer is the client's identity, as verified by the transport. Peer.Name is the first name in
+	// its certificate. Peer is zero if the transport does not authenticate clients.
 	Peer transport.Peer
 
 	Operation Operation
-	Topic     string // empty: the operation is not about one topic
-	Group     string // empty: the operation is not about one group
+	Topic     string // empty unless the operation concerns one topic
+	Group     string // empty unless the operation concerns one group
 }
 
-// An Operation is a kind of [Request].
+// An Operation is the kind of access that a [Request] needs.
 type Operation string
 
-// The operations. A producer needs OpWrite. A consumer needs OpRead, and OpJoin if it has a group.
+// A producer needs OpWrite. A consumer needs OpRead, and also OpJoin if it is in a group. A client
+// that may read a topic or join a group may also describe it.
 const (
 	OpRead     Operation = "read"     // read the records of a topic
 	OpWrite    Operation = "write"    // write records to a topic
 	OpCreate   Operation = "create"   // create a topic
 	OpAlter    Operation = "alter"    // change the configuration of a topic, or add partitions
 	OpDelete   Operation = "delete"   // delete a topic, or its oldest records
-	OpJoin     Operation = "join"     // be a member of a group, and commit for it
-	OpDescribe Operation = "describe" // see the offsets of a topic, the members of a group, or the names of all groups
-	OpOperate  Operation = "operate"  // move replicas, leadership and votes
+	OpJoin     Operation = "join"     // be a member of a group, and commit offsets for it
+	OpDescribe Operation = "describe" // see the offsets of a topic, the members and offsets of a group, or the names of all groups
+	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, and remove brokers
 )
 
 // adaptAuthorize converts Config.Authorize to the form that internal packages use. It returns nil

@@ -18,15 +18,15 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// What is not worth an option yet.
+// These settings are not configurable.
 const (
 	fetchWait   = 500 * time.Millisecond
 	callTimeout = time.Second
 	quorumDir   = "__cluster"
 )
 
-// A Broker keeps copies of partitions, and serves them to clients and other brokers. Its
-// methods may be called at any time, from any goroutine.
+// A Broker stores replicas of partitions, and serves them to clients and to other brokers. It is
+// safe for concurrent use.
 type Broker struct {
 	cfg     Config
 	node    *node.Node
@@ -36,23 +36,23 @@ type Broker struct {
 	client  *Client
 	groups  *broker.Coordinators
 
-	ctx    context.Context // ends when the broker begins to stop
+	ctx    context.Context // cancelled when the broker begins to stop
 	cancel context.CancelFunc
-	idle   chan struct{} // closed when all that start began has ended
+	exited chan struct{} // closed when all goroutines launched by start have exited
 	done   chan struct{}
-	err    error // valid once done is closed
+	err    error // why the broker stopped; valid once done is closed
 
-	closing  sync.Once
-	closed   chan struct{} // closed when stop has ended
-	closeErr error         // valid once closed is closed
+	stopOnce sync.Once
+	stopped  chan struct{} // closed when stop has returned
+	closeErr error         // valid once stopped is closed
 }
 
-// Open starts a broker. It reads the broker's directory and begins to serve it. If another
-// broker has the directory open, the error matches [ErrLocked]. ctx bounds only the call of
-// Open.
+// Open opens the broker's directory, recovers its logs and starts the broker. If another broker has
+// the directory open, the error matches [ErrLocked]. ctx applies only to the call of Open, not to
+// the lifetime of the broker.
 //
-// The broker may not take part in the cluster yet: [Broker.Ready] waits for that. With several
-// voters it needs a majority of them.
+// Open does not wait for the broker to join its cluster; use [Broker.Ready] for that. To form a new
+// cluster, all voters must be running at the first start. After that, a majority of them is enough.
 func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -61,7 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("samsa: open broker %d: %w", cfg.ID, context.Cause(ctx))
 	}
-	b := &Broker{cfg: cfg, idle: make(chan struct{}), done: make(chan struct{}), closed: make(chan struct{})}
+	b := &Broker{cfg: cfg, exited: make(chan struct{}), done: make(chan struct{}), stopped: make(chan struct{})}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	fsys, dir, inMemory := cfg.FS, cfg.Dir, false
 	switch {
@@ -104,7 +104,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		}
 	}
 	b.client = newClient(b.newRouter())
-	b.client.cluster.Home, b.client.cluster.Append = cfg.ID, b.node.Produce
+	b.client.router.Home, b.client.router.Append = cfg.ID, b.node.Produce
 	b.client.home = group.Home{Broker: cfg.ID, Directory: b.node.Directory(), Incarnation: b.node.Incarnation()}
 	b.client.authorize = authorize
 	b.start()
@@ -125,30 +125,30 @@ func (b *Broker) onTransportClosed(err error) {
 	}
 }
 
-// start runs what works for as long as the broker lives.
+// start launches the goroutines that run until the broker stops.
 func (b *Broker) start() {
-	b.server.Start(b.client.cluster)
-	context.AfterFunc(b.ctx, b.client.cluster.Close) // callers that wait for this broker would wait for ever
+	b.server.Start(b.client.router)
+	context.AfterFunc(b.ctx, b.client.router.Close) // otherwise calls that wait for this broker would hang
 	var running sync.WaitGroup
-	failed := make(chan error, 3) // room for all
+	failed := make(chan error, 3) // one slot per goroutine, so that none blocks
 	for _, run := range []func(context.Context) error{b.quorum.Run, b.node.Run, b.groups.Watch} {
 		running.Go(func() {
 			if err := run(b.ctx); err != nil {
 				failed <- err
-				b.node.Fail(err)  // whatever failed: no mark of a clean stop
-				b.network.Close() // the others learn of the failure from the broken link
+				b.node.Fail(err)  // whichever part failed, do not record a clean shutdown
+				b.network.Close() // other brokers detect the failure from the broken connection
 			}
-			b.cancel() // one without the other is no broker
+			b.cancel() // the broker cannot run without any of its parts
 		})
 	}
 	go func() {
 		running.Wait()
 		b.groups.Close()
-		b.network.Close() // a failed broker must not answer others
-		close(b.idle)
+		b.network.Close() // a failed broker must not respond to requests
+		close(b.exited)
 	}()
 	context.AfterFunc(b.ctx, func() {
-		b.node.AwaitDisk(context.Background(), b.idle, diskPatience) // it may never answer
+		b.node.AwaitDisk(context.Background(), b.exited, diskTimeout) // the disk may hang forever
 		if len(failed) > 0 {
 			b.err = <-failed
 		}
@@ -157,19 +157,19 @@ func (b *Broker) start() {
 	})
 }
 
-// ID returns the broker's number.
+// ID returns the broker's ID.
 func (b *Broker) ID() BrokerID { return b.cfg.ID }
 
-// Client returns the broker's own client. It reaches this broker without a network, and ends
-// with it.
+// Client returns the broker's own client. It calls this broker directly, without the network, and
+// is closed when the broker stops.
 func (b *Broker) Client() *Client { return b.client }
 
-// Done returns a channel that is closed when the broker has stopped, after Close or Shutdown,
-// or because its disk has failed. See [Broker.Err].
+// Done returns a channel that is closed when the broker has stopped, either after Close or
+// Shutdown, or because of a failure such as a disk error. See [Broker.Err].
 func (b *Broker) Done() <-chan struct{} { return b.done }
 
-// Err returns why the broker has stopped by itself. It returns nil while the broker runs, and
-// after Close or Shutdown.
+// Err returns the failure that stopped the broker. It returns nil while the broker is running, and
+// if Close or Shutdown stopped it.
 func (b *Broker) Err() error {
 	select {
 	case <-b.done:
@@ -179,50 +179,49 @@ func (b *Broker) Err() error {
 	}
 }
 
-// Ready returns nil if this broker takes part in the cluster now: the quorum has a leader,
-// and that leader has registered this broker and not fenced it. Ready asks the leader each
-// time. It waits until all of this is true. If ctx ends first, the error says what is
-// missing.
+// Ready waits until the broker is an active member of its cluster: the quorum has elected a
+// controller, and the controller has registered this broker and not fenced it. Every call confirms
+// this with the controller. If ctx ends first, the error says which condition is not met.
 //
-// Ready is also the health check of a program. Call it with a short timeout, longer than
-// [Config.ElectionTimeout]. Stop sending work to a program that is not ready, but do not
-// restart it: a broker becomes ready by itself when enough other brokers run. Restart it
-// when [Broker.Done] is closed.
+// Ready also serves as a readiness check. Call it with a short timeout, but one longer than
+// [Config.ElectionTimeout]. Stop sending work to a program that is not ready, but do not restart
+// it: a broker becomes ready again by itself when enough other brokers are running. Restart the
+// program when [Broker.Done] is closed.
 func (b *Broker) Ready(ctx context.Context) error {
-	asking, cancel := context.WithCancel(ctx)
+	callCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
-	router := b.newRouter() // the broker's client may be closed
+	router := b.newRouter() // the application may have closed the broker's own client
 	defer router.Close()
-	err := router.Sync(asking)
+	err := router.Sync(callCtx)
 	if err == nil {
-		err = router.Until(asking, b.unfenced)
+		err = router.WaitUntil(callCtx, b.isUnfenced)
 	}
 	switch {
 	case b.ctx.Err() != nil:
-		why := ErrClosed
+		cause := ErrClosed
 		select {
 		case <-b.done:
 			if b.err != nil {
-				why = fmt.Errorf("%w: %w", ErrClosed, b.err)
+				cause = fmt.Errorf("%w: %w", ErrClosed, b.err)
 			}
 		case <-ctx.Done():
 		}
-		return fmt.Errorf("samsa: broker %d is not ready: %w", b.cfg.ID, why)
+		return fmt.Errorf("samsa: broker %d is not ready: %w", b.cfg.ID, cause)
 	case err != nil:
-		return fmt.Errorf("samsa: broker %d is not ready: %s: %w", b.cfg.ID, b.obstacle(), context.Cause(ctx))
+		return fmt.Errorf("samsa: broker %d is not ready: %s: %w", b.cfg.ID, b.notReadyReason(), context.Cause(ctx))
 	}
 	return nil
 }
 
-// unfenced reports whether this incarnation of the broker is registered and may lead.
-func (b *Broker) unfenced() bool {
+// isUnfenced reports whether this incarnation of the broker is registered and not fenced.
+func (b *Broker) isUnfenced() bool {
 	self, ok := b.node.Broker(b.cfg.ID)
 	return ok && self.Epoch == b.node.Epoch() && !self.Fenced
 }
 
-// obstacle says, for people, why a broker is not ready.
-func (b *Broker) obstacle() string {
+// notReadyReason explains, for an error message, why the broker is not ready.
+func (b *Broker) notReadyReason() string {
 	status, duplicate := b.quorum.Status(), b.node.Duplicate()
 	switch {
 	case status.Leader != partition.NoBroker && duplicate != "":
@@ -231,27 +230,30 @@ func (b *Broker) obstacle() string {
 		return status.Problem
 	case status.Leader == partition.NoBroker:
 		return fmt.Sprintf("the quorum has no leader; more than half of its %d voters must run and reach one another", len(status.Voters))
-	case !b.unfenced():
+	case !b.isUnfenced():
 		return fmt.Sprintf("broker %d, the controller, has not let it take part yet", status.Leader)
 	}
 	return fmt.Sprintf("broker %d, the controller, does not answer", status.Leader)
 }
 
-// Shutdown stops the broker without an interruption for others. The consumers of its own client
-// leave their groups, within 5 s. Its producers then refuse new records, and deliver those that they
-// have accepted. Other brokers take over its partitions, and everything is flushed. If ctx ends
-// first, Shutdown stops the broker as Close does, and returns the error of ctx. If records could
-// not be delivered, the error says how many; it includes the earlier failures that [Producer.Flush]
-// would report.
+// Shutdown stops the broker gracefully, without interrupting the rest of the cluster:
+//  1. The consumers of the broker's own client leave their groups, within 5 s.
+//  2. Its producers reject new records, and deliver those that they have already accepted.
+//  3. Other brokers take over the leadership of its partitions.
+//  4. The logs are flushed and closed.
+//
+// If ctx ends first, Shutdown stops the broker as [Broker.Close] does, and returns the context's
+// error. If records could not be delivered, the error says how many, including the earlier failures
+// that [Producer.Flush] would report.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	select {
 	case <-b.done:
 		return b.Close()
 	default:
 	}
-	dropped := b.client.sent.WatchDropped()
-	b.client.leaveGroups(ctx) // while this broker may still coordinate them
-	b.node.AwaitDisk(ctx, b.client.closeProducers(ctx), diskPatience)
+	dropped := b.client.produceCounts.WatchDropped()
+	b.client.leaveGroups(ctx) // first, while this broker may still be their coordinator
+	b.node.AwaitDisk(ctx, b.client.closeProducers(ctx), diskTimeout)
 	err := b.node.HandOver(ctx)
 	closeErr := b.close(ctx)
 	if lost := dropped(); lost != nil {
@@ -260,44 +262,49 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	return errors.Join(cluster.Wrap(fmt.Sprintf("shut down broker %d", b.cfg.ID), err), closeErr)
 }
 
-// Close stops the broker. Its own client leaves its groups and gives up undelivered records, as in
-// [Client.Close], and the logs are flushed. Other brokers take over its partitions afterwards:
-// use [Broker.Shutdown] to avoid the interruption. Close returns when everything that the
-// broker started has ended. A second call has no effect. A broker alone that has run only briefly
-// first completes one round of retention and compaction, for at most 2 s.
+// Close stops the broker without handing over its partitions. The broker's own client is closed as
+// by [Client.Close], so its consumers leave their groups and undelivered records are abandoned, and
+// the logs are flushed. Other brokers take over only afterwards; use [Broker.Shutdown] to avoid
+// that interruption. Close returns when all of the broker's goroutines have exited. Calling it
+// again has no effect.
 //
-// If the disk leaves a call unanswered for 10 s, Close returns an error. The directory then
-// stays locked until the disk has answered or the process ends, because a write may still be
-// under way.
+// If the broker is the only one in its cluster and has not yet completed a round of retention and
+// compaction, Close first waits up to 2 s for that round. This lets short-lived programs delete old
+// records too.
+//
+// If a disk operation hangs for 10 s, Close returns an error. The directory then stays locked until
+// the operation returns or the process exits, because a write may still be in progress.
 func (b *Broker) Close() error {
-	dropped := b.client.sent.WatchUnreported()
+	dropped := b.client.produceCounts.WatchUnreported()
 	return errors.Join(b.close(context.Background()), cluster.Wrap(fmt.Sprintf("close broker %d", b.cfg.ID), dropped()))
 }
 
-// How long Close waits for an answer of the disk, and Shutdown once its time is over.
+// diskTimeout is how long a single disk operation may hang before a stopping broker stops waiting
+// for it. finalDiskTimeout applies instead once the context of Shutdown has ended.
 const (
-	diskPatience = 10 * time.Second
-	lastPatience = time.Second
+	diskTimeout      = 10 * time.Second
+	finalDiskTimeout = time.Second
 )
 
-// close is Close with less patience once ctx has ended.
+// close stops the broker, and waits for that unless the disk hangs. Once ctx is done, it tolerates
+// a hung disk only for finalDiskTimeout.
 func (b *Broker) close(ctx context.Context) error {
-	b.closing.Do(func() { go b.stop(ctx) })
-	if b.node.AwaitDisk(ctx, b.closed, diskPatience) || b.node.AwaitDisk(context.Background(), b.closed, lastPatience) {
+	b.stopOnce.Do(func() { go b.stop(ctx) })
+	if b.node.AwaitDisk(ctx, b.stopped, diskTimeout) || b.node.AwaitDisk(context.Background(), b.stopped, finalDiskTimeout) {
 		return b.closeErr
 	}
-	go b.network.Close() // so that others take over
+	go b.network.Close() // lets the other brokers take over
 	err := fmt.Errorf("samsa: close broker %d: the disk does not answer; the directory stays locked until it does, or the process ends", b.cfg.ID)
 	return errors.Join(err, context.Cause(ctx))
 }
 
-// stop ends all that the broker has started, however long the disk takes.
+// stop stops and closes all parts of the broker, however long the disk takes.
 func (b *Broker) stop(ctx context.Context) {
-	defer close(b.closed)
+	defer close(b.stopped)
 	b.client.close()
 	b.node.FinishCleanup(ctx)
 	b.cancel()
-	<-b.idle
+	<-b.exited
 	<-b.done
 	if err := errors.Join(b.quorum.Close(), b.node.Close()); err != nil {
 		b.closeErr = fmt.Errorf("samsa: close broker %d: %w", b.cfg.ID, err)

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A broker that registers is in touch with the controller, so its first group waits for no
-// heartbeat.
-func TestTheFirstGroupIsServedAtOnce(t *testing.T) {
+// A successful registration counts as contact with the controller, so a new broker can coordinate a
+// group without waiting for its first heartbeat.
+func TestNewBrokerCoordinatesGroupBeforeFirstHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, err := Open(t.Context(), Config{})
 		require.NoError(t, err)
@@ -25,9 +25,9 @@ func TestTheFirstGroupIsServedAtOnce(t *testing.T) {
 	})
 }
 
-// The coordinators of a broker that has lost touch with the controller stop before
-// the controller puts others in their place.
-func TestCoordinatorsStopBeforeTheyAreReplaced(t *testing.T) {
+// A broker that has lost contact with the controller must stop its coordinators before the
+// controller replaces them.
+func TestIsolatedCoordinatorStopsBeforeReplacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
 		voters := []Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
@@ -43,32 +43,32 @@ func TestCoordinatorsStopBeforeTheyAreReplaced(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, _ = brokers[0].Client().Group("g").Info(ctx) // makes the topic of the groups' records
-		coordinates := func() (here []*Broker) {
+		_, _ = brokers[0].Client().Group("g").Info(ctx) // creates the offsets topic
+		coordinates := func() (coordinators []*Broker) {
 			for _, b := range brokers {
 				if b.groups.Coordinates("g") {
-					here = append(here, b)
+					coordinators = append(coordinators, b)
 				}
 			}
-			return here
+			return coordinators
 		}
 		require.Len(t, coordinates(), 1)
-		cut := coordinates()[0]
+		victim := coordinates()[0]
 		for _, v := range voters {
-			if v.ID != cut.ID() {
-				network.Cut(transport.Addr(cut.cfg.Addr), transport.Addr(v.Addr))
-				network.Cut(transport.Addr(v.Addr), transport.Addr(cut.cfg.Addr))
+			if v.ID != victim.ID() {
+				network.Cut(transport.Addr(victim.cfg.Addr), transport.Addr(v.Addr))
+				network.Cut(transport.Addr(v.Addr), transport.Addr(victim.cfg.Addr))
 			}
 		}
 		isolated := time.Now()
-		for cut.groups.Coordinates("g") {
+		for victim.groups.Coordinates("g") {
 			time.Sleep(10 * time.Millisecond)
 		}
 		t.Logf("stopped after %v", time.Since(isolated))
 		for len(coordinates()) == 0 {
 			time.Sleep(10 * time.Millisecond)
 		}
-		require.NotEqual(t, cut, coordinates()[0])
+		require.NotEqual(t, victim, coordinates()[0])
 		t.Logf("replaced after %v", time.Since(isolated))
 		network.Heal()
 	})

@@ -15,44 +15,47 @@ import (
 	"github.com/samsalog/samsa/partition/produce"
 )
 
-// A Client uses a cluster. It comes from [Broker.Client] or from [Dial]; both kinds offer the
-// same methods. Its methods wait for leaders by themselves, and may be called at the same time.
+// A Client creates producers and consumers, and administers a cluster. Obtain one from
+// [Broker.Client] or [Dial]; both kinds behave the same. Its methods find the right broker and wait
+// for leader elections by themselves. It is safe for concurrent use.
 //
-// A call that changes a topic, a partition or the voters waits for the controller. It returns
-// when the cluster has agreed and this client sees the change. If ctx ends first, the change
-// may or may not have happened: call again. Asking for a state that already holds returns nil.
-// The exception is [Client.DeleteTopic], which fails if the topic does not exist.
+// A method that changes a topic, a partition or the voters waits for the controller. It returns
+// once the change is committed and visible to this client. If ctx ends first, the change may or may
+// not have been made, and you should call the method again. Such calls are idempotent: requesting a
+// state that already holds returns nil. The exception is [Client.DeleteTopic], which fails if the
+// topic does not exist.
 type Client struct {
-	cluster   *cluster.Router
-	release   func()                // what Dial made; nil for a broker's own client
-	home      group.Home            // the broker that this client belongs to; zero: none
-	authorize cluster.AuthorizeFunc // Config.Authorize of that broker, for callers that another module serves
-	sent      produce.Counts
-	read      consume.Counts
+	router         *cluster.Router
+	closeTransport func()                // closes the transport node of Dial; nil for a broker's own client
+	home           group.Home            // the broker that owns this client; zero for a dialled client
+	authorize      cluster.AuthorizeFunc // that broker's Config.Authorize, for the Kafka listener
+	produceCounts  produce.Counts
+	consumeCounts  consume.Counts
 
-	closing   chan struct{} // a lock for Close; waiting for a mutex would stop the clock of a synctest bubble
-	mu        sync.Mutex    // guards all below
+	closeLock chan struct{} // serializes close; not a mutex, because blocking on one stops the clock of a synctest bubble
+	mu        sync.Mutex    // guards the fields below
 	closed    bool
-	leaving   bool // its consumers leave their groups, and it opens no others
+	leaving   bool // the consumers are leaving their groups, and new ones are rejected
 	producers map[*Producer]struct{}
 	consumers map[*Consumer]struct{}
 }
 
 // The Kafka listener works through a Client, and reaches its internals with cluster.Of.
-var _ = cluster.Show(func(client any) cluster.Behind {
+var _ = cluster.RegisterOf(func(client any) cluster.ClientInternals {
 	c, ok := client.(*Client)
 	if !ok || c == nil {
-		return cluster.Behind{}
+		return cluster.ClientInternals{}
 	}
-	return cluster.Behind{Router: c.cluster, Home: c.home, Authorize: c.authorize}
+	return cluster.ClientInternals{Router: c.router, Home: c.home, Authorize: c.authorize}
 })
 
 func newClient(r *cluster.Router) *Client {
-	return &Client{cluster: r, closing: make(chan struct{}, 1), producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{})}
+	return &Client{router: r, closeLock: make(chan struct{}, 1), producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{})}
 }
 
-// Dial connects to a cluster without being a broker. The client survives the death of any
-// broker, including those in Addrs. ctx bounds only the call of Dial.
+// Dial connects to a cluster and returns a client that is not tied to any broker. The client
+// survives the failure of any broker, including those in cfg.Addrs. Dial retries until a broker
+// responds or ctx ends. ctx does not limit the lifetime of the client.
 func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 	if cfg.Transport == nil || len(cfg.Addrs) == 0 || slices.Contains(cfg.Addrs, "") {
 		return nil, fmt.Errorf("samsa: dial %q: set Transport, and Addrs without empty ones", cfg.Addrs)
@@ -69,41 +72,43 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 		return nil, errors.Join(fmt.Errorf("samsa: dial %q: %w", cfg.Addrs, err), l.Close())
 	}
 	c := newClient(r)
-	c.release = func() { _ = l.Close() }
+	c.closeTransport = func() { _ = l.Close() }
 	return c, nil
 }
 
-// Close closes the client's consumers and producers, and the connections of a client from
-// [Dial]. The consumers commit what is finished and leave their groups, as in [Consumer.Close],
-// all at the same time and within 5 s. Records that producers have not delivered yet are given
-// up: call [Producer.Flush] before. The error counts the failed records that have no callback and
-// that no Flush has reported. A second call waits for the first.
+// Close closes the client's consumers and producers, and the connections of a client from [Dial].
+// The consumers commit their processed records and leave their groups as in [Consumer.Close],
+// concurrently and within 5 s. Records that the producers have not delivered yet are abandoned, so
+// call [Producer.Flush] first. The error counts the failed records that had no callback and that no
+// Flush has reported. A second call waits for the first to finish.
 func (c *Client) Close() error {
-	dropped := c.sent.WatchUnreported()
+	dropped := c.produceCounts.WatchUnreported()
 	c.close()
 	return cluster.Wrap("close client", dropped())
 }
 
-// close is Close for the client's broker, whose own Close or Shutdown reports the dropped records.
+// close is Close without the error. A broker uses it because its own Close or Shutdown reports the
+// dropped records.
 func (c *Client) close() {
-	c.closing <- struct{}{}
-	defer func() { <-c.closing }()
-	c.leaveGroups(context.Background()) // first, because loop bodies may still send
+	c.closeLock <- struct{}{}
+	defer func() { <-c.closeLock }()
+	c.leaveGroups(context.Background()) // before the producers, because the body of a consumer loop may still send
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	<-c.closeProducers(ended)
 	c.mu.Lock()
 	clear(c.consumers)
 	c.mu.Unlock()
-	c.cluster.Close()
-	if c.release != nil {
-		c.release()
-		c.release = nil
+	c.router.Close()
+	if c.closeTransport != nil {
+		c.closeTransport()
+		c.closeTransport = nil
 	}
 }
 
-// closeProducers closes all producers, which deliver their records while ctx lasts, and refuses new
-// ones. The channel is closed when every record has its result.
+// closeProducers closes all producers in the background and rejects new ones. The producers keep
+// delivering their records until ctx is done. The returned channel is closed when every record has
+// been acknowledged or has failed.
 func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 	var closing sync.WaitGroup
 	c.mu.Lock()
@@ -111,8 +116,8 @@ func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 	c.closed = true
 	for p := range c.producers {
 		closing.Go(func() {
-			_ = p.p.Close(ctx) // c.sent counts the records that it drops
-			disown(c, c.producers, p)
+			_ = p.inner.Close(ctx) // dropped records are counted in c.produceCounts
+			unregister(c, c.producers, p)
 		})
 	}
 	done := make(chan struct{})
@@ -120,62 +125,63 @@ func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 	return done
 }
 
-// leaveGroups closes all consumers, at the same time. From now on the client refuses new ones:
-// each would need time of its own to leave.
+// leaveGroups closes all consumers concurrently. It also makes the client reject new consumers,
+// each of which would need additional time to leave its group.
 func (c *Client) leaveGroups(ctx context.Context) {
 	var leaving sync.WaitGroup
 	c.mu.Lock()
 	c.leaving = true
 	for consumer := range c.consumers {
-		leaving.Go(func() { consumer.end(ctx) })
+		leaving.Go(func() { consumer.closeAndLog(ctx) })
 	}
 	c.mu.Unlock()
 	leaving.Wait()
 }
 
-// own adds a producer or consumer to those that end with the client.
-func own[T comparable](c *Client, all map[T]struct{}, one T) error {
+// register adds a producer or consumer to the set that is closed with the client. It fails if the
+// client is closing.
+func register[T comparable](c *Client, set map[T]struct{}, item T) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, reads := any(one).(*Consumer)
-	if c.closed || c.leaving && reads {
+	_, isConsumer := any(item).(*Consumer)
+	if c.closed || c.leaving && isConsumer {
 		return cluster.Wrap("client", ErrClosed)
 	}
-	all[one] = struct{}{}
+	set[item] = struct{}{}
 	return nil
 }
 
-// disown removes a producer or consumer that has been closed.
-func disown[T comparable](c *Client, all map[T]struct{}, one T) {
+// unregister removes a closed producer or consumer from its set.
+func unregister[T comparable](c *Client, set map[T]struct{}, item T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(all, one)
+	delete(set, item)
 }
 
-// CreateTopic creates a topic. It waits until enough brokers have registered for the replicas,
+// CreateTopic creates a topic. It waits until enough brokers have registered to host the replicas,
 // and until each partition has a leader.
 //
-// If the topic exists with the same configuration, CreateTopic returns nil. Zero fields of cfg
-// match any value. If a field differs, the error matches [ErrTopicExists] and names the field.
-// A program that creates its topics at every start should call [Client.EnsureTopic].
+// If the topic already exists with the same configuration, CreateTopic returns nil. Zero fields of
+// cfg match any value. If a field differs, the error matches [ErrTopicExists] and names the field.
+// A program that creates its topics at every start should call [Client.EnsureTopic] instead.
 func (c *Client) CreateTopic(ctx context.Context, cfg TopicConfig) error {
-	return c.cluster.CreateUserTopic(ctx, cfg)
+	return c.router.CreateUserTopic(ctx, cfg)
 }
 
-// EnsureTopic creates a topic unless it exists, and waits as [Client.CreateTopic] does. An existing
-// topic keeps its configuration, and differences from cfg are logged. So a program still starts
-// after an operator has altered the topic.
+// EnsureTopic creates a topic if it does not exist, and waits as [Client.CreateTopic] does. An
+// existing topic keeps its configuration, and any differences from cfg are logged. This lets a
+// program start after an operator has altered the topic.
 func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
-	return c.cluster.EnsureTopic(ctx, cfg)
+	return c.router.EnsureTopic(ctx, cfg)
 }
 
-// Topics returns the names of all topics in alphabetical order, except Samsa's internal ones.
-// The list includes every topic that existed when Topics was called. If no controller answers
-// within 5 s, Topics returns the topics that this client knows.
+// Topics returns the sorted names of all topics except Samsa's internal ones. The list includes
+// every topic that existed when Topics was called. If no controller responds within 5 s, Topics
+// returns the topics in the client's cached metadata.
 func (c *Client) Topics() []string {
-	c.cluster.Refresh()
+	c.router.SyncBestEffort()
 	var names []string
-	for _, t := range c.cluster.View.Topics() {
+	for _, t := range c.router.View.Topics() {
 		if !protocol.IsInternalTopic(t.Config.Name) {
 			names = append(names, t.Config.Name)
 		}
@@ -183,8 +189,8 @@ func (c *Client) Topics() []string {
 	return names
 }
 
-// Topic returns a handle of a topic. The topic need not exist.
-func (c *Client) Topic(name string) *Topic { return &Topic{c: c.cluster, name: name} }
+// Topic returns a handle for the named topic, which need not exist.
+func (c *Client) Topic(name string) *Topic { return &Topic{router: c.router, name: name} }
 
-// Group returns a handle of a consumer group. The group need not exist.
-func (c *Client) Group(name string) *Group { return &Group{c: c.cluster, name: name} }
+// Group returns a handle for the named consumer group, which need not exist.
+func (c *Client) Group(name string) *Group { return &Group{router: c.router, name: name} }

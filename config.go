@@ -15,124 +15,122 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A Voter is a broker that takes part in the agreement on the cluster's metadata. Both fields
-// are needed.
+// A Voter is a broker that takes part in the Raft quorum for the cluster's metadata. Both fields
+// are required.
 //
 //	ID   BrokerID
-//	Addr string // as in the Config of that broker
+//	Addr string // the same as that broker's Config.Addr
 type Voter = quorum.Voter
 
-// A Config says how a broker works. The zero value is a single broker in memory.
+// Config configures a broker. The zero value is a standalone broker that keeps its data in memory.
 //
-// A broker opens no port unless Addr is given. It handles no signals, has no global state,
+// A broker opens no port unless Addr is set. It installs no signal handlers, has no global state,
 // never exits the process, and prints nothing.
 type Config struct {
-	// ID is the broker's number. It never changes.
+	// ID identifies the broker in its cluster. It must not be negative, and must stay the same
+	// across restarts.
 	//
-	// Zero means 1. It must not be negative.
+	// The default is 1.
 	ID BrokerID
 
-	// Dir is the directory for all data of the broker. The broker keeps it locked while it is
-	// open.
+	// Dir is the directory for all of the broker's data. It is locked while the broker is open.
 	//
-	// Empty means memory, unless FS is given.
+	// If Dir is empty and FS is nil, the broker keeps its data in memory.
 	Dir string
 
-	// FS is the disk. Dir is locked if FS is a [log.Locker].
+	// FS is the file system that holds Dir. Dir is locked only if FS implements [log.Locker].
 	//
-	// Nil means the operating system's disk if Dir is given, and memory otherwise.
+	// The default is the operating system's file system if Dir is set, and memory otherwise.
 	FS log.FS
 
-	// OpenFiles limits the files that the partitions of this broker keep open. A partition in use
-	// needs two. Above the limit, the partition that was idle for longest closes its files.
+	// OpenFiles limits the number of files that the broker's partitions keep open. An active
+	// partition needs two. When the limit is exceeded, the least recently used partition closes its
+	// files. It must not be negative.
 	//
-	// Zero means half of what the process may open (ulimit -n). It must not be negative.
+	// The default is half of the process's limit (ulimit -n).
 	OpenFiles int
 
-	// MemoryLimit is how many bytes of records a broker without Dir and FS keeps. Above it, topics
-	// with the default RetentionBytes lose their oldest records. If that is not enough, the broker
-	// refuses records as if its disk were full.
+	// MemoryLimit is the number of bytes of records that an in-memory broker (one without Dir and
+	// FS) stores. Above the limit, topics with the default RetentionBytes lose their oldest
+	// records. If that is not enough, the broker rejects writes as if its disk were full. The
+	// minimum is 16 MiB.
 	//
-	// Zero means a quarter of the memory that the process may use: see [log.NewLimitedMemFS].
-	// Otherwise the least value is 16 MiB.
+	// The default is a quarter of the memory available to the process; see [log.NewLimitedMemFS].
 	MemoryLimit int64
 
-	// Addr is the address at which other brokers and clients reach this one, in the form that
-	// Transport uses.
+	// Addr is the address at which other brokers and clients reach this broker, in the format that
+	// Transport expects. Addr and Transport must be set together.
 	//
-	// Empty means a single broker that nothing else reaches.
+	// If Addr is empty, the broker is standalone, and only its own client can reach it.
 	Addr string
 
-	// Transport connects the brokers.
+	// Transport connects the broker to other brokers and to clients.
 	//
-	// Nil means none: a broker alone.
+	// It is nil for a standalone broker.
 	Transport transport.Transport
 
-	// Voters are the brokers that agree on the metadata: one, three or five. Give every broker
-	// the same list. Two brokers cannot fail over safely.
+	// Voters lists the brokers that form the metadata quorum: one, three or five. Give every broker
+	// the same list. Two voters cannot fail over safely.
 	//
-	// The list counts at the first start. Afterwards the list that the cluster has agreed on
-	// wins. A broker that the list does not name joins without a vote: see [Client.AddVoter].
+	// The list is used to form the cluster at the first start, when all voters must be running.
+	// After that, the list stored in the cluster takes precedence. A broker that is not listed
+	// joins without a vote; see [Client.AddVoter].
 	//
-	// Empty means this broker alone.
+	// By default, this broker is the only voter.
 	Voters []Voter
 
-	// VoterOnly says that the broker votes, but keeps no partitions. With such a third broker,
-	// two brokers with data fail over safely.
-	//
-	// False means that it keeps partitions.
+	// VoterOnly makes the broker vote in the quorum without hosting any partitions. With such a
+	// third broker, two brokers that hold data can fail over safely.
 	VoterOnly bool
 
-	// Rack names the place of the broker. Replicas are spread over racks.
-	//
-	// Empty means that the place is not known.
+	// Rack names the broker's failure domain, such as a rack or an availability zone. The replicas
+	// of a partition are spread across racks. It is optional.
 	Rack string
 
-	// SessionTimeout is how long the controller waits for a silent broker. Then other brokers
-	// lead its partitions. If the broker's link breaks, they do so at once.
+	// SessionTimeout is how long the controller waits for a broker's heartbeat before it fences the
+	// broker and elects other leaders for its partitions. If the connection to the broker breaks,
+	// that happens at once.
 	//
-	// Zero means 3 s.
+	// The default is 3 s.
 	SessionTimeout time.Duration
 
-	// HeartbeatInterval is how often a broker reports to the controller.
+	// HeartbeatInterval is how often the broker sends a heartbeat to the controller. It must be at
+	// most half of SessionTimeout.
 	//
-	// Zero means a sixth of SessionTimeout.
+	// The default is a sixth of SessionTimeout.
 	HeartbeatInterval time.Duration
 
-	// ReplicaLag is how long an in-sync replica may leave records unfetched. After that its
-	// leader commits records without it. Until then acks=all writes wait for it. A replica
-	// that has fetched a record may take ten times as long to sync it, because its disk may
-	// be slow.
+	// ReplicaLag is how long an in-sync replica may leave records unfetched before its leader
+	// removes it from the ISR. Until then, writes with [AcksAll] wait for that replica. Once a
+	// replica has fetched a record, it may take ten times as long to fsync it, to allow for a slow
+	// disk.
 	//
-	// Zero means SessionTimeout.
+	// The default is SessionTimeout.
 	ReplicaLag time.Duration
 
-	// ElectionTimeout is how long voters wait for a silent controller before they elect
-	// another. They wait up to twice as long.
+	// ElectionTimeout is how long voters wait to hear from the controller before they elect a new
+	// one. The actual wait is up to twice as long.
 	//
-	// Zero means 1 s.
+	// The default is 1 s.
 	ElectionTimeout time.Duration
 
-	// Authorize returns an error if a client must not do what it asks for. The client's call then
-	// fails with [ErrDenied]. Calls of Authorize overlap, and the client waits for each of them.
-	// Give every broker the same rules.
+	// Authorize decides whether a client may perform an operation. If it returns an error, the
+	// client's call fails with [ErrDenied]. Authorize is called concurrently, and each call delays
+	// the client's request. Give every broker the same rules.
 	//
-	// Brokers and their own clients are not asked about, because a broker holds all records. So
-	// connect with certificates, and set tcp.Config.BrokerName. Each client that can connect sees
-	// the names of all topics.
+	// Authorize is not called for other brokers or their own clients, because a broker has access
+	// to all records anyway. To keep a client from posing as a broker, use TLS certificates and set
+	// tcp.Config.BrokerName. Any client that can connect sees the names of all topics.
 	//
-	// Nil means that each client that can connect may do everything.
+	// If Authorize is nil, any client that can connect may do everything.
 	Authorize func(Request) error
 
-	// Assignors are your own ways to share out the partitions of a group. A consumer chooses one by
-	// its name, in ConsumerConfig.Assignor. Give every broker the same.
-	//
-	// Nil means only those that Samsa has.
+	// Assignors registers custom partition assignors for consumer groups, in addition to the
+	// built-in ones. A consumer selects one by name with ConsumerConfig.Assignor. Give every broker
+	// the same assignors.
 	Assignors map[string]Assignor
 
-	// Logger receives what an operator should know.
-	//
-	// Nil means silence.
+	// Logger receives the broker's log messages. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -159,7 +157,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate reports every problem of a complete config at once.
+// validate reports all problems of c in one error. Defaults must already be applied.
 func (c Config) validate() error {
 	var errs []error
 	add := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -192,7 +190,7 @@ func (c Config) validate() error {
 	if len(c.Rack) > control.MaxRack {
 		add("Rack has %d bytes; the limit is %d", len(c.Rack), control.MaxRack)
 	}
-	const maxAddr = 1 << 10 // other brokers decode no longer one
+	const maxAddr = 1 << 10 // the longest address that other brokers decode
 	if len(c.Addr) > maxAddr || slices.ContainsFunc(c.Voters, func(v Voter) bool { return len(v.Addr) > maxAddr }) {
 		add("Addr or an address in Voters has more than %d bytes", maxAddr)
 	}
@@ -218,17 +216,15 @@ func (c Config) validate() error {
 	return nil
 }
 
-// A DialConfig says how a client without a broker reaches a cluster.
+// DialConfig configures a client that connects to a cluster with [Dial].
 type DialConfig struct {
-	// Addrs are addresses of brokers. The client needs one that answers, and learns the others
-	// from it.
+	// Addrs lists the addresses of brokers to bootstrap from. The client needs only one of them to
+	// respond, and discovers the other brokers from it.
 	Addrs []string
 
-	// Transport connects to the brokers of the cluster.
+	// Transport connects the client to the brokers. It is required.
 	Transport transport.Transport
 
-	// Logger receives what an operator should know.
-	//
-	// Nil means silence.
+	// Logger receives the client's log messages. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }

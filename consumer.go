@@ -11,167 +11,177 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/partition"
 )
 
-// A Start says where a group begins to read a partition, while nothing is committed. The zero
+// Start selects where a consumer begins to read a partition that has no committed offset. The zero
 // value is [StartEarliest].
 type Start struct {
 	latest bool
 	at     time.Time
 }
 
-// Where to begin.
+// These are the fixed values of [Start]. See also [StartAt].
 var (
-	// StartEarliest begins at the oldest record that is kept.
+	// StartEarliest begins at the oldest retained record.
 	StartEarliest = Start{}
-	// StartLatest begins after the newest record at the moment when the group begins to read
-	// the partition. Partitions that are younger than the group are read from their first
-	// record. Without a group the moment is that of the consumer.
-	// If retention has removed records that a group had still to read, the group goes on at
-	// the oldest record that is left.
+	// StartLatest begins after the last record that exists when the group (or a consumer without a
+	// group) first reads the partition. Partitions that were created after the group or that
+	// consumer are read from their first record.
+	//
+	// If retention deletes records that a group has not read yet, the group continues at the oldest
+	// retained record.
 	StartLatest = Start{latest: true}
 )
 
-// StartAt begins at the first record with time t or later. If there is none, it begins after
-// the newest record.
+// StartAt returns a Start that begins at the first record whose time is t or later. If there is
+// none, it begins after the last record.
 func StartAt(t time.Time) Start { return Start{at: t} }
 
 type (
-	// An Assignor is a func([]GroupMember, []GroupTopic) [][]int. See [Config.Assignors].
+	// An Assignor is a custom strategy for assigning partitions to the members of a group. Register
+	// it in [Config.Assignors]. Its type is func(members []GroupMember, topics []GroupTopic)
+	// [][]int.
+	//
+	// For each topic and each of its partitions, the result holds the index of the member that gets
+	// the partition, or -1 for none. That member must subscribe to the topic. An Assignor must be
+	// deterministic, must not block, and must not modify its arguments.
 	Assignor = group.AssignFunc
-	// A GroupMember has Member (its id), Instance, Client, Rack, Topics, and Target (what it had last).
+	// A GroupMember describes a member to an [Assignor]. Its fields are Member (the member ID),
+	// Instance, Client, Rack, Topics (its subscription) and Target (its previous assignment).
 	GroupMember = group.Subscriber
-	// A GroupTopic has the Name and ID of a topic, and in Partitions their number.
+	// A GroupTopic describes a topic to an [Assignor]. Its fields are Name, ID and Partitions (the
+	// number of partitions).
 	GroupTopic = group.Topic
 
-	// ExternalOffsets keeps a group's offsets in the application's own database, so that each
-	// record takes effect once. Its methods are Next and Begin.
+	// ExternalOffsets is the interface for storing a group's offsets in the application's own
+	// database. One transaction can then store both the effects of a record and the next offset, so
+	// that each record takes effect exactly once. It has two methods: Next returns the stored
+	// offsets, and Begin stores the initial offset of a partition.
 	ExternalOffsets = consume.ExternalOffsets
-	// A StoredPartition is how [ExternalOffsets] names a partition: Topic, TopicID and Partition.
+	// A StoredPartition identifies a partition to [ExternalOffsets]. Its fields are Topic, TopicID
+	// and Partition.
 	StoredPartition = consume.StoredPartition
 )
 
-// A ConsumerConfig says what a consumer reads. It needs either Topics or Partitions.
+// ConsumerConfig configures a consumer. Set either Topics (with Group or AllPartitions) or
+// Partitions.
 type ConsumerConfig struct {
-	// Group is the name of the consumer group. Its members share the partitions of Topics, and
-	// commit what they have processed. A consumer waits for a topic that does not exist yet.
+	// Group is the name of the consumer group, and Topics is the subscription. The members of a
+	// group share the partitions of Topics, and commit the offsets of the records that they have
+	// processed. If a topic does not exist yet, the consumer waits for it.
 	Group  string
 	Topics []string
 
-	// AllPartitions reads all partitions of Topics without a group, also those that are added later.
-	// The consumer commits nothing, so the next one begins at Start again.
+	// AllPartitions reads every partition of Topics without a group, including partitions that are
+	// added later. Such a consumer commits nothing, so each new one begins at Start.
 	AllPartitions bool
 
-	// Partitions are read without a group. This consumer reads all of them, and waits for those
-	// that do not exist yet. If their topic is deleted and created again, it reads the new one
-	// from its start.
+	// Partitions lists partitions to read without a group. The consumer waits for those that do not
+	// exist yet. If their topic is deleted and recreated, it reads the new topic from the
+	// beginning.
 	Partitions []TopicPartition
 
-	// Start says where to begin while nothing is committed.
+	// Start selects where to begin in a partition that has no committed offset.
 	//
-	// If retention has deleted the next record, a group goes on at the oldest record that is
-	// left. So does a consumer without a group, unless Start is StartLatest: then it goes on
-	// after the newest record.
+	// If retention has deleted the next record to read, a group continues at the oldest retained
+	// record. So does a consumer without a group, unless Start is StartLatest, in which case it
+	// continues after the last record.
 	//
-	// Zero means StartEarliest.
+	// The default is StartEarliest.
 	Start Start
 
-	// Manual leaves all commits to [Consumer.Commit]. Only the place where StartLatest or
-	// StartAt begins is committed at once.
+	// Manual disables automatic commits, so that the application must call [Consumer.Commit]. Only
+	// the initial offset that StartLatest or StartAt resolves to is still committed automatically.
 	//
-	// False commits processed records every CommitInterval, and when the consumer ends.
+	// By default, processed records are committed every CommitInterval and when the consumer stops.
 	Manual bool
 
-	// ExternalOffsets is your own database, if it has the offsets at which the group goes on.
-	// It needs Group. A partition without an offset there begins at Start, whatever the group
-	// has committed: commits then only show the lag. Module offsets/sqloffsets is for SQL.
+	// ExternalOffsets makes the group continue from offsets in the application's own database. It
+	// requires Group. A partition that has no offset there begins at Start, regardless of the
+	// group's committed offsets, which then serve only to report the lag. The module
+	// offsets/sqloffsets implements it for SQL databases.
 	//
-	// Nil: the group goes on where it has committed.
+	// By default, the group continues from its committed offsets.
 	ExternalOffsets ExternalOffsets
 
-	// CommitInterval is how often processed records are committed.
+	// CommitInterval is how often the offsets of processed records are committed.
 	//
-	// Zero means 1 s.
+	// The default is 1 s.
 	CommitInterval time.Duration
 
-	// CommitRetention is how long the group's commits are kept after its last member has left.
-	// Set it for groups with names that are used only once.
+	// CommitRetention is how long the group's committed offsets are kept after its last member has
+	// left. Set it for groups with single-use names.
 	//
-	// Zero keeps a commit as long as its topic exists.
+	// By default, a committed offset is kept as long as its topic exists.
 	CommitRetention time.Duration
 
-	// Client is a name that [Group.Info] shows to people. It has at most 249 bytes.
-	//
-	// Empty means no name.
+	// Client is an optional, human-readable name for the consumer, of at most 249 bytes.
+	// [Group.Info] reports it.
 	Client string
 
-	// SessionTimeout is how long the group waits for a silent member. Then its partitions go to
-	// other members.
+	// SessionTimeout is how long the group waits for a member's heartbeat before it reassigns the
+	// member's partitions.
 	//
-	// Zero means 30 s.
+	// The default is 30 s.
 	SessionTimeout time.Duration
 
-	// RebalanceTimeout is how long the group waits for a loop body to finish before it gives
-	// the member's partitions to others.
+	// RebalanceTimeout is how long a rebalance waits for the body of this consumer's loop to finish
+	// before the group reassigns the member's partitions anyway.
 	//
-	// Zero means 60 s.
+	// The default is 60 s.
 	RebalanceTimeout time.Duration
 
-	// Assignor names the way to share out partitions. If the members of a group name several, most
-	// votes decide.
+	// Assignor names the strategy for assigning partitions to members. If the members of a group
+	// disagree, the most common choice wins. The built-in strategies are:
 	//
-	//	uniform     equally many for each member, and few changes
-	//	range       partition 3 of all topics for one member, if they have equally many partitions
-	//	roundrobin  all partitions in turn
+	//	uniform     balances the number of partitions per member, and moves as few as possible
+	//	range       gives a member the same partition numbers of all topics that have equal partition counts
+	//	roundrobin  deals out all partitions to the members in turn
 	//
-	// Any other name is one of [Config.Assignors].
+	// Any other name refers to an entry of [Config.Assignors].
 	//
-	// Empty means "uniform".
+	// The default is "uniform".
 	Assignor string
 
-	// InstanceID names this consumer over restarts of its program, such as "mail-0" in a
-	// StatefulSet. When it closes or crashes, its partitions wait until SessionTimeout is over. The
-	// next consumer with this InstanceID gets them, and the others notice nothing.
+	// InstanceID enables static membership. It identifies this consumer across restarts, for
+	// example as "mail-0" in a StatefulSet. When the consumer closes or crashes, its partitions
+	// stay reserved until SessionTimeout expires. The next consumer with the same InstanceID takes
+	// them over, without a rebalance of the other members.
 	//
-	// Each consumer needs its own: never give one to all replicas of a deployment. If another live
-	// consumer has it, the loop ends with [ErrInstanceInUse].
+	// Each consumer needs a unique InstanceID, so never share one among the replicas of a
+	// deployment. If another live consumer has the same one, the loop ends with [ErrInstanceInUse].
 	//
-	// Empty: when this consumer closes, its partitions go to others at once.
+	// If InstanceID is empty, the consumer's partitions are reassigned as soon as it closes.
 	InstanceID string
 
-	// These functions are called when partitions change hands. OnAssigned receives new
-	// partitions. OnRevoked receives partitions that this consumer is giving back, after it has
-	// committed them. OnLost receives partitions that other members already have. The consumer
-	// waits for each call. No call runs at the same time as a loop body.
-	//
-	// Nil means no call.
+	// These optional callbacks are called when the consumer's assignment changes. OnAssigned
+	// receives newly assigned partitions. OnRevoked receives the partitions that the consumer is
+	// giving up, after it has committed their offsets. OnLost receives partitions that have already
+	// been given to other members. The consumer waits for each callback to return, and never runs
+	// one concurrently with the body of its loop.
 	OnAssigned, OnRevoked, OnLost func([]TopicPartition)
 }
 
-// ErrInstanceInUse: another live consumer of the group has the same ConsumerConfig.InstanceID.
-var ErrInstanceInUse error = partition.FencedInstance
-
-// A Consumer reads records. One loop or Poll may run at a time. All other methods may be called
-// at any time, from any goroutine.
+// A Consumer reads records. Only one [Consumer.Records] loop or [Consumer.Poll] call may run at a
+// time. All other methods are safe for concurrent use.
 type Consumer struct {
 	client *Client
 	group  string
-	c      *consume.Consumer
+	inner  *consume.Consumer
 }
 
-// NewConsumer returns a consumer. It joins its group with its first loop or Poll. Close it when
-// you no longer need it.
+// NewConsumer returns a new consumer. It joins its group when the first Records loop or Poll call
+// starts. Close the consumer when you no longer need it.
 func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	in := consume.Config{
 		Group: cfg.Group, Topics: cfg.Topics, AllPartitions: cfg.AllPartitions, Partitions: consume.Places(cfg.Partitions), Manual: cfg.Manual,
 		CommitInterval: cfg.CommitInterval, CommitRetention: cfg.CommitRetention,
 		Client: cfg.Client, Home: c.home, Instance: cfg.InstanceID, Assignor: cfg.Assignor,
 		SessionTimeout: cfg.SessionTimeout, RebalanceTimeout: cfg.RebalanceTimeout,
-		OnAssigned: places(cfg.OnAssigned), OnRevoked: places(cfg.OnRevoked), OnLost: places(cfg.OnLost),
-		Logger: c.cluster.Logger, External: cfg.ExternalOffsets, Counts: &c.read,
+		OnAssigned: adaptAssignmentCallback(cfg.OnAssigned), OnRevoked: adaptAssignmentCallback(cfg.OnRevoked), OnLost: adaptAssignmentCallback(cfg.OnLost),
+		Logger: c.router.Logger, External: cfg.ExternalOffsets, Counts: &c.consumeCounts,
 	}
-	in.Seen, _ = c.cluster.View.Changed()
+	in.Seen, _ = c.router.View.Changed()
 	if cfg.Group != "" {
 		in.Member = cluster.NewUUID().String()
 	}
@@ -179,22 +189,22 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 		in.Start = consume.Latest
 	}
 	if !cfg.Start.at.IsZero() {
-		in.Start, in.Since = consume.AtTime, millis(cfg.Start.at)
+		in.Start, in.Since = consume.AtTime, unixMillis(cfg.Start.at)
 	}
-	inner, err := consume.New(in, c.cluster)
+	inner, err := consume.New(in, c.router)
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}
-	out := &Consumer{client: c, group: cfg.Group, c: inner}
-	if err := own(c, c.consumers, out); err != nil {
+	out := &Consumer{client: c, group: cfg.Group, inner: inner}
+	if err := register(c, c.consumers, out); err != nil {
 		return nil, err
 	}
-	c.cluster.Expect(topicsOf(cfg)...)
+	c.router.WarnIfMissing(subscribedTopics(cfg)...)
 	return out, nil
 }
 
-// topicsOf returns the topics that a consumer reads.
-func topicsOf(cfg ConsumerConfig) []string {
+// subscribedTopics returns the topics that a consumer with this configuration reads.
+func subscribedTopics(cfg ConsumerConfig) []string {
 	names := slices.Clone(cfg.Topics)
 	for _, p := range cfg.Partitions {
 		if !slices.Contains(names, p.Topic) {
@@ -204,21 +214,21 @@ func topicsOf(cfg ConsumerConfig) []string {
 	return names
 }
 
-// Records returns a loop over the records, one at a time. The loop waits for new records.
+// Records returns an iterator that delivers records one at a time, and waits for new ones.
 //
-// Asking for the next record says that the previous one is processed. It is committed in the
-// background, and when the loop ends. Leaving the loop by break, return or a panic says that
-// the current record is not processed. It will be delivered again, unless Commit was called
-// with it.
+// Requesting the next record marks the previous one as processed. Processed records are committed
+// in the background and when the loop ends. If you leave the loop by break, return or panic, the
+// current record does not count as processed, and is delivered again unless you have passed it to
+// [Consumer.Commit].
 //
-// When ctx ends, the loop ends without an error, and commits what is processed, within 5 s. If
-// err is not nil, the record is zero and the loop is over. Passing faults are retried and never
-// reported. If another loop is running, err is [ErrInUse].
+// When ctx ends, the iterator commits the processed records, within 5 s, and stops without an
+// error. If it yields an error, the record is zero and the iteration is over. Transient failures
+// are retried and never reported. If another loop is already running, the error is [ErrInUse].
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		for rec, err := range c.c.Each(ctx) {
+		for rec, err := range c.inner.Each(ctx) {
 			if err != nil {
-				yield(Record{}, c.wrap(err))
+				yield(Record{}, c.wrapError(err))
 				return
 			}
 			if !yield(fromConsume(rec), nil) {
@@ -228,85 +238,90 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 	}
 }
 
-// Poll waits for records and returns from 1 to max of them. It says that the records of the
-// previous Poll are processed. When ctx ends, Poll returns its error. It returns fewer records
-// than are available once their decompressed batches and headers take 8 MiB.
+// Poll waits until records are available, and returns between 1 and max of them. Calling Poll marks
+// the records of the previous call as processed. If ctx ends first, Poll returns the context's
+// error. To bound memory use, it stops adding records once their decompressed batches and headers
+// reach 8 MiB.
 func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
-	recs, err := consume.Poll(ctx, c.c, max, fromConsume)
-	return recs, c.wrap(err)
+	recs, err := consume.Poll(ctx, c.inner, max, fromConsume)
+	return recs, c.wrapError(err)
 }
 
-// Commit commits the given records, and all records before them in their partitions. It returns
-// when they are committed. Without records it commits everything that is processed. If the
-// error matches [ErrOutcomeUnknown], the records may or may not be committed.
+// Commit commits the given records, and all earlier records in their partitions, and waits for the
+// commit to complete. Without arguments, it commits all processed records. If the error matches
+// [ErrOutcomeUnknown], the commit may or may not have taken effect.
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	in := make([]consume.Record, len(recs))
 	for i, r := range recs {
 		in[i].Topic, in[i].TopicID, in[i].Partition = r.Topic, r.topicID, r.Partition
 		in[i].Epoch, in[i].Offset = r.Epoch, r.Offset
 	}
-	return c.wrap(c.c.Commit(ctx, in...))
+	return c.wrapError(c.inner.Commit(ctx, in...))
 }
 
-// Seek makes offset the next one to read in a partition. The partition must be assigned to this
-// consumer.
+// Seek sets the next offset to read in a partition, which must be assigned to this consumer.
 func (c *Consumer) Seek(p TopicPartition, offset Offset) error {
-	return c.wrap(c.c.Seek(consume.Place(p), offset))
+	return c.wrapError(c.inner.Seek(consume.Place(p), offset))
 }
 
-// SeekTime moves every assigned partition to its first record with time t or later. If a
-// partition has none, its next new record comes next. SeekTime waits for leaders. If ctx ends
-// first, some of the partitions may have been moved.
+// SeekTime moves every assigned partition to its first record whose time is t or later, or to its
+// end if there is no such record. It waits for the partitions' leaders. If ctx ends first, some of
+// the partitions may already have been moved.
 func (c *Consumer) SeekTime(ctx context.Context, t time.Time) error {
-	return c.wrap(c.c.SeekTime(ctx, millis(t)))
+	return c.wrapError(c.inner.SeekTime(ctx, unixMillis(t)))
 }
 
-// Pause stops the delivery of partitions until Resume is called, or until they are revoked.
-// Paused partitions do not use the fetch buffer of the others.
-func (c *Consumer) Pause(ps ...TopicPartition) error { return c.wrap(c.c.Pause(consume.Places(ps)...)) }
+// Pause stops delivering records from the given partitions until they are resumed or revoked.
+// Paused partitions do not take fetch buffer space from the others.
+func (c *Consumer) Pause(ps ...TopicPartition) error {
+	return c.wrapError(c.inner.Pause(consume.Places(ps)...))
+}
 
-// Resume ends a pause.
+// Resume resumes the delivery of records from paused partitions.
 func (c *Consumer) Resume(ps ...TopicPartition) error {
-	return c.wrap(c.c.Resume(consume.Places(ps)...))
+	return c.wrapError(c.inner.Resume(consume.Places(ps)...))
 }
 
-// Assigned returns the partitions that this consumer holds now.
-func (c *Consumer) Assigned() []TopicPartition { return consume.Named[TopicPartition](c.c.Assigned()) }
+// Assigned returns the partitions that are currently assigned to this consumer.
+func (c *Consumer) Assigned() []TopicPartition {
+	return consume.Named[TopicPartition](c.inner.Assigned())
+}
 
-// Close waits until the loop body asks for its next record, commits what is processed, and
-// leaves the group, within 5 s. [Client.Close], [Broker.Close] and [Broker.Shutdown] do the
-// same for their consumers. A second call waits for the first.
+// Close waits until the body of a running loop requests its next record, commits the processed
+// records, and leaves the group, all within 5 s. [Client.Close], [Broker.Close] and
+// [Broker.Shutdown] do the same for their consumers. A second call waits for the first to finish.
 //
-// Call none of them from a loop body or a call-back. They would wait for that body until the 5
-// s are over, and the group would keep its partitions until SessionTimeout. Leave the loop
-// first.
+// Do not call any of these methods from the body of the loop or from a callback; leave the loop
+// first. The call would wait for its own caller until the 5 s are over, and the group would keep
+// the consumer's partitions assigned until SessionTimeout expires.
 func (c *Consumer) Close() error {
-	defer disown(c.client, c.client.consumers, c) // until then a Shutdown must wait for it
-	return c.wrap(c.close(context.Background()))
+	defer unregister(c.client, c.client.consumers, c) // only afterwards, so that a concurrent Shutdown waits for this consumer
+	return c.wrapError(c.close(context.Background()))
 }
 
-// close gives up early if the client can reach no broker any more, or if the group's
-// coordinator lacks the replicas to commit anything: this broker may be the last that stops.
+// close closes the inner consumer. It gives up early if the client's router is closed, or if the
+// group's coordinator has too few replicas to commit, as happens when this broker is the last of
+// its cluster to stop.
 func (c *Consumer) close(ctx context.Context) error {
-	patience := time.Minute // longer than the consumer's own
-	if c.client.cluster.Stranded(c.group) {
-		patience = time.Second
+	timeout := time.Minute // longer than the inner consumer's own timeout
+	if c.client.router.CommitsBlocked(c.group) {
+		timeout = time.Second
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	defer context.AfterFunc(c.client.cluster.Context(), cancel)()
-	return c.c.Close(ctx)
+	defer context.AfterFunc(c.client.router.Context(), cancel)()
+	return c.inner.Close(ctx)
 }
 
-// end closes the consumer because its client closes. It logs the error, because no caller takes
-// it.
-func (c *Consumer) end(ctx context.Context) {
-	if err := c.close(ctx); err != nil && c.client.cluster.Context().Err() == nil {
-		c.client.cluster.Logger.Warn("consumer closed without leaving its group", "error", err)
+// closeAndLog closes the consumer on behalf of its closing client. It logs any error, because there
+// is no caller to return it to.
+func (c *Consumer) closeAndLog(ctx context.Context) {
+	if err := c.close(ctx); err != nil && c.client.router.Context().Err() == nil {
+		c.client.router.Logger.Warn("consumer closed without leaving its group", "error", err)
 	}
 }
 
-func (c *Consumer) wrap(err error) error {
+func (c *Consumer) wrapError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -327,42 +342,42 @@ func fromConsume(r *consume.Record) Record {
 	}
 }
 
-func places(f func([]TopicPartition)) func([]consume.Place) {
+func adaptAssignmentCallback(f func([]TopicPartition)) func([]consume.Place) {
 	if f == nil {
 		return nil
 	}
 	return func(ps []consume.Place) { f(consume.Named[TopicPartition](ps)) }
 }
 
-// A Position is what a group has committed in one partition.
+// A Position is a group's committed offset in one partition.
 type Position struct {
 	TopicPartition
-	Offset   Offset // of the next record to read; -1: nothing is committed
-	Epoch    Epoch  // of the last record read, as in [Record]; -1: not known
-	Metadata string // the application's own, at most 4,096 bytes
+	Offset   Offset // the next offset to read; -1 if none is committed
+	Epoch    Epoch  // the Record.Epoch of the last record read; -1 if unknown
+	Metadata string // application-defined, at most 4,096 bytes
 }
 
-// Committed returns what the group has committed in partitions of this consumer, in their order.
-// Without partitions it returns the positions of all that are assigned. You may call it from
-// OnAssigned. It waits for the group's coordinator. If a partition is not assigned, the error
-// matches [ErrNotAssigned].
+// Committed returns the group's committed offsets for the given partitions, in the same order.
+// Without arguments, it returns those of all assigned partitions. It waits for the group's
+// coordinator, and may be called from OnAssigned. If a partition is not assigned to this consumer,
+// the error matches [ErrNotAssigned].
 func (c *Consumer) Committed(ctx context.Context, ps ...TopicPartition) ([]Position, error) {
-	got, err := c.c.Committed(ctx, consume.Places(ps)...)
+	got, err := c.inner.Committed(ctx, consume.Places(ps)...)
 	out := make([]Position, len(got))
 	for i, p := range got {
 		out[i] = Position{TopicPartition(p.Place), p.Offset, p.Epoch, p.Metadata}
 	}
-	return out, c.wrap(err)
+	return out, c.wrapError(err)
 }
 
-// CommitAt commits offsets of your own choice, with metadata, in one request. The offsets may be
-// lower than before. The consumer goes on reading where it is: only the next member that gets the
-// partition begins there. CommitAt needs ConsumerConfig.Manual. Its errors are those of
+// CommitAt commits arbitrary offsets, with metadata, in one request. The offsets may be lower than
+// the committed ones. It does not move this consumer: only the next member that is assigned the
+// partition starts there. CommitAt requires ConsumerConfig.Manual. The errors are the same as for
 // [Consumer.Commit].
 func (c *Consumer) CommitAt(ctx context.Context, ps ...Position) error {
 	in := make([]consume.Position, len(ps))
 	for i, p := range ps {
 		in[i] = consume.Position{Place: consume.Place(p.TopicPartition), Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
 	}
-	return c.wrap(c.c.CommitAt(ctx, in...))
+	return c.wrapError(c.inner.CommitAt(ctx, in...))
 }

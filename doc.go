@@ -1,9 +1,9 @@
-// Package samsa is a partitioned, replicated log that a Go program imports: Kafka's topics,
-// partitions, keys, consumer groups and replication, without a server.
+// Package samsa is a partitioned, replicated log that runs inside a Go program. It provides Kafka's
+// topics, partitions, keys, consumer groups and replication without a separate server.
 //
-// A [Broker] keeps data and serves it. Several brokers form a cluster: in one process, for
-// example in a unit test, or one in each of your services. A [Client] uses the cluster, through
-// a broker of its own process ([Broker.Client]) or from outside ([Dial]).
+// A [Broker] stores and serves records. Several brokers form a cluster, either in one process (in a
+// unit test, for example) or with one broker in each of your services. A [Client] uses the cluster,
+// through a broker in the same process ([Broker.Client]) or over the network ([Dial]).
 //
 //	broker, err := samsa.Open(ctx, samsa.Config{Dir: "data"})
 //	client := broker.Client()
@@ -17,25 +17,31 @@
 //
 // # Guarantees
 //
-//   - By default an acknowledged record is fsynced on every in-sync replica, and on at least
-//     MinISR of them. See [Durability].
-//   - Consumers read the records of one partition in the order of their offsets. Acknowledged
-//     records of one producer have the order in which they were sent.
-//   - A consumer group receives each record at least once. Asking for the next record says that
-//     the previous one is processed. See [Consumer.Records].
-//   - A record is in the log once, however often its producer has to repeat the request.
-//   - An error that matches [ErrOutcomeUnknown] means that a record may be in the log. Any
-//     other error of a send means that it is not, and never will be.
+//   - By default, an acknowledged record has been fsynced on every in-sync replica, and on at least
+//     MinISR replicas. See [Durability].
+//   - Consumers receive the records of a partition in offset order. The acknowledged records that
+//     one producer sends to a partition are stored in the order in which they were sent.
+//   - A consumer group receives each record at least once. Requesting the next record marks the
+//     previous one as processed. See [Consumer.Records].
+//   - By default, producers are idempotent: a record is stored once, however often the producer has
+//     to retry the request.
+//   - If a send fails with an error that matches [ErrOutcomeUnknown], the record may be in the log.
+//     After any other error it is not in the log, and never will be.
 //
 // # Limits
 //
-// A record may be delivered again after a failure. If you repeat a send whose outcome is
-// unknown, the log may have the record twice. Two brokers cannot fail over safely: use three
-// voters.
+// A consumer may receive a record again after a failure. If you resend a record whose outcome is
+// unknown, the log may contain it twice. A cluster of two brokers cannot fail over safely, so use
+// three voters.
 //
-// # Words
+// # Terminology
 //
-// The words are Kafka's, with its meanings. docs/architecture.md has a glossary and says what
-// each package does. Applications import this package, and sometimes transport, samsatest and
-// log. The other packages may change.
+// Terms such as offset, ISR, high watermark and controller mean what they mean in Kafka. A voter is
+// a broker that takes part in the Raft quorum for the cluster's metadata. docs/architecture.md has
+// a glossary and describes each package.
+//
+// # API stability
+//
+// The stable API consists of this package, transport, samsatest, log and the packages under
+// service. The other packages implement the broker and may change.
 package samsa

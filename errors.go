@@ -11,101 +11,127 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// The errors that an application may get, and what to do about each. Test for them with
-// [errors.Is]. Passing faults, such as a change of leader, are retried and not reported.
+// These are the errors that an application may need to handle. Test for them with [errors.Is].
+// Transient failures, such as a change of leader, are retried internally and not reported.
 var (
-	// ErrOutcomeUnknown: the record was sent, but no final answer came. It may be in the log,
-	// or may still arrive there. Send it again if a second copy does no harm. Any other error
-	// of a send means that the record is not in the log. If ctx has ended, the error matches
-	// ctx.Err() too.
+	// ErrOutcomeUnknown means that a record was sent but no final response arrived. The record may
+	// be in the log, or may still get there. Send it again only if a duplicate is acceptable. After
+	// any other error from a send, the record is not in the log. If the context ended, the error
+	// also matches ctx.Err().
 	ErrOutcomeUnknown error = produce.ErrOutcomeUnknown
 
-	// ErrTimeout: the delivery timeout has passed. If the error also matches ErrOutcomeUnknown,
-	// the record may be in the log. Otherwise it is not, and you can send it again.
+	// ErrTimeout means that the delivery timeout has expired. If the error also matches
+	// ErrOutcomeUnknown, the record may be in the log. Otherwise it is not, and you can safely send
+	// it again.
 	ErrTimeout error = produce.ErrTimeout
 
-	// ErrTooLarge: the record does not fit into a batch of its topic, or into the producer's
-	// buffer. The size counts before compression. Split the record, or raise the topic's
-	// MaxBatchBytes with [Client.AlterTopic].
+	// ErrTooLarge means that a record does not fit in a batch of its topic, or in the producer's
+	// buffer. The uncompressed size counts. Split the record, or raise the topic's MaxBatchBytes
+	// with [Client.AlterTopic].
 	ErrTooLarge error = produce.ErrTooLarge
 
-	// ErrTopicExists: a topic of that name exists with another configuration. The text names
+	// ErrTopicExists means that the topic exists with a different configuration. The message names
 	// each field that differs, and the call that changes it.
 	ErrTopicExists error = partition.TopicExists
 
-	// ErrInvalidTopic: the name or configuration of a topic is impossible. The text says why.
+	// ErrInvalidTopic means that the name or configuration of a topic is invalid. The message gives
+	// the reason.
 	ErrInvalidTopic error = partition.InvalidTopic
 
-	// ErrUnknownTopic: the topic does not exist. Create it with [Client.CreateTopic].
+	// ErrUnknownTopic means that the topic does not exist. Create it with [Client.CreateTopic].
 	ErrUnknownTopic error = partition.UnknownTopic
 
-	// ErrUnknownPartition: the topic has fewer partitions. [Client.AddPartitions] adds some.
+	// ErrUnknownPartition means that the topic has no partition with that number. See
+	// [Client.AddPartitions].
 	ErrUnknownPartition error = partition.UnknownPartition
 
-	// ErrUnknownGroup: the group does not exist: it has neither members nor commits.
+	// ErrUnknownGroup means that the group does not exist: it has neither members nor committed
+	// offsets.
 	ErrUnknownGroup error = partition.UnknownGroup
 
-	// ErrNotAssigned: the partition does not belong to this consumer now, or it has changed
-	// hands since the record was delivered. Another member continues after the last commit.
-	// Drop the record.
+	// ErrGroupNotEmpty means that the group has members, whose commits would overwrite the change.
+	// The message names them. Close those consumers first.
+	ErrGroupNotEmpty error = partition.GroupNotEmpty
+
+	// ErrUnknownMember means that the group has no member with that ID. The message lists the
+	// members.
+	ErrUnknownMember error = partition.UnknownMember
+
+	// ErrInstanceInUse means that another live consumer in the group has the same
+	// ConsumerConfig.InstanceID.
+	ErrInstanceInUse error = partition.FencedInstance
+
+	// ErrNotAssigned means that the partition is not assigned to this consumer, or was reassigned
+	// after the record was delivered. Drop the record: another member continues from the last
+	// committed offset.
 	ErrNotAssigned error = consume.ErrNotAssigned
 
-	// ErrNotEnoughReplicas: fewer than MinISR replicas are in sync. A send returns it after the
-	// delivery timeout. Start the missing brokers.
+	// ErrNotEnoughReplicas means that fewer than MinISR replicas are in sync. A send returns it
+	// once the delivery timeout has expired. Start the missing brokers.
 	ErrNotEnoughReplicas error = partition.NotEnoughReplicas
 
-	// ErrInvalidReplicas: these brokers cannot keep the partition, or there are too few. The
-	// text says why.
+	// ErrInvalidReplicas means that the given brokers cannot host the partition, or that there are
+	// too few brokers. The message gives the reason.
 	ErrInvalidReplicas error = partition.InvalidReplicas
 
-	// ErrInvalidVoters: this change of the voters is impossible. The text says why.
+	// ErrInvalidVoters means that the requested change of voters is not possible. The message gives
+	// the reason.
 	ErrInvalidVoters error = partition.InvalidVoters
 
-	// ErrBrokerInUse: the broker runs, or has partitions or a vote. The text says which.
+	// ErrBrokerInUse means that a broker cannot be removed because it is running, hosts partitions
+	// or is a voter. The message says which.
 	ErrBrokerInUse error = partition.BrokerInUse
 
-	// ErrIneligible: the broker cannot lead that partition now. The text says why. Wait until
-	// it is in sync, or choose another broker.
+	// ErrIneligible means that the broker cannot currently lead the partition. The message gives
+	// the reason. Wait until the broker is in sync, or choose another one.
 	ErrIneligible error = partition.IneligibleReplica
 
-	// ErrOutOfRange: the record at that offset was deleted, or is not written yet.
+	// ErrOutOfRange means that the record at the offset has been deleted, or has not been written
+	// yet.
 	ErrOutOfRange error = partition.OutOfRange
 
-	// ErrInvalidTimestamp: the record's time is more than an hour ahead of the broker's clock.
-	// Correct the time, or leave it zero. On Kafka, through module remote, a time is also refused
-	// if the topic's retention would delete the record at once.
+	// ErrInvalidTimestamp means that a record's time is more than an hour ahead of the broker's
+	// clock. Correct the time, or leave it zero. When the client is connected to Apache Kafka
+	// through transport/kafka/remote, a time is also rejected if the topic's retention would delete
+	// the record immediately.
 	ErrInvalidTimestamp error = partition.InvalidTimestamp
 
-	// ErrMissingKey: a compacted topic needs a key in each record. An empty key is a key.
+	// ErrMissingKey means that a record with a nil key was sent to a compacted topic. An empty,
+	// non-nil key is valid.
 	ErrMissingKey error = partition.MissingKey
 
-	// ErrDenied: [Config.Authorize] of a broker has refused the request. Nothing was written.
+	// ErrDenied means that a broker's [Config.Authorize] rejected the request. Nothing was written.
 	ErrDenied error = partition.Denied
 
-	// ErrUnsupported: this release cannot do that. The text names it.
+	// ErrUnsupported means that this release, or that of a broker, lacks a feature. The message
+	// names the feature.
 	ErrUnsupported error = partition.Unsupported
 
-	// ErrCorrupt: the disk has lost or changed some bytes, or cannot read them. A reader gets
-	// this error only if no other replica has the records, and a producer if the only replica
-	// does not open. PartitionInfo.Damage names the file and the place. If [Open] returns the
-	// error, a *log.CorruptError in its chain may name them.
+	// ErrCorrupt means that stored data is missing, altered or unreadable. A consumer gets this
+	// error only if no other replica has the records, and a producer only if the partition's sole
+	// replica cannot be opened. PartitionInfo.Damage names the file and position. If [Open] returns
+	// this error, a *log.CorruptError in its chain may name them.
 	ErrCorrupt = log.ErrCorrupt
 
-	// ErrOldDirectory: the cluster has seen a later state of this broker's directory, which was
-	// probably restored from a snapshot. [Broker.Err] returns it, and so does every later [Open].
-	// Move the directory aside, start the broker with an empty one, and call [Client.AddVoter] if it
-	// was a voter. If the directory has the only replica of a partition, the text gives another remedy.
+	// ErrOldDirectory means that the cluster has seen a later state of this broker's directory,
+	// which was probably restored from a snapshot. [Broker.Err] returns it, and so does every later
+	// [Open].
+	//
+	// If other brokers have complete replicas of all its partitions, move the directory aside and
+	// keep it, start the broker with an empty one, and call [Client.AddVoter] if it was a voter. Do
+	// not do that if the directory holds the only replica of a partition, or the only complete one,
+	// because those records would be lost. The message gives the remedy for that case.
 	ErrOldDirectory = replica.ErrOldDirectory
 
-	// ErrLocked: another broker has the directory open, in this process or another. A
-	// *log.LockedError in the chain names the process. Close that broker, even if it has
-	// failed, or give this one a directory of its own. Do not delete the file "lock": two
-	// brokers would then damage one directory.
+	// ErrLocked means that another broker, in this process or another, has the directory open. A
+	// *log.LockedError in the chain names the process. Close that broker, even if it has failed, or
+	// give this one its own directory. Do not delete the file "lock": two brokers would then
+	// corrupt the directory.
 	ErrLocked = log.ErrLocked
 
-	// ErrClosed: the broker, client, producer or consumer was closed.
+	// ErrClosed means that the broker, client, producer or consumer has been closed.
 	ErrClosed = cluster.ErrClosed
 
-	// ErrInUse: another loop reads from this consumer.
+	// ErrInUse means that another Records loop or Poll call is already reading from the consumer.
 	ErrInUse = errors.New("samsa: consumer is in use by another loop")
 )

@@ -9,7 +9,8 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Three brokers of one process, and a client that needs none of them in particular.
+// This example runs three brokers in one process. The client keeps working when one of them shuts
+// down.
 func Example_cluster() {
 	if err := cluster(context.Background()); err != nil {
 		log.Fatal(err)
@@ -24,12 +25,12 @@ func cluster(ctx context.Context) error {
 	network := transport.NewNetwork()
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 	var brokers []*samsa.Broker
-	for _, v := range voters { // none waits for the others
+	for _, v := range voters { // Open does not wait for the other brokers
 		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network})
 		if err != nil {
 			return err
 		}
-		defer broker.Close() // after Shutdown it does nothing
+		defer broker.Close() // has no effect after Shutdown
 		brokers = append(brokers, broker)
 	}
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a", "b", "c"}, Transport: network})
@@ -37,7 +38,7 @@ func cluster(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil { // waits for the brokers
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil { // waits until the cluster has formed
 		return err
 	}
 	info, err := client.Topic("orders").Partition(0).Info(ctx)
@@ -56,7 +57,7 @@ func cluster(ctx context.Context) error {
 	}
 	fmt.Printf("offset %d\n", rec.Offset)
 
-	if err := brokers[info.Leader-1].Shutdown(ctx); err != nil { // another leads before it goes
+	if err := brokers[info.Leader-1].Shutdown(ctx); err != nil { // hands the leadership over first
 		return err
 	}
 	rec, err = producer.Send(ctx, samsa.Record{Topic: "orders", Value: []byte("milk")})

@@ -10,7 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A load balancer asks a program at /ready whether it can take work.
+// This example serves a readiness endpoint for a load balancer.
 func ExampleBroker_Ready() {
 	broker, err := samsa.Open(context.Background(), samsa.Config{})
 	if err != nil {
@@ -26,16 +26,16 @@ func ExampleBroker_Ready() {
 		}
 	})
 
-	ask := func() int {
-		answer := httptest.NewRecorder()
-		mux.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/ready", nil))
-		return answer.Code
+	probe := func() int {
+		resp := httptest.NewRecorder()
+		mux.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/ready", nil))
+		return resp.Code
 	}
-	fmt.Println(ask())
+	fmt.Println(probe())
 	if err := broker.Close(); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println(ask())
+	fmt.Println(probe())
 	// Output:
 	// 200
 	// 503

@@ -8,7 +8,8 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// One broker, in memory: send to a topic, then read it back as a group.
+// This example starts a single in-memory broker, sends two records, and reads them back in a
+// consumer group.
 func Example() {
 	if err := hello(context.Background()); err != nil {
 		log.Fatal(err)
@@ -19,7 +20,7 @@ func Example() {
 }
 
 func hello(ctx context.Context) error {
-	broker, err := samsa.Open(ctx, samsa.Config{}) // no Dir: nothing touches the disk
+	broker, err := samsa.Open(ctx, samsa.Config{}) // without Dir, all data stays in memory
 	if err != nil {
 		return err
 	}
@@ -34,7 +35,7 @@ func hello(ctx context.Context) error {
 	}
 	for _, order := range []string{"tea", "milk"} {
 		rec := samsa.Record{Topic: "orders", Key: []byte("ada"), Value: []byte(order)}
-		if _, err := producer.Send(ctx, rec); err != nil { // returns when it is safe
+		if _, err := producer.Send(ctx, rec); err != nil { // returns once the record is acknowledged
 			return err
 		}
 	}
@@ -49,7 +50,7 @@ func hello(ctx context.Context) error {
 		}
 		fmt.Printf("%s: %s\n", rec.Key, rec.Value)
 		if served++; served == 2 {
-			return consumer.Commit(ctx, rec) // to leave the loop says "not processed"
+			return consumer.Commit(ctx, rec) // leaving the loop does not mark this record as processed
 		}
 	}
 	return nil
@@ -59,7 +60,7 @@ type ride struct {
 	From, To string
 }
 
-// Send and read values in place of bytes.
+// This example sends and reads Go values instead of bytes.
 func ExampleTypedTopic() {
 	if err := sendRide(context.Background(), samsa.JSON[ride]("rides")); err != nil {
 		log.Fatal(err)
@@ -98,18 +99,19 @@ func sendRide(ctx context.Context, rides samsa.TypedTopic[ride]) error {
 	return nil
 }
 
-// byNumber gives partition 0 of each topic to the first consumer, partition 1 to the second, and so on.
+// byNumber assigns partition 0 of each topic to the first member, partition 1 to the second, and so
+// on.
 func byNumber(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
 	owners := make([][]int, len(topics))
 	for t, topic := range topics {
 		for p := range topic.Partitions {
-			owners[t] = append(owners[t], p%len(members)) // the index of the member
+			owners[t] = append(owners[t], p%len(members)) // an index into members
 		}
 	}
 	return owners
 }
 
-// Give your function to every broker. Consumers choose it by its name.
+// Register a custom assignor on every broker. Consumers select it by name.
 func ExampleAssignor() {
 	broker, err := samsa.Open(context.Background(), samsa.Config{Assignors: map[string]samsa.Assignor{"by-number": byNumber}})
 	if err != nil {
@@ -124,7 +126,7 @@ func ExampleAssignor() {
 	}
 	defer consumer.Close()
 
-	// It is a plain function, so you can test it without a broker.
+	// An assignor is a plain function, so you can test it without a broker.
 	members := []samsa.GroupMember{{Member: "a"}, {Member: "b"}}
 	fmt.Println(byNumber(members, []samsa.GroupTopic{{Name: "orders", Partitions: 5}}))
 	// Output: [[0 1 0 1 0]]

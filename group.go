@@ -14,67 +14,69 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Group is a handle of a consumer group. See [Client.Group].
+// A Group is a handle for inspecting and administering a consumer group. See [Client.Group].
 type Group struct {
-	c    *cluster.Router
-	name string
+	router *cluster.Router
+	name   string
 }
 
-// A GroupInfo shows the members of a group, and how far it has read.
+// GroupInfo describes the members of a group and its progress.
 type GroupInfo struct {
 	Name       string
-	Status     string // empty, assigning, reconciling or stable
-	Assignor   string // as in ConsumerConfig; empty: the group's broker is of an older release
+	Status     string // "empty", "assigning", "reconciling" or "stable"
+	Assignor   string // see ConsumerConfig.Assignor; empty if the coordinator runs an older release
 	Members    []MemberInfo
-	Partitions []GroupPartition // those that a member holds, or that have a commit
+	Partitions []GroupPartition // the partitions that are assigned to a member or have a committed offset
 }
 
-// A MemberInfo shows one member of a group.
+// MemberInfo describes one member of a group.
 type MemberInfo struct {
-	ID         string // new at each start
-	InstanceID string // as in ConsumerConfig
-	Away       bool   // it has ended, and its partitions wait for its InstanceID
+	ID         string // generated anew for each consumer
+	InstanceID string // see ConsumerConfig.InstanceID
+	Away       bool   // the member has stopped, and its partitions are reserved for its InstanceID
 	Client     string
-	Assigned   []TopicPartition // what it may hold now
-	Target     []TopicPartition // what it shall hold
+	Assigned   []TopicPartition // the partitions that the member may consume now
+	Target     []TopicPartition // the partitions that it will have when the rebalance is complete
 }
 
-// A TopicPartition names a partition.
+// A TopicPartition identifies a partition by topic name and partition number.
 type TopicPartition struct {
 	Topic     string
 	Partition PartitionID
 }
 
-// A GroupPartition says how far a group has read one partition.
+// GroupPartition describes the progress of a group in one partition.
 type GroupPartition struct {
 	TopicPartition
-	Committed Offset // the next record to read; -1: nothing committed
-	End       Offset // the high watermark; -1: not known now
-	Lag       Offset // from the oldest record that the group has still to read to End
-	Metadata  string // of the commit, as in [Position]
+	Committed Offset // the next offset to read; -1 if none is committed
+	End       Offset // the high watermark; -1 if it is currently unknown
+	Lag       Offset // the distance from the group's oldest unread record to End
+	Metadata  string // the metadata of the commit; see [Position]
 }
 
-// Groups returns the names of all groups that have members or commits, in alphabetical order.
-// It waits for the coordinators of all groups.
-func (c *Client) Groups(ctx context.Context) ([]string, error) { return c.cluster.GroupNames(ctx) }
+// Groups returns the sorted names of all groups that have members or committed offsets. It waits
+// until all group coordinators are available.
+func (c *Client) Groups(ctx context.Context) ([]string, error) { return c.router.GroupNames(ctx) }
 
 // Name returns the group's name.
 func (g *Group) Name() string { return g.name }
 
-// Info returns the group's members, and how far the group has read. If the group does not
-// exist, the error matches [ErrUnknownGroup].
+// Info returns the group's members and its progress in each partition. If the group does not exist,
+// the error matches [ErrUnknownGroup].
 func (g *Group) Info(ctx context.Context) (GroupInfo, error) {
-	in, err := g.c.DescribeGroup(ctx, g.name)
+	in, err := g.router.DescribeGroup(ctx, g.name)
 	if err != nil {
-		return GroupInfo{}, g.wrap(err)
+		return GroupInfo{}, g.wrapError(err)
 	}
-	return g.info(ctx, in)
+	return g.buildInfo(ctx, in)
 }
 
-// wrap returns err with the group's name in front, or nil.
-func (g *Group) wrap(err error) error { return cluster.Wrap(fmt.Sprintf("group %.32q", g.name), err) }
+// wrapError prefixes err with the group's name. It returns nil if err is nil.
+func (g *Group) wrapError(err error) error {
+	return cluster.Wrap(fmt.Sprintf("group %.32q", g.name), err)
+}
 
-func (g *Group) info(ctx context.Context, in group.Info) (GroupInfo, error) {
+func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error) {
 	commits := make(map[partition.ID]offsets.Commit)
 	var ids []partition.ID
 	for _, c := range in.Commits {
@@ -84,28 +86,28 @@ func (g *Group) info(ctx context.Context, in group.Info) (GroupInfo, error) {
 	for _, m := range in.Members {
 		ids = append(append(ids, m.Target...), m.Assigned...)
 	}
-	if slices.ContainsFunc(ids, g.unknown) { // a new topic, or a deleted one
-		if err := g.c.Sync(ctx); err != nil {
-			return GroupInfo{}, g.wrap(err)
+	if slices.ContainsFunc(ids, g.isUnknownTopic) { // the topic is either too new for the view, or deleted
+		if err := g.router.Sync(ctx); err != nil {
+			return GroupInfo{}, g.wrapError(err)
 		}
 	}
 	out := GroupInfo{Name: in.Group, Status: in.Status.String(), Assignor: in.Assignor}
 	for _, m := range in.Members {
 		out.Members = append(out.Members, MemberInfo{
-			ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Assigned: g.named(m.Assigned), Target: g.named(m.Target),
+			ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Assigned: g.topicPartitions(m.Assigned), Target: g.topicPartitions(m.Target),
 		})
 	}
-	probing, cancel := context.WithTimeout(ctx, gapTimeout)
+	probeCtx, cancel := context.WithTimeout(ctx, gapTimeout)
 	defer cancel()
 	seen := make(map[partition.ID]bool)
 	for _, id := range ids {
-		if seen[id] || g.unknown(id) {
+		if seen[id] || g.isUnknownTopic(id) {
 			continue
 		}
 		seen[id] = true
-		t, _ := g.c.View.TopicByID(id.Topic)
+		t, _ := g.router.View.TopicByID(id.Topic)
 		tp := TopicPartition{Topic: t.Config.Name, Partition: id.Partition}
-		p, err := (&Topic{c: g.c, name: tp.Topic}).Partition(tp.Partition).Info(ctx)
+		p, err := (&Topic{router: g.router, name: tp.Topic}).Partition(tp.Partition).Info(ctx)
 		if errors.Is(err, ErrUnknownTopic) {
 			continue
 		}
@@ -113,31 +115,31 @@ func (g *Group) info(ctx context.Context, in group.Info) (GroupInfo, error) {
 			return out, err
 		}
 		gp := GroupPartition{TopicPartition: tp, Committed: -1, End: p.HighWatermark}
-		behind := max(p.Start, 0)
+		next := max(p.Start, 0)
 		if c, ok := commits[id]; ok {
-			gp.Committed, gp.Metadata, behind = c.Offset, c.Metadata, max(c.Offset, behind)
+			gp.Committed, gp.Metadata, next = c.Offset, c.Metadata, max(c.Offset, next)
 		}
-		if lag := gp.End - behind; lag > 0 && (t.Config.Compact || lag <= maxMarkers) {
-			behind = g.nextRecord(probing, tp, behind, gp.End)
+		if lag := gp.End - next; lag > 0 && (t.Config.Compact || lag <= maxMarkerLag) {
+			next = g.nextRecord(probeCtx, tp, next, gp.End)
 		}
-		gp.Lag = max(gp.End-behind, 0)
+		gp.Lag = max(gp.End-next, 0)
 		out.Partitions = append(out.Partitions, gp)
 	}
 	return out, nil
 }
 
 const (
-	// maxMarkers is the largest lag that may consist of transaction markers alone. In a topic
-	// without compaction, Info does not look for a gap in a larger one.
-	maxMarkers = 8
-	// gapTimeout is how long one call of Info looks for gaps.
+	// maxMarkerLag is the largest lag that may consist only of transaction markers. In a topic
+	// without compaction, Info does not check a larger lag for offsets that have no record.
+	maxMarkerLag = 8
+	// gapTimeout limits the time that one call of Info spends skipping offsets that have no record.
 	gapTimeout = 2 * time.Second
 )
 
 // nextRecord returns the first offset in [from, end) that has a record, or end. If the partition
 // cannot be read, it returns from, which overstates the lag at worst.
 func (g *Group) nextRecord(ctx context.Context, tp TopicPartition, from, end Offset) Offset {
-	for rec, err := range g.c.Range(ctx, tp.Topic, tp.Partition, from, end) {
+	for rec, err := range g.router.Range(ctx, tp.Topic, tp.Partition, from, end) {
 		if err != nil {
 			return from
 		}
@@ -146,82 +148,80 @@ func (g *Group) nextRecord(ctx context.Context, tp TopicPartition, from, end Off
 	return end
 }
 
-// unknown reports whether the client knows no topic of that id.
-func (g *Group) unknown(id partition.ID) bool {
-	_, ok := g.c.View.TopicByID(id.Topic)
+// isUnknownTopic reports whether the client's metadata lacks the topic of id.
+func (g *Group) isUnknownTopic(id partition.ID) bool {
+	_, ok := g.router.View.TopicByID(id.Topic)
 	return !ok
 }
 
-// named returns the names of partitions, without those of deleted topics.
-func (g *Group) named(ids []partition.ID) []TopicPartition {
+// topicPartitions converts partition IDs to names, and omits the partitions of deleted topics.
+func (g *Group) topicPartitions(ids []partition.ID) []TopicPartition {
 	all := make([]TopicPartition, 0, len(ids))
 	for _, id := range ids {
-		if t, ok := g.c.View.TopicByID(id.Topic); ok {
+		if t, ok := g.router.View.TopicByID(id.Topic); ok {
 			all = append(all, TopicPartition{Topic: t.Config.Name, Partition: id.Partition})
 		}
 	}
 	return all
 }
 
-// ErrGroupNotEmpty: the group has members, which would overwrite the change. The text names them.
-// Close these consumers first.
-var ErrGroupNotEmpty error = partition.GroupNotEmpty
-
-// Commit sets where the group continues, in one request: a member that joins meanwhile sees all of
-// the new offsets, or none. An Offset of -1 deletes what the group has committed in a partition.
-// Above the end of a partition, the group begins where its Start says.
+// Commit sets the offsets from which the group continues. It is atomic: a member that joins
+// concurrently sees either all of the new offsets or none. An Offset of -1 deletes the committed
+// offset of a partition. If an offset is beyond the end of its partition, the group starts at its
+// ConsumerConfig.Start.
 //
-// While the group has members, the error matches [ErrGroupNotEmpty], and nothing is changed. If ctx
-// ends first, the offsets may or may not be committed: call Commit again.
+// If the group has members, the error matches [ErrGroupNotEmpty] and nothing is changed. If ctx
+// ends first, the offsets may or may not have been committed, so call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 	if err := cluster.CheckGroup(g.name); err != nil {
-		return g.wrap(err)
+		return g.wrapError(err)
 	}
 	in := make([]offsets.PartitionCommit, len(ps))
 	for i, p := range ps {
-		id, err := g.c.Place(ctx, p.Topic, p.Partition)
+		id, err := g.router.ResolvePartition(ctx, p.Topic, p.Partition)
 		switch {
 		case err != nil:
-			return g.wrap(err)
+			return g.wrapError(err)
 		case p.Offset < -1:
-			return g.wrap(fmt.Errorf("%w: offset %d of %s/%d", ErrOutOfRange, p.Offset, p.Topic, p.Partition))
+			return g.wrapError(fmt.Errorf("%w: offset %d of %s/%d", ErrOutOfRange, p.Offset, p.Topic, p.Partition))
 		case len(p.Metadata) > offsets.MaxMetadata:
-			return g.wrap(fmt.Errorf("metadata of %s/%d: %w: %d bytes; the limit is %d", p.Topic, p.Partition, ErrTooLarge, len(p.Metadata), offsets.MaxMetadata))
+			return g.wrapError(fmt.Errorf("metadata of %s/%d: %w: %d bytes; the limit is %d", p.Topic, p.Partition, ErrTooLarge, len(p.Metadata), offsets.MaxMetadata))
 		}
 		if group.IsRequeueTopic(g.name, p.Topic) && p.Metadata == "" {
-			p.Epoch = log.NoEpoch // by which handlers recognize a commit that is not theirs
+			p.Epoch = log.NoEpoch // lets package handle recognize a commit that it did not make
 		}
 		in[i] = offsets.PartitionCommit{ID: id, Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
 	}
 	if len(in) == 0 {
 		return nil
 	}
-	return g.wrap(g.c.CommitFor(ctx, g.name, in))
+	return g.wrapError(g.router.CommitFor(ctx, g.name, in))
 }
 
-// Positions returns where start is now in each partition of the topics, and changes nothing. If no
-// topic is named, these are the topics in which the group has committed, except those with dead
-// letters that were sent back to its handlers. Positions waits for the leaders of the partitions.
+// Positions resolves start to an offset in each partition of the given topics, without committing
+// anything. If no topics are given, it uses those in which the group has committed offsets, except
+// for the requeue topics of package service/handle, which hold dead letters to be retried.
+// Positions waits for the partitions' leaders.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
 	if err := cluster.CheckGroup(g.name); err != nil {
-		return nil, g.wrap(err)
+		return nil, g.wrapError(err)
 	}
 	if len(topics) == 0 {
 		var err error
-		if topics, err = g.c.CommittedTopics(ctx, g.name); err != nil {
-			return nil, g.wrap(err)
+		if topics, err = g.router.CommittedTopics(ctx, g.name); err != nil {
+			return nil, g.wrapError(err)
 		}
 		topics = slices.DeleteFunc(topics, func(name string) bool { return group.IsRequeueTopic(g.name, name) })
 	}
 	var all []Position
 	for _, name := range topics {
-		found, err := g.c.Find(ctx, name)
+		found, err := g.router.Find(ctx, name)
 		if err != nil {
-			return nil, g.wrap(err)
+			return nil, g.wrapError(err)
 		}
 		for i := range found.Partitions {
 			tp := TopicPartition{Topic: name, Partition: PartitionID(i)}
-			at, err := (&Topic{c: g.c, name: name}).Partition(tp.Partition).find(ctx, start)
+			at, err := (&Topic{router: g.router, name: name}).Partition(tp.Partition).resolveStart(ctx, start)
 			if err != nil {
 				return nil, err
 			}
@@ -231,10 +231,10 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 	return all, nil
 }
 
-// Reset makes the group continue at start in each partition of the topics. If no topic is named,
-// these are the topics in which the group has committed. Reset also removes the metadata of the
-// commits, so handlers begin again to count attempts. It never skips dead letters that were sent
-// back. Its errors are those of [Group.Commit].
+// Reset makes the group continue from start in each partition of the given topics. If no topics are
+// given, it uses the same ones as [Group.Positions], so requeued dead letters are not skipped.
+// Reset also clears the commit metadata, which restarts the attempt counts of package
+// service/handle. The errors are the same as for [Group.Commit].
 func (g *Group) Reset(ctx context.Context, start Start, topics ...string) error {
 	ps, err := g.Positions(ctx, start, topics...)
 	if err != nil {
@@ -243,17 +243,18 @@ func (g *Group) Reset(ctx context.Context, start Start, topics ...string) error 
 	return g.Commit(ctx, ps...)
 }
 
-// Delete deletes the group with everything that it has committed. If the group does not exist, the
-// error matches [ErrUnknownGroup]. While it has members, the error matches [ErrGroupNotEmpty].
-func (g *Group) Delete(ctx context.Context) error { return g.wrap(g.c.DeleteGroup(ctx, g.name)) }
+// Delete deletes the group and all its committed offsets. If the group does not exist, the error
+// matches [ErrUnknownGroup]. If it has members, the error matches [ErrGroupNotEmpty].
+func (g *Group) Delete(ctx context.Context) error {
+	return g.wrapError(g.router.DeleteGroup(ctx, g.name))
+}
 
-// ErrUnknownMember: the group has no member of that id. The text names its members.
-var ErrUnknownMember error = partition.UnknownMember
-
-// Evict gives the partitions of a member to the others now. Use it for a member that hangs. member is
-// a [MemberInfo.ID]. The evicted consumer calls OnLost, its commits fail, and it joins the group again
-// when its loop asks for the next record. If it cannot be reached, it may go on with the records that
-// it has, until its SessionTimeout is over.
+// Evict removes a member from the group, and reassigns its partitions immediately. Use it for a
+// member that hangs. member is a [MemberInfo.ID].
+//
+// The evicted consumer calls OnLost, its commits fail, and it rejoins the group when its loop
+// requests the next record. If it is unreachable, it may keep processing the records that it has
+// already fetched, until its SessionTimeout expires.
 func (g *Group) Evict(ctx context.Context, member string) error {
-	return g.wrap(g.c.Evict(ctx, g.name, member))
+	return g.wrapError(g.router.Evict(ctx, g.name, member))
 }

@@ -11,78 +11,84 @@ import (
 	"github.com/samsalog/samsa/partition/produce"
 )
 
-// Types that an application names. Their fields and methods are listed here, because go doc
-// does not show those of an alias.
+// These types are aliases. Their fields are listed here because go doc does not show the fields of
+// an alias.
 type (
-	// Offset is the number of a record in its partition. The first one is 0.
+	// Offset is the position of a record in its partition, starting at 0.
 	Offset = log.Offset
-	// Epoch is the leader epoch: it rises with each change of a partition's leader. The first
-	// one is 0.
+	// Epoch is a partition's leader epoch. It starts at 0 and increases with each change of leader.
 	Epoch = log.Epoch
-	// BrokerID names a broker. The first one is 1; 0 means none.
+	// BrokerID identifies a broker. IDs start at 1, and 0 means no broker.
 	BrokerID = partition.BrokerID
-	// PartitionID is the number of a partition in its topic. The first one is 0.
+	// PartitionID is the number of a partition within its topic, starting at 0.
 	PartitionID = partition.PartitionID
-	// A Header is a named value beside a record's own. Keys may repeat.
+	// A Header is a key-value pair attached to a record. A record may have several headers with the
+	// same key.
 	//
 	//	Key   string
-	//	Value []byte // nil is not the same as empty
+	//	Value []byte // nil and empty are distinct
 	Header = log.Header
-	// Durability says what an acknowledgement with AcksAll promises. The values are [Synced],
-	// [Replicated] and [Unsynced].
+	// Durability is the guarantee that a topic gives for records acknowledged with [AcksAll]. The
+	// values are [Synced], [Replicated] and [Unsynced].
 	Durability = partition.Durability
-	// Acks says when a record counts as sent. The values are [AcksAll], [AcksLeader] and
-	// [AcksNone].
+	// Acks selects when a record is acknowledged to its producer. The values are [AcksAll],
+	// [AcksLeader] and [AcksNone].
 	Acks = partition.Acks
-	// A TopicConfig says how a topic is kept. Only Name is needed. The zero value of every
-	// other field is its default.
+	// TopicConfig is the configuration of a topic. Only Name is required. For every other field,
+	// the zero value selects the default.
 	//
-	//	Name           string        // 1 to 249 of a-z A-Z 0-9 . _ -
-	//	Partitions     int           // zero: 1
-	//	Replicas       int           // zero: one for each broker, up to 3
-	//	MinISR         int           // in-sync replicas that a write with AcksAll needs; zero: 2, or 1 with one replica
-	//	Retention      time.Duration // how long records are kept; zero: 7 days; -1: for ever
-	//	RetentionBytes int64         // how much of a partition is kept; zero or -1: no limit; in memory zero means 256 MiB
-	//	SegmentBytes   int64         // size of a segment file; zero: 64 MiB
-	//	MaxBatchBytes  int           // largest batch, as it travels; zero: 1 MiB
-	//	Compact        bool          // keep the newest record of each key, and delete none by age; zero: off
-	//	Durability     Durability    // zero: Synced
-	//	KeyHash        KeyHash       // where ByKey puts a key; zero: XXHash64; Murmur2 if Kafka clients write to the topic too
+	//	Name           string        // 1 to 249 characters from a-z A-Z 0-9 . _ -
+	//	Partitions     int           // number of partitions; default 1
+	//	Replicas       int           // replication factor; default one per broker, up to 3
+	//	MinISR         int           // in-sync replicas required for a write with AcksAll; default 2, or 1 with one replica
+	//	Retention      time.Duration // how long records are kept; default 7 days; -1 for no limit
+	//	RetentionBytes int64         // bytes kept per partition; default no limit, or 256 MiB in memory; -1 for no limit
+	//	SegmentBytes   int64         // size at which a new segment file is started; default 64 MiB
+	//	MaxBatchBytes  int           // maximum size of a batch after compression; default 1 MiB
+	//	Compact        bool          // keep the latest record of each key instead of deleting records by age
+	//	Durability     Durability    // default Synced
+	//	KeyHash        KeyHash       // hash function of ByKey; default XXHash64; use Murmur2 if Kafka clients also write to the topic
 	//
-	//	SegmentAge         time.Duration // roll segments at least this often; zero: as often as retention and compaction require
-	//	MinCompactionLag   time.Duration // how long a record is safe from compaction; zero or -1: none
-	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is gone within it; zero: a day; -1: no limit
-	//	TombstoneRetention time.Duration // how long a tombstone outlives the deleted values; zero: a day; -1: for ever
-	//	CompactAndDelete   bool          // compact, and apply Retention and RetentionBytes too; zero: off
+	//	SegmentAge         time.Duration // roll segments at least this often; by default, as often as retention and compaction require
+	//	MinCompactionLag   time.Duration // how long a record is safe from compaction; zero or -1 for no minimum
+	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is removed within this time; default a day; -1 for no limit
+	//	TombstoneRetention time.Duration // how long a tombstone outlives the values that it deletes; default a day; -1 for no limit
+	//	CompactAndDelete   bool          // compact, and also apply Retention and RetentionBytes
 	TopicConfig = partition.TopicConfig
-	// KeyHash is the function from keys to partitions. It is settled when a topic is created.
+	// KeyHash is the hash function that maps keys to partitions. It is fixed when a topic is
+	// created. The values are [XXHash64] and [Murmur2].
 	KeyHash = partition.KeyHash
-	// A Partitioner chooses a record's partition. The values are [ByKey] and [Manual].
+	// A Partitioner chooses the partition of a record. The built-in ones are [ByKey] and [Manual].
 	Partitioner = partition.Partitioner
-	// Compression is a way to make batches smaller. The values are [NoCompression], [Gzip],
+	// Compression is the codec that compresses batches. The values are [NoCompression], [Gzip],
 	// [Snappy], [LZ4] and [Zstd].
 	Compression = log.Compression
 )
 
-// What an acknowledgement with AcksAll promises. Synced: the record is fsynced on every in-sync
-// replica. Replicated: it is in the page cache of each, and there are at least 3 replicas and
-// MinISR 2. Unsynced: as Replicated, with any number of replicas.
+// These are the values of [Durability]. They define what an acknowledgement with [AcksAll]
+// guarantees:
+//   - Synced: the record has been fsynced on every in-sync replica. This is the default.
+//   - Replicated: the record is in the page cache of every in-sync replica. The topic needs at
+//     least 3 replicas and a MinISR of at least 2.
+//   - Unsynced: like Replicated, but with any number of replicas. It is meant for tests and caches.
 const (
 	Synced     = partition.Synced
 	Replicated = partition.Replicated
 	Unsynced   = partition.Unsynced
 )
 
-// When a record counts as sent. AcksAll: every in-sync replica has it. AcksLeader: the leader
-// has it. AcksNone: the leader has received it.
+// These are the values of [Acks]. They define when a record is acknowledged:
+//   - AcksAll: when every in-sync replica has stored it. This is the default.
+//   - AcksLeader: when the leader has stored it.
+//   - AcksNone: as soon as the leader has received it.
 const (
 	AcksAll    = partition.AcksAll
 	AcksLeader = partition.AcksLeader
 	AcksNone   = partition.AcksNone
 )
 
-// The ways to compress batches. Zstd is the best choice for most data. Snappy and LZ4 take
-// the least time, and Gzip the most.
+// These are the values of [Compression]. Zstd is the best choice for most data. Snappy and LZ4 use
+// the least CPU time, and Gzip the most.
 const (
 	NoCompression = log.NoCompression
 	Gzip          = log.Gzip
@@ -91,41 +97,47 @@ const (
 	Zstd          = log.Zstd
 )
 
-// The values of TopicConfig.KeyHash. Murmur2 is the function of Kafka's clients.
+// These are the values of [KeyHash]. XXHash64 is the default. Murmur2 is the function that Kafka's
+// clients use.
 const (
 	XXHash64 = partition.XXHash64
 	Murmur2  = partition.Murmur2
 )
 
-// The partitioners. ByKey sends records with equal keys to one partition. Records without a
-// key fill a batch for one partition, then a batch for the next. Manual uses Record.Partition.
+// These are the built-in partitioners. ByKey sends records with equal keys to the same partition.
+// Records without a key fill a batch for one partition, then a batch for the next. Manual sends
+// each record to its Record.Partition.
 //
-// A producer uses the KeyHash of the topic. ByKey.Partition knows no topic, and uses [XXHash64]:
-// call TopicInfo.Config.KeyHash.Partition instead.
+// A producer hashes keys with the topic's KeyHash. A direct call of ByKey.Partition does not know
+// the topic and always uses [XXHash64], so to compute a key's partition, call
+// TopicInfo.Config.KeyHash.Partition instead.
 var (
 	ByKey  Partitioner = partition.ByKey
 	Manual Partitioner = partition.Manual
 )
 
-// A Record is what producers send and consumers receive.
+// A Record is the unit of data that producers send and consumers receive.
 //
-// A producer ignores Offset and Epoch, and also Partition, unless its Partitioner is [Manual].
-// The memory of a received record never changes. You may keep it, but must not write to it. A
-// record that is kept holds its whole batch in memory.
+// A producer ignores Offset and Epoch. It also ignores Partition, unless its Partitioner is
+// [Manual].
+//
+// The memory of a received record is never reused. You may retain it, but must not modify it.
+// Retaining a record keeps its whole batch in memory.
 type Record struct {
 	Topic     string
 	Partition PartitionID
 	Offset    Offset
-	Epoch     Epoch // the leader epoch in which it was written
-	// Time has a precision of one millisecond. Zero means the time of the send. A time that is
-	// more than an hour ahead is refused with [ErrInvalidTimestamp]. Any past time is accepted:
-	// Retention counts from the later of Time and the record's arrival.
+	Epoch     Epoch // the leader epoch in which the record was written
+	// Time is the record's timestamp, with millisecond precision. If it is zero, the producer uses
+	// the current time. A time more than an hour in the future is rejected with
+	// [ErrInvalidTimestamp]. Any past time is accepted, because retention counts from the later of
+	// Time and the record's arrival.
 	Time    time.Time
-	Key     []byte // nil: none; empty is a key
-	Value   []byte // nil: a tombstone
+	Key     []byte // nil means no key; an empty slice is a valid key
+	Value   []byte // nil makes the record a tombstone
 	Headers []Header
 
-	topicID partition.UUID // tells a topic from an earlier one of its name; zero: any of that name
+	topicID partition.UUID // distinguishes the topic from deleted ones of the same name; zero matches any
 }
 
 // Equal reports whether all exported fields of r and other are equal. Times are compared with
@@ -138,7 +150,8 @@ func (r Record) Equal(other Record) bool {
 		slices.EqualFunc(r.Headers, other.Headers, func(a, b Header) bool { return a.Key == b.Key && same(a.Value, b.Value) })
 }
 
-// StoredPartition returns the partition of a received record as [ExternalOffsets] names it.
+// StoredPartition returns the key under which [ExternalOffsets] stores the offset for a received
+// record's partition.
 func (r Record) StoredPartition() StoredPartition {
 	return StoredPartition{Topic: r.Topic, TopicID: r.topicID.String(), Partition: r.Partition}
 }
@@ -146,17 +159,17 @@ func (r Record) StoredPartition() StoredPartition {
 func (r *Record) toProduce() produce.Record {
 	at := int64(produce.Now)
 	if !r.Time.IsZero() {
-		at = millis(r.Time)
+		at = unixMillis(r.Time)
 	}
 	return produce.Record{Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: at}
 }
 
-// millis is t.UnixMilli, or the nearest to it that 64 bits hold.
-func millis(t time.Time) int64 {
+// unixMillis is like t.UnixMilli, but saturates instead of overflowing.
+func unixMillis(t time.Time) int64 {
 	return min(max(t.Unix(), math.MinInt64/1000), math.MaxInt64/1000-1)*1000 + int64(t.Nanosecond()/1e6)
 }
 
-// place fills in the place of the record that stands n behind the first.
-func (r *Record) place(first produce.Placed, n int) {
+// setPosition sets the partition, offset and epoch of r, which was stored n records after first.
+func (r *Record) setPosition(first produce.Placed, n int) {
 	r.topicID, r.Partition, r.Offset, r.Epoch = first.TopicID, first.Partition, first.Offset+Offset(n), first.Epoch
 }

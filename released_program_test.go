@@ -16,11 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// This file is a program of a user of the first release: a file system, a transport and a
-// partitioner of its own, and the calls that the README of that time shows. Do not change
-// it. If it no longer compiles, or fails, programs of users do so too.
+// This file is a program written against the first release. It has its own file system, transport
+// and partitioner, and makes the calls that the README showed at that time. Do not change its code:
+// if it fails or no longer compiles, users' programs break too.
 
-// countingFS counts the syncs of another file system.
+// countingFS wraps a file system and counts its syncs.
 type countingFS struct {
 	under log.FS
 	syncs atomic.Int64
@@ -64,7 +64,7 @@ func (f *countingFile) Sync() error {
 	return f.under.Sync()
 }
 
-// countingTransport counts the calls of another transport.
+// countingTransport wraps a transport and counts its calls.
 type countingTransport struct {
 	under transport.Transport
 	calls atomic.Int64

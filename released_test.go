@@ -62,14 +62,15 @@ func TestReleasedAPIStays(t *testing.T) {
 		now := exportedAPI(src, func(name string) bool { return names[name] })
 		for _, fact := range released {
 			if _, holds := now[fact]; !holds {
-				t.Errorf("%s: released, and different now: %s%s", list, fact, likely(fact, slices.Sorted(maps.Keys(now))))
+				t.Errorf("%s: released, and different now: %s%s", list, fact, currentFactHint(fact, slices.Sorted(maps.Keys(now))))
 			}
 		}
 	}
 }
 
-// likely returns the current fact about the same name, if there is one.
-func likely(fact string, now []string) string {
+// currentFactHint returns, for a failure message, the current fact about the same name, if there is
+// one.
+func currentFactHint(fact string, now []string) string {
 	words := strings.Fields(fact)
 	for _, other := range now {
 		if strings.HasPrefix(other, words[0]+" "+words[1]+" ") {
@@ -79,28 +80,28 @@ func likely(fact string, now []string) string {
 	return ""
 }
 
-// An apiReader gathers facts about types.
+// An apiReader collects the facts about an exported API.
 type apiReader struct {
-	names   map[*types.TypeName]string // by which users can call types of this module
-	facts   map[string]bool            // true if a new release promises the fact, false if it merely holds
-	byValue map[string]bool            // types that the API passes or stores without a pointer
-	mutable map[string]bool            // types with methods that need a pointer
-	hidden  map[string]int             // number of unexported fields of each struct that has exported ones
-	seen    map[*types.TypeName]bool
-	queue   []*types.Named // types of this module that exported ones lead to
+	names            map[*types.TypeName]string // the exported name under which users know each type of this module
+	facts            map[string]bool            // true if a new release promises the fact, false if it merely holds
+	byValue          map[string]bool            // types that the API passes or stores without a pointer
+	mutable          map[string]bool            // types with methods that need a pointer
+	unexportedFields map[string]int             // number of unexported fields in each struct that also has exported ones
+	seen             map[*types.TypeName]bool
+	queue            []*types.Named // types of this module that are reachable from the API and not yet described
 }
 
-// exportedAPI returns the facts of the source. A type with several exported names goes by the
-// first one that public accepts.
+// exportedAPI returns the facts about the exported API of src. A type with several exported names
+// is listed under the first one that public accepts.
 func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bool {
 	r := &apiReader{
 		names: make(map[*types.TypeName]string), facts: make(map[string]bool), seen: make(map[*types.TypeName]bool),
-		byValue: make(map[string]bool), mutable: make(map[string]bool), hidden: make(map[string]int),
+		byValue: make(map[string]bool), mutable: make(map[string]bool), unexportedFields: make(map[string]int),
 	}
 	var packages []*types.Package
 	for _, name := range slices.Sorted(maps.Keys(src.files)) {
 		if files := src.files[name]; files[0].Name.Name == "main" {
-			r.flags(strings.TrimPrefix(name, ownModule+"/"), files)
+			r.recordFlags(strings.TrimPrefix(name, ownModule+"/"), files)
 		} else if !strings.Contains(name+"/", "/internal/") {
 			pkg, _ := src.Import(name)
 			packages = append(packages, pkg)
@@ -109,7 +110,7 @@ func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bo
 	for _, pkg := range packages {
 		for _, name := range pkg.Scope().Names() {
 			tn, ok := pkg.Scope().Lookup(name).(*types.TypeName)
-			if full := inModule(pkg) + "." + name; ok && tn.Exported() && public(full) {
+			if full := shortPath(pkg) + "." + name; ok && tn.Exported() && public(full) {
 				if named, ok := types.Unalias(tn.Type()).(*types.Named); ok && r.names[named.Obj()] == "" {
 					r.names[named.Obj()] = full
 				}
@@ -119,16 +120,16 @@ func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bo
 	for _, pkg := range packages {
 		for _, name := range pkg.Scope().Names() {
 			if obj := pkg.Scope().Lookup(name); obj.Exported() {
-				r.object(inModule(pkg)+"."+name, obj)
+				r.recordObject(shortPath(pkg)+"."+name, obj)
 			}
 		}
 	}
 	for len(r.queue) > 0 {
 		next := r.queue[0]
 		r.queue = r.queue[1:]
-		r.describe(r.named(next), next)
+		r.recordType(r.namedString(next), next)
 	}
-	for name, n := range r.hidden { // They break comparisons with a struct literal.
+	for name, n := range r.unexportedFields { // Unexported fields break comparisons with a struct literal.
 		r.facts[fmt.Sprintf("unexported-fields %s %d", name, n)] = n == 0 || r.byValue[name] && !r.mutable[name]
 	}
 	return r.facts
@@ -219,9 +220,9 @@ func (s *moduleSource) Import(name string) (*types.Package, error) {
 
 var flagDefinition = regexp.MustCompile(`^flags?\.(Bool|Duration|Float64|Int|Int64|Uint|Uint64|String|Text|Func|Var)(Var)?$`)
 
-// flags records an example program and its flags. cmd/samsa has its own list, by subcommand.
-func (r *apiReader) flags(program string, files []*ast.File) {
-	r.fact("program %s", program)
+// recordFlags records an example program and its flags. cmd/samsa has its own list, by subcommand.
+func (r *apiReader) recordFlags(program string, files []*ast.File) {
+	r.addFact("program %s", program)
 	for _, f := range files {
 		for n := range ast.Preorder(f) {
 			call, ok := n.(*ast.CallExpr)
@@ -233,7 +234,7 @@ func (r *apiReader) flags(program string, files []*ast.File) {
 				if strings.HasSuffix(m[0], "Var") {
 					name = call.Args[1]
 				}
-				r.fact("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
+				r.addFact("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
 			}
 		}
 	}
@@ -259,45 +260,46 @@ func forwardedType(t types.Type) types.Type {
 	return target.Origin()
 }
 
-func (r *apiReader) object(name string, obj types.Object) {
+func (r *apiReader) recordObject(name string, obj types.Object) {
 	switch obj := obj.(type) {
 	case *types.TypeName:
-		r.fact("type %s is %s", name, r.reference(forwardedType(obj.Type())))
+		r.addFact("type %s is %s", name, r.referenceString(forwardedType(obj.Type())))
 	case *types.Const:
-		r.fact("const %s %s", name, r.text(obj.Type()))
+		r.addFact("const %s %s", name, r.typeString(obj.Type()))
 	case *types.Var:
-		r.fact("var %s %s", name, r.text(obj.Type()))
+		r.addFact("var %s %s", name, r.typeString(obj.Type()))
 	case *types.Func:
-		r.fact("func %s %s", name, r.text(obj.Type()))
+		r.addFact("func %s %s", name, r.typeString(obj.Type()))
 	}
 }
 
-func (r *apiReader) fact(format string, args ...any) { r.facts[fmt.Sprintf(format, args...)] = true }
+func (r *apiReader) addFact(format string, args ...any) { r.facts[fmt.Sprintf(format, args...)] = true }
 
-// describe records the fields and methods of a type.
-func (r *apiReader) describe(name string, t *types.Named) {
+// recordType records the fields and methods of a type.
+func (r *apiReader) recordType(name string, t *types.Named) {
 	if t.TypeParams().Len() > 0 {
-		r.fact("generic %s %s", name, r.typeParams(t.TypeParams()))
+		r.addFact("generic %s %s", name, r.typeParamsString(t.TypeParams()))
 	}
 	switch under := t.Underlying().(type) {
 	case *types.Interface:
-		// One fact has all methods, so that none can be added, unless users cannot implement it.
+		// A single fact lists all methods, so that adding one fails the test, unless users cannot
+		// implement the interface.
 		sealed := slices.ContainsFunc(slices.Collect(under.Methods()), func(m *types.Func) bool { return !m.Exported() })
-		r.facts[fmt.Sprintf("interface %s %s", name, r.text(under))] = !sealed
+		r.facts[fmt.Sprintf("interface %s %s", name, r.typeString(under))] = !sealed
 		for m := range under.Methods() {
 			if sealed && m.Exported() {
-				r.fact("method %s.%s %s", name, m.Name(), r.text(m.Type()))
+				r.addFact("method %s.%s %s", name, m.Name(), r.typeString(m.Type()))
 			}
 		}
 		return
 	case *types.Struct:
-		r.fact("struct %s", name)
-		r.fields(name, under)
+		r.addFact("struct %s", name)
+		r.recordFields(name, under)
 		if n := len(slices.DeleteFunc(slices.Collect(under.Fields()), (*types.Var).Exported)); n < under.NumFields() {
-			r.hidden[name] = n
+			r.unexportedFields[name] = n
 		}
 	default:
-		r.fact("kind %s %s", name, r.text(under))
+		r.addFact("kind %s %s", name, r.typeString(under))
 	}
 	direct, byValue := types.NewMethodSet(t), true
 	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
@@ -308,58 +310,59 @@ func (r *apiReader) describe(name string, t *types.Named) {
 		if direct.Lookup(m.Obj().Pkg(), m.Obj().Name()) == nil {
 			receiver, byValue = "*"+name, false
 		}
-		r.fact("method %s.%s %s", receiver, m.Obj().Name(), r.text(m.Type()))
+		r.addFact("method %s.%s %s", receiver, m.Obj().Name(), r.typeString(m.Type()))
 	}
-	if n, open := r.hidden[name]; types.Comparable(t) {
+	if n, open := r.unexportedFields[name]; types.Comparable(t) {
 		r.facts["comparable "+name] = byValue || open && n == 0
 	}
 	r.mutable[name] = !byValue
 }
 
-func (r *apiReader) fields(of string, s *types.Struct) {
+func (r *apiReader) recordFields(of string, s *types.Struct) {
 	for f := range s.Fields() {
 		under, isStruct := f.Type().Underlying().(*types.Struct)
 		switch {
 		case f.Exported() && f.Embedded():
-			r.fact("embedded %s.%s %s", of, f.Name(), r.text(f.Type()))
+			r.addFact("embedded %s.%s %s", of, f.Name(), r.typeString(f.Type()))
 		case f.Exported():
-			r.fact("field %s.%s %s", of, f.Name(), r.text(f.Type()))
+			r.addFact("field %s.%s %s", of, f.Name(), r.typeString(f.Type()))
 		case f.Embedded() && isStruct:
-			r.fields(of, under)
+			r.recordFields(of, under)
 		}
 	}
 }
 
-// text returns a type as users may write it: without the names of parameters.
-func (r *apiReader) text(t types.Type) string {
+// typeString formats a type without the names of parameters, and marks the named types in it as
+// used by value.
+func (r *apiReader) typeString(t types.Type) string {
 	switch t := t.(type) {
 	case *types.Alias:
-		return r.text(types.Unalias(t))
+		return r.typeString(types.Unalias(t))
 	case *types.Named:
-		name := r.named(t)
+		name := r.namedString(t)
 		r.byValue[name] = true
 		return name
 	case *types.Pointer:
-		return "*" + r.reference(t.Elem())
+		return "*" + r.referenceString(t.Elem())
 	case *types.Slice:
-		return "[]" + r.text(t.Elem())
+		return "[]" + r.typeString(t.Elem())
 	case *types.Array:
-		return fmt.Sprintf("[%d]%s", t.Len(), r.text(t.Elem()))
+		return fmt.Sprintf("[%d]%s", t.Len(), r.typeString(t.Elem()))
 	case *types.Map:
-		return fmt.Sprintf("map[%s]%s", r.text(t.Key()), r.text(t.Elem()))
+		return fmt.Sprintf("map[%s]%s", r.typeString(t.Key()), r.typeString(t.Elem()))
 	case *types.Chan:
-		return [...]string{"chan ", "chan<- ", "<-chan "}[t.Dir()] + r.text(t.Elem())
+		return [...]string{"chan ", "chan<- ", "<-chan "}[t.Dir()] + r.typeString(t.Elem())
 	case *types.Signature:
-		params := r.tuple(t.Params())
+		params := r.tupleString(t.Params())
 		if t.Variadic() {
 			params += "..."
 		}
-		return fmt.Sprintf("func%s(%s) (%s)", r.typeParams(t.TypeParams()), params, r.tuple(t.Results()))
+		return fmt.Sprintf("func%s(%s) (%s)", r.typeParamsString(t.TypeParams()), params, r.tupleString(t.Results()))
 	case *types.Interface:
 		var methods []string
 		for m := range t.Methods() {
 			if m.Exported() {
-				methods = append(methods, m.Name()+" "+r.text(m.Type()))
+				methods = append(methods, m.Name()+" "+r.typeString(m.Type()))
 			} else {
 				methods = append(methods, "unexported")
 			}
@@ -370,37 +373,37 @@ func (r *apiReader) text(t types.Type) string {
 	return t.String()
 }
 
-// reference is like text, but does not count as a use of the type by value.
-func (r *apiReader) reference(t types.Type) string {
+// referenceString is like typeString, but does not count as a use of the type by value.
+func (r *apiReader) referenceString(t types.Type) string {
 	if named, ok := types.Unalias(t).(*types.Named); ok {
-		return r.named(named)
+		return r.namedString(named)
 	}
-	return r.text(t)
+	return r.typeString(t)
 }
 
-func (r *apiReader) typeParams(list *types.TypeParamList) (text string) {
+func (r *apiReader) typeParamsString(list *types.TypeParamList) (text string) {
 	for p := range list.TypeParams() {
 		text += fmt.Sprintf("[%s %s]", p, p.Constraint())
 	}
 	return text
 }
 
-func (r *apiReader) tuple(list *types.Tuple) string {
+func (r *apiReader) tupleString(list *types.Tuple) string {
 	var all []string
 	for v := range list.Variables() {
-		all = append(all, r.text(v.Type()))
+		all = append(all, r.typeString(v.Type()))
 	}
 	return strings.Join(all, ", ")
 }
 
-func (r *apiReader) named(t *types.Named) string {
+func (r *apiReader) namedString(t *types.Named) string {
 	obj := t.Obj()
 	name := r.names[obj]
 	switch {
 	case obj.Pkg() == nil:
 		return obj.Name()
 	case name == "":
-		name = inModule(obj.Pkg()) + "." + obj.Name()
+		name = shortPath(obj.Pkg()) + "." + obj.Name()
 	}
 	if strings.HasPrefix(obj.Pkg().Path()+"/", ownModule+"/") && !r.seen[obj] {
 		r.seen[obj] = true
@@ -408,7 +411,7 @@ func (r *apiReader) named(t *types.Named) string {
 	}
 	var args []string
 	for arg := range t.TypeArgs().Types() {
-		args = append(args, r.text(arg))
+		args = append(args, r.typeString(arg))
 	}
 	if len(args) > 0 {
 		name += "[" + strings.Join(args, ", ") + "]"
@@ -416,8 +419,8 @@ func (r *apiReader) named(t *types.Named) string {
 	return name
 }
 
-// inModule shortens the paths of this module.
-func inModule(pkg *types.Package) string {
+// shortPath returns the import path of pkg, with the path of this module shortened to "samsa".
+func shortPath(pkg *types.Package) string {
 	if rest, ours := strings.CutPrefix(pkg.Path(), ownModule); ours {
 		return path.Join("samsa", rest)
 	}

@@ -10,41 +10,44 @@ import (
 	"github.com/samsalog/samsa/replica/node"
 )
 
-// Durations counts events by how long they took: Buckets[i] up to Bound(i), and Sum of all.
+// Durations is a latency histogram. Buckets[i] counts the events that took longer than Bound(i-1)
+// and at most Bound(i). Sum is the total duration of all events.
 type Durations = produce.Durations
 
-// Stats counts what a broker holds at one moment.
+// Stats is a snapshot of a broker's counters.
 type Stats struct {
-	Replicas int // partitions of which the broker keeps a copy
-	Leading  int // those that it leads
-	Parked   int // requests that wait for records: one a follower or reader, and partition
+	Replicas int // partitions of which the broker hosts a replica
+	Leading  int // partitions that the broker leads
+	Parked   int // delayed fetches that wait for records, counted once per follower or consumer and partition
 
-	Work *node.Work    // since the broker started; nil: nothing was written yet
-	Disk *node.DiskUse // at an earlier call, because the disk may not answer; nil: this is the first
+	Work *node.Work    // write counts and latencies since the broker started; nil if nothing has been written
+	Disk *node.DiskUse // measured in the background after an earlier call, because the disk may hang; nil until then
 }
 
-// Stats returns the broker's counts.
+// Stats returns a snapshot of the broker's counters.
 func (b *Broker) Stats() Stats { return Stats(b.node.Stats()) }
 
-// ClientStats counts what a client knows and does at one moment.
+// ClientStats is a snapshot of a client's counters and of its view of the cluster. The counts of
+// topics and partitions include Samsa's internal topics.
 type ClientStats struct {
-	Topics          int // Samsa's own too, as in all that follow
+	Topics          int
 	Partitions      int
-	UnderReplicated int // partitions of which a replica is not in sync
-	BelowMinISR     int // those that take no acks=all writes
-	Offline         int // those without a leader
-	Open            int // producers and consumers of this client
-	Calls           int // requests of this client that are under way
+	UnderReplicated int // partitions with a replica that is not in sync
+	BelowMinISR     int // partitions that reject writes with AcksAll
+	Offline         int // partitions without a reachable leader
+	Open            int // open producers and consumers of this client
+	Calls           int // requests of this client that are in flight
 
-	Sent     *produce.Stats // by its producers; nil: they have sent nothing yet
-	Buffered int            // bytes of records that have no result yet
-	Read     *consume.Stats // by its consumers; nil: they have read nothing yet
+	Sent     *produce.Stats // totals of the client's producers; nil if they have sent nothing
+	Buffered int            // bytes of records that have neither been acknowledged nor failed
+	Read     *consume.Stats // totals of the client's consumers; nil if they have read nothing
 }
 
-// Stats returns the client's counts. Those of partitions are the same as in [Client.Cluster].
+// Stats returns a snapshot of the client's counters. The partition counts agree with
+// [Client.Cluster].
 func (c *Client) Stats() ClientStats {
 	s := ClientStats{}
-	for _, t := range c.cluster.View.Topics() {
+	for _, t := range c.router.View.Topics() {
 		s.Topics++
 		s.Partitions += len(t.Partitions)
 	}
@@ -55,55 +58,56 @@ func (c *Client) Stats() ClientStats {
 	s.Open = len(producers) + len(c.consumers)
 	c.mu.Unlock()
 	for _, p := range producers {
-		s.Buffered += p.p.Buffered()
+		s.Buffered += p.inner.Buffered()
 	}
-	s.Calls, s.Sent, s.Read = c.cluster.Calls(), produce.Total(&c.sent), consume.Total(&c.read)
+	s.Calls, s.Sent, s.Read = c.router.InFlight(), produce.Total(&c.produceCounts), consume.Total(&c.consumeCounts)
 	return s
 }
 
-// A ClusterInfo is a cluster as one client sees it. Its lists of partitions are sorted by
-// topic and number, and include Samsa's own.
+// ClusterInfo describes a cluster as one client sees it. Its lists of partitions are sorted by
+// topic and partition number, and include Samsa's internal topics.
 type ClusterInfo struct {
-	ID              string   // of the cluster, for good; empty until it is formed
-	Controller      BrokerID // 0: none is known
+	ID              string   // the permanent cluster ID; empty until the cluster is formed
+	Controller      BrokerID // 0 if none is known
 	Voters          []BrokerID
-	Brokers         []BrokerInfo     // by rising ID
-	UnderReplicated []TopicPartition // a replica is not in sync
-	BelowMinISR     []TopicPartition // fewer than MinISR replicas are in sync: acks=all writes fail
-	Offline         []TopicPartition // no leader, or one that does not answer
+	Brokers         []BrokerInfo     // sorted by ID
+	UnderReplicated []TopicPartition // partitions with a replica that is not in sync
+	BelowMinISR     []TopicPartition // partitions with fewer than MinISR in-sync replicas, where writes with AcksAll fail
+	Offline         []TopicPartition // partitions without a leader, or whose leader does not respond
 }
 
-// A BrokerInfo is one registered broker.
+// BrokerInfo describes one registered broker.
 type BrokerInfo struct {
 	ID        BrokerID
-	Epoch     int64 // of this incarnation
+	Epoch     int64 // the broker epoch, which identifies this incarnation
 	Addr      string
 	Rack      string
-	Fenced    bool // it may neither lead nor stand in an ISR
-	Silent    bool // it does not answer this client, and there is no controller that could fence it
-	Stopping  bool // it is being shut down
-	Full      bool // its disk has no room for records
-	VoterOnly bool // it keeps no copies of partitions
-	Replicas  int  // partitions that it shall keep a copy of
-	Leading   int  // partitions that it leads
+	Fenced    bool // the broker may neither lead partitions nor be in an ISR
+	Silent    bool // the broker does not respond to this client, and there is no controller to fence it
+	Stopping  bool // the broker is shutting down
+	Full      bool // the broker's disk has no space for records
+	VoterOnly bool // the broker hosts no partitions; see Config.VoterOnly
+	Replicas  int  // the number of replicas assigned to the broker
+	Leading   int  // the number of partitions that the broker leads
 }
 
-// Cluster returns the brokers, and the partitions that need help.
+// Cluster returns the cluster's brokers and its unhealthy partitions.
 //
-// While there is a controller, Cluster returns what the controller has decided, at once. The
-// controller fences a crashed broker at once, and a silent one after [Config.SessionTimeout].
+// While there is a controller, Cluster returns immediately with the state in the cluster's
+// metadata. The controller fences a crashed broker at once, and an unresponsive one after
+// [Config.SessionTimeout].
 //
-// A quorum that loses its majority also loses its controller, after twice
-// [Config.ElectionTimeout] at most. A client of [Dial] learns of it up to 2 s later. Then no
-// broker is fenced and no leader elected. Cluster therefore asks each broker whether it is
-// there, for at most 1 s. It counts the replicas of silent brokers as not in sync.
+// A quorum that loses its majority also loses its controller, within twice
+// [Config.ElectionTimeout]. A client from [Dial] notices up to 2 s later. Without a controller, no
+// broker is fenced and no leader is elected, so Cluster then pings each broker, for up to 1 s. It
+// counts the replicas on brokers that do not respond as out of sync.
 func (c *Client) Cluster() ClusterInfo {
-	v := c.cluster.View
+	v := c.router.View
 	info := ClusterInfo{Controller: v.Controller(), Voters: slices.Clone(v.Voters())}
 	if id := v.Cluster(); id != (partition.UUID{}) {
 		info.ID = id.String()
 	}
-	silent := c.cluster.Unreachable()
+	silent := c.router.Unreachable()
 	for _, b := range v.Brokers() {
 		info.Brokers = append(info.Brokers, BrokerInfo{
 			ID: b.ID, Epoch: int64(b.Epoch), Addr: b.Addr, Rack: b.Rack,
@@ -112,14 +116,15 @@ func (c *Client) Cluster() ClusterInfo {
 	}
 	for _, t := range v.Topics() {
 		for n, s := range t.Partitions {
-			info.count(TopicPartition{t.Config.Name, PartitionID(n)}, t.Config.MinISR, s, silent)
+			info.addPartition(TopicPartition{t.Config.Name, PartitionID(n)}, t.Config.MinISR, s, silent)
 		}
 	}
 	return info
 }
 
-// count adds one partition.
-func (info *ClusterInfo) count(p TopicPartition, minISR int, s *partition.State, silent map[BrokerID]bool) {
+// addPartition adds one partition to the brokers' counts and, if it is unhealthy, to the matching
+// lists.
+func (info *ClusterInfo) addPartition(p TopicPartition, minISR int, s *partition.State, silent map[BrokerID]bool) {
 	for i := range info.Brokers {
 		b := &info.Brokers[i]
 		if slices.Contains(s.Replicas, b.ID) {

@@ -13,15 +13,15 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Topic is a handle of a topic. See [Client.Topic].
+// A Topic is a handle for inspecting a topic and reading its partitions. See [Client.Topic].
 type Topic struct {
-	c    *cluster.Router
-	name string
+	router *cluster.Router
+	name   string
 }
 
-// A TopicInfo shows a topic's configuration and partitions.
+// TopicInfo describes the configuration and the partitions of a topic.
 type TopicInfo struct {
-	Config     TopicConfig // complete: no field is zero for want of a value
+	Config     TopicConfig // with the defaults filled in
 	Partitions []PartitionInfo
 }
 
@@ -31,7 +31,7 @@ func (t *Topic) Name() string { return t.name }
 // Info returns the topic's configuration and partitions. If the topic does not exist, the error
 // matches [ErrUnknownTopic]. See also [Partition.Info].
 func (t *Topic) Info(ctx context.Context) (TopicInfo, error) {
-	found, err := t.c.Find(ctx, t.name)
+	found, err := t.router.Find(ctx, t.name)
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("samsa: %w", err)
 	}
@@ -46,16 +46,16 @@ func (t *Topic) Info(ctx context.Context) (TopicInfo, error) {
 	return info, nil
 }
 
-// Partition returns a handle of one partition. The partition need not exist.
-func (t *Topic) Partition(n PartitionID) *Partition { return &Partition{t: t, n: n} }
+// Partition returns a handle for one partition, which need not exist.
+func (t *Topic) Partition(n PartitionID) *Partition { return &Partition{topic: t, id: n} }
 
-// Partitions returns handles of all partitions. The list is empty if the topic does not
-// exist. If no controller answers within 5 s, Partitions returns what this client knows.
+// Partitions returns handles for all partitions of the topic, or an empty list if the topic does
+// not exist. If no controller responds within 5 s, it uses the client's cached metadata.
 func (t *Topic) Partitions() []*Partition {
 	if partition.CheckName(t.name) == nil {
-		t.c.Refresh()
+		t.router.SyncBestEffort()
 	}
-	found, _ := t.c.View.Topic(t.name)
+	found, _ := t.router.View.Topic(t.name)
 	all := make([]*Partition, len(found.Partitions))
 	for i := range all {
 		all[i] = t.Partition(PartitionID(i))
@@ -63,70 +63,71 @@ func (t *Topic) Partitions() []*Partition {
 	return all
 }
 
-// A Partition is a handle of one partition of a topic. See [Topic.Partition].
+// A Partition is a handle for inspecting and reading one partition. See [Topic.Partition].
 type Partition struct {
-	t *Topic
-	n PartitionID
+	topic *Topic
+	id    PartitionID
 }
 
-// A PartitionInfo shows where a partition is kept, and its offsets. Leader, ISR, ELR and
-// replicas come from the metadata, and the offsets from the leader.
+// PartitionInfo describes the replicas and the offsets of a partition. The leader and the replica
+// sets come from the cluster's metadata, and the offsets from the leader.
 type PartitionInfo struct {
 	ID             PartitionID
-	Leader         BrokerID // 0: none
+	Leader         BrokerID // 0 if there is none
 	Epoch          Epoch
 	PartitionEpoch int
-	Replicas       []BrokerID // in order of preference; those that are to go come last
-	Adding         []BrokerID // those that a reassignment brings, until it is complete
-	Removing       []BrokerID // those that go with it
-	ISR            []BrokerID // in sync, rising
-	ELR            []BrokerID // not in sync, and provably complete, rising
-	LastKnownELR   []BrokerID // neither, and the last that were: all of them are needed to elect a leader
-	Recovering     bool       // an unclean election was the last, and its leader has not reported yet
-	Start          Offset     // the oldest record that is kept
-	HighWatermark  Offset     // the end of what is committed; -1: not known
-	End            Offset     // the end of what is written
-	Lag            []Lag      // of the replicas that do not lead, by rising broker; none without a leader
-	// Damage is what is wrong with the leader's copy, or, without one, with the copies of
-	// those that are there: file, position and check. Nothing: no copy is known to be damaged.
+	Replicas       []BrokerID // in order of leader preference; replicas that are being removed come last
+	Adding         []BrokerID // replicas that a reassignment in progress adds
+	Removing       []BrokerID // replicas that a reassignment in progress removes
+	ISR            []BrokerID // in-sync replicas, sorted by ID
+	ELR            []BrokerID // eligible leader replicas: out of sync, but known to have all committed records; sorted by ID
+	LastKnownELR   []BrokerID // the last replicas that were in the ISR or ELR; electing a leader needs all of them
+	Recovering     bool       // the leader came from an unclean election, and has not reported to the controller yet
+	Start          Offset     // the log start offset: that of the oldest retained record
+	HighWatermark  Offset     // the offset after the last committed record; -1 if unknown
+	End            Offset     // the log end offset: the offset after the last written record
+	Lag            []Lag      // one per follower, sorted by broker ID; empty if there is no leader
+	// Damage describes corrupted replicas by broker, with the file, the position and the check that
+	// failed. It covers the leader's replica or, if there is no leader, those of all reachable
+	// brokers. It is empty if no damage is known.
 	Damage map[BrokerID]string
 }
 
-// A Lag says how far one replica is behind its leader.
+// Lag describes how far one follower is behind its leader.
 type Lag struct {
 	Broker  BrokerID
-	Held    Offset // all below it is held there as safely as the topic asks; -1: not heard of by this leader
-	Records int64  // from there to the leader's end
+	Held    Offset // the follower has all records below this offset, as durably as the topic requires; -1 if this leader has not heard from it
+	Records int64  // the number of offsets from there to the leader's log end
 }
 
 // ID returns the partition's number.
-func (p *Partition) ID() PartitionID { return p.n }
+func (p *Partition) ID() PartitionID { return p.id }
 
-// Info returns the state of the partition. If the partition has no leader, all offsets are -1.
-// A new leader may have to wait for other replicas before it knows the high watermark. Info
-// waits up to 2 s for it, and then returns -1.
+// Info returns the state of the partition. If the partition has no leader, all offsets are -1. A
+// new leader may have to wait for its followers before it knows the high watermark. Info waits up
+// to 2 s for that, and then reports a HighWatermark of -1.
 func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
 	var info PartitionInfo
 	var denied error
 	begun := time.Now()
-	err := p.t.c.Ask(ctx, p.t.name, p.n, func(id partition.ID, st partition.State) (done bool) {
+	err := p.topic.router.PollPartition(ctx, p.topic.name, p.id, func(id partition.ID, st partition.State) (done bool) {
 		info = PartitionInfo{
-			ID: p.n, Leader: st.Leader, Epoch: st.Epoch, PartitionEpoch: int(st.PartitionEpoch),
+			ID: p.id, Leader: st.Leader, Epoch: st.Epoch, PartitionEpoch: int(st.PartitionEpoch),
 			Replicas: slices.Clone(st.Replicas), ISR: slices.Clone(st.ISR), ELR: slices.Clone(st.ELR),
 			Adding: st.Adding(), Removing: st.Removing(), LastKnownELR: slices.Clone(st.LastKnownELR),
 			Recovering: st.Recovering, Damage: make(map[BrokerID]string),
 			Start: -1, HighWatermark: -1, End: -1,
 		}
 		if st.Leader == partition.NoBroker {
-			info.Damage = p.t.c.Damages(ctx, id, st.Replicas)
+			info.Damage = p.topic.router.DamageReports(ctx, id, st.Replicas)
 			return true
 		}
-		resp, err := p.t.c.Info(ctx, st.Leader, partition.InfoRequest{ID: id})
+		resp, err := p.topic.router.Info(ctx, st.Leader, partition.InfoRequest{ID: id})
 		if resp.Code == partition.NotAvailable && time.Since(begun) >= 2*time.Second {
 			resp.Code, resp.HighWatermark = partition.OK, -1
 		}
 		if err == nil && resp.Code == partition.Denied {
-			denied = fmt.Errorf("samsa: partition %s/%d: %w", p.t.name, p.n, resp.Code)
+			denied = fmt.Errorf("samsa: partition %s/%d: %w", p.topic.name, p.id, resp.Code)
 			return true
 		}
 		if err != nil || resp.Code != partition.OK {
@@ -146,32 +147,33 @@ func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
 	return info, errors.Join(err, denied)
 }
 
-// OffsetAt returns the first committed record with time t or later. If there is none, it
-// returns the high watermark, which is the offset of the next record. Records may have times
-// out of order, so later records may have earlier times. OffsetAt waits for a leader.
+// OffsetAt returns the offset of the first committed record whose time is t or later. If there is
+// none, it returns the high watermark, which is the offset of the next record. Timestamps need not
+// be in order, so records after that offset may have earlier times. OffsetAt waits for a leader.
 func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err error) {
 	err = p.askLeader(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
-		resp, err := p.t.c.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: millis(t)})
+		resp, err := p.topic.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: unixMillis(t)})
 		off = resp.Offset
 		return resp.Code, err
 	})
 	return off, err
 }
 
-// DeleteBefore deletes the records below an offset on all replicas, and returns the new start
-// of the partition. -1 deletes all committed records. The disk space is freed segment by segment.
-// Until the upgrade of a cluster is complete, the new start is that of the batch with the offset.
+// DeleteBefore deletes the records below an offset from all replicas, and returns the new start
+// offset of the partition. If before is -1, it deletes all committed records. Disk space is freed
+// in whole segments. Until a rolling upgrade from an older release is complete, the offset is
+// rounded down to the start of its batch.
 //
-// An offset above the high watermark is refused with an error that matches [ErrOutOfRange].
-// DeleteBefore waits for a leader and for MinISR replicas. If it fails, call it again.
+// If the offset is above the high watermark, the error matches [ErrOutOfRange]. DeleteBefore waits
+// for a leader and for MinISR in-sync replicas. It is safe to call again after a failure.
 func (p *Partition) DeleteBefore(ctx context.Context, before Offset) (start Offset, err error) {
-	if err := cluster.NotOwn(p.t.name); err != nil {
-		return -1, cluster.Wrap(fmt.Sprintf("partition %s/%d", p.t.name, p.n), err)
+	if err := cluster.CheckNotInternal(p.topic.name); err != nil {
+		return -1, cluster.Wrap(fmt.Sprintf("partition %s/%d", p.topic.name, p.id), err)
 	}
 	err = p.askLeader(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
-		resp, err := p.t.c.DeleteBefore(ctx, leader, partition.DeleteBeforeRequest{ID: id, Before: before})
+		resp, err := p.topic.router.DeleteBefore(ctx, leader, partition.DeleteBeforeRequest{ID: id, Before: before})
 		if start = resp.Start; before == -1 && start > 0 {
-			before = start // asked again, it is not to take what has come since
+			before = start // a retry must not delete records that have arrived since
 		}
 		return resp.Code, err
 	})
@@ -182,35 +184,36 @@ func (p *Partition) DeleteBefore(ctx context.Context, before Offset) (start Offs
 }
 
 func (p *Partition) askLeader(ctx context.Context, attempt func(partition.ID, BrokerID) (partition.Code, error)) error {
-	return p.t.c.AskLeader(ctx, p.t.name, p.n, attempt)
+	return p.topic.router.AskLeader(ctx, p.topic.name, p.id, attempt)
 }
 
-// AwaitReassigned waits until no reassignment of the partition is under way. It returns nil if
-// the topic is deleted meanwhile.
+// AwaitReassigned waits until the partition has no reassignment in progress. It returns nil if the
+// topic is deleted in the meantime.
 func (p *Partition) AwaitReassigned(ctx context.Context) error {
-	what := fmt.Sprintf("await the reassignment of %.300s/%d", p.t.name, p.n)
-	id, err := p.t.c.Place(ctx, p.t.name, p.n)
+	op := fmt.Sprintf("await the reassignment of %.300s/%d", p.topic.name, p.id)
+	id, err := p.topic.router.ResolvePartition(ctx, p.topic.name, p.id)
 	if err != nil {
-		return cluster.Wrap(what, err)
+		return cluster.Wrap(op, err)
 	}
-	return cluster.Wrap(what, p.t.c.Until(ctx, func() bool {
-		st, ok := p.t.c.View.State(id)
+	return cluster.Wrap(op, p.topic.router.WaitUntil(ctx, func() bool {
+		st, ok := p.topic.router.View.State(id)
 		return !ok || st.Target == nil
 	}))
 }
 
-// Records reads the partition from an offset on, without a group. At the end it waits for new
-// records. The loop ends without an error when ctx ends.
+// Records returns an iterator that reads the partition from the given offset, without a consumer
+// group. At the end of the partition it waits for new records. It stops without an error when ctx
+// ends.
 //
-// If the record at from is deleted or not written yet, the error matches [ErrOutOfRange].
-// Records waits for a topic that does not exist. If the topic has no such partition, the error
-// matches [ErrUnknownPartition].
+// If the record at from has been deleted or not been written yet, the error matches
+// [ErrOutOfRange]. If the topic does not exist, Records waits until it is created. If the topic has
+// no such partition, the error matches [ErrUnknownPartition].
 func (p *Partition) Records(ctx context.Context, from Offset) iter.Seq2[Record, error] {
-	return received(p.t.c.Records(ctx, p.t.name, p.n, from))
+	return convertRecords(p.topic.router.Records(ctx, p.topic.name, p.id, from))
 }
 
-// received returns a loop over records as an application gets them.
-func received(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, error] {
+// convertRecords converts an iterator over internal records to one over [Record] values.
+func convertRecords(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		for rec, err := range all {
 			if err != nil {
@@ -224,21 +227,24 @@ func received(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, error] {
 	}
 }
 
-// Range reads the partition from one offset up to, but not including, another, and then ends. It
-// never waits for new records. -1 as the end means the high watermark when the loop begins.
+// Range returns an iterator over the records with offsets in the half-open interval [from, to). It
+// never waits for new records. If to is -1, it stops at the high watermark as of the start of the
+// iteration.
 //
-// If some of these records are deleted or not written yet, the error matches [ErrOutOfRange]. If ctx
-// ends first, the last error matches that of ctx. Range waits for a leader.
+// If part of the range has been deleted or not been written yet, the error matches [ErrOutOfRange].
+// If ctx ends first, the iterator yields an error that matches the context's. Range waits for a
+// leader.
 func (p *Partition) Range(ctx context.Context, from, to Offset) iter.Seq2[Record, error] {
-	return received(p.t.c.Range(ctx, p.t.name, p.n, from, to))
+	return convertRecords(p.topic.router.Range(ctx, p.topic.name, p.id, from, to))
 }
 
-// find returns where start is in the partition now. It waits for a leader.
-func (p *Partition) find(ctx context.Context, start Start) (Offset, error) {
+// resolveStart returns the offset that start currently refers to in the partition. It waits for a
+// leader.
+func (p *Partition) resolveStart(ctx context.Context, start Start) (Offset, error) {
 	if !start.at.IsZero() {
 		return p.OffsetAt(ctx, start.at)
 	}
-	_, oldest, end, err := p.t.c.Bounds(ctx, p.t.name, p.n)
+	_, oldest, end, err := p.topic.router.Bounds(ctx, p.topic.name, p.id)
 	if start.latest {
 		return end, err
 	}

@@ -9,33 +9,33 @@ import (
 	"strings"
 )
 
-const contentType = "content-type" // a header
+const contentTypeHeader = "content-type" // the key of the header that names a value's encoding
 
-// A TypedTopic sends and reads the records of a topic as values of type T. [JSON] returns one. For
-// another encoding, fill in the fields.
+// A TypedTopic sends and reads the records of a topic as values of type T. Use [JSON] to create one
+// for JSON. For any other encoding, fill in the fields yourself.
 type TypedTopic[T any] struct {
-	Name string // of the topic
+	Name string // the name of the topic
 
-	// ContentType names the encoding, such as "application/json". Each record that is sent has
-	// it in the header "content-type". Records with another one are not decoded.
+	// ContentType names the encoding, such as "application/json". Send stores it in the header
+	// "content-type". A record whose header names a different encoding fails with a [*DecodeError].
 	//
-	// Empty means that no header is sent, and none is checked.
+	// If ContentType is empty, the header is neither sent nor checked.
 	ContentType string
 
-	// Encode and Decode must be safe for calls at the same time. Decode must not change the
-	// bytes.
+	// Encode and Decode convert between values and bytes. Both must be safe for concurrent use, and
+	// Decode must not modify its argument.
 	Encode func(T) ([]byte, error)
 	Decode func([]byte) (T, error)
 }
 
-// JSON returns a typed topic with values in JSON.
+// JSON returns a TypedTopic that encodes its values as JSON.
 func JSON[T any](name string) TypedTopic[T] {
 	return TypedTopic[T]{
 		Name: name, ContentType: "application/json",
 		Encode: func(v T) ([]byte, error) {
 			var b bytes.Buffer
 			e := json.NewEncoder(&b)
-			e.SetEscapeHTML(false) // people read records
+			e.SetEscapeHTML(false) // keep the records readable
 			err := e.Encode(v)
 			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 		},
@@ -49,7 +49,7 @@ type Message[T any] struct {
 	Value  T
 }
 
-// A DecodeError says that a record cannot be decoded.
+// A DecodeError reports that the value of a record cannot be decoded.
 type DecodeError struct {
 	TopicPartition
 	Offset Offset
@@ -63,27 +63,27 @@ func (e *DecodeError) Error() string {
 // Unwrap returns the cause.
 func (e *DecodeError) Unwrap() error { return e.Err }
 
-// Send encodes and sends one value, as [Producer.Send] does. A nil key means no key. To delete a
-// key of a compacted topic, send a [Record] without a value.
+// Send encodes one value and sends it with [Producer.Send]. A nil key means no key. To delete a key
+// from a compacted topic, send a [Record] with a nil Value through the producer instead.
 func (t TypedTopic[T]) Send(ctx context.Context, p *Producer, key []byte, value T) (Record, error) {
 	b, err := t.Encode(value)
 	if err != nil {
 		return Record{}, fmt.Errorf("samsa: encode a value for topic %q: %w", t.Name, err)
 	}
 	if b == nil {
-		b = []byte{} // nil would delete the key
+		b = []byte{} // nil would be a tombstone
 	}
 	rec := Record{Topic: t.Name, Key: key, Value: b}
 	if t.ContentType != "" {
-		rec.Headers = []Header{{Key: contentType, Value: []byte(t.ContentType)}}
+		rec.Headers = []Header{{Key: contentTypeHeader, Value: []byte(t.ContentType)}}
 	}
 	return p.Send(ctx, rec)
 }
 
-// Read decodes the records of a loop, such as [Consumer.Records] or [Partition.Records].
+// Read decodes the records of an iterator, such as [Consumer.Records] or [Partition.Records].
 //
-// If a record cannot be decoded, err is a [*DecodeError], and the message has the record. The loop
-// may go on with the next record. Any other error is that of recs.
+// If a record cannot be decoded, Read yields a [*DecodeError] and a message that holds the raw
+// record, and the loop may continue with the next one. Any other error comes from recs.
 func (t TypedTopic[T]) Read(recs iter.Seq2[Record, error]) iter.Seq2[Message[T], error] {
 	return func(yield func(Message[T], error) bool) {
 		for rec, err := range recs {
@@ -104,7 +104,7 @@ func (t TypedTopic[T]) Message(rec Record) (Message[T], error) {
 	if rec.Value == nil {
 		return m, nil
 	}
-	err := t.readable(rec)
+	err := t.checkContentType(rec)
 	if err == nil {
 		m.Value, err = t.Decode(rec.Value)
 	}
@@ -114,13 +114,13 @@ func (t TypedTopic[T]) Message(rec Record) (Message[T], error) {
 	return m, nil
 }
 
-// readable returns an error if a record says that it has another encoding. Parameters such as
-// "; charset=utf-8" do not count.
-func (t TypedTopic[T]) readable(rec Record) error {
+// checkContentType returns an error if a header of rec names a different encoding. It ignores
+// parameters such as "; charset=utf-8".
+func (t TypedTopic[T]) checkContentType(rec Record) error {
 	want, _, _ := strings.Cut(t.ContentType, ";")
 	for _, h := range rec.Headers {
 		have, _, _ := strings.Cut(string(h.Value), ";")
-		if want != "" && strings.EqualFold(h.Key, contentType) && !strings.EqualFold(strings.TrimSpace(have), strings.TrimSpace(want)) {
+		if want != "" && strings.EqualFold(h.Key, contentTypeHeader) && !strings.EqualFold(strings.TrimSpace(have), strings.TrimSpace(want)) {
 			return fmt.Errorf("its content-type is %.64q, not %q", have, want)
 		}
 	}

@@ -12,67 +12,73 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// A QuorumStatus is the agreement of the voters as one broker sees it.
+// QuorumStatus is the state of the metadata quorum, as one broker sees it.
 //
-//	Self       BrokerID  // the broker that was asked
-//	Cluster    [16]byte  // id of the cluster; zero until it is formed
-//	Voters     []Voter   // by rising ID; before the cluster is formed, those of Config.Voters
-//	Learners   []Voter   // brokers that will be voters once they have all metadata
-//	Strangers  []Member  // brokers that Config.Voters names, but that have no vote: see Client.AddVoter
-//	Role       Role      // of this broker: its String method gives leader, follower, candidate, ...
-//	Term       Epoch     // rises with each election; -1: no cluster is known
-//	Leader     BrokerID  // the controller; 0: none is known
-//	LeaderAddr string    // empty: none is known
-//	Leading    bool      // this broker is the controller
-//	Applied    Offset    // the newest entry of the metadata that this broker has applied; 0: none
-//	Commit     Offset    // the newest entry that it knows to be committed; 0: none
-//	Problem    string    // what keeps this broker from taking part, for people; empty: nothing
+//	Self       BrokerID  // the broker that reports this status
+//	Cluster    [16]byte  // the cluster ID; zero until the cluster is formed
+//	Voters     []Voter   // sorted by ID; those of Config.Voters until the cluster is formed
+//	Learners   []Voter   // brokers that become voters once they have copied all metadata
+//	Strangers  []Member  // brokers that are listed in Config.Voters but have no vote; see Client.AddVoter
+//	Role       Role      // this broker's Raft role; its String method returns leader, follower, candidate and so on
+//	Term       Epoch     // the Raft term, which increases with each election; -1 if no cluster is known
+//	Leader     BrokerID  // the controller; 0 if none is known
+//	LeaderAddr string    // the controller's address; empty if none is known
+//	Leading    bool      // whether this broker is the controller
+//	Applied    Offset    // the last metadata entry that this broker has applied; 0 if none
+//	Commit     Offset    // the last metadata entry that this broker knows to be committed; 0 if none
+//	Problem    string    // a readable explanation if this broker cannot take part in the quorum; otherwise empty
 type QuorumStatus = quorum.Status
 
-// Quorum returns the voters, the controller, and what keeps this broker from taking part.
+// Quorum returns this broker's view of the metadata quorum: the voters, the controller, and any
+// problem that keeps the broker from taking part.
 func (b *Broker) Quorum() QuorumStatus {
 	s := b.quorum.Status()
 	s.Voters, s.Learners, s.Strangers = slices.Clone(s.Voters), slices.Clone(s.Learners), slices.Clone(s.Strangers)
 	return s
 }
 
-// AddVoter gives a registered broker a vote on the metadata, and returns when the broker has
-// it. The broker must run, because it first copies all metadata. If ctx ends before, it may
-// still get its vote: [Broker.Quorum] lists it as a learner until then.
+// AddVoter makes a registered broker a voter in the metadata quorum, and returns once the broker
+// has its vote. The broker must be running, because it first copies all metadata. If ctx ends
+// earlier, the broker may still become a voter; until it does, [Broker.Quorum] lists it as a
+// learner.
 //
-// To bring back a voter that lost its disk, start it with an empty directory and call
-// AddVoter. It has no vote until then.
+// To bring back a voter whose disk is lost, start it with an empty directory and call AddVoter. It
+// has no vote until then. This needs a running majority of the voters, and restores only partitions
+// that have a replica on another broker. Never empty the directory of a single broker, or one that
+// holds the only replica of a partition: that destroys the data.
 //
-// One voter is added at a time. An impossible change matches [ErrInvalidVoters].
+// Voters are added one at a time. If the change is not possible, the error matches
+// [ErrInvalidVoters].
 func (c *Client) AddVoter(ctx context.Context, id BrokerID) error {
 	return c.changeVoters(ctx, fmt.Sprintf("add voter %d", id), partition.VoterRequest{Add: id})
 }
 
-// RemoveVoter takes away a broker's vote on the metadata. The broker stays in the cluster.
+// RemoveVoter removes a broker from the metadata quorum. The broker stays in the cluster.
 //
-// To replace one of three voters that is dead, remove it before you add another: two voters are
-// a majority of three. If all three are alive, add the new voter first. The errors are those of
-// [Client.AddVoter].
+// To replace a dead voter in a quorum of three, remove it before you add the new one: the two live
+// voters are a majority of three, but not of four. If all three are alive, add the new voter first.
+// The errors are the same as for [Client.AddVoter].
 func (c *Client) RemoveVoter(ctx context.Context, id BrokerID) error {
 	return c.changeVoters(ctx, fmt.Sprintf("remove voter %d", id), partition.VoterRequest{Remove: id})
 }
 
-func (c *Client) changeVoters(ctx context.Context, what string, req partition.VoterRequest) error {
+func (c *Client) changeVoters(ctx context.Context, op string, req partition.VoterRequest) error {
 	if max(req.Add, req.Remove) < 1 {
-		return fmt.Errorf("samsa: %s: %w: broker ids begin at 1", what, ErrInvalidVoters)
+		return fmt.Errorf("samsa: %s: %w: broker ids begin at 1", op, ErrInvalidVoters)
 	}
-	_, err := cluster.Change(ctx, c.cluster, what, protocol.Voter, func(seen log.Offset) partition.VoterRequest {
+	_, err := cluster.Change(ctx, c.router, op, protocol.Voter, func(seen log.Offset) partition.VoterRequest {
 		req.Seen = seen
 		return req
 	})
 	return err
 }
 
-// RemoveBroker has the cluster forget a broker that never comes back. Until then [Client.Cluster]
-// lists it as fenced. First stop the broker, move its partitions with [Client.Reassign], and take its
-// vote. Otherwise the error matches [ErrBrokerInUse] and says what is left to do.
+// RemoveBroker unregisters a broker that is permanently gone. Until then, [Client.Cluster] lists it
+// as fenced. First stop the broker, move its partitions with [Client.Reassign], and remove its vote
+// with [Client.RemoveVoter]. Otherwise the error matches [ErrBrokerInUse] and says which step is
+// missing.
 //
-// If the broker starts again, it joins the cluster again.
+// If a removed broker is started again, it rejoins the cluster.
 func (c *Client) RemoveBroker(ctx context.Context, id BrokerID) error {
-	return c.cluster.RemoveBroker(ctx, id)
+	return c.router.RemoveBroker(ctx, id)
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/samsalog/samsa/replica/node"
 )
 
-// A Host is the metadata of a broker with group coordinators. Its methods are those of [View],
-// and CreatedAt is that of [group.Metadata].
-type Host interface {
+// MetadataSource is the broker metadata that the group coordinators read. CreatedAt is documented
+// at [group.Metadata], and the other methods at cluster.View.
+type MetadataSource interface {
 	Topic(name string) (partition.Topic, bool)
 	Brokers() []partition.Broker
 	CreatedAt(id partition.ID) (log.Offset, bool)
@@ -24,30 +24,30 @@ type Host interface {
 	Changed() (log.Offset, <-chan struct{})
 }
 
-// Coordinators are the group coordinators that live at one broker: one service for each
-// partition of __consumer_offsets that the broker leads.
+// Coordinators manages the group coordinators of one broker: one [group.Service] for each partition
+// of the offsets topic that the broker leads.
 type Coordinators struct {
-	host   Host
-	config group.ServiceConfig
-	absent *group.Service // never run, it says that the coordinator is not here
+	metadata       MetadataSource
+	config         group.ServiceConfig
+	notCoordinator *group.Service // never started, so it rejects every request as sent to the wrong broker
 
-	mu       sync.Mutex // guards all below
+	mu       sync.Mutex // guards the fields below
 	closed   bool
 	services map[partition.PartitionID]*coordinator
 	running  sync.WaitGroup
 }
 
-// A coordinator is one service, in one leader epoch of its partition.
+// A coordinator is the service of one partition during one leader epoch.
 type coordinator struct {
 	cancel  context.CancelFunc
 	service *group.Service
 }
 
-// NewCoordinators returns the coordinators of a broker that leads nothing yet. Call
-// [Coordinators.Attach] before the broker leads anything. assignors are the program's own.
+// NewCoordinators returns an empty set of coordinators. assignors are the application's custom
+// assignors. [Coordinators.Attach] must be called before the broker leads any partition.
 func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc) *Coordinators {
 	c := &Coordinators{services: make(map[partition.PartitionID]*coordinator)}
-	c.absent = group.NewService(group.ServiceConfig{}, nil, nil)
+	c.notCoordinator = group.NewService(group.ServiceConfig{}, nil, nil)
 	c.config.Logger = logger
 	c.config.Assignors = make(map[string]group.Assignor, len(assignors))
 	for name, f := range assignors {
@@ -56,11 +56,11 @@ func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc)
 	return c
 }
 
-// Attach gives the coordinators the metadata of their broker.
-func (c *Coordinators) Attach(h Host) { c.host = h }
+// Attach sets the source of metadata.
+func (c *Coordinators) Attach(m MetadataSource) { c.metadata = m }
 
-// RoleChanged says that the broker begins to lead a partition with its records in store. If store
-// is nil, the broker no longer leads it. RoleChanged does not block.
+// RoleChanged starts a coordinator when the broker becomes the leader of a partition of the offsets
+// topic, and stops it when leaderLog is nil. It ignores other topics, and does not block.
 func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *node.Led) {
 	if topic != control.OffsetsTopic {
 		return
@@ -77,16 +77,17 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	ctx, cancel := context.WithCancel(context.Background())
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
-	k := &coordinator{cancel: cancel, service: group.NewService(config, leaderLog, metadata{c.host})}
+	k := &coordinator{cancel: cancel, service: group.NewService(config, leaderLog, groupMetadata{c.metadata})}
 	c.services[id.Partition] = k
-	c.running.Go(func() { _ = k.service.Run(ctx) }) // it ends with ctx, and says just that
+	c.running.Go(func() { _ = k.service.Run(ctx) }) // Run only fails because ctx is done
 }
 
-// Watch shows each change of the metadata to all services, until ctx ends. Its error is nil.
+// Watch notifies all coordinators of each metadata change, until ctx is done. It always returns
+// nil.
 func (c *Coordinators) Watch(ctx context.Context) error {
 	for {
-		_, changed := c.host.Changed()
-		for _, s := range c.all() {
+		_, changed := c.metadata.Changed()
+		for _, s := range c.activeServices() {
 			s.MetadataChanged()
 		}
 		select {
@@ -97,7 +98,7 @@ func (c *Coordinators) Watch(ctx context.Context) error {
 	}
 }
 
-// Close stops all services, and waits for their end.
+// Close stops all coordinators and waits for them to exit.
 func (c *Coordinators) Close() {
 	c.mu.Lock()
 	c.closed = true
@@ -109,29 +110,29 @@ func (c *Coordinators) Close() {
 	c.running.Wait()
 }
 
-// Coordinates reports whether this broker coordinates a group now.
-func (c *Coordinators) Coordinates(name string) bool { return c.of(name) != c.absent }
+// Coordinates reports whether this broker is currently the coordinator of a group.
+func (c *Coordinators) Coordinates(name string) bool { return c.forGroup(name) != c.notCoordinator }
 
-// of returns the service of a group, or absent.
-func (c *Coordinators) of(name string) *group.Service {
-	t, ok := c.host.Topic(control.OffsetsTopic)
+// forGroup returns the service that coordinates a group, or c.notCoordinator.
+func (c *Coordinators) forGroup(name string) *group.Service {
+	t, ok := c.metadata.Topic(control.OffsetsTopic)
 	if !ok {
-		return c.absent
+		return c.notCoordinator
 	}
-	return c.in(group.PartitionOf(name, len(t.Partitions)))
+	return c.forPartition(group.PartitionOf(name, len(t.Partitions)))
 }
 
-// in returns the service of a partition, or absent.
-func (c *Coordinators) in(n partition.PartitionID) *group.Service {
+// forPartition returns the service of a partition of the offsets topic, or c.notCoordinator.
+func (c *Coordinators) forPartition(n partition.PartitionID) *group.Service {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if k := c.services[n]; k != nil && c.host.InTouch() {
+	if k := c.services[n]; k != nil && c.metadata.InTouch() {
 		return k.service
 	}
-	return c.absent // a broker that is cut off may have been replaced, and must not prolong leases
+	return c.notCoordinator // a partitioned broker may have been replaced, and must not extend members' leases
 }
 
-func (c *Coordinators) all() []*group.Service {
+func (c *Coordinators) activeServices() []*group.Service {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := make([]*group.Service, 0, len(c.services))
@@ -141,35 +142,35 @@ func (c *Coordinators) all() []*group.Service {
 	return all
 }
 
-// Heartbeat answers a member of a group.
+// Heartbeat handles the heartbeat of a group member.
 func (c *Coordinators) Heartbeat(ctx context.Context, req group.HeartbeatRequest) group.HeartbeatResponse {
-	return c.of(req.Group).Heartbeat(ctx, req)
+	return c.forGroup(req.Group).Heartbeat(ctx, req)
 }
 
-// Commit commits offsets of a group.
+// Commit commits offsets for a group.
 func (c *Coordinators) Commit(ctx context.Context, req offsets.CommitRequest) offsets.CommitResponse {
-	return c.of(req.Group).Commit(ctx, req)
+	return c.forGroup(req.Group).Commit(ctx, req)
 }
 
-// Fetch returns a group's commits.
+// Fetch returns the committed offsets of a group.
 func (c *Coordinators) Fetch(ctx context.Context, req offsets.FetchRequest) offsets.FetchResponse {
-	return c.of(req.Group).Fetch(ctx, req)
+	return c.forGroup(req.Group).Fetch(ctx, req)
 }
 
 // Describe returns the state of a group.
 func (c *Coordinators) Describe(ctx context.Context, req group.DescribeRequest) group.DescribeResponse {
-	return c.of(req.Group).Describe(ctx, req.Group)
+	return c.forGroup(req.Group).Describe(ctx, req.Group)
 }
 
-// List returns the groups of one partition of __consumer_offsets.
+// List returns the groups in one partition of the offsets topic.
 func (c *Coordinators) List(ctx context.Context, req group.ListRequest) group.ListResponse {
-	return c.in(req.Partition).List(ctx)
+	return c.forPartition(req.Partition).List(ctx)
 }
 
-// metadata is what the coordinators know of the cluster.
-type metadata struct{ Host }
+// groupMetadata adapts a [MetadataSource] to [group.Metadata].
+type groupMetadata struct{ MetadataSource }
 
-func (m metadata) Topic(name string) (partition.UUID, int, bool) {
-	found, ok := m.Host.Topic(name)
+func (m groupMetadata) Topic(name string) (partition.UUID, int, bool) {
+	found, ok := m.MetadataSource.Topic(name)
 	return found.ID, len(found.Partitions), ok
 }

@@ -14,26 +14,27 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A topic may be deleted before its creator has seen it. The creator must not wait for it.
-func TestNobodyWaitsForTheLeadersOfADeletedTopic(t *testing.T) {
+// A topic may be deleted before its creator has seen it in the metadata. The creator must not wait
+// forever.
+func TestAwaitLeadersFailsForDeletedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, nil, v.logger)
 		defer r.Close()
 		id := partition.UUID{1}
 		waited := make(chan error, 1)
-		go func() { waited <- r.AllLed(t.Context(), id, 5) }()
-		_, err := v.take(partition.Image{Cluster: partition.UUID{9}, Offset: 4}) // before the topic
+		go func() { waited <- r.AwaitLeaders(t.Context(), id, 5) }()
+		_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4}) // older than the topic's creation
 		require.NoError(t, err)
 		synctest.Wait()
 		require.Empty(t, waited)
-		_, err = v.take(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
+		_, err = v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
 		require.NoError(t, err)
 		require.ErrorIs(t, <-waited, partition.TopicDeleted)
 	})
 }
 
-func TestNobodyWaitsForAPartitionOfADeletedTopic(t *testing.T) {
+func TestAskLeaderFailsForDeletedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, nil, v.logger)
@@ -42,23 +43,23 @@ func TestNobodyWaitsForAPartitionOfADeletedTopic(t *testing.T) {
 			ID: partition.UUID{1}, Config: partition.TopicConfig{Name: "rides", Partitions: 1},
 			Partitions: []*partition.State{{Replicas: []partition.BrokerID{1}}},
 		}
-		_, err := v.take(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Topics: []partition.Topic{topic}})
+		_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Topics: []partition.Topic{topic}})
 		require.NoError(t, err)
 		waited := make(chan error, 1)
 		go func() {
 			waited <- r.AskLeader(t.Context(), "rides", 0, func(partition.ID, partition.BrokerID) (partition.Code, error) { return partition.OK, nil })
 		}()
 		synctest.Wait()
-		require.Empty(t, waited, "it has no leader")
-		_, err = v.take(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
+		require.Empty(t, waited, "the partition has no leader yet")
+		_, err = v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
 		require.NoError(t, err)
 		require.ErrorIs(t, <-waited, partition.UnknownTopic)
 	})
 }
 
-// A controller of an earlier release would create the topic with another key hash. So it gets a
-// request that it refuses, and the error says why CreateTopic waits.
-func TestAnOlderControllerCreatesNoTopicWithAKeyHash(t *testing.T) {
+// An older controller would ignore KeyHash and create the topic with the default hash. So the
+// request has a kind that such a controller rejects, and the error explains why CreateTopic waited.
+func TestCreateTopicWithKeyHashIsRejectedByOldController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
@@ -66,7 +67,7 @@ func TestAnOlderControllerCreatesNoTopicWithAKeyHash(t *testing.T) {
 			return transport.Frame{}, transport.ErrUnknownKind
 		}, v.logger)
 		defer r.Close()
-		_, err := v.take(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}})
+		_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}})
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

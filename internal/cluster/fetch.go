@@ -12,17 +12,17 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Read implements [consume.Cluster]. A broker of an older release has no fetch sessions. It gets
-// the request of that release, and the answer opens no session.
+// Read implements [consume.Cluster]. If the broker runs an older release without fetch sessions,
+// Read falls back to a plain fetch, whose response opens no session.
 func (r *Router) Read(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
 	if req.Session == 0 && req.Epoch == partition.NoSession {
-		return r.readAll(ctx, from, req)
+		return r.readWithoutSession(ctx, from, req)
 	}
 	b, _ := r.View.Broker(from)
 	r.mu.Lock()
-	older, found := r.sessionless[from]
+	rejectedEpoch, found := r.sessionless[from]
 	r.mu.Unlock()
-	if !found || older != b.Epoch {
+	if !found || rejectedEpoch != b.Epoch {
 		resp, data, err := r.readSession(ctx, from, req)
 		if !errors.Is(err, transport.ErrUnknownKind) {
 			return resp, data, err
@@ -34,26 +34,26 @@ func (r *Router) Read(ctx context.Context, from partition.BrokerID, req partitio
 	if req.Epoch > 0 {
 		return partition.SessionResponse{Lost: true}, nil, nil
 	}
-	return r.readAll(ctx, from, req)
+	return r.readWithoutSession(ctx, from, req)
 }
 
-// EndSession implements [consume.Cluster]. Without the request the broker would keep the session, and
-// what it has for it, for two minutes.
+// EndSession implements [consume.Cluster]. It closes a fetch session in the background. Otherwise
+// the broker would keep the session's state for two minutes.
 func (r *Router) EndSession(at partition.BrokerID, session int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
 		return
 	}
-	r.ended.Go(func() {
+	r.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 		defer cancel()
 		_, _, _ = r.readSession(ctx, at, partition.SessionRequest{Session: session, Epoch: partition.NoSession})
 	})
 }
 
-// readSession sends a request of a fetch session. The call ends early if the broker is fenced. The
-// consumer ends it if the broker no longer leads any of its partitions.
+// readSession sends one request of a fetch session. The call is cancelled if the broker is fenced.
+// The consumer itself cancels it if the broker no longer leads any of its partitions.
 func (r *Router) readSession(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
 	resp, data, err := invokeForData(ctx, r, protocol.ReadSession, from, req, func() bool {
 		b, ok := r.View.Broker(from)
@@ -65,9 +65,9 @@ func (r *Router) readSession(ctx context.Context, from partition.BrokerID, req p
 	return resp, data, err
 }
 
-// readAll sends a request without a session. It names all partitions. The call ends early if one of
-// them gets another leader.
-func (r *Router) readAll(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
+// readWithoutSession sends req, which must name all its partitions, as a plain fetch. The call is
+// cancelled if the leader of any of them changes.
+func (r *Router) readWithoutSession(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
 	resp, data, err := r.Fetch(ctx, from, partition.ReadRequest{MaxWaitMs: req.MaxWaitMs, MinBytes: 1, MaxBytes: req.MaxBytes, Partitions: req.Partitions})
 	if err != nil {
 		return partition.SessionResponse{}, nil, err
@@ -79,8 +79,9 @@ func (r *Router) readAll(ctx context.Context, from partition.BrokerID, req parti
 	return all, data, nil
 }
 
-// Fetch reads from partitions that one broker leads. data has the batches of each partition, in the
-// order of the request. The call ends early if one of them gets another leader.
+// Fetch reads from partitions that one broker leads, without a fetch session. data holds the
+// batches of each partition, in request order. The call is cancelled if the leader of any of the
+// partitions changes.
 func (r *Router) Fetch(ctx context.Context, from partition.BrokerID, req partition.ReadRequest) (resp partition.ReadResponse, data [][]byte, err error) {
 	resp, data, err = invokeForData(ctx, r, protocol.Read, from, req, func() bool {
 		for i := range req.Partitions {

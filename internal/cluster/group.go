@@ -16,52 +16,52 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// GroupNames returns the names of all groups that have members or commits, in alphabetical order.
+// GroupNames returns the sorted names of all groups that have members or committed offsets.
 func (r *Router) GroupNames(ctx context.Context) ([]string, error) {
 	t, err := r.Find(ctx, control.OffsetsTopic)
 	if errors.Is(err, partition.UnknownTopic) {
-		return nil, nil // before the first group
+		return nil, nil // no group has been used yet
 	} else if err != nil {
 		return nil, Wrap("list groups", err)
 	}
 	var names []string
 	for i := range t.Partitions {
-		var here group.ListResponse
+		var resp group.ListResponse
 		err := r.AskLeader(ctx, control.OffsetsTopic, partition.PartitionID(i), func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
-			here, err = r.ListGroups(ctx, id, leader)
-			return here.Code, err
+			resp, err = r.listGroups(ctx, id, leader)
+			return resp.Code, err
 		})
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, here.Groups...)
+		names = append(names, resp.Groups...)
 	}
 	slices.Sort(names)
 	return names, nil
 }
 
-// DescribeGroup returns the members and commits of a group. If the group does not exist, the error
-// matches UnknownGroup.
+// DescribeGroup returns the members and committed offsets of a group. If the group does not exist,
+// the error matches UnknownGroup.
 func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, error) {
 	if err := CheckGroup(name); err != nil {
 		return group.Info{}, err
 	}
 	var resp group.DescribeResponse
-	err := r.askCoordinator(ctx, func() (_ partition.Code, err error) {
-		resp, err = r.Describe(ctx, name)
+	err := r.retryCoordinator(ctx, func() (_ partition.Code, err error) {
+		resp, err = r.describeGroupOnce(ctx, name)
 		return resp.Code, err
 	})
 	return resp.Info, err
 }
 
-// CommitFor commits offsets for a group without members. An offset of -1 deletes the commit. If the
-// group has members, the error matches GroupNotEmpty and names them.
+// CommitFor commits offsets on behalf of a group that has no members. An offset of -1 deletes the
+// committed offset. If the group has members, the error matches GroupNotEmpty and names them.
 func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.PartitionCommit) error {
 	if err := CheckGroup(name); err != nil {
 		return err
 	}
 	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Partitions: ps}
-	err := r.askCoordinator(ctx, func() (partition.Code, error) {
+	err := r.retryCoordinator(ctx, func() (partition.Code, error) {
 		resp, err := r.Commit(ctx, req)
 		for _, code := range resp.Partitions {
 			resp.Code = max(resp.Code, code)
@@ -69,62 +69,63 @@ func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.Partit
 		return resp.Code, err
 	})
 	switch {
-	case errors.Is(err, partition.Malformed): // an older release knows no offset of -1
+	case errors.Is(err, partition.Malformed): // an older release rejects an offset of -1
 		return fmt.Errorf("%w: the group's coordinator runs an older release; upgrade all brokers", partition.Unsupported)
 	case errors.Is(err, partition.GroupNotEmpty):
-		if in, why := r.DescribeGroup(ctx, name); why == nil && len(in.Members) > 0 {
-			return fmt.Errorf("%w; close its members first, or evict those that are away: %s", err, members(in))
+		if info, describeErr := r.DescribeGroup(ctx, name); describeErr == nil && len(info.Members) > 0 {
+			return fmt.Errorf("%w; close its members first, or evict those that are away: %s", err, formatMembers(info))
 		}
 	}
 	return err
 }
 
-// DeleteGroup deletes a group without members. Its coordinator deletes it with its last commit.
+// DeleteGroup deletes a group that has no members. It does so by deleting all committed offsets,
+// after which the coordinator drops the group.
 func (r *Router) DeleteGroup(ctx context.Context, name string) error {
-	in, err := r.DescribeGroup(ctx, name)
+	info, err := r.DescribeGroup(ctx, name)
 	if err != nil {
 		return err
 	}
-	ps := make([]offsets.PartitionCommit, len(in.Commits))
-	for i, c := range in.Commits {
+	ps := make([]offsets.PartitionCommit, len(info.Commits))
+	for i, c := range info.Commits {
 		ps[i] = offsets.PartitionCommit{ID: c.ID, Offset: -1}
 	}
 	return r.CommitFor(ctx, name, ps)
 }
 
-// Evict removes a member from a group. It says on the member's behalf that it leaves, which each
-// release understands. If the group has no such member, the error matches UnknownMember, and names
+// Evict removes a member from a group by sending a leave heartbeat on its behalf, which every
+// release understands. If the group has no such member, the error matches UnknownMember and lists
 // the members.
 func (r *Router) Evict(ctx context.Context, name, member string) error {
-	in, err := r.DescribeGroup(ctx, name)
+	info, err := r.DescribeGroup(ctx, name)
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(in.Members, func(m group.MemberInfo) bool { return m.ID == member }) {
-		return fmt.Errorf("%w %.64q; the group has %s", partition.UnknownMember, member, cmp.Or(members(in), "none"))
+	if !slices.ContainsFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == member }) {
+		return fmt.Errorf("%w %.64q; the group has %s", partition.UnknownMember, member, cmp.Or(formatMembers(info), "none"))
 	}
 	req := group.HeartbeatRequest{Group: name, Member: member, Epoch: group.Leave, Sequence: math.MaxInt64}
-	err = r.askCoordinator(ctx, func() (partition.Code, error) {
+	err = r.retryCoordinator(ctx, func() (partition.Code, error) {
 		resp, err := r.Heartbeat(ctx, req)
 		return resp.Code, err
 	})
-	if errors.Is(err, partition.UnknownMember) { // it has left, or an earlier attempt has removed it
+	if errors.Is(err, partition.UnknownMember) { // the member has left, or an earlier attempt removed it
 		return nil
 	}
 	return err
 }
 
-// CommittedTopics returns, in alphabetical order, the topics in which a group has committed.
+// CommittedTopics returns the sorted names of the topics in which a group has committed offsets.
 func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, error) {
-	in, err := r.DescribeGroup(ctx, name)
+	info, err := r.DescribeGroup(ctx, name)
 	if err == nil {
-		err = r.Sync(ctx) // the view may not have a new topic yet
+		err = r.Sync(ctx) // the view may lack a recently created topic
 	}
 	if err != nil {
 		return nil, err
 	}
 	var names []string
-	for _, c := range in.Commits {
+	for _, c := range info.Commits {
 		if t, ok := r.View.TopicByID(c.ID.Topic); ok {
 			names = append(names, t.Config.Name)
 		}
@@ -133,7 +134,7 @@ func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, er
 	return slices.Compact(names), nil
 }
 
-// CheckGroup returns an error if no group can have that name.
+// CheckGroup returns an error if name is not a valid group name.
 func CheckGroup(name string) error {
 	if len(name) == 0 || len(name) > group.MaxName {
 		return fmt.Errorf("the name has %d bytes, and may have 1 to %d: %w", len(name), group.MaxName, partition.UnknownGroup)
@@ -141,9 +142,9 @@ func CheckGroup(name string) error {
 	return nil
 }
 
-// askCoordinator calls attempt until a group's coordinator has done what it was asked for, or has
-// refused with a code that is not retriable.
-func (r *Router) askCoordinator(ctx context.Context, attempt func() (partition.Code, error)) error {
+// retryCoordinator calls attempt until it succeeds, fails with a code that is not retriable, or
+// finds that the group's partition of the offsets topic is damaged.
+func (r *Router) retryCoordinator(ctx context.Context, attempt func() (partition.Code, error)) error {
 	for {
 		_, changed := r.View.Changed()
 		code, err := attempt()
@@ -156,15 +157,15 @@ func (r *Router) askCoordinator(ctx context.Context, attempt func() (partition.C
 			return err
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return r.lacking(err)
+			return r.explainTimeout(err)
 		}
 	}
 }
 
-// members names the members of a group for people.
-func members(in group.Info) string {
+// formatMembers lists the members of a group for an error message.
+func formatMembers(info group.Info) string {
 	var names []string
-	for _, m := range in.Members {
+	for _, m := range info.Members {
 		if m.Client != "" {
 			m.ID = fmt.Sprintf("%s (%s)", m.Client, m.ID)
 		}
@@ -176,21 +177,22 @@ func members(in group.Info) string {
 	return strings.Join(names, ", ")
 }
 
-// coordinate sends one request to the coordinator of a group.
+// invokeCoordinator sends one request to the coordinator of a group, which is the leader of the
+// group's partition of the offsets topic. It waits until that partition has a leader.
 func invokeCoordinator[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], groupName string, req Req) (resp Resp, err error) {
 	t, err := r.offsetsTopic(ctx)
 	if err != nil {
 		return resp, err
 	}
 	id := partition.ID{Topic: t.ID, Partition: group.PartitionOf(groupName, len(t.Partitions))}
-	st, err := r.leader(ctx, id)
+	st, err := r.awaitLeader(ctx, id)
 	if err == nil {
-		err = r.damaged(ctx, t, id.Partition)
+		err = r.checkDamaged(ctx, t, id.Partition)
 	}
 	if err != nil {
 		return resp, err
 	}
-	return invoke(ctx, r, m, st.Leader, req, r.leads(id, st))
+	return invoke(ctx, r, m, st.Leader, req, r.sameLeaderEpoch(id, st))
 }
 
 // Heartbeat implements [consume.Cluster].
@@ -208,23 +210,22 @@ func (r *Router) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (of
 	return invokeCoordinator(ctx, r, protocol.FetchOffsets, req.Group, req)
 }
 
-// Describe asks a group's coordinator about it.
-func (r *Router) Describe(ctx context.Context, name string) (group.DescribeResponse, error) {
+// describeGroupOnce is a single attempt of [Router.DescribeGroup].
+func (r *Router) describeGroupOnce(ctx context.Context, name string) (group.DescribeResponse, error) {
 	req := group.DescribeRequest{Group: name}
 	return invokeCoordinator(ctx, r, protocol.DescribeGroup, name, req)
 }
 
-// ListGroups asks the leader of a partition of __consumer_offsets for its groups.
-func (r *Router) ListGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
-	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.damaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
+// listGroups returns the groups in one partition of the offsets topic.
+func (r *Router) listGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
+	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.checkDamaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
 		return group.ListResponse{Code: partition.ReplicaDamaged}, nil
 	}
 	req := group.ListRequest{Partition: id.Partition}
-	return invoke(ctx, r, protocol.ListGroups, leader, req, r.isLeader(id, leader))
+	return invoke(ctx, r, protocol.ListGroups, leader, req, r.sameLeader(id, leader))
 }
 
-// offsetsTopic waits for the topic of the groups' records, which is made at the
-// first use of a group.
+// offsetsTopic returns the offsets topic, and creates it if this is the first use of a group.
 func (r *Router) offsetsTopic(ctx context.Context) (partition.Topic, error) {
 	if t, ok := r.View.Topic(control.OffsetsTopic); ok {
 		return t, nil
@@ -236,10 +237,11 @@ func (r *Router) offsetsTopic(ctx context.Context) (partition.Topic, error) {
 	return t, nil
 }
 
-// Stranded reports whether a group's coordinator can reach too few in-sync replicas to commit
-// anything. An empty name returns false. If the view is old, Stranded asks the brokers themselves,
-// for at most 1 s. So an election does not look like the end of all brokers.
-func (r *Router) Stranded(name string) bool {
+// CommitsBlocked reports whether a group's partition of the offsets topic has too few reachable
+// in-sync replicas to accept a commit. It returns false for an empty name. If the view is stale, it
+// pings the brokers for up to 1 s, so that a controller election is not mistaken for the loss of
+// all brokers.
+func (r *Router) CommitsBlocked(name string) bool {
 	t, ok := r.View.Topic(control.OffsetsTopic)
 	if !ok || name == "" {
 		return false
@@ -248,7 +250,7 @@ func (r *Router) Stranded(name string) bool {
 	if !ok || len(st.ISR) < t.Config.MinISR {
 		return ok
 	}
-	silent := r.Unreachable()
-	reached := slices.DeleteFunc(slices.Clone(st.ISR), func(b partition.BrokerID) bool { return silent[b] })
+	unreachable := r.Unreachable()
+	reached := slices.DeleteFunc(slices.Clone(st.ISR), func(b partition.BrokerID) bool { return unreachable[b] })
 	return len(reached) < t.Config.MinISR
 }

@@ -14,20 +14,20 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A consumer that closes has less time if its group's coordinator can commit nothing. A view that
-// is old does not say that by itself: the brokers may be electing a controller.
-func TestStranded(t *testing.T) {
+// A closing consumer uses a shorter timeout if its group cannot commit. A stale view alone does not
+// prove that, because the brokers may be electing a controller.
+func TestCommitsBlockedByTooFewReachableReplicas(t *testing.T) {
 	for _, tt := range []struct {
-		name  string
-		group string
-		isr   []partition.BrokerID
-		lost  bool
-		up    []partition.BrokerID
-		want  bool
+		name       string
+		group      string
+		isr        []partition.BrokerID
+		outOfTouch bool
+		up         []partition.BrokerID
+		want       bool
 	}{
-		{"all is well", "g", []partition.BrokerID{1, 2, 3}, false, []partition.BrokerID{1, 2, 3}, false},
-		{"too small an ISR", "g", []partition.BrokerID{1}, false, []partition.BrokerID{1, 2, 3}, true},
-		{"an election", "g", []partition.BrokerID{1, 2, 3}, true, []partition.BrokerID{2, 3}, false},
+		{"healthy", "g", []partition.BrokerID{1, 2, 3}, false, []partition.BrokerID{1, 2, 3}, false},
+		{"ISR below MinISR", "g", []partition.BrokerID{1}, false, []partition.BrokerID{1, 2, 3}, true},
+		{"controller election", "g", []partition.BrokerID{1, 2, 3}, true, []partition.BrokerID{2, 3}, false},
 		{"one broker left", "g", []partition.BrokerID{1, 2, 3}, true, []partition.BrokerID{2}, true},
 		{"no broker left", "g", []partition.BrokerID{1, 2, 3}, true, nil, true},
 		{"no broker left, and no group", "", []partition.BrokerID{1, 2, 3}, true, nil, false},
@@ -42,7 +42,7 @@ func TestStranded(t *testing.T) {
 					return f, nil
 				}, v.logger)
 				defer r.Close()
-				_, err := v.take(partition.Image{
+				_, err := v.apply(partition.Image{
 					Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1}, {ID: 2}, {ID: 3}},
 					Topics: []partition.Topic{{
 						ID: partition.UUID{1}, Config: partition.TopicConfig{Name: control.OffsetsTopic, Partitions: 1, MinISR: 2},
@@ -50,8 +50,8 @@ func TestStranded(t *testing.T) {
 					}},
 				})
 				require.NoError(t, err)
-				v.lost.Store(tt.lost)
-				require.Equal(t, tt.want, r.Stranded(tt.group))
+				v.outOfTouch.Store(tt.outOfTouch)
+				require.Equal(t, tt.want, r.CommitsBlocked(tt.group))
 			})
 		})
 	}

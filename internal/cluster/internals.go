@@ -5,25 +5,28 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Of returns what is behind a *samsa.Client. If client is none, Router is nil. It is for modules below the
-// root package, which thus needs no exported method for them.
+// Of returns the internals of a *samsa.Client. For any other value, the result's Router is nil. It
+// lets the Kafka listener use a client's router without an exported method in the root package.
 //
-// Such a module may be older than this package. So an identifier that one of them uses never changes.
-func Of(client any) Behind { return of(client) }
+// An application may combine this package with an older version of transport/kafka or
+// transport/kafka/remote, so every name that those modules have used must stay.
+func Of(client any) ClientInternals { return ofImpl(client) }
 
-var of func(client any) Behind
+// ofImpl is supplied by the root package, which this package cannot import.
+var ofImpl func(client any) ClientInternals
 
-// Show sets the function behind [Of]. The root package calls it once, in a declaration.
-func Show(f func(client any) Behind) struct{} {
-	of = f
+// RegisterOf installs the implementation of [Of]. The root package calls it once, from a variable
+// declaration, which is why it has a result.
+func RegisterOf(f func(client any) ClientInternals) struct{} {
+	ofImpl = f
 	return struct{}{}
 }
 
-// Behind is what a module that serves other programs needs of the client that it works through.
-type Behind struct {
+// ClientInternals holds the parts of a client that a listener for another protocol needs.
+type ClientInternals struct {
 	Router *Router
-	Home   group.Home // the broker that the client belongs to; zero: none
-	// Authorize asks Config.Authorize of that broker. Nil: there is none, and everything is allowed.
+	Home   group.Home // the broker that owns the client; zero for a dialled client
+	// Authorize is that broker's Config.Authorize. If it is nil, everything is allowed.
 	Authorize AuthorizeFunc
 }
 

@@ -2,8 +2,8 @@ package cluster
 
 import "github.com/samsalog/samsa/transport"
 
-// The kinds of the requests that transport/kafka/remote, in an older version, may refer to. The
-// list is frozen: new code uses the methods of package protocol, and new requests get no constant.
+// Released versions of transport/kafka/remote refer to requests by these constants. The list is
+// frozen: new code uses the methods of package protocol, and new requests get no constant.
 const (
 	KindMetadata transport.Kind = iota + 32
 	KindCreateTopic

@@ -11,17 +11,19 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// metadataWait bounds how long a call waits for metadata that another broker already has.
+// metadataWait limits how long a call waits for a metadata update, and is the wait time of a
+// metadata long poll.
 const metadataWait = 500 * time.Millisecond
 
-// leader waits until a partition has a leader. The id comes from the metadata, so an
-// unknown topic has been deleted, and the error is UnknownTopic.
-func (r *Router) leader(ctx context.Context, id partition.ID) (st partition.State, err error) {
+// awaitLeader waits until a partition has a leader, and returns its state as [Router.route] does.
+// id was taken from the metadata, so a missing topic must have been deleted. The error is then
+// UnknownTopic.
+func (r *Router) awaitLeader(ctx context.Context, id partition.ID) (st partition.State, err error) {
 	if st, ok := r.View.State(id); ok && st.Leader != partition.NoBroker {
-		return st, nil // as nearly always
+		return st, nil // fast path
 	}
 	deleted := false
-	err = r.Until(ctx, func() bool {
+	err = r.WaitUntil(ctx, func() bool {
 		_, known := r.View.TopicByID(id.Topic)
 		deleted = !known
 		st, known = r.route(id)
@@ -33,8 +35,9 @@ func (r *Router) leader(ctx context.Context, id partition.ID) (st partition.Stat
 	return st, err
 }
 
-// leads returns a function that reports whether the leader and epoch of st are current.
-func (r *Router) leads(id partition.ID, st partition.State) func() bool {
+// sameLeaderEpoch returns a function that reports whether the leader and epoch in st are still
+// current.
+func (r *Router) sameLeaderEpoch(id partition.ID, st partition.State) func() bool {
 	leader, epoch := st.Leader, st.Epoch
 	return func() bool {
 		now, ok := r.route(id)
@@ -42,101 +45,101 @@ func (r *Router) leads(id partition.ID, st partition.State) func() bool {
 	}
 }
 
-// isLeader returns a function that reports whether a broker still leads a partition.
-func (r *Router) isLeader(id partition.ID, broker partition.BrokerID) func() bool {
+// sameLeader returns a function that reports whether broker still leads a partition.
+func (r *Router) sameLeader(id partition.ID, broker partition.BrokerID) func() bool {
 	return func() bool {
 		st, ok := r.route(id)
 		return ok && st.Leader == broker
 	}
 }
 
-// moved waits a moment for the successor of a leader that is gone. No attempt before can
-// succeed.
-func (r *Router) moved(ctx context.Context, id partition.ID, st partition.State) {
+// awaitLeaderChange waits briefly for the successor of a leader that is down, because no retry can
+// succeed before there is one.
+func (r *Router) awaitLeaderChange(ctx context.Context, id partition.ID, st partition.State) {
 	ctx, cancel := context.WithTimeout(ctx, metadataWait)
 	defer cancel()
-	still := r.leads(id, st)
-	_ = r.Until(ctx, func() bool { return !still() })
+	still := r.sameLeaderEpoch(id, st)
+	_ = r.WaitUntil(ctx, func() bool { return !still() })
 }
 
-// catchUp waits a moment until this client's metadata is as new as that of a broker that
-// refused a request.
-func (r *Router) catchUp(ctx context.Context, id partition.ID, code partition.Code, epoch log.Epoch) {
+// awaitEpoch waits briefly until the view has caught up with the leader epoch that a broker
+// reported in a NotLeader or FencedEpoch response. It returns at once for other codes.
+func (r *Router) awaitEpoch(ctx context.Context, id partition.ID, code partition.Code, epoch log.Epoch) {
 	if code != partition.NotLeader && code != partition.FencedEpoch {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataWait)
 	defer cancel()
-	_ = r.Until(ctx, func() bool {
+	_ = r.WaitUntil(ctx, func() bool {
 		st, ok := r.View.State(id)
 		return ok && st.Epoch >= epoch
 	})
 }
 
-// Ask calls attempt with the state of a partition until attempt returns true. It calls
-// again after each change of the metadata, and after each pause.
-func (r *Router) Ask(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.State) (done bool)) error {
-	what := name(topic, p)
-	id, err := r.Place(ctx, topic, p)
+// PollPartition calls attempt with the current state of a partition until attempt returns true.
+// Between attempts it waits as [Router.Pause] does.
+func (r *Router) PollPartition(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.State) (done bool)) error {
+	op := partitionLabel(topic, p)
+	id, err := r.ResolvePartition(ctx, topic, p)
 	if err != nil {
-		return Wrap(what, err)
+		return Wrap(op, err)
 	}
 	for {
 		_, changed := r.View.Changed()
-		if _, known := r.View.TopicByID(id.Topic); !known { // Place has seen it
-			return Wrap(what, partition.TopicDeleted)
+		if _, known := r.View.TopicByID(id.Topic); !known { // the topic existed when it was resolved
+			return Wrap(op, partition.TopicDeleted)
 		}
 		st, _ := r.View.State(id)
 		if attempt(id, st) {
 			return nil
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return Wrap(what, r.lacking(err))
+			return Wrap(op, r.explainTimeout(err))
 		}
 	}
 }
 
-// AskLeader calls attempt with the leader of a partition, until the leader has done what it
-// was asked for, or has refused with a code that is not retriable.
+// AskLeader calls attempt with the current leader of a partition, and retries until attempt
+// succeeds or returns a code that is not retriable.
 func (r *Router) AskLeader(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.BrokerID) (partition.Code, error)) error {
-	var refusal error
-	err := r.Ask(ctx, topic, p, func(id partition.ID, st partition.State) (done bool) {
+	var finalErr error
+	err := r.PollPartition(ctx, topic, p, func(id partition.ID, st partition.State) (done bool) {
 		to := destination(&st)
 		if _, registered := r.View.Broker(to); !registered {
 			return false
 		}
 		code, err := attempt(id, to)
 		if err == nil && code != partition.OK && !code.Retriable() {
-			refusal = Wrap(name(topic, p), code)
+			finalErr = Wrap(partitionLabel(topic, p), code)
 		}
 		return err == nil && !code.Retriable()
 	})
-	return errors.Join(err, refusal)
+	return errors.Join(err, finalErr)
 }
 
-// name returns the name of a partition in errors.
-func name(topic string, p partition.PartitionID) string {
+// partitionLabel names a partition in error messages.
+func partitionLabel(topic string, p partition.PartitionID) string {
 	return fmt.Sprintf("partition %.300s/%d", topic, p)
 }
 
-// Info implements [consume.Cluster]. While the partition has no leader, other brokers may be
-// asked too.
+// Info implements [consume.Cluster]. from need not be the leader: while a partition has none, its
+// replicas can still report damage.
 func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
 	st, _ := r.route(req.ID)
-	return invoke(ctx, r, protocol.Info, from, req, r.isLeader(req.ID, st.Leader))
+	return invoke(ctx, r, protocol.Info, from, req, r.sameLeader(req.ID, st.Leader))
 }
 
 // FindTime implements [consume.Cluster].
 func (r *Router) FindTime(ctx context.Context, from partition.BrokerID, req partition.FindTimeRequest) (partition.FindTimeResponse, error) {
-	return invoke(ctx, r, protocol.FindTime, from, req, r.isLeader(req.ID, from))
+	return invoke(ctx, r, protocol.FindTime, from, req, r.sameLeader(req.ID, from))
 }
 
-// DeleteBefore asks a partition's leader to remove records.
+// DeleteBefore asks a partition's leader to delete the records below an offset.
 func (r *Router) DeleteBefore(ctx context.Context, from partition.BrokerID, req partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
-	return invoke(ctx, r, protocol.DeleteBefore, from, req, r.isLeader(req.ID, from))
+	return invoke(ctx, r, protocol.DeleteBefore, from, req, r.sameLeader(req.ID, from))
 }
 
-// Bounds returns the ID of a partition, its oldest offset and its high watermark. It waits for a
+// Bounds returns the ID, the log start offset and the high watermark of a partition. It waits for a
 // leader.
 func (r *Router) Bounds(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, start, end log.Offset, err error) {
 	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
@@ -147,9 +150,9 @@ func (r *Router) Bounds(ctx context.Context, topic string, p partition.Partition
 	return id, start, end, err
 }
 
-// Place returns the ID of a topic's partition. Like [Router.Find], it does not trust an old
-// view.
-func (r *Router) Place(ctx context.Context, topic string, p partition.PartitionID) (partition.ID, error) {
+// ResolvePartition returns the ID of a topic's partition. Like [Router.Find], it syncs with the
+// controller before it reports that the partition does not exist.
+func (r *Router) ResolvePartition(ctx context.Context, topic string, p partition.PartitionID) (partition.ID, error) {
 	found, err := r.Find(ctx, topic)
 	if err == nil && int(p) >= len(found.Partitions) {
 		if err = r.Sync(ctx); err == nil {

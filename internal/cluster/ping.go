@@ -9,12 +9,13 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A listener serves clients of another protocol through a broker's own client. The listeners at other brokers send
-// clients to it, as long as the broker says that it is open. The broker says so in each answer to [KindPing].
+// A listener serves clients of another protocol, such as Kafka's, through a broker's own client.
+// The listeners on other brokers direct clients to it only while it is open, which its broker
+// reports in every ping response.
 
-// Listens notes that a listener is open. The caller calls end when the listener accepts no more connections. Further calls
-// of end have no effect.
-func (r *Router) Listens() (end func()) {
+// RegisterListener records that a listener is open. The caller must call unregister when the
+// listener stops accepting connections. Calling unregister again has no effect.
+func (r *Router) RegisterListener() (unregister func()) {
 	r.listeners.Add(1)
 	return sync.OnceFunc(func() { r.listeners.Add(-1) })
 }
@@ -32,35 +33,35 @@ func (r *Router) Listening(ctx context.Context, at partition.BrokerID) (open boo
 	return resp.Listening, err
 }
 
-// pingWait bounds how long a broker may take to say that it is there.
-const pingWait = time.Second
+// pingTimeout limits how long a probe waits for a broker's response.
+const pingTimeout = time.Second
 
-// Unreachable returns the brokers that the metadata shows as alive and that do not answer
-// this client. A controller fences such brokers, so Unreachable returns nil at once while
-// the view follows one. Otherwise the view is old, and Unreachable asks the brokers
-// themselves, for at most 1 s.
+// Unreachable returns the brokers that are alive according to the metadata but do not respond to
+// this client. A controller would fence such brokers, so while the view is current and has a
+// controller, Unreachable returns nil at once. Otherwise it pings every unfenced broker, for up to
+// 1 s.
 func (r *Router) Unreachable() map[partition.BrokerID]bool {
 	if r.View.Controller() != partition.NoBroker && r.View.InTouch() || r.ctx.Err() != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, pingWait)
+	ctx, cancel := context.WithTimeout(r.ctx, pingTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	var mu sync.Mutex
-	silent := make(map[partition.BrokerID]bool)
+	unreachable := make(map[partition.BrokerID]bool)
 	for _, b := range r.View.Brokers() {
 		if b.Fenced {
 			continue
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			_, err := r.call(ctx, b.ID, protocol.Ping.RequestFrame(protocol.PingRequest{}), func() bool { return true })
 			if err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				silent[b.ID] = true
+				unreachable[b.ID] = true
 			}
 		})
 	}
-	asking.Wait()
-	return silent
+	wg.Wait()
+	return unreachable
 }

@@ -13,41 +13,41 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Each broker says whether it has an open listener. One of an earlier release does not know.
-func TestListening(t *testing.T) {
+// A ping response reports whether the broker has an open listener. Older releases omit that field.
+func TestPingReportsOpenListeners(t *testing.T) {
 	v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
-	_, err := v.take(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Brokers: []partition.Broker{{ID: 1}, {ID: 2, Fenced: true}}})
+	_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Brokers: []partition.Broker{{ID: 1}, {ID: 2, Fenced: true}}})
 	require.NoError(t, err)
-	var answer func() ([]byte, error)
+	var respond func() ([]byte, error)
 	r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
-		head, err := answer()
+		head, err := respond()
 		return transport.Frame{Kind: f.Kind, Head: head}, err
 	}, v.logger)
 	defer r.Close()
 	pong := func() []byte {
 		return protocol.Ping.ResponseFrame(protocol.PingResponse{Listening: r.HasOpenListener()}, nil).Head
 	}
-	asked := func() bool {
+	listening := func() bool {
 		open, err := r.Listening(t.Context(), 1)
 		require.NoError(t, err)
 		return open
 	}
-	answer = func() ([]byte, error) { return pong(), nil }
-	require.False(t, asked())
-	first, second := r.Listens(), r.Listens()
-	require.True(t, asked())
+	respond = func() ([]byte, error) { return pong(), nil }
+	require.False(t, listening())
+	first, second := r.RegisterListener(), r.RegisterListener()
+	require.True(t, listening())
 	first()
 	first()
-	require.True(t, asked())
+	require.True(t, listening())
 	second()
-	require.False(t, asked())
-	require.Equal(t, []byte{1, 1, 0}, pong(), "releases must agree on it")
+	require.False(t, listening())
+	require.Equal(t, []byte{1, 1, 0}, pong(), "the wire format must not change")
 
-	answer = func() ([]byte, error) { return nil, nil }
-	require.True(t, asked(), "an earlier release")
-	answer = func() ([]byte, error) { return nil, errors.New("gone") }
+	respond = func() ([]byte, error) { return nil, nil }
+	require.True(t, listening(), "an older release omits the field")
+	respond = func() ([]byte, error) { return nil, errors.New("gone") }
 	_, err = r.Listening(t.Context(), 1)
 	require.ErrorContains(t, err, "gone")
 	_, err = r.Listening(t.Context(), 2)
-	require.ErrorIs(t, err, errMoved)
+	require.ErrorIs(t, err, errLeaderChanged)
 }

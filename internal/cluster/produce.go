@@ -16,35 +16,36 @@ import (
 
 // Produce implements [produce.Cluster].
 func (r *Router) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
-	st, err := r.leader(ctx, req.ID)
+	st, err := r.awaitLeader(ctx, req.ID)
 	if errors.Is(err, partition.UnknownTopic) {
-		return partition.ProduceResponse{Code: partition.TopicDeleted}, nil // another of that name has another id
+		return partition.ProduceResponse{Code: partition.TopicDeleted}, nil // a recreated topic has a different ID
 	}
 	if err != nil {
 		return partition.ProduceResponse{}, fmt.Errorf("no leader: %w: %w", produce.ErrNotSent, err)
 	}
 	req.Epoch = st.Epoch
-	resp, err := r.produce(ctx, st, req, batch)
+	resp, err := r.sendBatch(ctx, st, req, batch)
 	if errors.Is(err, transport.ErrRefused) {
-		r.moved(ctx, req.ID, st)
+		r.awaitLeaderChange(ctx, req.ID, st)
 		return partition.ProduceResponse{}, fmt.Errorf("%w: %w", produce.ErrNotSent, err)
 	}
 	if err == nil {
-		r.catchUp(ctx, req.ID, resp.Code, resp.Epoch)
+		r.awaitEpoch(ctx, req.ID, resp.Code, resp.Epoch)
 	}
 	return resp, err
 }
 
-// produce hands a batch to its leader. That is a function call if this client belongs to it.
-func (r *Router) produce(ctx context.Context, st partition.State, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, err error) {
+// sendBatch sends a batch to the partition's leader. If the leader is the client's own broker, that
+// is a direct function call without encoding.
+func (r *Router) sendBatch(ctx context.Context, st partition.State, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, err error) {
 	if r.Append != nil && st.Leader == r.Home {
-		err = r.reach(ctx, st.Leader, r.leads(req.ID, st), func(ctx context.Context, _ partition.Broker) error {
+		err = r.trackCall(ctx, st.Leader, r.sameLeaderEpoch(req.ID, st), func(ctx context.Context, _ partition.Broker) error {
 			resp = r.Append(ctx, req, batch)
 			return nil
 		})
 		return resp, err
 	}
-	var m struct { // in one piece: a batch of one record should not cost more than that
+	var m struct { // a single allocation for both; cheaper than protocol.Produce.RequestFrame
 		head [64]byte
 		data [1][]byte
 	}
@@ -52,22 +53,22 @@ func (r *Router) produce(ctx context.Context, st partition.State, req partition.
 	req.Encode(w)
 	m.data[0] = batch
 	f := transport.Frame{Kind: protocol.Produce.Kind, Head: w.Bytes(), Data: m.data[:], Bulk: protocol.Produce.Bulk}
-	if f, err = r.call(ctx, st.Leader, f, r.leads(req.ID, st)); err != nil {
+	if f, err = r.call(ctx, st.Leader, f, r.sameLeaderEpoch(req.ID, st)); err != nil {
 		return resp, err
 	}
 	return protocol.Produce.DecodeResponse(f.Head)
 }
 
-// Topic implements [produce.Cluster]. It waits for a topic that does not exist, and says so
-// in the log.
+// Topic implements [produce.Cluster]. If the topic does not exist, it logs a warning and waits
+// until the topic is created.
 func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) {
-	if err := errors.Join(partition.CheckName(name), NotOwn(name)); err != nil {
+	if err := errors.Join(partition.CheckName(name), CheckNotInternal(name)); err != nil {
 		return produce.Topic{}, err
 	}
 	t, err := r.Find(ctx, name)
 	if errors.Is(err, partition.UnknownTopic) {
 		r.warnMissing(name)
-		waited := r.Until(ctx, func() (ok bool) {
+		waited := r.WaitUntil(ctx, func() (ok bool) {
 			t, ok = r.View.Topic(name)
 			return ok
 		})
@@ -78,22 +79,23 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 		return produce.Topic{}, err
 	}
 	r.setMissing(name, false)
-	return forProducer(t)
+	return producerTopic(t)
 }
 
-// CachedTopic is [Router.Topic] from the view alone. Producers use it to refresh their topics.
+// CachedTopic is like [Router.Topic], but consults only the view and never waits. Producers use it
+// to refresh their metadata.
 func (r *Router) CachedTopic(name string) (produce.Topic, error) {
 	t, ok := r.View.Topic(name)
 	if !ok {
 		return produce.Topic{}, partition.UnknownTopic
 	}
-	return forProducer(t)
+	return producerTopic(t)
 }
 
 // Outdated returns a flag that is set at the next change of the view.
 func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 
-func forProducer(t partition.Topic) (produce.Topic, error) {
+func producerTopic(t partition.Topic) (produce.Topic, error) {
 	return produce.Topic{
 		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: t.Config.MaxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
 	}, t.Config.KeyHash.Check()

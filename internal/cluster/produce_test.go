@@ -12,17 +12,17 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A flipper is a user's own transport that damages batches.
-type flipper struct{ transport.Transport }
+// A corruptingTransport is a user-supplied transport that flips a bit in each batch that it sends.
+type corruptingTransport struct{ transport.Transport }
 
-func (f flipper) Join(addr transport.Addr, h transport.Handler) (transport.Node, error) {
+func (f corruptingTransport) Join(addr transport.Addr, h transport.Handler) (transport.Node, error) {
 	n, err := f.Transport.Join(addr, h)
-	return flipperNode{n}, err
+	return corruptingNode{n}, err
 }
 
-type flipperNode struct{ transport.Node }
+type corruptingNode struct{ transport.Node }
 
-func (n flipperNode) Call(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
+func (n corruptingNode) Call(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
 	for i, data := range f.Data {
 		f.Data[i] = bytes.Clone(data)
 		f.Data[i][len(data)-1] ^= 1
@@ -30,15 +30,15 @@ func (n flipperNode) Call(ctx context.Context, to transport.Addr, f transport.Fr
 	return n.Node.Call(ctx, to, f)
 }
 
-// A broker trusts the batches of its own client alone. It checks those that have crossed a
-// transport, though the client lives in the same process.
-func TestALeaderChecksWhatHasCrossedATransport(t *testing.T) {
+// A broker skips the checksum only for batches from its own client. It verifies those that crossed
+// a transport, even if the client is in the same process.
+func TestLeaderVerifiesBatchesFromTransport(t *testing.T) {
 	network := transport.NewNetwork()
 	broker, err := samsa.Open(t.Context(), samsa.Config{ID: 1, Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
 	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "t"}))
-	client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: flipper{network}})
+	client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"a"}, Transport: corruptingTransport{network}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, client.Close()) }()
 	send := func(c *samsa.Client) error {

@@ -16,75 +16,79 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Limits of the wait for an answer, beyond the time that the request may be parked. On a busy
-// link an answer waits behind the records of others, so the limit grows after each time-out.
+// These are the bounds of the timeout for a metadata request, which is added to the request's
+// long-poll time. On a busy connection a response queues behind record batches, so the timeout
+// doubles each time it expires.
 const (
-	callTimeout    = time.Second
-	longestTimeout = 30 * time.Second
+	minPollTimeout = time.Second
+	maxPollTimeout = 30 * time.Second
 )
 
-// Dial returns a router for a client without a broker. It finds the cluster by one of the
-// addresses, and follows its metadata until the router is closed. ctx bounds Dial alone. If every
-// address is malformed, Dial returns an error at once.
+// Dial returns a router for a client that has no broker of its own. It bootstraps from any of
+// addrs, and then keeps its metadata current until the router is closed. ctx applies only to the
+// call of Dial. If every address is malformed, Dial fails at once.
 func Dial(ctx context.Context, addrs []string, l transport.Node, logger *slog.Logger) (*Router, error) {
 	v := newRemoteView(addrs, l, logger)
-	if err := v.first(ctx); err != nil {
+	if err := v.bootstrap(ctx); err != nil {
 		return nil, err
 	}
 	r := New(v, func(ctx context.Context, to partition.Broker, f transport.Frame) (transport.Frame, error) {
 		return l.Call(ctx, transport.Addr(to.Addr), f)
 	}, logger)
-	r.ended.Go(func() { v.run(r.ctx) })
+	r.goroutines.Go(func() { v.run(r.ctx) })
 	return r, nil
 }
 
-// A remoteView is a copy of the cluster's metadata that follows it: one request is
-// always parked at some broker until there is something newer.
+// A remoteView is the [View] of a dialled client. It keeps a copy of the cluster's metadata current
+// by long-polling one broker at a time.
+//
+// timeout and unansweredPolls need no lock, because only one poll runs at a time.
 type remoteView struct {
 	seeds  []string
 	link   transport.Node
 	logger *slog.Logger
 
-	known   atomic.Pointer[known]
-	lost    atomic.Bool   // no broker that has a controller answers
-	limit   time.Duration // how long the next answer may take; one call at a time
-	silence int           // how many were asked since one of the known cluster has answered
+	snapshot        atomic.Pointer[metadataSnapshot]
+	outOfTouch      atomic.Bool   // true while no broker that knows a controller responds
+	timeout         time.Duration // for the next poll, in addition to its long-poll time
+	unansweredPolls int           // polls since the last response from a broker of the known cluster
 }
 
-// A known is the content of one image. It never changes.
-type known struct {
+// A metadataSnapshot is an immutable version of the metadata, indexed for lookups.
+type metadataSnapshot struct {
 	*partition.Table
 	image    partition.Image
-	changed  chan struct{} // closed when there is a newer one
-	outdated *atomic.Bool  // set just before; a pointer, so that an idle producer does not keep the image alive
+	changed  chan struct{} // closed when a newer snapshot replaces this one
+	outdated *atomic.Bool  // set just before that; a pointer, so that an idle producer does not retain the snapshot
 }
 
 func newRemoteView(seeds []string, l transport.Node, logger *slog.Logger) *remoteView {
-	v := &remoteView{seeds: slices.Clone(seeds), link: l, logger: logger, limit: callTimeout}
-	v.known.Store(&known{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{}), new(atomic.Bool)})
+	v := &remoteView{seeds: slices.Clone(seeds), link: l, logger: logger, timeout: minPollTimeout}
+	v.snapshot.Store(&metadataSnapshot{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{}), new(atomic.Bool)})
 	return v
 }
 
-// first gets the first image, from any broker that answers.
-func (v *remoteView) first(ctx context.Context) error {
+// bootstrap tries the seed addresses in turn until one of them returns metadata with at least one
+// broker.
+func (v *remoteView) bootstrap(ctx context.Context) error {
 	var errs []error
-	begun, quiet := time.Now(), 5*time.Second
+	start, warnAfter := time.Now(), 5*time.Second
 	for i := 0; ; i++ {
 		addr := v.seeds[i%len(v.seeds)]
-		err := v.ask(ctx, addr, 0)
+		err := v.poll(ctx, addr, 0)
 		if _, known := v.Changed(); err == nil && known != nil && len(v.Brokers()) > 0 {
 			return nil
 		}
-		if err != nil && (ctx.Err() == nil || len(errs) == 0) { // the end of ctx says less than the last answer
+		if err != nil && (ctx.Err() == nil || len(errs) == 0) { // an earlier error says more than the expiry of ctx
 			errs = append(errs[:min(len(errs), len(v.seeds)-1)], err)
 		}
-		if i == len(v.seeds)-1 && len(errs) == len(v.seeds) && !slices.ContainsFunc(errs, mayPass) {
+		if i == len(v.seeds)-1 && len(errs) == len(v.seeds) && !slices.ContainsFunc(errs, isRetriableDialError) {
 			return fmt.Errorf("an address has the form host:port: %w", errors.Join(errs...))
 		}
 		if i%len(v.seeds) == len(v.seeds)-1 {
-			if time.Since(begun) >= quiet && len(errs) > 0 && ctx.Err() == nil {
+			if time.Since(start) >= warnAfter && len(errs) > 0 && ctx.Err() == nil {
 				v.logger.Warn("no broker reached; trying again", "error", errors.Join(errs...))
-				quiet *= 10
+				warnAfter *= 10
 			}
 			timer := time.NewTimer(10 * time.Millisecond)
 			select {
@@ -97,32 +101,32 @@ func (v *remoteView) first(ctx context.Context) error {
 	}
 }
 
-// mayPass reports whether a later call to the same address may succeed. Package net has an error of
-// its own for an address that it cannot parse.
-func mayPass(err error) bool {
+// isRetriableDialError reports whether a later call to the same address may succeed. It cannot if
+// package net failed to parse the address or its port.
+func isRetriableDialError(err error) bool {
 	var address *net.AddrError
 	var lookup *net.DNSError
 	return !errors.As(err, &address) && (!errors.As(err, &lookup) || lookup.Err != "unknown port")
 }
 
-// run keeps the image new until ctx ends.
+// run keeps the metadata current until ctx is done.
 func (v *remoteView) run(ctx context.Context) {
 	failures := 0
 	for i := 0; ctx.Err() == nil; {
-		addrs := v.addrs()
-		err := v.ask(ctx, addrs[i%len(addrs)], metadataWait)
+		addrs := v.pollAddrs()
+		err := v.poll(ctx, addrs[i%len(addrs)], metadataWait)
 		if err == nil {
 			failures = 0
-			v.lost.Store(false)
+			v.outOfTouch.Store(false)
 			continue
 		}
-		// One that is cut off answers, and has no news: another may have some.
+		// Try the next broker. Even if this one responded, it may be partitioned from the others.
 		v.logger.Debug("metadata", "broker", addrs[i%len(addrs)], "error", err)
 		i++
 		if failures++; failures < len(addrs) {
 			continue
 		}
-		v.lost.Store(true)
+		v.outOfTouch.Store(true)
 		timer := time.NewTimer(min(10*time.Millisecond*time.Duration(failures), 250*time.Millisecond))
 		select {
 		case <-timer.C:
@@ -132,8 +136,9 @@ func (v *remoteView) run(ctx context.Context) {
 	}
 }
 
-// addrs are the brokers to ask, those that are known to serve first.
-func (v *remoteView) addrs() []string {
+// pollAddrs returns the addresses to poll: unfenced brokers first, then fenced ones and the
+// remaining seeds.
+func (v *remoteView) pollAddrs() []string {
 	var up, rest []string
 	for _, b := range v.Brokers() {
 		if b.Fenced {
@@ -150,85 +155,88 @@ func (v *remoteView) addrs() []string {
 	return append(up, rest...)
 }
 
-// ask asks one broker for newer metadata. The broker may park the request for wait.
-func (v *remoteView) ask(ctx context.Context, addr string, wait time.Duration) error {
-	asking, cancel := context.WithTimeout(ctx, wait+v.limit)
+// poll requests newer metadata from one broker, which may delay its response for up to wait.
+func (v *remoteView) poll(ctx context.Context, addr string, wait time.Duration) error {
+	callCtx, cancel := context.WithTimeout(ctx, wait+v.timeout)
 	defer cancel()
-	now := v.known.Load().image
-	req := partition.MetadataRequest{After: now.Offset, Controller: now.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: now.Cluster}
-	v.silence++
+	current := v.snapshot.Load().image
+	req := partition.MetadataRequest{After: current.Offset, Controller: current.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: current.Cluster}
+	v.unansweredPolls++
 	sent := time.Now()
-	got, err := v.link.Call(asking, transport.Addr(addr), protocol.Metadata.RequestFrame(req))
+	got, err := v.link.Call(callCtx, transport.Addr(addr), protocol.Metadata.RequestFrame(req))
 	if err != nil {
-		if asking.Err() != nil && ctx.Err() == nil {
-			v.limit = min(2*v.limit, longestTimeout)
+		if callCtx.Err() != nil && ctx.Err() == nil {
+			v.timeout = min(2*v.timeout, maxPollTimeout)
 		}
 		return err
 	}
-	v.limit = max(callTimeout, min(v.limit, 2*time.Since(sent)))
+	v.timeout = max(minPollTimeout, min(v.timeout, 2*time.Since(sent)))
 	image, err := protocol.Metadata.DecodeResponse(got.Head)
 	if err != nil {
 		return err
 	}
-	if image.Cluster == now.Cluster && image.Offset == now.Offset {
-		image.Brokers, image.Topics = now.Brokers, now.Topics
+	if image.Cluster == current.Cluster && image.Offset == current.Offset {
+		image.Brokers, image.Topics = current.Brokers, current.Topics
 	}
-	news, err := v.take(image)
-	if err == nil && !news && (image.Controller == partition.NoBroker || image.Offset < now.Offset) {
-		return errNoNews
+	updated, err := v.apply(image)
+	if err == nil && !updated && (image.Controller == partition.NoBroker || image.Offset < current.Offset) {
+		return errStaleBroker
 	}
 	return err
 }
 
-// errNoNews stands for the answer of a broker that knows nothing new, and no
-// controller either, or less than others did.
-var errNoNews = errors.New("no news, and no controller or old ones")
+// errStaleBroker is the result of a poll whose response has no update, from a broker that either
+// knows no controller or has older metadata than the client.
+var errStaleBroker = errors.New("no news, and no controller or old ones")
 
-// take replaces the known image by a newer one, and reports whether it was newer. If all
-// brokers have lost their data, they may have begun another cluster. take accepts the image of
-// another cluster once no broker of the known cluster answers. One call at a time.
-func (v *remoteView) take(image partition.Image) (news bool, err error) {
-	now := v.known.Load()
-	news, err = image.News(now.image)
+// apply installs image if it is newer than the current snapshot, and reports whether it did. Calls
+// must not overlap.
+//
+// If all brokers have lost their data, they may have formed a new cluster. So apply also accepts
+// the image of a different cluster, but only after a full round of polls without a response from
+// the known one.
+func (v *remoteView) apply(image partition.Image) (updated bool, err error) {
+	current := v.snapshot.Load()
+	updated, err = image.News(current.image)
 	if err == nil {
-		v.silence = 0
+		v.unansweredPolls = 0
 	}
-	if err == nil && !news || err != nil && v.silence < len(v.addrs()) {
+	if err == nil && !updated || err != nil && v.unansweredPolls < len(v.pollAddrs()) {
 		return false, err
 	}
 	table, err := partition.Restore(image)
 	if err != nil {
 		return false, err
 	}
-	now.outdated.Store(true)
-	v.known.Store(&known{table, image, make(chan struct{}), new(atomic.Bool)})
-	close(now.changed)
+	current.outdated.Store(true)
+	v.snapshot.Store(&metadataSnapshot{table, image, make(chan struct{}), new(atomic.Bool)})
+	close(current.changed)
 	return true, nil
 }
 
-func (v *remoteView) Topic(name string) (partition.Topic, bool) { return v.known.Load().Topic(name) }
+func (v *remoteView) Topic(name string) (partition.Topic, bool) { return v.snapshot.Load().Topic(name) }
 func (v *remoteView) TopicByID(id partition.UUID) (partition.Topic, bool) {
-	return v.known.Load().TopicByID(id)
+	return v.snapshot.Load().TopicByID(id)
 }
-func (v *remoteView) Topics() []partition.Topic { return v.known.Load().image.Topics }
+func (v *remoteView) Topics() []partition.Topic { return v.snapshot.Load().image.Topics }
 func (v *remoteView) State(id partition.ID) (partition.State, bool) {
-	if s, ok := v.known.Load().Partition(id); ok {
+	if s, ok := v.snapshot.Load().Partition(id); ok {
 		return *s, true
 	}
 	return partition.State{}, false
 }
 func (v *remoteView) Broker(id partition.BrokerID) (partition.Broker, bool) {
-	return v.known.Load().Broker(id)
+	return v.snapshot.Load().Broker(id)
 }
-func (v *remoteView) Brokers() []partition.Broker    { return v.known.Load().image.Brokers }
-func (v *remoteView) Controller() partition.BrokerID { return v.known.Load().image.Controller }
-func (v *remoteView) Voters() []partition.BrokerID   { return v.known.Load().image.Voters }
-func (v *remoteView) Cluster() partition.UUID        { return v.known.Load().image.Cluster }
-func (v *remoteView) InTouch() bool                  { return !v.lost.Load() }
-func (v *remoteView) Outdated() *atomic.Bool         { return v.known.Load().outdated }
+func (v *remoteView) Brokers() []partition.Broker    { return v.snapshot.Load().image.Brokers }
+func (v *remoteView) Controller() partition.BrokerID { return v.snapshot.Load().image.Controller }
+func (v *remoteView) Voters() []partition.BrokerID   { return v.snapshot.Load().image.Voters }
+func (v *remoteView) Cluster() partition.UUID        { return v.snapshot.Load().image.Cluster }
+func (v *remoteView) InTouch() bool                  { return !v.outOfTouch.Load() }
+func (v *remoteView) Outdated() *atomic.Bool         { return v.snapshot.Load().outdated }
 func (v *remoteView) Changed() (log.Offset, <-chan struct{}) {
-	now := v.known.Load()
-	return now.image.Offset, now.changed
+	current := v.snapshot.Load()
+	return current.image.Offset, current.changed
 }
 
-func (v *remoteView) MetadataLevel() int32 { return v.known.Load().Level() }
+func (v *remoteView) MetadataLevel() int32 { return v.snapshot.Load().Level() }

@@ -19,28 +19,28 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A client that follows one broker must go on to another when that one has no more to
-// tell: it may be cut off, or hang.
-func TestWhoTellsNothingNewIsLeftAlone(t *testing.T) {
+// A poll must fail if the broker is behind, so that the client moves on to another broker. This one
+// may be partitioned or hung.
+func TestPollFailsOnStaleBroker(t *testing.T) {
 	known := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 2, Voters: []partition.BrokerID{1, 2}, Brokers: []partition.Broker{{ID: 1}, {ID: 2}}}
 	for _, tt := range []struct {
 		name   string
 		change func(*partition.Image)
 		err    error
 	}{
-		{"the same, after the wait", func(*partition.Image) {}, nil},
-		{"something newer", func(m *partition.Image) { m.Offset = 6 }, nil},
-		{"no controller", func(m *partition.Image) { m.Controller = 0 }, nil}, // which is news, once
-		{"what is older", func(m *partition.Image) { m.Offset = 4 }, errNoNews},
-		{"what is older, and no controller", func(m *partition.Image) { m.Offset, m.Controller = 4, 0 }, errNoNews},
-		{"not in the cluster yet", func(m *partition.Image) { *m = partition.Image{} }, errNoNews},
+		{"unchanged", func(*partition.Image) {}, nil},
+		{"newer", func(m *partition.Image) { m.Offset = 6 }, nil},
+		{"no controller", func(m *partition.Image) { m.Controller = 0 }, nil}, // an update, the first time
+		{"older", func(m *partition.Image) { m.Offset = 4 }, errStaleBroker},
+		{"older and no controller", func(m *partition.Image) { m.Offset, m.Controller = 4, 0 }, errStaleBroker},
+		{"not in the cluster yet", func(m *partition.Image) { *m = partition.Image{} }, errStaleBroker},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			net := transport.NewNetwork()
 			server, err := net.Join("a", func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
-				told := known
-				tt.change(&told)
-				return protocol.Metadata.ResponseFrame(told, nil), nil
+				response := known
+				tt.change(&response)
+				return protocol.Metadata.ResponseFrame(response, nil), nil
 			})
 			require.NoError(t, err)
 			defer server.Close()
@@ -48,23 +48,23 @@ func TestWhoTellsNothingNewIsLeftAlone(t *testing.T) {
 			require.NoError(t, err)
 			defer client.Close()
 			v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-			_, err = v.take(known)
+			_, err = v.apply(known)
 			require.NoError(t, err)
-			require.Equal(t, tt.err, v.ask(t.Context(), "a", 0))
+			require.Equal(t, tt.err, v.poll(t.Context(), "a", 0))
 		})
 	}
 }
 
-// A broker leaves out the tables that its caller knows.
-func TestTablesThatAreLeftOutStay(t *testing.T) {
+// A broker omits the brokers and topics from its response if the client already has that version.
+func TestPollKeepsOmittedBrokersAndTopics(t *testing.T) {
 	known := partition.Image{
 		Cluster: partition.UUID{1}, Offset: 5, Controller: 1,
 		Brokers: []partition.Broker{{ID: 1, Addr: "a"}}, Topics: []partition.Topic{{Config: partition.TopicConfig{Name: "orders"}}},
 	}
 	net := transport.NewNetwork()
 	server, err := net.Join("a", func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
-		told := partition.Image{Cluster: known.Cluster, Offset: known.Offset, Controller: 2}
-		return protocol.Metadata.ResponseFrame(told, nil), nil
+		response := partition.Image{Cluster: known.Cluster, Offset: known.Offset, Controller: 2}
+		return protocol.Metadata.ResponseFrame(response, nil), nil
 	})
 	require.NoError(t, err)
 	defer server.Close()
@@ -72,9 +72,9 @@ func TestTablesThatAreLeftOutStay(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-	_, err = v.take(known)
+	_, err = v.apply(known)
 	require.NoError(t, err)
-	require.NoError(t, v.ask(t.Context(), "a", 0))
+	require.NoError(t, v.poll(t.Context(), "a", 0))
 	require.Equal(t, partition.BrokerID(2), v.Controller())
 	require.Equal(t, known.Brokers, v.Brokers())
 	require.Equal(t, known.Topics, v.Topics())
@@ -82,9 +82,9 @@ func TestTablesThatAreLeftOutStay(t *testing.T) {
 	require.True(t, found)
 }
 
-// An address may belong to another cluster by now. The client ignores that cluster as long as
-// a broker of the known one answers. If none does, all may have lost their data.
-func TestAnotherClusterIsBelievedWhenNobodyIsLeft(t *testing.T) {
+// An address may have been reused by another cluster. The client ignores that cluster as long as
+// any broker of the known one responds. If none does, they may all have lost their data.
+func TestViewSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
 	net := transport.NewNetwork()
 	images := map[string]partition.Image{}
 	for i, addr := range []string{"a", "b", "c"} {
@@ -92,8 +92,8 @@ func TestAnotherClusterIsBelievedWhenNobodyIsLeft(t *testing.T) {
 			{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"},
 		}}
 		server, err := net.Join(transport.Addr(addr), func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
-			told := images[addr]
-			return protocol.Metadata.ResponseFrame(told, nil), nil
+			response := images[addr]
+			return protocol.Metadata.ResponseFrame(response, nil), nil
 		})
 		require.NoError(t, err, i)
 		defer server.Close()
@@ -102,28 +102,28 @@ func TestAnotherClusterIsBelievedWhenNobodyIsLeft(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-	ask := func(addr string) error { return v.ask(t.Context(), addr, 0) }
-	require.NoError(t, ask("a"))
+	poll := func(addr string) error { return v.poll(t.Context(), addr, 0) }
+	require.NoError(t, poll("a"))
 	other := images["a"]
 	other.Cluster, other.Offset = partition.UUID{2}, 900
 	images["a"] = other
-	for range 10 { // b and c speak for the known one
-		require.ErrorContains(t, ask("a"), "of cluster 02000000000000000000000000000000, where 01000000000000000000000000000000 is known")
-		require.NoError(t, ask("b"))
-		require.ErrorContains(t, ask("a"), "of cluster")
-		require.NoError(t, ask("c"))
+	for range 10 { // b and c still belong to the known cluster
+		require.ErrorContains(t, poll("a"), "of cluster 02000000000000000000000000000000, where 01000000000000000000000000000000 is known")
+		require.NoError(t, poll("b"))
+		require.ErrorContains(t, poll("a"), "of cluster")
+		require.NoError(t, poll("c"))
 	}
-	require.Equal(t, partition.UUID{1}, v.known.Load().image.Cluster)
+	require.Equal(t, partition.UUID{1}, v.snapshot.Load().image.Cluster)
 	images["b"], images["c"] = other, other
-	require.Error(t, ask("b"))
-	require.Error(t, ask("c"))
-	require.NoError(t, ask("a"))
-	require.Equal(t, partition.UUID{2}, v.known.Load().image.Cluster)
+	require.Error(t, poll("b"))
+	require.Error(t, poll("c"))
+	require.NoError(t, poll("a"))
+	require.Equal(t, partition.UUID{2}, v.snapshot.Load().image.Cluster)
 }
 
-// Behind the records of others an answer takes seconds. The client waits longer until it
-// gets one, and goes back to the short limit when the link is free again.
-func TestMetadataArriveOverABusyLink(t *testing.T) {
+// Behind record batches, a response can take seconds. The client raises its timeout until it gets
+// one, and returns to the short timeout when the connection is idle again.
+func TestPollTimeoutAdaptsToBusyConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := transport.NewNetwork()
 		busy := 7 * time.Second
@@ -144,15 +144,16 @@ func TestMetadataArriveOverABusyLink(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-		require.NoError(t, v.first(ctx))
+		require.NoError(t, v.bootstrap(ctx))
 		busy = 0
-		require.NoError(t, v.ask(ctx, "a", 0))
-		require.Equal(t, callTimeout, v.limit)
+		require.NoError(t, v.poll(ctx, "a", 0))
+		require.Equal(t, minPollTimeout, v.timeout)
 	})
 }
 
-// The last call is still open when ctx ends. It says less than the one before.
-func TestErrorOfADialIsTheLastAnswer(t *testing.T) {
+// The last call is still in flight when ctx expires. The error of the call before it is more
+// informative.
+func TestDialReportsLastBrokerError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := transport.NewNetwork()
 		calls := 0
@@ -168,16 +169,17 @@ func TestErrorOfADialIsTheLastAnswer(t *testing.T) {
 		client, err := net.Join("", nil)
 		require.NoError(t, err)
 		defer client.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), callTimeout/2)
+		ctx, cancel := context.WithTimeout(t.Context(), minPollTimeout/2)
 		defer cancel()
-		err = newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler)).first(ctx)
+		err = newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler)).bootstrap(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorContains(t, err, "the disk is full")
 	})
 }
 
-// A program whose ctx never ends would wait without a word, because of a wrong certificate for example.
-func TestDialThatReachesNoBrokerIsLogged(t *testing.T) {
+// Otherwise a program whose ctx never expires would hang silently, for example because of a wrong
+// certificate.
+func TestDialWarnsWhenNoBrokerIsReachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, err := transport.NewNetwork().Join("", nil)
 		require.NoError(t, err)
@@ -185,21 +187,21 @@ func TestDialThatReachesNoBrokerIsLogged(t *testing.T) {
 		var log bytes.Buffer
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		err = newRemoteView([]string{"a", "b"}, client, slog.New(slog.NewTextHandler(&log, nil))).first(ctx)
+		err = newRemoteView([]string{"a", "b"}, client, slog.New(slog.NewTextHandler(&log, nil))).bootstrap(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, 2, strings.Count(log.String(), "no broker reached; trying again"), log.String())
 		require.Contains(t, log.String(), "nothing listens at the address")
 	})
 }
 
-// A lateNode calls a broker that is found from the sixth call on. It finds no other address well
-// formed.
-type lateNode struct {
+// A slowDNSNode simulates a broker at "a:1" whose name resolves from the sixth call on. It rejects
+// all other addresses as malformed.
+type slowDNSNode struct {
 	transport.Node
 	calls int
 }
 
-func (n *lateNode) Call(_ context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
+func (n *slowDNSNode) Call(_ context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
 	n.calls++
 	switch {
 	case to != "a:1":
@@ -211,17 +213,17 @@ func (n *lateNode) Call(_ context.Context, to transport.Addr, f transport.Frame)
 	return protocol.Metadata.ResponseFrame(known, nil), nil
 }
 
-// One address that may be right is enough to go on trying.
-func TestDialNeedsOneWellFormedAddress(t *testing.T) {
+// Dial keeps retrying as long as at least one address is well formed.
+func TestDialRetriesWhileOneAddressIsWellFormed(t *testing.T) {
 	for _, addrs := range [][]string{{"a:1", "b"}, {"b", "a:1"}, {"a:1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			n := new(lateNode)
+			n := new(slowDNSNode)
 			v := newRemoteView(addrs, n, slog.New(slog.DiscardHandler))
-			require.NoError(t, v.first(ctx))
+			require.NoError(t, v.bootstrap(ctx))
 			require.GreaterOrEqual(t, n.calls, 6)
 		})
 	}
-	require.False(t, mayPass(errors.Join(transport.ErrRefused, &net.AddrError{})))
+	require.False(t, isRetriableDialError(errors.Join(transport.ErrRefused, &net.AddrError{})))
 }

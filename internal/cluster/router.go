@@ -1,9 +1,11 @@
-// Package cluster sends each request of a client to the broker that can answer it: the
-// leader of a partition, the coordinator of a group, or the controller.
+// Package cluster is the client side of Samsa's protocol. It routes each request to the broker that
+// can serve it: the leader of a partition, the coordinator of a group, or the controller.
 //
-// A [Router] finds that broker in the client's view of the metadata. It waits while the
-// view names none, and ends a call once newer metadata names another broker. It
-// implements what producers and consumers need from a cluster.
+// A [Router] looks that broker up in the client's [View] of the metadata. It waits while the view
+// names no such broker, and cancels a call when newer metadata names a different one. It implements
+// the Cluster interfaces of the producer and the consumer.
+//
+// The requests are declared in internal/protocol and served by internal/broker.
 package cluster
 
 import (
@@ -24,14 +26,15 @@ import (
 	"github.com/samsalog/samsa/transport/span"
 )
 
-// ErrClosed says that the client has been closed.
+// ErrClosed is returned by calls on a closed client.
 var ErrClosed = errors.New("closed")
 
-// errMoved ends a call to a broker that newer metadata has replaced.
-var errMoved = errors.New("samsa: the leader has changed")
+// errLeaderChanged cancels a call whose target is no longer the right broker, according to newer
+// metadata.
+var errLeaderChanged = errors.New("samsa: the leader has changed")
 
-// A View is what a client knows of the cluster's metadata: a broker's own tables, or a
-// copy of them.
+// A View is a client's view of the cluster's metadata: either its own broker's tables, or a copy
+// that is fetched from the brokers.
 type View interface {
 	Topic(name string) (partition.Topic, bool)
 	TopicByID(id partition.UUID) (partition.Topic, bool)
@@ -42,46 +45,45 @@ type View interface {
 	Controller() partition.BrokerID
 	Voters() []partition.BrokerID
 	Cluster() partition.UUID
-	// InTouch reports whether the view follows the cluster. False: it may be old.
+	// InTouch reports whether the view is receiving updates. If it is not, the view may be stale.
 	InTouch() bool
-	// Changed returns the offset of the newest metadata, and a channel that is closed
-	// at the next change.
+	// Changed returns the offset of the current metadata, and a channel that is closed at the next
+	// change.
 	Changed() (log.Offset, <-chan struct{})
 	// Outdated returns a flag that is set before the next change becomes visible.
 	Outdated() *atomic.Bool
 }
 
-// A Link sends one request to one broker and returns its answer.
+// A Link sends one request to one broker and returns the response.
 type Link func(ctx context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error)
 
-// A Router routes the requests of one client. Its methods may be called at any time, from
-// any goroutine.
+// A Router routes the requests of one client. It is safe for concurrent use.
 type Router struct {
 	View   View
 	Logger *slog.Logger
 
-	// Home is the broker that this client belongs to, and Append has it append a batch, by a
-	// function call. Nil: the client belongs to no broker. All other brokers get batches as
-	// messages.
+	// Home is the broker that owns this client, and Append appends a batch there by a direct
+	// function call. Append is nil for a dialled client. Batches for any other broker are sent as
+	// frames.
 	Home   partition.BrokerID
 	Append func(context.Context, partition.ProduceRequest, log.Batch) partition.ProduceResponse
 
-	link  Link
-	ctx   context.Context // ends with the client
-	close context.CancelFunc
-	ended sync.WaitGroup
+	link       Link
+	ctx        context.Context // cancelled when the router is closed
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup
 
-	gaveUp    atomic.Bool  // the last Refresh was in vain
-	listeners atomic.Int32 // open ones that work through this client; see Listens
+	lastSyncFailed atomic.Bool  // whether the last SyncBestEffort failed
+	listeners      atomic.Int32 // number of open listeners; see RegisterListener
 
-	mu    sync.Mutex // guards all below
+	mu    sync.Mutex // guards the fields below
 	spans span.Stock
-	// The calls under way. The function of a call reports whether its broker is still the
-	// right one.
-	flights map[*span.Span]func() bool
-	missing map[string]bool // topics that do not exist, as the log has been told
-	// Brokers of a release without fetch sessions, by the epoch in which they said so. After an
-	// upgrade a broker has a higher one.
+	// inFlight holds the calls in flight. Each function reports whether the call's target is still
+	// the right broker.
+	inFlight      map[*span.Span]func() bool
+	missingTopics map[string]bool // topics for which a "not found" warning has been logged
+	// sessionless holds the brokers that do not support fetch sessions, with the broker epoch in
+	// which they rejected one. An upgraded broker has a higher epoch, and is tried again.
 	sessionless map[partition.BrokerID]partition.BrokerEpoch
 }
 
@@ -90,43 +92,44 @@ var (
 	_ consume.Cluster = (*Router)(nil)
 )
 
-// New returns a router that finds brokers in v and reaches them by l. Close it when it is
-// no longer needed.
+// New returns a router that looks brokers up in v and reaches them through l. The caller must close
+// it.
 func New(v View, l Link, logger *slog.Logger) *Router {
-	r := &Router{View: v, Logger: logger, link: l, flights: make(map[*span.Span]func() bool), missing: make(map[string]bool), sessionless: make(map[partition.BrokerID]partition.BrokerEpoch)}
-	r.ctx, r.close = context.WithCancel(context.Background())
-	r.ended.Go(r.watch)
+	r := &Router{View: v, Logger: logger, link: l, inFlight: make(map[*span.Span]func() bool), missingTopics: make(map[string]bool), sessionless: make(map[partition.BrokerID]partition.BrokerEpoch)}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.goroutines.Go(r.cancelStaleCalls)
 	return r
 }
 
-// Close ends all calls with [ErrClosed], and waits for the router's goroutines.
+// Close cancels all calls with [ErrClosed], and waits for the router's goroutines to exit.
 func (r *Router) Close() {
-	r.close()
-	r.ended.Wait()
+	r.cancel()
+	r.goroutines.Wait()
 }
 
-// Context returns a context that ends with the router.
+// Context returns a context that is cancelled when the router is closed.
 func (r *Router) Context() context.Context { return r.ctx }
 
-// Calls returns the number of requests under way.
-func (r *Router) Calls() int {
+// InFlight returns the number of requests in flight.
+func (r *Router) InFlight() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.flights)
+	return len(r.inFlight)
 }
 
-// watch ends the calls to brokers that newer metadata has replaced. A broker that was cut
-// off would never answer them.
-func (r *Router) watch() {
+// cancelStaleCalls runs until the router is closed. After each metadata change, it cancels the
+// calls whose target is no longer the right broker, because a partitioned broker might never
+// respond to them.
+func (r *Router) cancelStaleCalls() {
 	for {
 		_, changed := r.View.Changed()
 		ended := r.ctx.Err() != nil
 		r.mu.Lock()
-		for s, right := range r.flights {
+		for s, stillTarget := range r.inFlight {
 			if ended {
 				s.End(ErrClosed)
-			} else if !right() {
-				s.End(errMoved)
+			} else if !stillTarget() {
+				s.End(errLeaderChanged)
 			}
 		}
 		if ended {
@@ -142,15 +145,16 @@ func (r *Router) watch() {
 	}
 }
 
-// invoke sends one request to one broker and decodes the response. See [Router.call] for right.
-func invoke[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, right func() bool) (Resp, error) {
-	resp, _, err := invokeForData(ctx, r, m, to, req, right)
+// invoke sends one request to one broker and decodes the response. The call is cancelled once
+// stillTarget returns false.
+func invoke[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, stillTarget func() bool) (Resp, error) {
+	resp, _, err := invokeForData(ctx, r, m, to, req, stillTarget)
 	return resp, err
 }
 
 // invokeForData is like [invoke], but also returns the record batches of the response.
-func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, right func() bool) (resp Resp, data [][]byte, err error) {
-	f, err := r.call(ctx, to, m.RequestFrame(req), right)
+func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, stillTarget func() bool) (resp Resp, data [][]byte, err error) {
+	f, err := r.call(ctx, to, m.RequestFrame(req), stillTarget)
 	if err != nil {
 		return resp, nil, err
 	}
@@ -158,12 +162,12 @@ func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Me
 	return resp, f.Data, err
 }
 
-// call sends one request to one broker. The call ends early once right returns false.
-func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Frame, right func() bool) (got transport.Frame, err error) {
-	err = r.reach(ctx, to, right, func(ctx context.Context, b partition.Broker) (err error) {
+// call sends one frame to one broker. The call is cancelled once stillTarget returns false.
+func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Frame, stillTarget func() bool) (got transport.Frame, err error) {
+	err = r.trackCall(ctx, to, stillTarget, func(ctx context.Context, b partition.Broker) (err error) {
 		got, err = r.link(ctx, b, f)
 		if errors.Is(err, transport.ErrClosed) {
-			r.close() // this client's own node is gone, and with it every way to a broker
+			r.cancel() // the client's own transport node is closed, so no broker can be reached again
 		}
 		return err
 	})
@@ -173,20 +177,21 @@ func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Fr
 	return got, err
 }
 
-// reach runs send with a broker. The context of send ends early once right returns false. If the
-// error matches [transport.ErrRefused], the broker has got nothing.
-func (r *Router) reach(ctx context.Context, to partition.BrokerID, right func() bool, send func(context.Context, partition.Broker) error) error {
+// trackCall looks up a broker and runs send as a call in flight. stillTarget is evaluated at the
+// start and after each metadata change, and send's context is cancelled once it returns false. If
+// the error matches [transport.ErrRefused], the broker has not received the request.
+func (r *Router) trackCall(ctx context.Context, to partition.BrokerID, stillTarget func() bool, send func(context.Context, partition.Broker) error) error {
 	b, ok := r.View.Broker(to)
 	if !ok {
 		return fmt.Errorf("broker %d is not known: %w", to, transport.ErrRefused)
 	}
 	r.mu.Lock()
 	s := r.spans.Take(ctx)
-	r.flights[s] = right
+	r.inFlight[s] = stillTarget
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
-		delete(r.flights, s)
+		delete(r.inFlight, s)
 		r.spans.Give(s)
 		r.mu.Unlock()
 	}()
@@ -195,18 +200,18 @@ func (r *Router) reach(ctx context.Context, to partition.BrokerID, right func() 
 		return fmt.Errorf("%w: %w", ErrClosed, transport.ErrRefused)
 	case ctx.Err() != nil:
 		return fmt.Errorf("%w: %w", context.Cause(ctx), transport.ErrRefused)
-	case !right():
-		return fmt.Errorf("%w: %w", errMoved, transport.ErrRefused)
+	case !stillTarget():
+		return fmt.Errorf("%w: %w", errLeaderChanged, transport.ErrRefused)
 	}
 	return send(s.Ctx, b)
 }
 
-// Until calls look at each change of the metadata until it returns true. It returns an
-// error if ctx or the client ends first.
-func (r *Router) Until(ctx context.Context, look func() bool) error {
+// WaitUntil evaluates cond now and after each metadata change, until it returns true. It returns an
+// error if ctx is done or the router is closed first.
+func (r *Router) WaitUntil(ctx context.Context, cond func() bool) error {
 	for {
 		_, changed := r.View.Changed()
-		if look() {
+		if cond() {
 			return nil
 		}
 		select {
@@ -219,8 +224,8 @@ func (r *Router) Until(ctx context.Context, look func() bool) error {
 	}
 }
 
-// Pause waits 10 ms, or until changed is closed. It returns an error if ctx or the client
-// ends first.
+// Pause is the backoff between retries. It waits for 10 ms or until changed is closed, and returns
+// an error if ctx is done or the router is closed first.
 func (r *Router) Pause(ctx context.Context, changed <-chan struct{}) error {
 	timer := time.NewTimer(10 * time.Millisecond)
 	defer timer.Stop()
@@ -235,10 +240,19 @@ func (r *Router) Pause(ctx context.Context, changed <-chan struct{}) error {
 	return nil
 }
 
-// MetadataLevel returns the level of the cluster's metadata, as far as the view knows it.
+// MetadataLevel returns the feature level of the cluster's metadata, or 1 if the view does not
+// report one.
 func (r *Router) MetadataLevel() int32 {
 	if v, ok := r.View.(interface{ MetadataLevel() int32 }); ok {
 		return v.MetadataLevel()
 	}
 	return 1
+}
+
+// Wrap prefixes err with "samsa: " and the operation that failed. It returns nil if err is nil.
+func Wrap(op string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("samsa: %s: %w", op, err)
 }

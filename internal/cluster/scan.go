@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	rangeBytes  = 1 << 20 // that one request of Router.Range reads, or one batch
-	rangeWaitMs = 500     // for a new leader that does not know yet what is committed
+	rangeBytes  = 1 << 20 // size limit of one fetch by Router.Range; a larger batch is still returned
+	rangeWaitMs = 500     // wait time of that fetch, for a new leader that does not know its high watermark yet
 )
 
-// Range returns a loop over the records of a partition from one offset up to, but not including,
-// another. If to is -1, the loop ends at the high watermark of its beginning.
+// Range returns an iterator over the records of a partition with offsets in [from, to). If to is
+// -1, it stops at the high watermark as of the start of the iteration.
 func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionID, from, to log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
-		from, to := from, to // the loop may run again
+		from, to := from, to // copies, because the iterator may be used more than once
 		id, start, end, err := r.Bounds(ctx, topic, p)
 		if to == -1 {
 			to = end
 		}
 		if err == nil && (from < start || to < from || end < to) {
-			err = Wrap(name(topic, p), fmt.Errorf("%w: asked for offsets %d to %d, and it has %d to %d", partition.OutOfRange, from, to, start, end))
+			err = Wrap(partitionLabel(topic, p), fmt.Errorf("%w: asked for offsets %d to %d, and it has %d to %d", partition.OutOfRange, from, to, start, end))
 		}
 		var batches []log.Batch
 		for err == nil && from < to {
-			batches, err = r.batches(ctx, topic, id, from)
+			batches, err = r.fetchBatches(ctx, topic, id, from)
 			for _, b := range batches {
 				rec := consume.Record{Topic: topic, TopicID: id.Topic, Partition: p, Epoch: b.Epoch()}
-				if !within(b, from, to, rec, yield) {
+				if !yieldInRange(b, from, to, rec, yield) {
 					return
 				}
 				from = max(from, b.Next())
@@ -47,13 +47,13 @@ func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionI
 	}
 }
 
-// within yields the records of a batch that have an offset in a range. It returns false if no more
-// records are wanted.
-func within(b log.Batch, from, to log.Offset, rec consume.Record, yield func(consume.Record, error) bool) bool {
+// yieldInRange yields the records of b with offsets in [from, to), using rec as the template. It
+// returns false if the iteration is over.
+func yieldInRange(b log.Batch, from, to log.Offset, rec consume.Record, yield func(consume.Record, error) bool) bool {
 	for r, err := range b.Records() {
 		switch {
 		case err != nil:
-			yield(consume.Record{}, Wrap(name(rec.Topic, rec.Partition), err))
+			yield(consume.Record{}, Wrap(partitionLabel(rec.Topic, rec.Partition), err))
 			return false
 		case r.Offset >= to:
 			return false
@@ -69,17 +69,18 @@ func within(b log.Batch, from, to log.Offset, rec consume.Record, yield func(con
 	return true
 }
 
-// batches reads whole batches from the one that holds an offset. The offset must be committed.
-func (r *Router) batches(ctx context.Context, topic string, id partition.ID, from log.Offset) ([]log.Batch, error) {
+// fetchBatches fetches whole batches, starting with the one that contains offset from. That offset
+// must be committed.
+func (r *Router) fetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset) ([]log.Batch, error) {
 	var data []byte
 	req := partition.ReadRequest{MaxWaitMs: rangeWaitMs, MinBytes: 1, MaxBytes: rangeBytes, Partitions: []partition.ReadPartition{
 		{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: rangeBytes},
 	}}
 	err := r.AskLeader(ctx, topic, id.Partition, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
 		if found != id {
-			return partition.TopicDeleted, nil // another topic has that name now
+			return partition.TopicDeleted, nil // the topic was deleted and recreated
 		}
-		resp, fetched, err := invokeForData(ctx, r, protocol.Read, leader, req, r.isLeader(id, leader))
+		resp, fetched, err := invokeForData(ctx, r, protocol.Read, leader, req, r.sameLeader(id, leader))
 		if err == nil && (len(resp.Partitions) != 1 || len(fetched) != 1) {
 			err = fmt.Errorf("broker %d answered one partition with %d", leader, len(resp.Partitions))
 		}
@@ -96,15 +97,15 @@ func (r *Router) batches(ctx context.Context, topic string, id partition.ID, fro
 			err = b.Check()
 		}
 		if err != nil {
-			return nil, Wrap(name(topic, id.Partition), err)
+			return nil, Wrap(partitionLabel(topic, id.Partition), err)
 		}
 		all = append(all, b)
 	}
 	return all, err
 }
 
-// Records returns a loop over the records of a partition from an offset on. At the end it waits for
-// new records. It ends without an error when ctx ends.
+// Records returns an iterator over the records of a partition, starting at offset from. At the end
+// of the partition it waits for new records. It stops without an error when ctx is done.
 func (r *Router) Records(ctx context.Context, topic string, p partition.PartitionID, from log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
 		fail := func(err error) { yield(consume.Record{}, Wrap(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
@@ -117,12 +118,12 @@ func (r *Router) Records(ctx context.Context, topic string, p partition.Partitio
 			return
 		}
 		defer func() { _ = c.Close(context.Background()) }() // there is no group to leave
-		switch _, err := r.Place(ctx, topic, p); {
+		switch _, err := r.ResolvePartition(ctx, topic, p); {
 		case errors.Is(err, partition.UnknownPartition):
 			fail(err)
 			return
 		case errors.Is(err, partition.UnknownTopic):
-			r.Expect(topic)
+			r.WarnIfMissing(topic)
 		}
 		if r.ctx.Err() != nil {
 			fail(ErrClosed)
@@ -135,7 +136,7 @@ func (r *Router) Records(ctx context.Context, topic string, p partition.Partitio
 		})()
 		for rec, err := range c.Records(ctx) {
 			if errors.Is(err, consume.ErrClosed) {
-				err = ErrClosed // the client is
+				err = ErrClosed // the consumer was closed because the router was
 			}
 			if err != nil {
 				fail(err)

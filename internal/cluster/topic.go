@@ -9,9 +9,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Find returns a topic. If the view does not have it, Find asks the controller, because the
-// view may be old. The error of a topic that does not exist matches UnknownTopic. An invalid
-// name fails at once, and its error also matches InvalidTopic.
+// Find looks up a topic by name. If the view lacks the topic, Find syncs with the controller first,
+// because the view may be stale. If the topic does not exist, the error matches UnknownTopic. An
+// invalid name fails at once, with an error that also matches InvalidTopic.
 func (r *Router) Find(ctx context.Context, name string) (partition.Topic, error) {
 	if t, ok := r.View.Topic(name); ok {
 		return t, nil
@@ -25,35 +25,35 @@ func (r *Router) Find(ctx context.Context, name string) (partition.Topic, error)
 	if t, ok := r.View.Topic(name); ok {
 		return t, nil
 	}
-	return partition.Topic{}, &missingTopic{name}
+	return partition.Topic{}, &missingTopicError{name}
 }
 
-// Known finds a topic that an application may change.
-func (r *Router) Known(ctx context.Context, what, name string) (partition.Topic, error) {
-	if err := NotOwn(name); err != nil {
-		return partition.Topic{}, Wrap(what, err)
+// FindUserTopic is like [Router.Find], but rejects internal topics. Errors are prefixed with op.
+func (r *Router) FindUserTopic(ctx context.Context, op, name string) (partition.Topic, error) {
+	if err := CheckNotInternal(name); err != nil {
+		return partition.Topic{}, Wrap(op, err)
 	}
 	found, err := r.Find(ctx, name)
-	return found, Wrap(what, err)
+	return found, Wrap(op, err)
 }
 
-// NotOwn returns an error if a topic is Samsa's own. An application may only read it.
-func NotOwn(name string) error {
+// CheckNotInternal returns an error if name is an internal topic, which applications may only read.
+func CheckNotInternal(name string) error {
 	if protocol.IsInternalTopic(name) {
 		return fmt.Errorf("%w: %q is Samsa's own", partition.InvalidTopic, name)
 	}
 	return nil
 }
 
-// Expect returns at once, and says in the log if one of the topics does not exist. It is
-// for consumers, which wait for their topics.
-func (r *Router) Expect(names ...string) {
+// WarnIfMissing checks in the background whether the topics exist, and logs a warning for each one
+// that does not. Without it, a consumer would wait for a missing topic silently.
+func (r *Router) WarnIfMissing(names ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
 		return
 	}
-	r.ended.Go(func() {
+	r.goroutines.Go(func() {
 		for _, name := range names {
 			if _, err := r.Find(r.ctx, name); errors.Is(err, partition.UnknownTopic) {
 				r.warnMissing(name)
@@ -62,37 +62,37 @@ func (r *Router) Expect(names ...string) {
 	})
 }
 
-// warnMissing says that a topic does not exist, once until it has been created.
+// warnMissing logs that a topic does not exist, but only once until the topic has been seen.
 func (r *Router) warnMissing(name string) {
 	if r.setMissing(name, true) {
 		r.Logger.Warn("topic not found; its producers and consumers wait until it is created", "topic", name)
 	}
 }
 
-// maxMissing bounds the number of missing topics that a router remembers.
-const maxMissing = 1024
+// maxMissingTopics limits the size of Router.missingTopics.
+const maxMissingTopics = 1024
 
-// setMissing notes whether a topic exists, and reports whether that is news.
-func (r *Router) setMissing(name string, missing bool) (news bool) {
+// setMissing records whether a topic is missing, and reports whether that is a change.
+func (r *Router) setMissing(name string, missing bool) (updated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	news = r.missing[name] != missing
+	updated = r.missingTopics[name] != missing
 	if missing {
-		if news && len(r.missing) >= maxMissing {
-			clear(r.missing) // at worst a warning is repeated
+		if updated && len(r.missingTopics) >= maxMissingTopics {
+			clear(r.missingTopics) // at worst a warning is repeated
 		}
-		r.missing[name] = true
+		r.missingTopics[name] = true
 	} else {
-		delete(r.missing, name)
+		delete(r.missingTopics, name)
 	}
-	return news
+	return updated
 }
 
-// A missingTopic is the error of a topic that does not exist.
-type missingTopic struct{ name string }
+// A missingTopicError reports that a topic does not exist. It matches UnknownTopic.
+type missingTopicError struct{ name string }
 
-func (e *missingTopic) Error() string {
+func (e *missingTopicError) Error() string {
 	return fmt.Sprintf("topic %q does not exist; create it with Client.CreateTopic", e.name)
 }
 
-func (e *missingTopic) Unwrap() error { return partition.UnknownTopic }
+func (e *missingTopicError) Unwrap() error { return partition.UnknownTopic }

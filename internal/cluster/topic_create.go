@@ -14,7 +14,7 @@ import (
 
 // CreateTopic creates a topic and waits until each of its partitions has a leader.
 func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	what, waitsFor := fmt.Sprintf("create topic %q", cfg.Name), noController+": "
+	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noController+": "
 	req, method := partition.CreateTopicRequest{Config: cfg}, protocol.CreateTopic
 	switch cfg.Level() {
 	case partition.LevelOfKeyHash:
@@ -27,36 +27,37 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 		resp, err := invokeController(ctx, r, method, req)
 		switch {
 		case ctx.Err() != nil:
-			return fmt.Errorf("samsa: %s: %s%w", what, waitsFor, context.Cause(ctx))
+			return fmt.Errorf("samsa: %s: %s%w", op, waitReason, context.Cause(ctx))
 		case r.ctx.Err() != nil:
-			return Wrap(what, ErrClosed)
+			return Wrap(op, ErrClosed)
 		case err == nil && resp.Code == partition.OK:
-			err := r.AllLed(ctx, resp.Topic, resp.Offset)
+			err := r.AwaitLeaders(ctx, resp.Topic, resp.Offset)
 			r.WarnSettings(cfg)
-			return Wrap(what+": wait for leaders", err)
+			return Wrap(op+": wait for leaders", err)
 		case method == protocol.CreateExtended && errors.Is(err, transport.ErrUnknownKind):
-			return Wrap(what, errOldController)
+			return Wrap(op, errOldController)
 		case err == nil && !resp.Code.Retriable():
-			return Wrap(what, refusal(resp.Code, resp.Text))
+			return Wrap(op, responseError(resp.Code, resp.Text))
 		}
 		if errors.Is(err, transport.ErrUnknownKind) {
-			waitsFor = "the controller runs an earlier release, which does not know KeyHash; upgrade all brokers: "
+			waitReason = "the controller runs an earlier release, which does not know KeyHash; upgrade all brokers: "
 		}
-		// The controller may be just being elected, or brokers be on their way.
+		// Retry: a controller election may be in progress, or brokers may still be starting.
 		if err == nil && resp.Text != "" {
-			waitsFor = resp.Text + ": "
-		} else if err == nil && !slices.Contains(comeAgain, resp.Code) {
-			waitsFor = ""
+			waitReason = resp.Text + ": "
+		} else if err == nil && !slices.Contains(transientControllerCodes, resp.Code) {
+			waitReason = ""
 		}
 		_ = r.Pause(ctx, changed)
 	}
 }
 
-// AllLed waits until each partition of a topic has a destination. The topic is in the metadata at
-// offset. If it has been deleted since, the error is TopicDeleted.
-func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offset) error {
+// AwaitLeaders waits until the view has reached the metadata offset at which a topic was created or
+// extended, and each of the topic's partitions has a [destination]. If the topic has been deleted
+// since, the error is TopicDeleted.
+func (r *Router) AwaitLeaders(ctx context.Context, id partition.UUID, offset log.Offset) error {
 	deleted := false
-	err := r.Until(ctx, func() bool {
+	err := r.WaitUntil(ctx, func() bool {
 		have, _ := r.View.Changed()
 		t, ok := r.View.TopicByID(id)
 		deleted = !ok && have >= offset
@@ -70,10 +71,10 @@ func (r *Router) AllLed(ctx context.Context, id partition.UUID, offset log.Offse
 	return err
 }
 
-// CreateUserTopic is [Router.CreateTopic] for an application. It validates the name, and has the
-// leaders of an existing topic confirm their role.
+// CreateUserTopic is [Router.CreateTopic] for applications. It validates the name, and if the topic
+// already exists, it also waits until the leaders confirm their role.
 func (r *Router) CreateUserTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	_, existed, err := r.existing(ctx, cfg.Name)
+	_, existed, err := r.lookUpBeforeCreate(ctx, cfg.Name)
 	if err != nil {
 		return err
 	}
@@ -83,11 +84,11 @@ func (r *Router) CreateUserTopic(ctx context.Context, cfg partition.TopicConfig)
 	return r.awaitServing(ctx, cfg.Name)
 }
 
-// EnsureTopic is [Router.CreateUserTopic], except that it accepts an existing topic with any
+// EnsureTopic is like [Router.CreateUserTopic], but accepts an existing topic with any
 // configuration, and sends no create request for it.
 func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) error {
 	for {
-		t, exists, err := r.existing(ctx, cfg.Name)
+		t, exists, err := r.lookUpBeforeCreate(ctx, cfg.Name)
 		switch {
 		case err != nil:
 			return err
@@ -103,13 +104,14 @@ func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) err
 		if !errors.Is(err, partition.TopicExists) && !errors.Is(err, partition.TopicDeleted) {
 			return err
 		}
-		_ = r.Pause(ctx, nil) // the next lookup reports the end of ctx
+		_ = r.Pause(ctx, nil) // if ctx is done, the next lookup reports that
 	}
 }
 
-// existing validates the name of a topic to be created, and looks it up in current metadata.
-func (r *Router) existing(ctx context.Context, name string) (t partition.Topic, ok bool, err error) {
-	if err := errors.Join(partition.CheckName(name), NotOwn(name)); err != nil {
+// lookUpBeforeCreate validates the name of a topic to be created, syncs with the controller, and
+// returns the topic if it exists.
+func (r *Router) lookUpBeforeCreate(ctx context.Context, name string) (t partition.Topic, ok bool, err error) {
+	if err := errors.Join(partition.CheckName(name), CheckNotInternal(name)); err != nil {
 		return t, false, Wrap("create topic", err)
 	}
 	if err := r.Sync(ctx); err != nil {
@@ -123,27 +125,28 @@ func (r *Router) existing(ctx context.Context, name string) (t partition.Topic, 
 // role. The metadata is not enough: after a restart it still names the broker's previous process,
 // and the partition loses that leader when the new process registers.
 func (r *Router) awaitServing(ctx context.Context, name string) error {
-	what := fmt.Sprintf("create topic %q: wait for leaders", name)
+	op := fmt.Sprintf("create topic %q: wait for leaders", name)
 	for {
 		_, changed := r.View.Changed()
 		t, ok := r.View.Topic(name)
 		if !ok {
-			return Wrap(what, partition.TopicDeleted)
+			return Wrap(op, partition.TopicDeleted)
 		}
-		if r.serving(ctx, t) {
+		if r.leadersServing(ctx, t) {
 			return nil
 		}
-		if err := r.topicDamaged(ctx, t); err != nil {
-			return Wrap(what, err)
+		if err := r.checkTopicDamaged(ctx, t); err != nil {
+			return Wrap(op, err)
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return Wrap(what, r.lacking(err))
+			return Wrap(op, r.explainTimeout(err))
 		}
 	}
 }
 
-// serving probes one partition of t at each of its leaders.
-func (r *Router) serving(ctx context.Context, t partition.Topic) bool {
+// leadersServing probes one partition of t on each of its leaders, and reports whether all of them
+// confirm their role.
+func (r *Router) leadersServing(ctx context.Context, t partition.Topic) bool {
 	if slices.ContainsFunc(t.Partitions, leaderless) {
 		return false
 	}

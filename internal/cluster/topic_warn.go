@@ -39,7 +39,7 @@ func (r *Router) WarnSettings(requested partition.TopicConfig) {
 		case s.value <= 0:
 		case !s.applies:
 			warn(noEffect, s.name, s.value, s.remedy)
-		case s.value < time.Minute && s.value%time.Second != 0: // a year of milliseconds is 31.536 s
+		case s.value < time.Minute && s.value%time.Second != 0: // a year in milliseconds, taken as nanoseconds, is 31.536 s
 			warn("topic setting is suspiciously short", s.name, s.value,
 				"a time.Duration counts nanoseconds; multiply a number of milliseconds by time.Millisecond")
 		}

@@ -6,8 +6,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// NewUUID returns a random UUID, for a topic, a member of a group or a process.
+// NewUUID returns a random UUID, which identifies a topic, a group member, a data directory or a
+// broker incarnation.
 func NewUUID() (id partition.UUID) {
-	rand.Read(id[:]) // never fails: it would end the program
+	rand.Read(id[:]) // never returns an error; it crashes the program instead
 	return id
 }
