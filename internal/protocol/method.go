@@ -94,12 +94,13 @@ func (m *Method[Req, Resp]) ResponseFrame(resp Resp, data [][]byte) transport.Fr
 
 func encode[M any](message M, encoder func(*M, *wire.Writer)) []byte {
 	// The message and the writer both escape through the indirect call. One struct makes that a
-	// single allocation.
+	// single allocation, which also holds the encoding of a short message.
 	state := struct {
 		message M
 		w       wire.Writer
+		buf     [64]byte
 	}{message: message}
-	state.w.Grow(64) // enough for most messages
+	state.w = *wire.NewWriter(state.buf[:0])
 	encoder(&state.message, &state.w)
 	return state.w.Bytes()
 }
