@@ -174,7 +174,7 @@ type Consumer struct {
 // starts. Close the consumer when you no longer need it.
 func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	in := consume.Config{
-		Group: cfg.Group, Topics: cfg.Topics, AllPartitions: cfg.AllPartitions, Partitions: consume.Places(cfg.Partitions), Manual: cfg.Manual,
+		Group: cfg.Group, Topics: cfg.Topics, AllPartitions: cfg.AllPartitions, Partitions: consume.ToTopicPartitions(cfg.Partitions), Manual: cfg.Manual,
 		CommitInterval: cfg.CommitInterval, CommitRetention: cfg.CommitRetention,
 		Client: cfg.Client, Home: c.home, Instance: cfg.InstanceID, Assignor: cfg.Assignor,
 		SessionTimeout: cfg.SessionTimeout, RebalanceTimeout: cfg.RebalanceTimeout,
@@ -261,7 +261,7 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 
 // Seek sets the next offset to read in a partition, which must be assigned to this consumer.
 func (c *Consumer) Seek(p TopicPartition, offset Offset) error {
-	return c.wrapError(c.inner.Seek(consume.Place(p), offset))
+	return c.wrapError(c.inner.Seek(consume.TopicPartition(p), offset))
 }
 
 // SeekTime moves every assigned partition to its first record whose time is t or later, or to its
@@ -274,17 +274,17 @@ func (c *Consumer) SeekTime(ctx context.Context, t time.Time) error {
 // Pause stops delivering records from the given partitions until they are resumed or revoked.
 // Paused partitions do not take fetch buffer space from the others.
 func (c *Consumer) Pause(ps ...TopicPartition) error {
-	return c.wrapError(c.inner.Pause(consume.Places(ps)...))
+	return c.wrapError(c.inner.Pause(consume.ToTopicPartitions(ps)...))
 }
 
 // Resume resumes the delivery of records from paused partitions.
 func (c *Consumer) Resume(ps ...TopicPartition) error {
-	return c.wrapError(c.inner.Resume(consume.Places(ps)...))
+	return c.wrapError(c.inner.Resume(consume.ToTopicPartitions(ps)...))
 }
 
 // Assigned returns the partitions that are currently assigned to this consumer.
 func (c *Consumer) Assigned() []TopicPartition {
-	return consume.Named[TopicPartition](c.inner.Assigned())
+	return consume.ConvertPartitions[TopicPartition](c.inner.Assigned())
 }
 
 // Close waits until the body of a running loop requests its next record, commits the processed
@@ -342,11 +342,11 @@ func fromConsume(r *consume.Record) Record {
 	}
 }
 
-func adaptAssignmentCallback(f func([]TopicPartition)) func([]consume.Place) {
+func adaptAssignmentCallback(f func([]TopicPartition)) func([]consume.TopicPartition) {
 	if f == nil {
 		return nil
 	}
-	return func(ps []consume.Place) { f(consume.Named[TopicPartition](ps)) }
+	return func(ps []consume.TopicPartition) { f(consume.ConvertPartitions[TopicPartition](ps)) }
 }
 
 // A Position is a group's committed offset in one partition.
@@ -362,7 +362,7 @@ type Position struct {
 // coordinator, and may be called from OnAssigned. If a partition is not assigned to this consumer,
 // the error matches [ErrNotAssigned].
 func (c *Consumer) Committed(ctx context.Context, ps ...TopicPartition) ([]Position, error) {
-	got, err := c.inner.Committed(ctx, consume.Places(ps)...)
+	got, err := c.inner.Committed(ctx, consume.ToTopicPartitions(ps)...)
 	out := make([]Position, len(got))
 	for i, p := range got {
 		out[i] = Position{TopicPartition(p.Place), p.Offset, p.Epoch, p.Metadata}
@@ -377,7 +377,7 @@ func (c *Consumer) Committed(ctx context.Context, ps ...TopicPartition) ([]Posit
 func (c *Consumer) CommitAt(ctx context.Context, ps ...Position) error {
 	in := make([]consume.Position, len(ps))
 	for i, p := range ps {
-		in[i] = consume.Position{Place: consume.Place(p.TopicPartition), Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
+		in[i] = consume.Position{Place: consume.TopicPartition(p.TopicPartition), Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
 	}
 	return c.wrapError(c.inner.CommitAt(ctx, in...))
 }

@@ -151,7 +151,7 @@ func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, 
 type callbackReceiver func(Record, error)
 
 // Receive implements [produce.Receiver].
-func (done callbackReceiver) Receive(p produce.Placed, err error) {
+func (done callbackReceiver) Receive(p produce.RecordMetadata, err error) {
 	switch {
 	case err != nil:
 		done(Record{}, wrapSendError(err))
@@ -198,7 +198,7 @@ func (p *Producer) SendAll(ctx context.Context, recs []Record) ([]Record, error)
 		for i := range in {
 			in[i] = recs[at+i].toProduce()
 		}
-		p.inner.SendMany(ctx, in, func(i, n int, first produce.Placed, err error) {
+		p.inner.SendMany(ctx, in, func(i, n int, first produce.RecordMetadata, err error) {
 			err = wrapSendError(err)
 			for k := range n {
 				sent[at+i+k].setPosition(first, k)
@@ -231,7 +231,7 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 		in[i] = recs[i].toProduce()
 	}
 	result := make(chan error, 1)
-	err := p.inner.SendTogether(ctx, in, produce.ReceiverFunc(func(first produce.Placed, err error) {
+	err := p.inner.SendTogether(ctx, in, produce.ReceiverFunc(func(first produce.RecordMetadata, err error) {
 		for i := range sent {
 			sent[i].setPosition(first, i)
 		}

@@ -170,6 +170,6 @@ func unixMillis(t time.Time) int64 {
 }
 
 // setPosition sets the partition, offset and epoch of r, which was stored n records after first.
-func (r *Record) setPosition(first produce.Placed, n int) {
+func (r *Record) setPosition(first produce.RecordMetadata, n int) {
 	r.topicID, r.Partition, r.Offset, r.Epoch = first.TopicID, first.Partition, first.Offset+Offset(n), first.Epoch
 }

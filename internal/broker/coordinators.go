@@ -61,7 +61,7 @@ func (c *Coordinators) Attach(m MetadataSource) { c.metadata = m }
 
 // RoleChanged starts a coordinator when the broker becomes the leader of a partition of the offsets
 // topic, and stops it when leaderLog is nil. It ignores other topics, and does not block.
-func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *node.Led) {
+func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *node.LeaderLog) {
 	if topic != control.OffsetsTopic {
 		return
 	}

@@ -197,7 +197,7 @@ var errStaleBroker = errors.New("no news, and no controller or old ones")
 // the known one.
 func (v *remoteView) apply(image partition.Image) (updated bool, err error) {
 	current := v.snapshot.Load()
-	updated, err = image.News(current.image)
+	updated, err = image.Supersedes(current.image)
 	if err == nil {
 		v.unansweredPolls = 0
 	}

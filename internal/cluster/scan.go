@@ -110,7 +110,7 @@ func (r *Router) Records(ctx context.Context, topic string, p partition.Partitio
 	return func(yield func(consume.Record, error) bool) {
 		fail := func(err error) { yield(consume.Record{}, Wrap(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
 		c, err := consume.New(consume.Config{
-			Partitions: []consume.Place{{Topic: topic, Partition: p}},
+			Partitions: []consume.TopicPartition{{Topic: topic, Partition: p}},
 			Start:      consume.At, From: from, Logger: r.Logger,
 		}, r)
 		if err != nil {
