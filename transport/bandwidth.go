@@ -2,75 +2,78 @@ package transport
 
 import "time"
 
-// A line is the queue in front of a link of limited bandwidth. It holds one value
-// while no frame is being sent: the time since which the link is free. The frame
-// that takes the value is sent, and the others wait in order.
-type line chan time.Time
+// A sendQueue serializes the frames on a link with limited bandwidth. It is a channel of capacity
+// one that acts as a lock: while the link is idle, it holds the time at which the link became idle.
+// A sender takes that value, transmits its frame and puts back the finish time, while other senders
+// wait in FIFO order.
+type sendQueue chan time.Time
 
-// Bandwidth limits what one address can send to another to a number of bits per second. Zero
-// removes the limit. A frame that is being sent continues at the new rate.
+// Bandwidth limits the traffic from one address to another to bitsPerSecond. Zero removes the
+// limit. A frame that is being transmitted continues at the new rate.
 //
-// The link is a queue. A frame takes the time that the bytes of its Head and Data need. It
-// waits for the frames that were sent before it in the same direction. So a short request waits
-// behind a long answer. A [Network.Delay] is added after the last byte, and keeps no other
-// frame waiting.
+// The link transmits one frame at a time, in FIFO order, and each takes the time needed for the
+// bytes of its Head and Data. A short request therefore waits behind a long response that travels
+// in the same direction. Latency set by [Network.Delay] is added after the last byte, and does not
+// hold up other frames.
 //
-// If a call ends early, the rest of its frame is not sent, and the next frame follows at once.
-// A request to an address without a node uses no bandwidth.
+// If a call is aborted, the remainder of its frame is discarded and the next frame starts
+// immediately. A request to an address that has no node consumes no bandwidth.
 func (n *Network) Bandwidth(from, to Addr, bitsPerSecond int) {
-	n.setRule(from, to, func(r *rule) {
-		r.rate, r.line = max(bitsPerSecond, 0), nil
+	n.updateLink(from, to, func(r *linkFaults) {
+		r.rate, r.queue = max(bitsPerSecond, 0), nil
 		if r.rate > 0 {
-			r.line = n.line(link{from, to})
+			r.queue = n.queueFor(link{from, to})
 		}
 	})
 }
 
-// line returns the queue of a link, which is the same for the life of the network:
-// frames may still wait there when a limit has gone and another is set. n.mu is held.
-func (n *Network) line(at link) line {
-	l := n.lines[at]
-	if l == nil {
-		l = make(line, 1)
-		l <- time.Time{}
-		if n.lines == nil {
-			n.lines = make(map[link]line)
+// queueFor returns the send queue of a link, creating it if necessary. A link keeps the same queue
+// for the lifetime of the network, because frames may still be waiting in it when one limit is
+// removed and another is set. The caller must hold n.mu.
+func (n *Network) queueFor(key link) sendQueue {
+	q := n.queues[key]
+	if q == nil {
+		q = make(sendQueue, 1)
+		q <- time.Time{}
+		if n.queues == nil {
+			n.queues = make(map[link]sendQueue)
 		}
-		n.lines[at] = l
+		n.queues[key] = q
 	}
-	return l
+	return q
 }
 
-// send waits until the bytes of a frame have left, or the call has ended.
-func (c *call) send(from, to Addr, f Frame) {
-	now := c.own.network.now.Load()
-	l := now.faults.rule(from, to).line
-	if l == nil {
+// throttle applies the link's bandwidth limit, if any. It blocks until the frame has been
+// transmitted or the call is aborted.
+func (c *call) throttle(from, to Addr, f Frame) {
+	state := c.source.network.state.Load()
+	q := state.faults.forLink(from, to).queue
+	if q == nil {
 		return
 	}
-	peer := now.nodes[c.to]
-	if peer == nil || !peer.enter(c, 0) {
+	peer := state.nodes[c.to]
+	if peer == nil || !peer.addIncoming(c, 0) {
 		return
 	}
-	defer peer.exit(c, 0) // until then c.ctx ends with the peer
+	defer peer.removeIncoming(c, 0) // while the call is registered, closing the peer cancels c.ctx
 
 	begin := time.Now()
 	select {
-	case free := <-l:
-		if free.After(begin) {
-			begin = free // not now: a timer that fires late must not slow the link
+	case idleSince := <-q:
+		if idleSince.After(begin) {
+			begin = idleSince // rather than time.Now, so that late timers do not reduce the throughput
 		}
-		l <- c.transmit(from, to, f.bits(), begin)
+		q <- c.transmit(from, to, f.bits(), begin)
 	case <-c.ctx.Done():
 	}
 }
 
-// transmit sends bits from begin on, at the rate that the link has meanwhile. It
-// returns when the link was free again.
+// transmit blocks for the time needed to send bits starting at begin, following any changes of the
+// link's rate. It returns the time at which the link became idle.
 func (c *call) transmit(from, to Addr, bits float64, begin time.Time) time.Time {
 	for {
-		now := c.own.network.now.Load()
-		rate := float64(now.faults.rule(from, to).rate)
+		state := c.source.network.state.Load()
+		rate := float64(state.faults.forLink(from, to).rate)
 		if rate == 0 {
 			return begin
 		}
@@ -82,7 +85,7 @@ func (c *call) transmit(from, to Addr, bits float64, begin time.Time) time.Time 
 		case <-c.ctx.Done():
 			timer.Stop()
 			return time.Now()
-		case <-now.changed:
+		case <-state.changed:
 			timer.Stop()
 			changed := time.Now()
 			bits = max(0, bits-rate*changed.Sub(begin).Seconds())
@@ -91,7 +94,7 @@ func (c *call) transmit(from, to Addr, bits float64, begin time.Time) time.Time 
 	}
 }
 
-// bits returns the size of a frame on a link.
+// bits returns the size of the frame's Head and Data in bits.
 func (f Frame) bits() float64 {
 	n := len(f.Head)
 	for _, d := range f.Data {

@@ -15,28 +15,29 @@ import (
 
 const mbit = 1_000_000
 
-// A load is a request that asks for an answer of a certain size. Sizes are in units of
-// 125,000 bytes, which take a second at 1 Mbit/s.
-type load struct {
-	at       time.Duration // when it is sent
-	patience time.Duration // of its caller; 0: an hour
-	ask, get int
-	want     time.Duration // when its caller has the outcome, counted from the start
-	err      error
+// A timedCall describes one call and its expected result. Sizes are in megabits (125,000 bytes), so
+// one unit takes a second at 1 Mbit/s.
+type timedCall struct {
+	startAt           time.Duration // when to send the request, relative to the start of the test
+	timeout           time.Duration // 0 means one hour
+	reqSize, respSize int
+	doneAt            time.Duration // when the call must return, relative to the start of the test
+	wantErr           error
 }
 
-func second(n int) []byte { return make([]byte, n*mbit/8) }
+// megabits returns a payload of n megabits.
+func megabits(n int) []byte { return make([]byte, n*mbit/8) }
 
-// carry sends the loads from a to b, and returns the requests in the order of their
-// arrival.
-func carry(t *testing.T, network *transport.Network, loads []load) (arrived []int) {
+// runCalls makes the given calls from "a" to "b" and checks their results. It returns the indexes
+// of the calls in the order in which their requests arrived.
+func runCalls(t *testing.T, network *transport.Network, calls []timedCall) (arrived []int) {
 	var mu sync.Mutex // guards arrived
 	b, err := network.Join("b", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		i := int(req.Kind)
 		mu.Lock()
 		defer mu.Unlock()
 		arrived = append(arrived, i)
-		return transport.Frame{Data: [][]byte{second(loads[i].get)}}, nil
+		return transport.Frame{Data: [][]byte{megabits(calls[i].respSize)}}, nil
 	})
 	require.NoError(t, err)
 	a, err := network.Join("a", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
@@ -44,25 +45,25 @@ func carry(t *testing.T, network *transport.Network, loads []load) (arrived []in
 	})
 	require.NoError(t, err)
 	start, done := time.Now(), make(chan struct{})
-	for i, l := range loads {
+	for i, l := range calls {
 		go func() {
 			defer func() { done <- struct{}{} }()
-			time.Sleep(l.at + time.Duration(i)) // in order
-			if l.patience == 0 {
-				l.patience = time.Hour
+			time.Sleep(l.startAt + time.Duration(i)) // the extra nanoseconds make simultaneous calls start in index order
+			if l.timeout == 0 {
+				l.timeout = time.Hour
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), l.patience)
+			ctx, cancel := context.WithTimeout(t.Context(), l.timeout)
 			defer cancel()
-			_, err := a.Call(ctx, "b", transport.Frame{Kind: transport.Kind(i), Head: second(l.ask)})
-			if l.err == nil && err != nil || l.err != nil && err == nil {
-				t.Errorf("load %d: error %v, want %v", i, err, l.err)
+			_, err := a.Call(ctx, "b", transport.Frame{Kind: transport.Kind(i), Head: megabits(l.reqSize)})
+			if l.wantErr == nil && err != nil || l.wantErr != nil && err == nil {
+				t.Errorf("call %d: error %v, want %v", i, err, l.wantErr)
 			}
-			if took := time.Since(start); took.Round(time.Millisecond) != l.want {
-				t.Errorf("load %d has its outcome after %v, want %v", i, took, l.want)
+			if took := time.Since(start); took.Round(time.Millisecond) != l.doneAt {
+				t.Errorf("call %d returned after %v, want %v", i, took, l.doneAt)
 			}
 		}()
 	}
-	for range loads {
+	for range calls {
 		<-done
 	}
 	require.NoError(t, a.Close())
@@ -70,64 +71,64 @@ func carry(t *testing.T, network *transport.Network, loads []load) (arrived []in
 	return arrived
 }
 
-func TestBandwidth(t *testing.T) {
+func TestBandwidthLimitsAndQueuesFrames(t *testing.T) {
 	const s = time.Second
-	there := func(mbits int) func(*transport.Network) {
+	limitRequests := func(mbits int) func(*transport.Network) {
 		return func(n *transport.Network) { n.Bandwidth("a", "b", mbits*mbit) }
 	}
-	back := func(mbits int) func(*transport.Network) {
+	limitResponses := func(mbits int) func(*transport.Network) {
 		return func(n *transport.Network) { n.Bandwidth("b", "a", mbits*mbit) }
 	}
 	for _, tt := range []struct {
 		name  string
 		set   func(*transport.Network)
-		loads []load
+		calls []timedCall
 		order []int
 	}{
-		{"no limit takes no time", there(0), []load{{ask: 100, get: 100}}, []int{0}},
-		{"a negative limit is none", there(-1), []load{{ask: 100, get: 100}}, []int{0}},
-		{"a request takes its bytes' time", there(1), []load{{ask: 3, get: 100, want: 3 * s}}, []int{0}},
-		{"an answer too", back(1), []load{{ask: 100, get: 3, want: 3 * s}}, []int{0}},
-		{"ten times the rate takes a tenth", back(10), []load{{get: 3, want: 300 * time.Millisecond}}, []int{0}},
-		{"a heartbeat waits behind a long request", there(1), []load{{ask: 8, want: 8 * s}, {at: s, want: 8 * s}}, []int{0, 1}},
-		{"and behind a long answer", back(1), []load{{get: 8, want: 8 * s}, {at: s, want: 8 * s}}, []int{0, 1}},
-		{"directions do not wait for one another", there(1), []load{{ask: 8, want: 8 * s}, {at: 8 * s, get: 9, want: 8 * s}}, []int{0, 1}},
-		{"frames go one after the other", there(1), []load{{ask: 2, want: 2 * s}, {ask: 1, want: 3 * s}, {ask: 4, want: 7 * s}}, []int{0, 1, 2}},
-		{"an idle link saves nothing up", there(1), []load{{ask: 1, want: s}, {at: 5 * s, ask: 2, want: 7 * s}}, []int{0, 1}},
-		{"latency follows and keeps no frame waiting", func(n *transport.Network) {
-			there(1)(n)
+		{"unlimited link adds no delay", limitRequests(0), []timedCall{{reqSize: 100, respSize: 100}}, []int{0}},
+		{"negative limit means unlimited", limitRequests(-1), []timedCall{{reqSize: 100, respSize: 100}}, []int{0}},
+		{"request takes time proportional to its size", limitRequests(1), []timedCall{{reqSize: 3, respSize: 100, doneAt: 3 * s}}, []int{0}},
+		{"response takes time proportional to its size", limitResponses(1), []timedCall{{reqSize: 100, respSize: 3, doneAt: 3 * s}}, []int{0}},
+		{"ten times the rate takes a tenth of the time", limitResponses(10), []timedCall{{respSize: 3, doneAt: 300 * time.Millisecond}}, []int{0}},
+		{"a heartbeat waits behind a long request", limitRequests(1), []timedCall{{reqSize: 8, doneAt: 8 * s}, {startAt: s, doneAt: 8 * s}}, []int{0, 1}},
+		{"a heartbeat waits behind a long response", limitResponses(1), []timedCall{{respSize: 8, doneAt: 8 * s}, {startAt: s, doneAt: 8 * s}}, []int{0, 1}},
+		{"directions are independent", limitRequests(1), []timedCall{{reqSize: 8, doneAt: 8 * s}, {startAt: 8 * s, respSize: 9, doneAt: 8 * s}}, []int{0, 1}},
+		{"frames are sent in FIFO order", limitRequests(1), []timedCall{{reqSize: 2, doneAt: 2 * s}, {reqSize: 1, doneAt: 3 * s}, {reqSize: 4, doneAt: 7 * s}}, []int{0, 1, 2}},
+		{"idle time does not accumulate credit", limitRequests(1), []timedCall{{reqSize: 1, doneAt: s}, {startAt: 5 * s, reqSize: 2, doneAt: 7 * s}}, []int{0, 1}},
+		{"latency is added after transmission and blocks no other frame", func(n *transport.Network) {
+			limitRequests(1)(n)
 			n.Delay("a", "b", 10*s)
-		}, []load{{ask: 1, want: 11 * s}, {ask: 1, want: 12 * s}}, []int{0, 1}},
-		{"a caller that gives up frees what is not sent", there(1), []load{
-			{ask: 8, patience: 2 * s, want: 2 * s, err: context.DeadlineExceeded},
-			{ask: 1, want: 3 * s},
+		}, []timedCall{{reqSize: 1, doneAt: 11 * s}, {reqSize: 1, doneAt: 12 * s}}, []int{0, 1}},
+		{"timeout discards the unsent part of the request", limitRequests(1), []timedCall{
+			{reqSize: 8, timeout: 2 * s, doneAt: 2 * s, wantErr: context.DeadlineExceeded},
+			{reqSize: 1, doneAt: 3 * s},
 		}, []int{1}},
-		{"a caller that gives up in the queue leaves it", there(1), []load{
-			{ask: 4, want: 4 * s},
-			{ask: 8, patience: 2 * s, want: 2 * s, err: context.DeadlineExceeded},
-			{ask: 1, want: 5 * s},
+		{"timeout removes a queued request", limitRequests(1), []timedCall{
+			{reqSize: 4, doneAt: 4 * s},
+			{reqSize: 8, timeout: 2 * s, doneAt: 2 * s, wantErr: context.DeadlineExceeded},
+			{reqSize: 1, doneAt: 5 * s},
 		}, []int{0, 2}},
-		{"a caller that gives up frees the rest of its answer", back(1), []load{
-			{get: 8, patience: 2 * s, want: 2 * s, err: context.DeadlineExceeded},
-			{get: 1, want: 3 * s},
+		{"timeout discards the unsent part of the response", limitResponses(1), []timedCall{
+			{respSize: 8, timeout: 2 * s, doneAt: 2 * s, wantErr: context.DeadlineExceeded},
+			{respSize: 1, doneAt: 3 * s},
 		}, []int{0, 1}},
-		{"what is lost takes no bandwidth", func(n *transport.Network) {
-			there(1)(n)
+		{"dropped frame uses no bandwidth", func(n *transport.Network) {
+			limitRequests(1)(n)
 			n.Lose(func(_, _ transport.Addr, f transport.Frame) bool { return f.Kind == 0 && len(f.Head) > 0 })
-		}, []load{{ask: 8, patience: 9 * s, want: 9 * s, err: context.DeadlineExceeded}, {ask: 1, want: s}}, []int{1}},
+		}, []timedCall{{reqSize: 8, timeout: 9 * s, doneAt: 9 * s, wantErr: context.DeadlineExceeded}, {reqSize: 1, doneAt: s}}, []int{1}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := transport.NewNetwork()
 				tt.set(network)
-				require.Equal(t, tt.order, carry(t, network, tt.loads))
+				require.Equal(t, tt.order, runCalls(t, network, tt.calls))
 			})
 		})
 	}
 }
 
-// The limit of a link changes while a frame is on it and another waits.
-func TestBandwidthChanges(t *testing.T) {
+// The limit changes while one frame is being transmitted and another is queued.
+func TestBandwidthChangeAppliesToFramesInFlight(t *testing.T) {
 	const s = time.Second
 	for _, tt := range []struct {
 		name          string
@@ -152,44 +153,44 @@ func TestBandwidthChanges(t *testing.T) {
 					time.Sleep(2 * s)
 					tt.change(network)
 				}()
-				carry(t, network, []load{{ask: 8, want: tt.first}, {ask: 2, want: tt.second}})
+				runCalls(t, network, []timedCall{{reqSize: 8, doneAt: tt.first}, {reqSize: 2, doneAt: tt.second}})
 			})
 		})
 	}
 }
 
-// The rest of a frame is not sent if the link breaks or the other node goes: the caller
-// hears of it at once, and the next frame follows.
-func TestBandwidthOfABrokenLink(t *testing.T) {
+// If the link breaks or the called node detaches during a transmission, the call fails immediately
+// and the link is free for the next frame.
+func TestBandwidthIsFreedWhenCallIsAborted(t *testing.T) {
 	for _, limited := range []transport.Addr{"a", "b"} {
-		for name, end := range map[string]func(*pair){
-			"break":  func(p *pair) { p.network.Break("a", "b") },
-			"detach": func(p *pair) { p.network.Detach("b") },
+		for name, end := range map[string]func(*nodePair){
+			"break":  func(p *nodePair) { p.network.Break("a", "b") },
+			"detach": func(p *nodePair) { p.network.Detach("b") },
 		} {
 			t.Run(fmt.Sprintf("%s while %s sends", name, limited), func(t *testing.T) {
-				inPair(t, func(p *pair) {
+				withNodePair(t, func(p *nodePair) {
 					other := transport.Addr("a")
 					if limited == "a" {
 						other = "b"
 					}
-					p.network.Bandwidth(limited, other, 8) // the 5 bytes of hello take 5 s
-					r := p.call(p.a, "b", quick)
+					p.network.Bandwidth(limited, other, 8) // the 5 bytes of "hello" take 5 s
+					r := p.startCall(p.a, "b", kindEcho)
 					time.Sleep(time.Second)
 					end(p)
 					p.wantError(r, transport.ErrBroken, time.Second)
 					if name == "detach" {
-						p.wantError(p.call(p.a, "b", quick), transport.ErrRefused, 0)
+						p.wantError(p.startCall(p.a, "b", kindEcho), transport.ErrRefused, 0)
 						p.b = p.join("b")
 					}
-					p.wantAnswer(p.call(p.a, "b", quick), 5*time.Second)
+					p.wantResponse(p.startCall(p.a, "b", kindEcho), 5*time.Second)
 				})
 			})
 		}
 	}
 	t.Run("the caller closes", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Bandwidth("a", "b", 8)
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			time.Sleep(time.Second)
 			require.NoError(t, p.a.Close())
 			p.wantError(r, transport.ErrClosed, time.Second)
@@ -198,9 +199,9 @@ func TestBandwidthOfABrokenLink(t *testing.T) {
 	})
 }
 
-// On a real clock timers fire late. The frames behind must not pay for it.
-func TestBandwidthOnARealClock(t *testing.T) {
-	const frames, size = 500, 1000 // 8 Mbit/s: 1 ms each
+// Real timers fire late. That lateness must not accumulate over the queued frames.
+func TestBandwidthLimitHoldsWithRealClock(t *testing.T) {
+	const frames, size = 500, 1000 // each frame takes 1 ms at 8 Mbit/s
 	network := transport.NewNetwork()
 	network.Bandwidth("", "b", 8*mbit)
 	b, err := network.Join("b", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
+// benchPair creates a network with an echo node at "b", and returns a second node to call it from.
 func benchPair(tb testing.TB) transport.Node {
 	network := transport.NewNetwork()
 	b, err := network.Join("b", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
@@ -28,9 +29,9 @@ func benchPair(tb testing.TB) transport.Node {
 
 func BenchmarkNetworkCall(b *testing.B) {
 	req := transport.Frame{Kind: 1, Head: make([]byte, 100), Data: [][]byte{make([]byte, 4096)}}
-	ended, cancel := context.WithCancel(context.Background())
+	cancelable, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	for name, ctx := range map[string]context.Context{"background": context.Background(), "cancellable": ended} {
+	for name, ctx := range map[string]context.Context{"background": context.Background(), "cancellable": cancelable} {
 		b.Run(name, func(b *testing.B) {
 			a := benchPair(b)
 			b.ReportAllocs()
@@ -55,9 +56,9 @@ func BenchmarkNetworkCall(b *testing.B) {
 	}
 }
 
-// Calls are on the way of every batch between brokers of one process, so that an
-// allocation more should be meant.
-func TestCallAllocatesLittle(t *testing.T) {
+// Every batch exchanged between brokers in one process goes through Call, so any additional
+// allocation should be deliberate.
+func TestCallAllocations(t *testing.T) {
 	a := benchPair(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

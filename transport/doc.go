@@ -1,53 +1,59 @@
-// Package transport connects brokers and clients that call one another by address.
+// Package transport defines the request-response interface through which brokers and clients call
+// each other, and implements it within one process.
 //
-// A [Transport] makes nodes. A [Node] sends requests to addresses. Its [Handler] answers the
-// requests that arrive at its own address.
+// A [Transport] creates nodes. A [Node] sends requests to other nodes by address, and its [Handler]
+// serves the requests that arrive at its own address.
 //
-// Requests and answers are frames. A [Frame] has a kind, an encoded message, and bulk bytes
-// beside it. Within one process the bulk bytes are never copied. A transport looks into none of
-// them. It knows addresses, and does not know which broker has which address.
+// Requests and responses are frames. A [Frame] consists of a kind, an encoded message, and bulk
+// data such as record batches, which is never copied within a process. A transport treats all three
+// as opaque. It also knows nothing about brokers: mapping a broker ID to an address is the caller's
+// job.
 //
-// [Network] connects the nodes of one process. A call is a function call there, without a
-// socket, encoding or a change of goroutine. Tests can cut, slow down, narrow and pause its
-// links, and can detach its nodes as a crash would.
+// [Network] is the in-process implementation. It runs the handler on the caller's goroutine, with
+// no socket and no serialization. Tests can use it to inject faults: it can cut, delay, throttle
+// and pause links, and detach a node as if its process had crashed. To connect separate processes,
+// use [github.com/samsalog/samsa/transport/tcp].
 //
-// # What a caller may rely on
+// # Guarantees
 //
-//   - Each answer belongs to its request, and arrives at most once.
-//   - A request is handled at most once for each [Node.Call].
-//   - The error says what is known about the request. If it matches [ErrRefused], the request
-//     was not handled. If it is a [*RemoteError], the request was handled. After any other
-//     error the request may have been handled.
-//   - The handler's context ends when the caller's context ends, when the link breaks, and when
-//     either node closes.
-//   - After [Node.Close] has returned, no handler of that node runs.
+//   - A response is delivered only to the call that sent its request, and at most once.
+//   - Each [Node.Call] causes the request to be handled at most once.
+//   - The error says whether the request was handled. If it matches [ErrRefused], the request was
+//     not handled. If it is a [*RemoteError], the request was handled. After any other error the
+//     outcome is unknown.
+//   - The handler's context is canceled when the caller's context is done, when the link breaks, or
+//     when either node closes.
+//   - After [Node.Close] has returned, none of that node's handlers is running.
 //
-// # What a transport does not promise
+// # Limitations
 //
-// Calls overlap and have no order. A caller that needs an order numbers its requests.
+// Calls run concurrently and are not ordered. A caller that needs ordering must put sequence
+// numbers in its requests.
 //
-// A transport never sends a request again. A caller that repeats a request must expect that the
-// first one was handled too.
+// A transport never retries. A caller that retries must allow for the first attempt having been
+// handled too.
 //
-// A transport does not detect a silent peer. Limit each call with its context.
+// A transport need not detect an unresponsive peer, so give every call a context with a deadline.
 //
-// # For authors of a transport
+// # Implementing a transport
 //
-//   - A message may be large: just under 72 MiB of Data, beside Head. A fetch
-//     gathers 8 MiB, and its last batch may have 64 MiB.
-//   - The address of a node is the one that others call. Where a node listens may
-//     differ from it, as in a container.
-//   - A handler's from is what the caller claims to be. If the transport verifies
-//     its callers, it puts a [Peer] into the handler's context.
-//   - A transport does not recover the panic of a handler. [Network] passes it to
-//     the caller. Over a socket it ends the process.
-//   - Nil and empty slices do not differ. The receiver may get either.
-//   - If a caller gives up, its transport sends a message that says so. The cause of
-//     the handler's context is then context.Canceled. If the connection breaks, the
-//     cause is [ErrBroken].
-//   - Join refuses an address without a handler, and a handler without an address.
-//   - A transport that tells a closed node from a busy one implements [GoneReporter].
+//   - Frames can be large: just under 72 MiB of Data, in addition to Head. A fetch response
+//     collects up to 8 MiB, and its last batch can add another 64 MiB.
+//   - A node's address is the one that other nodes call. The node may listen on a different one,
+//     for example in a container.
+//   - The from argument of a handler is the address that the caller claims. A transport that
+//     authenticates callers also attaches a [Peer] to the handler's context, with [WithPeer].
+//   - A transport does not recover from a panic in a handler. With [Network] the panic propagates
+//     to the caller; with a socket transport it terminates the process.
+//   - Nil and empty slices are equivalent, and the receiver may get either.
+//   - When a caller abandons a call, the transport must notify the other node, which cancels the
+//     handler's context with the cause [context.Canceled]. When the connection breaks, the cause is
+//     [ErrBroken].
+//   - Join must reject an address without a handler, and a handler without an address.
+//   - If the transport can distinguish a closed node from a busy one, its nodes should implement
+//     [GoneReporter].
 //
-// Package wire encodes messages. Package transporttest has the tests that every Transport must
-// pass.
+// Every implementation must pass the conformance suite in
+// [github.com/samsalog/samsa/transport/transporttest]. The messages inside frames are encoded with
+// package wire.
 package transport

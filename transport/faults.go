@@ -2,142 +2,145 @@ package transport
 
 import "time"
 
-// faults is what is wrong with a network. Like its layout it is never changed.
-type faults struct {
-	links  map[link]rule
-	paused map[Addr]bool
-	lose   func(from, to Addr, f Frame) bool // nil: nothing is lost at random
+// A faultSet holds the faults injected into a network. Like networkState, it is immutable once
+// published. A nil *faultSet is valid and means that there are no faults.
+type faultSet struct {
+	links      map[link]linkFaults
+	paused     map[Addr]bool
+	dropFilter func(from, to Addr, f Frame) bool // set by Network.Lose; may be nil
 }
 
+// A link is one direction of the connection between two addresses.
 type link struct{ from, to Addr }
 
-type rule struct {
+// linkFaults holds the faults of one link. The zero value is a healthy link.
+type linkFaults struct {
 	cut   bool
 	delay time.Duration
-	rate  int  // bits per second; 0: no limit
-	line  line // nil without a limit
+	rate  int       // bits per second; 0 means unlimited
+	queue sendQueue // nil if the rate is unlimited
 }
 
-// with returns a copy of f, which may be nil, that edit has altered, or nil if no
-// fault is left.
-func (f *faults) with(edit func(*faults)) *faults {
-	next := new(faults)
+// with returns a copy of f modified by edit, or nil if the copy contains no faults.
+func (f *faultSet) with(edit func(*faultSet)) *faultSet {
+	next := new(faultSet)
 	if f != nil {
 		*next = *f
 	}
-	next.links, next.paused = cloned(next.links), cloned(next.paused)
+	next.links, next.paused = cloneMap(next.links), cloneMap(next.paused)
 	edit(next)
-	if len(next.links) == 0 && len(next.paused) == 0 && next.lose == nil {
+	if len(next.links) == 0 && len(next.paused) == 0 && next.dropFilter == nil {
 		return nil
 	}
 	return next
 }
 
-func (f *faults) rule(from, to Addr) rule {
+func (f *faultSet) forLink(from, to Addr) linkFaults {
 	if f == nil {
-		return rule{}
+		return linkFaults{}
 	}
 	return f.links[link{from, to}]
 }
 
-// loses says whether what is sent now is lost on its way.
-func (f *faults) loses(from, to Addr, frame Frame) bool {
-	return f != nil && (f.rule(from, to).cut || f.lose != nil && f.lose(from, to, frame))
+// drops reports whether a frame sent over the link at this moment is lost.
+func (f *faultSet) drops(from, to Addr, frame Frame) bool {
+	return f != nil && (f.forLink(from, to).cut || f.dropFilter != nil && f.dropFilter(from, to, frame))
 }
 
-func (f *faults) pauses(from, to Addr) bool {
+func (f *faultSet) isPaused(from, to Addr) bool {
 	return f != nil && (f.paused[from] || f.paused[to])
 }
 
-// Detach disconnects the node at addr, as the death of its process would. Calls to the node
-// that are under way return [ErrBroken], and later ones [ErrRefused]. The node's own calls
-// return [ErrClosed]. Another node can take the address at once.
+// Detach disconnects the node at addr as if its process had crashed. Calls to the node that are in
+// flight fail with [ErrBroken], and later ones with [ErrRefused]. The node's own calls fail with
+// [ErrClosed]. Another node can join at the address immediately.
 //
-// Close the detached node all the same, to wait for its running handlers. If no node has the
-// address, Detach has no effect.
+// Detach does not wait for running handlers, so the node should still be closed. If no node has the
+// address, Detach does nothing.
 func (n *Network) Detach(addr Addr) {
-	if m := n.now.Load().nodes[addr]; m != nil {
-		m.shut() // first: a paused node must not send once more
-		n.leave(m)
+	if m := n.state.Load().nodes[addr]; m != nil {
+		m.shutdown() // before remove clears the pause, or a paused node could still send
+		n.remove(m)
 	}
 }
 
-// Break breaks the calls that are under way between a and b, in both directions, as a reset
-// connection would. Later calls are not affected.
+// Break fails the calls in flight between a and b, in both directions, with [ErrBroken], as a
+// connection reset would. Later calls are not affected.
 func (n *Network) Break(a, b Addr) {
-	nodes := n.now.Load().nodes
+	nodes := n.state.Load().nodes
 	for _, m := range []*node{nodes[a], nodes[b]} {
 		if m == nil {
 			continue
 		}
-		for _, c := range m.underWay() {
-			if (c.own.addr == a && c.to == b) || (c.own.addr == b && c.to == a) {
+		for _, c := range m.callsInFlight() {
+			if (c.source.addr == a && c.to == b) || (c.source.addr == b && c.to == a) {
 				c.cancel(ErrBroken)
 			}
 		}
 	}
 }
 
-// Cut silently drops everything that is sent from one address to another: requests, answers,
-// refusals, and the news that a node has closed. Cut works in one direction. To separate two
-// nodes, cut both.
+// Cut silently drops all traffic from one address to another: requests, responses, refusals, and
+// notice that a node has closed. It affects one direction only, so call it twice to partition two
+// nodes from each other.
 //
-// A call that has lost its request or its answer waits until ctx ends, even after
-// [Network.Heal]. If only the request was lost, the call also ends when the other node closes.
+// A call whose request or response was dropped blocks until its context is done, even after
+// [Network.Heal]. If only the request was dropped, the call also fails when the called node closes.
 //
-// If a caller gives up, the handler's context ends even over a cut link, because the handler
-// runs on the caller's goroutine.
+// A caller's cancellation reaches the handler even across a cut link, because the handler runs on
+// the caller's goroutine.
 func (n *Network) Cut(from, to Addr) {
-	n.setRule(from, to, func(r *rule) { r.cut = true })
+	n.updateLink(from, to, func(r *linkFaults) { r.cut = true })
 }
 
-// Delay makes everything that is sent from one address to another take d longer. Zero ends the
-// delay. Frames that are already on their way stay delayed.
+// Delay adds a latency of d to all traffic from one address to another. A d of zero removes the
+// latency. Frames already in transit keep their original delay.
 func (n *Network) Delay(from, to Addr, d time.Duration) {
-	n.setRule(from, to, func(r *rule) { r.delay = max(d, 0) })
+	n.updateLink(from, to, func(r *linkFaults) { r.delay = max(d, 0) })
 }
 
-func (n *Network) setRule(from, to Addr, edit func(*rule)) {
-	n.setFaults(func(f *faults) {
-		at := link{from, to}
-		r := f.links[at]
-		if edit(&r); r == (rule{}) {
-			delete(f.links, at)
+func (n *Network) updateLink(from, to Addr, edit func(*linkFaults)) {
+	n.updateFaults(func(f *faultSet) {
+		key := link{from, to}
+		r := f.links[key]
+		if edit(&r); r == (linkFaults{}) {
+			delete(f.links, key)
 		} else {
-			f.links[at] = r
+			f.links[key] = r
 		}
 	})
 }
 
-// Pause stops everything that is sent to and from addr, like a suspended process or a long
-// garbage collection. Nothing is lost, and running handlers go on. The pause lasts until
-// [Network.Resume], or until the node there is closed or detached.
+// Pause holds back all traffic to and from addr, as if its process were suspended or in a long
+// garbage collection. No frames are lost, and handlers that have started keep running. The pause
+// lasts until [Network.Resume] is called, or the node at addr is closed or detached.
 func (n *Network) Pause(addr Addr) {
-	n.setFaults(func(f *faults) { f.paused[addr] = true })
+	n.updateFaults(func(f *faultSet) { f.paused[addr] = true })
 }
 
-// Resume ends a pause, and delivers what the pause has stopped.
+// Resume ends a [Network.Pause] and delivers the frames that it held back.
 func (n *Network) Resume(addr Addr) {
-	n.setFaults(func(f *faults) { delete(f.paused, addr) })
+	n.updateFaults(func(f *faultSet) { delete(f.paused, addr) })
 }
 
-// Lose calls lost for each request and each answer when it is sent. If lost returns true, the
-// frame is dropped, as with [Network.Cut]. For an error in place of an answer, lost receives
-// the zero Frame.
+// Lose installs a filter that is called for every request and response as it is sent. If lost
+// returns true, the frame is dropped as by [Network.Cut]. When a call returns an error instead of a
+// response, lost receives the zero Frame.
 //
-// Calls of lost overlap, and lost must return at once. Nil ends the losses.
+// The filter is called concurrently and must not block. Passing nil removes it.
 func (n *Network) Lose(lost func(from, to Addr, f Frame) bool) {
-	n.setFaults(func(f *faults) { f.lose = lost })
+	n.updateFaults(func(f *faultSet) { f.dropFilter = lost })
 }
 
-// Heal ends all cuts, delays, bandwidth limits and losses. Pauses stay.
+// Heal removes all cuts, delays and bandwidth limits, and the filter set by [Network.Lose]. It does
+// not end pauses.
 func (n *Network) Heal() {
-	n.setFaults(func(f *faults) {
+	n.updateFaults(func(f *faultSet) {
 		clear(f.links)
-		f.lose = nil
+		f.dropFilter = nil
 	})
 }
 
-func (n *Network) setFaults(edit func(*faults)) {
-	n.change(func(l *layout) { l.faults = l.faults.with(edit) })
+func (n *Network) updateFaults(edit func(*faultSet)) {
+	n.update(func(s *networkState) { s.faults = s.faults.with(edit) })
 }

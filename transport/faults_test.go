@@ -14,26 +14,28 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A pair is two nodes of a network in a bubble: a calls b. A request of kind 2 is
-// parked until its context ends; others are answered with their head.
-type pair struct {
+// A nodePair is a test fixture with two nodes, "a" and "b", on a network inside a synctest bubble.
+// Both nodes respond by echoing the request's Head: immediately for kindEcho, and once the
+// handler's context is done for kindBlock.
+type nodePair struct {
 	*testing.T
 	network *transport.Network
 	a, b    transport.Node
-	handled atomic.Int32 // requests that have reached a node
+	handled atomic.Int32 // number of requests that have reached either handler
 
 	mu     sync.Mutex // guards causes
-	causes []error    // why parked requests ended
+	causes []error    // context causes seen by the handlers of kindBlock requests
 }
 
 const (
-	quick transport.Kind = 1
-	park  transport.Kind = 2
+	kindEcho  transport.Kind = 1
+	kindBlock transport.Kind = 2
 )
 
-func inPair(t *testing.T, run func(p *pair)) {
+// withNodePair runs a test against a new nodePair, and closes both nodes afterwards.
+func withNodePair(t *testing.T, run func(p *nodePair)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pair{T: t, network: transport.NewNetwork()}
+		p := &nodePair{T: t, network: transport.NewNetwork()}
 		p.a = p.join("a")
 		p.b = p.join("b")
 		run(p)
@@ -42,15 +44,15 @@ func inPair(t *testing.T, run func(p *pair)) {
 	})
 }
 
-func (p *pair) join(addr transport.Addr) transport.Node {
+func (p *nodePair) join(addr transport.Addr) transport.Node {
 	n, err := p.network.Join(addr, p.handle)
 	require.NoError(p, err)
 	return n
 }
 
-func (p *pair) handle(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+func (p *nodePair) handle(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 	p.handled.Add(1)
-	if req.Kind == park {
+	if req.Kind == kindBlock {
 		<-ctx.Done()
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -59,15 +61,15 @@ func (p *pair) handle(ctx context.Context, _ transport.Addr, req transport.Frame
 	return transport.Frame{Head: req.Head}, nil
 }
 
-// A result is what became of a call, and when.
-type result struct {
-	answer transport.Frame
-	err    error
-	after  time.Duration
-	done   chan struct{}
+// A callResult is the result of a background call. Its other fields are valid once done is closed.
+type callResult struct {
+	resp    transport.Frame
+	err     error
+	elapsed time.Duration
+	done    chan struct{}
 }
 
-func (r *result) isDone() bool {
+func (r *callResult) isDone() bool {
 	synctest.Wait()
 	select {
 	case <-r.done:
@@ -77,117 +79,118 @@ func (r *result) isDone() bool {
 	}
 }
 
-// call calls in the background, with a deadline a minute away.
-func (p *pair) call(n transport.Node, to transport.Addr, kind transport.Kind) *result {
-	r, start := &result{done: make(chan struct{})}, time.Now()
+// startCall starts a call with a one-minute timeout on a new goroutine, and returns when all
+// goroutines in the bubble are blocked.
+func (p *nodePair) startCall(n transport.Node, to transport.Addr, kind transport.Kind) *callResult {
+	r, start := &callResult{done: make(chan struct{})}, time.Now()
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		r.answer, r.err = n.Call(ctx, to, transport.Frame{Kind: kind, Head: []byte("hello")})
-		r.after = time.Since(start)
+		r.resp, r.err = n.Call(ctx, to, transport.Frame{Kind: kind, Head: []byte("hello")})
+		r.elapsed = time.Since(start)
 		close(r.done)
 	}()
 	synctest.Wait()
 	return r
 }
 
-func (p *pair) wantAnswer(r *result, after time.Duration) {
+func (p *nodePair) wantResponse(r *callResult, elapsed time.Duration) {
 	p.Helper()
 	p.waitFor(r)
 	require.NoError(p, r.err)
-	require.Equal(p, "hello", string(r.answer.Head))
-	require.Equal(p, after, r.after)
+	require.Equal(p, "hello", string(r.resp.Head))
+	require.Equal(p, elapsed, r.elapsed)
 }
 
-func (p *pair) wantError(r *result, want error, after time.Duration) {
+func (p *nodePair) wantError(r *callResult, want error, elapsed time.Duration) {
 	p.Helper()
 	p.waitFor(r)
 	require.ErrorIs(p, r.err, want)
-	require.Equal(p, transport.Frame{}, r.answer)
-	require.Equal(p, after, r.after)
+	require.Equal(p, transport.Frame{}, r.resp)
+	require.Equal(p, elapsed, r.elapsed)
 }
 
-func (p *pair) waitFor(r *result) {
+func (p *nodePair) waitFor(r *callResult) {
 	p.Helper()
 	select {
 	case <-r.done:
 	case <-time.After(2 * time.Minute):
-		p.Fatal("the call does not end")
+		p.Fatal("the call did not return")
 	}
 }
 
-func TestCut(t *testing.T) {
-	t.Run("a request is lost, and stays so when the link has healed", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+func TestCutDropsTrafficInOneDirection(t *testing.T) {
+	t.Run("dropped request is not delivered after Heal", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("a", "b")
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Heal()
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
 			require.Zero(t, p.handled.Load())
-			p.wantAnswer(p.call(p.a, "b", quick), 0)
+			p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 		})
 	})
-	t.Run("it is one way: the other direction loses the answer", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("cutting the reverse direction drops the response", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("b", "a")
-			p.wantError(p.call(p.a, "b", quick), context.DeadlineExceeded, time.Minute)
+			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
 			require.EqualValues(t, 1, p.handled.Load())
 		})
 	})
-	t.Run("an answer is lost if the cut comes while the request is handled", func(t *testing.T) {
-		inPair(t, func(p *pair) {
-			entered, leave := make(chan struct{}), make(chan struct{})
+	t.Run("cut during the handler drops the response", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
+			entered, release := make(chan struct{}), make(chan struct{})
 			c, err := p.network.Join("c", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 				close(entered)
-				<-leave
+				<-release
 				return transport.Frame{}, nil
 			})
 			require.NoError(t, err)
-			r := p.call(p.a, "c", quick)
+			r := p.startCall(p.a, "c", kindEcho)
 			<-entered
 			p.network.Cut("c", "a")
-			close(leave)
+			close(release)
 			synctest.Wait()
 			p.network.Heal()
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
 			require.NoError(t, c.Close())
 		})
 	})
-	t.Run("a refusal is lost too", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("refusal is dropped", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("nobody", "a")
-			p.wantError(p.call(p.a, "nobody", quick), context.DeadlineExceeded, time.Minute)
+			p.wantError(p.startCall(p.a, "nobody", kindEcho), context.DeadlineExceeded, time.Minute)
 		})
 	})
-	t.Run("the caller's Close ends the wait", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("closing the caller fails blocked calls", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("a", "b")
-			lost := p.call(p.a, "b", quick)
+			lost := p.startCall(p.a, "b", kindEcho)
 			p.network.Heal()
 			p.network.Cut("b", "a")
-			unanswered := p.call(p.a, "b", quick)
+			unanswered := p.startCall(p.a, "b", kindEcho)
 			require.NoError(t, p.a.Close())
 			p.wantError(lost, transport.ErrClosed, 0)
 			p.wantError(unanswered, transport.ErrClosed, 0)
 		})
 	})
-	t.Run("that the other node has gone is known unless the way back is cut", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("caller notices a closed callee unless the reverse direction is cut", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("a", "b")
-			lost := p.call(p.a, "b", quick)
+			lost := p.startCall(p.a, "b", kindEcho)
 			p.network.Detach("b")
 			p.wantError(lost, transport.ErrBroken, 0)
 
 			b := p.join("b")
 			p.network.Cut("b", "a")
-			isolated := p.call(p.a, "b", quick)
+			isolated := p.startCall(p.a, "b", kindEcho)
 			require.NoError(t, b.Close())
 			p.wantError(isolated, context.DeadlineExceeded, time.Minute)
 		})
 	})
-	t.Run("a handler ends with its node though its caller does not learn of it", func(t *testing.T) {
-		inPair(t, func(p *pair) {
-			r := p.call(p.a, "b", park)
+	t.Run("closing the callee cancels the handler without notifying the caller", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
+			r := p.startCall(p.a, "b", kindBlock)
 			p.network.Cut("b", "a")
 			require.NoError(t, p.b.Close())
 			require.Len(t, p.causes, 1)
@@ -195,91 +198,91 @@ func TestCut(t *testing.T) {
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
 		})
 	})
-	t.Run("other links are as before", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("other links are unaffected", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("a", "b")
-			p.wantAnswer(p.call(p.a, "a", quick), 0)
-			p.wantAnswer(p.call(p.b, "b", quick), 0)
+			p.wantResponse(p.startCall(p.a, "a", kindEcho), 0)
+			p.wantResponse(p.startCall(p.b, "b", kindEcho), 0)
 		})
 	})
 }
 
-func TestDelay(t *testing.T) {
-	t.Run("each way takes its time", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+func TestDelayAddsLatency(t *testing.T) {
+	t.Run("each direction has its own delay", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", 2*time.Second)
 			p.network.Delay("b", "a", 3*time.Second)
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			time.Sleep(2*time.Second - 1)
 			synctest.Wait()
 			require.Zero(t, p.handled.Load())
 			time.Sleep(1)
 			synctest.Wait()
 			require.EqualValues(t, 1, p.handled.Load())
-			p.wantAnswer(r, 5*time.Second)
-			p.wantAnswer(p.call(p.b, "a", quick), 5*time.Second)
-			p.wantError(p.call(p.b, "nobody", quick), transport.ErrRefused, 0)
+			p.wantResponse(r, 5*time.Second)
+			p.wantResponse(p.startCall(p.b, "a", kindEcho), 5*time.Second)
+			p.wantError(p.startCall(p.b, "nobody", kindEcho), transport.ErrRefused, 0)
 			p.network.Delay("a", "b", 0)
-			p.wantAnswer(p.call(p.a, "b", quick), 3*time.Second)
+			p.wantResponse(p.startCall(p.a, "b", kindEcho), 3*time.Second)
 			p.network.Heal()
-			p.wantAnswer(p.call(p.a, "b", quick), 0)
+			p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 		})
 	})
-	t.Run("a deadline passes on the way there and back", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("deadline expires while the request or response is in transit", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", time.Hour)
-			p.wantError(p.call(p.a, "b", quick), context.DeadlineExceeded, time.Minute)
+			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
 			require.Zero(t, p.handled.Load())
 			p.network.Heal()
 			p.network.Delay("b", "a", time.Hour)
-			p.wantError(p.call(p.a, "b", quick), context.DeadlineExceeded, time.Minute)
+			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
 			require.EqualValues(t, 1, p.handled.Load())
 		})
 	})
-	t.Run("what is on its way is lost when the link is cut", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("cut drops a frame in transit", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", time.Second)
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Cut("a", "b")
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
 			require.Zero(t, p.handled.Load())
 		})
 	})
-	t.Run("what was lost when it was sent does not arrive though the link heals before it would", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("frame dropped at send time stays lost if the link heals during the delay", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("a", "b")
 			p.network.Delay("a", "b", time.Second)
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Heal()
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
 			require.Zero(t, p.handled.Load())
 		})
 	})
-	t.Run("a request whose link breaks on its way is not handled", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("request is not handled if the link breaks in transit", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", time.Second)
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Break("a", "b")
 			p.wantError(r, transport.ErrBroken, time.Second)
 			require.Zero(t, p.handled.Load())
 		})
 	})
-	t.Run("a request on its way to a node that goes is refused, or handled by the next", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("request in transit to a closed node is refused, or handled by its successor", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", time.Second)
-			refused := p.call(p.a, "b", quick)
+			refused := p.startCall(p.a, "b", kindEcho)
 			require.NoError(t, p.b.Close())
 			p.wantError(refused, transport.ErrRefused, time.Second)
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			p.b = p.join("b")
-			p.wantAnswer(r, time.Second)
+			p.wantResponse(r, time.Second)
 		})
 	})
-	t.Run("an answer on its way is lost with the node that sent it", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("notice of a broken link is delayed like a response", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("b", "a", time.Second)
 			p.network.Delay("a", "b", time.Nanosecond)
-			r := p.call(p.a, "b", park)
+			r := p.startCall(p.a, "b", kindBlock)
 			time.Sleep(1)
 			p.network.Break("a", "b")
 			p.wantError(r, transport.ErrBroken, time.Second+1)
@@ -287,25 +290,25 @@ func TestDelay(t *testing.T) {
 	})
 }
 
-func TestPause(t *testing.T) {
+func TestPauseHoldsTrafficUntilResume(t *testing.T) {
 	t.Run("requests wait at either end, and none is lost", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Pause("b")
-			in, out := p.call(p.a, "b", quick), p.call(p.b, "a", quick)
-			p.network.Heal() // is not Resume
+			in, out := p.startCall(p.a, "b", kindEcho), p.startCall(p.b, "a", kindEcho)
+			p.network.Heal() // Heal does not end a pause
 			time.Sleep(10 * time.Second)
 			synctest.Wait()
 			require.Zero(t, p.handled.Load())
 			p.network.Resume("b")
-			p.wantAnswer(in, 10*time.Second)
-			p.wantAnswer(out, 10*time.Second)
+			p.wantResponse(in, 10*time.Second)
+			p.wantResponse(out, 10*time.Second)
 		})
 	})
-	t.Run("an answer waits for its sender and for its receiver", func(t *testing.T) {
+	t.Run("response is held while either end is paused", func(t *testing.T) {
 		for _, paused := range []transport.Addr{"a", "b"} {
-			inPair(t, func(p *pair) {
+			withNodePair(t, func(p *nodePair) {
 				p.network.Delay("a", "b", time.Second)
-				r := p.call(p.a, "b", quick)
+				r := p.startCall(p.a, "b", kindEcho)
 				time.Sleep(time.Second - 1)
 				p.network.Delay("b", "a", time.Second)
 				time.Sleep(1)
@@ -315,62 +318,62 @@ func TestPause(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				require.False(t, r.isDone())
 				p.network.Resume(paused)
-				p.wantAnswer(r, 11*time.Second)
+				p.wantResponse(r, 11*time.Second)
 			})
 		}
 	})
-	t.Run("what waits is sent when the pause ends, over the link as it is then", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("held frame is subject to the faults in effect at Resume", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Pause("a")
 			p.network.Cut("a", "b")
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			time.Sleep(10 * time.Second)
 			p.network.Heal()
 			p.network.Delay("a", "b", time.Second)
 			p.network.Resume("a")
-			p.wantAnswer(r, 11*time.Second)
+			p.wantResponse(r, 11*time.Second)
 		})
 	})
-	t.Run("ctx and Close end the wait", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("deadline and Close fail a held call", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Pause("b")
-			p.wantError(p.call(p.a, "b", quick), context.DeadlineExceeded, time.Minute)
-			closed := p.call(p.a, "b", quick)
+			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
+			closed := p.startCall(p.a, "b", kindEcho)
 			require.NoError(t, p.a.Close())
 			p.wantError(closed, transport.ErrClosed, 0)
 		})
 	})
-	t.Run("it ends with the node", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("Detach ends the pause", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Pause("b")
-			in, out := p.call(p.a, "b", quick), p.call(p.b, "a", quick)
+			in, out := p.startCall(p.a, "b", kindEcho), p.startCall(p.b, "a", kindEcho)
 			p.network.Detach("b")
 			p.wantError(in, transport.ErrRefused, 0)
 			p.wantError(out, transport.ErrClosed, 0)
-			again := p.join("b")
-			p.wantAnswer(p.call(p.a, "b", quick), 0)
-			require.NoError(t, again.Close())
+			successor := p.join("b")
+			p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
+			require.NoError(t, successor.Close())
 		})
 	})
-	t.Run("a node that was replaced does not end the pause of the next", func(t *testing.T) {
-		inPair(t, func(p *pair) {
+	t.Run("closing a detached node does not end its successor's pause", func(t *testing.T) {
+		withNodePair(t, func(p *nodePair) {
 			p.network.Detach("b")
-			again := p.join("b")
+			successor := p.join("b")
 			p.network.Pause("b")
 			require.NoError(t, p.b.Close())
-			r := p.call(p.a, "b", quick)
+			r := p.startCall(p.a, "b", kindEcho)
 			time.Sleep(time.Second)
 			p.network.Resume("b")
-			p.wantAnswer(r, time.Second)
-			require.NoError(t, again.Close())
+			p.wantResponse(r, time.Second)
+			require.NoError(t, successor.Close())
 		})
 	})
 }
 
-func TestDetach(t *testing.T) {
-	inPair(t, func(p *pair) {
+func TestDetachFailsCallsAndFreesAddress(t *testing.T) {
+	withNodePair(t, func(p *nodePair) {
 		p.network.Detach("nobody")
-		in, out := p.call(p.a, "b", park), p.call(p.b, "a", park)
+		in, out := p.startCall(p.a, "b", kindBlock), p.startCall(p.b, "a", kindBlock)
 		p.network.Detach("b")
 		p.wantError(in, transport.ErrBroken, 0)
 		p.wantError(out, transport.ErrClosed, 0)
@@ -378,26 +381,26 @@ func TestDetach(t *testing.T) {
 		for _, want := range []error{transport.ErrClosed, transport.ErrBroken} { // in either order
 			require.True(t, errors.Is(p.causes[0], want) || errors.Is(p.causes[1], want), "causes %v", p.causes)
 		}
-		p.wantError(p.call(p.a, "b", quick), transport.ErrRefused, 0)
-		p.wantError(p.call(p.b, "a", quick), transport.ErrClosed, 0)
+		p.wantError(p.startCall(p.a, "b", kindEcho), transport.ErrRefused, 0)
+		p.wantError(p.startCall(p.b, "a", kindEcho), transport.ErrClosed, 0)
 
-		again := p.join("b")
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
-		p.wantError(p.call(p.b, "a", quick), transport.ErrClosed, 0)
-		require.NoError(t, p.b.Close()) // the old one does not take the address along
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
-		require.NoError(t, again.Close())
+		successor := p.join("b")
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
+		p.wantError(p.startCall(p.b, "a", kindEcho), transport.ErrClosed, 0)
+		require.NoError(t, p.b.Close()) // closing the detached node must not release its successor's address
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
+		require.NoError(t, successor.Close())
 	})
 }
 
-func TestDetachedNodeAwaitsItsHandlersInClose(t *testing.T) {
+func TestCloseAfterDetachWaitsForHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		var left atomic.Bool
+		var returned atomic.Bool
 		b, err := network.Join("b", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			<-ctx.Done()
 			time.Sleep(time.Second)
-			left.Store(true)
+			returned.Store(true)
 			return req, nil
 		})
 		require.NoError(t, err)
@@ -405,29 +408,29 @@ func TestDetachedNodeAwaitsItsHandlersInClose(t *testing.T) {
 		require.NoError(t, err)
 		result := make(chan error, 1)
 		go func() {
-			_, err := a.Call(t.Context(), "b", transport.Frame{Kind: park})
+			_, err := a.Call(t.Context(), "b", transport.Frame{Kind: kindBlock})
 			result <- err
 		}()
 		synctest.Wait()
 		network.Detach("b")
-		require.False(t, left.Load())
+		require.False(t, returned.Load())
 		require.NoError(t, b.Close())
-		require.True(t, left.Load())
-		require.ErrorIs(t, <-result, transport.ErrBroken, "though the handler has answered at last")
+		require.True(t, returned.Load())
+		require.ErrorIs(t, <-result, transport.ErrBroken, "the call must fail even though the handler returned a response")
 	})
 }
 
-func TestBreak(t *testing.T) {
-	inPair(t, func(p *pair) {
-		there, back, self := p.call(p.a, "b", park), p.call(p.b, "a", park), p.call(p.a, "a", park)
+func TestBreakFailsOnlyCallsInFlight(t *testing.T) {
+	withNodePair(t, func(p *nodePair) {
+		aToB, bToA, self := p.startCall(p.a, "b", kindBlock), p.startCall(p.b, "a", kindBlock), p.startCall(p.a, "a", kindBlock)
 		p.network.Cut("a", "b")
-		lost := p.call(p.a, "b", quick)
+		lost := p.startCall(p.a, "b", kindEcho)
 		p.network.Heal()
 		p.network.Break("b", "a")
-		p.wantError(there, transport.ErrBroken, 0)
-		p.wantError(back, transport.ErrBroken, 0)
+		p.wantError(aToB, transport.ErrBroken, 0)
+		p.wantError(bToA, transport.ErrBroken, 0)
 		p.wantError(lost, transport.ErrBroken, 0)
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 		require.False(t, self.isDone())
 		p.network.Break("a", "a")
 		p.wantError(self, transport.ErrBroken, 0)
@@ -435,31 +438,31 @@ func TestBreak(t *testing.T) {
 	})
 }
 
-func TestLose(t *testing.T) {
-	inPair(t, func(p *pair) {
+func TestLoseDropsMatchingFrames(t *testing.T) {
+	withNodePair(t, func(p *nodePair) {
 		p.network.Lose(func(from, to transport.Addr, f transport.Frame) bool {
-			return from == "a" && to == "b" && f.Kind == park
+			return from == "a" && to == "b" && f.Kind == kindBlock
 		})
-		p.wantError(p.call(p.a, "b", park), context.DeadlineExceeded, time.Minute)
+		p.wantError(p.startCall(p.a, "b", kindBlock), context.DeadlineExceeded, time.Minute)
 		require.Zero(t, p.handled.Load())
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 
 		p.network.Lose(func(from, _ transport.Addr, _ transport.Frame) bool { return from == "b" })
-		p.wantError(p.call(p.a, "b", quick), context.DeadlineExceeded, time.Minute)
+		p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
 		require.EqualValues(t, 2, p.handled.Load())
 		p.network.Lose(nil)
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 
 		p.network.Lose(func(transport.Addr, transport.Addr, transport.Frame) bool { return true })
 		p.network.Heal()
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 	})
 }
 
-// Faults come and go while calls are made: each call ends in a way that is allowed,
-// and when all is well again, so is every call.
-func TestFaultsOverlapCalls(t *testing.T) {
-	inPair(t, func(p *pair) {
+// Faults are set and cleared concurrently with calls. Each call must succeed or fail with a
+// permitted error, and calls must succeed again once the faults are cleared.
+func TestFaultsChangeConcurrentlyWithCalls(t *testing.T) {
+	withNodePair(t, func(p *nodePair) {
 		stop := make(chan struct{})
 		var calls sync.WaitGroup
 		for range 4 {
@@ -471,7 +474,7 @@ func TestFaultsOverlapCalls(t *testing.T) {
 					default:
 					}
 					ctx, cancel := context.WithTimeout(p.Context(), 10*time.Millisecond)
-					_, err := p.a.Call(ctx, "b", transport.Frame{Kind: quick})
+					_, err := p.a.Call(ctx, "b", transport.Frame{Kind: kindEcho})
 					cancel()
 					if err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, transport.ErrBroken) {
 						t.Errorf("error = %v, want none, a deadline or ErrBroken", err)
@@ -504,13 +507,12 @@ func TestFaultsOverlapCalls(t *testing.T) {
 		calls.Wait()
 		p.network.Resume("b")
 		p.network.Heal()
-		p.wantAnswer(p.call(p.a, "b", quick), 0)
+		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 	})
 }
 
-// A handler that panics does so on its caller's goroutine, and is no reason for
-// Close to wait for ever.
-func TestPanicOfAHandler(t *testing.T) {
+// A handler's panic propagates to the caller, and must not leave Close waiting for the handler.
+func TestHandlerPanicPropagatesToCaller(t *testing.T) {
 	network := transport.NewNetwork()
 	b, err := network.Join("b", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 		panic("ouch")
@@ -518,7 +520,7 @@ func TestPanicOfAHandler(t *testing.T) {
 	require.NoError(t, err)
 	a, err := network.Join("", nil)
 	require.NoError(t, err)
-	require.PanicsWithValue(t, "ouch", func() { _, _ = a.Call(t.Context(), "b", transport.Frame{Kind: quick}) })
+	require.PanicsWithValue(t, "ouch", func() { _, _ = a.Call(t.Context(), "b", transport.Frame{Kind: kindEcho}) })
 	require.NoError(t, a.Close())
 	require.NoError(t, b.Close())
 }

@@ -7,43 +7,45 @@ import (
 	"sync/atomic"
 )
 
-// A Network connects the nodes of one process. Make it with [NewNetwork]. It needs no closing,
-// and holds nothing once its nodes are closed.
+// A Network is a [Transport] that connects nodes within one process. Create one with [NewNetwork].
+// It does not need to be closed, and holds no resources once its nodes are closed.
 //
-// A call runs the handler on the caller's goroutine. So a call always lasts as long as its
-// handler, even if ctx ends or the link breaks. Handlers must therefore return soon after their
-// context has ended, as [Handler] demands.
+// A call runs the handler on the caller's goroutine, so it never returns before the handler does,
+// even if its context is done or the link breaks. Handlers must therefore return promptly once
+// their context is done, as [Handler] requires.
 //
-// A handler may call other nodes, and its own. It must not close its own node, nor wait for a
-// goroutine that does, because Close waits for the handler.
+// A handler may call any node, including its own. It must not close its own node or wait for a
+// goroutine that does, because Close waits for the handler and would deadlock.
 //
-// All methods except Join cause faults or end them. They may be called at any time, from any
-// goroutine. A fault belongs to an address. It may be set before a node joins there, and stays
-// when another node takes the address. Only a pause ends with its node. The empty address
-// stands for all nodes that have no address.
+// # Fault injection
+//
+// All methods except Join inject or clear faults, and are safe to call from any goroutine at any
+// time. Faults apply to addresses rather than nodes: a fault can be set before a node joins, and
+// persists when another node takes over the address. The exception is a pause, which ends when its
+// node closes. The empty address stands for all client-only nodes.
 type Network struct {
-	mu    sync.Mutex // held while now is replaced; guards lines
-	now   atomic.Pointer[layout]
-	lines map[link]line // of links that have had a limit of bandwidth
+	mu     sync.Mutex // serializes updates of state, and guards queues
+	state  atomic.Pointer[networkState]
+	queues map[link]sendQueue // one for each link that has ever had a bandwidth limit
 }
 
-// A layout is what the network looks like at one time. It is never changed, but
-// replaced, so that a call reads it without a lock.
-type layout struct {
+// A networkState is an immutable snapshot of a network's nodes and faults. Updates replace the
+// whole snapshot, so that calls can read it without locking.
+type networkState struct {
 	nodes   map[Addr]*node
-	faults  *faults       // nil: none
-	changed chan struct{} // closed when this layout has been replaced
+	faults  *faultSet     // nil if no fault is set
+	changed chan struct{} // closed when a newer snapshot replaces this one
 }
 
-// NewNetwork returns a network without nodes and without faults.
+// NewNetwork returns a network with no nodes and no faults.
 func NewNetwork() *Network {
 	n := new(Network)
-	n.now.Store(&layout{changed: make(chan struct{})})
+	n.state.Store(&networkState{changed: make(chan struct{})})
 	return n
 }
 
-// Join implements [Transport]. Any text is an address. When a node has been closed or detached,
-// its address is free again.
+// Join implements [Transport]. Any non-empty string is a valid address. An address can be reused
+// once its node has been closed or detached.
 func (n *Network) Join(addr Addr, handler Handler) (Node, error) {
 	switch {
 	case addr == "" && handler != nil:
@@ -51,17 +53,17 @@ func (n *Network) Join(addr Addr, handler Handler) (Node, error) {
 	case addr != "" && handler == nil:
 		return nil, fmt.Errorf("transport: join %q: an address needs a handler", addr)
 	}
-	m := &node{network: n, addr: addr, handler: handler, gone: make(chan struct{}), idle: make(chan struct{})}
+	m := &node{network: n, addr: addr, handler: handler, done: make(chan struct{}), drained: make(chan struct{})}
 	if addr == "" {
 		return m, nil
 	}
 	inUse := false
-	n.change(func(l *layout) {
-		if inUse = l.nodes[addr] != nil; inUse {
+	n.update(func(s *networkState) {
+		if inUse = s.nodes[addr] != nil; inUse {
 			return
 		}
-		l.nodes = cloned(l.nodes)
-		l.nodes[addr] = m
+		s.nodes = cloneMap(s.nodes)
+		s.nodes[addr] = m
 	})
 	if inUse {
 		return nil, fmt.Errorf("%w: %q", ErrInUse, addr)
@@ -69,36 +71,36 @@ func (n *Network) Join(addr Addr, handler Handler) (Node, error) {
 	return m, nil
 }
 
-// leave frees the address of m. A node that is paused can only be closed from
-// outside, as a stopped process can only be killed, so the pause ends with it.
-func (n *Network) leave(m *node) {
+// remove releases the address of m and clears any pause on it. Closing a paused node models killing
+// a suspended process, so the pause must not carry over to the next node.
+func (n *Network) remove(m *node) {
 	if m.addr == "" {
 		return
 	}
-	n.change(func(l *layout) {
-		if l.nodes[m.addr] != m {
+	n.update(func(s *networkState) {
+		if s.nodes[m.addr] != m {
 			return
 		}
-		l.nodes = cloned(l.nodes)
-		delete(l.nodes, m.addr)
-		l.faults = l.faults.with(func(f *faults) { delete(f.paused, m.addr) })
+		s.nodes = cloneMap(s.nodes)
+		delete(s.nodes, m.addr)
+		s.faults = s.faults.with(func(f *faultSet) { delete(f.paused, m.addr) })
 	})
 }
 
-// change replaces the layout by a copy that edit has altered, and wakes the calls
-// that wait for a change. What edit alters it must copy first.
-func (n *Network) change(edit func(*layout)) {
+// update applies edit to a shallow copy of the current state, publishes the copy, and wakes the
+// calls that are waiting for a change. The edit function must clone any map that it modifies.
+func (n *Network) update(edit func(*networkState)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	old := n.now.Load()
-	next := &layout{nodes: old.nodes, faults: old.faults, changed: make(chan struct{})}
+	old := n.state.Load()
+	next := &networkState{nodes: old.nodes, faults: old.faults, changed: make(chan struct{})}
 	edit(next)
-	n.now.Store(next)
+	n.state.Store(next)
 	close(old.changed)
 }
 
-// cloned returns a copy of m that can be written to, also if m is nil.
-func cloned[K comparable, V any](m map[K]V) map[K]V {
+// cloneMap returns a writable copy of m, even if m is nil.
+func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	if m == nil {
 		return make(map[K]V)
 	}

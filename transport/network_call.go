@@ -6,166 +6,170 @@ import (
 	"time"
 )
 
-// A call is one request, from when it is sent until its caller has the outcome.
+// A call is the state of one [Node.Call] on a [Network].
 //
-// What travels is the request one way, and one thing the other: the answer, the
-// refusal, or the news that the link has broken. Each can be lost, and then the
-// call waits for its caller to give up.
+// Each call sends the request in one direction and exactly one result in the other: the response, a
+// refusal, or notice that the link broke. A fault can drop either message, in which case the call
+// blocks until the caller abandons it.
 type call struct {
-	own    *node // of the caller
-	to     Addr
-	caller context.Context
+	source    *node // the calling node
+	to        Addr
+	callerCtx context.Context
 
-	// ctx is the handler's. It ends with caller's, when own has gone, and when the
-	// link has broken or the node at the other end has gone.
+	// ctx is the handler's context. It is canceled when callerCtx is done, when either node closes,
+	// or when the link breaks.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	outAt, inAt int // places in the lists of the two nodes, guarded by their mutexes
+	outIndex, inIndex int // indexes in source.outgoing and the target's incoming, each guarded by that node's mutex
 }
 
+// run delivers req, runs the target's handler and returns the result.
 func (c *call) run(req Frame) (Frame, error) {
-	network := c.own.network
-	if network.now.Load().faults != nil {
-		arrived, err := c.carry(c.own.addr, c.to, req)
+	network := c.source.network
+	if network.state.Load().faults != nil {
+		arrived, err := c.deliver(c.source.addr, c.to, req)
 		if err != nil {
 			return Frame{}, err
 		}
 		if !arrived {
-			return Frame{}, c.requestLost()
+			return Frame{}, c.awaitLostRequest()
 		}
-		if c.ctx.Err() != nil { // broken on the way
-			return c.outcome(Frame{}, nil)
+		if c.ctx.Err() != nil { // the call was aborted while the request was in transit
+			return c.respond(Frame{}, nil)
 		}
 	}
 
-	target := network.now.Load().nodes[c.to]
-	if target == nil || !target.enter(c, 1) {
-		return c.outcome(Frame{}, c.fault(ErrGone))
+	target := network.state.Load().nodes[c.to]
+	if target == nil || !target.addIncoming(c, 1) {
+		return c.respond(Frame{}, c.wrapErr(ErrGone))
 	}
-	answer, err := c.handle(target, req)
+	resp, err := c.handle(target, req)
 	if err == ErrUnknownKind {
-		answer = Frame{}
+		resp = Frame{}
 	} else if err != nil {
-		answer, err = Frame{}, &RemoteError{Text: err.Error()}
+		resp, err = Frame{}, &RemoteError{Text: err.Error()}
 	}
-	return c.outcome(answer, err)
+	return c.respond(resp, err)
 }
 
-// handle runs the handler. A handler that panics or ends its goroutine is no
-// reason for Close to wait for ever.
+// handle runs the target's handler. It unregisters the call in a defer, so that a handler that
+// panics or calls runtime.Goexit does not block Close forever.
 func (c *call) handle(target *node, req Frame) (Frame, error) {
-	defer target.exit(c, 1)
-	return target.handler(c.ctx, c.own.addr, req)
+	defer target.removeIncoming(c, 1)
+	return target.handler(c.ctx, c.source.addr, req)
 }
 
-// outcome brings back what has come of the request: what the caller gets is that,
-// unless something has ended the call meanwhile.
-func (c *call) outcome(answer Frame, err error) (Frame, error) {
-	if c.own.network.now.Load().faults != nil {
-		arrived, ended := c.carry(c.to, c.own.addr, answer)
-		if ended != nil {
-			return Frame{}, ended
+// respond delivers a result to the caller. It returns that result unless a fault drops it or the
+// call has been aborted in the meantime.
+func (c *call) respond(resp Frame, err error) (Frame, error) {
+	if c.source.network.state.Load().faults != nil {
+		arrived, abortErr := c.deliver(c.to, c.source.addr, resp)
+		if abortErr != nil {
+			return Frame{}, abortErr
 		}
 		if !arrived {
-			return Frame{}, c.giveUp()
+			return Frame{}, c.awaitCallerDone()
 		}
 	}
 	if c.ctx.Err() != nil {
-		if ended := c.ended(); ended != nil {
-			return Frame{}, ended
+		if abortErr := c.callerErr(); abortErr != nil {
+			return Frame{}, abortErr
 		}
-		return Frame{}, c.fault(ErrBroken)
+		return Frame{}, c.wrapErr(ErrBroken)
 	}
-	return answer, err
+	return resp, err
 }
 
-// requestLost waits for the end of a call whose request is lost. The call can still learn that
-// the other node has closed.
-func (c *call) requestLost() error {
-	target := c.own.network.now.Load().nodes[c.to]
-	entered := target != nil && target.enter(c, 0)
+// awaitLostRequest blocks until a call whose request was dropped is aborted. It registers the call
+// with the target, so that the caller still notices if the target closes.
+func (c *call) awaitLostRequest() error {
+	target := c.source.network.state.Load().nodes[c.to]
+	entered := target != nil && target.addIncoming(c, 0)
 	<-c.ctx.Done()
 	if entered {
-		target.exit(c, 0) // before the outcome, which may enter there again to cross the link
+		target.removeIncoming(c, 0) // respond may register the call with the target again, in throttle
 	}
-	_, err := c.outcome(Frame{}, nil)
+	_, err := c.respond(Frame{}, nil)
 	return err
 }
 
-// giveUp waits until nothing can come of the call any more.
-func (c *call) giveUp() error {
+// awaitCallerDone blocks until the caller's context is done or the calling node closes, and returns
+// the corresponding error.
+func (c *call) awaitCallerDone() error {
 	select {
-	case <-c.caller.Done():
-	case <-c.own.gone:
+	case <-c.callerCtx.Done():
+	case <-c.source.done:
 	}
-	return c.ended()
+	return c.callerErr()
 }
 
-// ended returns why the caller's side has ended the call, or nil if it has not.
-func (c *call) ended() error {
-	if c.own.isGone() {
-		return c.fault(ErrClosed)
+// callerErr returns an error if the calling node has closed or the caller's context is done.
+func (c *call) callerErr() error {
+	if c.source.isClosed() {
+		return c.wrapErr(ErrClosed)
 	}
-	if err := c.caller.Err(); err != nil {
+	if err := c.callerCtx.Err(); err != nil {
 		return fmt.Errorf("transport: call of %q: %w", c.to, err)
 	}
 	return nil
 }
 
-func (c *call) fault(kind error) error {
-	return fmt.Errorf("%w: call of %q by %q", kind, c.to, c.own.addr)
+// wrapErr adds the addresses of both nodes to one of the package's sentinel errors.
+func (c *call) wrapErr(sentinel error) error {
+	return fmt.Errorf("%w: call of %q by %q", sentinel, c.to, c.source.addr)
 }
 
-// carry takes a frame from one address to another, with what delays that. It
-// reports whether the frame has arrived, which it has not if it was lost, or why
-// the caller's side has ended the call meanwhile.
-func (c *call) carry(from, to Addr, f Frame) (bool, error) {
-	network := c.own.network
+// deliver simulates the transfer of a frame over a link, applying its pauses, losses, bandwidth
+// limit and delay. It returns false if the frame was dropped, and an error if the caller abandoned
+// the call in the meantime.
+func (c *call) deliver(from, to Addr, f Frame) (bool, error) {
+	network := c.source.network
 	if err := c.awaitResume(from, to); err != nil {
 		return false, err
 	}
-	now := network.now.Load()
-	if now.faults.loses(from, to, f) {
+	state := network.state.Load()
+	if state.faults.drops(from, to, f) {
 		return false, nil
 	}
-	c.send(from, to, f)
-	if err := c.ended(); err != nil {
+	c.throttle(from, to, f)
+	if err := c.callerErr(); err != nil {
 		return false, err
 	}
-	if d := network.now.Load().faults.rule(from, to).delay; d > 0 {
+	if d := network.state.Load().faults.forLink(from, to).delay; d > 0 {
 		timer := time.NewTimer(d)
 		defer timer.Stop()
-		if err := await(c, timer.C); err != nil {
+		if err := awaitOrAbort(c, timer.C); err != nil {
 			return false, err
 		}
 	}
 	if err := c.awaitResume(from, to); err != nil {
 		return false, err
 	}
-	return !network.now.Load().faults.rule(from, to).cut, nil
+	return !network.state.Load().faults.forLink(from, to).cut, nil
 }
 
-// awaitResume waits until neither end is paused.
+// awaitResume blocks until neither address is paused, or the caller abandons the call.
 func (c *call) awaitResume(from, to Addr) error {
 	for {
-		now := c.own.network.now.Load()
-		if !now.faults.pauses(from, to) {
+		state := c.source.network.state.Load()
+		if !state.faults.isPaused(from, to) {
 			return nil
 		}
-		if err := await(c, now.changed); err != nil {
+		if err := awaitOrAbort(c, state.changed); err != nil {
 			return err
 		}
 	}
 }
 
-// await waits for ready, or for the caller's side to end the call.
-func await[T any](c *call, ready <-chan T) error {
+// awaitOrAbort blocks until it receives from ready. It returns an error if the caller abandons the
+// call first.
+func awaitOrAbort[T any](c *call, ready <-chan T) error {
 	select {
 	case <-ready:
 		return nil
-	case <-c.caller.Done():
-	case <-c.own.gone:
+	case <-c.callerCtx.Done():
+	case <-c.source.done:
 	}
-	return c.ended()
+	return c.callerErr()
 }

@@ -7,111 +7,113 @@ import (
 	"sync"
 )
 
-// A node is a member of a [Network].
+// A node implements [Node] for a [Network].
 type node struct {
 	network *Network
 	addr    Addr
 	handler Handler
-	gone    chan struct{} // closed when the node has closed or been detached
-	idle    chan struct{} // closed when it is gone and no handler runs any more
+	done    chan struct{} // closed when the node is closed or detached
+	drained chan struct{} // closed after done, once all handlers have returned
 
-	mu      sync.Mutex // guards what follows; never held while anything waits
-	closed  bool
-	running int     // handlers
-	out, in []*call // under way; each knows its place
+	mu                 sync.Mutex // guards the fields below; never held while blocking
+	closed             bool
+	runningHandlers    int
+	outgoing, incoming []*call // calls in flight; each call records its own index
 }
 
 // Close implements [Node].
 func (m *node) Close() error {
-	m.shut() // first: a paused node must not send once more
-	m.network.leave(m)
-	<-m.idle
+	m.shutdown() // before remove clears the pause, or a paused node could still send
+	m.network.remove(m)
+	<-m.drained
 	return nil
 }
 
-// shut ends the calls under way and lets no other begin.
-func (m *node) shut() {
+// shutdown aborts the calls in flight and rejects new ones. It is idempotent.
+func (m *node) shutdown() {
 	m.mu.Lock()
 	if m.closed {
 		m.mu.Unlock()
 		return
 	}
 	m.closed = true
-	out, in := slices.Clone(m.out), slices.Clone(m.in)
-	close(m.gone)
-	if m.running == 0 {
-		close(m.idle)
+	out, in := slices.Clone(m.outgoing), slices.Clone(m.incoming)
+	close(m.done)
+	if m.runningHandlers == 0 {
+		close(m.drained)
 	}
 	m.mu.Unlock()
 
 	for _, c := range out {
-		c.cancel(ErrBroken) // as the handler at the other end sees it
+		c.cancel(ErrBroken) // the cause that the remote handler sees
 	}
 	for _, c := range in {
 		c.cancel(ErrClosed)
 	}
 }
 
-func (m *node) isGone() bool {
+func (m *node) isClosed() bool {
 	select {
-	case <-m.gone:
+	case <-m.done:
 		return true
 	default:
 		return false
 	}
 }
 
-// underWay returns the calls in both directions.
-func (m *node) underWay() []*call {
+// callsInFlight returns a snapshot of the node's outgoing and incoming calls.
+func (m *node) callsInFlight() []*call {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Concat(m.out, m.in)
+	return slices.Concat(m.outgoing, m.incoming)
 }
 
-// begin takes note of a call that m makes; false if m is gone.
-func (m *node) begin(c *call) bool {
+// addOutgoing registers a call made by m. It returns false if m is closed.
+func (m *node) addOutgoing(c *call) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return false
 	}
-	c.outAt = len(m.out)
-	m.out = append(m.out, c)
+	c.outIndex = len(m.outgoing)
+	m.outgoing = append(m.outgoing, c)
 	return true
 }
 
-func (m *node) end(c *call) {
+func (m *node) removeOutgoing(c *call) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last := m.out[len(m.out)-1]
-	m.out[c.outAt], last.outAt = last, c.outAt
-	m.out[len(m.out)-1] = nil
-	m.out = m.out[:len(m.out)-1]
+	last := m.outgoing[len(m.outgoing)-1]
+	m.outgoing[c.outIndex], last.outIndex = last, c.outIndex
+	m.outgoing[len(m.outgoing)-1] = nil
+	m.outgoing = m.outgoing[:len(m.outgoing)-1]
 }
 
-// enter takes note of a call to m, whose handler will run as often as handlers
-// says; false if m is gone.
-func (m *node) enter(c *call, handlers int) bool {
+// addIncoming registers a call to m, so that closing m aborts the call. The handlers argument is 1
+// if the call is about to run the handler, which Close must wait for, and 0 otherwise. It returns
+// false if m is closed.
+func (m *node) addIncoming(c *call, handlers int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return false
 	}
-	m.running += handlers
-	c.inAt = len(m.in)
-	m.in = append(m.in, c)
+	m.runningHandlers += handlers
+	c.inIndex = len(m.incoming)
+	m.incoming = append(m.incoming, c)
 	return true
 }
 
-func (m *node) exit(c *call, handlers int) {
+// removeIncoming undoes addIncoming, and must be given the same value of handlers.
+func (m *node) removeIncoming(c *call, handlers int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last := m.in[len(m.in)-1]
-	m.in[c.inAt], last.inAt = last, c.inAt
-	m.in[len(m.in)-1] = nil
-	m.in = m.in[:len(m.in)-1]
-	if m.running -= handlers; m.closed && m.running == 0 && handlers > 0 {
-		close(m.idle)
+	last := m.incoming[len(m.incoming)-1]
+	m.incoming[c.inIndex], last.inIndex = last, c.inIndex
+	m.incoming[len(m.incoming)-1] = nil
+	m.incoming = m.incoming[:len(m.incoming)-1]
+	if m.runningHandlers -= handlers; m.closed && m.runningHandlers == 0 && handlers > 0 {
+		close(m.drained)
 	}
 }
 
@@ -120,8 +122,8 @@ func (m *node) ReportsGone() bool { return true }
 
 // Direct implements [DirectNode].
 func (m *node) Direct(to Addr) bool {
-	now := m.network.now.Load()
-	return now.faults == nil && now.nodes[to] != nil && !m.isGone()
+	state := m.network.state.Load()
+	return state.faults == nil && state.nodes[to] != nil && !m.isClosed()
 }
 
 // Call implements [Node].
@@ -129,12 +131,12 @@ func (m *node) Call(ctx context.Context, to Addr, req Frame) (Frame, error) {
 	if err := ctx.Err(); err != nil {
 		return Frame{}, fmt.Errorf("transport: call of %q: %w", to, err)
 	}
-	c := &call{own: m, to: to, caller: ctx}
+	c := &call{source: m, to: to, callerCtx: ctx}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	defer c.cancel(nil)
-	if !m.begin(c) {
-		return Frame{}, c.fault(ErrClosed)
+	if !m.addOutgoing(c) {
+		return Frame{}, c.wrapErr(ErrClosed)
 	}
-	defer m.end(c)
+	defer m.removeOutgoing(c)
 	return c.run(req)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A wrapped node may watch or delay calls, so that none can be left out.
-type wrapped struct{ Node }
+// wrappedNode hides the Direct method of a node, as a wrapper that observes or delays calls must.
+type wrappedNode struct{ Node }
 
-func TestDirect(t *testing.T) {
+func TestDirectRequiresLiveNodesAndNoFaults(t *testing.T) {
 	n := NewNetwork()
 	echo := func(_ context.Context, _ Addr, f Frame) (Frame, error) { return f, nil }
 	a, err := n.Join("a", echo)
@@ -19,7 +19,7 @@ func TestDirect(t *testing.T) {
 	b, err := n.Join("b", echo)
 	require.NoError(t, err)
 	require.True(t, Direct(a, "b"))
-	require.False(t, Direct(wrapped{a}, "b"))
+	require.False(t, Direct(wrappedNode{a}, "b"))
 
 	for name, fault := range map[string]func(){
 		"cut":   func() { n.Cut("b", "a") },

@@ -6,117 +6,134 @@ import (
 	"fmt"
 )
 
-// An Addr is the address of a node. For [Network] it is any text that is not empty. For TCP it
-// is host:port.
+// An Addr is the address of a node. [Network] accepts any non-empty string; the TCP transport
+// requires host:port.
 type Addr string
 
-// A Kind says what a frame asks for. Its meaning belongs to the caller and the handler; the
-// transport only carries it. Callers never send zero.
+// A Kind identifies the type of message in a frame, like an API key in the Kafka protocol. Callers
+// and handlers define its meaning, and the transport only carries it. Callers never send zero.
 type Kind uint8
 
-// A Frame is one request or one answer. Once a frame is sent, it must not change. The sender
-// must not write to Head or Data again. The receiver may keep slices of them, but must not
-// write to them, because within one process they are the sender's memory.
+// A Frame is one request or one response.
+//
+// A frame is immutable once it has been sent. The sender must not modify Head or Data afterwards.
+// The receiver may retain them but must not modify them either, because within a process they share
+// the sender's memory.
 type Frame struct {
+	// Kind identifies the type of the message in Head.
 	Kind Kind
-	Head []byte   // the encoded message
-	Data [][]byte // bulk bytes that belong to the message, such as record batches
+	// Head is the encoded message.
+	Head []byte
+	// Data is the bulk payload that accompanies the message, such as record batches.
+	Data [][]byte
 
-	// Bulk says that the frame or its answer may be large, so that a transport can
-	// keep it out of the way of small, urgent frames. A transport may ignore it, and
-	// need not carry it.
+	// Bulk hints that this frame or its response may be large, so that the transport can keep it
+	// from delaying small, latency-sensitive frames. A transport may ignore the hint, and need not
+	// deliver it to the receiver.
 	Bulk bool
 }
 
-// A Handler answers the requests that reach a node. Calls of a handler overlap. If it returns
-// an error, the caller gets a [*RemoteError].
+// A Handler serves the requests that arrive at a node. It is called concurrently. If it returns an
+// error, the caller receives a [*RemoteError] with the error's text; the one exception is
+// [ErrUnknownKind].
 //
-// A handler may take as long as it needs. When ctx ends, it must return soon. [context.Cause]
-// then says why ctx has ended:
+// The from argument is the address that the caller claims, and is empty if the caller has none. Use
+// [PeerOf] to get the caller's authenticated identity.
+//
+// A handler may run for as long as it needs, but must return promptly once ctx is done.
+// [context.Cause] then gives the reason:
 //
 //   - [ErrClosed]: the handler's own node was closed.
 //   - [ErrBroken]: the link broke, or the caller's node was closed.
-//   - Any other cause: the caller has given up.
+//   - Any other cause: the caller abandoned the call.
 //
-// Do not rely on values in ctx. A transport does not carry them, although a handler in the
-// caller's process may see them.
+// Do not rely on values from the caller's context. Transports do not propagate them, although a
+// handler in the caller's process may happen to see them.
 type Handler func(ctx context.Context, from Addr, req Frame) (Frame, error)
 
-// A Transport makes nodes that can call one another.
+// A Transport creates nodes that can call each other.
 type Transport interface {
-	// Join makes a node at address addr. handler answers the requests that the node receives.
-	// To make a node that only calls others, leave addr empty and handler nil. It is an error
-	// to give only one of the two. If another node has the address, the error matches
-	// [ErrInUse].
+	// Join creates a node at addr whose incoming requests are served by handler.
+	//
+	// To create a client-only node, which makes calls but receives none, pass an empty addr and a
+	// nil handler. Passing only one of the two is an error. If another node already has the
+	// address, the error matches [ErrInUse].
 	Join(addr Addr, handler Handler) (Node, error)
 }
 
-// A Node is one member of a transport.
+// A Node is an endpoint of a [Transport]. Its methods are safe for concurrent use.
 type Node interface {
-	// Call sends req to the node at address to. It waits for the answer, or until ctx ends.
-	// Calls may overlap, and have no order.
+	// Call sends req to the node at address to, and waits until the response arrives or ctx is
+	// done. Concurrent calls are not ordered.
 	//
-	// If the error matches [ErrRefused], req was not handled. If the error is a [*RemoteError],
-	// req was handled. After any other error req may have been handled.
+	// If the error matches [ErrRefused], req was not handled. If the error is a [*RemoteError], req
+	// was handled. After any other error, req may or may not have been handled.
 	Call(ctx context.Context, to Addr, req Frame) (Frame, error)
 
-	// Close ends all calls of this node and to this node, and frees its address. It returns
-	// when no handler of this node runs any more. A second call has no effect.
+	// Close aborts all calls from and to this node, and releases its address. It returns once all
+	// of the node's handlers have returned. Closing a node again has no effect.
 	Close() error
 }
 
-// A GoneReporter is a [Node] that tells an address without a listener from other refusals. If
-// ReportsGone returns true, only an error that matches [ErrGone] says that the other node is
-// gone. For any other Node, each error that matches [ErrRefused] says so.
+// GoneReporter is an optional interface for a [Node] that can distinguish an address where nothing
+// listens from other reasons for refusing a call, such as overload. Brokers use it to decide
+// whether a peer is down.
 type GoneReporter interface {
+	// ReportsGone reports whether the node returns [ErrGone] when nothing listens at the called
+	// address. If it does, callers conclude that a peer is down only from ErrGone. Otherwise they
+	// conclude it from any error that matches [ErrRefused].
 	ReportsGone() bool
 }
 
-// ReportsGone returns what n says, and false if n is no [GoneReporter].
+// ReportsGone returns n.ReportsGone() if n implements [GoneReporter], and false otherwise.
 func ReportsGone(n Node) bool {
 	r, ok := n.(GoneReporter)
 	return ok && r.ReportsGone()
 }
 
-// A DirectNode is a [Node] that knows when a call is no more than a function call.
+// DirectNode is an optional interface for a [Node] that knows when a call amounts to a plain
+// function call.
 //
-// Direct returns true if a call to the node at address to would run its handler now, on the
-// caller's goroutine, and return its answer. It returns false if the address belongs to another
-// process, if no node has it, or if a fault could hold the call up. It does not wait.
-//
-// Two nodes of one program that are connected in this way may leave out calls, and pass the same
-// messages by function calls of their own. So a Node that wraps another one to watch, delay or
-// lose calls must not have this method.
+// Two nodes in one process that are connected in this way may bypass the transport, and exchange
+// the same messages through their own function calls. A Node that wraps another in order to
+// observe, delay or drop calls must therefore not implement DirectNode.
 type DirectNode interface {
+	// Direct reports whether a call to the node at address to would run its handler immediately, on
+	// the caller's goroutine, and return its response. It returns false if the address belongs to
+	// another process, if no node has it, or if an injected fault could delay the call. It does not
+	// block.
 	Direct(to Addr) bool
 }
 
-// Direct returns what n says, and false if n is no [DirectNode].
+// Direct returns n.Direct(to) if n implements [DirectNode], and false otherwise.
 func Direct(n Node, to Addr) bool {
 	d, ok := n.(DirectNode)
 	return ok && d.Direct(to)
 }
 
-// The errors of a transport. Test for them with [errors.Is].
+// Errors returned by transports. They are usually wrapped, so test for them with [errors.Is].
 var (
-	// ErrRefused: the request was not handled. The other node may still be there, and busy for
-	// example.
+	// ErrRefused means that the request was not handled, so it is safe to retry. The called node
+	// may still be running; it could be overloaded, for example.
 	ErrRefused = errors.New("transport: refused")
-	// ErrGone: nothing listens at the address. It matches ErrRefused too.
+	// ErrGone means that nothing listens at the called address. It also matches [ErrRefused].
 	ErrGone = fmt.Errorf("%w: nothing listens at the address", ErrRefused)
-	// ErrUnknownKind: the node called does not know the request's Kind, because it runs another
-	// release. It matches ErrRefused too. A handler returns this value itself, without wrapping
-	// it, so that the caller gets it. A transport may also send it as a [*RemoteError].
+	// ErrUnknownKind means that the called node does not support the request's [Kind], because it
+	// runs a different release. It also matches [ErrRefused]. A handler must return this exact
+	// value, unwrapped, for the caller to receive it. A transport is also allowed to deliver it as
+	// a [*RemoteError].
 	ErrUnknownKind = fmt.Errorf("%w: the node does not know this kind of message", ErrRefused)
-	// ErrBroken: the link broke during the call. The request may have been handled.
+	// ErrBroken means that the link broke during the call. The request may have been handled.
 	ErrBroken = errors.New("transport: link broken")
-	// ErrClosed: this node was closed. The request may have been handled.
+	// ErrClosed means that the local node was closed. The request may have been handled.
 	ErrClosed = errors.New("transport: closed")
-	// ErrInUse: another node has that address.
+	// ErrInUse is returned by Join if another node already has the address.
 	ErrInUse = errors.New("transport: address in use")
 )
 
-// A RemoteError says that a handler has returned an error. Text is the text of that error.
+// A RemoteError reports that the called node's handler returned an error. Only the text of that
+// error is preserved, in Text.
 type RemoteError struct{ Text string }
 
+// Error returns the handler's error text, with a prefix that marks it as remote.
 func (e *RemoteError) Error() string { return "transport: remote: " + e.Text }

@@ -1,8 +1,9 @@
-// Package span reuses the contexts of calls that follow one another. Applications should not
-// import this package, because only what package samsa names from it is stable.
+// Package span pools the cancelable contexts of short, consecutive calls. It is unrelated to
+// tracing spans. Applications should not import it: only the parts that package samsa exposes are
+// stable.
 //
-// Most calls come from a few callers that call again and again. To derive a context for each
-// short call, and to cancel it, would cost too much.
+// Most calls come from a few callers that pass the same context every time. Deriving and canceling
+// a new context for each call would be too expensive, so derived contexts are reused.
 package span
 
 import (
@@ -11,33 +12,33 @@ import (
 	"slices"
 )
 
-// A Span is a context that ends when its caller's context ends, or when [Span.End] is called.
+// A Span is a reusable child of a caller's context.
 type Span struct {
+	// Ctx is canceled when the caller's context is done or [Span.End] is called.
 	Ctx    context.Context
 	cancel context.CancelCauseFunc
-	caller context.Context
+	parent context.Context
 }
 
-// End ends the span, and cause becomes the [context.Cause] of Ctx. If the span has ended
-// before, End has no effect.
+// End cancels s.Ctx with the given cause. It has no effect if the context is already canceled.
 func (s *Span) End(cause error) { s.cancel(cause) }
 
-// keep is how many unused spans a Stock holds.
-const keep = 32
+// maxIdle is the maximum number of idle spans in a Stock.
+const maxIdle = 32
 
-// A Stock keeps unused spans for their callers' next calls. The zero Stock is empty. Calls of
-// its methods must not overlap.
+// A Stock is a pool of idle spans, keyed by their parent context. The zero value is an empty pool.
+// A Stock is not safe for concurrent use.
 //
-// A span that was given back has not ended. So use it only for handlers that leave no work
-// behind when they have answered.
-type Stock struct{ idle []*Span } // the last one was used most recently
+// Returning a span to the pool does not cancel it, so use spans only for handlers that leave no
+// background work tied to their context.
+type Stock struct{ idle []*Span } // least recently used first
 
-// Take returns a span of ctx. If a span of the same ctx was given back, Take returns that one.
+// Take returns a span derived from ctx, reusing an idle span of the same ctx if there is one.
 func (s *Stock) Take(ctx context.Context) *Span {
-	// Other kinds of context may not be comparable.
-	known := reflect.TypeOf(ctx).Kind() == reflect.Pointer || ctx == context.Background()
-	for i := len(s.idle) - 1; i >= 0 && known; i-- {
-		if p := s.idle[i]; p.caller == ctx {
+	// Comparing contexts of other types with == could panic.
+	canCompare := reflect.TypeOf(ctx).Kind() == reflect.Pointer || ctx == context.Background()
+	for i := len(s.idle) - 1; i >= 0 && canCompare; i-- {
+		if p := s.idle[i]; p.parent == ctx {
 			s.idle = slices.Delete(s.idle, i, i+1)
 			if p.Ctx.Err() == nil {
 				return p
@@ -45,28 +46,28 @@ func (s *Stock) Take(ctx context.Context) *Span {
 			break
 		}
 	}
-	p := &Span{caller: ctx}
+	p := &Span{parent: ctx}
 	p.Ctx, p.cancel = context.WithCancelCause(ctx)
 	return p
 }
 
-// Give puts back a span that nothing uses any more. If the stock is full, Give ends the span
-// that has been unused for the longest time.
+// Give returns a span that is no longer in use to the pool. A canceled span is discarded. If the
+// pool is full, Give cancels and evicts the least recently used span.
 func (s *Stock) Give(p *Span) {
 	if p.Ctx.Err() != nil {
 		return
 	}
-	if len(s.idle) == keep {
+	if len(s.idle) == maxIdle {
 		s.idle = slices.DeleteFunc(s.idle, func(p *Span) bool { return p.Ctx.Err() != nil })
 	}
-	if len(s.idle) == keep {
+	if len(s.idle) == maxIdle {
 		s.idle[0].cancel(nil)
 		s.idle = slices.Delete(s.idle, 0, 1)
 	}
 	s.idle = append(s.idle, p)
 }
 
-// Clear ends all spans in the stock.
+// Clear cancels and removes all idle spans.
 func (s *Stock) Clear() {
 	for _, p := range s.idle {
 		p.cancel(nil)

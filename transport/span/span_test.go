@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/transport/span"
 )
 
-func TestASpanServesItsCallerAgain(t *testing.T) {
+func TestStockReusesSpanForSameContext(t *testing.T) {
 	var s span.Stock
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -19,43 +19,43 @@ func TestASpanServesItsCallerAgain(t *testing.T) {
 	other := s.Take(ctx)
 	require.NotSame(t, first, other, "both are in use")
 	s.Give(first)
-	require.NotSame(t, first, s.Take(context.WithValue(ctx, t, t)), "one with other values")
+	require.NotSame(t, first, s.Take(context.WithValue(ctx, t, t)), "a context with other values must get its own span")
 	require.NotSame(t, first, s.Take(t.Context()))
 	require.Same(t, first, s.Take(ctx))
 	require.Zero(t, testing.AllocsPerRun(100, func() { s.Give(s.Take(ctx)) }))
 }
 
-// A list of contexts is one that nothing can be compared with.
-type list []context.Context
+// An incomparableContext is a context whose type does not support ==.
+type incomparableContext []context.Context
 
-func (l list) Deadline() (time.Time, bool) { return l[0].Deadline() }
-func (l list) Done() <-chan struct{}       { return l[0].Done() }
-func (l list) Err() error                  { return l[0].Err() }
-func (l list) Value(key any) any           { return l[0].Value(key) }
+func (l incomparableContext) Deadline() (time.Time, bool) { return l[0].Deadline() }
+func (l incomparableContext) Done() <-chan struct{}       { return l[0].Done() }
+func (l incomparableContext) Err() error                  { return l[0].Err() }
+func (l incomparableContext) Value(key any) any           { return l[0].Value(key) }
 
-func TestACallerOfWhomNothingCanBeKnown(t *testing.T) {
+func TestStockHandlesIncomparableContext(t *testing.T) {
 	var s span.Stock
-	ctx := list{t.Context()}
+	ctx := incomparableContext{t.Context()}
 	first := s.Take(ctx)
 	s.Give(first)
 	require.NotSame(t, first, s.Take(ctx))
-	require.NotNil(t, s.Take(t.Context()), "it is held against the other")
+	require.NotNil(t, s.Take(t.Context()), "comparing with the pooled incomparable context must not panic")
 }
 
-func TestASpanEndsWithItsCaller(t *testing.T) {
+func TestSpanIsCanceledWithParent(t *testing.T) {
 	var s span.Stock
 	ctx, cancel := context.WithCancelCause(t.Context())
-	used, waiting := s.Take(ctx), s.Take(ctx)
-	s.Give(waiting)
+	used, idle := s.Take(ctx), s.Take(ctx)
+	s.Give(idle)
 	gone := errors.New("gone")
 	cancel(gone)
 	require.Equal(t, gone, context.Cause(used.Ctx))
 	again := s.Take(ctx)
-	require.NotSame(t, waiting, again, "it has ended while it waited")
+	require.NotSame(t, idle, again, "a span canceled while idle must not be reused")
 	require.Error(t, again.Ctx.Err())
 }
 
-func TestASpanThatWasEndedServesNobody(t *testing.T) {
+func TestStockDiscardsEndedSpan(t *testing.T) {
 	var s span.Stock
 	p := s.Take(t.Context())
 	broken := errors.New("broken")
@@ -67,16 +67,16 @@ func TestASpanThatWasEndedServesNobody(t *testing.T) {
 	require.NoError(t, again.Ctx.Err())
 }
 
-func TestAStockKeepsFewSpans(t *testing.T) {
+func TestStockEvictsLeastRecentlyUsed(t *testing.T) {
 	var s span.Stock
 	var all []*span.Span
-	var ends []context.CancelFunc
+	var cancels []context.CancelFunc
 	for range 50 {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		all, ends = append(all, s.Take(ctx)), append(ends, cancel)
+		all, cancels = append(all, s.Take(ctx)), append(cancels, cancel)
 	}
-	waiting := func() (n int) {
+	countLive := func() (n int) {
 		for _, p := range all {
 			if p.Ctx.Err() == nil {
 				n++
@@ -87,11 +87,11 @@ func TestAStockKeepsFewSpans(t *testing.T) {
 	for _, p := range all {
 		s.Give(p)
 	}
-	require.Equal(t, 32, waiting())
-	require.NoError(t, all[49].Ctx.Err(), "those used last")
-	ends[30]()
+	require.Equal(t, 32, countLive())
+	require.NoError(t, all[49].Ctx.Err(), "the most recently used span must be kept")
+	cancels[30]()
 	s.Give(s.Take(t.Context()))
-	require.NoError(t, all[18].Ctx.Err(), "it had the place of one that has ended")
+	require.NoError(t, all[18].Ctx.Err(), "a canceled span must be evicted before a live one")
 	s.Clear()
-	require.Zero(t, waiting())
+	require.Zero(t, countLive())
 }

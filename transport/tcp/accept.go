@@ -11,32 +11,34 @@ import (
 )
 
 const (
-	maxGreeting    = 256
-	greetingBefore = 5 * time.Second
-	acceptPause    = time.Second // the longest after a failed accept
+	// maxHandshakes is the maximum number of accepted connections that may be in the handshake at
+	// once.
+	maxHandshakes    = 256
+	handshakeTimeout = 5 * time.Second
+	maxAcceptBackoff = time.Second // maximum delay after a failed Accept
 )
 
-// accept takes connections until the node closes.
-func (n *node) accept() {
-	pause := time.Duration(0)
+// acceptLoop accepts connections until the node or its listener closes.
+func (n *node) acceptLoop() {
+	backoff := time.Duration(0)
 	for {
 		raw, err := n.listener.Accept()
 		switch {
 		case err == nil:
-			pause = 0
-			if n.meet(raw) {
-				n.work.Go(func() { n.welcome(raw) })
+			backoff = 0
+			if n.trackHandshake(raw) {
+				n.wg.Go(func() { n.serveConn(raw) })
 			}
 			continue
 		case n.ctx.Err() != nil:
 			return
 		case errors.Is(err, net.ErrClosed):
-			n.t.cfg.Logger.Error("listener closed; no other process can reach this one", "address", n.addr, "error", err)
+			n.tcp.cfg.Logger.Error("listener closed; no other process can reach this one", "address", n.addr, "error", err)
 			return
 		}
-		n.faults.add("accept failed", nil, err) // too many open files, for example
-		pause = min(max(2*pause, 5*time.Millisecond), acceptPause)
-		timer := time.NewTimer(pause)
+		n.errorLog.warn("accept failed", nil, err) // for example, the process has too many open files
+		backoff = min(max(2*backoff, 5*time.Millisecond), maxAcceptBackoff)
+		timer := time.NewTimer(backoff)
 		select {
 		case <-timer.C:
 		case <-n.ctx.Done():
@@ -46,30 +48,31 @@ func (n *node) accept() {
 	}
 }
 
-// meet notes a new connection. If too many have sent no preface yet, the oldest of them is closed. So
-// idle connections never keep a node out. It returns false if the node has closed.
-func (n *node) meet(raw net.Conn) bool {
+// trackHandshake registers a newly accepted connection. If maxHandshakes are already in progress,
+// it closes the oldest, so that idle connections cannot lock out legitimate peers. If the node has
+// closed, it closes raw and returns false.
+func (n *node) trackHandshake(raw net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
 		raw.Close()
 		return false
 	}
-	if len(n.greeting) == maxGreeting {
-		n.greeting[0].Close()
-		n.greeting = slices.Delete(n.greeting, 0, 1)
+	if len(n.handshaking) == maxHandshakes {
+		n.handshaking[0].Close()
+		n.handshaking = slices.Delete(n.handshaking, 0, 1)
 	}
-	n.greeting = append(n.greeting, raw)
+	n.handshaking = append(n.handshaking, raw)
 	return true
 }
 
-// welcome exchanges prefaces with a dialler, and serves it.
-func (n *node) welcome(raw net.Conn) {
-	_ = raw.SetDeadline(time.Now().Add(greetingBefore)) // a closed connection fails below
-	s, err := n.greeted(raw)
+// serveConn performs the handshake on an accepted connection, and then serves its requests.
+func (n *node) serveConn(raw net.Conn) {
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout)) // if the connection is closed, the handshake reports it
+	s, err := n.acceptHandshake(raw)
 
 	n.mu.Lock()
-	n.greeting = slices.DeleteFunc(n.greeting, func(c net.Conn) bool { return c == raw })
+	n.handshaking = slices.DeleteFunc(n.handshaking, func(c net.Conn) bool { return c == raw })
 	if err == nil && !n.closed {
 		n.incoming[s] = true
 	} else {
@@ -81,28 +84,28 @@ func (n *node) welcome(raw net.Conn) {
 	case closed:
 		return
 	case err != nil:
-		n.faults.add("connection refused", raw.RemoteAddr(), err)
+		n.errorLog.warn("connection refused", raw.RemoteAddr(), err)
 		return
 	}
 	stop := func() {}
-	if !s.until.IsZero() {
-		stop = s.expireAt(s.until)
+	if !s.expiresAt.IsZero() {
+		stop = s.expireAt(s.expiresAt)
 	}
-	s.ended = func(err error) {
+	s.onClosed = func(err error) {
 		stop()
 		if errors.Is(err, errProtocol) || errors.Is(err, errExpired) {
-			n.faults.add("connection closed", raw.RemoteAddr(), err)
+			n.errorLog.warn("connection closed", raw.RemoteAddr(), err)
 		}
 		n.mu.Lock()
 		delete(n.incoming, s)
 		n.mu.Unlock()
 	}
-	s.read()
+	s.readLoop()
 }
 
-// greeted is the acceptor's part of the prefaces.
-func (n *node) greeted(raw net.Conn) (*incoming, error) {
-	conn, err := n.t.secureAccept(n.ctx, raw)
+// acceptHandshake performs the accepting side of the TLS handshake and the preface exchange.
+func (n *node) acceptHandshake(raw net.Conn) (*incomingConn, error) {
+	conn, err := n.tcp.tlsAccept(n.ctx, raw)
 	if err != nil {
 		return nil, err
 	}
@@ -110,45 +113,45 @@ func (n *node) greeted(raw net.Conn) (*incoming, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := preface{from: n.addr, max: n.t.cfg.MaxMessage, software: software}
+	reply := preface{from: n.addr, maxMessage: n.tcp.cfg.MaxMessage, software: softwareName}
 	if hello.from != "" && hello.to != n.addr {
-		answer.refusal = fmt.Sprintf("%q leads to the node of %q", hello.to, n.addr)
+		reply.refusal = fmt.Sprintf("%q leads to the node of %q", hello.to, n.addr)
 	}
-	peer, until, err := n.t.verify(conn, hello.from)
+	peer, expiresAt, err := n.tcp.authenticate(conn, hello.from)
 	if err != nil {
-		answer.refusal = err.Error()
+		reply.refusal = err.Error()
 	}
-	if _, err := conn.Write(answer.append(nil)); err != nil {
+	if _, err := conn.Write(reply.append(nil)); err != nil {
 		return nil, err
 	}
-	if answer.refusal != "" {
-		return nil, errors.New(answer.refusal)
+	if reply.refusal != "" {
+		return nil, errors.New(reply.refusal)
 	}
 	if err := raw.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	s := newIncoming(n, raw, conn, hello, peer)
+	s := newIncomingConn(n, raw, conn, hello, peer)
 	if peer != nil {
-		s.until = until
+		s.expiresAt = expiresAt
 	}
 	return s, nil
 }
 
-// faults logs what goes wrong with connections from outside, at most once a second.
-type faults struct {
+// A rateLimitedLog logs errors on incoming connections, at most once per second.
+type rateLimitedLog struct {
 	logger *slog.Logger
 
-	mu    sync.Mutex
-	last  time.Time
-	count int // since the last message
+	mu         sync.Mutex
+	lastLogged time.Time
+	count      int // errors since the last log message
 }
 
-func (f *faults) add(event string, remote net.Addr, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.count++
-	if now := time.Now(); now.Sub(f.last) >= time.Second {
-		f.logger.Warn(event, "remote", remote, "error", err, "count", f.count)
-		f.last, f.count = now, 0
+func (l *rateLimitedLog) warn(event string, remote net.Addr, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.count++
+	if now := time.Now(); now.Sub(l.lastLogged) >= time.Second {
+		l.logger.Warn(event, "remote", remote, "error", err, "count", l.count)
+		l.lastLogged, l.count = now, 0
 	}
 }

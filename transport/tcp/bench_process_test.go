@@ -17,21 +17,23 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// The test binary is also the program of the other processes that benchmarks start.
+// TestMain lets the test binary act as a helper process for benchmarks. TCP_ROLE selects its role.
 func TestMain(m *testing.M) {
 	role, addr, _ := strings.Cut(os.Getenv("TCP_ROLE"), " ")
 	if role == "" {
 		os.Exit(m.Run())
 	}
-	if err := map[string]func(addr string) error{"strangers": strangersAt, "echo": echoes}[role](addr); err != nil {
+	if err := map[string]func(addr string) error{"strangers": floodConnections, "echo": serveEcho}[role](addr); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
 	}
-	_, _ = io.Copy(io.Discard, os.Stdin) // until the benchmark ends
+	_, _ = io.Copy(io.Discard, os.Stdin) // run until the benchmark closes stdin
 }
 
-// startRole starts another process, and waits until it is ready. It ends with the benchmark at the latest.
-func startRole(b *testing.B, role, addr string, results ...any) (stop func()) {
+// startHelperProcess starts the test binary in the given role and waits for its "ready" line, whose
+// remaining words are scanned into results. The process exits when stop is called or the benchmark
+// process ends.
+func startHelperProcess(b *testing.B, role, addr string, results ...any) (stop func()) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TCP_ROLE="+role+" "+addr)
 	alive, err := cmd.StdinPipe()
@@ -50,19 +52,20 @@ func startRole(b *testing.B, role, addr string, results ...any) (stop func()) {
 	}
 }
 
-// strangersAt opens 10,000 connections to a node and holds them. The node closes most of them. Then 50
-// more come each second.
-func strangersAt(addr string) error {
+// floodConnections opens 10,000 connections to addr and holds them, although the node closes most
+// of them. It then opens 50 more per second in the background, most of which send an invalid
+// preface.
+func floodConnections(addr string) error {
 	greetings := []string{"", "GET / HTTP/1.1\r\n\r\n", "SMSA", "SMSA\x01\x00\xff\xff", "\x16\x03\x01\x02\x00\x01"}
 	var open []net.Conn
 	next := func(greeting string) error {
-		// Each address has ports of its own.
+		// Rotate the source address, so as not to run out of ephemeral ports.
 		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+len(open)%200))}}
 		c, err := from.Dial("tcp", addr)
 		if err != nil {
 			return err
 		}
-		_, _ = io.WriteString(c, greeting) // the node may have closed it
+		_, _ = io.WriteString(c, greeting) // the node may already have closed the connection
 		open = append(open, c)
 		return nil
 	}
@@ -82,8 +85,8 @@ func strangersAt(addr string) error {
 	return nil
 }
 
-// echoes answers small calls, and messages over a bare socket.
-func echoes(string) error {
+// serveEcho starts an echo node and a bare-socket echo server, and prints their addresses.
+func serveEcho(string) error {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -105,7 +108,8 @@ func echoes(string) error {
 	return nil
 }
 
-// echoBare is what a small call is measured against: it returns messages that begin with their length.
+// echoBare echoes length-prefixed messages on one connection. It is the baseline for the small-call
+// benchmarks.
 func echoBare(ln net.Listener) {
 	c, err := ln.Accept()
 	if err != nil {

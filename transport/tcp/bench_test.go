@@ -15,7 +15,7 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// benchCall measures calls of a node with handler over the loopback interface.
+// benchCall benchmarks sending req to handler over the loopback interface.
 func benchCall(b *testing.B, handler transport.Handler, req transport.Frame) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
@@ -33,13 +33,13 @@ func benchCall(b *testing.B, handler transport.Handler, req transport.Frame) {
 }
 
 func BenchmarkAnswerOf1MiB(b *testing.B) {
-	answer := transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 1<<20)}}
+	resp := transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 1<<20)}}
 	b.SetBytes(1 << 20)
-	benchCall(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) { return answer, nil }, transport.Frame{Kind: 1, Bulk: true})
+	benchCall(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) { return resp, nil }, transport.Frame{Kind: 1, Bulk: true})
 }
 
-// percentile times calls one after another.
-func percentile(b *testing.B, calls, percent int, call func() error) float64 {
+// latencyPercentile times sequential calls, and returns the given percentile in microseconds.
+func latencyPercentile(b *testing.B, calls, percent int, call func() error) float64 {
 	all := make([]time.Duration, calls)
 	for i := range all {
 		began := time.Now()
@@ -52,9 +52,9 @@ func percentile(b *testing.B, calls, percent int, call func() error) float64 {
 	return float64(all[calls*percent/100].Nanoseconds()) / 1000
 }
 
-// compare reports how long small calls take alone, while others run, and the ratio. others returns when they
-// run.
-func compare(b *testing.B, percent int, limit float64, others func(tr *TCP, at transport.Addr) (stop func())) {
+// benchUnderLoad compares the latency of small calls with and without background load. The
+// startLoad function must return once the load is running.
+func benchUnderLoad(b *testing.B, percent int, limit float64, startLoad func(tr *TCP, at transport.Addr) (stop func())) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
 	tr, err := New(Config{Listener: ln})
@@ -69,19 +69,19 @@ func compare(b *testing.B, percent int, limit float64, others func(tr *TCP, at t
 	})
 	n := joinAt(b, tr, "", nil)
 	const calls = 20_000
-	var alone, beside []float64
+	var alone, loaded []float64
 	for b.Loop() {
-		alone = append(alone, percentile(b, calls, percent, func() error { return small(b, n, at) }))
-		stop := others(tr, at)
-		beside = append(beside, percentile(b, calls, percent, func() error { return small(b, n, at) }))
+		alone = append(alone, latencyPercentile(b, calls, percent, func() error { return callSmall(b, n, at) }))
+		stop := startLoad(tr, at)
+		loaded = append(loaded, latencyPercentile(b, calls, percent, func() error { return callSmall(b, n, at) }))
 		stop()
 	}
-	report(b, "alone", alone, "beside", beside, limit)
+	reportRatio(b, "alone", alone, "beside", loaded, limit)
 }
 
-// report reports the medians of two measurements that were made in turns, and how many times as long as
-// the first one the second one takes.
-func report(b *testing.B, first string, base []float64, second string, all []float64, limit float64) {
+// reportRatio reports the medians of two alternately sampled measurements, the median ratio of the
+// second to the first, and the acceptable limit for that ratio.
+func reportRatio(b *testing.B, first string, base []float64, second string, all []float64, limit float64) {
 	ratios := make([]float64, len(all))
 	for i := range all {
 		ratios[i] = all[i] / base[i]
@@ -97,10 +97,10 @@ func report(b *testing.B, first string, base []float64, second string, all []flo
 	b.ReportMetric(limit, "ratio-limit")
 }
 
-// BenchmarkHeartbeatBesideBulk times a small call while the same node receives eight answers of 8 MiB
-// at a time.
+// BenchmarkHeartbeatBesideBulk measures a small call while the same node serves eight concurrent 8
+// MiB responses.
 func BenchmarkHeartbeatBesideBulk(b *testing.B) {
-	compare(b, 50, 10, func(tr *TCP, at transport.Addr) func() {
+	benchUnderLoad(b, 50, 10, func(tr *TCP, at transport.Addr) func() {
 		n := joinAt(b, tr, "", nil)
 		stop := make(chan struct{})
 		var running sync.WaitGroup
@@ -126,16 +126,16 @@ func BenchmarkHeartbeatBesideBulk(b *testing.B) {
 	})
 }
 
-// BenchmarkBesideStrangers times a small call while another process has opened 10,000 connections to the
-// port, holds them, and goes on to open some that send what is no message.
+// BenchmarkBesideStrangers measures a small call while another process holds 10,000 idle
+// connections to the port, and keeps opening more that send invalid data.
 func BenchmarkBesideStrangers(b *testing.B) {
-	compare(b, 99, 2, func(_ *TCP, at transport.Addr) (stop func()) {
-		return startRole(b, "strangers", string(at))
+	benchUnderLoad(b, 99, 2, func(_ *TCP, at transport.Addr) (stop func()) {
+		return startHelperProcess(b, "strangers", string(at))
 	})
 }
 
-// BenchmarkSmallCall compares a small call with a message of the same length that travels over a bare
-// socket and back. Both ends are in one process.
+// BenchmarkSmallCall compares a small call with a round trip of the same size over a bare socket.
+// Both ends are in one process.
 func BenchmarkSmallCall(b *testing.B) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
@@ -147,18 +147,18 @@ func BenchmarkSmallCall(b *testing.B) {
 	require.NoError(b, err)
 	defer bare.Close()
 	go echoBare(bare)
-	besideBare(b, at, bare.Addr().String())
+	benchAgainstBareSocket(b, at, bare.Addr().String())
 }
 
-// BenchmarkSmallCallToProcess does the same with the other end in a process of its own.
+// BenchmarkSmallCallToProcess is like BenchmarkSmallCall, with the server in a separate process.
 func BenchmarkSmallCallToProcess(b *testing.B) {
 	var at transport.Addr
 	var bare string
-	defer startRole(b, "echo", "", &at, &bare)()
-	besideBare(b, at, bare)
+	defer startHelperProcess(b, "echo", "", &at, &bare)()
+	benchAgainstBareSocket(b, at, bare)
 }
 
-func besideBare(b *testing.B, at transport.Addr, bareAddr string) {
+func benchAgainstBareSocket(b *testing.B, at transport.Addr, bareAddr string) {
 	tr, err := New(Config{})
 	require.NoError(b, err)
 	n := joinAt(b, tr, "", nil)
@@ -167,8 +167,8 @@ func besideBare(b *testing.B, at transport.Addr, bareAddr string) {
 	defer c.Close()
 	in := bufio.NewReader(c)
 	message := func() error {
-		m := binary.BigEndian.AppendUint32(make([]byte, 0, smallCall), smallCall-4)
-		if _, err := c.Write(m[:smallCall]); err != nil {
+		m := binary.BigEndian.AppendUint32(make([]byte, 0, smallCallBytes), smallCallBytes-4)
+		if _, err := c.Write(m[:smallCallBytes]); err != nil {
 			return err
 		}
 		_, err := readBare(in)
@@ -177,16 +177,16 @@ func besideBare(b *testing.B, at transport.Addr, bareAddr string) {
 	const calls = 2000
 	var bare, call []float64
 	for b.Loop() {
-		bare = append(bare, percentile(b, calls, 50, message))
-		call = append(call, percentile(b, calls, 50, func() error { return small(b, n, at) }))
+		bare = append(bare, latencyPercentile(b, calls, 50, message))
+		call = append(call, latencyPercentile(b, calls, 50, func() error { return callSmall(b, n, at) }))
 	}
-	report(b, "bare", bare, "call", call, 2)
+	reportRatio(b, "bare", bare, "call", call, 2)
 }
 
-// smallCall is the length of a small call on its way, in bytes.
-const smallCall = headerSize + 2 + 76
+// smallCallBytes is the size of a small call on the wire.
+const smallCallBytes = headerSize + 2 + 76
 
-func small(b *testing.B, n transport.Node, at transport.Addr) error {
+func callSmall(b *testing.B, n transport.Node, at transport.Addr) error {
 	_, err := n.Call(b.Context(), at, transport.Frame{Kind: 1, Head: make([]byte, 76)})
 	return err
 }

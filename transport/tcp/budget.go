@@ -6,21 +6,26 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// A budget limits the memory that requests take, in bytes. Waiting requests are admitted in their
-// order. A request that is larger than the whole budget is admitted when no other request is held.
-type budget struct {
+// A memoryBudget limits the bytes held by incoming requests. Waiting requests are admitted in FIFO
+// order. A request larger than the whole budget is admitted once no other request holds memory.
+type memoryBudget struct {
 	limit int
-	free  *semaphore.Weighted
+	sem   *semaphore.Weighted
 }
 
-func newBudget(limit int) *budget { return &budget{limit, semaphore.NewWeighted(int64(limit))} }
+func newMemoryBudget(limit int) *memoryBudget {
+	return &memoryBudget{limit, semaphore.NewWeighted(int64(limit))}
+}
 
-// take takes n bytes if they are free and no request waits.
-func (b *budget) take(n int) bool { return b.free.TryAcquire(b.cost(n)) }
+// tryAcquire reserves n bytes if they are available and no other request is waiting.
+func (b *memoryBudget) tryAcquire(n int) bool { return b.sem.TryAcquire(b.cost(n)) }
 
-// wait takes n bytes once they are free. It returns an error if ctx ends before.
-func (b *budget) wait(ctx context.Context, n int) error { return b.free.Acquire(ctx, b.cost(n)) }
+// acquire blocks until it can reserve n bytes. It returns an error if ctx is done first.
+func (b *memoryBudget) acquire(ctx context.Context, n int) error {
+	return b.sem.Acquire(ctx, b.cost(n))
+}
 
-func (b *budget) give(n int) { b.free.Release(b.cost(n)) }
+func (b *memoryBudget) release(n int) { b.sem.Release(b.cost(n)) }
 
-func (b *budget) cost(n int) int64 { return int64(min(n, b.limit)) }
+// cost caps a reservation at the limit, so that an oversized request can still be admitted.
+func (b *memoryBudget) cost(n int) int64 { return int64(min(n, b.limit)) }

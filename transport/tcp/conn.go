@@ -6,57 +6,66 @@ import (
 	"sync/atomic"
 )
 
-// A link is what both ends of a connection have.
+// A connection holds the state common to outgoing and incoming connections.
 //
-// One goroutine at a time reads from it. On Linux that goroutine may leave the link, to run a handler
-// or to return to its caller. Meanwhile a lookout watches the link. If nothing arrives, the same
-// goroutine, or that of the next call, goes on reading. So a small call wakes up no further goroutine.
-type link struct {
-	w writer
-	p pulse
-	r reader
+// At most one goroutine at a time has the reader role, and reads from the socket. On Linux the
+// reader may release the role in order to run a handler or return to its caller, and the poller
+// then watches the socket. If nothing arrives in the meantime, the same goroutine or the next
+// caller acquires the role again. A small call therefore needs no handoff to another goroutine.
+type connection struct {
+	w         writer
+	keepalive keepaliveReader
+	r         reader
 
-	resume                func() // reads on a goroutine of its own
-	watch, ignore, remove func() // of the lookout; nil: a goroutine always reads
-	unread                atomic.Bool
-	since                 atomic.Int64 // tick of the lookout at which the link was left
-	shared                int          // messages until the link may be left again; belongs to the goroutine that reads
+	// startReader starts a goroutine that takes over the reader role.
+	startReader func()
+	// These hooks are set by poller.add. If armPoller is nil, the connection is not polled and
+	// always has a reader.
+	armPoller, disarmPoller, unregister func()
+	// noReader is true while no goroutine has the reader role.
+	noReader atomic.Bool
+	// releasedAtTick is the poller tick at which the reader role was last released.
+	releasedAtTick atomic.Int64
+	// holdCount is the number of upcoming attempts to release the reader role that will be denied.
+	// Only the current reader accesses it.
+	holdCount int
 }
 
-// sharedFor is how many messages are read without leaving the link, once several calls were under way
-// at the same time.
-const sharedFor = 256
+// holdAfterConcurrency is the number of messages for which a connection keeps a dedicated reader
+// after it has had several calls in flight at once.
+const holdAfterConcurrency = 256
 
-// newLink returns the link over conn, which is raw or TLS over it. If acceptor is true, the peer sends
-// requests.
-func newLink(raw, conn net.Conn, cfg *Config, acceptor bool) *link {
+// newConnection returns a connection over conn, which is either raw itself or a TLS connection on
+// top of raw. If acceptor is true, the connection receives requests; otherwise it receives
+// responses.
+func newConnection(raw, conn net.Conn, cfg *Config, acceptor bool) *connection {
 	limitUnsent(raw)
-	l := &link{w: writer{raw: raw, conn: conn, inTurn: acceptor}, remove: func() {}}
-	l.w.stopped.L = &l.w.mu
-	l.p = pulse{conn: conn, tick: cfg.Silence / 3, w: &l.w}
-	l.r = reader{in: bufio.NewReaderSize(&l.p, readBuffer), max: cfg.MaxMessage, requests: acceptor, partial: make(map[uint32]*inbound)}
-	return l
+	c := &connection{w: writer{raw: raw, conn: conn, interleave: acceptor}, unregister: func() {}}
+	c.w.idle.L = &c.w.mu
+	c.keepalive = keepaliveReader{conn: conn, tick: cfg.Silence / 3, w: &c.w}
+	c.r = reader{in: bufio.NewReaderSize(&c.keepalive, readBufferSize), maxMessage: cfg.MaxMessage, expectRequests: acceptor, partial: make(map[uint32]*inMessage)}
+	return c
 }
 
-// leave lets the goroutine that reads do something else. It returns false if that goroutine must go on,
-// because more has arrived already or probably will.
-func (l *link) leave() bool {
-	if l.watch == nil || l.r.in.Buffered() > 0 || len(l.r.partial) > 0 {
+// releaseReader tries to give up the reader role. It returns false if the caller must keep reading,
+// because the connection is not polled, or more data has already arrived or is likely to.
+func (c *connection) releaseReader() bool {
+	if c.armPoller == nil || c.r.in.Buffered() > 0 || len(c.r.partial) > 0 {
 		return false
 	}
-	if l.shared > 0 {
-		l.shared--
+	if c.holdCount > 0 {
+		c.holdCount--
 		return false
 	}
-	l.watch()
+	c.armPoller()
 	return true
 }
 
-// claim makes the caller the goroutine that reads. It returns false if there is one.
-func (l *link) claim() bool {
-	if !l.unread.CompareAndSwap(true, false) {
+// acquireReader tries to take the reader role. It returns false if another goroutine has it.
+func (c *connection) acquireReader() bool {
+	if !c.noReader.CompareAndSwap(true, false) {
 		return false
 	}
-	l.ignore()
+	c.disarmPoller()
 	return true
 }

@@ -13,52 +13,56 @@ import (
 )
 
 const (
-	// maxCalls is how many calls of one connection may be under way. A cancelled call counts until its
-	// handler returns.
+	// maxCalls is the maximum number of calls in flight on one connection. A canceled call counts
+	// until its handler returns.
 	maxCalls = 1024
-	// largeRequest is the largest request on a connection for urgent ones, in bytes.
-	largeRequest = 16 << 20
+	// maxUrgentRequest is the size in bytes of the largest request accepted on a classUrgent
+	// connection.
+	maxUrgentRequest = 16 << 20
+	// maxErrorText is the length in bytes to which the text of a handler's error is truncated.
 	maxErrorText = 64 << 10
 )
 
-// An incoming link has its requests handled by a node.
-type incoming struct {
-	*link
-	ctx     context.Context // of all handlers; it has the verified peer
-	from    transport.Addr
-	lane    lane
-	peerMax int // largest answer that the caller accepts
-	handler transport.Handler
-	budget  *budget
-	work    *sync.WaitGroup // the node's
-	life    context.Context // of the node
-	ended   func(error)     // called when the connection has broken
-	until   time.Time       // when the peer must be verified again; zero without TLS
-	retired atomic.Bool     // until has passed
+// An incomingConn is a connection that this node accepted. It receives requests, runs the node's
+// handler and sends the responses.
+type incomingConn struct {
+	*connection
+	ctx            context.Context // parent of the handlers' contexts; carries the authenticated Peer, if any
+	from           transport.Addr
+	class          trafficClass
+	peerMaxMessage int // size of the largest response that the peer accepts
+	handler        transport.Handler
+	budget         *memoryBudget
+	wg             *sync.WaitGroup // the node's WaitGroup
+	nodeCtx        context.Context // canceled when the node closes
+	onClosed       func(error)     // called once, after the connection has been torn down
+	expiresAt      time.Time       // when the peer must authenticate again; zero without TLS
+	retired        atomic.Bool     // true once expiresAt has passed
 
-	mu      sync.Mutex // guards all below
+	mu      sync.Mutex // guards the fields below
 	calls   map[uint32]context.CancelCauseFunc
-	last    uint32 // newest call that was accepted
+	lastID  uint32 // ID of the most recently accepted call
 	closing bool
 }
 
-func newIncoming(n *node, raw, conn net.Conn, hello preface, peer *transport.Peer) *incoming {
-	s := &incoming{
-		link: newLink(raw, conn, &n.t.cfg, true), ctx: context.Background(), from: hello.from, lane: hello.lane, peerMax: hello.max,
-		handler: n.handler, budget: n.budget[hello.lane], work: &n.work, life: n.ctx, calls: make(map[uint32]context.CancelCauseFunc),
+func newIncomingConn(n *node, raw, conn net.Conn, hello preface, peer *transport.Peer) *incomingConn {
+	s := &incomingConn{
+		connection: newConnection(raw, conn, &n.tcp.cfg, true), ctx: context.Background(), from: hello.from, class: hello.class, peerMaxMessage: hello.maxMessage,
+		handler: n.handler, budget: n.budgets[hello.class], wg: &n.wg, nodeCtx: n.ctx, calls: make(map[uint32]context.CancelCauseFunc),
 	}
 	if peer != nil {
 		s.ctx = transport.WithPeer(s.ctx, *peer)
 	}
-	s.r.gate = s
-	s.resume = func() { n.work.Go(s.read) }
-	n.mayLeave(s.link, conn)
+	s.r.admitter = s
+	s.startReader = func() { n.wg.Go(s.readLoop) }
+	n.registerWithPoller(s.connection, conn)
 	return s
 }
 
-// read handles requests until the connection breaks, or until another goroutine reads. It runs a handler
-// itself if it can leave the link meanwhile.
-func (s *incoming) read() {
+// readLoop serves requests until the connection breaks or another goroutine takes over the reader
+// role. It runs a handler inline if it can release the role in the meantime, and on a new goroutine
+// otherwise.
+func (s *incomingConn) readLoop() {
 	for {
 		var handle func()
 		m, err := s.r.next()
@@ -67,24 +71,25 @@ func (s *incoming) read() {
 		}
 		switch {
 		case err != nil:
-			s.ended(s.end(err))
+			s.onClosed(s.teardown(err))
 			return
 		case handle == nil:
-		case s.leave():
-			if handle(); !s.claim() {
+		case s.releaseReader():
+			if handle(); !s.acquireReader() {
 				return
 			}
 		default:
-			s.work.Go(handle)
+			s.wg.Go(handle)
 		}
 	}
 }
 
-// end ends the handlers, because the connection broke. It returns the error that came first.
-func (s *incoming) end(err error) error {
+// teardown closes the connection after an error, frees the memory of partially received requests,
+// and cancels the running handlers. It returns the connection's first error.
+func (s *incomingConn) teardown(err error) error {
 	err = s.w.fail(err)
-	s.remove()
-	defer s.w.await()
+	s.unregister()
+	defer s.w.waitIdle()
 	for _, m := range s.r.partial {
 		if m.refusal == 0 {
 			s.release(m.cost)
@@ -93,155 +98,161 @@ func (s *incoming) end(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
-	for _, end := range s.calls {
-		end(transport.ErrBroken)
+	for _, cancel := range s.calls {
+		cancel(transport.ErrBroken)
 	}
 	return err
 }
 
-// receive takes a message. If it is a request, the result handles it.
-func (s *incoming) receive(m *inbound) (handle func(), err error) {
+// receive processes one message or control fragment from the peer. For an accepted request, it
+// returns a function that runs the handler.
+func (s *incomingConn) receive(m *inMessage) (handle func(), err error) {
 	switch m.typ {
 	case typePing:
-		s.w.beat(typePong)
+		s.w.sendKeepalive(typePong)
 	case typePong:
 	case typeCancel:
 		s.mu.Lock()
-		if end := s.calls[m.call]; end != nil {
-			end(context.Canceled)
+		if cancel := s.calls[m.callID]; cancel != nil {
+			cancel(context.Canceled)
 		}
 		s.mu.Unlock()
-		s.w.dropAnswer(m.call)
+		s.w.abandonResponse(m.callID)
 	case typeRequest:
 		if m.refusal != 0 {
-			return nil, s.refuse(m.call, m.refusal)
+			return nil, s.refuse(m.callID, m.refusal)
 		}
-		return s.accept(m)
+		return s.acceptRequest(m)
 	default:
 		return nil, fmt.Errorf("%w: unexpected fragment of type %d", errProtocol, m.typ)
 	}
 	return nil, nil
 }
 
-// refuse tells the caller that a request was not handled. If this node closes, the goaway has told it.
-func (s *incoming) refuse(call uint32, reason refusal) error {
+// refuse notifies the caller that a request was not handled. It sends nothing if the node is
+// closing, because the goaway has already done so.
+func (s *incomingConn) refuse(callID uint32, reason refusal) error {
 	if reason == refusedClosing && !s.retired.Load() {
 		return nil
 	}
-	if s.w.waiting() > 2*maxCalls {
+	if s.w.queueLen() > 2*maxCalls {
 		return fmt.Errorf("%w: it sends requests and reads no answers", errProtocol)
 	}
-	s.w.post(newOutbound(typeRefused, call, transport.Frame{Head: []byte{byte(reason)}}))
+	s.w.sendAsync(newOutMessage(typeRefused, callID, transport.Frame{Head: []byte{byte(reason)}}))
 	return nil
 }
 
-// admit implements [gate].
-func (s *incoming) admit(h header, cost int) refusal {
+// admit implements [admitter]. It enforces the limits on calls in flight, request size and memory.
+func (s *incomingConn) admit(h header, cost int) refusal {
 	s.mu.Lock()
 	calls, closing := len(s.calls), s.closing
 	s.mu.Unlock()
 	switch {
 	case closing:
 		return refusedClosing
-	case calls+len(s.r.partial)+s.w.waiting() >= maxCalls:
+	case calls+len(s.r.partial)+s.w.queueLen() >= maxCalls:
 		return refusedBusy
-	case s.lane == urgent && h.whole > largeRequest:
-		return refusedLarge
-	case s.budget.take(cost):
-		s.p.open.Add(1)
+	case s.class == classUrgent && h.totalLen > maxUrgentRequest:
+		return refusedTooLarge
+	case s.budget.tryAcquire(cost):
+		s.keepalive.inFlight.Add(1)
 		return 0
-	case s.lane == urgent || len(s.r.partial) > 0: // what has begun to arrive must not wait for itself
+	case s.class == classUrgent || len(s.r.partial) > 0: // blocking would stall heartbeats, or partial requests that hold memory
 		return refusedBusy
 	}
-	return s.await(cost)
+	return s.awaitMemory(cost)
 }
 
-// await waits for memory. Meanwhile nothing is read, so that TCP slows the caller down. Pings tell the
-// caller that this node is there.
-func (s *incoming) await(cost int) refusal {
+// awaitMemory blocks until cost bytes of the budget are available. Nothing is read in the meantime,
+// so TCP flow control applies backpressure to the caller, and pings keep the caller from timing
+// out.
+func (s *incomingConn) awaitMemory(cost int) refusal {
 	admitted := make(chan struct{})
 	defer close(admitted)
-	go s.beat(admitted)
-	if s.budget.wait(s.life, cost) != nil {
+	go s.pingUntil(admitted)
+	if s.budget.acquire(s.nodeCtx, cost) != nil {
 		return refusedClosing
 	}
-	s.p.open.Add(1)
+	s.keepalive.inFlight.Add(1)
 	return 0
 }
 
-// beat sends pings until stop is closed.
-func (s *incoming) beat(stop <-chan struct{}) {
-	tick := time.NewTicker(s.p.tick)
+// pingUntil sends a ping on every keepalive tick until stop is closed.
+func (s *incomingConn) pingUntil(stop <-chan struct{}) {
+	tick := time.NewTicker(s.keepalive.tick)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			s.w.beat(typePing)
+			s.w.sendKeepalive(typePing)
 		case <-stop:
 			return
 		}
 	}
 }
 
-// release implements [gate].
-func (s *incoming) release(cost int) {
-	s.p.open.Add(-1)
-	s.budget.give(cost)
+// release implements [admitter].
+func (s *incomingConn) release(cost int) {
+	s.keepalive.inFlight.Add(-1)
+	s.budget.release(cost)
 }
 
-// accept makes a request known, so that it can be cancelled, and returns what handles it.
-func (s *incoming) accept(m *inbound) (handle func(), err error) {
+// acceptRequest registers a request so that it can be canceled, and returns a function that runs
+// its handler.
+func (s *incomingConn) acceptRequest(m *inMessage) (handle func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing {
 		s.release(m.cost)
-		return nil, s.refuse(m.call, refusedClosing)
+		return nil, s.refuse(m.callID, refusedClosing)
 	}
-	if s.calls[m.call] != nil {
+	if s.calls[m.callID] != nil {
 		s.release(m.cost)
-		return nil, fmt.Errorf("%w: call %d is under way already", errProtocol, m.call)
+		return nil, fmt.Errorf("%w: call %d is under way already", errProtocol, m.callID)
 	}
-	ctx, end := context.WithCancelCause(s.ctx)
-	s.calls[m.call] = end
-	if int32(m.call-s.last) > 0 {
-		s.last = m.call
+	ctx, cancel := context.WithCancelCause(s.ctx)
+	s.calls[m.callID] = cancel
+	if int32(m.callID-s.lastID) > 0 {
+		s.lastID = m.callID
 	}
-	return func() { s.run(ctx, end, m) }, nil
+	return func() { s.runHandler(ctx, cancel, m) }, nil
 }
 
-func (s *incoming) run(ctx context.Context, end context.CancelCauseFunc, m *inbound) {
-	answer, err := s.handler(ctx, s.from, m.frame())
+// runHandler calls the handler for m, releases the request's memory and sends the response.
+func (s *incomingConn) runHandler(ctx context.Context, cancel context.CancelCauseFunc, m *inMessage) {
+	resp, err := s.handler(ctx, s.from, m.frame())
 	s.mu.Lock()
-	delete(s.calls, m.call)
-	over := ctx.Err() != nil
+	delete(s.calls, m.callID)
+	canceled := ctx.Err() != nil
 	s.mu.Unlock()
-	end(nil)
+	cancel(nil)
 	s.release(m.cost)
-	if over {
-		return // nothing waits for the answer
+	if canceled {
+		return // the call was canceled, so nobody is waiting for the response
 	}
-	out := newOutbound(typeAnswer, m.call, answer)
-	if err == nil && (out.whole > s.peerMax || len(out.table) > maxFragment) {
+	out := newOutMessage(typeResponse, m.callID, resp)
+	if err == nil && (out.totalLen > s.peerMaxMessage || len(out.table) > maxFragmentSize) {
 		err = errors.New("the answer is too large for the caller")
 	}
 	if err == transport.ErrUnknownKind {
-		out = newOutbound(typeRefused, m.call, transport.Frame{Head: []byte{byte(refusedKind)}})
+		out = newOutMessage(typeRefused, m.callID, transport.Frame{Head: []byte{byte(refusedUnknownKind)}})
 	} else if err != nil {
 		text := err.Error()
-		out = newOutbound(typeError, m.call, transport.Frame{Head: []byte(text[:min(len(text), maxErrorText)])})
+		out = newOutMessage(typeError, m.callID, transport.Frame{Head: []byte(text[:min(len(text), maxErrorText)])})
 	}
-	if s.w.push(out) {
+	if s.w.enqueue(out) {
 		s.w.drain()
 	}
 }
 
-// close ends the calls under way, and tells the caller which one was the last.
-func (s *incoming) close() {
+// shutdown cancels the calls in flight, and sends a final goaway with the ID of the last accepted
+// call.
+func (s *incomingConn) shutdown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
-	for _, end := range s.calls {
-		end(transport.ErrClosed)
+	for _, cancel := range s.calls {
+		cancel(transport.ErrClosed)
 	}
-	s.w.finish(newSignal(typeGoaway, s.last))
+	s.w.sendLast(newControl(typeGoaway, s.lastID))
 }

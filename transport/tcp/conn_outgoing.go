@@ -11,65 +11,67 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// An outgoing link carries the calls of this node.
-type outgoing struct {
-	*link
-	peerMax int         // largest request that the peer accepts
-	until   time.Time   // then another connection replaces this one
-	free    func() bool // forgets that the connection ends with the node
+// An outgoingConn is a connection that this node dialed. It sends requests and receives their
+// responses.
+type outgoingConn struct {
+	*connection
+	peerMaxMessage int         // size of the largest request that the peer accepts
+	expiresAt      time.Time   // after this time, new calls use a new connection
+	stopCloseHook  func() bool // cancels the callback that closes the connection when the node closes
 
-	mu      sync.Mutex // guards all below
-	calls   map[uint32]*pending
-	last    uint32   // number of the newest call
-	retired bool     // takes no more calls
-	leader  *pending // call whose goroutine reads; nil: another goroutine reads, or none
+	mu          sync.Mutex // guards the fields below
+	calls       map[uint32]*pendingCall
+	lastID      uint32       // ID of the most recent call
+	retired     bool         // true if the connection accepts no new calls
+	readingCall *pendingCall // the call whose goroutine has the reader role, if any
 }
 
-// A pending call waits for its answer.
-type pending struct {
-	number  uint32
-	request *outbound
-	outcome chan outcome // has room for one
+// A pendingCall is a call that is waiting for its response.
+type pendingCall struct {
+	id      uint32
+	request *outMessage
+	result  chan callResult // has capacity 1, so sending never blocks
 }
 
-type outcome struct {
-	answer transport.Frame
-	err    error
+// A callResult is the response to a call, or its error.
+type callResult struct {
+	resp transport.Frame
+	err  error
 }
 
-// errRetired says that a link takes no more calls. Nothing was sent.
+// errRetired means that the connection accepts no new calls. The request was not sent.
 var errRetired = errors.New("the connection is closing")
 
-// errFull says that a link has as many calls as the peer accepts. Nothing was sent.
-var errFull = errors.New("the connection has too many calls")
+// errConnFull means that the connection already has maxCalls in flight. The request was not sent.
+var errConnFull = errors.New("the connection has too many calls")
 
-// call sends a request and waits for the answer, for ctx, or for gone.
-func (o *outgoing) call(ctx context.Context, gone <-chan struct{}, req transport.Frame) (transport.Frame, error) {
-	p, err := o.begin(req)
+// call sends a request and waits until the response arrives, ctx is done, or nodeClosed is closed.
+func (o *outgoingConn) call(ctx context.Context, nodeClosed <-chan struct{}, req transport.Frame) (transport.Frame, error) {
+	p, err := o.addCall(req)
 	if err != nil {
 		return transport.Frame{}, err
 	}
-	leads := o.claim()
-	o.w.send(p.request)
-	if leads {
-		o.lead(ctx, p)
+	isReader := o.acquireReader()
+	o.w.sendRequest(p.request)
+	if isReader {
+		o.readInline(ctx, p)
 	}
 	select {
-	case out := <-p.outcome:
-		if out.err != nil && isClosed(gone) { // the connection broke for that reason
+	case out := <-p.result:
+		if out.err != nil && isClosed(nodeClosed) { // closing the node is what broke the connection
 			return transport.Frame{}, transport.ErrClosed
 		}
-		return out.answer, out.err
-	case <-gone:
+		return out.resp, out.err
+	case <-nodeClosed:
 		return transport.Frame{}, transport.ErrClosed
 	case <-ctx.Done():
 	}
-	answered := !o.forget(p.number)
-	if o.w.drop(p.request) {
+	completed := !o.removeCall(p.id)
+	if o.w.abandon(p.request) {
 		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, ctx.Err())
 	}
-	if !answered {
-		o.w.post(newSignal(typeCancel, p.number))
+	if !completed {
+		o.w.sendAsync(newControl(typeCancel, p.id))
 	}
 	return transport.Frame{}, ctx.Err()
 }
@@ -83,11 +85,11 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// begin makes a call known, so that its answer finds it.
-func (o *outgoing) begin(req transport.Frame) (*pending, error) {
-	p := &pending{request: newOutbound(typeRequest, 0, req), outcome: make(chan outcome, 1)}
-	if p.request.whole > o.peerMax || len(p.request.table) > maxFragment {
-		return nil, fmt.Errorf("%w: a request of %d bytes with %d elements is too large", transport.ErrRefused, p.request.whole, len(req.Data))
+// addCall assigns a call ID to req and registers the call, so that its response can be matched.
+func (o *outgoingConn) addCall(req transport.Frame) (*pendingCall, error) {
+	p := &pendingCall{request: newOutMessage(typeRequest, 0, req), result: make(chan callResult, 1)}
+	if p.request.totalLen > o.peerMaxMessage || len(p.request.table) > maxFragmentSize {
+		return nil, fmt.Errorf("%w: a request of %d bytes with %d elements is too large", transport.ErrRefused, p.request.totalLen, len(req.Data))
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -95,82 +97,85 @@ func (o *outgoing) begin(req transport.Frame) (*pending, error) {
 		return nil, errRetired
 	}
 	if len(o.calls) >= maxCalls {
-		return nil, errFull
+		return nil, errConnFull
 	}
-	for o.last++; o.last == 0 || o.calls[o.last] != nil; o.last++ { // after 4 billion calls the numbers begin again
+	for o.lastID++; o.lastID == 0 || o.calls[o.lastID] != nil; o.lastID++ { // IDs wrap around; skip 0 and any still in use
 	}
-	p.number, p.request.call = o.last, o.last
-	o.calls[p.number] = p
-	o.p.open.Add(1)
+	p.id, p.request.callID = o.lastID, o.lastID
+	o.calls[p.id] = p
+	o.keepalive.inFlight.Add(1)
 	return p, nil
 }
 
-// forget takes a call off the list, and reports whether it was there.
-func (o *outgoing) forget(number uint32) bool {
+// removeCall unregisters a call, and reports whether it was still pending.
+func (o *outgoingConn) removeCall(id uint32) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.take(number) != nil
+	return o.removeCallLocked(id) != nil
 }
 
-// take is forget for those that hold o.mu.
-func (o *outgoing) take(number uint32) *pending {
-	p := o.calls[number]
+// removeCallLocked unregisters a call and returns it, or nil if it was not pending. The caller must
+// hold o.mu.
+func (o *outgoingConn) removeCallLocked(id uint32) *pendingCall {
+	p := o.calls[id]
 	if p != nil {
-		delete(o.calls, number)
-		o.p.open.Add(-1)
-		o.closeIfDone()
+		delete(o.calls, id)
+		o.keepalive.inFlight.Add(-1)
+		o.closeIfDrained()
 	}
 	return p
 }
 
-// admit implements [gate]. Answers that nothing waits for are skipped.
-func (o *outgoing) admit(h header, _ int) refusal {
+// admit implements [admitter]. It skips responses to calls that are no longer pending.
+func (o *outgoingConn) admit(h header, _ int) refusal {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.calls[h.call] == nil {
-		return refusedLate
+	if o.calls[h.callID] == nil {
+		return refusedAbandoned
 	}
 	return 0
 }
 
-// release implements [gate].
-func (o *outgoing) release(int) {}
+// release implements [admitter]. Responses are not charged to a memory budget.
+func (o *outgoingConn) release(int) {}
 
-// read delivers answers until the connection breaks, or until no call waits.
-func (o *outgoing) read() {
+// readLoop delivers responses until the connection breaks, or until no calls are pending and it can
+// release the reader role.
+func (o *outgoingConn) readLoop() {
 	for {
 		m, err := o.r.next()
 		if err == nil {
 			err = o.receive(m)
 		}
 		if err != nil {
-			o.broke(err)
+			o.readFailed(err)
 			return
 		}
-		if o.p.open.Load() == 0 && o.leave() {
+		if o.keepalive.inFlight.Load() == 0 && o.releaseReader() {
 			return
 		}
 	}
 }
 
-// lead delivers answers on the goroutine of a call, until that call is answered or its ctx ends. So no
-// other goroutine wakes up for the answer.
-func (o *outgoing) lead(ctx context.Context, p *pending) {
+// readInline reads on the calling goroutine until p has its result or ctx is done, which saves a
+// goroutine handoff for the response. It also stops at a fragment that is too large for the read
+// buffer. The caller must have the reader role, which readInline releases or passes on.
+func (o *outgoingConn) readInline(ctx context.Context, p *pendingCall) {
 	o.mu.Lock()
-	o.leader = p
+	o.readingCall = p
 	o.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		if o.leader == p {
-			o.p.interrupt()
+		if o.readingCall == p {
+			o.keepalive.interrupt()
 		}
 	})
 	var err error
-	for err == nil && len(p.outcome) == 0 {
-		var m *inbound
-		if err = o.r.await(); err == nil {
-			m, err = o.r.fragment()
+	for err == nil && len(p.result) == 0 {
+		var m *inMessage
+		if err = o.r.peekFragment(); err == nil {
+			m, err = o.r.readFragment()
 		}
 		if m != nil {
 			err = o.receive(m)
@@ -178,48 +183,49 @@ func (o *outgoing) lead(ctx context.Context, p *pending) {
 	}
 	stop()
 	o.mu.Lock()
-	o.leader = nil
-	o.p.interrupted.Store(false)
-	alone := len(o.calls) == 0
+	o.readingCall = nil
+	o.keepalive.interrupted.Store(false)
+	noCalls := len(o.calls) == 0
 	o.mu.Unlock()
 	switch {
-	case err != nil && err != errInterrupted && err != errLong:
-		o.broke(err)
-	case !alone:
-		o.shared = sharedFor
-		o.resume()
-	case !o.leave():
-		o.resume()
+	case err != nil && err != errInterrupted && err != errFragmentTooLong:
+		o.readFailed(err)
+	case !noCalls:
+		o.holdCount = holdAfterConcurrency
+		o.startReader()
+	case !o.releaseReader():
+		o.startReader()
 	}
 }
 
-// broke ends the connection, because reading from it failed.
-func (o *outgoing) broke(err error) {
+// readFailed tears down the connection after a read error, and fails all pending calls.
+func (o *outgoingConn) readFailed(err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("the other node closed the connection")
 	}
-	o.end(o.w.fail(err))
-	o.w.await()
-	o.remove()
-	o.free()
+	o.failCalls(o.w.fail(err))
+	o.w.waitIdle()
+	o.unregister()
+	o.stopCloseHook()
 }
 
-func (o *outgoing) receive(m *inbound) error {
+// receive processes one message or control fragment from the peer.
+func (o *outgoingConn) receive(m *inMessage) error {
 	switch m.typ {
 	case typePing:
-		o.w.beat(typePong)
+		o.w.sendKeepalive(typePong)
 	case typePong:
 	case typeGoaway:
-		o.goaway(m.call)
-	case typeAnswer, typeError, typeRefused:
+		o.handleGoaway(m.callID)
+	case typeResponse, typeError, typeRefused:
 		if m.refusal != 0 {
 			return nil
 		}
 		o.mu.Lock()
-		p := o.take(m.call)
+		p := o.removeCallLocked(m.callID)
 		o.mu.Unlock()
 		if p != nil {
-			p.outcome <- m.outcome()
+			p.result <- m.result()
 		}
 	default:
 		return fmt.Errorf("%w: unexpected fragment of type %d", errProtocol, m.typ)
@@ -227,65 +233,69 @@ func (o *outgoing) receive(m *inbound) error {
 	return nil
 }
 
-func (m *inbound) outcome() outcome {
+// result converts a response, error or refusal message into the result of its call.
+func (m *inMessage) result() callResult {
 	f := m.frame()
 	switch m.typ {
 	case typeError:
-		return outcome{err: &transport.RemoteError{Text: string(f.Head)}}
+		return callResult{err: &transport.RemoteError{Text: string(f.Head)}}
 	case typeRefused:
 		reason := refusal(0)
 		if len(f.Head) == 1 {
 			reason = refusal(f.Head[0])
 		}
-		if reason == refusedKind {
-			return outcome{err: transport.ErrUnknownKind}
+		if reason == refusedUnknownKind {
+			return callResult{err: transport.ErrUnknownKind}
 		}
-		return outcome{err: fmt.Errorf("%w: %v", transport.ErrRefused, reason)}
+		return callResult{err: fmt.Errorf("%w: %v", transport.ErrRefused, reason)}
 	default:
-		return outcome{answer: f}
+		return callResult{resp: f}
 	}
 }
 
-// goaway ends the calls after last, which the peer has not accepted.
-func (o *outgoing) goaway(last uint32) {
+// handleGoaway retires the connection, and fails the calls with IDs after last, which the peer has
+// not accepted.
+func (o *outgoingConn) handleGoaway(last uint32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.retired = true
-	defer o.closeIfDone()
-	for number := range o.calls {
-		if int32(number-last) > 0 {
-			o.take(number).outcome <- outcome{err: fmt.Errorf("%w: %v", transport.ErrRefused, refusedClosing)}
+	defer o.closeIfDrained()
+	for id := range o.calls {
+		if int32(id-last) > 0 {
+			o.removeCallLocked(id).result <- callResult{err: fmt.Errorf("%w: %v", transport.ErrRefused, refusedClosing)}
 		}
 	}
 }
 
-// end ends all calls, because the connection broke.
-func (o *outgoing) end(err error) {
+// failCalls retires a broken connection and fails all of its pending calls.
+func (o *outgoingConn) failCalls(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.retired = true
-	for number, p := range o.calls {
+	for id, p := range o.calls {
 		kind := transport.ErrBroken
-		if o.w.drop(p.request) {
-			kind = transport.ErrRefused // its last byte was not written
+		if o.w.abandon(p.request) {
+			kind = transport.ErrRefused // the request was not fully written, so it cannot have been handled
 		}
-		o.take(number).outcome <- outcome{err: fmt.Errorf("%w: %w", kind, err)}
+		o.removeCallLocked(id).result <- callResult{err: fmt.Errorf("%w: %w", kind, err)}
 	}
 }
 
-// usable reports whether the link takes calls at a time.
-func (o *outgoing) usable(now time.Time) bool {
+// usable reports whether the connection accepts new calls. It first retires the connection if it
+// has expired by now.
+func (o *outgoingConn) usable(now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.retired && now.After(o.until) {
+	if !o.retired && now.After(o.expiresAt) {
 		o.retired = true
-		o.closeIfDone()
+		o.closeIfDrained()
 	}
 	return !o.retired
 }
 
-// closeIfDone closes a retired connection that has no calls. The caller holds o.mu.
-func (o *outgoing) closeIfDone() {
+// closeIfDrained closes the connection if it is retired and has no pending calls. The caller must
+// hold o.mu.
+func (o *outgoingConn) closeIfDrained() {
 	if o.retired && len(o.calls) == 0 {
 		_ = o.w.fail(errRetired)
 	}

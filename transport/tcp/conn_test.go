@@ -18,13 +18,14 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// stalled is a connection whose other end can fall silent without closing it.
-type stalled struct {
+// A stallingConn discards everything that it reads while silent is set, which simulates a peer that
+// stops responding without closing the connection.
+type stallingConn struct {
 	net.Conn
 	silent atomic.Bool
 }
 
-func (s *stalled) Read(b []byte) (int, error) {
+func (s *stallingConn) Read(b []byte) (int, error) {
 	for {
 		n, err := s.Conn.Read(b)
 		if err != nil || !s.silent.Load() {
@@ -33,10 +34,10 @@ func (s *stalled) Read(b []byte) (int, error) {
 	}
 }
 
-func TestSilentPeerIsFoundOut(t *testing.T) {
+func TestKeepaliveDetectsSilentPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var far *stalled
-		m := &memory{wrap: func(c net.Conn) net.Conn { far = &stalled{Conn: c}; return far }}
+		var conn *stallingConn
+		m := &memNetwork{wrap: func(c net.Conn) net.Conn { conn = &stallingConn{Conn: c}; return conn }}
 		tr := m.newTCP(t, Config{})
 		joinAt(t, tr, "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
@@ -48,7 +49,7 @@ func TestSilentPeerIsFoundOut(t *testing.T) {
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
 
-		far.silent.Store(true)
+		conn.silent.Store(true)
 		begun := time.Now()
 		_, err = n.Call(t.Context(), "b:1", transport.Frame{Kind: 2})
 		require.ErrorIs(t, err, transport.ErrBroken)
@@ -60,10 +61,10 @@ func TestSilentPeerIsFoundOut(t *testing.T) {
 	})
 }
 
-// A handler may take as long as it needs, and an idle connection stays.
-func TestQuietPeerIsLeftAlone(t *testing.T) {
+// Neither a slow handler nor a long idle period may be mistaken for a dead peer.
+func TestKeepaliveToleratesSlowHandlerAndIdleConn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
 		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			time.Sleep(time.Minute)
@@ -79,10 +80,10 @@ func TestQuietPeerIsLeftAlone(t *testing.T) {
 	})
 }
 
-// While a broker is away, calls to it cost few dials, and its return is noticed soon.
-func TestDeadAddressIsDialledSeldom(t *testing.T) {
+// While a broker is down, calls to it must cause few dials, and its return must be noticed quickly.
+func TestDialBacksOffWhilePeerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
 		n := joinAt(t, tr, "", nil)
 		for range 60_000 {
@@ -92,20 +93,20 @@ func TestDeadAddressIsDialledSeldom(t *testing.T) {
 		}
 		require.InDelta(t, 240, m.dials, 30, "dials in a minute")
 		joinAt(t, tr, "b:1", echo)
-		time.Sleep(longestPause * 5 / 4)
+		time.Sleep(maxDialBackoff * 5 / 4)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
 	})
 }
 
-// Over a link of 32 Mbit/s eight answers of 8 MiB take 16 s. A heartbeat does not notice them, and
-// neither does a small call on their own connection.
-func TestSmallCallPassesLargeAnswers(t *testing.T) {
+// Eight 8 MiB responses take 16 s on a 32 Mbit/s link. They must not delay a small call, whether it
+// uses the urgent connection or shares their bulk connection.
+func TestSmallCallOvertakesLargeResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
-		tr.open = func(addr string) (net.Listener, error) {
-			ln, err := m.open(addr)
+		tr.netListen = func(addr string) (net.Listener, error) {
+			ln, err := m.listen(addr)
 			return slowListener{ln}, err
 		}
 		large := make([]byte, 8<<20)
@@ -116,13 +117,13 @@ func TestSmallCallPassesLargeAnswers(t *testing.T) {
 			return req, nil
 		})
 		n := joinAt(t, tr, "", nil)
-		var answers sync.WaitGroup
+		var largeCalls sync.WaitGroup
 		var arrived atomic.Int32
 		for range 8 {
-			answers.Go(func() {
-				answer, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 2, Bulk: true})
+			largeCalls.Go(func() {
+				resp, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 2, Bulk: true})
 				require.NoError(t, err)
-				require.Len(t, answer.Data[0], len(large))
+				require.Len(t, resp.Data[0], len(large))
 				arrived.Add(1)
 			})
 		}
@@ -134,29 +135,30 @@ func TestSmallCallPassesLargeAnswers(t *testing.T) {
 			require.Less(t, time.Since(begun), 150*time.Millisecond, "bulk: %v", bulk)
 			require.Zero(t, arrived.Load())
 		}
-		answers.Wait()
+		largeCalls.Wait()
 	})
 }
 
-// A ping waits behind what the buffer of the socket holds, which can take longer than a peer may be
-// silent. A link of 8 Mbit/s still carries large requests and answers.
-func TestSlowLinkIsNotSilent(t *testing.T) {
+// On a slow link, a ping can sit in the socket buffer for longer than Config.Silence. Large
+// requests and responses must still get through at 8 Mbit/s.
+func TestKeepaliveToleratesSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{wrap: func(c net.Conn) net.Conn { return newBuffered(c, 1<<20) }}
+		m := &memNetwork{wrap: func(c net.Conn) net.Conn { return newBufferedConn(c, 1<<20) }}
 		tr := m.newTCP(t, Config{})
-		tr.open = func(addr string) (net.Listener, error) {
-			ln, err := m.open(addr)
+		tr.netListen = func(addr string) (net.Listener, error) {
+			ln, err := m.listen(addr)
 			return bufferedListener{ln}, err
 		}
 		joinAt(t, tr, "b:1", echo)
 		begun := time.Now()
-		answer, err := joinAt(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 16<<20)}})
+		resp, err := joinAt(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 16<<20)}})
 		require.NoError(t, err)
-		require.Len(t, answer.Data[0], 16<<20)
+		require.Len(t, resp.Data[0], 16<<20)
 		require.InDelta(t, 32, time.Since(begun).Seconds(), 1)
 	})
 }
 
+// A bufferedListener wraps accepted connections in a bufferedConn that sends 1 MiB per second.
 type bufferedListener struct{ net.Listener }
 
 func (l bufferedListener) Accept() (net.Conn, error) {
@@ -164,9 +166,10 @@ func (l bufferedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newBuffered(c, 1<<20), nil
+	return newBufferedConn(c, 1<<20), nil
 }
 
+// A slowListener wraps accepted connections in a slowConn that sends 4 MiB per second.
 type slowListener struct{ net.Listener }
 
 func (l slowListener) Accept() (net.Conn, error) {
@@ -174,24 +177,24 @@ func (l slowListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slow{c, 4 << 20}, nil
+	return slowConn{c, 4 << 20}, nil
 }
 
-// Requests wait for memory at the sender, and all of them are handled.
-func TestRequestsKeepToTheirMemory(t *testing.T) {
+// Requests that exceed the memory budget wait at the sender, and are all handled eventually.
+func TestRequestsStayWithinMemoryBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, limit = 1 << 20, 8 << 20
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{RequestBytes: limit})
-		var running, most atomic.Int32
+		var running, peak atomic.Int32
 		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
 				return transport.Frame{}, nil
 			}
-			if now := running.Add(1); now > most.Load() {
-				most.Store(now)
+			if now := running.Add(1); now > peak.Load() {
+				peak.Store(now)
 			}
-			time.Sleep(10 * time.Second) // longer than a peer may be silent
+			time.Sleep(10 * time.Second) // longer than Config.Silence
 			running.Add(-1)
 			return transport.Frame{}, nil
 		})
@@ -207,10 +210,10 @@ func TestRequestsKeepToTheirMemory(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 2})
-			require.NoError(t, err, "heartbeats have memory of their own")
+			require.NoError(t, err, "urgent requests have a separate memory budget")
 		}
 		calls.Wait()
-		require.EqualValues(t, limit*5/8/size-1, most.Load()) // the lists of lengths take a little too
+		require.EqualValues(t, limit*5/8/size-1, peak.Load()) // one fewer, because of the per-request overhead
 
 		n := joinAt(t, tr, "", nil)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 2*limit)}})
@@ -220,12 +223,12 @@ func TestRequestsKeepToTheirMemory(t *testing.T) {
 
 func TestTooManyCallsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tr := new(memory).newTCP(t, Config{})
-		leave := make(chan struct{})
+		tr := new(memNetwork).newTCP(t, Config{})
+		release := make(chan struct{})
 		var handled atomic.Int32
 		joinAt(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 			handled.Add(1)
-			<-leave // also after its caller has given up
+			<-release // keep running after the caller cancels
 			return transport.Frame{}, nil
 		})
 		n := joinAt(t, tr, "", nil)
@@ -244,7 +247,7 @@ func TestTooManyCallsAreRefused(t *testing.T) {
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.ErrorIs(t, err, transport.ErrRefused, "a cancelled call counts until its handler returns")
 		require.NotErrorIs(t, err, transport.ErrGone)
-		close(leave)
+		close(release)
 		synctest.Wait()
 		_, err = n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
@@ -252,10 +255,10 @@ func TestTooManyCallsAreRefused(t *testing.T) {
 	})
 }
 
-// A broker that dials another one must reach that one, and not one that took over its address.
-func TestWrongBrokerIsRefused(t *testing.T) {
+// A broker must not talk to a different broker that has taken over the dialed address.
+func TestHandshakeRejectsWrongBrokerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
 		joinAt(t, tr, "b:1", echo)
 		m.listeners["old:1"] = m.listeners["b:1"]
@@ -264,18 +267,18 @@ func TestWrongBrokerIsRefused(t *testing.T) {
 		require.NotErrorIs(t, err, transport.ErrGone)
 		require.ErrorContains(t, err, `"old:1" leads to the node of "b:1"`)
 		_, err = joinAt(t, tr, "", nil).Call(t.Context(), "old:1", transport.Frame{Kind: 1})
-		require.NoError(t, err, "a client may start at a load balancer")
+		require.NoError(t, err, "a client may bootstrap through a load balancer")
 	})
 }
 
-// A node that closes still sends what its handlers have answered, for 100 ms.
-func TestFinishedAnswersLeaveBeforeClose(t *testing.T) {
+// A closing node keeps sending completed responses for up to closeGrace.
+func TestCloseFlushesCompletedResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
-		tr.open = func(addr string) (net.Listener, error) {
-			ln, err := m.open(addr)
-			return slowListener{ln}, err // 4 MiB a second
+		tr.netListen = func(addr string) (net.Listener, error) {
+			ln, err := m.listen(addr)
+			return slowListener{ln}, err // 4 MiB per second
 		}
 		b := joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			return transport.Frame{Data: [][]byte{make([]byte, int(req.Kind)<<10)}}, nil
@@ -283,14 +286,14 @@ func TestFinishedAnswersLeaveBeforeClose(t *testing.T) {
 		n := joinAt(t, tr, "", nil)
 		var calls sync.WaitGroup
 		calls.Go(func() {
-			answer, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 250}) // takes 61 ms
+			resp, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 250}) // takes 61 ms
 			require.NoError(t, err)
-			require.Len(t, answer.Data[0], 250<<10)
+			require.Len(t, resp.Data[0], 250<<10)
 		})
 		time.Sleep(20 * time.Millisecond)
 		begun := time.Now()
 		require.NoError(t, b.Close())
-		require.Less(t, time.Since(begun), lastWords)
+		require.Less(t, time.Since(begun), closeGrace)
 		calls.Wait()
 
 		b = joinAt(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
@@ -303,14 +306,14 @@ func TestFinishedAnswersLeaveBeforeClose(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		begun = time.Now()
 		require.NoError(t, b.Close())
-		require.Less(t, time.Since(begun), 2*lastWords)
+		require.Less(t, time.Since(begun), 2*closeGrace)
 		calls.Wait()
 	})
 }
 
-func TestConnectionIsReplacedInTime(t *testing.T) {
+func TestConnectionIsReplacedAfterMaxAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
+		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
 		release := make(chan struct{})
 		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
@@ -325,7 +328,7 @@ func TestConnectionIsReplacedInTime(t *testing.T) {
 			_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 2})
 			long <- err
 		}()
-		time.Sleep(longestUse + time.Second)
+		time.Sleep(maxConnAge + time.Second)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
 		require.Equal(t, 2, m.dials)
@@ -334,14 +337,15 @@ func TestConnectionIsReplacedInTime(t *testing.T) {
 	})
 }
 
-// torn is a connection that breaks after so many bytes, in the middle of whatever passes then.
-type torn struct {
+// A breakingConn closes abruptly after a given number of bytes in either direction, even in the
+// middle of a fragment.
+type breakingConn struct {
 	net.Conn
-	left atomic.Int64
+	remaining atomic.Int64
 }
 
-func (c *torn) Write(b []byte) (int, error) {
-	if left := c.left.Add(-int64(len(b))); left < 0 {
+func (c *breakingConn) Write(b []byte) (int, error) {
+	if left := c.remaining.Add(-int64(len(b))); left < 0 {
 		n, _ := c.Conn.Write(b[:max(0, int64(len(b))+left)])
 		c.Close()
 		return n, errors.New("torn")
@@ -349,62 +353,64 @@ func (c *torn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (c *torn) Read(b []byte) (int, error) {
+func (c *breakingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if left := c.left.Add(-int64(n)); left < 0 {
+	if left := c.remaining.Add(-int64(n)); left < 0 {
 		c.Close()
 		return 0, errors.New("torn")
 	}
 	return n, err
 }
 
-// flipped is a connection that changes one bit after so many bytes, in either direction.
-type flipped struct {
+// A bitFlipConn flips one bit after a given number of bytes in either direction.
+type bitFlipConn struct {
 	net.Conn
-	mu   sync.Mutex
-	left int
+	mu        sync.Mutex
+	remaining int
 }
 
-func (c *flipped) spoil(b []byte) []byte {
+func (c *bitFlipConn) corrupt(b []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if at := c.left; at >= 0 && at < len(b) {
+	if at := c.remaining; at >= 0 && at < len(b) {
 		b = bytes.Clone(b)
 		b[at] ^= 0x04
 	}
-	c.left -= len(b)
+	c.remaining -= len(b)
 	return b
 }
 
-func (c *flipped) Write(b []byte) (int, error) { return c.Conn.Write(c.spoil(b)) }
+func (c *bitFlipConn) Write(b []byte) (int, error) { return c.Conn.Write(c.corrupt(b)) }
 
-func (c *flipped) Read(b []byte) (int, error) {
+func (c *bitFlipConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	copy(b, c.spoil(b[:n]))
+	copy(b, c.corrupt(b[:n]))
 	return n, err
 }
 
-// However a connection breaks, the error says what is true: a refused request has not reached the
-// handler, an answered one has, and none reaches it twice.
-func TestErrorsAreHonest(t *testing.T) {
+// However a connection breaks, the result of a call must be accurate: a refused request never
+// reached the handler, a successful one did, and none reached it twice.
+func TestCallErrorsReportWhetherRequestWasHandled(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	t.Run("torn", func(t *testing.T) {
-		honest(t, 20_000, func(c net.Conn) net.Conn {
-			cut := &torn{Conn: c}
-			cut.left.Store(200 + rng.Int64N(60_000))
+		checkCallResults(t, 20_000, func(c net.Conn) net.Conn {
+			cut := &breakingConn{Conn: c}
+			cut.remaining.Store(200 + rng.Int64N(60_000))
 			return cut
 		})
 	})
-	t.Run("flipped", func(t *testing.T) { // batches have checksums of their own, so here is no Data
-		honest(t, 1, func(c net.Conn) net.Conn { return &flipped{Conn: c, left: rng.IntN(5000)} })
+	t.Run("flipped", func(t *testing.T) { // Data is not checksummed, because batches have their own CRCs, so send none
+		checkCallResults(t, 1, func(c net.Conn) net.Conn { return &bitFlipConn{Conn: c, remaining: rng.IntN(5000)} })
 	})
 }
 
-// honest makes calls with less than so many bytes of data over connections that wrap returns.
-func honest(t *testing.T, data int, wrap func(net.Conn) net.Conn) {
+// checkCallResults makes concurrent calls, each with less than dataLimit bytes of Data, over
+// connections wrapped by wrap. It checks each result against the number of times that the request
+// was handled.
+func checkCallResults(t *testing.T, data int, wrap func(net.Conn) net.Conn) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		m := &memory{wrap: func(c net.Conn) net.Conn {
+		m := &memNetwork{wrap: func(c net.Conn) net.Conn {
 			mu.Lock()
 			defer mu.Unlock()
 			return wrap(c)
@@ -418,22 +424,22 @@ func honest(t *testing.T, data int, wrap func(net.Conn) net.Conn) {
 			return req, nil
 		})
 		n := joinAt(t, tr, "", nil)
-		var refused, unknown, answered atomic.Int32
+		var refused, unknown, succeeded atomic.Int32
 		var callers sync.WaitGroup
 		for c := range 8 {
 			callers.Go(func() {
 				for i := range 500 {
 					head := []byte(fmt.Sprint(c, " ", i))
 					data := make([]byte, i*37%data)
-					answer, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1, Head: head, Data: [][]byte{data}, Bulk: i%2 == 0})
+					resp, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1, Head: head, Data: [][]byte{data}, Bulk: i%2 == 0})
 					mu.Lock()
 					times := handled[string(head)]
 					mu.Unlock()
 					switch {
 					case err == nil:
-						answered.Add(1)
-						if times != 1 || !bytes.Equal(answer.Head, head) {
-							t.Errorf("%q was answered with %q, and handled %d times", head, answer.Head, times)
+						succeeded.Add(1)
+						if times != 1 || !bytes.Equal(resp.Head, head) {
+							t.Errorf("%q got the response %q, and was handled %d times", head, resp.Head, times)
 						}
 					case errors.Is(err, transport.ErrRefused):
 						refused.Add(1)
@@ -455,8 +461,8 @@ func honest(t *testing.T, data int, wrap func(net.Conn) net.Conn) {
 				t.Errorf("%q was handled %d times", head, times)
 			}
 		}
-		t.Logf("%d answered, %d refused, %d unknown, %d dials", answered.Load(), refused.Load(), unknown.Load(), m.dials)
-		require.NotZero(t, answered.Load())
+		t.Logf("%d succeeded, %d refused, %d unknown, %d dials", succeeded.Load(), refused.Load(), unknown.Load(), m.dials)
+		require.NotZero(t, succeeded.Load())
 		require.NotZero(t, refused.Load())
 		require.NotZero(t, unknown.Load())
 	})

@@ -13,68 +13,69 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A place is where a connection leads.
-type place struct {
-	addr transport.Addr
-	lane lane
-	more int // above 0: the connections before it have all the calls that they may have
+// A connKey identifies one of a node's outgoing connections.
+type connKey struct {
+	addr  transport.Addr
+	class trafficClass
+	index int // above 0 for overflow connections, used when the lower indexes have maxCalls in flight
 }
 
-// A line is the way to one place: a connection, or the next attempt to get one. The node's mutex
-// guards it.
-type line struct {
-	link     *outgoing // nil: there is none
-	dial     *attempt  // nil: none is under way
-	failures int       // since the last success
-	notUntil time.Time // until then calls fail with err
-	err      error     // of the last attempt
+// A connSlot holds the current connection for a connKey, and the state needed to redial it. It is
+// guarded by node.mu.
+type connSlot struct {
+	conn     *outgoingConn // nil until a dial succeeds, and after one fails
+	dial     *dialAttempt  // nil if no dial is in progress
+	failures int           // consecutive failed dials
+	retryAt  time.Time     // before this time, calls fail with err instead of dialing
+	err      error         // result of the last dial
 }
 
-// An attempt is one dial, for all calls that wait for it.
-type attempt struct {
-	done chan struct{} // closed when the fields below are set
-	link *outgoing
+// A dialAttempt is a dial in progress, shared by all calls that are waiting for the connection.
+type dialAttempt struct {
+	done chan struct{} // closed once conn and err are set
+	conn *outgoingConn
 	err  error
 }
 
 const (
-	dialTimeout  = time.Second
-	patientDials = 3 // attempts that may fail before the first pause
-	firstPause   = 10 * time.Millisecond
-	longestPause = 250 * time.Millisecond
+	dialTimeout        = time.Second
+	dialsBeforeBackoff = 3 // consecutive failed dials after which the backoff starts
+	minDialBackoff     = 10 * time.Millisecond
+	maxDialBackoff     = 250 * time.Millisecond
 )
 
-// connect returns a connection to a place. If there is none, it waits for an attempt to get one. After
-// several failures the attempts have pauses between them, in which a call gets the last error at once.
-func (n *node) connect(ctx context.Context, at place) (*outgoing, error) {
+// connect returns a usable connection for key, starting a dial or joining one in progress if
+// necessary. During the backoff after repeated failures, it returns the last dial error
+// immediately.
+func (n *node) connect(ctx context.Context, key connKey) (*outgoingConn, error) {
 	n.mu.Lock()
 	if n.closed {
 		n.mu.Unlock()
 		return nil, transport.ErrClosed
 	}
-	l := n.lines[at]
-	if l == nil {
-		l = new(line)
-		n.lines[at] = l
+	slot := n.slots[key]
+	if slot == nil {
+		slot = new(connSlot)
+		n.slots[key] = slot
 	}
-	if l.link != nil && l.link.usable(time.Now()) {
+	if slot.conn != nil && slot.conn.usable(time.Now()) {
 		defer n.mu.Unlock()
-		return l.link, nil
+		return slot.conn, nil
 	}
-	d := l.dial
-	if d == nil && time.Now().Before(l.notUntil) {
+	d := slot.dial
+	if d == nil && time.Now().Before(slot.retryAt) {
 		defer n.mu.Unlock()
-		return nil, l.err
+		return nil, slot.err
 	}
 	if d == nil {
-		d = &attempt{done: make(chan struct{})}
-		l.dial = d
-		n.work.Go(func() { n.attempt(at, l, d) })
+		d = &dialAttempt{done: make(chan struct{})}
+		slot.dial = d
+		n.wg.Go(func() { n.runDial(key, slot, d) })
 	}
 	n.mu.Unlock()
 	select {
 	case <-d.done:
-		return d.link, d.err
+		return d.conn, d.err
 	case <-n.ctx.Done():
 		return nil, transport.ErrClosed
 	case <-ctx.Done():
@@ -82,57 +83,59 @@ func (n *node) connect(ctx context.Context, at place) (*outgoing, error) {
 	}
 }
 
-// attempt dials once. Then it reads from the new connection.
-func (n *node) attempt(at place, l *line, d *attempt) {
-	d.link, d.err = n.open(at)
+// runDial performs one dial attempt and publishes its result. If the dial succeeds, the goroutine
+// becomes the new connection's reader.
+func (n *node) runDial(key connKey, slot *connSlot, d *dialAttempt) {
+	d.conn, d.err = n.dialConn(key)
 
 	n.mu.Lock()
-	l.dial, l.link, l.err = nil, d.link, d.err
+	slot.dial, slot.conn, slot.err = nil, d.conn, d.err
 	if d.err == nil {
-		l.failures = 0
-	} else if l.failures++; l.failures >= patientDials {
-		l.notUntil = time.Now().Add(pause(l.failures - patientDials))
+		slot.failures = 0
+	} else if slot.failures++; slot.failures >= dialsBeforeBackoff {
+		slot.retryAt = time.Now().Add(dialBackoff(slot.failures - dialsBeforeBackoff))
 	}
-	failures, closed := l.failures, n.closed
+	failures, closed := slot.failures, n.closed
 	n.mu.Unlock()
 	close(d.done)
 	switch {
 	case d.err == nil:
-		d.link.read()
-	case !closed && at.lane == urgent:
-		n.report(at.addr, failures, d.err)
+		d.conn.readLoop()
+	case !closed && key.class == classUrgent:
+		n.logDialFailure(key.addr, failures, d.err)
 	}
 }
 
-// report logs a failed dial when the number of failures has doubled. A broker that is down is no fault of
-// this node.
-func (n *node) report(to transport.Addr, failures int, err error) {
-	if times := failures / patientDials; failures%patientDials != 0 || times&(times-1) != 0 {
+// logDialFailure logs a failed dial, but only at 3, 6, 12, 24, ... consecutive failures. A peer
+// that is simply down is not a problem of this node, and is logged at level Info.
+func (n *node) logDialFailure(to transport.Addr, failures int, err error) {
+	if times := failures / dialsBeforeBackoff; failures%dialsBeforeBackoff != 0 || times&(times-1) != 0 {
 		return
 	}
 	level := slog.LevelWarn
 	if errors.Is(err, transport.ErrGone) {
 		level = slog.LevelInfo
 	}
-	n.t.cfg.Logger.Log(n.ctx, level, "connection failed", "address", to, "error", err, "count", failures)
+	n.tcp.cfg.Logger.Log(n.ctx, level, "connection failed", "address", to, "error", err, "count", failures)
 }
 
-// pause returns the length of a pause, after that many others.
-func pause(earlier int) time.Duration {
-	d := min(firstPause<<min(earlier, 10), longestPause)
+// dialBackoff returns the delay before the next dial, given the number of earlier backoffs. The
+// delay grows exponentially and has 25% jitter in either direction.
+func dialBackoff(earlier int) time.Duration {
+	d := min(minDialBackoff<<min(earlier, 10), maxDialBackoff)
 	return d*3/4 + rand.N(d/2)
 }
 
-// open dials, and exchanges prefaces.
-func (n *node) open(at place) (*outgoing, error) {
+// dialConn dials a peer and performs the handshake, within dialTimeout.
+func (n *node) dialConn(key connKey) (*outgoingConn, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
 	defer cancel()
-	raw, err := n.t.dial(ctx, string(at.addr))
+	raw, err := n.tcp.dial(ctx, string(key.addr))
 	if err != nil {
 		return nil, dialError(err)
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	o, err := n.greet(ctx, raw, at)
+	o, err := n.dialHandshake(ctx, raw, key)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -143,11 +146,12 @@ func (n *node) open(at place) (*outgoing, error) {
 	return o, nil
 }
 
-// dialError says what a failed dial tells about the other node.
+// dialError wraps a dial error in ErrGone if nothing listens at the address, and in ErrRefused
+// otherwise.
 func dialError(err error) error {
 	var dns *net.DNSError
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, windowsRefused):
+	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, errWindowsConnRefused):
 		return fmt.Errorf("%w: %w", transport.ErrGone, err)
 	case errors.As(err, &dns):
 		return fmt.Errorf("%w: DNS: %w", transport.ErrRefused, err)
@@ -155,48 +159,48 @@ func dialError(err error) error {
 	return fmt.Errorf("%w: %w", transport.ErrRefused, err)
 }
 
-// greet is the dialler's part of the prefaces.
-func (n *node) greet(ctx context.Context, raw net.Conn, at place) (*outgoing, error) {
-	conn, err := n.t.secureDial(ctx, raw, at.addr)
+// dialHandshake performs the dialing side of the TLS handshake and the preface exchange.
+func (n *node) dialHandshake(ctx context.Context, raw net.Conn, key connKey) (*outgoingConn, error) {
+	conn, err := n.tcp.tlsDial(ctx, raw, key.addr)
 	if err != nil {
 		return nil, err
 	}
-	hello := preface{from: n.addr, to: at.addr, max: n.t.cfg.MaxMessage, software: software, lane: at.lane}
+	hello := preface{from: n.addr, to: key.addr, maxMessage: n.tcp.cfg.MaxMessage, software: softwareName, class: key.class}
 	if _, err := conn.Write(hello.append(nil)); err != nil {
 		return nil, err
 	}
-	answer, err := readPreface(conn)
+	reply, err := readPreface(conn)
 	switch {
-	case refusesCertificate(err): // known at the first read only
+	case isCertificateAlert(err): // in TLS 1.3, a client learns of the rejection only on its first read
 		return nil, handshakeError(err)
-	case err != nil && n.t.cfg.TLS == nil:
+	case err != nil && n.tcp.cfg.TLS == nil:
 		return nil, fmt.Errorf("no answer of a Samsa node; if the node uses TLS, set Config.TLS here too: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("no answer of a Samsa node: %w", err)
 	}
-	if answer.refusal != "" {
-		return nil, fmt.Errorf("the node refuses the connection: %s", answer.refusal)
+	if reply.refusal != "" {
+		return nil, fmt.Errorf("the node refuses the connection: %s", reply.refusal)
 	}
-	_, until, err := n.t.verify(conn, at.addr)
+	_, expiresAt, err := n.tcp.authenticate(conn, key.addr)
 	if err != nil {
 		return nil, err
 	}
-	o := &outgoing{link: newLink(raw, conn, &n.t.cfg, false), peerMax: answer.max, until: until, calls: make(map[uint32]*pending)}
-	o.r.gate = o
-	o.resume = func() { n.begin(o.read) }
-	o.free = context.AfterFunc(n.ctx, func() { _ = o.w.fail(transport.ErrClosed) })
-	n.mayLeave(o.link, conn)
+	o := &outgoingConn{connection: newConnection(raw, conn, &n.tcp.cfg, false), peerMaxMessage: reply.maxMessage, expiresAt: expiresAt, calls: make(map[uint32]*pendingCall)}
+	o.r.admitter = o
+	o.startReader = func() { n.spawn(o.readLoop) }
+	o.stopCloseHook = context.AfterFunc(n.ctx, func() { _ = o.w.fail(transport.ErrClosed) })
+	n.registerWithPoller(o.connection, conn)
 	return o, nil
 }
 
-// begin starts a goroutine, unless the node has closed.
-func (n *node) begin(f func()) {
+// spawn runs f on a goroutine tracked by n.wg, unless the node has closed.
+func (n *node) spawn(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.closed {
-		n.work.Go(f)
+		n.wg.Go(f)
 	}
 }
 
-// software is what a node calls itself in its preface.
-const software = "samsa"
+// softwareName is the software name that a node sends in its preface.
+const softwareName = "samsa"

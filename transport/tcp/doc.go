@@ -1,38 +1,48 @@
-// Package tcp connects brokers and clients in different processes. It implements
-// [transport.Transport] over TCP.
+// Package tcp implements [transport.Transport] over TCP, with optional mutual TLS. Use it to
+// connect brokers and clients that run in separate processes:
 //
 //	t, err := tcp.New(tcp.Config{})
 //	broker, err := samsa.Open(ctx, samsa.Config{ID: 1, Addr: "127.0.0.1:7071", Voters: voters, Transport: t, Dir: "data"})
 //
+// The zero [Config] restricts connections to the loopback interface. To connect different machines,
+// set [Config.TLS].
+//
 // # Addresses
 //
-// samsa.Config.Addr is the address that other processes dial. Names in it are resolved at every
-// dial. If Config.Listener is nil, the node listens at that address too. A container that is
-// reached at "orders-2.orders:7070" sets Config.Listener to a listener at ":7070".
+// A broker's samsa.Config.Addr is its advertised address, which other processes dial. Host names
+// are resolved again on every dial. By default the node also listens on that address. To listen on
+// a different one, set [Config.Listener]: for example, a container that is reached at
+// "orders-2.orders:7070" can pass a listener on ":7070".
 //
 // # Connections
 //
-// A node dials each node that it calls, and the answers return on the same connection. Frames
-// with [transport.Frame.Bulk] have connections of their own, one to write records and one to read them. So
-// heartbeats never wait behind records, and reads never wait behind writes. If a connection breaks, the next call dials again. After three failed dials there are
-// pauses of 10 to 250 ms between them, in which calls fail at once with the last error.
+// A node dials each node that it calls, and multiplexes concurrent requests and their responses
+// over the connection. Requests that are marked [transport.Frame.Bulk] or are larger than 1 MiB use
+// two separate connections, one for writing records and one for reading them. Heartbeats therefore
+// never wait behind records, and reads never wait behind writes.
+//
+// If a connection breaks, the next call dials again. After three consecutive failed dials the node
+// backs off exponentially, from about 10 ms to about 250 ms. During a backoff, calls fail
+// immediately with the last dial error.
 //
 // # Certificates
 //
-// With Config.TLS, both sides of each connection show a certificate, and connections may leave the
-// machine:
+// With [Config.TLS] set, connections use TLS 1.3 and both sides must present a certificate:
 //
 //	tcp.Config{TLS: tcp.Files("tls.crt", "tls.key", "ca.crt"), BrokerName: "broker.rides.internal"}
 //
-// The certificate of a broker has the name Config.BrokerName, and is for servers and clients. The
-// certificate of a client has another name. So a client cannot act as a broker.
+// A broker's certificate must contain the name [Config.BrokerName], and be valid for both server
+// and client authentication. A client's certificate must have a different name, which keeps clients
+// from impersonating brokers.
 //
-// Join returns an error if other nodes would refuse the certificate of this one. Later the node logs an error
-// if a wrong certificate replaces it, or if none does and it will expire.
+// [TCP.Join] returns an error if other nodes would reject the node's own certificate. After that
+// the node checks its certificate periodically, and logs an error if it has been replaced by an
+// invalid one or is close to expiry.
 //
 // # Errors
 //
-// If nothing listens at an address, the error matches [transport.ErrGone]. Any other error that
-// matches [transport.ErrRefused] says that the request was not handled, because the name was not
-// found, the node was busy, or the connection broke too early, for example.
+// If nothing listens at the called address, the error matches [transport.ErrGone]. Any other error
+// that matches [transport.ErrRefused] means only that the request was not handled: for example, the
+// host name did not resolve, the node was overloaded, or the connection broke before the request
+// was fully sent.
 package tcp

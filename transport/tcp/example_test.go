@@ -10,29 +10,30 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
-// A broker and a client that could run in different processes.
+// This example connects a client to a broker over TCP. The two could equally run in separate
+// processes.
 func Example() {
 	ctx := context.Background()
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // any free port
+	listener, err := net.Listen("tcp", "127.0.0.1:0") // port 0 picks a free port
 	if err != nil {
 		log.Fatal(err)
 	}
 	addr := listener.Addr().String()
-	server, err := tcp.New(tcp.Config{Listener: listener})
+	brokerTransport, err := tcp.New(tcp.Config{Listener: listener})
 	if err != nil {
 		log.Fatal(err)
 	}
-	broker, err := samsa.Open(ctx, samsa.Config{ID: 1, Addr: addr, Voters: []samsa.Voter{{ID: 1, Addr: addr}}, Transport: server})
+	broker, err := samsa.Open(ctx, samsa.Config{ID: 1, Addr: addr, Voters: []samsa.Voter{{ID: 1, Addr: addr}}, Transport: brokerTransport})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer broker.Close()
 
-	dialler, err := tcp.New(tcp.Config{})
+	clientTransport, err := tcp.New(tcp.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}
-	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{addr}, Transport: dialler})
+	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{addr}, Transport: clientTransport})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -7,65 +7,66 @@ import (
 	"hash/crc32"
 )
 
-// A message travels in one or more fragments. Fragments of different messages may alternate.
-// Each fragment begins with this header. All integers are big-endian.
+// A message is sent as one or more fragments, and fragments of different messages may be
+// interleaved. Each fragment starts with the following header. All integers are big-endian.
 //
 //	offset  bytes
-//	     0      4  length of the fragment without its header
-//	     4      1  type
-//	     5      1  kind of the frame
-//	     6      2  flags; bit 0: the message ends here
-//	     8      4  number of the call; for a goaway the last one that was accepted
-//	    12      4  length of the whole message, in its first fragment only
-//	    16      4  CRC-32C of the parts of the length table and of Head in this fragment
+//	     0      4  length of the fragment, excluding the header
+//	     4      1  fragment type
+//	     5      1  Frame.Kind
+//	     6      2  flags; bit 0 marks the last fragment of a message
+//	     8      4  call ID; in a goaway, the ID of the last accepted call
+//	    12      4  total length of the message; set only in its first fragment
+//	    16      4  CRC-32C of the length table and Head bytes in this fragment
 //	    20      4  CRC-32C of bytes 0 to 19
 //
-// A message is a length table, Head, and the elements of Data. The table has these uvarints: the
-// length of Head, the number of elements, and the length of each element. The first fragment
-// holds all of it.
+// A message consists of a length table, Head, and the elements of Data. The table is a sequence of
+// uvarints: the length of Head, the number of Data elements, and the length of each element. The
+// whole table must be in the first fragment.
 //
-// A message that ends before it is whole was given up by its sender.
+// A sender abandons a message by sending its last fragment before the total length is reached.
 const (
-	headerSize  = 24
-	maxFragment = 256 << 10
-	flagEnd     = 1
+	headerSize      = 24
+	maxFragmentSize = 256 << 10
+	flagEnd         = 1
 )
 
-// A fragmentType says what a fragment is for.
+// A fragmentType identifies the purpose of a fragment. The types up to typeRefused start a message.
+// Those after typeContinuation are control fragments, which have no payload.
 type fragmentType uint8
 
 const (
 	typeRequest fragmentType = 1 + iota
-	typeAnswer
-	typeError   // Head is the text of the handler's error
-	typeRefused // Head is one byte, a refusal
-	typeContinuation
-	typeCancel
+	typeResponse
+	typeError        // Head is the text of the handler's error
+	typeRefused      // Head is one byte, the refusal
+	typeContinuation // a later fragment of a message
+	typeCancel       // the caller has abandoned the call
 	typePing
 	typePong
-	typeGoaway
+	typeGoaway // the node accepts no more calls on this connection
 )
 
-// message reports whether the first fragment of a message has this type.
-func (t fragmentType) message() bool { return t >= typeRequest && t <= typeRefused }
+// startsMessage reports whether t is the type of a message's first fragment.
+func (t fragmentType) startsMessage() bool { return t >= typeRequest && t <= typeRefused }
 
-// A header is what precedes each fragment.
+// A header is a decoded fragment header.
 type header struct {
-	length int
-	typ    fragmentType
-	kind   uint8
-	end    bool
-	call   uint32
-	whole  int
-	sum    uint32
+	length   int
+	typ      fragmentType
+	kind     uint8
+	end      bool // last fragment of its message
+	callID   uint32
+	totalLen int
+	checksum uint32
 }
 
-// errProtocol is matched by every error about bytes that a peer should not have sent.
+// errProtocol is wrapped by every error caused by invalid bytes from a peer.
 var errProtocol = errors.New("the peer does not keep to the protocol")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// put writes the header into b.
+// put encodes h into b, including the header checksum.
 func (h header) put(b *[headerSize]byte) {
 	binary.BigEndian.PutUint32(b[0:], uint32(h.length))
 	b[4], b[5] = byte(h.typ), h.kind
@@ -74,58 +75,59 @@ func (h header) put(b *[headerSize]byte) {
 		flags = flagEnd
 	}
 	binary.BigEndian.PutUint16(b[6:], flags)
-	binary.BigEndian.PutUint32(b[8:], h.call)
-	binary.BigEndian.PutUint32(b[12:], uint32(h.whole))
-	binary.BigEndian.PutUint32(b[16:], h.sum)
+	binary.BigEndian.PutUint32(b[8:], h.callID)
+	binary.BigEndian.PutUint32(b[12:], uint32(h.totalLen))
+	binary.BigEndian.PutUint32(b[16:], h.checksum)
 	binary.BigEndian.PutUint32(b[20:], crc32.Checksum(b[:20], castagnoli))
 }
 
-// parseHeader reads a header, and refuses one that no sender writes.
+// parseHeader decodes and validates a fragment header.
 func parseHeader(b *[headerSize]byte) (header, error) {
 	if crc32.Checksum(b[:20], castagnoli) != binary.BigEndian.Uint32(b[20:]) {
 		return header{}, fmt.Errorf("%w: bad checksum of a header", errProtocol)
 	}
-	length, whole := binary.BigEndian.Uint32(b[0:]), binary.BigEndian.Uint32(b[12:])
+	length, totalLen := binary.BigEndian.Uint32(b[0:]), binary.BigEndian.Uint32(b[12:])
 	flags := binary.BigEndian.Uint16(b[6:])
 	h := header{
-		length: int(min(length, maxFragment)), typ: fragmentType(b[4]), kind: b[5], end: flags&flagEnd != 0,
-		call: binary.BigEndian.Uint32(b[8:]), whole: int(min(whole, 1<<31-1)), sum: binary.BigEndian.Uint32(b[16:]),
+		length: int(min(length, maxFragmentSize)), typ: fragmentType(b[4]), kind: b[5], end: flags&flagEnd != 0,
+		callID: binary.BigEndian.Uint32(b[8:]), totalLen: int(min(totalLen, 1<<31-1)), checksum: binary.BigEndian.Uint32(b[16:]),
 	}
 	switch {
-	case length > maxFragment:
+	case length > maxFragmentSize:
 		return header{}, fmt.Errorf("%w: fragment of %d bytes", errProtocol, length)
 	case h.typ < typeRequest || h.typ > typeGoaway:
 		return header{}, fmt.Errorf("%w: fragment of unknown type %d", errProtocol, h.typ)
 	case flags&^flagEnd != 0:
 		return header{}, fmt.Errorf("%w: unknown flags %#x", errProtocol, flags)
-	case h.typ.message() && h.whole < h.length, !h.typ.message() && h.whole != 0:
-		return header{}, fmt.Errorf("%w: message of %d bytes in a fragment of %d bytes", errProtocol, whole, length)
+	case h.typ.startsMessage() && h.totalLen < h.length, !h.typ.startsMessage() && h.totalLen != 0:
+		return header{}, fmt.Errorf("%w: message of %d bytes in a fragment of %d bytes", errProtocol, totalLen, length)
 	case h.typ > typeContinuation && h.length != 0:
 		return header{}, fmt.Errorf("%w: fragment of type %d has %d bytes", errProtocol, h.typ, length)
 	}
 	return h, nil
 }
 
-// A refusal is why an acceptor did not handle a request.
+// A refusal is the reason why a node did not handle a request. Zero means that the request was not
+// refused.
 type refusal uint8
 
 const (
 	refusedBusy refusal = 1 + iota
-	refusedLarge
+	refusedTooLarge
 	refusedClosing
-	refusedLate // never sent: the caller has given up
-	refusedKind
+	refusedAbandoned // local only, never sent: the caller no longer waits for this response
+	refusedUnknownKind
 )
 
 func (r refusal) String() string {
 	switch r {
 	case refusedBusy:
 		return "the node is busy"
-	case refusedLarge:
+	case refusedTooLarge:
 		return "the request is too large"
 	case refusedClosing:
 		return "the node is closing"
-	case refusedKind:
+	case refusedUnknownKind:
 		return "the node does not know this kind of message"
 	default:
 		return fmt.Sprintf("reason %d", uint8(r))

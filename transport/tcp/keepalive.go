@@ -8,78 +8,81 @@ import (
 	"time"
 )
 
-// idlePing is how long an idle connection may be silent before it is tested.
-const idlePing = 10 * time.Second
+// idlePingInterval is how long a connection without calls may be silent before it is pinged.
+const idlePingInterval = 10 * time.Second
 
 var errSilent = errors.New("the peer is silent")
 
-// A pulse reads from a connection for as long as its peer shows signs of life. Every byte is one.
+// A keepaliveReader reads from a connection, and fails with errSilent if the peer stops responding.
+// Any received byte counts as a sign of life.
 //
-// The peer judges this node in the same way. So this node shows life too while a long message arrives,
-// because a ping of the peer would wait behind that message.
+// The peer applies the same rule to this node. While a long message is arriving, the peer's pings
+// are stuck behind it, so the reader also sends unsolicited pongs.
 //
-// It counts ticks of its own, and does not compare times. So a process that was suspended reads
-// what has arrived meanwhile before it judges its peer.
-type pulse struct {
-	conn   net.Conn
-	tick   time.Duration // a third of the time that the peer may be silent
-	w      *writer
-	open   atomic.Int32 // calls under way, and requests that arrive
-	quiet  int          // ticks since the last byte
-	pinged int          // ticks since the ping, which counts as one
-	shown  time.Time    // when this node last showed life
+// It counts read timeouts (ticks) instead of comparing timestamps, so that a process that was
+// suspended reads the data that arrived in the meantime before it declares the peer dead.
+type keepaliveReader struct {
+	conn        net.Conn
+	tick        time.Duration // a third of Config.Silence
+	w           *writer
+	inFlight    atomic.Int32 // calls in flight, including requests that are still arriving
+	silentTicks int          // ticks since the last byte was received
+	pingTicks   int          // set to 1 when a ping is sent and incremented on each tick; 0 if none is outstanding
+	lastPong    time.Time    // when the last unsolicited pong was sent
 
-	interrupted atomic.Bool // Read returns errInterrupted
+	interrupted atomic.Bool // makes Read return errInterrupted
 }
 
-// errInterrupted says that the goroutine that reads must do something else. No byte is lost.
+// errInterrupted means that a read was stopped by interrupt. No data is lost.
 var errInterrupted = errors.New("interrupted")
 
-func (p *pulse) Read(b []byte) (int, error) {
+func (k *keepaliveReader) Read(b []byte) (int, error) {
 	for {
 		now := time.Now()
-		if now.Sub(p.shown) >= p.tick && p.quiet == 0 && p.open.Load() > 0 {
-			p.shown = now
-			p.w.beat(typePong)
+		if now.Sub(k.lastPong) >= k.tick && k.silentTicks == 0 && k.inFlight.Load() > 0 {
+			k.lastPong = now
+			k.w.sendKeepalive(typePong)
 		}
-		if err := p.conn.SetReadDeadline(now.Add(p.tick)); err != nil {
+		if err := k.conn.SetReadDeadline(now.Add(k.tick)); err != nil {
 			return 0, err
 		}
-		if p.interrupted.Load() { // before the deadline was set
+		if k.interrupted.Load() { // SetReadDeadline may have overwritten the deadline set by interrupt
 			return 0, errInterrupted
 		}
-		n, err := p.conn.Read(b)
+		n, err := k.conn.Read(b)
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
-			p.quiet, p.pinged = 0, 0
-			p.w.unheard.Store(0)
+			k.silentTicks, k.pingTicks = 0, 0
+			k.w.bytesSinceRead.Store(0)
 			return n, err
 		}
-		if p.interrupted.Load() {
+		if k.interrupted.Load() {
 			return 0, errInterrupted
 		}
-		if err := p.miss(); err != nil {
+		if err := k.onSilentTick(); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// interrupt ends Read soon. To go on, the caller sets p.interrupted to false.
-func (p *pulse) interrupt() {
-	p.interrupted.Store(true)
-	_ = p.conn.SetReadDeadline(time.Unix(1, 0)) // if it fails, the connection is closed
+// interrupt makes a current or future Read return errInterrupted. To resume reading, set
+// k.interrupted to false.
+func (k *keepaliveReader) interrupt() {
+	k.interrupted.Store(true)
+	_ = k.conn.SetReadDeadline(time.Unix(1, 0)) // fails only if the connection is closed, which also ends Read
 }
 
-// miss notes a tick without a byte. It returns an error if the peer has been silent for too long.
-func (p *pulse) miss() error {
-	p.quiet++
+// onSilentTick records a tick in which nothing was received, and sends a ping if one is due. It
+// returns errSilent if nothing has arrived for two ticks after the ping.
+func (k *keepaliveReader) onSilentTick() error {
+	k.silentTicks++
 	switch {
-	case p.pinged > 0:
-		if p.pinged++; p.pinged == 3 {
+	case k.pingTicks > 0:
+		if k.pingTicks++; k.pingTicks == 3 {
 			return errSilent
 		}
-	case p.open.Load() > 0 || p.w.active() || time.Duration(p.quiet)*p.tick >= idlePing:
-		p.pinged = 1
-		p.w.beat(typePing)
+	case k.inFlight.Load() > 0 || k.w.isWriting() || time.Duration(k.silentTicks)*k.tick >= idlePingInterval:
+		k.pingTicks = 1
+		k.w.sendKeepalive(typePing)
 	}
 	return nil
 }

@@ -16,25 +16,25 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-// A memory is a network of pipes, so that tests run in bubbles of testing/synctest.
-type memory struct {
-	wrap func(net.Conn) net.Conn // what a dialler gets; may be nil
+// A memNetwork is an in-memory network built on net.Pipe, which lets tests run in synctest bubbles.
+type memNetwork struct {
+	wrap func(net.Conn) net.Conn // if set, wraps the dialer's end of each connection
 
 	mu        sync.Mutex
-	listeners map[string]*memoryListener
+	listeners map[string]*memListener
 	dials     int
-	ports     int
+	lastPort  int
 }
 
-type memoryListener struct {
-	m      *memory
+type memListener struct {
+	m      *memNetwork
 	addr   string
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (l *memoryListener) Accept() (net.Conn, error) {
+func (l *memListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -43,7 +43,7 @@ func (l *memoryListener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *memoryListener) Close() error {
+func (l *memListener) Close() error {
 	l.once.Do(func() {
 		l.m.mu.Lock()
 		delete(l.m.listeners, l.addr)
@@ -53,22 +53,22 @@ func (l *memoryListener) Close() error {
 	return nil
 }
 
-func (l *memoryListener) Addr() net.Addr { return &net.UnixAddr{Name: l.addr} }
+func (l *memListener) Addr() net.Addr { return &net.UnixAddr{Name: l.addr} }
 
-func (m *memory) open(addr string) (net.Listener, error) {
+func (m *memNetwork) listen(addr string) (net.Listener, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.listeners[addr] != nil {
 		return nil, syscall.EADDRINUSE
 	}
 	if m.listeners == nil {
-		m.listeners = make(map[string]*memoryListener)
+		m.listeners = make(map[string]*memListener)
 	}
-	m.listeners[addr] = &memoryListener{m: m, addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
+	m.listeners[addr] = &memListener{m: m, addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
 	return m.listeners[addr], nil
 }
 
-func (m *memory) dial(ctx context.Context, addr string) (net.Conn, error) {
+func (m *memNetwork) dial(ctx context.Context, addr string) (net.Conn, error) {
 	m.mu.Lock()
 	m.dials++
 	l := m.listeners[addr]
@@ -90,15 +90,15 @@ func (m *memory) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return near, nil
 }
 
-// newTCP returns a transport over m.
-func (m *memory) newTCP(t testing.TB, cfg Config) *TCP {
+// newTCP returns a transport that dials and listens on m.
+func (m *memNetwork) newTCP(t testing.TB, cfg Config) *TCP {
 	tr, err := New(cfg)
 	require.NoError(t, err)
-	tr.dial, tr.open = m.dial, m.open
+	tr.dial, tr.netListen = m.dial, m.listen
 	return tr
 }
 
-// joinAt makes a node that closes at the end of the test.
+// joinAt creates a node that is closed when the test ends.
 func joinAt(t testing.TB, tr *TCP, addr transport.Addr, h transport.Handler) transport.Node {
 	n, err := tr.Join(addr, h)
 	require.NoError(t, err)
@@ -110,53 +110,54 @@ func echo(_ context.Context, _ transport.Addr, req transport.Frame) (transport.F
 	return req, nil
 }
 
-type addresser struct {
+// memTransport supplies the conformance suite with addresses on a memNetwork.
+type memTransport struct {
 	*TCP
-	m *memory
+	m *memNetwork
 }
 
-func (a addresser) FreeAddr() (transport.Addr, error) {
-	a.m.ports++
-	return transport.Addr(fmt.Sprintf("node:%d", a.m.ports)), nil
+func (a memTransport) FreeAddr() (transport.Addr, error) {
+	a.m.lastPort++
+	return transport.Addr(fmt.Sprintf("node:%d", a.m.lastPort)), nil
 }
 
-func TestTCPInABubbleIsATransport(t *testing.T) {
+func TestTCPConformanceInMemory(t *testing.T) {
 	transporttest.RunInBubble(t, func(t *testing.T) transport.Transport {
-		m := new(memory)
-		return addresser{m.newTCP(t, Config{}), m}
+		m := new(memNetwork)
+		return memTransport{m.newTCP(t, Config{}), m}
 	})
 }
 
-// slow is a connection that sends so many bytes a second.
-type slow struct {
+// A slowConn limits writes to rate bytes per second.
+type slowConn struct {
 	net.Conn
 	rate int
 }
 
-func (s slow) Write(b []byte) (int, error) {
+func (s slowConn) Write(b []byte) (int, error) {
 	time.Sleep(time.Duration(len(b)) * time.Second / time.Duration(s.rate))
 	return s.Conn.Write(b)
 }
 
-const socketBuffer = 4 << 20
+const socketBufferSize = 4 << 20
 
-// buffered is a connection with a buffer for what is sent, as a socket has, before a slow link.
-type buffered struct {
+// A bufferedConn simulates a socket's send buffer in front of a slow link.
+type bufferedConn struct {
 	net.Conn
-	mu     sync.Mutex
-	change *sync.Cond
-	queue  []byte
-	err    error
+	mu      sync.Mutex
+	changed *sync.Cond
+	queue   []byte
+	err     error
 }
 
-func newBuffered(c net.Conn, rate int) *buffered {
-	b := &buffered{Conn: slow{c, rate}}
-	b.change = sync.NewCond(&b.mu)
+func newBufferedConn(c net.Conn, rate int) *bufferedConn {
+	b := &bufferedConn{Conn: slowConn{c, rate}}
+	b.changed = sync.NewCond(&b.mu)
 	go func() {
 		for {
 			b.mu.Lock()
 			for len(b.queue) == 0 && b.err == nil {
-				b.change.Wait()
+				b.changed.Wait()
 			}
 			next := b.queue[:min(len(b.queue), 16<<10)]
 			failed := b.err
@@ -167,28 +168,28 @@ func newBuffered(c net.Conn, rate int) *buffered {
 			_, err := b.Conn.Write(next)
 			b.mu.Lock()
 			b.queue, b.err = b.queue[len(next):], cmp.Or(b.err, err)
-			b.change.Broadcast()
+			b.changed.Broadcast()
 			b.mu.Unlock()
 		}
 	}()
 	return b
 }
 
-func (b *buffered) Write(p []byte) (int, error) {
+func (b *bufferedConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for len(b.queue) > socketBuffer && b.err == nil {
-		b.change.Wait()
+	for len(b.queue) > socketBufferSize && b.err == nil {
+		b.changed.Wait()
 	}
 	b.queue = append(b.queue, p...)
-	b.change.Broadcast()
+	b.changed.Broadcast()
 	return len(p), b.err
 }
 
-func (b *buffered) Close() error {
+func (b *bufferedConn) Close() error {
 	b.mu.Lock()
 	b.err = cmp.Or(b.err, net.ErrClosed)
-	b.change.Broadcast()
+	b.changed.Broadcast()
 	b.mu.Unlock()
 	return b.Conn.Close()
 }

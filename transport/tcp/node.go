@@ -13,56 +13,58 @@ import (
 
 // A node implements [transport.Node].
 type node struct {
-	t        *TCP
+	tcp      *TCP
 	addr     transport.Addr
 	handler  transport.Handler
-	listener net.Listener // nil if the node only calls
+	listener net.Listener // nil for a client-only node
 
-	ctx    context.Context // ends when the node closes
-	cancel context.CancelFunc
-	work   sync.WaitGroup // every goroutine that may run the handler, and more
-	budget [lanes]*budget // for the requests of each lane
-	faults faults
-	look   func() *lookout // makes it at the first connection
+	ctx       context.Context // canceled when the node closes
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup            // tracks the node's goroutines, including all that may run the handler
+	budgets   [numClasses]*memoryBudget // request memory for each traffic class
+	errorLog  rateLimitedLog
+	getPoller func() *poller // starts the poller on first use; returns nil if polling is unavailable
 
-	mu       sync.Mutex // guards all below
-	closed   bool
-	lines    map[place]*line
-	greeting []net.Conn // accepted, and without a complete preface; the oldest first
-	incoming map[*incoming]bool
+	mu          sync.Mutex // guards the fields below
+	closed      bool
+	slots       map[connKey]*connSlot
+	handshaking []net.Conn // accepted connections that have not finished the handshake, oldest first
+	incoming    map[*incomingConn]bool
 }
 
-// lastWords is how long finished answers may take to leave when a node closes.
-const lastWords = 100 * time.Millisecond
+// closeGrace is how long a closing node keeps writing the responses that are already queued.
+const closeGrace = 100 * time.Millisecond
 
 func newNode(t *TCP, addr transport.Addr, handler transport.Handler, ln net.Listener) *node {
-	n := &node{t: t, addr: addr, handler: handler, listener: ln, lines: make(map[place]*line), incoming: make(map[*incoming]bool)}
+	n := &node{tcp: t, addr: addr, handler: handler, listener: ln, slots: make(map[connKey]*connSlot), incoming: make(map[*incomingConn]bool)}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	small, reads := t.cfg.RequestBytes/4, t.cfg.RequestBytes/8
-	n.budget = [lanes]*budget{newBudget(small), newBudget(t.cfg.RequestBytes - small - reads), newBudget(reads)}
-	n.faults.logger = t.cfg.Logger
-	n.look = sync.OnceValue(n.newLookout)
+	n.budgets = [numClasses]*memoryBudget{newMemoryBudget(small), newMemoryBudget(t.cfg.RequestBytes - small - reads), newMemoryBudget(reads)}
+	n.errorLog.logger = t.cfg.Logger
+	n.getPoller = sync.OnceValue(n.startPoller)
 	return n
 }
 
-// mayLeave allows that no goroutine reads from l at times. A connection that may hold bytes back, as
-// TLS does, always has a goroutine that reads.
-func (n *node) mayLeave(l *link, conn net.Conn) {
-	if c, ok := conn.(*net.TCPConn); ok {
-		if k := n.look(); k != nil {
-			k.add(l, c)
+// registerWithPoller registers c with the node's poller, if there is one, which allows c to be
+// without a reader at times. Only plain TCP connections qualify. A TLS connection may buffer bytes
+// that the poller cannot see, so it always has a reader.
+func (n *node) registerWithPoller(c *connection, conn net.Conn) {
+	if tcpConn, ok := conn.(*net.TCPConn); ok {
+		if p := n.getPoller(); p != nil {
+			p.add(c, tcpConn)
 		}
 	}
 }
 
-// newLookout returns a lookout that ends with the node. The caller is a part of n.work.
-func (n *node) newLookout() *lookout {
-	k := newLookout(n.t.cfg.Silence / 3)
-	if k != nil {
-		n.work.Go(k.run)
-		context.AfterFunc(n.ctx, k.close)
+// startPoller starts a poller that stops when the node closes. It returns nil if polling is
+// unavailable. The calling goroutine must be tracked by n.wg.
+func (n *node) startPoller() *poller {
+	p := newPoller(n.tcp.cfg.Silence / 3)
+	if p != nil {
+		n.wg.Go(p.run)
+		context.AfterFunc(n.ctx, p.close)
 	}
-	return k
+	return p
 }
 
 // ReportsGone implements [transport.GoneReporter].
@@ -70,64 +72,70 @@ func (n *node) ReportsGone() bool { return true }
 
 // Call implements [transport.Node].
 func (n *node) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
-	answer, err := n.call(ctx, to, req)
+	resp, err := n.call(ctx, to, req)
 	if _, remote := errors.AsType[*transport.RemoteError](err); err != nil && !remote {
 		err = fmt.Errorf("tcp: call of %q: %w", to, err)
 	}
-	return answer, err
+	return resp, err
 }
 
+// call sends req on a connection of its traffic class. It moves on to the next connection if one is
+// full, and tries up to three times if the connection is being retired. In both cases nothing has
+// been sent yet.
 func (n *node) call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
 	if err := ctx.Err(); err != nil {
 		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, err)
 	}
-	at := place{addr: to, lane: laneOf(req)}
+	key := connKey{addr: to, class: classOf(req)}
 	for tries := 0; tries < 3; {
-		o, err := n.connect(ctx, at)
+		o, err := n.connect(ctx, key)
 		if err != nil {
 			return transport.Frame{}, err
 		}
-		answer, err := o.call(ctx, n.ctx.Done(), req)
+		resp, err := o.call(ctx, n.ctx.Done(), req)
 		switch err {
-		case errFull:
-			at.more++
+		case errConnFull:
+			key.index++
 		case errRetired:
 			tries++
 		default:
-			return answer, err
+			return resp, err
 		}
 	}
 	return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, errRetired)
 }
 
-// A lane is what a connection is for. A node has one connection to each other node for each lane.
+// A trafficClass is the kind of request that a connection carries. A node uses separate connections
+// to each peer for each class.
 //
-// Writes and reads have lanes of their own, because a write waits until other brokers have read its
-// records. If writes take all their memory, the acceptor does not read that connection. A request to read
-// records behind them would wait for them, and they for it.
-type lane uint8
+// Writes and reads are separate classes to avoid a deadlock. A write does not complete until
+// followers have fetched its records, and when writes exhaust their memory budget, the receiver
+// stops reading from their connection. A fetch queued behind those writes would wait for them while
+// they wait for it.
+type trafficClass uint8
 
 const (
-	urgent lane = iota // small requests and answers, such as heartbeats
-	writes             // requests with bulk bytes, such as new records
-	reads              // other requests whose answers may have bulk bytes
-	lanes
+	classUrgent trafficClass = iota // small requests and responses, such as heartbeats
+	classWrite                      // bulk requests with Data, such as produce requests
+	classRead                       // bulk requests without Data, such as fetches, whose responses may be large
+	numClasses
 )
 
-// largeUrgent is the size of a request from which it is not urgent in any case.
-const largeUrgent = 1 << 20
+// bulkThreshold is the size in bytes above which a request is treated as bulk even if Frame.Bulk is
+// not set.
+const bulkThreshold = 1 << 20
 
-func laneOf(req transport.Frame) lane {
+func classOf(req transport.Frame) trafficClass {
 	switch {
-	case !req.Bulk && size(req) <= largeUrgent:
-		return urgent
+	case !req.Bulk && frameSize(req) <= bulkThreshold:
+		return classUrgent
 	case len(req.Data) > 0:
-		return writes
+		return classWrite
 	}
-	return reads
+	return classRead
 }
 
-func size(f transport.Frame) int {
+func frameSize(f transport.Frame) int {
 	n := len(f.Head)
 	for _, d := range f.Data {
 		n += len(d)
@@ -142,30 +150,31 @@ func (n *node) Close() error {
 	n.closed = true
 	n.mu.Unlock()
 	if first {
-		n.shut()
+		n.shutdown()
 	}
-	n.work.Wait()
+	n.wg.Wait()
 	return nil
 }
 
-// shut ends all connections. Nothing is added to them any more, because n.closed is set.
-func (n *node) shut() {
+// shutdown closes the listener and all connections. The caller must have set n.closed, which
+// prevents new connections from being added.
+func (n *node) shutdown() {
 	n.cancel()
 	if n.listener != nil {
 		n.listener.Close()
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, c := range n.greeting {
+	for _, c := range n.handshaking {
 		c.Close()
 	}
-	for _, l := range n.lines {
-		if l.link != nil {
-			_ = l.link.w.fail(transport.ErrClosed)
+	for _, slot := range n.slots {
+		if slot.conn != nil {
+			_ = slot.conn.w.fail(transport.ErrClosed)
 		}
 	}
 	for s := range n.incoming {
-		s.close()
-		time.AfterFunc(lastWords, func() { _ = s.w.fail(transport.ErrClosed) })
+		s.shutdown()
+		time.AfterFunc(closeGrace, func() { _ = s.w.fail(transport.ErrClosed) })
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// The leader of a partition answers a write when followers have read its records. So reads must pass however
-// many writes wait, also from a node that does both.
-func TestReadsPassWaitingWrites(t *testing.T) {
+// A partition leader responds to a write only after followers have fetched its records. Reads must
+// therefore get through however many writes are waiting, even if both come from the same node.
+func TestReadsAreNotBlockedByWaitingWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tr := new(memory).newTCP(t, Config{RequestBytes: 8 << 20})
+		tr := new(memNetwork).newTCP(t, Config{RequestBytes: 8 << 20})
 		read := make(chan struct{})
 		joinAt(t, tr, "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if len(req.Data) == 0 {
@@ -47,14 +47,14 @@ func TestReadsPassWaitingWrites(t *testing.T) {
 	})
 }
 
-// A program may have thousands of consumers, each with a request that waits for records.
-func TestMoreCallsGetAnotherConnection(t *testing.T) {
+// A process may have thousands of consumers, each with a long-polling fetch in flight.
+func TestCallsBeyondLimitOpenAnotherConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tr := new(memory).newTCP(t, Config{})
-		leave := make(chan struct{})
+		tr := new(memNetwork).newTCP(t, Config{})
+		release := make(chan struct{})
 		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
-				<-leave
+				<-release
 			}
 			return req, nil
 		})
@@ -70,10 +70,10 @@ func TestMoreCallsGetAnotherConnection(t *testing.T) {
 		}
 		synctest.Wait()
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1, Bulk: true})
-		close(leave)
+		close(release)
 		calls.Wait()
 		require.NoError(t, err)
 		require.Zero(t, failed.Load())
-		require.Len(t, n.(*node).lines, 3)
+		require.Len(t, n.(*node).slots, 3)
 	})
 }

@@ -9,130 +9,132 @@ import (
 	"time"
 )
 
-// A lookout watches the sockets of a node that no goroutine reads at the moment. If bytes arrive at one,
-// or no goroutine has read it for some time, the lookout has another goroutine go on.
+// A poller watches those of a node's connections that currently have no reader. It starts a reader
+// goroutine when data arrives on one, or when one has been without a reader for too long.
 //
-// It has an epoll instance of its own. Beginning and ending a watch are short system calls. Waking up
-// another goroutine for each message would take as long as all the rest of a small call.
-type lookout struct {
-	fd    int
-	epoll *os.File
-	wait  syscall.RawConn
-	tick  time.Duration
-	ticks atomic.Int64
+// The poller has its own epoll instance. Arming and disarming a socket are cheap system calls,
+// whereas waking another goroutine for every message would take as long as all the rest of a small
+// call.
+type poller struct {
+	fd       int
+	epoll    *os.File
+	rawEpoll syscall.RawConn
+	tick     time.Duration
+	ticks    atomic.Int64
 
-	mu    sync.Mutex // guards all below
-	links map[int32]*link
-	last  int32
+	mu     sync.Mutex // guards the fields below
+	conns  map[int32]*connection
+	lastID int32
 }
 
-// ticksUnread is how many ticks a link may be left unread.
-const ticksUnread = 4
+// maxTicksWithoutReader is the number of poller ticks for which a connection may have no reader.
+const maxTicksWithoutReader = 4
 
-// newLookout returns a lookout for links that may be left unread for so long. It returns nil if the
-// system has no place for one.
-func newLookout(unread time.Duration) *lookout {
+// newPoller returns a poller that leaves a connection without a reader for about maxIdle at most.
+// It returns nil if it cannot set up an epoll instance.
+func newPoller(maxIdle time.Duration) *poller {
 	fd, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil
 	}
-	_ = syscall.SetNonblock(fd, true) // otherwise SetReadDeadline fails
-	k := &lookout{fd: fd, epoll: os.NewFile(uintptr(fd), "epoll"), tick: unread / ticksUnread, links: make(map[int32]*link)}
-	if k.wait, err = k.epoll.SyscallConn(); err != nil || k.epoll.SetReadDeadline(time.Time{}) != nil {
-		k.epoll.Close()
+	_ = syscall.SetNonblock(fd, true) // SetReadDeadline works only on a non-blocking descriptor
+	p := &poller{fd: fd, epoll: os.NewFile(uintptr(fd), "epoll"), tick: maxIdle / maxTicksWithoutReader, conns: make(map[int32]*connection)}
+	if p.rawEpoll, err = p.epoll.SyscallConn(); err != nil || p.epoll.SetReadDeadline(time.Time{}) != nil {
+		p.epoll.Close()
 		return nil
 	}
-	return k
+	return p
 }
 
-// add allows that l is left unread. If the system refuses, nothing changes.
-func (k *lookout) add(l *link, c *net.TCPConn) {
-	socket, err := c.SyscallConn()
+// add registers c with the poller and installs its hooks. If registration fails, c is left
+// unchanged and keeps a permanent reader.
+func (p *poller) add(c *connection, tcpConn *net.TCPConn) {
+	socket, err := tcpConn.SyscallConn()
 	if err != nil {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for k.last++; k.links[k.last] != nil; k.last++ { // after 4 billion links the numbers begin again
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.lastID++; p.conns[p.lastID] != nil; p.lastID++ { // IDs wrap around; skip any still in use
 	}
-	number := k.last
-	change := func(op int, events uint32) error {
-		var failed error
+	id := p.lastID
+	epollCtl := func(op int, events uint32) error {
+		var ctlErr error
 		err := socket.Control(func(fd uintptr) {
-			failed = syscall.EpollCtl(k.fd, op, int(fd), &syscall.EpollEvent{Events: events | syscall.EPOLLONESHOT, Fd: number})
+			ctlErr = syscall.EpollCtl(p.fd, op, int(fd), &syscall.EpollEvent{Events: events | syscall.EPOLLONESHOT, Fd: id})
 		})
 		if err != nil {
 			return err
 		}
-		return failed
+		return ctlErr
 	}
-	if k.wait.Control(func(uintptr) { err = change(syscall.EPOLL_CTL_ADD, 0) }) != nil || err != nil {
+	if p.rawEpoll.Control(func(uintptr) { err = epollCtl(syscall.EPOLL_CTL_ADD, 0) }) != nil || err != nil {
 		return
 	}
-	k.links[number] = l
-	// The next two fail only if the socket or the node is closed. A later tick has another goroutine find
-	// out that the socket is.
-	l.watch = func() {
-		l.since.Store(k.ticks.Load())
-		l.unread.Store(true)
-		_ = change(syscall.EPOLL_CTL_MOD, syscall.EPOLLIN|syscall.EPOLLRDHUP)
+	p.conns[id] = c
+	// Arming and disarming fail only if the socket or the node is closed. If the socket is closed,
+	// a later tick starts a reader, which detects that.
+	c.armPoller = func() {
+		c.releasedAtTick.Store(p.ticks.Load())
+		c.noReader.Store(true)
+		_ = epollCtl(syscall.EPOLL_CTL_MOD, syscall.EPOLLIN|syscall.EPOLLRDHUP)
 	}
-	l.ignore = func() { _ = change(syscall.EPOLL_CTL_MOD, 0) }
-	l.remove = func() {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		delete(k.links, number)
+	c.disarmPoller = func() { _ = epollCtl(syscall.EPOLL_CTL_MOD, 0) }
+	c.unregister = func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.conns, id)
 	}
 }
 
-// run looks out until close is called.
-func (k *lookout) run() {
+// run polls until close is called.
+func (p *poller) run() {
 	var events [64]syscall.EpollEvent
 	next := time.Now()
 	for {
 		if now := time.Now(); !now.Before(next) {
-			next = now.Add(k.tick)
-			k.endTick()
+			next = now.Add(p.tick)
+			p.onTick()
 		}
-		if k.epoll.SetReadDeadline(next) != nil {
+		if p.epoll.SetReadDeadline(next) != nil {
 			return
 		}
 		n := 0
-		_ = k.wait.Read(func(fd uintptr) bool { // an error means that the tick ends, or that k is closed
+		_ = p.rawEpoll.Read(func(fd uintptr) bool { // an error means that the tick is over or the poller is closed
 			n, _ = syscall.EpollWait(int(fd), events[:], 0)
 			return n > 0
 		})
 		for _, e := range events[:max(n, 0)] {
-			k.mu.Lock()
-			l := k.links[e.Fd]
-			k.mu.Unlock()
-			if l != nil && l.unread.CompareAndSwap(true, false) {
-				if l.p.open.Load() > 0 { // not if its call has just been answered
-					l.shared = sharedFor
+			p.mu.Lock()
+			c := p.conns[e.Fd]
+			p.mu.Unlock()
+			if c != nil && c.noReader.CompareAndSwap(true, false) {
+				if c.keepalive.inFlight.Load() > 0 { // a call is still in flight, so expect concurrent calls
+					c.holdCount = holdAfterConcurrency
 				}
-				l.resume()
+				c.startReader()
 			}
 		}
 	}
 }
 
-// endTick has links read that were left unread for too long.
-func (k *lookout) endTick() {
-	now := k.ticks.Add(1)
-	var late []*link
-	k.mu.Lock()
-	for _, l := range k.links {
-		if l.unread.Load() && now-l.since.Load() > ticksUnread {
-			late = append(late, l)
+// onTick starts a reader for each connection that has been without one for too long.
+func (p *poller) onTick() {
+	now := p.ticks.Add(1)
+	var overdue []*connection
+	p.mu.Lock()
+	for _, c := range p.conns {
+		if c.noReader.Load() && now-c.releasedAtTick.Load() > maxTicksWithoutReader {
+			overdue = append(overdue, c)
 		}
 	}
-	k.mu.Unlock()
-	for _, l := range late {
-		if l.claim() {
-			_ = l.p.miss() // it has been silent for a tick of the pulse
-			l.resume()
+	p.mu.Unlock()
+	for _, c := range overdue {
+		if c.acquireReader() {
+			_ = c.keepalive.onSilentTick() // the connection has been silent for one keepalive tick
+			c.startReader()
 		}
 	}
 }
 
-func (k *lookout) close() { k.epoll.Close() }
+func (p *poller) close() { p.epoll.Close() }

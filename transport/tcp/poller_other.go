@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// A lookout exists on Linux only. On other systems each connection always has a goroutine that reads.
-type lookout struct{}
+// A poller is implemented only on Linux. On other systems every connection has a permanent reader
+// goroutine.
+type poller struct{}
 
-func newLookout(time.Duration) *lookout    { return nil }
-func (k *lookout) add(*link, *net.TCPConn) {}
-func (k *lookout) run()                    {}
-func (k *lookout) close()                  {}
+func newPoller(time.Duration) *poller           { return nil }
+func (p *poller) add(*connection, *net.TCPConn) {}
+func (p *poller) run()                          {}
+func (p *poller) close()                        {}

@@ -12,9 +12,10 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// overLoopback returns the address of a node with handler, and a node that has called it often enough
-// for both to leave the link unread at times.
-func overLoopback(t *testing.T, cfg Config, handler transport.Handler) (transport.Node, transport.Addr) {
+// warmedUpClient starts a node with handler on the loopback interface, and returns a client and the
+// node's address. The client has made enough sequential calls that both ends release the reader
+// role between messages.
+func warmedUpClient(t *testing.T, cfg Config, handler transport.Handler) (transport.Node, transport.Addr) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	cfg.Listener = ln
@@ -23,22 +24,22 @@ func overLoopback(t *testing.T, cfg Config, handler transport.Handler) (transpor
 	at := transport.Addr(ln.Addr().String())
 	joinAt(t, tr, at, handler)
 	n := joinAt(t, tr, "", nil)
-	for range 2 * sharedFor {
+	for range 2 * holdAfterConcurrency {
 		_, err := n.Call(t.Context(), at, transport.Frame{Kind: 1})
 		require.NoError(t, err)
 	}
 	return n, at
 }
 
-// patient is a configuration with which only the arrival of bytes has an unread link read.
-var patient = Config{Silence: time.Hour}
+// noTimeouts makes the poller's tick so long that only arriving data can start a reader.
+var noTimeouts = Config{Silence: time.Hour}
 
-// slowKind makes a handler wait for ctx.
-const slowKind = 2
+// kindBlock is the request kind for which blockingHandler blocks until its context is done.
+const kindBlock = 2
 
-func slowly(begun chan<- struct{}, ended chan<- error) transport.Handler {
+func blockingHandler(begun chan<- struct{}, ended chan<- error) transport.Handler {
 	return func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
-		if req.Kind == slowKind {
+		if req.Kind == kindBlock {
 			begun <- struct{}{}
 			<-ctx.Done()
 			ended <- context.Cause(ctx)
@@ -47,18 +48,18 @@ func slowly(begun chan<- struct{}, ended chan<- error) transport.Handler {
 	}
 }
 
-func TestSlowHandlerDelaysNoRequest(t *testing.T) {
+func TestBlockedInlineHandlerDoesNotDelayOtherRequests(t *testing.T) {
 	begun, ended := make(chan struct{}, 1), make(chan error, 1)
-	n, at := overLoopback(t, patient, slowly(begun, ended))
+	n, at := warmedUpClient(t, noTimeouts, blockingHandler(begun, ended))
 	for range 20 {
 		ctx, cancel := context.WithCancel(t.Context())
 		slow := make(chan error, 1)
 		go func() {
-			_, err := n.Call(ctx, at, transport.Frame{Kind: slowKind})
+			_, err := n.Call(ctx, at, transport.Frame{Kind: kindBlock})
 			slow <- err
 		}()
 		<-begun
-		for range 2 * sharedFor {
+		for range 2 * holdAfterConcurrency {
 			soon, end := context.WithTimeout(t.Context(), 20*time.Second)
 			_, err := n.Call(soon, at, transport.Frame{Kind: 1})
 			end()
@@ -66,21 +67,21 @@ func TestSlowHandlerDelaysNoRequest(t *testing.T) {
 		}
 		cancel()
 		require.ErrorIs(t, <-slow, context.Canceled)
-		require.ErrorIs(t, <-ended, context.Canceled, "the handler learns that its caller has given up")
+		require.ErrorIs(t, <-ended, context.Canceled, "the cancellation must reach the handler")
 	}
 }
 
-// A call that reads its own answer can give up, and others go on with the connection.
-func TestCallerThatReadsGivesUp(t *testing.T) {
+// A call that is reading its own response can be canceled, and the connection remains usable.
+func TestInlineReadCanBeCanceled(t *testing.T) {
 	begun, ended := make(chan struct{}, 1), make(chan error, 1)
-	n, at := overLoopback(t, patient, slowly(begun, ended))
+	n, at := warmedUpClient(t, noTimeouts, blockingHandler(begun, ended))
 	for range 50 {
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
 			<-begun
 			cancel()
 		}()
-		_, err := n.Call(ctx, at, transport.Frame{Kind: slowKind})
+		_, err := n.Call(ctx, at, transport.Frame{Kind: kindBlock})
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorIs(t, <-ended, context.Canceled)
 		_, err = n.Call(t.Context(), at, transport.Frame{Kind: 1})
@@ -88,9 +89,9 @@ func TestCallerThatReadsGivesUp(t *testing.T) {
 	}
 }
 
-// If a node is gone while no goroutine reads from the connection, the next call finds out before it
-// sends anything.
-func TestEndOfAnUnreadLinkIsNoticed(t *testing.T) {
+// If the peer closes while the connection has no reader, the poller must notice, so that the next
+// call redials instead of sending on the dead connection.
+func TestPollerDetectsClosedConnection(t *testing.T) {
 	var calls atomic.Int32
 	count := func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		calls.Add(1)
@@ -98,7 +99,7 @@ func TestEndOfAnUnreadLinkIsNoticed(t *testing.T) {
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	tr, err := New(Config{Listener: ln, Silence: patient.Silence})
+	tr, err := New(Config{Listener: ln, Silence: noTimeouts.Silence})
 	require.NoError(t, err)
 	at := transport.Addr(ln.Addr().String())
 	b, err := tr.Join(at, count)
@@ -109,7 +110,7 @@ func TestEndOfAnUnreadLinkIsNoticed(t *testing.T) {
 			_, err := n.Call(t.Context(), at, transport.Frame{Kind: 1})
 			require.NoError(t, err)
 		}
-		o := n.(*node).lines[place{addr: at}].link
+		o := n.(*node).slots[connKey{addr: at}].conn
 		require.NoError(t, b.Close())
 		require.Eventually(t, func() bool { return !o.usable(time.Now()) }, 20*time.Second, time.Millisecond)
 		b, err = tr.Join(at, count)
@@ -119,20 +120,21 @@ func TestEndOfAnUnreadLinkIsNoticed(t *testing.T) {
 	require.EqualValues(t, 30, calls.Load())
 }
 
-// A caller that falls silent is found out, although the goroutine that reads from it runs the handler.
-func TestSilentCallerOfASlowHandlerIsFoundOut(t *testing.T) {
+// A silent caller must be detected even while the connection's reader is running the handler
+// inline.
+func TestSilentCallerIsDetectedDuringInlineHandler(t *testing.T) {
 	const silence = 300 * time.Millisecond
 	ended := make(chan error, 1)
-	_, at := overLoopback(t, Config{Silence: silence}, slowly(make(chan struct{}, 1), ended))
+	_, at := warmedUpClient(t, Config{Silence: silence}, blockingHandler(make(chan struct{}, 1), ended))
 	c, err := net.Dial("tcp", string(at))
 	require.NoError(t, err)
 	defer c.Close()
-	_, err = c.Write(greeting())
+	_, err = c.Write(clientPreface())
 	require.NoError(t, err)
 	_, err = readPreface(c)
 	require.NoError(t, err)
 	begun := time.Now()
-	_, err = c.Write(written(t, newOutbound(typeRequest, 1, transport.Frame{Kind: slowKind})))
+	_, err = c.Write(encodeMessages(t, newOutMessage(typeRequest, 1, transport.Frame{Kind: kindBlock})))
 	require.NoError(t, err)
 	require.ErrorIs(t, <-ended, transport.ErrBroken)
 	require.Greater(t, time.Since(begun), silence*9/10)

@@ -10,52 +10,55 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A reader puts messages together from fragments.
+// A reader reassembles messages from the fragments on a connection.
 type reader struct {
-	in  *bufio.Reader
-	max int // largest message, in bytes
+	in         *bufio.Reader
+	maxMessage int // maximum message size in bytes
 
-	// requests says which messages the peer may send: requests, or what answers them.
-	requests bool
+	// expectRequests is true if the peer may send only requests, and false if it may send only
+	// responses, errors and refusals.
+	expectRequests bool
 
-	gate gate
+	admitter admitter
 
-	table   []byte              // reused
-	partial map[uint32]*inbound // by the number of the call; what has begun and not ended
+	table   []byte                // length table of the latest message; the buffer is reused
+	partial map[uint32]*inMessage // partially received messages, by call ID
 }
 
-// A gate decides which messages a reader takes.
-type gate interface {
-	// admit is called for the first fragment of each message, before memory of cost bytes is
-	// allocated for it. If it returns a refusal, the message is skipped. It may block.
+// An admitter decides whether a reader accepts or skips each message.
+type admitter interface {
+	// admit is called on the first fragment of each message, before cost bytes of memory are
+	// allocated for it. If admit returns a non-zero refusal, the message is skipped. It may block.
 	admit(h header, cost int) refusal
-	// release is called for an admitted message that its sender gave up.
+	// release is called if the sender abandons a message that was admitted.
 	release(cost int)
 }
 
 const (
-	readBuffer = 32 << 10
-	// allocateAhead is how much memory a length alone may claim. Beyond it memory grows with the
-	// bytes that have arrived.
-	allocateAhead = 1 << 20
-	// partCost is the memory for each element of Data beside its bytes.
-	partCost = 32
-	// maxPartial is how many messages of one connection may arrive at the same time.
+	readBufferSize = 32 << 10
+	// maxPrealloc is the most memory allocated for a part of a message on the basis of its declared
+	// length alone. Beyond that, the buffer grows in proportion to the bytes actually received.
+	maxPrealloc = 1 << 20
+	// partOverhead is the memory in bytes charged for Head and for each element of Data, in
+	// addition to their contents.
+	partOverhead = 32
+	// maxPartial is the maximum number of partially received messages on one connection.
 	maxPartial = 2 * maxCalls
 )
 
-// An inbound is a message, or a part of one.
-type inbound struct {
-	header // of its first fragment
-	sizes  []int
-	parts  [][]byte // Head, and then the elements of Data
-	at     int      // the part that comes next
-	left   int      // bytes that have not arrived
-	cost   int      // memory, in bytes
+// An inMessage is a received or partially received message, or a control fragment.
+type inMessage struct {
+	header // header of the first fragment
+	// sizes holds the number of bytes still to be received for each part.
+	sizes     []int
+	parts     [][]byte // Head, followed by the elements of Data
+	current   int      // index of the part being received
+	remaining int      // bytes not yet received
+	cost      int      // bytes charged to the memory budget
 	refusal
 }
 
-func (m *inbound) frame() transport.Frame {
+func (m *inMessage) frame() transport.Frame {
 	f := transport.Frame{Kind: transport.Kind(m.kind), Head: m.parts[0]}
 	if len(m.parts) > 1 {
 		f.Data = m.parts[1:]
@@ -63,12 +66,12 @@ func (m *inbound) frame() transport.Frame {
 	return f
 }
 
-// errLong says that a fragment does not fit into the buffer.
-var errLong = errors.New("the next fragment is long")
+// errFragmentTooLong means that the next fragment does not fit in the read buffer.
+var errFragmentTooLong = errors.New("the next fragment is long")
 
-// await waits until the whole next fragment is in the buffer, so that fragment does not wait. After an
-// error no byte is lost.
-func (r *reader) await() error {
+// peekFragment blocks until the whole next fragment is buffered, so that readFragment will not
+// block on the socket. It consumes no input, so reading can continue after an error.
+func (r *reader) peekFragment() error {
 	b, err := r.in.Peek(headerSize)
 	if err != nil {
 		return err
@@ -78,69 +81,69 @@ func (r *reader) await() error {
 		return err
 	}
 	if headerSize+h.length > r.in.Size() {
-		return errLong
+		return errFragmentTooLong
 	}
 	_, err = r.in.Peek(headerSize + h.length)
 	return err
 }
 
-// next returns the next message, or a fragment without one, such as a ping. It returns a refused
-// message after its first fragment.
-func (r *reader) next() (*inbound, error) {
+// next returns the next complete message or control fragment. A refused message is returned after
+// its first fragment, and its remaining fragments are skipped.
+func (r *reader) next() (*inMessage, error) {
 	for {
-		if m, err := r.fragment(); m != nil || err != nil {
+		if m, err := r.readFragment(); m != nil || err != nil {
 			return m, err
 		}
 	}
 }
 
-// fragment reads one fragment. It returns nil if next must go on.
-func (r *reader) fragment() (*inbound, error) {
-	h, err := r.header()
+// readFragment reads one fragment. It returns a nil message if there is nothing to deliver yet.
+func (r *reader) readFragment() (*inMessage, error) {
+	h, err := r.readHeader()
 	if err != nil {
 		return nil, err
 	}
 	if h.typ > typeContinuation {
-		return &inbound{header: h}, nil
+		return &inMessage{header: h}, nil
 	}
-	m, begun := r.partial[h.call]
+	m, begun := r.partial[h.callID]
 	length := h.length
 	var sum uint32
 	switch {
 	case begun != (h.typ == typeContinuation):
 		return nil, fmt.Errorf("%w: a fragment of type %d is out of order", errProtocol, h.typ)
 	case !begun:
-		if m, err = r.begin(h); err != nil {
+		if m, err = r.beginMessage(h); err != nil {
 			return nil, err
 		}
-		r.partial[h.call] = m
+		r.partial[h.callID] = m
 		length, sum = length-len(r.table), crc32.Checksum(r.table, castagnoli)
 	}
-	if sum, err = r.fill(m, length, sum); err != nil {
+	if sum, err = r.readPayload(m, length, sum); err != nil {
 		return nil, err
 	}
-	if sum != h.sum {
+	if sum != h.checksum {
 		return nil, fmt.Errorf("%w: bad checksum of a message", errProtocol)
 	}
 	if h.end {
-		delete(r.partial, h.call)
+		delete(r.partial, h.callID)
 	}
 	switch {
 	case m.refusal != 0:
 		if !begun {
 			return m, nil
 		}
-	case h.end && m.left == 0:
+	case h.end && m.remaining == 0:
 		return m, nil
 	case h.end:
-		r.gate.release(m.cost)
-	case m.left == 0:
+		r.admitter.release(m.cost)
+	case m.remaining == 0:
 		return nil, fmt.Errorf("%w: a message does not end", errProtocol)
 	}
 	return nil, nil
 }
 
-func (r *reader) header() (header, error) {
+func (r *reader) readHeader() (header, error) {
 	var b [headerSize]byte
 	if _, err := io.ReadFull(r.in, b[:]); err != nil {
 		return header{}, err
@@ -148,19 +151,20 @@ func (r *reader) header() (header, error) {
 	return parseHeader(&b)
 }
 
-// begin reads the length table of a message, and asks whether it is admitted.
-func (r *reader) begin(h header) (*inbound, error) {
-	if h.whole > r.max {
-		return nil, fmt.Errorf("%w: message of %d bytes; the limit is %d", errProtocol, h.whole, r.max)
+// beginMessage reads and validates the length table of a new message, and asks the admitter whether
+// to accept the message.
+func (r *reader) beginMessage(h header) (*inMessage, error) {
+	if h.totalLen > r.maxMessage {
+		return nil, fmt.Errorf("%w: message of %d bytes; the limit is %d", errProtocol, h.totalLen, r.maxMessage)
 	}
-	if (h.typ == typeRequest) != r.requests {
+	if (h.typ == typeRequest) != r.expectRequests {
 		return nil, fmt.Errorf("%w: unexpected fragment of type %d", errProtocol, h.typ)
 	}
 	if len(r.partial) >= maxPartial {
 		return nil, fmt.Errorf("%w: %d messages have begun", errProtocol, len(r.partial))
 	}
 	r.table = r.table[:0]
-	head, err := r.uvarint(h.length, h.whole)
+	head, err := r.uvarint(h.length, h.totalLen)
 	if err != nil {
 		return nil, err
 	}
@@ -168,28 +172,29 @@ func (r *reader) begin(h header) (*inbound, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &inbound{header: h, sizes: append(make([]int, 0, 1+min(count, 64)), head), left: head}
+	m := &inMessage{header: h, sizes: append(make([]int, 0, 1+min(count, 64)), head), remaining: head}
 	for range count {
-		size, err := r.uvarint(h.length, h.whole)
+		size, err := r.uvarint(h.length, h.totalLen)
 		if err != nil {
 			return nil, err
 		}
 		m.sizes = append(m.sizes, size)
-		if m.left += size; m.left > h.whole {
-			break // refused below
+		if m.remaining += size; m.remaining > h.totalLen {
+			break // the check below rejects the message
 		}
 	}
-	if m.left != h.whole-len(r.table) {
-		return nil, fmt.Errorf("%w: message of %d bytes with a table for %d", errProtocol, h.whole, m.left)
+	if m.remaining != h.totalLen-len(r.table) {
+		return nil, fmt.Errorf("%w: message of %d bytes with a table for %d", errProtocol, h.totalLen, m.remaining)
 	}
-	m.cost = h.whole + partCost*len(m.sizes)
-	if m.refusal = r.gate.admit(h, m.cost); m.refusal == 0 {
+	m.cost = h.totalLen + partOverhead*len(m.sizes)
+	if m.refusal = r.admitter.admit(h, m.cost); m.refusal == 0 {
 		m.parts = make([][]byte, len(m.sizes))
 	}
 	return m, nil
 }
 
-// uvarint reads a number of the length table, which ends within length bytes.
+// uvarint reads one entry of the length table and appends its bytes to r.table. The table must not
+// exceed length bytes, and the value must not exceed limit.
 func (r *reader) uvarint(length, limit int) (int, error) {
 	v := 0
 	for shift := 0; shift < 35; shift += 7 {
@@ -212,32 +217,34 @@ func (r *reader) uvarint(length, limit int) (int, error) {
 	return 0, fmt.Errorf("%w: bad length table", errProtocol)
 }
 
-// fill reads the next n bytes of m. It returns sum with the bytes of Head added.
-func (r *reader) fill(m *inbound, n int, sum uint32) (uint32, error) {
-	if n > m.left {
+// readPayload reads the next n bytes of m. It returns the checksum sum, updated with those bytes
+// that belong to Head.
+func (r *reader) readPayload(m *inMessage, n int, sum uint32) (uint32, error) {
+	if n > m.remaining {
 		return 0, fmt.Errorf("%w: a message is longer than it says", errProtocol)
 	}
-	m.left -= n
+	m.remaining -= n
 	for n > 0 {
-		if m.sizes[m.at] == 0 {
-			m.at++
+		if m.sizes[m.current] == 0 {
+			m.current++
 			continue
 		}
-		b, err := r.some(m, min(n, m.sizes[m.at]))
+		b, err := r.readPart(m, min(n, m.sizes[m.current]))
 		if err != nil {
 			return 0, err
 		}
-		if m.at == 0 {
+		if m.current == 0 {
 			sum = crc32.Update(sum, castagnoli, b)
 		}
 		n -= len(b)
-		m.sizes[m.at] -= len(b)
+		m.sizes[m.current] -= len(b)
 	}
 	return sum, nil
 }
 
-// some reads at least one and at most n bytes of the part at m.at.
-func (r *reader) some(m *inbound, n int) ([]byte, error) {
+// readPart reads between 1 and n bytes of the current part of m, and returns them. The bytes of a
+// refused message are discarded rather than stored.
+func (r *reader) readPart(m *inMessage, n int) ([]byte, error) {
 	if m.refusal != 0 {
 		if _, err := r.in.Peek(1); err != nil {
 			return nil, err
@@ -247,17 +254,17 @@ func (r *reader) some(m *inbound, n int) ([]byte, error) {
 			return nil, err
 		}
 		_, err = r.in.Discard(len(b))
-		return b, err // valid until the next read
+		return b, err // b is valid only until the next read
 	}
-	part := m.parts[m.at]
+	part := m.parts[m.current]
 	if len(part) == cap(part) {
-		grown := make([]byte, len(part), len(part)+min(m.sizes[m.at], max(allocateAhead, len(part))))
+		grown := make([]byte, len(part), len(part)+min(m.sizes[m.current], max(maxPrealloc, len(part))))
 		copy(grown, part)
 		part = grown
 	}
 	n = min(n, cap(part)-len(part))
 	b := part[len(part) : len(part)+n]
-	m.parts[m.at] = part[:len(part)+n]
+	m.parts[m.current] = part[:len(part)+n]
 	_, err := io.ReadFull(r.in, b)
 	return b, err
 }

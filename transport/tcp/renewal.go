@@ -8,32 +8,34 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// certificateLook is how often a node looks at its own certificate.
-const certificateLook = time.Minute
+// certificateCheckInterval is how often a node checks its own certificate.
+const certificateCheckInterval = time.Minute
 
-// A renewal finds out early that a certificate was not replaced, or was replaced by a wrong one. Connections
-// last for hours, so the next handshake may be long after the mistake.
-type renewal struct {
+// A renewalMonitor gives early warning that the node's certificate has not been renewed, or has
+// been replaced by an invalid one. Connections last for hours, so the next handshake might not
+// reveal the problem until much later.
+type renewalMonitor struct {
 	id   identity
-	addr transport.Addr // of the broker; empty for a client
+	addr transport.Addr // the broker's address; empty for a client
 
-	fault string        // the last one that was logged; empty: there is none now
-	left  time.Duration // of the certificate's life when its end was last announced; zero: it was not
+	lastError       string        // text of the last logged error; empty if the certificate is valid
+	warnedRemaining time.Duration // remaining validity at the last expiry warning; zero if none was logged
 }
 
-// watchCertificate looks at the certificate from time to time until the node closes.
+// watchCertificate starts a goroutine that checks the node's certificate periodically until the
+// node closes. It does nothing if TLS is disabled.
 func (n *node) watchCertificate() {
-	if n.t.cfg.TLS == nil {
+	if n.tcp.cfg.TLS == nil {
 		return
 	}
-	n.work.Go(func() {
-		r := renewal{id: n.t.id, addr: n.addr}
-		tick := time.NewTicker(certificateLook)
+	n.wg.Go(func() {
+		r := renewalMonitor{id: n.tcp.identity, addr: n.addr}
+		tick := time.NewTicker(certificateCheckInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-				r.look(time.Now())
+				r.check(time.Now())
 			case <-n.ctx.Done():
 				return
 			}
@@ -41,22 +43,23 @@ func (n *node) watchCertificate() {
 	})
 }
 
-// look logs each fault once. It logs that the certificate will expire when a fifth of its life is left, and
-// then each time when half of that is over.
-func (r *renewal) look(now time.Time) {
+// check validates the current certificate, and logs an error unless it repeats the previous one. It
+// also warns of expiry when a fifth of the validity period remains, and again each time the
+// remaining time halves.
+func (r *renewalMonitor) check(now time.Time) {
 	var cfg *tls.Config
-	err := r.id.check(r.addr, func() (_ *tls.Config, err error) {
-		cfg, err = r.id.config() // it logs a failed renewal
+	err := r.id.selfCheck(r.addr, func() (_ *tls.Config, err error) {
+		cfg, err = r.id.baseConfig() // baseConfig logs reload failures itself
 		return cfg, err
 	})
 	if err != nil {
-		if r.fault != err.Error() {
+		if r.lastError != err.Error() {
 			r.id.logger.Error("TLS certificate renewal failed", "error", err)
 		}
-		r.fault = err.Error()
+		r.lastError = err.Error()
 		return
 	}
-	r.fault = ""
+	r.lastError = ""
 	leaf, err := leafOf(cfg)
 	if leaf == nil || err != nil {
 		return
@@ -64,9 +67,9 @@ func (r *renewal) look(now time.Time) {
 	left := leaf.NotAfter.Sub(now)
 	switch {
 	case left > leaf.NotAfter.Sub(leaf.NotBefore)/5:
-		r.left = 0
-	case r.left == 0 || left <= r.left/2:
-		r.left = max(left, 1)
+		r.warnedRemaining = 0
+	case r.warnedRemaining == 0 || left <= r.warnedRemaining/2:
+		r.warnedRemaining = max(left, 1)
 		r.id.logger.Error("TLS certificate renewal failed", "error",
 			fmt.Errorf("the certificate of %s has not been renewed, and expires at %s", firstName(leaf), leaf.NotAfter.Format(time.RFC3339)))
 	}

@@ -7,11 +7,12 @@ import (
 	"syscall"
 )
 
-// unsentLimit is how many bytes wait in a socket before the network takes them. A small message, or a
-// ping, waits behind these, and not behind megabytes.
+// unsentLimit is the maximum number of unsent bytes in a socket's send buffer. It keeps a ping or a
+// small message from queuing behind megabytes of bulk data.
 const unsentLimit = 128 << 10
 
-// limitUnsent makes writes to a socket wait while more than unsentLimit bytes are unsent.
+// limitUnsent sets TCP_NOTSENT_LOWAT, so that writes block while more than unsentLimit bytes are
+// unsent.
 func limitUnsent(c net.Conn) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -19,9 +20,9 @@ func limitUnsent(c net.Conn) {
 	}
 	raw, err := s.SyscallConn()
 	if err != nil {
-		return // the first read reports it
+		return // the first read will report the problem
 	}
 	_ = raw.Control(func(fd uintptr) {
-		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, notSentLowat, unsentLimit) // without it, only delays grow
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, notSentLowat, unsentLimit) // best effort: a failure only increases latency
 	})
 }

@@ -4,5 +4,5 @@ package tcp
 
 import "net"
 
-// limitUnsent does nothing, because this system cannot limit what waits in a socket.
+// limitUnsent does nothing on this system, where TCP_NOTSENT_LOWAT is not available.
 func limitUnsent(net.Conn) {}

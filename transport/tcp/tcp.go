@@ -15,94 +15,103 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A Config says how nodes connect. The zero value connects processes of one machine.
+// Config configures a [TCP] transport. The zero value is valid, and connects processes on one
+// machine without encryption.
 type Config struct {
-	// Listener accepts connections for the first node with an address that joins. The node closes
-	// it. Any further node listens at its own address.
+	// Listener accepts connections for the first node that joins with an address. That node takes
+	// ownership of the listener and closes it. Any later node listens on its own address.
 	//
-	// Nil: each node listens at its own address.
+	// If nil, every node listens on its own address.
 	Listener net.Listener
 
-	// TLS returns the certificate of this process and the authorities that it trusts. It is called for
-	// each connection, so that certificates can change. [Files] reads them from files. Both sides of a
-	// connection show a certificate. If TLS returns an error beside a configuration, the node logs the
-	// error and uses the configuration.
+	// TLS enables mutual TLS. It returns a configuration with this process's certificate and the
+	// certificate authorities that it trusts. It is called for every new connection, so
+	// certificates can be rotated without a restart. [Files] returns an implementation that reads
+	// PEM files.
 	//
-	// Nil: connections are not encrypted.
+	// If TLS returns both a configuration and an error, the node logs the error and uses the
+	// configuration.
+	//
+	// If nil, connections are neither encrypted nor authenticated.
 	TLS func() (*tls.Config, error)
 
-	// BrokerName is a DNS name that the certificate of each broker has, and that of no client. Without
-	// it, any certificate that names the host of a broker can act as that broker.
+	// BrokerName is a DNS name that appears in every broker's certificate and in no client's. A
+	// peer must present a certificate with this name to act as a broker.
 	//
-	// Empty: the certificate of a broker names the host of its address.
+	// If empty, a broker's certificate must name the host in its address instead, and any
+	// certificate that names that host can act as that broker.
 	BrokerName string
 
-	// StrictNames requires the certificate of a broker to have its name exactly. Otherwise any holder
-	// of a certificate such as *.example.com can act as the broker b.example.com.
+	// StrictNames requires a broker's certificate to contain the expected name exactly, rather than
+	// match it with a wildcard. Without it, any holder of a certificate for *.example.com can act
+	// as the broker b.example.com.
 	//
-	// False: a wildcard matches, and the node logs a warning.
+	// If false, a wildcard match is accepted and logged as a warning.
 	StrictNames bool
 
-	// Plain allows connections to other machines without TLS. Anyone who reaches the port can then read
-	// and change all data.
+	// Plain allows connections to and from other machines without TLS. Anyone who can reach the
+	// port can then read and modify all data.
 	//
-	// False: without TLS, connections stay on the loopback interface.
+	// If false and TLS is nil, connections are restricted to the loopback interface.
 	Plain bool
 
-	// Silence is how long another node may send nothing before its connection counts as broken. A
-	// node that is there answers a ping.
+	// Silence is how long a peer may send nothing, while calls are in flight, before the connection
+	// is considered broken. Live peers respond to pings, so it does not limit how long a handler
+	// may run. Idle connections are checked less often.
 	//
-	// Zero means 3 s.
+	// Zero means 3 s. Any other value must be at least 30 ms.
 	Silence time.Duration
 
-	// RequestBytes limits the memory for requests that a node has received and not yet handled, for
-	// all connections together. A quarter of it is for small requests, and an eighth for requests to read.
+	// RequestBytes limits the memory used by requests that a node has received but not finished
+	// handling, across all of its connections. A quarter is reserved for small requests, an eighth
+	// for requests that read records, and the remainder for requests that write records.
 	//
 	// Zero means 64 MiB.
 	RequestBytes int
 
-	// MaxMessage is the size of the largest message that a node accepts, in bytes.
+	// MaxMessage is the size in bytes of the largest request or response that a node accepts.
 	//
-	// Zero means 80 MiB, which is enough for the largest batch.
+	// Zero means 80 MiB, which is enough for the largest record batch. The maximum is 1 GiB.
 	MaxMessage int
 
-	// Logger takes what happens to connections.
+	// Logger receives connection failures and certificate problems.
 	//
-	// Nil is silent.
+	// If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// A TCP makes nodes that call one another over TCP. It holds nothing after its nodes have closed.
+// TCP is a [transport.Transport] whose nodes communicate over TCP. Create one with [New]. It does
+// not need to be closed, and holds no resources once its nodes are closed.
 type TCP struct {
-	cfg Config
-	id  identity
+	cfg      Config
+	identity identity
 
-	// Tests replace these two by a network in memory.
-	dial func(ctx context.Context, addr string) (net.Conn, error)
-	open func(addr string) (net.Listener, error)
+	// Tests replace dial and netListen with an in-memory network.
+	dial      func(ctx context.Context, addr string) (net.Conn, error)
+	netListen func(addr string) (net.Listener, error)
 
-	wildcards sync.Map // names of the wildcard certificates that were logged
+	warnedWildcards sync.Map // set of the wildcard certificate names that have already been logged
 
 	mu       sync.Mutex
-	listener net.Listener // until a node has taken it
+	listener net.Listener // Config.Listener, or nil once a node has taken it
 }
 
 const (
 	defaultSilence      = 3 * time.Second
-	leastSilence        = 30 * time.Millisecond
+	minSilence          = 30 * time.Millisecond
 	defaultRequestBytes = 64 << 20
 	defaultMaxMessage   = 80 << 20
-	maxAddr             = 1 << 10
+	maxAddrLen          = 1 << 10
 )
 
-// New returns a transport over TCP. It opens no connection and starts no goroutine.
+// New validates cfg and returns a TCP transport. It does not open connections or start goroutines.
 func New(cfg Config) (*TCP, error) {
 	if cfg.Silence < 0 || cfg.RequestBytes < 0 || cfg.MaxMessage < 0 || cfg.MaxMessage > 1<<30 {
 		return nil, fmt.Errorf("tcp: Silence is %v, RequestBytes is %d, MaxMessage is %d; give values from 0 up, and at most 1 GiB as MaxMessage",
 			cfg.Silence, cfg.RequestBytes, cfg.MaxMessage)
 	}
-	if cfg.Silence > 0 && cfg.Silence < leastSilence {
-		return nil, fmt.Errorf("tcp: Silence is %v; give at least %v", cfg.Silence, leastSilence)
+	if cfg.Silence > 0 && cfg.Silence < minSilence {
+		return nil, fmt.Errorf("tcp: Silence is %v; give at least %v", cfg.Silence, minSilence)
 	}
 	if cfg.Silence == 0 {
 		cfg.Silence = defaultSilence
@@ -116,24 +125,23 @@ func New(cfg Config) (*TCP, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	t := &TCP{cfg: cfg, listener: cfg.Listener, id: identity{tls: cfg.TLS, brokerName: cfg.BrokerName, logger: cfg.Logger}}
+	t := &TCP{cfg: cfg, listener: cfg.Listener, identity: identity{tls: cfg.TLS, brokerName: cfg.BrokerName, logger: cfg.Logger}}
 	d := &net.Dialer{}
-	if t.local() {
-		d.ControlContext = func(_ context.Context, _, address string, _ syscall.RawConn) error { return onlyLoopback(address) }
+	if t.loopbackOnly() {
+		d.ControlContext = func(_ context.Context, _, address string, _ syscall.RawConn) error { return requireLoopback(address) }
 	}
 	t.dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
-	t.open = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+	t.netListen = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 	return t, nil
 }
 
-// local reports whether connections must stay on this machine.
-func (t *TCP) local() bool { return t.cfg.TLS == nil && !t.cfg.Plain }
+// loopbackOnly reports whether connections are restricted to the loopback interface.
+func (t *TCP) loopbackOnly() bool { return t.cfg.TLS == nil && !t.cfg.Plain }
 
-// errNotLoopback says how to leave the machine.
 var errNotLoopback = errors.New("the address is not on the loopback interface; set Config.TLS to leave this machine")
 
-// onlyLoopback refuses the address of a socket that is not on the loopback interface.
-func onlyLoopback(address string) error {
+// requireLoopback returns an error unless the host in address is a loopback IP address.
+func requireLoopback(address string) error {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return err
@@ -144,8 +152,9 @@ func onlyLoopback(address string) error {
 	return nil
 }
 
-// Join implements [transport.Transport]. Other processes must be able to dial addr, so it has a host
-// and a port.
+// Join implements [transport.Transport]. A non-empty addr must be a host:port that other processes
+// can dial, so port 0 and unspecified hosts such as 0.0.0.0 are rejected. With [Config.TLS], Join
+// also returns an error if other nodes would reject this node's certificate.
 func (t *TCP) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
 	switch {
 	case addr == "" && handler != nil:
@@ -154,7 +163,7 @@ func (t *TCP) Join(addr transport.Addr, handler transport.Handler) (transport.No
 		return nil, fmt.Errorf("tcp: join %q: an address needs a handler", addr)
 	case addr == "":
 		if t.cfg.TLS != nil {
-			if err := t.id.check("", t.id.config); err != nil {
+			if err := t.identity.selfCheck("", t.identity.baseConfig); err != nil {
 				return nil, fmt.Errorf("tcp: TLS: %w", err)
 			}
 		}
@@ -162,11 +171,11 @@ func (t *TCP) Join(addr transport.Addr, handler transport.Handler) (transport.No
 		n.watchCertificate()
 		return n, nil
 	}
-	if err := dialable(string(addr)); err != nil {
+	if err := checkDialable(string(addr)); err != nil {
 		return nil, fmt.Errorf("tcp: join %q: %w", addr, err)
 	}
 	if t.cfg.TLS != nil {
-		if err := t.checkOwnCertificate(addr); err != nil { // better now than at the first connection
+		if err := t.checkOwnCertificate(addr); err != nil { // fail at startup rather than on the first connection
 			return nil, fmt.Errorf("tcp: join %q: TLS: %w", addr, err)
 		}
 	}
@@ -175,25 +184,25 @@ func (t *TCP) Join(addr transport.Addr, handler transport.Handler) (transport.No
 		return nil, fmt.Errorf("tcp: join %q: %w", addr, err)
 	}
 	n := newNode(t, addr, handler, ln)
-	n.work.Go(n.accept)
+	n.wg.Go(n.acceptLoop)
 	n.watchCertificate()
 	return n, nil
 }
 
-// dialable refuses an address at which no other process can find a node.
-func dialable(addr string) error {
+// checkDialable returns an error if addr is not a host and port that another process could dial.
+func checkDialable(addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return err
 	}
 	number, err := strconv.ParseUint(port, 10, 16)
-	if ip := net.ParseIP(host); err != nil || number == 0 || host == "" || ip != nil && ip.IsUnspecified() || len(addr) > maxAddr {
+	if ip := net.ParseIP(host); err != nil || number == 0 || host == "" || ip != nil && ip.IsUnspecified() || len(addr) > maxAddrLen {
 		return errors.New("other processes cannot dial it; give the host and the port at which they reach this one")
 	}
 	return nil
 }
 
-// listen returns the configured listener, or a new one at addr.
+// listen takes the configured listener if it is still unused, and otherwise listens on addr.
 func (t *TCP) listen(addr string) (net.Listener, error) {
 	t.mu.Lock()
 	ln := t.listener
@@ -201,23 +210,24 @@ func (t *TCP) listen(addr string) (net.Listener, error) {
 	t.mu.Unlock()
 	if ln == nil {
 		var err error
-		ln, err = t.open(addr)
-		if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsInUse) {
+		ln, err = t.netListen(addr)
+		if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, errWindowsAddrInUse) {
 			return nil, fmt.Errorf("%w: %w", transport.ErrInUse, err)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if at, ok := ln.Addr().(*net.TCPAddr); ok && t.local() && !at.IP.IsLoopback() {
+	if at, ok := ln.Addr().(*net.TCPAddr); ok && t.loopbackOnly() && !at.IP.IsLoopback() {
 		ln.Close()
-		return nil, onlyLoopback(at.String())
+		return nil, requireLoopback(at.String())
 	}
 	return ln, nil
 }
 
-// Windows has numbers of its own for these, which no other system uses.
+// Windows uses its own error numbers for these conditions. No other system uses these values, so
+// they need no build constraint.
 const (
-	windowsInUse   = syscall.Errno(10048) // WSAEADDRINUSE
-	windowsRefused = syscall.Errno(10061) // WSAECONNREFUSED
+	errWindowsAddrInUse   = syscall.Errno(10048) // WSAEADDRINUSE
+	errWindowsConnRefused = syscall.Errno(10061) // WSAECONNREFUSED
 )

@@ -12,12 +12,12 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-// loopback gives the suite addresses on this machine.
-type loopback struct{ *TCP }
+// loopbackTransport supplies the conformance suite with addresses on the loopback interface.
+type loopbackTransport struct{ *TCP }
 
-// FreeAddr implements [transporttest.Addresser]. Its ports are below those that systems give to outgoing
-// connections, so none of these takes the port before the suite does.
-func (loopback) FreeAddr() (transport.Addr, error) {
+// FreeAddr implements [transporttest.Addresser]. It picks ports below the ephemeral range, so that
+// no outgoing connection takes the port before the suite listens on it.
+func (loopbackTransport) FreeAddr() (transport.Addr, error) {
 	for range 100 {
 		addr := fmt.Sprintf("127.0.0.1:%d", 10_000+rand.N(20_000))
 		if ln, err := net.Listen("tcp", addr); err == nil {
@@ -30,7 +30,7 @@ func (loopback) FreeAddr() (transport.Addr, error) {
 func openPlain(t *testing.T) transport.Transport {
 	tr, err := New(Config{})
 	require.NoError(t, err)
-	return loopback{tr}
+	return loopbackTransport{tr}
 }
 
-func TestTCPIsATransport(t *testing.T) { transporttest.Run(t, openPlain) }
+func TestTCPConformance(t *testing.T) { transporttest.Run(t, openPlain) }

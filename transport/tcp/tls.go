@@ -14,16 +14,17 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// longestUse is how long a connection is used before another one replaces it. So a node whose
-// certificate was revoked loses its access by then.
-const longestUse = 12 * time.Hour
+// maxConnAge is how long a connection is used before it is replaced. It bounds how long a node
+// keeps access after its certificate is no longer trusted.
+const maxConnAge = 12 * time.Hour
 
-// secureDial begins TLS on a connection to the node at address to, if TLS is on.
-func (t *TCP) secureDial(ctx context.Context, raw net.Conn, to transport.Addr) (net.Conn, error) {
+// tlsDial performs the client side of the TLS handshake with the node at address to. If TLS is
+// disabled, it returns raw.
+func (t *TCP) tlsDial(ctx context.Context, raw net.Conn, to transport.Addr) (net.Conn, error) {
 	if t.cfg.TLS == nil {
 		return raw, nil
 	}
-	cfg, err := t.id.dialer(to)
+	cfg, err := t.identity.clientConfig(to)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
@@ -38,12 +39,12 @@ func (t *TCP) secureDial(ctx context.Context, raw net.Conn, to transport.Addr) (
 	return conn, nil
 }
 
-// secureAccept begins TLS on an accepted connection, if TLS is on.
-func (t *TCP) secureAccept(ctx context.Context, raw net.Conn) (net.Conn, error) {
+// tlsAccept performs the server side of the TLS handshake. If TLS is disabled, it returns raw.
+func (t *TCP) tlsAccept(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if t.cfg.TLS == nil {
 		return raw, nil
 	}
-	cfg, err := t.id.acceptor()
+	cfg, err := t.identity.serverConfig()
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
@@ -54,7 +55,7 @@ func (t *TCP) secureAccept(ctx context.Context, raw net.Conn) (net.Conn, error) 
 	return conn, nil
 }
 
-// handshakeError says what a failed handshake tells about the two configurations.
+// handshakeError annotates a TLS handshake error with the likely misconfiguration.
 func handshakeError(err error) error {
 	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		if string(plain.RecordHeader[:len(magic)]) == magic {
@@ -62,38 +63,39 @@ func handshakeError(err error) error {
 		}
 		return fmt.Errorf("TLS: the other end does not speak it: %w", err)
 	}
-	if refusesCertificate(err) {
+	if isCertificateAlert(err) {
 		return fmt.Errorf("TLS: the other node refuses the certificate of this one: %w", err)
 	}
 	return fmt.Errorf("TLS: %w", err)
 }
 
-// refusesCertificate reports whether err is an alert of the peer about the certificate of this node.
-func refusesCertificate(err error) bool {
+// isCertificateAlert reports whether err is a TLS alert in which the peer rejects this node's
+// certificate.
+func isCertificateAlert(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")
 }
 
-// verify returns the peer at the other end of a connection, and until when the connection may be used.
-// claimed is the address that the peer has, or says it has. Without TLS nothing is verified, and the
-// result is nil.
-func (t *TCP) verify(conn net.Conn, claimed transport.Addr) (*transport.Peer, time.Time, error) {
-	until := time.Now().Add(longestUse)
-	secure, ok := conn.(*tls.Conn)
+// authenticate verifies the peer of a connection, and returns it along with the time at which the
+// connection expires. The claimed address is the one that was dialed or that the peer announced.
+// Without TLS nothing is verified, and the peer is nil.
+func (t *TCP) authenticate(conn net.Conn, claimed transport.Addr) (*transport.Peer, time.Time, error) {
+	deadline := time.Now().Add(maxConnAge)
+	tlsConn, ok := conn.(*tls.Conn)
 	if !ok {
-		return nil, until, nil
+		return nil, deadline, nil
 	}
-	state := secure.ConnectionState()
-	p, err := t.id.verifyPeer(state, claimed)
+	state := tlsConn.ConnectionState()
+	p, err := t.identity.verifyPeer(state, claimed)
 	if err == nil && claimed != "" {
 		err = t.checkWildcard(state.PeerCertificates[0], claimed)
 	}
 	if err != nil {
-		return nil, until, fmt.Errorf("TLS: %w", err)
+		return nil, deadline, fmt.Errorf("TLS: %w", err)
 	}
 	p.Remote = conn.RemoteAddr().String()
-	if expires := validUntil(state.VerifiedChains); expires.Before(until) {
-		until = expires
+	if expires := validUntil(state.VerifiedChains); expires.Before(deadline) {
+		deadline = expires
 	}
-	return &p, until, nil
+	return &p, deadline, nil
 }

@@ -18,23 +18,24 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An authority signs the certificates of a test.
-type authority struct {
+// A testCA is a certificate authority for tests.
+type testCA struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-func newAuthority(t *testing.T) *authority {
-	a := &authority{t: t}
+func newTestCA(t *testing.T) *testCA {
+	a := &testCA{t: t}
 	a.cert, a.key = a.sign(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "test authority"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	})
 	return a
 }
 
-// sign completes c. Without other times it is valid from an hour ago for two hours.
-func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+// sign generates a key and signs the template c. By default the certificate is valid from an hour
+// ago until an hour from now.
+func (a *testCA) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(a.t, err)
@@ -56,8 +57,9 @@ func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 	return c, key
 }
 
-// named returns a certificate for brokers and clients. Each change can restrict it.
-func (a *authority) named(name string, change ...func(*x509.Certificate)) tls.Certificate {
+// issue returns a certificate for name that allows both server and client authentication. The
+// change functions can modify the template before it is signed.
+func (a *testCA) issue(name string, change ...func(*x509.Certificate)) tls.Certificate {
 	a.t.Helper()
 	c := &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}}
 	if ip := net.ParseIP(name); ip != nil {
@@ -72,14 +74,14 @@ func (a *authority) named(name string, change ...func(*x509.Certificate)) tls.Ce
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
 }
 
-func (a *authority) pool() *x509.CertPool {
+func (a *testCA) pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
 	return pool
 }
 
-// write writes ca.crt, tls.crt and tls.key to dir.
-func (a *authority) write(dir string, own tls.Certificate) {
+// writeFiles writes ca.crt, tls.crt and tls.key to dir.
+func (a *testCA) writeFiles(dir string, own tls.Certificate) {
 	a.t.Helper()
 	require.NoError(a.t, os.MkdirAll(dir, 0o700))
 	key, err := x509.MarshalPKCS8PrivateKey(own.PrivateKey)

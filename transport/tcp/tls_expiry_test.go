@@ -14,20 +14,20 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-func TestAcceptorEndsAccessWhenCertificateExpires(t *testing.T) {
+func TestIncomingConnExpiresWithPeerCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const life = 10 * time.Second
-		ours, m := newAuthority(t), new(memory)
+		const validity = 10 * time.Second
+		ca, m := newTestCA(t), new(memNetwork)
 		var own atomic.Pointer[tls.Certificate]
-		own.Store(new(ours.named("billing", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(life) })))
-		joinAt(t, m.newTCP(t, with(ours, ours.named("b"))), "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		own.Store(new(ca.issue("billing", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(validity) })))
+		joinAt(t, m.newTCP(t, mutualTLSConfig(ca, ca.issue("b"))), "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			select {
 			case <-time.After(time.Duration(req.Kind) * time.Second):
 			case <-ctx.Done():
 			}
 			return req, nil
 		})
-		n := joinAt(t, m.newTCP(t, Config{TLS: func() (*tls.Config, error) { return with(ours, *own.Load()).TLS() }}), "", nil)
+		n := joinAt(t, m.newTCP(t, Config{TLS: func() (*tls.Config, error) { return mutualTLSConfig(ca, *own.Load()).TLS() }}), "", nil)
 		start := func(seconds transport.Kind) <-chan error {
 			done := make(chan error, 1)
 			go func() {
@@ -38,18 +38,18 @@ func TestAcceptorEndsAccessWhenCertificateExpires(t *testing.T) {
 		}
 		short, long := start(20), start(200)
 		require.NoError(t, <-start(1))
-		old, err := n.(*node).connect(t.Context(), place{addr: "b:1"})
+		old, err := n.(*node).connect(t.Context(), connKey{addr: "b:1"})
 		require.NoError(t, err)
 
-		time.Sleep(life)
+		time.Sleep(validity)
 		require.ErrorIs(t, <-start(1), transport.ErrRefused)
 		old.mu.Lock()
-		old.retired = false // a peer that ignores the goaway
+		old.retired = false // simulate a peer that ignores the goaway
 		old.mu.Unlock()
 		_, err = old.call(t.Context(), nil, transport.Frame{Kind: 1})
 		require.ErrorIs(t, err, transport.ErrRefused)
 
-		own.Store(new(ours.named("billing")))
+		own.Store(new(ca.issue("billing")))
 		require.NoError(t, <-start(1), "the renewed certificate works")
 		require.NoError(t, <-short, "an accepted call finishes")
 		require.ErrorIs(t, <-long, transport.ErrBroken, "but only within the grace period")

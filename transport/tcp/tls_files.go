@@ -12,53 +12,55 @@ import (
 	"time"
 )
 
-// Files returns a function for [Config.TLS] that reads three PEM files: the certificate of this
-// process with its intermediates, its private key, and the authorities that sign the certificates
-// of all processes in the cluster.
+// Files returns a function for [Config.TLS] that loads three PEM files. The cert file contains this
+// process's certificate followed by any intermediates, key contains its private key, and ca
+// contains the certificate authorities that sign the certificates of all brokers and clients in the
+// cluster.
 //
-// The function reads the files again, at most once a second, so certificates can be replaced while
-// a broker runs. Connections that exist keep the old ones. If the new files are damaged, expired or
-// do not belong together, the function returns the last good configuration and, once for each
-// cause, an error beside it.
+// The function reloads the files when it is called, at most once per second, so certificates can be
+// rotated while a broker is running. Existing connections are not affected. If the new files are
+// corrupt, expired or mismatched, the function keeps returning the last valid configuration,
+// together with an error the first time that it sees each problem.
 func Files(cert, key, ca string) func() (*tls.Config, error) {
-	f := &files{cert: cert, key: key, ca: ca}
+	f := &fileLoader{cert: cert, key: key, ca: ca}
 	return f.config
 }
 
-type files struct {
+// A fileLoader loads a TLS configuration from PEM files and caches it.
+type fileLoader struct {
 	cert, key, ca string
 
-	mu     sync.Mutex  // guards all below
-	readAt time.Time   // zero: never
-	good   *tls.Config // from the last good files; nil: there were none
-	err    error       // why the files are not good now
+	mu        sync.Mutex  // guards the fields below
+	loadedAt  time.Time   // time of the last load; zero before the first
+	lastValid *tls.Config // most recent valid configuration; nil if there has been none
+	err       error       // error from the last load, if any
 }
 
-func (f *files) config() (*tls.Config, error) {
+func (f *fileLoader) config() (*tls.Config, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.readAt.IsZero() && time.Since(f.readAt) < time.Second {
-		if f.good != nil {
-			return f.good, nil
+	if !f.loadedAt.IsZero() && time.Since(f.loadedAt) < time.Second {
+		if f.lastValid != nil {
+			return f.lastValid, nil
 		}
 		return nil, f.err
 	}
-	before := f.err
-	cfg, err := f.read()
-	f.readAt, f.err = time.Now(), err
+	prevErr := f.err
+	cfg, err := f.load()
+	f.loadedAt, f.err = time.Now(), err
 	switch {
 	case err == nil:
-		f.good = cfg
-	case f.good == nil:
+		f.lastValid = cfg
+	case f.lastValid == nil:
 		return nil, err
-	case before == nil || before.Error() != err.Error():
-		return f.good, fmt.Errorf("the last good certificate stays in use: %w", err)
+	case prevErr == nil || prevErr.Error() != err.Error():
+		return f.lastValid, fmt.Errorf("the last good certificate stays in use: %w", err)
 	}
-	return f.good, nil
+	return f.lastValid, nil
 }
 
-// read returns a configuration from the files as they are now.
-func (f *files) read() (*tls.Config, error) {
+// load reads and validates the files, and builds a configuration from them.
+func (f *fileLoader) load() (*tls.Config, error) {
 	authorities, _, err := readCertificates(f.ca)
 	if err != nil {
 		return nil, err
@@ -91,8 +93,8 @@ func (f *files) read() (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool}, nil
 }
 
-// readCertificates returns the certificates of a PEM file, at least one, and its content. It refuses
-// a file that is not complete, because package pem skips what it cannot read.
+// readCertificates returns the certificates in a PEM file and the file's contents. It returns an
+// error if there are no certificates or one is incomplete, which package pem would silently skip.
 func readCertificates(file string) ([]*x509.Certificate, []byte, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {

@@ -12,61 +12,61 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFilesFollowsReplacedSecrets(t *testing.T) {
+func TestFilesReloadsRotatedCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours, next := newAuthority(t), newAuthority(t)
+		ca, next := newTestCA(t), newTestCA(t)
 		dir := t.TempDir()
-		at := func(name string) string { return filepath.Join(dir, name) }
-		load := Files(at("data/tls.crt"), at("data/tls.key"), at("data/ca.crt"))
-		// Kubernetes writes a new directory, and replaces the link to it.
+		path := func(name string) string { return filepath.Join(dir, name) }
+		load := Files(path("data/tls.crt"), path("data/tls.key"), path("data/ca.crt"))
+		// Kubernetes updates a mounted secret by writing a new directory and swapping a symlink.
 		publish := func(version string) {
-			require.NoError(t, os.Symlink(version, at("new")))
-			require.NoError(t, os.Rename(at("new"), at("data")))
+			require.NoError(t, os.Symlink(version, path("new")))
+			require.NoError(t, os.Rename(path("new"), path("data")))
 		}
-		shows := func(want tls.Certificate, authority *authority) {
+		wantLoaded := func(want tls.Certificate, issuer *testCA) {
 			t.Helper()
 			cfg, err := load()
 			require.NoError(t, err)
 			require.Equal(t, want.Certificate, cfg.Certificates[0].Certificate)
-			require.True(t, cfg.RootCAs.Equal(authority.pool()))
-			require.True(t, cfg.ClientCAs.Equal(authority.pool()))
+			require.True(t, cfg.RootCAs.Equal(issuer.pool()))
+			require.True(t, cfg.ClientCAs.Equal(issuer.pool()))
 		}
 
 		_, err := load()
 		require.ErrorIs(t, err, os.ErrNotExist)
 		require.ErrorContains(t, err, "ca.crt")
 
-		first, second := ours.named("first"), next.named("second")
-		ours.write(at("1"), first)
+		first, second := ca.issue("first"), next.issue("second")
+		ca.writeFiles(path("1"), first)
 		publish("1")
 		time.Sleep(time.Second)
-		shows(first, ours)
-		next.write(at("2"), second)
+		wantLoaded(first, ca)
+		next.writeFiles(path("2"), second)
 		publish("2")
-		shows(first, ours) // read less than a second ago
+		wantLoaded(first, ca) // still cached, because the last load was less than a second ago
 		time.Sleep(time.Second)
-		shows(second, next)
+		wantLoaded(second, next)
 
-		// The key arrives before its certificate. That is said once.
-		third := next.named("third")
-		next.write(at("3"), third)
-		require.NoError(t, os.Rename(at("3/tls.crt"), at("late")))
-		next.write(at("4"), second)
-		require.NoError(t, os.Rename(at("4/tls.crt"), at("3/tls.crt")))
+		// The new key arrives before its certificate. The mismatch is reported only once.
+		third := next.issue("third")
+		next.writeFiles(path("3"), third)
+		require.NoError(t, os.Rename(path("3/tls.crt"), path("late")))
+		next.writeFiles(path("4"), second)
+		require.NoError(t, os.Rename(path("4/tls.crt"), path("3/tls.crt")))
 		publish("3")
 		time.Sleep(time.Second)
 		cfg, err := load()
-		require.ErrorContains(t, err, "the last good certificate stays in use: "+at("data/tls.key")+" does not fit "+at("data/tls.crt"))
+		require.ErrorContains(t, err, "the last good certificate stays in use: "+path("data/tls.key")+" does not fit "+path("data/tls.crt"))
 		require.Equal(t, second.Certificate, cfg.Certificates[0].Certificate)
 		for range 3 {
 			time.Sleep(time.Second)
-			shows(second, next)
+			wantLoaded(second, next)
 		}
-		require.NoError(t, os.Rename(at("late"), at("3/tls.crt")))
+		require.NoError(t, os.Rename(path("late"), path("3/tls.crt")))
 		time.Sleep(time.Second)
-		shows(third, next)
+		wantLoaded(third, next)
 
-		// Files that stay as they are expire too.
+		// Expiry is detected even if the files do not change.
 		time.Sleep(time.Hour)
 		cfg, err = load()
 		require.ErrorContains(t, err, "data/tls.crt: the certificate expired at")
@@ -74,43 +74,43 @@ func TestFilesFollowsReplacedSecrets(t *testing.T) {
 	})
 }
 
-func TestFilesNamesTheFileAndTheCause(t *testing.T) {
-	ours := newAuthority(t)
-	good := ours.named("a.test")
+func TestFilesErrorNamesFileAndCause(t *testing.T) {
+	ca := newTestCA(t)
+	good := ca.issue("a.test")
 	for name, tt := range map[string]struct {
-		own   tls.Certificate
-		spoil func(at func(string) string) error
-		want  string
+		own     tls.Certificate
+		corrupt func(path func(string) string) error
+		want    string
 	}{
-		"missing authority": {good, func(at func(string) string) error { return os.Remove(at("ca.crt")) }, "ca.crt: no such file"},
-		"missing key":       {good, func(at func(string) string) error { return os.Remove(at("tls.key")) }, "tls.key: no such file"},
-		"authority is no PEM": {good, func(at func(string) string) error {
-			return os.WriteFile(at("ca.crt"), ours.cert.Raw, 0o600)
+		"missing authority": {good, func(path func(string) string) error { return os.Remove(path("ca.crt")) }, "ca.crt: no such file"},
+		"missing key":       {good, func(path func(string) string) error { return os.Remove(path("tls.key")) }, "tls.key: no such file"},
+		"authority is not PEM": {good, func(path func(string) string) error {
+			return os.WriteFile(path("ca.crt"), ca.cert.Raw, 0o600)
 		}, "ca.crt: the file has no certificate in PEM form"},
-		"key is no PEM": {good, func(at func(string) string) error {
-			return os.WriteFile(at("tls.key"), nil, 0o600)
+		"key is not PEM": {good, func(path func(string) string) error {
+			return os.WriteFile(path("tls.key"), nil, 0o600)
 		}, "tls.key: the file has no private key in PEM form"},
-		"key and certificate changed places": {good, func(at func(string) string) error {
-			return os.Rename(at("tls.key"), at("tls.crt"))
+		"key in the certificate file": {good, func(path func(string) string) error {
+			return os.Rename(path("tls.key"), path("tls.crt"))
 		}, "tls.crt: the file has no certificate in PEM form"},
-		"half an authority": {good, func(at func(string) string) error {
-			whole, err := os.ReadFile(at("ca.crt"))
+		"truncated authority file": {good, func(path func(string) string) error {
+			whole, err := os.ReadFile(path("ca.crt"))
 			if err != nil {
 				return err
 			}
-			return os.WriteFile(at("ca.crt"), append(whole, whole[:len(whole)/2]...), 0o600)
+			return os.WriteFile(path("ca.crt"), append(whole, whole[:len(whole)/2]...), 0o600)
 		}, "ca.crt: only 1 of 2 certificates are complete"},
-		"expired": {ours.named("a.test", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }), nil, "tls.crt: the certificate expired at 2"},
-		"not yet": {ours.named("a.test", func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Minute) }), nil, "tls.crt: the certificate is not valid before 2"},
+		"expired":       {ca.issue("a.test", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }), nil, "tls.crt: the certificate expired at 2"},
+		"not yet valid": {ca.issue("a.test", func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Minute) }), nil, "tls.crt: the certificate is not valid before 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			at := func(name string) string { return filepath.Join(dir, name) }
-			ours.write(dir, tt.own)
-			if tt.spoil != nil {
-				require.NoError(t, tt.spoil(at))
+			path := func(name string) string { return filepath.Join(dir, name) }
+			ca.writeFiles(dir, tt.own)
+			if tt.corrupt != nil {
+				require.NoError(t, tt.corrupt(path))
 			}
-			load := Files(at("tls.crt"), at("tls.key"), at("ca.crt"))
+			load := Files(path("tls.crt"), path("tls.key"), path("ca.crt"))
 			for range 2 {
 				cfg, err := load()
 				require.Nil(t, cfg)

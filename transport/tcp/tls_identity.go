@@ -12,41 +12,41 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// protocol is the name that both sides must agree on in the TLS handshake.
-const protocol = "samsa/1"
+// alpnProtocol is the application protocol that both sides must negotiate in the TLS handshake.
+const alpnProtocol = "samsa/1"
 
-// An identity proves this node's name, and checks the names of its peers. Both sides of a connection show
-// a certificate. A peer with an address is a broker: its certificate has the name brokerName, or the
-// host of its address if brokerName is empty.
+// An identity builds this node's TLS configurations and verifies the certificates of its peers.
+// Both sides of a connection present a certificate. A peer that has an address is a broker, and its
+// certificate must contain brokerName, or the host of that address if brokerName is empty.
 type identity struct {
 	tls        func() (*tls.Config, error) // Config.TLS
 	brokerName string                      // Config.BrokerName
 	logger     *slog.Logger
 }
 
-// dialer returns the configuration for a connection to the broker at address to.
-func (id identity) dialer(to transport.Addr) (*tls.Config, error) {
-	name, err := id.nameOf(to)
+// clientConfig returns the TLS configuration for dialing the broker at address to.
+func (id identity) clientConfig(to transport.Addr) (*tls.Config, error) {
+	name, err := id.expectedName(to)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := id.config()
+	cfg, err := id.baseConfig()
 	if err != nil {
 		return nil, err
 	}
 	cfg.ServerName = name
 	if cfg.GetClientCertificate == nil && len(cfg.Certificates) > 0 {
-		// By default Go shows no certificate if the broker does not know its authority. The broker
-		// could then not say what is wrong.
+		// By default, crypto/tls sends no client certificate unless the server lists its issuer as
+		// acceptable. Always send it, so that the broker can report the real problem.
 		own := &cfg.Certificates[0]
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 	}
 	return cfg, nil
 }
 
-// acceptor returns the configuration for a connection that another node has opened.
-func (id identity) acceptor() (*tls.Config, error) {
-	cfg, err := id.config()
+// serverConfig returns the TLS configuration for an accepted connection.
+func (id identity) serverConfig() (*tls.Config, error) {
+	cfg, err := id.baseConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -57,22 +57,24 @@ func (id identity) acceptor() (*tls.Config, error) {
 	return cfg, nil
 }
 
-// config returns the user's configuration with the rules that hold in both directions.
-func (id identity) config() (*tls.Config, error) {
-	given, err := id.tls()
+// baseConfig returns a copy of the user's TLS configuration, with the settings enforced that apply
+// to both dialed and accepted connections.
+func (id identity) baseConfig() (*tls.Config, error) {
+	userCfg, err := id.tls()
 	switch {
-	case given == nil && err == nil:
+	case userCfg == nil && err == nil:
 		return nil, errors.New("Config.TLS returned no configuration")
-	case given == nil:
+	case userCfg == nil:
 		return nil, err
 	case err != nil:
 		id.logger.Error("TLS certificate renewal failed", "error", err)
 	}
-	if given.InsecureSkipVerify {
+	if userCfg.InsecureSkipVerify {
 		return nil, errors.New("the TLS configuration sets InsecureSkipVerify; remove it, because brokers must be verified")
 	}
-	cfg := given.Clone()
-	// Without authorities of its own, Go would trust each client that a public one has certified.
+	cfg := userCfg.Clone()
+	// With a nil pool, crypto/tls would fall back to the system roots, and trust any peer with a
+	// certificate from a public CA.
 	if cfg.ClientCAs == nil {
 		cfg.ClientCAs = cfg.RootCAs
 	}
@@ -83,19 +85,20 @@ func (id identity) config() (*tls.Config, error) {
 		return nil, errors.New("the TLS configuration has no certificate authority; set RootCAs")
 	}
 	cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS13, tls.VersionTLS13
-	cfg.NextProtos = []string{protocol}
-	cfg.GetConfigForClient = nil // It could undo these rules.
-	// A resumed session would skip the check of the certificate chain.
+	cfg.NextProtos = []string{alpnProtocol}
+	cfg.GetConfigForClient = nil // the callback could override the enforced settings
+	// A resumed session would skip verification of the certificate chain.
 	cfg.SessionTicketsDisabled, cfg.ClientSessionCache = true, nil
 	cfg.DynamicRecordSizingDisabled = true
 	return cfg, nil
 }
 
-// verifyPeer returns the peer of a finished handshake. claimed is the address that the peer has, or
-// says it has, and is empty for a client. The caller fills in Peer.Remote.
+// verifyPeer checks a completed handshake and returns the authenticated peer. The claimed address
+// is the one that was dialed or that the peer announced, and is empty for a client. The caller must
+// fill in Peer.Remote.
 func (id identity) verifyPeer(state tls.ConnectionState, claimed transport.Addr) (transport.Peer, error) {
-	if state.NegotiatedProtocol != protocol {
-		return transport.Peer{}, fmt.Errorf("the peer speaks %q, not %q", state.NegotiatedProtocol, protocol)
+	if state.NegotiatedProtocol != alpnProtocol {
+		return transport.Peer{}, fmt.Errorf("the peer speaks %q, not %q", state.NegotiatedProtocol, alpnProtocol)
 	}
 	if len(state.VerifiedChains) == 0 {
 		return transport.Peer{}, errors.New("the peer has shown no certificate")
@@ -113,21 +116,22 @@ func (id identity) verifyPeer(state tls.ConnectionState, claimed transport.Addr)
 	return peer, nil
 }
 
-// verifyBroker returns nil if a certificate is that of the broker at addr.
+// verifyBroker returns an error unless leaf is a valid certificate for the broker at addr.
 func (id identity) verifyBroker(leaf *x509.Certificate, addr transport.Addr) error {
-	name, err := id.nameOf(addr)
+	name, err := id.expectedName(addr)
 	if err != nil {
 		return err
 	}
-	// A broker that dials has shown a certificate for clients. As a broker it needs one for servers too.
-	if !usable(leaf, x509.ExtKeyUsageServerAuth) {
+	// When a broker dials, the handshake checks only the client key usage. A broker's certificate
+	// must allow server authentication too.
+	if !allowsUsage(leaf, x509.ExtKeyUsageServerAuth) {
 		return errors.New("its certificate is for clients only")
 	}
 	return leaf.VerifyHostname(name)
 }
 
-// nameOf returns the name that the certificate of the broker at addr must have.
-func (id identity) nameOf(addr transport.Addr) (string, error) {
+// expectedName returns the name that the certificate of the broker at addr must contain.
+func (id identity) expectedName(addr transport.Addr) (string, error) {
 	host, _, err := net.SplitHostPort(string(addr))
 	switch {
 	case err != nil:
@@ -140,7 +144,8 @@ func (id identity) nameOf(addr transport.Addr) (string, error) {
 	return strings.TrimSuffix(host, "."), nil
 }
 
-// firstName returns the first name that a certificate vouches for.
+// firstName returns a certificate's first DNS name, URI or IP address, in that order of preference,
+// or else its common name.
 func firstName(c *x509.Certificate) string {
 	switch {
 	case len(c.DNSNames) > 0:

@@ -10,10 +10,10 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// check returns an error if other nodes would refuse the certificate of this one, which is the broker at
-// addr, or a client if addr is empty. Otherwise only the logs of the other nodes would say why a broker
-// never becomes ready. configure returns the configuration with the certificate.
-func (id identity) check(addr transport.Addr, configure func() (*tls.Config, error)) error {
+// selfCheck returns an error if other nodes would reject this node's certificate. The node is the
+// broker at addr, or a client if addr is empty, and configure returns its TLS configuration.
+// Without this check, only the logs of other nodes would explain why a broker never becomes ready.
+func (id identity) selfCheck(addr transport.Addr, configure func() (*tls.Config, error)) error {
 	cfg, err := configure()
 	if err != nil {
 		return err
@@ -22,14 +22,14 @@ func (id identity) check(addr transport.Addr, configure func() (*tls.Config, err
 	switch {
 	case leaf == nil || err != nil:
 		return err
-	case !usable(leaf, x509.ExtKeyUsageClientAuth):
+	case !allowsUsage(leaf, x509.ExtKeyUsageClientAuth):
 		return errors.New("the certificate of this process is for servers only; issue one with the extended key usage for clients, which brokers need too")
 	case addr == "":
 		return nil
-	case !usable(leaf, x509.ExtKeyUsageServerAuth):
+	case !allowsUsage(leaf, x509.ExtKeyUsageServerAuth):
 		return errors.New("the certificate of this broker is for clients only; issue one with the extended key usages for servers and clients")
 	}
-	name, err := id.nameOf(addr)
+	name, err := id.expectedName(addr)
 	if err != nil {
 		return err
 	}
@@ -38,19 +38,20 @@ func (id identity) check(addr transport.Addr, configure func() (*tls.Config, err
 	} else if err != nil {
 		return fmt.Errorf("the certificate of this broker does not have Config.BrokerName; issue one that has it, or correct the name: %w", err)
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, der := range cfg.Certificates[0].Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(c)
+			intermediates.AddCert(c)
 		}
 	}
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+	if _, err := leaf.Verify(x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return fmt.Errorf("no authority that this broker trusts has issued its certificate; add that authority, because other brokers show such a certificate: %w", err)
 	}
 	return nil
 }
 
-// leafOf returns the certificate that a node shows. It returns nil if each connection decides which one.
+// leafOf returns the certificate that a node with configuration cfg presents. It returns nil if the
+// certificate is chosen per connection.
 func leafOf(cfg *tls.Config) (*x509.Certificate, error) {
 	switch {
 	case len(cfg.Certificates) > 1 || cfg.GetCertificate != nil || cfg.GetClientCertificate != nil:
@@ -63,8 +64,9 @@ func leafOf(cfg *tls.Config) (*x509.Certificate, error) {
 	return x509.ParseCertificate(cfg.Certificates[0].Certificate[0])
 }
 
-// usable reports whether a certificate is good for a use.
-func usable(c *x509.Certificate, use x509.ExtKeyUsage) bool {
+// allowsUsage reports whether a certificate permits an extended key usage. A certificate that lists
+// none permits all.
+func allowsUsage(c *x509.Certificate, use x509.ExtKeyUsage) bool {
 	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
 		slices.ContainsFunc(c.ExtKeyUsage, func(u x509.ExtKeyUsage) bool { return u == use || u == x509.ExtKeyUsageAny })
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// checkWildcard examines a certificate that is valid for the broker at addr. If only a wildcard
-// makes it so, the result is an error with Config.StrictNames, and otherwise one warning per name.
+// checkWildcard applies the wildcard policy to a certificate that is already known to be valid for
+// the broker at addr. If the name matches only through a wildcard, it returns an error under
+// Config.StrictNames, and otherwise logs one warning per distinct list of names.
 func (t *TCP) checkWildcard(leaf *x509.Certificate, addr transport.Addr) error {
-	name, err := t.id.nameOf(addr)
+	name, err := t.identity.expectedName(addr)
 	if err != nil {
 		return err
 	}
@@ -25,21 +26,22 @@ func (t *TCP) checkWildcard(leaf *x509.Certificate, addr transport.Addr) error {
 	if t.cfg.StrictNames {
 		return fmt.Errorf("the certificate for %q matches broker name %q only by a wildcard, which Config.StrictNames forbids; issue one with the exact name", leaf.DNSNames, name)
 	}
-	names := strings.Join(leaf.DNSNames, ",") // the authority chooses these, so a peer cannot grow the map
-	if _, warned := t.wildcards.LoadOrStore(names, true); !warned {
+	names := strings.Join(leaf.DNSNames, ",") // the CA controls these names, so a peer cannot grow the map at will
+	if _, warned := t.warnedWildcards.LoadOrStore(names, true); !warned {
 		t.cfg.Logger.Warn("wildcard certificate accepted as a broker; issue exact names and set tcp.Config.StrictNames",
 			"address", addr, "name", name, "certificate", names)
 	}
 	return nil
 }
 
-// checkOwnCertificate returns an error if other nodes would refuse the certificate of the broker at addr.
+// checkOwnCertificate runs selfCheck and checkWildcard on the certificate of the local broker at
+// addr.
 func (t *TCP) checkOwnCertificate(addr transport.Addr) error {
-	cfg, err := t.id.acceptor()
+	cfg, err := t.identity.serverConfig()
 	if err != nil {
 		return err
 	}
-	if err := t.id.check(addr, func() (*tls.Config, error) { return cfg, nil }); err != nil {
+	if err := t.identity.selfCheck(addr, func() (*tls.Config, error) { return cfg, nil }); err != nil {
 		return err
 	}
 	leaf, err := leafOf(cfg)

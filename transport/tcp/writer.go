@@ -6,115 +6,123 @@ import (
 	"sync/atomic"
 )
 
-// A writer sends messages over a connection. It has no goroutine: a sender that finds the
-// connection idle writes its own message, and those that others queue meanwhile.
+// A writer queues messages and writes them to a connection. It has no permanent goroutine: the
+// sender that finds the connection idle becomes responsible for writing its own message, and any
+// that others queue in the meantime.
 //
-// All waiting small messages leave in one write. After it comes one fragment of one large message,
-// so that a small message never waits for a whole large one.
+// Each write contains the queued small messages followed by one fragment of one large message, so a
+// small message never waits for the whole of a large one.
 type writer struct {
-	raw    net.Conn // the socket
-	conn   net.Conn // raw, or TLS over it
-	inTurn bool     // large messages alternate; otherwise each one ends before the next one begins
+	raw        net.Conn // the underlying socket
+	conn       net.Conn // raw itself, or a TLS connection on top of it
+	interleave bool     // send large messages round-robin, rather than one after another
 
-	unheard atomic.Int64 // bytes written since the peer was last heard
+	bytesSinceRead atomic.Int64 // bytes written since data last arrived from the peer
 
-	mu           sync.Mutex // guards all below; never held during a write
-	writing      bool       // a goroutine is in drain
-	stopped      sync.Cond  // signalled when writing becomes false
-	finishing    bool       // what is queued is the last
-	finished     bool       // nothing more may be written
-	err          error
-	ping, pong   bool
-	small, large []*outbound
+	mu                       sync.Mutex // guards the fields below; never held during a write
+	writing                  bool       // a goroutine is responsible for writing the queued messages
+	idle                     sync.Cond  // signaled when writing becomes false
+	closing                  bool       // close the write side once the queues are empty
+	writeClosed              bool       // the write side is closed
+	err                      error
+	pingPending, pongPending bool
+	smallQueue, largeQueue   []*outMessage
 
-	out gather // belongs to the goroutine in drain
+	buf writeBuffer // accessed only by the goroutine that is writing
 }
 
 const (
-	smallMessage = 16 << 10
-	// certainRoom is what the buffer of a socket takes at once if the peer reads.
-	certainRoom = 16 << 10
+	// maxSmallMessage is the size in bytes of the largest message that goes in the small queue.
+	maxSmallMessage = 16 << 10
+	// nonblockingBytes is the number of bytes that a socket buffer is assumed to accept without
+	// blocking, provided that the peer is reading.
+	nonblockingBytes = 16 << 10
 )
 
-// push queues a message, and reports whether the caller must call drain.
-func (w *writer) push(m *outbound) (mustDrain bool) {
+// enqueue queues a message, and reports whether the caller must call drain. The message is
+// discarded if the connection has failed or its write side is closed.
+func (w *writer) enqueue(m *outMessage) (mustDrain bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.err != nil || w.finished {
+	if w.err != nil || w.writeClosed {
 		return false
 	}
-	if m.whole <= smallMessage {
-		w.small = append(w.small, m)
+	if m.totalLen <= maxSmallMessage {
+		w.smallQueue = append(w.smallQueue, m)
 	} else {
-		w.large = append(w.large, m)
+		w.largeQueue = append(w.largeQueue, m)
 	}
-	return w.start()
+	return w.startWritingLocked()
 }
 
-// start reports whether the caller must call drain. The caller holds w.mu.
-func (w *writer) start() bool {
-	must := !w.writing
+// startWritingLocked sets w.writing, and reports whether the caller must call drain because no
+// other goroutine was writing. The caller must hold w.mu.
+func (w *writer) startWritingLocked() bool {
+	mustDrain := !w.writing
 	w.writing = true
-	return must
+	return mustDrain
 }
 
-// post sends a message without waiting for the connection.
-func (w *writer) post(m *outbound) {
-	if w.push(m) {
+// sendAsync queues a message and never blocks on the connection.
+func (w *writer) sendAsync(m *outMessage) {
+	if w.enqueue(m) {
 		go w.drain()
 	}
 }
 
-// beat sends a ping or a pong. At most one of each waits, however slowly the peer reads.
-func (w *writer) beat(t fragmentType) {
+// sendKeepalive sends a ping or a pong without blocking. At most one of each is pending, however
+// slowly the peer reads.
+func (w *writer) sendKeepalive(t fragmentType) {
 	w.mu.Lock()
 	if t == typePing {
-		w.ping = true
+		w.pingPending = true
 	} else {
-		w.pong = true
+		w.pongPending = true
 	}
-	must := w.err == nil && !w.finished && w.start()
+	mustDrain := w.err == nil && !w.writeClosed && w.startWritingLocked()
 	w.mu.Unlock()
-	if must {
+	if mustDrain {
 		go w.drain()
 	}
 }
 
-// send sends a message of a caller that must stay free to give up. It writes on the caller's
-// goroutine only if the connection certainly takes the message at once.
-func (w *writer) send(m *outbound) {
-	if !w.push(m) {
+// sendRequest sends a message without blocking on the socket, so that the caller can still react to
+// cancellation. It writes on the calling goroutine only if the message is certain to fit in the
+// socket buffer.
+func (w *writer) sendRequest(m *outMessage) {
+	if !w.enqueue(m) {
 		return
 	}
-	if w.unheard.Load()+int64(m.whole) > certainRoom {
+	if w.bytesSinceRead.Load()+int64(m.totalLen) > nonblockingBytes {
 		go w.drain()
 		return
 	}
 	w.mu.Lock()
-	w.collect(true)
+	w.fillBuffer(true)
 	w.mu.Unlock()
 	w.flush()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.finishing || w.ping || w.pong || len(w.small)+len(w.large) > 0 {
+	if w.closing || w.pingPending || w.pongPending || len(w.smallQueue)+len(w.largeQueue) > 0 {
 		go w.drain()
 		return
 	}
-	w.stop()
+	w.stopWritingLocked()
 }
 
-// drain writes until the queue is empty.
+// drain writes until the queues are empty or the connection fails. After sendLast, it then closes
+// the write side.
 func (w *writer) drain() {
 	for {
 		w.mu.Lock()
-		more := w.err == nil && w.collect(false)
-		last := !more && w.err == nil && w.finishing && !w.finished
+		more := w.err == nil && w.fillBuffer(false)
+		last := !more && w.err == nil && w.closing && !w.writeClosed
 		if !more && !last {
-			w.stop()
+			w.stopWritingLocked()
 			w.mu.Unlock()
 			return
 		}
-		w.finished = w.finished || last
+		w.writeClosed = w.writeClosed || last
 		w.mu.Unlock()
 		if last {
 			w.closeWrite()
@@ -124,131 +132,135 @@ func (w *writer) drain() {
 	}
 }
 
-// stop notes that no write is under way. The caller holds w.mu.
-func (w *writer) stop() {
+// stopWritingLocked clears w.writing and wakes waitIdle. The caller must hold w.mu.
+func (w *writer) stopWritingLocked() {
 	w.writing = false
-	w.stopped.Broadcast()
+	w.idle.Broadcast()
 }
 
-// flush writes what collect has gathered.
+// flush writes w.buf to the connection.
 func (w *writer) flush() {
-	w.unheard.Add(int64(w.out.size))
-	if err := w.out.writeTo(w.conn); err != nil {
+	w.bytesSinceRead.Add(int64(w.buf.size))
+	if err := w.buf.writeTo(w.conn); err != nil {
 		_ = w.fail(err)
 	}
 }
 
-// collect gathers the next write, and reports whether there is anything to write. If quick is true, it
-// takes no more than a socket certainly has room for. The caller holds w.mu.
-func (w *writer) collect(quick bool) bool {
-	limit := maxFragment
-	if quick {
-		limit = certainRoom
+// fillBuffer moves the fragments for the next write into w.buf, and reports whether there is
+// anything to write. If nonblocking is true, it skips large messages and stops once it has
+// nonblockingBytes. The caller must hold w.mu.
+func (w *writer) fillBuffer(nonblocking bool) bool {
+	limit := maxFragmentSize
+	if nonblocking {
+		limit = nonblockingBytes
 	}
-	if w.ping {
-		w.out.header(header{typ: typePing, end: true})
+	if w.pingPending {
+		w.buf.addHeader(header{typ: typePing, end: true})
 	}
-	if w.pong {
-		w.out.header(header{typ: typePong, end: true})
+	if w.pongPending {
+		w.buf.addHeader(header{typ: typePong, end: true})
 	}
-	w.ping, w.pong = false, false
+	w.pingPending, w.pongPending = false, false
 	taken := 0
-	for taken < len(w.small) && w.out.size < limit {
-		w.small[taken].next(&w.out)
+	for taken < len(w.smallQueue) && w.buf.size < limit {
+		w.smallQueue[taken].appendFragment(&w.buf)
 		taken++
 	}
-	w.small = shift(w.small, taken)
-	for before := w.out.size; !quick && len(w.large) > 0 && w.out.size == before; { // a dropped one may need no fragment
-		m := w.large[0]
-		m.next(&w.out)
-		if m.left == 0 || w.inTurn {
-			w.large = shift(w.large, 1)
+	w.smallQueue = popFront(w.smallQueue, taken)
+	for before := w.buf.size; !nonblocking && len(w.largeQueue) > 0 && w.buf.size == before; { // an abandoned message may produce no fragment
+		m := w.largeQueue[0]
+		m.appendFragment(&w.buf)
+		if m.remaining == 0 || w.interleave {
+			w.largeQueue = popFront(w.largeQueue, 1)
 		}
-		if m.left > 0 && w.inTurn {
-			w.large = append(w.large, m)
+		if m.remaining > 0 && w.interleave {
+			w.largeQueue = append(w.largeQueue, m)
 		}
 	}
-	return w.out.size > 0
+	return w.buf.size > 0
 }
 
-// shift removes the first n messages, and frees the memory that they held.
-func shift(queue []*outbound, n int) []*outbound {
+// popFront removes the first n messages from queue, and clears the vacated slots so that the
+// messages can be garbage collected.
+func popFront(queue []*outMessage, n int) []*outMessage {
 	rest := copy(queue, queue[n:])
 	clear(queue[rest:])
 	return queue[:rest]
 }
 
-// drop gives a message up. It reports whether the peer certainly cannot handle it, because its last
-// byte was not written.
-func (w *writer) drop(m *outbound) bool {
+// abandon stops sending m. It returns true if m had not been fully written, in which case the peer
+// cannot handle it.
+func (w *writer) abandon(m *outMessage) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if m.left == 0 {
+	if m.remaining == 0 {
 		return false
 	}
-	m.dropped = true
+	m.abandoned = true
 	return true
 }
 
-// dropAnswer gives up the answer to a call, if a part of it still waits.
-func (w *writer) dropAnswer(call uint32) {
+// abandonResponse stops sending the response to a call, if it is large and still queued.
+func (w *writer) abandonResponse(callID uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, m := range w.large {
-		m.dropped = m.dropped || m.call == call
+	for _, m := range w.largeQueue {
+		m.abandoned = m.abandoned || m.callID == callID
 	}
 }
 
-// waiting returns how many messages are queued.
-func (w *writer) waiting() int {
+// queueLen returns the number of queued messages.
+func (w *writer) queueLen() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.small) + len(w.large)
+	return len(w.smallQueue) + len(w.largeQueue)
 }
 
-// finish sends m as the last message. Then it tells the peer that nothing follows.
-func (w *writer) finish(m *outbound) {
+// sendLast queues m, and closes the write side of the connection once the queues are empty.
+func (w *writer) sendLast(m *outMessage) {
 	w.mu.Lock()
-	w.finishing = true
-	w.small = append(w.small, m)
-	must := w.err == nil && w.start()
+	w.closing = true
+	w.smallQueue = append(w.smallQueue, m)
+	mustDrain := w.err == nil && w.startWritingLocked()
 	w.mu.Unlock()
-	if must {
+	if mustDrain {
 		go w.drain()
 	}
 }
 
-// closeWrite ends what the peer reads. What was sent before still arrives.
+// closeWrite half-closes the connection, so that the peer sees EOF after the data already sent. If
+// that is not possible, it closes the socket.
 func (w *writer) closeWrite() {
 	if c, ok := w.conn.(interface{ CloseWrite() error }); !ok || c.CloseWrite() != nil {
 		w.raw.Close()
 	}
 }
 
-// fail closes the connection, which ends its reader too. What is queued is never sent. It returns the
-// error that came first.
+// fail closes the socket, which also unblocks the reader, and discards the queued messages. It
+// returns the first error with which it was called.
 func (w *writer) fail(err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err == nil {
 		w.err = err
-		w.small, w.large = nil, nil
+		w.smallQueue, w.largeQueue = nil, nil
 		w.raw.Close()
 	}
 	return w.err
 }
 
-// await waits until no write is under way. Call it after fail, so that none begins.
-func (w *writer) await() {
+// waitIdle blocks until no write is in progress. Call it after fail, so that no new write can
+// start.
+func (w *writer) waitIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.writing {
-		w.stopped.Wait()
+		w.idle.Wait()
 	}
 }
 
-// active reports whether a write is under way.
-func (w *writer) active() bool {
+// isWriting reports whether a write is in progress.
+func (w *writer) isWriting() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.writing

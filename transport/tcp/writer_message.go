@@ -8,37 +8,39 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// An outbound is a message on its way out.
-type outbound struct {
-	typ   fragmentType
-	call  uint32
-	frame transport.Frame
-	table []byte
-	whole int // length in bytes
+// An outMessage is a message or control fragment that is queued for sending.
+type outMessage struct {
+	typ      fragmentType
+	callID   uint32
+	frame    transport.Frame
+	table    []byte
+	totalLen int // length in bytes, including the length table
 
-	part, off int // next comes byte off of this part: 0 is the table, 1 Head, the others Data
-	left      int // bytes that no fragment has taken yet
-	dropped   bool
+	part, off int // position of the next byte; part 0 is the table, 1 is Head, and the rest are Data
+	remaining int // bytes not yet put in a fragment
+	abandoned bool
 }
 
-func newOutbound(typ fragmentType, call uint32, f transport.Frame) *outbound {
-	m := &outbound{typ: typ, call: call, frame: f, table: make([]byte, 0, 16)}
+func newOutMessage(typ fragmentType, callID uint32, f transport.Frame) *outMessage {
+	m := &outMessage{typ: typ, callID: callID, frame: f, table: make([]byte, 0, 16)}
 	m.table = binary.AppendUvarint(m.table, uint64(len(f.Head)))
 	m.table = binary.AppendUvarint(m.table, uint64(len(f.Data)))
-	m.whole = len(f.Head)
+	m.totalLen = len(f.Head)
 	for _, d := range f.Data {
 		m.table = binary.AppendUvarint(m.table, uint64(len(d)))
-		m.whole += len(d)
+		m.totalLen += len(d)
 	}
-	m.whole += len(m.table)
-	m.left = m.whole
+	m.totalLen += len(m.table)
+	m.remaining = m.totalLen
 	return m
 }
 
-// newSignal returns a fragment without a message, about one call.
-func newSignal(typ fragmentType, call uint32) *outbound { return &outbound{typ: typ, call: call} }
+// newControl returns a control fragment, such as a cancel or goaway, that refers to a call ID.
+func newControl(typ fragmentType, callID uint32) *outMessage {
+	return &outMessage{typ: typ, callID: callID}
+}
 
-func (m *outbound) bytes(part int) []byte {
+func (m *outMessage) partBytes(part int) []byte {
 	switch part {
 	case 0:
 		return m.table
@@ -48,35 +50,35 @@ func (m *outbound) bytes(part int) []byte {
 	return m.frame.Data[part-2]
 }
 
-// next adds the next fragment to g. If the message was dropped, that fragment is empty and ends the
-// message early. A dropped message that has not begun needs none.
-func (m *outbound) next(g *gather) {
-	if !m.typ.message() {
-		g.header(header{typ: m.typ, end: true, call: m.call})
+// appendFragment appends the next fragment of m to g. For an abandoned message it appends an empty
+// final fragment, or nothing if no part of the message has been sent.
+func (m *outMessage) appendFragment(g *writeBuffer) {
+	if !m.typ.startsMessage() {
+		g.addHeader(header{typ: m.typ, end: true, callID: m.callID})
 		return
 	}
-	if m.dropped && m.left == m.whole {
-		m.left = 0
+	if m.abandoned && m.remaining == m.totalLen {
+		m.remaining = 0
 		return
 	}
-	h := header{length: min(m.left, maxFragment), typ: typeContinuation, kind: uint8(m.frame.Kind), call: m.call}
-	if m.left == m.whole {
-		h.typ, h.whole = m.typ, m.whole
+	h := header{length: min(m.remaining, maxFragmentSize), typ: typeContinuation, kind: uint8(m.frame.Kind), callID: m.callID}
+	if m.remaining == m.totalLen {
+		h.typ, h.totalLen = m.typ, m.totalLen
 	}
-	if m.dropped {
-		h.length, m.left = 0, 0
+	if m.abandoned {
+		h.length, m.remaining = 0, 0
 	}
-	m.left -= h.length
-	h.end = m.left == 0
+	m.remaining -= h.length
+	h.end = m.remaining == 0
 	for part, off, left := m.part, m.off, h.length; part < 2 && left > 0; part, off = part+1, 0 {
-		b := m.bytes(part)[off:]
+		b := m.partBytes(part)[off:]
 		b = b[:min(len(b), left)]
-		h.sum = crc32.Update(h.sum, castagnoli, b)
+		h.checksum = crc32.Update(h.checksum, castagnoli, b)
 		left -= len(b)
 	}
-	g.header(h)
+	g.addHeader(h)
 	for left := h.length; left > 0; {
-		b := m.bytes(m.part)[m.off:]
+		b := m.partBytes(m.part)[m.off:]
 		if len(b) > left {
 			b = b[:left]
 			m.off += left
@@ -88,58 +90,59 @@ func (m *outbound) next(g *gather) {
 	}
 }
 
-// A gather collects the bytes of one write. It copies small pieces together, because each buffer
-// costs a place in the system call, or a record of TLS. Large pieces stay where they are.
-type gather struct {
-	bufs  net.Buffers
-	block []byte // what was copied
-	from  int    // where in block the next buffer begins
-	size  int    // bytes in all
+// A writeBuffer collects the data for one vectored write. It coalesces small slices by copying
+// them, because each separate buffer costs an iovec entry or a TLS record. Large slices are
+// referenced without copying.
+type writeBuffer struct {
+	bufs       net.Buffers
+	block      []byte // holds the copies of small slices
+	blockStart int    // offset of the first byte in block that is not yet in bufs
+	size       int    // total bytes collected
 }
 
 const (
-	copyBelow = 4 << 10
-	blockSize = 32 << 10
+	copyThreshold = 4 << 10
+	blockSize     = 32 << 10
 )
 
-func (g *gather) header(h header) {
+func (g *writeBuffer) addHeader(h header) {
 	var b [headerSize]byte
 	h.put(&b)
 	g.add(b[:])
 }
 
-func (g *gather) add(b []byte) {
+func (g *writeBuffer) add(b []byte) {
 	g.size += len(b)
-	if len(b) >= copyBelow {
-		g.cut()
+	if len(b) >= copyThreshold {
+		g.sealBlock()
 		g.bufs = append(g.bufs, b)
 		return
 	}
 	if len(b) > cap(g.block)-len(g.block) {
-		g.cut()
-		size := copyBelow // idle connections keep no more than this
+		g.sealBlock()
+		size := copyThreshold // start small, so that idle connections retain little memory
 		if cap(g.block) > 0 {
 			size = blockSize
 		}
-		g.block, g.from = make([]byte, 0, size), 0
+		g.block, g.blockStart = make([]byte, 0, size), 0
 	}
 	g.block = append(g.block, b...)
 }
 
-// cut ends the buffer of copied pieces.
-func (g *gather) cut() {
-	if len(g.block) > g.from {
-		g.bufs = append(g.bufs, g.block[g.from:len(g.block):len(g.block)])
-		g.from = len(g.block)
+// sealBlock appends the pending copied bytes to g.bufs as one buffer.
+func (g *writeBuffer) sealBlock() {
+	if len(g.block) > g.blockStart {
+		g.bufs = append(g.bufs, g.block[g.blockStart:len(g.block):len(g.block)])
+		g.blockStart = len(g.block)
 	}
 }
 
-// writeTo writes what was collected, and makes g ready for the next write.
-func (g *gather) writeTo(c net.Conn) error {
-	g.cut()
+// writeTo writes the collected data to c and resets g for reuse.
+func (g *writeBuffer) writeTo(c net.Conn) error {
+	g.sealBlock()
 	all := g.bufs
 	_, err := g.bufs.WriteTo(c)
-	clear(all) // do not keep the senders' memory
-	*g = gather{bufs: all[:0], block: g.block[:0]}
+	clear(all) // do not retain the senders' slices
+	*g = writeBuffer{bufs: all[:0], block: g.block[:0]}
 	return err
 }

@@ -11,22 +11,23 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// echo answers with what it was asked, and the kind one higher.
+// echo responds with the request's Head and Data, and with its Kind incremented by one.
 func echo(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 	return transport.Frame{Kind: req.Kind + 1, Head: req.Head, Data: req.Data}, nil
 }
 
-// mustCall calls with a context that does not end.
+// mustCall makes a call with no deadline, and fails the test if it returns an error.
 func (s *suite) mustCall(n transport.Node, to transport.Addr, req transport.Frame) transport.Frame {
 	s.Helper()
-	answer, err := n.Call(context.Background(), to, req)
+	resp, err := n.Call(context.Background(), to, req)
 	if err != nil {
 		s.Fatalf("Call: %v", err)
 	}
-	return answer
+	return resp
 }
 
-// wantFrame fails unless the bytes are equal; a nil slice is as good as an empty one.
+// wantFrame fails the test unless the frames have the same kind and bytes. Nil and empty slices are
+// considered equal.
 func (s *suite) wantFrame(got, want transport.Frame) {
 	s.Helper()
 	if got.Kind != want.Kind || !bytes.Equal(got.Head, want.Head) || !slices.EqualFunc(got.Data, want.Data, bytes.Equal) {
@@ -35,7 +36,7 @@ func (s *suite) wantFrame(got, want transport.Frame) {
 	}
 }
 
-func (s *suite) answers() {
+func (s *suite) testRoundTrip() {
 	a, b := s.freeAddr(), s.freeAddr()
 	type request struct {
 		from  transport.Addr
@@ -63,7 +64,7 @@ func (s *suite) answers() {
 	}
 }
 
-func (s *suite) bigData() {
+func (s *suite) testLargeData() {
 	b := s.freeAddr()
 	s.join(b, echo)
 	caller := s.join("", nil)
@@ -77,49 +78,49 @@ func (s *suite) bigData() {
 		many[i] = big[i*100 : i*100+i]
 	}
 	for _, data := range [][][]byte{{big}, many, {big[:1<<20], nil, big[5 : 4<<20]}} {
-		answer := s.mustCall(caller, b, transport.Frame{Kind: 1, Head: big[:70_000], Data: data})
-		s.wantFrame(answer, transport.Frame{Kind: 2, Head: big[:70_000], Data: data})
+		resp := s.mustCall(caller, b, transport.Frame{Kind: 1, Head: big[:70_000], Data: data})
+		s.wantFrame(resp, transport.Frame{Kind: 2, Head: big[:70_000], Data: data})
 	}
 }
 
-func (s *suite) anonymous() {
+func (s *suite) testClientOnlyNode() {
 	b := s.freeAddr()
 	s.join(b, func(_ context.Context, from transport.Addr, _ transport.Frame) (transport.Frame, error) {
 		return transport.Frame{Head: []byte(from)}, nil
 	})
-	for range 3 { // as many as there may be
+	for range 3 { // any number of nodes can have the empty address
 		if from := s.mustCall(s.join("", nil), b, transport.Frame{Kind: 1}).Head; len(from) != 0 {
 			s.Errorf("from = %q, want none", from)
 		}
 	}
 }
 
-func (s *suite) nested() {
+func (s *suite) testNestedCalls() {
 	a, b := s.freeAddr(), s.freeAddr()
-	var left, right transport.Node
-	joined := make(chan struct{}) // orders the writes of left and right before the handlers
-	left = s.join(a, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	var nodeA, nodeB transport.Node
+	joined := make(chan struct{}) // orders the assignments to left and right before their use in the handlers
+	nodeA = s.join(a, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		<-joined
 		if req.Kind == 1 {
-			return left.Call(ctx, a, transport.Frame{Kind: 2, Head: req.Head})
+			return nodeA.Call(ctx, a, transport.Frame{Kind: 2, Head: req.Head})
 		}
 		return echo(ctx, from, req)
 	})
-	right = s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	nodeB = s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		<-joined
-		return right.Call(ctx, from, req)
+		return nodeB.Call(ctx, from, req)
 	})
 	close(joined)
-	answer := s.mustCall(left, b, transport.Frame{Kind: 1, Head: []byte("round")})
-	s.wantFrame(answer, transport.Frame{Kind: 3, Head: []byte("round")})
+	resp := s.mustCall(nodeA, b, transport.Frame{Kind: 1, Head: []byte("round")})
+	s.wantFrame(resp, transport.Frame{Kind: 3, Head: []byte("round")})
 }
 
-func (s *suite) remoteError() {
+func (s *suite) testRemoteError() {
 	b := s.freeAddr()
 	s.join(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 		return transport.Frame{Head: []byte("not to be seen")}, errors.New("no such thing")
 	})
-	answer, err := s.join("", nil).Call(context.Background(), b, transport.Frame{Kind: 1})
+	resp, err := s.join("", nil).Call(context.Background(), b, transport.Frame{Kind: 1})
 	remote, ok := errors.AsType[*transport.RemoteError](err)
 	if !ok || remote.Text != "no such thing" {
 		s.Errorf("error = %v, want a RemoteError with the handler's text", err)
@@ -127,10 +128,10 @@ func (s *suite) remoteError() {
 	if errors.Is(err, transport.ErrRefused) || errors.Is(err, transport.ErrBroken) || errors.Is(err, transport.ErrClosed) {
 		s.Errorf("error %v says that the transport is at fault", err)
 	}
-	s.wantFrame(answer, transport.Frame{})
+	s.wantFrame(resp, transport.Frame{})
 }
 
-func (s *suite) unknownKind() {
+func (s *suite) testUnknownKind() {
 	b := s.freeAddr()
 	s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 2 {
@@ -139,18 +140,18 @@ func (s *suite) unknownKind() {
 		return echo(ctx, from, req)
 	})
 	caller := s.join("", nil)
-	answer, err := caller.Call(context.Background(), b, transport.Frame{Kind: 2})
+	resp, err := caller.Call(context.Background(), b, transport.Frame{Kind: 2})
 	if err == nil {
 		s.Error("error = nil, want the handler's")
 	}
 	if transport.ReportsGone(caller) && (!errors.Is(err, transport.ErrUnknownKind) || errors.Is(err, transport.ErrGone)) {
 		s.Errorf("error = %v, want ErrUnknownKind", err)
 	}
-	s.wantFrame(answer, transport.Frame{})
+	s.wantFrame(resp, transport.Frame{})
 	s.mustCall(caller, b, transport.Frame{Kind: 1})
 }
 
-func (s *suite) refused() {
+func (s *suite) testRefused() {
 	a, b := s.freeAddr(), s.freeAddr()
 	caller := s.join(a, echo)
 	call := func() error {
@@ -158,7 +159,7 @@ func (s *suite) refused() {
 		return err
 	}
 	if err := call(); !errors.Is(err, transport.ErrRefused) {
-		s.Errorf("before anybody has joined: %v, want ErrRefused", err)
+		s.Errorf("before a node has joined: %v, want ErrRefused", err)
 	}
 	n := s.join(b, echo)
 	if err := call(); err != nil {
@@ -179,12 +180,12 @@ func (s *suite) refused() {
 	}
 }
 
-// gone holds for transports that tell a closed node from a busy one.
-func (s *suite) gone() {
+// testGone applies only to transports that distinguish a closed node from a busy one.
+func (s *suite) testGone() {
 	b := s.freeAddr()
 	caller := s.join("", nil)
 	if !transport.ReportsGone(caller) {
-		s.Skip("the transport does not tell a closed node from a busy one")
+		s.Skip("the transport does not distinguish a closed node from a busy one")
 	}
 	want := func(when string) {
 		s.Helper()
@@ -199,12 +200,12 @@ func (s *suite) gone() {
 	if err := n.Close(); err != nil {
 		s.Errorf("Close: %v", err)
 	}
-	_, _ = caller.Call(context.Background(), b, transport.Frame{Kind: 1}) // may find the old link broken
+	_, _ = caller.Call(context.Background(), b, transport.Frame{Kind: 1}) // may fail with ErrBroken on the old connection
 	want("after the node has closed")
 }
 
-// peer holds for transports that verify their callers, or say where they are.
-func (s *suite) peer() {
+// testPeer checks the address in the handler's Peer, if the transport provides one.
+func (s *suite) testPeer() {
 	a, b := s.freeAddr(), s.freeAddr()
 	type caller struct {
 		peer transport.Peer
@@ -229,38 +230,38 @@ func (s *suite) peer() {
 	}
 }
 
-func (s *suite) addressInUse() {
+func (s *suite) testAddressInUse() {
 	a := s.freeAddr()
 	first := s.join(a, echo)
 	if _, err := s.transport.Join(a, echo); !errors.Is(err, transport.ErrInUse) {
 		s.Errorf("second Join: %v, want ErrInUse", err)
 	}
-	s.mustCall(s.join("", nil), a, transport.Frame{Kind: 1}) // the first is as it was
+	s.mustCall(s.join("", nil), a, transport.Frame{Kind: 1}) // the failed Join must not affect the first node
 	if err := first.Close(); err != nil {
 		s.Errorf("Close: %v", err)
 	}
 	s.join(a, echo)
 }
 
-func (s *suite) badJoin() {
+func (s *suite) testInvalidJoin() {
 	if n, err := s.transport.Join("", echo); err == nil {
 		s.nodes = append(s.nodes, n)
-		s.Error("a handler without an address was taken")
+		s.Error("Join accepted a handler without an address")
 	}
 	if n, err := s.transport.Join(s.freeAddr(), nil); err == nil {
 		s.nodes = append(s.nodes, n)
-		s.Error("an address without a handler was taken")
+		s.Error("Join accepted an address without a handler")
 	}
 }
 
-func (s *suite) overlap() {
+func (s *suite) testBlockedCallsDoNotBlockOthers() {
 	b := s.freeAddr()
-	const parked = 50
-	var gates [parked]chan struct{}
+	const blocked = 50
+	var gates [blocked]chan struct{}
 	for i := range gates {
 		gates[i] = make(chan struct{})
 	}
-	running := make(chan byte, parked)
+	running := make(chan byte, blocked)
 	s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 1 {
 			i := req.Head[0]
@@ -274,27 +275,27 @@ func (s *suite) overlap() {
 	})
 	caller := s.join("", nil)
 
-	var answered [parked]chan error
-	for i := range answered {
-		answered[i] = make(chan error, 1)
+	var results [blocked]chan error
+	for i := range results {
+		results[i] = make(chan error, 1)
 		go func() {
 			_, err := caller.Call(context.Background(), b, transport.Frame{Kind: 1, Head: []byte{byte(i)}})
-			answered[i] <- err
+			results[i] <- err
 		}()
 	}
-	for range parked {
+	for range blocked {
 		await(s, "the handlers to run", running)
 	}
 	s.mustCall(caller, b, transport.Frame{Kind: 2})
-	for i := parked - 1; i >= 0; i-- { // the last first
+	for i := blocked - 1; i >= 0; i-- { // release the handlers in reverse order
 		close(gates[i])
-		if err := await(s, "an answer", answered[i]); err != nil {
+		if err := await(s, "a response", results[i]); err != nil {
 			s.Errorf("call %d: %v", i, err)
 		}
 	}
 }
 
-func (s *suite) manyCallers() {
+func (s *suite) testManyCallers() {
 	b := s.freeAddr()
 	s.join(b, echo)
 	const callers, calls = 8, 100
@@ -304,9 +305,9 @@ func (s *suite) manyCallers() {
 		wg.Go(func() {
 			for i := range calls {
 				head := binary.BigEndian.AppendUint64(nil, uint64(c*calls+i))
-				answer, err := n.Call(context.Background(), b, transport.Frame{Kind: 1, Head: head})
-				if err != nil || !bytes.Equal(answer.Head, head) {
-					s.Errorf("caller %d, call %d: answer %x, error %v", c, i, answer.Head, err)
+				resp, err := n.Call(context.Background(), b, transport.Frame{Kind: 1, Head: head})
+				if err != nil || !bytes.Equal(resp.Head, head) {
+					s.Errorf("caller %d, call %d: response %x, error %v", c, i, resp.Head, err)
 				}
 			}
 		})

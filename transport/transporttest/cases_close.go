@@ -9,26 +9,26 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A parked handler says when it runs, waits for the end of its context, and says
-// why that ended.
-type parked struct {
-	runs chan struct{}
-	ends chan error
+// A blockingHandler signals on started when it is called, blocks until its context is done, and
+// then sends the context's cause on causes.
+type blockingHandler struct {
+	started chan struct{}
+	causes  chan error
 }
 
-func newParked() *parked {
-	return &parked{runs: make(chan struct{}, 1), ends: make(chan error, 1)}
+func newBlockingHandler() *blockingHandler {
+	return &blockingHandler{started: make(chan struct{}, 1), causes: make(chan error, 1)}
 }
 
-func (p *parked) handle(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
-	p.runs <- struct{}{}
+func (p *blockingHandler) handle(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
+	p.started <- struct{}{}
 	<-ctx.Done()
-	p.ends <- context.Cause(ctx)
+	p.causes <- context.Cause(ctx)
 	return transport.Frame{Head: []byte("too late")}, nil
 }
 
-// call calls on a goroutine of its own, and returns where the error will be.
-func call(ctx context.Context, n transport.Node, to transport.Addr) <-chan error {
+// startCall makes a call on a new goroutine, and returns a channel that receives its error.
+func startCall(ctx context.Context, n transport.Node, to transport.Addr) <-chan error {
 	out := make(chan error, 1)
 	go func() {
 		_, err := n.Call(ctx, to, transport.Frame{Kind: 1})
@@ -37,9 +37,9 @@ func call(ctx context.Context, n transport.Node, to transport.Addr) <-chan error
 	return out
 }
 
-// wantUnknown fails unless err matches want and leaves open whether the request
-// was handled.
-func (s *suite) wantUnknown(err, want error) {
+// wantUnknownOutcome fails the test unless err matches want and leaves it unknown whether the
+// request was handled.
+func (s *suite) wantUnknownOutcome(err, want error) {
 	s.Helper()
 	if !errors.Is(err, want) {
 		s.Errorf("error = %v, want one that matches %q", err, want)
@@ -49,10 +49,10 @@ func (s *suite) wantUnknown(err, want error) {
 	}
 }
 
-func (s *suite) endedBefore() {
+func (s *suite) testCanceledBeforeSend() {
 	b := s.freeAddr()
 	s.join(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
-		s.Error("it was handled")
+		s.Error("the handler ran for a call that was already canceled")
 		return transport.Frame{}, nil
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -63,22 +63,22 @@ func (s *suite) endedBefore() {
 	}
 }
 
-func (s *suite) cancelled() {
-	b, p := s.freeAddr(), newParked()
+func (s *suite) testCanceledInHandler() {
+	b, p := s.freeAddr(), newBlockingHandler()
 	s.join(b, p.handle)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	result := call(ctx, s.join("", nil), b)
-	await(s, "the handler to run", p.runs)
+	result := startCall(ctx, s.join("", nil), b)
+	await(s, "the handler to run", p.started)
 	cancel()
-	s.wantUnknown(await(s, "the call to end", result), context.Canceled)
-	if cause := await(s, "the handler's ctx to end", p.ends); !errors.Is(cause, context.Canceled) {
+	s.wantUnknownOutcome(await(s, "the call to end", result), context.Canceled)
+	if cause := await(s, "the handler's ctx to end", p.causes); !errors.Is(cause, context.Canceled) {
 		s.Errorf("cause = %v, want context.Canceled", cause)
 	}
 }
 
-func (s *suite) deadline() {
-	b, p := s.freeAddr(), newParked()
+func (s *suite) testDeadlineInHandler() {
+	b, p := s.freeAddr(), newBlockingHandler()
 	s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 2 {
 			return req, nil
@@ -86,21 +86,21 @@ func (s *suite) deadline() {
 		return p.handle(ctx, from, req)
 	})
 	caller := s.join("", nil)
-	s.mustCall(caller, b, transport.Frame{Kind: 2}) // so that the deadline passes in the handler, and not in a dial
+	s.mustCall(caller, b, transport.Frame{Kind: 2}) // connect first, so that the deadline expires in the handler rather than while dialing
 	for limit, began := 20*time.Millisecond, false; !began; limit *= 2 {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
-		s.wantUnknown(await(s, "the call to end", call(ctx, caller, b)), context.DeadlineExceeded)
+		s.wantUnknownOutcome(await(s, "the call to end", startCall(ctx, caller, b)), context.DeadlineExceeded)
 		cancel()
 		select {
-		case <-p.runs:
+		case <-p.started:
 			began = true
-		default: // the machine was so busy that the deadline passed before
+		default: // the deadline expired before the handler started; retry with a longer one
 		}
 	}
-	await(s, "the handler's ctx to end", p.ends)
+	await(s, "the handler's ctx to end", p.causes)
 }
 
-func (s *suite) ctxAfterAnswer() {
+func (s *suite) testContextDoneAfterResponse() {
 	b := s.freeAddr()
 	ended := make(chan (<-chan struct{}), 1)
 	s.join(b, func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
@@ -111,21 +111,21 @@ func (s *suite) ctxAfterAnswer() {
 	await(s, "the handler's ctx to end", await(s, "the handler", ended))
 }
 
-func (s *suite) calleeCloses() {
+func (s *suite) testCalleeCloses() {
 	b := s.freeAddr()
-	runs, ends, leave := make(chan struct{}, 1), make(chan error, 1), make(chan struct{})
+	started, causes, release := make(chan struct{}, 1), make(chan error, 1), make(chan struct{})
 	callee := s.join(b, func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
-		runs <- struct{}{}
+		started <- struct{}{}
 		<-ctx.Done()
-		ends <- context.Cause(ctx)
-		<-leave // a handler that takes its time
+		causes <- context.Cause(ctx)
+		<-release // simulate a handler that is slow to return
 		return transport.Frame{}, nil
 	})
-	result := call(context.Background(), s.join("", nil), b)
-	await(s, "the handler to run", runs)
+	result := startCall(context.Background(), s.join("", nil), b)
+	await(s, "the handler to run", started)
 	closed := make(chan error, 1)
 	go func() { closed <- callee.Close() }()
-	if cause := await(s, "the handler's ctx to end", ends); !errors.Is(cause, transport.ErrClosed) {
+	if cause := await(s, "the handler's ctx to end", causes); !errors.Is(cause, transport.ErrClosed) {
 		s.Errorf("cause = %v, want ErrClosed", cause)
 	}
 	pause := time.NewTimer(20 * time.Millisecond)
@@ -135,30 +135,30 @@ func (s *suite) calleeCloses() {
 		closed <- nil
 	case <-pause.C:
 	}
-	close(leave)
+	close(release)
 	if err := await(s, "Close to return", closed); err != nil {
 		s.Errorf("Close: %v", err)
 	}
-	s.wantUnknown(await(s, "the call to end", result), transport.ErrBroken)
+	s.wantUnknownOutcome(await(s, "the call to end", result), transport.ErrBroken)
 }
 
-func (s *suite) callerCloses() {
-	b, p := s.freeAddr(), newParked()
+func (s *suite) testCallerCloses() {
+	b, p := s.freeAddr(), newBlockingHandler()
 	s.join(b, p.handle)
 	caller := s.join(s.freeAddr(), echo)
-	result := call(context.Background(), caller, b)
-	await(s, "the handler to run", p.runs)
+	result := startCall(context.Background(), caller, b)
+	await(s, "the handler to run", p.started)
 	if err := caller.Close(); err != nil {
 		s.Errorf("Close: %v", err)
 	}
-	if cause := await(s, "the handler's ctx to end", p.ends); !errors.Is(cause, transport.ErrBroken) {
-		s.Errorf("cause = %v, want ErrBroken: to the handler it is the link that has gone", cause)
+	if cause := await(s, "the handler's ctx to end", p.causes); !errors.Is(cause, transport.ErrBroken) {
+		s.Errorf("cause = %v, want ErrBroken: a closed caller looks like a broken link to the handler", cause)
 	}
-	s.wantUnknown(await(s, "the call to end", result), transport.ErrClosed)
-	s.mustCall(s.join("", nil), s.echoAddr(), transport.Frame{Kind: 1}) // others go on
+	s.wantUnknownOutcome(await(s, "the call to end", result), transport.ErrClosed)
+	s.mustCall(s.join("", nil), s.echoAddr(), transport.Frame{Kind: 1}) // other nodes are not affected
 }
 
-// echoAddr joins one more node, and returns its address.
+// echoAddr creates an echo node and returns its address.
 func (s *suite) echoAddr() transport.Addr {
 	s.Helper()
 	addr := s.freeAddr()
@@ -166,7 +166,7 @@ func (s *suite) echoAddr() transport.Addr {
 	return addr
 }
 
-func (s *suite) afterClose() {
+func (s *suite) testCallAfterClose() {
 	b := s.echoAddr()
 	for _, n := range []transport.Node{s.join(s.freeAddr(), echo), s.join("", nil)} {
 		s.mustCall(n, b, transport.Frame{Kind: 1})
@@ -179,7 +179,7 @@ func (s *suite) afterClose() {
 	}
 }
 
-func (s *suite) closeTwice() {
+func (s *suite) testConcurrentClose() {
 	n := s.join(s.freeAddr(), echo)
 	errs := make(chan error, 4)
 	for range cap(errs) {
@@ -192,9 +192,9 @@ func (s *suite) closeTwice() {
 	}
 }
 
-// closeRace has the callee close among calls: each ends in one of the ways that
-// are allowed, and once Close has returned, no handler runs.
-func (s *suite) closeRace() {
+// testCloseRace closes the callee while calls are in flight. Each call must succeed or fail with a
+// permitted error, and no handler may run after Close has returned.
+func (s *suite) testCloseRace() {
 	for range 20 {
 		b := s.freeAddr()
 		var mu sync.Mutex

@@ -1,4 +1,4 @@
-// Package transporttest helps to test a [transport.Transport], and programs that use one. [Run]
-// is the test suite that every Transport must pass. [Faulty] is a Transport that loses, delays
-// and repeats requests.
+// Package transporttest provides utilities for testing implementations of [transport.Transport] and
+// the programs that use them. [Run] is the conformance suite that every Transport must pass.
+// [Faulty] wraps a Transport to drop, delay and duplicate messages.
 package transporttest

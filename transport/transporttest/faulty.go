@@ -13,79 +13,76 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A Plan says which faults a [Faulty] transport causes. The zero Plan causes none. Each chance
-// is a number from 0, never, to 1, always.
+// A Plan specifies the faults that a [Faulty] transport injects. The zero Plan injects none.
+// Probabilities range from 0 (never) to 1 (always).
 type Plan struct {
-	// Seed decides what happens to each call. The n-th call from one address to another has the
-	// same fate in every run with the same Seed. Zero is a seed like any other.
+	// Seed makes the faults reproducible: with the same Seed, the nth call from one address to
+	// another suffers the same faults in every run. Zero is a valid seed.
 	Seed uint64
 
-	// LoseRequest is the chance that a request is lost. The request is not handled, and its
-	// caller waits until ctx ends.
+	// LoseRequest is the probability that a request is dropped. The request is not handled, and the
+	// caller blocks until its context is done.
 	LoseRequest float64
 
-	// LoseAnswer is the chance that the answer is lost. The request is handled, and its caller
-	// waits until ctx ends.
+	// LoseAnswer is the probability that a response is dropped. The request is handled, but the
+	// caller blocks until its context is done.
 	LoseAnswer float64
 
-	// Repeat is the chance that a request is handled a second time, as if its caller had sent
-	// it again. The copy arrives within twice Delay: before the request, after it, or at the
-	// same time. The answer to the copy is dropped.
+	// Repeat is the probability that a request is duplicated, as if the caller had retried it. The
+	// duplicate arrives within twice Delay, so it may be handled before, after or concurrently with
+	// the original. Its response is discarded.
 	Repeat float64
 
-	// Delay is the longest time that a request or an answer is on its way. Each one takes a
-	// random time up to Delay.
-	//
-	// Zero means no delay.
+	// Delay is the maximum latency of a request or response. Each is delayed by a random duration
+	// of up to Delay. Zero means no delay.
 	Delay time.Duration
 }
 
-// A Faulty is a Transport that sends its calls over another Transport, and causes the faults of
-// a [Plan]. Make it with [NewFaulty].
+// Faulty is a Transport that wraps another Transport and injects the faults specified by a [Plan].
+// Create one with [NewFaulty].
 type Faulty struct {
-	under  transport.Transport
+	inner  transport.Transport
 	plan   Plan
 	healed atomic.Bool
 
-	mu   sync.Mutex
-	sent map[link]uint64 // calls so far
+	mu         sync.Mutex
+	callCounts map[link]uint64 // number of calls made on each link
 }
 
 type link struct{ from, to transport.Addr }
 
-// A fate says what happens to one call.
-type fate struct {
-	loseRequest, loseAnswer, repeat      bool
-	requestDelay, answerDelay, copyDelay time.Duration
+// callFaults holds the faults chosen for one call.
+type callFaults struct {
+	loseRequest, loseResponse, duplicate        bool
+	requestDelay, responseDelay, duplicateDelay time.Duration
 }
 
-// NewFaulty returns a Transport that sends its calls over the Transport under, and causes the
-// faults of plan.
-func NewFaulty(under transport.Transport, plan Plan) *Faulty {
-	return &Faulty{under: under, plan: plan, sent: make(map[link]uint64)}
+// NewFaulty returns a Transport that forwards calls to inner and injects faults according to plan.
+func NewFaulty(inner transport.Transport, plan Plan) *Faulty {
+	return &Faulty{inner: inner, plan: plan, callCounts: make(map[link]uint64)}
 }
 
-// Heal ends the faults for all later calls.
+// Heal disables fault injection for all subsequent calls.
 func (f *Faulty) Heal() { f.healed.Store(true) }
 
 // Join implements [transport.Transport].
 func (f *Faulty) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
-	under, err := f.under.Join(addr, handler)
+	inner, err := f.inner.Join(addr, handler)
 	if err != nil {
 		return nil, err
 	}
-	n := &faultyNode{faulty: f, addr: addr, under: under}
+	n := &faultyNode{faulty: f, addr: addr, inner: inner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n, nil
 }
 
-// draw decides the fate of the next call on a link. The fate depends only on the seed, the link
-// and the number of the call.
-func (f *Faulty) draw(from, to transport.Addr) fate {
+// nextFaults chooses the faults for the next call on a link. The choice depends only on the seed,
+// the link and the number of calls made on that link.
+func (f *Faulty) nextFaults(from, to transport.Addr) callFaults {
 	f.mu.Lock()
-	at := link{from, to}
-	f.sent[at]++
-	n := f.sent[at]
+	key := link{from, to}
+	f.callCounts[key]++
+	n := f.callCounts[key]
 	f.mu.Unlock()
 
 	h := fnv.New64a()
@@ -94,26 +91,27 @@ func (f *Faulty) draw(from, to transport.Addr) fate {
 	upTo := func(d time.Duration) time.Duration {
 		return time.Duration(rng.Float64() * float64(max(d, 0)))
 	}
-	return fate{
-		loseRequest:  rng.Float64() < f.plan.LoseRequest,
-		loseAnswer:   rng.Float64() < f.plan.LoseAnswer,
-		repeat:       rng.Float64() < f.plan.Repeat,
-		requestDelay: upTo(f.plan.Delay),
-		answerDelay:  upTo(f.plan.Delay),
-		copyDelay:    upTo(2 * f.plan.Delay),
+	return callFaults{
+		loseRequest:    rng.Float64() < f.plan.LoseRequest,
+		loseResponse:   rng.Float64() < f.plan.LoseAnswer,
+		duplicate:      rng.Float64() < f.plan.Repeat,
+		requestDelay:   upTo(f.plan.Delay),
+		responseDelay:  upTo(f.plan.Delay),
+		duplicateDelay: upTo(2 * f.plan.Delay),
 	}
 }
 
+// A faultyNode injects faults into the outgoing calls of a node.
 type faultyNode struct {
 	faulty *Faulty
 	addr   transport.Addr
-	under  transport.Node
-	ctx    context.Context // ends at Close
+	inner  transport.Node
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 
-	mu     sync.Mutex // guards closed, and copies against Close
-	closed bool
-	copies sync.WaitGroup
+	mu         sync.Mutex // guards closed, so that no duplicate is started after Close
+	closed     bool
+	duplicates sync.WaitGroup
 }
 
 // Close implements [transport.Node].
@@ -122,53 +120,53 @@ func (n *faultyNode) Close() error {
 	n.closed = true
 	n.mu.Unlock()
 	n.cancel()
-	err := n.under.Close()
-	n.copies.Wait()
+	err := n.inner.Close()
+	n.duplicates.Wait()
 	return err
 }
 
 // ReportsGone implements [transport.GoneReporter].
-func (n *faultyNode) ReportsGone() bool { return transport.ReportsGone(n.under) }
+func (n *faultyNode) ReportsGone() bool { return transport.ReportsGone(n.inner) }
 
 // Call implements [transport.Node].
 func (n *faultyNode) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
 	if n.faulty.healed.Load() {
-		return n.under.Call(ctx, to, req)
+		return n.inner.Call(ctx, to, req)
 	}
-	fate := n.faulty.draw(n.addr, to)
-	if fate.repeat {
-		n.repeat(fate.copyDelay, to, req)
+	faults := n.faulty.nextFaults(n.addr, to)
+	if faults.duplicate {
+		n.sendDuplicate(faults.duplicateDelay, to, req)
 	}
-	if err := n.wait(ctx, to, fate.requestDelay, fate.loseRequest); err != nil {
+	if err := n.awaitDelivery(ctx, to, faults.requestDelay, faults.loseRequest); err != nil {
 		return transport.Frame{}, err
 	}
-	answer, err := n.under.Call(ctx, to, req)
-	if _, answered := errors.AsType[*transport.RemoteError](err); err != nil && !answered {
-		return answer, err
+	resp, err := n.inner.Call(ctx, to, req)
+	if _, handled := errors.AsType[*transport.RemoteError](err); err != nil && !handled {
+		return resp, err
 	}
-	if err := n.wait(ctx, to, fate.answerDelay, fate.loseAnswer); err != nil {
+	if err := n.awaitDelivery(ctx, to, faults.responseDelay, faults.loseResponse); err != nil {
 		return transport.Frame{}, err
 	}
-	return answer, err
+	return resp, err
 }
 
-// repeat calls once more after d. It does not wait for the call.
-func (n *faultyNode) repeat(d time.Duration, to transport.Addr, req transport.Frame) {
+// sendDuplicate sends req again after the delay d, on a new goroutine.
+func (n *faultyNode) sendDuplicate(d time.Duration, to transport.Addr, req transport.Frame) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
 		return
 	}
-	n.copies.Go(func() {
-		if n.wait(n.ctx, to, d, false) == nil {
-			_, _ = n.under.Call(n.ctx, to, req) // the caller does not wait for it
+	n.duplicates.Go(func() {
+		if n.awaitDelivery(n.ctx, to, d, false) == nil {
+			_, _ = n.inner.Call(n.ctx, to, req) // the duplicate's result is discarded
 		}
 	})
 }
 
-// wait returns when a frame has arrived, which takes d. If the frame is lost, wait returns when
-// the call ends.
-func (n *faultyNode) wait(ctx context.Context, to transport.Addr, d time.Duration, lost bool) error {
+// awaitDelivery simulates the transit of a frame by sleeping for d. If the frame is lost, it blocks
+// until ctx is done or the node closes, and returns an error.
+func (n *faultyNode) awaitDelivery(ctx context.Context, to transport.Addr, d time.Duration, lost bool) error {
 	var arrived <-chan time.Time
 	if !lost {
 		if d <= 0 {

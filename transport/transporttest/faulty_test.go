@@ -15,13 +15,13 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-func TestFaultyWithoutFaultsIsATransport(t *testing.T) {
+func TestFaultyConformanceWithEmptyPlan(t *testing.T) {
 	transporttest.Run(t, func(*testing.T) transport.Transport {
 		return transporttest.NewFaulty(transport.NewNetwork(), transporttest.Plan{})
 	})
 }
 
-func TestDelayedAndHealedIsATransport(t *testing.T) {
+func TestFaultyConformanceWhenDelayedOrHealed(t *testing.T) {
 	transporttest.RunInBubble(t, func(*testing.T) transport.Transport {
 		return transporttest.NewFaulty(transport.NewNetwork(), transporttest.Plan{Seed: 3, Delay: time.Microsecond})
 	})
@@ -32,16 +32,16 @@ func TestDelayedAndHealedIsATransport(t *testing.T) {
 	})
 }
 
-// An outcome is what became of one call under a plan.
-type outcome struct {
-	handled  bool
-	answered bool
-	after    time.Duration
+// A callOutcome records the result of one call through a Faulty transport.
+type callOutcome struct {
+	handled   bool
+	responded bool
+	elapsed   time.Duration
 }
 
-// play makes 300 calls, one after another, and returns what became of them, and
-// how often the handler has run in all.
-func play(t *testing.T, plan transporttest.Plan) (outcomes []outcome, handled int) {
+// runPlan makes 300 sequential calls under plan. It returns their outcomes and the total number of
+// handler invocations.
+func runPlan(t *testing.T, plan transporttest.Plan) (outcomes []callOutcome, handled int) {
 	synctest.Test(t, func(t *testing.T) {
 		faulty := transporttest.NewFaulty(transport.NewNetwork(), plan)
 		var mu sync.Mutex
@@ -51,22 +51,22 @@ func play(t *testing.T, plan transporttest.Plan) (outcomes []outcome, handled in
 			defer mu.Unlock()
 			runs[string(req.Head)]++
 			handled++
-			return req, errors.New("an error is an answer too")
+			return req, errors.New("an error counts as a response")
 		})
 		require.NoError(t, err)
-		a, err := faulty.Join("a", silent)
+		a, err := faulty.Join("a", nopHandler)
 		require.NoError(t, err)
 		for i := range 300 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			start, head := time.Now(), string(rune(i))
 			_, err := a.Call(ctx, "b", transport.Frame{Kind: 1, Head: []byte(head)})
-			_, answered := errors.AsType[*transport.RemoteError](err)
-			if !answered {
+			_, responded := errors.AsType[*transport.RemoteError](err)
+			if !responded {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 			}
 			cancel()
 			mu.Lock()
-			outcomes = append(outcomes, outcome{runs[head] > 0, answered, time.Since(start)})
+			outcomes = append(outcomes, callOutcome{runs[head] > 0, responded, time.Since(start)})
 			mu.Unlock()
 		}
 		require.NoError(t, a.Close())
@@ -75,12 +75,12 @@ func play(t *testing.T, plan transporttest.Plan) (outcomes []outcome, handled in
 	return outcomes, handled
 }
 
-func silent(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+func nopHandler(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 	return transport.Frame{}, nil
 }
 
-func TestPlanIsKept(t *testing.T) {
-	count := func(outcomes []outcome, f func(outcome) bool) (n int) {
+func TestFaultyFollowsPlan(t *testing.T) {
+	count := func(outcomes []callOutcome, f func(callOutcome) bool) (n int) {
 		for _, o := range outcomes {
 			if f(o) {
 				n++
@@ -88,48 +88,48 @@ func TestPlanIsKept(t *testing.T) {
 		}
 		return n
 	}
-	answered := func(o outcome) bool { return o.answered }
-	handled := func(o outcome) bool { return o.handled }
+	responded := func(o callOutcome) bool { return o.responded }
+	handled := func(o callOutcome) bool { return o.handled }
 
 	t.Run("lost requests are not handled", func(t *testing.T) {
-		got, runs := play(t, transporttest.Plan{Seed: 1, LoseRequest: 0.5})
+		got, runs := runPlan(t, transporttest.Plan{Seed: 1, LoseRequest: 0.5})
 		require.InDelta(t, 150, runs, 50)
-		require.Equal(t, runs, count(got, answered))
+		require.Equal(t, runs, count(got, responded))
 	})
-	t.Run("requests are handled though their answers are lost", func(t *testing.T) {
-		got, runs := play(t, transporttest.Plan{Seed: 1, LoseAnswer: 0.5})
+	t.Run("requests are handled even if their responses are lost", func(t *testing.T) {
+		got, runs := runPlan(t, transporttest.Plan{Seed: 1, LoseAnswer: 0.5})
 		require.Equal(t, 300, runs)
-		require.InDelta(t, 150, count(got, answered), 50)
+		require.InDelta(t, 150, count(got, responded), 50)
 		require.Equal(t, 300, count(got, handled))
 	})
-	t.Run("a repeated request is handled twice and answered once", func(t *testing.T) {
-		got, runs := play(t, transporttest.Plan{Seed: 1, Repeat: 1, Delay: time.Second})
-		require.Equal(t, 300, count(got, answered))
-		require.InDelta(t, 600, runs, 5) // Close cuts off the last copies
+	t.Run("a duplicated request is handled twice and returns one response", func(t *testing.T) {
+		got, runs := runPlan(t, transporttest.Plan{Seed: 1, Repeat: 1, Delay: time.Second})
+		require.Equal(t, 300, count(got, responded))
+		require.InDelta(t, 600, runs, 5) // Close cancels the last few duplicates
 	})
-	t.Run("a lost request may still be handled by its copy", func(t *testing.T) {
-		got, runs := play(t, transporttest.Plan{Seed: 1, LoseRequest: 1, Repeat: 1})
-		require.Zero(t, count(got, answered))
+	t.Run("the duplicate of a lost request is still handled", func(t *testing.T) {
+		got, runs := runPlan(t, transporttest.Plan{Seed: 1, LoseRequest: 1, Repeat: 1})
+		require.Zero(t, count(got, responded))
 		require.Equal(t, 300, runs)
 	})
 	t.Run("delays are within the plan", func(t *testing.T) {
-		got, _ := play(t, transporttest.Plan{Seed: 1, Delay: time.Second})
-		require.Zero(t, count(got, func(o outcome) bool { return o.after > 2*time.Second }))
-		require.Greater(t, count(got, func(o outcome) bool { return o.after > time.Second }), 50)
+		got, _ := runPlan(t, transporttest.Plan{Seed: 1, Delay: time.Second})
+		require.Zero(t, count(got, func(o callOutcome) bool { return o.elapsed > 2*time.Second }))
+		require.Greater(t, count(got, func(o callOutcome) bool { return o.elapsed > time.Second }), 50)
 	})
 }
 
-func TestSeedDecides(t *testing.T) {
+func TestFaultyIsDeterministicPerSeed(t *testing.T) {
 	plan := transporttest.Plan{Seed: 7, LoseRequest: 0.2, LoseAnswer: 0.2, Repeat: 0.2, Delay: time.Second}
-	first, _ := play(t, plan)
-	second, _ := play(t, plan)
+	first, _ := runPlan(t, plan)
+	second, _ := runPlan(t, plan)
 	require.Equal(t, first, second)
 	plan.Seed++
-	other, _ := play(t, plan)
+	other, _ := runPlan(t, plan)
 	require.NotEqual(t, first, other)
 }
 
-func TestCloseEndsWhatIsLostOrRepeated(t *testing.T) {
+func TestCloseAbortsLostAndDuplicatedCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faulty := transporttest.NewFaulty(transport.NewNetwork(),
 			transporttest.Plan{LoseRequest: 1, Repeat: 1, Delay: time.Hour})
@@ -150,15 +150,15 @@ func TestCloseEndsWhatIsLostOrRepeated(t *testing.T) {
 	})
 }
 
-// The call is lost and its copy is not, so that the copy alone is handled.
-func TestCloseAwaitsCopies(t *testing.T) {
+// The original request is dropped, so only its duplicate reaches the handler.
+func TestCloseWaitsForDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faulty := transporttest.NewFaulty(transport.NewNetwork(), transporttest.Plan{LoseRequest: 1, Repeat: 1})
-		var left atomic.Bool
+		var returned atomic.Bool
 		b, err := faulty.Join("b", func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
 			<-ctx.Done()
 			time.Sleep(time.Second)
-			left.Store(true)
+			returned.Store(true)
 			return transport.Frame{}, nil
 		})
 		require.NoError(t, err)
@@ -168,9 +168,9 @@ func TestCloseAwaitsCopies(t *testing.T) {
 		defer cancel()
 		_, err = a.Call(ctx, "b", transport.Frame{Kind: 1})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.False(t, left.Load(), "the copy has a life of its own")
+		require.False(t, returned.Load(), "the duplicate must outlive the original call")
 		require.NoError(t, a.Close())
-		require.True(t, left.Load())
+		require.True(t, returned.Load())
 		require.NoError(t, b.Close())
 	})
 }

@@ -10,18 +10,19 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// An Addresser is a Transport that restricts its addresses, such as one over TCP. The suite
-// asks it for addresses. For any other Transport the suite uses names such as "node-1".
+// Addresser is an optional interface for a Transport that accepts only certain addresses, as a TCP
+// transport does. The suite gets its addresses from FreeAddr if the Transport implements Addresser,
+// and otherwise uses names such as "node-1".
 type Addresser interface {
-	// FreeAddr returns an address that no node has. Each call returns another one.
+	// FreeAddr returns an unused address, a different one on each call.
 	FreeAddr() (transport.Addr, error)
 }
 
-// Run checks that a Transport keeps the promises of [transport.Transport]. It calls open once
-// for each case. open returns a new Transport without nodes, and may register clean-up
-// functions with t.
+// Run checks that a Transport satisfies the contract of [transport.Transport]. It calls open once
+// per test case. The open function must return a new Transport with no nodes, and may register
+// cleanup functions with t.
 //
-// A case also fails if goroutines are left after its nodes were closed.
+// A case also fails if it leaks goroutines after its nodes are closed.
 func Run(t *testing.T, open func(t *testing.T) transport.Transport) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -32,9 +33,9 @@ func Run(t *testing.T, open func(t *testing.T) transport.Transport) {
 	}
 }
 
-// RunInBubble is like [Run], but runs each case in its own bubble of testing/synctest. Use it
-// only if nothing in the Transport stops the bubble's clock. A socket would, and so would a
-// mutex that is held while a goroutine waits.
+// RunInBubble is like [Run], but runs each case in its own [testing/synctest] bubble. Use it only
+// if the Transport never blocks in a way that keeps the bubble's clock from advancing, such as on a
+// socket, or on a mutex whose holder is waiting.
 func RunInBubble(t *testing.T, open func(t *testing.T) transport.Transport) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -47,36 +48,36 @@ var cases = []struct {
 	name string
 	run  func(s *suite)
 }{
-	{"an answer and its request arrive as they were sent", (*suite).answers},
-	{"data arrives whole, large or in many pieces", (*suite).bigData},
-	{"a node that only calls has no address", (*suite).anonymous},
-	{"a node calls itself, and back while it is called", (*suite).nested},
-	{"a handler's error is a RemoteError", (*suite).remoteError},
-	{"where nobody has joined a call is refused", (*suite).refused},
-	{"where nobody has joined, or no longer, the node is gone", (*suite).gone},
-	{"a kind of message that a handler does not know is refused", (*suite).unknownKind},
-	{"a handler sees its real caller, or none", (*suite).peer},
-	{"an address belongs to one node at a time", (*suite).addressInUse},
-	{"a handler and an address go together", (*suite).badJoin},
-	{"a call that has been given up before it is sent is not handled", (*suite).endedBefore},
-	{"a caller that gives up gets its ctx's error and ends the handler's ctx", (*suite).cancelled},
-	{"a deadline passes while the handler runs", (*suite).deadline},
-	{"a handler's ctx ends when it has answered", (*suite).ctxAfterAnswer},
-	{"the node called closes while it handles", (*suite).calleeCloses},
-	{"the node that calls closes while it waits", (*suite).callerCloses},
-	{"a closed node neither calls nor answers", (*suite).afterClose},
-	{"Close may be called again, and at the same time", (*suite).closeTwice},
-	{"a call under way holds up no other", (*suite).overlap},
-	{"each of many callers gets its own answer", (*suite).manyCallers},
-	{"calls and Close may race", (*suite).closeRace},
+	{"request and response arrive unchanged", (*suite).testRoundTrip},
+	{"large or many-element Data arrives intact", (*suite).testLargeData},
+	{"client-only node has an empty address", (*suite).testClientOnlyNode},
+	{"handler can call its own node and its caller", (*suite).testNestedCalls},
+	{"handler error becomes a RemoteError", (*suite).testRemoteError},
+	{"call to an unused address is refused", (*suite).testRefused},
+	{"call to an unused or closed address returns ErrGone", (*suite).testGone},
+	{"unknown kind is refused", (*suite).testUnknownKind},
+	{"PeerOf returns the real caller or none", (*suite).testPeer},
+	{"Join rejects an address in use", (*suite).testAddressInUse},
+	{"Join requires both handler and address, or neither", (*suite).testInvalidJoin},
+	{"call canceled before sending is not handled", (*suite).testCanceledBeforeSend},
+	{"canceling a call cancels the handler's context", (*suite).testCanceledInHandler},
+	{"deadline expires while the handler runs", (*suite).testDeadlineInHandler},
+	{"handler's context is canceled after it returns", (*suite).testContextDoneAfterResponse},
+	{"callee closes while its handler runs", (*suite).testCalleeCloses},
+	{"caller closes during a call", (*suite).testCallerCloses},
+	{"call from a closed node returns ErrClosed", (*suite).testCallAfterClose},
+	{"Close is idempotent and safe for concurrent use", (*suite).testConcurrentClose},
+	{"blocked call does not delay other calls", (*suite).testBlockedCallsDoNotBlockOthers},
+	{"concurrent callers get their own responses", (*suite).testManyCallers},
+	{"Close races with calls", (*suite).testCloseRace},
 }
 
-// A suite is one case as it runs.
+// A suite holds the state of one running test case.
 type suite struct {
 	*testing.T
 	transport transport.Transport
 	nodes     []transport.Node
-	addrs     int
+	addrCount int
 }
 
 func runCase(t *testing.T, open func(t *testing.T) transport.Transport, run func(*suite)) {
@@ -93,13 +94,13 @@ func (s *suite) closeAll() {
 	}
 }
 
-// freeAddr returns an address that no node has.
+// freeAddr returns an unused address.
 func (s *suite) freeAddr() transport.Addr {
 	s.Helper()
 	a, ok := s.transport.(Addresser)
 	if !ok {
-		s.addrs++
-		return transport.Addr(fmt.Sprintf("node-%d", s.addrs))
+		s.addrCount++
+		return transport.Addr(fmt.Sprintf("node-%d", s.addrCount))
 	}
 	addr, err := a.FreeAddr()
 	if err != nil {
@@ -108,7 +109,7 @@ func (s *suite) freeAddr() transport.Addr {
 	return addr
 }
 
-// join makes a node that is closed at the end of the case.
+// join creates a node that is closed when the case ends.
 func (s *suite) join(addr transport.Addr, h transport.Handler) transport.Node {
 	s.Helper()
 	n, err := s.transport.Join(addr, h)
@@ -119,29 +120,30 @@ func (s *suite) join(addr transport.Addr, h transport.Handler) transport.Node {
 	return n
 }
 
-// patience is how long the suite waits for an event that must happen. It is long enough for a
-// busy machine.
-const patience = 30 * time.Second
+// waitTimeout is how long the suite waits for an expected event. It is generous, to allow for a
+// heavily loaded machine.
+const waitTimeout = 30 * time.Second
 
-// await waits for a value, or for ch to be closed.
+// await receives from ch, and fails the test if that takes longer than waitTimeout.
 func await[T any](s *suite, what string, ch <-chan T) (v T) {
 	s.Helper()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(waitTimeout)
 	defer timer.Stop()
 	select {
 	case v = <-ch:
 	case <-timer.C:
-		s.Fatalf("waited %v for %s", patience, what)
+		s.Fatalf("waited %v for %s", waitTimeout, what)
 	}
 	return v
 }
 
-// awaitGoroutines waits until no more goroutines run than before.
+// awaitGoroutines waits until at most before goroutines are running, and fails the test with a
+// stack dump if that takes longer than waitTimeout.
 func awaitGoroutines(t *testing.T, before int) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); runtime.NumGoroutine() > before; <-tick.C {
+	for deadline := time.Now().Add(waitTimeout); runtime.NumGoroutine() > before; <-tick.C {
 		if time.Now().After(deadline) {
 			stacks := make([]byte, 64<<10)
 			t.Fatalf("%d goroutines before, %d after:\n%s",

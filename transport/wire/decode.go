@@ -6,36 +6,41 @@ import (
 	"fmt"
 )
 
-// ErrMalformed: the message is damaged or breaks a limit. Every error of a [Reader] matches it.
+// ErrMalformed means that a message is corrupt or exceeds a limit. Every error from a [Reader]
+// matches it.
 var ErrMalformed = errors.New("wire: malformed message")
 
-// A Reader reads the fields of a message from front to back. After its first error all methods
+// A Reader decodes the fields of a message in order. After the first error, all further reads
 // return zero values.
 type Reader struct {
 	b   []byte
-	at  int
+	off int
 	err error
 }
 
-// NewReader returns a reader of b. Byte slices that the reader returns share the memory of b.
+// NewReader returns a Reader for b. Byte slices returned by the Reader alias b.
 func NewReader(b []byte) *Reader { return &Reader{b: b} }
 
-// Err returns the first error, or nil.
+// Err returns the first error encountered, or nil.
 func (r *Reader) Err() error { return r.err }
 
-// Done returns the first error, or nil. Unread bytes at the end of the message are an error.
+// Done finishes decoding and returns the first error encountered, or nil. It treats unread trailing
+// bytes as an error.
 func (r *Reader) Done() error {
-	if r.err == nil && r.at != len(r.b) {
-		r.fail("%d bytes left over", len(r.b)-r.at)
+	if r.err == nil && r.off != len(r.b) {
+		r.fail("%d bytes left over", len(r.b)-r.off)
 	}
 	return r.err
 }
 
-// Rest reads the optional fields at the end of a message, and returns the first error, or nil.
-// It calls known for each field, with its number and a reader of its content. If known reads
-// nothing, the field is skipped, because a newer release has added it. Known may be nil.
+// Rest decodes the optional fields at the end of a message (see [Writer.Field]), and returns the
+// first error encountered, or nil.
+//
+// It calls known with the number of each field and a Reader for its content. The callback must read
+// either all of the content or none of it. Reading nothing skips the field, which is how fields
+// added by newer releases are ignored. If known is nil, all fields are skipped.
 func (r *Reader) Rest(known func(field int, content *Reader)) error {
-	for last := uint64(0); r.err == nil && r.at != len(r.b); {
+	for last := uint64(0); r.err == nil && r.off != len(r.b); {
 		number, size := r.uvarint(), r.uvarint()
 		if r.err == nil && (number <= last || number > maxField || size > uint64(r.Left())) {
 			r.fail("field %d of %d bytes, after field %d; %d bytes are left", number, size, last, r.Left())
@@ -49,35 +54,38 @@ func (r *Reader) Rest(known func(field int, content *Reader)) error {
 			continue
 		}
 		known(int(number), content)
-		if content.at > 0 || content.err != nil {
+		if content.off > 0 || content.err != nil {
 			r.err = content.Done()
 		}
 	}
 	return r.err
 }
 
-// maxField is the highest number of an optional field.
+// maxField is the highest valid number of an optional field.
 const maxField = 1 << 16
 
 // Left returns the number of unread bytes.
-func (r *Reader) Left() int { return len(r.b) - r.at }
+func (r *Reader) Left() int { return len(r.b) - r.off }
 
+// fail records an error at the current offset, unless one is already recorded.
 func (r *Reader) fail(format string, args ...any) {
 	if r.err == nil {
-		r.err = fmt.Errorf("%w: byte %d: %s", ErrMalformed, r.at, fmt.Sprintf(format, args...))
+		r.err = fmt.Errorf("%w: byte %d: %s", ErrMalformed, r.off, fmt.Sprintf(format, args...))
 	}
 }
 
+// take consumes the next n bytes, or returns nil on error. The capacity of the result is clipped,
+// so appending to it cannot overwrite the message.
 func (r *Reader) take(n int) []byte {
 	if r.err != nil {
 		return nil
 	}
-	if n > len(r.b)-r.at {
-		r.fail("%d bytes wanted, %d left", n, len(r.b)-r.at)
+	if n > len(r.b)-r.off {
+		r.fail("%d bytes wanted, %d left", n, len(r.b)-r.off)
 		return nil
 	}
-	b := r.b[r.at : r.at+n : r.at+n]
-	r.at += n
+	b := r.b[r.off : r.off+n : r.off+n]
+	r.off += n
 	return b
 }
 
@@ -89,7 +97,7 @@ func (r *Reader) Uint8() uint8 {
 	return 0
 }
 
-// Bool reads one byte. It must be 0 or 1.
+// Bool reads one byte, which must be 0 or 1.
 func (r *Reader) Bool() bool {
 	switch v := r.Uint8(); v {
 	case 0:
@@ -102,7 +110,7 @@ func (r *Reader) Bool() bool {
 	}
 }
 
-// Flags reads one byte of flags. Only the bits in known may be set.
+// Flags reads a one-byte bit set. It is an error if a bit outside known is set.
 func (r *Reader) Flags(known uint8) uint8 {
 	v := r.Uint8()
 	if v&^known != 0 {
@@ -112,7 +120,7 @@ func (r *Reader) Flags(known uint8) uint8 {
 	return v
 }
 
-// Int16 reads two bytes.
+// Int16 reads a big-endian 16-bit integer.
 func (r *Reader) Int16() int16 {
 	if b := r.take(2); b != nil {
 		return int16(binary.BigEndian.Uint16(b))
@@ -120,7 +128,7 @@ func (r *Reader) Int16() int16 {
 	return 0
 }
 
-// Int32 reads four bytes.
+// Int32 reads a big-endian 32-bit integer.
 func (r *Reader) Int32() int32 {
 	if b := r.take(4); b != nil {
 		return int32(binary.BigEndian.Uint32(b))
@@ -128,7 +136,7 @@ func (r *Reader) Int32() int32 {
 	return 0
 }
 
-// Int64 reads eight bytes.
+// Int64 reads a big-endian 64-bit integer.
 func (r *Reader) Int64() int64 {
 	if b := r.take(8); b != nil {
 		return int64(binary.BigEndian.Uint64(b))
@@ -136,31 +144,31 @@ func (r *Reader) Int64() int64 {
 	return 0
 }
 
-// Count reads the number of elements that follow. It must be at most limit, and so many
-// elements of least bytes each must fit into the unread bytes. If least is below 1, it counts
-// as 1.
-func (r *Reader) Count(limit, least int) int {
+// Count reads the length of a list. It is an error if the length exceeds limit, or if that many
+// elements of minSize bytes each would not fit in the unread bytes. A minSize below 1 is treated as
+// 1.
+func (r *Reader) Count(limit, minSize int) int {
 	n := r.uvarint()
 	if r.err != nil {
 		return 0
 	}
-	if n > bound(limit) || n > uint64(r.Left()/max(least, 1)) {
+	if n > clampLimit(limit) || n > uint64(r.Left()/max(minSize, 1)) {
 		r.fail("%d elements; the limit is %d, and %d bytes are left", n, limit, r.Left())
 		return 0
 	}
 	return int(n)
 }
 
-// List reads a [Reader.Count], and calls one for each element. If there are no elements or an
-// error occurs, List returns nil.
-func List[T any](r *Reader, limit, least int, one func() T) []T {
-	n := r.Count(limit, least)
+// List reads a length with [Reader.Count], and then calls readElem once per element. It returns nil
+// if the list is empty or an error occurs.
+func List[T any](r *Reader, limit, minSize int, readElem func() T) []T {
+	n := r.Count(limit, minSize)
 	if n == 0 {
 		return nil
 	}
 	all := make([]T, 0, n)
 	for range n {
-		all = append(all, one())
+		all = append(all, readElem())
 		if r.Err() != nil {
 			return nil
 		}
@@ -168,35 +176,35 @@ func List[T any](r *Reader, limit, least int, one func() T) []T {
 	return all
 }
 
-// Blob reads a length and that many bytes, at most limit. The result shares the memory of the
-// message. If nil was written, Blob returns nil.
+// Blob reads a length-prefixed byte slice of at most limit bytes. The result aliases the message,
+// and is nil if a nil slice was written.
 func (r *Reader) Blob(limit int) []byte {
 	n := r.uvarint()
 	if r.err != nil || n == 0 {
 		return nil
 	}
 	n--
-	if n > bound(limit) || n > uint64(r.Left()) {
+	if n > clampLimit(limit) || n > uint64(r.Left()) {
 		r.fail("blob of %d bytes; the limit is %d, and %d are left", n, limit, r.Left())
 		return nil
 	}
 	return r.take(int(n))
 }
 
-// String reads a length and that many bytes, at most limit.
+// String reads a length-prefixed string of at most limit bytes.
 func (r *Reader) String(limit int) string {
 	n := r.uvarint()
 	if r.err != nil {
 		return ""
 	}
-	if n > bound(limit) || n > uint64(r.Left()) {
+	if n > clampLimit(limit) || n > uint64(r.Left()) {
 		r.fail("string of %d bytes; the limit is %d, and %d are left", n, limit, r.Left())
 		return ""
 	}
 	return string(r.take(int(n)))
 }
 
-// ID reads 16 bytes.
+// ID reads a 16-byte identifier.
 func (r *Reader) ID() (id [16]byte) {
 	copy(id[:], r.take(16))
 	return id
@@ -206,19 +214,19 @@ func (r *Reader) uvarint() uint64 {
 	if r.err != nil {
 		return 0
 	}
-	v, n := binary.Uvarint(r.b[r.at:])
+	v, n := binary.Uvarint(r.b[r.off:])
 	if n <= 0 {
 		r.fail("bad varint")
 		return 0
 	}
-	if n > 1 && r.b[r.at+n-1] == 0 { // one value has one encoding
+	if n > 1 && r.b[r.off+n-1] == 0 { // reject padding, so that each value has exactly one encoding
 		r.fail("varint longer than need be")
 		return 0
 	}
-	r.at += n
+	r.off += n
 	return v
 }
 
-// bound makes a limit comparable. A caller's subtraction may give a negative limit, which
-// allows nothing.
-func bound(limit int) uint64 { return uint64(max(limit, 0)) }
+// clampLimit converts a limit to uint64. A negative limit, which can result from a subtraction in
+// the caller, becomes zero.
+func clampLimit(limit int) uint64 { return uint64(max(limit, 0)) }

@@ -1,16 +1,16 @@
-// Package wire encodes and decodes the fields of messages, within limits. Applications should
-// not import this package, because only what package samsa names from it is stable.
+// Package wire provides the primitives for encoding and decoding messages. Applications should not
+// import it: only the parts that package samsa exposes are stable.
 //
-// Integers are big-endian. A length or a count is an unsigned varint. Before a [Reader]
-// allocates memory for one, it checks the number against the bytes that are left and against
-// the caller's limit.
+// Integers are big-endian. Lengths and counts are unsigned varints. A [Reader] validates each
+// length and count against the unread bytes and the caller's limit before it allocates memory.
 //
-// A [Reader] keeps its first error, and returns zero values from then on. So a decoder can read
-// all its fields first, and then check once with [Reader.Done].
+// Errors are sticky: after its first error a [Reader] returns zero values, so a decoder can read
+// all of its fields and check for errors once, with [Reader.Done].
 //
-// A message may grow: new content is a field at its end ([Writer.Field]). A decoder of messages
-// between processes ends with [Reader.Rest], which skips the fields of newer releases. A decoder
-// of stored data ends with [Reader.Done], because it must not lose what it does not know.
+// Messages evolve by gaining optional fields at the end ([Writer.Field]). A decoder for messages
+// between processes finishes with [Reader.Rest], which skips fields added by newer releases. A
+// decoder for stored data finishes with [Reader.Done] instead, because silently dropping unknown
+// fields would lose data.
 //
-// Each package encodes its own messages. This package knows none of them.
+// This package defines no messages. Each package encodes its own.
 package wire

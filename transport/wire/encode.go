@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// A Writer appends fields to a message. The zero Writer is an empty message.
+// A Writer encodes a message by appending fields to a buffer. The zero value is ready to use.
 type Writer struct{ b []byte }
 
-// NewWriter returns a writer that appends to b, which may be nil.
+// NewWriter returns a Writer that appends to b, which may be nil.
 func NewWriter(b []byte) *Writer { return &Writer{b: b} }
 
-// Bytes returns the message so far. It is valid until the next write.
+// Bytes returns the encoded message. The slice is valid until the next write.
 func (w *Writer) Bytes() []byte { return w.b }
 
-// Grow reserves memory for n more bytes.
+// Grow ensures that n more bytes can be written without another allocation.
 func (w *Writer) Grow(n int) { w.b = slices.Grow(w.b, n) }
 
 // Uint8 appends one byte.
@@ -29,19 +29,20 @@ func (w *Writer) Bool(v bool) {
 	}
 }
 
-// Int16 appends two bytes.
+// Int16 appends a big-endian 16-bit integer.
 func (w *Writer) Int16(v int16) { w.b = binary.BigEndian.AppendUint16(w.b, uint16(v)) }
 
-// Int32 appends four bytes.
+// Int32 appends a big-endian 32-bit integer.
 func (w *Writer) Int32(v int32) { w.b = binary.BigEndian.AppendUint32(w.b, uint32(v)) }
 
-// Int64 appends eight bytes.
+// Int64 appends a big-endian 64-bit integer.
 func (w *Writer) Int64(v int64) { w.b = binary.BigEndian.AppendUint64(w.b, uint64(v)) }
 
-// Count appends the number of elements that follow. It must not be negative.
+// Count appends the length of a list as an unsigned varint. The length must not be negative.
 func (w *Writer) Count(n int) { w.b = binary.AppendUvarint(w.b, uint64(n)) }
 
-// Blob appends a length and b. A reader can tell nil from an empty slice.
+// Blob appends a length-prefixed byte slice. The prefix is 0 for a nil slice and len(b)+1
+// otherwise, so a reader can distinguish nil from empty.
 func (w *Writer) Blob(b []byte) {
 	if b == nil {
 		w.Count(0)
@@ -51,18 +52,20 @@ func (w *Writer) Blob(b []byte) {
 	w.b = append(w.b, b...)
 }
 
-// String appends a length and s.
+// String appends a length-prefixed string.
 func (w *Writer) String(s string) {
 	w.Count(len(s))
 	w.b = append(w.b, s...)
 }
 
-// ID appends the 16 bytes of an identifier, without a length.
+// ID appends a 16-byte identifier, with no length prefix.
 func (w *Writer) ID(id [16]byte) { w.b = append(w.b, id[:]...) }
 
-// Field appends an optional field: its number, a length, and what write appends. If write
-// appends nothing, there is no field. All fields follow the other content of a message, in the
-// order of their numbers, which begin at 1. A number is never used again for another meaning.
+// Field appends an optional field, similar to a Kafka tagged field: its number, its length, and the
+// content produced by write. If write produces nothing, the field is omitted.
+//
+// Optional fields must follow all other content of the message, in increasing order of their
+// numbers, which start at 1. A number must never be reused with a different meaning.
 func (w *Writer) Field(number int, write func(*Writer)) {
 	var content Writer
 	if write(&content); len(content.b) > 0 {

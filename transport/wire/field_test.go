@@ -6,11 +6,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFieldsOfNewerReleasesAreSkipped(t *testing.T) {
+func TestRestSkipsUnknownFields(t *testing.T) {
 	var w Writer
 	w.Int32(7)
 	w.Field(1, func(w *Writer) { w.String("known") })
-	w.Field(2, func(*Writer) {}) // zero: not written
+	w.Field(2, func(*Writer) {}) // an empty field is omitted
 	w.Field(3, func(w *Writer) { w.Int64(9) })
 	w.Field(200, func(w *Writer) { w.Int16(5) })
 
@@ -33,17 +33,17 @@ func TestFieldsOfNewerReleasesAreSkipped(t *testing.T) {
 	require.NoError(t, r.Rest(nil))
 }
 
-func TestMalformedFieldsAreRefused(t *testing.T) {
+func TestRestRejectsMalformedFields(t *testing.T) {
 	for name, b := range map[string][]byte{
-		"field 0":            {0, 0},
-		"no length":          {1},
-		"too long":           {1, 5, 0},
-		"falling numbers":    {2, 1, 0, 1, 1, 0},
-		"a number twice":     {2, 1, 0, 2, 1, 0},
-		"number above all":   {0x81, 0x80, 0x04, 0},
-		"huge length":        {1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1},
-		"known, cut short":   {1, 2, 0, 0},
-		"known, and too big": {1, 5, 0, 0, 0, 0, 0},
+		"field 0":                      {0, 0},
+		"no length":                    {1},
+		"too long":                     {1, 5, 0},
+		"decreasing numbers":           {2, 1, 0, 1, 1, 0},
+		"duplicate number":             {2, 1, 0, 2, 1, 0},
+		"number above maxField":        {0x81, 0x80, 0x04, 0},
+		"huge length":                  {1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1},
+		"known field truncated":        {1, 2, 0, 0},
+		"known field with extra bytes": {1, 5, 0, 0, 0, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := NewReader(b).Rest(func(field int, content *Reader) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// FuzzReader reads a message as script says, a field for each of its bytes. What
-// has been read without a fault must give the same bytes when it is written again:
-// no value has two encodings.
+// FuzzReader decodes a message, using each byte of script to choose the type of the next field.
+// Re-encoding the fields that were read without error must reproduce the same bytes, because each
+// value has exactly one encoding.
 func FuzzReader(f *testing.F) {
 	var w Writer
 	w.Uint8(7)
@@ -47,7 +47,7 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// readField reads a field, and returns what writes it again.
+// readField reads one field of the given kind, and returns a function that re-encodes it.
 func readField(r *Reader, kind byte, limit int) func(*Writer) {
 	switch kind {
 	case 0:

@@ -1,14 +1,14 @@
 package wire
 
-// A Slab provides memory for messages that are sent. Several messages share one allocation. It
-// never writes to a message again, because the receiver may keep it for any time. The zero Slab
-// is empty. Calls of its methods must not overlap.
+// A Slab allocates the buffers of outgoing messages from shared chunks, so that several messages
+// cost one allocation. It never reuses a message's memory, because the receiver may retain the
+// message indefinitely. The zero value is ready to use. A Slab is not safe for concurrent use.
 type Slab struct{ free []byte }
 
-// slabBytes is the size of one piece. A message that is kept also keeps the whole piece.
+// slabBytes is the size of a chunk. Retaining one message keeps its whole chunk alive.
 const slabBytes = 4 << 10
 
-// Writer returns a writer for the next message. Call Take before you call Writer again.
+// Writer returns a Writer for the next message. Call [Slab.Take] before calling Writer again.
 func (s *Slab) Writer() Writer {
 	if len(s.free) == 0 {
 		s.free = make([]byte, slabBytes)
@@ -16,14 +16,14 @@ func (s *Slab) Writer() Writer {
 	return Writer{b: s.free[:0]}
 }
 
-// Take returns the message that w has written. The slab never writes to it again.
+// Take returns the message encoded by w. The slab never writes to that memory again.
 func (s *Slab) Take(w *Writer) []byte {
 	n := len(w.b)
 	switch {
 	case n > 0 && n <= len(s.free) && &w.b[0] == &s.free[0]:
 		s.free = s.free[n:]
 	case n <= slabBytes/4:
-		s.free = nil // it had too little left, and has moved
+		s.free = nil // a small message did not fit, so start a new chunk next time
 	}
 	return w.b[:n:n]
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A message that was taken from a slab keeps its bytes, whatever is written later, also if
-// its owner appends to it.
-func TestMessagesOfASlabAreNeverWrittenAgain(t *testing.T) {
+// A message taken from a slab must not be overwritten by later messages, or by appends to earlier
+// ones.
+func TestSlabNeverOverwritesMessages(t *testing.T) {
 	var s Slab
 	var taken, want [][]byte
 	for i := range 1000 {
@@ -20,13 +20,13 @@ func TestMessagesOfASlabAreNeverWrittenAgain(t *testing.T) {
 		}
 		b := s.Take(&w)
 		require.Len(t, b, size)
-		_ = append(b, "not of it"...)
+		_ = append(b, "appended"...)
 		taken, want = append(taken, b), append(want, bytes.Repeat([]byte{uint8(i)}, size))
 	}
 	require.Equal(t, want, taken)
 }
 
-func TestASlabSparesAllocations(t *testing.T) {
+func TestSlabAmortizesAllocations(t *testing.T) {
 	var s Slab
 	write := func(size int) {
 		w := s.Writer()
@@ -38,7 +38,7 @@ func TestASlabSparesAllocations(t *testing.T) {
 	require.Less(t, testing.AllocsPerRun(1000, func() { write(100) }), 1.0)
 	write(100)
 	left := len(s.free)
-	write(slabBytes) // it takes memory of its own, and none of the slab's with it
+	write(slabBytes) // a large message is allocated separately, and leaves the chunk untouched
 	require.Len(t, s.free, left)
 	require.Positive(t, left)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFieldsComeBackAsTheyWereWritten(t *testing.T) {
+func TestWriterReaderRoundTrip(t *testing.T) {
 	id := [16]byte{1, 2, 15: 255}
 	w := NewWriter([]byte("kept"))
 	w.Uint8(200)
@@ -57,7 +57,7 @@ func TestFieldsComeBackAsTheyWereWritten(t *testing.T) {
 	require.NoError(t, r.Done())
 }
 
-// These bytes are in every file and on every link: they may not change.
+// This encoding is used both on disk and on the network, so it must never change.
 func TestGoldenBytes(t *testing.T) {
 	var w Writer
 	w.Uint8(1)
@@ -79,7 +79,7 @@ func TestGoldenBytes(t *testing.T) {
 	require.Equal(t, want, hex.EncodeToString(w.Bytes()))
 }
 
-func TestBoundsAreChecked(t *testing.T) {
+func TestReaderChecksBounds(t *testing.T) {
 	number := func(n int) []byte {
 		var w Writer
 		w.Count(n)
@@ -92,35 +92,35 @@ func TestBoundsAreChecked(t *testing.T) {
 		read func(r *Reader)
 		ok   bool
 	}{
-		{"flags that are known", []byte{6}, func(r *Reader) { r.Flags(7) }, true},
-		{"flags that are not", []byte{8}, func(r *Reader) { r.Flags(7) }, false},
+		{"known flags", []byte{6}, func(r *Reader) { r.Flags(7) }, true},
+		{"unknown flags", []byte{8}, func(r *Reader) { r.Flags(7) }, false},
 		{"a count at its limit", append(number(10), zeros...), func(r *Reader) { r.Count(10, 1) }, true},
 		{"a count over its limit", append(number(10), zeros...), func(r *Reader) { r.Count(9, 1) }, false},
-		{"a count of more than can follow", append(number(10), zeros[1:]...), func(r *Reader) { r.Count(10, 1) }, false},
-		{"a count of large elements that can just follow", append(number(2), zeros...), func(r *Reader) { r.Count(10, 5) }, true},
-		{"a count of large elements that cannot", append(number(3), zeros...), func(r *Reader) { r.Count(10, 5) }, false},
-		{"a count of elements said to be empty is bounded too", append(number(11), zeros...), func(r *Reader) { r.Count(100, 0) }, false},
-		{"a negative limit allows no count", append(number(1), zeros...), func(r *Reader) { r.Count(-1, 1) }, false},
-		{"a negative limit allows none of something", number(0), func(r *Reader) { r.Count(-1, 1) }, true},
+		{"a count that exceeds the remaining bytes", append(number(10), zeros[1:]...), func(r *Reader) { r.Count(10, 1) }, false},
+		{"a count of large elements that just fit", append(number(2), zeros...), func(r *Reader) { r.Count(10, 5) }, true},
+		{"a count of large elements that do not fit", append(number(3), zeros...), func(r *Reader) { r.Count(10, 5) }, false},
+		{"a minimum element size of 0 is treated as 1", append(number(11), zeros...), func(r *Reader) { r.Count(100, 0) }, false},
+		{"a negative limit rejects a positive count", append(number(1), zeros...), func(r *Reader) { r.Count(-1, 1) }, false},
+		{"a negative limit allows a count of 0", number(0), func(r *Reader) { r.Count(-1, 1) }, true},
 		{"a blob at its limit", append(number(11), zeros...), func(r *Reader) { r.Blob(10) }, true},
 		{"a blob over its limit", append(number(11), zeros...), func(r *Reader) { r.Blob(9) }, false},
-		{"a blob that is not all there", append(number(11), zeros[1:]...), func(r *Reader) { r.Blob(100) }, false},
+		{"a truncated blob", append(number(11), zeros[1:]...), func(r *Reader) { r.Blob(100) }, false},
 		{"a negative limit allows no blob", append(number(2), zeros...), func(r *Reader) { r.Blob(-1) }, false},
 		{"a string at its limit", append(number(10), zeros...), func(r *Reader) { r.String(10) }, true},
 		{"a string over its limit", append(number(10), zeros...), func(r *Reader) { r.String(9) }, false},
-		{"a string that is not all there", append(number(10), zeros[1:]...), func(r *Reader) { r.String(100) }, false},
+		{"a truncated string", append(number(10), zeros[1:]...), func(r *Reader) { r.String(100) }, false},
 		{"a negative limit allows no string", append(number(1), zeros...), func(r *Reader) { r.String(-1) }, false},
-		{"a length that no int holds", []byte(strings.Repeat("\xff", 9) + "\x01"), func(r *Reader) { r.Blob(math.MaxInt) }, false},
+		{"a length that overflows int", []byte(strings.Repeat("\xff", 9) + "\x01"), func(r *Reader) { r.Blob(math.MaxInt) }, false},
 		{"a varint of more than 64 bits", []byte(strings.Repeat("\xff", 10) + "\x01"), func(r *Reader) { r.Count(math.MaxInt, 1) }, false},
-		{"a varint that does not end", []byte{0x80}, func(r *Reader) { r.Count(10, 1) }, false},
-		{"a varint longer than need be", []byte{0x81, 0x00, 0}, func(r *Reader) { r.Count(10, 1) }, false},
+		{"a truncated varint", []byte{0x80}, func(r *Reader) { r.Count(10, 1) }, false},
+		{"a non-minimal varint", []byte{0x81, 0x00, 0}, func(r *Reader) { r.Count(10, 1) }, false},
 		{"no varint", nil, func(r *Reader) { r.Count(10, 1) }, false},
 		{"a bool of 1", []byte{1}, func(r *Reader) { r.Bool() }, true},
 		{"a bool of 2", []byte{2}, func(r *Reader) { r.Bool() }, false},
-		{"half an int16", zeros[:1], func(r *Reader) { r.Int16() }, false},
-		{"most of an int32", zeros[:3], func(r *Reader) { r.Int32() }, false},
-		{"most of an int64", zeros[:7], func(r *Reader) { r.Int64() }, false},
-		{"most of an ID", make([]byte, 15), func(r *Reader) { r.ID() }, false},
+		{"a truncated int16", zeros[:1], func(r *Reader) { r.Int16() }, false},
+		{"a truncated int32", zeros[:3], func(r *Reader) { r.Int32() }, false},
+		{"a truncated int64", zeros[:7], func(r *Reader) { r.Int64() }, false},
+		{"a truncated ID", make([]byte, 15), func(r *Reader) { r.ID() }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := NewReader(c.in)
@@ -134,7 +134,7 @@ func TestBoundsAreChecked(t *testing.T) {
 	}
 }
 
-func TestFirstFaultIsKept(t *testing.T) {
+func TestReaderKeepsFirstError(t *testing.T) {
 	r := NewReader([]byte{2, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9, 9})
 	r.Bool()
 	first := r.Err()
@@ -152,15 +152,15 @@ func TestFirstFaultIsKept(t *testing.T) {
 	require.Same(t, first, r.Done())
 }
 
-func TestBytesLeftOverAreAFault(t *testing.T) {
+func TestDoneRejectsTrailingBytes(t *testing.T) {
 	r := NewReader([]byte{1, 2})
 	r.Uint8()
 	require.NoError(t, r.Err())
 	require.ErrorIs(t, r.Done(), ErrMalformed)
 }
 
-// What is read may be appended to without harm to what follows it.
-func TestBlobEndsWhereItEnds(t *testing.T) {
+// Appending to a decoded blob must not overwrite the bytes that follow it in the message.
+func TestBlobCapacityIsClipped(t *testing.T) {
 	var w Writer
 	w.Blob([]byte("one"))
 	w.Blob([]byte("two"))

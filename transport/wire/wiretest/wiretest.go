@@ -1,4 +1,5 @@
-// Package wiretest proves that brokers of different releases understand one another's messages.
+// Package wiretest checks that message encodings stay compatible between releases, so that brokers
+// of different releases can communicate.
 package wiretest
 
 import (
@@ -12,16 +13,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A Message is a sample of a message, as this release encodes it, and how this release decodes
-// it. Give each field of a sample a value of its own, so that a codec that exchanges two fields
-// fails.
+// A Message is a sample message together with its decoder. Give every field of a sample a distinct
+// value, so that the check catches a codec that swaps two fields.
 type Message struct {
-	Name   string
-	Bytes  []byte
+	// Name identifies the message in the golden file. It must not contain spaces.
+	Name string
+	// Bytes is the sample as encoded by the current release.
+	Bytes []byte
+	// Decode is the current release's decoder.
 	Decode func([]byte) (any, error)
 }
 
-// Of returns a sample of a message that encodes itself.
+// Of builds a Message from a sample whose type has an Encode method.
 func Of[T any, P interface {
 	*T
 	Encode(w *wire.Writer)
@@ -31,10 +34,13 @@ func Of[T any, P interface {
 	return Message{name, w.Bytes(), func(b []byte) (any, error) { return decode(b) }}
 }
 
-// StayCompatible compares the messages with those that earlier releases sent. The file has a
-// line for each: its name and its bytes. Never edit a line. A message may only grow, by optional
-// fields at its end. So the last release skips what is new, this release reads the shorter
-// message, and it skips the fields of the next release.
+// StayCompatible checks messages against a golden file of the encodings sent by earlier releases.
+// The file has one line per message, with its name and its bytes in hex. Never edit an existing
+// line.
+//
+// A message may change only by gaining optional fields at its end. StayCompatible verifies that
+// earlier releases can skip the additions, that the current release decodes the old encoding, and
+// that it skips fields added by a future release.
 func StayCompatible(t *testing.T, file string, messages ...Message) {
 	t.Helper()
 	b, err := os.ReadFile(file)
