@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa/transport"
@@ -156,4 +157,27 @@ func firstName(c *x509.Certificate) string {
 		return c.IPAddresses[0].String()
 	}
 	return c.Subject.CommonName
+}
+
+// checkWildcard applies the wildcard policy to a certificate that is already known to be valid for
+// the broker at addr. If the name matches only through a wildcard, it returns an error under
+// Config.StrictNames, and otherwise logs one warning per distinct list of names.
+func (t *TCP) checkWildcard(leaf *x509.Certificate, addr transport.Addr) error {
+	name, err := t.identity.expectedName(addr)
+	if err != nil {
+		return err
+	}
+	name = strings.TrimSuffix(name, ".")
+	if net.ParseIP(name) != nil || slices.ContainsFunc(leaf.DNSNames, func(n string) bool { return strings.EqualFold(n, name) }) {
+		return nil
+	}
+	if t.cfg.StrictNames {
+		return fmt.Errorf("the certificate for %q matches broker name %q only by a wildcard, which Config.StrictNames forbids; issue one with the exact name", leaf.DNSNames, name)
+	}
+	names := strings.Join(leaf.DNSNames, ",") // the CA controls these names, so a peer cannot grow the map at will
+	if _, warned := t.warnedWildcards.LoadOrStore(names, true); !warned {
+		t.cfg.Logger.Warn("wildcard certificate accepted as a broker; issue exact names and set tcp.Config.StrictNames",
+			"address", addr, "name", name, "certificate", names)
+	}
+	return nil
 }
