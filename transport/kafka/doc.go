@@ -1,18 +1,18 @@
-// Package kafka lets clients and tools of Apache Kafka use a Samsa cluster, unchanged.
+// Package kafka lets unmodified Apache Kafka clients and tools use a Samsa cluster.
 //
 //	l, err := kafka.Listen(kafka.Config{
 //		Client:    broker.Client(),
-//		Listener:  listener,              // such as that of net.Listen("tcp", ":9092")
+//		Listener:  listener,              // for example from net.Listen("tcp", ":9092")
 //		Advertise: "orders.example:9092", // the address that clients dial
 //		TLS:       tlsConfig,
 //	})
 //	defer l.Close()
 //
-// The [Listener] is a client of the cluster. It translates requests of Kafka's protocol into calls of
-// Samsa, and finds leaders and coordinators by itself. So a client that knows one listener reaches every
-// partition, and the death of a leader is only a pause for it.
+// A [Listener] is itself a client of the cluster. It translates Kafka protocol requests into Samsa
+// calls and routes them to partition leaders and group coordinators. A client therefore reaches
+// every partition through any one listener, and sees a leader failover only as a delay.
 //
-// Consumers of Kafka and of Samsa can share a group. Transactions are not offered.
+// Kafka consumers and Samsa consumers can share a group. Transactions are not supported.
 //
-// docs/kafka.md lists clients, their settings, and what differs from Kafka.
+// See docs/kafka.md for the tested clients, their settings, and the differences from Kafka.
 package kafka

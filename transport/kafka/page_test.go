@@ -45,13 +45,15 @@ func TestPageShowsCodeOfExamples(t *testing.T) {
 func TestPageListsWarnings(t *testing.T) {
 	page, err := os.ReadFile("../../docs/kafka.md")
 	require.NoError(t, err)
-	files, err := filepath.Glob("*.go")
+	files, err := filepath.Glob("../../internal/kafka/*.go")
+	require.NoError(t, err)
+	subpackages, err := filepath.Glob("../../internal/kafka/*/*.go")
 	require.NoError(t, err)
 	found := 0
-	for _, file := range files {
+	for _, file := range append(files, subpackages...) {
 		code, err := os.ReadFile(file)
 		require.NoError(t, err)
-		for _, m := range regexp.MustCompile(`(?:Logger\.(?:Warn|Error)\(|log\(slog\.Level(?:Warn|Error), )"([^"]+)"`).FindAllStringSubmatch(string(code), -1) {
+		for _, m := range regexp.MustCompile(`(?:[lL]ogger\.(?:Warn|Error)\(|log\(slog\.Level(?:Warn|Error), )"([^"]+)"`).FindAllStringSubmatch(string(code), -1) {
 			found++
 			require.Contains(t, string(page), "`"+m[1]+"`", file)
 		}

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -125,12 +125,33 @@ func TestHeavyRequestsEndTheConnection(t *testing.T) {
 		require.ErrorIs(t, err, io.EOF)
 		require.NoError(t, socket.Close())
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(l.Addr()))
-	require.NoError(t, err)
-	require.NoError(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("x")}).FirstErr())
-	cl.Close()
+	produceOneRecord(t, l.Addr(), "a")
 	require.NoError(t, l.Close())
 	require.Zero(t, l.room.used, "all memory is free again")
 	require.Equal(t, len(heavy), strings.Count(text.String(), "connection closed"), "%s", &text)
 	require.Equal(t, len(heavy), strings.Count(text.String(), "bytes of memory; the limit of all clients together is 4194304"), "%s", &text)
+}
+
+// produceOneRecord writes a record to partition 0 of a topic over a new connection.
+func produceOneRecord(t *testing.T, addr, topic string) {
+	t.Helper()
+	var b log.Builder
+	b.Append(time.Now().UnixMilli(), nil, []byte("x"), nil)
+	req := &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 20_000, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}},
+	}}
+	socket, err := net.Dial("tcp", addr)
+	require.NoError(t, err)
+	defer socket.Close()
+	require.NoError(t, socket.SetDeadline(time.Now().Add(30*time.Second)))
+	_, err = socket.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
+	require.NoError(t, err)
+	var size int32
+	require.NoError(t, binary.Read(socket, binary.BigEndian, &size))
+	body := make([]byte, size)
+	_, err = io.ReadFull(socket, body)
+	require.NoError(t, err)
+	resp := &kmsg.ProduceResponse{Version: req.Version}
+	require.NoError(t, resp.ReadFrom(body[4:])) // after the correlation ID
+	require.Zero(t, resp.Topics[0].Partitions[0].ErrorCode)
 }
