@@ -1,94 +1,122 @@
 package kafka
 
 import (
-	"slices"
+	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// An offer is the range of versions of one request that a client may use.
-type offer struct{ key, low, high int16 }
+// apis lists every request that the listener serves, in the order of the ApiVersions response.
+// Clients do not send requests that are missing here, such as those for transactions. Each version
+// range includes the lowest version that Kafka 4 supports, and those that older clients need.
+//
+// To add a request, write its handler in a file api_<request>.go, state at the top of that file which
+// versions and behavior it implements, and add a row here. The handler must check the client's
+// permissions itself.
+var apis = []api{
+	// Producers, consumers and connection setup.
+	newAPI(0, 11, (*conn).handleProduce), // see minProduceVersion
+	newAPI(4, 17, (*conn).handleFetch),
+	newAPI(1, 6, (*conn).handleListOffsets),
+	newAPI(0, 12, (*conn).handleMetadata),
+	newAPI(2, 9, (*conn).handleOffsetCommit),
+	newAPI(1, 9, (*conn).handleOffsetFetch),
+	newAPI(0, 4, (*conn).handleFindCoordinator),
+	newAPI(2, 7, (*conn).handleJoinGroup),
+	newAPI(0, 4, (*conn).handleHeartbeat),
+	newAPI(0, 4, (*conn).handleLeaveGroup),
+	newAPI(0, 5, (*conn).handleSyncGroup),
+	newAPI(0, 1, (*conn).handleConsumerGroupHeartbeat),
+	newAPI(0, maxAPIVersionsVersion, (*conn).handleAPIVersions),
+	newAPI(2, 7, (*conn).handleCreateTopics),
+	newAPI(0, 4, (*conn).handleInitProducerID),
+	newAPI(1, 1, (*conn).handleSASLHandshake),
+	newAPI(0, 2, (*conn).handleSASLAuthenticate),
 
-// offers are all requests that are served. Each range has the lowest version of Kafka 4, and those that
-// older clients need. Clients do not ask for what is missing here, such as transactions.
-var offers = []offer{
-	{int16(kmsg.Produce), 0, 11}, // librdkafka compresses only if the range begins at 0 (KAFKA-18659)
-	{int16(kmsg.Fetch), 4, 17},
-	{int16(kmsg.ListOffsets), 1, 6},
-	{int16(kmsg.Metadata), 0, 12},
-	{int16(kmsg.OffsetCommit), 2, 9},
-	{int16(kmsg.OffsetFetch), 1, 9},
-	{int16(kmsg.FindCoordinator), 0, 4},
-	{int16(kmsg.JoinGroup), 2, 7},
-	{int16(kmsg.Heartbeat), 0, 4},
-	{int16(kmsg.LeaveGroup), 0, 4},
-	{int16(kmsg.SyncGroup), 0, 5},
-	{int16(kmsg.ConsumerGroupHeartbeat), 0, 1},
-	{int16(kmsg.ApiVersions), 0, 3},
-	{int16(kmsg.CreateTopics), 2, 7},
-	{int16(kmsg.InitProducerID), 0, 4},
-	{int16(kmsg.SASLHandshake), 1, 1},
-	{int16(kmsg.SASLAuthenticate), 0, 2},
+	// Admin clients and tools.
+	newAPI(1, 6, (*conn).handleDeleteTopics),
+	newAPI(0, 2, (*conn).handleDeleteRecords),
+	newAPI(0, 3, (*conn).handleCreatePartitions),
+	newAPI(2, 4, (*conn).handleOffsetForLeaderEpoch),
+	newAPI(1, 4, (*conn).handleDescribeConfigs),
+	newAPI(0, 2, (*conn).handleAlterConfigs),
+	newAPI(0, 1, (*conn).handleIncrementalAlterConfigs),
+	newAPI(0, 1, (*conn).handleDescribeCluster),
+	newAPI(0, 4, (*conn).handleDescribeLogDirs),
+	newAPI(0, 5, (*conn).handleListGroups),
+	newAPI(0, 5, (*conn).handleDescribeGroups),
+	newAPI(0, 2, (*conn).handleDeleteGroups),
+	newAPI(0, 0, (*conn).handleOffsetDelete),
+	newAPI(0, 1, (*conn).handleConsumerGroupDescribe),
+	newAPI(0, 0, (*conn).handleDescribeTopicPartitions),
 
-	{int16(kmsg.DeleteTopics), 1, 6},
-	{int16(kmsg.DeleteRecords), 0, 2},
-	{int16(kmsg.CreatePartitions), 0, 3},
-	{int16(kmsg.OffsetForLeaderEpoch), 2, 4},
-	{int16(kmsg.DescribeConfigs), 1, 4},
-	{int16(kmsg.AlterConfigs), 0, 2},
-	{int16(kmsg.IncrementalAlterConfigs), 0, 1},
-	{int16(kmsg.DescribeCluster), 0, 1},
-	{int16(kmsg.DescribeLogDirs), 0, 4},
-	{int16(kmsg.ListGroups), 0, 5},
-	{int16(kmsg.DescribeGroups), 0, 5},
-	{int16(kmsg.DeleteGroups), 0, 2},
-	{int16(kmsg.OffsetDelete), 0, 0},
-	{int16(kmsg.ConsumerGroupDescribe), 0, 1},
-	{int16(kmsg.DescribeTopicPartitions), 0, 0},
-
-	{int16(kmsg.ElectLeaders), 0, 2},
-	{int16(kmsg.AlterPartitionAssignments), 0, 1},
-	{int16(kmsg.ListPartitionReassignments), 0, 0},
-	{int16(kmsg.AlterReplicaLogDirs), 1, 2},
-	{int16(kmsg.DescribeACLs), 1, 3},
-	{int16(kmsg.CreateACLs), 1, 3},
-	{int16(kmsg.DeleteACLs), 1, 3},
-	{int16(kmsg.DescribeClientQuotas), 0, 1},
-	{int16(kmsg.AlterClientQuotas), 0, 1},
-	{int16(kmsg.DescribeUserSCRAMCredentials), 0, 0},
-	{int16(kmsg.AlterUserSCRAMCredentials), 0, 0},
+	// Cluster operations.
+	newAPI(0, 2, (*conn).handleElectLeaders),
+	newAPI(0, 1, (*conn).handleAlterPartitionAssignments),
+	newAPI(0, 0, (*conn).handleListPartitionReassignments),
+	newAPI(1, 2, (*conn).handleAlterReplicaLogDirs),
+	newAPI(1, 3, (*conn).handleDescribeACLs),
+	newAPI(1, 3, (*conn).handleCreateACLs),
+	newAPI(1, 3, (*conn).handleDeleteACLs),
+	newAPI(0, 1, (*conn).handleDescribeClientQuotas),
+	newAPI(0, 1, (*conn).handleAlterClientQuotas),
+	newAPI(0, 0, (*conn).handleDescribeUserSCRAMCredentials),
+	newAPI(0, 0, (*conn).handleAlterUserSCRAMCredentials),
 }
 
-// firstProduce is the lowest version of Produce that is served. Older ones have older record formats.
-const firstProduce = 3
+// An api describes one Kafka request: its key, its supported versions and its handler.
+type api struct {
+	key                    int16
+	minVersion, maxVersion int16
 
-// offered reports whether a request of that version is served.
-func offered(key, version int16) bool {
-	i := slices.IndexFunc(offers, func(o offer) bool { return o.key == key })
-	return i >= 0 && version >= offers[i].low && version <= offers[i].high && (key != int16(kmsg.Produce) || version >= firstProduce)
+	// handle returns the response, or nil if the client expects none. It reports failures as error
+	// codes in the response, and need not set the response's version.
+	handle func(*conn, context.Context, kmsg.Request) kmsg.Response
 }
 
-// versions answers which requests are served. It is the first request of nearly each client.
-func (c *conn) versions() *kmsg.ApiVersionsResponse {
-	a := kmsg.NewPtrApiVersionsResponse()
-	for _, o := range offers {
-		if c.l.offers(o.key) {
-			k := kmsg.NewApiVersionsResponseApiKey()
-			k.ApiKey, k.MinVersion, k.MaxVersion = o.key, o.low, o.high
-			a.ApiKeys = append(a.ApiKeys, k)
+// newAPI returns a row of apis. The API key follows from the handler's request type.
+func newAPI[Req kmsg.Request](minVersion, maxVersion int16, handle func(*conn, context.Context, Req) kmsg.Response) api {
+	var zero Req // a nil pointer, on which kmsg's Key methods work
+	return api{
+		key:        zero.Key(),
+		minVersion: minVersion,
+		maxVersion: maxVersion,
+		handle: func(c *conn, ctx context.Context, req kmsg.Request) kmsg.Response {
+			return handle(c, ctx, req.(Req))
+		},
+	}
+}
+
+// findAPI returns the row of apis with the given key, or nil.
+func findAPI(key int16) *api {
+	for i := range apis {
+		if apis[i].key == key {
+			return &apis[i]
 		}
 	}
-	return a
+	return nil
 }
 
-// offers reports whether this listener serves a request at all.
-func (l *Listener) offers(key int16) bool {
-	sasl := key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)
-	return !sasl || len(l.mechanisms()) > 0
+// isSupported reports whether the listener serves that version of a request.
+func isSupported(key, version int16) bool {
+	if key == int16(kmsg.Produce) && version < minProduceVersion {
+		return false
+	}
+	a := findAPI(key)
+	return a != nil && version >= a.minVersion && version <= a.maxVersion
 }
 
-// offeredHigh returns the newest version of a request that is served.
-func offeredHigh(key kmsg.Key) int16 {
-	i := slices.IndexFunc(offers, func(o offer) bool { return o.key == int16(key) })
-	return offers[i].high
+// advertisedAPIs returns the version ranges for the ApiVersions response. The listener computes them
+// once, because a handler that referred to apis would cause an initialization cycle.
+func advertisedAPIs(withSASL bool) []kmsg.ApiVersionsResponseApiKey {
+	var keys []kmsg.ApiVersionsResponseApiKey
+	for _, a := range apis {
+		if !withSASL && (a.key == int16(kmsg.SASLHandshake) || a.key == int16(kmsg.SASLAuthenticate)) {
+			continue
+		}
+		k := kmsg.NewApiVersionsResponseApiKey()
+		k.ApiKey, k.MinVersion, k.MaxVersion = a.key, a.minVersion, a.maxVersion
+		keys = append(keys, k)
+	}
+	return keys
 }

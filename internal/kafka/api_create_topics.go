@@ -1,238 +1,127 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// within returns how long a change may take, as the client says.
-func within(ms int32) time.Duration {
-	return min(max(time.Duration(ms)*time.Millisecond, time.Second), time.Minute)
-}
+// CreateTopics, versions 2 to 7.
+//
+// Creates topics with Kafka's key hash, and requires OpCreate on each. See topic_config.go for the
+// supported configs. A manual replica assignment also requires OpOperate, and is carried out by
+// creating the topic and then reassigning its partitions.
 
-// explain returns Kafka's number and a text for the error of a change.
-func explain(err error) (int16, *string) {
-	if err == nil {
-		return 0, nil
-	}
-	if code, ok := errors.AsType[partition.Code](err); ok {
-		return refuse(number(code), err.Error())
-	}
-	return refuse(requestTimedOut, err.Error())
-}
-
-func refuse(code int16, text string) (int16, *string) { return code, &text }
-
-// createTopics creates topics.
-func (c *conn) createTopics(ctx context.Context, r *kmsg.CreateTopicsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, within(r.TimeoutMillis))
+func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
-	a := kmsg.NewPtrCreateTopicsResponse()
-	times := make(map[string]int)
-	for _, q := range r.Topics {
-		times[q.Topic]++
+	resp := kmsg.NewPtrCreateTopicsResponse()
+	occurrences := make(map[string]int)
+	for _, reqTopic := range req.Topics {
+		occurrences[reqTopic.Topic]++
 	}
-	r.Topics = distinct(r.Topics, func(q kmsg.CreateTopicsRequestTopic) string { return q.Topic })
-	a.Topics = make([]kmsg.CreateTopicsResponseTopic, len(r.Topics))
-	each(len(r.Topics), func(i int) {
-		q, x := &r.Topics[i], &a.Topics[i]
-		x.Default()
-		x.Topic, x.NumPartitions, x.ReplicationFactor = q.Topic, -1, -1
-		if times[q.Topic] > 1 {
-			x.ErrorCode, x.ErrorMessage = refuse(invalidRequest, fmt.Sprintf("the request names topic %q %d times", q.Topic, times[q.Topic]))
+	req.Topics = distinctBy(req.Topics, func(reqTopic kmsg.CreateTopicsRequestTopic) string { return reqTopic.Topic })
+	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, len(req.Topics))
+	forEachParallel(len(req.Topics), func(i int) {
+		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
+		respTopic.Default()
+		respTopic.Topic, respTopic.NumPartitions, respTopic.ReplicationFactor = reqTopic.Topic, -1, -1
+		if occurrences[reqTopic.Topic] > 1 {
+			respTopic.ErrorCode, respTopic.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, fmt.Sprintf("the request names topic %q %d times", reqTopic.Topic, occurrences[reqTopic.Topic]))
 			return
 		}
-		x.ErrorCode, x.ErrorMessage = c.createTopic(ctx, q, r.ValidateOnly)
-		if t, ok := c.l.router.View.Topic(q.Topic); ok && x.ErrorCode == 0 {
-			x.TopicID, x.NumPartitions, x.ReplicationFactor = t.ID, int32(t.Config.Partitions), int16(t.Config.Replicas)
-			for _, s := range settings {
-				y, value := kmsg.NewCreateTopicsResponseTopicConfig(), s.show(t.Config)
-				y.Name, y.Value, y.Source = s.name, &value, int8(kmsg.ConfigSourceDynamicTopicConfig)
-				x.Configs = append(x.Configs, y)
+		respTopic.ErrorCode, respTopic.ErrorMessage = c.createTopic(ctx, reqTopic, req.ValidateOnly)
+		if t, ok := c.l.router.View.Topic(reqTopic.Topic); ok && respTopic.ErrorCode == 0 {
+			respTopic.TopicID = t.ID
+			respTopic.NumPartitions = int32(t.Config.Partitions)
+			respTopic.ReplicationFactor = int16(t.Config.Replicas)
+			for _, s := range topicSettings {
+				config, value := kmsg.NewCreateTopicsResponseTopicConfig(), s.format(t.Config)
+				config.Name = s.name
+				config.Value = &value
+				config.Source = int8(kmsg.ConfigSourceDynamicTopicConfig)
+				respTopic.Configs = append(respTopic.Configs, config)
 			}
 		}
 	})
-	return a
+	return resp
 }
 
-func (c *conn) createTopic(ctx context.Context, q *kmsg.CreateTopicsRequestTopic, dry bool) (int16, *string) {
-	if !c.allowed(samsa.OpCreate, q.Topic, "") {
-		return topicDenied, nil
+// createTopic validates one topic of a CreateTopics request, and creates it unless validateOnly is
+// set.
+func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestTopic, validateOnly bool) (int16, *string) {
+	if !c.authorized(samsa.OpCreate, topic.Topic, "") {
+		return errcode.TopicAuthorizationFailed, nil
 	}
-	if _, code := c.l.find(ctx, q.Topic); code == 0 {
-		return refuse(topicExists, fmt.Sprintf("topic %q exists", q.Topic))
+	if _, code := c.l.topicByName(ctx, topic.Topic); code == 0 {
+		return errcode.WithMessage(errcode.TopicAlreadyExists, fmt.Sprintf("topic %q exists", topic.Topic))
 	}
-	var places [][]int32
-	if len(q.ReplicaAssignment) > 0 {
+	var assignment [][]int32
+	if len(topic.ReplicaAssignment) > 0 {
 		var code int16
 		var text *string
-		if places, code, text = c.chosen(q); code != 0 {
+		if assignment, code, text = c.manualAssignment(topic); code != 0 {
 			return code, text
 		}
-		q.NumPartitions, q.ReplicationFactor = int32(len(places)), int16(len(places[0]))
+		topic.NumPartitions, topic.ReplicationFactor = int32(len(assignment)), int16(len(assignment[0]))
 	}
-	if q.NumPartitions == 0 || q.NumPartitions < -1 {
-		return refuse(invalidPartitions, fmt.Sprintf("the topic has %d partitions; it may have 1 or more, or -1 for the default", q.NumPartitions))
+	if topic.NumPartitions == 0 || topic.NumPartitions < -1 {
+		return errcode.WithMessage(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions; it may have 1 or more, or -1 for the default", topic.NumPartitions))
 	}
-	if q.ReplicationFactor == 0 || q.ReplicationFactor < -1 {
-		return refuse(invalidReplication, fmt.Sprintf("the replication factor is %d; it may be 1 or more, or -1 for the default", q.ReplicationFactor))
+	if topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 {
+		return errcode.WithMessage(errcode.InvalidReplicationFactor, fmt.Sprintf("the replication factor is %d; it may be 1 or more, or -1 for the default", topic.ReplicationFactor))
 	}
-	cfg := newTopic(q.Topic)
-	cfg.Partitions, cfg.Replicas = int(max(q.NumPartitions, 0)), int(max(q.ReplicationFactor, 0))
-	for _, s := range q.Configs {
-		known, err := hint(s.Name, s.Value)
+	cfg := newTopicConfig(topic.Topic)
+	cfg.Partitions, cfg.Replicas = int(max(topic.NumPartitions, 0)), int(max(topic.ReplicationFactor, 0))
+	for _, s := range topic.Configs {
+		ignored, err := checkIgnoredConfig(s.Name, s.Value)
 		if err != nil {
-			return refuse(invalidConfig, err.Error())
-		} else if known || s.Name == maxCompactionLag && s.Value == nil { // its default depends on the minimum
+			return errcode.WithMessage(errcode.InvalidConfig, err.Error())
+		} else if ignored || s.Name == configMaxCompactionLagMs && s.Value == nil { // the default depends on the minimum lag
 			continue
 		}
-		if err := configure(&cfg, cfg.Replicas, s.Name, s.Value); err != nil {
-			return refuse(invalidConfig, err.Error())
+		if err := applySetting(&cfg, cfg.Replicas, s.Name, s.Value); err != nil {
+			return errcode.WithMessage(errcode.InvalidConfig, err.Error())
 		}
 	}
-	cfg = c.withinLevel(ctx, samsa.TopicConfig{}, cfg)
+	cfg = c.adaptToMetadataLevel(ctx, samsa.TopicConfig{}, cfg)
 	brokers := len(c.l.router.View.Brokers())
-	explain := explain
-	if newTopic(q.Topic).WithDefaults(brokers, false).Validate() == nil { // the name is valid
-		explain = configError
+	toError := adminError
+	if newTopicConfig(topic.Topic).WithDefaults(brokers, false).Validate() == nil { // the name is valid, so blame the config
+		toError = configError
 	}
-	if dry {
-		return explain(cfg.WithDefaults(brokers, false).Validate())
+	if validateOnly {
+		return toError(cfg.WithDefaults(brokers, false).Validate())
 	}
-	if code, text := explain(c.l.cfg.Client.CreateTopic(ctx, cfg)); code != 0 || places == nil {
+	if code, text := toError(c.l.cfg.Client.CreateTopic(ctx, cfg)); code != 0 || assignment == nil {
 		return code, text
 	}
-	return c.l.settle(ctx, q.Topic, 0, places)
+	return c.l.applyAssignment(ctx, topic.Topic, 0, assignment)
 }
 
-// deleteTopics deletes topics.
-func (c *conn) deleteTopics(ctx context.Context, r *kmsg.DeleteTopicsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, within(r.TimeoutMillis))
-	defer cancel()
-	for i := range r.TopicNames { // of older versions
-		r.Topics = append(r.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &r.TopicNames[i]})
+// manualAssignment validates the replica assignment of a new topic, and returns the brokers of each
+// partition.
+func (c *conn) manualAssignment(topic *kmsg.CreateTopicsRequestTopic) ([][]int32, int16, *string) {
+	if topic.NumPartitions != -1 || topic.ReplicationFactor != -1 {
+		code, text := errcode.WithMessage(errcode.InvalidRequest, "the request names the brokers of each partition: set the number of partitions and the replication factor to -1")
+		return nil, code, text
 	}
-	a := kmsg.NewPtrDeleteTopicsResponse()
-	a.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(r.Topics))
-	each(len(r.Topics), func(i int) {
-		q, x := &r.Topics[i], &a.Topics[i]
-		x.Default()
-		x.Topic, x.TopicID = q.Topic, q.TopicID
-		var t partition.Topic
-		if q.Topic != nil {
-			t, x.ErrorCode = c.l.find(ctx, *q.Topic)
-		} else if t, x.ErrorCode = c.l.findID(ctx, q.TopicID); x.ErrorCode == 0 {
-			x.Topic = &t.Config.Name
-		}
-		switch {
-		case x.ErrorCode != 0:
-		case !c.allowed(samsa.OpDelete, t.Config.Name, ""):
-			x.ErrorCode = topicDenied
-		default:
-			x.TopicID = t.ID
-			x.ErrorCode, x.ErrorMessage = explain(c.l.cfg.Client.DeleteTopic(ctx, t.Config.Name))
-		}
+	slices.SortFunc(topic.ReplicaAssignment, func(entry, b kmsg.CreateTopicsRequestTopicReplicaAssignment) int {
+		return cmp.Compare(entry.Partition, b.Partition)
 	})
-	return a
-}
-
-// createPartitions gives topics more partitions.
-func (c *conn) createPartitions(ctx context.Context, r *kmsg.CreatePartitionsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, within(r.TimeoutMillis))
-	defer cancel()
-	a := kmsg.NewPtrCreatePartitionsResponse()
-	a.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(r.Topics))
-	each(len(r.Topics), func(i int) {
-		q, x := &r.Topics[i], &a.Topics[i]
-		x.Default()
-		x.Topic = q.Topic
-		x.ErrorCode, x.ErrorMessage = c.addPartitions(ctx, q, r.ValidateOnly)
-	})
-	return a
-}
-
-func (c *conn) addPartitions(ctx context.Context, q *kmsg.CreatePartitionsRequestTopic, dry bool) (int16, *string) {
-	t, code := c.topicFor(ctx, samsa.OpAlter, q.Topic)
-	if code != 0 {
-		return code, nil
-	}
-	had := len(t.Partitions)
-	if int(q.Count) <= had {
-		return refuse(invalidPartitions, fmt.Sprintf("topic %q has %d partitions; ask for more", q.Topic, had))
-	}
-	wanted := t.Config
-	wanted.Partitions = int(q.Count)
-	if err := wanted.Validate(); err != nil {
-		return refuse(invalidPartitions, err.Error())
-	}
-	var places [][]int32
-	for _, a := range q.Assignment {
-		places = append(places, a.Replicas)
-	}
-	if places != nil {
-		if len(places) != int(q.Count)-had {
-			return refuse(invalidAssignment, fmt.Sprintf("topic %q gets %d new partitions, and the request has brokers for %d", q.Topic, int(q.Count)-had, len(places)))
+	all := make([][]int32, len(topic.ReplicaAssignment))
+	for i, entry := range topic.ReplicaAssignment {
+		if int(entry.Partition) != i {
+			code, text := errcode.WithMessage(errcode.InvalidReplicaAssignment, fmt.Sprintf("the request has %d partitions, and they need the numbers 0 to %d, each once", len(all), len(all)-1))
+			return nil, code, text
 		}
-		if code, text := c.placeable(q.Topic, places, replicasOf(t.Partitions[0])); code != 0 {
-			return code, text
-		}
+		all[i] = entry.Replicas
 	}
-	if dry {
-		return 0, nil
-	}
-	if code, text := explain(c.l.cfg.Client.AddPartitions(ctx, q.Topic, int(q.Count))); code != 0 || places == nil {
-		return code, text
-	}
-	return c.l.settle(ctx, q.Topic, had, places)
-}
-
-// deleteRecords deletes the oldest records of partitions.
-func (c *conn) deleteRecords(ctx context.Context, r *kmsg.DeleteRecordsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, within(r.TimeoutMillis))
-	defer cancel()
-	a := kmsg.NewPtrDeleteRecordsResponse()
-	a.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(r.Topics))
-	for i := range r.Topics {
-		q, x := &r.Topics[i], &a.Topics[i]
-		x.Default()
-		x.Topic, x.Partitions = q.Topic, make([]kmsg.DeleteRecordsResponseTopicPartition, len(q.Partitions))
-		t, code := c.topicFor(ctx, samsa.OpDelete, q.Topic)
-		if code == 0 && cluster.NotOwn(q.Topic) != nil {
-			code = invalidTopic
-		}
-		each(len(q.Partitions), func(k int) {
-			p, y := &q.Partitions[k], &x.Partitions[k]
-			y.Default()
-			y.Partition, y.LowWatermark, y.ErrorCode = p.Partition, -1, partitionOf(t, p.Partition, code)
-			if y.ErrorCode != 0 {
-				return
-			}
-			start, err := c.l.cfg.Client.Topic(q.Topic).Partition(samsa.PartitionID(p.Partition)).DeleteBefore(ctx, samsa.Offset(p.Offset))
-			if y.ErrorCode, _ = explain(err); err == nil {
-				y.LowWatermark = int64(start)
-			}
-		})
-	}
-	return a
-}
-
-// describeCluster names the listeners.
-func (c *conn) describeCluster() kmsg.Response {
-	a := kmsg.NewPtrDescribeClusterResponse()
-	nodes := c.l.online()
-	a.ClusterID = c.l.router.View.Cluster().String()
-	a.ControllerID = int32(c.l.at(nodes, c.l.router.View.Controller()).id)
-	for _, n := range nodes {
-		b := kmsg.NewDescribeClusterResponseBroker()
-		b.NodeID, b.Host, b.Port, b.Rack = int32(n.id), n.host, n.port, n.rack
-		a.Brokers = append(a.Brokers, b)
-	}
-	return a
+	code, text := c.checkAssignment(topic.Topic, all, 0)
+	return all, code, text
 }

@@ -7,42 +7,49 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// describeLogDirs shows the size of each partition's copy at this listener's broker. Brokers without a listener are
-// shown by the first listener, because clients know no other address for them. Each broker counts as one directory.
-func (c *conn) describeLogDirs(ctx context.Context, r *kmsg.DescribeLogDirsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// DescribeLogDirs, versions 0 to 4.
+//
+// Reports the size and lag of the replicas on this listener's broker, for the topics on which the
+// client has OpDescribe. Each broker appears as one directory, named broker-<id>. The listener with
+// the lowest ID also reports the brokers that have no listener, because clients know no address for
+// them.
+
+func (c *conn) handleDescribeLogDirs(ctx context.Context, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
 	defer cancel()
-	a := kmsg.NewPtrDescribeLogDirsResponse()
-	nodes := c.l.online()
+	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	nodes := c.l.onlineNodes()
 	for _, b := range c.l.router.View.Brokers() {
-		shown := nodes[0].id
+		reporter := nodes[0].id
 		if slices.ContainsFunc(nodes, func(n node) bool { return n.id == b.ID }) {
-			shown = b.ID
+			reporter = b.ID
 		}
-		if shown == c.l.self && !b.Fenced {
-			a.Dirs = append(a.Dirs, c.logDir(ctx, b.ID, c.copies(r, b.ID)))
+		if reporter == c.l.self && !b.Fenced {
+			resp.Dirs = append(resp.Dirs, c.describeLogDir(ctx, b.ID, c.requestedReplicas(req, b.ID)))
 		}
 	}
-	return a
+	return resp
 }
 
-// copies returns the partitions of a request that a broker keeps, and that the client may see.
-func (c *conn) copies(r *kmsg.DescribeLogDirsRequest, broker partition.BrokerID) (ids []partition.ID) {
-	wanted := make(map[string][]int32, len(r.Topics))
-	for _, q := range r.Topics {
-		wanted[q.Topic] = append(wanted[q.Topic], q.Partitions...)
+// requestedReplicas returns the requested partitions that have a replica on the broker and that the
+// client may describe.
+func (c *conn) requestedReplicas(req *kmsg.DescribeLogDirsRequest, broker partition.BrokerID) (ids []partition.ID) {
+	wanted := make(map[string][]int32, len(req.Topics))
+	for _, reqTopic := range req.Topics {
+		wanted[reqTopic.Topic] = append(wanted[reqTopic.Topic], reqTopic.Partitions...)
 	}
 	for _, t := range c.l.router.View.Topics() {
 		ns, named := wanted[t.Config.Name]
-		if r.Topics != nil && !named || !c.allowed(samsa.OpDescribe, t.Config.Name, "") {
+		if req.Topics != nil && !named || !c.authorized(samsa.OpDescribe, t.Config.Name, "") {
 			continue
 		}
 		for n, st := range t.Partitions {
-			if slices.Contains(st.Replicas, broker) && (r.Topics == nil || slices.Contains(ns, int32(n))) {
+			if slices.Contains(st.Replicas, broker) && (req.Topics == nil || slices.Contains(ns, int32(n))) {
 				ids = append(ids, partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)})
 			}
 		}
@@ -50,20 +57,20 @@ func (c *conn) copies(r *kmsg.DescribeLogDirsRequest, broker partition.BrokerID)
 	return ids
 }
 
-// logDir asks a broker for the sizes of its copies. If the broker does not answer for one of them, the directory has
-// an error.
-func (c *conn) logDir(ctx context.Context, broker partition.BrokerID, ids []partition.ID) kmsg.DescribeLogDirsResponseDir {
+// describeLogDir queries a broker for the sizes of its replicas. If any query fails, the whole
+// directory reports an error.
+func (c *conn) describeLogDir(ctx context.Context, broker partition.BrokerID, ids []partition.ID) kmsg.DescribeLogDirsResponseDir {
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = fmt.Sprintf("broker-%d", broker)
 	sizes := make([]kmsg.DescribeLogDirsResponseDirTopicPartition, len(ids))
 	var mu sync.Mutex
-	each(len(ids), func(i int) {
-		size, lag, err := c.l.sizeOf(ctx, broker, ids[i])
+	forEachParallel(len(ids), func(i int) {
+		size, lag, err := c.l.replicaSizeAndLag(ctx, broker, ids[i])
 		sizes[i].Partition, sizes[i].Size, sizes[i].OffsetLag = int32(ids[i].Partition), size, lag
 		if err != nil {
 			mu.Lock()
 			defer mu.Unlock()
-			dir.ErrorCode = storageError
+			dir.ErrorCode = errcode.KafkaStorageError
 		}
 	})
 	if dir.ErrorCode != 0 {
@@ -80,13 +87,14 @@ func (c *conn) logDir(ctx context.Context, broker partition.BrokerID, ids []part
 	return dir
 }
 
-// sizeOf returns the bytes of a copy, and how many records it is behind its leader.
-func (l *Listener) sizeOf(ctx context.Context, broker partition.BrokerID, id partition.ID) (size, lag int64, err error) {
-	own, err := l.router.Info(ctx, broker, partition.InfoRequest{ID: id, Size: true})
+// replicaSizeAndLag returns the size of a replica in bytes, and by how many offsets it trails the
+// leader's high watermark.
+func (l *Listener) replicaSizeAndLag(ctx context.Context, broker partition.BrokerID, id partition.ID) (size, lag int64, err error) {
+	info, err := l.router.Info(ctx, broker, partition.InfoRequest{ID: id, Size: true})
 	if leader := l.leaderOf(id); err == nil && leader != broker && leader != partition.NoBroker {
-		if at, err := l.router.Info(ctx, leader, partition.InfoRequest{ID: id}); err == nil && at.Held(broker) >= 0 {
-			lag = max(int64(at.HighWatermark-at.Held(broker)), 0)
+		if leaderInfo, err := l.router.Info(ctx, leader, partition.InfoRequest{ID: id}); err == nil && leaderInfo.Held(broker) >= 0 {
+			lag = max(int64(leaderInfo.HighWatermark-leaderInfo.Held(broker)), 0)
 		}
 	}
-	return own.Size, lag, err
+	return info.Size, lag, err
 }

@@ -6,89 +6,95 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The types of an election.
+// ElectLeaders, versions 0 to 2.
+//
+// Moves leadership to the preferred replica, or runs an unclean election for a partition without a
+// leader, which may lose records. It requires OpOperate on the topic. A null topic list selects all
+// partitions that the client may operate.
+
+// The election types of ElectLeaders.
 const (
 	electPreferred = 0
 	electUnclean   = 1
 )
 
-// electLeaders gives partitions their preferred leader, or a leader that may be incomplete.
-func (c *conn) electLeaders(ctx context.Context, r *kmsg.ElectLeadersRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, within(r.TimeoutMillis))
+func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
-	a := kmsg.NewPtrElectLeadersResponse()
-	if r.ElectionType != electPreferred && r.ElectionType != electUnclean {
-		a.ErrorCode = invalidRequest
-		return a
+	resp := kmsg.NewPtrElectLeadersResponse()
+	if req.ElectionType != electPreferred && req.ElectionType != electUnclean {
+		resp.ErrorCode = errcode.InvalidRequest
+		return resp
 	}
-	c.l.refresh(ctx)
-	all := r.Topics == nil
+	c.l.refreshMetadata(ctx)
+	all := req.Topics == nil
 	if all {
-		if r.Topics = c.everyPartition(); len(r.Topics) == 0 && !c.allowed(samsa.OpOperate, "", "") {
-			a.ErrorCode = clusterDenied
+		if req.Topics = c.operablePartitions(); len(req.Topics) == 0 && !c.authorized(samsa.OpOperate, "", "") {
+			resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		}
 	}
-	for _, q := range r.Topics {
-		t, code := c.topicFor(ctx, samsa.OpOperate, q.Topic)
-		q.Partitions = distinct(q.Partitions, func(n int32) int32 { return n })
-		results := make([]kmsg.ElectLeadersResponseTopicPartition, len(q.Partitions))
-		each(len(q.Partitions), func(i int) {
-			y := &results[i]
-			y.Default()
-			if y.Partition, y.ErrorCode = q.Partitions[i], partitionOf(t, q.Partitions[i], code); y.ErrorCode == 0 {
-				y.ErrorCode, y.ErrorMessage = c.l.elect(ctx, t, y.Partition, r.ElectionType)
+	for _, reqTopic := range req.Topics {
+		t, code := c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(n int32) int32 { return n })
+		results := make([]kmsg.ElectLeadersResponseTopicPartition, len(reqTopic.Partitions))
+		forEachParallel(len(reqTopic.Partitions), func(i int) {
+			respPart := &results[i]
+			respPart.Default()
+			if respPart.Partition, respPart.ErrorCode = reqTopic.Partitions[i], partitionError(t, reqTopic.Partitions[i], code); respPart.ErrorCode == 0 {
+				respPart.ErrorCode, respPart.ErrorMessage = c.l.electLeader(ctx, t, respPart.Partition, req.ElectionType)
 			}
 		})
-		x := kmsg.NewElectLeadersResponseTopic()
-		x.Topic = q.Topic
-		for _, y := range results {
-			if !all || y.ErrorCode != electionNotNeeded { // as in Kafka
-				x.Partitions = append(x.Partitions, y)
+		respTopic := kmsg.NewElectLeadersResponseTopic()
+		respTopic.Topic = reqTopic.Topic
+		for _, respPart := range results {
+			if !all || respPart.ErrorCode != errcode.ElectionNotNeeded { // as in Kafka
+				respTopic.Partitions = append(respTopic.Partitions, respPart)
 			}
 		}
-		if len(x.Partitions) > 0 {
-			a.Topics = append(a.Topics, x)
+		if len(respTopic.Partitions) > 0 {
+			resp.Topics = append(resp.Topics, respTopic)
 		}
 	}
-	return a
+	return resp
 }
 
-// everyPartition names all partitions of the topics that the client may operate.
-func (c *conn) everyPartition() (all []kmsg.ElectLeadersRequestTopic) {
+// operablePartitions lists all partitions of the topics for which the client has OpOperate.
+func (c *conn) operablePartitions() (all []kmsg.ElectLeadersRequestTopic) {
 	for _, t := range c.l.router.View.Topics() {
-		if !c.allowed(samsa.OpOperate, t.Config.Name, "") {
+		if !c.authorized(samsa.OpOperate, t.Config.Name, "") {
 			continue
 		}
-		q := kmsg.ElectLeadersRequestTopic{Topic: t.Config.Name}
+		topic := kmsg.ElectLeadersRequestTopic{Topic: t.Config.Name}
 		for n := range t.Partitions {
-			q.Partitions = append(q.Partitions, int32(n))
+			topic.Partitions = append(topic.Partitions, int32(n))
 		}
-		all = append(all, q)
+		all = append(all, topic)
 	}
 	return all
 }
 
-// elect gives one partition another leader. It returns Kafka's number of the error, and a text.
-func (l *Listener) elect(ctx context.Context, t partition.Topic, n int32, kind int8) (int16, *string) {
-	st, p, unable := t.Partitions[n], samsa.PartitionID(n), preferredNotAvailable
+// electLeader runs an election for one partition, and returns the error code and message.
+func (l *Listener) electLeader(ctx context.Context, t partition.Topic, n int32, electionType int8) (int16, *string) {
+	st, p, ineligibleCode := t.Partitions[n], samsa.PartitionID(n), errcode.PreferredLeaderNotAvailable
 	var err error
 	switch {
-	case kind == electPreferred && st.Leader == st.Replicas[0]:
-		return refuse(electionNotNeeded, fmt.Sprintf("broker %d leads, and it is the preferred one", st.Leader))
-	case kind == electPreferred:
+	case electionType == electPreferred && st.Leader == st.Replicas[0]:
+		return errcode.WithMessage(errcode.ElectionNotNeeded, fmt.Sprintf("broker %d leads, and it is the preferred one", st.Leader))
+	case electionType == electPreferred:
 		err = l.cfg.Client.TransferLeader(ctx, t.Config.Name, p, partition.NoBroker)
 	case st.Leader != partition.NoBroker:
-		return refuse(electionNotNeeded, fmt.Sprintf("broker %d leads", st.Leader))
+		return errcode.WithMessage(errcode.ElectionNotNeeded, fmt.Sprintf("broker %d leads", st.Leader))
 	default:
-		unable = eligibleNotAvailable
-		_, err = l.cfg.Client.ElectUnclean(ctx, t.Config.Name, p, partition.NoBroker) // the controller's broker logs the loss
+		ineligibleCode = errcode.EligibleLeadersNotAvailable
+		_, err = l.cfg.Client.ElectUnclean(ctx, t.Config.Name, p, partition.NoBroker) // the controller logs the data loss
 	}
 	if errors.Is(err, partition.IneligibleReplica) {
-		return refuse(unable, err.Error())
+		return errcode.WithMessage(ineligibleCode, err.Error())
 	}
-	return explain(err)
+	return adminError(err)
 }

@@ -5,133 +5,150 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// Fetch, versions 4 to 17.
+//
+// Reads committed records from the partitions' leaders, and requires OpRead on each topic. Version
+// 7 adds fetch sessions (see fetch_session.go), and version 13 identifies topics by ID. A fetch
+// waits for records for at most maxFetchWait, whatever the client asks for. There are no
+// transactions, so the last stable offset is the high watermark. Empty batches are never returned
+// (see fetch_empty_batches.go). The client's leader epoch is not checked.
+
 const (
-	// longestFetch is how long a fetch waits for records, as the Java client asks by default. Other clients
-	// ask for 5 s or more. But they begin to read a newly assigned partition only after the fetch before.
-	longestFetch = 500 * time.Millisecond
-	// failover is how long a fetch waits for the next leader of a partition. After that the client gets
-	// an error, and asks for metadata.
-	failover = 3 * time.Second
+	// maxFetchWait caps how long a fetch waits for records. It is the default of the Java client.
+	// Other clients ask for 5 s or more, but start reading a newly assigned partition only after
+	// their previous fetch returns.
+	maxFetchWait = 500 * time.Millisecond
+	// leaderFailoverWait is how long a fetch waits for a partition to get a new leader. After that
+	// the client gets an error and refreshes its metadata.
+	leaderFailoverWait = 3 * time.Second
 )
 
-// A part is one partition of a fetch.
-type part struct {
-	ask     partition.ReadPartition
-	answer  *kmsg.FetchResponseTopicPartition
-	settled bool // the leader has answered
-	skipped bool // only with empty batches, and the partition goes on at ask.From
-	mark    bool // the client may get a marker; see dropEmpty
+// A fetchPartition is the state of one partition during a full fetch.
+type fetchPartition struct {
+	read         partition.ReadPartition
+	resp         *kmsg.FetchResponseTopicPartition
+	done         bool // resp is filled in
+	skippedEmpty bool // the leader returned only empty batches, and more data follows at read.From
+	allowMarker  bool // the client may be sent a marker; see dropEmptyBatches
 }
 
-// fetch reads records. A request names all partitions, or goes on with a fetch session.
-func (c *conn) fetch(ctx context.Context, r *kmsg.FetchRequest) kmsg.Response {
-	wait := min(max(time.Duration(r.MaxWaitMillis)*time.Millisecond, 0), longestFetch)
-	s, code := c.sessionOf(r)
-	var a *kmsg.FetchResponse
+func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response {
+	wait := min(max(time.Duration(req.MaxWaitMillis)*time.Millisecond, 0), maxFetchWait)
+	s, code := c.sessionFor(req)
+	var resp *kmsg.FetchResponse
 	switch {
 	case code != 0:
-		a = kmsg.NewPtrFetchResponse()
-		a.ErrorCode, a.Topics = code, []kmsg.FetchResponseTopic{}
+		resp = kmsg.NewPtrFetchResponse()
+		resp.ErrorCode, resp.Topics = code, []kmsg.FetchResponseTopic{}
 	case s != nil:
-		if a = s.fetch(ctx, c, r, wait); a.SessionID == 0 {
-			c.endSession()
+		if resp = s.incrementalFetch(ctx, c, req, wait); resp.SessionID == 0 {
+			c.closeSession()
 		}
 	default:
-		a = c.fetchAll(ctx, r, wait)
-		if r.Version >= 7 && r.SessionEpoch == newSession {
-			a.SessionID = c.openSession(r)
+		resp = c.fullFetch(ctx, req, wait)
+		if req.Version >= 7 && req.SessionEpoch == initialSessionEpoch {
+			resp.SessionID = c.openSession(req)
 		}
 	}
 	size := 0
-	for i := range a.Topics {
-		for k := range a.Topics[i].Partitions {
-			size += len(a.Topics[i].Partitions[k].RecordBatches)
+	for i := range resp.Topics {
+		for k := range resp.Topics[i].Partitions {
+			size += len(resp.Topics[i].Partitions[k].RecordBatches)
 		}
-		if s != nil { // the request has not named them
-			size += len(a.Topics[i].Partitions) * perPlace / 2
+		if s != nil { // these partitions were not charged with the request
+			size += len(resp.Topics[i].Partitions) * costPerElement / 2
 		}
 	}
-	c.l.room.resize(&c.lease, c.lease.bytes+min(size, maxAnswer)) // until the client has the answer
-	return a
+	c.l.memory.resize(&c.reservation, c.reservation.bytes+min(size, maxResponseCharge)) // held until the response is written
+	return resp
 }
 
-// fetchAll answers for each partition that a request names.
-func (c *conn) fetchAll(ctx context.Context, r *kmsg.FetchRequest, wait time.Duration) *kmsg.FetchResponse {
-	a := kmsg.NewPtrFetchResponse()
-	a.Topics = make([]kmsg.FetchResponseTopic, len(r.Topics))
-	var parts []*part
-	for i := range r.Topics {
-		q, x := &r.Topics[i], &a.Topics[i]
-		x.Default()
-		x.Topic, x.TopicID, x.Partitions = q.Topic, q.TopicID, make([]kmsg.FetchResponseTopicPartition, len(q.Partitions))
-		topic, code := c.readable(ctx, r.Version >= 13, q.Topic, q.TopicID)
-		for k := range q.Partitions {
-			p, y := &q.Partitions[k], &x.Partitions[k]
-			*y = newFetched(p.Partition, partitionOf(topic, p.Partition, code))
-			if y.ErrorCode != 0 {
-				wait = 0 // an error need not wait
+// fullFetch serves a fetch that lists all its partitions, and responds for every one of them.
+func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.Duration) *kmsg.FetchResponse {
+	resp := kmsg.NewPtrFetchResponse()
+	resp.Topics = make([]kmsg.FetchResponseTopic, len(req.Topics))
+	var parts []*fetchPartition
+	for i := range req.Topics {
+		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
+		respTopic.Default()
+		respTopic.Topic = reqTopic.Topic
+		respTopic.TopicID = reqTopic.TopicID
+		respTopic.Partitions = make([]kmsg.FetchResponseTopicPartition, len(reqTopic.Partitions))
+		topic, code := c.readableTopic(ctx, req.Version >= 13, reqTopic.Topic, reqTopic.TopicID)
+		for k := range reqTopic.Partitions {
+			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
+			*respPart = newFetchPartitionResponse(reqPart.Partition, partitionError(topic, reqPart.Partition, code))
+			if respPart.ErrorCode != 0 {
+				wait = 0 // report the error without delay
 				continue
 			}
-			parts = append(parts, &part{answer: y, mark: skipsMarkers(r), ask: partition.ReadPartition{
-				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p.Partition)},
-				Epoch: log.NoEpoch, From: log.Offset(p.FetchOffset), MaxBytes: p.PartitionMaxBytes,
+			parts = append(parts, &fetchPartition{resp: respPart, allowMarker: clientSkipsMarkers(req), read: partition.ReadPartition{
+				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
+				Epoch: log.NoEpoch, From: log.Offset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
 			}})
 		}
 	}
-	c.gather(ctx, parts, partition.ReadRequest{MinBytes: max(r.MinBytes, 0), MaxBytes: min(max(r.MaxBytes, 0), maxFetch)}, wait)
-	return a
+	c.readPartitions(ctx, parts, partition.ReadRequest{MinBytes: max(req.MinBytes, 0), MaxBytes: min(max(req.MaxBytes, 0), maxFetchBytes)}, wait)
+	return resp
 }
 
-// newFetched returns the answer for a partition without records.
-func newFetched(n int32, code int16) kmsg.FetchResponseTopicPartition {
-	y := kmsg.NewFetchResponseTopicPartition()
-	y.Partition, y.ErrorCode, y.RecordBatches, y.AbortedTransactions = n, code, []byte{}, []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
-	y.HighWatermark, y.LastStableOffset, y.LogStartOffset = -1, -1, -1
-	return y
+// newFetchPartitionResponse returns a partition response without records or offsets.
+func newFetchPartitionResponse(n int32, code int16) kmsg.FetchResponseTopicPartition {
+	resp := kmsg.NewFetchResponseTopicPartition()
+	resp.Partition = n
+	resp.ErrorCode = code
+	resp.RecordBatches = []byte{}
+	resp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+	resp.HighWatermark, resp.LastStableOffset, resp.LogStartOffset = -1, -1, -1
+	return resp
 }
 
-// fillFetched notes what a leader has answered.
-func fillFetched(y *kmsg.FetchResponseTopicPartition, a partition.ReadAnswer, records []byte) {
-	y.ErrorCode, y.HighWatermark, y.LastStableOffset, y.LogStartOffset = number(a.Code), int64(a.HighWatermark), int64(a.HighWatermark), int64(a.Start)
+// setFetchResult copies a leader's result into a partition response.
+func setFetchResult(resp *kmsg.FetchResponseTopicPartition, result partition.ReadAnswer, records []byte) {
+	resp.ErrorCode = errcode.Of(result.Code)
+	resp.HighWatermark = int64(result.HighWatermark)
+	resp.LastStableOffset = int64(result.HighWatermark)
+	resp.LogStartOffset = int64(result.Start)
 	if len(records) > 0 {
-		y.RecordBatches = records
+		resp.RecordBatches = records
 	}
 }
 
-// gather reads from the leaders of all parts, and waits until one of them has records. It asks again while a
-// partition changes its leader.
-func (c *conn) gather(ctx context.Context, parts []*part, req partition.ReadRequest, wait time.Duration) {
-	begun, found := time.Now(), false
+// readPartitions reads all partitions from their leaders, and waits up to wait for one of them to
+// have records. It retries partitions whose leader is changing for up to leaderFailoverWait.
+func (c *conn) readPartitions(ctx context.Context, parts []*fetchPartition, req partition.ReadRequest, wait time.Duration) {
+	start, found := time.Now(), false
 	for round := 0; ; round++ {
 		_, changed := c.l.router.View.Changed()
-		left := max(wait-time.Since(begun), 0)
-		open, leaders := c.byLeader(parts)
+		remaining := max(wait-time.Since(start), 0)
+		pending, leaders := c.pendingByLeader(parts)
 		switch {
-		case open == 0 && (found || left < time.Millisecond):
+		case pending == 0 && (found || remaining < time.Millisecond):
 			return
-		case open == 0: // Nothing is new. So ask again, and wait.
+		case pending == 0: // no partition had records, so read again and let the leaders wait
 			for _, p := range parts {
-				p.settled = false
+				p.done = false
 			}
-			_, leaders = c.byLeader(parts)
-		case len(leaders) != 1 || open < len(parts):
-			left = 0
+			_, leaders = c.pendingByLeader(parts)
+		case len(leaders) != 1 || pending < len(parts):
+			remaining = 0
 		}
-		req.MaxWaitMs = int32(left / time.Millisecond)
-		found = c.round(ctx, leaders, req) || found
-		found = c.readOn(ctx, parts, req.MaxBytes) || found
-		if open, _ = c.byLeader(parts); open == 0 || found && left > 0 {
+		req.MaxWaitMs = int32(remaining / time.Millisecond)
+		found = c.readFromLeaders(ctx, leaders, req) || found
+		found = c.readPastEmptyBatches(ctx, parts, req.MaxBytes) || found
+		if pending, _ = c.pendingByLeader(parts); pending == 0 || found && remaining > 0 {
 			continue
 		}
-		if found || time.Since(begun) > max(wait, failover) || c.l.router.Pause(ctx, changed) != nil {
+		if found || time.Since(start) > max(wait, leaderFailoverWait) || c.l.router.Pause(ctx, changed) != nil {
 			for _, p := range parts {
-				if !p.settled {
-					p.answer.ErrorCode = notLeader
+				if !p.done {
+					p.resp.ErrorCode = errcode.NotLeaderOrFollower
 				}
 			}
 			return
@@ -139,14 +156,14 @@ func (c *conn) gather(ctx context.Context, parts []*part, req partition.ReadRequ
 	}
 }
 
-// readOn reads the skipped parts again, until none is left or the response has maxBytes. It reports
-// whether it has found records or errors.
-func (c *conn) readOn(ctx context.Context, parts []*part, maxBytes int32) (found bool) {
+// readPastEmptyBatches continues to read the partitions that returned only empty batches, until
+// none is left or the response holds maxBytes. It reports whether it found records or errors.
+func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition, maxBytes int32) (found bool) {
 	for {
-		var skipped []*part
+		var skipped []*fetchPartition
 		size := 0
 		for _, p := range parts {
-			if size += len(p.answer.RecordBatches); p.skipped {
+			if size += len(p.resp.RecordBatches); p.skippedEmpty {
 				skipped = append(skipped, p)
 			}
 		}
@@ -154,79 +171,82 @@ func (c *conn) readOn(ctx context.Context, parts []*part, maxBytes int32) (found
 			return found
 		}
 		for _, p := range skipped {
-			p.skipped, p.settled = false, false
+			p.skippedEmpty, p.done = false, false
 		}
-		_, leaders := c.byLeader(skipped)
-		found = c.round(ctx, leaders, partition.ReadRequest{MaxBytes: maxBytes - int32(size)}) || found
+		_, leaders := c.pendingByLeader(skipped)
+		found = c.readFromLeaders(ctx, leaders, partition.ReadRequest{MaxBytes: maxBytes - int32(size)}) || found
 	}
 }
 
-// byLeader returns the number of parts that are not settled, and those of them that have a leader.
-func (c *conn) byLeader(parts []*part) (open int, leaders map[partition.BrokerID][]*part) {
-	leaders = make(map[partition.BrokerID][]*part)
+// pendingByLeader returns the number of partitions that are not done, and groups those that have a
+// leader by their leader. It completes the partitions of deleted topics with an error.
+func (c *conn) pendingByLeader(parts []*fetchPartition) (pending int, leaders map[partition.BrokerID][]*fetchPartition) {
+	leaders = make(map[partition.BrokerID][]*fetchPartition)
 	for _, p := range parts {
-		if p.settled {
+		if p.done {
 			continue
 		}
-		st, ok := c.l.router.View.State(p.ask.ID)
-		if !ok { // the topic is deleted
-			p.answer.ErrorCode, p.settled = unknownTopic, true
+		st, ok := c.l.router.View.State(p.read.ID)
+		if !ok { // the topic has been deleted
+			p.resp.ErrorCode, p.done = errcode.UnknownTopicOrPartition, true
 			continue
 		}
-		open++
+		pending++
 		if st.Leader != partition.NoBroker {
 			leaders[st.Leader] = append(leaders[st.Leader], p)
 		}
 	}
-	return open, leaders
+	return pending, leaders
 }
 
-// round asks each leader once, all at the same time. It reports whether there are records or errors. The
-// first leader with some ends the wait for the others.
-func (c *conn) round(ctx context.Context, leaders map[partition.BrokerID][]*part, req partition.ReadRequest) (found bool) {
-	ctx, done := context.WithCancel(ctx)
-	defer done()
+// readFromLeaders sends one request to each leader, concurrently, and reports whether any returned
+// records or errors. If the leaders may wait, the first one that does so cancels the other
+// requests.
+func (c *conn) readFromLeaders(ctx context.Context, leaders map[partition.BrokerID][]*fetchPartition, req partition.ReadRequest) (found bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for leader, led := range leaders {
-		ask := func() {
-			own := req
-			for _, p := range led {
-				own.Partitions = append(own.Partitions, p.ask)
+	var wg sync.WaitGroup
+	for leader, parts := range leaders {
+		read := func() {
+			leaderReq := req
+			for _, p := range parts {
+				leaderReq.Partitions = append(leaderReq.Partitions, p.read)
 			}
-			resp, data, err := c.l.router.Fetch(ctx, leader, own)
+			resp, data, err := c.l.router.Fetch(ctx, leader, leaderReq)
 			if err != nil {
-				return // the leader has gone, or another one had records first
+				return // the leader is unreachable, or another one had records first
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			for i, p := range led {
-				found = p.take(resp.Partitions[i], data[i]) || found
+			for i, p := range parts {
+				found = p.applyResult(resp.Partitions[i], data[i]) || found
 			}
 			if found && req.MaxWaitMs > 0 {
-				done()
+				cancel()
 			}
 		}
 		if len(leaders) == 1 {
-			ask()
+			read()
 		} else {
-			asking.Go(ask)
+			wg.Go(read)
 		}
 	}
-	asking.Wait()
+	wg.Wait()
 	return found
 }
 
-// take notes a leader's answer, and reports whether the client should have it at once.
-func (p *part) take(a partition.ReadAnswer, data []byte) bool {
-	if moving(a.Code) {
+// applyResult records a leader's result, and reports whether it has records or an error for the
+// client. The partition stays pending if its leader is changing.
+func (p *fetchPartition) applyResult(result partition.ReadAnswer, data []byte) bool {
+	if isLeaderChange(result.Code) {
 		return false
 	}
-	records, next := dropEmpty(data, a.HighWatermark, p.mark)
-	if len(records) == 0 && next > p.ask.From {
-		p.ask.From, p.skipped = next, next < a.HighWatermark
+	records, next := dropEmptyBatches(data, result.HighWatermark, p.allowMarker)
+	if len(records) == 0 && next > p.read.From {
+		p.read.From, p.skippedEmpty = next, next < result.HighWatermark
 	}
-	p.settled = true
-	fillFetched(p.answer, a, records)
-	return len(records) > 0 || a.Code != partition.OK
+	p.done = true
+	setFetchResult(p.resp, result, records)
+	return len(records) > 0 || result.Code != partition.OK
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLastUpTo(t *testing.T) {
+func TestSearchEpochEnd(t *testing.T) {
 	type record struct {
-		at    log.Offset
-		epoch log.Epoch
+		offset log.Offset
+		epoch  log.Epoch
 	}
 	long := make([]record, 0, 100_000)
 	for i := range log.Offset(100_000) {
@@ -24,8 +24,8 @@ func TestLastUpTo(t *testing.T) {
 		start, end log.Offset
 		wanted     log.Epoch
 		epoch      log.Epoch
-		behind     log.Offset
-		most       int // calls
+		wantEnd    log.Offset
+		maxCalls   int
 	}{
 		{"no records", nil, 5, 5, 3, 3, 5, 0},
 		{"the newest epoch", long, 7, 100_007, 2, 2, 100_007, 1},
@@ -39,17 +39,17 @@ func TestLastUpTo(t *testing.T) {
 		{"gaps: the last", compacted, 2, 20, 7, 7, 20, 10},
 	} {
 		calls := 0
-		epoch, behind, err := lastUpTo(tt.wanted, tt.start, tt.end, func(at log.Offset) (log.Epoch, log.Offset, error) {
+		epoch, end, err := searchEpochEnd(tt.wanted, tt.start, tt.end, func(at log.Offset) (log.Epoch, log.Offset, error) {
 			calls++
-			i, _ := slices.BinarySearchFunc(tt.records, at, func(r record, at log.Offset) int { return int(r.at - at) })
+			i, _ := slices.BinarySearchFunc(tt.records, at, func(r record, at log.Offset) int { return int(r.offset - at) })
 			if i == len(tt.records) {
 				return 0, tt.end, nil
 			}
-			return tt.records[i].epoch, tt.records[i].at, nil
+			return tt.records[i].epoch, tt.records[i].offset, nil
 		})
 		require.NoError(t, err)
 		require.Equal(t, tt.epoch, epoch, tt.name)
-		require.Equal(t, tt.behind, behind, tt.name)
-		require.LessOrEqual(t, calls, tt.most, tt.name)
+		require.Equal(t, tt.wantEnd, end, tt.name)
+		require.LessOrEqual(t, calls, tt.maxCalls, tt.name)
 	}
 }

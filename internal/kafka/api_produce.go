@@ -3,137 +3,154 @@ package kafka
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The bounds of how long a producer's request takes. The client names a time between them.
+// Produce, versions 3 to 11.
+//
+// Appends one record batch to each partition, concurrently, and requires OpWrite on the topic. Only
+// record format 2 is accepted. Transactional batches and writes to the offsets topic are rejected.
+// If a partition changes its leader, the listener retries until the request times out, so the
+// client usually sees no error. With acks=0 there is no response.
+
+// minProduceVersion is the lowest version of Produce that is served, because earlier ones use older
+// record formats. The advertised range still starts at 0, since librdkafka compresses only then
+// (KAFKA-18659).
+const minProduceVersion = 3
+
+// The timeout of a Produce request is clamped to this range.
 const (
-	shortestProduce = time.Second
-	longestProduce  = 30 * time.Second
+	minProduceTimeout = time.Second
+	maxProduceTimeout = 30 * time.Second
 )
 
-// attrTransactional marks batches of a transaction, and attrControl its end.
+// Attribute bits of a record batch. attrControl marks a batch that holds a transaction marker.
 const (
 	attrTransactional = 1 << 4
 	attrControl       = 1 << 5
 )
 
-// produce appends one batch to each partition that the request names.
-func (c *conn) produce(ctx context.Context, r *kmsg.ProduceRequest) kmsg.Response {
-	ctx = c.limit.begin(ctx, min(max(time.Duration(r.TimeoutMillis)*time.Millisecond, shortestProduce), longestProduce))
-	defer c.limit.end()
-	a := kmsg.NewPtrProduceResponse()
-	a.Topics = make([]kmsg.ProduceResponseTopic, len(r.Topics))
-	var writes []write
-	for i := range r.Topics {
-		q, x := &r.Topics[i], &a.Topics[i]
-		x.Default()
-		x.Topic, x.Partitions = q.Topic, make([]kmsg.ProduceResponseTopicPartition, len(q.Partitions))
-		topic, code := c.topicFor(ctx, samsa.OpWrite, q.Topic)
-		if code == 0 && cluster.NotOwn(q.Topic) != nil {
-			code = invalidTopic
+func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg.Response {
+	ctx = c.deadline.start(ctx, min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, minProduceTimeout), maxProduceTimeout))
+	defer c.deadline.stop()
+	resp := kmsg.NewPtrProduceResponse()
+	resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
+	var writes []partitionWrite
+	for i := range req.Topics {
+		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
+		respTopic.Default()
+		respTopic.Topic = reqTopic.Topic
+		respTopic.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(reqTopic.Partitions))
+		topic, code := c.authorizedTopic(ctx, samsa.OpWrite, reqTopic.Topic)
+		if code == 0 && cluster.NotOwn(reqTopic.Topic) != nil {
+			code = errcode.InvalidTopic
 		}
-		for k := range q.Partitions {
-			p, y := &q.Partitions[k], &x.Partitions[k]
-			y.Default()
-			y.Partition, y.BaseOffset, y.ErrorCode, y.ErrorRecords = p.Partition, -1, partitionOf(topic, p.Partition, code), []kmsg.ProduceResponseTopicPartitionErrorRecord{}
-			if y.ErrorCode != 0 {
+		for k := range reqTopic.Partitions {
+			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
+			respPart.Default()
+			respPart.Partition = reqPart.Partition
+			respPart.BaseOffset = -1
+			respPart.ErrorCode = partitionError(topic, reqPart.Partition, code)
+			respPart.ErrorRecords = []kmsg.ProduceResponseTopicPartitionErrorRecord{}
+			if respPart.ErrorCode != 0 {
 				continue
 			}
-			writes = append(writes, write{&topic, p, y})
+			writes = append(writes, partitionWrite{&topic, reqPart, respPart})
 		}
 	}
-	if len(writes) == 1 { // as usual: it needs no memory for other goroutines
-		c.append(ctx, r, writes[0])
+	if len(writes) == 1 { // the common case needs no goroutines and no closure
+		c.producePartition(ctx, req, writes[0])
 	} else {
-		spread(len(writes), writeTogether, func(i int) { c.append(ctx, r, writes[i]) })
+		forEachLimited(len(writes), produceParallelism, func(i int) { c.producePartition(ctx, req, writes[i]) })
 	}
-	if r.Acks == 0 {
-		return nil // the client would take an answer for the next one
+	if req.Acks == 0 {
+		return nil // the client would mistake a response for that of its next request
 	}
-	return a
+	return resp
 }
 
-// A write is one partition of a request.
-type write struct {
-	topic  *partition.Topic
-	ask    *kmsg.ProduceRequestTopicPartition
-	answer *kmsg.ProduceResponseTopicPartition
+// A partitionWrite is the work of a Produce request for one partition.
+type partitionWrite struct {
+	topic *partition.Topic
+	req   *kmsg.ProduceRequestTopicPartition
+	resp  *kmsg.ProduceResponseTopicPartition
 }
 
-// append appends a batch to a partition.
-func (c *conn) append(ctx context.Context, r *kmsg.ProduceRequest, w write) {
-	topic, p, y := w.topic, w.ask, w.answer
-	batch, code, text := checked(r, p.Records)
+// producePartition validates and appends one partition's batch, and fills in its response.
+func (c *conn) producePartition(ctx context.Context, req *kmsg.ProduceRequest, w partitionWrite) {
+	topic, reqPart, respPart := w.topic, w.req, w.resp
+	batch, code, text := validateBatch(req, reqPart.Records)
 	if code != 0 {
-		y.ErrorCode, y.ErrorMessage = code, text
+		respPart.ErrorCode, respPart.ErrorMessage = code, text
 		return
 	}
-	req := partition.ProduceRequest{
-		ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p.Partition)},
-		Epoch: log.NoEpoch, Acks: acks[r.Acks], TimeoutMs: r.TimeoutMillis,
+	appendReq := partition.ProduceRequest{
+		ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
+		Epoch: log.NoEpoch, Acks: acksByValue[req.Acks], TimeoutMs: req.TimeoutMillis,
 	}
-	resp := c.l.write(ctx, req, batch)
-	if resp.Code != partition.OK {
-		y.ErrorCode = number(resp.Code)
-		if text := resp.Code.Error(); y.ErrorCode != 0 {
-			y.ErrorMessage = &text
+	result := c.l.appendWithRetry(ctx, appendReq, batch)
+	if result.Code != partition.OK {
+		respPart.ErrorCode = errcode.Of(result.Code)
+		if text := result.Code.Error(); respPart.ErrorCode != 0 {
+			respPart.ErrorMessage = &text
 		}
-		if resp.Code == partition.Unsupported {
-			y.ErrorCode = unsupportedCompression
+		if result.Code == partition.Unsupported {
+			respPart.ErrorCode = errcode.UnsupportedCompressionType
 		}
-		if resp.Code != partition.UnknownProducer {
+		if result.Code != partition.UnknownProducer {
 			return
 		}
 	} else {
-		y.BaseOffset = int64(resp.First)
-		c.checkKeys(ctx, *topic, req.ID.Partition, batch)
+		respPart.BaseOffset = int64(result.First)
+		c.checkKeyPartitions(ctx, *topic, appendReq.ID.Partition, batch)
 	}
-	if resp.Code == partition.UnknownProducer { // the Java client goes on only if it knows the log's start
-		if _, start, _, err := c.l.router.Bounds(ctx, topic.Config.Name, req.ID.Partition); err == nil {
-			y.LogStartOffset = int64(start)
+	if result.Code == partition.UnknownProducer { // the Java client recovers only if it learns the log start offset
+		if _, start, _, err := c.l.router.Bounds(ctx, topic.Config.Name, appendReq.ID.Partition); err == nil {
+			respPart.LogStartOffset = int64(start)
 		}
 	}
 }
 
-var acks = map[int16]partition.Acks{-1: partition.AcksAll, 0: partition.AcksNone, 1: partition.AcksLeader}
+// acksByValue maps the valid values of the acks field.
+var acksByValue = map[int16]partition.Acks{-1: partition.AcksAll, 0: partition.AcksNone, 1: partition.AcksLeader}
 
-// checked returns the one batch of a request, or Kafka's number of what is wrong with it.
-func checked(r *kmsg.ProduceRequest, records []byte) (log.Batch, int16, *string) {
-	refuse := func(code int16, text string) (log.Batch, int16, *string) { return nil, code, &text }
-	if _, known := acks[r.Acks]; !known {
-		return refuse(invalidAcks, "acks may be -1, 0 or 1")
+// validateBatch returns a partition's records as a batch, or an error code and message.
+func validateBatch(req *kmsg.ProduceRequest, records []byte) (log.Batch, int16, *string) {
+	reject := func(code int16, text string) (log.Batch, int16, *string) { return nil, code, &text }
+	if _, known := acksByValue[req.Acks]; !known {
+		return reject(errcode.InvalidRequiredAcks, "acks may be -1, 0 or 1")
 	}
 	if len(records) < log.BatchOverhead {
-		return refuse(corruptMessage, "the request has no whole batch of records")
+		return reject(errcode.CorruptMessage, "the request has no whole batch of records")
 	}
-	if records[16] < 2 { // where all formats have their version
-		return refuse(unsupportedFormat, "record format 2 is needed: use a client for Kafka 0.11 or later")
+	if records[16] < 2 { // the magic byte, which has this position in all formats
+		return reject(errcode.UnsupportedForMessageFormat, "record format 2 is needed: use a client for Kafka 0.11 or later")
 	}
-	batch := log.Batch(records) // the leader checks the rest
-	if r.TransactionID != nil || batch.Attributes()&(attrTransactional|attrControl) != 0 {
-		return refuse(invalidRequest, noTransactions)
+	batch := log.Batch(records) // the leader validates the rest
+	if req.TransactionID != nil || batch.Attributes()&(attrTransactional|attrControl) != 0 {
+		return reject(errcode.InvalidRequest, msgNoTransactions)
 	}
 	return batch, 0, nil
 }
 
-// write appends a batch. It tries again as long as the batch is certainly not in the log. If that is not known,
-// it does so only for an idempotent producer, because leaders know which of its batches they have.
-func (l *Listener) write(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
-	last := partition.NotLeader // says that nothing was written
+// appendWithRetry sends a batch to the partition's leader. It retries as long as the batch has
+// certainly not been appended. If the outcome is unknown, it retries only for an idempotent
+// producer, whose duplicates the leader detects.
+func (l *Listener) appendWithRetry(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
+	last := partition.NotLeader // implies that nothing was written
 	for {
 		_, changed := l.router.View.Changed()
 		resp, err := l.router.Produce(ctx, req, batch)
 		switch {
-		case errors.Is(err, produce.ErrNotSent) || err == nil && moving(resp.Code):
+		case errors.Is(err, produce.ErrNotSent) || err == nil && isLeaderChange(resp.Code):
 		case err != nil || resp.Code.OutcomeUnknown():
 			if err != nil {
 				resp.Code = partition.TimedOut
@@ -148,12 +165,4 @@ func (l *Listener) write(ctx context.Context, req partition.ProduceRequest, batc
 			return partition.ProduceResponse{Code: last}
 		}
 	}
-}
-
-// moving reports whether a refusal says only that a broker does not lead the partition yet, or no longer. A broker
-// that has just started may not even know the topic.
-func moving(c partition.Code) bool {
-	return slices.Contains([]partition.Code{
-		partition.NotLeader, partition.FencedEpoch, partition.UnknownEpoch, partition.NotAvailable, partition.UnknownTopic, partition.UnknownPartition,
-	}, c)
 }

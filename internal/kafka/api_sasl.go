@@ -2,179 +2,105 @@ package kafka
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/sha512"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/kafka/sasl"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The mechanisms of SASL.
-const (
-	plain     = "PLAIN"
-	scramSHA2 = "SCRAM-SHA-256"
-	scramSHA5 = "SCRAM-SHA-512"
-	bearer    = "OAUTHBEARER"
-)
+// SaslHandshake, version 1. SaslAuthenticate, versions 0 to 2.
+//
+// The handshake selects PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, and each
+// SaslAuthenticate request carries one message of the exchange. A failure closes the connection
+// after the response. A client may reauthenticate (KIP-368), but only as the same user.
 
-// loginDelay is how long an answer to a wrong password takes.
-const loginDelay = 100 * time.Millisecond
-
-// A login is how far a client has proved its name. A client may log in again on the same connection.
-type login struct {
-	done      bool
-	mechanism string
-	scram     *scram    // an exchange under way
-	refused   error     // what is wrong with the token that was sent; see invalidToken
-	expires   time.Time // zero: never
+func (c *conn) handleSASLHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) kmsg.Response {
+	resp := kmsg.NewPtrSASLHandshakeResponse()
+	resp.SupportedMechanisms = c.l.saslMechanisms()
+	c.auth.mechanism, c.auth.scram, c.auth.tokenErr = req.Mechanism, nil, nil
+	if !slices.Contains(resp.SupportedMechanisms, req.Mechanism) {
+		resp.ErrorCode = errcode.UnsupportedSASLMechanism
+		c.closeErr = fmt.Errorf("SASL mechanism %q is not offered; %s are", req.Mechanism, strings.Join(resp.SupportedMechanisms, ", "))
+	}
+	return resp
 }
 
-var (
-	errPassword = errors.New("unknown user or wrong password")
-	errStrange  = errors.New("the client must log in first: set its SASL user and password, or its token")
-	errExpired  = errors.New("the client's token has expired, and it has sent no new one")
-)
+// authFailureDelay delays the response to a failed authentication.
+const authFailureDelay = 100 * time.Millisecond
 
-// mechanisms returns how clients can log in. A password in the open needs TLS.
-func (l *Listener) mechanisms() []string {
-	var all []string
-	if l.cfg.Secrets != nil {
-		all = append(all, scramSHA2, scramSHA5)
-	}
-	if l.cfg.TLS != nil && (l.cfg.Secrets != nil || l.cfg.Authenticate != nil) {
-		all = append(all, plain)
-	}
-	if l.cfg.VerifyToken != nil { // prepare has looked for TLS
-		all = append(all, bearer)
-	}
-	return all
-}
-
-// mayAsk returns an error if the client must log in before it sends that request.
-func (l *login) mayAsk(key int16) error {
-	expired := !l.expires.IsZero() && !time.Now().Before(l.expires)
-	switch {
-	case l.done && !expired, slices.Contains([]kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate}, kmsg.Key(key)):
-		return nil
-	case expired:
-		return errExpired
-	}
-	return errStrange
-}
-
-// handshake begins a login with a mechanism.
-func (c *conn) handshake(r *kmsg.SASLHandshakeRequest) kmsg.Response {
-	a := kmsg.NewPtrSASLHandshakeResponse()
-	a.SupportedMechanisms = c.l.mechanisms()
-	c.login.mechanism, c.login.scram, c.login.refused = r.Mechanism, nil, nil
-	if !slices.Contains(a.SupportedMechanisms, r.Mechanism) {
-		a.ErrorCode = unsupportedMechanism
-		c.failed = fmt.Errorf("SASL mechanism %q is not offered; %s are", r.Mechanism, strings.Join(a.SupportedMechanisms, ", "))
-	}
-	return a
-}
-
-// authenticate takes one message of a login.
-func (c *conn) authenticate(ctx context.Context, r *kmsg.SASLAuthenticateRequest) kmsg.Response {
-	a := kmsg.NewPtrSASLAuthenticateResponse()
-	answer, id, err := c.prove(ctx, string(r.SASLAuthBytes))
+func (c *conn) handleSASLAuthenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequest) kmsg.Response {
+	resp := kmsg.NewPtrSASLAuthenticateResponse()
+	reply, id, err := c.saslStep(ctx, string(req.SASLAuthBytes))
 	user := id.User
-	if err == nil && user != "" && c.login.done && user != c.peer.Name {
+	if err == nil && user != "" && c.auth.authenticated && user != c.peer.Name {
 		err = fmt.Errorf("the connection belongs to user %q", c.peer.Name)
 	}
 	if err != nil {
-		c.failed = fmt.Errorf("login of user %q failed: %w", user, err)
-		select { // a program that guesses passwords must wait
-		case <-time.After(loginDelay):
+		c.closeErr = fmt.Errorf("login of user %q failed: %w", user, err)
+		select { // slow down password guessing
+		case <-time.After(authFailureDelay):
 		case <-ctx.Done():
 		}
-		a.ErrorCode, a.ErrorMessage = refuse(loginFailed, err.Error())
-		return a
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.SASLAuthenticationFailed, err.Error())
+		return resp
 	}
-	a.SASLAuthBytes = []byte(answer)
+	resp.SASLAuthBytes = []byte(reply)
 	if user != "" {
-		c.login.done, c.login.expires, c.peer.Name = true, id.Expires, user
-		if !id.Expires.IsZero() { // KIP-368: the client sends a new token by then
-			a.SessionLifetimeMillis = max(time.Until(id.Expires).Milliseconds(), 1)
+		c.auth.authenticated, c.auth.expires, c.peer.Name = true, id.Expires, user
+		if !id.Expires.IsZero() { // KIP-368: the client reauthenticates within this time
+			resp.SessionLifetimeMillis = max(time.Until(id.Expires).Milliseconds(), 1)
 		}
 	}
-	return a
+	return resp
 }
 
-// prove returns the answer to a message. Without an error, the user's name is proved once it is not empty.
-func (c *conn) prove(ctx context.Context, msg string) (answer string, id Identity, err error) {
-	switch s := c.login.scram; {
-	case c.login.mechanism == "":
+// saslStep processes one message of a SASL exchange and returns the reply. The client is
+// authenticated once saslStep returns a user name and no error.
+func (c *conn) saslStep(ctx context.Context, msg string) (reply string, id sasl.Identity, err error) {
+	switch s := c.auth.scram; {
+	case c.auth.mechanism == "":
 		return "", id, errors.New("the client has chosen no SASL mechanism")
-	case c.login.mechanism == plain:
-		c.login.mechanism = ""
-		id.User, err = c.l.password(ctx, msg)
+	case c.auth.mechanism == sasl.Plain:
+		c.auth.mechanism = ""
+		id.User, err = c.l.verifyPlain(ctx, msg)
 		return "", id, err
-	case c.login.refused != nil:
-		c.login.mechanism = ""
-		return "", id, fmt.Errorf("invalid_token: %w", c.login.refused) // as Kafka's brokers name it
-	case c.login.mechanism == bearer:
-		if id, c.login.refused = c.l.bearer(ctx, msg); c.login.refused == nil {
-			c.login.mechanism = ""
+	case c.auth.tokenErr != nil:
+		c.auth.mechanism = ""
+		return "", id, fmt.Errorf("invalid_token: %w", c.auth.tokenErr) // the wording of Kafka's brokers
+	case c.auth.mechanism == sasl.OAuthBearer:
+		if id, c.auth.tokenErr = sasl.VerifyBearer(ctx, msg, c.l.cfg.VerifyToken); c.auth.tokenErr == nil {
+			c.auth.mechanism = ""
 			return "", id, nil
 		}
-		return invalidToken, Identity{}, nil
+		return sasl.InvalidTokenChallenge, sasl.Identity{}, nil
 	case s != nil:
-		c.login.mechanism, c.login.scram = "", nil
-		answer, err = s.final(msg)
-		id.User = s.user
-		return answer, id, err
+		c.auth.mechanism, c.auth.scram = "", nil
+		reply, err = s.Final(msg)
+		id.User = s.User()
+		return reply, id, err
 	}
-	c.login.scram = &scram{hash: sha256.New, secret: c.l.cfg.Secrets}
-	if c.login.mechanism == scramSHA5 {
-		c.login.scram.hash = sha512.New
-	}
-	answer, err = c.login.scram.first(msg)
-	return answer, id, err
+	c.auth.scram = sasl.NewSCRAM(c.auth.mechanism, c.l.cfg.Secrets)
+	reply, err = c.auth.scram.First(msg)
+	return reply, id, err
 }
 
-// password checks a message of PLAIN: another user to act for, the user, and the password.
-func (l *Listener) password(ctx context.Context, msg string) (user string, err error) {
-	fields := strings.Split(msg, "\x00")
-	if len(fields) != 3 || fields[1] == "" || fields[0] != "" && fields[0] != fields[1] {
-		return "", errors.New("malformed PLAIN message")
+// verifyPlain checks the credentials in a SASL/PLAIN message. It returns the user name even if the
+// password is wrong.
+func (l *Listener) verifyPlain(ctx context.Context, msg string) (user string, err error) {
+	user, password, err := sasl.ParsePlain(msg)
+	if err != nil {
+		return "", err
 	}
-	user = fields[1]
 	if l.cfg.Authenticate != nil {
-		return user, l.cfg.Authenticate(ctx, user, fields[2])
+		return user, l.cfg.Authenticate(ctx, user, password)
 	}
-	if s, err := l.cfg.Secrets(user); err != nil || !s.matches(fields[2]) {
-		return user, errPassword
+	if s, err := l.cfg.Secrets(user); err != nil || !s.Matches(password) {
+		return user, sasl.ErrBadCredentials
 	}
 	return user, nil
-}
-
-// certified returns the name that a client's certificate proves, and its chain. Package transport/tcp
-// takes the same name.
-func certified(s tls.ConnectionState) (name string, chain [][]byte) {
-	if len(s.VerifiedChains) == 0 {
-		return "", nil
-	}
-	for _, c := range s.PeerCertificates {
-		chain = append(chain, c.Raw)
-	}
-	return firstName(s.PeerCertificates[0]), chain
-}
-
-func firstName(c *x509.Certificate) string {
-	switch {
-	case len(c.DNSNames) > 0:
-		return c.DNSNames[0]
-	case len(c.URIs) > 0:
-		return c.URIs[0].String()
-	case len(c.IPAddresses) > 0:
-		return c.IPAddresses[0].String()
-	}
-	return c.Subject.CommonName
 }

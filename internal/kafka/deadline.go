@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// A limit is the context of one request after another, each with a time of its own. Calls to brokers cost less if they
-// bear the same context as those before.
-type limit struct {
+// A reusableDeadline gives each of a connection's requests a timeout, reusing one context until a
+// timeout expires. Calls to brokers are cheaper if they use the same context as earlier calls.
+type reusableDeadline struct {
 	ctx   context.Context
-	timer *time.Timer // nil: there is no context yet, or it has ended
+	timer *time.Timer // nil if ctx has not been created or has expired
 }
 
-// begin returns a context that ends after d, unless [limit.end] comes first. It ends with the connection's context too,
-// which is always the same.
-func (l *limit) begin(conn context.Context, d time.Duration) context.Context {
+// start returns a context that is canceled after d, unless stop is called first, or when parent is
+// canceled. parent must be the same in every call.
+func (l *reusableDeadline) start(parent context.Context, d time.Duration) context.Context {
 	if l.timer != nil {
 		l.timer.Reset(d)
 		return l.ctx
 	}
-	ctx, cancel := context.WithCancelCause(conn)
+	ctx, cancel := context.WithCancelCause(parent)
 	l.ctx, l.timer = ctx, time.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
 	return ctx
 }
 
-// end says that the request is done, with all that it has started.
-func (l *limit) end() {
+// stop disarms the timeout. The request must have finished all its work with the context.
+func (l *reusableDeadline) stop() {
 	if !l.timer.Stop() {
-		l.timer = nil // the time was over
+		l.timer = nil // ctx has expired, so start must create a new one
 	}
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLimit(t *testing.T) {
+func TestReusableDeadlineKeepsContextUntilItExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var l limit
-		conn, cancel := context.WithCancel(t.Context())
-		first := l.begin(conn, time.Second)
+		var l reusableDeadline
+		parent, cancel := context.WithCancel(t.Context())
+		first := l.start(parent, time.Second)
 		time.Sleep(900 * time.Millisecond)
-		l.end()
+		l.stop()
 		time.Sleep(time.Second)
 		require.NoError(t, first.Err())
-		require.Equal(t, first, l.begin(conn, time.Second), "the context is used again")
+		require.Equal(t, first, l.start(parent, time.Second), "the context is used again")
 		time.Sleep(time.Second)
 		synctest.Wait()
 		require.ErrorIs(t, context.Cause(first), context.DeadlineExceeded)
-		l.end()
-		second := l.begin(conn, time.Second)
+		l.stop()
+		second := l.start(parent, time.Second)
 		require.NoError(t, second.Err())
 		cancel()
 		require.Error(t, second.Err())
-		l.end()
+		l.stop()
 	})
 }

@@ -1,3 +1,12 @@
 // Package kafka implements the listener that serves the Kafka protocol on top of a Samsa client.
-// Its public API, with the user documentation, is the package transport/kafka.
+// Its public API, with the user documentation and the black-box tests, is package transport/kafka.
+//
+// A [Listener] runs one goroutine per connection. That goroutine reads a request within the memory
+// budget (conn.go, memory_budget.go), looks up its handler in the table in api.go, and writes the
+// response. Each handler is in a file api_<request>.go, checks the client's permissions, and calls
+// the cluster through the client's router. Handlers and their helpers report failures as Kafka error
+// codes, of type int16, where 0 means success.
+//
+// Package groups implements the consumer group protocols, package sasl the authentication
+// mechanisms, and package errcode the error codes.
 package kafka

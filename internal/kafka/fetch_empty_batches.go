@@ -8,48 +8,52 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Compaction leaves batches without records, on which kafkajs and kafka-go stall. So the listener
-// drops them and reads on. If a partition ends with them, it sends a transaction marker at the last
-// offset instead: clients skip it, their position reaches the high watermark, and their lag is 0.
+// Compaction leaves batches without records, on which kafkajs and kafka-go stall. The listener
+// therefore drops such batches and continues reading. If a partition ends with them, it sends a
+// transaction marker at the last offset instead: clients skip the marker, their position reaches
+// the high watermark, and their lag becomes 0.
 
-// skipsMarkers reports whether the client hides markers from its application. kafka-go's Reader would
-// deliver one as a record. It is the only tested client that fetches with version 10 and no session.
-func skipsMarkers(r *kmsg.FetchRequest) bool { return r.Version != 10 || r.SessionEpoch != noSession }
-
-// dropEmpty returns data without its empty batches, and the offset after the last batch of data. If
-// mark is true, a marker replaces an empty batch that ends at high. data is not modified, and is
-// copied only if it has an empty batch.
-func dropEmpty(data []byte, high log.Offset, mark bool) (kept []byte, next log.Offset) {
-	done := 0 // bytes of data that are dropped, or copied to kept
-	for at := 0; at < len(data); {
-		b, _, err := log.SplitBatch(data[at:])
-		if err != nil {
-			break // the client reports it
-		}
-		if next = b.Next(); b.Count() == 0 {
-			kept, done = append(kept, data[done:at]...), at+len(b)
-			if mark && next >= high {
-				kept = append(kept, marker(b)...)
-			}
-		}
-		at += len(b)
-	}
-	if len(kept) == 0 {
-		return data[done:], next
-	}
-	return append(kept, data[done:]...), next
+// clientSkipsMarkers reports whether the client hides transaction markers from its application.
+// kafka-go's Reader would deliver one as a record. It is the only tested client that fetches with
+// version 10 and no session.
+func clientSkipsMarkers(req *kmsg.FetchRequest) bool {
+	return req.Version != 10 || req.SessionEpoch != sessionlessEpoch
 }
 
-// marker returns a commit marker without a producer, at the last offset of b.
-func marker(b log.Batch) log.Batch {
-	const atCRC, atAttributes = 17, 21 // in a batch's header
-	key := []byte{0, 0, 0, 1}          // version 0, commit
-	value := make([]byte, 6)           // version 0, coordinator epoch 0
+// dropEmptyBatches returns data without its empty batches, and the offset after the last batch in
+// data. If addMarker is true, a marker replaces an empty batch that ends at the high watermark.
+// data is not modified, and is copied only if it contains an empty batch.
+func dropEmptyBatches(data []byte, highWatermark log.Offset, addMarker bool) (out []byte, next log.Offset) {
+	done := 0 // length of the prefix of data that is dropped or copied
+	for pos := 0; pos < len(data); {
+		b, _, err := log.SplitBatch(data[pos:])
+		if err != nil {
+			break // leave it to the client to report the corrupt batch
+		}
+		if next = b.Next(); b.Count() == 0 {
+			out, done = append(out, data[done:pos]...), pos+len(b)
+			if addMarker && next >= highWatermark {
+				out = append(out, commitMarker(b)...)
+			}
+		}
+		pos += len(b)
+	}
+	if len(out) == 0 {
+		return data[done:], next
+	}
+	return append(out, data[done:]...), next
+}
+
+// commitMarker returns a commit marker without a producer ID, at the last offset of b.
+func commitMarker(b log.Batch) log.Batch {
+	const crcPos, attributesPos = 17, 21 // byte offsets in the batch header
+	key := []byte{0, 0, 0, 1}            // version 0, commit
+	value := make([]byte, 6)             // version 0, coordinator epoch 0
 	var builder log.Builder
 	builder.Append(b.MaxTimestamp(), key, value, nil)
 	m := builder.Build()
 	m.Place(b.Last(), b.Epoch())
-	binary.BigEndian.PutUint16(m[atAttributes:], attrTransactional|attrControl)
-	binary.BigEndian.PutUint32(m[atCRC:], crc32.Checksum(m[atAttributes:], crc32.MakeTable(crc32.Castagnoli)))
+	binary.BigEndian.PutUint16(m[attributesPos:], attrTransactional|attrControl)
+	binary.BigEndian.PutUint32(m[crcPos:], crc32.Checksum(m[attributesPos:], crc32.MakeTable(crc32.Castagnoli)))
 	return m
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Every fetch advances the client, also if it neither waits nor has room for a second batch.
+// Every fetch must advance the client, even one that does not wait and has no space for a second
+// batch.
 func TestFetchReadsPastEmptyBatches(t *testing.T) {
-	c := directConn(t, Config{Client: compacttest.Open(t).Client()})
+	c := newTestConn(t, Config{Client: compacttest.Open(t).Client()})
 	for _, maxBytes := range []int32{1, 1 << 20} {
-		for _, epoch := range []int32{noSession, newSession} {
+		for _, epoch := range []int32{sessionlessEpoch, initialSessionEpoch} {
 			for start := range int64(compacttest.End) {
 				req := &kmsg.FetchRequest{Version: 11, MaxBytes: maxBytes, SessionEpoch: epoch}
 				got := []int64{}
@@ -41,18 +42,18 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 			}
 		}
 	}
-	kafkaGo := &kmsg.FetchRequest{Version: 10, MaxBytes: 1, SessionEpoch: noSession}
+	kafkaGo := &kmsg.FetchRequest{Version: 10, MaxBytes: 1, SessionEpoch: sessionlessEpoch}
 	require.Empty(t, fetchCompacted(t, c, kafkaGo, compacttest.End-2), "this client would deliver the marker")
 }
 
-// fetchCompacted returns the batches from an offset on, and advances the session of req.
+// fetchCompacted fetches the compacted topic from an offset, and advances the session epoch in req.
 func fetchCompacted(t *testing.T, c *conn, req *kmsg.FetchRequest, offset int64) []byte {
 	t.Helper()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: compacttest.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
 		{FetchOffset: offset, PartitionMaxBytes: req.MaxBytes},
 	}}}
-	resp := c.fetch(t.Context(), req).(*kmsg.FetchResponse)
-	if req.SessionEpoch != noSession {
+	resp := c.handleFetch(t.Context(), req).(*kmsg.FetchResponse)
+	if req.SessionEpoch != sessionlessEpoch {
 		req.SessionID, req.SessionEpoch = resp.SessionID, req.SessionEpoch+1
 	}
 	require.Len(t, resp.Topics, 1)

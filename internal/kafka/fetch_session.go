@@ -7,275 +7,275 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A fetch session (KIP-227) spares a client with many partitions to name all of them in each fetch. The listener
-// keeps them, and answers with those that have records or an error. It reads them from their leaders through
-// sessions of Samsa's own, which keep them too.
+// A fetch session (KIP-227) saves a client with many partitions from listing all of them in every
+// fetch. The listener remembers the partitions, and responds only with those that have records or
+// an error. It reads from the leaders through Samsa's own fetch sessions, one per leader; see
+// fetch_session_leader.go.
 //
-// A session belongs to one connection. A client that connects again gets FETCH_SESSION_ID_NOT_FOUND, and opens a new one.
+// A session belongs to one connection. A client that reconnects gets FETCH_SESSION_ID_NOT_FOUND and
+// opens a new one.
 
-// lookAgain is how often a session looks at the rights of its client, and at all partitions.
-const lookAgain = time.Second
+// revalidateInterval is how often a session rechecks the client's permissions and its partitions'
+// leaders if the metadata has not changed.
+const revalidateInterval = time.Second
 
-// The epochs of a fetch without a session, and of one that opens a session.
+// Special session epochs: a fetch without a session, and one that opens a session.
 const (
-	noSession  = -1
-	newSession = 0
+	sessionlessEpoch    = -1
+	initialSessionEpoch = 0
 )
 
-// A fetchSession is what a client reads.
+// A fetchSession holds the partitions that a client reads and its offsets in them.
 type fetchSession struct {
-	mu     sync.Mutex // held while a request is answered
-	id     int32
-	epoch  int32 // of the next request
-	byID   bool  // the client names topics by their ids
-	slot   *slot
-	topics map[string]*keptTopic // by the name or the id that the client gives
-	ids    map[partition.UUID]*keptTopic
-	size   int // partitions
+	mu           sync.Mutex // held while a request is served, because another connection may evict the session
+	id           int32
+	epoch        int32 // epoch expected in the next request
+	usesTopicIDs bool  // the client identifies topics by ID (version 13 and later)
+	slot         *sessionSlot
+	topics       map[string]*sessionTopic         // by topicKey; nil once the session is released
+	topicsByID   map[partition.UUID]*sessionTopic // the readable topics
+	size         int                              // number of partitions
 
-	readers map[partition.BrokerID]*reader
-	due     []*kept // that no reader has
-	told    []*kept // that the newest answer has
-	seen    <-chan struct{}
-	lookAt  time.Time
-	over    bool // a leader keeps no session for it
-	skipped bool // the newest responses had only empty batches for some partition
+	leaders      map[partition.BrokerID]*leaderSession
+	queued       []*sessionPartition // partitions waiting to be attached to a leader session
+	results      []*sessionPartition // partitions in the current or latest response
+	viewChanged  <-chan struct{}     // identifies the metadata that revalidate last saw
+	revalidateAt time.Time
+	declined     bool // a leader declined to open a session, so this one ends too
+	skippedEmpty bool // in the latest round, some partition returned only empty batches
 }
 
-// A keptTopic is a topic of a fetch session.
-type keptTopic struct {
-	name  string
-	id    partition.UUID
-	topic partition.Topic
-	code  int16 // Kafka's number of the error; 0: the client may read the topic
-	parts map[int32]*kept
+// A sessionTopic is one topic of a fetch session.
+type sessionTopic struct {
+	name       string
+	id         partition.UUID
+	topic      partition.Topic
+	code       int16 // Kafka error code; 0 if the topic exists and the client may read it
+	partitions map[int32]*sessionPartition
 }
 
-// A kept is a partition of a fetch session.
-type kept struct {
-	topic *keptTopic
-	n     int32
-	ask   partition.ReadPartition
-	at    *reader // that waits for its records; nil: none
-	due   bool
-	gone  bool // the client has taken it out
+// A sessionPartition is one partition of a fetch session.
+type sessionPartition struct {
+	topic     *sessionTopic
+	index     int32
+	read      partition.ReadPartition
+	leader    *leaderSession // the session that awaits its records, or nil
+	queued    bool           // it is in fetchSession.queued
+	forgotten bool           // the client has removed it from the session
 
-	code    int16 // of the answer, as are the two below
-	answer  partition.ReadAnswer
+	code    int16 // this and the fields below hold the result for the next response
+	result  partition.ReadAnswer
 	records []byte
 }
 
-// key returns what identifies a topic to the client.
-func (s *fetchSession) key(name string, id partition.UUID) string {
-	if s.byID {
+// topicKey returns the topic's name or ID, whichever the client uses.
+func (s *fetchSession) topicKey(name string, id partition.UUID) string {
+	if s.usesTopicIDs {
 		return string(id[:])
 	}
 	return name
 }
 
-// nextEpoch returns the epoch after another one, which is at least 0.
-func nextEpoch(n int32) int32 {
+// nextSessionEpoch returns the epoch after n. It wraps around to 1, skipping the special epochs.
+func nextSessionEpoch(n int32) int32 {
 	if n == math.MaxInt32 {
 		return 1
 	}
 	return n + 1
 }
 
-// sessionOf returns the session that a fetch goes on with. It returns nil if the fetch names all partitions, and
-// Kafka's number of the error if there is no such session.
-func (c *conn) sessionOf(r *kmsg.FetchRequest) (*fetchSession, int16) {
+// sessionFor returns the session that an incremental fetch continues, or an error code. For a full
+// fetch it returns nil, and closes the connection's previous session.
+func (c *conn) sessionFor(req *kmsg.FetchRequest) (*fetchSession, int16) {
 	s := c.session
 	switch {
-	case r.Version < 7:
+	case req.Version < 7:
 		return nil, 0
-	case r.SessionEpoch <= newSession:
-		c.endSession()
+	case req.SessionEpoch <= initialSessionEpoch:
+		c.closeSession()
 		return nil, 0
-	case s == nil || s.id != r.SessionID:
-		return nil, sessionNotFound
-	case s.epoch != r.SessionEpoch:
-		return nil, invalidSessionEpoch
-	case s.byID != (r.Version >= 13):
-		return nil, sessionTopicID
+	case s == nil || s.id != req.SessionID:
+		return nil, errcode.FetchSessionIDNotFound
+	case s.epoch != req.SessionEpoch:
+		return nil, errcode.InvalidFetchSessionEpoch
+	case s.usesTopicIDs != (req.Version >= 13):
+		return nil, errcode.FetchSessionTopicIDError
 	}
 	return s, 0
 }
 
-// openSession keeps what a fetch has named, if there is room. It returns the id of the session, or 0.
-func (c *conn) openSession(r *kmsg.FetchRequest) int32 {
+// openSession creates a session with the partitions of a full fetch, and returns its ID. It returns
+// 0 if there are no partitions or the cache is full.
+func (c *conn) openSession(req *kmsg.FetchRequest) int32 {
 	s := &fetchSession{
-		id: rand.Int32N(math.MaxInt32) + 1, epoch: newSession + 1, byID: r.Version >= 13,
-		topics: make(map[string]*keptTopic), ids: make(map[partition.UUID]*keptTopic), readers: make(map[partition.BrokerID]*reader),
+		id:           rand.Int32N(math.MaxInt32) + 1,
+		epoch:        initialSessionEpoch + 1,
+		usesTopicIDs: req.Version >= 13,
+		topics:       make(map[string]*sessionTopic),
+		topicsByID:   make(map[partition.UUID]*sessionTopic),
+		leaders:      make(map[partition.BrokerID]*leaderSession),
 	}
-	s.name(r.Topics)
-	s.slot = &slot{size: s.size, drop: func() { s.drop(c.l) }}
+	s.updatePartitions(req.Topics)
+	s.slot = &sessionSlot{size: s.size, release: func() { s.release(c.l) }}
 	if s.size == 0 {
 		return 0
 	}
-	lost, ok := c.l.slots.open(s.slot, time.Now())
+	evicted, ok := c.l.sessions.add(s.slot, time.Now())
 	if !ok {
 		return 0
 	}
-	if lost != nil {
-		c.l.ended.Go(lost.drop)
+	if evicted != nil {
+		c.l.wg.Go(evicted.release)
 	}
 	c.session = s
 	return s.id
 }
 
-// endSession closes the connection's session, if there is one.
-func (c *conn) endSession() {
+// closeSession closes the connection's fetch session, if it has one.
+func (c *conn) closeSession() {
 	if s := c.session; s != nil {
 		c.session = nil
-		c.l.slots.close(s.slot)
-		s.drop(c.l)
+		c.l.sessions.remove(s.slot)
+		s.release(c.l)
 	}
 }
 
-// drop frees the memory of a session here and at the leaders.
-func (s *fetchSession) drop(l *Listener) {
+// release frees the session's memory, here and at the leaders.
+func (s *fetchSession) release(l *Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.readers {
-		if r.id != 0 {
-			l.router.EndSession(r.broker, r.id)
+	for _, ls := range s.leaders {
+		if ls.id != 0 {
+			l.router.EndSession(ls.broker, ls.id)
 		}
 	}
-	s.topics, s.ids, s.readers, s.due, s.told = nil, nil, nil, nil, nil
+	s.topics, s.topicsByID, s.leaders, s.queued, s.results = nil, nil, nil, nil, nil
 }
 
-// fetch answers a request that goes on with the session.
-func (s *fetchSession) fetch(ctx context.Context, c *conn, r *kmsg.FetchRequest, wait time.Duration) *kmsg.FetchResponse {
-	a := kmsg.NewPtrFetchResponse()
-	a.Topics = []kmsg.FetchResponseTopic{}
+// incrementalFetch serves a request that continues the session. The response has session ID 0 if
+// the session has ended.
+func (s *fetchSession) incrementalFetch(ctx context.Context, c *conn, req *kmsg.FetchRequest, wait time.Duration) *kmsg.FetchResponse {
+	resp := kmsg.NewPtrFetchResponse()
+	resp.Topics = []kmsg.FetchResponseTopic{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.topics != nil { // it may have lost its slot
-		s.forget(r.ForgottenTopics)
-		s.name(r.Topics)
+	if s.topics != nil { // nil if the session has been evicted
+		s.forgetPartitions(req.ForgottenTopics)
+		s.updatePartitions(req.Topics)
 	}
-	if !c.l.slots.use(s.slot, s.size, time.Now()) {
-		a.ErrorCode = sessionNotFound
-		return a
+	if !c.l.sessions.touch(s.slot, s.size, time.Now()) {
+		resp.ErrorCode = errcode.FetchSessionIDNotFound
+		return resp
 	}
-	s.epoch = nextEpoch(s.epoch)
-	s.gather(ctx, c, r, wait)
-	if !s.over {
-		a.SessionID = s.id
+	s.epoch = nextSessionEpoch(s.epoch)
+	s.awaitResults(ctx, c, req, wait)
+	if !s.declined {
+		resp.SessionID = s.id
 	}
-	at := make(map[*keptTopic]int)
-	for _, p := range s.told {
-		i, known := at[p.topic]
+	topicIndex := make(map[*sessionTopic]int)
+	for _, p := range s.results {
+		i, known := topicIndex[p.topic]
 		if !known {
-			i = len(a.Topics)
-			at[p.topic] = i
-			x := kmsg.NewFetchResponseTopic()
-			x.Topic, x.TopicID = p.topic.name, p.topic.id
-			a.Topics = append(a.Topics, x)
+			i = len(resp.Topics)
+			topicIndex[p.topic] = i
+			respTopic := kmsg.NewFetchResponseTopic()
+			respTopic.Topic, respTopic.TopicID = p.topic.name, p.topic.id
+			resp.Topics = append(resp.Topics, respTopic)
 		}
-		y := newFetched(p.n, p.code)
+		respPart := newFetchPartitionResponse(p.index, p.code)
 		if p.code == 0 {
-			fillFetched(&y, p.answer, p.records)
+			setFetchResult(&respPart, p.result, p.records)
 		}
-		a.Topics[i].Partitions = append(a.Topics[i].Partitions, y)
+		resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, respPart)
 		p.records = nil
 	}
-	return a
+	return resp
 }
 
-// name adds partitions, or notes from where the client reads them now.
-func (s *fetchSession) name(topics []kmsg.FetchRequestTopic) {
-	for _, q := range topics {
-		if len(q.Partitions) == 0 {
-			continue // it would take memory that does not count
+// updatePartitions adds partitions to the session, or updates their fetch offsets.
+func (s *fetchSession) updatePartitions(topics []kmsg.FetchRequestTopic) {
+	for _, reqTopic := range topics {
+		if len(reqTopic.Partitions) == 0 {
+			continue // an empty topic would use memory without counting toward the limit
 		}
-		key := s.key(q.Topic, q.TopicID)
+		key := s.topicKey(reqTopic.Topic, reqTopic.TopicID)
 		t := s.topics[key]
 		if t == nil {
-			t = &keptTopic{name: q.Topic, id: q.TopicID, parts: make(map[int32]*kept)}
+			t = &sessionTopic{name: reqTopic.Topic, id: reqTopic.TopicID, partitions: make(map[int32]*sessionPartition)}
 			s.topics[key] = t
-			s.seen = nil // look at it
+			s.viewChanged = nil // make revalidate resolve the topic
 		}
-		for _, q := range q.Partitions {
-			p := t.parts[q.Partition]
+		for _, reqPart := range reqTopic.Partitions {
+			p := t.partitions[reqPart.Partition]
 			if p == nil {
-				p = &kept{topic: t, n: q.Partition}
-				t.parts[q.Partition] = p
+				p = &sessionPartition{topic: t, index: reqPart.Partition}
+				t.partitions[reqPart.Partition] = p
 				s.size++
 			}
-			p.ask.Epoch, p.ask.From, p.ask.MaxBytes = log.NoEpoch, log.Offset(q.FetchOffset), q.PartitionMaxBytes
-			s.leave(p)
-			s.queue(p)
+			p.read.Epoch = log.NoEpoch
+			p.read.From = log.Offset(reqPart.FetchOffset)
+			p.read.MaxBytes = reqPart.PartitionMaxBytes
+			s.detach(p)
+			s.enqueue(p)
 		}
 	}
 }
 
-// forget takes partitions out.
-func (s *fetchSession) forget(topics []kmsg.FetchRequestForgottenTopic) {
-	for _, q := range topics {
-		key := s.key(q.Topic, q.TopicID)
+// forgetPartitions removes partitions from the session.
+func (s *fetchSession) forgetPartitions(topics []kmsg.FetchRequestForgottenTopic) {
+	for _, reqTopic := range topics {
+		key := s.topicKey(reqTopic.Topic, reqTopic.TopicID)
 		t := s.topics[key]
 		if t == nil {
 			continue
 		}
-		for _, n := range q.Partitions {
-			if p := t.parts[n]; p != nil {
-				s.leave(p)
-				p.gone = true
-				delete(t.parts, n)
+		for _, n := range reqTopic.Partitions {
+			if p := t.partitions[n]; p != nil {
+				s.detach(p)
+				p.forgotten = true
+				delete(t.partitions, n)
 				s.size--
 			}
 		}
-		if len(t.parts) == 0 {
+		if len(t.partitions) == 0 {
 			delete(s.topics, key)
-			delete(s.ids, t.topic.ID)
+			delete(s.topicsByID, t.topic.ID)
 		}
 	}
 }
 
-// queue has the next request to its leader name a partition.
-func (s *fetchSession) queue(p *kept) {
-	if !p.due {
-		p.due = true
-		s.due = append(s.due, p)
+// enqueue schedules p for the next request to its leader.
+func (s *fetchSession) enqueue(p *sessionPartition) {
+	if !p.queued {
+		p.queued = true
+		s.queued = append(s.queued, p)
 	}
 }
 
-// look notes what else has changed: topics, rights and leaders.
-func (s *fetchSession) look(ctx context.Context, c *conn) {
+// revalidate resolves and authorizes the session's topics again if the metadata has changed or
+// revalidateInterval has passed. It requeues the partitions whose topic, permission or leader has
+// changed.
+func (s *fetchSession) revalidate(ctx context.Context, c *conn) {
 	_, changed := c.l.router.View.Changed()
-	if now := time.Now(); changed != s.seen || !now.Before(s.lookAt) {
-		s.seen, s.lookAt = changed, now.Add(lookAgain)
+	if now := time.Now(); changed != s.viewChanged || !now.Before(s.revalidateAt) {
+		s.viewChanged, s.revalidateAt = changed, now.Add(revalidateInterval)
 		for _, t := range s.topics {
-			delete(s.ids, t.topic.ID)
-			if t.topic, t.code = c.readable(ctx, s.byID, t.name, t.id); t.code == 0 {
-				s.ids[t.topic.ID] = t
+			delete(s.topicsByID, t.topic.ID)
+			if t.topic, t.code = c.readableTopic(ctx, s.usesTopicIDs, t.name, t.id); t.code == 0 {
+				s.topicsByID[t.topic.ID] = t
 			}
-			for _, p := range t.parts {
-				if p.at != nil && (t.code != 0 || p.ask.ID.Topic != t.topic.ID || p.at.broker != c.l.leaderOf(p.ask.ID)) {
-					s.leave(p)
-					s.queue(p)
+			for _, p := range t.partitions {
+				if p.leader != nil && (t.code != 0 || p.read.ID.Topic != t.topic.ID || p.leader.broker != c.l.leaderOf(p.read.ID)) {
+					s.detach(p)
+					s.enqueue(p)
 				}
 			}
 		}
 	}
-}
-
-// readable returns a topic that the client may read, or Kafka's number of the error.
-func (c *conn) readable(ctx context.Context, byID bool, name string, id partition.UUID) (topic partition.Topic, code int16) {
-	if byID {
-		topic, code = c.l.findID(ctx, id)
-	} else {
-		topic, code = c.l.find(ctx, name)
-	}
-	if code == 0 && !c.allowed(samsa.OpRead, topic.Config.Name, "") {
-		code = topicDenied
-	}
-	return topic, code
 }

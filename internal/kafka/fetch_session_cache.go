@@ -5,56 +5,59 @@ import (
 	"time"
 )
 
-// The bounds of all fetch sessions of a listener.
+// The limits on all fetch sessions of a listener together.
 const (
-	maxSessions = 1000    // as in Kafka
-	maxKept     = 200_000 // partitions
-	// sessionRest is after how long without a request a session makes room for any other. A younger session is not
-	// taken away at all, so that two clients do not take the place from each other. Both are as in Kafka.
-	sessionRest = 2 * time.Minute
+	maxSessions          = 1000 // as in Kafka
+	maxSessionPartitions = 200_000
+	// sessionEvictionAge is how long a session must be idle before any new session may evict it. A
+	// session that was opened more recently than this is never evicted, so that two clients do not
+	// keep evicting each other. Both rules are Kafka's.
+	sessionEvictionAge = 2 * time.Minute
 )
 
-// A slot is the place of one fetch session among those of a listener.
-type slot struct {
-	size         int // partitions
-	opened, used time.Time
-	drop         func() // frees the memory of a session that has lost its slot
+// A sessionSlot is the entry of one fetch session in the sessionCache.
+type sessionSlot struct {
+	size             int // number of partitions
+	opened, lastUsed time.Time
+	release          func() // frees the session after an eviction
 }
 
-// slots shares out places for fetch sessions. The zero value has given none.
-type slots struct {
-	mu   sync.Mutex // guards all below
-	all  map[*slot]struct{}
-	size int // partitions of all
+// A sessionCache enforces the limits on fetch sessions and decides which to evict. The zero value
+// is an empty cache.
+type sessionCache struct {
+	mu    sync.Mutex // guards the fields below
+	slots map[*sessionSlot]struct{}
+	size  int // total number of partitions
 }
 
-// open gives a session a slot, and may take that of another session, which it returns. It reports whether there
-// is room.
-func (s *slots) open(k *slot, now time.Time) (lost *slot, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.all) >= maxSessions || s.size+k.size > maxKept {
-		if lost = s.least(k, now); lost == nil || s.size-lost.size+k.size > maxKept {
+// add inserts a slot, and reports whether there was space for it. It may evict one other slot,
+// which the caller must release.
+func (c *sessionCache) add(slot *sessionSlot, now time.Time) (evicted *sessionSlot, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.slots) >= maxSessions || c.size+slot.size > maxSessionPartitions {
+		if evicted = c.evictionCandidate(slot, now); evicted == nil || c.size-evicted.size+slot.size > maxSessionPartitions {
 			return nil, false
 		}
-		s.remove(lost)
+		c.removeLocked(evicted)
 	}
-	if s.all == nil {
-		s.all = make(map[*slot]struct{})
+	if c.slots == nil {
+		c.slots = make(map[*sessionSlot]struct{})
 	}
-	s.all[k], s.size, k.opened, k.used = struct{}{}, s.size+k.size, now, now
-	return lost, true
+	c.slots[slot], c.size, slot.opened, slot.lastUsed = struct{}{}, c.size+slot.size, now, now
+	return evicted, true
 }
 
-// least returns the slot that has been unused for longest, if that is long. Otherwise it returns the smallest one
-// that is not young, if it is smaller than k. Nil means that all others keep their slots.
-func (s *slots) least(k *slot, now time.Time) *slot {
-	var oldest, smallest *slot
-	for other := range s.all {
-		if now.Sub(other.used) > sessionRest && (oldest == nil || other.used.Before(oldest.used)) {
+// evictionCandidate returns the least recently used slot if it has been idle for
+// sessionEvictionAge. Otherwise it returns the smallest slot that is older than that and smaller
+// than the new slot, or nil.
+func (c *sessionCache) evictionCandidate(slot *sessionSlot, now time.Time) *sessionSlot {
+	var oldest, smallest *sessionSlot
+	for other := range c.slots {
+		if now.Sub(other.lastUsed) > sessionEvictionAge && (oldest == nil || other.lastUsed.Before(oldest.lastUsed)) {
 			oldest = other
 		}
-		if now.Sub(other.opened) > sessionRest && other.size < k.size && (smallest == nil || other.size < smallest.size) {
+		if now.Sub(other.opened) > sessionEvictionAge && other.size < slot.size && (smallest == nil || other.size < smallest.size) {
 			smallest = other
 		}
 	}
@@ -64,33 +67,33 @@ func (s *slots) least(k *slot, now time.Time) *slot {
 	return smallest
 }
 
-// use notes a request that leaves the session with so many partitions. It returns false if the session has lost its
-// slot, or loses it now because it has grown too large.
-func (s *slots) use(k *slot, size int, now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, open := s.all[k]; !open {
+// touch records a request after which the session has size partitions. It returns false if the slot
+// has been evicted, or is evicted now because the session has outgrown the cache.
+func (c *sessionCache) touch(slot *sessionSlot, size int, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, open := c.slots[slot]; !open {
 		return false
 	}
-	if size > k.size && s.size-k.size+size > maxKept {
-		s.remove(k)
+	if size > slot.size && c.size-slot.size+size > maxSessionPartitions {
+		c.removeLocked(slot)
 		return false
 	}
-	s.size += size - k.size
-	k.size, k.used = size, now
+	c.size += size - slot.size
+	slot.size, slot.lastUsed = size, now
 	return true
 }
 
-// close gives a slot back.
-func (s *slots) close(k *slot) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.remove(k)
+// remove deletes a slot, if it is still in the cache.
+func (c *sessionCache) remove(slot *sessionSlot) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.removeLocked(slot)
 }
 
-func (s *slots) remove(k *slot) {
-	if _, open := s.all[k]; open {
-		delete(s.all, k)
-		s.size -= k.size
+func (c *sessionCache) removeLocked(slot *sessionSlot) {
+	if _, open := c.slots[slot]; open {
+		delete(c.slots, slot)
+		c.size -= slot.size
 	}
 }

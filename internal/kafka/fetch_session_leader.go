@@ -9,160 +9,157 @@ import (
 )
 
 const (
-	leaderless = 100 * time.Millisecond // until a partition without a leader is looked at again
-	lateReader = 100 * time.Millisecond // that a leader may take to end its wait
+	leaderlessRetryInterval = 100 * time.Millisecond // how often a partition without a leader is rechecked
+	interruptGracePeriod    = 100 * time.Millisecond // how long a leader may take to cut its wait short
 )
 
-// A reader is the part of a fetch session that one leader answers, through a session of Samsa's. The leader
-// answers each partition once, so that a request names only those that are new, or have been answered.
-type reader struct {
-	broker partition.BrokerID
-	id     int64 // of the leader's session; 0: none yet
-	epoch  int32 // of the next request
-	size   int   // partitions that wait for records
-	next   []partition.ReadPartition
-	left   []partition.ID // that the leader must forget
-	asked  int            // requests without an answer
+// A leaderSession is the part of a client's fetch session that one leader serves, through a Samsa
+// fetch session. The leader responds once for each partition that it is sent, so a request lists
+// only the partitions that are new or that it has already responded for.
+type leaderSession struct {
+	broker   partition.BrokerID
+	id       int64                     // 0 until the leader has opened the session
+	epoch    int32                     // epoch of the next request
+	size     int                       // number of partitions that await a response
+	toAdd    []partition.ReadPartition // partitions to add with the next request
+	toForget []partition.ID            // partitions to remove with the next request
+	inFlight int                       // number of requests in flight
 }
 
-// A reading is the answer of a reader's leader.
-type reading struct {
-	from *reader
-	resp partition.SessionResponse
-	data [][]byte
-	err  error
+// A fetchResult is one leader's response to a session fetch.
+type fetchResult struct {
+	session *leaderSession
+	resp    partition.SessionResponse
+	data    [][]byte
+	err     error
 }
 
-// leaderOf returns the leader of a partition, or NoBroker.
-func (l *Listener) leaderOf(id partition.ID) partition.BrokerID {
-	st, _ := l.router.View.State(id)
-	return st.Leader
-}
-
-// leave takes a partition out of its reader.
-func (s *fetchSession) leave(p *kept) {
-	if p.at != nil {
-		p.at.left = append(p.at.left, p.ask.ID)
-		p.at.size--
-		p.at = nil
+// detach removes p from its leader session, if it is in one.
+func (s *fetchSession) detach(p *sessionPartition) {
+	if p.leader != nil {
+		p.leader.toForget = append(p.leader.toForget, p.read.ID)
+		p.leader.size--
+		p.leader = nil
 	}
 }
 
-// gather waits until there is something to tell the client, or until the time is over. A partition without a leader
-// stays in the session, and the client hears nothing of it.
-func (s *fetchSession) gather(ctx context.Context, c *conn, r *kmsg.FetchRequest, wait time.Duration) {
-	for _, p := range s.told {
-		if !p.gone {
-			s.queue(p) // unless the client has named it, it gets the same records again
+// awaitResults reads from the leaders until s.results has enough records or an error, or until wait
+// has passed. A partition without a leader stays in the session, and is not reported to the client.
+func (s *fetchSession) awaitResults(ctx context.Context, c *conn, req *kmsg.FetchRequest, wait time.Duration) {
+	for _, p := range s.results {
+		if !p.forgotten {
+			s.enqueue(p) // unless the client has advanced its offset, it gets the same records again
 		}
 	}
-	s.told = nil
-	begun, size := time.Now(), 0
-	for !s.over && s.topics != nil && s.size > 0 {
+	s.results = nil
+	start, size := time.Now(), 0
+	for !s.declined && s.topics != nil && s.size > 0 {
 		_, changed := c.l.router.View.Changed()
-		s.look(ctx, c)
-		faults := s.assign(c.l)
-		left := max(wait-time.Since(begun), 0)
-		if len(s.due) > 0 {
-			left = min(left, leaderless)
+		s.revalidate(ctx, c)
+		hasErrors := s.attachQueued(c.l)
+		remaining := max(wait-time.Since(start), 0)
+		if len(s.queued) > 0 {
+			remaining = min(remaining, leaderlessRetryInterval)
 		}
-		if faults {
-			left = 0
+		if hasErrors {
+			remaining = 0
 		}
-		answers, moved := s.ask(ctx, c, left, r.MaxBytes), false
-		s.skipped = false
-		for _, a := range answers {
-			read, away := s.take(a)
-			size, moved = size+read, moved || away
+		results, leaderChanged := s.readFromLeaders(ctx, c, remaining, req.MaxBytes), false
+		s.skippedEmpty = false
+		for _, result := range results {
+			read, requeued := s.applyResult(result)
+			size, leaderChanged = size+read, leaderChanged || requeued
 		}
-		if s.skipped && !faults && size == 0 && ctx.Err() == nil {
-			continue // records follow, even if the client does not want to wait
+		if s.skippedEmpty && !hasErrors && size == 0 && ctx.Err() == nil {
+			continue // records follow the empty batches, so read on even without a wait
 		}
-		if faults || size > 0 && size >= int(r.MinBytes) || time.Since(begun) >= wait || ctx.Err() != nil {
+		if hasErrors || size > 0 && size >= int(req.MinBytes) || time.Since(start) >= wait || ctx.Err() != nil {
 			return
 		}
-		if (moved || len(answers) == 0) && c.l.router.Pause(ctx, changed) != nil {
+		if (leaderChanged || len(results) == 0) && c.l.router.Pause(ctx, changed) != nil {
 			return
 		}
 	}
 }
 
-// assign gives partitions that are due to the readers at their leaders. Those without a leader stay due. It reports
-// whether there are errors to tell.
-func (s *fetchSession) assign(l *Listener) (faults bool) {
-	due := s.due
-	s.due = nil
-	for _, p := range due {
-		if p.due = false; p.gone {
+// attachQueued hands the queued partitions to the sessions of their leaders. Partitions without a
+// leader stay queued, and those with an error go to s.results. It reports whether there were
+// errors.
+func (s *fetchSession) attachQueued(l *Listener) (hasErrors bool) {
+	queued := s.queued
+	s.queued = nil
+	for _, p := range queued {
+		if p.queued = false; p.forgotten {
 			continue
 		}
-		if p.code = partitionOf(p.topic.topic, p.n, p.topic.code); p.code != 0 {
-			faults, s.told = true, append(s.told, p)
+		if p.code = partitionError(p.topic.topic, p.index, p.topic.code); p.code != 0 {
+			hasErrors, s.results = true, append(s.results, p)
 			continue
 		}
-		p.ask.ID = partition.ID{Topic: p.topic.topic.ID, Partition: partition.PartitionID(p.n)}
-		leader := l.leaderOf(p.ask.ID)
+		p.read.ID = partition.ID{Topic: p.topic.topic.ID, Partition: partition.PartitionID(p.index)}
+		leader := l.leaderOf(p.read.ID)
 		if leader == partition.NoBroker {
-			s.queue(p)
+			s.enqueue(p)
 			continue
 		}
-		at := s.readers[leader]
-		if at == nil {
-			at = &reader{broker: leader}
-			s.readers[leader] = at
+		ls := s.leaders[leader]
+		if ls == nil {
+			ls = &leaderSession{broker: leader}
+			s.leaders[leader] = ls
 		}
-		p.at, at.next = at, append(at.next, p.ask)
-		at.size++
+		p.leader, ls.toAdd = ls, append(ls.toAdd, p.read)
+		ls.size++
 	}
-	return faults
+	return hasErrors
 }
 
-// ask sends a request to each leader. The first answer with records ends the wait of the others.
-func (s *fetchSession) ask(ctx context.Context, c *conn, wait time.Duration, maxBytes int32) []reading {
-	var all []reading
-	for _, r := range s.readers {
-		if r.size > 0 || len(r.left) > 0 {
-			all = append(all, reading{from: r})
-			if r.epoch == 0 {
-				wait = 0 // only a session that is open can end its wait early
+// readFromLeaders sends a request to each leader that has partitions to serve or to forget. When
+// the first leader returns partitions, a second request without a wait makes the others return too.
+func (s *fetchSession) readFromLeaders(ctx context.Context, c *conn, wait time.Duration, maxBytes int32) []fetchResult {
+	var all []fetchResult
+	for _, ls := range s.leaders {
+		if ls.size > 0 || len(ls.toForget) > 0 {
+			all = append(all, fetchResult{session: ls})
+			if ls.epoch == 0 {
+				wait = 0 // only an open session can have its wait cut short
 			}
 		}
 	}
 	if len(all) == 1 {
-		ctx = c.limit.begin(ctx, wait+failover)
-		defer c.limit.end()
-		all[0].read(ctx, c.l, all[0].from.request(wait, maxBytes))
+		ctx = c.deadline.start(ctx, wait+leaderFailoverWait)
+		defer c.deadline.stop()
+		all[0].read(ctx, c.l, all[0].session.nextRequest(wait, maxBytes))
 		return all
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait+failover) // a leader may have died
+	ctx, cancel := context.WithTimeout(ctx, wait+leaderFailoverWait) // in case a leader has died
 	defer cancel()
-	answers := make(chan reading, 2*len(all)) // each leader gets a second request at most
-	send := func(r *reader, wait time.Duration) {
-		req := r.request(wait, maxBytes)
-		r.asked++
+	results := make(chan fetchResult, 2*len(all)) // at most two requests per leader
+	send := func(ls *leaderSession, wait time.Duration) {
+		req := ls.nextRequest(wait, maxBytes)
+		ls.inFlight++
 		go func() {
-			a := reading{from: r}
-			a.read(ctx, c.l, req)
-			answers <- a
+			result := fetchResult{session: ls}
+			result.read(ctx, c.l, req)
+			results <- result
 		}()
 	}
-	for _, a := range all {
-		send(a.from, wait)
+	for _, result := range all {
+		send(result.session, wait)
 	}
-	waiting, ended := len(all), wait == 0
+	waiting, interrupted := len(all), wait == 0
 	all = all[:0]
 	for ; waiting > 0; waiting-- {
-		a := <-answers
-		a.from.asked--
-		all = append(all, a)
-		if ended || len(a.resp.Partitions) == 0 {
+		result := <-results
+		result.session.inFlight--
+		all = append(all, result)
+		if interrupted || len(result.resp.Partitions) == 0 {
 			continue
 		}
-		ended = true
-		defer time.AfterFunc(lateReader, cancel).Stop()
-		for _, r := range s.readers {
-			if r.asked > 0 {
-				send(r, 0)
+		interrupted = true
+		defer time.AfterFunc(interruptGracePeriod, cancel).Stop()
+		for _, ls := range s.leaders {
+			if ls.inFlight > 0 {
+				send(ls, 0)
 				waiting++
 			}
 		}
@@ -170,64 +167,70 @@ func (s *fetchSession) ask(ctx context.Context, c *conn, wait time.Duration, max
 	return all
 }
 
-// request returns the next request to the leader.
-func (r *reader) request(wait time.Duration, maxBytes int32) partition.SessionRequest {
+// nextRequest returns a request with the pending changes, and advances the epoch.
+func (ls *leaderSession) nextRequest(wait time.Duration, maxBytes int32) partition.SessionRequest {
 	req := partition.SessionRequest{
-		Session: r.id, Epoch: r.epoch, MaxWaitMs: int32(wait / time.Millisecond), MaxBytes: min(max(maxBytes, 0), maxFetch),
-		Partitions: r.next, Forgotten: r.left,
+		Session:    ls.id,
+		Epoch:      ls.epoch,
+		MaxWaitMs:  int32(wait / time.Millisecond),
+		MaxBytes:   min(max(maxBytes, 0), maxFetchBytes),
+		Partitions: ls.toAdd,
+		Forgotten:  ls.toForget,
 	}
-	r.next, r.left = nil, nil
-	r.epoch++
+	ls.toAdd, ls.toForget = nil, nil
+	ls.epoch++
 	return req
 }
 
-func (a *reading) read(ctx context.Context, l *Listener, req partition.SessionRequest) {
-	a.resp, a.data, a.err = l.router.Read(ctx, a.from.broker, req)
+func (r *fetchResult) read(ctx context.Context, l *Listener, req partition.SessionRequest) {
+	r.resp, r.data, r.err = l.router.Read(ctx, r.session.broker, req)
 }
 
-// take notes the answer of a leader. It returns how many bytes of records it has, and whether some partitions have
-// another leader now.
-func (s *fetchSession) take(a reading) (size int, moved bool) {
-	for i, got := range a.resp.Partitions {
-		var p *kept
-		if t := s.ids[got.ID.Topic]; t != nil {
-			p = t.parts[int32(got.ID.Partition)]
+// applyResult processes a leader's response. It returns the size of the records in bytes, and
+// whether partitions were requeued because their leader or its session is gone.
+func (s *fetchSession) applyResult(result fetchResult) (size int, requeued bool) {
+	for i, got := range result.resp.Partitions {
+		var p *sessionPartition
+		if t := s.topicsByID[got.ID.Topic]; t != nil {
+			p = t.partitions[int32(got.ID.Partition)]
 		}
-		if p == nil || p.at != a.from {
+		if p == nil || p.leader != result.session {
 			continue
 		}
-		p.at = nil
-		a.from.size--
-		if moving(got.Code) {
-			moved = true
-			s.queue(p)
+		p.leader = nil
+		result.session.size--
+		if isLeaderChange(got.Code) {
+			requeued = true
+			s.enqueue(p)
 			continue
 		}
-		records, next := dropEmpty(a.data[i], got.HighWatermark, true)
-		if len(records) == 0 && next > p.ask.From {
-			p.ask.From, s.skipped = next, true
-			s.queue(p)
+		records, next := dropEmptyBatches(result.data[i], got.HighWatermark, true)
+		if len(records) == 0 && next > p.read.From {
+			p.read.From, s.skippedEmpty = next, true
+			s.enqueue(p)
 			continue
 		}
-		p.code, p.answer, p.records = 0, got.ReadAnswer, records
-		s.told = append(s.told, p)
-		size += max(len(p.records), 1) // an error is something to tell, too
+		p.code, p.result, p.records = 0, got.ReadAnswer, records
+		s.results = append(s.results, p)
+		size += max(len(p.records), 1) // an error also counts toward MinBytes
 	}
-	if a.err == nil && !a.resp.Lost && a.resp.Session != 0 {
-		a.from.id = a.resp.Session
-		return size, moved
+	if result.err == nil && !result.resp.Lost && result.resp.Session != 0 {
+		result.session.id = result.resp.Session
+		return size, requeued
 	}
-	s.over = s.over || a.err == nil && !a.resp.Lost // the leader has no room for another session, or is of an older release
-	if s.readers[a.from.broker] == a.from {
-		delete(s.readers, a.from.broker)
+	// The leader's session is gone. If the call succeeded and the session was not lost, the leader
+	// has no capacity for a session or runs an older release.
+	s.declined = s.declined || result.err == nil && !result.resp.Lost
+	if s.leaders[result.session.broker] == result.session {
+		delete(s.leaders, result.session.broker)
 	}
 	for _, t := range s.topics {
-		for _, p := range t.parts {
-			if p.at == a.from {
-				p.at, moved = nil, true
-				s.queue(p)
+		for _, p := range t.partitions {
+			if p.leader == result.session {
+				p.leader, requeued = nil, true
+				s.enqueue(p)
 			}
 		}
 	}
-	return size, moved
+	return size, requeued
 }

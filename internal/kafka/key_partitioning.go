@@ -9,52 +9,54 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// newTopic returns the configuration of a topic that a Kafka client creates. Such clients choose the
-// partition of a key by themselves, so the topic has their function.
-func newTopic(name string) samsa.TopicConfig {
+// newTopicConfig returns the base configuration of a topic that a Kafka client creates. Kafka
+// clients partition keys by themselves, so the topic gets their hash function.
+func newTopicConfig(name string) samsa.TopicConfig {
 	return samsa.TopicConfig{Name: name, KeyHash: samsa.Murmur2}
 }
 
 const (
-	firstRecords = 20   // that are looked at, for each connection and topic
-	manyWarnings = 1000 // that are remembered
+	keySampleSize  = 20   // records checked per connection and topic
+	maxKeyWarnings = 1000 // distinct warnings per listener, to bound memory
 )
 
-// checkKeys looks at the first records that a connection writes to a topic. If the client puts them into other
-// partitions than Samsa's producers do, one key is in two partitions. The log says so once for each client.
-// The leader must have accepted the batch.
-func (c *conn) checkKeys(ctx context.Context, t partition.Topic, at partition.PartitionID, batch log.Batch) {
+// checkKeyPartitions samples the first records that a connection writes to a topic. If the client
+// puts a key in another partition than Samsa's producers would, the key can end up in two
+// partitions, so this logs a warning, once per client ID and topic. The leader must have accepted
+// the batch.
+func (c *conn) checkKeyPartitions(ctx context.Context, t partition.Topic, actual partition.PartitionID, batch log.Batch) {
 	c.keysMu.Lock()
 	defer c.keysMu.Unlock()
-	if len(t.Partitions) < 2 || c.keys[t.ID] >= firstRecords {
+	if len(t.Partitions) < 2 || c.keysChecked[t.ID] >= keySampleSize {
 		return
 	}
-	if c.keys == nil {
-		c.keys = make(map[partition.UUID]int)
+	if c.keysChecked == nil {
+		c.keysChecked = make(map[partition.UUID]int)
 	}
 	misplaced := false
-	for rec, err := range c.l.decoding.Keys(ctx, batch) {
-		if c.keys[t.ID]++; err != nil || c.keys[t.ID] > firstRecords {
+	for rec, err := range c.l.decompression.Keys(ctx, batch) {
+		if c.keysChecked[t.ID]++; err != nil || c.keysChecked[t.ID] > keySampleSize {
 			break
 		}
 		if rec.Key != nil {
 			want, _ := t.Config.KeyHash.Partition(rec.Key, len(t.Partitions))
-			misplaced = misplaced || want != at
+			misplaced = misplaced || want != actual
 		}
 	}
-	if misplaced && c.l.warnOnce(c.client+"\x00"+t.Config.Name) {
+	if misplaced && c.l.shouldWarnAboutKeys(c.clientID+"\x00"+t.Config.Name) {
 		c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
 			"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
 	}
 }
 
-// warnOnce reports whether there was no such warning before.
-func (l *Listener) warnOnce(about string) bool {
+// shouldWarnAboutKeys returns true the first time that it is called for a key, for up to
+// maxKeyWarnings keys.
+func (l *Listener) shouldWarnAboutKeys(key string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.warned[about] || len(l.warned) >= manyWarnings {
+	if l.keyWarnings[key] || len(l.keyWarnings) >= maxKeyWarnings {
 		return false
 	}
-	l.warned[about] = true
+	l.keyWarnings[key] = true
 	return true
 }

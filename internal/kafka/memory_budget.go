@@ -10,123 +10,126 @@ import (
 	"time"
 )
 
-// The bounds of all clients together, and of one request.
+// The limits of a listener and of single requests. docs/kafka.md lists them for users.
 const (
-	maxConns    = 10_000
-	maxRequest  = 100 << 20 // of Produce
-	maxOther    = 2 << 20   // of all other requests
-	maxStranger = 64 << 10  // of a request before the client has logged in
-	maxPlaces   = 100_000   // of one request that produces: topics and partitions
-	maxRoom     = 256 << 20 // of all requests and answers
-	maxAnswer   = 64 << 20  // of an answer that counts: a single one is sent even if it is larger
-	maxFetch    = 16 << 20  // of the records in one answer, unless the first batch is larger
+	maxConns           = 10_000
+	maxProduceBytes    = 100 << 20 // size of a Produce request
+	maxRequestBytes    = 2 << 20   // size of any other request
+	maxPreAuthBytes    = 64 << 10  // size of a request before authentication
+	maxProduceElements = 100_000   // topics, partitions and tagged fields in one Produce request
+	memoryBudgetBytes  = 256 << 20 // all requests and responses together
+	maxResponseCharge  = 64 << 20  // the most that a response is charged; a larger one is still sent
+	maxFetchBytes      = 16 << 20  // records in one Fetch response, unless the first batch is larger
 
-	firstPiece = 64 << 10         // of a request that is read in one go
-	patience   = 30 * time.Second // with a client that stops in the middle of a request or an answer
+	firstReadBytes = 64 << 10         // a larger request is read in growing steps
+	stallTimeout   = 30 * time.Second // for a stalled request or response, and for memory to become free
 )
 
-// A room is the memory budget of requests and responses.
+// A memoryBudget limits the memory of all requests and responses of a listener.
 //
-// A request takes memory in steps: for its bytes as they arrive, for its decoded form, and for its
-// response. Three rules keep requests from waiting for each other in a cycle:
+// A request reserves memory in steps: for its bytes as they arrive, for its decoded form, and for
+// its response. Three rules keep requests from deadlocking:
 //
-//   - A request gets memory for more bytes only if all its remaining bytes would fit. So the request
-//     that got memory last can always be read to its end.
+//   - A request gets memory for more bytes only if all its remaining bytes would fit. So the
+//     request that got memory last can always be read to its end.
 //   - Requests that are not decoded yet hold at most half of the budget. Decoding any one request
 //     takes at most the other half.
-//   - A response exists already, so it is charged without waiting. Requests wait until that debt is paid.
+//   - A response already exists, so it is charged without waiting. Requests then wait until usage
+//     is within the budget again.
 //
 // A request that fits does not queue behind one that does not.
-type room struct {
+type memoryBudget struct {
 	size int
 
-	mu      sync.Mutex // guards all below
-	used    int        // responses may take it above size
-	raw     int        // the part of used that belongs to requests that are not decoded yet
-	waiters []*waiter  // oldest first
+	mu        sync.Mutex      // guards the fields below
+	used      int             // responses can push this above size
+	undecoded int             // the part of used that is held by requests that are not decoded yet
+	waiters   []*memoryWaiter // oldest first
 }
 
-// A lease is the memory that one request holds.
-type lease struct {
-	bytes int
-	raw   bool // the request is not decoded yet
+// A reservation is the memory that one request holds.
+type reservation struct {
+	bytes     int
+	undecoded bool // the request is not decoded yet
 }
 
-// A claim asks for more memory.
-type claim struct {
-	bytes int
-	spare int  // must be free as well, and is not taken
-	raw   bool // for the bytes of a request; otherwise for its decoded form
+// A memoryClaim is a request to grow a reservation.
+type memoryClaim struct {
+	bytes     int
+	headroom  int  // must also be free, but is not reserved
+	undecoded bool // true for a request's wire bytes, false for its decoded form
 }
 
-type waiter struct {
-	lease   *lease
-	claim   claim
-	granted chan struct{}
+// A memoryWaiter is a claim that is waiting for memory to become free.
+type memoryWaiter struct {
+	reservation *reservation
+	claim       memoryClaim
+	granted     chan struct{}
 }
 
-var errFull = errors.New("the requests of all clients take too much memory")
+var errMemoryExhausted = errors.New("the requests of all clients take too much memory")
 
-func newRoom(size int) *room { return &room{size: size} }
+func newMemoryBudget(size int) *memoryBudget { return &memoryBudget{size: size} }
 
-// take waits until a claim fits, and adds it to l. It returns an error if that takes too long.
-func (r *room) take(ctx context.Context, l *lease, c claim) error {
-	if n := l.bytes + c.bytes; n > r.size {
-		return fmt.Errorf("it takes %d bytes of memory; the limit of all clients together is %d", n, r.size)
+// reserve waits until the claim fits and adds it to res. It fails if the claim can never fit, after
+// stallTimeout, or when ctx is canceled.
+func (b *memoryBudget) reserve(ctx context.Context, res *reservation, c memoryClaim) error {
+	if n := res.bytes + c.bytes; n > b.size {
+		return fmt.Errorf("it takes %d bytes of memory; the limit of all clients together is %d", n, b.size)
 	}
-	r.mu.Lock()
-	if r.grant(l, c) {
-		if !c.raw { // r.raw has shrunk
-			r.wake()
+	b.mu.Lock()
+	if b.tryGrant(res, c) {
+		if !c.undecoded { // b.undecoded has shrunk
+			b.grantWaiters()
 		}
-		r.mu.Unlock()
+		b.mu.Unlock()
 		return nil
 	}
-	w := &waiter{l, c, make(chan struct{})}
-	r.waiters = append(r.waiters, w)
-	r.mu.Unlock()
+	w := &memoryWaiter{res, c, make(chan struct{})}
+	b.waiters = append(b.waiters, w)
+	b.mu.Unlock()
 
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, errFull)
+	ctx, cancel := context.WithTimeoutCause(ctx, stallTimeout, errMemoryExhausted)
 	defer cancel()
 	select {
 	case <-w.granted:
 		return nil
 	case <-ctx.Done():
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.waiters = slices.DeleteFunc(r.waiters, func(other *waiter) bool { return other == w })
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiters = slices.DeleteFunc(b.waiters, func(other *memoryWaiter) bool { return other == w })
 	return context.Cause(ctx)
 }
 
-// grant adds a claim to l if it fits. The caller holds mu.
-func (r *room) grant(l *lease, c claim) bool {
-	need := c.bytes + c.spare
-	if r.used+need > r.size || c.raw && r.raw+need > r.size/2 {
+// tryGrant adds the claim to res if it fits. The caller must hold b.mu.
+func (b *memoryBudget) tryGrant(res *reservation, c memoryClaim) bool {
+	need := c.bytes + c.headroom
+	if b.used+need > b.size || c.undecoded && b.undecoded+need > b.size/2 {
 		return false
 	}
-	r.set(l, lease{l.bytes + c.bytes, c.raw})
+	b.update(res, reservation{res.bytes + c.bytes, c.undecoded})
 	return true
 }
 
-// set changes a lease. The caller holds mu.
-func (r *room) set(l *lease, to lease) {
-	r.used += to.bytes - l.bytes
-	if l.raw {
-		r.raw -= l.bytes
+// update replaces res with to, and adjusts the totals. The caller must hold b.mu.
+func (b *memoryBudget) update(res *reservation, to reservation) {
+	b.used += to.bytes - res.bytes
+	if res.undecoded {
+		b.undecoded -= res.bytes
 	}
-	if to.raw {
-		r.raw += to.bytes
+	if to.undecoded {
+		b.undecoded += to.bytes
 	}
-	*l = to
+	*res = to
 }
 
-// wake grants the waiting claims that fit. The caller holds mu.
-func (r *room) wake() {
-	for before := 0; before != len(r.waiters); { // one grant may make an earlier claim fit
-		before = len(r.waiters)
-		r.waiters = slices.DeleteFunc(r.waiters, func(w *waiter) bool {
-			ok := r.grant(w.lease, w.claim)
+// grantWaiters grants every waiting claim that fits. The caller must hold b.mu.
+func (b *memoryBudget) grantWaiters() {
+	for before := 0; before != len(b.waiters); { // one grant may make an earlier claim fit
+		before = len(b.waiters)
+		b.waiters = slices.DeleteFunc(b.waiters, func(w *memoryWaiter) bool {
+			ok := b.tryGrant(w.reservation, w.claim)
 			if ok {
 				close(w.granted)
 			}
@@ -135,32 +138,34 @@ func (r *room) wake() {
 	}
 }
 
-// resize sets the memory of a request that is decoded or has ended. It never waits.
-func (r *room) resize(l *lease, bytes int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.set(l, lease{bytes: bytes})
-	r.wake()
+// resize sets the reservation of a request that is decoded or finished. It never waits, even if
+// that exceeds the budget.
+func (b *memoryBudget) resize(res *reservation, bytes int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.update(res, reservation{bytes: bytes})
+	b.grantWaiters()
 }
 
-// read reads a request of n bytes into an empty lease. It takes memory as the bytes arrive, because a
-// client may announce more than it sends. The caller releases l, also after an error.
-func (r *room) read(ctx context.Context, l *lease, from io.Reader, n int) (b []byte, err error) {
+// readRequest reads a request of n bytes and charges it to res, which must be empty. It reserves
+// memory as the bytes arrive, because a client may announce more than it sends. The caller must
+// release res, even after an error.
+func (b *memoryBudget) readRequest(ctx context.Context, res *reservation, from io.Reader, n int) (buf []byte, err error) {
 	headroom := 0
-	if n > maxOther { // large requests never use up the memory for ordinary ones
-		headroom = r.size / 16
+	if n > maxRequestBytes { // large requests must leave memory for ordinary ones
+		headroom = b.size / 16
 	}
-	for size := min(n, firstPiece); ; size = min(n, 4*size) {
-		if err := r.take(ctx, l, claim{bytes: size - len(b), spare: n - size + headroom, raw: true}); err != nil {
+	for size := min(n, firstReadBytes); ; size = min(n, 4*size) {
+		if err := b.reserve(ctx, res, memoryClaim{bytes: size - len(buf), headroom: n - size + headroom, undecoded: true}); err != nil {
 			return nil, err
 		}
 		grown := make([]byte, size)
-		have := copy(grown, b)
+		have := copy(grown, buf)
 		if _, err := io.ReadFull(from, grown[have:]); err != nil {
 			return nil, fmt.Errorf("request of %d bytes ended early: %w", n, err)
 		}
-		if b = grown; size == n {
-			return b, nil
+		if buf = grown; size == n {
+			return buf, nil
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package kafka
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"sync"
@@ -12,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A slowSender takes that long to fill each buffer.
+// A slowSender is a reader that sleeps for its duration in each Read.
 type slowSender time.Duration
 
 func (s slowSender) Read(b []byte) (int, error) {
@@ -24,47 +27,47 @@ func TestOverlappingRequestsNeverDeadlock(t *testing.T) {
 	const size = 1 << 20
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
-			r, rng := newRoom(size), rand.New(rand.NewPCG(seed, 0))
+			budget, rng := newMemoryBudget(size), rand.New(rand.NewPCG(seed, 0))
 			var requests sync.WaitGroup
 			for range 40 {
 				n, weight, delay := 1+rng.IntN(size/2), rng.IntN(size/2), time.Duration(1+rng.IntN(9))*time.Millisecond
 				requests.Go(func() {
-					var l lease
-					defer r.resize(&l, 0)
-					_, err := r.read(t.Context(), &l, slowSender(delay), n)
+					var res reservation
+					defer budget.resize(&res, 0)
+					_, err := budget.readRequest(t.Context(), &res, slowSender(delay), n)
 					assert.NoError(t, err)
-					assert.NoError(t, r.take(t.Context(), &l, claim{bytes: weight}))
-					r.mu.Lock()
-					assert.LessOrEqual(t, r.used, size)
-					r.mu.Unlock()
+					assert.NoError(t, budget.reserve(t.Context(), &res, memoryClaim{bytes: weight}))
+					budget.mu.Lock()
+					assert.LessOrEqual(t, budget.used, size)
+					budget.mu.Unlock()
 					time.Sleep(delay)
 				})
 			}
 			requests.Wait()
-			require.Zero(t, r.used)
-			require.Zero(t, r.raw)
+			require.Zero(t, budget.used)
+			require.Zero(t, budget.undecoded)
 		})
 	}
 }
 
 func TestStalledLargeRequestsDoNotDelayOrdinaryOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRoom(32 << 20)
+		budget := newMemoryBudget(32 << 20)
 		stalled, hangUp := io.Pipe()
 		var requests sync.WaitGroup
 		defer requests.Wait()
 		defer hangUp.Close()
 		for range 10 {
 			requests.Go(func() {
-				var l lease
-				defer r.resize(&l, 0)
-				_, err := r.read(t.Context(), &l, io.MultiReader(io.LimitReader(slowSender(0), 2<<20), stalled), 4<<20)
+				var res reservation
+				defer budget.resize(&res, 0)
+				_, err := budget.readRequest(t.Context(), &res, io.MultiReader(io.LimitReader(slowSender(0), 2<<20), stalled), 4<<20)
 				assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
 			})
 			synctest.Wait()
 		}
 		began := time.Now()
-		_, err := r.read(t.Context(), new(lease), slowSender(0), maxOther)
+		_, err := budget.readRequest(t.Context(), new(reservation), slowSender(0), maxRequestBytes)
 		require.NoError(t, err)
 		require.Zero(t, time.Since(began))
 	})
@@ -72,11 +75,30 @@ func TestStalledLargeRequestsDoNotDelayOrdinaryOnes(t *testing.T) {
 
 func TestRequestsWaitWhileResponsesExceedBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRoom(100)
-		var response lease
-		r.resize(&response, 150)
-		require.ErrorIs(t, r.take(t.Context(), new(lease), claim{bytes: 1}), errFull)
-		time.AfterFunc(time.Second, func() { r.resize(&response, 0) })
-		require.NoError(t, r.take(t.Context(), new(lease), claim{bytes: 100}))
+		budget := newMemoryBudget(100)
+		var response reservation
+		budget.resize(&response, 150)
+		require.ErrorIs(t, budget.reserve(t.Context(), new(reservation), memoryClaim{bytes: 1}), errMemoryExhausted)
+		time.AfterFunc(time.Second, func() { budget.resize(&response, 0) })
+		require.NoError(t, budget.reserve(t.Context(), new(reservation), memoryClaim{bytes: 100}))
 	})
+}
+
+func TestMemoryIsReservedAsBytesArrive(t *testing.T) {
+	budget := newMemoryBudget(memoryBudgetBytes)
+	var res reservation
+	_, err := budget.readRequest(t.Context(), &res, bytes.NewReader(make([]byte, 1000)), maxProduceBytes)
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+	require.Equal(t, firstReadBytes, budget.used)
+	budget.resize(&res, 0)
+
+	whole := bytes.Repeat([]byte{1, 2, 3}, firstReadBytes)
+	b, err := budget.readRequest(t.Context(), &res, bytes.NewReader(whole), len(whole))
+	require.NoError(t, err)
+	require.Equal(t, whole, b)
+	require.Equal(t, len(whole), budget.used)
+	require.NoError(t, budget.reserve(t.Context(), &res, memoryClaim{bytes: memoryBudgetBytes - res.bytes}))
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(errors.New("closed"))
+	require.EqualError(t, budget.reserve(ctx, new(reservation), memoryClaim{bytes: 1}), "closed", "the budget is exhausted")
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,43 +10,77 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-const (
-	// askPeers is how long a listener uses the answers of other brokers before it asks these brokers again. It is short: a
-	// client whose listener has closed asks for metadata once, and some clients wait for seconds before they ask again.
-	askPeers  = 50 * time.Millisecond
-	waitPeers = 200 * time.Millisecond // how long a client waits for these answers
-	askWithin = time.Second            // how long a broker may take
-)
-
-// Peers know at which brokers the listener has closed, although the broker runs. They ask the brokers only when a client
-// wants to know where the listeners are. The zero value has asked none.
-type peers struct {
-	mu     sync.Mutex // guards all below
-	closed map[samsa.BrokerID]bool
-	asked  time.Time     // when the newest questions were sent
-	done   chan struct{} // closed when they are answered; nil: there is none under way
+// A node is a listener as Kafka clients see it: a broker ID with an address.
+type node struct {
+	id samsa.BrokerID
+	address
+	rack *string
 }
 
-// closedPeers returns the brokers without an open listener. A listener with a client from samsa.Dial returns nil: its
-// peers may work through such clients too, and no broker knows of them.
+// onlineNodes returns the listeners that clients may use, sorted by ID. It always includes this
+// one.
+func (l *Listener) onlineNodes() []node {
+	var all []node
+	closed := l.closedPeers()
+	for id, addr := range l.addrs {
+		b, known := l.router.View.Broker(id)
+		if id != l.self && (!known || b.Fenced || closed[id]) {
+			continue
+		}
+		all = append(all, node{id: id, address: addr, rack: nilIfEmpty(b.Rack)})
+	}
+	slices.SortFunc(all, func(a, b node) int { return int(a.id - b.id) })
+	return all
+}
+
+// nodeFor returns the listener at the given broker, or this listener if nodes has none there. Any
+// listener can serve any request; the one at the right broker saves a network hop.
+func (l *Listener) nodeFor(nodes []node, id samsa.BrokerID) node {
+	if i := slices.IndexFunc(nodes, func(n node) bool { return n.id == id }); i >= 0 {
+		return nodes[i]
+	}
+	return nodes[slices.IndexFunc(nodes, func(n node) bool { return n.id == l.self })]
+}
+
+const (
+	// peerStatusTTL is how long the status of peers is cached. It is short, because a client whose
+	// listener has closed requests metadata once, and some clients then wait for seconds before
+	// they retry.
+	peerStatusTTL   = 50 * time.Millisecond
+	peerPollWait    = 200 * time.Millisecond // how long a client's request waits for a poll
+	peerPollTimeout = time.Second            // how long a poll waits for a broker
+)
+
+// peerStatus caches which running brokers have no open listener. The brokers are polled only when a
+// request needs the list of listeners. The zero value is ready to use.
+type peerStatus struct {
+	mu       sync.Mutex // guards the fields below
+	closed   map[samsa.BrokerID]bool
+	polledAt time.Time     // when the latest poll started
+	pollDone chan struct{} // closed when the running poll ends; nil if none is running
+}
+
+// closedPeers returns the brokers that have no open listener, polling them if the cache is stale.
+// It returns nil if this listener uses a client from samsa.Dial: its peers may use such clients
+// too, and then no broker knows about them.
 func (l *Listener) closedPeers() map[samsa.BrokerID]bool {
-	if l.self == partition.NoBroker || len(l.nodes) == 1 {
+	if l.self == partition.NoBroker || len(l.addrs) == 1 {
 		return nil
 	}
-	p := &l.peers
+	p := &l.peerStatus
 	p.mu.Lock()
-	if now := time.Now(); p.done == nil && now.Sub(p.asked) >= askPeers {
-		p.asked, p.done = now, make(chan struct{})
-		l.ended.Go(l.askPeers)
+	if now := time.Now(); p.pollDone == nil && now.Sub(p.polledAt) >= peerStatusTTL {
+		p.polledAt, p.pollDone = now, make(chan struct{})
+		l.wg.Go(l.pollPeers)
 	}
-	done, left := p.done, time.Until(p.asked.Add(waitPeers))
+	done, remaining := p.pollDone, time.Until(p.polledAt.Add(peerPollWait))
 	p.mu.Unlock()
-	if done != nil && left > 0 {
-		late := time.NewTimer(left)
-		defer late.Stop()
+	if done != nil && remaining > 0 {
+		timer := time.NewTimer(remaining)
+		defer timer.Stop()
 		select {
 		case <-done:
-		case <-late.C: // a broker hangs; the controller will notice
+		case <-timer.C: // a broker is unresponsive; the controller will fence it
 		}
 	}
 	p.mu.Lock()
@@ -57,17 +92,18 @@ func (l *Listener) closedPeers() map[samsa.BrokerID]bool {
 	return all
 }
 
-// askPeers asks each broker whether its listener is open. If a broker does not answer, its last answer counts.
-func (l *Listener) askPeers() {
-	ctx, cancel := context.WithTimeout(l.ctx, askWithin)
+// pollPeers asks every peer's broker whether its listener is open. A broker that does not respond
+// keeps its previous status.
+func (l *Listener) pollPeers() {
+	ctx, cancel := context.WithTimeout(l.ctx, peerPollTimeout)
 	defer cancel()
-	p := &l.peers
-	var asking sync.WaitGroup
-	for id := range l.nodes {
+	p := &l.peerStatus
+	var wg sync.WaitGroup
+	for id := range l.addrs {
 		if id == l.self {
 			continue
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			open, err := l.router.Listening(ctx, id)
 			if err != nil {
 				return
@@ -80,9 +116,9 @@ func (l *Listener) askPeers() {
 			p.closed[id] = !open
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.done)
-	p.done = nil
+	close(p.pollDone)
+	p.pollDone = nil
 }

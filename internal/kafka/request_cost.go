@@ -7,134 +7,122 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What a request takes in memory beside its bytes, once it is decoded and answered. A test measures it.
+// Estimates of the memory that decoding and handling a request take, in addition to its wire bytes.
+// TestDecodeCostCoversEveryRequest checks them.
 const (
-	perByte  = 64      // of a request that does not produce: its smallest parts have 1 to 3 bytes
-	perPlace = 1 << 10 // of Produce: a topic, a partition or a tag
-	perWrite = 8 << 10 // of Produce: a partition that is written at the same time as others
+	costPerByte    = 64      // all requests but Produce; the smallest elements have 1 to 3 bytes
+	costPerElement = 1 << 10 // a topic, partition or tagged field of Produce
+	costPerWrite   = 8 << 10 // a partition of Produce while it is being written
 )
 
-// weight returns how much memory decoding and answering the request take, at most. It returns an error for a Produce
-// request with too many parts.
-func (h header) weight() (int, error) {
-	if h.key != int16(kmsg.Produce) || h.version < firstProduce { // older versions are refused without a look inside
-		return perByte * len(h.rest), nil
+// decodeCost returns an upper bound on the memory for decoding and handling the request. It returns
+// an error for a Produce request with too many elements.
+func (h requestHeader) decodeCost() (int, error) {
+	if h.key != int16(kmsg.Produce) || h.version < minProduceVersion { // older versions are rejected without decoding
+		return costPerByte * len(h.body), nil
 	}
-	n := h.places()
-	if n > maxPlaces {
-		return 0, fmt.Errorf("request Produce of more than %d topics and partitions", maxPlaces)
+	n := h.countProduceElements()
+	if n > maxProduceElements {
+		return 0, fmt.Errorf("request Produce of more than %d topics and partitions", maxProduceElements)
 	}
-	return n*perPlace + min(n, writeTogether)*perWrite, nil
+	return n*costPerElement + min(n, produceParallelism)*costPerWrite, nil
 }
 
-// weightOf returns how much memory a decoded fetch and its answer take without the records.
-func weightOf(r *kmsg.FetchRequest) int {
-	n := len(r.Topics) + len(r.ForgottenTopics)
-	for _, t := range r.Topics {
+// fetchCost estimates the memory of a decoded fetch and of its response, excluding records.
+func fetchCost(req *kmsg.FetchRequest) int {
+	n := len(req.Topics) + len(req.ForgottenTopics)
+	for _, t := range req.Topics {
 		n += len(t.Partitions)
 	}
-	return n * perPlace / 2
+	return n * costPerElement / 2
 }
 
-// places returns the number of topics, partitions and tags that a Produce request claims to have, or more than
-// maxPlaces. The decoder takes memory for what is claimed, and then finds out what is wrong.
-func (h header) places() int {
-	w := walker{b: h.rest, flexible: h.version >= 9}
-	if w.flexible {
-		w.tags() // of the header
+// countProduceElements returns how many topics, partitions and tagged fields a Produce request
+// declares, capped at maxProduceElements+1. The declared number matters because the decoder
+// allocates for it before it notices that the request is malformed.
+func (h requestHeader) countProduceElements() int {
+	c := elementCounter{b: h.body, flexible: h.version >= 9}
+	if c.flexible {
+		c.skipTaggedFields() // the header's tagged fields
 	}
-	w.skip(w.size(2)) // the transactional id
-	w.skip(2 + 4)     // acks and timeout
-	for range w.count() {
-		w.skip(w.size(2)) // the name
-		for range w.count() {
-			w.skip(4)
-			w.skip(w.size(4)) // the records
-			w.tags()
+	c.skip(c.length(2)) // transactional ID
+	c.skip(2 + 4)       // acks and timeout
+	for range c.arrayLength() {
+		c.skip(c.length(2)) // topic name
+		for range c.arrayLength() {
+			c.skip(4)
+			c.skip(c.length(4)) // records
+			c.skipTaggedFields()
 		}
-		w.tags()
+		c.skipTaggedFields()
 	}
-	w.tags()
-	return w.places
+	c.skipTaggedFields()
+	return c.count
 }
 
-// A walker counts the parts of a request without decoding it. At the end of the bytes, and at too many parts, it
-// finds only zeros.
-type walker struct {
+// An elementCounter walks an encoded request and counts its elements without allocating. After the
+// end of the input, or too many elements, all reads return zero.
+type elementCounter struct {
 	b        []byte
-	flexible bool // lengths are varints, and there are tags
-	places   int
+	flexible bool // lengths are varints, and structures end with tagged fields
+	count    int
 }
 
-func (w *walker) skip(n int) {
-	if n > len(w.b) {
-		w.b = nil
+func (c *elementCounter) skip(n int) {
+	if n > len(c.b) {
+		c.b = nil
 		return
 	}
-	w.b = w.b[n:]
+	c.b = c.b[n:]
 }
 
-func (w *walker) uvarint() int {
-	n, size := binary.Uvarint(w.b)
+func (c *elementCounter) uvarint() int {
+	n, size := binary.Uvarint(c.b)
 	if size <= 0 || n > 1<<31 {
-		w.b = nil
+		c.b = nil
 		return 0
 	}
-	w.b = w.b[size:]
+	c.b = c.b[size:]
 	return int(min(n, 1<<31-1))
 }
 
-// size reads a length that has that many bytes in older versions. Null has none.
-func (w *walker) size(width int) int {
-	if w.flexible {
-		return max(w.uvarint(), 1) - 1
+// length reads a length prefix, which is width bytes long in versions that are not flexible. Null
+// counts as 0.
+func (c *elementCounter) length(width int) int {
+	if c.flexible {
+		return max(c.uvarint(), 1) - 1
 	}
-	if len(w.b) < width {
-		w.b = nil
+	if len(c.b) < width {
+		c.b = nil
 		return 0
 	}
-	n := int(int16(binary.BigEndian.Uint16(w.b)))
+	n := int(int16(binary.BigEndian.Uint16(c.b)))
 	if width == 4 {
-		n = int(int32(binary.BigEndian.Uint32(w.b)))
+		n = int(int32(binary.BigEndian.Uint32(c.b)))
 	}
-	w.b = w.b[width:]
+	c.b = c.b[width:]
 	return max(n, 0)
 }
 
-// count reads the length of an array.
-func (w *walker) count() int { return w.add(w.size(4)) }
+// arrayLength reads the length of an array and adds it to the count.
+func (c *elementCounter) arrayLength() int { return c.add(c.length(4)) }
 
-func (w *walker) add(n int) int {
-	if n > maxPlaces-w.places {
-		w.places, w.b = maxPlaces+1, nil
+// add counts n more elements and returns n, or 0 if that exceeds maxProduceElements.
+func (c *elementCounter) add(n int) int {
+	if n > maxProduceElements-c.count {
+		c.count, c.b = maxProduceElements+1, nil
 		return 0
 	}
-	w.places += n
+	c.count += n
 	return n
 }
 
-func (w *walker) tags() {
-	if !w.flexible {
+func (c *elementCounter) skipTaggedFields() {
+	if !c.flexible {
 		return
 	}
-	for range w.add(w.uvarint()) {
-		w.uvarint()
-		w.skip(w.uvarint())
+	for range c.add(c.uvarint()) {
+		c.uvarint()
+		c.skip(c.uvarint())
 	}
 }
-
-// distinct returns the elements whose keys differ. A request may name a topic many times, and each answer may be
-// large.
-func distinct[T any, K comparable](all []T, key func(T) K) []T {
-	seen := make(map[K]bool, len(all))
-	var kept []T
-	for _, x := range all {
-		if k := key(x); !seen[k] {
-			seen[k] = true
-			kept = append(kept, x)
-		}
-	}
-	return kept
-}
-
-func itself(s string) string { return s }

@@ -18,28 +18,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The smallest parts of a request take the most memory for their bytes. A third of the weight is for decoding, and
-// the rest for the answer.
-func TestWeightCoversDecoding(t *testing.T) {
-	for _, o := range offers {
-		if o.key == int16(kmsg.Produce) {
+// The smallest elements of a request take the most memory per wire byte. Decoding may use half of
+// costPerByte, which leaves the rest for the response.
+func TestDecodeCostCoversEveryRequest(t *testing.T) {
+	for _, a := range apis {
+		if a.key == int16(kmsg.Produce) {
 			continue
 		}
-		for v := o.low; v <= o.high; v++ {
-			req := kmsg.RequestForKey(o.key)
+		for v := a.minVersion; v <= a.maxVersion; v++ {
+			req := kmsg.RequestForKey(a.key)
 			req.SetVersion(v)
-			fillEach(req, reflect.ValueOf(req).Elem(), func(field string, size, wire int) {
-				require.LessOrEqual(t, size, perByte/2*wire, "%s.%s of version %d", kmsg.NameForKey(o.key), field, v)
+			measureElements(req, reflect.ValueOf(req).Elem(), func(field string, size, wire int) {
+				require.LessOrEqual(t, size, costPerByte/2*wire, "%s.%s of version %d", kmsg.NameForKey(a.key), field, v)
 			})
 		}
 	}
-	require.LessOrEqual(t, maxOther*perByte, maxRoom/2)
-	require.Less(t, maxPlaces*perPlace+writeTogether*perWrite, maxRoom/2)
-	require.Less(t, maxRequest+maxRoom/16, maxRoom/2)
+	require.LessOrEqual(t, maxRequestBytes*costPerByte, memoryBudgetBytes/2)
+	require.Less(t, maxProduceElements*costPerElement+produceParallelism*costPerWrite, memoryBudgetBytes/2)
+	require.Less(t, maxProduceBytes+memoryBudgetBytes/16, memoryBudgetBytes/2)
 }
 
-// fillEach says, for each array of a request, how much memory and how many bytes one empty element takes.
-func fillEach(req kmsg.Request, v reflect.Value, found func(field string, size, wire int)) {
+// measureElements reports, for each array in a request, the size of one empty element in memory and
+// on the wire.
+func measureElements(req kmsg.Request, v reflect.Value, found func(field string, size, wire int)) {
 	for i := range v.NumField() {
 		f := v.Field(i)
 		if f.Kind() != reflect.Slice || f.Type().Elem().Kind() == reflect.Uint8 {
@@ -49,17 +50,17 @@ func fillEach(req kmsg.Request, v reflect.Value, found func(field string, size, 
 			f.Set(reflect.MakeSlice(f.Type(), n, n))
 			return len(req.AppendTo(nil))
 		}
-		if wire := bytesOf(2) - bytesOf(1); wire > 0 { // 0: this version has no such field
+		if wire := bytesOf(2) - bytesOf(1); wire > 0 { // 0 if this version lacks the field
 			found(v.Type().Field(i).Name, int(f.Type().Elem().Size()), wire)
 			if f.Type().Elem().Kind() == reflect.Struct {
-				fillEach(req, f.Index(0), found)
+				measureElements(req, f.Index(0), found)
 			}
 		}
 		f.SetZero()
 	}
 }
 
-func producing(version int16, topics, partitions int) *kmsg.ProduceRequest {
+func newProduceRequest(version int16, topics, partitions int) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version = version
 	for range topics {
@@ -73,51 +74,52 @@ func producing(version int16, topics, partitions int) *kmsg.ProduceRequest {
 	return req
 }
 
-func TestPlacesOfProduce(t *testing.T) {
+func TestCountProduceElements(t *testing.T) {
 	id := "x"
-	for v := int16(firstProduce); v <= 11; v++ {
+	for v := int16(minProduceVersion); v <= 11; v++ {
 		for _, transaction := range []*string{nil, &id} {
-			req := producing(v, 30, 9)
+			req := newProduceRequest(v, 30, 9)
 			req.TransactionID = transaction
 			want := 30 + 30*9
 			if req.IsFlexible() {
 				req.Topics[1].Partitions[2].UnknownTags.Set(99, []byte("x"))
 				want++
 			}
-			h, err := parseHeader(framed(req))
+			h, err := parseHeader(encodeRequest(req))
 			require.NoError(t, err)
-			require.Equal(t, want, h.places(), "version %d", v)
-			for n := range h.rest {
-				require.LessOrEqual(t, header{version: v, rest: h.rest[:n]}.places(), want)
+			require.Equal(t, want, h.countProduceElements(), "version %d", v)
+			for n := range h.body {
+				require.LessOrEqual(t, requestHeader{version: v, body: h.body[:n]}.countProduceElements(), want)
 			}
 		}
-		many := producing(v, 2, maxPlaces/2)
-		h, err := parseHeader(framed(many))
+		many := newProduceRequest(v, 2, maxProduceElements/2)
+		h, err := parseHeader(encodeRequest(many))
 		require.NoError(t, err)
-		_, err = h.weight()
+		_, err = h.decodeCost()
 		require.ErrorContains(t, err, "more than 100000 topics and partitions")
 	}
 }
 
-// A request that would take too much memory ends its connection, with one message in the log. Other clients go on.
-func TestHeavyRequestsEndTheConnection(t *testing.T) {
+// A request that would exceed the memory budget closes its connection, with one log message. Other
+// clients are unaffected.
+func TestRequestOverMemoryBudgetClosesConnection(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	in, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	var text bytes.Buffer
 	const memory = 4 << 20
-	l, err := listen(Config{Client: cluster.Client(), Listener: in, Logger: slog.New(slog.NewTextHandler(&text, nil))}, memory)
+	l, err := listen(Config{Client: cluster.Client(), Listener: port, Logger: slog.New(slog.NewTextHandler(&text, nil))}, memory)
 	require.NoError(t, err)
 
 	names := kmsg.NewPtrMetadataRequest()
 	names.Version, names.Topics = 1, make([]kmsg.MetadataRequestTopic, 100_000)
-	heavy := []kmsg.Request{producing(9, 1, 10_000), producing(3, 5000, 1), names}
+	heavy := []kmsg.Request{newProduceRequest(9, 1, 10_000), newProduceRequest(3, 5000, 1), names}
 	for _, req := range heavy {
 		socket, err := net.Dial("tcp", l.Addr())
 		require.NoError(t, err)
 		require.NoError(t, socket.SetDeadline(time.Now().Add(20*time.Second)))
-		body := framed(req)
+		body := encodeRequest(req)
 		_, err = socket.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...))
 		require.NoError(t, err)
 		n, err := socket.Read(make([]byte, 1))
@@ -127,7 +129,7 @@ func TestHeavyRequestsEndTheConnection(t *testing.T) {
 	}
 	produceOneRecord(t, l.Addr(), "a")
 	require.NoError(t, l.Close())
-	require.Zero(t, l.room.used, "all memory is free again")
+	require.Zero(t, l.memory.used, "all memory is free again")
 	require.Equal(t, len(heavy), strings.Count(text.String(), "connection closed"), "%s", &text)
 	require.Equal(t, len(heavy), strings.Count(text.String(), "bytes of memory; the limit of all clients together is 4194304"), "%s", &text)
 }

@@ -8,62 +8,67 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// headerSize is the size of a request's header without a client's name.
-const headerSize = 10
+// minHeaderSize is the size of a request header with an empty client ID.
+const minHeaderSize = 10
 
-// A header stands before each request.
-type header struct {
-	key, version int16
-	number       [4]byte // the answer bears it too
-	client       string  // how the client calls itself
-	rest         []byte
+// A requestHeader is the decoded header of a request, with the bytes that follow it.
+type requestHeader struct {
+	key, version  int16
+	correlationID [4]byte // echoed in the response
+	clientID      string
+	body          []byte
 }
 
-var errHeader = errors.New("request has a damaged header")
+var errMalformedHeader = errors.New("request has a damaged header")
 
-// parseHeader reads the header of a request of at least headerSize bytes.
-func parseHeader(b []byte) (header, error) {
-	h := header{key: int16(binary.BigEndian.Uint16(b)), version: int16(binary.BigEndian.Uint16(b[2:])), number: [4]byte(b[4:8])}
+// parseHeader decodes the header of a request. b must hold at least minHeaderSize bytes.
+func parseHeader(b []byte) (requestHeader, error) {
+	h := requestHeader{
+		key:           int16(binary.BigEndian.Uint16(b)),
+		version:       int16(binary.BigEndian.Uint16(b[2:])),
+		correlationID: [4]byte(b[4:8]),
+	}
 	n := int(int16(binary.BigEndian.Uint16(b[8:])))
-	b = b[headerSize:]
+	b = b[minHeaderSize:]
 	if n > len(b) || n < -1 {
-		return h, errHeader
+		return h, errMalformedHeader
 	}
 	if n > 0 {
-		h.client, b = string(b[:n]), b[n:]
+		h.clientID, b = string(b[:n]), b[n:]
 	}
-	h.rest = b
+	h.body = b
 	return h, nil
 }
 
-// request decodes what follows the header.
-func (h header) request() (kmsg.Request, error) {
+// decodeBody decodes the request. It returns an error if the API key or version is not supported.
+func (h requestHeader) decodeBody() (kmsg.Request, error) {
 	version := h.version
-	if h.key == int16(kmsg.ApiVersions) && version > offeredHigh(kmsg.ApiVersions) {
-		r := kmsg.NewPtrApiVersionsRequest() // of a newer client, which expects an answer in version 0
-		r.Version = version
-		return r, nil
+	if h.key == int16(kmsg.ApiVersions) && version > maxAPIVersionsVersion {
+		req := kmsg.NewPtrApiVersionsRequest() // a newer client, which expects an error response in version 0
+		req.Version = version
+		return req, nil
 	}
-	if !offered(h.key, version) {
+	if !isSupported(h.key, version) {
 		return nil, fmt.Errorf("request %s of version %d is not offered", kmsg.NameForKey(h.key), version)
 	}
 	req := kmsg.RequestForKey(h.key)
 	req.SetVersion(version)
-	rest := h.rest
+	body := h.body
 	if req.IsFlexible() {
 		var err error
-		if rest, err = skipTags(rest); err != nil {
+		if body, err = skipTaggedFields(body); err != nil {
 			return nil, err
 		}
 	}
-	if err := req.ReadFrom(rest); err != nil {
+	if err := req.ReadFrom(body); err != nil {
 		return nil, fmt.Errorf("request %s of version %d: %w", kmsg.NameForKey(h.key), version, err)
 	}
 	return req, nil
 }
 
-// skipTags returns what follows the optional fields of a header. None of them has a meaning yet.
-func skipTags(b []byte) ([]byte, error) {
+// skipTaggedFields returns the bytes after the tagged fields of a flexible header. Kafka defines no
+// such fields yet.
+func skipTaggedFields(b []byte) ([]byte, error) {
 	next := func() (n uint64) {
 		n, size := binary.Uvarint(b)
 		if size <= 0 {
@@ -77,12 +82,12 @@ func skipTags(b []byte) ([]byte, error) {
 		next()
 		n := next()
 		if b == nil || n > uint64(len(b)) {
-			return nil, errHeader
+			return nil, errMalformedHeader
 		}
 		b = b[n:]
 	}
 	if b == nil {
-		return nil, errHeader
+		return nil, errMalformedHeader
 	}
 	return b, nil
 }

@@ -14,46 +14,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The settings in this file need [partition.LevelOfLifecycle], unless they have their defaults.
+// The lifecycle settings. Values other than their defaults need [partition.LevelOfLifecycle].
 const (
-	segmentAge         = "segment.ms"
-	minCompactionLag   = "min.compaction.lag.ms"
-	maxCompactionLag   = "max.compaction.lag.ms"
-	tombstoneRetention = "delete.retention.ms"
+	configSegmentMs          = "segment.ms"
+	configMinCompactionLagMs = "min.compaction.lag.ms"
+	configMaxCompactionLagMs = "max.compaction.lag.ms"
+	configDeleteRetentionMs  = "delete.retention.ms"
 )
 
-// longestMillis is the longest time that a Duration holds, about 292 years.
-const longestMillis = math.MaxInt64 / int64(time.Millisecond)
+// maxDurationMillis is the longest time that a Duration holds, about 292 years.
+const maxDurationMillis = math.MaxInt64 / int64(time.Millisecond)
 
-// A durationField selects one field of a configuration.
+// A durationField selects one duration field of a topic configuration.
 type durationField func(*samsa.TopicConfig) *time.Duration
 
-// durationSetting returns a setting in milliseconds. A field of -1 is shown as minusOne: 0 if it
-// means "none", and Kafka's largest number if it means "no limit".
-func durationSetting(name string, field durationField, minusOne int64, doc string) setting {
-	show := func(c samsa.TopicConfig) string {
-		if d := *field(new(explicit(c))); d >= 0 {
+// durationSetting returns a setting in milliseconds. A field value of -1 is reported as minusOne,
+// which is 0 if -1 means "none" and math.MaxInt64 if it means "no limit".
+func durationSetting(name string, field durationField, minusOne int64, doc string) topicSetting {
+	format := func(c samsa.TopicConfig) string {
+		if d := *field(new(withLifecycleDefaults(c))); d >= 0 {
 			return strconv.FormatInt(d.Milliseconds(), 10)
 		}
 		return strconv.FormatInt(minusOne, 10)
 	}
-	set := func(c *samsa.TopicConfig, v string) error {
+	parse := func(c *samsa.TopicConfig, v string) error {
 		ms, err := strconv.ParseFloat(v, 64) // some tools write 6e5
 		switch {
 		case err != nil || math.IsNaN(ms) || ms < 0:
 			return fmt.Errorf("is %q; it must be a number of milliseconds, 0 or more", v)
-		case minusOne == 0 && ms == 0, minusOne != 0 && ms > float64(longestMillis):
+		case minusOne == 0 && ms == 0, minusOne != 0 && ms > float64(maxDurationMillis):
 			*field(c) = -1
 		default:
-			*field(c) = time.Duration(min(max(ms, 1), float64(longestMillis))) * time.Millisecond
+			*field(c) = time.Duration(min(max(ms, 1), float64(maxDurationMillis))) * time.Millisecond
 		}
 		return nil
 	}
-	return setting{name, kmsg.ConfigTypeLong, show, set, doc}
+	return topicSetting{name, kmsg.ConfigTypeLong, format, parse, doc}
 }
 
-// explicit replaces the zero lifecycle settings of c by the values that they stand for.
-func explicit(c samsa.TopicConfig) samsa.TopicConfig {
+// withLifecycleDefaults replaces the zero lifecycle settings of c with the defaults that they stand
+// for.
+func withLifecycleDefaults(c samsa.TopicConfig) samsa.TopicConfig {
 	c.SegmentAge = cmp.Or(c.SegmentAge, -1)
 	c.MinCompactionLag = cmp.Or(c.MinCompactionLag, -1)
 	c.MaxCompactionLag = cmp.Or(c.MaxCompactionLag, defaultMaxLag(c.MinCompactionLag))
@@ -65,50 +66,52 @@ func defaultMaxLag(minLag time.Duration) time.Duration {
 	return max(max(minLag, 0)+partition.DefaultMaxCompactionLag, -1) // -1 after an overflow
 }
 
-// withoutRepeats clears the lifecycle settings of a change that the topic has anyway, so that
-// repeating a default needs no higher metadata level. For a new topic, current is zero.
-func withoutRepeats(current, change samsa.TopicConfig) samsa.TopicConfig {
+// withoutUnchangedLifecycle clears the lifecycle settings in change that the topic already has, so
+// that repeating a default needs no higher metadata level. For a new topic, current is zero.
+func withoutUnchangedLifecycle(current, change samsa.TopicConfig) samsa.TopicConfig {
 	clearIf := func(field *time.Duration, same time.Duration) {
 		if *field == same {
 			*field = 0
 		}
 	}
-	now := explicit(current)
-	clearIf(&change.SegmentAge, now.SegmentAge)
-	clearIf(&change.MinCompactionLag, now.MinCompactionLag)
-	clearIf(&change.TombstoneRetention, now.TombstoneRetention)
-	current.MinCompactionLag = cmp.Or(change.MinCompactionLag, current.MinCompactionLag) // the default maximum follows it
-	clearIf(&change.MaxCompactionLag, explicit(current).MaxCompactionLag)
+	effective := withLifecycleDefaults(current)
+	clearIf(&change.SegmentAge, effective.SegmentAge)
+	clearIf(&change.MinCompactionLag, effective.MinCompactionLag)
+	clearIf(&change.TombstoneRetention, effective.TombstoneRetention)
+	current.MinCompactionLag = cmp.Or(change.MinCompactionLag, current.MinCompactionLag) // the default maximum depends on it
+	clearIf(&change.MaxCompactionLag, withLifecycleDefaults(current).MaxCompactionLag)
 	return change
 }
 
-// withinLevel adapts a new topic, or a change of current, to a cluster that is still being upgraded.
-// Earlier releases accept some lifecycle settings and ignore them. Below the lifecycle level such a
-// request is treated in the same way, so that it neither fails nor ends the chance to downgrade.
-// Every other request stays as it is, and raises the level or is refused.
-func (c *conn) withinLevel(ctx context.Context, current, change samsa.TopicConfig) samsa.TopicConfig {
-	change = withoutRepeats(current, change)
-	plain := change
-	if plain.CompactAndDelete && !current.Compact {
-		plain.Compact, plain.CompactAndDelete = false, false
+// adaptToMetadataLevel adapts a new topic, or a change to current, for a cluster that is still
+// being upgraded. Earlier releases accept some lifecycle settings and ignore them. Below the
+// lifecycle level such a request is treated in the same way, so that it neither fails nor rules out
+// a downgrade. Any other request is left as it is, and either raises the level or is rejected.
+func (c *conn) adaptToMetadataLevel(ctx context.Context, current, change samsa.TopicConfig) samsa.TopicConfig {
+	change = withoutUnchangedLifecycle(current, change)
+	compatible := change
+	if compatible.CompactAndDelete && !current.Compact {
+		compatible.Compact, compatible.CompactAndDelete = false, false
 	}
 	if isNew := current.Name == ""; isNew {
-		plain.SegmentAge = 0
-		if d := plain.TombstoneRetention; d > 0 && d < partition.DefaultTombstoneRetention {
-			plain.TombstoneRetention = 0
+		compatible.SegmentAge = 0
+		if d := compatible.TombstoneRetention; d > 0 && d < partition.DefaultTombstoneRetention {
+			compatible.TombstoneRetention = 0
 		}
 	}
-	if plain == change || plain.Level() >= partition.LevelOfLifecycle || c.l.hasLifecycleLevel(ctx) {
+	if compatible == change || compatible.Level() >= partition.LevelOfLifecycle || c.l.hasLifecycleLevel(ctx) {
 		return change
 	}
 	c.log(slog.LevelWarn, "topic settings ignored during an upgrade; set them again when it is complete",
-		"topic", change.Name, "settings", plain.Mismatch(change))
-	return plain
+		"topic", change.Name, "settings", compatible.Mismatch(change))
+	return compatible
 }
 
+// hasLifecycleLevel reports whether the cluster has reached the lifecycle level. It refreshes the
+// metadata before it reports false.
 func (l *Listener) hasLifecycleLevel(ctx context.Context) bool {
 	if l.router.MetadataLevel() < partition.LevelOfLifecycle {
-		l.refresh(ctx)
+		l.refreshMetadata(ctx)
 	}
 	return l.router.MetadataLevel() >= partition.LevelOfLifecycle
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport"
@@ -28,12 +28,13 @@ func createWith(t *testing.T, c *conn, topic string, settings ...string) samsa.T
 		q.Configs = append(q.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	code, text := c.createTopic(t.Context(), q, false)
-	require.Zero(t, code, textOf(text))
-	found, _ := c.l.find(t.Context(), topic)
+	require.Zero(t, code, messageOf(text))
+	found, _ := c.l.topicByName(t.Context(), topic)
 	return found.Config
 }
 
-// alterWith changes a topic. A setting without a value is reset.
+// alterWith alters a topic, first as a dry run, and expects wantCode. A setting without a value is
+// reset to its default.
 func alterWith(t *testing.T, c *conn, topic string, wantCode int16, settings ...string) samsa.TopicConfig {
 	t.Helper()
 	q := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
@@ -45,16 +46,16 @@ func alterWith(t *testing.T, c *conn, topic string, wantCode int16, settings ...
 		}
 		q.Configs = append(q.Configs, config)
 	}
-	for _, dry := range []bool{true, false} {
-		code, text := c.alterConfig(t.Context(), q, dry)
-		require.Equal(t, wantCode, code, textOf(text))
+	for _, validateOnly := range []bool{true, false} {
+		code, text := c.alterResourceConfigs(t.Context(), q, validateOnly)
+		require.Equal(t, wantCode, code, messageOf(text))
 	}
-	found, _ := c.l.find(t.Context(), topic)
+	found, _ := c.l.topicByName(t.Context(), topic)
 	return found.Config
 }
 
-func described(cfg samsa.TopicConfig) (all []string) {
-	for _, s := range ofTopic(cfg) {
+func describedConfigs(cfg samsa.TopicConfig) (all []string) {
+	for _, s := range topicConfigEntries(cfg) {
 		all = append(all, s.name+"="+s.value)
 	}
 	return all
@@ -63,32 +64,33 @@ func described(cfg samsa.TopicConfig) (all []string) {
 func TestLifecycleSettingsRoundTrip(t *testing.T) {
 	brokers := samsatest.Start(t, 1)
 	for topic, client := range map[string]*samsa.Client{"dialled": brokers.Client(), "own": brokers.Broker(1).Client()} {
-		c := directConn(t, Config{Client: client})
+		c := newTestConn(t, Config{Client: client})
 		settings := []string{"cleanup.policy=compact,delete", "segment.ms=1000", "delete.retention.ms=2000"}
-		require.Subset(t, described(createWith(t, c, topic, settings...)), settings)
+		require.Subset(t, describedConfigs(createWith(t, c, topic, settings...)), settings)
 		cfg := alterWith(t, c, topic, 0, "min.compaction.lag.ms=172800000", "max.compaction.lag.ms=9223372036854775807")
 		require.True(t, cfg.CompactAndDelete)
 		require.Equal(t, []time.Duration{time.Second, 2 * time.Second, 48 * time.Hour, -1},
 			[]time.Duration{cfg.SegmentAge, cfg.TombstoneRetention, cfg.MinCompactionLag, cfg.MaxCompactionLag})
-		require.Equal(t, cfg, alterWith(t, c, topic, 0, described(cfg)...))
-		require.Equal(t, 72*time.Hour, alterWith(t, c, topic, 0, maxCompactionLag).MaxCompactionLag)
-		alterWith(t, c, topic, invalidConfig, "max.compaction.lag.ms=1000")
-		alterWith(t, c, topic, invalidConfig, "cleanup.policy=compact")
-		require.Subset(t, described(alterWith(t, c, topic, 0, maxCompactionLag, minCompactionLag, segmentAge, tombstoneRetention)),
+		require.Equal(t, cfg, alterWith(t, c, topic, 0, describedConfigs(cfg)...))
+		require.Equal(t, 72*time.Hour, alterWith(t, c, topic, 0, configMaxCompactionLagMs).MaxCompactionLag)
+		alterWith(t, c, topic, errcode.InvalidConfig, "max.compaction.lag.ms=1000")
+		alterWith(t, c, topic, errcode.InvalidConfig, "cleanup.policy=compact")
+		require.Subset(t, describedConfigs(alterWith(t, c, topic, 0, configMaxCompactionLagMs, configMinCompactionLagMs, configSegmentMs, configDeleteRetentionMs)),
 			[]string{"segment.ms=9223372036854775807", "min.compaction.lag.ms=0", "max.compaction.lag.ms=86400000", "delete.retention.ms=86400000"})
 	}
 }
 
-// upgrading is the view of a cluster below the lifecycle level.
-type upgrading struct{ cluster.View }
+// upgradingView is the metadata view of a cluster below the lifecycle level.
+type upgradingView struct{ cluster.View }
 
-func (upgrading) MetadataLevel() int32 { return partition.LevelOfLifecycle - 1 }
+func (upgradingView) MetadataLevel() int32 { return partition.LevelOfLifecycle - 1 }
 
-func TestEarlierRequestsDoNotRaiseMetadataLevel(t *testing.T) {
+func TestPreviouslyIgnoredConfigsDoNotRaiseMetadataLevel(t *testing.T) {
 	var logged bytes.Buffer
-	c := directConn(t, Config{})
-	// The listener reads the level from this router, and changes topics through its client.
-	router := cluster.New(upgrading{c.l.router.View}, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
+	c := newTestConn(t, Config{})
+	// The listener reads the metadata level from this router, but changes topics through its real
+	// client.
+	router := cluster.New(upgradingView{c.l.router.View}, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
 		var w wire.Writer
 		new(partition.ChangeResponse).Encode(&w) // the response to a sync
 		return transport.Frame{Kind: f.Kind, Head: w.Bytes()}, nil
@@ -100,25 +102,18 @@ func TestEarlierRequestsDoNotRaiseMetadataLevel(t *testing.T) {
 	require.EqualValues(t, partition.LevelOfKeyHash, plain.Level())
 	require.False(t, plain.Compact)
 	require.Contains(t, logged.String(), "SegmentAge")
-	require.Equal(t, plain, alterWith(t, c, "b", 0, "cleanup.policy=compact,delete", segmentAge, minCompactionLag, maxCompactionLag, tombstoneRetention))
-	require.Equal(t, plain, alterWith(t, c, "b", 0, described(plain)...))
+	require.Equal(t, plain, alterWith(t, c, "b", 0, "cleanup.policy=compact,delete", configSegmentMs, configMinCompactionLagMs, configMaxCompactionLagMs, configDeleteRetentionMs))
+	require.Equal(t, plain, alterWith(t, c, "b", 0, describedConfigs(plain)...))
 
-	// Earlier releases refused these, so they are never ignored.
+	// Earlier releases rejected these settings, so they are never ignored.
 	require.Equal(t, time.Second, alterWith(t, c, "b", 0, "segment.ms=1000").SegmentAge)
 	require.True(t, createWith(t, c, "c", "cleanup.policy=compact,delete", "min.compaction.lag.ms=5").CompactAndDelete)
 }
 
-func TestOldAndMissingTimestampsAreKept(t *testing.T) {
-	c := directConn(t, Config{})
-	for offset, timestamp := range []int64{-1, 1000} {
-		var b log.Builder
-		b.Append(timestamp, nil, []byte("value"), nil)
-		resp := c.produce(t.Context(), &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
-			{Topic: "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}},
-		}})
-		require.Zero(t, resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
-		stored, ok := c.l.timestampAt(t.Context(), "a", 0, log.Offset(offset))
-		require.True(t, ok)
-		require.Equal(t, timestamp, stored)
+// messageOf returns an optional error message for an assertion.
+func messageOf(text *string) string {
+	if text == nil {
+		return ""
 	}
+	return *text
 }

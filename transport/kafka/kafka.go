@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	server "github.com/samsalog/samsa/internal/kafka"
+	"github.com/samsalog/samsa/internal/kafka/sasl"
 )
 
 // Config configures a [Listener]. Client and Listener are required.
@@ -134,7 +135,7 @@ type Keys struct{ Stored, Server []byte }
 
 // NewSecret derives a Secret from a password, with a new random salt.
 func NewSecret(password string) Secret {
-	s := server.NewSecret(password)
+	s := sasl.NewSecret(password)
 	return Secret{Salt: s.Salt, Iterations: s.Iterations, SHA256: Keys(s.SHA256), SHA512: Keys(s.SHA512)}
 }
 
@@ -164,15 +165,15 @@ func (cfg Config) serverConfig() server.Config {
 		Logger:       cfg.Logger,
 	}
 	if cfg.Secrets != nil {
-		out.Secrets = func(user string) (server.Secret, error) {
+		out.Secrets = func(user string) (sasl.Secret, error) {
 			s, err := cfg.Secrets(user)
-			return server.Secret{Salt: s.Salt, Iterations: s.Iterations, SHA256: server.Keys(s.SHA256), SHA512: server.Keys(s.SHA512)}, err
+			return sasl.Secret{Salt: s.Salt, Iterations: s.Iterations, SHA256: sasl.Keys(s.SHA256), SHA512: sasl.Keys(s.SHA512)}, err
 		}
 	}
 	if cfg.VerifyToken != nil {
-		out.VerifyToken = func(ctx context.Context, token string) (server.Identity, error) {
+		out.VerifyToken = func(ctx context.Context, token string) (sasl.Identity, error) {
 			id, err := cfg.VerifyToken(ctx, token)
-			return server.Identity(id), err
+			return sasl.Identity(id), err
 		}
 	}
 	return out

@@ -1,4 +1,4 @@
-// Package compacttest gives tests a topic that has been compacted, without a wait for the broker's compactor.
+// Package compacttest gives tests a compacted topic without waiting for the broker's compactor.
 package compacttest
 
 import (
@@ -12,30 +12,35 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Topic has one partition, which ends at End.
+// Topic is the name of the compacted topic. It has one partition, whose end offset is End.
 const (
 	Topic = "table"
 	End   = 13
 )
 
 // Offsets returns the offsets that still have records. There are empty batches before, between and
-// after them, and the last batch with a record has lost its tail.
+// after them, and the last batch with a record has lost its final record.
 func Offsets() []int64 { return []int64{3, 6, 8} }
 
 // batches lists the keys of each batch. A minus sign marks a tombstone.
 var batches = []string{"a b", "x", "a", "x", "x", "b", "x", "c x", "x x", "-x"}
 
-// Record returns the record to write at an offset. Its header has the offset.
+// Record returns the record to write at an offset. Its header "n" holds the offset, and a key with
+// a leading minus sign makes it a tombstone.
 func Record(key string, offset int) samsa.Record {
 	key, tombstone := strings.CutPrefix(key, "-")
-	rec := samsa.Record{Topic: Topic, Key: []byte(key), Headers: []samsa.Header{{Key: "n", Value: []byte(strconv.Itoa(offset))}}}
+	rec := samsa.Record{
+		Topic:   Topic,
+		Key:     []byte(key),
+		Headers: []samsa.Header{{Key: "n", Value: []byte(strconv.Itoa(offset))}},
+	}
 	if !tombstone {
 		rec.Value = []byte("value")
 	}
 	return rec
 }
 
-// Open returns a broker with Topic. It closes with the test.
+// Open returns a broker that has Topic. The broker is closed when the test ends.
 func Open(t *testing.T) *samsa.Broker {
 	t.Helper()
 	must := func(err error) {
@@ -54,7 +59,7 @@ func Open(t *testing.T) *samsa.Broker {
 	must(err)
 	for i, keys := range batches {
 		var b log.Builder
-		if i%3 != 2 { // compaction keeps the header of a producer's last batch, so empty batches stay apart
+		if i%3 != 2 { // compaction keeps the header of a producer's last batch, so these stay as separate empty batches
 			b.Identify(int64(i), 0, 0)
 		}
 		for key := range strings.FieldsSeq(keys) {
@@ -76,6 +81,6 @@ func Open(t *testing.T) *samsa.Broker {
 	broker, err = samsa.Open(ctx, cfg)
 	must(err)
 	t.Cleanup(func() { must(broker.Close()) })
-	must(broker.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: Topic})) // it waits for the leader
+	must(broker.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: Topic})) // waits for a leader
 	return broker
 }

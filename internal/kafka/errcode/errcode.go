@@ -1,145 +1,159 @@
-package kafka
+// Package errcode declares the error codes of the Kafka protocol, and maps Samsa's codes to them.
+package errcode
 
 import "github.com/samsalog/samsa/partition"
 
-// Kafka's numbers of errors.
+// Kafka's error codes, named as in the protocol specification. Zero means no error.
 const (
-	unknown                int16 = -1
-	offsetOutOfRange       int16 = 1
-	corruptMessage         int16 = 2
-	unknownTopic           int16 = 3
-	notLeader              int16 = 6
-	requestTimedOut        int16 = 7
-	messageTooLarge        int16 = 10
-	coordinatorLoading     int16 = 14
-	coordinatorMissing     int16 = 15
-	notCoordinator         int16 = 16
-	invalidTopic           int16 = 17
-	metadataTooLarge       int16 = 12
-	notEnoughReplicas      int16 = 19
-	notEnoughAfterAppend   int16 = 20
-	invalidAcks            int16 = 21
-	illegalGeneration      int16 = 22
-	inconsistentProtocol   int16 = 23
-	invalidGroupID         int16 = 24
-	unknownMember          int16 = 25
-	invalidSession         int16 = 26
-	rebalanceInProgress    int16 = 27
-	topicDenied            int16 = 29
-	groupDenied            int16 = 30
-	clusterDenied          int16 = 31
-	invalidTimestamp       int16 = 32
-	unsupportedMechanism   int16 = 33
-	illegalSASLState       int16 = 34
-	unsupportedVersion     int16 = 35
-	topicExists            int16 = 36
-	invalidPartitions      int16 = 37
-	invalidReplication     int16 = 38
-	invalidAssignment      int16 = 39
-	invalidConfig          int16 = 40
-	notController          int16 = 41
-	invalidRequest         int16 = 42
-	unsupportedFormat      int16 = 43
-	outOfSequence          int16 = 45
-	staleProducer          int16 = 47
-	securityDisabled       int16 = 54
-	storageError           int16 = 56
-	dirNotFound            int16 = 57
-	loginFailed            int16 = 58
-	unknownProducer        int16 = 59
-	groupNotEmpty          int16 = 68
-	groupNotFound          int16 = 69
-	sessionNotFound        int16 = 70
-	invalidSessionEpoch    int16 = 71
-	fencedEpoch            int16 = 74
-	unknownEpoch           int16 = 75
-	unsupportedCompression int16 = 76
-	offsetNotAvailable     int16 = 78
-	memberIDRequired       int16 = 79
-	preferredNotAvailable  int16 = 80
-	groupTooLarge          int16 = 81
-	fencedInstance         int16 = 82
-	eligibleNotAvailable   int16 = 83
-	electionNotNeeded      int16 = 84
-	noReassignment         int16 = 85
-	invalidRecord          int16 = 87
-	resourceNotFound       int16 = 91
-	unknownTopicID         int16 = 100
-	sessionTopicID         int16 = 106
-	fencedMember           int16 = 110
-	unreleasedInstance     int16 = 111
-	unsupportedAssignor    int16 = 112
-	staleMember            int16 = 113
-	invalidPattern         int16 = 128
+	UnknownServerError           int16 = -1
+	OffsetOutOfRange             int16 = 1
+	CorruptMessage               int16 = 2
+	UnknownTopicOrPartition      int16 = 3
+	NotLeaderOrFollower          int16 = 6
+	RequestTimedOut              int16 = 7
+	MessageTooLarge              int16 = 10
+	OffsetMetadataTooLarge       int16 = 12
+	CoordinatorLoadInProgress    int16 = 14
+	CoordinatorNotAvailable      int16 = 15
+	NotCoordinator               int16 = 16
+	InvalidTopic                 int16 = 17
+	NotEnoughReplicas            int16 = 19
+	NotEnoughReplicasAfterAppend int16 = 20
+	InvalidRequiredAcks          int16 = 21
+	IllegalGeneration            int16 = 22
+	InconsistentGroupProtocol    int16 = 23
+	InvalidGroupID               int16 = 24
+	UnknownMemberID              int16 = 25
+	InvalidSessionTimeout        int16 = 26
+	RebalanceInProgress          int16 = 27
+	TopicAuthorizationFailed     int16 = 29
+	GroupAuthorizationFailed     int16 = 30
+	ClusterAuthorizationFailed   int16 = 31
+	InvalidTimestamp             int16 = 32
+	UnsupportedSASLMechanism     int16 = 33
+	IllegalSASLState             int16 = 34
+	UnsupportedVersion           int16 = 35
+	TopicAlreadyExists           int16 = 36
+	InvalidPartitions            int16 = 37
+	InvalidReplicationFactor     int16 = 38
+	InvalidReplicaAssignment     int16 = 39
+	InvalidConfig                int16 = 40
+	NotController                int16 = 41
+	InvalidRequest               int16 = 42
+	UnsupportedForMessageFormat  int16 = 43
+	OutOfOrderSequenceNumber     int16 = 45
+	InvalidProducerEpoch         int16 = 47
+	SecurityDisabled             int16 = 54
+	KafkaStorageError            int16 = 56
+	LogDirNotFound               int16 = 57
+	SASLAuthenticationFailed     int16 = 58
+	UnknownProducerID            int16 = 59
+	NonEmptyGroup                int16 = 68
+	GroupIDNotFound              int16 = 69
+	FetchSessionIDNotFound       int16 = 70
+	InvalidFetchSessionEpoch     int16 = 71
+	FencedLeaderEpoch            int16 = 74
+	UnknownLeaderEpoch           int16 = 75
+	UnsupportedCompressionType   int16 = 76
+	OffsetNotAvailable           int16 = 78
+	MemberIDRequired             int16 = 79
+	PreferredLeaderNotAvailable  int16 = 80
+	GroupMaxSizeReached          int16 = 81
+	FencedInstanceID             int16 = 82
+	EligibleLeadersNotAvailable  int16 = 83
+	ElectionNotNeeded            int16 = 84
+	NoReassignmentInProgress     int16 = 85
+	InvalidRecord                int16 = 87
+	ResourceNotFound             int16 = 91
+	UnknownTopicID               int16 = 100
+	FetchSessionTopicIDError     int16 = 106
+	FencedMemberEpoch            int16 = 110
+	UnreleasedInstanceID         int16 = 111
+	UnsupportedAssignor          int16 = 112
+	StaleMemberEpoch             int16 = 113
+	InvalidRegularExpression     int16 = 128
 )
 
-// numbers has Kafka's number for each code. Where Kafka's clients do other things after an error than
-// its name suggests, the comment says so.
-var numbers = map[partition.Code]int16{
+// byCode maps every Samsa code to a Kafka error code. The choice depends on how Kafka clients react
+// to an error, which is not always what its name suggests.
+var byCode = map[partition.Code]int16{
 	partition.OK:          0,
-	partition.Internal:    requestTimedOut, // the outcome is not known
-	partition.Malformed:   invalidRequest,
-	partition.Unsupported: unsupportedVersion,
-	partition.Denied:      topicDenied,
+	partition.Internal:    RequestTimedOut, // the outcome is unknown
+	partition.Malformed:   InvalidRequest,
+	partition.Unsupported: UnsupportedVersion,
+	partition.Denied:      TopicAuthorizationFailed,
 
-	partition.UnknownTopic:     unknownTopic,
-	partition.UnknownPartition: unknownTopic,
-	partition.TopicDeleted:     unknownTopic,
-	partition.TopicExists:      topicExists,
-	partition.InvalidTopic:     invalidTopic,
+	partition.UnknownTopic:     UnknownTopicOrPartition,
+	partition.UnknownPartition: UnknownTopicOrPartition,
+	partition.TopicDeleted:     UnknownTopicOrPartition,
+	partition.TopicExists:      TopicAlreadyExists,
+	partition.InvalidTopic:     InvalidTopic,
 
-	partition.NotLeader:            notLeader,
-	partition.FencedEpoch:          notLeader,
-	partition.UnknownEpoch:         notLeader,
-	partition.OutOfRange:           offsetOutOfRange,
-	partition.NotAvailable:         offsetNotAvailable,
-	partition.OutOfResources:       notEnoughReplicas, // nothing was written: clients send it again
-	partition.NotEnoughReplicas:    notEnoughReplicas,
-	partition.NotEnoughAfterAppend: notEnoughAfterAppend,
-	partition.CorruptBatch:         corruptMessage,
-	partition.BatchTooLarge:        messageTooLarge,
-	partition.TimedOut:             requestTimedOut,
-	partition.Resigned:             requestTimedOut, // notLeader would say that nothing was written
-	partition.ReplicaDamaged:       storageError,
-	partition.StorageFailed:        storageError,
-	partition.DiskFull:             storageError,
-	partition.InvalidTimestamp:     invalidTimestamp,
-	partition.TimestampTooOld:      invalidTimestamp,
-	partition.MissingKey:           invalidRecord,
-	partition.OutOfSequence:        outOfSequence,
-	partition.UnknownProducer:      unknownProducer,
-	partition.StaleProducer:        staleProducer,
+	partition.NotLeader:            NotLeaderOrFollower,
+	partition.FencedEpoch:          NotLeaderOrFollower,
+	partition.UnknownEpoch:         NotLeaderOrFollower,
+	partition.OutOfRange:           OffsetOutOfRange,
+	partition.NotAvailable:         OffsetNotAvailable,
+	partition.OutOfResources:       NotEnoughReplicas, // nothing was written, so clients retry
+	partition.NotEnoughReplicas:    NotEnoughReplicas,
+	partition.NotEnoughAfterAppend: NotEnoughReplicasAfterAppend,
+	partition.CorruptBatch:         CorruptMessage,
+	partition.BatchTooLarge:        MessageTooLarge,
+	partition.TimedOut:             RequestTimedOut,
+	partition.Resigned:             RequestTimedOut, // NotLeaderOrFollower would imply that nothing was written
+	partition.ReplicaDamaged:       KafkaStorageError,
+	partition.StorageFailed:        KafkaStorageError,
+	partition.DiskFull:             KafkaStorageError,
+	partition.InvalidTimestamp:     InvalidTimestamp,
+	partition.TimestampTooOld:      InvalidTimestamp,
+	partition.MissingKey:           InvalidRecord,
+	partition.OutOfSequence:        OutOfOrderSequenceNumber,
+	partition.UnknownProducer:      UnknownProducerID,
+	partition.StaleProducer:        InvalidProducerEpoch,
 
-	partition.NotController:   notController,
-	partition.InvalidReplicas: invalidReplication,
-	partition.InvalidVoters:   invalidRequest,
-	partition.BrokerInUse:     invalidRequest,
+	partition.NotController:   NotController,
+	partition.InvalidReplicas: InvalidReplicationFactor,
+	partition.InvalidVoters:   InvalidRequest,
+	partition.BrokerInUse:     InvalidRequest,
 
-	partition.NotCoordinator:     notCoordinator,
-	partition.CoordinatorLoading: coordinatorLoading,
-	partition.UnknownMember:      unknownMember,
-	partition.FencedMember:       unknownMember, // see modern
-	partition.StaleMember:        illegalGeneration,
-	partition.UnknownGroup:       groupNotFound,
-	partition.GroupNotEmpty:      groupNotEmpty,
-	partition.FencedInstance:     fencedInstance,
-	partition.UnreleasedInstance: unreleasedInstance,
+	partition.NotCoordinator:     NotCoordinator,
+	partition.CoordinatorLoading: CoordinatorLoadInProgress,
+	partition.UnknownMember:      UnknownMemberID,
+	partition.FencedMember:       UnknownMemberID, // the consumer protocol reports FencedMemberEpoch by itself
+	partition.StaleMember:        IllegalGeneration,
+	partition.UnknownGroup:       GroupIDNotFound,
+	partition.GroupNotEmpty:      NonEmptyGroup,
+	partition.FencedInstance:     FencedInstanceID,
+	partition.UnreleasedInstance: UnreleasedInstanceID,
 
-	// Brokers send these to one another, never to a client.
-	partition.StaleBroker:         unknown,
-	partition.SnapshotRequired:    unknown,
-	partition.StalePartitionEpoch: unknown,
-	partition.IneligibleReplica:   unknown,
-	partition.NotAttempted:        unknown,
-	partition.NewLeaderElected:    unknown,
-	partition.UnknownBroker:       unknown,
-	partition.DuplicateBroker:     unknown,
+	// These codes are used only between brokers, and never reach a client.
+	partition.StaleBroker:         UnknownServerError,
+	partition.SnapshotRequired:    UnknownServerError,
+	partition.StalePartitionEpoch: UnknownServerError,
+	partition.IneligibleReplica:   UnknownServerError,
+	partition.NotAttempted:        UnknownServerError,
+	partition.NewLeaderElected:    UnknownServerError,
+	partition.UnknownBroker:       UnknownServerError,
+	partition.DuplicateBroker:     UnknownServerError,
 }
 
-// number returns Kafka's number for a code. A code of a newer release has none.
-func number(c partition.Code) int16 {
-	if n, ok := numbers[c]; ok {
+// Of returns the Kafka error code for a Samsa code. A code from a newer release maps to
+// UnknownServerError.
+func Of(c partition.Code) int16 {
+	if n, ok := byCode[c]; ok {
 		return n
 	}
-	return unknown
+	return UnknownServerError
 }
+
+// OfGroup is like Of for the result of a group request, in which a denial concerns the group rather
+// than a topic.
+func OfGroup(code partition.Code) int16 {
+	if code == partition.Denied {
+		return GroupAuthorizationFailed
+	}
+	return Of(code)
+}
+
+// WithMessage returns its arguments as the ErrorCode and ErrorMessage fields of a response.
+func WithMessage(code int16, text string) (int16, *string) { return code, &text }

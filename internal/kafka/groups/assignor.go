@@ -1,25 +1,27 @@
-package kafka
+package groups
 
 import (
 	"github.com/samsalog/samsa/group"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In Kafka's classic protocol, the clients have the assignors, and each names those that it has. Here the coordinator has
-// them. The listener passes on one name for each member, and if members disagree, the coordinator counts votes.
+// In Kafka's classic protocol the assignors run in the clients, and each client lists the ones that
+// it supports. In Samsa they run in the coordinator. The listener passes on one assignor name per
+// member, and if members disagree, the coordinator takes a majority vote.
 
-// consumers is the type of protocol in which members share partitions.
-const consumers = "consumer"
+// consumerProtocolType is the protocol type of groups whose members share partitions.
+const consumerProtocolType = "consumer"
 
-// known reports whether the coordinator can assign as an assignor of that name does. "sticky" is Java's, and the last name that
-// of kafkajs.
-func known(name string) bool {
+// coordinatorHasAssignor reports whether the coordinator has an equivalent of the named assignor.
+// "sticky" is from the Java client, and "RoundRobinAssigner" from kafkajs.
+func coordinatorHasAssignor(name string) bool {
 	return group.BuiltIn(name) || name == "sticky" || name == "RoundRobinAssigner"
 }
 
-// assignorOf returns the first assignor in a client's list that the coordinator has too. Empty means the default, which does
-// what Kafka's sticky assignors do. An assignor of the client's own cannot run here, so the list goes on after it.
-func assignorOf(list []kmsg.JoinGroupRequestProtocol) string {
+// chooseAssignor returns the first assignor in a client's list that the coordinator also has,
+// skipping custom assignors. The empty name selects the default, which behaves like Kafka's sticky
+// assignors.
+func chooseAssignor(list []kmsg.JoinGroupRequestProtocol) string {
 	for _, p := range list {
 		switch {
 		case p.Name == "sticky":
@@ -31,11 +33,12 @@ func assignorOf(list []kmsg.JoinGroupRequestProtocol) string {
 	return ""
 }
 
-// withoutChoice prepares a second session, which names no assignor. If a broker of an earlier release coordinates the group,
-// it refuses names such as "range". The member then joins with the second session.
-func (m *member) withoutChoice(w wish) {
-	if w.assignor != "" && group.BuiltIn(w.assignor) {
-		w.assignor = ""
-		m.plain = group.NewSession(m.l.sessionOf(m.id, w))
+// prepareFallbackSession creates a second session that names no assignor. A coordinator that runs
+// an earlier release rejects names such as "range", and the member then joins with the second
+// session.
+func (m *memberProxy) prepareFallbackSession(params joinParams) {
+	if params.assignor != "" && group.BuiltIn(params.assignor) {
+		params.assignor = ""
+		m.fallback = group.NewSession(m.mgr.sessionConfig(m.id, params))
 	}
 }

@@ -1,53 +1,58 @@
-package kafka
+package groups
 
 import (
 	"context"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 )
 
-// If a listener ends, its clients become new members at another one. With a cooperative assignor, a client reads its
-// partitions also while it joins. So its old member stays in the group until the client has given them up:
+// Clients of the classic protocol become new members when they fail over to another listener. With
+// a cooperative assignor a client keeps reading its partitions while it rejoins, so its previous
+// member stays in the group until the client has released them:
 //
-//	JoinGroup   the client joins with its partitions
-//	SyncGroup   answers with no partitions, so the client gives all up, and commits as its old member
-//	JoinGroup   the client joins without partitions, and its old member leaves
+//	JoinGroup   the client joins and lists its partitions
+//	SyncGroup   returns no partitions, so the client releases all and commits as its previous member
+//	JoinGroup   the client joins without partitions, and its previous member is removed
 
-// A past is the member that a client was at another listener. Its id is empty if the client has no partitions from there.
-type past struct {
+// A previousMember identifies the member that a client was at another listener. Its id is empty
+// unless the client still owns partitions from there.
+type previousMember struct {
 	id    string
 	epoch group.MemberEpoch
 }
 
-// move notes what a client was before. It returns Kafka's number of the error if the client has lost its partitions.
-func (m *member) move(ctx context.Context, from string, owns bool) int16 {
+// trackPreviousMember remembers the previous member of a client that joins with partitions from
+// another listener, and removes that member once the client joins without any. It returns an error
+// code if the client has already lost its partitions.
+func (m *memberProxy) trackPreviousMember(ctx context.Context, previousID string, ownsPartitions bool) int16 {
 	switch {
-	case !owns:
-		m.endPast(ctx)
-	case m.l.foreign(from):
-		in, err := m.l.router.DescribeGroup(ctx, m.group)
+	case !ownsPartitions:
+		m.removePreviousMember(ctx)
+	case m.mgr.isForeignID(previousID):
+		info, err := m.mgr.router.DescribeGroup(ctx, m.group)
 		if err != nil {
-			return coordinatorMissing
+			return errcode.CoordinatorNotAvailable
 		}
-		i := slices.IndexFunc(in.Members, func(x group.MemberInfo) bool { return x.ID == from })
+		i := slices.IndexFunc(info.Members, func(member group.MemberInfo) bool { return member.ID == previousID })
 		if i < 0 {
-			return unknownMember
+			return errcode.UnknownMemberID
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.classic.past = past{id: from, epoch: in.Members[i].Epoch}
+		m.classic.previous = previousMember{id: previousID, epoch: info.Members[i].Epoch}
 	}
 	return 0
 }
 
-// endPast takes the client's old member out of the group, if there is one.
-func (m *member) endPast(ctx context.Context) {
+// removePreviousMember removes the client's previous member from the group, if it has one.
+func (m *memberProxy) removePreviousMember(ctx context.Context) {
 	m.mu.Lock()
-	old := m.classic.past.id
-	m.classic.past = past{}
+	old := m.classic.previous.id
+	m.classic.previous = previousMember{}
 	m.mu.Unlock()
 	if old != "" {
-		m.l.bury(ctx, m.group, old, group.Leave)
+		m.mgr.removeAtCoordinator(ctx, m.group, old, group.Leave)
 	}
 }

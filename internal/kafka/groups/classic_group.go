@@ -1,236 +1,262 @@
-package kafka
+package groups
 
 import (
 	"bytes"
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In most groups the coordinator assigns the partitions, see classic.go. In a led group one of the clients does, the leader:
-// in Kafka Connect and Kafka Streams, and if a client has only an assignor of its own. The members join, the leader gets what
-// all of them have said, and its answer says what each of them shall do. The listener understands none of that.
+// In most groups the Samsa coordinator assigns the partitions (see classic_protocol.go). In a
+// client-assigned group one of the clients does, the group leader. That is the case for Kafka
+// Connect, Kafka Streams, and consumers that list only custom assignors. The members join, the
+// leader receives their metadata, and its SyncGroup request carries everyone's assignment. Both are
+// opaque to the listener.
 //
-// A led decides, and [steward] carries it out.
+// This file has the state machine, which does no I/O and takes the time as an argument. A
+// groupProxy drives it.
 
-// A ledState is how far a led group is.
-type ledState int
-
-const (
-	ledEmpty   ledState = iota // it has no members
-	ledJoining                 // each member has to join again
-	ledSyncing                 // the leader assigns
-	ledStable                  // each member has its assignment
-)
-
-// ledStates has Kafka's name for each state.
-var ledStates = map[ledState]string{ledEmpty: "Empty", ledJoining: "PreparingRebalance", ledSyncing: "CompletingRebalance", ledStable: "Stable"}
+// A classicGroupState is the rebalance phase of a classicGroup.
+type classicGroupState int
 
 const (
-	// gather is how long a new group waits for more members, before a leader assigns for the first time.
-	gather = 500 * time.Millisecond
-	// gatherAgain is the same for a group whose members come from another listener. Each member notices that with its next heartbeat.
-	gatherAgain = 3 * time.Second
-	// maxSaid bounds what the members of a group have said, in bytes.
-	maxSaid = 32 << 20
+	stateEmpty               classicGroupState = iota // the group has no members
+	statePreparingRebalance                           // waiting for all members to rejoin
+	stateCompletingRebalance                          // waiting for the leader's assignment
+	stateStable                                       // the leader has sent the assignment
 )
 
-// A led is a group in which a client assigns. The zero value has no members.
-type led struct {
-	state      ledState
-	kind       string // of protocol, such as "connect"
-	generation int32
-	protocol   string // what the members agree on
-	leader     string
-	members    []*ledMember // in the order in which they came
-	from, by   time.Time    // while joining: a leader assigns not before from, and does not wait for members after by
+// classicGroupStateNames has Kafka's name for each state.
+var classicGroupStateNames = map[classicGroupState]string{
+	stateEmpty:               "Empty",
+	statePreparingRebalance:  "PreparingRebalance",
+	stateCompletingRebalance: "CompletingRebalance",
+	stateStable:              "Stable",
 }
 
-// A ledMember is a client in a led group.
-type ledMember struct {
-	id, instance, client, host string
-	session, rebalance         time.Duration
-	says                       []kmsg.JoinGroupRequestProtocol // for each protocol that it knows
-	heard                      time.Time
-	share                      []byte         // its assignment
-	joins                      chan ledAnswer // nil: the client waits for no answer to JoinGroup
-	syncs                      chan ledAnswer // the same for SyncGroup
+const (
+	// initialRebalanceDelay is how long a new group waits for more members before its first
+	// generation.
+	initialRebalanceDelay = 500 * time.Millisecond
+	// failoverRebalanceDelay replaces initialRebalanceDelay for a group that has moved from another
+	// listener. It is longer, because each member notices the move only at its next heartbeat.
+	failoverRebalanceDelay = 3 * time.Second
+	// maxGroupMetadataBytes limits the protocol metadata of all members of a group together.
+	maxGroupMetadataBytes = 32 << 20
+)
+
+// A classicGroup is Kafka's classic rebalance state machine for one client-assigned group. The zero
+// value is an empty group. It is not safe for concurrent use.
+type classicGroup struct {
+	state                       classicGroupState
+	protocolType                string // for example "connect"
+	generation                  int32
+	protocol                    string // chosen by vote for the current generation
+	leader                      string
+	members                     []*classicMember // in join order
+	joinNotBefore, joinDeadline time.Time        // earliest and latest end of the join phase
 }
 
-// A ledAnswer is an answer to JoinGroup or SyncGroup.
-type ledAnswer struct {
+// A classicMember is a member of a classicGroup.
+type classicMember struct {
+	id, instance, clientID, host     string
+	sessionTimeout, rebalanceTimeout time.Duration
+	protocols                        []kmsg.JoinGroupRequestProtocol // supported protocols with their metadata, preferred first
+	lastSeen                         time.Time
+	assignment                       []byte
+	pendingJoin                      chan rebalanceResult // nil unless a JoinGroup request is waiting
+	pendingSync                      chan rebalanceResult // nil unless a SyncGroup request is waiting
+}
+
+// A rebalanceResult is the outcome of a JoinGroup or SyncGroup request.
+type rebalanceResult struct {
 	code       int16
 	generation int32
 	protocol   string
 	leader     string
-	members    []kmsg.JoinGroupResponseMember // only for the leader
-	share      []byte
+	members    []kmsg.JoinGroupResponseMember // set only for the leader
+	assignment []byte
 }
 
-func answerTo(c *chan ledAnswer, a ledAnswer) {
+// completePending sends the result to the request that waits on *c, if there is one, and clears *c.
+// The channel is buffered, so it never blocks.
+func completePending(c *chan rebalanceResult, result rebalanceResult) {
 	if *c != nil {
-		*c <- a
+		*c <- result
 		*c = nil
 	}
 }
 
-func (g *led) member(id string) *ledMember {
-	if i := slices.IndexFunc(g.members, func(m *ledMember) bool { return m.id == id }); i >= 0 {
+func (g *classicGroup) member(id string) *classicMember {
+	if i := slices.IndexFunc(g.members, func(m *classicMember) bool { return m.id == id }); i >= 0 {
 		return g.members[i]
 	}
 	return nil
 }
 
-func (g *led) holder(instance string) *ledMember {
-	i := slices.IndexFunc(g.members, func(m *ledMember) bool { return instance != "" && m.instance == instance })
+// memberByInstance returns the static member with the given instance ID, or nil.
+func (g *classicGroup) memberByInstance(instance string) *classicMember {
+	i := slices.IndexFunc(g.members, func(m *classicMember) bool { return instance != "" && m.instance == instance })
 	if i < 0 {
 		return nil
 	}
 	return g.members[i]
 }
 
-// said returns how many bytes the members have said.
-func said(members ...*ledMember) int {
+// metadataSize returns the total size of the members' protocol metadata in bytes.
+func metadataSize(members ...*classicMember) int {
 	n := 0
 	for _, m := range members {
-		for _, p := range m.says {
+		for _, p := range m.protocols {
 			n += len(p.Name) + len(p.Metadata)
 		}
 	}
 	return n
 }
 
-// fits returns Kafka's number of the error if a client cannot be in the group, because it knows no protocol that all others
-// know, or because there is too much to say.
-func (g *led) fits(kind string, q *ledMember) int16 {
-	others := slices.DeleteFunc(slices.Clone(g.members), func(m *ledMember) bool { return m.id == q.id })
+// checkJoin returns an error code if the joining member has no protocol in common with the others,
+// or if its metadata would exceed the group's limit.
+func (g *classicGroup) checkJoin(protocolType string, joining *classicMember) int16 {
+	others := slices.DeleteFunc(slices.Clone(g.members), func(m *classicMember) bool { return m.id == joining.id })
 	switch {
-	case len(others) > 0 && (kind != g.kind || len(common(append(others, q))) == 0):
-		return inconsistentProtocol
-	case said(others...)+said(q) > maxSaid:
-		return groupTooLarge
+	case len(others) > 0 && (protocolType != g.protocolType || len(commonProtocols(append(others, joining))) == 0):
+		return errcode.InconsistentGroupProtocol
+	case metadataSize(others...)+metadataSize(joining) > maxGroupMetadataBytes:
+		return errcode.GroupMaxSizeReached
 	}
 	return 0
 }
 
-// common returns the protocols that all members know, in the order of the first member.
-func common(members []*ledMember) []string {
+// commonProtocols returns the protocols that all members support, in the first member's order.
+func commonProtocols(members []*classicMember) []string {
 	var names []string
-	for _, p := range members[0].says {
-		if !slices.ContainsFunc(members, func(m *ledMember) bool { return !m.knows(p.Name) }) {
+	for _, p := range members[0].protocols {
+		if !slices.ContainsFunc(members, func(m *classicMember) bool { return !m.supports(p.Name) }) {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-func (m *ledMember) knows(protocol string) bool {
-	return slices.ContainsFunc(m.says, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == protocol })
+func (m *classicMember) supports(protocol string) bool {
+	return slices.ContainsFunc(m.protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == protocol })
 }
 
-// metadata returns what a member says for a protocol that it knows.
-func (m *ledMember) metadata(protocol string) []byte {
-	return m.says[slices.IndexFunc(m.says, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == protocol })].Metadata
+// metadata returns the member's metadata for a protocol, which it must support.
+func (m *classicMember) metadata(protocol string) []byte {
+	return m.protocols[slices.IndexFunc(m.protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == protocol })].Metadata
 }
 
-// join notes that a client joins, or joins again. The answer comes when all members have joined.
-func (g *led) join(now time.Time, kind string, q *ledMember, wait time.Duration) <-chan ledAnswer {
-	answer := make(chan ledAnswer, 1)
-	if code := g.fits(kind, q); code != 0 {
-		answer <- ledAnswer{code: code}
-		return answer
+// join handles a member that joins or rejoins. If that requires a rebalance, the result is
+// delivered when the join phase ends, and otherwise at once. initialDelay applies if the group is
+// empty.
+func (g *classicGroup) join(now time.Time, protocolType string, joining *classicMember, initialDelay time.Duration) <-chan rebalanceResult {
+	result := make(chan rebalanceResult, 1)
+	if code := g.checkJoin(protocolType, joining); code != 0 {
+		result <- rebalanceResult{code: code}
+		return result
 	}
-	m, news := g.member(q.id), true
-	if old := g.holder(q.instance); m == nil && old != nil { // the client has restarted, and keeps its place
-		news = g.state != ledStable || !sameWords(old, q)
-		answerTo(&old.joins, ledAnswer{code: fencedInstance})
-		answerTo(&old.syncs, ledAnswer{code: fencedInstance})
-		if !news {
-			answer <- ledAnswer{generation: g.generation, protocol: g.protocol, leader: g.leader} // not to assign: it has its share
+	m, needsRebalance := g.member(joining.id), true
+	// A restarted static member replaces its predecessor.
+	if old := g.memberByInstance(joining.instance); m == nil && old != nil {
+		needsRebalance = g.state != stateStable || !sameProtocols(old, joining)
+		completePending(&old.pendingJoin, rebalanceResult{code: errcode.FencedInstanceID})
+		completePending(&old.pendingSync, rebalanceResult{code: errcode.FencedInstanceID})
+		if !needsRebalance {
+			// Respond with the old leader ID, so that a restarted leader does not reassign.
+			result <- rebalanceResult{generation: g.generation, protocol: g.protocol, leader: g.leader}
 		}
 		if g.leader == old.id {
-			g.leader = q.id
+			g.leader = joining.id
 		}
-		m, old.id = old, q.id
+		m, old.id = old, joining.id
 	} else if m != nil {
-		news = g.state == ledJoining || g.leader == m.id && g.state == ledStable || !sameWords(m, q)
-		if !news { // it has not got the answer
-			answer <- g.answer(m)
+		needsRebalance = g.state == statePreparingRebalance || g.leader == m.id && g.state == stateStable || !sameProtocols(m, joining)
+		if !needsRebalance { // the member missed its earlier response
+			result <- g.joinResult(m)
 		}
 	}
 	if m == nil {
-		m = &ledMember{id: q.id, instance: q.instance}
+		m = &classicMember{id: joining.id, instance: joining.instance}
 		g.members = append(g.members, m)
 	}
-	m.client, m.host, m.session, m.rebalance, m.says, m.heard = q.client, q.host, q.session, q.rebalance, q.says, now
-	if news {
-		g.kind = kind
-		answerTo(&m.joins, ledAnswer{code: unknownMember})
-		m.joins = answer
-		g.again(now, wait)
+	m.clientID = joining.clientID
+	m.host = joining.host
+	m.sessionTimeout = joining.sessionTimeout
+	m.rebalanceTimeout = joining.rebalanceTimeout
+	m.protocols = joining.protocols
+	m.lastSeen = now
+	if needsRebalance {
+		g.protocolType = protocolType
+		completePending(&m.pendingJoin, rebalanceResult{code: errcode.UnknownMemberID})
+		m.pendingJoin = result
+		g.prepareRebalance(now, initialDelay)
 	}
-	return answer
+	return result
 }
 
-func sameWords(a, b *ledMember) bool {
-	return slices.EqualFunc(a.says, b.says, func(x, y kmsg.JoinGroupRequestProtocol) bool {
+func sameProtocols(a, b *classicMember) bool {
+	return slices.EqualFunc(a.protocols, b.protocols, func(x, y kmsg.JoinGroupRequestProtocol) bool {
 		return x.Name == y.Name && bytes.Equal(x.Metadata, y.Metadata)
 	})
 }
 
-// again asks all members to join again. A group without a generation waits a while for members.
-func (g *led) again(now time.Time, wait time.Duration) {
-	if g.state != ledJoining {
+// prepareRebalance starts the join phase, or extends its deadline to cover all members. An empty
+// group first waits initialDelay for more members.
+func (g *classicGroup) prepareRebalance(now time.Time, initialDelay time.Duration) {
+	if g.state != statePreparingRebalance {
 		for _, m := range g.members {
-			answerTo(&m.syncs, ledAnswer{code: rebalanceInProgress})
+			completePending(&m.pendingSync, rebalanceResult{code: errcode.RebalanceInProgress})
 		}
-		if g.from = now; g.state == ledEmpty {
-			g.from = now.Add(wait)
+		if g.joinNotBefore = now; g.state == stateEmpty {
+			g.joinNotBefore = now.Add(initialDelay)
 		}
-		g.state, g.by = ledJoining, now
+		g.state, g.joinDeadline = statePreparingRebalance, now
 	}
 	for _, m := range g.members {
-		if by := g.from.Add(m.rebalance); by.After(g.by) {
-			g.by = by
+		if deadline := g.joinNotBefore.Add(m.rebalanceTimeout); deadline.After(g.joinDeadline) {
+			g.joinDeadline = deadline
 		}
 	}
-	g.look(now)
+	g.maybeCompleteJoin(now)
 }
 
-// look begins a generation if all members have joined, or have had time to. A static member may be away.
-func (g *led) look(now time.Time) {
-	away := func(m *ledMember) bool { return m.joins == nil }
-	if g.state != ledJoining || now.Before(g.from) || slices.ContainsFunc(g.members, away) && now.Before(g.by) {
+// maybeCompleteJoin starts the next generation once all members have rejoined or the deadline has
+// passed. It removes dynamic members that have not rejoined, but keeps static ones.
+func (g *classicGroup) maybeCompleteJoin(now time.Time) {
+	absent := func(m *classicMember) bool { return m.pendingJoin == nil }
+	if g.state != statePreparingRebalance || now.Before(g.joinNotBefore) || slices.ContainsFunc(g.members, absent) && now.Before(g.joinDeadline) {
 		return
 	}
-	g.members = slices.DeleteFunc(g.members, func(m *ledMember) bool { return away(m) && m.instance == "" })
-	here := slices.DeleteFunc(slices.Clone(g.members), away)
-	if len(here) == 0 {
-		if g.by = now.Add(gatherAgain); len(g.members) == 0 {
-			g.state = ledEmpty
+	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool { return absent(m) && m.instance == "" })
+	joined := slices.DeleteFunc(slices.Clone(g.members), absent)
+	if len(joined) == 0 {
+		if g.joinDeadline = now.Add(failoverRebalanceDelay); len(g.members) == 0 {
+			g.state = stateEmpty
 		}
 		return
 	}
-	if !slices.ContainsFunc(here, func(m *ledMember) bool { return m.id == g.leader }) {
-		g.leader = here[0].id
+	if !slices.ContainsFunc(joined, func(m *classicMember) bool { return m.id == g.leader }) {
+		g.leader = joined[0].id
 	}
 	g.generation++
-	g.protocol, g.state = g.vote(), ledSyncing
+	g.protocol, g.state = g.selectProtocol(), stateCompletingRebalance
 	for _, m := range g.members {
-		m.share = nil
+		m.assignment = nil
 	}
-	for _, m := range here {
-		m.heard = now
-		answerTo(&m.joins, g.answer(m))
+	for _, m := range joined {
+		m.lastSeen = now
+		completePending(&m.pendingJoin, g.joinResult(m))
 	}
 }
 
-// vote returns the protocol that most members prefer.
-func (g *led) vote() string {
-	names, votes := common(g.members), make(map[string]int)
+// selectProtocol returns the common protocol that most members prefer.
+func (g *classicGroup) selectProtocol() string {
+	names, votes := commonProtocols(g.members), make(map[string]int)
 	for _, m := range g.members {
-		for _, p := range m.says {
+		for _, p := range m.protocols {
 			if slices.Contains(names, p.Name) {
 				votes[p.Name]++
 				break
@@ -240,103 +266,109 @@ func (g *led) vote() string {
 	return slices.MaxFunc(names, func(a, b string) int { return votes[a] - votes[b] })
 }
 
-// answer tells a member of its generation. The leader also gets what the others say.
-func (g *led) answer(m *ledMember) ledAnswer {
-	a := ledAnswer{generation: g.generation, protocol: g.protocol, leader: g.leader}
+// joinResult returns the JoinGroup result for m in the current generation. The leader's includes
+// the metadata of all members.
+func (g *classicGroup) joinResult(m *classicMember) rebalanceResult {
+	result := rebalanceResult{generation: g.generation, protocol: g.protocol, leader: g.leader}
 	if m.id != g.leader {
-		return a
+		return result
 	}
 	for _, other := range g.members {
-		x := kmsg.NewJoinGroupResponseMember()
-		x.MemberID, x.InstanceID, x.ProtocolMetadata = other.id, unlessEmpty(other.instance), other.metadata(g.protocol)
-		a.members = append(a.members, x)
+		entry := kmsg.NewJoinGroupResponseMember()
+		entry.MemberID = other.id
+		entry.InstanceID = nilIfEmpty(other.instance)
+		entry.ProtocolMetadata = other.metadata(g.protocol)
+		result.members = append(result.members, entry)
 	}
-	return a
+	return result
 }
 
-// check returns Kafka's number of the error if a client does not know its place.
-func (g *led) check(id, instance string, generation int32) int16 {
-	m, holder := g.member(id), g.holder(instance)
+// validateMember returns an error code unless the request comes from a member of the current
+// generation.
+func (g *classicGroup) validateMember(id, instance string, generation int32) int16 {
+	m, holder := g.member(id), g.memberByInstance(instance)
 	switch {
 	case holder != nil && holder.id != id:
-		return fencedInstance
+		return errcode.FencedInstanceID
 	case m == nil:
-		return unknownMember
+		return errcode.UnknownMemberID
 	case generation != g.generation:
-		return illegalGeneration
+		return errcode.IllegalGeneration
 	}
 	return 0
 }
 
-// sync hands out the leader's assignments, and answers with the member's own.
-func (g *led) sync(now time.Time, id string, shares []kmsg.SyncGroupRequestGroupAssignment) <-chan ledAnswer {
-	m, answer := g.member(id), make(chan ledAnswer, 1)
-	m.heard = now
+// sync handles a SyncGroup request of a validated member. The leader's request distributes the
+// assignments, and the requests of other members wait for it.
+func (g *classicGroup) sync(now time.Time, id string, assignments []kmsg.SyncGroupRequestGroupAssignment) <-chan rebalanceResult {
+	m, result := g.member(id), make(chan rebalanceResult, 1)
+	m.lastSeen = now
 	switch g.state {
-	case ledStable:
-		answer <- ledAnswer{share: m.share}
-	case ledSyncing:
-		answerTo(&m.syncs, ledAnswer{code: unknownMember})
-		if m.syncs = answer; id != g.leader {
+	case stateStable:
+		result <- rebalanceResult{assignment: m.assignment}
+	case stateCompletingRebalance:
+		completePending(&m.pendingSync, rebalanceResult{code: errcode.UnknownMemberID})
+		if m.pendingSync = result; id != g.leader {
 			break
 		}
-		for _, s := range shares {
+		for _, s := range assignments {
 			if to := g.member(s.MemberID); to != nil {
-				to.share = bytes.Clone(s.MemberAssignment)
+				to.assignment = bytes.Clone(s.MemberAssignment)
 			}
 		}
-		g.state = ledStable
+		g.state = stateStable
 		for _, m := range g.members {
-			if m.syncs != nil {
-				m.heard = now
+			if m.pendingSync != nil {
+				m.lastSeen = now
 			}
-			answerTo(&m.syncs, ledAnswer{share: m.share})
+			completePending(&m.pendingSync, rebalanceResult{assignment: m.assignment})
 		}
 	default:
-		answer <- ledAnswer{code: rebalanceInProgress}
+		result <- rebalanceResult{code: errcode.RebalanceInProgress}
 	}
-	return answer
+	return result
 }
 
-// leave takes a member out.
-func (g *led) leave(now time.Time, id string) {
-	g.members = slices.DeleteFunc(g.members, func(m *ledMember) bool {
+// leave removes a member and starts a rebalance.
+func (g *classicGroup) leave(now time.Time, id string) {
+	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool {
 		if m.id == id {
-			m.refuse(unknownMember)
+			m.failPending(errcode.UnknownMemberID)
 		}
 		return m.id == id
 	})
-	if g.again(now, 0); len(g.members) == 0 {
-		g.state = ledEmpty
+	if g.prepareRebalance(now, 0); len(g.members) == 0 {
+		g.state = stateEmpty
 	}
 }
 
-// refuse answers a client that waits.
-func (m *ledMember) refuse(code int16) {
-	answerTo(&m.joins, ledAnswer{code: code})
-	answerTo(&m.syncs, ledAnswer{code: code})
+// failPending fails the member's waiting JoinGroup or SyncGroup request, if it has one.
+func (m *classicMember) failPending(code int16) {
+	completePending(&m.pendingJoin, rebalanceResult{code: code})
+	completePending(&m.pendingSync, rebalanceResult{code: code})
 }
 
-// tick takes out silent members. It returns when to look again.
-func (g *led) tick(now time.Time) time.Time {
+// tick removes members whose sessions have expired, and completes a join phase that is due. It
+// returns the time of the next call.
+func (g *classicGroup) tick(now time.Time) time.Time {
 	for _, m := range slices.Clone(g.members) {
-		if m.joins == nil && m.syncs == nil && !now.Before(m.heard.Add(m.session)) {
+		if m.pendingJoin == nil && m.pendingSync == nil && !now.Before(m.lastSeen.Add(m.sessionTimeout)) {
 			g.leave(now, m.id)
 		}
 	}
-	g.look(now)
-	next := now.Add(watchSteward)
-	earlier := func(t time.Time) {
+	g.maybeCompleteJoin(now)
+	next := now.Add(proxyCheckInterval)
+	wakeAt := func(t time.Time) {
 		if t.After(now) && t.Before(next) {
 			next = t
 		}
 	}
-	if g.state == ledJoining {
-		earlier(g.from)
-		earlier(g.by)
+	if g.state == statePreparingRebalance {
+		wakeAt(g.joinNotBefore)
+		wakeAt(g.joinDeadline)
 	}
 	for _, m := range g.members {
-		earlier(m.heard.Add(m.session))
+		wakeAt(m.lastSeen.Add(m.sessionTimeout))
 	}
 	return next
 }

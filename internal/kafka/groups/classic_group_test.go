@@ -1,23 +1,24 @@
-package kafka
+package groups
 
 import (
 	"testing"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func ledClient(id, instance string, protocols ...string) *ledMember {
-	m := &ledMember{id: id, instance: instance, session: 10 * time.Second, rebalance: 60 * time.Second}
+func newClassicMember(id, instance string, protocols ...string) *classicMember {
+	m := &classicMember{id: id, instance: instance, sessionTimeout: 10 * time.Second, rebalanceTimeout: 60 * time.Second}
 	for _, name := range protocols {
-		m.says = append(m.says, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: []byte(id + name)})
+		m.protocols = append(m.protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: []byte(id + name)})
 	}
 	return m
 }
 
-// got returns an answer that has come, or nil.
-func got(c <-chan ledAnswer) *ledAnswer {
+// tryReceive returns the result if it has been delivered, or nil.
+func tryReceive(c <-chan rebalanceResult) *rebalanceResult {
 	select {
 	case a := <-c:
 		return &a
@@ -26,88 +27,89 @@ func got(c <-chan ledAnswer) *ledAnswer {
 	}
 }
 
-// stable returns a group in which a leads, and each member has its own name as its share.
-func stable(t *testing.T, now time.Time, members ...*ledMember) *led {
+// newStableGroup returns a stable group whose leader is the first member. Each member's assignment
+// is its own ID.
+func newStableGroup(t *testing.T, now time.Time, members ...*classicMember) *classicGroup {
 	t.Helper()
-	g, answers := &led{}, []<-chan ledAnswer{}
+	g, results := &classicGroup{}, []<-chan rebalanceResult{}
 	for _, m := range members {
-		answers = append(answers, g.join(now, "x", m, gather))
+		results = append(results, g.join(now, "x", m, initialRebalanceDelay))
 	}
-	require.Nil(t, got(answers[0]), "the first generation waits for members")
-	g.tick(now.Add(gather))
-	var shares []kmsg.SyncGroupRequestGroupAssignment
-	for i, c := range answers {
-		a := got(c)
+	require.Nil(t, tryReceive(results[0]), "the first generation waits for members")
+	g.tick(now.Add(initialRebalanceDelay))
+	var assignments []kmsg.SyncGroupRequestGroupAssignment
+	for i, c := range results {
+		a := tryReceive(c)
 		require.NotNil(t, a)
 		require.Equal(t, members[0].id, a.leader)
 		require.Len(t, a.members, map[bool]int{true: len(members)}[i == 0], "only the leader learns of the members")
-		shares = append(shares, kmsg.SyncGroupRequestGroupAssignment{MemberID: members[i].id, MemberAssignment: []byte(members[i].id)})
+		assignments = append(assignments, kmsg.SyncGroupRequestGroupAssignment{MemberID: members[i].id, MemberAssignment: []byte(members[i].id)})
 	}
-	for i := len(members) - 1; i >= 0; i-- { // the leader comes last
-		c := g.sync(now, members[i].id, shares)
+	for i := len(members) - 1; i >= 0; i-- { // the leader syncs last
+		c := g.sync(now, members[i].id, assignments)
 		if i == 0 {
-			require.Equal(t, members[0].id, string(got(c).share))
+			require.Equal(t, members[0].id, string(tryReceive(c).assignment))
 		}
 	}
-	require.Equal(t, ledStable, g.state)
+	require.Equal(t, stateStable, g.state)
 	return g
 }
 
-func TestLedRules(t *testing.T) {
+func TestClassicGroupRebalance(t *testing.T) {
 	now := time.Now()
-	t.Run("a static member that restarts keeps its share", func(t *testing.T) {
-		g := stable(t, now, ledClient("a", "one", "p"), ledClient("b", "two", "p"))
-		again := ledClient("c", "one", "p")
-		again.says[0].Metadata = []byte("ap")
-		a := got(g.join(now, "x", again, gather))
+	t.Run("a static member that restarts keeps its assignment", func(t *testing.T) {
+		g := newStableGroup(t, now, newClassicMember("a", "one", "p"), newClassicMember("b", "two", "p"))
+		restarted := newClassicMember("c", "one", "p")
+		restarted.protocols[0].Metadata = []byte("ap")
+		a := tryReceive(g.join(now, "x", restarted, initialRebalanceDelay))
 		require.NotNil(t, a)
 		require.EqualValues(t, 1, a.generation)
-		require.NotEqual(t, "c", a.leader, "it must not assign again")
-		require.Equal(t, "a", string(got(g.sync(now, "c", nil)).share))
-		require.Equal(t, fencedInstance, g.check("a", "one", 1))
-		require.Equal(t, unknownMember, g.check("a", "", 1))
+		require.NotEqual(t, "c", a.leader, "the restarted leader must not reassign")
+		require.Equal(t, "a", string(tryReceive(g.sync(now, "c", nil)).assignment))
+		require.Equal(t, errcode.FencedInstanceID, g.validateMember("a", "one", 1))
+		require.Equal(t, errcode.UnknownMemberID, g.validateMember("a", "", 1))
 	})
-	t.Run("a silent leader loses its place", func(t *testing.T) {
-		g := stable(t, now, ledClient("a", "", "p"), ledClient("b", "", "p"))
-		g.member("b").heard = now.Add(9 * time.Second)
+	t.Run("a leader whose session expires is replaced", func(t *testing.T) {
+		g := newStableGroup(t, now, newClassicMember("a", "", "p"), newClassicMember("b", "", "p"))
+		g.member("b").lastSeen = now.Add(9 * time.Second)
 		g.tick(now.Add(11 * time.Second))
-		require.Equal(t, ledJoining, g.state)
+		require.Equal(t, statePreparingRebalance, g.state)
 		require.Nil(t, g.member("a"))
-		require.Equal(t, "b", got(g.join(now.Add(11*time.Second), "x", ledClient("b", "", "p"), 0)).leader)
+		require.Equal(t, "b", tryReceive(g.join(now.Add(11*time.Second), "x", newClassicMember("b", "", "p"), 0)).leader)
 	})
-	t.Run("a member that does not join again is out", func(t *testing.T) {
-		g := stable(t, now, ledClient("a", "", "p"), ledClient("b", "", "p"))
-		c := g.join(now, "x", ledClient("c", "", "p"), 0)
-		d := g.join(now, "x", ledClient("a", "", "p"), 0)
+	t.Run("a member that does not rejoin is removed", func(t *testing.T) {
+		g := newStableGroup(t, now, newClassicMember("a", "", "p"), newClassicMember("b", "", "p"))
+		c := g.join(now, "x", newClassicMember("c", "", "p"), 0)
+		d := g.join(now, "x", newClassicMember("a", "", "p"), 0)
 		for at := now; at.Before(now.Add(59 * time.Second)); at = at.Add(5 * time.Second) {
-			g.member("b").heard = at // it lives
+			g.member("b").lastSeen = at // b keeps sending heartbeats
 			g.tick(at)
-			require.Nil(t, got(c))
+			require.Nil(t, tryReceive(c))
 		}
-		g.member("b").heard = now.Add(time.Minute)
+		g.member("b").lastSeen = now.Add(time.Minute)
 		g.tick(now.Add(time.Minute))
-		require.EqualValues(t, 2, got(c).generation)
-		require.Len(t, got(d).members, 2)
+		require.EqualValues(t, 2, tryReceive(c).generation)
+		require.Len(t, tryReceive(d).members, 2)
 	})
-	t.Run("most votes choose the protocol, of those that all know", func(t *testing.T) {
-		g := stable(t, now, ledClient("a", "", "p", "q", "r"), ledClient("b", "", "r", "q"), ledClient("c", "", "s", "q", "r"))
+	t.Run("the common protocol with the most votes is selected", func(t *testing.T) {
+		g := newStableGroup(t, now, newClassicMember("a", "", "p", "q", "r"), newClassicMember("b", "", "r", "q"), newClassicMember("c", "", "s", "q", "r"))
 		require.Equal(t, "q", g.protocol)
-		require.Equal(t, inconsistentProtocol, got(g.join(now, "x", ledClient("d", "", "p"), 0)).code)
-		require.Equal(t, inconsistentProtocol, got(g.join(now, "y", ledClient("d", "", "q"), 0)).code)
+		require.Equal(t, errcode.InconsistentGroupProtocol, tryReceive(g.join(now, "x", newClassicMember("d", "", "p"), 0)).code)
+		require.Equal(t, errcode.InconsistentGroupProtocol, tryReceive(g.join(now, "y", newClassicMember("d", "", "q"), 0)).code)
 	})
-	t.Run("a follower that waits for its share hears of a new member", func(t *testing.T) {
-		g := stable(t, now, ledClient("a", "", "p"), ledClient("b", "", "p"))
-		g.join(now, "x", ledClient("a", "", "p"), 0)
-		g.join(now, "x", ledClient("b", "", "p"), 0)
-		require.Equal(t, ledSyncing, g.state)
-		share := g.sync(now, "b", nil)
-		g.join(now, "x", ledClient("c", "", "p"), 0)
-		require.Equal(t, rebalanceInProgress, got(share).code)
+	t.Run("a new member fails the waiting SyncGroup of a follower", func(t *testing.T) {
+		g := newStableGroup(t, now, newClassicMember("a", "", "p"), newClassicMember("b", "", "p"))
+		g.join(now, "x", newClassicMember("a", "", "p"), 0)
+		g.join(now, "x", newClassicMember("b", "", "p"), 0)
+		require.Equal(t, stateCompletingRebalance, g.state)
+		pending := g.sync(now, "b", nil)
+		g.join(now, "x", newClassicMember("c", "", "p"), 0)
+		require.Equal(t, errcode.RebalanceInProgress, tryReceive(pending).code)
 	})
-	t.Run("what members say is bounded", func(t *testing.T) {
-		g := stable(t, now, ledClient("a", "", "p"))
-		loud := ledClient("b", "", "p")
-		loud.says[0].Metadata = make([]byte, maxSaid)
-		require.Equal(t, groupTooLarge, got(g.join(now, "x", loud, 0)).code)
+	t.Run("member metadata is limited", func(t *testing.T) {
+		g := newStableGroup(t, now, newClassicMember("a", "", "p"))
+		oversized := newClassicMember("b", "", "p")
+		oversized.protocols[0].Metadata = make([]byte, maxGroupMetadataBytes)
+		require.Equal(t, errcode.GroupMaxSizeReached, tryReceive(g.join(now, "x", oversized, 0)).code)
 	})
 }

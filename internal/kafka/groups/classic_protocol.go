@@ -1,4 +1,4 @@
-package kafka
+package groups
 
 import (
 	"context"
@@ -7,129 +7,145 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In Kafka's classic group protocol, one client assigns the partitions, and all stop meanwhile. Here the
-// coordinator of the group decides, as for Samsa's consumers, unless it knows no assignor of the clients: see led.go. The listener shows each client a group in
-// which another client has decided:
+// In Kafka's classic protocol, one client computes the assignment while all members pause. Here the
+// Samsa coordinator assigns instead, as it does for Samsa's own consumers, unless it has none of
+// the clients' assignors (see classic_group.go). The listener presents the group to each client as
+// if another client were its leader:
 //
-//	JoinGroup   the client joins, and has given up what it does not name
-//	SyncGroup   answers with the partitions that it may have now
-//	Heartbeat   asks the client to join again if these have changed
+//	JoinGroup   the client joins, and has released the partitions that it does not list as owned
+//	SyncGroup   returns the partitions that the client may own now
+//	Heartbeat   tells the client to rejoin when those have changed
 //
-// Kafka's own brokers serve classic clients in groups of the new protocol in the same way.
+// Kafka's brokers serve classic clients in consumer protocol groups in the same way.
 //
-// If a listener ends, its clients go to another one. That one asks them to join again, and accepts what
-// they commit before: a generation is the epoch that the coordinator has given the member.
+// When a listener stops, its clients fail over to another one. That listener makes them rejoin, but
+// accepts their commits until then, which works because a generation is the member epoch that the
+// coordinator assigned.
 
-// The bounds of a session with a client.
 const (
-	shortestClassic = time.Second
-	longestClassic  = 30 * time.Minute
-	// firstPartitions is how long a new member waits for others to give up partitions. Without that, it would
-	// learn of them only with its next heartbeat.
-	firstPartitions = 4 * time.Second
+	// The range of session timeouts that a classic client may request.
+	minClassicSessionTimeout = time.Second
+	maxClassicSessionTimeout = 30 * time.Minute
+
+	// firstAssignmentWait is how long a new member's request waits for other members to release
+	// partitions. Without the wait, the client would learn of its partitions only at its next
+	// heartbeat.
+	firstAssignmentWait = 4 * time.Second
 )
 
-// A classic is what a client of the classic protocol has been told.
-type classic struct {
+// classicProtocolState tracks what a client of the classic protocol has been told.
+type classicProtocolState struct {
 	generation int32
-	version    int16 // of its assignments
-	has        []partition.ID
-	synced     bool // it has been given an assignment
-	past       past
+	version    int16          // the version in which to encode its assignments
+	owned      []partition.ID // as reported in JoinGroup, or as last sent in SyncGroup
+	synced     bool           // the client has received an assignment
+	previous   previousMember
 }
 
-// stale reports whether the client should join again. The caller holds mu.
-func (m *member) stale() bool {
-	return m.classic.past.id != "" || len(m.revoking) > 0 || len(m.held) != len(m.classic.has) || len(minus(m.held, m.classic.has)) > 0
+// needsRejoin reports whether the client's assignment is out of date. The caller must hold m.mu.
+func (m *memberProxy) needsRejoin() bool {
+	return m.classic.previous.id != "" || len(m.revoking) > 0 || len(m.assigned) != len(m.classic.owned) || len(without(m.assigned, m.classic.owned)) > 0
 }
 
-// joinGroup makes a client a member, or notes what a member still has.
-func (c *conn) joinGroup(ctx context.Context, r *kmsg.JoinGroupRequest) kmsg.Response {
-	a := kmsg.NewPtrJoinGroupResponse()
-	a.Generation, a.MemberID = -1, r.MemberID
-	session := time.Duration(r.SessionTimeoutMillis) * time.Millisecond
+// JoinGroup handles a JoinGroup request. It creates a member for a new client, or records the
+// subscription and owned partitions of one that rejoins.
+func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
+	resp := kmsg.NewPtrJoinGroupResponse()
+	resp.Generation, resp.MemberID = -1, req.MemberID
+	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
 	var sub kmsg.ConsumerMemberMetadata
 	switch {
-	case len(r.Group) == 0 || len(r.Group) > group.MaxName:
-		a.ErrorCode = invalidGroupID
-	case !c.allowed(samsa.OpJoin, "", r.Group):
-		a.ErrorCode = groupDenied
-	case session < shortestClassic || session > longestClassic:
-		a.ErrorCode = invalidSession
-	case r.ProtocolType == "" || len(r.Protocols) == 0:
-		a.ErrorCode = inconsistentProtocol
-	case ledBy(r) || c.l.stewardOf(r.Group) != nil:
-		return c.joinLed(ctx, r, a)
-	case tooLong(r.MemberID, textOf(r.InstanceID)):
-		a.ErrorCode = invalidRequest
+	case len(req.Group) == 0 || len(req.Group) > group.MaxName:
+		resp.ErrorCode = errcode.InvalidGroupID
+	case !client.Authorized(samsa.OpJoin, "", req.Group):
+		resp.ErrorCode = errcode.GroupAuthorizationFailed
+	case session < minClassicSessionTimeout || session > maxClassicSessionTimeout:
+		resp.ErrorCode = errcode.InvalidSessionTimeout
+	case req.ProtocolType == "" || len(req.Protocols) == 0:
+		resp.ErrorCode = errcode.InconsistentGroupProtocol
+	case needsClientAssignment(req) || mgr.findProxy(req.Group) != nil:
+		return mgr.joinClassicGroup(ctx, client, req, resp)
+	case NameTooLong(req.MemberID, emptyIfNil(req.InstanceID)):
+		resp.ErrorCode = errcode.InvalidRequest
 	default:
 		var err error
-		if sub, err = subscription(r.Protocols[0].Metadata); err != nil {
-			a.ErrorCode = inconsistentProtocol
-		} else if tooLong(sub.Topics...) {
-			a.ErrorCode = invalidTopic
+		if sub, err = decodeSubscription(req.Protocols[0].Metadata); err != nil {
+			resp.ErrorCode = errcode.InconsistentGroupProtocol
+		} else if NameTooLong(sub.Topics...) {
+			resp.ErrorCode = errcode.InvalidTopic
 		}
 	}
-	if a.ErrorCode != 0 {
-		return a
+	if resp.ErrorCode != 0 {
+		return resp
 	}
-	m := c.l.member(r.MemberID, r.Group)
+	m := mgr.touchMember(req.MemberID, req.Group)
 	if m == nil {
-		if m, a.ErrorCode = c.enter(ctx, r, sub, session); m == nil {
-			return a
+		if m, resp.ErrorCode = mgr.addClassicMember(ctx, client, req, sub, session); m == nil {
+			return resp
 		}
 	}
-	if a.ErrorCode = m.awaitJoined(ctx); a.ErrorCode == 0 {
-		a.ErrorCode = m.move(ctx, r.MemberID, r.InstanceID == nil && len(sub.OwnedPartitions) > 0)
+	if resp.ErrorCode = m.awaitJoined(ctx); resp.ErrorCode == 0 {
+		resp.ErrorCode = m.trackPreviousMember(ctx, req.MemberID, req.InstanceID == nil && len(sub.OwnedPartitions) > 0)
 	}
-	if a.ErrorCode != 0 {
-		m.quit(0)
-		return a
+	if resp.ErrorCode != 0 {
+		m.leave(0)
+		return resp
 	}
 	var owned []partition.ID
 	for _, t := range sub.OwnedPartitions {
-		owned = append(owned, c.l.placed(t.Topic, t.Partitions)...)
+		owned = append(owned, mgr.partitionIDs(t.Topic, t.Partitions)...)
 	}
 	m.subscribe(sub.Topics)
-	m.has(owned)
-	a.MemberID, a.Generation = m.id, m.begin(owned, sub.Version)
-	kind := consumers
-	a.Protocol, a.ProtocolType = &r.Protocols[0].Name, &kind
-	return a
+	m.reportOwned(owned)
+	resp.MemberID, resp.Generation = m.id, m.startGeneration(owned, sub.Version)
+	protocolType := consumerProtocolType
+	resp.Protocol, resp.ProtocolType = &req.Protocols[0].Name, &protocolType
+	return resp
 }
 
-// enter makes a new member for a client, or returns Kafka's number of the error.
-func (c *conn) enter(ctx context.Context, r *kmsg.JoinGroupRequest, sub kmsg.ConsumerMemberMetadata, session time.Duration) (*member, int16) {
-	w := wish{group: r.Group, client: c.client, host: c.peer.Remote, topics: sub.Topics, session: session, assignor: assignorOf(r.Protocols)}
-	w.rebalance = max(time.Duration(r.RebalanceTimeoutMillis)*time.Millisecond, session)
-	if r.InstanceID != nil {
-		w.instance = *r.InstanceID
+// addClassicMember creates the member for a client that this listener does not know yet, or returns
+// an error code.
+func (mgr *Manager) addClassicMember(ctx context.Context, client Client, req *kmsg.JoinGroupRequest, sub kmsg.ConsumerMemberMetadata, session time.Duration) (*memberProxy, int16) {
+	params := joinParams{
+		group:          req.Group,
+		clientID:       client.ID(),
+		host:           client.Host(),
+		topics:         sub.Topics,
+		sessionTimeout: session,
+		assignor:       chooseAssignor(req.Protocols),
+	}
+	params.rebalanceTimeout = max(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, session)
+	if req.InstanceID != nil {
+		params.instance = *req.InstanceID
 	}
 	if sub.Rack != nil {
-		w.rack = *sub.Rack
+		params.rack = *sub.Rack
 	}
-	if r.MemberID != "" {
-		if code := c.l.stranger(ctx, r.Group, r.MemberID, r.InstanceID); code != rebalanceInProgress {
+	if req.MemberID != "" {
+		if code := mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID); code != errcode.RebalanceInProgress {
 			return nil, code
 		}
-		if r.InstanceID != nil || len(sub.OwnedPartitions) == 0 { // otherwise see move
-			c.l.bury(ctx, r.Group, r.MemberID, w.parting()) // the client comes from another listener
+		// The client has failed over from another listener. Remove its old member, unless it is a
+		// dynamic member that still owns partitions; see trackPreviousMember.
+		if req.InstanceID != nil || len(sub.OwnedPartitions) == 0 {
+			mgr.removeAtCoordinator(ctx, req.Group, req.MemberID, params.failoverLeaveEpoch())
 		}
 	}
-	if code := c.l.displace(ctx, w, false); code != 0 {
+	if code := mgr.takeOverInstance(ctx, params, false); code != 0 {
 		return nil, code
 	}
-	return c.l.newMember(c.l.newID(), w)
+	return mgr.newMember(mgr.newMemberID(), params)
 }
 
-// subscription decodes what a client wants to read. Some clients claim version 1 and leave out the field
-// that it adds.
-func subscription(b []byte) (kmsg.ConsumerMemberMetadata, error) {
+// decodeSubscription decodes a consumer's protocol metadata. It tolerates clients that claim
+// version 1 but omit the field that this version adds. Topics is never nil, because nil would mean
+// an unchanged subscription.
+func decodeSubscription(b []byte) (kmsg.ConsumerMemberMetadata, error) {
 	sub := kmsg.NewConsumerMemberMetadata()
 	err := sub.ReadFrom(b)
 	if err != nil && len(b) >= 2 {
@@ -144,204 +160,154 @@ func subscription(b []byte) (kmsg.ConsumerMemberMetadata, error) {
 	return sub, err
 }
 
-// begin begins a generation of the client's, in which it has some partitions.
-func (m *member) begin(owned []partition.ID, version int16) int32 {
+// startGeneration records the partitions that the client owns as it joins, and returns its new
+// generation.
+func (m *memberProxy) startGeneration(owned []partition.ID, version int16) int32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.classic.generation = int32(m.session.Epoch())
-	m.classic.has, m.classic.version = owned, version
+	m.classic.owned, m.classic.version = owned, version
 	return m.classic.generation
 }
 
-// syncGroup answers with the partitions that the client may have.
-func (c *conn) syncGroup(ctx context.Context, r *kmsg.SyncGroupRequest) kmsg.Response {
-	a := kmsg.NewPtrSyncGroupResponse()
-	a.Protocol, a.ProtocolType = r.Protocol, r.ProtocolType
-	if !c.allowed(samsa.OpJoin, "", r.Group) {
-		a.ErrorCode = groupDenied
-		return a
+// SyncGroup handles a SyncGroup request. It responds with the partitions that the client may own.
+func (mgr *Manager) SyncGroup(ctx context.Context, client Client, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
+	resp := kmsg.NewPtrSyncGroupResponse()
+	resp.Protocol, resp.ProtocolType = req.Protocol, req.ProtocolType
+	if !client.Authorized(samsa.OpJoin, "", req.Group) {
+		resp.ErrorCode = errcode.GroupAuthorizationFailed
+		return resp
 	}
-	if s := c.l.stewardOf(r.Group); s != nil {
-		return c.syncLed(ctx, s, r, a)
+	if p := mgr.findProxy(req.Group); p != nil {
+		return mgr.syncClassicGroup(ctx, client, p, req, resp)
 	}
-	m := c.l.member(r.MemberID, r.Group)
+	m := mgr.touchMember(req.MemberID, req.Group)
 	if m == nil {
-		a.ErrorCode = c.l.stranger(ctx, r.Group, r.MemberID, r.InstanceID)
-		return a
+		resp.ErrorCode = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
+		return resp
 	}
-	m.awaitFirst(ctx)
+	m.awaitFirstAssignment(ctx)
 	m.mu.Lock()
-	owned := m.classic.has
+	owned := m.classic.owned
 	m.mu.Unlock()
-	m.has(owned) // it need not give up what it has never got
+	m.reportOwned(owned) // release revoked partitions that the client never received
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r.Generation != m.classic.generation {
-		a.ErrorCode = illegalGeneration
-		return a
+	if req.Generation != m.classic.generation {
+		resp.ErrorCode = errcode.IllegalGeneration
+		return resp
 	}
-	if m.classic.past.id != "" {
-		m.classic.has, a.MemberAssignment = nil, c.l.assignment(nil, m.classic.version)
-		return a
+	if m.classic.previous.id != "" {
+		m.classic.owned, resp.MemberAssignment = nil, mgr.encodeAssignment(nil, m.classic.version)
+		return resp
 	}
-	m.classic.has, m.classic.synced = slices.Clone(m.held), true
-	m.heard = time.Now()
-	a.MemberAssignment = c.l.assignment(m.held, m.classic.version)
-	return a
+	m.classic.owned, m.classic.synced = slices.Clone(m.assigned), true
+	m.lastSeen = time.Now()
+	resp.MemberAssignment = mgr.encodeAssignment(m.assigned, m.classic.version)
+	return resp
 }
 
-// awaitFirst waits a while for the first partitions of a new member.
-func (m *member) awaitFirst(ctx context.Context) {
+// awaitFirstAssignment waits briefly for a new member to be assigned partitions.
+func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
 	m.mu.Lock()
-	news, wait := m.news, !m.classic.synced && len(m.held) == 0 && m.classic.past.id == ""
+	grown, wait := m.assignedGrown, !m.classic.synced && len(m.assigned) == 0 && m.classic.previous.id == ""
 	m.mu.Unlock()
 	if !wait {
 		return
 	}
-	late := time.NewTimer(min(firstPartitions, m.patience/2))
-	defer late.Stop()
+	timer := time.NewTimer(min(firstAssignmentWait, m.sessionTimeout/2))
+	defer timer.Stop()
 	select {
-	case <-news:
-	case <-late.C:
+	case <-grown:
+	case <-timer.C:
 	case <-m.ctx.Done():
 	case <-ctx.Done():
 	}
 }
 
-// assignment encodes partitions as a client expects them.
-func (l *Listener) assignment(ids []partition.ID, version int16) []byte {
+// encodeAssignment encodes partitions as a consumer assignment of the classic protocol.
+func (mgr *Manager) encodeAssignment(ids []partition.ID, version int16) []byte {
 	out := kmsg.NewConsumerMemberAssignment()
 	out.Version = version
-	for _, t := range l.named(ids) {
-		x := kmsg.NewConsumerMemberAssignmentTopic()
-		x.Topic, x.Partitions = t.name, t.partitions
-		out.Topics = append(out.Topics, x)
+	for _, t := range mgr.groupByTopic(ids) {
+		topic := kmsg.NewConsumerMemberAssignmentTopic()
+		topic.Topic, topic.Partitions = t.name, t.partitions
+		out.Topics = append(out.Topics, topic)
 	}
 	return out.AppendTo(nil)
 }
 
-// A named lists partitions of one topic.
-type named struct {
-	id         partition.UUID
-	name       string
-	partitions []int32
-}
-
-// named groups partitions by their topics. It leaves out topics that are deleted.
-func (l *Listener) named(ids []partition.ID) []named {
-	var all []named
-	at := make(map[partition.UUID]int)
-	for _, id := range ids {
-		i, known := at[id.Topic]
-		if !known {
-			t, ok := l.router.View.TopicByID(id.Topic)
-			if i = -1; ok {
-				i, all = len(all), append(all, named{id: id.Topic, name: t.Config.Name})
-			}
-			at[id.Topic] = i
-		}
-		if i >= 0 {
-			all[i].partitions = append(all[i].partitions, int32(id.Partition))
-		}
+// Heartbeat handles a Heartbeat request of the classic protocol. REBALANCE_IN_PROGRESS tells the
+// client to rejoin.
+func (mgr *Manager) Heartbeat(ctx context.Context, client Client, req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+	resp := kmsg.NewPtrHeartbeatResponse()
+	if !client.Authorized(samsa.OpJoin, "", req.Group) {
+		resp.ErrorCode = errcode.GroupAuthorizationFailed
+		return resp
 	}
-	return all
-}
-
-// heartbeat tells a client whether it should join again.
-func (c *conn) heartbeat(ctx context.Context, r *kmsg.HeartbeatRequest) kmsg.Response {
-	a := kmsg.NewPtrHeartbeatResponse()
-	if !c.allowed(samsa.OpJoin, "", r.Group) {
-		a.ErrorCode = groupDenied
-		return a
+	if p := mgr.findProxy(req.Group); p != nil {
+		resp.ErrorCode = p.heartbeat(req)
+		return resp
 	}
-	if s := c.l.stewardOf(r.Group); s != nil {
-		a.ErrorCode = s.beatLed(r)
-		return a
-	}
-	m := c.l.member(r.MemberID, r.Group)
+	m := mgr.touchMember(req.MemberID, req.Group)
 	if m == nil {
-		a.ErrorCode = c.l.stranger(ctx, r.Group, r.MemberID, r.InstanceID)
-		return a
+		resp.ErrorCode = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
+		return resp
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	case r.Generation != m.classic.generation:
-		a.ErrorCode = illegalGeneration
-	case m.stale():
-		a.ErrorCode = rebalanceInProgress
+	case req.Generation != m.classic.generation:
+		resp.ErrorCode = errcode.IllegalGeneration
+	case m.needsRejoin():
+		resp.ErrorCode = errcode.RebalanceInProgress
 	}
-	return a
+	return resp
 }
 
-// leaveGroup takes members out of a group: one, or in newer versions some.
-func (c *conn) leaveGroup(ctx context.Context, r *kmsg.LeaveGroupRequest) kmsg.Response {
-	a := kmsg.NewPtrLeaveGroupResponse()
-	if !c.allowed(samsa.OpJoin, "", r.Group) {
-		a.ErrorCode = groupDenied
-		return a
+// LeaveGroup handles a LeaveGroup request, which names one member before version 3 and a list of
+// members since.
+func (mgr *Manager) LeaveGroup(ctx context.Context, client Client, req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
+	resp := kmsg.NewPtrLeaveGroupResponse()
+	if !client.Authorized(samsa.OpJoin, "", req.Group) {
+		resp.ErrorCode = errcode.GroupAuthorizationFailed
+		return resp
 	}
-	if r.Version < 3 {
-		a.ErrorCode = c.l.leave(ctx, r.Group, r.MemberID, nil)
+	if req.Version < 3 {
+		resp.ErrorCode = mgr.leaveMember(ctx, req.Group, req.MemberID, nil)
 	}
-	for _, q := range r.Members {
-		x := kmsg.NewLeaveGroupResponseMember()
-		x.MemberID, x.InstanceID, x.ErrorCode = q.MemberID, q.InstanceID, c.l.leave(ctx, r.Group, q.MemberID, q.InstanceID)
-		a.Members = append(a.Members, x)
+	for _, member := range req.Members {
+		result := kmsg.NewLeaveGroupResponseMember()
+		result.MemberID = member.MemberID
+		result.InstanceID = member.InstanceID
+		result.ErrorCode = mgr.leaveMember(ctx, req.Group, member.MemberID, member.InstanceID)
+		resp.Members = append(resp.Members, result)
 	}
-	return a
+	return resp
 }
 
-// leave takes a member out of its group for good. An operator names it by its instance alone.
-func (l *Listener) leave(ctx context.Context, name, id string, instance *string) int16 {
-	if s := l.stewardOf(name); s != nil {
-		return s.leaveLed(id, instance)
+// leaveMember removes a member from its group permanently. Admin tools identify a static member by
+// its instance ID alone.
+func (mgr *Manager) leaveMember(ctx context.Context, groupID, id string, instance *string) int16 {
+	if p := mgr.findProxy(groupID); p != nil {
+		return p.leave(id, instance)
 	}
 	if id == "" && instance != nil {
-		last, err := l.holder(ctx, name, *instance)
+		holder, err := mgr.instanceMember(ctx, groupID, *instance)
 		if err != nil {
-			return coordinatorMissing
+			return errcode.CoordinatorNotAvailable
 		}
-		id = last.ID
+		id = holder.ID
 	}
-	m := l.member(id, name)
+	m := mgr.touchMember(id, groupID)
 	switch {
-	case m == nil && l.foreign(id):
-		l.bury(l.ctx, name, id, group.Leave)
+	case m == nil && mgr.isForeignID(id):
+		mgr.removeAtCoordinator(mgr.ctx, groupID, id, group.Leave)
 		return 0
 	case m == nil:
-		return unknownMember
+		return errcode.UnknownMemberID
 	}
-	m.endPast(l.ctx)
-	m.quit(farewell)
+	m.removePreviousMember(mgr.ctx)
+	m.leave(leaveTimeout)
 	return 0
-}
-
-// committer returns a function that identifies the committing member, for each attempt again. If the client must
-// not commit, committer returns Kafka's number of the error. stale is the number for an old generation or epoch.
-func (l *Listener) committer(ctx context.Context, r *kmsg.OffsetCommitRequest) (bears func() (id string, epoch group.MemberEpoch, sequence int64), stale, code int16) {
-	if s := l.stewardOf(r.Group); s != nil && r.MemberID != "" {
-		return s.own.bears, illegalGeneration, 0
-	}
-	m := l.member(r.MemberID, r.Group)
-	switch {
-	case r.MemberID == "" && r.Generation < 0:
-		return func() (string, group.MemberEpoch, int64) { return "", offsets.NoMember, 0 }, illegalGeneration, 0
-	case m == nil && l.foreign(r.MemberID):
-		return func() (string, group.MemberEpoch, int64) { return r.MemberID, group.MemberEpoch(r.Generation), 0 }, illegalGeneration, 0
-	case m == nil:
-		return nil, 0, l.stranger(ctx, r.Group, r.MemberID, r.InstanceID)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	switch {
-	case m.modern.answered:
-		return m.bears, staleMember, 0
-	case r.Generation != m.classic.generation:
-		return nil, 0, illegalGeneration
-	case m.classic.past.id != "":
-		old := m.classic.past
-		return func() (string, group.MemberEpoch, int64) { return old.id, old.epoch, 0 }, illegalGeneration, 0
-	}
-	return m.bears, illegalGeneration, 0
 }

@@ -1,4 +1,4 @@
-package kafka
+package groups
 
 import (
 	"context"
@@ -9,60 +9,65 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// If a listener ends, its clients go to another one. In the new protocol, a client then goes on with its heartbeats, and
-// expects that its member is known. The coordinator knows it. So the new listener speaks for the member from now on, and the
-// client keeps its partitions.
+// When a listener stops, its clients fail over to another one. A client of the consumer protocol
+// simply continues its heartbeats there, and expects its member to be known. The coordinator does
+// know the member, so the new listener adopts it: it resumes the member's session, and the client
+// keeps its partitions.
 
-// adopt returns the member of a client that comes from another listener, or Kafka's number of the error.
-func (c *conn) adopt(ctx context.Context, r *kmsg.ConsumerGroupHeartbeatRequest) (*member, int16) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// adoptMember creates a proxy for a member that another listener has served until now. It returns
+// an error code if the coordinator no longer has that member.
+func (mgr *Manager) adoptMember(ctx context.Context, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*memberProxy, int16) {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
-	in, err := c.l.router.DescribeGroup(ctx, r.Group)
+	info, err := mgr.router.DescribeGroup(ctx, req.Group)
 	if err != nil && !errors.Is(err, partition.UnknownGroup) {
-		return nil, coordinatorMissing
+		return nil, errcode.CoordinatorNotAvailable
 	}
-	i := slices.IndexFunc(in.Members, func(m group.MemberInfo) bool { return m.ID == r.MemberID })
-	if i < 0 || in.Members[i].Away || group.MemberEpoch(r.MemberEpoch) > in.Members[i].Epoch {
-		if code := c.l.stranger(ctx, r.Group, r.MemberID, r.InstanceID); code == fencedInstance {
+	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == req.MemberID })
+	if i < 0 || info.Members[i].Away || group.MemberEpoch(req.MemberEpoch) > info.Members[i].Epoch {
+		if code := mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID); code == errcode.FencedInstanceID {
 			return nil, code
 		}
-		return nil, fencedMember
+		return nil, errcode.FencedMemberEpoch
 	}
-	was := in.Members[i]
-	w := c.wishes(r, was.Topics)
-	w.instance, w.rack = was.Instance, was.Rack
-	if r.RebalanceTimeoutMillis < 0 { // as before, and the coordinator knows it
-		w.rebalance = -time.Millisecond
+	existing := info.Members[i]
+	params := consumerJoinParams(client, req, existing.Topics)
+	params.instance, params.rack = existing.Instance, existing.Rack
+	if req.RebalanceTimeoutMillis < 0 { // unchanged, and the coordinator knows the value
+		params.rebalanceTimeout = -time.Millisecond
 	}
-	return c.l.addMember(r.MemberID, w, &was)
+	return mgr.addMember(req.MemberID, params, &existing)
 }
 
-// adopted notes what the coordinator says of a member that another listener has spoken for.
-func (m *member) adopted(now time.Time, w wish, was *group.MemberInfo) {
-	m.session = group.ResumeSession(now, m.l.sessionOf(m.id, w), *was)
-	m.sequence = now.UnixMilli() // above those of the other listener's commits
-	m.held = m.session.Held()
-	m.resumed = true
-	m.modern = modern{has: m.held, answered: true, moved: true}
-	m.modern.names, m.modern.pattern = subscribed(was.Topics)
+// resume initializes an adopted member from the coordinator's description of it.
+func (m *memberProxy) resume(now time.Time, params joinParams, existing *group.MemberInfo) {
+	m.session = group.ResumeSession(now, m.mgr.sessionConfig(m.id, params), *existing)
+	m.commitSequence = now.UnixMilli() // above the sequence numbers of the previous listener
+	m.assigned = m.session.Held()
+	m.adopted = true
+	m.consumer = consumerProtocolState{owned: m.assigned, responded: true, resendAssignment: true}
+	m.consumer.names, m.consumer.pattern = splitSubscription(existing.Topics)
 }
 
-// A member with a pattern subscribes to the pattern too, as if that were the name of a topic. No topic has such a name. So
-// another listener finds the pattern, which clients do not repeat in each heartbeat.
+// A member that subscribes to a pattern also subscribes to the pattern's text as if it were a topic
+// name, which no real topic can have. That lets a listener that adopts the member recover the
+// pattern, which clients do not repeat in every heartbeat.
 const (
-	patternBegin = "^(?:"
-	patternEnd   = ")$"
-	longestKept  = 1000 // bytes of a pattern
+	patternPrefix    = "^(?:"
+	patternSuffix    = ")$"
+	maxStoredPattern = 1000 // in bytes; a longer pattern is not stored
 )
 
-func isPattern(name string) bool { return strings.HasPrefix(name, patternBegin) }
+func isPattern(name string) bool { return strings.HasPrefix(name, patternPrefix) }
 
-// subscribed returns the names that a client has given, and its pattern, if there is one.
-func subscribed(topics []string) (names []string, pattern *regexp.Regexp) {
+// splitSubscription is the inverse of expandSubscription. It returns the topic names that do not
+// match the stored pattern, and that pattern or nil.
+func splitSubscription(topics []string) (names []string, pattern *regexp.Regexp) {
 	for _, name := range topics {
 		if isPattern(name) {
 			pattern, _ = regexp.Compile(name)

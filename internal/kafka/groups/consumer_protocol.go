@@ -1,4 +1,4 @@
-package kafka
+package groups
 
 import (
 	"context"
@@ -9,209 +9,227 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In Kafka's new group protocol (KIP-848), a member says in heartbeats what it holds, and gets what it may
-// hold. That is Samsa's protocol too, so the listener only passes on what both sides say.
+// In Kafka's consumer protocol (KIP-848), a member reports its partitions in heartbeats and
+// receives its assignment in the responses. Samsa's group protocol works in the same way, so the
+// listener only relays between the two.
 
+// The consumer protocol lets the server choose the client's session timeout and heartbeat interval.
 const (
-	modernSession  = 30 * time.Second       // with a silent client
-	modernInterval = time.Second            // between two heartbeats
-	modernHurry    = 200 * time.Millisecond // while others wait for this member
+	consumerSessionTimeout    = 30 * time.Second
+	heartbeatInterval         = time.Second
+	revokingHeartbeatInterval = 200 * time.Millisecond // while other members wait for this one to release partitions
 )
 
-// A modern is what a client of the new protocol has said, and has been told.
-type modern struct {
-	names    []string
-	pattern  *regexp.Regexp // nil: none
-	told     []partition.ID
-	has      []partition.ID // what the client has reported, and what it has been told since
-	answered bool
-	moved    bool // the client comes from another listener, and has not heard from this one what it may hold
+// consumerProtocolState tracks what a client of the consumer protocol has reported and been told.
+// Heartbeats and their responses carry only changes.
+type consumerProtocolState struct {
+	names            []string       // topics subscribed by name
+	pattern          *regexp.Regexp // nil if the client subscribes only by name
+	lastSent         []partition.ID // the assignment as of the last response
+	owned            []partition.ID // the client's last report, plus the partitions sent to it since
+	responded        bool           // the client has been sent a successful response
+	resendAssignment bool           // the member was adopted, and this listener has not sent its assignment yet
 }
 
-// refusals has the text for a client that goes on as a member, and must not.
-var refusals = map[int16]string{
-	fencedInstance: "a later client has the instance id", fencedMember: "the member is not known; join again",
-	coordinatorMissing: "the coordinator does not answer yet, or the listener closes",
+// heartbeatErrorMessages has the messages for errors in the heartbeat of an existing member.
+var heartbeatErrorMessages = map[int16]string{
+	errcode.FencedInstanceID:        "a later client has the instance id",
+	errcode.FencedMemberEpoch:       "the member is not known; join again",
+	errcode.CoordinatorNotAvailable: "the coordinator does not answer yet, or the listener closes",
 }
 
-// groupHeartbeat answers a client of the new protocol.
-func (c *conn) groupHeartbeat(ctx context.Context, r *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
-	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	fail := func(code int16, text string) kmsg.Response {
-		a.ErrorCode, a.ErrorMessage = refuse(code, text)
-		return a
+// ConsumerGroupHeartbeat handles a ConsumerGroupHeartbeat request. Member epoch 0 joins the group,
+// -1 leaves it, -2 leaves it temporarily, and any other epoch continues a membership.
+func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
+	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
+	fail := func(code int16, text string) *kmsg.ConsumerGroupHeartbeatResponse {
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(code, text)
+		return resp
 	}
 	switch {
-	case len(r.Group) == 0 || len(r.Group) > group.MaxName:
-		return fail(invalidGroupID, "the group has no name, or one that is too long")
-	case !c.allowed(samsa.OpJoin, "", r.Group):
-		return fail(groupDenied, "")
-	case r.MemberEpoch >= 0 && c.l.stewardOf(r.Group) != nil:
-		return fail(groupNotFound, "the clients of this group assign partitions by themselves, in the classic protocol")
-	case r.MemberEpoch == 0 && r.SubscribedTopicNames == nil && r.SubscribedTopicRegex == nil:
-		return fail(invalidRequest, "a member that joins must name its topics")
-	case tooLong(r.MemberID, textOf(r.InstanceID)) || tooLong(r.SubscribedTopicNames...):
-		return fail(invalidRequest, fmt.Sprintf("the member id, the instance id or a topic name has more than %d bytes", group.MaxName))
-	case r.ServerAssignor != nil && len(*r.ServerAssignor) > group.MaxName:
-		return fail(unsupportedAssignor, "the name of the assignor is too long")
+	case len(req.Group) == 0 || len(req.Group) > group.MaxName:
+		return fail(errcode.InvalidGroupID, "the group has no name, or one that is too long")
+	case !client.Authorized(samsa.OpJoin, "", req.Group):
+		return fail(errcode.GroupAuthorizationFailed, "")
+	case req.MemberEpoch >= 0 && mgr.findProxy(req.Group) != nil:
+		return fail(errcode.GroupIDNotFound, "the clients of this group assign partitions by themselves, in the classic protocol")
+	case req.MemberEpoch == 0 && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
+		return fail(errcode.InvalidRequest, "a member that joins must name its topics")
+	case NameTooLong(req.MemberID, emptyIfNil(req.InstanceID)) || NameTooLong(req.SubscribedTopicNames...):
+		return fail(errcode.InvalidRequest, fmt.Sprintf("the member id, the instance id or a topic name has more than %d bytes", group.MaxName))
+	case req.ServerAssignor != nil && len(*req.ServerAssignor) > group.MaxName:
+		return fail(errcode.UnsupportedAssignor, "the name of the assignor is too long")
 	}
-	if r.MemberID == "" {
-		r.MemberID = c.l.newID()
+	if req.MemberID == "" {
+		req.MemberID = mgr.newMemberID()
 	}
 	var pattern *regexp.Regexp
-	if r.SubscribedTopicRegex != nil && *r.SubscribedTopicRegex != "" {
+	if req.SubscribedTopicRegex != nil && *req.SubscribedTopicRegex != "" {
 		var err error
-		if pattern, err = regexp.Compile(patternBegin + *r.SubscribedTopicRegex + patternEnd); err != nil {
-			return fail(invalidPattern, err.Error())
+		if pattern, err = regexp.Compile(patternPrefix + *req.SubscribedTopicRegex + patternSuffix); err != nil {
+			return fail(errcode.InvalidRegularExpression, err.Error())
 		}
 	}
-	m := c.l.member(r.MemberID, r.Group)
+	m := mgr.touchMember(req.MemberID, req.Group)
 	switch {
-	case r.MemberEpoch < 0:
+	case req.MemberEpoch < 0:
 		switch {
 		case m == nil:
-			c.l.bury(ctx, r.Group, r.MemberID, group.MemberEpoch(max(r.MemberEpoch, int32(group.LeaveForNow))))
-		case r.MemberEpoch == int32(group.Leave):
-			m.quit(farewell)
+			mgr.removeAtCoordinator(ctx, req.Group, req.MemberID, group.MemberEpoch(max(req.MemberEpoch, int32(group.LeaveForNow))))
+		case req.MemberEpoch == int32(group.Leave):
+			m.leave(leaveTimeout)
 		default:
-			m.pause(farewell)
+			m.leaveTemporarily(leaveTimeout)
 		}
-		a.MemberID, a.MemberEpoch = &r.MemberID, r.MemberEpoch
-		return a
-	case r.MemberEpoch == 0:
-		if m != nil && !m.fresh() { // the client has lost its partitions
-			m.quit(farewell)
+		resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch
+		return resp
+	case req.MemberEpoch == 0:
+		if m != nil && !m.noConsumerResponseYet() { // an established member rejoins because it has lost its partitions
+			m.leave(leaveTimeout)
 			m = nil
 		}
 		if m == nil {
-			c.l.bury(ctx, r.Group, r.MemberID, group.Leave)
-			w := c.wishes(r, c.l.matching(r.SubscribedTopicNames, pattern))
-			if code := c.l.displace(ctx, w, true); code != 0 {
-				return fail(code, fmt.Sprintf("another member has the instance id %q", w.instance))
+			mgr.removeAtCoordinator(ctx, req.Group, req.MemberID, group.Leave)
+			params := consumerJoinParams(client, req, mgr.expandSubscription(req.SubscribedTopicNames, pattern))
+			if code := mgr.takeOverInstance(ctx, params, true); code != 0 {
+				return fail(code, fmt.Sprintf("another member has the instance id %q", params.instance))
 			}
 			var code int16
-			if m, code = c.l.newMember(r.MemberID, w); code != 0 {
+			if m, code = mgr.newMember(req.MemberID, params); code != 0 {
 				return fail(code, "the listener closes")
 			}
 		}
 		if code := m.awaitJoined(ctx); code != 0 {
-			m.quit(0)
-			if code == unsupportedVersion && r.ServerAssignor != nil {
-				return fail(unsupportedAssignor, fmt.Sprintf("the cluster has no assignor %q; use uniform or range", *r.ServerAssignor))
+			m.leave(0)
+			if code == errcode.UnsupportedVersion && req.ServerAssignor != nil {
+				return fail(errcode.UnsupportedAssignor, fmt.Sprintf("the cluster has no assignor %q; use uniform or range", *req.ServerAssignor))
 			}
 			return fail(code, "the coordinator has not let the member join")
 		}
-		m.awaitFirst(ctx)
+		m.awaitFirstAssignment(ctx)
 	default:
 		var code int16
 		if m == nil {
-			m, code = c.adopt(ctx, r)
+			m, code = mgr.adoptMember(ctx, client, req)
 		}
 		if code == 0 {
 			code = m.awaitJoined(ctx)
 		}
 		if code != 0 {
-			return fail(code, refusals[code])
+			return fail(code, heartbeatErrorMessages[code])
 		}
 	}
-	c.l.subscribe(m, r, pattern)
-	return c.l.inform(m, r, a)
+	mgr.updateSubscription(m, req, pattern)
+	return mgr.completeHeartbeat(m, req, resp)
 }
 
-// matching returns names and those of the topics that match a pattern, if there is one.
-func (l *Listener) matching(names []string, pattern *regexp.Regexp) []string {
+// expandSubscription returns the subscription to send to the coordinator: names and, if there is a
+// pattern, the topics that match it and the pattern's own text (see patternPrefix).
+func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) []string {
 	all := append([]string{}, names...)
 	if pattern == nil {
 		return all
 	}
-	for _, t := range l.router.View.Topics() {
+	for _, t := range mgr.router.View.Topics() {
 		if name := t.Config.Name; name != control.OffsetsTopic && pattern.MatchString(name) && !slices.Contains(names, name) {
 			all = append(all, name)
 		}
 	}
-	if text := pattern.String(); len(text) <= longestKept {
+	if text := pattern.String(); len(text) <= maxStoredPattern {
 		all = append(all, text)
 	}
 	return all
 }
 
-// subscribe notes what the member wants to read. There may be new topics since its last heartbeat.
-func (l *Listener) subscribe(m *member, r *kmsg.ConsumerGroupHeartbeatRequest, pattern *regexp.Regexp) {
+// updateSubscription applies a heartbeat's subscription changes. It evaluates the pattern every
+// time, because topics may have been created since the last heartbeat.
+func (mgr *Manager) updateSubscription(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, pattern *regexp.Regexp) {
 	m.mu.Lock()
-	if r.SubscribedTopicNames != nil {
-		m.modern.names = r.SubscribedTopicNames
+	if req.SubscribedTopicNames != nil {
+		m.consumer.names = req.SubscribedTopicNames
 	}
-	if r.SubscribedTopicRegex != nil {
-		m.modern.pattern = pattern
+	if req.SubscribedTopicRegex != nil {
+		m.consumer.pattern = pattern
 	}
-	names := m.modern.names
-	pattern = m.modern.pattern
+	names := m.consumer.names
+	pattern = m.consumer.pattern
 	m.mu.Unlock()
-	m.subscribe(l.matching(names, pattern))
+	m.subscribe(mgr.expandSubscription(names, pattern))
 }
 
-func (c *conn) wishes(r *kmsg.ConsumerGroupHeartbeatRequest, topics []string) wish {
-	w := wish{group: r.Group, client: c.client, host: c.peer.Remote, topics: topics, session: modernSession}
-	w.rebalance = time.Duration(max(r.RebalanceTimeoutMillis, 1000)) * time.Millisecond
-	if r.InstanceID != nil {
-		w.instance = *r.InstanceID
+func consumerJoinParams(client Client, req *kmsg.ConsumerGroupHeartbeatRequest, topics []string) joinParams {
+	params := joinParams{
+		group:          req.Group,
+		clientID:       client.ID(),
+		host:           client.Host(),
+		topics:         topics,
+		sessionTimeout: consumerSessionTimeout,
 	}
-	if r.RackID != nil {
-		w.rack = *r.RackID
+	params.rebalanceTimeout = time.Duration(max(req.RebalanceTimeoutMillis, 1000)) * time.Millisecond
+	if req.InstanceID != nil {
+		params.instance = *req.InstanceID
 	}
-	if r.ServerAssignor != nil {
-		w.assignor = *r.ServerAssignor
+	if req.RackID != nil {
+		params.rack = *req.RackID
 	}
-	return w
+	if req.ServerAssignor != nil {
+		params.assignor = *req.ServerAssignor
+	}
+	return params
 }
 
-// fresh reports whether the client may not have heard yet that it has joined.
-func (m *member) fresh() bool {
+// noConsumerResponseYet reports whether the client has never received a successful
+// ConsumerGroupHeartbeat response. That is the case for a classic member, and for one that is still
+// joining.
+func (m *memberProxy) noConsumerResponseYet() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return !m.modern.answered
+	return !m.consumer.responded
 }
 
-// inform notes what a member says, and tells it what has changed.
-func (l *Listener) inform(m *member, r *kmsg.ConsumerGroupHeartbeatRequest, a *kmsg.ConsumerGroupHeartbeatResponse) kmsg.Response {
+// completeHeartbeat records the partitions that the client reports, and fills in the response. The
+// assignment is included only if the client may not know it.
+func (mgr *Manager) completeHeartbeat(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.mu.Lock()
-	if r.Topics != nil {
-		m.modern.has = nil
-		for _, t := range r.Topics {
+	if req.Topics != nil {
+		m.consumer.owned = nil
+		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
-				m.modern.has = append(m.modern.has, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
+				m.consumer.owned = append(m.consumer.owned, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
 			}
 		}
 	}
-	owned := m.modern.has
+	owned := m.consumer.owned
 	m.mu.Unlock()
-	m.has(owned) // also without a report: a client reports nothing of a partition that it has never been told of
+	m.reportOwned(owned) // even without a report, since a client never reports a partition that it was not told about
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.lost {
-		a.ErrorCode, a.ErrorMessage = refuse(fencedMember, "the member has lost its partitions; join again")
-		return a
+	if m.leaving {
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.FencedMemberEpoch, "the member has lost its partitions; join again")
+		return resp
 	}
-	a.MemberID, a.MemberEpoch = &m.id, int32(m.session.Epoch())
-	a.HeartbeatIntervalMillis = int32(min(modernInterval, m.patience/3) / time.Millisecond)
+	resp.MemberID, resp.MemberEpoch = &m.id, int32(m.session.Epoch())
+	resp.HeartbeatIntervalMillis = int32(min(heartbeatInterval, m.sessionTimeout/3) / time.Millisecond)
 	if len(m.revoking) > 0 {
-		a.HeartbeatIntervalMillis = int32(modernHurry / time.Millisecond)
+		resp.HeartbeatIntervalMillis = int32(revokingHeartbeatInterval / time.Millisecond)
 	}
-	changed := len(m.held) != len(m.modern.told) || len(minus(m.held, m.modern.told)) > 0
-	if changed || r.Topics != nil && r.SubscribedTopicNames != nil || !m.modern.answered || m.modern.moved { // a client says all after an error
-		a.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
-		for _, t := range l.named(m.held) {
-			x := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
-			x.TopicID, x.Partitions = t.id, t.partitions
-			a.Assignment.Topics = append(a.Assignment.Topics, x)
+	changed := len(m.assigned) != len(m.consumer.lastSent) || len(without(m.assigned, m.consumer.lastSent)) > 0
+	// A client that sends all fields again is recovering from an error, and needs the assignment.
+	if changed || req.Topics != nil && req.SubscribedTopicNames != nil || !m.consumer.responded || m.consumer.resendAssignment {
+		resp.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
+		for _, t := range mgr.groupByTopic(m.assigned) {
+			topic := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
+			topic.TopicID, topic.Partitions = t.id, t.partitions
+			resp.Assignment.Topics = append(resp.Assignment.Topics, topic)
 		}
 	}
-	m.modern.told, m.modern.answered, m.modern.moved = slices.Clone(m.held), true, false
-	m.modern.has = slices.Concat(m.modern.has, minus(m.held, m.modern.has))
-	return a
+	m.consumer.lastSent, m.consumer.responded, m.consumer.resendAssignment = slices.Clone(m.assigned), true, false
+	m.consumer.owned = slices.Concat(m.consumer.owned, without(m.assigned, m.consumer.owned))
+	return resp
 }

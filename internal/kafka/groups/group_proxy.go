@@ -1,4 +1,4 @@
-package kafka
+package groups
 
 import (
 	"context"
@@ -8,291 +8,280 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A led group lives in the memory of one listener: the one at the group's coordinator. There a steward stands for all its
-// clients in Samsa's group of that name. It holds all their partitions. So the coordinator refuses the commits of a listener that
-// has lost the group, and Samsa's tools show the group and its lag.
+// A client-assigned group lives in the memory of one listener, the one at the group's coordinator.
+// There a groupProxy represents all its clients as a single member of the Samsa group with the same
+// name, and holds all the partitions that they commit. The coordinator therefore rejects commits
+// from a listener that has lost the group, and Samsa's tools show the group and its lag.
 //
-// If the listener ends, or the coordinator moves, the clients join again at the next listener.
+// If the listener stops or the coordinator moves, the clients rejoin at the next listener.
 
 const (
-	stewardInstance = "kafka-clients" // of each steward, so that a group has one at most
-	stewardSession  = longestSession
-	watchSteward    = 2 * time.Second // how often a steward is looked at, at least
-	maxPending      = 1000            // clients of a group that have got an id and not joined yet
+	proxyInstanceID     = "kafka-clients" // shared by all proxies, so that a group has at most one
+	proxySessionTimeout = maxCoordinatorSession
+	proxyCheckInterval  = 2 * time.Second // the longest time between two runs of groupProxy.check
+	maxPendingMemberIDs = 1000            // per group: IDs handed out to clients that have not joined yet
 )
 
-// A steward keeps a led group.
-type steward struct {
-	l       *Listener
-	name    string
-	appoint func() int16 // makes the steward a member of Samsa's group, once
-	commits sync.RWMutex // read-locked during a commit, so that no later member reads older offsets
+// A groupProxy runs one client-assigned group and represents it in the Samsa group.
+type groupProxy struct {
+	mgr          *Manager
+	name         string
+	ensureJoined func() int16 // calls joinSamsaGroup once, and returns its error code
+	commitMu     sync.RWMutex // read-locked during a commit, so that the next generation cannot read older offsets
 
-	mu      sync.Mutex // guards all below
-	own     *member    // in Samsa's group
-	led     led
-	pending map[string]bool // ids that clients have got
-	timer   *time.Timer     // calls watch
-	looked  time.Time       // when watch last looked for other members
-	latest  time.Time       // of the next watch, however often clients ask
-	over    bool
+	mu               sync.Mutex   // guards the fields below
+	member           *memberProxy // the proxy's membership in the Samsa group
+	group            classicGroup
+	pendingIDs       map[string]bool // IDs sent with MEMBER_ID_REQUIRED and not used yet
+	timer            *time.Timer     // runs check
+	membersCheckedAt time.Time       // when checkOwnership last asked the coordinator for the members
+	checkDeadline    time.Time       // check runs by then, however often requests reset the timer
+	closed           bool
 }
 
-// stewardOf returns the steward of a group if it is here, or nil.
-func (l *Listener) stewardOf(name string) *steward {
-	l.mu.Lock()
-	s := l.stewards[name]
-	l.mu.Unlock()
-	if s == nil || s.appoint() != 0 {
+// findProxy returns the proxy of a client-assigned group, or nil if this listener has none. It
+// waits for a proxy that is still joining the Samsa group.
+func (mgr *Manager) findProxy(groupID string) *groupProxy {
+	mgr.mu.Lock()
+	p := mgr.proxies[groupID]
+	mgr.mu.Unlock()
+	if p == nil || p.ensureJoined() != 0 {
 		return nil
 	}
-	return s
+	return p
 }
 
-// steward returns the steward of a group, and makes it if need be.
-func (l *Listener) steward(name, kind string) (*steward, int16) {
-	l.mu.Lock()
-	s := l.stewards[name]
-	if s == nil {
-		s = &steward{l: l, name: name, pending: make(map[string]bool)}
-		s.appoint = sync.OnceValue(func() int16 { return s.begin(kind) })
-		l.stewards[name] = s
+// findOrCreateProxy returns the proxy of a group, creating it if necessary, or an error code.
+func (mgr *Manager) findOrCreateProxy(groupID, protocolType string) (*groupProxy, int16) {
+	mgr.mu.Lock()
+	p := mgr.proxies[groupID]
+	if p == nil {
+		p = &groupProxy{mgr: mgr, name: groupID, pendingIDs: make(map[string]bool)}
+		p.ensureJoined = sync.OnceValue(func() int16 { return p.joinSamsaGroup(protocolType) })
+		mgr.proxies[groupID] = p
 	}
-	l.mu.Unlock()
-	code := s.appoint()
+	mgr.mu.Unlock()
+	code := p.ensureJoined()
 	if code != 0 {
-		s.end(code)
+		p.close(code)
 	}
-	return s, code
+	return p, code
 }
 
-// home reports whether clients find a group's coordinator here.
-func (l *Listener) home(name string) bool {
-	t, _ := l.router.View.Topic(control.OffsetsTopic)
-	if len(l.nodes) == 1 || len(t.Partitions) == 0 {
-		return true
+// joinSamsaGroup makes the proxy a member of the Samsa group and starts its timer, or returns an
+// error code. The protocol type is stored as the member's client ID, where
+// clientAssignedProtocolType finds it.
+func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
+	if !p.mgr.isCoordinator(p.name) {
+		return errcode.NotCoordinator
 	}
-	leader := t.Partitions[group.PartitionOf(name, len(t.Partitions))].Leader
-	return leader == l.self || l.at(l.online(), leader).id == l.self
-}
-
-// begin makes the steward a member of Samsa's group.
-func (s *steward) begin(kind string) int16 {
-	if !s.l.home(s.name) {
-		return notCoordinator
-	}
-	ctx, cancel := context.WithTimeout(s.l.ctx, joinWithin)
+	ctx, cancel := context.WithTimeout(p.mgr.ctx, joinTimeout)
 	defer cancel()
-	in, err := s.l.router.DescribeGroup(ctx, s.name)
+	info, err := p.mgr.router.DescribeGroup(ctx, p.name)
 	if err != nil && !errors.Is(err, partition.UnknownGroup) {
-		return coordinatorMissing
+		return errcode.CoordinatorNotAvailable
 	}
-	for _, m := range in.Members {
-		if m.Instance != stewardInstance {
-			return inconsistentProtocol // the coordinator assigns the partitions of these members
+	for _, m := range info.Members {
+		if m.Instance != proxyInstanceID {
+			return errcode.InconsistentGroupProtocol // the group has members that the coordinator assigns to
 		}
 		if !m.Away {
-			s.l.bury(ctx, s.name, m.ID, group.Leave) // of a listener that has been the coordinator before
+			p.mgr.removeAtCoordinator(ctx, p.name, m.ID, group.Leave) // the proxy of the previous coordinator's listener
 		}
 	}
-	own, code := s.l.newMember(s.l.newID(), wish{
-		group: s.name, instance: stewardInstance, client: kind, topics: []string{}, session: stewardSession, rebalance: stewardSession,
+	member, code := p.mgr.newMember(p.mgr.newMemberID(), joinParams{
+		group:            p.name,
+		instance:         proxyInstanceID,
+		clientID:         protocolType,
+		topics:           []string{},
+		sessionTimeout:   proxySessionTimeout,
+		rebalanceTimeout: proxySessionTimeout,
 	})
 	if code == 0 {
-		code = own.awaitJoined(ctx)
+		code = member.awaitJoined(ctx)
 	}
-	if code == 0 && !s.l.home(s.name) { // the first group has just made the coordinators
-		code = notCoordinator
+	if code == 0 && !p.mgr.isCoordinator(p.name) { // the first join creates the offsets topic, which decides the coordinator
+		code = errcode.NotCoordinator
 	}
 	switch code {
 	case 0:
-	case unreleasedInstance, fencedInstance: // another listener was faster
-		code = notCoordinator
+	case errcode.UnreleasedInstanceID, errcode.FencedInstanceID: // another listener's proxy joined first
+		code = errcode.NotCoordinator
 		fallthrough
 	default:
-		if own != nil {
-			own.quit(farewell)
+		if member != nil {
+			member.leave(leaveTimeout)
 		}
 		return code
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.own = own
-	s.latest = time.Now().Add(watchSteward)
-	s.timer = time.AfterFunc(watchSteward, s.watch)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.member = member
+	p.checkDeadline = time.Now().Add(proxyCheckInterval)
+	p.timer = time.AfterFunc(proxyCheckInterval, p.check)
 	return 0
 }
 
-// end gives the group up. Clients that wait get the code.
-func (s *steward) end(code int16) {
-	s.l.mu.Lock()
-	if s.l.stewards[s.name] == s {
-		delete(s.l.stewards, s.name)
+// close gives up the group, and fails the waiting requests with code.
+func (p *groupProxy) close(code int16) {
+	p.mgr.mu.Lock()
+	if p.mgr.proxies[p.name] == p {
+		delete(p.mgr.proxies, p.name)
 	}
-	s.l.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.over = true; s.timer != nil {
-		s.timer.Stop()
+	p.mgr.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed = true; p.timer != nil {
+		p.timer.Stop()
 	}
-	for _, m := range s.led.members {
-		m.refuse(code)
+	for _, m := range p.group.members {
+		m.failPending(code)
 	}
-	if s.own != nil {
-		s.own.quit(0)
+	if p.member != nil {
+		p.member.leave(0)
 	}
 }
 
-// watch looks at the time, and whether the steward still has the group.
-func (s *steward) watch() {
-	code := s.lost()
-	s.mu.Lock()
-	if s.led.state == ledEmpty {
-		if len(s.pending) == 0 {
-			code = notCoordinator // nobody is left
+// check runs on the proxy's timer. It advances the state machine, and closes the proxy if the group
+// is empty or the proxy has lost it.
+func (p *groupProxy) check() {
+	code := p.checkOwnership()
+	p.mu.Lock()
+	if p.group.state == stateEmpty {
+		if len(p.pendingIDs) == 0 {
+			code = errcode.NotCoordinator // no members, and none about to join
 		}
-		clear(s.pending)
+		clear(p.pendingIDs)
 	}
-	if code == 0 && !s.over {
-		s.latest = time.Now().Add(watchSteward)
-		s.rest()
+	if code == 0 && !p.closed {
+		p.checkDeadline = time.Now().Add(proxyCheckInterval)
+		p.tickAndReschedule()
 	}
-	s.mu.Unlock()
+	p.mu.Unlock()
 	if code != 0 {
-		s.end(code)
+		p.close(code)
 	}
 }
 
-// lost returns the code for clients if the steward must not go on.
-func (s *steward) lost() int16 {
-	if s.l.member(s.own.id, s.name) == nil || !s.l.home(s.name) {
-		return notCoordinator
+// checkOwnership returns an error code for the clients if the proxy must give up the group: because
+// its membership has ended, the coordinator has moved, or another consumer has joined the Samsa
+// group. It also keeps the proxy's member alive.
+func (p *groupProxy) checkOwnership() int16 {
+	if p.mgr.touchMember(p.member.id, p.name) == nil || !p.mgr.isCoordinator(p.name) {
+		return errcode.NotCoordinator
 	}
-	s.mu.Lock()
-	early := time.Since(s.looked) < watchSteward
-	if !early {
-		s.looked = time.Now()
+	p.mu.Lock()
+	checkedRecently := time.Since(p.membersCheckedAt) < proxyCheckInterval
+	if !checkedRecently {
+		p.membersCheckedAt = time.Now()
 	}
-	s.mu.Unlock()
-	if early {
+	p.mu.Unlock()
+	if checkedRecently {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(s.l.ctx, watchSteward)
+	ctx, cancel := context.WithTimeout(p.mgr.ctx, proxyCheckInterval)
 	defer cancel()
-	in, err := s.l.router.DescribeGroup(ctx, s.name)
+	info, err := p.mgr.router.DescribeGroup(ctx, p.name)
 	switch {
 	case err != nil: // the coordinator may be moving
-	case len(in.Members) > 1:
-		s.l.cfg.Logger.Warn("group given up; its clients assign partitions, and another consumer has joined", "group", s.name)
-		return inconsistentProtocol
+	case len(info.Members) > 1:
+		p.mgr.logger.Warn("group given up; its clients assign partitions, and another consumer has joined", "group", p.name)
+		return errcode.InconsistentGroupProtocol
 	default:
-		s.own.has(nil) // what it has to give up belongs to a topic that is deleted
+		p.member.reportOwned(nil) // a sole member is only asked to release partitions of deleted topics
 	}
 	return 0
 }
 
-// do calls a function on the group, and then looks at the time again.
-func (s *steward) do(f func(now time.Time, g *led) int16) int16 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.over {
-		return notCoordinator
+// withGroup calls f with the state machine locked, and then reschedules the timer. It returns f's
+// error code, or NOT_COORDINATOR if the proxy is closed.
+func (p *groupProxy) withGroup(f func(now time.Time, g *classicGroup) int16) int16 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return errcode.NotCoordinator
 	}
-	code := f(time.Now(), &s.led)
-	s.rest()
+	code := f(time.Now(), &p.group)
+	p.tickAndReschedule()
 	return code
 }
 
-// rest looks at the time, and lets watch do it again when that is due. The caller holds mu.
-func (s *steward) rest() {
-	next := s.led.tick(time.Now())
-	if s.latest.Before(next) {
-		next = s.latest
+// tickAndReschedule advances the state machine and sets the timer for the next check. The caller
+// must hold p.mu.
+func (p *groupProxy) tickAndReschedule() {
+	next := p.group.tick(time.Now())
+	if p.checkDeadline.Before(next) {
+		next = p.checkDeadline
 	}
-	s.timer.Reset(time.Until(next))
+	p.timer.Reset(time.Until(next))
 }
 
-// awaitLed waits for an answer of a led group. That may take minutes, so the request gives its room back. The group has a bound of
-// its own.
-func (c *conn) awaitLed(ctx context.Context, answer <-chan ledAnswer) ledAnswer {
-	c.l.room.resize(&c.lease, 0)
-	select {
-	case a := <-answer:
-		return a
-	case <-ctx.Done():
-		return ledAnswer{code: notCoordinator}
-	}
-}
-
-// cover takes care that the steward holds the partitions of a commit.
-func (s *steward) cover(ctx context.Context, ps []offsets.PartitionCommit) int16 {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// acquirePartitions waits until the proxy holds all partitions of a commit, or returns an error
+// code.
+func (p *groupProxy) acquirePartitions(ctx context.Context, commits []offsets.PartitionCommit) int16 {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	var ids []partition.ID
-	for _, p := range ps {
-		ids = append(ids, p.ID)
+	for _, c := range commits {
+		ids = append(ids, c.ID)
 	}
 	for {
-		missing, news := s.want(ids)
+		missing, grown := p.subscribeToMissing(ids)
 		if !missing {
 			return 0
 		}
 		select {
-		case <-news:
-		case <-s.own.ctx.Done():
-			return notCoordinator
+		case <-grown:
+		case <-p.member.ctx.Done():
+			return errcode.NotCoordinator
 		case <-ctx.Done():
-			return coordinatorMissing
+			return errcode.CoordinatorNotAvailable
 		}
 	}
 }
 
-// want subscribes to the topics of partitions that the steward does not hold. It reports whether there are any. news is closed
-// when the steward gets more.
-func (s *steward) want(ids []partition.ID) (missing bool, news <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.own.mu.Lock()
-	more, topics := minus(ids, s.own.held), slices.Clone(s.own.topics)
-	news = s.own.news
-	s.own.mu.Unlock()
-	if len(more) > 0 {
-		for _, t := range s.l.named(more) {
+// subscribeToMissing subscribes to the topics of those partitions that the proxy does not hold, and
+// reports whether there are any. grown is closed when the proxy is assigned more partitions.
+func (p *groupProxy) subscribeToMissing(ids []partition.ID) (missing bool, grown <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.member.mu.Lock()
+	lacking, topics := without(ids, p.member.assigned), slices.Clone(p.member.topics)
+	grown = p.member.assignedGrown
+	p.member.mu.Unlock()
+	if len(lacking) > 0 {
+		for _, t := range p.mgr.groupByTopic(lacking) {
 			topics = append(topics, t.name)
 		}
 		slices.Sort(topics)
-		s.own.subscribe(slices.Compact(topics))
+		p.member.subscribe(slices.Compact(topics))
 	}
-	return len(more) > 0, news
+	return len(lacking) > 0, grown
 }
 
-// ledKind returns the type of protocol of a led group, as the coordinator shows it. It is empty for other groups.
-func ledKind(in group.Info) string {
-	for _, m := range in.Members {
-		if m.Instance == stewardInstance && !m.Away {
-			return m.Client
+// describe fills in a DescribeGroups response from the state machine.
+func (p *groupProxy) describe(out *kmsg.DescribeGroupsResponseGroup) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	out.State = classicGroupStateNames[p.group.state]
+	out.ProtocolType = p.group.protocolType
+	out.Protocol = p.group.protocol
+	for _, m := range p.group.members {
+		member := kmsg.NewDescribeGroupsResponseGroupMember()
+		member.MemberID = m.id
+		member.ClientID = m.clientID
+		member.InstanceID = nilIfEmpty(m.instance)
+		member.ClientHost = m.host
+		member.MemberAssignment = m.assignment
+		if m.supports(p.group.protocol) {
+			member.ProtocolMetadata = m.metadata(p.group.protocol)
 		}
-	}
-	return ""
-}
-
-// describe shows the members of a led group.
-func (s *steward) describe(x *kmsg.DescribeGroupsResponseGroup) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x.State, x.ProtocolType, x.Protocol = ledStates[s.led.state], s.led.kind, s.led.protocol
-	for _, m := range s.led.members {
-		y := kmsg.NewDescribeGroupsResponseGroupMember()
-		y.MemberID, y.ClientID, y.InstanceID, y.ClientHost, y.MemberAssignment = m.id, m.client, unlessEmpty(m.instance), m.host, m.share
-		if m.knows(s.led.protocol) {
-			y.ProtocolMetadata = m.metadata(s.led.protocol)
-		}
-		x.Members = append(x.Members, y)
+		out.Members = append(out.Members, member)
 	}
 }

@@ -1,152 +1,171 @@
-package kafka
+package groups
 
 import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ledBy reports whether a client wants one of the clients to assign. The coordinator cannot, if it understands neither what
-// the members say nor any assignor in the client's list.
-func ledBy(r *kmsg.JoinGroupRequest) bool {
-	if r.ProtocolType != consumers {
+// needsClientAssignment reports whether the joining client needs a client-assigned group, because
+// it is not a consumer or the coordinator has none of its assignors.
+func needsClientAssignment(req *kmsg.JoinGroupRequest) bool {
+	if req.ProtocolType != consumerProtocolType {
 		return true
 	}
-	for _, p := range r.Protocols {
-		if known(p.Name) {
+	for _, p := range req.Protocols {
+		if coordinatorHasAssignor(p.Name) {
 			return false
 		}
 	}
 	return true
 }
 
-// joinLed makes a client a member of a led group. It waits until all members have joined.
-func (c *conn) joinLed(ctx context.Context, r *kmsg.JoinGroupRequest, a *kmsg.JoinGroupResponse) kmsg.Response {
-	s, code := c.l.steward(r.Group, r.ProtocolType)
+// joinClassicGroup handles JoinGroup for a client-assigned group. It blocks until the join phase
+// ends.
+func (mgr *Manager) joinClassicGroup(ctx context.Context, client Client, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
+	p, code := mgr.findOrCreateProxy(req.Group, req.ProtocolType)
 	if code != 0 {
-		a.ErrorCode = code
-		return a
+		resp.ErrorCode = code
+		return resp
 	}
-	m := &ledMember{
-		id: r.MemberID, client: c.client, host: c.peer.Remote, session: time.Duration(r.SessionTimeoutMillis) * time.Millisecond,
-		rebalance: time.Duration(max(r.RebalanceTimeoutMillis, r.SessionTimeoutMillis)) * time.Millisecond, says: r.Protocols,
+	m := &classicMember{
+		id:               req.MemberID,
+		clientID:         client.ID(),
+		host:             client.Host(),
+		sessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
+		rebalanceTimeout: time.Duration(max(req.RebalanceTimeoutMillis, req.SessionTimeoutMillis)) * time.Millisecond,
+		protocols:        req.Protocols,
 	}
-	if r.InstanceID != nil {
-		m.instance = *r.InstanceID
+	if req.InstanceID != nil {
+		m.instance = *req.InstanceID
 	}
-	var answer <-chan ledAnswer
-	a.ErrorCode = s.do(func(now time.Time, g *led) int16 {
-		wait, known := gather, m.id == "" || g.member(m.id) != nil || s.pending[m.id]
-		switch holder := g.holder(m.instance); {
+	var pending <-chan rebalanceResult
+	resp.ErrorCode = p.withGroup(func(now time.Time, g *classicGroup) int16 {
+		initialDelay, known := initialRebalanceDelay, m.id == "" || g.member(m.id) != nil || p.pendingIDs[m.id]
+		switch holder := g.memberByInstance(m.instance); {
 		case m.id != "" && holder != nil && holder.id != m.id:
-			return fencedInstance
-		case !known && c.l.foreign(m.id): // the group has moved
-			wait = gatherAgain
+			return errcode.FencedInstanceID
+		case !known && mgr.isForeignID(m.id): // the group has moved here from another listener
+			initialDelay = failoverRebalanceDelay
 		case !known:
-			return unknownMember
+			return errcode.UnknownMemberID
 		case m.id == "":
-			if m.id = c.l.newID(); r.Version >= 4 && m.instance == "" && len(s.pending) < maxPending { // otherwise a client that gives up leaves a member behind
-				s.pending[m.id] = true
-				return memberIDRequired
+			// KIP-394: a client that gives up must not leave a member behind.
+			if m.id = mgr.newMemberID(); req.Version >= 4 && m.instance == "" && len(p.pendingIDs) < maxPendingMemberIDs {
+				p.pendingIDs[m.id] = true
+				return errcode.MemberIDRequired
 			}
 		}
-		delete(s.pending, m.id)
-		answer = g.join(now, r.ProtocolType, m, wait)
+		delete(p.pendingIDs, m.id)
+		pending = g.join(now, req.ProtocolType, m, initialDelay)
 		return 0
 	})
-	a.MemberID = m.id
-	if a.ErrorCode != 0 {
-		return a
+	resp.MemberID = m.id
+	if resp.ErrorCode != 0 {
+		return resp
 	}
-	got := c.awaitLed(ctx, answer)
-	if a.ErrorCode = got.code; got.code == 0 {
-		a.Generation, a.Protocol, a.ProtocolType, a.LeaderID, a.Members = got.generation, &got.protocol, &r.ProtocolType, got.leader, got.members
+	result := awaitRebalance(ctx, client, pending)
+	if resp.ErrorCode = result.code; result.code == 0 {
+		resp.Generation = result.generation
+		resp.Protocol = &result.protocol
+		resp.ProtocolType = &req.ProtocolType
+		resp.LeaderID = result.leader
+		resp.Members = result.members
 	}
-	return a
+	return resp
 }
 
-// syncLed hands out what the leader has assigned.
-func (c *conn) syncLed(ctx context.Context, s *steward, r *kmsg.SyncGroupRequest, a *kmsg.SyncGroupResponse) kmsg.Response {
-	var answer <-chan ledAnswer
-	a.ErrorCode = s.do(func(now time.Time, g *led) int16 {
-		code := g.check(r.MemberID, textOf(r.InstanceID), r.Generation)
+// syncClassicGroup handles SyncGroup for a client-assigned group. It blocks until the leader has
+// sent the assignments.
+func (mgr *Manager) syncClassicGroup(ctx context.Context, client Client, p *groupProxy, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) *kmsg.SyncGroupResponse {
+	var pending <-chan rebalanceResult
+	resp.ErrorCode = p.withGroup(func(now time.Time, g *classicGroup) int16 {
+		code := g.validateMember(req.MemberID, emptyIfNil(req.InstanceID), req.Generation)
 		if code == 0 {
-			answer = g.sync(now, r.MemberID, r.GroupAssignment)
+			pending = g.sync(now, req.MemberID, req.GroupAssignment)
 		}
 		return code
 	})
-	if a.ErrorCode == 0 {
-		got := c.awaitLed(ctx, answer)
-		s.commits.Lock() // the member asks for offsets next: let commits of the last generation end
-		a.ErrorCode, a.MemberAssignment = got.code, got.share
-		s.commits.Unlock()
+	if resp.ErrorCode == 0 {
+		result := awaitRebalance(ctx, client, pending)
+		p.commitMu.Lock() // the member fetches offsets next, so wait for commits of the previous generation
+		resp.ErrorCode, resp.MemberAssignment = result.code, result.assignment
+		p.commitMu.Unlock()
 	}
-	return a
+	return resp
 }
 
-// beatLed tells a member of a led group whether it should join again.
-func (s *steward) beatLed(r *kmsg.HeartbeatRequest) int16 {
-	return s.do(func(now time.Time, g *led) int16 {
-		code := g.check(r.MemberID, textOf(r.InstanceID), r.Generation)
+// heartbeat handles Heartbeat for a client-assigned group, and returns the error code.
+func (p *groupProxy) heartbeat(req *kmsg.HeartbeatRequest) int16 {
+	return p.withGroup(func(now time.Time, g *classicGroup) int16 {
+		code := g.validateMember(req.MemberID, emptyIfNil(req.InstanceID), req.Generation)
 		if code == 0 {
-			g.member(r.MemberID).heard = now
-			if g.state == ledJoining {
-				code = rebalanceInProgress
+			g.member(req.MemberID).lastSeen = now
+			if g.state == statePreparingRebalance {
+				code = errcode.RebalanceInProgress
 			}
 		}
 		return code
 	})
 }
 
-// leaveLed takes a member out of a led group. With the last one, the steward leaves too.
-func (s *steward) leaveLed(id string, instance *string) int16 {
+// leave removes a member from a client-assigned group. When the last member leaves, the proxy
+// leaves the Samsa group.
+func (p *groupProxy) leave(id string, instance *string) int16 {
 	last := false
-	code := s.do(func(now time.Time, g *led) int16 {
-		if holder := g.holder(textOf(instance)); id == "" && holder != nil {
+	code := p.withGroup(func(now time.Time, g *classicGroup) int16 {
+		if holder := g.memberByInstance(emptyIfNil(instance)); id == "" && holder != nil {
 			id = holder.id
 		}
 		if g.member(id) == nil {
-			return unknownMember
+			return errcode.UnknownMemberID
 		}
 		g.leave(now, id)
 		last = len(g.members) == 0
 		return 0
 	})
 	if last {
-		s.end(notCoordinator)
-		s.own.quit(farewell)
+		p.close(errcode.NotCoordinator)
+		p.member.leave(leaveTimeout)
 	}
 	return code
 }
 
-// commitLed checks a commit of a member, and calls commit as the steward.
-func (s *steward) commitLed(ctx context.Context, r *kmsg.OffsetCommitRequest, ps []offsets.PartitionCommit, commit func() int16) int16 {
-	s.commits.RLock()
-	defer s.commits.RUnlock()
-	code := s.do(func(now time.Time, g *led) int16 {
-		code := g.check(r.MemberID, textOf(r.InstanceID), r.Generation)
+// commit validates a member's offset commit, makes sure that the proxy holds the partitions, and
+// calls send.
+func (p *groupProxy) commit(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit, send func() int16) int16 {
+	p.commitMu.RLock()
+	defer p.commitMu.RUnlock()
+	code := p.withGroup(func(now time.Time, g *classicGroup) int16 {
+		code := g.validateMember(req.MemberID, emptyIfNil(req.InstanceID), req.Generation)
 		if code == 0 {
-			g.member(r.MemberID).heard = now
-			if g.state == ledSyncing { // what the member had may be another's by now
-				code = rebalanceInProgress
+			g.member(req.MemberID).lastSeen = now
+			if g.state == stateCompletingRebalance { // the partitions may have a new owner by now
+				code = errcode.RebalanceInProgress
 			}
 		}
 		return code
 	})
 	if code == 0 {
-		code = s.cover(ctx, ps)
+		code = p.acquirePartitions(ctx, commits)
 	}
 	if code == 0 {
-		code = commit()
+		code = send()
 	}
 	return code
 }
 
-func textOf(s *string) string {
-	if s == nil {
-		return ""
+// awaitRebalance waits for the result of a JoinGroup or SyncGroup request. That can take minutes,
+// so it first releases the request's memory. maxGroupMetadataBytes limits what the group retains.
+func awaitRebalance(ctx context.Context, client Client, pending <-chan rebalanceResult) rebalanceResult {
+	client.ReleaseMemory()
+	select {
+	case result := <-pending:
+		return result
+	case <-ctx.Done():
+		return rebalanceResult{code: errcode.NotCoordinator}
 	}
-	return *s
 }

@@ -1,285 +1,271 @@
-package kafka
+package groups
 
 import (
 	"context"
-	"crypto/rand"
-	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
 
 const (
-	// longestSession is after how long a silence of this listener a coordinator takes its members for
-	// dead. A client may have a longer session with the listener.
-	longestSession = 10 * time.Second
-	joinWithin     = 10 * time.Second // the first answer of a coordinator
+	// maxCoordinatorSession caps the session timeout of a dynamic member at the coordinator, and so
+	// how long the member outlives a dead listener. The client's session with the listener may be
+	// longer.
+	maxCoordinatorSession = 10 * time.Second
+	joinTimeout           = 10 * time.Second // how long to wait for the coordinator's first response
 )
 
-// A member stands in a group of Samsa's for a Kafka client. It lives as long as the client is heard.
-type member struct {
-	l        *Listener
-	id       string
-	group    string
-	instance string        // group.instance.id; empty: none
-	host     string        // of the client
-	patience time.Duration // with a silent client
+// A memberProxy represents one Kafka client as a member of a Samsa group. It sends its own
+// heartbeats to the coordinator, independently of the client's, until the client leaves or its
+// session times out.
+type memberProxy struct {
+	mgr            *Manager
+	id             string
+	group          string
+	instance       string        // group.instance.id; empty for a dynamic member
+	host           string        // the client's address
+	sessionTimeout time.Duration // how long the client may go without a request
 
-	ctx    context.Context // ends with the member
-	end    context.CancelFunc
-	kick   chan struct{} // look at the time again
-	joined chan struct{} // closed once the coordinator has answered
+	ctx    context.Context // canceled when the member has ended
+	cancel context.CancelFunc
+	wake   chan struct{} // makes run recompute its timer
+	joined chan struct{} // closed once the coordinator has accepted or rejected the member
 
-	mu       sync.Mutex // guards all below
-	session  *group.Session
-	plain    *group.Session // replaces session if the coordinator lacks the assignor; nil: none
-	topics   []string
-	held     []partition.ID // what the client may have
-	revoking []partition.ID // what the client has to give up
-	news     chan struct{}  // closed when held grows
-	answered bool
-	resumed  bool           // another listener has spoken for the member before
-	lost     bool           // the client must join as a new member
-	over     bool           // a static member's partitions need not wait for its instance
-	fatal    partition.Code // the coordinator has refused the member
-	sequence int64          // of the newest commit
-	heard    time.Time
-	classic  classic
-	modern   modern
+	mu               sync.Mutex // guards the fields below
+	session          *group.Session
+	fallback         *group.Session // replaces session if the coordinator lacks the assignor; may be nil
+	topics           []string       // the subscription that the coordinator was last given
+	assigned         []partition.ID // partitions that the client may own
+	revoking         []partition.ID // partitions that the client must release
+	assignedGrown    chan struct{}  // closed and replaced when assigned grows
+	joinDone         bool           // joined is closed
+	adopted          bool           // the member was adopted from another listener
+	leaving          bool           // the member is leaving or gone, and the client must join as a new one
+	leavePermanently bool           // do not reserve a static member's partitions when it leaves
+	joinErr          partition.Code // why the coordinator rejected the join, or OK
+	commitSequence   int64          // sequence number of the latest commit
+	lastSeen         time.Time      // when the client last sent a request
+	classic          classicProtocolState
+	consumer         consumerProtocolState
 }
 
-// A wish is what a client says when it joins.
-type wish struct {
-	group, instance, client, host, rack string
-	assignor                            string // empty: the coordinator's default
-	topics                              []string
-	session, rebalance                  time.Duration
+// joinParams holds the parameters with which a client joins a group, in either protocol.
+type joinParams struct {
+	group, instance, clientID, host, rack string
+	assignor                              string // empty selects the coordinator's default
+	topics                                []string
+	sessionTimeout, rebalanceTimeout      time.Duration
 }
 
-// newMember joins a group for a client. It returns Kafka's number of the error if there is one.
-func (l *Listener) newMember(id string, w wish) (*member, int16) { return l.addMember(id, w, nil) }
+// newMember creates a member and starts joining its group, or returns an error code.
+func (mgr *Manager) newMember(id string, params joinParams) (*memberProxy, int16) {
+	return mgr.addMember(id, params, nil)
+}
 
-// addMember makes a member. If was is nil, the member joins its group. Otherwise it is in the group already; then another
-// request of the client may have come first, and addMember returns its member. A listener that closes takes no members,
-// because none could leave any more.
-func (l *Listener) addMember(id string, w wish, was *group.MemberInfo) (*member, int16) {
+// addMember creates and starts a member. If existing is nil, the member joins its group. Otherwise
+// it resumes that membership, unless a concurrent request of the client has already done so, in
+// which case that request's member is returned. A draining Manager accepts no members, because they
+// could no longer leave.
+func (mgr *Manager) addMember(id string, params joinParams, existing *group.MemberInfo) (*memberProxy, int16) {
 	now := time.Now()
-	m := &member{
-		l: l, id: id, group: w.group, instance: w.instance, host: w.host, patience: w.session, topics: w.topics, heard: now,
-		kick: make(chan struct{}, 1), joined: make(chan struct{}), news: make(chan struct{}),
+	m := &memberProxy{
+		mgr:            mgr,
+		id:             id,
+		group:          params.group,
+		instance:       params.instance,
+		host:           params.host,
+		sessionTimeout: params.sessionTimeout,
+		topics:         params.topics,
+		lastSeen:       now,
+		wake:           make(chan struct{}, 1),
+		joined:         make(chan struct{}),
+		assignedGrown:  make(chan struct{}),
 	}
-	if was == nil {
-		m.session = group.NewSession(l.sessionOf(id, w))
-		m.withoutChoice(w)
+	if existing == nil {
+		m.session = group.NewSession(mgr.sessionConfig(id, params))
+		m.prepareFallbackSession(params)
 	} else {
-		m.adopted(now, w, was)
+		m.resume(now, params, existing)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closing {
-		return nil, coordinatorMissing
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if mgr.draining {
+		return nil, errcode.CoordinatorNotAvailable
 	}
-	if other := l.members[id]; other != nil && was != nil {
+	if other := mgr.members[id]; other != nil && existing != nil {
 		return other, 0
 	}
-	m.ctx, m.end = context.WithCancel(l.ctx)
-	l.members[id] = m
-	l.ended.Go(m.run)
+	m.ctx, m.cancel = context.WithCancel(mgr.ctx)
+	mgr.members[id] = m
+	mgr.spawn(m.run)
 	return m, 0
 }
 
-// sessionOf describes a member to its coordinator. The partitions of a static member wait for its instance as long as the
-// client's session, also if this listener ends.
-func (l *Listener) sessionOf(id string, w wish) group.SessionConfig {
-	seen, _ := l.router.View.Changed()
-	session := min(w.session, longestSession)
-	if w.instance != "" {
-		session = w.session
+// sessionConfig returns the configuration of a member's session with the coordinator. A static
+// member uses the client's full session timeout, so that its partitions stay reserved that long
+// even if this listener stops.
+//
+// Home is left zero, so that the member outlives this listener's broker while its client fails
+// over.
+func (mgr *Manager) sessionConfig(id string, params joinParams) group.SessionConfig {
+	seen, _ := mgr.router.View.Changed()
+	session := min(params.sessionTimeout, maxCoordinatorSession)
+	if params.instance != "" {
+		session = params.sessionTimeout
 	}
 	return group.SessionConfig{
-		Group: w.group, Member: id, Topics: w.topics, Client: shortened(w.client), Rack: shortened(w.rack), Home: l.behind.Home, Seen: seen,
-		Session: session, Rebalance: w.rebalance, Instance: w.instance, Assignor: w.assignor,
+		Group:     params.group,
+		Member:    id,
+		Topics:    params.topics,
+		Client:    truncateLabel(params.clientID),
+		Rack:      truncateLabel(params.rack),
+		Seen:      seen,
+		Session:   session,
+		Rebalance: params.rebalanceTimeout,
+		Instance:  params.instance,
+		Assignor:  params.assignor,
 	}
 }
 
-// tooLong reports whether one of the names is too long for a coordinator to decode.
-func tooLong(names ...string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return len(name) > group.MaxName })
-}
-
-// shortened cuts a label that identifies nothing to the length that a coordinator stores.
-func shortened(label string) string { return label[:min(len(label), group.MaxName)] }
-
-// newID returns a member id that no other member ever has.
-func (l *Listener) newID() string { return l.name + "-" + rand.Text() }
-
-// foreign reports whether a member id comes from another listener. That one has probably ended, because
-// clients stay with a listener that works.
-func (l *Listener) foreign(id string) bool { return id != "" && !strings.HasPrefix(id, l.name+"-") }
-
-// bury takes a member of another listener out of its group, so that its partitions are free at once. Its
-// client is about to join again. With the epoch LeaveForNow, a static member's partitions wait for its instance.
-func (l *Listener) bury(ctx context.Context, name, id string, epoch group.MemberEpoch) {
-	ctx, cancel := context.WithTimeout(ctx, joinWithin)
-	defer cancel()
-	newest := group.HeartbeatRequest{Group: name, Member: id, Epoch: epoch, Sequence: math.MaxInt64, SessionMs: -1, RebalanceMs: -1}
-	_, _ = l.router.Heartbeat(ctx, newest) // otherwise its session ends soon
-}
-
-// member returns the member that a client names, and notes that the client lives. Nil: the client must join
-// again.
-func (l *Listener) member(id, group string) *member {
-	l.mu.Lock()
-	m := l.members[id]
-	l.mu.Unlock()
-	if m == nil || m.group != group {
-		return nil
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.lost {
-		return nil
-	}
-	m.heard = time.Now()
-	return m
-}
-
-// run keeps the member in its group until it leaves.
-func (m *member) run() {
+// run drives the coordinator session and expires the client's session, until the member ends.
+func (m *memberProxy) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	defer m.forget()
+	defer m.unregister()
 	for {
 		select {
 		case <-timer.C:
-		case <-m.kick:
+		case <-m.wake:
 		case <-m.ctx.Done():
 			return
 		}
 		m.mu.Lock()
-		silent := m.heard.Add(m.patience)
-		if !time.Now().Before(silent) {
-			m.lost, m.over = true, true
+		expiry := m.lastSeen.Add(m.sessionTimeout)
+		if !time.Now().Before(expiry) {
+			m.leaving, m.leavePermanently = true, true
 		}
-		gone := m.lost
+		leaving := m.leaving
 		m.mu.Unlock()
 		var wake time.Time
-		if gone {
+		if leaving {
 			wake = m.step(group.Quit{})
 		} else {
 			wake = m.step(group.Tick{})
 		}
-		if !gone && (wake.IsZero() || silent.Before(wake)) {
-			wake = silent
+		if !leaving && (wake.IsZero() || expiry.Before(wake)) {
+			wake = expiry
 		}
 		timer.Reset(max(time.Until(wake), time.Millisecond))
 	}
 }
 
-// forget removes the member from those that clients can name.
-func (m *member) forget() {
-	m.end()
-	m.l.mu.Lock()
-	defer m.l.mu.Unlock()
-	if m.l.members[m.id] == m {
-		delete(m.l.members, m.id)
+// unregister ends the member and removes it from the Manager.
+func (m *memberProxy) unregister() {
+	m.cancel()
+	m.mgr.mu.Lock()
+	defer m.mgr.mu.Unlock()
+	if m.mgr.members[m.id] == m {
+		delete(m.mgr.members, m.id)
 	}
 }
 
-// quit takes the member out of its group for good. It waits until the coordinator has confirmed that, for at most
-// a while.
-func (m *member) quit(atMost time.Duration) {
+// leave removes the member from its group permanently, and waits up to timeout for the coordinator
+// to confirm.
+func (m *memberProxy) leave(timeout time.Duration) {
 	m.mu.Lock()
-	m.over = true
+	m.leavePermanently = true
 	m.mu.Unlock()
-	m.pause(atMost)
+	m.leaveTemporarily(timeout)
 }
 
-// pause is quit, but the partitions of a static member wait for its instance.
-func (m *member) pause(atMost time.Duration) {
+// leaveTemporarily is like leave, but a static member's partitions stay reserved for its instance.
+func (m *memberProxy) leaveTemporarily(timeout time.Duration) {
 	m.mu.Lock()
-	m.lost = true
+	m.leaving = true
 	m.mu.Unlock()
 	m.wakeUp()
 	select {
 	case <-m.ctx.Done():
-	case <-time.After(atMost):
+	case <-time.After(timeout):
 	}
 }
 
-// stays reports whether the member stays in its group if this listener closes, because its client keeps the partitions at
-// another one. See adopt.
-func (m *member) stays() bool {
+// awaitsAdoption reports whether the member should stay in its group even if the last listener
+// closes. That is so for a static member of the consumer protocol, whose client keeps its
+// partitions at the next listener. See adoptMember.
+func (m *memberProxy) awaitsAdoption() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.instance != "" && m.modern.answered && !m.lost
+	return m.instance != "" && m.consumer.responded && !m.leaving
 }
 
-func (m *member) wakeUp() {
+func (m *memberProxy) wakeUp() {
 	select {
-	case m.kick <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default:
 	}
 }
 
-// step gives the session an input, and does what it asks for. It returns when the session wants to look at
-// the time again.
-func (m *member) step(in group.SessionInput) time.Time {
+// step feeds one input to the coordinator session and applies its output. It returns the time
+// at which the session next needs a tick.
+func (m *memberProxy) step(input group.SessionInput) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	out := m.session.Step(time.Now(), in)
-	if out.Fatal == partition.Unsupported && m.plain != nil {
-		m.session, m.plain = m.plain, nil
+	out := m.session.Step(time.Now(), input)
+	if out.Fatal == partition.Unsupported && m.fallback != nil {
+		m.session, m.fallback = m.fallback, nil
 		out = m.session.Step(time.Now(), group.Tick{})
 	}
-	if (m.answered || m.resumed) && m.session.Epoch() == group.Join { // the coordinator has forgotten it, or cannot be reached
-		if !m.lost {
-			m.wakeUp() // to leave, since the client joins as a new member
+	// A session that falls back to the join epoch has lost its membership, because the coordinator
+	// has dropped the member or is unreachable.
+	if (m.joinDone || m.adopted) && m.session.Epoch() == group.Join {
+		if !m.leaving {
+			m.wakeUp() // run must end the member, since the client rejoins as a new one
 		}
-		m.held, m.revoking, m.lost = nil, nil, true
+		m.assigned, m.revoking, m.leaving = nil, nil, true
 		if out.Send != nil && out.Send.Epoch == group.Join {
 			out.Send = nil
 		}
 	}
-	m.held = minus(m.held, out.Revoke)
+	m.assigned = without(m.assigned, out.Revoke)
 	m.revoking = append(m.revoking, out.Revoke...)
-	if done, ok := in.(group.Revoked); ok {
-		m.revoking = minus(m.revoking, done.Partitions)
+	if done, ok := input.(group.Revoked); ok {
+		m.revoking = without(m.revoking, done.Partitions)
 	}
 	if len(out.Assigned) > 0 {
-		m.held = append(m.held, out.Assigned...)
-		close(m.news)
-		m.news = make(chan struct{})
+		m.assigned = append(m.assigned, out.Assigned...)
+		close(m.assignedGrown)
+		m.assignedGrown = make(chan struct{})
 	}
-	got, answer := in.(group.Answered)
+	got, isResponse := input.(group.Answered)
 	confirmed := m.session.Epoch() > group.Join && got.Response.Code == partition.OK
-	if answer && !m.answered && (confirmed || m.resumed && m.lost || out.Fatal != partition.OK) {
-		m.answered, m.fatal = true, out.Fatal
+	if isResponse && !m.joinDone && (confirmed || m.adopted && m.leaving || out.Fatal != partition.OK) {
+		m.joinDone, m.joinErr = true, out.Fatal
 		close(m.joined)
 	}
 	if out.Send != nil {
 		req := *out.Send
-		if req.Epoch == group.LeaveForNow && m.over {
+		if req.Epoch == group.LeaveForNow && m.leavePermanently {
 			req.Epoch = group.Leave
 		}
-		m.l.ended.Go(func() { m.send(req) })
+		m.mgr.spawn(func() { m.sendHeartbeat(req) })
 	}
 	if out.Left || out.Fatal != partition.OK {
-		m.lost = true
-		m.end()
+		m.leaving = true
+		m.cancel()
 	}
 	return out.Wake
 }
 
-// send sends one heartbeat to the coordinator.
-func (m *member) send(req group.HeartbeatRequest) {
-	ctx, cancel := context.WithTimeout(m.ctx, longestSession)
+// sendHeartbeat sends one heartbeat to the coordinator and feeds the outcome to the session.
+func (m *memberProxy) sendHeartbeat(req group.HeartbeatRequest) {
+	ctx, cancel := context.WithTimeout(m.ctx, maxCoordinatorSession)
 	defer cancel()
-	resp, err := m.l.router.Heartbeat(ctx, req)
+	resp, err := m.mgr.router.Heartbeat(ctx, req)
 	if m.ctx.Err() != nil {
 		return
 	}
@@ -291,32 +277,33 @@ func (m *member) send(req group.HeartbeatRequest) {
 	m.wakeUp()
 }
 
-// awaitJoined waits until the coordinator has answered. It returns Kafka's number of the error.
-func (m *member) awaitJoined(ctx context.Context) int16 {
-	late := time.NewTimer(joinWithin)
-	defer late.Stop()
+// awaitJoined waits up to joinTimeout for the coordinator to accept the member. It returns an error
+// code, or 0 on success.
+func (m *memberProxy) awaitJoined(ctx context.Context) int16 {
+	timer := time.NewTimer(joinTimeout)
+	defer timer.Stop()
 	select {
 	case <-m.joined:
-	case <-late.C:
-		return coordinatorMissing
+	case <-timer.C:
+		return errcode.CoordinatorNotAvailable
 	case <-ctx.Done():
-		return coordinatorMissing
+		return errcode.CoordinatorNotAvailable
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return inGroup(m.fatal)
+	return errcode.OfGroup(m.joinErr)
 }
 
-// bears returns what the next commit of the member must bear.
-func (m *member) bears() (id string, epoch group.MemberEpoch, sequence int64) {
+// commitIdentity is the member's [CommitIdentity].
+func (m *memberProxy) commitIdentity() (id string, epoch group.MemberEpoch, sequence int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.sequence++
-	return m.id, m.session.Epoch(), m.sequence
+	m.commitSequence++
+	return m.id, m.session.Epoch(), m.commitSequence
 }
 
-// subscribe tells the coordinator if the client wants other topics than before.
-func (m *member) subscribe(topics []string) {
+// subscribe passes the client's topics to the coordinator if they have changed.
+func (m *memberProxy) subscribe(topics []string) {
 	m.mu.Lock()
 	same := slices.Equal(m.topics, topics)
 	m.topics = topics
@@ -327,35 +314,14 @@ func (m *member) subscribe(topics []string) {
 	}
 }
 
-// has notes what the client has now. What it no longer has, and must not, is free for others.
-func (m *member) has(owned []partition.ID) {
+// reportOwned takes the partitions that the client currently owns, and confirms the revocation of
+// all others that were being revoked.
+func (m *memberProxy) reportOwned(owned []partition.ID) {
 	m.mu.Lock()
-	gone := minus(m.revoking, owned)
+	released := without(m.revoking, owned)
 	m.mu.Unlock()
-	if len(gone) > 0 {
-		m.step(group.Revoked{Partitions: gone})
+	if len(released) > 0 {
+		m.step(group.Revoked{Partitions: released})
 		m.wakeUp()
 	}
-}
-
-// minus returns the elements of a that are not in b.
-func minus(a, b []partition.ID) []partition.ID {
-	if len(a) == 0 || len(b) == 0 {
-		return a
-	}
-	drop := make(map[partition.ID]bool, len(b))
-	for _, id := range b {
-		drop[id] = true
-	}
-	return slices.DeleteFunc(slices.Clone(a), func(id partition.ID) bool { return drop[id] })
-}
-
-// placed returns the partitions of a topic by their ids.
-func (l *Listener) placed(topic string, partitions []int32) []partition.ID {
-	t, _ := l.router.View.Topic(topic)
-	ids := make([]partition.ID, len(partitions))
-	for i, p := range partitions {
-		ids[i] = partition.ID{Topic: t.ID, Partition: partition.PartitionID(p)}
-	}
-	return ids
 }

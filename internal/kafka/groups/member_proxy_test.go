@@ -1,29 +1,50 @@
-package kafka
+package groups
 
 import (
-	"net"
+	"context"
+	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
 
-// If a coordinator has removed a member, the listener forgets it at once. Until then it would look at the time without end.
-func TestRemovedMemberEnds(t *testing.T) {
-	cluster := samsatest.Start(t, 1)
-	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	l, err := Listen(Config{Client: cluster.Client(), Listener: port})
-	require.NoError(t, err)
-	defer l.Close()
-	m, code := l.newMember(l.newID(), wish{group: "g", topics: []string{"a"}, session: time.Minute, rebalance: time.Minute})
+// newTestManager returns a Manager, and its client, for a new cluster with the topic "a".
+func newTestManager(t *testing.T) (*Manager, *samsa.Client) {
+	t.Helper()
+	client := samsatest.Start(t, 1).Client()
+	require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
+	router := cluster.Of(client).Router
+	ctx, cancel := context.WithCancel(router.Context())
+	var wg sync.WaitGroup
+	mgr := NewManager(ctx, Config{
+		Router:        router,
+		Logger:        slog.New(slog.DiscardHandler),
+		IsCoordinator: func(string) bool { return true },
+		Go:            wg.Go,
+	})
+	t.Cleanup(func() {
+		mgr.Drain(func() bool { return true })
+		cancel()
+		mgr.Close()
+		wg.Wait()
+	})
+	return mgr, client
+}
+
+// A proxy must end as soon as the coordinator has removed its member, or its timer would keep
+// firing.
+func TestMemberProxyEndsWhenCoordinatorRemovesIt(t *testing.T) {
+	mgr, _ := newTestManager(t)
+	m, code := mgr.newMember(mgr.newMemberID(), joinParams{group: "g", topics: []string{"a"}, sessionTimeout: time.Minute, rebalanceTimeout: time.Minute})
 	require.Zero(t, code)
 	require.Zero(t, m.awaitJoined(t.Context()))
-	l.bury(t.Context(), "g", m.id, group.Leave)
+	mgr.removeAtCoordinator(t.Context(), "g", m.id, group.Leave)
 	select {
 	case <-m.ctx.Done():
 	case <-time.After(5 * time.Second):

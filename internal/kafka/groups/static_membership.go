@@ -1,4 +1,4 @@
-package kafka
+package groups
 
 import (
 	"context"
@@ -7,101 +7,111 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
 
-// Static members (KIP-345). A client may name an instance, by its setting group.instance.id. If the client restarts
-// within its session, the next client of the instance gets the same partitions, and the other members notice nothing.
-// The coordinator keeps the partitions for it.
+// Static membership (KIP-345). If a client sets group.instance.id and restarts within its session
+// timeout, the new client with that instance ID gets the same partitions, and the other members see
+// no rebalance. The coordinator reserves the partitions in the meantime.
 //
-// In the classic protocol, a client that stops does not say so. So a new client takes the place of the last one. If the
-// last one is still at work, it gets FENCED_INSTANCE_ID, and ends. In the new protocol, a client that stops for now says
-// so with the epoch -2. Until then, or until its session ends, a new client gets UNRELEASED_INSTANCE_ID.
+// In the classic protocol a static client stops without leaving, so a new client simply replaces
+// the old one. If the old one is still running, it gets FENCED_INSTANCE_ID and stops. In the
+// consumer protocol a client leaves temporarily by sending epoch -2. Until it does, or its session
+// expires, a new client gets UNRELEASED_INSTANCE_ID.
 
-// holder returns the member of an instance, also one that is away. Its id is empty if there is none.
-func (l *Listener) holder(ctx context.Context, name, instance string) (group.MemberInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// instanceMember asks the coordinator for the member with an instance ID, including one that has
+// left temporarily. The result has an empty ID if there is none.
+func (mgr *Manager) instanceMember(ctx context.Context, groupID, instance string) (group.MemberInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
-	in, err := l.router.DescribeGroup(ctx, name)
+	info, err := mgr.router.DescribeGroup(ctx, groupID)
 	if errors.Is(err, partition.UnknownGroup) {
 		err = nil
 	}
-	if i := slices.IndexFunc(in.Members, func(m group.MemberInfo) bool { return m.Instance == instance }); i >= 0 {
-		return in.Members[i], err
+	if i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.Instance == instance }); i >= 0 {
+		return info.Members[i], err
 	}
 	return group.MemberInfo{}, err
 }
 
-// parting returns the epoch with which a member leaves the group because its client joins another listener.
-func (w *wish) parting() group.MemberEpoch {
-	if w.instance != "" {
+// failoverLeaveEpoch returns the epoch with which to remove the previous member of a client that
+// has failed over. A static member leaves only temporarily.
+func (params *joinParams) failoverLeaveEpoch() group.MemberEpoch {
+	if params.instance != "" {
 		return group.LeaveForNow
 	}
 	return group.Leave
 }
 
-// displace makes the place of an instance free for a new member. It returns Kafka's number of the error if the new
-// member must not join. The coordinator decides about instances of Samsa's own consumers.
-func (l *Listener) displace(ctx context.Context, w wish, modern bool) int16 {
-	if w.instance == "" {
+// takeOverInstance frees an instance ID for a new member by removing the Kafka client that holds
+// it. It returns an error code if the new member must not join. If a Samsa consumer holds the ID,
+// the decision is left to the coordinator.
+func (mgr *Manager) takeOverInstance(ctx context.Context, params joinParams, consumerProtocol bool) int16 {
+	if params.instance == "" {
 		return 0
 	}
-	last, err := l.holder(ctx, w.group, w.instance)
+	holder, err := mgr.instanceMember(ctx, params.group, params.instance)
 	if err != nil {
-		return coordinatorMissing
+		return errcode.CoordinatorNotAvailable
 	}
-	if last.ID == "" || last.Away {
+	if holder.ID == "" || holder.Away {
 		return 0
 	}
-	l.mu.Lock()
-	m := l.members[last.ID]
-	l.mu.Unlock()
-	classic := m != nil && m.fresh() || m == nil && len(last.ID) == len(l.newID()) && last.ID[len(l.name)] == '-'
+	mgr.mu.Lock()
+	m := mgr.members[holder.ID]
+	mgr.mu.Unlock()
+	// A holder without a proxy here counts as a classic client if a listener generated its ID.
+	holderIsClassic := m != nil && m.noConsumerResponseYet() || m == nil && len(holder.ID) == len(mgr.newMemberID()) && holder.ID[len(mgr.idPrefix)] == '-'
 	switch {
-	case modern && !classic:
-		return unreleasedInstance
+	case consumerProtocol && !holderIsClassic:
+		return errcode.UnreleasedInstanceID
 	case m != nil:
-		l.fence(m)
-		m.pause(farewell)
-	case classic:
-		l.bury(ctx, w.group, last.ID, group.LeaveForNow)
+		mgr.fence(m)
+		m.leaveTemporarily(leaveTimeout)
+	case holderIsClassic:
+		mgr.removeAtCoordinator(ctx, params.group, holder.ID, group.LeaveForNow)
 	}
 	return 0
 }
 
-// fence notes that another client has the instance of a member.
-func (l *Listener) fence(m *member) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.fenced[m.id] = true
-	time.AfterFunc(2*m.patience, func() { l.unfence(m.id) }) // a client that lives has asked by then
+// fence records that another client has taken over the instance ID of m.
+func (mgr *Manager) fence(m *memberProxy) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.fenced[m.id] = true
+	time.AfterFunc(2*m.sessionTimeout, func() { mgr.unfence(m.id) }) // a live client has sent a request by then
 }
 
-func (l *Listener) unfence(id string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.fenced, id)
+func (mgr *Manager) unfence(id string) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	delete(mgr.fenced, id)
 }
 
-// stranger returns the error for a member that is not known here. A client that has been silent for too long has
-// lost its partitions. So has one whose instance belongs to another client now: it must end, or both would take the
-// partitions from each other for ever. A client of another listener may still have them, and joins again.
-func (l *Listener) stranger(ctx context.Context, name, id string, instance *string) int16 {
-	l.mu.Lock()
-	fenced := l.fenced[id]
-	l.mu.Unlock()
+// unknownMemberError returns the error code for a member ID that has no proxy here:
+//   - FENCED_INSTANCE_ID if another client has taken over its instance ID. The client must stop, or
+//     the two would take the partitions from each other forever.
+//   - REBALANCE_IN_PROGRESS if the ID is from another listener. The client may still own its
+//     partitions, and rejoins.
+//   - UNKNOWN_MEMBER_ID otherwise. The client's session has expired, and it has lost its
+//     partitions.
+func (mgr *Manager) unknownMemberError(ctx context.Context, groupID, id string, instance *string) int16 {
+	mgr.mu.Lock()
+	fenced := mgr.fenced[id]
+	mgr.mu.Unlock()
 	if !fenced && instance != nil {
-		m, err := l.holder(ctx, name, *instance)
+		m, err := mgr.instanceMember(ctx, groupID, *instance)
 		if err != nil {
-			return coordinatorMissing
+			return errcode.CoordinatorNotAvailable
 		}
 		fenced = m.ID != "" && m.ID != id
 	}
 	switch {
 	case fenced:
-		return fencedInstance
-	case l.foreign(id):
-		return rebalanceInProgress
+		return errcode.FencedInstanceID
+	case mgr.isForeignID(id):
+		return errcode.RebalanceInProgress
 	}
-	return unknownMember
+	return errcode.UnknownMemberID
 }

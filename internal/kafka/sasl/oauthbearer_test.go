@@ -1,11 +1,9 @@
-package kafka
+package sasl
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func TestParseBearer(t *testing.T) {
@@ -21,17 +19,4 @@ func TestParseBearer(t *testing.T) {
 		require.Equal(t, want, [2]string{user, token}, "%q", msg)
 		require.Equal(t, want[1] == "", err != nil, "%q", msg)
 	}
-}
-
-// When a client's token has expired, the listener accepts only a new token.
-func TestExpiredToken(t *testing.T) {
-	l := login{done: true}
-	require.NoError(t, l.mayAsk(int16(kmsg.Fetch)))
-	l.expires = time.Now().Add(time.Hour)
-	require.NoError(t, l.mayAsk(int16(kmsg.Fetch)))
-	l.expires = time.Now()
-	require.ErrorIs(t, l.mayAsk(int16(kmsg.Fetch)), errExpired)
-	require.NoError(t, l.mayAsk(int16(kmsg.SASLHandshake)))
-	l = login{}
-	require.ErrorIs(t, l.mayAsk(int16(kmsg.Fetch)), errStrange)
 }

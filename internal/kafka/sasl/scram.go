@@ -1,4 +1,4 @@
-package kafka
+package sasl
 
 import (
 	"crypto/hmac"
@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// A Secret is what a server keeps of a password. It proves that a client knows the password, and does not
-// contain it. Keep secrets as safe as passwords all the same: they allow to guess.
+// A Secret is the stored SCRAM credential of a user. Package transport/kafka has the public
+// counterpart.
 type Secret struct {
 	Salt       []byte
 	Iterations int
@@ -23,104 +23,120 @@ type Secret struct {
 	SHA512     Keys
 }
 
-// Keys are the keys of RFC 5802 for one hash.
+// Keys holds the StoredKey and ServerKey of RFC 5802 for one hash function.
 type Keys struct{ Stored, Server []byte }
 
-// iterations is how much work one guess takes. Clients do the same work for each connection.
-const iterations = 10_000
+// defaultIterations is the PBKDF2 iteration count of new secrets. It sets the cost of guessing a
+// password, but clients pay the same cost for every connection.
+const defaultIterations = 10_000
 
-// NewSecret returns a secret of a password, with a new salt.
+// NewSecret derives a Secret from a password, with a new random salt.
 func NewSecret(password string) Secret {
-	s := Secret{Salt: make([]byte, 16), Iterations: iterations}
+	s := Secret{Salt: make([]byte, 16), Iterations: defaultIterations}
 	rand.Read(s.Salt)
-	s.SHA256, s.SHA512 = derive(sha256.New, password, s), derive(sha512.New, password, s)
+	s.SHA256, s.SHA512 = deriveKeys(sha256.New, password, s), deriveKeys(sha512.New, password, s)
 	return s
 }
 
-// matches reports whether the secret is of that password.
-func (s Secret) matches(password string) bool {
-	return len(s.SHA256.Stored) > 0 && hmac.Equal(derive(sha256.New, password, s).Stored, s.SHA256.Stored)
+// Matches reports whether s was derived from password.
+func (s Secret) Matches(password string) bool {
+	return len(s.SHA256.Stored) > 0 && hmac.Equal(deriveKeys(sha256.New, password, s).Stored, s.SHA256.Stored)
 }
 
-func derive(h func() hash.Hash, password string, s Secret) Keys {
+func deriveKeys(h func() hash.Hash, password string, s Secret) Keys {
 	salted, err := pbkdf2.Key(h, password, s.Salt, max(s.Iterations, 1), h().Size())
 	if err != nil {
-		return Keys{} // in FIPS mode with a short salt: nothing matches
+		return Keys{} // FIPS mode rejects a short salt; empty keys match no password
 	}
 	stored := h()
-	stored.Write(sign(h, salted, "Client Key"))
-	return Keys{Stored: stored.Sum(nil), Server: sign(h, salted, "Server Key")}
+	stored.Write(hmacSum(h, salted, "Client Key"))
+	return Keys{Stored: stored.Sum(nil), Server: hmacSum(h, salted, "Server Key")}
 }
 
-func sign(h func() hash.Hash, key []byte, text string) []byte {
+func hmacSum(h func() hash.Hash, key []byte, text string) []byte {
 	mac := hmac.New(h, key)
 	mac.Write([]byte(text))
 	return mac.Sum(nil)
 }
 
-// A scram is one exchange of SCRAM (RFC 5802), without channel binding. The client sends two messages.
-type scram struct {
-	hash   func() hash.Hash
-	secret func(user string) (Secret, error)
+// A SCRAM is the server side of one SCRAM exchange (RFC 5802), without channel binding. The client
+// sends two messages, which are passed to First and Final.
+type SCRAM struct {
+	hash         func() hash.Hash
+	lookUpSecret func(user string) (Secret, error)
 
-	user  string
-	keys  Keys
-	nonce string
-	said  string // the first message of each side, which the proofs cover
+	user              string
+	keys              Keys
+	nonce             string
+	authMessagePrefix string // client-first-message-bare and server-first-message, which the proofs cover
 }
 
-var errSCRAM = errors.New("malformed SCRAM message")
-
-// first answers the client's first message.
-func (s *scram) first(msg string) (string, error) {
-	binding, rest, _ := strings.Cut(msg, ",")
-	_, bare, ok := strings.Cut(rest, ",") // the name between them is another user to act for
-	fields := attributes(bare)
-	if !ok || binding != "n" && binding != "y" || fields["n"] == "" || fields["r"] == "" || fields["m"] != "" {
-		return "", errSCRAM
+// NewSCRAM starts an exchange for the mechanism [SCRAMSHA256] or [SCRAMSHA512]. lookUpSecret returns
+// a user's secret, or an error if there is no such user.
+func NewSCRAM(mechanism string, lookUpSecret func(user string) (Secret, error)) *SCRAM {
+	s := &SCRAM{hash: sha256.New, lookUpSecret: lookUpSecret}
+	if mechanism == SCRAMSHA512 {
+		s.hash = sha512.New
 	}
-	s.user = unescape(fields["n"])
-	secret, err := s.secret(s.user)
-	if err != nil { // the answer does not tell which users there are
-		secret = Secret{Salt: sign(s.hash, unknownSalt, s.user)[:16], Iterations: iterations}
+	return s
+}
+
+// User returns the name that the client has claimed. It is authenticated only if Final succeeds.
+func (s *SCRAM) User() string { return s.user }
+
+var errMalformedSCRAM = errors.New("malformed SCRAM message")
+
+// First processes the client-first message and returns the server-first message.
+func (s *SCRAM) First(msg string) (string, error) {
+	binding, rest, _ := strings.Cut(msg, ",")
+	_, bare, ok := strings.Cut(rest, ",") // skip the authorization identity
+	fields := parseAttributes(bare)
+	if !ok || binding != "n" && binding != "y" || fields["n"] == "" || fields["r"] == "" || fields["m"] != "" {
+		return "", errMalformedSCRAM
+	}
+	s.user = unescapeName(fields["n"])
+	secret, err := s.lookUpSecret(s.user)
+	if err != nil { // continue with a fake salt, so as not to reveal which users exist
+		secret = Secret{Salt: hmacSum(s.hash, fakeSaltKey, s.user)[:16], Iterations: defaultIterations}
 	}
 	if s.keys = secret.SHA256; s.hash().Size() == sha512.Size {
 		s.keys = secret.SHA512
 	}
 	s.nonce = fields["r"] + rand.Text()
-	answer := fmt.Sprintf("r=%s,s=%s,i=%d", s.nonce, base64.StdEncoding.EncodeToString(secret.Salt), secret.Iterations)
-	s.said = bare + "," + answer
-	return answer, nil
+	reply := fmt.Sprintf("r=%s,s=%s,i=%d", s.nonce, base64.StdEncoding.EncodeToString(secret.Salt), secret.Iterations)
+	s.authMessagePrefix = bare + "," + reply
+	return reply, nil
 }
 
-// unknownSalt makes the salts of users that do not exist.
-var unknownSalt = []byte(rand.Text())
+// fakeSaltKey derives a stable salt for each user that does not exist.
+var fakeSaltKey = []byte(rand.Text())
 
-// final checks the client's proof, and returns that of the server.
-func (s *scram) final(msg string) (string, error) {
-	fields := attributes(msg)
+// Final verifies the proof in the client-final message and returns the server-final message.
+func (s *SCRAM) Final(msg string) (string, error) {
+	fields := parseAttributes(msg)
 	proof, err := base64.StdEncoding.DecodeString(fields["p"])
 	bare, _, ok := strings.Cut(msg, ",p=")
+	// "biws" and "eSws" are the base64 of "n,," and "y,,", the headers without channel binding.
 	if err != nil || !ok || fields["r"] != s.nonce || fields["c"] != "biws" && fields["c"] != "eSws" {
-		return "", errSCRAM
+		return "", errMalformedSCRAM
 	}
-	said := s.said + "," + bare
-	signature := sign(s.hash, s.keys.Stored, said)
+	authMessage := s.authMessagePrefix + "," + bare
+	signature := hmacSum(s.hash, s.keys.Stored, authMessage)
 	if len(s.keys.Stored) == 0 || len(proof) != len(signature) {
-		return "", errPassword
+		return "", ErrBadCredentials
 	}
 	key := make([]byte, len(proof))
 	subtle.XORBytes(key, proof, signature)
 	stored := s.hash()
 	stored.Write(key)
 	if !hmac.Equal(stored.Sum(nil), s.keys.Stored) {
-		return "", errPassword
+		return "", ErrBadCredentials
 	}
-	return "v=" + base64.StdEncoding.EncodeToString(sign(s.hash, s.keys.Server, said)), nil
+	return "v=" + base64.StdEncoding.EncodeToString(hmacSum(s.hash, s.keys.Server, authMessage)), nil
 }
 
-// attributes splits a message into its fields, each of one letter.
-func attributes(msg string) map[string]string {
+// parseAttributes splits a message into its attributes, which have one-letter names.
+func parseAttributes(msg string) map[string]string {
 	all := make(map[string]string)
 	for field := range strings.SplitSeq(msg, ",") {
 		if name, value, ok := strings.Cut(field, "="); ok {

@@ -1,0 +1,18 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ConsumerGroupHeartbeat, versions 0 to 1.
+//
+// Joins, stays in or leaves a group with the consumer protocol (KIP-848), and requires OpJoin on
+// the group. The listener evaluates subscription patterns itself, with Go's regular expressions. A
+// member that fails over from another listener keeps its epoch and its partitions. A
+// client-assigned group cannot be joined in this way.
+
+func (c *conn) handleConsumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
+	return c.l.groups.ConsumerGroupHeartbeat(ctx, groupClient{c}, req)
+}

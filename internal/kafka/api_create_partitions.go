@@ -1,0 +1,66 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// CreatePartitions, versions 0 to 3.
+//
+// Raises the partition count of topics, and requires OpAlter on each. A manual replica assignment
+// also requires OpOperate, and is carried out by adding the partitions and then reassigning them.
+
+func (c *conn) handleCreatePartitions(ctx context.Context, req *kmsg.CreatePartitionsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
+	defer cancel()
+	resp := kmsg.NewPtrCreatePartitionsResponse()
+	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(req.Topics))
+	forEachParallel(len(req.Topics), func(i int) {
+		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
+		respTopic.Default()
+		respTopic.Topic = reqTopic.Topic
+		respTopic.ErrorCode, respTopic.ErrorMessage = c.addPartitions(ctx, reqTopic, req.ValidateOnly)
+	})
+	return resp
+}
+
+// addPartitions validates one topic of a CreatePartitions request, and adds the partitions unless
+// validateOnly is set.
+func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRequestTopic, validateOnly bool) (int16, *string) {
+	t, code := c.authorizedTopic(ctx, samsa.OpAlter, topic.Topic)
+	if code != 0 {
+		return code, nil
+	}
+	oldCount := len(t.Partitions)
+	if int(topic.Count) <= oldCount {
+		return errcode.WithMessage(errcode.InvalidPartitions, fmt.Sprintf("topic %q has %d partitions; ask for more", topic.Topic, oldCount))
+	}
+	wanted := t.Config
+	wanted.Partitions = int(topic.Count)
+	if err := wanted.Validate(); err != nil {
+		return errcode.WithMessage(errcode.InvalidPartitions, err.Error())
+	}
+	var assignment [][]int32
+	for _, entry := range topic.Assignment {
+		assignment = append(assignment, entry.Replicas)
+	}
+	if assignment != nil {
+		if len(assignment) != int(topic.Count)-oldCount {
+			return errcode.WithMessage(errcode.InvalidReplicaAssignment, fmt.Sprintf("topic %q gets %d new partitions, and the request has brokers for %d", topic.Topic, int(topic.Count)-oldCount, len(assignment)))
+		}
+		if code, text := c.checkAssignment(topic.Topic, assignment, replicationFactor(t.Partitions[0])); code != 0 {
+			return code, text
+		}
+	}
+	if validateOnly {
+		return 0, nil
+	}
+	if code, text := adminError(c.l.cfg.Client.AddPartitions(ctx, topic.Topic, int(topic.Count))); code != 0 || assignment == nil {
+		return code, text
+	}
+	return c.l.applyAssignment(ctx, topic.Topic, oldCount, assignment)
+}

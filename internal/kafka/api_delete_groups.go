@@ -1,0 +1,27 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// DeleteGroups, versions 0 to 2.
+//
+// Deletes groups that have no members, with their commits, and requires OpJoin on each.
+
+func (c *conn) handleDeleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	defer cancel()
+	resp := kmsg.NewPtrDeleteGroupsResponse()
+	for _, name := range req.Groups {
+		result := kmsg.NewDeleteGroupsResponseGroup()
+		if result.Group, result.ErrorCode = name, errcode.GroupAuthorizationFailed; c.authorized(samsa.OpJoin, "", name) {
+			result.ErrorCode, _ = adminError(c.l.router.DeleteGroup(ctx, name))
+		}
+		resp.Groups = append(resp.Groups, result)
+	}
+	return resp
+}

@@ -1,0 +1,36 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// DescribeGroups, versions 0 to 5.
+//
+// Describes groups in the terms of the classic protocol, whichever protocol their members use, and
+// requires OpDescribe on each. A member's host is known only if this listener serves its client.
+
+func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	defer cancel()
+	resp := kmsg.NewPtrDescribeGroupsResponse()
+	req.Groups = distinctBy(req.Groups, identityKey)
+	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(req.Groups))
+	forEachParallel(len(req.Groups), func(i int) {
+		out := &resp.Groups[i]
+		out.Default()
+		out.Group = req.Groups[i]
+		info, code := c.authorizedGroup(ctx, out.Group)
+		switch code {
+		case 0:
+			c.l.groups.DescribeClassic(info, out)
+		case errcode.GroupIDNotFound:
+			out.State = "Dead" // Kafka's state for a group that does not exist
+		default:
+			out.ErrorCode = code
+		}
+	})
+	return resp
+}

@@ -1,0 +1,17 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Heartbeat, versions 0 to 4.
+//
+// Extends the session of a member of the classic protocol, and requires OpJoin on the group. It
+// responds with REBALANCE_IN_PROGRESS when the client must rejoin: because its assignment has
+// changed, its client-assigned group is rebalancing, or it has failed over from another listener.
+
+func (c *conn) handleHeartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) kmsg.Response {
+	return c.l.groups.Heartbeat(ctx, groupClient{c}, req)
+}

@@ -1,0 +1,28 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ApiVersions, versions 0 to 3.
+//
+// Lists the supported requests and their versions. It is the first request of nearly every client,
+// and needs no authentication. The SASL requests are listed only if a mechanism is enabled. A
+// request with a newer version gets the list too, with UNSUPPORTED_VERSION.
+
+// maxAPIVersionsVersion is the highest supported version of ApiVersions.
+const maxAPIVersionsVersion = 3
+
+func (c *conn) handleAPIVersions(_ context.Context, req *kmsg.ApiVersionsRequest) kmsg.Response {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	resp.ApiKeys = slices.Clone(c.l.advertisedAPIs)
+	if req.Version > maxAPIVersionsVersion {
+		resp.ErrorCode = errcode.UnsupportedVersion
+		req.Version = 0 // selects the version of the response; every client can read version 0
+	}
+	return resp
+}

@@ -1,0 +1,96 @@
+package kafka
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/sasl"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// authState tracks a connection's SASL authentication. A client may reauthenticate on the same
+// connection.
+type authState struct {
+	authenticated bool
+	mechanism     string
+	scram         *sasl.SCRAM // nil unless a SCRAM exchange is in progress
+	tokenErr      error       // why the token was rejected; see sasl.InvalidTokenChallenge
+	expires       time.Time   // when the client must have reauthenticated; zero if never
+}
+
+var (
+	errNotAuthenticated = errors.New("the client must log in first: set its SASL user and password, or its token")
+	errTokenExpired     = errors.New("the client's token has expired, and it has sent no new one")
+)
+
+// saslMechanisms returns the enabled mechanisms. PLAIN sends the password in the clear, so it
+// requires TLS.
+func (l *Listener) saslMechanisms() []string {
+	var all []string
+	if l.cfg.Secrets != nil {
+		all = append(all, sasl.SCRAMSHA256, sasl.SCRAMSHA512)
+	}
+	if l.cfg.TLS != nil && (l.cfg.Secrets != nil || l.cfg.Authenticate != nil) {
+		all = append(all, sasl.Plain)
+	}
+	if l.cfg.VerifyToken != nil { // configure has checked for TLS or Config.Plain
+		all = append(all, sasl.OAuthBearer)
+	}
+	return all
+}
+
+// checkRequest returns an error if the client must authenticate, or reauthenticate, before it sends
+// a request with that API key.
+func (s *authState) checkRequest(key int16) error {
+	expired := !s.expires.IsZero() && !time.Now().Before(s.expires)
+	switch {
+	case s.authenticated && !expired, slices.Contains([]kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate}, kmsg.Key(key)):
+		return nil
+	case expired:
+		return errTokenExpired
+	}
+	return errNotAuthenticated
+}
+
+// authorized reports whether the client may perform op. Permission to read a topic or to join a
+// group implies permission to describe it.
+func (c *conn) authorized(op samsa.Operation, topic, group string) bool {
+	permits := func(op samsa.Operation) bool {
+		switch {
+		case c.l.cfg.Authorize != nil:
+			return c.l.cfg.Authorize(samsa.Request{Peer: c.peer, Operation: op, Topic: topic, Group: group}) == nil
+		case c.l.backend.Authorize != nil:
+			return c.l.backend.Authorize(c.peer, string(op), topic, group) == nil
+		}
+		return true
+	}
+	return permits(op) || op == samsa.OpDescribe && (topic != "" && permits(samsa.OpRead) || group != "" && permits(samsa.OpJoin))
+}
+
+// certificateIdentity returns the name in a client's verified certificate, and its chain. Package
+// transport/tcp picks the same name.
+func certificateIdentity(s tls.ConnectionState) (name string, chain [][]byte) {
+	if len(s.VerifiedChains) == 0 {
+		return "", nil
+	}
+	for _, c := range s.PeerCertificates {
+		chain = append(chain, c.Raw)
+	}
+	return certificateName(s.PeerCertificates[0]), chain
+}
+
+func certificateName(c *x509.Certificate) string {
+	switch {
+	case len(c.DNSNames) > 0:
+		return c.DNSNames[0]
+	case len(c.URIs) > 0:
+		return c.URIs[0].String()
+	case len(c.IPAddresses) > 0:
+		return c.IPAddresses[0].String()
+	}
+	return c.Subject.CommonName
+}

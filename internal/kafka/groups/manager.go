@@ -1,0 +1,162 @@
+package groups
+
+import (
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+)
+
+const (
+	// coordinatorTimeout limits how long a request waits for a coordinator. It is below the request
+	// timeouts of clients, which are 10 s or more.
+	coordinatorTimeout = 8 * time.Second
+	// leaveTimeout is how long to wait for a coordinator to confirm that a member has left.
+	leaveTimeout = time.Second
+)
+
+// Config holds what a [Manager] needs from its listener. All fields are required.
+type Config struct {
+	Router *cluster.Router
+	Logger *slog.Logger
+
+	// IsCoordinator reports whether FindCoordinator directs a group's clients to this listener.
+	IsCoordinator func(groupID string) bool
+
+	// Go runs f in a goroutine that the listener waits for when it closes.
+	Go func(f func())
+}
+
+// A Client is the sender of a request. The Manager does not retain it after the call.
+type Client interface {
+	// ID returns the client ID from the request header.
+	ID() string
+	// Host returns the client's network address.
+	Host() string
+	// Authorized reports whether the client may perform op on the topic or group.
+	Authorized(op samsa.Operation, topic, groupID string) bool
+	// ReleaseMemory returns the request's memory to the listener's budget before a long wait.
+	ReleaseMemory()
+}
+
+// A Manager holds the group members that one listener serves, and handles their requests. It is safe
+// for concurrent use.
+//
+// To shut it down, call Drain, cancel the context that was passed to NewManager, call Close, and
+// wait for the goroutines that were started with Config.Go.
+type Manager struct {
+	ctx           context.Context
+	router        *cluster.Router
+	logger        *slog.Logger
+	isCoordinator func(groupID string) bool
+	spawn         func(func())
+	idPrefix      string // random; starts every member ID that this listener generates
+
+	mu       sync.Mutex              // guards the fields below
+	members  map[string]*memberProxy // by member ID
+	proxies  map[string]*groupProxy  // client-assigned groups, by group ID
+	fenced   map[string]bool         // IDs of members whose instance ID another client has taken over
+	draining bool                    // new members are rejected
+}
+
+// NewManager returns a Manager without members. Canceling ctx stops all members without removing
+// them from their groups.
+func NewManager(ctx context.Context, cfg Config) *Manager {
+	return &Manager{
+		ctx:           ctx,
+		router:        cfg.Router,
+		logger:        cfg.Logger,
+		isCoordinator: cfg.IsCoordinator,
+		spawn:         cfg.Go,
+		idPrefix:      rand.Text(),
+		members:       make(map[string]*memberProxy),
+		proxies:       make(map[string]*groupProxy),
+		fenced:        make(map[string]bool),
+	}
+}
+
+// Drain stops accepting new members. If isLastListener reports that clients have no other listener
+// to fail over to, Drain also makes the members leave their groups, so that their partitions are
+// reassigned at once, and waits up to leaveTimeout for that. isLastListener may block, and is called
+// only if there are members.
+func (mgr *Manager) Drain(isLastListener func() bool) {
+	mgr.mu.Lock()
+	mgr.draining = true
+	members := slices.Collect(maps.Values(mgr.members))
+	mgr.mu.Unlock()
+	if len(members) == 0 || !isLastListener() {
+		return
+	}
+	var wg sync.WaitGroup
+	for _, m := range members {
+		if !m.awaitsAdoption() {
+			wg.Go(func() { m.leaveTemporarily(leaveTimeout) })
+		}
+	}
+	wg.Wait()
+}
+
+// Close gives up all client-assigned groups. It stops their timers, and fails their waiting requests
+// with NOT_COORDINATOR.
+func (mgr *Manager) Close() {
+	mgr.mu.Lock()
+	proxies := slices.Collect(maps.Values(mgr.proxies))
+	mgr.mu.Unlock()
+	for _, p := range proxies {
+		p.close(errcode.NotCoordinator)
+	}
+}
+
+// newMemberID returns a globally unique member ID that identifies this listener.
+func (mgr *Manager) newMemberID() string { return mgr.idPrefix + "-" + rand.Text() }
+
+// isForeignID reports whether a member ID was issued by another listener. That listener has
+// probably stopped, because clients stay with one that works.
+func (mgr *Manager) isForeignID(id string) bool {
+	return id != "" && !strings.HasPrefix(id, mgr.idPrefix+"-")
+}
+
+// touchMember returns the member with the given ID and extends its session. It returns nil if there
+// is no such active member in the group.
+func (mgr *Manager) touchMember(id, groupID string) *memberProxy {
+	mgr.mu.Lock()
+	m := mgr.members[id]
+	mgr.mu.Unlock()
+	if m == nil || m.group != groupID {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.leaving {
+		return nil
+	}
+	m.lastSeen = time.Now()
+	return m
+}
+
+// removeAtCoordinator removes a member that has no proxy here from its group, so that its
+// partitions are free before its client rejoins. With the epoch group.LeaveForNow, a static
+// member's partitions stay reserved for its instance.
+func (mgr *Manager) removeAtCoordinator(ctx context.Context, groupID, id string, epoch group.MemberEpoch) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	leave := group.HeartbeatRequest{
+		Group:       groupID,
+		Member:      id,
+		Epoch:       epoch,
+		Sequence:    math.MaxInt64,
+		SessionMs:   -1,
+		RebalanceMs: -1,
+	}
+	_, _ = mgr.router.Heartbeat(ctx, leave) // on failure, the member's session expires anyway
+}

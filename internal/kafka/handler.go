@@ -1,0 +1,134 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition"
+)
+
+// This file has the helpers that the request handlers in api_*.go share.
+
+const (
+	// backendTimeout limits how long a request waits for leaders and coordinators. It is below the
+	// request timeouts of clients, which are 10 s or more.
+	backendTimeout = 8 * time.Second
+	// defaultParallelism is how many topics, partitions or groups of one request are handled
+	// concurrently.
+	defaultParallelism = 32
+	// produceParallelism is how many partitions of one Produce request are written concurrently.
+	produceParallelism = 1000
+)
+
+// adminTimeout converts the timeout of an admin request, and clamps it to between a second and a
+// minute.
+func adminTimeout(ms int32) time.Duration {
+	return min(max(time.Duration(ms)*time.Millisecond, time.Second), time.Minute)
+}
+
+// adminError returns the error code and message for the result of an admin operation. An error
+// without a Samsa code is reported as a timeout.
+func adminError(err error) (int16, *string) {
+	if err == nil {
+		return 0, nil
+	}
+	if code, ok := errors.AsType[partition.Code](err); ok {
+		return errcode.WithMessage(errcode.Of(code), err.Error())
+	}
+	return errcode.WithMessage(errcode.RequestTimedOut, err.Error())
+}
+
+// codeOfError returns the Samsa code in the error of a failed call. An error without one counts as
+// a timeout.
+func codeOfError(err error) partition.Code {
+	if code, ok := errors.AsType[partition.Code](err); ok {
+		return code
+	}
+	return partition.TimedOut
+}
+
+// retryCoordinator calls attempt, a call to a group coordinator, until it returns a code that is
+// not retriable or backendTimeout has passed. It returns the last code.
+func (l *Listener) retryCoordinator(ctx context.Context, attempt func() (partition.Code, error)) partition.Code {
+	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	defer cancel()
+	for {
+		_, changed := l.router.View.Changed()
+		code, err := attempt()
+		if err == nil && !code.Retriable() {
+			return code
+		}
+		if err != nil {
+			code = partition.NotCoordinator
+		}
+		if l.router.Pause(ctx, changed) != nil {
+			return code
+		}
+	}
+}
+
+// forEachParallel is forEachLimited with defaultParallelism.
+func forEachParallel(n int, fn func(i int)) { forEachLimited(n, defaultParallelism, fn) }
+
+// forEachLimited calls fn for each i in [0, n) on at most the given number of goroutines, and waits
+// for all calls to return.
+func forEachLimited(n, workers int, fn func(i int)) {
+	if n == 1 {
+		fn(0)
+		return
+	}
+	var wg sync.WaitGroup
+	for w := range min(n, workers) {
+		wg.Go(func() {
+			for i := w; i < n; i += workers {
+				fn(i)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// distinctBy returns the first element with each key, in order. Handlers use it because a small
+// request could otherwise repeat a name many times and get a huge response.
+func distinctBy[T any, K comparable](all []T, key func(T) K) []T {
+	seen := make(map[K]bool, len(all))
+	var unique []T
+	for _, x := range all {
+		if k := key(x); !seen[k] {
+			seen[k] = true
+			unique = append(unique, x)
+		}
+	}
+	return unique
+}
+
+// identityKey is the key function of distinctBy for elements that are their own key.
+func identityKey(s string) string { return s }
+
+// nilIfEmpty converts s for a nullable field of a response.
+func nilIfEmpty(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+func toInt32s(ids []partition.BrokerID) []int32 {
+	all := make([]int32, len(ids))
+	for i, id := range ids {
+		all[i] = int32(id)
+	}
+	return all
+}
+
+func toBrokerIDs(ids []int32) []samsa.BrokerID {
+	all := make([]samsa.BrokerID, len(ids))
+	for i, id := range ids {
+		all[i] = samsa.BrokerID(id)
+	}
+	return all
+}

@@ -1,0 +1,43 @@
+// Package sasl implements the server side of the SASL mechanisms PLAIN, SCRAM and OAUTHBEARER. It
+// parses and verifies messages, and knows nothing of connections or of Kafka's requests.
+package sasl
+
+import (
+	"errors"
+	"strings"
+	"time"
+)
+
+// The names of the supported mechanisms.
+const (
+	Plain       = "PLAIN"
+	SCRAMSHA256 = "SCRAM-SHA-256"
+	SCRAMSHA512 = "SCRAM-SHA-512"
+	OAuthBearer = "OAUTHBEARER"
+)
+
+// An Identity is an authenticated user.
+type Identity struct {
+	User string
+
+	// Expires is when the client must have reauthenticated, or zero if it need not.
+	Expires time.Time
+}
+
+// unescapeName decodes the "," and "=" in a SASL user name.
+func unescapeName(name string) string {
+	return strings.NewReplacer("=2C", ",", "=3D", "=").Replace(name)
+}
+
+// ErrBadCredentials reports an unknown user or a wrong password, without revealing which.
+var ErrBadCredentials = errors.New("unknown user or wrong password")
+
+// ParsePlain returns the credentials in a PLAIN message (RFC 4616). It rejects a client that asks to
+// act as another user.
+func ParsePlain(msg string) (user, password string, err error) {
+	fields := strings.Split(msg, "\x00") // authorization identity, user, password
+	if len(fields) != 3 || fields[1] == "" || fields[0] != "" && fields[0] != fields[1] {
+		return "", "", errors.New("malformed PLAIN message")
+	}
+	return fields[1], fields[2], nil
+}
