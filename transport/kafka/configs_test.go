@@ -1,22 +1,25 @@
 package kafka_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Programs for Kafka create their topics with configurations that mean nothing here. They need no change, unless a topic would not
-// do what they want.
-func TestNewTopicTakesHints(t *testing.T) {
+// Kafka applications create topics with configs that have no meaning in Samsa. Those are accepted,
+// unless the topic would not behave as the application expects.
+func TestCreateTopicsAcceptsHarmlessKafkaConfigs(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	adm, ctx := kadm.NewClient(dial(t, cluster.Addr())), within(t, 20*time.Second)
 	text := kadm.StringPtr
-	_, err := adm.CreateTopic(ctx, 1, 1, map[string]*string{ // such as Kafka Streams gives a table with windows
+	_, err := adm.CreateTopic(ctx, 1, 1, map[string]*string{ // as Kafka Streams sets for a windowed table
 		"cleanup.policy": text("compact, delete"), "retention.ms": text("3600000"), "segment.ms": text("600000"),
 		"min.cleanable.dirty.ratio": text("0.5"), "unclean.leader.election.enable": text("false"), "delete.retention.ms": nil,
 	}, "a")
@@ -30,5 +33,113 @@ func TestNewTopicTakesHints(t *testing.T) {
 		got, err := adm.CreateTopic(ctx, 1, 1, map[string]*string{name: &value}, "b")
 		require.ErrorIs(t, err, kerr.InvalidConfig)
 		require.Contains(t, got.ErrMessage, name+" is ")
+	}
+}
+
+func TestDescribeAndAlterTopicConfigs(t *testing.T) {
+	cluster := kafkatest.Start(t, 3)
+	cl := dial(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	create(t, cl, "a", 1)
+	show := func() string {
+		got, err := adm.DescribeTopicConfigs(ctx, "a")
+		require.NoError(t, err)
+		text := ""
+		for _, c := range got[0].Configs {
+			text += fmt.Sprintf("%s=%s ", c.Key, c.MaybeValue())
+		}
+		return text
+	}
+	require.Equal(t, "cleanup.policy=delete compression.type=producer max.message.bytes=1048576 message.timestamp.type=CreateTime min.insync.replicas=2 "+
+		"retention.bytes=-1 retention.ms=604800000 segment.bytes=67108864 segment.ms=9223372036854775807 min.compaction.lag.ms=0 max.compaction.lag.ms=86400000 delete.retention.ms=86400000 samsa.key.hash=murmur2 samsa.durability=synced ", show())
+	alter := func(op kadm.IncrementalOp, name, value string) (string, error) {
+		got, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: name, Value: &value}}, "a")
+		require.NoError(t, err)
+		return got[0].ErrMessage, got[0].Err
+	}
+	_, err := alter(kadm.SetConfig, "retention.ms", "1000")
+	require.NoError(t, err)
+	require.Contains(t, show(), "retention.ms=1000 ")
+	_, err = alter(kadm.DeleteConfig, "retention.ms", "")
+	require.NoError(t, err)
+	require.Contains(t, show(), "retention.ms=604800000 ")
+	_, err = alter(kadm.SetConfig, "max.message.bytes", "2000000")
+	require.NoError(t, err)
+	require.Contains(t, show(), "max.message.bytes=2000000 ")
+	text, err := alter(kadm.SetConfig, "max.message.bytes", "1000000")
+	require.ErrorIs(t, err, kerr.InvalidConfig)
+	require.Contains(t, text, "MaxBatchBytes is 2000000, not 1000000 (it can be raised, but not lowered)")
+	text, err = alter(kadm.SetConfig, "flush.ms", "1")
+	require.ErrorIs(t, err, kerr.InvalidConfig)
+	require.Contains(t, text, "flush.ms is not a configuration")
+
+	brokers, err := adm.DescribeBrokerConfigs(ctx, 0)
+	require.NoError(t, err)
+	require.NoError(t, brokers[0].Err)
+
+	_, err = alter(kadm.SetConfig, "retention.ms", "1000")
+	require.NoError(t, err)
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms, req.IncludeDocumentation = true, true
+	for _, kind := range []kmsg.ConfigResourceType{kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker} {
+		q := kmsg.NewDescribeConfigsRequestResource()
+		q.ResourceType, q.ResourceName = kind, "a"
+		req.Resources = append(req.Resources, q)
+	}
+	resp, err := req.RequestWith(ctx, cl)
+	require.NoError(t, err)
+	for _, r := range resp.Resources {
+		require.NotEmpty(t, r.Configs)
+		for _, c := range r.Configs {
+			require.NotEmpty(t, *c.Documentation, c.Name)
+			values := ""
+			for _, s := range c.ConfigSynonyms {
+				values += *s.Value + " "
+			}
+			switch {
+			case c.Name == "retention.ms":
+				require.Equal(t, "1000 604800000 ", values, "the default comes last")
+			case c.IsDefault:
+				require.Equal(t, *c.Value+" ", values)
+			}
+		}
+	}
+}
+
+func TestAlterConfigsResetsOmittedConfigs(t *testing.T) {
+	cluster := kafkatest.Start(t, 3)
+	cl := dial(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	_, err := adm.CreateTopic(ctx, 1, 3, map[string]*string{"retention.ms": kadm.StringPtr("1000"), "cleanup.policy": kadm.StringPtr("compact")}, "a")
+	require.NoError(t, err)
+	got, err := adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "retention.bytes", Value: kadm.StringPtr("5000")}}, "a")
+	require.NoError(t, err)
+	require.NoError(t, got[0].Err)
+	info, err := cluster.Client().Topic("a").Info(ctx)
+	require.NoError(t, err)
+	require.EqualValues(t, 5000, info.Config.RetentionBytes)
+	require.Equal(t, 7*24*time.Hour, info.Config.Retention, "the default")
+	require.True(t, info.Config.Compact, "compaction cannot be turned off")
+
+	got, err = adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "flush.ms", Value: kadm.StringPtr("1")}}, "a")
+	require.NoError(t, err)
+	require.ErrorIs(t, got[0].Err, kerr.InvalidConfig)
+	require.Contains(t, got[0].ErrMessage, "flush.ms is not a configuration")
+}
+
+// kafka-reassign-partitions.sh deletes the throttle configs after every reassignment, even if it
+// set none.
+func TestThrottleConfigsCanBeDeletedButNotSet(t *testing.T) {
+	cluster := kafkatest.Start(t, 1)
+	cl := dial(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
+	for op, want := range map[kadm.IncrementalOp][2]error{kadm.DeleteConfig: {}, kadm.SetConfig: {kerr.InvalidRequest, kerr.InvalidConfig}} {
+		got, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("1")}}, 0)
+		require.NoError(t, err)
+		require.ErrorIs(t, got[0].Err, want[0])
+		got, err = adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.replicas", Value: kadm.StringPtr("*")}}, "a")
+		require.NoError(t, err)
+		require.ErrorIs(t, got[0].Err, want[1])
 	}
 }

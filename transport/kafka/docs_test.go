@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What the code of the page uses.
+// These variables let the snippet from docs/kafka.md compile.
 var (
 	tlsConfig *tls.Config
 	secrets   func(user string) (kafka.Secret, error)
 )
 
-// The page shows code of the examples, so that the compiler checks it. The tests of the main module cannot,
-// because they do not have this one.
-func TestPageShowsCodeOfExamples(t *testing.T) {
+// Every Go snippet in docs/kafka.md must appear in an example, so that the compiler checks it. The
+// root module's tests cannot check this, because they cannot import this module.
+func TestDocSnippetsAppearInExamples(t *testing.T) {
 	page, err := os.ReadFile("../../docs/kafka.md")
 	require.NoError(t, err)
 	flat := func(code string) string { return strings.Join(strings.Fields(code), " ") }
@@ -41,8 +41,7 @@ func TestPageShowsCodeOfExamples(t *testing.T) {
 	}
 }
 
-// An operator finds every warning and error of the log on the page.
-func TestPageListsWarnings(t *testing.T) {
+func TestDocsListEveryLogMessage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/kafka.md")
 	require.NoError(t, err)
 	files, err := filepath.Glob("../../internal/kafka/*.go")

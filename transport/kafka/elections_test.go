@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func places(topic string, partitions ...int32) (all kadm.TopicsSet) {
+func partitionSet(topic string, partitions ...int32) (all kadm.TopicsSet) {
 	all.Add(topic, partitions...)
 	return all
 }
@@ -36,14 +36,14 @@ func TestElectPreferredLeaders(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, preferred, leader)
 
-	got, err = adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, places("a", 1, 2))
+	got, err = adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, partitionSet("a", 1, 2))
 	require.NoError(t, err)
 	require.ErrorIs(t, got["a"][1].Err, kerr.ElectionNotNeeded)
 	require.ErrorIs(t, got["a"][2].Err, kerr.UnknownTopicOrPartition)
 
 	require.NoError(t, cluster.Kill(preferred))
 	require.NoError(t, cluster.WaitISR(ctx, "a", 2))
-	got, err = adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, places("a", 1))
+	got, err = adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, partitionSet("a", 1))
 	require.NoError(t, err)
 	require.ErrorIs(t, got["a"][1].Err, kerr.PreferredLeaderNotAvailable)
 	require.Contains(t, got["a"][1].ErrMessage, "is fenced")
@@ -55,7 +55,8 @@ func TestElectPreferredLeaders(t *testing.T) {
 	require.Equal(t, kerr.InvalidRequest.Code, resp.ErrorCode)
 }
 
-// The last complete replica is gone for good. An operator gives up the records that it alone had.
+// The last complete replica is permanently lost, so an operator gives up the records that only it
+// had.
 func TestElectUncleanLeader(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	ctx, cl := within(t, 60*time.Second), dial(t, cluster.Addr())
@@ -63,7 +64,7 @@ func TestElectUncleanLeader(t *testing.T) {
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Replicas: 2, MinISR: 1, KeyHash: samsa.Murmur2}))
 	require.NoError(t, cluster.WaitISR(ctx, "a", 2))
 	elect := func() kadm.ElectLeadersResult {
-		got, err := adm.ElectLeaders(ctx, kadm.ElectLiveReplica, places("a", 0))
+		got, err := adm.ElectLeaders(ctx, kadm.ElectLiveReplica, partitionSet("a", 0))
 		require.NoError(t, err)
 		return got["a"][0]
 	}
@@ -71,25 +72,25 @@ func TestElectUncleanLeader(t *testing.T) {
 
 	info, err := cluster.Client().Topic("a").Partition(0).Info(ctx)
 	require.NoError(t, err)
-	last, behind := info.Replicas[0], info.Replicas[1]
-	require.NoError(t, cluster.Kill(behind))
+	last, lagging := info.Replicas[0], info.Replicas[1]
+	require.NoError(t, cluster.Kill(lagging))
 	require.NoError(t, cluster.WaitISR(ctx, "a", 1))
 	send(t, cl, "a", 0, 1)
 	require.NoError(t, cluster.Kill(last))
-	require.NoError(t, cluster.Restart(ctx, behind))
-	require.NoError(t, cluster.Broker(behind).Ready(ctx))
+	require.NoError(t, cluster.Restart(ctx, lagging))
+	require.NoError(t, cluster.Broker(lagging).Ready(ctx))
 	require.Eventually(t, func() bool {
 		info, err := cluster.Client().Topic("a").Partition(0).Info(ctx)
 		return err == nil && info.Leader == 0
 	}, 20*time.Second, 5*time.Millisecond)
 
-	ask := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	ask.ResponsePartitionLimit = 10
-	shown, err := ask.RequestWith(ctx, cl)
+	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	describe.ResponsePartitionLimit = 10
+	shown, err := describe.RequestWith(ctx, cl)
 	require.NoError(t, err)
 	require.EqualValues(t, -1, shown.Topics[0].Partitions[0].LeaderID, "an operator sees that there is no leader")
 	require.NoError(t, elect().Err)
 	leader, err := cluster.Leader(ctx, "a", 0)
 	require.NoError(t, err)
-	require.Equal(t, behind, leader)
+	require.Equal(t, lagging, leader)
 }

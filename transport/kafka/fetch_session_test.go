@@ -15,23 +15,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// A fetcher sends fetches of one session over one connection.
-type fetcher struct {
-	t  *testing.T
-	cl *kgo.Broker
-	r  *kmsg.FetchRequest
+// A sessionFetcher sends the fetches of one session over one connection.
+type sessionFetcher struct {
+	t      *testing.T
+	broker *kgo.Broker
+	req    *kmsg.FetchRequest
 }
 
-func newFetcher(t *testing.T, cluster *kafkatest.Cluster, version int16) *fetcher {
+func newSessionFetcher(t *testing.T, cluster *kafkatest.Cluster, version int16) *sessionFetcher {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version, r.MaxBytes, r.MaxWaitMillis, r.MinBytes, r.SessionEpoch = version, 1<<20, 200, 1, 0
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.Fetch), version)
-	return &fetcher{t, dial(t, cluster.Addr(), kgo.MaxVersions(versions)).SeedBrokers()[0], r}
+	return &sessionFetcher{t, dial(t, cluster.Addr(), kgo.MaxVersions(versions)).SeedBrokers()[0], r}
 }
 
-// reads has the next fetch name partitions of topic a, from an offset on.
-func (f *fetcher) reads(id [16]byte, from int64, ns ...int32) {
+// addPartitions adds partitions of topic "a" to the next request, to be read from the given offset.
+func (f *sessionFetcher) addPartitions(id [16]byte, from int64, ns ...int32) {
 	x := kmsg.NewFetchRequestTopic()
 	x.Topic, x.TopicID = "a", id
 	for _, n := range ns {
@@ -39,21 +39,22 @@ func (f *fetcher) reads(id [16]byte, from int64, ns ...int32) {
 		y.Partition, y.FetchOffset, y.PartitionMaxBytes = n, from, 1<<20
 		x.Partitions = append(x.Partitions, y)
 	}
-	f.r.Topics = append(f.r.Topics, x)
+	f.req.Topics = append(f.req.Topics, x)
 }
 
-// next returns what a fetch answers, such as "0:3" for three records of partition 0. It goes on with the session.
-func (f *fetcher) next() string {
+// fetch sends the next request of the session, and summarizes the response: "0:3" means three
+// records of partition 0.
+func (f *sessionFetcher) fetch() string {
 	f.t.Helper()
-	resp, err := f.cl.RetriableRequest(within(f.t, 20*time.Second), f.r)
+	resp, err := f.broker.RetriableRequest(within(f.t, 20*time.Second), f.req)
 	require.NoError(f.t, err)
 	a := resp.(*kmsg.FetchResponse)
 	if a.ErrorCode != 0 {
 		return kerr.ErrorForCode(a.ErrorCode).(*kerr.Error).Message
 	}
-	f.r.Topics, f.r.ForgottenTopics = nil, nil
-	if f.r.SessionID = a.SessionID; a.SessionID > 0 {
-		f.r.SessionEpoch++
+	f.req.Topics, f.req.ForgottenTopics = nil, nil
+	if f.req.SessionID = a.SessionID; a.SessionID > 0 {
+		f.req.SessionEpoch++
 	}
 	got := ""
 	for _, x := range a.Topics {
@@ -73,8 +74,8 @@ func (f *fetcher) next() string {
 	return got
 }
 
-// putter returns a function that adds a record to a partition of topic a.
-func putter(t testing.TB, cluster *kafkatest.Cluster) func(n int) {
+// newRecordWriter returns a function that appends a record to a partition of topic "a".
+func newRecordWriter(t testing.TB, cluster *kafkatest.Cluster) func(n int) {
 	p, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
@@ -85,7 +86,7 @@ func putter(t testing.TB, cluster *kafkatest.Cluster) func(n int) {
 	}
 }
 
-func TestFetchSession(t *testing.T) {
+func TestFetchSessionReturnsOnlyChangedPartitions(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		for _, version := range []int16{7, 12, 13, 17} {
 			t.Run(fmt.Sprintf("%d brokers, version %d", brokers, version), func(t *testing.T) {
@@ -93,49 +94,48 @@ func TestFetchSession(t *testing.T) {
 				require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 4}))
 				topics, err := kadm.NewClient(dial(t, cluster.Addr())).ListTopics(t.Context(), "a")
 				require.NoError(t, err)
-				id, put := [16]byte(topics["a"].ID), putter(t, cluster)
-				f := newFetcher(t, cluster, version)
-				f.reads(id, 0, 0, 1, 2, 3)
-				require.Equal(t, "0:0 1:0 2:0 3:0 ", f.next(), "the first answer has all partitions")
-				session := f.r.SessionID
+				id, put := [16]byte(topics["a"].ID), newRecordWriter(t, cluster)
+				f := newSessionFetcher(t, cluster, version)
+				f.addPartitions(id, 0, 0, 1, 2, 3)
+				require.Equal(t, "0:0 1:0 2:0 3:0 ", f.fetch(), "the first response has all partitions")
+				session := f.req.SessionID
 				require.Positive(t, session)
-				require.Empty(t, f.next(), "later ones have what is new")
+				require.Empty(t, f.fetch(), "later responses have only changes")
 				put(2)
-				require.Equal(t, "2:1 ", f.next())
-				require.Equal(t, "2:1 ", f.next(), "the client has not said that it has the record")
-				f.reads(id, 1, 2)
-				require.Empty(t, f.next())
+				require.Equal(t, "2:1 ", f.fetch())
+				require.Equal(t, "2:1 ", f.fetch(), "the client has not advanced its offset")
+				f.addPartitions(id, 1, 2)
+				require.Empty(t, f.fetch())
 				put(1)
 				put(3)
 				x := kmsg.NewFetchRequestForgottenTopic()
 				x.Topic, x.TopicID, x.Partitions = "a", id, []int32{1}
-				f.r.ForgottenTopics = append(f.r.ForgottenTopics, x)
-				require.Equal(t, "3:1 ", f.next(), "partition 1 is forgotten")
-				f.reads(id, 1, 3)
-				f.reads(id, 5, 0)
-				f.reads(id, 0, 7)
-				require.Contains(t, f.next(), "7:0 UNKNOWN_TOPIC_OR_PARTITION")
-				require.Equal(t, session, f.r.SessionID)
+				f.req.ForgottenTopics = append(f.req.ForgottenTopics, x)
+				require.Equal(t, "3:1 ", f.fetch(), "partition 1 is forgotten")
+				f.addPartitions(id, 1, 3)
+				f.addPartitions(id, 5, 0)
+				f.addPartitions(id, 0, 7)
+				require.Contains(t, f.fetch(), "7:0 UNKNOWN_TOPIC_OR_PARTITION")
+				require.Equal(t, session, f.req.SessionID)
 
-				f.r.SessionEpoch++
-				require.Equal(t, "INVALID_FETCH_SESSION_EPOCH", f.next())
-				f.r.SessionID++
-				require.Equal(t, "FETCH_SESSION_ID_NOT_FOUND", f.next())
-				f.r.SessionID, f.r.SessionEpoch = session, 0
-				f.reads(id, 1, 3)
-				require.Equal(t, "3:0 ", f.next())
-				require.NotEqual(t, session, f.r.SessionID)
-				f.r.SessionEpoch = -1
-				f.reads(id, 0, 3)
-				require.Equal(t, "3:1 ", f.next())
-				require.Zero(t, f.r.SessionID)
+				f.req.SessionEpoch++
+				require.Equal(t, "INVALID_FETCH_SESSION_EPOCH", f.fetch())
+				f.req.SessionID++
+				require.Equal(t, "FETCH_SESSION_ID_NOT_FOUND", f.fetch())
+				f.req.SessionID, f.req.SessionEpoch = session, 0
+				f.addPartitions(id, 1, 3)
+				require.Equal(t, "3:0 ", f.fetch())
+				require.NotEqual(t, session, f.req.SessionID)
+				f.req.SessionEpoch = -1
+				f.addPartitions(id, 0, 3)
+				require.Equal(t, "3:1 ", f.fetch())
+				require.Zero(t, f.req.SessionID)
 			})
 		}
 	}
 }
 
-// Leaders die, and a session with all partitions goes on.
-func TestFetchSessionOutlivesLeaders(t *testing.T) {
+func TestFetchSessionSurvivesLeaderFailovers(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	cl := dial(t, cluster.Addr(), kgo.ConsumeTopics("a"))
 	create(t, cl, "a", 30)
@@ -146,7 +146,7 @@ func TestFetchSessionOutlivesLeaders(t *testing.T) {
 			fs := cl.PollFetches(ctx)
 			require.NoError(t, fs.Err())
 			fs.EachRecord(func(r *kgo.Record) {
-				require.False(t, seen[string(r.Key)], "record %s came twice", r.Key)
+				require.False(t, seen[string(r.Key)], "record %s was delivered twice", r.Key)
 				seen[string(r.Key)] = true
 			})
 		}

@@ -9,11 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kafka-consumer-groups.sh --list asks for groups of the types "Classic" and "Consumer". Other clients write them in
-// lower case.
+// kafka-consumer-groups.sh --list filters by the types "Classic" and "Consumer", which other
+// clients write in lower case.
 func TestListGroupsIgnoresCase(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	ctx, cl := within(t, 20*time.Second), dial(t, cluster.Addr())
@@ -37,13 +38,86 @@ func TestListGroupsIgnoresCase(t *testing.T) {
 	}
 }
 
-// The error says whether the name or the configuration of a new topic is wrong.
-func TestErrorsOfNewTopics(t *testing.T) {
-	cluster := kafkatest.Start(t, 1)
-	adm, ctx := kadm.NewClient(dial(t, cluster.Addr())), within(t, 20*time.Second)
-	small := map[string]*string{"segment.bytes": kadm.StringPtr("200")}
-	_, err := adm.CreateTopic(ctx, 1, 1, small, "a")
-	require.ErrorIs(t, err, kerr.InvalidConfig)
-	_, err = adm.CreateTopic(ctx, 1, 1, small, "a b")
-	require.ErrorIs(t, err, kerr.InvalidTopicException)
+func TestAdminClientManagesGroupsAndOffsets(t *testing.T) {
+	cluster := kafkatest.Start(t, 3)
+	cl := dial(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	create(t, cl, "a", 2)
+	send(t, cl, "a", 0, 10)
+
+	var to kadm.Offsets
+	to.AddOffset("a", 0, 1, -1)
+	to.AddOffset("a", 1, 2, -1)
+	set, err := adm.CommitOffsets(ctx, "g", to)
+	require.NoError(t, err)
+	require.NoError(t, set.Error())
+	got, err := adm.FetchOffsets(ctx, "g")
+	require.NoError(t, err)
+	require.EqualValues(t, 2, got["a"][1].At)
+	info, err := cluster.Client().Group("g").Info(ctx)
+	require.NoError(t, err)
+	require.Len(t, info.Partitions, 2, "Samsa's own clients see the commits")
+
+	m := member(t, cluster, "a")
+	go m.PollFetches(ctx)
+	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
+	groups, err := adm.DescribeGroups(ctx, "g", "none")
+	require.NoError(t, err)
+	require.Equal(t, "Stable", groups["g"].State)
+	require.Equal(t, "Dead", groups["none"].State)
+	require.Len(t, groups["g"].Members, 1)
+	require.Equal(t, "kgo", groups["g"].Members[0].ClientID)
+	require.Contains(t, groups["g"].Members[0].ClientHost, "127.0.0.1")
+	has, ok := groups["g"].Members[0].Assigned.AsConsumer()
+	require.True(t, ok)
+	require.Len(t, has.Topics[0].Partitions, 2)
+	deleted, err := adm.DeleteGroups(ctx, "g")
+	require.NoError(t, err)
+	require.ErrorIs(t, deleted["g"].Err, kerr.NonEmptyGroup)
+	m.CloseAllowingRebalance()
+	require.Eventually(t, func() bool {
+		info, err := cluster.Client().Group("g").Info(ctx)
+		return err == nil && len(info.Members) == 0
+	}, 5*time.Second, time.Millisecond)
+
+	listed, err := adm.ListGroups(ctx)
+	require.NoError(t, err)
+	require.Equal(t, "Empty", listed["g"].State)
+	var one kadm.TopicsSet
+	one.Add("a", 0)
+	none, err := adm.DeleteOffsets(ctx, "g", one)
+	require.NoError(t, err)
+	require.NoError(t, none.Error())
+	got, err = adm.FetchOffsets(ctx, "g")
+	require.NoError(t, err)
+	require.Len(t, got["a"], 1)
+	deleted, err = adm.DeleteGroups(ctx, "g")
+	require.NoError(t, err)
+	require.NoError(t, deleted["g"].Err)
+	listed, err = adm.ListGroups(ctx)
+	require.NoError(t, err)
+	require.Empty(t, listed)
+}
+
+func TestDescribeConsumerGroups(t *testing.T) {
+	cluster := kafkatest.Start(t, 3)
+	cl := dial(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	create(t, cl, "a", 3)
+	dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"))
+	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
+
+	groups, err := adm.DescribeConsumerGroups(ctx, "g", "none")
+	require.NoError(t, err)
+	require.ErrorIs(t, groups["none"].Err, kerr.GroupIDNotFound)
+	g := groups["g"]
+	require.NoError(t, g.Err)
+	require.Equal(t, "Stable", g.State)
+	require.NotEmpty(t, g.AssignorName)
+	require.Len(t, g.Members, 1)
+	require.Equal(t, []string{"a"}, g.Members[0].SubscribedTopics)
+	require.Len(t, g.Members[0].Assignment["a"], 3)
+	require.Equal(t, g.Members[0].Assignment, g.Members[0].TargetAssignment)
+	require.Contains(t, g.Members[0].ClientHost, "127.0.0.1")
+	require.Positive(t, g.Members[0].MemberEpoch)
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A group shares out its partitions as its clients have chosen. The tools show the choice.
-func TestGroupHasTheAssignorOfItsClients(t *testing.T) {
+// A group uses the assignor that most of its clients have chosen, and DescribeGroups reports it.
+func TestGroupUsesAssignorChosenByClients(t *testing.T) {
 	byRange, roundRobin := kgo.Balancers(kgo.RangeBalancer()), kgo.Balancers(kgo.RoundRobinBalancer())
 	sticky, cooperative := kgo.Balancers(kgo.StickyBalancer()), kgo.Balancers(kgo.CooperativeStickyBalancer())
-	java := kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()) // its default
+	java := kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()) // the Java client's default
 	cluster := kafkatest.Start(t, 1)
 	ctx := within(t, 60*time.Second)
 	for _, topic := range []string{"a", "b"} {
@@ -37,7 +37,7 @@ func TestGroupHasTheAssignorOfItsClients(t *testing.T) {
 		"cooperative":     {[][]kgo.Opt{{cooperative}, {cooperative}}, "uniform"},
 		"java":            {[][]kgo.Opt{{java}, {java}}, "range"},
 		"votes":           {[][]kgo.Opt{{java}, {cooperative}, {byRange}}, "range"},
-		"as many votes":   {[][]kgo.Opt{{java}, {cooperative}}, "uniform"},
+		"tied votes":      {[][]kgo.Opt{{java}, {cooperative}}, "uniform"},
 		"KIP-848 range":   {[][]kgo.Opt{{kgo.ServerSideBalancer(), byRange}, {kgo.ServerSideBalancer(), byRange}}, "range"},
 		"KIP-848 uniform": {[][]kgo.Opt{{kgo.ServerSideBalancer(), sticky}, {kgo.ServerSideBalancer(), sticky}}, "uniform"},
 	} {
@@ -61,15 +61,16 @@ func TestGroupHasTheAssignorOfItsClients(t *testing.T) {
 				slices.Sort(has["a"])
 				slices.Sort(has["b"])
 				if tt.want == "range" {
-					require.Equal(t, has["a"], has["b"], "records with equal keys meet")
+					require.Equal(t, has["a"], has["b"], "the topics are co-partitioned")
 				}
 			}
 		})
 	}
 }
 
-// In the new protocol, a client can also name an assignor of the program's own. It learns if the cluster lacks the assignor.
-func TestRemoteAssignor(t *testing.T) {
+// With the consumer protocol, a client can name an assignor from samsa.Config.Assignors. It gets an
+// error for one that the cluster lacks.
+func TestConsumerProtocolSelectsCustomServerAssignor(t *testing.T) {
 	own := func(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int { return [][]int{{0, -1}} }
 	ctx := within(t, 20*time.Second)
 	cluster, err := kafkatest.New(ctx, samsatest.Config{Brokers: 1, Broker: samsa.Config{Assignors: map[string]samsa.Assignor{"own": own}}})

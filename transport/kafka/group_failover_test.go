@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A member of the new protocol goes on with another listener, with the same epoch and partitions. Clients say in a heartbeat
-// only what has changed.
-func TestMemberGoesOnAtAnotherListener(t *testing.T) {
+// A member of the consumer protocol continues at another listener with the same epoch and
+// partitions, although its heartbeats carry only changes.
+func TestConsumerProtocolMemberIsAdoptedByAnotherListener(t *testing.T) {
 	for name, tt := range map[string]struct {
 		instance *string
-		closes   bool // the listener; otherwise it dies
+		closes   bool // the first listener closes cleanly rather than dying
 	}{
 		"static, closed": {kmsg.StringPtr("i"), true}, "static, dead": {kmsg.StringPtr("i"), false}, "dead": {nil, false},
 	} {
@@ -31,11 +31,11 @@ func TestMemberGoesOnAtAnotherListener(t *testing.T) {
 			for _, topic := range []string{"orders-a", "payments"} {
 				require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 3}))
 			}
-			behind, err := cluster.Dial(ctx)
+			samsaClient, err := cluster.Dial(ctx)
 			require.NoError(t, err)
-			first := listenWith(t, behind)
+			first := listenWith(t, samsaClient)
 			one, two := dial(t, first.Addr()), dial(t, listenWith(t, cluster.Client()).Addr())
-			beat := func(cl *kgo.Client, epoch int32, edit func(*kmsg.ConsumerGroupHeartbeatRequest)) *kmsg.ConsumerGroupHeartbeatResponse {
+			heartbeat := func(cl *kgo.Client, epoch int32, edit func(*kmsg.ConsumerGroupHeartbeatRequest)) *kmsg.ConsumerGroupHeartbeatResponse {
 				r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 				r.Group, r.MemberID, r.MemberEpoch, r.RebalanceTimeoutMillis = "g", "member", epoch, -1
 				if edit != nil {
@@ -45,7 +45,7 @@ func TestMemberGoesOnAtAnotherListener(t *testing.T) {
 				require.NoError(t, err)
 				return a
 			}
-			joined := beat(one, 0, func(r *kmsg.ConsumerGroupHeartbeatRequest) {
+			joined := heartbeat(one, 0, func(r *kmsg.ConsumerGroupHeartbeatRequest) {
 				r.RebalanceTimeoutMillis, r.InstanceID, r.Topics = 10_000, tt.instance, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 				r.SubscribedTopicNames, r.SubscribedTopicRegex = []string{"payments"}, kmsg.StringPtr("orders-.*")
 			})
@@ -60,14 +60,14 @@ func TestMemberGoesOnAtAnotherListener(t *testing.T) {
 			if tt.closes {
 				require.NoError(t, first.Close())
 			} else {
-				require.NoError(t, behind.Close())
+				require.NoError(t, samsaClient.Close())
 			}
 
-			next := beat(two, joined.MemberEpoch, nil)
+			next := heartbeat(two, joined.MemberEpoch, nil)
 			require.Zero(t, next.ErrorCode)
 			require.Equal(t, joined.MemberEpoch, next.MemberEpoch)
 			require.ElementsMatch(t, joined.Assignment.Topics, next.Assignment.Topics)
-			require.Nil(t, beat(two, joined.MemberEpoch, nil).Assignment, "it is said once")
+			require.Nil(t, heartbeat(two, joined.MemberEpoch, nil).Assignment, "an unchanged assignment is not repeated")
 			commit := kmsg.NewPtrOffsetCommitRequest()
 			commit.Group, commit.MemberID, commit.Generation = "g", "member", next.MemberEpoch
 			commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "payments", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{LeaderEpoch: -1}}}}
@@ -77,44 +77,33 @@ func TestMemberGoesOnAtAnotherListener(t *testing.T) {
 
 			require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "orders-b"}))
 			require.Eventually(t, func() bool {
-				a := beat(two, next.MemberEpoch, nil)
+				a := heartbeat(two, next.MemberEpoch, nil)
 				require.Zero(t, a.ErrorCode)
 				next.MemberEpoch = a.MemberEpoch
 				return a.Assignment != nil && len(a.Assignment.Topics) == 3
-			}, 10*time.Second, 10*time.Millisecond, "the pattern has moved too")
+			}, 10*time.Second, 10*time.Millisecond, "the new listener knows the pattern")
 
-			require.Equal(t, kerr.FencedMemberEpoch.Code, beat(two, next.MemberEpoch, func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberID = "other" }).ErrorCode)
-			left := beat(two, -1, nil)
+			require.Equal(t, kerr.FencedMemberEpoch.Code, heartbeat(two, next.MemberEpoch, func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberID = "other" }).ErrorCode)
+			left := heartbeat(two, -1, nil)
 			require.Zero(t, left.ErrorCode)
 			require.Empty(t, members(ctx, t, cluster.Client()))
 		})
 	}
 }
 
-// listenWith opens a listener that works through a client.
-func listenWith(t *testing.T, behind *samsa.Client) *kafka.Listener {
-	t.Helper()
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	l, err := kafka.Listen(kafka.Config{Client: behind, Listener: port})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.Close() })
-	return l
-}
-
-// If the process with its listener and its coordinator dies, a client with group.protocol=consumer reads on. It does not hear
-// that it has lost its partitions.
-func TestConsumerKeepsItsPartitions(t *testing.T) {
+// A client with group.protocol=consumer keeps reading when the process with its listener and
+// coordinator dies, and is never told that it has lost its partitions.
+func TestConsumerKeepsPartitionsWhenCoordinatorDies(t *testing.T) {
 	for name, opts := range map[string][]kgo.Opt{"static": {kgo.InstanceID("i")}, "dynamic": nil} {
 		t.Run(name, func(t *testing.T) {
 			cluster := samsatest.Start(t, 3)
 			require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6, Replicas: 3}))
 			ctx, peers, lost := within(t, 60*time.Second), serveAll(t, cluster), make(chan map[string][]int32, 100)
-			place := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
-			require.NoError(t, cluster.Client().Group("g").Commit(ctx, place)) // so the group has a coordinator before its client asks
-			gone := func(_ context.Context, _ *kgo.Client, ps map[string][]int32) { lost <- ps }
+			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
+			require.NoError(t, cluster.Client().Group("g").Commit(ctx, position)) // creates the coordinator before the client looks for it
+			onLost := func(_ context.Context, _ *kgo.Client, ps map[string][]int32) { lost <- ps }
 			cl := dial(t, peers[1], append(opts, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"),
-				kgo.ServerSideBalancer(), kgo.HeartbeatInterval(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond), kgo.OnPartitionsLost(gone), kgo.OnPartitionsRevoked(gone))...)
+				kgo.ServerSideBalancer(), kgo.HeartbeatInterval(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond), kgo.OnPartitionsLost(onLost), kgo.OnPartitionsRevoked(onLost))...)
 			read := 0
 			readAll := func(n int) {
 				for read < n {
@@ -132,11 +121,120 @@ func TestConsumerKeepsItsPartitions(t *testing.T) {
 			require.NoError(t, cluster.Kill(samsa.BrokerID(at["g"].NodeID)))
 			send(t, other, "a", 60, 120)
 			readAll(120)
-			require.Eventually(t, func() bool { // the client's heartbeats reach another listener, which knows its address
+			require.Eventually(t, func() bool { // a host is shown once heartbeats reach another listener
 				g, err := kadm.NewClient(other).DescribeConsumerGroups(ctx, "g")
 				return err == nil && len(g["g"].Members) == 1 && g["g"].Members[0].ClientHost != ""
 			}, 20*time.Second, 10*time.Millisecond)
 			require.Equal(t, []samsa.MemberInfo{before}, members(ctx, t, cluster.Client()))
+			require.Empty(t, lost)
+		})
+	}
+}
+
+// A client with a cooperative assignor keeps reading its partitions while it fails over to another
+// listener, so no other member may get them until it has released them.
+func TestCooperativeClientKeepsPartitionsDuringFailover(t *testing.T) {
+	cluster := samsatest.Start(t, 1)
+	ctx := within(t, 20*time.Second)
+	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
+	listener := func(samsaClient *samsa.Client) *kgo.Client {
+		port, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		l, err := kafka.Listen(kafka.Config{Client: samsaClient, Listener: port})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		return dial(t, l.Addr())
+	}
+	join := func(cl *kgo.Client, id string, owned ...int32) (string, int32) {
+		sub := kmsg.NewConsumerMemberMetadata()
+		sub.Version, sub.Topics = 1, []string{"a"}
+		if len(owned) > 0 {
+			sub.OwnedPartitions = []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "a", Partitions: owned}}
+		}
+		protocol := kmsg.NewJoinGroupRequestProtocol()
+		protocol.Name, protocol.Metadata = "cooperative-sticky", sub.AppendTo(nil)
+		req := kmsg.NewPtrJoinGroupRequest()
+		req.Group, req.MemberID, req.ProtocolType, req.SessionTimeoutMillis = "g", id, "consumer", 10_000
+		req.Protocols = []kmsg.JoinGroupRequestProtocol{protocol}
+		resp, err := req.RequestWith(ctx, cl)
+		require.NoError(t, err)
+		require.Zero(t, resp.ErrorCode)
+		return resp.MemberID, resp.Generation
+	}
+	sync := func(cl *kgo.Client, id string, generation int32) (partitions int) {
+		req := kmsg.NewPtrSyncGroupRequest()
+		req.Group, req.MemberID, req.Generation = "g", id, generation
+		resp, err := req.RequestWith(ctx, cl)
+		require.NoError(t, err)
+		require.Zero(t, resp.ErrorCode)
+		got := kmsg.NewConsumerMemberAssignment()
+		require.NoError(t, got.ReadFrom(resp.MemberAssignment))
+		for _, at := range got.Topics {
+			partitions += len(at.Partitions)
+		}
+		return partitions
+	}
+
+	firstClient, err := cluster.Dial(ctx)
+	require.NoError(t, err)
+	first, second := listener(firstClient), listener(cluster.Client())
+	old, generation := join(first, "")
+	require.Equal(t, 2, sync(first, old, generation))
+	require.NoError(t, firstClient.Close())
+
+	id, generation := join(second, old, 0, 1)
+	require.Zero(t, sync(second, id, generation), "the client must release all partitions")
+	commit := kmsg.NewPtrOffsetCommitRequest()
+	commit.Group, commit.MemberID, commit.Generation = "g", id, generation
+	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1, LeaderEpoch: -1}}}}
+	resp, err := commit.RequestWith(ctx, second)
+	require.NoError(t, err)
+	require.Zero(t, resp.Topics[0].Partitions[0].ErrorCode, "the commit is accepted")
+	info, err := cluster.Client().Group("g").Info(ctx)
+	require.NoError(t, err)
+	require.Len(t, info.Members, 2)
+
+	id, _ = join(second, id)
+	require.Eventually(t, func() bool {
+		info, err := cluster.Client().Group("g").Info(ctx)
+		return err == nil && len(info.Members) == 1 && info.Members[0].ID == id && len(info.Members[0].Assigned) == 2
+	}, 10*time.Second, 5*time.Millisecond)
+}
+
+// The consumers of a closed listener fail over to another one. Their old members stay in the group
+// until then, so no partition changes its owner without the client knowing.
+func TestConsumersFailOverFromClosedListener(t *testing.T) {
+	for name, protocol := range groupProtocols {
+		t.Run(name, func(t *testing.T) {
+			cluster := samsatest.Start(t, 3)
+			ctx := within(t, 30*time.Second)
+			require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 3, Replicas: 3}))
+			require.NoError(t, cluster.Client().Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}))
+			peers, listeners := serveEach(t, cluster)
+			lost := make(chan map[string][]int32, 100)
+			cl := dial(t, peers[1], kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), protocol,
+				kgo.HeartbeatInterval(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond),
+				kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, ps map[string][]int32) { lost <- ps }))
+			read := 0
+			produceAndRead := func() {
+				send(t, cl, "a", 0, 100)
+				for end := read + 100; read < end; {
+					fs := cl.PollFetches(ctx)
+					require.NoError(t, fs.Err0())
+					read += fs.NumRecords()
+				}
+			}
+			produceAndRead()
+			at := kadm.NewClient(cl).FindGroupCoordinators(ctx, "g")
+			require.NoError(t, at.Error())
+			require.NoError(t, listeners[samsa.BrokerID(at["g"].NodeID)].Close())
+			require.Len(t, members(ctx, t, cluster.Client()), 1)
+			produceAndRead()
+			require.Eventually(t, func() bool { // a host is shown once another listener serves the client
+				g, err := kadm.NewClient(dial(t, peers[1], kgo.SeedBrokers(peers[2], peers[3]))).DescribeGroups(ctx, "g")
+				return err == nil && len(g["g"].Members) == 1 && g["g"].Members[0].ClientHost != ""
+			}, 10*time.Second, 20*time.Millisecond)
+			produceAndRead()
 			require.Empty(t, lost)
 		})
 	}

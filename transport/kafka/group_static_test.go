@@ -17,27 +17,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// static returns a client with an instance id. It reports how many partitions it gets, and gives up.
-func static(t *testing.T, addr, instance string, gets chan<- int, opts ...kgo.Opt) *kgo.Client {
-	tell := func(sign int) func(context.Context, *kgo.Client, map[string][]int32) {
+// staticMember returns a consumer with an instance ID. It sends the number of partitions that it
+// gains, or the negated number that it loses, to changes.
+func staticMember(t *testing.T, addr, instance string, changes chan<- int, opts ...kgo.Opt) *kgo.Client {
+	report := func(sign int) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, ps map[string][]int32) {
 			if len(ps["a"]) > 0 {
-				gets <- sign * len(ps["a"])
+				changes <- sign * len(ps["a"])
 			}
 		}
 	}
 	return dial(t, addr, append([]kgo.Opt{
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID(instance), kgo.HeartbeatInterval(50 * time.Millisecond), kgo.SessionTimeout(20 * time.Second),
-		kgo.OnPartitionsAssigned(tell(1)), kgo.OnPartitionsRevoked(tell(-1)), kgo.OnPartitionsLost(tell(-1)),
+		kgo.OnPartitionsAssigned(report(1)), kgo.OnPartitionsRevoked(report(-1)), kgo.OnPartitionsLost(report(-1)),
 	}, opts...)...)
 }
 
-// has waits until a client has n partitions.
-func has(t *testing.T, gets <-chan int, n int) {
+// awaitPartitions waits until the changes that it receives add up to n.
+func awaitPartitions(t *testing.T, changes <-chan int, n int) {
 	t.Helper()
-	for held := 0; held != n || len(gets) > 0; {
+	for held := 0; held != n || len(changes) > 0; {
 		select {
-		case more := <-gets:
+		case more := <-changes:
 			held += more
 		case <-time.After(20 * time.Second):
 			t.Fatalf("the client has %d partitions, not %d", held, n)
@@ -45,22 +46,19 @@ func has(t *testing.T, gets <-chan int, n int) {
 	}
 }
 
-var protocols = map[string]kgo.Opt{
-	"cooperative": kgo.Balancers(kgo.CooperativeStickyBalancer()), "eager": kgo.Balancers(kgo.RangeBalancer()), "KIP-848": kgo.ServerSideBalancer(),
-}
-
-// A client that restarts within its session gets its partitions back, and the other member notices nothing.
-func TestRestartOfAnInstance(t *testing.T) {
-	for name, protocol := range protocols {
+// A static member that restarts within its session timeout gets its partitions back, and the other
+// member sees no rebalance.
+func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
+	for name, protocol := range groupProtocols {
 		t.Run(name, func(t *testing.T) {
 			cluster := kafkatest.Start(t, 1)
 			require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
 			ctx, own, others := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
-			first := static(t, cluster.Addr(), "i", own, protocol)
-			static(t, cluster.Addr(), "j", others, protocol)
+			first := staticMember(t, cluster.Addr(), "i", own, protocol)
+			staticMember(t, cluster.Addr(), "j", others, protocol)
 			require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
-			has(t, own, 3)
-			has(t, others, 3)
+			awaitPartitions(t, own, 3)
+			awaitPartitions(t, others, 3)
 			held := func(instance string) []samsa.TopicPartition {
 				for _, m := range members(ctx, t, cluster.Client()) {
 					if m.InstanceID == instance {
@@ -80,11 +78,11 @@ func TestRestartOfAnInstance(t *testing.T) {
 			before := epoch()
 			for range 3 {
 				first.Close()
-				has(t, own, -3)
-				begun := time.Now()
-				first = static(t, cluster.Addr(), "i", own, protocol)
-				has(t, own, 3)
-				t.Log("partitions are back after", time.Since(begun))
+				awaitPartitions(t, own, -3)
+				start := time.Now()
+				first = staticMember(t, cluster.Addr(), "i", own, protocol)
+				awaitPartitions(t, own, 3)
+				t.Log("partitions are back after", time.Since(start))
 				require.Equal(t, mine, held("i"))
 				require.Equal(t, before, epoch())
 				require.Empty(t, others)
@@ -93,20 +91,14 @@ func TestRestartOfAnInstance(t *testing.T) {
 	}
 }
 
-func members(ctx context.Context, t *testing.T, client *samsa.Client) []samsa.MemberInfo {
-	t.Helper()
-	info, err := client.Group("g").Info(ctx)
-	require.NoError(t, err)
-	return info.Members
-}
-
-// An instance may come back at another listener. If the last client is still at work, it learns that it must end.
-func TestInstanceAtAnotherListener(t *testing.T) {
+// An instance may reappear at another listener. If its previous client is still running, that
+// client is fenced.
+func TestStaticMemberAtAnotherListenerFencesPredecessor(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
-	ctx, gets, later := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
+	ctx, changes, later := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
 	one, two := listen(t, cluster, kafka.Config{}), listen(t, cluster, kafka.Config{})
-	first, failed := static(t, one.Addr(), "i", gets), make(chan error, 1)
+	first, failed := staticMember(t, one.Addr(), "i", changes), make(chan error, 1)
 	go func() {
 		for {
 			if err := first.PollFetches(ctx).Err(); err != nil {
@@ -115,19 +107,20 @@ func TestInstanceAtAnotherListener(t *testing.T) {
 			}
 		}
 	}()
-	has(t, gets, 6)
-	static(t, two.Addr(), "i", later)
-	has(t, later, 6)
+	awaitPartitions(t, changes, 6)
+	staticMember(t, two.Addr(), "i", later)
+	awaitPartitions(t, later, 6)
 	require.ErrorIs(t, <-failed, kerr.FencedInstanceID)
 	require.Len(t, members(ctx, t, cluster.Client()), 1)
 }
 
-// In the new protocol, a second client of an instance must wait until the first one leaves.
-func TestInstanceInUse(t *testing.T) {
+// With the consumer protocol, a second client with the same instance ID is rejected until the first
+// one leaves.
+func TestConsumerProtocolRejectsUnreleasedInstanceID(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
 	cl := dial(t, cluster.Addr())
-	beat := func(id string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
+	heartbeat := func(id string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		r.Group, r.MemberID, r.MemberEpoch, r.InstanceID, r.SubscribedTopicNames = "g", id, epoch, kmsg.StringPtr("i"), []string{"a"}
 		r.RebalanceTimeoutMillis, r.Topics = 10_000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
@@ -135,26 +128,25 @@ func TestInstanceInUse(t *testing.T) {
 		require.NoError(t, err)
 		return a
 	}
-	first := beat("one", 0)
+	first := heartbeat("one", 0)
 	require.Zero(t, first.ErrorCode)
-	require.Equal(t, kerr.UnreleasedInstanceID.Code, beat("two", 0).ErrorCode)
-	left := beat("one", -2)
+	require.Equal(t, kerr.UnreleasedInstanceID.Code, heartbeat("two", 0).ErrorCode)
+	left := heartbeat("one", -2)
 	require.Zero(t, left.ErrorCode)
 	require.EqualValues(t, -2, left.MemberEpoch)
-	next := beat("two", 0)
+	next := heartbeat("two", 0)
 	require.Zero(t, next.ErrorCode)
-	require.Equal(t, first.MemberEpoch, next.MemberEpoch, "there is no new epoch of the group")
+	require.Equal(t, first.MemberEpoch, next.MemberEpoch, "the group does not rebalance")
 	require.Len(t, next.Assignment.Topics, 1)
-	require.Equal(t, kerr.FencedInstanceID.Code, beat("one", first.MemberEpoch).ErrorCode)
+	require.Equal(t, kerr.FencedInstanceID.Code, heartbeat("one", first.MemberEpoch).ErrorCode)
 }
 
-// An operator removes a member by its instance, for good.
-func TestRemoveInstance(t *testing.T) {
+func TestLeaveGroupRemovesMemberByInstanceID(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
-	ctx, gets, others := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
-	first := static(t, cluster.Addr(), "i", gets)
-	static(t, cluster.Addr(), "j", others)
+	ctx, changes, others := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
+	first := staticMember(t, cluster.Addr(), "i", changes)
+	staticMember(t, cluster.Addr(), "j", others)
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 	first.Close()
 	adm := kadm.NewClient(dial(t, cluster.Addr()))
@@ -165,25 +157,26 @@ func TestRemoveInstance(t *testing.T) {
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
 }
 
-// If a process dies, the static members of its listener go to another one. Each keeps its partitions.
-func TestInstancesOutliveTheirListener(t *testing.T) {
+// When a process dies, the static members of its listener fail over to another one and keep their
+// partitions.
+func TestStaticMembersKeepPartitionsDuringFailover(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6, Replicas: 3}))
 	ctx, peers := within(t, 60*time.Second), serveAll(t, cluster)
-	place := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
-	require.NoError(t, cluster.Client().Group("g").Commit(ctx, place)) // so the group has a coordinator before its clients ask
+	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
+	require.NoError(t, cluster.Client().Group("g").Commit(ctx, position)) // creates the coordinator before the clients look for it
 	send(t, dial(t, peers[1]), "a", 0, 60)
 	var clients []chan int
 	var readers []*kgo.Client
 	for _, instance := range []string{"i", "j"} {
-		gets := make(chan int, 100)
-		cl := static(t, peers[1], instance, gets, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.MetadataMinAge(50*time.Millisecond))
-		clients, readers = append(clients, gets), append(readers, cl)
+		changes := make(chan int, 100)
+		cl := staticMember(t, peers[1], instance, changes, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.MetadataMinAge(50*time.Millisecond))
+		clients, readers = append(clients, changes), append(readers, cl)
 	}
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
-	for i, gets := range clients {
-		has(t, gets, 3)
-		require.NotEmpty(t, readers[i].PollFetches(ctx).Records(), "a client that is still connecting would begin again")
+	for i, changes := range clients {
+		awaitPartitions(t, changes, 3)
+		require.NotEmpty(t, readers[i].PollFetches(ctx).Records(), "a client that is still connecting would rejoin")
 	}
 	before := members(ctx, t, cluster.Client())
 	at := kadm.NewClient(dial(t, peers[1])).FindGroupCoordinators(ctx, "g")
@@ -197,17 +190,16 @@ func TestInstancesOutliveTheirListener(t *testing.T) {
 					return !m.Away && m.ID != was.ID
 				}
 			}
-			t.Errorf("instance %s has lost its place", was.InstanceID)
+			t.Errorf("instance %s is no longer a member", was.InstanceID)
 			return false
 		}, 20*time.Second, 5*time.Millisecond)
 	}
-	for _, gets := range clients {
-		require.Empty(t, gets)
+	for _, changes := range clients {
+		require.Empty(t, changes)
 	}
 }
 
-// A consumer of Samsa's that is at work keeps its instance.
-func TestInstanceOfASamsaConsumer(t *testing.T) {
+func TestKafkaClientCannotTakeInstanceIDOfSamsaConsumer(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
 	ctx := within(t, 30*time.Second)
@@ -222,11 +214,30 @@ func TestInstanceOfASamsaConsumer(t *testing.T) {
 		}
 	}()
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
-	first := static(t, cluster.Addr(), "i", make(chan int, 100))
+	first := staticMember(t, cluster.Addr(), "i", make(chan int, 100))
 	require.ErrorIs(t, first.PollFetches(ctx).Err(), kerr.FencedInstanceID)
 	require.Len(t, members(ctx, t, cluster.Client())[0].Assigned, 6)
 	require.NoError(t, own.Close())
-	gets := make(chan int, 100)
-	static(t, cluster.Addr(), "i", gets)
-	has(t, gets, 6)
+	changes := make(chan int, 100)
+	staticMember(t, cluster.Addr(), "i", changes)
+	awaitPartitions(t, changes, 6)
+}
+
+func TestDuplicateInstanceIDFencesFirstClient(t *testing.T) {
+	cluster := kafkatest.Start(t, 1)
+	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
+	ctx, failed := within(t, 20*time.Second), make(chan error, 1)
+	first := dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"), kgo.HeartbeatInterval(100*time.Millisecond),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) {}))
+	go func() {
+		for {
+			if err := first.PollFetches(ctx).Err(); err != nil {
+				failed <- err
+				return
+			}
+		}
+	}()
+	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
+	dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"))
+	require.ErrorIs(t, <-failed, kerr.FencedInstanceID)
 }

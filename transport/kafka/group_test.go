@@ -11,56 +11,19 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A tally counts how often each record was read.
-type tally struct {
-	mu   sync.Mutex
-	seen map[string]int
-	by   map[string]int // readers
-}
-
-func (s *tally) add(by, key string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.seen[key]++
-	s.by[by]++
-}
-
-func (s *tally) distinct() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.seen)
-}
-
-func newTally() *tally { return &tally{seen: make(map[string]int), by: make(map[string]int)} }
-
-// consume reads as a member of a group until ctx ends.
-func consume(ctx context.Context, cl *kgo.Client, name string, into *tally) {
-	for ctx.Err() == nil {
-		fs := cl.PollFetches(ctx)
-		fs.EachRecord(func(r *kgo.Record) { into.add(name, string(r.Key)) })
-		cl.AllowRebalance()
-	}
-}
-
-func member(t *testing.T, cluster *kafkatest.Cluster, topic string, opts ...kgo.Opt) *kgo.Client {
-	return dial(t, cluster.Addr(), append([]kgo.Opt{
-		kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic), kgo.HeartbeatInterval(100 * time.Millisecond),
-		kgo.SessionTimeout(3 * time.Second), kgo.BlockRebalanceOnPoll(), kgo.AutoCommitInterval(100 * time.Millisecond),
-	}, opts...)...)
-}
-
-// Each client reads some partitions, whichever balancer it asks for, and a client of Samsa shares the group.
-func TestMembersComeAndGo(t *testing.T) {
+// With every balancer, two Kafka consumers and a Samsa consumer share a group, and each record is
+// read exactly once as members join and leave.
+func TestKafkaAndSamsaConsumersShareGroup(t *testing.T) {
 	for name, protocol := range map[string]kgo.Opt{
 		"cooperative": kgo.Balancers(kgo.CooperativeStickyBalancer()), "eager": kgo.Balancers(kgo.RangeBalancer()), "KIP-848": kgo.ServerSideBalancer(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := kafkatest.Start(t, 3)
-			ctx, all := within(t, 30*time.Second), newTally()
+			ctx, all := within(t, 30*time.Second), newReadCounter()
 			var readers sync.WaitGroup
 			defer readers.Wait()
 			ctx, stop := context.WithCancel(ctx)
@@ -72,7 +35,7 @@ func TestMembersComeAndGo(t *testing.T) {
 			readers.Go(func() { consume(ctx, one, "one", all) })
 			require.Eventually(t, func() bool { return all.distinct() == 1000 }, 10*time.Second, 5*time.Millisecond)
 
-			begun := time.Now()
+			start := time.Now()
 			two := member(t, cluster, "a", protocol)
 			readers.Go(func() { consume(ctx, two, "two", all) })
 			own, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"a"}, CommitInterval: 50 * time.Millisecond})
@@ -89,12 +52,12 @@ func TestMembersComeAndGo(t *testing.T) {
 				}
 			})
 			require.NoError(t, cluster.WaitAssigned(ctx, "g", 3))
-			t.Log("three members after", time.Since(begun))
+			t.Log("three members after", time.Since(start))
 			send(t, one, "a", 1000, 4000)
 			require.Eventually(t, func() bool { return all.distinct() == 4000 }, 10*time.Second, 5*time.Millisecond)
 			all.mu.Lock()
 			for _, who := range []string{"one", "two", "samsa"} {
-				require.Greater(t, all.by[who], 500, "%s of %v", who, all.by)
+				require.Greater(t, all.perConsumer[who], 500, "%s of %v", who, all.perConsumer)
 			}
 			all.mu.Unlock()
 
@@ -112,8 +75,9 @@ func TestMembersComeAndGo(t *testing.T) {
 	}
 }
 
-// In the new protocol, the listener finds the topics of a pattern, also those that are created later.
-func TestPatternOfTopics(t *testing.T) {
+// With the consumer protocol the listener evaluates the pattern, also for topics that are created
+// later.
+func TestPatternSubscriptionMatchesNewTopics(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	ctx := within(t, 20*time.Second)
 	cl := member(t, cluster, "orders-.*", kgo.ConsumeRegex(), kgo.ServerSideBalancer(), kgo.MetadataMinAge(100*time.Millisecond))
@@ -135,22 +99,79 @@ func TestPatternOfTopics(t *testing.T) {
 	}
 }
 
-// If a second client has the same instance id, the first one learns that it must end.
-func TestSecondClientOfAnInstance(t *testing.T) {
+// A member is assigned a partition and loses it again between two heartbeats. Its client never
+// learns of the partition and so never reports releasing it, yet the next member must get it.
+func TestUnannouncedPartitionIsReleasedWithoutReport(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	ctx, failed := within(t, 20*time.Second), make(chan error, 1)
-	first := dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"), kgo.HeartbeatInterval(100*time.Millisecond),
-		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) {}))
-	go func() {
-		for {
-			if err := first.PollFetches(ctx).Err(); err != nil {
-				failed <- err
-				return
-			}
+	ctx, cl := within(t, 20*time.Second), dial(t, cluster.Addr())
+	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
+	heartbeat := func(change func(*kmsg.ConsumerGroupHeartbeatRequest)) *kmsg.ConsumerGroupHeartbeatResponse {
+		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		req.Group, req.MemberID, req.RebalanceTimeoutMillis = "g", "client", 60_000
+		change(req)
+		resp, err := req.RequestWith(ctx, cl)
+		require.NoError(t, err)
+		require.Zero(t, resp.ErrorCode)
+		return resp
+	}
+	assigned := func(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
+		if resp.Assignment == nil {
+			return -1
 		}
-	}()
-	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
-	dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"))
-	require.ErrorIs(t, <-failed, kerr.FencedInstanceID)
+		for _, at := range resp.Assignment.Topics {
+			n += len(at.Partitions)
+		}
+		return n
+	}
+	join := func() *samsa.Consumer {
+		c, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"a"}})
+		require.NoError(t, err)
+		go func() {
+			for range c.Records(ctx) {
+			}
+		}()
+		return c
+	}
+	holds := func(n int) {
+		require.Eventually(t, func() bool {
+			in, err := cluster.Client().Group("g").Info(ctx)
+			if err != nil {
+				return false
+			}
+			for _, m := range in.Members {
+				if m.ID == "client" {
+					return len(m.Assigned) == n
+				}
+			}
+			return false
+		}, 10*time.Second, 5*time.Millisecond)
+	}
+
+	none := []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	first := heartbeat(func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.SubscribedTopicNames, r.Topics = []string{"a"}, none })
+	require.Equal(t, 2, assigned(first))
+	second := join()
+	holds(1)
+	epoch := first.MemberEpoch
+	for n := -1; n < 0; { // until the client learns that it has one partition left
+		resp := heartbeat(func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberEpoch = epoch })
+		epoch, n = resp.MemberEpoch, assigned(resp)
+		first = resp
+	}
+	require.Equal(t, 1, assigned(first))
+	one := kmsg.NewConsumerGroupHeartbeatRequestTopic()
+	one.TopicID, one.Partitions = first.Assignment.Topics[0].TopicID, first.Assignment.Topics[0].Partitions
+	heartbeat(func(r *kmsg.ConsumerGroupHeartbeatRequest) {
+		r.MemberEpoch, r.Topics = epoch, []kmsg.ConsumerGroupHeartbeatRequestTopic{one}
+	})
+	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
+
+	require.NoError(t, second.Close())
+	holds(2)
+	third := join()
+	holds(1)
+	require.Eventually(t, func() bool {
+		heartbeat(func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberEpoch = epoch })
+		return len(third.Assigned()) == 1
+	}, 10*time.Second, 10*time.Millisecond)
 }

@@ -1,47 +1,25 @@
 package kafka_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
+	"net"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport/kafka"
 	"github.com/samsalog/samsa/transport/kafka/kafkatest"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-func dial(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(addr)}, opts...)...)
-	require.NoError(t, err)
-	t.Cleanup(cl.CloseAllowingRebalance)
-	return cl
-}
-
-func within(t *testing.T, d time.Duration) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func create(t *testing.T, cl *kgo.Client, topic string, partitions int32) {
-	t.Helper()
-	_, err := kadm.NewClient(cl).CreateTopic(within(t, 10*time.Second), partitions, 3, nil, topic)
-	require.NoError(t, err)
-}
-
-func send(t *testing.T, cl *kgo.Client, topic string, from, to int) {
-	t.Helper()
-	var recs []*kgo.Record
-	for i := from; i < to; i++ {
-		recs = append(recs, &kgo.Record{Topic: topic, Key: []byte(strconv.Itoa(i)), Value: []byte(fmt.Sprint("value ", i))})
-	}
-	require.NoError(t, cl.ProduceSync(within(t, 20*time.Second), recs...).FirstErr())
-}
 
 func TestProduceAndFetch(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
@@ -56,7 +34,7 @@ func TestProduceAndFetch(t *testing.T) {
 	}
 }
 
-func TestFailover(t *testing.T) {
+func TestClientContinuesAfterLeaderFailover(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	cl := dial(t, cluster.Addr(), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"))
 	create(t, cl, "a", 1)
@@ -76,15 +54,16 @@ func TestFailover(t *testing.T) {
 	read(100)
 	leader, err := cluster.Leader(ctx, "a", 0)
 	require.NoError(t, err)
-	begun := time.Now()
+	start := time.Now()
 	require.NoError(t, cluster.Kill(leader))
 	send(t, cl, "a", 100, 200)
-	t.Log("sent after", time.Since(begun))
+	t.Log("sent after", time.Since(start))
 	read(200)
-	t.Log("read after", time.Since(begun))
+	t.Log("read after", time.Since(start))
 }
 
-// An idempotent producer sends a batch again if its leader dies before the answer. The next leader knows it.
+// An idempotent producer resends a batch if the leader dies before responding. The next leader must
+// detect the duplicate.
 func TestFailoverStoresRecordsOnce(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	cl := dial(t, cluster.Addr(), kgo.DefaultProduceTopic("a"), kgo.ProducerLinger(0))
@@ -100,7 +79,7 @@ func TestFailoverStoresRecordsOnce(t *testing.T) {
 		if sent%500 != 250 {
 			continue
 		}
-		leader, err := cluster.Leader(ctx, "a", 0) // with records on their way
+		leader, err := cluster.Leader(ctx, "a", 0) // while records are in flight
 		require.NoError(t, err)
 		require.NoError(t, cluster.Kill(leader))
 		killed++
@@ -115,4 +94,132 @@ func TestFailoverStoresRecordsOnce(t *testing.T) {
 		next++
 	}
 	require.Equal(t, sent, next)
+}
+
+func TestTransactionsAreRefused(t *testing.T) {
+	cluster := kafkatest.Start(t, 1)
+	cl := dial(t, cluster.Addr(), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("a"), kgo.RecordRetries(1))
+	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
+	require.ErrorIs(t, cl.BeginTransaction(), kerr.UnsupportedVersion)
+}
+
+func TestDescribeClusterAndACLs(t *testing.T) {
+	cluster := kafkatest.Start(t, 3)
+	cl := dial(t, cluster.Addr())
+	r := kmsg.NewPtrDescribeClusterRequest()
+	got, err := r.RequestWith(within(t, 10*time.Second), cl)
+	require.NoError(t, err)
+	require.Len(t, got.Brokers, 1)
+	require.NotEmpty(t, got.ClusterID)
+	acls, err := kmsg.NewPtrDescribeACLsRequest().RequestWith(within(t, 10*time.Second), cl)
+	require.NoError(t, err)
+	require.Equal(t, kerr.SecurityDisabled.Code, acls.ErrorCode)
+}
+
+func TestListenRejectsInvalidConfig(t *testing.T) {
+	cluster := samsatest.Start(t, 1)
+	open := func(addr string) net.Listener {
+		l, err := net.Listen("tcp", addr)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		return l
+	}
+	client := cluster.Client()
+	everywhere := open("0.0.0.0:0")
+	for want, cfg := range map[string]kafka.Config{
+		"Config.Client and Config.Listener are needed": {},
+		"Config.Client is not from":                    {Client: new(samsa.Client), Listener: open("127.0.0.1:0")},
+		"is reached from other machines":               {Client: client, Listener: everywhere},
+		"Config.Advertise is needed":                   {Client: client, Listener: everywhere, Plain: true},
+		"passwords, which need TLS":                    {Client: client, Listener: open("127.0.0.1:0"), Authenticate: func(context.Context, string, string) error { return nil }},
+		"tokens, which need TLS":                       {Client: client, Listener: open("127.0.0.1:0"), VerifyToken: verifyToken},
+		"Config.Advertise: ":                           {Client: client, Listener: open("127.0.0.1:0"), Advertise: "shop"},
+		"Config.Peers of broker 2: ":                   {Client: client, Listener: open("127.0.0.1:0"), Peers: map[samsa.BrokerID]string{2: "shop:0"}},
+		"broker ids begin at 1":                        {Client: client, Listener: open("127.0.0.1:0"), Peers: map[samsa.BrokerID]string{0: "shop:1"}},
+	} {
+		_, err := kafka.Listen(cfg)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// Bytes that are not a supported Kafka request close the connection, and the log gives the reason.
+func TestMalformedRequestsCloseConnection(t *testing.T) {
+	cluster := samsatest.Start(t, 1)
+	var text bytes.Buffer
+	l := listen(t, cluster, kafka.Config{Logger: slog.New(slog.NewTextHandler(&text, nil))})
+	for _, sent := range []string{
+		"GET / HTTP/1.1\r\n\r\n",
+		"\x00\x00\x00\x00", "\xff\xff\xff\xff", "\x7f\xff\xff\xff", // invalid sizes
+		"\x00\x00\x00\x0a\x00\x18\x00\x00\x00\x00\x00\x01\xff\xff", // AddPartitionsToTxn
+		"\x00\x00\x00\x0a\x00\x03\x00\x63\x00\x00\x00\x01\xff\xff", // Metadata version 99
+		"\x00\x00\x00\x0a\x00\x03\x00\x01\x00\x00\x00\x01\x00\x09", // a client ID that is longer than the request
+	} {
+		c, err := net.Dial("tcp", l.Addr())
+		require.NoError(t, err)
+		_, err = c.Write([]byte(sent))
+		require.NoError(t, err)
+		require.NoError(t, c.SetReadDeadline(time.Now().Add(5*time.Second)))
+		n, err := c.Read(make([]byte, 1))
+		require.Zero(t, n)
+		require.Error(t, err)
+		require.NotErrorIs(t, err, context.DeadlineExceeded)
+		require.NoError(t, c.Close())
+	}
+	require.NoError(t, l.Close())
+	require.Contains(t, text.String(), "request of 1195725856 bytes; 10 to 104857600 are served: is this a client of Kafka")
+	require.Contains(t, text.String(), "request AddPartitionsToTxn of version 0 is not offered")
+	require.Contains(t, text.String(), "request Metadata of version 99 is not offered")
+	require.Contains(t, text.String(), "request has a damaged header")
+}
+
+// A closing listener waits briefly for the coordinators to confirm that its members have left. A
+// client that rejoins during that wait must not leave an orphaned member behind.
+func TestClosingListenerRejectsNewMembers(t *testing.T) {
+	cluster := samsatest.Start(t, 3)
+	ctx := within(t, 30*time.Second)
+	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2, Replicas: 3}))
+	samsaClient, err := cluster.Dial(ctx)
+	require.NoError(t, err)
+	closing := listenWith(t, samsaClient) // has no peers, so its members leave on Close
+	cl := dial(t, serveAll(t, cluster)[1])
+	names := make(map[samsa.BrokerID]string) // a group for each coordinator
+	for i := 0; len(names) < 3; i++ {
+		name := fmt.Sprint("g", i)
+		require.NoError(t, cluster.Client().Group(name).Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}))
+		at := kadm.NewClient(cl).FindGroupCoordinators(ctx, name)
+		require.NoError(t, at.Error())
+		names[samsa.BrokerID(at[name].NodeID)] = name
+	}
+	one := dial(t, closing.Addr()).Broker(0)
+	join := func(group string) *kmsg.JoinGroupResponse {
+		sub := kmsg.NewConsumerMemberMetadata()
+		sub.Topics = []string{"a"}
+		protocol := kmsg.NewJoinGroupRequestProtocol()
+		protocol.Name, protocol.Metadata = "range", sub.AppendTo(nil)
+		r := kmsg.NewPtrJoinGroupRequest()
+		r.Group, r.ProtocolType, r.SessionTimeoutMillis, r.Protocols = group, "consumer", 10_000, []kmsg.JoinGroupRequestProtocol{protocol}
+		resp, err := one.Request(ctx, r)
+		if err != nil {
+			return nil // the listener has closed
+		}
+		return resp.(*kmsg.JoinGroupResponse)
+	}
+	slow, quick := join(names[2]), join(names[3])
+	require.Zero(t, slow.ErrorCode)
+	require.Zero(t, quick.ErrorCode)
+	cluster.Pause(2)
+	closed := make(chan error, 1)
+	go func() { closed <- closing.Close() }()
+	require.Eventually(t, func() bool {
+		r := kmsg.NewPtrHeartbeatRequest()
+		r.Group, r.MemberID, r.Generation = names[3], quick.MemberID, quick.Generation
+		resp, err := one.Request(ctx, r)
+		return err != nil || resp.(*kmsg.HeartbeatResponse).ErrorCode != 0
+	}, 5*time.Second, time.Millisecond)
+	join(names[3])
+	require.NoError(t, <-closed)
+	cluster.Resume(2)
+	info, err := cluster.Client().Group(names[3]).Info(ctx)
+	require.NoError(t, err)
+	require.Empty(t, info.Members)
 }

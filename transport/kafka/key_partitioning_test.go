@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Clients of Kafka and producers of Samsa put a key into the same partition of a topic that Kafka's clients
-// have created. In other topics they do not, and the log says so once.
-func TestKeysAreInOnePartition(t *testing.T) {
+// Kafka clients and Samsa producers put a key in the same partition if a Kafka client created the
+// topic. Otherwise they do not, and the listener warns once.
+func TestKeyPartitioningMatchesOrLogsWarning(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	var text bytes.Buffer
 	l := listen(t, cluster, kafka.Config{Logger: slog.New(slog.NewTextHandler(&text, nil))})

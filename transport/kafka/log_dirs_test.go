@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Each copy is shown once, also if some brokers have no listener.
+// Every replica is reported exactly once, even if some brokers have no listener.
 func TestDescribeLogDirs(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
 	ctx := within(t, 20*time.Second)
@@ -36,7 +36,7 @@ func TestDescribeLogDirs(t *testing.T) {
 	require.Eventually(t, func() bool {
 		dirs, err := adm.DescribeBrokerLogDirs(ctx, 1, nil)
 		require.NoError(t, err)
-		require.Len(t, dirs, 2, "broker 2 has a listener of its own")
+		require.Len(t, dirs, 2, "broker 2 is reported by its own listener")
 		size := int64(-1)
 		for _, name := range []string{"broker-1", "broker-3"} {
 			require.NoError(t, dirs[name].Err)

@@ -28,22 +28,22 @@ import (
 )
 
 const (
-	memoryCap      = 1 << 30
-	cappedChild    = "SAMSA_TEST_MEMORY_CAP"
-	widePartitions = 64
+	memoryCap       = 1 << 30
+	childProcessEnv = "SAMSA_TEST_MEMORY_CAP"
+	widePartitions  = 64
 )
 
-// Each load runs in a child process that may use 1 GiB, with the broker, both ports and the clients.
-// The race detector multiplies memory, so it cannot run this test.
+// Each load runs in a child process that is limited to 1 GiB and holds the broker, both ports and
+// the clients. The race detector multiplies memory use, so this test cannot run under it.
 func TestMemoryCap(t *testing.T) {
 	for name, load := range map[string]func(cappedBroker, *testing.T){
 		"headers": cappedBroker.manyHeaders, "kafka": cappedBroker.gzipOnKafkaPort,
 		"native": cappedBroker.compressedOnNativePort, "overlap": cappedBroker.overlappingRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if os.Getenv(cappedChild) == "" {
+			if os.Getenv(childProcessEnv) == "" {
 				child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")
-				child.Env = append(os.Environ(), cappedChild+"=1", "GOGC=100", "GOMEMLIMIT=off", "GOMAXPROCS=4")
+				child.Env = append(os.Environ(), childProcessEnv+"=1", "GOGC=100", "GOMEMLIMIT=off", "GOMAXPROCS=4")
 				out, err := child.CombinedOutput()
 				require.NoError(t, err, "%.4000s", out)
 				require.Contains(t, string(out), "peak")
@@ -70,7 +70,7 @@ func TestMemoryCap(t *testing.T) {
 }
 
 type cappedBroker struct {
-	native *samsa.Client // dialled over TCP
+	native *samsa.Client // connected over TCP
 	kafka  string
 }
 
@@ -82,7 +82,8 @@ func concurrently(n int, do func(i int)) {
 	all.Wait()
 }
 
-// exchange sends a request in pieces, calls between before each further piece, and decodes the response.
+// exchange sends a request in pieces, calling between after each but the last, and decodes the
+// response.
 func (b cappedBroker) exchange(resp kmsg.Response, between func(), pieces ...[]byte) error {
 	socket, err := net.Dial("tcp", b.kafka)
 	if err != nil {
@@ -136,7 +137,8 @@ func (b cappedBroker) produceNative(t *testing.T, want partition.Code, batch log
 	})
 }
 
-// compressible returns a batch of a few KiB with that many identical records.
+// compressible returns a batch with the given number of identical records, which compresses to a
+// few KiB.
 func compressible(codec log.Compression, records, valueBytes, headers int) log.Batch {
 	var b log.Builder
 	value, empty := make([]byte, valueBytes), make([]log.Header, headers)
@@ -154,7 +156,7 @@ func (b cappedBroker) manyHeaders(t *testing.T) {
 
 func (b cappedBroker) gzipOnKafkaPort(t *testing.T) {
 	b.produceKafka(t, nil, nil, encodedProduce(compressible(log.Gzip, 15, 1<<20, 0), widePartitions))
-	concurrently(widePartitions, func(i int) { // a search by time decompresses too
+	concurrently(widePartitions, func(i int) { // a lookup by timestamp decompresses too
 		req := &kmsg.ListOffsetsRequest{Version: 1, Topics: []kmsg.ListOffsetsRequestTopic{
 			{Topic: "wide", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: int32(i), Timestamp: 1}}},
 		}}
@@ -178,8 +180,8 @@ func (b cappedBroker) compressedOnNativePort(t *testing.T) {
 
 func (b cappedBroker) overlappingRequests(t *testing.T) {
 	request := encodedProduce(compressible(log.NoCompression, 1, 17<<20, 0), 1)
-	rest := time.Now().Add(time.Second) // the pause makes the requests overlap; the result does not depend on it
+	resumeAt := time.Now().Add(time.Second) // the pause makes the requests overlap; the result does not depend on it
 	concurrently(16, func(int) {
-		b.produceKafka(t, kerr.MessageTooLarge, func() { <-time.After(time.Until(rest)) }, request[:5<<20], request[5<<20:])
+		b.produceKafka(t, kerr.MessageTooLarge, func() { <-time.After(time.Until(resumeAt)) }, request[:5<<20], request[5<<20:])
 	})
 }

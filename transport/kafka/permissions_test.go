@@ -16,21 +16,21 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// There are no ACLs and no quotas, and the program keeps the passwords. Tools hear so.
-func TestWhatTheProgramDecides(t *testing.T) {
+// ACLs, quotas and SCRAM credentials are up to the host program, and the errors say so.
+func TestACLQuotaAndCredentialChangesAreRejected(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	ctx, adm := within(t, 20*time.Second), kadm.NewClient(dial(t, listen(t, cluster, kafka.Config{}).Addr()))
 
 	acls := kadm.NewACLs().AllowHosts("*").Allow("User:a").Topics("a").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
-	made, err := adm.CreateACLs(ctx, acls)
+	created, err := adm.CreateACLs(ctx, acls)
 	require.NoError(t, err)
-	require.Len(t, made, 1)
-	require.ErrorIs(t, made[0].Err, kerr.SecurityDisabled)
-	require.Contains(t, made[0].ErrMessage, "Config.Authorize")
-	gone, err := adm.DeleteACLs(ctx, acls)
+	require.Len(t, created, 1)
+	require.ErrorIs(t, created[0].Err, kerr.SecurityDisabled)
+	require.Contains(t, created[0].ErrMessage, "Config.Authorize")
+	deleted, err := adm.DeleteACLs(ctx, acls)
 	require.NoError(t, err)
-	require.Len(t, gone, 1)
-	require.ErrorIs(t, gone[0].Err, kerr.SecurityDisabled)
+	require.Len(t, deleted, 1)
+	require.ErrorIs(t, deleted[0].Err, kerr.SecurityDisabled)
 
 	quotas, err := adm.DescribeClientQuotas(ctx, false, nil)
 	require.NoError(t, err)
@@ -61,8 +61,7 @@ func TestWhatTheProgramDecides(t *testing.T) {
 	require.Contains(t, set["a"].ErrMessage, "Config.Secrets")
 }
 
-// A client that may only read is refused what operators do.
-func TestOperatorsNeedARight(t *testing.T) {
+func TestOperatorRequestsRequireOpOperate(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	ctx := within(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
@@ -76,7 +75,7 @@ func TestOperatorsNeedARight(t *testing.T) {
 			return errors.New("no")
 		},
 	})
-	ask := func(user string, req kmsg.Request) kmsg.Response {
+	sendAs := func(user string, req kmsg.Request) kmsg.Response {
 		cl := dial(t, l.Addr(), kgo.SASL(scram.Auth{User: user, Pass: "password"}.AsSha256Mechanism()))
 		resp, err := cl.Request(ctx, req)
 		require.NoError(t, err)
@@ -86,8 +85,8 @@ func TestOperatorsNeedARight(t *testing.T) {
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 	move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	move.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "a", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}}}}
-	place := kmsg.NewPtrCreateTopicsRequest()
-	place.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "b", NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}}}}
+	createAssigned := kmsg.NewPtrCreateTopicsRequest()
+	createAssigned.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "b", NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}}}}
 	dirs := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	dirs.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: "broker-1", Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "a", Partitions: []int32{0}}}}}
 	quota := kmsg.NewPtrAlterClientQuotasRequest()
@@ -95,17 +94,17 @@ func TestOperatorsNeedARight(t *testing.T) {
 	password := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	password.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "a", Mechanism: 1}}
 	for _, c := range []struct {
-		req    kmsg.Request
-		code   func(kmsg.Response) int16
-		denied *kerr.Error
-		other  int16 // what an operator gets
+		req          kmsg.Request
+		code         func(kmsg.Response) int16
+		denied       *kerr.Error
+		operatorCode int16 // the error code for an operator
 	}{
 		{elect, func(r kmsg.Response) int16 { return r.(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0].ErrorCode }, kerr.TopicAuthorizationFailed, kerr.ElectionNotNeeded.Code},
 		{kmsg.NewPtrElectLeadersRequest(), func(r kmsg.Response) int16 { return r.(*kmsg.ElectLeadersResponse).ErrorCode }, kerr.ClusterAuthorizationFailed, 0},
 		{move, func(r kmsg.Response) int16 {
 			return r.(*kmsg.AlterPartitionAssignmentsResponse).Topics[0].Partitions[0].ErrorCode
 		}, kerr.TopicAuthorizationFailed, 0},
-		{place, func(r kmsg.Response) int16 { return r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode }, kerr.TopicAuthorizationFailed, 0},
+		{createAssigned, func(r kmsg.Response) int16 { return r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode }, kerr.TopicAuthorizationFailed, 0},
 		{dirs, func(r kmsg.Response) int16 {
 			return r.(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0].ErrorCode
 		}, kerr.TopicAuthorizationFailed, 0},
@@ -114,7 +113,7 @@ func TestOperatorsNeedARight(t *testing.T) {
 		{kmsg.NewPtrDescribeUserSCRAMCredentialsRequest(), func(r kmsg.Response) int16 { return r.(*kmsg.DescribeUserSCRAMCredentialsResponse).ErrorCode }, kerr.ClusterAuthorizationFailed, kerr.InvalidRequest.Code},
 		{password, func(r kmsg.Response) int16 { return r.(*kmsg.AlterUserSCRAMCredentialsResponse).Results[0].ErrorCode }, kerr.ClusterAuthorizationFailed, kerr.InvalidRequest.Code},
 	} {
-		require.Equal(t, c.denied.Code, c.code(ask("reader", c.req)), "%T", c.req)
-		require.Equal(t, c.other, c.code(ask("operator", c.req)), "%T", c.req)
+		require.Equal(t, c.denied.Code, c.code(sendAs("reader", c.req)), "%T", c.req)
+		require.Equal(t, c.operatorCode, c.code(sendAs("operator", c.req)), "%T", c.req)
 	}
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// One record at a time: by Samsa's own client, by franz-go, and by bare requests, which show what the listener takes.
+// BenchmarkProduceOne produces one record at a time: with Samsa's client, with franz-go, and with
+// raw requests, which isolate the cost of the listener.
 func BenchmarkProduceOne(b *testing.B) {
 	cluster := kafkatest.Start(b, 1)
 	require.NoError(b, cluster.Client().CreateTopic(b.Context(), samsa.TopicConfig{Name: "a", KeyHash: samsa.Murmur2}))
@@ -39,16 +40,16 @@ func BenchmarkProduceOne(b *testing.B) {
 			require.NoError(b, cl.ProduceSync(b.Context(), &kgo.Record{Value: value}).FirstErr())
 		}
 	})
-	b.Run("request", func(b *testing.B) { benchmarkRequest(b, cluster.Addr(), producing(value)) })
-	b.Run("heartbeat", func(b *testing.B) { // nothing but a request and its answer
+	b.Run("request", func(b *testing.B) { benchmarkRequest(b, cluster.Addr(), singleRecordProduce(value)) })
+	b.Run("heartbeat", func(b *testing.B) { // the cost of a round trip alone
 		r := kmsg.NewPtrHeartbeatRequest()
 		r.Version = 4
 		benchmarkRequest(b, cluster.Addr(), r)
 	})
 }
 
-// producing returns a request with one record for topic a.
-func producing(value []byte) *kmsg.ProduceRequest {
+// singleRecordProduce returns a Produce request with one record for topic "a".
+func singleRecordProduce(value []byte) *kmsg.ProduceRequest {
 	rec := kmsg.NewRecord()
 	rec.Value = value
 	rec.Length = int32(len(rec.AppendTo(nil)) - 1)
@@ -70,7 +71,7 @@ func producing(value []byte) *kmsg.ProduceRequest {
 	return r
 }
 
-// benchmarkRequest sends the same request again and again.
+// benchmarkRequest sends the same request repeatedly over one connection.
 func benchmarkRequest(b *testing.B, addr string, r kmsg.Request) {
 	socket, err := net.Dial("tcp", addr)
 	require.NoError(b, err)

@@ -21,8 +21,8 @@ func TestReassignPartitions(t *testing.T) {
 	p := cluster.Client().Topic("a").Partition(0)
 	info, err := p.Info(ctx)
 	require.NoError(t, err)
-	at := int32(info.Leader)
-	next, away := at%3+1, (at+1)%3+1
+	current := int32(info.Leader)
+	next, stopped := current%3+1, (current+1)%3+1
 	move := func(partition int32, brokers ...int32) kadm.AlterPartitionAssignmentsResponse {
 		var req kadm.AlterPartitionAssignmentsReq
 		if req.Assign("a", partition, brokers); brokers == nil {
@@ -32,9 +32,9 @@ func TestReassignPartitions(t *testing.T) {
 		require.NoError(t, err)
 		return got["a"][partition]
 	}
-	moving := func(topics ...kmsg.ListPartitionReassignmentsRequestTopic) []kmsg.ListPartitionReassignmentsResponseTopic {
+	inProgress := func(topics ...kmsg.ListPartitionReassignmentsRequestTopic) []kmsg.ListPartitionReassignmentsResponseTopic {
 		req := kmsg.NewPtrListPartitionReassignmentsRequest()
-		req.Topics = topics // nil: all
+		req.Topics = topics // nil means all
 		resp, err := req.RequestWith(ctx, cl)
 		require.NoError(t, err)
 		return resp.Topics
@@ -45,22 +45,22 @@ func TestReassignPartitions(t *testing.T) {
 	info, err = p.Info(ctx)
 	require.NoError(t, err)
 	require.Equal(t, []samsa.BrokerID{samsa.BrokerID(next)}, info.Replicas)
-	require.Empty(t, moving())
+	require.Empty(t, inProgress())
 	require.ErrorIs(t, move(0).Err, kerr.NoReassignmentInProgress)
 
-	require.NoError(t, cluster.Kill(samsa.BrokerID(away))) // a move to this broker waits
-	require.NoError(t, move(0, next, away).Err)
-	require.Empty(t, moving(kmsg.ListPartitionReassignmentsRequestTopic{Topic: "a", Partitions: []int32{1}}))
+	require.NoError(t, cluster.Kill(samsa.BrokerID(stopped))) // so that a reassignment to this broker stays in progress
+	require.NoError(t, move(0, next, stopped).Err)
+	require.Empty(t, inProgress(kmsg.ListPartitionReassignmentsRequestTopic{Topic: "a", Partitions: []int32{1}}))
 	for _, which := range [][]kmsg.ListPartitionReassignmentsRequestTopic{nil, {{Topic: "a", Partitions: []int32{0}}}} {
-		topics := moving(which...)
+		topics := inProgress(which...)
 		require.Len(t, topics, 1)
 		got := topics[0].Partitions[0]
-		require.Equal(t, []int32{away}, got.AddingReplicas)
+		require.Equal(t, []int32{stopped}, got.AddingReplicas)
 		require.Empty(t, got.RemovingReplicas)
-		require.ElementsMatch(t, []int32{next, away}, got.Replicas)
+		require.ElementsMatch(t, []int32{next, stopped}, got.Replicas)
 	}
 	require.NoError(t, move(0).Err)
-	require.Empty(t, moving())
+	require.Empty(t, inProgress())
 
 	for _, tt := range []struct {
 		partition int32
@@ -78,15 +78,16 @@ func TestReassignPartitions(t *testing.T) {
 		require.Contains(t, got.ErrMessage, tt.text)
 	}
 	var more kadm.AlterPartitionAssignmentsReq
-	more.Assign("a", 0, []int32{at, next})
+	more.Assign("a", 0, []int32{current, next})
 	got, err := adm.AlterPartitionAssignments(kadm.ForbidAlterRf(ctx), more)
 	require.NoError(t, err)
 	require.ErrorIs(t, got["a"][0].Err, kerr.InvalidReplicationFactor)
 	require.Contains(t, got["a"][0].ErrMessage, "has 1 replicas, and the request names 2 brokers")
 }
 
-// Each broker counts as one directory. A tool that moves partitions back names it.
-func TestChooseDirectory(t *testing.T) {
+// Each broker appears as one directory, which kafka-reassign-partitions.sh names when it rolls
+// back.
+func TestAlterReplicaLogDirsAcceptsOnlyBrokerDirectory(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	ctx, cl := within(t, 20*time.Second), dial(t, cluster.Addr())
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))

@@ -11,11 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A client names the brokers of each new partition.
-func TestChooseBrokers(t *testing.T) {
+func TestManualReplicaAssignment(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	ctx, cl := within(t, 30*time.Second), dial(t, cluster.Addr())
-	make1 := func(topic string, dry bool, change func(*kmsg.CreateTopicsRequestTopic), brokers ...[]int32) (int16, string) {
+	createTopic := func(topic string, validateOnly bool, change func(*kmsg.CreateTopicsRequestTopic), brokers ...[]int32) (int16, string) {
 		q := kmsg.NewCreateTopicsRequestTopic()
 		q.Topic, q.NumPartitions, q.ReplicationFactor = topic, -1, -1
 		for i, ids := range brokers {
@@ -23,7 +22,7 @@ func TestChooseBrokers(t *testing.T) {
 		}
 		change(&q)
 		req := kmsg.NewPtrCreateTopicsRequest()
-		req.Topics, req.ValidateOnly, req.TimeoutMillis = append(req.Topics, q), dry, 20_000
+		req.Topics, req.ValidateOnly, req.TimeoutMillis = append(req.Topics, q), validateOnly, 20_000
 		resp, err := req.RequestWith(ctx, cl)
 		require.NoError(t, err)
 		if resp.Topics[0].ErrorMessage == nil {
@@ -31,14 +30,14 @@ func TestChooseBrokers(t *testing.T) {
 		}
 		return resp.Topics[0].ErrorCode, *resp.Topics[0].ErrorMessage
 	}
-	add := func(count int32, dry bool, brokers ...[]int32) (int16, string) {
+	addPartitions := func(count int32, validateOnly bool, brokers ...[]int32) (int16, string) {
 		q := kmsg.NewCreatePartitionsRequestTopic()
 		q.Topic, q.Count = "a", count
 		for _, ids := range brokers {
 			q.Assignment = append(q.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: ids})
 		}
 		req := kmsg.NewPtrCreatePartitionsRequest()
-		req.Topics, req.ValidateOnly, req.TimeoutMillis = append(req.Topics, q), dry, 20_000
+		req.Topics, req.ValidateOnly, req.TimeoutMillis = append(req.Topics, q), validateOnly, 20_000
 		resp, err := req.RequestWith(ctx, cl)
 		require.NoError(t, err)
 		if resp.Topics[0].ErrorMessage == nil {
@@ -46,8 +45,8 @@ func TestChooseBrokers(t *testing.T) {
 		}
 		return resp.Topics[0].ErrorCode, *resp.Topics[0].ErrorMessage
 	}
-	as := func(*kmsg.CreateTopicsRequestTopic) {}
-	at := func(topic string, partitions ...[]samsa.BrokerID) {
+	unchanged := func(*kmsg.CreateTopicsRequestTopic) {}
+	requireReplicas := func(topic string, partitions ...[]samsa.BrokerID) {
 		t.Helper()
 		info, err := cluster.Client().Topic(topic).Info(ctx)
 		require.NoError(t, err)
@@ -58,31 +57,31 @@ func TestChooseBrokers(t *testing.T) {
 		}
 	}
 
-	code, text := make1("a", true, as, []int32{3, 1}, []int32{2, 3})
+	code, text := createTopic("a", true, unchanged, []int32{3, 1}, []int32{2, 3})
 	require.Zero(t, code, text)
 	require.Empty(t, cluster.Client().Topics())
-	code, text = make1("a", false, as, []int32{3, 1}, []int32{2, 3})
+	code, text = createTopic("a", false, unchanged, []int32{3, 1}, []int32{2, 3})
 	require.Zero(t, code, text)
-	at("a", []samsa.BrokerID{2, 3}, []samsa.BrokerID{3, 1})
-	code, text = add(3, true, []int32{1, 2})
+	requireReplicas("a", []samsa.BrokerID{2, 3}, []samsa.BrokerID{3, 1})
+	code, text = addPartitions(3, true, []int32{1, 2})
 	require.Zero(t, code, text)
-	code, text = add(3, false, []int32{1, 2})
+	code, text = addPartitions(3, false, []int32{1, 2})
 	require.Zero(t, code, text)
-	at("a", []samsa.BrokerID{2, 3}, []samsa.BrokerID{3, 1}, []samsa.BrokerID{1, 2})
+	requireReplicas("a", []samsa.BrokerID{2, 3}, []samsa.BrokerID{3, 1}, []samsa.BrokerID{1, 2})
 
-	code, text = make1("c", false, as, []int32{1, 2}, []int32{1, 3}, []int32{2, 1}, []int32{2, 3}, []int32{3, 1}, []int32{3, 2})
+	code, text = createTopic("c", false, unchanged, []int32{1, 2}, []int32{1, 3}, []int32{2, 1}, []int32{2, 3}, []int32{3, 1}, []int32{3, 2})
 	require.Zero(t, code, text)
-	at("c", []samsa.BrokerID{3, 2}, []samsa.BrokerID{3, 1}, []samsa.BrokerID{2, 3}, []samsa.BrokerID{2, 1}, []samsa.BrokerID{1, 3}, []samsa.BrokerID{1, 2})
+	requireReplicas("c", []samsa.BrokerID{3, 2}, []samsa.BrokerID{3, 1}, []samsa.BrokerID{2, 3}, []samsa.BrokerID{2, 1}, []samsa.BrokerID{1, 3}, []samsa.BrokerID{1, 2})
 
-	for _, dry := range []bool{false, true} {
-		code, text = add(1_000_000_000, dry)
+	for _, validateOnly := range []bool{false, true} {
+		code, text = addPartitions(1_000_000_000, validateOnly)
 		require.Equal(t, kerr.InvalidPartitions.Code, code)
 		require.Contains(t, text, "Partitions is 1000000000")
 	}
-	code, text = add(5, false, []int32{1, 2})
+	code, text = addPartitions(5, false, []int32{1, 2})
 	require.Equal(t, kerr.InvalidReplicaAssignment.Code, code)
 	require.Contains(t, text, "gets 2 new partitions, and the request has brokers for 1")
-	code, text = add(4, false, []int32{1})
+	code, text = addPartitions(4, false, []int32{1})
 	require.Equal(t, kerr.InvalidReplicaAssignment.Code, code)
 	require.Contains(t, text, "has 1 brokers; each needs 2")
 
@@ -99,13 +98,13 @@ func TestChooseBrokers(t *testing.T) {
 	}{
 		{func(q *kmsg.CreateTopicsRequestTopic) { q.NumPartitions = 1 }, [][]int32{{1}}, kerr.InvalidRequest, "to -1"},
 		{func(q *kmsg.CreateTopicsRequestTopic) { q.ReplicaAssignment[0].Partition = 7 }, [][]int32{{1}, {1}}, kerr.InvalidReplicaAssignment, "the numbers 0 to 1"},
-		{as, [][]int32{{}}, kerr.InvalidReplicaAssignment, "has 0 brokers"},
-		{as, [][]int32{{1, 3}, {1}}, kerr.InvalidReplicaAssignment, "each needs 1"},
-		{as, [][]int32{{1, 1}}, kerr.InvalidReplicaAssignment, "broker 1 twice"},
-		{as, [][]int32{{9}}, kerr.InvalidReplicaAssignment, "broker 9 is not registered"},
-		{as, [][]int32{{2}}, kerr.InvalidReplicaAssignment, "broker 2 is not running"},
+		{unchanged, [][]int32{{}}, kerr.InvalidReplicaAssignment, "has 0 brokers"},
+		{unchanged, [][]int32{{1, 3}, {1}}, kerr.InvalidReplicaAssignment, "each needs 1"},
+		{unchanged, [][]int32{{1, 1}}, kerr.InvalidReplicaAssignment, "broker 1 twice"},
+		{unchanged, [][]int32{{9}}, kerr.InvalidReplicaAssignment, "broker 9 is not registered"},
+		{unchanged, [][]int32{{2}}, kerr.InvalidReplicaAssignment, "broker 2 is not running"},
 	} {
-		code, text := make1("b", false, tt.change, tt.brokers...)
+		code, text := createTopic("b", false, tt.change, tt.brokers...)
 		require.Equal(t, tt.want.Code, code, text)
 		require.Contains(t, text, tt.text)
 	}

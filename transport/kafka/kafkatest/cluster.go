@@ -1,13 +1,14 @@
-// Package kafkatest runs a Samsa cluster with a port for Kafka's clients, for the tests of programs that
-// use such a client.
+// Package kafkatest runs a Samsa cluster with a Kafka listener, for testing programs that use a
+// Kafka client.
 //
 //	cluster := kafkatest.Start(t, 3)
 //	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Addr()))
 //	// ... create a topic, produce, consume ...
 //	leader, err := cluster.Leader(ctx, "orders", 0)
-//	err = cluster.Kill(leader) // the client goes on
+//	err = cluster.Kill(leader) // the client keeps working
 //
-// The cluster works in memory, and starts in less than a second. All faults of samsatest work too.
+// The cluster runs in memory and starts in less than a second. All fault injection of package
+// samsatest is available.
 package kafkatest
 
 import (
@@ -21,25 +22,25 @@ import (
 	"github.com/samsalog/samsa/transport/kafka"
 )
 
-// A Cluster is a cluster that Kafka's clients can use.
+// A Cluster is a [samsatest.Cluster] that Kafka clients can connect to.
 type Cluster struct {
 	*samsatest.Cluster
 	listener *kafka.Listener
 }
 
-// Start makes a cluster of n brokers in memory for a test, and closes it when the test ends. If something
-// fails, so does the test.
+// Start starts an in-memory cluster of n brokers, and closes it when the test ends. It fails the
+// test on any error.
 func Start(t testing.TB, n int) *Cluster {
 	t.Helper()
 	c, err := listen(samsatest.Start(t, n))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.listener.Close() }) // before the cluster ends
+	t.Cleanup(func() { _ = c.listener.Close() }) // runs before the cluster's cleanup
 	return c
 }
 
-// New makes a cluster for a program. Close it when you no longer need it.
+// New starts a cluster outside a test, or with a custom configuration. The caller must close it.
 func New(ctx context.Context, cfg samsatest.Config) (*Cluster, error) {
 	cluster, err := samsatest.New(ctx, cfg)
 	if err != nil {
@@ -52,7 +53,7 @@ func New(ctx context.Context, cfg samsatest.Config) (*Cluster, error) {
 	return c, nil
 }
 
-// listen opens a free port of the loopback interface. The port works as long as one broker does.
+// listen starts a listener on a free loopback port. It works as long as any broker is running.
 func listen(cluster *samsatest.Cluster) (*Cluster, error) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -65,8 +66,8 @@ func listen(cluster *samsatest.Cluster) (*Cluster, error) {
 	return &Cluster{Cluster: cluster, listener: l}, nil
 }
 
-// Addr returns the address for Kafka's clients.
+// Addr returns the bootstrap address for Kafka clients.
 func (c *Cluster) Addr() string { return c.listener.Addr() }
 
-// Close closes the port and the cluster. A second call has no effect.
+// Close closes the listener and the cluster. A second call has no effect.
 func (c *Cluster) Close() error { return errors.Join(c.listener.Close(), c.Cluster.Close()) }

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A program that uses franz-go goes on when the leader of its partition dies. In a test,
-// [kafkatest.Start] makes the cluster and closes it.
+// A franz-go client keeps working when the leader of its partition dies. In a test, use
+// [kafkatest.Start], which also closes the cluster.
 func Example() {
 	if err := killTheLeader(context.Background()); err != nil {
 		log.Fatal(err)
