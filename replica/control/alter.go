@@ -2,80 +2,81 @@ package control
 
 import "github.com/samsalog/samsa/partition"
 
-// deleteTopic removes a topic.
+// deleteTopic handles a request to delete a topic.
 type deleteTopic struct {
-	wish
-	in partition.DeleteTopicRequest
+	adminRequest
+	req partition.DeleteTopicRequest
 }
 
-func (r *deleteTopic) judge(p *plan) any {
+func (r *deleteTopic) evaluate(p *plan) any {
 	t := p.c.table
-	topic, ok := t.TopicByID(r.in.Topic)
-	if r.in.Topic == (partition.UUID{}) {
-		topic, ok = t.Topic(r.in.Name)
-		r.in.Topic = topic.ID // another of that name is not meant
+	topic, ok := t.TopicByID(r.req.Topic)
+	if r.req.Topic == (partition.UUID{}) {
+		topic, ok = t.Topic(r.req.Name)
+		r.req.Topic = topic.ID // pin the ID, so that a new topic of the same name is spared
 	}
 	switch {
-	case !ok && r.deposed(t):
-		return r.answer(partition.NotController)
-	case !ok && r.in.Topic == (partition.UUID{}):
-		return r.answer(partition.UnknownTopic)
-	case !ok: // it was there: this request, or an earlier sending of it, has removed it
-		return r.done(t, "")
+	case !ok && r.senderIsAhead(t):
+		return r.errorResponse(partition.NotController)
+	case !ok && r.req.Topic == (partition.UUID{}):
+		return r.errorResponse(partition.UnknownTopic)
+	case !ok: // the topic existed, so this request or a duplicate has deleted it
+		return r.success(t, "")
 	case topic.Config.Name == OffsetsTopic:
-		return r.refuse(partition.InvalidTopic, ownTopic)
-	case r.tries >= maxTries:
-		return r.answer(partition.NotAttempted)
+		return r.reject(partition.InvalidTopic, internalTopicText)
+	case r.attempts >= maxAttempts:
+		return r.errorResponse(partition.NotAttempted)
 	case p.full() || p.topicTouched(topic):
 		return nil
 	}
 	p.add(partition.DeleteTopic{Topic: topic.ID}, 20)
-	p.altered[topic.ID] = true
+	p.alteredTopics[topic.ID] = true
 	for n := range topic.Partitions {
 		p.touched[partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}] = nil
 	}
 	return nil
 }
 
-// topicTouched reports whether the entry changes a topic or one of its partitions.
+// topicTouched reports whether the entry already changes the topic or one of its partitions.
 func (p *plan) topicTouched(topic partition.Topic) bool {
 	for n := range topic.Partitions {
 		if p.isTouched(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}) {
 			return true
 		}
 	}
-	return p.altered[topic.ID]
+	return p.alteredTopics[topic.ID]
 }
 
-// addPartitions gives a topic more partitions, spread with those that it has.
+// addPartitions handles a request to add partitions to a topic. Their placement takes the existing
+// partitions into account.
 type addPartitions struct {
-	wish
-	in partition.AddPartitionsRequest
+	adminRequest
+	req partition.AddPartitionsRequest
 }
 
-func (r *addPartitions) judge(p *plan) any {
+func (r *addPartitions) evaluate(p *plan) any {
 	t := p.c.table
-	topic, refusal := r.topic(t, r.in.Topic)
-	if refusal != nil {
-		return refusal
+	topic, rejection := r.topic(t, r.req.Topic)
+	if rejection != nil {
+		return rejection
 	}
 	cfg := topic.Config
 	have := len(topic.Partitions)
-	cfg.Partitions = r.in.Total
+	cfg.Partitions = r.req.Total
 	switch {
-	case r.in.Total == have:
-		return r.done(t, "")
+	case r.req.Total == have:
+		return r.success(t, "")
 	case cfg.Name == OffsetsTopic:
-		return r.refuse(partition.InvalidTopic, ownTopic)
-	case r.in.Total < have:
-		return r.refuse(partition.InvalidTopic, "it has %d partitions, and they cannot be taken away", have)
-	case r.tries >= maxTries:
-		return r.answer(partition.NotAttempted)
+		return r.reject(partition.InvalidTopic, internalTopicText)
+	case r.req.Total < have:
+		return r.reject(partition.InvalidTopic, "it has %d partitions, and they cannot be taken away", have)
+	case r.attempts >= maxAttempts:
+		return r.errorResponse(partition.NotAttempted)
 	}
 	if err := cfg.Validate(); err != nil {
-		return r.refuse(partition.InvalidTopic, "%s", textOf(err))
+		return r.reject(partition.InvalidTopic, "%s", errorText(err))
 	}
-	// Where the copies go depends on which brokers are there.
+	// Replica placement depends on the brokers, so it waits while the entry changes any of them.
 	if p.full() || len(p.brokers) > 0 || p.topicTouched(topic) {
 		return nil
 	}
@@ -85,54 +86,54 @@ func (r *addPartitions) judge(p *plan) any {
 			present[n] = s.Target
 		}
 	}
-	states, members, size, why := p.place(present, r.in.Total-have, cfg.Replicas)
-	if why != "" {
-		return r.refuse(partition.InvalidReplicas, "%s", why)
+	states, members, size, reason := p.placePartitions(present, r.req.Total-have, cfg.Replicas)
+	if reason != "" {
+		return r.reject(partition.InvalidReplicas, "%s", reason)
 	}
 	p.add(partition.AddPartitions{Topic: topic.ID, Expect: have, Partitions: states, Members: members}, 32+size)
-	p.altered[topic.ID] = true
+	p.alteredTopics[topic.ID] = true
 	return nil
 }
 
-// alterTopic changes a topic's configuration (rule C8).
+// alterTopic handles a request to change a topic's configuration (rule C8).
 type alterTopic struct {
-	wish
-	in partition.AlterTopicRequest
+	adminRequest
+	req partition.AlterTopicRequest
 }
 
-func (r *alterTopic) judge(p *plan) any {
+func (r *alterTopic) evaluate(p *plan) any {
 	t := p.c.table
-	topic, refusal := r.topic(t, r.in.Topic)
-	if refusal != nil {
-		return refusal
+	topic, rejection := r.topic(t, r.req.Topic)
+	if rejection != nil {
+		return rejection
 	}
-	cfg, why := topic.Config.With(r.in.Config)
+	cfg, reason := topic.Config.With(r.req.Config)
 	switch {
-	case why != nil:
-		return r.refuse(partition.InvalidTopic, "%s", textOf(why))
+	case reason != nil:
+		return r.reject(partition.InvalidTopic, "%s", errorText(reason))
 	case cfg == topic.Config:
-		return r.done(t, "")
+		return r.success(t, "")
 	case cfg.Name == OffsetsTopic:
-		return r.refuse(partition.InvalidTopic, ownTopic)
-	case r.tries >= maxTries:
-		return r.answer(partition.NotAttempted)
+		return r.reject(partition.InvalidTopic, internalTopicText)
+	case r.attempts >= maxAttempts:
+		return r.errorResponse(partition.NotAttempted)
 	}
 	if err := cfg.Validate(); err != nil {
-		return r.refuse(partition.InvalidTopic, "%s", textOf(err))
+		return r.reject(partition.InvalidTopic, "%s", errorText(err))
 	}
 	if cfg.MinISR > topic.Config.MinISR {
 		for n, s := range topic.Partitions {
 			if len(s.ISR) < cfg.MinISR {
-				return r.refuse(partition.NotEnoughReplicas, "MinISR of %d: partition %d has %v in sync", cfg.MinISR, n, s.ISR)
+				return r.reject(partition.NotEnoughReplicas, "MinISR of %d: partition %d has %v in sync", cfg.MinISR, n, s.ISR)
 			}
 		}
 	}
-	// Each partition may be changed once in an entry, and this changes them all.
+	// An entry may change each partition only once, and this record can change all of them.
 	if p.full() || len(p.brokers) > 0 || p.topicTouched(topic) {
 		return nil
 	}
-	if code, why := p.allowLifecycle(cfg); code != partition.OK {
-		return r.refuse(code, "%s", why)
+	if code, reason := p.ensureLifecycleLevel(cfg); code != partition.OK {
+		return r.reject(code, "%s", reason)
 	}
 	p.changeTopic(topic, cfg)
 	if cfg.MinISR != topic.Config.MinISR {
@@ -145,9 +146,9 @@ func (r *alterTopic) judge(p *plan) any {
 	return nil
 }
 
-// countReplicas sets a topic's Replicas to the number of replicas that its partitions have,
-// once reassignments have given all of them the same other number (rule C17).
-func (p *plan) countReplicas(id partition.UUID) {
+// syncReplicationFactor updates a topic's Replicas setting once reassignments have given all its
+// partitions the same new number of replicas (rule C17).
+func (p *plan) syncReplicationFactor(id partition.UUID) {
 	topic, ok := p.c.table.TopicByID(id)
 	if !ok || topic.Config.Name == OffsetsTopic || p.topicTouched(topic) {
 		return
@@ -165,8 +166,8 @@ func (p *plan) countReplicas(id partition.UUID) {
 	p.changeTopic(topic, changed)
 }
 
-// changeTopic gives a topic another configuration.
+// changeTopic adds a record that replaces a topic's configuration.
 func (p *plan) changeTopic(topic partition.Topic, to partition.TopicConfig) {
 	p.add(partition.ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: to}, 160)
-	p.altered[topic.ID] = true
+	p.alteredTopics[topic.ID] = true
 }

@@ -11,162 +11,169 @@ import (
 )
 
 const (
-	askTime   = 500 * time.Millisecond // after which a broker is asked again
-	doubtTime = 5 * time.Second        // after which one with a damaged copy is asked again
-	maxAsk    = 4096                   // partitions in one question
+	logEndRetryInterval   = 500 * time.Millisecond // before an unanswered log end request is repeated
+	damagedRetryInterval  = 5 * time.Second        // before a damaged replica is queried again
+	maxPartitionsPerQuery = 4096                   // partitions in one log end request
 )
 
-// A ballot gathers how far the logs of one partition's last known replicas go. It is held while
-// the partition has no leader and an empty ISR. Without a leader nothing
-// is written, so the answers stay true as long as the partition's state and the broker's
-// incarnation do. Only damage may end: once the records that it hit are deleted, the copy is sound.
-type ballot struct {
-	epoch partition.PartitionEpoch // of the state that it is held in
-	votes []vote                   // one for each of LastKnownELR, or of the operator's candidates
-	by    *elect                   // the operator's wish that it is held for; nil: the controller's own
+// An uncleanRecovery collects the log ends of a partition's replicas so that the most complete one
+// can be elected. It serves balanced recovery (rule C3), an operator's unclean election (rule C12),
+// and also the comparison of logs before an election from the ELR (rule C19).
+//
+// It exists while the partition has no leader and an empty ISR. Nothing is written without a
+// leader, so a response stays valid as long as the partition's state and the broker's incarnation
+// do. The exception is damage, which ends once the damaged records have been deleted.
+type uncleanRecovery struct {
+	epoch       partition.PartitionEpoch // the partition epoch for which the responses are valid
+	candidates  []candidate              // LastKnownELR, the operator's choice, or all replicas (ELR election)
+	requestedBy *uncleanElection         // the operator's request; nil if the controller started the recovery
 
-	deadline time.Time // of an election from the ELR, which asks all replicas; otherwise zero
+	deadline time.Time // set only for an election from the ELR
 }
 
-func (b *ballot) forELR() bool { return !b.deadline.IsZero() }
+func (rec *uncleanRecovery) isELRElection() bool { return !rec.deadline.IsZero() }
 
-type vote struct {
-	broker partition.BrokerID
-	epoch  partition.BrokerEpoch // of the incarnation that was asked
-	asked  time.Time
-	cast   bool
-	end    LogEnd
+// A candidate is one replica in an uncleanRecovery, with the state of its log end request.
+type candidate struct {
+	broker    partition.BrokerID
+	epoch     partition.BrokerEpoch // the incarnation that was queried
+	queriedAt time.Time
+	responded bool
+	end       LogEnd
 }
 
-// doubtful reports whether another answer may be better.
-func (v *vote) doubtful() bool { return !v.cast || v.end.Damaged || v.end.Unusable }
+// needsQuery reports whether the replica has not responded yet or may give a better response later.
+func (cand *candidate) needsQuery() bool {
+	return !cand.responded || cand.end.Damaged || cand.end.Unusable
+}
 
-// due reports whether it is time to ask, for the first time or again.
-func (v *vote) due(now time.Time) bool {
-	pause := askTime
-	if v.cast {
-		pause = doubtTime
+// queryDue reports whether it is time to send or repeat the log end request.
+func (cand *candidate) queryDue(now time.Time) bool {
+	pause := logEndRetryInterval
+	if cand.responded {
+		pause = damagedRetryInterval
 	}
-	return v.doubtful() && (v.asked.IsZero() || !now.Before(v.asked.Add(pause)))
+	return cand.needsQuery() && (cand.queriedAt.IsZero() || !now.Before(cand.queriedAt.Add(pause)))
 }
 
-func newBallot(s *partition.State, voters []partition.BrokerID) *ballot {
-	b := &ballot{epoch: s.PartitionEpoch}
-	for _, id := range voters {
-		b.votes = append(b.votes, vote{broker: id})
+func newUncleanRecovery(s *partition.State, brokers []partition.BrokerID) *uncleanRecovery {
+	rec := &uncleanRecovery{epoch: s.PartitionEpoch}
+	for _, id := range brokers {
+		rec.candidates = append(rec.candidates, candidate{broker: id})
 	}
-	return b
+	return rec
 }
 
-// winner returns the most complete replica once all are here, have answered in
-// their present incarnation, and none is damaged. HW has stood still since
-// the first of them left, so that each has every acknowledged record, but for what
-// it lost; where two are alike the order of preference decides.
-func (b *ballot) winner(p *plan, s *partition.State) (partition.BrokerID, bool) {
-	damaged := slices.ContainsFunc(b.votes, func(v vote) bool { return !p.active(v.broker) || v.end.Damaged || v.end.Unusable })
-	if damaged || !b.cast(p.c.table) {
+// winner returns the most complete replica once all candidates are active and undamaged and have
+// responded in their current incarnation. The high watermark has not moved since the first of them
+// left the ISR, so each has every acknowledged record except those that it lost. Ties are broken by
+// replica order.
+func (rec *uncleanRecovery) winner(p *plan, s *partition.State) (partition.BrokerID, bool) {
+	damaged := slices.ContainsFunc(rec.candidates, func(cand candidate) bool { return !p.active(cand.broker) || cand.end.Damaged || cand.end.Unusable })
+	if damaged || !rec.allResponded(p.c.table) {
 		return partition.NoBroker, false
 	}
-	best := b.best(s)
+	best := rec.mostComplete(s)
 	if best == nil {
 		return partition.NoBroker, false
 	}
 	return best.broker, true
 }
 
-// cast reports whether all have answered, in their present incarnation.
-func (b *ballot) cast(t *partition.Table) bool {
-	return !slices.ContainsFunc(b.votes, func(v vote) bool {
-		now, ok := t.Broker(v.broker)
-		return !ok || !v.cast || v.epoch != now.Epoch
+// allResponded reports whether all candidates have responded in their current incarnation.
+func (rec *uncleanRecovery) allResponded(t *partition.Table) bool {
+	return !slices.ContainsFunc(rec.candidates, func(cand candidate) bool {
+		current, ok := t.Broker(cand.broker)
+		return !ok || !cand.responded || cand.epoch != current.Epoch
 	})
 }
 
-// best returns the most complete of those that can lead at all; of those that are
-// alike the first in order of preference. Nil: there is none.
-func (b *ballot) best(s *partition.State) *vote {
+// mostComplete returns the usable candidate with the most complete log, or nil if none is usable.
+// Ties are broken by replica order.
+func (rec *uncleanRecovery) mostComplete(s *partition.State) *candidate {
 	compare := compareLogs
-	if b.by != nil { // an empty log may be of a history that was given up
-		compare = compareEnds
+	if rec.requestedBy != nil { // an empty log may belong to an abandoned history
+		compare = compareEpochAndEnd
 	}
-	var best *vote
+	var best *candidate
 	for _, id := range s.Replicas {
-		i := slices.IndexFunc(b.votes, func(v vote) bool { return v.broker == id && !v.end.Unusable })
-		if i >= 0 && (best == nil || compare(b.votes[i].end, best.end) > 0) {
-			best = &b.votes[i]
+		i := slices.IndexFunc(rec.candidates, func(cand candidate) bool { return cand.broker == id && !cand.end.Unusable })
+		if i >= 0 && (best == nil || compare(rec.candidates[i].end, best.end) > 0) {
+			best = &rec.candidates[i]
 		}
 	}
 	return best
 }
 
-// compareLogs is positive if a is the more complete log. A log whose records have all expired has no
-// last epoch, but everything below its end was committed.
+// compareLogs returns a positive number if a is the more complete log. A log whose records have all
+// expired has no last epoch, but everything below its end was committed.
 func compareLogs(a, b LogEnd) int {
 	if a.LastEpoch == log.NoEpoch || b.LastEpoch == log.NoEpoch {
-		return cmp.Or(cmp.Compare(a.End, b.End), compareEnds(a, b))
+		return cmp.Or(cmp.Compare(a.End, b.End), compareEpochAndEnd(a, b))
 	}
-	return compareEnds(a, b)
+	return compareEpochAndEnd(a, b)
 }
 
-func compareEnds(a, b LogEnd) int {
+func compareEpochAndEnd(a, b LogEnd) int {
 	return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End))
 }
 
-// logEnds counts the answers of the incarnation that was asked.
-func (c *Controller) logEnds(in LogEnds) {
+// handleLogEnds records the log ends in a response, provided that it comes from the incarnation
+// that was queried.
+func (c *Controller) handleLogEnds(in LogEnds) {
 	if !c.leading || in.Code != partition.OK {
 		return
 	}
 	for _, end := range in.Ends {
-		b := c.ballots[end.ID]
-		if b == nil {
+		rec := c.recoveries[end.ID]
+		if rec == nil {
 			continue
 		}
-		for i := range b.votes {
-			v := &b.votes[i]
-			if v.broker == in.Broker && v.epoch == in.Epoch && v.doubtful() && !v.asked.IsZero() {
-				v.cast, v.end = true, end
-				c.soil(end.ID)
+		for i := range rec.candidates {
+			cand := &rec.candidates[i]
+			if cand.broker == in.Broker && cand.epoch == in.Epoch && cand.needsQuery() && !cand.queriedAt.IsZero() {
+				cand.responded, cand.end = true, end
+				c.markDirty(end.ID)
 			}
 		}
 	}
 }
 
-// ask puts the question to all last known replicas of a partition as soon as every
-// one of them is active: before that no answer would help. An election from the ELR
-// asks each replica as soon as it is active.
-func (c *Controller) ask(now time.Time, out *Output) {
-	if len(c.ballots) == 0 {
+// requestLogEnds emits the log end requests that are due. An unclean recovery queries its
+// candidates only when all of them are active, because no response would help before then. An
+// election from the ELR queries each replica as soon as it is active.
+func (c *Controller) requestLogEnds(now time.Time, out *Output) {
+	if len(c.recoveries) == 0 {
 		return
 	}
-	questions := make(map[partition.BrokerID][]partition.ID)
-	for _, id := range slices.SortedFunc(maps.Keys(c.ballots), partition.ID.Compare) {
-		b := c.ballots[id]
-		if !b.forELR() && !c.complete(b) {
+	queries := make(map[partition.BrokerID][]partition.ID)
+	for _, id := range slices.SortedFunc(maps.Keys(c.recoveries), partition.ID.Compare) {
+		rec := c.recoveries[id]
+		if !rec.isELRElection() && !c.allCandidatesActive(rec) {
 			continue
 		}
-		for i := range b.votes {
-			v := &b.votes[i]
-			broker, _ := c.table.Broker(v.broker)
-			if v.epoch != broker.Epoch {
-				*v = vote{broker: v.broker, epoch: broker.Epoch}
+		for i := range rec.candidates {
+			cand := &rec.candidates[i]
+			broker, _ := c.table.Broker(cand.broker)
+			if cand.epoch != broker.Epoch {
+				*cand = candidate{broker: cand.broker, epoch: broker.Epoch}
 			}
-			if !v.due(now) || !c.active(v.broker) {
+			if !cand.queryDue(now) || !c.active(cand.broker) {
 				continue
 			}
-			v.asked = now
-			questions[v.broker] = append(questions[v.broker], id)
+			cand.queriedAt = now
+			queries[cand.broker] = append(queries[cand.broker], id)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(questions)) {
+	for _, id := range slices.Sorted(maps.Keys(queries)) {
 		b, _ := c.table.Broker(id)
-		for ids := range slices.Chunk(questions[id], maxAsk) {
+		for ids := range slices.Chunk(queries[id], maxPartitionsPerQuery) {
 			out.Ask = append(out.Ask, LogEndsRequest{Broker: id, Epoch: b.Epoch, IDs: ids})
 		}
 	}
 }
 
-// complete says that every voter is there and active.
-func (c *Controller) complete(b *ballot) bool {
-	return !slices.ContainsFunc(b.votes, func(v vote) bool { return !c.active(v.broker) })
+// allCandidatesActive reports whether the brokers of all candidates are active.
+func (c *Controller) allCandidatesActive(rec *uncleanRecovery) bool {
+	return !slices.ContainsFunc(rec.candidates, func(cand candidate) bool { return !c.active(cand.broker) })
 }

@@ -7,20 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each case starts from a partition with three replicas, of which 2 and 3 were the
-// last to be complete. All brokers have died and lost something on the way: ISR and
-// ELR are empty.
-func TestBalancedElection(t *testing.T) {
-	lost := func(k *cluster, id partition.ID, brokers ...partition.BrokerID) {
+// Each case starts from a partition with three replicas whose brokers have all died, leaving 2 and
+// 3 in the ELR. The brokers then restart with suspect logs, which leaves both ISR and ELR empty.
+func TestBalancedUncleanRecovery(t *testing.T) {
+	restartSuspect := func(k *cluster, id partition.ID, brokers ...partition.BrokerID) {
 		for _, b := range brokers {
 			k.restart(RegisterRequest{Broker: broker(b, 2000+int(k.offset)), Suspect: []partition.ID{id}})
 		}
 	}
-	answer := func(k *cluster, b partition.BrokerID, end LogEnd) {
+	resp := func(k *cluster, b partition.BrokerID, end LogEnd) {
 		k.step(LogEnds{LogEndsResponse{Broker: b, Epoch: k.epoch(b), Ends: []LogEnd{end}}})
 	}
 	elect := func(k *cluster, id partition.ID, to partition.BrokerID) partition.ChangeResponse {
-		resp, _ := k.ask(partition.ElectRequest{ID: id, To: to}).(partition.ChangeResponse)
+		resp, _ := k.call(partition.ElectRequest{ID: id, To: to}).(partition.ChangeResponse)
 		return resp
 	}
 	tests := []struct {
@@ -28,173 +27,173 @@ func TestBalancedElection(t *testing.T) {
 		run    func(t *testing.T, k *cluster, id partition.ID)
 		leader partition.BrokerID
 	}{{
-		name: "nobody is asked before all are back",
+		name: "no replica is queried until all candidates are back",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 1, 2)
-			require.Empty(t, k.asks)
+			restartSuspect(k, id, 1, 2)
+			require.Empty(t, k.logEndRequests)
 		},
 	}, {
-		name: "all last known members are asked once they are back",
+		name: "all of LastKnownELR is queried once it is back",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
+			restartSuspect(k, id, 2, 3)
 			want := []LogEndsRequest{
 				{Broker: 2, Epoch: k.epoch(2), IDs: []partition.ID{id}},
 				{Broker: 3, Epoch: k.epoch(3), IDs: []partition.ID{id}},
 			}
-			require.Equal(t, want, k.asks)
+			require.Equal(t, want, k.logEndRequests)
 			k.step(Tick{})
-			k.now = k.now.Add(askTime - 1)
+			k.now = k.now.Add(logEndRetryInterval - 1)
 			k.step(Tick{})
-			require.Equal(t, want, k.asks)
+			require.Equal(t, want, k.logEndRequests)
 			k.now = k.now.Add(1)
 			k.step(Tick{})
-			require.Equal(t, append(want, want...), k.asks)
+			require.Equal(t, append(want, want...), k.logEndRequests)
 		},
 	}, {
-		name: "one answer of two elects nobody",
+		name: "one response of two elects no leader",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 9, End: 9})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 9, End: 9})
 		},
 	}, {
-		name: "the highest end is elected",
+		name: "the highest end offset wins",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 			require.Equal(t, Event{Kind: BalancedElection, Broker: 3, Partition: id}, k.events[len(k.events)-1])
 		},
 		leader: 3,
 	}, {
-		name: "the epoch counts before the end",
+		name: "a higher epoch wins over a higher end offset",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 1, End: 9})
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 1, End: 9})
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 		},
 		leader: 2,
 	}, {
-		name: "of equals the first in order of preference is elected",
+		name: "a tie goes to the preferred replica",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 		},
 		leader: 2,
 	}, {
-		name: "a damaged replica leaves it to an operator",
+		name: "a damaged replica blocks the election",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
-			answer(k, 2, LogEnd{ID: id, Damaged: true})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			resp(k, 2, LogEnd{ID: id, Damaged: true})
 		},
 	}, {
-		name: "a damaged replica is elected once it is sound",
+		name: "a replica is elected once it is no longer damaged",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 9, Damaged: true})
-			k.asks = nil
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 9, Damaged: true})
+			k.logEndRequests = nil
 			for range 2 {
-				require.Empty(t, k.asks)
-				k.now = k.now.Add(doubtTime / 2)
-				k.beat(2)
-				k.beat(3)
+				require.Empty(t, k.logEndRequests)
+				k.now = k.now.Add(damagedRetryInterval / 2)
+				k.caughtUpHeartbeat(2)
+				k.caughtUpHeartbeat(3)
 			}
-			require.Equal(t, []LogEndsRequest{{Broker: 2, Epoch: k.epoch(2), IDs: []partition.ID{id}}}, k.asks)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			require.Equal(t, []LogEndsRequest{{Broker: 2, Epoch: k.epoch(2), IDs: []partition.ID{id}}}, k.logEndRequests)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 		leader: 2,
 	}, {
-		name: "the answer of a dead incarnation does not count",
+		name: "the response of a dead incarnation is ignored",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 			dead := k.epoch(2)
-			lost(k, id, 2)
+			restartSuspect(k, id, 2)
 			k.step(LogEnds{LogEndsResponse{Broker: 2, Epoch: dead, Ends: []LogEnd{{ID: id, LastEpoch: 3, End: 10}}}})
 		},
 	}, {
-		name: "the new incarnation is asked again",
+		name: "a new incarnation is queried again",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 10})
-			answerLater := func() { answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9}) }
-			lost(k, id, 2)
+			restartSuspect(k, id, 2, 3)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 10})
+			answerLater := func() { resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9}) }
+			restartSuspect(k, id, 2)
 			answerLater()
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 5})
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 5})
 		},
 		leader: 3,
 	}, {
-		name: "who is fenced again after its answer is waited for",
+		name: "the election waits for a candidate that is fenced after responding",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 			k.kill(2)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 	}, {
-		name: "what a dead incarnation answered is forgotten when the new one is unfenced",
+		name: "the response of a dead incarnation is dropped when the new one is unfenced",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 10})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 10})
 			k.kill(2)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
-			lost(k, id, 2)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			restartSuspect(k, id, 2)
 			require.Equal(t, partition.NoBroker, k.state(id).Leader)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 5})
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 5})
 		},
 		leader: 3,
 	}, {
-		name: "a new reign asks again",
+		name: "a new controller term queries again",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 			k.step(Resign{})
-			k.asks = nil
+			k.logEndRequests = nil
 			k.step(Lead{})
-			require.Len(t, k.asks, 2)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			require.Len(t, k.logEndRequests, 2)
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 	}, {
-		name: "an operator who asks for what cannot be does not end it",
+		name: "a rejected unclean election does not end the recovery",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 			require.Equal(t, partition.IneligibleReplica, elect(k, id, 1).Code)
 			require.Equal(t, partition.IneligibleReplica, elect(k, id, 9).Code)
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 		leader: 3,
 	}, {
-		name: "it goes on when nothing came of an operator's wish",
+		name: "recovery resumes after an unclean election fails",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 1, 2, 3)
+			restartSuspect(k, id, 1, 2, 3)
 			elect(k, id, 1)
-			wish := k.token
-			answer(k, 1, LogEnd{ID: id, Damaged: true, Unusable: true})
-			require.Equal(t, partition.IneligibleReplica, k.replies[wish].(partition.ChangeResponse).Code)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			token := k.token
+			resp(k, 1, LogEnd{ID: id, Damaged: true, Unusable: true})
+			require.Equal(t, partition.IneligibleReplica, k.replies[token].(partition.ChangeResponse).Code)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 		leader: 3,
 	}, {
-		name: "it goes on when the one that an operator wishes for goes",
+		name: "recovery resumes when the operator's candidate is fenced",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 1, 2, 3)
+			restartSuspect(k, id, 1, 2, 3)
 			elect(k, id, 1)
-			wish := k.token
+			token := k.token
 			k.kill(1)
-			require.Equal(t, partition.IneligibleReplica, k.replies[wish].(partition.ChangeResponse).Code)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			answer(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
+			require.Equal(t, partition.IneligibleReplica, k.replies[token].(partition.ChangeResponse).Code)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 		leader: 3,
 	}, {
-		name: "a refusal is no answer",
+		name: "an error response is ignored",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			lost(k, id, 2, 3)
-			answer(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
+			restartSuspect(k, id, 2, 3)
+			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 			k.step(LogEnds{LogEndsResponse{Code: partition.StaleBroker, Broker: 3, Epoch: k.epoch(3), Ends: []LogEnd{{ID: id}}}})
 		},
 	}}
@@ -214,12 +213,12 @@ func TestBalancedElection(t *testing.T) {
 					Epoch: before.Epoch + 1, PartitionEpoch: s.PartitionEpoch, LossyEpoch: before.Epoch + 1,
 				}, s)
 			}
-			k.settled()
+			k.checkQuiescent()
 		})
 	}
 }
 
-func TestSoleReplicaComesBack(t *testing.T) {
+func TestSoleReplicaIsReelectedAfterRestart(t *testing.T) {
 	k := withBrokers(t, 1)
 	id := k.create(partition.TopicConfig{Name: "rides"})
 	k.kill(1)

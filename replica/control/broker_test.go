@@ -9,12 +9,12 @@ import (
 )
 
 // Each case starts from three active brokers.
-func TestBrokers(t *testing.T) {
+func TestBrokerRegistrationAndFencing(t *testing.T) {
 	tests := []struct {
 		name string
 		run  func(t *testing.T, k *cluster)
 	}{{
-		name: "registration gives the offset of its entry as epoch, fenced",
+		name: "new broker is fenced, and its epoch is the offset of its registration",
 		run: func(t *testing.T, k *cluster) {
 			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(RegisterRequest{Broker: broker(4, 1)}))
 			b, _ := k.table.Broker(4)
@@ -25,14 +25,14 @@ func TestBrokers(t *testing.T) {
 		name: "same incarnation again is a retry",
 		run: func(t *testing.T, k *cluster) {
 			b, _ := k.table.Broker(2)
-			entries := k.entries
+			entries := k.entryCount
 			require.Equal(t, RegisterResponse{Epoch: b.Epoch}, k.register(RegisterRequest{Broker: b}))
-			require.Equal(t, entries, k.entries)
+			require.Equal(t, entries, k.entryCount)
 		},
 	}, {
-		name: "same incarnation twice while the entry is under way gets one epoch",
+		name: "duplicate registration while the entry is in flight gets the same epoch",
 		run: func(t *testing.T, k *cluster) {
-			k.hold = true
+			k.holdProposals = true
 			k.register(RegisterRequest{Broker: broker(4, 1)})
 			k.register(RegisterRequest{Broker: broker(4, 1)})
 			k.apply()
@@ -46,15 +46,15 @@ func TestBrokers(t *testing.T) {
 			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(RegisterRequest{Broker: broker(2, 1)}))
 		},
 	}, {
-		// An entry has room for some 3,000 partitions, so several go by before the
-		// last of them no longer names the old incarnation.
-		name: "restarted broker is not unfenced while it still leads by the word of its former self",
+		// An entry holds about 3,000 partitions, so it takes several entries to remove the old
+		// incarnation from all of them.
+		name: "restarted broker stays fenced while its previous incarnation is still a leader",
 		run: func(t *testing.T, k *cluster) {
 			topic := k.create(partition.TopicConfig{Name: "t", Partitions: 9000, Replicas: 3}).Topic
-			k.hold = true
+			k.holdProposals = true
 			k.register(RegisterRequest{Broker: broker(2, 1)})
 			k.apply()
-			k.beat(2)
+			k.caughtUpHeartbeat(2)
 			for unfenced := false; !unfenced; {
 				k.apply()
 				b, _ := k.table.Broker(2)
@@ -77,24 +77,24 @@ func TestBrokers(t *testing.T) {
 			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(RegisterRequest{Broker: b}))
 		},
 	}, {
-		name: "registration of an earlier life of the directory comes too late",
+		name: "registration with a stale start count is rejected",
 		run: func(t *testing.T, k *cluster) {
-			at := func(life uint64) RegisterRequest {
-				b := broker(2, int(life))
-				b.Incarnation = b.Incarnation.WithLife(life)
+			at := func(startCount uint64) RegisterRequest {
+				b := broker(2, int(startCount))
+				b.Incarnation = b.Incarnation.WithStartCount(startCount)
 				return RegisterRequest{Broker: b}
 			}
 			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(at(2)))
 			require.Equal(t, RegisterResponse{Code: partition.StaleBroker}, k.register(at(1)))
-			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(at(2)), "the same again")
+			require.Equal(t, RegisterResponse{Epoch: 7}, k.register(at(2)), "a retry")
 			restored := at(2)
-			restored.Broker.Incarnation = uuid(77).WithLife(2)
-			require.Equal(t, RegisterResponse{Code: partition.StaleBroker}, k.register(restored), "another process with the same life")
+			restored.Broker.Incarnation = uuid(77).WithStartCount(2)
+			require.Equal(t, RegisterResponse{Code: partition.StaleBroker}, k.register(restored), "another process with the same start count")
 			require.Equal(t, RegisterResponse{Epoch: 8}, k.register(at(3)))
 			b := at(1)
 			b.Broker.Directory = uuid(999)
 			k.kill(2)
-			require.Equal(t, partition.OK, k.register(b).(RegisterResponse).Code, "another directory counts anew")
+			require.Equal(t, partition.OK, k.register(b).(RegisterResponse).Code, "another directory has its own start count")
 		},
 	}, {
 		name: "registration without an id, directory or incarnation is malformed",
@@ -118,13 +118,13 @@ func TestBrokers(t *testing.T) {
 			require.Equal(t, HeartbeatResponse{Offset: 8}, k.heartbeat(req))
 		},
 	}, {
-		name: "broker stays fenced while it wants to be",
+		name: "broker stays fenced while it asks to be fenced",
 		run: func(t *testing.T, k *cluster) {
 			k.register(RegisterRequest{Broker: broker(4, 1)})
 			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 7}, k.heartbeat(HeartbeatRequest{Broker: 4, Epoch: 7, Applied: 7, WantFence: true}))
 		},
 	}, {
-		name: "broker that asks for it is fenced",
+		name: "broker is fenced at its own request",
 		run: func(t *testing.T, k *cluster) {
 			require.Equal(t, HeartbeatResponse{Fenced: true, Offset: 7}, k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: k.epoch(2), Applied: 6, WantFence: true}))
 			require.Equal(t, Event{Kind: FencedItself, Broker: 2, Epoch: 3}, k.events[len(k.events)-1])
@@ -138,74 +138,74 @@ func TestBrokers(t *testing.T) {
 			require.True(t, b.Fenced)
 		},
 	}, {
-		name: "heartbeat of an unknown broker sends it to register",
+		name: "heartbeat of an unregistered broker gets UnknownBroker",
 		run: func(t *testing.T, k *cluster) {
 			require.Equal(t, HeartbeatResponse{Code: partition.UnknownBroker}, k.heartbeat(HeartbeatRequest{Broker: 9, Epoch: 1}))
 		},
 	}, {
-		name: "heartbeat from the future shows that this controller is deposed",
+		name: "heartbeat with a newer epoch than the metadata gets NotController",
 		run: func(t *testing.T, k *cluster) {
 			require.Equal(t, HeartbeatResponse{Code: partition.NotController}, k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: 70}))
 			require.Equal(t, HeartbeatResponse{Code: partition.NotController}, k.heartbeat(HeartbeatRequest{Broker: 9, Epoch: 70}))
 		},
 	}, {
-		name: "heartbeat that changes nothing is answered while an entry is under way",
+		name: "heartbeat that changes nothing is answered while an entry is in flight",
 		run: func(t *testing.T, k *cluster) {
-			k.hold = true
+			k.holdProposals = true
 			k.register(RegisterRequest{Broker: broker(4, 1)})
-			require.Equal(t, HeartbeatResponse{Offset: 6}, k.beat(2))
+			require.Equal(t, HeartbeatResponse{Offset: 6}, k.caughtUpHeartbeat(2))
 		},
 	}, {
-		name: "silence for the session fences, and the session begins at the last heartbeat",
+		name: "broker is fenced one session timeout after its last heartbeat",
 		run: func(t *testing.T, k *cluster) {
-			k.now = start.Add(2 * time.Second)
-			k.beat(1)
-			k.beat(3)
-			k.now = start.Add(3*time.Second - 1)
+			k.now = startTime.Add(2 * time.Second)
+			k.caughtUpHeartbeat(1)
+			k.caughtUpHeartbeat(3)
+			k.now = startTime.Add(3*time.Second - 1)
 			k.step(Tick{})
 			require.Empty(t, k.fenced())
-			k.now = start.Add(3 * time.Second)
+			k.now = startTime.Add(3 * time.Second)
 			k.step(Tick{})
 			require.Equal(t, ids(2), k.fenced())
 			require.Equal(t, Event{Kind: FencedSilent, Broker: 2, Epoch: 3}, k.events[len(k.events)-1])
-			k.now = start.Add(5*time.Second - 1)
+			k.now = startTime.Add(5*time.Second - 1)
 			k.step(Tick{})
 			require.Equal(t, ids(2), k.fenced())
-			k.now = start.Add(5 * time.Second)
+			k.now = startTime.Add(5 * time.Second)
 			k.step(Tick{})
 			require.Equal(t, ids(1, 2, 3), k.fenced())
 		},
 	}, {
-		name: "late heartbeat of a dead incarnation keeps no session",
+		name: "late heartbeat of a dead incarnation does not renew the session",
 		run: func(t *testing.T, k *cluster) {
 			k.start(2)
-			k.now = start.Add(2 * time.Second)
-			k.beat(1)
-			k.beat(3)
+			k.now = startTime.Add(2 * time.Second)
+			k.caughtUpHeartbeat(1)
+			k.caughtUpHeartbeat(3)
 			k.heartbeat(HeartbeatRequest{Broker: 2, Epoch: 3, Applied: 7})
-			k.now = start.Add(3 * time.Second)
+			k.now = startTime.Add(3 * time.Second)
 			k.step(Tick{})
 			require.Equal(t, ids(2), k.fenced())
 		},
 	}, {
-		name: "broken link fences at once, but only the incarnation that it led to",
+		name: "broken link fences at once, but only the named incarnation",
 		run: func(t *testing.T, k *cluster) {
-			k.step(Broken{Broker: 2, Epoch: 2})
+			k.step(LinkBroken{Broker: 2, Epoch: 2})
 			require.Empty(t, k.fenced())
-			k.step(Broken{Broker: 2, Epoch: 3})
+			k.step(LinkBroken{Broker: 2, Epoch: 3})
 			require.Equal(t, ids(2), k.fenced())
 		},
 	}, {
-		name: "broker that was fenced by mistake comes back with its next heartbeat",
+		name: "broker that was fenced by mistake is unfenced by its next heartbeat",
 		run: func(t *testing.T, k *cluster) {
 			k.kill(2)
-			k.beat(2)
+			k.caughtUpHeartbeat(2)
 			require.Empty(t, k.fenced())
 		},
 	}, {
-		name: "many changes go in one entry",
+		name: "queued changes are batched into one entry",
 		run: func(t *testing.T, k *cluster) {
-			k.hold = true
+			k.holdProposals = true
 			k.kill(1)
 			k.kill(2)
 			k.kill(3)
@@ -218,13 +218,13 @@ func TestBrokers(t *testing.T) {
 			require.Equal(t, ids(1, 2, 3, 4), k.fenced())
 		},
 	}, {
-		name: "dropped proposal is computed anew, after a moment",
+		name: "dropped proposal is recomputed after the backoff",
 		run: func(t *testing.T, k *cluster) {
-			k.hold = true
+			k.holdProposals = true
 			k.kill(1)
 			k.pending = nil
 			k.step(Dropped{})
-			k.now = k.now.Add(stallTime - 1)
+			k.now = k.now.Add(proposalBackoff - 1)
 			k.step(Tick{})
 			require.Empty(t, k.pending)
 			k.now = k.now.Add(1)
@@ -234,20 +234,20 @@ func TestBrokers(t *testing.T) {
 			require.Equal(t, ids(1), k.fenced())
 		},
 	}, {
-		name: "who does not lead answers NotController, also those who wait",
+		name: "resigned controller fails pending and new requests with NotController",
 		run: func(t *testing.T, k *cluster) {
-			k.hold = true
+			k.holdProposals = true
 			require.Nil(t, k.register(RegisterRequest{Broker: broker(4, 1)}))
 			k.step(Resign{})
 			require.Equal(t, RegisterResponse{Code: partition.NotController}, k.replies[k.token])
-			require.Equal(t, HeartbeatResponse{Code: partition.NotController}, k.beat(1))
+			require.Equal(t, HeartbeatResponse{Code: partition.NotController}, k.caughtUpHeartbeat(1))
 			k.step(Tick{})
-			require.Zero(t, k.last)
+			require.Zero(t, k.lastOutput)
 		},
 	}, {
-		name: "new reign begins all sessions anew",
+		name: "new controller term restarts all sessions",
 		run: func(t *testing.T, k *cluster) {
-			k.now = start.Add(time.Hour)
+			k.now = startTime.Add(time.Hour)
 			k.step(Resign{})
 			k.step(Lead{})
 			k.step(Tick{})
@@ -262,8 +262,8 @@ func TestBrokers(t *testing.T) {
 			k := withBrokers(t, 3)
 			k.replies, k.token = map[uint64]any{}, 0
 			tt.run(t, k)
-			if !k.hold {
-				k.settled()
+			if !k.holdProposals {
+				k.checkQuiescent()
 			}
 		})
 	}

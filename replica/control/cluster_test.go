@@ -12,35 +12,35 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A cluster is a controller with its table, its quorum and its clock. What is
-// proposed is applied at once, unless hold is set.
+// A cluster is a controller with its table, a fake quorum and a fake clock. Proposals are applied
+// at once unless holdProposals is set.
 type cluster struct {
-	t       testing.TB
-	now     time.Time
-	table   *partition.Table
-	c       *Controller
-	offset  log.Offset
-	token   uint64
-	replies map[uint64]any
-	pending []partition.Record // proposed, neither applied nor dropped
-	hold    bool
-	asks    []LogEndsRequest
-	events  []Event
-	last    Output
-	entries int
-	before  map[partition.ID]*partition.State
+	t              testing.TB
+	now            time.Time
+	table          *partition.Table
+	c              *Controller
+	offset         log.Offset
+	token          uint64
+	replies        map[uint64]any
+	pending        []partition.Record // the proposal that is neither applied nor dropped yet
+	holdProposals  bool
+	logEndRequests []LogEndsRequest
+	events         []Event
+	lastOutput     Output
+	entryCount     int
+	previousStates map[partition.ID]*partition.State
 }
 
-var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newCluster(t testing.TB) *cluster {
-	k := &cluster{t: t, now: start, table: partition.NewTable(), replies: map[uint64]any{}, before: map[partition.ID]*partition.State{}}
+	k := &cluster{t: t, now: startTime, table: partition.NewTable(), replies: map[uint64]any{}, previousStates: map[partition.ID]*partition.State{}}
 	k.c = New(Config{}, k.table)
 	k.step(Lead{})
 	return k
 }
 
-// withBrokers returns a cluster of n active brokers, each in directory 100+id.
+// withBrokers returns a cluster of n active brokers, each with directory ID 100+id.
 func withBrokers(t testing.TB, n int) *cluster {
 	k := newCluster(t)
 	for id := 1; id <= n; id++ {
@@ -55,27 +55,27 @@ func uuid(n int) (u partition.UUID) {
 }
 
 func (k *cluster) step(in Input) {
-	k.take(k.c.Step(k.now, in))
-	for !k.hold && len(k.pending) > 0 {
+	k.handleOutput(k.c.Step(k.now, in))
+	for !k.holdProposals && len(k.pending) > 0 {
 		k.apply()
 	}
 }
 
-func (k *cluster) take(out Output) {
-	k.last = out
+func (k *cluster) handleOutput(out Output) {
+	k.lastOutput = out
 	for _, r := range out.Replies {
 		r.To(r.Value)
 	}
 	if len(out.Propose) > 0 {
-		require.Empty(k.t, k.pending, "a second proposal while one is under way")
+		require.Empty(k.t, k.pending, "a second proposal while one is in flight")
 		k.pending = out.Propose
-		k.entries++
+		k.entryCount++
 	}
-	k.asks = append(k.asks, out.Ask...)
+	k.logEndRequests = append(k.logEndRequests, out.Ask...)
 	k.events = append(k.events, out.Events...)
 }
 
-// apply commits the proposal under way, through its bytes.
+// apply commits the proposal in flight, after encoding and decoding it.
 func (k *cluster) apply() {
 	records, err := partition.DecodeRecords(partition.EncodeRecords(k.pending))
 	require.NoError(k.t, err)
@@ -86,33 +86,33 @@ func (k *cluster) apply() {
 func (k *cluster) commit(records []partition.Record) {
 	k.offset++
 	changes := k.table.Apply(k.offset, records)
-	k.check()
-	k.take(k.c.Step(k.now, Applied{Offset: k.offset, Changes: changes}))
+	k.checkInvariants()
+	k.handleOutput(k.c.Step(k.now, Applied{Offset: k.offset, Changes: changes}))
 }
 
-// check holds the table against what must be true after each entry.
-func (k *cluster) check() {
+// checkInvariants checks the invariants that must hold after every entry.
+func (k *cluster) checkInvariants() {
 	for id, s := range k.table.All() {
 		require.NoError(k.t, s.Validate(), "%v", id)
-		if old := k.before[id]; old != nil && old != s {
+		if old := k.previousStates[id]; old != nil && old != s {
 			require.Greater(k.t, s.PartitionEpoch, old.PartitionEpoch, "%v: partition epoch (I12)", id)
 			require.GreaterOrEqual(k.t, s.Epoch, old.Epoch, "%v: epoch (I12)", id)
 			if s.Leader != old.Leader {
 				require.Greater(k.t, s.Epoch, old.Epoch, "%v: two leaders of one epoch (I7)", id)
 			}
 		}
-		k.before[id] = s
+		k.previousStates[id] = s
 	}
 }
 
-// settled says what holds once nothing is under way.
-func (k *cluster) settled() {
+// checkQuiescent checks the invariants that must hold when no proposal is in flight.
+func (k *cluster) checkQuiescent() {
 	for id, s := range k.table.All() {
 		for _, member := range s.ISR {
 			b, ok := k.table.Broker(member)
-			require.True(k.t, ok && !b.Fenced, "%v: fenced broker %d stands in ISR %v (C1)", id, member, s.ISR)
+			require.True(k.t, ok && !b.Fenced, "%v: fenced broker %d is in ISR %v (C1)", id, member, s.ISR)
 		}
-		if k.fullLeads(s) {
+		if k.hasBetterLeader(s) {
 			require.Fail(k.t, "a full broker leads, and another could", "%v %+v (C13)", id, *s)
 		}
 		if s.Leader == partition.NoBroker {
@@ -124,28 +124,29 @@ func (k *cluster) settled() {
 	}
 }
 
-// fullLeads reports whether a full broker leads, though one with room is in sync.
-func (k *cluster) fullLeads(s *partition.State) bool {
-	roomy := func(id partition.BrokerID) bool {
+// hasBetterLeader reports whether the leader is full or inactive although an in-sync replica is
+// active and has free space.
+func (k *cluster) hasBetterLeader(s *partition.State) bool {
+	hasSpace := func(id partition.BrokerID) bool {
 		b, _ := k.table.Broker(id)
 		return !b.Fenced && !b.Stopping && !b.Full
 	}
-	return s.Leader != partition.NoBroker && !roomy(s.Leader) && slices.ContainsFunc(s.ISR, roomy)
+	return s.Leader != partition.NoBroker && !hasSpace(s.Leader) && slices.ContainsFunc(s.ISR, hasSpace)
 }
 
-// asked is a request with a token of its own, under which its answer is kept.
-func (k *cluster) asked(request any) Asked {
+// newInput wraps a request in an input whose response is stored in k.replies under a new token.
+func (k *cluster) newInput(request any) IncomingRequest {
 	k.token++
 	token := k.token
-	return Asked{request, func(answer any) {
-		require.NotContains(k.t, k.replies, token, "it is answered twice")
-		k.replies[token] = answer
+	return IncomingRequest{request, func(resp any) {
+		require.NotContains(k.t, k.replies, token, "the request got two responses")
+		k.replies[token] = resp
 	}}
 }
 
-// ask sends a request and returns its answer, or nil if there is none yet.
-func (k *cluster) ask(request any) any {
-	k.step(k.asked(request))
+// call sends a request and returns its response, or nil if there is none yet.
+func (k *cluster) call(request any) any {
+	k.step(k.newInput(request))
 	return k.replies[k.token]
 }
 
@@ -154,46 +155,48 @@ func broker(id partition.BrokerID, incarnation int) partition.Broker {
 }
 
 func (k *cluster) register(req RegisterRequest) any {
-	return k.ask(req)
+	return k.call(req)
 }
 
 func (k *cluster) heartbeat(req HeartbeatRequest) any {
-	return k.ask(req)
+	return k.call(req)
 }
 
-// epoch is the broker epoch that is registered.
+// epoch returns a broker's registered epoch.
 func (k *cluster) epoch(id partition.BrokerID) partition.BrokerEpoch {
 	b, _ := k.table.Broker(id)
 	return b.Epoch
 }
 
-// beat sends the heartbeat of a broker that has applied everything.
-func (k *cluster) beat(id partition.BrokerID) any {
+// caughtUpHeartbeat sends the heartbeat of a broker that has applied all metadata.
+func (k *cluster) caughtUpHeartbeat(id partition.BrokerID) any {
 	return k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.epoch(id), Applied: k.table.Offset()})
 }
 
-// start registers a broker under a new incarnation, and unfences it.
+// start registers a new incarnation of a broker and unfences it.
 func (k *cluster) start(id partition.BrokerID) {
 	k.restart(RegisterRequest{Broker: broker(id, 1000+int(k.offset))})
 }
 
+// restart sends a registration and then the heartbeat that unfences the broker.
 func (k *cluster) restart(req RegisterRequest) {
 	resp := k.register(req)
 	require.Equal(k.t, RegisterResponse{Epoch: k.epoch(req.Broker.ID)}, resp)
-	alive := k.beat(req.Broker.ID)
+	alive := k.caughtUpHeartbeat(req.Broker.ID)
 	require.Equal(k.t, HeartbeatResponse{Offset: k.table.Offset()}, alive)
 }
 
+// kill fences brokers as if their processes had died.
 func (k *cluster) kill(ids ...partition.BrokerID) {
 	for _, id := range ids {
-		k.step(Broken{Broker: id, Epoch: k.epoch(id)})
+		k.step(LinkBroken{Broker: id, Epoch: k.epoch(id)})
 	}
 }
 
-// create makes a topic, and returns its first partition.
+// create creates a topic and returns its first partition.
 func (k *cluster) create(cfg partition.TopicConfig) partition.ID {
 	topic := uuid(5000 + int(k.offset))
-	resp := k.ask(CreateTopic{cfg, topic})
+	resp := k.call(CreateTopic{cfg, topic})
 	require.Equal(k.t, partition.CreateTopicResponse{Topic: topic, Offset: k.table.Offset()}, resp)
 	return partition.ID{Topic: topic}
 }
@@ -204,8 +207,8 @@ func (k *cluster) state(id partition.ID) partition.State {
 	return *s
 }
 
-// alter proposes an ISR as the partition's leader would.
-func (k *cluster) alter(id partition.ID, isr ...partition.BrokerID) replica.AlterISR {
+// alterISR builds the ISR proposal that the partition's leader would send.
+func (k *cluster) alterISR(id partition.ID, isr ...partition.BrokerID) replica.AlterISR {
 	s := k.state(id)
 	req := replica.AlterISR{From: s.Leader, BrokerEpoch: k.epoch(s.Leader), ID: id, Epoch: s.Epoch, PartitionEpoch: s.PartitionEpoch}
 	for _, member := range isr {
@@ -215,15 +218,16 @@ func (k *cluster) alter(id partition.ID, isr ...partition.BrokerID) replica.Alte
 }
 
 func (k *cluster) propose(req replica.AlterISR) any {
-	return k.ask(req)
+	return k.call(req)
 }
 
 func (k *cluster) mustPropose(req replica.AlterISR) {
-	want := k.afterwards(req)
+	want := k.expectedState(req)
 	require.Equal(k.t, replica.AlterISRAnswer{State: want}, k.propose(req))
 }
 
-func (k *cluster) afterwards(req replica.AlterISR) partition.State {
+// expectedState returns the partition's state once req has been accepted.
+func (k *cluster) expectedState(req replica.AlterISR) partition.State {
 	var isr []partition.BrokerID
 	for _, m := range req.ISR {
 		isr = append(isr, m.ID)

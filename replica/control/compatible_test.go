@@ -6,14 +6,14 @@ import (
 	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
-func TestMessagesOfOtherReleasesDecode(t *testing.T) {
+func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
 	m := messages
 	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
-		wiretest.Of("RegisterRequest", m.register, DecodeRegisterRequest),
-		wiretest.Of("RegisterResponse", m.registered, DecodeRegisterResponse),
-		wiretest.Of("HeartbeatRequest", m.heartbeat, DecodeHeartbeatRequest),
-		wiretest.Of("HeartbeatResponse", m.heartbeaten, DecodeHeartbeatResponse),
-		wiretest.Of("LogEndsRequest", m.ask, DecodeLogEndsRequest),
-		wiretest.Of("LogEndsResponse", m.ends, DecodeLogEndsResponse),
+		wiretest.Of("RegisterRequest", m.registerReq, DecodeRegisterRequest),
+		wiretest.Of("RegisterResponse", m.registerResp, DecodeRegisterResponse),
+		wiretest.Of("HeartbeatRequest", m.heartbeatReq, DecodeHeartbeatRequest),
+		wiretest.Of("HeartbeatResponse", m.heartbeatResp, DecodeHeartbeatResponse),
+		wiretest.Of("LogEndsRequest", m.logEndsReq, DecodeLogEndsRequest),
+		wiretest.Of("LogEndsResponse", m.logEndsResp, DecodeLogEndsResponse),
 	)
 }

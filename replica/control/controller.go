@@ -8,20 +8,20 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Config says how a controller judges. The zero value is usable.
+// Config configures a [Controller]. The zero value is usable.
 type Config struct {
-	// Session is how long a broker may be silent before it is fenced.
+	// Session is the session timeout: a broker that sends no heartbeat for this long is fenced.
 	//
 	// Zero means 3 s.
 	Session time.Duration
 
-	// InMemory says that topics are kept in memory, which bounds their default size.
+	// InMemory reports that topics are stored in memory, which bounds their default size.
 	//
-	// Zero: on disk.
+	// The default is storage on disk.
 	InMemory bool
 
-	// Voters is how many voters the quorum has: a topic's default number of replicas
-	// counts them as brokers, for they will be.
+	// Voters is the number of voters in the quorum. A topic's default number of replicas counts
+	// them as brokers, even if they have not registered yet.
 	//
 	// Zero means 1.
 	Voters int
@@ -30,272 +30,275 @@ type Config struct {
 const (
 	defaultSession = 3 * time.Second
 
-	// After an entry that changed nothing, or was dropped, nothing is proposed for so
-	// long: what the controller and the table disagree about must not fill the
-	// metadata log, nor a quorum that takes nothing keep the controller busy.
-	stallTime = 100 * time.Millisecond
+	// proposalBackoff is the pause after an entry that changed nothing or was dropped. Without it,
+	// a disagreement between the controller and the table would fill the metadata log, and a quorum
+	// that accepts nothing would keep the controller busy.
+	proposalBackoff = 100 * time.Millisecond
 
-	// How often a request is proposed before it is given up.
-	maxTries = 3
+	// maxAttempts is how many entries with a request's records may be applied without satisfying it
+	// before the request fails.
+	maxAttempts = 3
 
-	// An entry takes no further record once it is about this big, so that it fits
-	// a batch of the metadata log.
+	// maxEntryBytes is the approximate size at which an entry takes no more records, so that it
+	// fits in one batch of the metadata log.
 	maxEntryBytes = 256 << 10
 )
 
-// A Controller is the deciding half of the controller. One is made with each
-// table, and steps through all the reigns of its voter.
+// A Controller is the controller's state machine. One is created for each table, and it is reused
+// for all terms in which its voter leads the quorum.
 //
-// A Controller is not safe for concurrent use, and the table must not change
-// during a Step.
+// A Controller is not safe for concurrent use, and the table must not change during a Step.
 type Controller struct {
 	cfg   Config
 	table *partition.Table
 
-	leading bool
-	term    log.Epoch // in which the controller leads, or has led last
-	look    bool      // something has been applied, or must be computed again
-	stalled time.Time // nothing is proposed before
-	flight  *plan     // the proposal under way, neither applied nor dropped; or nil
+	leading      bool
+	term         log.Epoch // the current or most recent term as leader
+	needsPlan    bool      // forces planning even if no request or partition is waiting
+	backoffUntil time.Time // nothing is proposed before this time
+	inFlight     *plan     // the proposal that is neither applied nor dropped yet, or nil
 
-	waiting   []waiting                        // in order of arrival
-	seen      map[partition.BrokerID]time.Time // the last sign of life of each unfenced broker
-	condemned map[partition.BrokerID]sentence  // to be fenced, until they are
-	dirty     map[partition.ID]struct{}        // partitions to look at
-	ballots   map[partition.ID]*ballot         // partitions that wait for an election by their logs
+	pending       []pendingRequest                   // requests without a response, in order of arrival
+	lastHeartbeat map[partition.BrokerID]time.Time   // when each unfenced broker's session was last renewed
+	toFence       map[partition.BrokerID]fenceReason // brokers that must be fenced but are not yet
+	dirty         map[partition.ID]struct{}          // partitions whose leader and ISR must be checked
+	recoveries    map[partition.ID]*uncleanRecovery  // leaderless partitions that are waiting for log ends
 
-	heard map[partition.BrokerID]log.Offset // how much each unfenced broker has applied, by its own word
-	stops map[partition.BrokerID]parting    // of each stopping broker that leads nothing that others could
+	appliedOffsets map[partition.BrokerID]log.Offset       // the metadata offset that each unfenced broker last reported
+	shutdowns      map[partition.BrokerID]shutdownProgress // stopping brokers that have handed off all they can
 
-	reads   map[partition.BrokerID]reading // while the level of the metadata can rise
-	common  int32                          // the highest level that all brokers read
-	raiseAt time.Time                      // when common may be the level
+	supportedLevels map[partition.BrokerID]supportedLevel // updated only while the metadata level can still rise
+	commonLevel     int32                                 // the highest level that all brokers support
+	raiseLevelAt    time.Time                             // when the metadata level may rise to commonLevel
 
-	// founding is true from the first election of a new cluster until all its brokers have
-	// reported their level.
-	founding bool
+	// bootstrapping is true from the first controller election of a new cluster until all its
+	// brokers have reported their metadata level.
+	bootstrapping bool
 }
 
-// A parting says how many partitions a stopping broker leads because no other broker can. since
-// is the table's offset from which on the broker has led no others.
-type parting struct {
-	leads int
-	since log.Offset
+// shutdownProgress tracks a broker in controlled shutdown. leaderCount is the number of partitions
+// that it still leads because no other broker can. since is the metadata offset since which it has
+// led no other partitions.
+type shutdownProgress struct {
+	leaderCount int
+	since       log.Offset
 }
 
-// A sentence is why one incarnation of a broker will be fenced.
-type sentence struct {
+// fenceReason records why one incarnation of a broker will be fenced.
+type fenceReason struct {
 	epoch partition.BrokerEpoch
-	why   EventKind
+	kind  EventKind
 }
 
-// New returns a controller that does not lead. It reads the table and never changes it.
+// New returns a controller that is not the leader. It reads the table and never changes it.
 func New(cfg Config, table *partition.Table) *Controller {
 	if cfg.Session <= 0 {
 		cfg.Session = defaultSession
 	}
 	cfg.Voters = max(cfg.Voters, 1)
 	c := &Controller{cfg: cfg, table: table}
-	c.forget()
+	c.reset()
 	return c
 }
 
-// forget drops all that a reign has gathered: the table is all that outlives it.
-func (c *Controller) forget() {
-	c.stalled, c.flight, c.waiting, c.look = time.Time{}, nil, nil, false
-	c.seen = make(map[partition.BrokerID]time.Time)
-	c.condemned = make(map[partition.BrokerID]sentence)
+// reset drops the in-memory state of a term. Only the table outlives a term.
+func (c *Controller) reset() {
+	c.backoffUntil, c.inFlight, c.pending, c.needsPlan = time.Time{}, nil, nil, false
+	c.lastHeartbeat = make(map[partition.BrokerID]time.Time)
+	c.toFence = make(map[partition.BrokerID]fenceReason)
 	c.dirty = make(map[partition.ID]struct{})
-	c.ballots = make(map[partition.ID]*ballot)
-	c.heard = make(map[partition.BrokerID]log.Offset)
-	c.stops = make(map[partition.BrokerID]parting)
-	c.reads, c.common, c.raiseAt = make(map[partition.BrokerID]reading), 1, time.Time{}
+	c.recoveries = make(map[partition.ID]*uncleanRecovery)
+	c.appliedOffsets = make(map[partition.BrokerID]log.Offset)
+	c.shutdowns = make(map[partition.BrokerID]shutdownProgress)
+	c.supportedLevels, c.commonLevel, c.raiseLevelAt = make(map[partition.BrokerID]supportedLevel), 1, time.Time{}
 }
 
-// Leading reports whether the controller is in office.
+// Leading reports whether this is the active controller.
 func (c *Controller) Leading() bool { return c.leading }
 
-// Term returns the term in which the controller leads, or has led last.
+// Term returns the current or most recent term in which the controller was the leader.
 func (c *Controller) Term() log.Epoch { return c.term }
 
-// Heard returns when the controller has last heard a broker's heartbeat. It is zero if the broker is
-// fenced, or the controller does not lead.
-func (c *Controller) Heard(id partition.BrokerID) time.Time { return c.seen[id] }
+// LastHeartbeat returns when the broker's session was last renewed. It returns the zero time if the
+// broker is fenced or this is not the active controller.
+func (c *Controller) LastHeartbeat(id partition.BrokerID) time.Time { return c.lastHeartbeat[id] }
 
-// End has the controller resign, unless the quorum has this voter lead in the same term.
-func (c *Controller) End(now time.Time, leading bool, term log.Epoch) Output {
+// ResignIfDeposed makes the controller resign unless its voter still leads the quorum in the same
+// term. leading and term describe the voter's current state.
+func (c *Controller) ResignIfDeposed(now time.Time, leading bool, term log.Epoch) Output {
 	if !c.leading || leading && term == c.term {
 		return Output{}
 	}
 	return c.Step(now, Resign{})
 }
 
-// Step takes one input and returns what must be done about it.
+// Step processes one input and returns the actions that the caller must perform.
 func (c *Controller) Step(now time.Time, in Input) Output {
 	var out Output
 	switch in := in.(type) {
 	case Lead:
-		c.lead(now, in, &out)
+		c.becomeLeader(now, in, &out)
 	case Resign:
 		c.resign(&out)
 	case Applied:
-		c.applied(now, in, &out)
+		c.handleApplied(now, in, &out)
 	case Dropped:
 		if in.Term != c.term {
 			return out
 		}
-		c.dropped(now)
+		c.handleDropped(now)
 	case Tick:
 		c.tick(now)
-	case Broken:
-		c.condemn(in.Broker, in.Epoch, FencedBroken)
+	case LinkBroken:
+		c.scheduleFence(in.Broker, in.Epoch, FencedBroken)
 	case LogEnds:
-		c.logEnds(in)
-	case Asked:
-		c.asked(now, in, &out)
+		c.handleLogEnds(in)
+	case IncomingRequest:
+		c.handleRequest(now, in, &out)
 	}
 	if c.leading {
-		c.plan(now, &out)
-		c.ask(now, &out)
+		c.planEntry(now, &out)
+		c.requestLogEnds(now, &out)
 	}
 	return out
 }
 
-func (c *Controller) lead(now time.Time, in Lead, out *Output) {
-	c.forget()
-	c.leading, c.look, c.term = true, true, in.Term
-	c.founding = len(c.table.Brokers()) == 0
+func (c *Controller) becomeLeader(now time.Time, in Lead, out *Output) {
+	c.reset()
+	c.leading, c.needsPlan, c.term = true, true, in.Term
+	c.bootstrapping = len(c.table.Brokers()) == 0
 	for _, b := range c.table.Brokers() {
-		c.watch(now, b.ID)
+		c.updateSession(now, b.ID)
 		if !b.Fenced && b.ID != in.Self {
 			out.Probe = append(out.Probe, b)
 		}
 	}
 	for id := range c.table.All() {
-		c.soil(id)
+		c.markDirty(id)
 	}
 }
 
 func (c *Controller) resign(out *Output) {
-	for _, r := range c.waiting {
-		out.Replies = append(out.Replies, Reply{r.to, r.answer(partition.NotController)})
+	for _, r := range c.pending {
+		out.Replies = append(out.Replies, Reply{r.respond, r.errorResponse(partition.NotController)})
 	}
-	c.forget()
+	c.reset()
 	c.leading = false
 }
 
-// asked queues a request. If the controller does not lead, or the request is a heartbeat that
-// changes nothing, it answers at once.
-func (c *Controller) asked(now time.Time, in Asked, out *Output) {
-	r := requestOf(in.Request)
-	var answer any
+// handleRequest queues a request. It responds at once if the controller is not the leader, or if
+// the request is a heartbeat that changes nothing.
+func (c *Controller) handleRequest(now time.Time, in IncomingRequest, out *Output) {
+	r := newRequest(in.Request)
+	var resp any
 	switch h, ok := r.(*heartbeat); {
 	case !c.leading:
-		answer = r.answer(partition.NotController)
+		resp = r.errorResponse(partition.NotController)
 	case ok:
-		c.hear(now, &h.in)
-		answer = h.answerNow(c)
+		c.recordHeartbeat(now, &h.req)
+		resp = h.immediateResponse(c)
 	}
-	if answer != nil {
-		out.Replies = append(out.Replies, Reply{in.Answer, answer})
+	if resp != nil {
+		out.Replies = append(out.Replies, Reply{in.Answer, resp})
 		return
 	}
-	c.waiting = append(c.waiting, waiting{in.Answer, r})
+	c.pending = append(c.pending, pendingRequest{in.Answer, r})
 }
 
-// applied notes an applied entry. While this controller leads, it is the only one whose entries
-// are applied. Nothing here depends on that, because requests are judged by the table after the
-// entry.
-func (c *Controller) applied(now time.Time, in Applied, out *Output) {
+// handleApplied processes an applied entry. While this controller is the leader, only its own
+// entries are applied. Nothing here relies on that, because requests are evaluated against the
+// table as the entry left it.
+func (c *Controller) handleApplied(now time.Time, in Applied, out *Output) {
 	if !c.leading {
 		return
 	}
 	for _, id := range in.Changes.Brokers {
-		c.watch(now, id)
-		c.soil(c.table.PartitionsOf(id)...)
+		c.updateSession(now, id)
+		c.markDirty(c.table.PartitionsOf(id)...)
 	}
-	c.soil(in.Changes.Partitions...)
-	c.look = true
-	if c.flight == nil || len(in.Changes.Applied) != len(c.flight.records) {
+	c.markDirty(in.Changes.Partitions...)
+	c.needsPlan = true
+	if c.inFlight == nil || len(in.Changes.Applied) != len(c.inFlight.records) {
 		return
 	}
-	c.soil(c.flight.dirty...) // a record that was skipped is computed again
-	for _, r := range c.flight.requests {
-		r.tried()
+	c.markDirty(c.inFlight.dirty...) // so that skipped records are computed again
+	for _, r := range c.inFlight.requests {
+		r.countAttempt()
 	}
-	for _, e := range c.flight.events {
+	for _, e := range c.inFlight.events {
 		if in.Changes.Applied[e.record] {
 			out.Events = append(out.Events, e.Event)
 		}
 	}
-	c.flight, c.stalled = nil, time.Time{}
+	c.inFlight, c.backoffUntil = nil, time.Time{}
 	if !slices.Contains(in.Changes.Applied, true) {
-		c.stalled = now.Add(stallTime)
+		c.backoffUntil = now.Add(proposalBackoff)
 	}
 }
 
-func (c *Controller) dropped(now time.Time) {
-	if c.flight == nil {
+func (c *Controller) handleDropped(now time.Time) {
+	if c.inFlight == nil {
 		return
 	}
-	c.soil(c.flight.dirty...)
-	c.flight, c.look = nil, true
-	c.stalled = now.Add(stallTime)
+	c.markDirty(c.inFlight.dirty...)
+	c.inFlight, c.needsPlan = nil, true
+	c.backoffUntil = now.Add(proposalBackoff)
 }
 
 func (c *Controller) tick(now time.Time) {
 	for _, b := range c.table.Brokers() {
-		if seen, ok := c.seen[b.ID]; ok && now.Sub(seen) >= c.cfg.Session {
-			c.condemn(b.ID, b.Epoch, FencedSilent)
+		if seen, ok := c.lastHeartbeat[b.ID]; ok && now.Sub(seen) >= c.cfg.Session {
+			c.scheduleFence(b.ID, b.Epoch, FencedSilent)
 		}
 	}
-	c.expireBallots(now)
-	if at := c.nextRaise(); !at.IsZero() && !now.Before(at) {
-		c.look = true
+	c.expireELRElections(now)
+	if at := c.nextLevelRaise(); !at.IsZero() && !now.Before(at) {
+		c.needsPlan = true
 	}
 }
 
-// watch begins a broker's session if it is unfenced and has none, and ends the
-// session of a fenced one.
-func (c *Controller) watch(now time.Time, id partition.BrokerID) {
+// updateSession starts a broker's session if the broker is unfenced and has none, and ends the
+// session if it is fenced or unregistered.
+func (c *Controller) updateSession(now time.Time, id partition.BrokerID) {
 	b, ok := c.table.Broker(id)
 	if !ok || b.Fenced {
-		delete(c.seen, id)
-		delete(c.heard, id)
-		delete(c.stops, id)
+		delete(c.lastHeartbeat, id)
+		delete(c.appliedOffsets, id)
+		delete(c.shutdowns, id)
 		return
 	}
-	if _, ok := c.seen[id]; !ok {
-		c.seen[id] = now
+	if _, ok := c.lastHeartbeat[id]; !ok {
+		c.lastHeartbeat[id] = now
 	}
 }
 
-// hear counts a heartbeat of a broker's present incarnation as a sign of life.
-func (c *Controller) hear(now time.Time, in *HeartbeatRequest) {
+// recordHeartbeat renews a broker's session if the heartbeat is from its current incarnation.
+func (c *Controller) recordHeartbeat(now time.Time, in *HeartbeatRequest) {
 	b, ok := c.table.Broker(in.Broker)
 	if !ok || b.Epoch != in.Epoch {
 		return
 	}
-	c.weigh(now, in)
-	if _, watched := c.seen[in.Broker]; watched {
-		c.seen[in.Broker] = now
-		c.heard[in.Broker] = in.Applied
+	c.recordSupportedLevel(now, in)
+	if _, hasSession := c.lastHeartbeat[in.Broker]; hasSession {
+		c.lastHeartbeat[in.Broker] = now
+		c.appliedOffsets[in.Broker] = in.Applied
 	}
 }
 
-// condemn sees to it that one incarnation is fenced; the first reason stands.
-func (c *Controller) condemn(id partition.BrokerID, epoch partition.BrokerEpoch, why EventKind) {
+// scheduleFence arranges for one incarnation of a broker to be fenced. If it is called more than
+// once, the first reason is kept.
+func (c *Controller) scheduleFence(id partition.BrokerID, epoch partition.BrokerEpoch, kind EventKind) {
 	b, ok := c.table.Broker(id)
 	if !c.leading || !ok || b.Fenced || b.Epoch != epoch {
 		return
 	}
-	if s, ok := c.condemned[id]; !ok || s.epoch != epoch {
-		c.condemned[id] = sentence{epoch, why}
+	if s, ok := c.toFence[id]; !ok || s.epoch != epoch {
+		c.toFence[id] = fenceReason{epoch, kind}
 	}
 }
 
-// soil marks partitions to be looked at.
-func (c *Controller) soil(ids ...partition.ID) {
+// markDirty schedules partitions for a check of their leader and ISR.
+func (c *Controller) markDirty(ids ...partition.ID) {
 	for _, id := range ids {
 		c.dirty[id] = struct{}{}
 	}

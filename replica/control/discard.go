@@ -7,44 +7,44 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// discard takes a copy that must be rebuilt out of ISR and ELR, if another replica can lead
-// without it (rule C14).
-type discard struct {
-	attempts
-	in replica.Discard
+// discardReplica handles a request to remove a replica that must be rebuilt from ISR and ELR. It
+// succeeds only if another replica can lead (rule C14).
+type discardReplica struct {
+	attemptCounter
+	req replica.Discard
 }
 
-func (r *discard) answer(code partition.Code) any {
+func (r *discardReplica) errorResponse(code partition.Code) any {
 	return replica.DiscardAnswer{Code: code}
 }
 
-func (r *discard) judge(p *plan) any {
-	t, self := p.c.table, r.in.From
-	s, ok := t.Partition(r.in.ID)
+func (r *discardReplica) evaluate(p *plan) any {
+	t, self := p.c.table, r.req.From
+	s, ok := t.Partition(r.req.ID)
 	b, known := t.Broker(self)
 	switch {
-	// The first two have seen more than this controller, or the topic is gone and they
-	// will know soon.
-	case offsetOf(r.in.BrokerEpoch) > t.Offset(), ok && r.in.Epoch > s.Epoch, !ok:
-		return r.answer(partition.NotController)
-	case !known || b.Epoch != r.in.BrokerEpoch:
-		return r.answer(partition.StaleBroker)
+	// In the first two cases the sender has newer metadata than this controller. In the third it
+	// does too, or the topic was deleted and the sender will soon find out.
+	case registrationOffset(r.req.BrokerEpoch) > t.Offset(), ok && r.req.Epoch > s.Epoch, !ok:
+		return r.errorResponse(partition.NotController)
+	case !known || b.Epoch != r.req.BrokerEpoch:
+		return r.errorResponse(partition.StaleBroker)
 	case !slices.Contains(s.Replicas, self):
-		return r.answer(partition.OK)
-	case s.Epoch > r.in.Epoch && !slices.Contains(s.ISR, self) && !slices.Contains(s.ELR, self):
-		return r.answer(partition.OK) // done, or not needed
-	case r.tries >= maxTries:
-		return r.answer(partition.NotAttempted)
-	case p.isTouched(r.in.ID), p.full(), p.changing(self):
+		return r.errorResponse(partition.OK)
+	case s.Epoch > r.req.Epoch && !slices.Contains(s.ISR, self) && !slices.Contains(s.ELR, self):
+		return r.errorResponse(partition.OK) // already done, or not needed
+	case r.attempts >= maxAttempts:
+		return r.errorResponse(partition.NotAttempted)
+	case p.isTouched(r.req.ID), p.full(), p.changesBroker(self):
 		return nil
 	}
 	others := *s
 	others.ISR = slices.DeleteFunc(slices.Clone(s.ISR), func(id partition.BrokerID) bool { return id == self })
-	c := partition.Change{ISR: p.fit(r.in.ID, &others), Discard: []partition.BrokerID{self}}
-	if next, _ := p.foresee(r.in.ID, s, c); next.Leader == partition.NoBroker {
-		return r.answer(partition.NotEnoughReplicas) // it may be all that is left
+	c := partition.Change{ISR: p.retainedISR(r.req.ID, &others), Discard: []partition.BrokerID{self}}
+	if next, _ := p.previewChange(r.req.ID, s, c); next.Leader == partition.NoBroker {
+		return r.errorResponse(partition.NotEnoughReplicas) // it may hold the only remaining data
 	}
-	p.change(r.in.ID, s, c)
-	p.tell(Event{Kind: CopyDiscarded, Broker: self, Partition: r.in.ID})
+	p.planChange(r.req.ID, s, c)
+	p.addEvent(Event{Kind: ReplicaDiscarded, Broker: self, Partition: r.req.ID})
 	return nil
 }

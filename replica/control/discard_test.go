@@ -9,132 +9,132 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// discards tells the controller that a broker's copy must begin anew, which last spoke
-// in the present epoch.
-func (k *cluster) discards(id partition.ID, b partition.BrokerID) partition.Code {
-	return k.discard(replica.Discard{From: b, BrokerEpoch: k.epoch(b), ID: id, Epoch: k.state(id).Epoch})
+// discardReplica requests the rebuild of a broker's replica that last led or followed in the
+// current epoch.
+func (k *cluster) discardReplica(id partition.ID, b partition.BrokerID) partition.Code {
+	return k.sendDiscard(replica.Discard{From: b, BrokerEpoch: k.epoch(b), ID: id, Epoch: k.state(id).Epoch})
 }
 
-func (k *cluster) discard(m replica.Discard) partition.Code {
-	answer, ok := k.ask(m).(replica.DiscardAnswer)
+func (k *cluster) sendDiscard(m replica.Discard) partition.Code {
+	resp, ok := k.call(m).(replica.DiscardAnswer)
 	require.True(k.t, ok)
-	return answer.Code
+	return resp.Code
 }
 
-// Each case starts from three active brokers and rides, of three replicas and MinISR 2,
-// led by broker 1.
-func TestDiscard(t *testing.T) {
+// Each case starts from three active brokers and a partition with three replicas and MinISR 2, led
+// by broker 1.
+func TestDiscardReplica(t *testing.T) {
 	type state = partition.State
 	tests := []struct {
 		name string
 		run  func(t *testing.T, k *cluster, id partition.ID) partition.Code
 		code partition.Code
-		want state // Replicas apart
+		want state // the final state, without Replicas
 	}{{
-		name: "a follower leaves the ISR, in a new epoch of the same leader",
-		run:  func(_ *testing.T, k *cluster, id partition.ID) partition.Code { return k.discards(id, 3) },
+		name: "a follower leaves the ISR in a new epoch of the same leader",
+		run:  func(_ *testing.T, k *cluster, id partition.ID) partition.Code { return k.discardReplica(id, 3) },
 		want: state{ISR: ids(1, 2), Leader: 1, Epoch: 1, PartitionEpoch: 1},
 	}, {
-		name: "the leader gives its place away with it",
-		run:  func(_ *testing.T, k *cluster, id partition.ID) partition.Code { return k.discards(id, 1) },
+		name: "a leader leaves the ISR and hands over leadership",
+		run:  func(_ *testing.T, k *cluster, id partition.ID) partition.Code { return k.discardReplica(id, 1) },
 		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
-		name: "a member of the ELR that is there takes over, where the ISR is empty without the leader",
+		name: "an active ELR member takes over from the only ISR member",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
-			k.mustPropose(k.alter(id, 1))
-			return k.discards(id, 1)
+			k.mustPropose(k.alterISR(id, 1))
+			return k.discardReplica(id, 1)
 		},
 		want: state{ISR: ids(2), ELR: ids(3), LastKnownELR: ids(1), Leader: 2, Epoch: 1, PartitionEpoch: 2},
 	}, {
-		name: "also one whose disk is full: to read from it is better than nothing",
+		name: "an ELR member takes over even if its disk is full",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
-			k.mustPropose(k.alter(id, 1))
-			k.fill(2, 3)
-			return k.discards(id, 1)
+			k.mustPropose(k.alterISR(id, 1))
+			k.fillDisks(2, 3)
+			return k.discardReplica(id, 1)
 		},
 		want: state{ISR: ids(2), ELR: ids(3), LastKnownELR: ids(1), Leader: 2, Epoch: 1, PartitionEpoch: 2},
 	}, {
-		name: "the only one that is there stays where it is",
+		name: "the only active replica stays in the ISR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
 			k.kill(2, 3)
-			return k.discards(id, 1)
+			return k.discardReplica(id, 1)
 		},
 		code: partition.NotEnoughReplicas,
 		want: state{ISR: ids(1), ELR: ids(3), Leader: 1, PartitionEpoch: 2},
 	}, {
-		name: "and goes when another has joined it",
+		name: "the last ISR member leaves once another replica has joined",
 		run: func(t *testing.T, k *cluster, id partition.ID) partition.Code {
 			k.kill(2, 3)
-			require.Equal(t, partition.NotEnoughReplicas, k.discards(id, 1))
+			require.Equal(t, partition.NotEnoughReplicas, k.discardReplica(id, 1))
 			k.start(2)
-			k.mustPropose(k.alter(id, 1, 2))
-			return k.discards(id, 1)
+			k.mustPropose(k.alterISR(id, 1, 2))
+			return k.discardReplica(id, 1)
 		},
 		want: state{ISR: ids(2), LastKnownELR: ids(1), Leader: 2, Epoch: 1, PartitionEpoch: 4},
 	}, {
-		name: "nobody leads: a member of the ELR stays there",
+		name: "an ELR member of a leaderless partition stays in the ELR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
 			k.kill(1, 2, 3)
 			k.start(1) // neither in ISR nor in ELR
-			return k.discard(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: k.state(id).Epoch})
+			return k.sendDiscard(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: k.state(id).Epoch})
 		},
 		code: partition.NotEnoughReplicas,
 		want: state{ELR: ids(2, 3), Epoch: 3, PartitionEpoch: 3},
 	}, {
-		name: "below MinISR it is known as one of the last, and is not complete",
+		name: "below MinISR the replica moves to LastKnownELR instead of the ELR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
-			k.mustPropose(k.alter(id, 1, 2))
-			return k.discards(id, 2)
+			k.mustPropose(k.alterISR(id, 1, 2))
+			return k.discardReplica(id, 2)
 		},
 		want: state{ISR: ids(1), LastKnownELR: ids(2), Leader: 1, Epoch: 1, PartitionEpoch: 2},
 	}, {
-		name: "one in neither set starts an epoch too: it may be about to join",
+		name: "a replica outside ISR and ELR also starts a new epoch, because it may be about to join",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
-			k.mustPropose(k.alter(id, 1, 2))
-			return k.discards(id, 3)
+			k.mustPropose(k.alterISR(id, 1, 2))
+			return k.discardReplica(id, 3)
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, Epoch: 1, PartitionEpoch: 2},
 	}, {
-		name: "a proposal that counts on the old copy is of an epoch that is over",
+		name: "an ISR proposal that relies on the discarded log gets FencedEpoch",
 		run: func(t *testing.T, k *cluster, id partition.ID) partition.Code {
-			k.mustPropose(k.alter(id, 1, 2))
-			late := k.alter(id, 1, 2, 3)
-			code := k.discards(id, 3)
+			k.mustPropose(k.alterISR(id, 1, 2))
+			late := k.alterISR(id, 1, 2, 3)
+			code := k.discardReplica(id, 3)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.FencedEpoch}, k.propose(late))
 			return code
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, Epoch: 1, PartitionEpoch: 2},
 	}, {
-		name: "asked again, it is done already",
+		name: "a repeated request succeeds without another entry",
 		run: func(t *testing.T, k *cluster, id partition.ID) partition.Code {
 			m := replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: 0}
-			require.Equal(t, partition.OK, k.discard(m))
-			entries := k.entries
-			code := k.discard(m)
-			require.Equal(t, entries, k.entries)
+			require.Equal(t, partition.OK, k.sendDiscard(m))
+			entries := k.entryCount
+			code := k.sendDiscard(m)
+			require.Equal(t, entries, k.entryCount)
 			return code
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, Epoch: 1, PartitionEpoch: 1},
 	}, {
-		name: "a copy that has not spoken in this life needs no new epoch",
+		name: "a replica that had no role in this incarnation needs no new epoch",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
-			k.mustPropose(k.alter(id, 1, 2))
-			return k.discard(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: log.NoEpoch})
+			k.mustPropose(k.alterISR(id, 1, 2))
+			return k.sendDiscard(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: log.NoEpoch})
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "an earlier incarnation has no say",
+		name: "a request of an earlier incarnation is rejected",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
 			m := replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id}
 			k.start(3)
-			return k.discard(m)
+			return k.sendDiscard(m)
 		},
 		code: partition.StaleBroker,
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "a broker that knows a later epoch asks the wrong controller",
+		name: "a request with a newer leader epoch gets NotController",
 		run: func(_ *testing.T, k *cluster, id partition.ID) partition.Code {
-			return k.discard(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: 7})
+			return k.sendDiscard(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id, Epoch: 7})
 		},
 		code: partition.NotController,
 		want: state{ISR: ids(1, 2, 3), Leader: 1},
@@ -146,23 +146,23 @@ func TestDiscard(t *testing.T) {
 			require.Equal(t, tt.code, tt.run(t, k, id))
 			tt.want.Replicas = ids(1, 2, 3)
 			require.Equal(t, tt.want, k.state(id))
-			k.settled()
+			k.checkQuiescent()
 		})
 	}
 }
 
-func TestDiscardIsAnsweredOnce(t *testing.T) {
+func TestDiscardRespondsOnlyAfterApplyOrResign(t *testing.T) {
 	k := withBrokers(t, 3)
 	id := k.create(partition.TopicConfig{Name: "rides", Replicas: 3})
-	k.hold = true
-	k.step(k.asked(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id}))
-	require.NotContains(t, k.replies, k.token, "not before it is applied")
+	k.holdProposals = true
+	k.step(k.newInput(replica.Discard{From: 3, BrokerEpoch: k.epoch(3), ID: id}))
+	require.NotContains(t, k.replies, k.token, "no response before the entry is applied")
 	k.step(Resign{})
 	require.Equal(t, replica.DiscardAnswer{Code: partition.NotController}, k.replies[k.token])
-	require.Equal(t, partition.NotController, k.discard(replica.Discard{From: 3, ID: id}))
+	require.Equal(t, partition.NotController, k.sendDiscard(replica.Discard{From: 3, ID: id}))
 
 	k = withBrokers(t, 3)
 	id = k.create(partition.TopicConfig{Name: "rides", Replicas: 3})
-	require.Equal(t, partition.OK, k.discards(id, 3))
-	require.Contains(t, k.events, Event{Kind: CopyDiscarded, Broker: 3, Partition: id})
+	require.Equal(t, partition.OK, k.discardReplica(id, 3))
+	require.Contains(t, k.events, Event{Kind: ReplicaDiscarded, Broker: 3, Partition: id})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// respond has brokers report the same log end of a partition.
-func (k *cluster) respond(id partition.ID, end LogEnd, brokers ...partition.BrokerID) {
+// reportLogEnd has brokers report the same log end of a partition.
+func (k *cluster) reportLogEnd(id partition.ID, end LogEnd, brokers ...partition.BrokerID) {
 	end.ID = id
 	for _, b := range brokers {
 		k.step(LogEnds{LogEndsResponse{Broker: b, Epoch: k.epoch(b), Ends: []LogEnd{end}}})
@@ -24,13 +24,13 @@ func (k *cluster) elapse(d time.Duration) {
 	k.now = k.now.Add(d)
 	for _, b := range k.table.Brokers() {
 		if !b.Fenced {
-			k.beat(b.ID)
+			k.caughtUpHeartbeat(b.ID)
 		}
 	}
 	k.step(Tick{})
 }
 
-// allDown returns a partition with three replicas whose brokers have died in rising order.
+// allDown returns a partition with three replicas whose brokers have died in ascending order.
 func allDown(t *testing.T, minISR int) (*cluster, partition.ID) {
 	k := withBrokers(t, 3)
 	id := k.create(partition.TopicConfig{Name: "rides", MinISR: minISR})
@@ -39,7 +39,7 @@ func allDown(t *testing.T, minISR int) (*cluster, partition.ID) {
 	return k, id
 }
 
-func TestELRElectionTakesTheMostCompleteLog(t *testing.T) {
+func TestELRElectionPicksMostCompleteLog(t *testing.T) {
 	for name, tt := range map[string]struct {
 		second, third LogEnd
 		leader        partition.BrokerID
@@ -55,48 +55,48 @@ func TestELRElectionTakesTheMostCompleteLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			k, id := allDown(t, 2)
 			k.start(2)
-			k.respond(id, tt.second, 2)
+			k.reportLogEnd(id, tt.second, 2)
 			k.start(3)
 			require.Equal(t, partition.NoBroker, k.state(id).Leader)
-			k.respond(id, tt.third, 3)
+			k.reportLogEnd(id, tt.third, 3)
 			require.Equal(t, tt.leader, k.state(id).Leader)
 			require.Zero(t, k.state(id).LossyEpoch)
-			require.Empty(t, k.c.ballots)
+			require.Empty(t, k.c.recoveries)
 		})
 	}
 }
 
-func TestELRElectionWaitsOneSessionFromTheFirstReturn(t *testing.T) {
+func TestELRElectionWaitsOneSessionAfterFirstMemberReturns(t *testing.T) {
 	k, id := allDown(t, 2)
 	k.elapse(time.Hour)
-	require.Empty(t, k.c.ballots, "an offline partition costs nothing")
+	require.Empty(t, k.c.recoveries, "an offline partition costs nothing")
 	k.start(2)
-	k.respond(id, LogEnd{End: 10}, 2)
+	k.reportLogEnd(id, LogEnd{End: 10}, 2)
 	k.elapse(defaultSession - 1)
 	require.Equal(t, partition.NoBroker, k.state(id).Leader)
-	require.Len(t, k.asks, 1, "absent brokers are not asked")
+	require.Len(t, k.logEndRequests, 1, "absent brokers are not queried")
 	k.elapse(1)
 	require.EqualValues(t, 2, k.state(id).Leader)
 }
 
-func TestELRElectionIgnoresTheResponseOfAnEarlierProcess(t *testing.T) {
+func TestELRElectionIgnoresResponseOfEarlierIncarnation(t *testing.T) {
 	k, id := allDown(t, 3)
 	k.start(1)
 	k.start(2)
-	k.respond(id, LogEnd{End: 20}, 1, 2)
+	k.reportLogEnd(id, LogEnd{End: 20}, 1, 2)
 	k.start(1)
 	k.start(3)
-	k.respond(id, LogEnd{End: 20}, 3)
-	k.respond(id, LogEnd{End: 10}, 1)
+	k.reportLogEnd(id, LogEnd{End: 20}, 3)
+	k.reportLogEnd(id, LogEnd{End: 10}, 1)
 	require.EqualValues(t, 2, k.state(id).Leader)
 }
 
-func TestSoleReplicaLeadsWithoutABallot(t *testing.T) {
+func TestSoleReplicaIsElectedWithoutLogEndRequest(t *testing.T) {
 	k := withBrokers(t, 1)
 	id := k.create(partition.TopicConfig{Name: "rides"})
 	k.start(1)
 	require.EqualValues(t, 1, k.state(id).Leader)
-	require.Empty(t, k.asks)
+	require.Empty(t, k.logEndRequests)
 }
 
 func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
@@ -105,8 +105,8 @@ func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
 		k, id := allDown(t, 2)
 		k.start(1)
 		k.start(2)
-		k.respond(id, witness, 1)
-		k.respond(id, LogEnd{End: 19, RoleEpoch: k.state(id).Epoch}, 2)
+		k.reportLogEnd(id, witness, 1)
+		k.reportLogEnd(id, LogEnd{End: 19, RoleEpoch: k.state(id).Epoch}, 2)
 		require.Contains(t, k.events, Event{Kind: ReplicaIncomplete, Broker: 2, Partition: id})
 		k.elapse(time.Hour)
 		require.Equal(t, ids(3), k.state(id).ELR)
@@ -121,29 +121,29 @@ func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
 	}
 	t.Run("after the last member all replicas are compared", func(t *testing.T) {
 		k, id := onlyMember(t)
-		k.respond(id, LogEnd{End: 10, RoleEpoch: k.state(id).Epoch}, 3)
-		k.respond(id, witness, 1)
+		k.reportLogEnd(id, LogEnd{End: 10, RoleEpoch: k.state(id).Epoch}, 3)
+		k.reportLogEnd(id, witness, 1)
 		require.Equal(t, ids(1, 2, 3), k.state(id).LastKnownELR)
-		k.respond(id, witness, 1)
-		k.respond(id, LogEnd{End: 10}, 3)
-		k.respond(id, LogEnd{End: 21}, 2)
+		k.reportLogEnd(id, witness, 1)
+		k.reportLogEnd(id, LogEnd{End: 10}, 3)
+		k.reportLogEnd(id, LogEnd{End: 21}, 2)
 		require.EqualValues(t, 2, k.state(id).Leader)
 	})
-	t.Run("not while its log may still grow", func(t *testing.T) {
+	t.Run("a member stays while its log may still grow", func(t *testing.T) {
 		k, id := onlyMember(t)
-		k.respond(id, LogEnd{End: 10}, 3)
-		k.respond(id, witness, 1, 2)
-		k.elapse(askTime)
-		k.respond(id, LogEnd{End: 20, RoleEpoch: k.state(id).Epoch}, 3)
+		k.reportLogEnd(id, LogEnd{End: 10}, 3)
+		k.reportLogEnd(id, witness, 1, 2)
+		k.elapse(logEndRetryInterval)
+		k.reportLogEnd(id, LogEnd{End: 20, RoleEpoch: k.state(id).Epoch}, 3)
 		require.EqualValues(t, 3, k.state(id).Leader)
 	})
-	t.Run("not for records that an election gave up", func(t *testing.T) {
+	t.Run("a member stays if a lossy election gave up the missing records", func(t *testing.T) {
 		k, id := onlyMember(t)
 		s := k.state(id)
 		s.LossyEpoch, s.PartitionEpoch = 1, s.PartitionEpoch+1
 		k.commit([]partition.Record{partition.ChangePartition{ID: id, State: s}})
-		k.respond(id, LogEnd{End: 10, RoleEpoch: s.Epoch}, 3)
-		k.respond(id, witness, 1, 2)
+		k.reportLogEnd(id, LogEnd{End: 10, RoleEpoch: s.Epoch}, 3)
+		k.reportLogEnd(id, witness, 1, 2)
 		require.EqualValues(t, 3, k.state(id).Leader)
 	})
 }

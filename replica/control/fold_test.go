@@ -20,48 +20,48 @@ var (
 	seedsFlag = flag.Int("seeds", 0, "how many random runs; 0: the usual number")
 )
 
-// A world is a cluster with brokers that live, die, lose records and come back,
-// and with logs: a list of epochs for each copy, in which a record is acknowledged
-// once all of the maximal ISR have it. What is on its way may be late, lost, or
-// arrive twice.
-type world struct {
+// A randomCluster is a cluster whose brokers start, crash, lose records and restart at random. Each
+// replica's log is modelled as a list of leader epochs, and a record is acknowledged once all
+// members of the maximal ISR have it. Messages may be delayed, lost or duplicated.
+type randomCluster struct {
 	*cluster
-	rng      *rand.Rand
-	brokers  []*process // by id - 1
-	logs     map[partition.ID][][]log.Epoch
-	acked    map[partition.ID][]log.Epoch
-	proposed map[partition.ID]replica.AlterISR // by the leader, unanswered
-	alters   map[uint64]replica.AlterISR       // all that were sent, by token
-	mail     []Input                           // on its way to the controller
-	slow     []Input                           // likewise, and much later
-	late     []partition.Record                // reported as dropped, and yet to be committed
-	history  [][]partition.Record
-	spoke    map[copyID]log.Epoch // the newest epoch in which a copy has led or followed in its broker's life
-	anew     map[copyID]bool      // it was discarded, and has not been in the ISR since
-	calm     bool                 // faults have stopped
+	rng           *rand.Rand
+	brokers       []*process // indexed by broker ID - 1
+	logs          map[partition.ID][][]log.Epoch
+	acked         map[partition.ID][]log.Epoch
+	outstanding   map[partition.ID]replica.AlterISR // each leader's outstanding ISR proposal
+	sentProposals map[uint64]replica.AlterISR       // ISR proposals that await a response, by token
+	inbox         []Input                           // inputs in flight to the controller
+	delayed       []Input                           // inputs that will arrive much later
+	lateRecords   []partition.Record                // a proposal that was reported as dropped but will still be committed
+	history       [][]partition.Record
+	lastRoleEpoch map[replicaID]log.Epoch // the last epoch in which a replica led or followed in this incarnation
+	rebuilding    map[replicaID]bool      // replicas that were discarded and have not rejoined the ISR
+	faultsStopped bool                    // no more faults are injected
 }
 
-// A copyID names one broker's copy.
-type copyID struct {
+// A replicaID identifies one broker's replica of a partition.
+type replicaID struct {
 	partition.ID
 	broker partition.BrokerID
 }
 
-// A process is one broker.
+// A process is the simulated process of one broker.
 type process struct {
 	partition.Broker
-	epoch   partition.BrokerEpoch // 0: not registered
-	up      bool
-	clean   partition.BrokerEpoch
-	suspect []partition.ID // remembered until a registration has told of them
-	lossy   bool           // it has lost records, and the table does not know yet
-	stops   bool           // it wants to stop
-	full    bool           // its disk has no room
+	epoch              partition.BrokerEpoch // 0 if not registered
+	up                 bool
+	cleanShutdownEpoch partition.BrokerEpoch
+	suspect            []partition.ID // kept until a registration has reported them
+	lostRecords        bool           // it has lost records, and the table does not reflect that yet
+	wantStop           bool           // it requests a controlled shutdown
+	diskFull           bool           // its disk is full
 }
 
-// TestRandomLives checks after every entry that nothing acknowledged is lost, and
-// at the end that all comes back by itself.
-func TestRandomLives(t *testing.T) {
+// TestRandomLivesKeepAcknowledgedRecords runs brokers through random crashes and restarts. It
+// checks after every entry that no acknowledged record is lost, and at the end that the cluster
+// recovers without intervention.
+func TestRandomLivesKeepAcknowledgedRecords(t *testing.T) {
 	seeds := *seedsFlag
 	if seeds == 0 {
 		seeds = sample.Of(100)
@@ -72,7 +72,7 @@ func TestRandomLives(t *testing.T) {
 			seed = *seedFlag
 		}
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			first, second := live(t, seed), live(t, seed)
+			first, second := runSeed(t, seed), runSeed(t, seed)
 			require.Equal(t, first, second, "one seed, two histories")
 		})
 		if *seedFlag != 0 {
@@ -81,27 +81,28 @@ func TestRandomLives(t *testing.T) {
 	}
 }
 
-func live(t *testing.T, seed uint64) uint64 {
-	w := &world{
-		cluster:  newCluster(t),
-		rng:      rand.New(rand.NewPCG(seed, 1)),
-		logs:     map[partition.ID][][]log.Epoch{},
-		acked:    map[partition.ID][]log.Epoch{},
-		proposed: map[partition.ID]replica.AlterISR{},
-		alters:   map[uint64]replica.AlterISR{},
-		spoke:    map[copyID]log.Epoch{},
-		anew:     map[copyID]bool{},
+// runSeed runs one random history and returns the hash of the final table.
+func runSeed(t *testing.T, seed uint64) uint64 {
+	w := &randomCluster{
+		cluster:       newCluster(t),
+		rng:           rand.New(rand.NewPCG(seed, 1)),
+		logs:          map[partition.ID][][]log.Epoch{},
+		acked:         map[partition.ID][]log.Epoch{},
+		outstanding:   map[partition.ID]replica.AlterISR{},
+		sentProposals: map[uint64]replica.AlterISR{},
+		lastRoleEpoch: map[replicaID]log.Epoch{},
+		rebuilding:    map[replicaID]bool{},
 	}
-	w.hold = true
+	w.holdProposals = true
 	for id := 1; id <= 4; id++ {
 		p := &process{Broker: broker(partition.BrokerID(id), 0)}
 		w.brokers = append(w.brokers, p)
 		w.boot(p)
 	}
 	for range 1500 {
-		w.turn()
+		w.randomStep()
 	}
-	w.recover()
+	w.healAndCheck()
 	replayed := partition.NewTable()
 	for i, records := range w.history {
 		replayed.Apply(log.Offset(i+1), records)
@@ -110,10 +111,10 @@ func live(t *testing.T, seed uint64) uint64 {
 	return w.table.Hash()
 }
 
-func (w *world) chance(percent int) bool { return w.rng.IntN(100) < percent }
+func (w *randomCluster) withProbability(percent int) bool { return w.rng.IntN(100) < percent }
 
-// turn lets one thing happen.
-func (w *world) turn() {
+// randomStep advances the clock and performs one random action.
+func (w *randomCluster) randomStep() {
 	w.now = w.now.Add(time.Duration(w.rng.IntN(100)) * time.Millisecond)
 	p := w.brokers[w.rng.IntN(len(w.brokers))]
 	switch n := w.rng.IntN(100); {
@@ -122,34 +123,34 @@ func (w *world) turn() {
 	case n < 14:
 		w.boot(p)
 	case n < 35:
-		w.live(p)
+		w.registerOrHeartbeat(p)
 	case n < 38:
-		w.send(w.asked(CreateTopic{w.config(), uuid(w.rng.IntN(1 << 30))}))
+		w.send(w.newInput(CreateTopic{w.randomTopicConfig(), uuid(w.rng.IntN(1 << 30))}))
 	case n < 60:
-		w.lead(p)
+		w.actAsLeader(p)
 		w.discardSome()
 	case n < 80:
 		w.deliver()
 	case n < 82:
-		w.send(Broken{p.ID, w.epoch(p.ID) - partition.BrokerEpoch(w.rng.IntN(2))})
+		w.send(LinkBroken{p.ID, w.epoch(p.ID) - partition.BrokerEpoch(w.rng.IntN(2))})
 	case n < 84:
 		w.send(Tick{})
 	case n < 86:
-		w.crash()
+		w.crashController()
 	case n < 90:
-		w.haunt()
+		w.deliverStaleProposal()
 	case n < 93:
-		w.administer()
+		w.sendAdminRequest()
 	case n < 94:
-		p.stops = p.up
+		p.wantStop = p.up
 	case n < 95:
-		p.full = !p.full
+		p.diskFull = !p.diskFull
 	default:
-		w.decide()
+		w.stepQuorum()
 	}
 }
 
-func (w *world) config() partition.TopicConfig {
+func (w *randomCluster) randomTopicConfig() partition.TopicConfig {
 	names := []string{"a", "b", "B", "c", OffsetsTopic}
 	cfg := partition.TopicConfig{Name: names[w.rng.IntN(len(names))], Partitions: w.rng.IntN(3)}
 	if cfg.Name == "c" {
@@ -158,109 +159,109 @@ func (w *world) config() partition.TopicConfig {
 	return cfg
 }
 
-// send puts something on its way; it may be lost, or repeated.
-func (w *world) send(in Input) {
-	if w.calm || w.chance(75) {
-		w.mail = append(w.mail, in)
+// send queues an input for the controller. It may be lost or duplicated.
+func (w *randomCluster) send(in Input) {
+	if w.faultsStopped || w.withProbability(75) {
+		w.inbox = append(w.inbox, in)
 	}
-	if !w.calm && w.chance(30) {
-		w.slow = append(w.slow, fresh(w, in))
+	if !w.faultsStopped && w.withProbability(30) {
+		w.delayed = append(w.delayed, duplicateInput(w, in))
 	}
 }
 
-// fresh gives a repeated request a token of its own, as the shell does, and a topic an
-// id of its own: one that has been deleted meanwhile does not come back.
-func fresh(w *world, in Input) Input {
-	asked, ok := in.(Asked)
+// duplicateInput copies an input. As in the real host, a repeated request gets its own callback and
+// a repeated CreateTopic gets a new topic ID, so that a deleted topic's ID never returns.
+func duplicateInput(w *randomCluster, in Input) Input {
+	asked, ok := in.(IncomingRequest)
 	if !ok {
 		return in
 	}
 	switch r := asked.Request.(type) {
 	case replica.AlterISR:
-		return w.alter(r)
+		return w.trackProposal(r)
 	case CreateTopic:
-		r.Topic = uuid(w.rng.IntN(1 << 30)) // the shell draws one for each
-		return w.asked(r)
+		r.Topic = uuid(w.rng.IntN(1 << 30)) // the host generates an ID for each request
+		return w.newInput(r)
 	}
-	return w.asked(asked.Request)
+	return w.newInput(asked.Request)
 }
 
-// deliver hands over one of the oldest few things on their way.
-func (w *world) deliver() {
-	if len(w.mail) == 0 {
+// deliver passes one of the oldest queued inputs to the controller.
+func (w *randomCluster) deliver() {
+	if len(w.inbox) == 0 {
 		return
 	}
 	i := 0
-	if n := len(w.slow); !w.calm && n > 0 && w.chance(25) {
+	if n := len(w.delayed); !w.faultsStopped && n > 0 && w.withProbability(25) {
 		j := w.rng.IntN(n)
-		w.mail = append(w.mail, w.slow[j])
-		w.slow = slices.Delete(w.slow, j, j+1)
+		w.inbox = append(w.inbox, w.delayed[j])
+		w.delayed = slices.Delete(w.delayed, j, j+1)
 	}
-	if !w.calm {
-		i = w.rng.IntN(min(len(w.mail), 12))
+	if !w.faultsStopped {
+		i = w.rng.IntN(min(len(w.inbox), 12))
 	}
-	in := w.mail[i]
-	w.mail = slices.Delete(w.mail, i, i+1)
+	in := w.inbox[i]
+	w.inbox = slices.Delete(w.inbox, i, i+1)
 	w.step(in)
-	w.answer()
+	w.processOutputs()
 }
 
-func (w *world) alter(req replica.AlterISR) Asked {
-	in := w.asked(req)
-	w.alters[w.token] = req
+func (w *randomCluster) trackProposal(req replica.AlterISR) IncomingRequest {
+	in := w.newInput(req)
+	w.sentProposals[w.token] = req
 	return in
 }
 
-// haunt picks a proposal that is on its way, restarts or fences the member that it
-// adds, and delivers it only then, as chance alone would hardly ever do.
-func (w *world) haunt() {
-	i := slices.IndexFunc(w.slow, func(in Input) bool {
-		a, ok := altering(in)
+// deliverStaleProposal picks a delayed ISR proposal, restarts or fences the member that it adds,
+// and only then delivers it. Random steps alone would rarely produce this sequence.
+func (w *randomCluster) deliverStaleProposal() {
+	i := slices.IndexFunc(w.delayed, func(in Input) bool {
+		a, ok := asAlterISR(in)
 		if !ok {
 			return false
 		}
 		s, there := w.table.Partition(a.ID)
-		return there && s.PartitionEpoch == a.PartitionEpoch && s.Leader == a.From && w.added(a) != nil
+		return there && s.PartitionEpoch == a.PartitionEpoch && s.Leader == a.From && w.addedMember(a) != nil
 	})
 	if i < 0 {
 		return
 	}
-	in, _ := altering(w.slow[i])
-	member, leader := w.added(in), w.brokers[in.From-1]
-	mail := w.mail
-	w.mail = []Input{Broken{member.ID, w.epoch(member.ID)}}
-	if w.chance(50) {
+	in, _ := asAlterISR(w.delayed[i])
+	member, leader := w.addedMember(in), w.brokers[in.From-1]
+	mail := w.inbox
+	w.inbox = []Input{LinkBroken{member.ID, w.epoch(member.ID)}}
+	if w.withProbability(50) {
 		w.stop(member)
 		w.boot(member)
 	} else {
-		w.mail = append(w.mail, w.alter(in))
+		w.inbox = append(w.inbox, w.trackProposal(in))
 	}
 	for range 12 {
 		if _, there := w.table.Partition(in.ID); !there {
 			break // an operator has deleted the topic
 		}
 		w.deliver()
-		w.decide()
-		w.live(member)
-		if w.chance(30) {
-			w.lead(leader)
-			w.mail = slices.DeleteFunc(w.mail, func(in Input) bool { _, ok := altering(in); return ok })
+		w.stepQuorum()
+		w.registerOrHeartbeat(member)
+		if w.withProbability(30) {
+			w.actAsLeader(leader)
+			w.inbox = slices.DeleteFunc(w.inbox, func(in Input) bool { _, ok := asAlterISR(in); return ok })
 		}
 	}
-	w.step(w.alter(in))
-	w.answer()
-	w.mail = append(mail, w.mail...)
+	w.step(w.trackProposal(in))
+	w.processOutputs()
+	w.inbox = append(mail, w.inbox...)
 }
 
-// altering returns the proposal of another ISR that an input is, if it is one.
-func altering(in Input) (replica.AlterISR, bool) {
-	asked, _ := in.(Asked)
+// asAlterISR returns the ISR proposal in an input, if it contains one.
+func asAlterISR(in Input) (replica.AlterISR, bool) {
+	asked, _ := in.(IncomingRequest)
 	a, ok := asked.Request.(replica.AlterISR)
 	return a, ok
 }
 
-// added returns the broker that a proposal adds to the ISR, or nil.
-func (w *world) added(a replica.AlterISR) *process {
+// addedMember returns a broker that the proposal adds to the ISR, or nil.
+func (w *randomCluster) addedMember(a replica.AlterISR) *process {
 	s := w.state(a.ID)
 	for _, m := range a.ISR {
 		if !slices.Contains(s.ISR, m.ID) {
@@ -270,30 +271,31 @@ func (w *world) added(a replica.AlterISR) *process {
 	return nil
 }
 
-// answer has the brokers take the controller's answers, and give theirs.
-func (w *world) answer() {
-	for token, req := range w.alters {
-		answer, ok := w.replies[token].(replica.AlterISRAnswer)
+// processOutputs has the brokers receive the controller's responses to ISR proposals and respond to
+// its log end requests.
+func (w *randomCluster) processOutputs() {
+	for token, req := range w.sentProposals {
+		resp, ok := w.replies[token].(replica.AlterISRAnswer)
 		if !ok {
 			continue
 		}
-		delete(w.alters, token)
-		lost := !w.calm && token%5 == 0
-		pending := w.proposed[req.ID]
-		definite := answer.Code == partition.OK || answer.Code == partition.IneligibleReplica || answer.Code == partition.NotAttempted
+		delete(w.sentProposals, token)
+		lost := !w.faultsStopped && token%5 == 0
+		pending := w.outstanding[req.ID]
+		definite := resp.Code == partition.OK || resp.Code == partition.IneligibleReplica || resp.Code == partition.NotAttempted
 		if !lost && definite && pending.Epoch == req.Epoch && pending.PartitionEpoch == req.PartitionEpoch {
-			delete(w.proposed, req.ID)
+			delete(w.outstanding, req.ID)
 		}
 	}
-	for _, ask := range w.asks {
+	for _, ask := range w.logEndRequests {
 		p := w.brokers[ask.Broker-1]
 		if !p.up || p.epoch != ask.Epoch {
 			continue
 		}
 		resp := LogEndsResponse{Broker: p.ID, Epoch: p.epoch}
 		for _, id := range ask.IDs {
-			held := w.copies(id)[p.ID-1]
-			end := LogEnd{ID: id, LastEpoch: log.NoEpoch, End: log.Offset(len(held)), Damaged: !w.calm && (w.chance(20) || w.anew[copyID{id, p.ID}])}
+			held := w.replicaLogs(id)[p.ID-1]
+			end := LogEnd{ID: id, LastEpoch: log.NoEpoch, End: log.Offset(len(held)), Damaged: !w.faultsStopped && (w.withProbability(20) || w.rebuilding[replicaID{id, p.ID}])}
 			if len(held) > 0 {
 				end.LastEpoch = held[len(held)-1]
 			}
@@ -301,10 +303,10 @@ func (w *world) answer() {
 		}
 		w.send(LogEnds{resp})
 	}
-	w.asks = nil
+	w.logEndRequests = nil
 }
 
-func (w *world) copies(id partition.ID) [][]log.Epoch {
+func (w *randomCluster) replicaLogs(id partition.ID) [][]log.Epoch {
 	if w.logs[id] == nil {
 		w.logs[id] = make([][]log.Epoch, len(w.brokers))
 	}

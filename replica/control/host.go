@@ -5,21 +5,24 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A Host carries out what a controller decides, once it has left the lock of the controller.
+// A Host performs the actions of an [Output]. Its methods are called after the lock that guards the
+// controller has been released.
 type Host interface {
-	// Propose proposes an entry in this term, and in no later one: others may have decided
-	// otherwise in between. If the entry certainly is never applied, [Dropped] follows.
+	// Propose proposes an entry in the given term only, because another controller may have made
+	// other decisions before a later term. If the entry will certainly never be applied, the host
+	// must deliver [Dropped].
 	Propose(term log.Epoch, entry []byte)
-	// AskLogEnds asks a broker how far its logs go. The answer comes as [LogEnds].
+	// AskLogEnds sends the request to its broker. The response is delivered as [LogEnds].
 	AskLogEnds(req LogEndsRequest)
-	// Probe finds out whether a broker still runs. If it certainly does not, [Broken] follows.
+	// Probe checks whether a broker is still running. If it certainly is not, the host delivers
+	// [LinkBroken].
 	Probe(b partition.Broker)
-	// Report tells an operator of an event.
+	// Report makes an event visible to operators.
 	Report(e Event)
 }
 
-// Carry carries out the output.
-func (o *Output) Carry(h Host) {
+// Execute sends the replies and has h perform the other actions of the output.
+func (o *Output) Execute(h Host) {
 	if len(o.Propose) > 0 {
 		h.Propose(o.Term, partition.EncodeRecords(o.Propose))
 	}

@@ -5,75 +5,79 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Input is one thing that has happened. The set is closed.
+// An Input is an event that is passed to [Controller.Step]. Only this package implements it.
 type Input interface{ input() }
 
-// What comes from the quorum and the clock.
+// Inputs from the quorum and the clock.
 type (
-	// Lead: this voter leads the quorum, and has applied an entry of its own term. All sessions
-	// start again, because a broker that was silent before was silent to another controller.
+	// Lead reports that this voter leads the quorum and has applied an entry of its own term. All
+	// broker sessions restart, because earlier heartbeats went to another controller.
 	Lead struct {
 		Self partition.BrokerID
 		Term log.Epoch
 	}
 
-	// Resign: this voter no longer leads. All waiting callers get NotController.
+	// Resign reports that this voter no longer leads the quorum. All pending requests fail with
+	// NotController.
 	Resign struct{}
 
-	// Applied: the entry at Offset has been applied to the table. It follows each
-	// entry that holds records, also one that this controller did not propose.
+	// Applied reports that the entry at Offset has been applied to the table. It follows every
+	// entry that has records, including those that this controller did not propose.
 	Applied struct {
 		Offset  log.Offset
 		Changes partition.Changes
 	}
 
-	// Dropped: the proposal that was made in Term will certainly never be applied. A proposal of
-	// unknown fate is not dropped. It ends with Applied or Resign. In a later term the input has
-	// no effect, because another proposal is under way.
+	// Dropped reports that the proposal made in Term will certainly never be applied. A proposal
+	// whose outcome is unknown is not dropped; it ends with Applied or Resign. The input is ignored
+	// in a later term, where a different proposal may be in flight.
 	Dropped struct{ Term log.Epoch }
 
-	// Tick: look at the time.
+	// Tick makes the controller check its timeouts.
 	Tick struct{}
 )
 
-// What comes from brokers, clients and operators.
+// Inputs from brokers, clients and operators.
 type (
-	// Asked: a request has come. Exactly one [Reply] answers it.
+	// IncomingRequest delivers a request, which gets exactly one [Reply]. The requests and their
+	// responses are:
 	//
-	//	RegisterRequest                 asks for a broker epoch: RegisterResponse
-	//	HeartbeatRequest                keeps a session: HeartbeatResponse
-	//	replica.AlterISR                a leader's proposal: replica.AlterISRAnswer
-	//	replica.Discard                 a copy must be rebuilt: replica.DiscardAnswer
-	//	CreateTopic                     partition.CreateTopicResponse
-	//	partition.DeleteTopicRequest    and what else an operator asks for: partition.ChangeResponse.
-	//	                                A reassignment is answered when it has begun.
-	Asked struct {
+	//	RegisterRequest                RegisterResponse
+	//	HeartbeatRequest               HeartbeatResponse
+	//	replica.AlterISR               replica.AlterISRAnswer
+	//	replica.Discard                replica.DiscardAnswer
+	//	CreateTopic                    partition.CreateTopicResponse
+	//	partition.DeleteTopicRequest   partition.ChangeResponse
+	//
+	// All other admin requests also get a partition.ChangeResponse. The response to a reassignment
+	// is sent when the reassignment has begun, not when it completes.
+	IncomingRequest struct {
 		Request any
-		Answer  func(any) // takes the answer; it must not wait
+		Answer  func(any) // receives the response; must not block
 	}
 
-	// Broken: the link to a broker broke and a probe was refused. Fencing is always
-	// safe, so it happens at once.
-	Broken struct {
+	// LinkBroken reports that the connection to a broker broke and a probe was refused. Fencing is
+	// always safe, so the broker is fenced at once.
+	LinkBroken struct {
 		Broker partition.BrokerID
 		Epoch  partition.BrokerEpoch
 	}
 
-	// LogEnds answers one of [Output.Ask].
+	// LogEnds delivers the response to a request in [Output.Ask].
 	LogEnds struct{ LogEndsResponse }
 )
 
-// CreateTopic is the request to make a topic.
+// CreateTopic is the request to create a topic.
 type CreateTopic struct {
 	Config partition.TopicConfig
-	Topic  partition.UUID // the id it gets: random, from the shell
+	Topic  partition.UUID // the new topic's ID, which the host generates at random
 }
 
-func (Lead) input()    {}
-func (Resign) input()  {}
-func (Applied) input() {}
-func (Dropped) input() {}
-func (Tick) input()    {}
-func (Asked) input()   {}
-func (Broken) input()  {}
-func (LogEnds) input() {}
+func (Lead) input()            {}
+func (Resign) input()          {}
+func (Applied) input()         {}
+func (Dropped) input()         {}
+func (Tick) input()            {}
+func (IncomingRequest) input() {}
+func (LinkBroken) input()      {}
+func (LogEnds) input()         {}

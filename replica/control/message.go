@@ -10,57 +10,62 @@ import (
 
 // The messages between a broker and the controller.
 type (
-	// RegisterRequest asks for a broker epoch. Broker.Epoch, Fenced, Stopping and Full
-	// are the controller's to say, and do not travel. What makes a partition suspect must be
-	// remembered until a registration that names it has been answered: a broker that
-	// dies before that finds nothing amiss the next time. Broker.Incarnation counts the
-	// lives of the directory; see [partition.UUID.WithLife].
+	// RegisterRequest registers an incarnation of a broker and requests a broker epoch.
+	// Broker.Epoch, Fenced, Stopping and Full are set by the controller and are not sent.
+	// Broker.Incarnation contains the start count of the directory; see
+	// [partition.UUID.WithStartCount].
+	//
+	// The broker must remember why a partition is suspect until it has the response to a
+	// registration that names the partition. Otherwise, if it died before then, it would find
+	// nothing wrong at its next start.
 	RegisterRequest struct {
 		Broker    partition.Broker
-		PrevEpoch partition.BrokerEpoch // from the mark of a clean stop; 0: there is none
+		PrevEpoch partition.BrokerEpoch // from the clean shutdown marker; 0 if there is none
 		Suspect   []partition.ID        // partitions whose log is damaged or has lost bytes
 	}
 
-	// RegisterResponse: with OK, the broker epoch. DuplicateBroker: another
-	// directory holds the id and is not fenced; try again. StaleBroker: another process
-	// has registered with this life of the same directory, or a later one.
+	// RegisterResponse carries the broker epoch if Code is OK. DuplicateBroker means that an
+	// unfenced broker with another directory holds the ID, and the sender should retry. StaleBroker
+	// means that another process has registered from the same directory with the same or a higher
+	// start count.
 	RegisterResponse struct {
 		Code       partition.Code
 		Epoch      partition.BrokerEpoch
-		Controller partition.BrokerID // with NotController: the controller, or NoBroker
+		Controller partition.BrokerID // with NotController, the active controller or NoBroker
 	}
 
-	// HeartbeatRequest: a broker lives. It is sent at intervals, and at once when
-	// what it says has changed.
+	// HeartbeatRequest renews a broker's session. It is sent periodically, and immediately when the
+	// state that it reports has changed.
 	HeartbeatRequest struct {
 		Broker    partition.BrokerID
 		Epoch     partition.BrokerEpoch
-		Applied   log.Offset // of the newest metadata entry that the broker has applied
-		WantFence bool       // it cannot serve
-		WantStop  bool       // it wants to stop, once others lead what it leads
-		Full      bool       // its disk has no room for records
-		Level     int32      // the highest of the metadata that it reads; 0 counts as 1
+		Applied   log.Offset // offset of the last metadata entry that the broker has applied
+		WantFence bool       // the broker cannot serve requests
+		WantStop  bool       // the broker requests a controlled shutdown
+		Full      bool       // the broker's disk has no space for records
+		Level     int32      // the highest metadata level that the broker supports; 0 means 1
 	}
 
-	// HeartbeatResponse: with UnknownBroker and StaleBroker the broker must register
-	// (again). One that wants to stop is answered when it may: it is fenced then.
+	// HeartbeatResponse is the response to a HeartbeatRequest. With UnknownBroker or StaleBroker,
+	// the broker must register again. The response to a controlled shutdown is delayed until the
+	// broker is fenced and may exit.
 	HeartbeatResponse struct {
 		Code       partition.Code
 		Fenced     bool
-		Offset     log.Offset         // of the newest metadata entry
+		Offset     log.Offset         // offset of the newest metadata entry
 		Controller partition.BrokerID // as in RegisterResponse
 	}
 
-	// LogEndsRequest asks one incarnation of a broker how far its logs of some
-	// partitions go.
+	// LogEndsRequest asks one incarnation of a broker for the log ends of some partitions.
 	LogEndsRequest struct {
 		Broker partition.BrokerID
 		Epoch  partition.BrokerEpoch
 		IDs    []partition.ID
 	}
 
-	// LogEndsResponse: a broker of another epoch answers StaleBroker. A partition
-	// that it cannot speak for yet is left out, and will be asked for again.
+	// LogEndsResponse is the response to a LogEndsRequest. A broker with a different epoch responds
+	// with StaleBroker. A partition whose log end is not known yet is omitted, and the controller
+	// requests it again.
 	LogEndsResponse struct {
 		Code   partition.Code
 		Broker partition.BrokerID
@@ -68,29 +73,29 @@ type (
 		Ends   []LogEnd
 	}
 
-	// LogEnd is how far one replica's log goes.
+	// LogEnd describes the end of one replica's log.
 	LogEnd struct {
 		ID        partition.ID
-		LastEpoch partition.Epoch // of its last batch
-		End       log.Offset      // flushed, or written if the topic is not Synced
-		Damaged   bool            // acknowledged records may be missing: it must not be elected unasked
-		Unusable  bool            // there is no log that opens: it cannot lead at all
+		LastEpoch partition.Epoch // leader epoch of the last batch
+		End       log.Offset      // the flushed end offset, or the written one if the topic is not Synced
+		Damaged   bool            // acknowledged records may be missing, so unclean recovery needs an operator
+		Unusable  bool            // the log cannot be opened, so the replica cannot lead
 
 		// Earlier releases send none of the following.
 		Committed   log.Offset      // the highest high watermark that the replica has seen
-		CommittedIn partition.Epoch // the leader epoch in which it saw that
-		RoleEpoch   partition.Epoch // the replica neither leads nor follows in an earlier epoch any more
+		CommittedIn partition.Epoch // the leader epoch in which it saw that high watermark
+		RoleEpoch   partition.Epoch // the replica has stopped leading or following in earlier epochs
 	}
 )
 
-// MaxRack bounds what says where a broker stands, in bytes: one with more could not
-// register.
+// MaxRack is the maximum length of a broker's rack name in bytes. A broker with a longer name
+// cannot register.
 const MaxRack = 1 << 8
 
 const (
-	maxAddr = 1 << 10
-	maxIDs  = 1 << 20
-	idSize  = 20
+	maxAddrLen      = 1 << 10
+	maxPartitionIDs = 1 << 20
+	partitionIDSize = 20
 )
 
 // Encode appends the request to w.
@@ -111,14 +116,14 @@ func DecodeRegisterRequest(b []byte) (RegisterRequest, error) {
 	m := RegisterRequest{
 		Broker: partition.Broker{
 			ID:          partition.BrokerID(r.Int32()),
-			Addr:        r.String(maxAddr),
+			Addr:        r.String(maxAddrLen),
 			Rack:        r.String(MaxRack),
 			Directory:   r.ID(),
 			Incarnation: r.ID(),
 			VoterOnly:   r.Bool(),
 		},
 		PrevEpoch: partition.BrokerEpoch(r.Int64()),
-		Suspect:   partition.DecodeIDs(r, maxIDs),
+		Suspect:   partition.DecodeIDs(r, maxPartitionIDs),
 	}
 	return m, r.Rest(nil)
 }
@@ -202,8 +207,8 @@ func (m *LogEndsRequest) Encode(w *wire.Writer) {
 	partition.EncodeIDs(w, m.IDs)
 }
 
-// Answer answers the request at the broker with this id and epoch. end says how complete a copy is,
-// and is false if it cannot say that now.
+// Answer builds the response of the broker with the given ID and epoch. end returns the log end of
+// a local replica, or false if that is not known yet.
 func (m *LogEndsRequest) Answer(self partition.BrokerID, epoch partition.BrokerEpoch, end func(partition.ID) (LogEnd, bool)) LogEndsResponse {
 	resp := LogEndsResponse{Broker: self, Epoch: epoch}
 	if m.Broker != self || m.Epoch != epoch {
@@ -224,7 +229,7 @@ func DecodeLogEndsRequest(b []byte) (LogEndsRequest, error) {
 	m := LogEndsRequest{
 		Broker: partition.BrokerID(r.Int32()),
 		Epoch:  partition.BrokerEpoch(r.Int64()),
-		IDs:    partition.DecodeIDs(r, maxIDs),
+		IDs:    partition.DecodeIDs(r, maxPartitionIDs),
 	}
 	return m, r.Rest(nil)
 }
@@ -262,8 +267,8 @@ func DecodeLogEndsResponse(b []byte) (LogEndsResponse, error) {
 		Broker: partition.BrokerID(r.Int32()),
 		Epoch:  partition.BrokerEpoch(r.Int64()),
 	}
-	const size = idSize + 4 + 8 + 1 + 1
-	m.Ends = wire.List(r, maxIDs, size, func() LogEnd {
+	const size = partitionIDSize + 4 + 8 + 1 + 1
+	m.Ends = wire.List(r, maxPartitionIDs, size, func() LogEnd {
 		return LogEnd{
 			ID:        partition.DecodeID(r),
 			LastEpoch: partition.Epoch(r.Int32()),

@@ -17,12 +17,12 @@ func encode(m encoder) []byte {
 }
 
 var messages = struct {
-	register    RegisterRequest
-	registered  RegisterResponse
-	heartbeat   HeartbeatRequest
-	heartbeaten HeartbeatResponse
-	ask         LogEndsRequest
-	ends        LogEndsResponse
+	registerReq   RegisterRequest
+	registerResp  RegisterResponse
+	heartbeatReq  HeartbeatRequest
+	heartbeatResp HeartbeatResponse
+	logEndsReq    LogEndsRequest
+	logEndsResp   LogEndsResponse
 }{
 	RegisterRequest{
 		Broker:    partition.Broker{ID: 3, Addr: "host:1", Rack: "r", Directory: uuid(1), Incarnation: uuid(2)},
@@ -38,20 +38,21 @@ var messages = struct {
 	}},
 }
 
-func TestMessagesComeBackAsTheyWere(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	m := messages
-	same(t, &m.register, DecodeRegisterRequest)
-	same(t, &m.registered, DecodeRegisterResponse)
-	same(t, &m.heartbeat, DecodeHeartbeatRequest)
-	same(t, &m.heartbeaten, DecodeHeartbeatResponse)
-	same(t, &m.ask, DecodeLogEndsRequest)
-	same(t, &m.ends, DecodeLogEndsResponse)
-	same(t, &RegisterRequest{}, DecodeRegisterRequest)
-	same(t, &LogEndsResponse{}, DecodeLogEndsResponse)
+	checkRoundTrip(t, &m.registerReq, DecodeRegisterRequest)
+	checkRoundTrip(t, &m.registerResp, DecodeRegisterResponse)
+	checkRoundTrip(t, &m.heartbeatReq, DecodeHeartbeatRequest)
+	checkRoundTrip(t, &m.heartbeatResp, DecodeHeartbeatResponse)
+	checkRoundTrip(t, &m.logEndsReq, DecodeLogEndsRequest)
+	checkRoundTrip(t, &m.logEndsResp, DecodeLogEndsResponse)
+	checkRoundTrip(t, &RegisterRequest{}, DecodeRegisterRequest)
+	checkRoundTrip(t, &LogEndsResponse{}, DecodeLogEndsResponse)
 }
 
-// same also proves that no shorter or longer message is taken.
-func same[T any, P interface {
+// checkRoundTrip checks that m survives encoding and decoding, and that a truncated or extended
+// encoding is rejected.
+func checkRoundTrip[T any, P interface {
 	*T
 	encoder
 }](t *testing.T, m P, decode func([]byte) (T, error)) {
@@ -69,21 +70,22 @@ func same[T any, P interface {
 
 func FuzzMessages(f *testing.F) {
 	m := messages
-	for _, m := range []encoder{&m.register, &m.registered, &m.heartbeat, &m.heartbeaten, &m.ask, &m.ends} {
+	for _, m := range []encoder{&m.registerReq, &m.registerResp, &m.heartbeatReq, &m.heartbeatResp, &m.logEndsReq, &m.logEndsResp} {
 		f.Add(encode(m))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		again(t, b, DecodeRegisterRequest)
-		again(t, b, DecodeRegisterResponse)
-		again(t, b, DecodeHeartbeatRequest)
-		again(t, b, DecodeHeartbeatResponse)
-		again(t, b, DecodeLogEndsRequest)
-		again(t, b, DecodeLogEndsResponse)
+		checkReencode(t, b, DecodeRegisterRequest)
+		checkReencode(t, b, DecodeRegisterResponse)
+		checkReencode(t, b, DecodeHeartbeatRequest)
+		checkReencode(t, b, DecodeHeartbeatResponse)
+		checkReencode(t, b, DecodeLogEndsRequest)
+		checkReencode(t, b, DecodeLogEndsResponse)
 	})
 }
 
-// again holds that what can be decoded means the same when it is sent on.
-func again[T any](t *testing.T, b []byte, decode func([]byte) (T, error)) {
+// checkReencode checks that any input that decodes gives the same message after it is encoded and
+// decoded again.
+func checkReencode[T any](t *testing.T, b []byte, decode func([]byte) (T, error)) {
 	m, err := decode(b)
 	if err != nil {
 		require.ErrorIs(t, err, wire.ErrMalformed)

@@ -7,9 +7,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// OffsetsTopic is the internal topic of the consumer groups. The first use of a group
-// creates it, perhaps before all brokers have registered. So it starts with as many
-// replicas as there are active brokers, and gets more as brokers come.
+// OffsetsTopic is the internal topic of the consumer groups. The first use of a group creates it,
+// possibly before all brokers have registered, so it starts with one replica per active broker, up
+// to three, and gains more as brokers join.
 const OffsetsTopic = "__consumer_offsets"
 
 const (
@@ -17,15 +17,16 @@ const (
 	offsetsReplicas   = 3
 )
 
-// offsetsMinISR returns the MinISR of the internal topic in a cluster of that many brokers
-// with copies. Groups go on when any one of the brokers is lost: two copies are demanded
-// where there are three.
+// offsetsMinISR returns the MinISR of the offsets topic in a cluster where the given number of
+// brokers store replicas. Groups must survive the loss of any one broker, so two replicas are
+// required only where there are three.
 func offsetsMinISR(brokers int) int {
 	return max(1, min(brokers, offsetsReplicas)-1)
 }
 
-// offsetsConfig settles the internal topic. Brokers pass only its name; the simulator also
-// chooses the partitions and the segment size. replicas is how many copies a partition starts with.
+// offsetsConfig returns the configuration of the offsets topic and the initial number of replicas
+// per partition. Brokers pass only the name in want; the simulator also sets the partition count
+// and the segment size.
 func offsetsConfig(want partition.TopicConfig, brokers, active int, inMemory bool) (cfg partition.TopicConfig, replicas int) {
 	replicas = max(1, min(active, offsetsReplicas))
 	cfg = partition.TopicConfig{
@@ -44,39 +45,39 @@ func offsetsConfig(want partition.TopicConfig, brokers, active int, inMemory boo
 	return cfg.WithDefaults(offsetsReplicas, inMemory), replicas
 }
 
-// tendOffsets adds the replicas that the internal topic still lacks, and keeps its MinISR
-// at what the number of brokers allows (rule C16).
-func (p *plan) tendOffsets() {
+// maintainOffsetsTopic adds the replicas that the offsets topic still lacks, and adjusts its MinISR
+// to the number of brokers (rule C16).
+func (p *plan) maintainOffsetsTopic() {
 	topic, ok := p.c.table.Topic(OffsetsTopic)
-	if !ok || p.full() || p.altered[topic.ID] {
+	if !ok || p.full() || p.alteredTopics[topic.ID] {
 		return
 	}
-	brokers := p.keepers()
-	p.widen(topic, brokers)
+	brokers := p.dataBrokers()
+	p.addMissingReplicas(topic, brokers)
 
-	inSync, led := len(brokers), true // of the partition that has the fewest
+	inSync, allHaveLeader := len(brokers), true // smallest ISR size; whether all partitions have a leader
 	for n := range topic.Partitions {
 		s := p.state(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)})
 		if s == nil {
-			return // a registration changes it; the next entry will know
+			return // a registration changes the partition; retry in the next entry
 		}
-		inSync = min(inSync, len(those(s.ISR, p.active)))
-		led = led && s.Leader != partition.NoBroker
+		inSync = min(inSync, len(filterBrokers(s.ISR, p.active)))
+		allHaveLeader = allHaveLeader && s.Leader != partition.NoBroker
 	}
-	now, want := topic.Config.MinISR, offsetsMinISR(len(brokers))
-	if now < want && inSync >= want || now > want && led {
+	current, want := topic.Config.MinISR, offsetsMinISR(len(brokers))
+	if current < want && inSync >= want || current > want && allHaveLeader {
 		changed := topic.Config
 		changed.MinISR = want
 		p.changeTopic(topic, changed)
 	}
 }
 
-// widen reassigns each partition that has too few replicas to those that it has and more.
-// Only an active broker with room gets a new replica. A replica whose broker is away counts,
-// because that broker may come back. A reassignment under way is extended, because the
-// broker that it adds may be gone for good.
-func (p *plan) widen(topic partition.Topic, brokers []partition.Broker) {
-	free := slices.DeleteFunc(slices.Clone(brokers), func(b partition.Broker) bool { return !p.roomy(b.ID) })
+// addMissingReplicas starts a reassignment that adds replicas to each partition that has too few.
+// Only an active broker with free space gets a new replica. A replica whose broker is down still
+// counts, because the broker may return. A reassignment in progress is extended, because the broker
+// that it adds may be permanently gone.
+func (p *plan) addMissingReplicas(topic partition.Topic, brokers []partition.Broker) {
+	free := slices.DeleteFunc(slices.Clone(brokers), func(b partition.Broker) bool { return !p.activeWithSpace(b.ID) })
 	load := make(map[partition.BrokerID]int)
 	for _, s := range topic.Partitions {
 		for _, id := range s.Replicas {
@@ -89,18 +90,19 @@ func (p *plan) widen(topic partition.Topic, brokers []partition.Broker) {
 		if s.Target != nil {
 			replicas = s.Target
 		}
-		if target := grown(replicas, topic.Config.Replicas, free, load); len(target) > len(replicas) && !p.isTouched(id) {
-			p.change(id, s, partition.Change{ISR: p.fit(id, s), Target: target})
+		if target := extendReplicas(replicas, topic.Config.Replicas, free, load); len(target) > len(replicas) && !p.isTouched(id) {
+			p.planChange(id, s, partition.Change{ISR: p.retainedISR(id, s), Target: target})
 		}
 	}
 }
 
-// grown adds brokers to replicas until there are want of them: those in racks of
-// their own first, then those that hold the fewest. It counts them in load.
-func grown(replicas []partition.BrokerID, want int, brokers []partition.Broker, load map[partition.BrokerID]int) []partition.BrokerID {
+// extendReplicas returns replicas with brokers added until there are want of them or no broker is
+// left. It prefers brokers in unused racks, then those with the lowest load, and increments load
+// for each broker that it adds.
+func extendReplicas(replicas []partition.BrokerID, want int, brokers []partition.Broker, load map[partition.BrokerID]int) []partition.BrokerID {
 	replicas = slices.Clone(replicas)
 	for len(replicas) < want {
-		present, others := make(map[string]int), []partition.Broker(nil) // by rack, and the rest
+		present, others := make(map[string]int), []partition.Broker(nil) // racks in use; brokers without a replica
 		for _, b := range brokers {
 			if slices.Contains(replicas, b.ID) {
 				present[b.Rack] = 1
@@ -111,7 +113,7 @@ func grown(replicas []partition.BrokerID, want int, brokers []partition.Broker, 
 		if len(others) == 0 {
 			break
 		}
-		best := slices.MinFunc(others, func(a, b partition.Broker) int { // of equals the first, which has the lowest id
+		best := slices.MinFunc(others, func(a, b partition.Broker) int { // ties go to the first, which has the lowest ID
 			return cmp.Or(cmp.Compare(present[a.Rack], present[b.Rack]), cmp.Compare(load[a.ID], load[b.ID]))
 		})
 		replicas = append(replicas, best.ID)

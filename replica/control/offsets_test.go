@@ -8,16 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// offsets returns the internal topic, which must exist.
-func (k *cluster) offsets() partition.Topic {
+// offsetsTopic returns the offsets topic, which must exist.
+func (k *cluster) offsetsTopic() partition.Topic {
 	topic, ok := k.table.Topic(OffsetsTopic)
 	require.True(k.t, ok)
 	return topic
 }
 
-// catchUp has the leaders of the internal topic report all its active replicas as in sync.
+// catchUp has the leaders of the offsets topic propose all unfenced replicas as in sync.
 func (k *cluster) catchUp() {
-	topic := k.offsets()
+	topic := k.offsetsTopic()
 	for n, s := range topic.Partitions {
 		var isr []partition.BrokerID
 		for _, id := range s.Replicas {
@@ -26,14 +26,15 @@ func (k *cluster) catchUp() {
 			}
 		}
 		at := partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}
-		require.Equal(k.t, partition.OK, k.propose(k.alter(at, isr...)).(replica.AlterISRAnswer).Code)
+		require.Equal(k.t, partition.OK, k.propose(k.alterISR(at, isr...)).(replica.AlterISRAnswer).Code)
 	}
 }
 
-// replicas returns the replicas that all partitions of the internal topic have, in order.
-func (k *cluster) replicas() []partition.BrokerID {
-	first := k.offsets().Partitions[0]
-	for _, s := range k.offsets().Partitions {
+// offsetsReplicas checks that all partitions of the offsets topic have the same replicas, and
+// returns them in the order of the first partition.
+func (k *cluster) offsetsReplicas() []partition.BrokerID {
+	first := k.offsetsTopic().Partitions[0]
+	for _, s := range k.offsetsTopic().Partitions {
 		require.ElementsMatch(k.t, first.Replicas, s.Replicas)
 	}
 	return first.Replicas
@@ -42,80 +43,80 @@ func (k *cluster) replicas() []partition.BrokerID {
 func TestOffsetsTopicGrowsWithTheCluster(t *testing.T) {
 	k := withBrokers(t, 1)
 	id := k.create(partition.TopicConfig{Name: OffsetsTopic})
-	require.Len(t, k.offsets().Partitions, 8)
-	require.True(t, k.offsets().Config.Matches(partition.TopicConfig{Replicas: 3, MinISR: 1, Compact: true, Retention: -1, RetentionBytes: -1}))
+	require.Len(t, k.offsetsTopic().Partitions, 8)
+	require.True(t, k.offsetsTopic().Config.Matches(partition.TopicConfig{Replicas: 3, MinISR: 1, Compact: true, Retention: -1, RetentionBytes: -1}))
 	require.Equal(t, partition.State{Replicas: ids(1), ISR: ids(1), Leader: 1}, k.state(id))
 
-	// Asking again is a success, whatever has become of it.
-	again := k.ask(CreateTopic{partition.TopicConfig{Name: OffsetsTopic, Partitions: 3}, uuid(9)})
+	// Creating the topic again succeeds, even with a different configuration.
+	again := k.call(CreateTopic{partition.TopicConfig{Name: OffsetsTopic, Partitions: 3}, uuid(9)})
 	require.Equal(t, partition.OK, again.(partition.CreateTopicResponse).Code)
 
 	k.start(2)
-	for _, s := range k.offsets().Partitions {
+	for _, s := range k.offsetsTopic().Partitions {
 		require.Equal(t, partition.State{
 			Replicas: ids(1, 2), Origin: ids(1), Target: ids(1, 2), ISR: ids(1), Leader: 1, PartitionEpoch: 1,
 		}, *s, "leader and epoch stay: the groups notice nothing")
 	}
 	k.catchUp()
 	require.Equal(t, partition.State{Replicas: ids(1, 2), ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2}, k.state(id))
-	require.Equal(t, 1, k.offsets().Config.MinISR, "groups go on without one of two brokers")
+	require.Equal(t, 1, k.offsetsTopic().Config.MinISR, "groups survive the loss of one of two brokers")
 
 	k.start(3)
-	require.Equal(t, 2, k.offsets().Config.MinISR, "all have two in sync, and a third is coming")
+	require.Equal(t, 2, k.offsetsTopic().Config.MinISR, "all have two in sync, and a third is coming")
 	k.start(4)
 	k.catchUp()
-	require.Equal(t, ids(1, 2, 3), k.replicas())
+	require.Equal(t, ids(1, 2, 3), k.offsetsReplicas())
 	require.Empty(t, k.state(id).Target)
-	k.settled()
+	k.checkQuiescent()
 }
 
-// The brokers of a cluster of three are never all there at once. Any two of them suffice.
-func TestOffsetsTopicGetsAThirdReplicaWhileAnotherBrokerIsAway(t *testing.T) {
+// The three brokers are never all running at once. Any two of them suffice.
+func TestOffsetsTopicGainsThirdReplicaWhileBrokerIsDown(t *testing.T) {
 	k := withBrokers(t, 3)
 	k.kill(2)
 	k.create(partition.TopicConfig{Name: OffsetsTopic})
-	require.Equal(t, ids(1, 3), ids(k.offsets().Partitions[0].ISR...))
-	require.Equal(t, 2, k.offsets().Config.MinISR)
+	require.Equal(t, ids(1, 3), ids(k.offsetsTopic().Partitions[0].ISR...))
+	require.Equal(t, 2, k.offsetsTopic().Config.MinISR)
 
 	k.kill(1)
-	entries := k.entries
+	entries := k.entryCount
 	k.step(Tick{})
-	require.Equal(t, entries, k.entries, "there is no broker to add, and nothing to do")
+	require.Equal(t, entries, k.entryCount, "there is no broker to add, and nothing to do")
 
 	k.start(2)
-	require.ElementsMatch(t, ids(1, 2, 3), k.replicas())
+	require.ElementsMatch(t, ids(1, 2, 3), k.offsetsReplicas())
 	k.catchUp()
-	for _, s := range k.offsets().Partitions {
+	for _, s := range k.offsetsTopic().Partitions {
 		require.Equal(t, ids(2, 3), s.ISR, "as many as MinISR")
 		require.Equal(t, partition.BrokerID(3), s.Leader)
 	}
-	k.settled()
+	k.checkQuiescent()
 }
 
-// What the topic is when a broker comes, and what it is then.
-func TestWhichBrokersGetOffsets(t *testing.T) {
+// Each case creates the offsets topic, changes the brokers, and checks the resulting replicas.
+func TestOffsetsTopicReplicaPlacement(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
-		begin int              // brokers when the topic is created
-		then  func(k *cluster) // what happens to the brokers
+		begin int              // number of brokers when the topic is created
+		then  func(k *cluster) // changes the brokers afterwards
 		want  []partition.BrokerID
 	}{
-		{"a replica that is away for a moment is not replaced", 3, func(k *cluster) { k.kill(2); k.start(4) }, ids(1, 2, 3)},
-		{"a voter without copies gets none", 2, func(k *cluster) {
+		{"a replica whose broker is down is not replaced", 3, func(k *cluster) { k.kill(2); k.start(4) }, ids(1, 2, 3)},
+		{"a voter-only broker gets no replica", 2, func(k *cluster) {
 			voter := broker(3, 77)
 			voter.VoterOnly = true
 			k.restart(RegisterRequest{Broker: voter})
 		}, ids(1, 2)},
-		{"a broker with a full disk gets none", 2, func(k *cluster) {
+		{"a broker with a full disk gets no replica", 2, func(k *cluster) {
 			k.register(RegisterRequest{Broker: broker(3, 77)})
 			k.heartbeat(HeartbeatRequest{Broker: 3, Epoch: k.epoch(3), Applied: k.table.Offset(), Full: true})
 		}, ids(1, 2)},
-		{"a broker whose disk has room again gets one", 2, func(k *cluster) {
+		{"a broker whose disk has space again gets a replica", 2, func(k *cluster) {
 			k.register(RegisterRequest{Broker: broker(3, 77)})
 			k.heartbeat(HeartbeatRequest{Broker: 3, Epoch: k.epoch(3), Applied: k.table.Offset(), Full: true})
-			k.beat(3)
+			k.caughtUpHeartbeat(3)
 		}, ids(1, 2, 3)},
-		{"a broker that dies before it has its copy does not keep others away", 1, func(k *cluster) {
+		{"a broker that dies before it catches up does not block other additions", 1, func(k *cluster) {
 			k.start(2)
 			k.kill(2)
 			k.start(3)
@@ -126,49 +127,49 @@ func TestWhichBrokersGetOffsets(t *testing.T) {
 			k := withBrokers(t, tt.begin)
 			k.create(partition.TopicConfig{Name: OffsetsTopic})
 			tt.then(k)
-			require.ElementsMatch(t, tt.want, k.replicas())
-			k.settled()
+			require.ElementsMatch(t, tt.want, k.offsetsReplicas())
+			k.checkQuiescent()
 		})
 	}
 }
 
-// Two brokers with copies stay two: beside a voter without copies, either may be lost. An
-// earlier release demanded both.
-func TestOffsetsTopicOfTwoBrokers(t *testing.T) {
+// With two data brokers and a voter-only broker, either data broker may be lost. An earlier release
+// set a MinISR that required both.
+func TestOffsetsTopicHasMinISROneWithTwoBrokers(t *testing.T) {
 	k := withBrokers(t, 2)
 	id := k.create(partition.TopicConfig{Name: OffsetsTopic})
-	require.Equal(t, 1, k.offsets().Config.MinISR)
-	old := k.offsets().Config
+	require.Equal(t, 1, k.offsetsTopic().Config.MinISR)
+	old := k.offsetsTopic().Config
 	old.MinISR = 2
-	k.commit([]partition.Record{partition.ChangeTopic{Topic: id.Topic, Expect: k.offsets().Config, Config: old}})
+	k.commit([]partition.Record{partition.ChangeTopic{Topic: id.Topic, Expect: k.offsetsTopic().Config, Config: old}})
 	for len(k.pending) > 0 {
 		k.apply()
 	}
-	require.Equal(t, 1, k.offsets().Config.MinISR)
+	require.Equal(t, 1, k.offsetsTopic().Config.MinISR)
 	k.kill(1)
 	require.Equal(t, ids(2), k.state(id).ISR)
 	require.Equal(t, 1, k.table.MinISR(id))
-	entries := k.entries
+	entries := k.entryCount
 	k.step(Tick{})
-	require.Equal(t, entries, k.entries, "the controller comes to rest")
+	require.Equal(t, entries, k.entryCount, "the controller proposes nothing more")
 }
 
 func TestOffsetsTopicSpreadsNewReplicas(t *testing.T) {
 	k := withBrokers(t, 2)
 	k.create(partition.TopicConfig{Name: OffsetsTopic})
-	k.hold = true
+	k.holdProposals = true
 	k.register(RegisterRequest{Broker: broker(3, 1)})
 	k.register(RegisterRequest{Broker: broker(4, 1)})
 	for len(k.pending) > 0 {
 		k.apply()
 	}
 	k.register(RegisterRequest{Broker: broker(9, 1)}) // so that both are unfenced in one entry
-	k.beat(3)
-	k.beat(4)
-	k.hold = false
+	k.caughtUpHeartbeat(3)
+	k.caughtUpHeartbeat(4)
+	k.holdProposals = false
 	k.step(Tick{})
 	load := map[partition.BrokerID]int{}
-	for _, s := range k.offsets().Partitions {
+	for _, s := range k.offsetsTopic().Partitions {
 		require.Len(t, s.Replicas, 3)
 		for _, b := range s.Replicas {
 			load[b]++
@@ -177,9 +178,9 @@ func TestOffsetsTopicSpreadsNewReplicas(t *testing.T) {
 	require.Equal(t, map[partition.BrokerID]int{1: 8, 2: 8, 3: 4, 4: 4}, load)
 }
 
-func TestGrownPrefersNewRacks(t *testing.T) {
+func TestExtendReplicasPrefersUnusedRacks(t *testing.T) {
 	brokers := []partition.Broker{{ID: 1, Rack: "a"}, {ID: 2, Rack: "a"}, {ID: 3, Rack: "b"}, {ID: 4, Rack: "c"}}
 	load := map[partition.BrokerID]int{1: 1, 3: 5, 4: 5}
-	require.Equal(t, ids(1, 3, 4), grown(ids(1), 3, brokers, load))
-	require.Equal(t, ids(1, 3, 4, 2), grown(ids(1), 9, brokers, load))
+	require.Equal(t, ids(1, 3, 4), extendReplicas(ids(1), 3, brokers, load))
+	require.Equal(t, ids(1, 3, 4, 2), extendReplicas(ids(1), 9, brokers, load))
 }

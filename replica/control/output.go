@@ -5,121 +5,127 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// An Output is what the shell must do now. Its fields may be carried out in any
-// order, for all answers are about applied state.
+// An Output lists the actions that the host must perform. It may perform them in any order, because
+// all responses are based on applied state.
 type Output struct {
-	// Propose is one entry for the quorum. No other comes before it has been
-	// answered by Applied or Dropped, or this controller has resigned.
+	// Propose is one entry to propose to the quorum. No other entry follows until Applied or
+	// Dropped has reported its outcome, or this controller has resigned.
 	Propose []partition.Record
-	Term    log.Epoch // in which Propose holds
+	Term    log.Epoch // the only term in which Propose may be proposed
 
-	// Replies answer requests. If the caller of a request has gone, its reply may be thrown
-	// away.
+	// Replies are the responses to send. A reply may be discarded if its caller has gone.
 	Replies []Reply
 
-	// Ask these brokers how far their logs go. An answer comes as [LogEnds]; one that
-	// does not come is asked for again.
+	// Ask lists the log end requests to send to brokers. Responses are delivered as [LogEnds]. The
+	// controller repeats a request that gets no response.
 	Ask []LogEndsRequest
 
-	// Events are for the operator's eyes.
+	// Events are to be reported to operators.
 	Events []Event
 
-	// Probe these brokers. One of them may have died together with the controller before.
+	// Probe lists the brokers to check for liveness, because one of them may have died together
+	// with the previous controller.
 	Probe []partition.Broker
 }
 
-// A Reply is the answer to one request; see [Asked]. The Controller in it is left for the shell to
-// fill in.
+// A Reply is the response to one [IncomingRequest]. If the response has a Controller field, the
+// host fills it in.
 type Reply struct {
-	To    func(any) // the Answer of the request
+	To    func(any) // the request's Answer callback
 	Value any
 }
 
-// An Event is something that the controller has decided and an operator should
-// be able to find in a log. It is told when the decision has been applied.
+// An Event is a decision of the controller that operators should be able to find in a log. It is
+// reported once the decision has been applied.
 type Event struct {
 	Kind      EventKind
 	Broker    partition.BrokerID
 	Epoch     partition.BrokerEpoch
-	Partition partition.ID // of the kinds from BalancedElection on
-	Level     int32        // of LevelRaised
+	Partition partition.ID // set for the kinds that concern one partition
+	Level     int32        // set for LevelRaised
 }
 
-// An EventKind says what happened.
+// An EventKind is the type of an [Event].
 type EventKind uint8
 
 // The kinds of events.
 const (
-	// FencedSilent: a broker was silent for the whole session.
+	// FencedSilent means that a broker was fenced because its session timed out.
 	FencedSilent EventKind = iota + 1
-	// FencedBroken: a broker's link broke and a probe was refused.
+	// FencedBroken means that a broker was fenced because its connection broke and a probe was
+	// refused.
 	FencedBroken
-	// FencedItself: a broker asked to be fenced.
+	// FencedItself means that a broker was fenced at its own request.
 	FencedItself
-	// Unfenced: a broker has caught up with the metadata and may lead.
+	// Unfenced means that a broker has caught up with the metadata and may lead partitions.
 	Unfenced
-	// Stopping: a broker wants to stop, and what it leads goes to others.
+	// Stopping means that a broker has begun a controlled shutdown, and its leaderships move to
+	// other brokers.
 	Stopping
-	// FencedStopped: that is done, and the broker may go.
+	// FencedStopped means that a controlled shutdown is complete and the broker may exit.
 	FencedStopped
-	// Filled: a broker's disk has no room for records, and what it leads goes to others.
-	Filled
-	// Roomy: it has room again.
-	Roomy
-	// Removed: an operator had a broker forgotten that is gone for good.
+	// DiskFull means that a broker's disk has no space for records, and its leaderships move to
+	// other brokers.
+	DiskFull
+	// DiskSpaceAvailable means that a broker's disk is no longer full.
+	DiskSpaceAvailable
+	// Removed means that an operator has unregistered a broker that is permanently gone.
 	Removed
-	// BalancedElection: all replicas of a partition had left its ISR and ELR, and the
-	// most complete of them was elected. Unless the topic is Synced, records that a
-	// power cut took from all of them are gone.
+	// BalancedElection means that all replicas of a partition had left its ISR and ELR, and unclean
+	// recovery elected the most complete one. Unless the topic is Synced, records that all of them
+	// lost in a power failure are gone.
 	BalancedElection
-	// UncleanElection: an operator had Broker elected, and its copy may be incomplete. Records
-	// that only other replicas held are lost.
+	// UncleanElection means that an operator forced the election of Broker, whose replica may be
+	// incomplete. Records that only other replicas held are lost.
 	UncleanElection
-	// LeaderChanged: Broker leads the partition now.
+	// LeaderChanged means that Broker has become the partition's leader.
 	LeaderChanged
-	// PartitionOffline: the partition has lost its leader, and there is no other.
+	// PartitionOffline means that the partition has lost its leader and no other replica was
+	// elected.
 	PartitionOffline
-	// ISRShrunk: replicas have left the ISR.
+	// ISRShrunk means that replicas have left the ISR.
 	ISRShrunk
-	// ISRExpanded: replicas have joined the ISR.
+	// ISRExpanded means that replicas have joined the ISR.
 	ISRExpanded
-	// ReassignBegun: the partition is on its way to other replicas.
+	// ReassignBegun means that a reassignment of the partition has started.
 	ReassignBegun
-	// ReassignEnded: the partition has arrived, or gone back.
+	// ReassignEnded means that the reassignment has completed or was cancelled.
 	ReassignEnded
-	// CopyDiscarded: Broker's copy of the partition must be rebuilt, and no longer counts.
-	CopyDiscarded
-	// LevelRaised: all brokers read a newer level of the metadata, and its records are written
-	// from now on. Releases that do not read it cannot join any more.
+	// ReplicaDiscarded means that Broker's replica of the partition must be rebuilt and is in
+	// neither ISR nor ELR.
+	ReplicaDiscarded
+	// LevelRaised means that the metadata level has risen, so records of the new level may be
+	// written. Releases that do not support the level can no longer join.
 	LevelRaised
-	// ReplicaIncomplete: Broker's log ends below an offset that was committed, so it has left the
-	// ELR. Its directory is probably an old copy.
+	// ReplicaIncomplete means that Broker's log ends below a committed offset, so the replica has
+	// left the ELR. Its directory was probably restored from an old backup.
 	ReplicaIncomplete
 )
 
-// eventNames are for people.
+// eventNames holds the human-readable name of each kind.
 var eventNames = map[EventKind]string{
-	FencedSilent:     "fenced: silent",
-	FencedBroken:     "fenced: link broken",
-	FencedItself:     "fenced: at its own request",
-	Unfenced:         "unfenced",
-	Stopping:         "stopping",
-	FencedStopped:    "fenced: stopped",
-	Filled:           "disk full",
-	Roomy:            "disk has space again",
-	Removed:          "removed",
-	BalancedElection: "balanced election",
-	UncleanElection:  "unclean election",
-	LeaderChanged:    "leader changed",
-	PartitionOffline: "partition offline",
-	ISRShrunk:        "ISR shrunk",
-	ISRExpanded:      "ISR expanded",
-	ReassignBegun:    "reassignment begun",
-	ReassignEnded:    "reassignment ended",
-	CopyDiscarded:    "copy discarded",
-	LevelRaised:      "metadata level raised",
+	FencedSilent:       "fenced: silent",
+	FencedBroken:       "fenced: link broken",
+	FencedItself:       "fenced: at its own request",
+	Unfenced:           "unfenced",
+	Stopping:           "stopping",
+	FencedStopped:      "fenced: stopped",
+	DiskFull:           "disk full",
+	DiskSpaceAvailable: "disk has space again",
+	Removed:            "removed",
+	BalancedElection:   "balanced election",
+	UncleanElection:    "unclean election",
+	LeaderChanged:      "leader changed",
+	PartitionOffline:   "partition offline",
+	ISRShrunk:          "ISR shrunk",
+	ISRExpanded:        "ISR expanded",
+	ReassignBegun:      "reassignment begun",
+	ReassignEnded:      "reassignment ended",
+	ReplicaDiscarded:   "copy discarded",
+	LevelRaised:        "metadata level raised",
 
 	ReplicaIncomplete: "replica lacks committed records and may not lead",
 }
 
+// String returns a human-readable name for the kind.
 func (k EventKind) String() string { return eventNames[k] }

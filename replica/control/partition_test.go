@@ -10,12 +10,12 @@ import (
 
 // Each case starts from three active brokers and a topic of one partition with
 // three replicas and MinISR 2, led by broker 1.
-func TestPartitions(t *testing.T) {
+func TestLeaderElectionAndISRChanges(t *testing.T) {
 	type state = partition.State
 	tests := []struct {
 		name string
 		run  func(t *testing.T, k *cluster, id partition.ID)
-		want partition.State // at the end; Replicas apart
+		want partition.State // the final state, without Replicas
 	}{{
 		name: "new partition is led by its first replica, with all in the ISR",
 		run:  func(*testing.T, *cluster, partition.ID) {},
@@ -25,19 +25,19 @@ func TestPartitions(t *testing.T) {
 		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(3) },
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "fenced leader is followed by the next replica in the ISR",
+		name: "fenced leader is replaced by the next replica in the ISR",
 		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(1) },
 		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
-		name: "below MinISR who leaves stays electable",
+		name: "replica that leaves an ISR below MinISR joins the ELR",
 		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(1, 2) },
 		want: state{ISR: ids(3), ELR: ids(2), Leader: 3, Epoch: 2, PartitionEpoch: 2},
 	}, {
-		name: "without anybody the partition has no leader",
+		name: "partition has no leader when all replicas are fenced",
 		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(1, 2, 3) },
 		want: state{ELR: ids(2, 3), Epoch: 3, PartitionEpoch: 3},
 	}, {
-		name: "who is neither in ISR nor in ELR is not elected",
+		name: "replica outside ISR and ELR is not elected",
 		run: func(_ *testing.T, k *cluster, _ partition.ID) {
 			k.kill(1, 2, 3)
 			k.start(1)
@@ -52,7 +52,7 @@ func TestPartitions(t *testing.T) {
 		},
 		want: state{ISR: ids(2), ELR: ids(3), Leader: 2, Epoch: 4, PartitionEpoch: 4},
 	}, {
-		name: "superseded incarnation of a leader leads no more",
+		name: "restarted leader loses its leadership",
 		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.start(1) },
 		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
@@ -72,13 +72,13 @@ func TestPartitions(t *testing.T) {
 		},
 		want: state{ELR: ids(3), LastKnownELR: ids(2), Epoch: 3, PartitionEpoch: 4},
 	}, {
-		name: "suspect that names a partition of others is ignored there",
+		name: "suspect partition is ignored if the broker is not a replica",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
 			k.restart(RegisterRequest{Broker: broker(4, 1), Suspect: []partition.ID{id, {Topic: uuid(1)}}})
 		},
 		want: state{ISR: ids(1, 2, 3), Leader: 1},
 	}, {
-		name: "suspect leader of a live incarnation gives up its place, and another is elected",
+		name: "leader that registers again as suspect is replaced",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
 			k.restart(RegisterRequest{Broker: broker(1, 1), Suspect: []partition.ID{id}})
 		},
@@ -86,65 +86,65 @@ func TestPartitions(t *testing.T) {
 	}, {
 		name: "leader shrinks the ISR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			k.mustPropose(k.alter(id, 1, 3))
+			k.mustPropose(k.alterISR(id, 1, 3))
 		},
 		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "leader expands the ISR, and who was electable is so no more",
+		name: "ISR expansion to MinISR clears the ELR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
 			k.kill(2, 3)
 			k.start(3)
-			k.mustPropose(k.alter(id, 1, 3))
+			k.mustPropose(k.alterISR(id, 1, 3))
 		},
 		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 3},
 	}, {
-		name: "proposal that is repeated is answered with what it brought about",
+		name: "repeated proposal gets the state that the first one produced",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alter(id, 1, 3)
+			req := k.alterISR(id, 1, 3)
 			k.mustPropose(req)
-			entries := k.entries
+			entries := k.entryCount
 			require.Equal(t, replica.AlterISRAnswer{State: k.state(id)}, k.propose(req))
-			require.Equal(t, entries, k.entries)
+			require.Equal(t, entries, k.entryCount)
 		},
 		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "equal ISR is a success that changes nothing",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			require.Equal(t, replica.AlterISRAnswer{State: k.state(id)}, k.propose(k.alter(id, 3, 1, 2)))
+			require.Equal(t, replica.AlterISRAnswer{State: k.state(id)}, k.propose(k.alterISR(id, 3, 1, 2)))
 		},
 		want: state{ISR: ids(1, 2, 3), Leader: 1},
 	}, {
-		name: "proposal on an older partition epoch is refused",
+		name: "proposal on an older partition epoch is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alter(id, 1, 2)
-			k.mustPropose(k.alter(id, 1, 3))
+			req := k.alterISR(id, 1, 2)
+			k.mustPropose(k.alterISR(id, 1, 3))
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.propose(req))
 		},
 		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "second proposal waits for the first, and is judged by what that brought about",
+		name: "second proposal waits for the first and is evaluated against its result",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.hold = true
-			one, other := k.alter(id, 1, 3), k.alter(id, 1, 2)
+			k.holdProposals = true
+			one, other := k.alterISR(id, 1, 3), k.alterISR(id, 1, 2)
 			k.propose(one)
 			require.Nil(t, k.propose(other))
-			k.hold = false
+			k.holdProposals = false
 			k.apply()
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.replies[k.token])
 		},
 		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "proposal with a fenced member is refused",
+		name: "proposal with a fenced member is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.kill(3)
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(k.alter(id, 1, 2, 3)))
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(k.alterISR(id, 1, 2, 3)))
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2},
 	}, {
-		name: "proposal that names a member's dead incarnation is refused (I10)",
+		name: "proposal that names a member's dead incarnation is rejected (I10)",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.kill(3)
-			req := k.alter(id, 1, 2, 3)
+			req := k.alterISR(id, 1, 2, 3)
 			k.start(3)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(req))
 			req.PartitionEpoch, req.ISR[2].Epoch = 2, partition.UnknownBrokerEpoch
@@ -152,91 +152,91 @@ func TestPartitions(t *testing.T) {
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 3},
 	}, {
-		name: "proposal that was refused for a member stays refused when the member is back",
+		name: "proposal rejected for an ineligible member stays rejected when the member returns",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.kill(3)
-			req := k.alter(id, 1, 2, 3)
+			req := k.alterISR(id, 1, 2, 3)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(req))
-			k.beat(3)
+			k.caughtUpHeartbeat(3)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.propose(req))
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2},
 	}, {
-		name: "member that has not been heard of may stay",
+		name: "current member may be named without its broker epoch",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			req := k.alter(id, 1, 3)
+			req := k.alterISR(id, 1, 3)
 			req.ISR[1].Epoch = partition.UnknownBrokerEpoch
 			k.mustPropose(req)
 		},
 		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
-		name: "member that is fenced while the proposal waits does not get in",
+		name: "member that is fenced while the proposal waits does not join",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.kill(3)
 			k.start(3)
-			k.hold = true
-			k.register(RegisterRequest{Broker: broker(9, 1)}) // something is under way
-			k.propose(k.alter(id, 1, 2, 3))
+			k.holdProposals = true
+			k.register(RegisterRequest{Broker: broker(9, 1)}) // puts an entry in flight
+			k.propose(k.alterISR(id, 1, 2, 3))
 			token := k.token
-			k.hold = false
+			k.holdProposals = false
 			k.kill(3)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.replies[token])
 		},
 		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2},
 	}, {
-		name: "proposal of a deposed leader is refused",
+		name: "proposal of a deposed leader is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alter(id, 1)
+			req := k.alterISR(id, 1)
 			k.kill(1)
-			k.beat(1)
+			k.caughtUpHeartbeat(1)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.FencedEpoch}, k.propose(req))
 			req.Epoch++
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.NotLeader}, k.propose(req))
 		},
 		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
-		name: "proposal of a leader's dead incarnation is refused",
+		name: "proposal of a leader's dead incarnation is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alter(id, 1)
+			req := k.alterISR(id, 1)
 			req.BrokerEpoch--
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.StaleBroker}, k.propose(req))
 		},
 		want: state{ISR: ids(1, 2, 3), Leader: 1},
 	}, {
-		name: "proposal from the future shows that this controller is deposed",
+		name: "proposal with newer metadata than the controller gets NotController",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			future := k.alter(id, 1)
-			for _, make := range []func(*replica.AlterISR){
+			future := k.alterISR(id, 1)
+			for _, mutate := range []func(*replica.AlterISR){
 				func(a *replica.AlterISR) { a.Epoch++ },
 				func(a *replica.AlterISR) { a.PartitionEpoch++ },
 				func(a *replica.AlterISR) { a.BrokerEpoch = 1000 },
 				func(a *replica.AlterISR) { a.ID.Topic = uuid(1) },
 			} {
 				req := future
-				make(&req)
+				mutate(&req)
 				require.Equal(t, replica.AlterISRAnswer{Code: partition.NotController}, k.propose(req))
 			}
 		},
 		want: state{ISR: ids(1, 2, 3), Leader: 1},
 	}, {
-		name: "proposal without its leader, with a stranger or with one twice is malformed",
+		name: "proposal without the leader, with a non-replica or with a duplicate is malformed",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.start(4)
 			for _, isr := range [][]partition.BrokerID{nil, ids(2, 3), ids(1, 4), ids(1, 2, 2)} {
-				require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.propose(k.alter(id, isr...)))
+				require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.propose(k.alterISR(id, isr...)))
 			}
 		},
 		want: state{ISR: ids(1, 2, 3), Leader: 1},
 	}, {
-		name: "proposal that keeps being skipped is given up",
+		name: "proposal that keeps being skipped fails with NotAttempted",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.hold = true
-			k.propose(k.alter(id, 1))
-			for range maxTries {
+			k.holdProposals = true
+			k.propose(k.alterISR(id, 1))
+			for range maxAttempts {
 				require.NotEmpty(t, k.pending)
-				k.pending = []partition.Record{partition.ChangeBroker{ID: 99}} // stands for what is skipped
+				k.pending = []partition.Record{partition.ChangeBroker{ID: 99}} // a record that the table will skip
 				k.apply()
-				k.now = k.now.Add(stallTime)
+				k.now = k.now.Add(proposalBackoff)
 				k.step(Tick{})
 			}
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.NotAttempted}, k.replies[k.token])
@@ -252,40 +252,40 @@ func TestPartitions(t *testing.T) {
 			tt.run(t, k, id)
 			tt.want.Replicas = ids(1, 2, 3)
 			require.Equal(t, tt.want, k.state(id))
-			if !k.hold {
-				k.settled()
+			if !k.holdProposals {
+				k.checkQuiescent()
 			}
 		})
 	}
 }
 
-// The old controller fenced a leader and died before it said what follows.
-func TestNewReignFinishesWhatItFinds(t *testing.T) {
+// The previous controller fenced a partition's leader and died before it elected another.
+func TestNewControllerCompletesInterruptedFailover(t *testing.T) {
 	k := withBrokers(t, 3)
 	id := k.create(partition.TopicConfig{Name: "rides"})
 	k.step(Resign{})
 	k.commit([]partition.Record{partition.ChangeBroker{ID: 1, Epoch: k.epoch(1), Fenced: true}})
-	k.hold = true
+	k.holdProposals = true
 	k.step(Lead{})
 	require.Len(t, k.pending, 1)
 	k.pending = nil
 	k.step(Dropped{})
-	k.hold = false
-	k.now = k.now.Add(stallTime)
+	k.holdProposals = false
+	k.now = k.now.Add(proposalBackoff)
 	k.step(Tick{})
 	require.Equal(t, partition.State{
 		Replicas: ids(1, 2, 3), ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1,
 	}, k.state(id))
-	k.settled()
+	k.checkQuiescent()
 }
 
-// A stop that was not clean may take the page cache with it.
-func TestUncleanStop(t *testing.T) {
+// An unclean shutdown may lose the page cache.
+func TestUncleanShutdownRemovesUnsyncedReplicaFromELR(t *testing.T) {
 	tests := []struct {
 		name       string
 		durability partition.Durability
 		clean      bool
-		want       []partition.BrokerID // ELR
+		want       []partition.BrokerID // the expected ELR
 	}{
 		{"Synced replica keeps its place", partition.Synced, false, ids(2, 3)},
 		{"Replicated replica is suspect", partition.Replicated, false, ids(3)},
@@ -303,7 +303,7 @@ func TestUncleanStop(t *testing.T) {
 			}
 			k.register(req)
 			require.Equal(t, tt.want, k.state(id).ELR)
-			k.settled()
+			k.checkQuiescent()
 		})
 	}
 }

@@ -8,115 +8,118 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A request waits until applied state answers it. Judging it changes nothing but
-// the plan, so that it can be judged again, after its records have been applied,
-// skipped or dropped.
+// A request is the controller's handler for one client or broker request. It stays pending until
+// applied state allows a response. Evaluating it only adds to the plan, so it can be evaluated
+// again after its records have been applied, skipped or dropped.
 type request interface {
-	// judge answers from applied state. It returns nil if it has planned what would make an
-	// answer possible, or if the entry already changes something that the answer depends on.
-	judge(p *plan) any
-	// answer refuses.
-	answer(code partition.Code) any
-	// tried says that an entry with the request's records has been applied.
-	tried()
-	// ofBroker says that the request is about a broker's own standing.
-	ofBroker() bool
+	// evaluate returns the response, based on applied state. It returns nil if it has planned the
+	// records that make a response possible, or if the entry already changes something that the
+	// response depends on.
+	evaluate(p *plan) any
+	// errorResponse returns a response of the request's type with the given code.
+	errorResponse(code partition.Code) any
+	// countAttempt is called when an entry with the request's records has been applied.
+	countAttempt()
+	// concernsBroker reports whether the request is a registration or heartbeat, which change the
+	// status of a broker.
+	concernsBroker() bool
 }
 
-// A waiting request has no answer yet. The answer goes to the function that came with the request.
-type waiting struct {
-	to func(any)
+// A pendingRequest is a request that has no response yet, with the callback that will receive it.
+type pendingRequest struct {
+	respond func(any)
 	request
 }
 
-// requestOf returns how a request is judged. It panics if the request is of an unknown type.
-func requestOf(in any) request {
+// newRequest returns the handler for a request. It panics if the type is unknown.
+func newRequest(in any) request {
 	switch in := in.(type) {
 	case RegisterRequest:
-		return &register{in}
+		return &registerBroker{in}
 	case HeartbeatRequest:
-		return &heartbeat{in: in}
+		return &heartbeat{req: in}
 	case replica.AlterISR:
-		return &alter{in: in}
+		return &alterPartition{req: in}
 	case replica.Discard:
-		return &discard{in: in}
+		return &discardReplica{req: in}
 	case CreateTopic:
-		return &create{in: in}
+		return &createTopic{req: in}
 	case partition.DeleteTopicRequest:
-		return &deleteTopic{wish{seen: in.Seen}, in}
+		return &deleteTopic{adminRequest{senderOffset: in.Seen}, in}
 	case partition.AddPartitionsRequest:
-		return &addPartitions{wish{seen: in.Seen}, in}
+		return &addPartitions{adminRequest{senderOffset: in.Seen}, in}
 	case partition.AlterTopicRequest:
-		return &alterTopic{wish{seen: in.Seen}, in}
+		return &alterTopic{adminRequest{senderOffset: in.Seen}, in}
 	case partition.ReassignRequest:
-		return &reassign{wish{seen: in.Seen}, in}
+		return &reassignPartition{adminRequest{senderOffset: in.Seen}, in}
 	case partition.TransferRequest:
-		return &transfer{wish{seen: in.Seen}, in}
+		return &transferLeadership{adminRequest{senderOffset: in.Seen}, in}
 	case partition.RemoveBrokerRequest:
-		return &removeBroker{wish{seen: in.Seen}, in}
+		return &removeBroker{adminRequest{senderOffset: in.Seen}, in}
 	case partition.ElectRequest:
-		return &elect{wish: wish{seen: in.Seen}, in: in}
+		return &uncleanElection{adminRequest: adminRequest{senderOffset: in.Seen}, req: in}
 	}
 	panic(fmt.Sprintf("controller request of unknown type %T", in))
 }
 
-// attempts counts the entries with a request's records that have been applied. The request is
-// about partitions or topics.
-type attempts struct{ tries int }
+// attemptCounter counts the applied entries that contained a request's records. It is embedded in
+// all requests except registrations and heartbeats.
+type attemptCounter struct{ attempts int }
 
-func (r *attempts) ofBroker() bool { return false }
-func (r *attempts) tried()         { r.tries++ }
+func (r *attemptCounter) concernsBroker() bool { return false }
+func (r *attemptCounter) countAttempt()        { r.attempts++ }
 
-// register gives a broker's new incarnation its epoch (rules C5 and C6).
-type register struct{ in RegisterRequest }
+// registerBroker handles a registration, which gives a broker's new incarnation its epoch (rules C5
+// and C6).
+type registerBroker struct{ req RegisterRequest }
 
-func (r *register) ofBroker() bool { return true }
-func (r *register) tried()         {}
+func (r *registerBroker) concernsBroker() bool { return true }
+func (r *registerBroker) countAttempt()        {}
 
-func (r *register) answer(code partition.Code) any {
+func (r *registerBroker) errorResponse(code partition.Code) any {
 	return RegisterResponse{Code: code}
 }
 
-func (r *register) judge(p *plan) any {
-	b := r.in.Broker
+func (r *registerBroker) evaluate(p *plan) any {
+	b := r.req.Broker
 	if b.ID <= partition.NoBroker || b.Directory == (partition.UUID{}) || b.Incarnation == (partition.UUID{}) {
-		return r.answer(partition.Malformed)
+		return r.errorResponse(partition.Malformed)
 	}
 	old, known := p.c.table.Broker(b.ID)
 	switch {
 	case known && old.Incarnation == b.Incarnation:
 		return RegisterResponse{Epoch: old.Epoch}
-	case known && old.Directory == b.Directory && b.Incarnation.Life() != 0 && b.Incarnation.Life() <= old.Incarnation.Life():
-		return r.answer(partition.StaleBroker) // its process is dead and this came late, or its directory is an old copy
-	case p.changing(b.ID) || p.full():
+	case known && old.Directory == b.Directory && b.Incarnation.StartCount() != 0 && b.Incarnation.StartCount() <= old.Incarnation.StartCount():
+		return r.errorResponse(partition.StaleBroker) // a delayed request of a dead process, or a directory from an old backup
+	case p.changesBroker(b.ID) || p.full():
 		return nil
 	case known && !old.Fenced && old.Directory != b.Directory:
-		return r.answer(partition.DuplicateBroker)
+		return r.errorResponse(partition.DuplicateBroker)
 	}
 	b.Epoch, b.Fenced, b.Stopping, b.Full = 0, true, false, false
-	suspect := r.suspect(p, old)
-	p.add(partition.RegisterBroker{Broker: b, Suspect: suspect}, 64+len(b.Addr)+len(b.Rack)+idSize*len(suspect))
-	p.brokers[b.ID] = standing{fenced: true}
+	suspect := r.suspectPartitions(p, old)
+	p.add(partition.RegisterBroker{Broker: b, Suspect: suspect}, 64+len(b.Addr)+len(b.Rack)+partitionIDSize*len(suspect))
+	p.brokers[b.ID] = brokerStatus{fenced: true}
 	for _, id := range suspect {
 		p.touched[id] = nil
 		if s, ok := p.c.table.Partition(id); ok && s.Leader == b.ID {
-			p.tell(Event{Kind: PartitionOffline, Partition: id})
+			p.addEvent(Event{Kind: PartitionOffline, Partition: id})
 		}
 	}
 	p.dirty = append(p.dirty, suspect...)
-	p.c.soil(p.c.table.PartitionsOf(b.ID)...)
+	p.c.markDirty(p.c.table.PartitionsOf(b.ID)...)
 	return nil
 }
 
-// suspect lists the partitions that have the broker in ISR or ELR, where it may not stay. These
-// are the partitions that the broker names. If its last stop was not clean, all partitions that
-// are not Synced are suspect too, because the page cache may be gone. If its directory is
-// another one, all its partitions are suspect.
-func (r *register) suspect(p *plan, old partition.Broker) []partition.ID {
-	wiped := old.Directory != r.in.Broker.Directory
-	clean := r.in.PrevEpoch != 0 && r.in.PrevEpoch == old.Epoch
-	named := make(map[partition.ID]bool, len(r.in.Suspect))
-	for _, id := range r.in.Suspect {
+// suspectPartitions returns the partitions whose ISR or ELR the broker must leave. These include
+// the partitions that the request names. After an unclean shutdown, all partitions that are not
+// Synced are suspect too, because the page cache may have been lost. If the broker has a new
+// directory, all its partitions are suspect.
+func (r *registerBroker) suspectPartitions(p *plan, old partition.Broker) []partition.ID {
+	wiped := old.Directory != r.req.Broker.Directory
+	clean := r.req.PrevEpoch != 0 && r.req.PrevEpoch == old.Epoch
+	named := make(map[partition.ID]bool, len(r.req.Suspect))
+	for _, id := range r.req.Suspect {
 		named[id] = true
 	}
 	var suspect []partition.ID
@@ -133,68 +136,68 @@ func (r *register) suspect(p *plan, old partition.Broker) []partition.ID {
 	return suspect
 }
 
-// heartbeat fences and unfences a broker as it wishes (rule C4), lets it stop (rule
-// C10), and hears of the room on its disk (rule C13).
+// heartbeat handles a heartbeat. It fences and unfences the broker (rule C4), drives its controlled
+// shutdown (rule C10), and records whether its disk is full (rule C13).
 type heartbeat struct {
-	in  HeartbeatRequest
-	did bool // its record has been applied, or skipped
+	req           HeartbeatRequest
+	recordApplied bool // its record has been applied or skipped
 }
 
-func (r *heartbeat) ofBroker() bool { return true }
-func (r *heartbeat) tried()         { r.did = !r.in.WantStop }
+func (r *heartbeat) concernsBroker() bool { return true }
+func (r *heartbeat) countAttempt()        { r.recordApplied = !r.req.WantStop }
 
-func (r *heartbeat) answer(code partition.Code) any {
+func (r *heartbeat) errorResponse(code partition.Code) any {
 	return HeartbeatResponse{Code: code}
 }
 
-func (r *heartbeat) judge(p *plan) any {
-	if answer := r.answerNow(p.c); answer != nil || p.changing(r.in.Broker) || p.full() {
-		return answer
+func (r *heartbeat) evaluate(p *plan) any {
+	if resp := r.immediateResponse(p.c); resp != nil || p.changesBroker(r.req.Broker) || p.full() {
+		return resp
 	}
-	b, _ := p.c.table.Broker(r.in.Broker)
+	b, _ := p.c.table.Broker(r.req.Broker)
 	switch {
-	case r.in.WantStop && !b.Stopping:
-		p.changeBroker(b, standing{stopping: true}, Stopping)
-	case r.in.WantStop && p.c.mayGo(b.ID):
-		p.changeBroker(b, standing{fenced: true, stopping: true}, FencedStopped)
-	case r.in.WantStop:
-		// It is judged again when something has been applied, here or elsewhere.
-	case r.in.WantFence:
-		p.changeBroker(b, standing{fenced: true, stopping: b.Stopping}, FencedItself)
-	case !b.Fenced && r.in.Full:
-		p.changeBroker(b, standing{full: true}, Filled)
+	case r.req.WantStop && !b.Stopping:
+		p.changeBroker(b, brokerStatus{stopping: true}, Stopping)
+	case r.req.WantStop && p.c.canShutDown(b.ID):
+		p.changeBroker(b, brokerStatus{fenced: true, stopping: true}, FencedStopped)
+	case r.req.WantStop:
+		// The request is evaluated again as this controller and the other brokers apply entries.
+	case r.req.WantFence:
+		p.changeBroker(b, brokerStatus{fenced: true, stopping: b.Stopping}, FencedItself)
+	case !b.Fenced && r.req.Full:
+		p.changeBroker(b, brokerStatus{full: true}, DiskFull)
 	case !b.Fenced:
-		p.changeBroker(b, standing{}, Roomy)
-	case p.c.stands(b.ID):
-		// The broker still leads partitions to which an earlier incarnation was elected. It
-		// must not take up that leader epoch again. The entry that settles this comes first.
+		p.changeBroker(b, brokerStatus{}, DiskSpaceAvailable)
+	case p.c.isLeaderOrInISR(b.ID):
+		// The broker is still the leader of partitions to which an earlier incarnation was elected,
+		// and must not resume those leader epochs. The entry that removes it from them comes first.
 	default:
-		p.changeBroker(b, standing{full: r.in.Full}, Unfenced)
+		p.changeBroker(b, brokerStatus{full: r.req.Full}, Unfenced)
 	}
 	return nil
 }
 
-// mayGo reports whether a stopping broker may go. It may go if no ISR that it is in has another
-// active member, so that it leads nothing that another broker could lead. Every active broker
-// must have applied that, so that none asks the stopping broker for anything any more. This
-// includes the partitions that other brokers take over last.
-func (c *Controller) mayGo(id partition.BrokerID) bool {
-	leads := 0
+// canShutDown reports whether a stopping broker may exit. No ISR that contains it may have an
+// active member, which implies that it leads no partition that another broker could lead. Every
+// active broker must also have applied that state, including the most recent leadership handoff, so
+// that none sends further requests to the stopping broker.
+func (c *Controller) canShutDown(id partition.BrokerID) bool {
+	leaderCount := 0
 	for _, s := range c.table.All() {
 		if slices.Contains(s.ISR, id) && slices.ContainsFunc(s.ISR, c.active) {
 			return false
 		}
 		if s.Leader == id {
-			leads++
+			leaderCount++
 		}
 	}
-	p, known := c.stops[id]
-	if !known || p.leads != leads { // as long as it stops, it gets nothing to lead
-		p = parting{leads, c.table.Offset()}
-		c.stops[id] = p
+	p, known := c.shutdowns[id]
+	if !known || p.leaderCount != leaderCount { // a stopping broker gains no leaderships, so any handoff changes the count
+		p = shutdownProgress{leaderCount, c.table.Offset()}
+		c.shutdowns[id] = p
 	}
 	for _, b := range c.table.Brokers() {
-		if b.ID != id && c.active(b.ID) && c.heard[b.ID] < p.since {
+		if b.ID != id && c.active(b.ID) && c.appliedOffsets[b.ID] < p.since {
 			return false
 		}
 	}
@@ -206,129 +209,129 @@ func (c *Controller) active(id partition.BrokerID) bool {
 	return ok && !b.Fenced && !b.Stopping
 }
 
-// answerNow answers a heartbeat that changes nothing: nearly all are such, and
-// they need not wait for an entry that is under way.
-func (r *heartbeat) answerNow(c *Controller) any {
-	b, ok := c.table.Broker(r.in.Broker)
+// immediateResponse returns the response to a heartbeat that changes nothing, and nil otherwise.
+// Nearly all heartbeats change nothing, and they need not wait for the entry in flight.
+func (r *heartbeat) immediateResponse(c *Controller) any {
+	b, ok := c.table.Broker(r.req.Broker)
 	switch {
-	case offsetOf(r.in.Epoch) > c.table.Offset():
-		return r.answer(partition.NotController) // the sender has seen more than this controller
+	case registrationOffset(r.req.Epoch) > c.table.Offset():
+		return r.errorResponse(partition.NotController) // the sender has newer metadata than this controller
 	case !ok:
-		return r.answer(partition.UnknownBroker)
-	case b.Epoch != r.in.Epoch:
-		return r.answer(partition.StaleBroker)
+		return r.errorResponse(partition.UnknownBroker)
+	case b.Epoch != r.req.Epoch:
+		return r.errorResponse(partition.StaleBroker)
 	}
-	behind := r.in.Applied < offsetOf(b.Epoch)
-	leaves := r.in.WantFence || r.in.WantStop
-	same := b.Fenced == leaves && (b.Fenced || b.Stopping || b.Full == r.in.Full)
-	if r.did || same || b.Fenced && (behind || b.Stopping) {
+	behind := r.req.Applied < registrationOffset(b.Epoch)
+	leaves := r.req.WantFence || r.req.WantStop
+	same := b.Fenced == leaves && (b.Fenced || b.Stopping || b.Full == r.req.Full)
+	if r.recordApplied || same || b.Fenced && (behind || b.Stopping) {
 		return HeartbeatResponse{Fenced: b.Fenced, Offset: c.table.Offset()}
 	}
 	return nil
 }
 
-// alter is a leader's proposal of another ISR (rule C7).
-type alter struct {
-	attempts
-	in         replica.AlterISR
-	ineligible bool             // a member was, and the entry that settles it is under way
-	ends       *partition.State // what it would make of the partition, in a new leader epoch
+// alterPartition handles a leader's proposal of a new ISR, like Kafka's AlterPartition (rule C7).
+type alterPartition struct {
+	attemptCounter
+	req           replica.AlterISR
+	ineligible    bool             // a member was ineligible, so a partition epoch bump was proposed
+	newEpochState *partition.State // the planned state, if it starts a new leader epoch
 }
 
-func (r *alter) answer(code partition.Code) any {
+func (r *alterPartition) errorResponse(code partition.Code) any {
 	return replica.AlterISRAnswer{Code: code}
 }
 
-func (r *alter) judge(p *plan) any {
-	s, code := r.check(p.c.table)
+func (r *alterPartition) evaluate(p *plan) any {
+	s, code := r.validate(p.c.table)
 	isr := r.isr()
 	switch {
-	case r.done(p.c.table):
-		return r.answer(partition.NewLeaderElected)
+	case r.endedLeaderEpoch(p.c.table):
+		return r.errorResponse(partition.NewLeaderElected)
 	case code != partition.OK:
-		return r.answer(code)
-	// Nothing to do, or done already: the answer of another sending was lost.
-	case slices.Equal(isr, s.ISR) && !(s.Recovering && r.in.Recovered):
+		return r.errorResponse(code)
+	// There is nothing to do, or this is a retry whose first response was lost.
+	case slices.Equal(isr, s.ISR) && !(s.Recovering && r.req.Recovered):
 		return replica.AlterISRAnswer{State: *s}
-	case s.PartitionEpoch != r.in.PartitionEpoch && r.ineligible:
-		return r.answer(partition.IneligibleReplica)
-	case s.PartitionEpoch != r.in.PartitionEpoch:
-		return r.answer(partition.StalePartitionEpoch)
-	case r.tries >= maxTries:
-		return r.answer(partition.NotAttempted)
-	case p.isTouched(r.in.ID) || p.full() || slices.ContainsFunc(isr, p.changing):
+	case s.PartitionEpoch != r.req.PartitionEpoch && r.ineligible:
+		return r.errorResponse(partition.IneligibleReplica)
+	case s.PartitionEpoch != r.req.PartitionEpoch:
+		return r.errorResponse(partition.StalePartitionEpoch)
+	case r.attempts >= maxAttempts:
+		return r.errorResponse(partition.NotAttempted)
+	case p.isTouched(r.req.ID) || p.full() || slices.ContainsFunc(isr, p.changesBroker):
 		return nil
 	}
-	r.ineligible = slices.ContainsFunc(r.in.ISR, func(m partition.Member) bool { return !eligible(p.c.table, s, m) })
+	r.ineligible = slices.ContainsFunc(r.req.ISR, func(m partition.Member) bool { return !eligibleForISR(p.c.table, s, m) })
 	if r.ineligible {
-		p.outdate(r.in.ID, s)
+		p.bumpPartitionEpoch(r.req.ID, s)
 		return nil
 	}
-	p.change(r.in.ID, s, partition.Change{ISR: isr, Recovered: r.in.Recovered})
-	if next := p.touched[r.in.ID]; next != nil && next.Epoch != s.Epoch {
-		r.ends = next
+	p.planChange(r.req.ID, s, partition.Change{ISR: isr, Recovered: r.req.Recovered})
+	if next := p.touched[r.req.ID]; next != nil && next.Epoch != s.Epoch {
+		r.newEpochState = next
 	}
 	return nil
 }
 
-// done reports that the proposal has been applied, and was the end of the sender's
-// epoch: it completed a reassignment.
-func (r *alter) done(t *partition.Table) bool {
-	s, ok := t.Partition(r.in.ID)
-	return ok && r.ends != nil && r.tries > 0 && s.PartitionEpoch == r.ends.PartitionEpoch && sameButEpoch(*s, *r.ends)
+// endedLeaderEpoch reports whether the proposal has been applied and ended the sender's leader
+// epoch, for example by completing a reassignment.
+func (r *alterPartition) endedLeaderEpoch(t *partition.Table) bool {
+	s, ok := t.Partition(r.req.ID)
+	return ok && r.newEpochState != nil && r.attempts > 0 && s.PartitionEpoch == r.newEpochState.PartitionEpoch && equalExceptPartitionEpoch(*s, *r.newEpochState)
 }
 
-// isr returns the proposed members in rising order.
-func (r *alter) isr() []partition.BrokerID {
+// isr returns the proposed members in ascending order.
+func (r *alterPartition) isr() []partition.BrokerID {
 	var ids []partition.BrokerID
-	for _, m := range r.in.ISR {
+	for _, m := range r.req.ISR {
 		ids = append(ids, m.ID)
 	}
 	slices.Sort(ids)
 	return ids
 }
 
-// check finds the faults of the proposal that do not depend on its members.
-func (r *alter) check(t *partition.Table) (*partition.State, partition.Code) {
-	s, ok := t.Partition(r.in.ID)
-	sender, known := t.Broker(r.in.From)
+// validate performs the checks that do not depend on the status of the members' brokers.
+func (r *alterPartition) validate(t *partition.Table) (*partition.State, partition.Code) {
+	s, ok := t.Partition(r.req.ID)
+	sender, known := t.Broker(r.req.From)
 	switch {
-	// The first three senders have seen more than this controller, which must have
-	// been deposed; or the topic has been deleted, and the sender will know soon.
-	case offsetOf(r.in.BrokerEpoch) > t.Offset():
+	// In the first three cases the sender has newer metadata than this controller, which must have
+	// been deposed. Alternatively the topic was deleted, and the sender will soon find out.
+	case registrationOffset(r.req.BrokerEpoch) > t.Offset():
 		return nil, partition.NotController
 	case !ok:
 		return nil, partition.NotController
-	case r.in.Epoch > s.Epoch || r.in.PartitionEpoch > s.PartitionEpoch:
+	case r.req.Epoch > s.Epoch || r.req.PartitionEpoch > s.PartitionEpoch:
 		return nil, partition.NotController
-	case !known || sender.Epoch != r.in.BrokerEpoch:
+	case !known || sender.Epoch != r.req.BrokerEpoch:
 		return nil, partition.StaleBroker
-	case r.in.Epoch < s.Epoch:
+	case r.req.Epoch < s.Epoch:
 		return nil, partition.FencedEpoch
-	case s.Leader != r.in.From:
+	case s.Leader != r.req.From:
 		return nil, partition.NotLeader
 	}
 	isr := r.isr()
 	if !slices.Contains(isr, s.Leader) || len(slices.Compact(slices.Clone(isr))) != len(isr) {
 		return nil, partition.Malformed
 	}
-	for _, m := range r.in.ISR {
+	for _, m := range r.req.ISR {
 		if !slices.Contains(s.Replicas, m.ID) {
 			return nil, partition.Malformed
 		}
 	}
-	if s.Recovering && !r.in.Recovered && len(isr) > 1 {
+	if s.Recovering && !r.req.Recovered && len(isr) > 1 {
 		return nil, partition.Malformed
 	}
 	return s, partition.OK
 }
 
-// eligible says that a member may stand in the ISR. Only an existing one may be
-// named without its epoch: the leader may not have heard of it yet.
-func eligible(t *partition.Table, s *partition.State, m partition.Member) bool {
+// eligibleForISR reports whether m may be in the ISR. Only a current member may be named without
+// its broker epoch, which the leader may not have learned yet.
+func eligibleForISR(t *partition.Table, s *partition.State, m partition.Member) bool {
 	b, ok := t.Broker(m.ID)
 	if !ok || b.Fenced || (b.Stopping || b.Full) && !slices.Contains(s.ISR, m.ID) {
-		return false // one that stops or is full stays where it is needed, and joins nothing
+		return false // a stopping or full broker may stay in an ISR but not join one
 	}
 	return b.Epoch == m.Epoch || m.Epoch == partition.UnknownBrokerEpoch && slices.Contains(s.ISR, m.ID)
 }

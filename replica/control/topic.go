@@ -10,108 +10,109 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// create makes a topic.
-type create struct {
-	attempts
-	in CreateTopic
+// createTopic handles a request to create a topic.
+type createTopic struct {
+	attemptCounter
+	req CreateTopic
 }
 
-func (r *create) answer(code partition.Code) any { return r.refuse(code, "") }
+func (r *createTopic) errorResponse(code partition.Code) any { return r.reject(code, "") }
 
-func (r *create) refuse(code partition.Code, text string) any {
+func (r *createTopic) reject(code partition.Code, text string) any {
 	return partition.CreateTopicResponse{Code: code, Text: text}
 }
 
-func (r *create) judge(p *plan) any {
-	if answer := r.exists(p.c.table); answer != nil {
-		return answer
+func (r *createTopic) evaluate(p *plan) any {
+	if resp := r.responseIfExists(p.c.table); resp != nil {
+		return resp
 	}
-	if r.in.Topic == (partition.UUID{}) {
-		return r.answer(partition.Malformed)
+	if r.req.Topic == (partition.UUID{}) {
+		return r.errorResponse(partition.Malformed)
 	}
-	if r.tries >= maxTries {
-		return r.answer(partition.Internal)
+	if r.attempts >= maxAttempts {
+		return r.errorResponse(partition.Internal)
 	}
-	// Where the copies go depends on which brokers are there.
-	if p.full() || len(p.brokers) > 0 || p.names[strings.ToLower(r.in.Config.Name)] {
+	// Replica placement depends on the brokers, so it waits while the entry changes any of them.
+	if p.full() || len(p.brokers) > 0 || p.createdNames[strings.ToLower(r.req.Config.Name)] {
 		return nil
 	}
-	brokers := p.keepers()
-	cfg, replicas, refusal := r.settled(p, brokers)
-	if refusal != nil {
-		return refusal
+	brokers := p.dataBrokers()
+	cfg, replicas, rejection := r.resolveConfig(p, brokers)
+	if rejection != nil {
+		return rejection
 	}
-	states, members, size, why := p.place(nil, cfg.Partitions, replicas)
-	if why != "" {
-		return r.refuse(partition.InvalidReplicas, why)
+	states, members, size, reason := p.placePartitions(nil, cfg.Partitions, replicas)
+	if reason != "" {
+		return r.reject(partition.InvalidReplicas, reason)
 	}
-	if code, why := p.allowLifecycle(cfg); code != partition.OK {
-		return r.refuse(code, why)
+	if code, reason := p.ensureLifecycleLevel(cfg); code != partition.OK {
+		return r.reject(code, reason)
 	}
-	if cfg.Level() == partition.LevelOfKeyHash && !p.reach(partition.LevelOfKeyHash) {
-		return r.refuse(partition.NotAttempted, "a KeyHash needs brokers that all run a release that knows it")
+	if cfg.Level() == partition.LevelOfKeyHash && !p.ensureLevel(partition.LevelOfKeyHash) {
+		return r.reject(partition.NotAttempted, "a KeyHash needs brokers that all run a release that knows it")
 	}
-	topic := partition.Topic{ID: r.in.Topic, Config: cfg, Partitions: states}
+	topic := partition.Topic{ID: r.req.Topic, Config: cfg, Partitions: states}
 	p.add(partition.CreateTopic{Topic: topic, Members: members}, 128+size)
-	p.names[strings.ToLower(cfg.Name)] = true
+	p.createdNames[strings.ToLower(cfg.Name)] = true
 	return nil
 }
 
-// exists answers if the topic exists, or if the name of another topic differs only by case.
-func (r *create) exists(t *partition.Table) any {
-	name := r.in.Config.Name
+// responseIfExists returns the response if the topic exists or another topic's name differs only by
+// case, and nil otherwise.
+func (r *createTopic) responseIfExists(t *partition.Table) any {
+	name := r.req.Config.Name
 	if topic, ok := t.Topic(name); ok {
 		resp := partition.CreateTopicResponse{Topic: topic.ID, Offset: t.Offset()}
-		if err := topic.Config.Mismatch(r.in.Config); err != nil && name != OffsetsTopic {
-			resp.Code, resp.Text = partition.TopicExists, textOf(err)
+		if err := topic.Config.Mismatch(r.req.Config); err != nil && name != OffsetsTopic {
+			resp.Code, resp.Text = partition.TopicExists, errorText(err)
 		}
 		return resp
 	}
 	if topic, ok := t.TopicLike(name); ok {
-		return r.refuse(partition.InvalidTopic, fmt.Sprintf("name %q differs from topic %q by case alone", name, topic.Config.Name))
+		return r.reject(partition.InvalidTopic, fmt.Sprintf("name %q differs from topic %q by case alone", name, topic.Config.Name))
 	}
 	return nil
 }
 
-// settled fills in what the configuration leaves open. replicas is how many copies
-// a partition gets now.
-func (r *create) settled(p *plan, brokers []partition.Broker) (cfg partition.TopicConfig, replicas int, refusal any) {
-	internal := r.in.Config.Name == OffsetsTopic
+// resolveConfig fills in the defaults of the requested configuration and validates it. replicas is
+// the initial number of replicas per partition.
+func (r *createTopic) resolveConfig(p *plan, brokers []partition.Broker) (cfg partition.TopicConfig, replicas int, rejection any) {
+	internal := r.req.Config.Name == OffsetsTopic
 	if internal {
-		cfg, replicas = offsetsConfig(r.in.Config, len(brokers), len(p.activeOf(brokers)), p.c.cfg.InMemory)
+		cfg, replicas = offsetsConfig(r.req.Config, len(brokers), len(p.activeBrokers(brokers)), p.c.cfg.InMemory)
 	} else {
-		// Voters that keep no copies are known as such once they are registered.
+		// A voter that stores no replicas is recognized as such only once it has registered.
 		others := len(p.c.table.Brokers()) - len(brokers)
-		cfg = r.in.Config.WithDefaults(max(p.c.cfg.Voters-others, len(brokers)), p.c.cfg.InMemory)
+		cfg = r.req.Config.WithDefaults(max(p.c.cfg.Voters-others, len(brokers)), p.c.cfg.InMemory)
 		replicas = cfg.Replicas
 	}
 	if err := cfg.Validate(); err != nil {
-		return cfg, 0, r.refuse(partition.InvalidTopic, textOf(err))
+		return cfg, 0, r.reject(partition.InvalidTopic, errorText(err))
 	}
 	return cfg, replicas, nil
 }
 
-// textOf returns what an error says beyond its code, which travels beside it.
-func textOf(err error) string {
+// errorText returns the message of an error without its code, which is sent separately.
+func errorText(err error) string {
 	if e, ok := errors.AsType[*partition.Error](err); ok && e.Text != "" {
 		return e.Text
 	}
 	return err.Error()
 }
 
-const ownTopic = "only Samsa changes the topic " + OffsetsTopic
+const internalTopicText = "only Samsa changes the topic " + OffsetsTopic
 
-// place returns the first states of more partitions beside those that a topic has. Their active
-// replicas are the ISR: their logs are empty, so everybody is in sync. size is about what they take in
-// an entry. If it is impossible, why says so.
-func (p *plan) place(present [][]partition.BrokerID, more, replicas int) (states []*partition.State, members []partition.Member, size int, why string) {
-	brokers := p.keepers()
+// placePartitions returns the initial states of more partitions for a topic whose existing replica
+// assignments are present. All active replicas start in the ISR, because empty logs are in sync.
+// size estimates the encoded size of the result. If placement is impossible, reason explains why.
+func (p *plan) placePartitions(present [][]partition.BrokerID, more, replicas int) (states []*partition.State, members []partition.Member, size int, reason string) {
+	brokers := p.dataBrokers()
 	if len(brokers) < replicas {
 		return nil, nil, 0, fmt.Sprintf("%d replicas wanted; registered brokers: %d", replicas, len(brokers))
 	}
-	placed, err := partition.PlaceMore(p.fittest(brokers, replicas), present, more, replicas, p.partitions())
+	placed, err := partition.PlaceMore(p.placementCandidates(brokers, replicas), present, more, replicas, p.placementStart())
 	if err != nil {
-		return nil, nil, 0, textOf(err)
+		return nil, nil, 0, errorText(err)
 	}
 	hosts := make(map[partition.BrokerID]bool)
 	for _, replicas := range placed {
@@ -125,36 +126,37 @@ func (p *plan) place(present [][]partition.BrokerID, more, replicas int) (states
 		if len(s.ISR) == 0 {
 			return nil, nil, 0, "no active broker for one of the partitions"
 		}
-		s.Leader = s.ISR[0] // the first in order of preference
+		s.Leader = s.ISR[0] // the first in order of leader preference
 		slices.Sort(s.ISR)
 		states = append(states, &s)
 		size += 20 + 4*(len(s.Replicas)+len(s.ISR))
 	}
-	members, _ = p.members(slices.Sorted(maps.Keys(hosts))) // they are all registered
+	members, _ = p.members(slices.Sorted(maps.Keys(hosts))) // all hosts are registered
 	return states, members, size + 12*len(members), ""
 }
 
-// keepers returns the brokers that keep copies.
-func (p *plan) keepers() []partition.Broker {
+// dataBrokers returns the registered brokers that store replicas.
+func (p *plan) dataBrokers() []partition.Broker {
 	return slices.DeleteFunc(p.c.table.Brokers(), func(b partition.Broker) bool { return b.VoterOnly })
 }
 
-// fittest returns want of brokers or more: those with room if they are enough, else those
-// that are active, else all. A copy on a fenced broker is no copy yet.
-func (p *plan) fittest(brokers []partition.Broker, want int) []partition.Broker {
-	active := p.activeOf(brokers)
-	roomy := slices.DeleteFunc(slices.Clone(active), func(b partition.Broker) bool { return !p.roomy(b.ID) })
+// placementCandidates returns the brokers on which to place want replicas: the active brokers with
+// free space if there are enough, otherwise the active brokers if there are enough, otherwise all.
+// Fenced brokers come last because their replicas hold no data until they return.
+func (p *plan) placementCandidates(brokers []partition.Broker, want int) []partition.Broker {
+	active := p.activeBrokers(brokers)
+	withSpace := slices.DeleteFunc(slices.Clone(active), func(b partition.Broker) bool { return !p.activeWithSpace(b.ID) })
 	switch {
-	case len(roomy) >= want:
-		return roomy
+	case len(withSpace) >= want:
+		return withSpace
 	case len(active) >= want:
 		return active
 	}
 	return brokers
 }
 
-// activeOf returns the active ones of brokers.
-func (p *plan) activeOf(brokers []partition.Broker) []partition.Broker {
+// activeBrokers filters brokers down to the active ones.
+func (p *plan) activeBrokers(brokers []partition.Broker) []partition.Broker {
 	var active []partition.Broker
 	for _, b := range brokers {
 		if p.active(b.ID) {
@@ -164,10 +166,10 @@ func (p *plan) activeOf(brokers []partition.Broker) []partition.Broker {
 	return active
 }
 
-// partitions counts all partitions: where the next topic's placement starts, so
-// that small topics do not all begin at the same broker.
-func (p *plan) partitions() int {
-	n := len(p.names)
+// placementStart returns roughly the number of partitions in the cluster. Placement starts from
+// this number so that small topics do not all begin on the same broker.
+func (p *plan) placementStart() int {
+	n := len(p.createdNames)
 	for _, topic := range p.c.table.Topics() {
 		n += len(topic.Partitions)
 	}

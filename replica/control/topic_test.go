@@ -10,70 +10,70 @@ import (
 
 func TestCreateTopic(t *testing.T) {
 	type config = partition.TopicConfig
-	type answer = partition.CreateTopicResponse
+	type resp = partition.CreateTopicResponse
 	taken := uuid(1)
 	tests := []struct {
 		name   string
 		config config
 		fenced []partition.BrokerID
-		want   answer // with OK: Offset and Topic apart
-		made   config // the part of it that is told
+		want   resp   // the expected response if no topic is created
+		made   config // the expected settings of the new topic; zero fields match anything
 	}{{
 		name:   "zero fields get their defaults",
 		config: config{Name: "rides"},
 		made:   config{Name: "rides", Partitions: 1, Replicas: 3, MinISR: 2, RetentionBytes: -1},
 	}, {
-		name:   "what is given is kept",
+		name:   "explicit settings are kept",
 		config: config{Name: "rides", Partitions: 7, Replicas: 2, MinISR: 1, Durability: partition.Unsynced},
 		made:   config{Name: "rides", Partitions: 7, Replicas: 2, MinISR: 1, Durability: partition.Unsynced},
 	}, {
 		name:   "same configuration again is a success",
 		config: config{Name: "taken", Partitions: 2},
-		want:   answer{Topic: taken, Offset: 9},
+		want:   resp{Topic: taken, Offset: 9},
 	}, {
 		name:   "zero fields match anything",
 		config: config{Name: "taken"},
-		want:   answer{Topic: taken, Offset: 9},
+		want:   resp{Topic: taken, Offset: 9},
 	}, {
-		name:   "another configuration is refused",
+		name:   "different configuration is rejected",
 		config: config{Name: "taken", Partitions: 3},
-		want: answer{Code: partition.TopicExists, Topic: taken, Offset: 9,
+		want: resp{Code: partition.TopicExists, Topic: taken, Offset: 9,
 			Text: "Partitions is 2, not 3 (add partitions with Client.AddPartitions)"},
 	}, {
-		name:   "name that differs by case alone is refused",
+		name:   "name that differs only by case is rejected",
 		config: config{Name: "Taken"},
-		want:   answer{Code: partition.InvalidTopic, Text: `name "Taken" differs from topic "taken" by case alone`},
+		want:   resp{Code: partition.InvalidTopic, Text: `name "Taken" differs from topic "taken" by case alone`},
 	}, {
-		name:   "more replicas than brokers are refused",
+		name:   "more replicas than brokers are rejected",
 		config: config{Name: "rides", Replicas: 5},
-		want:   answer{Code: partition.InvalidReplicas, Text: "5 replicas wanted; registered brokers: 4"},
+		want:   resp{Code: partition.InvalidReplicas, Text: "5 replicas wanted; registered brokers: 4"},
 	}, {
-		name:   "impossible configuration is refused",
+		name:   "invalid configuration is rejected",
 		config: config{Name: "rides", Partitions: -1},
-		want:   answer{Code: partition.InvalidTopic, Text: "Partitions is -1; it may be 1 to 10000"},
+		want:   resp{Code: partition.InvalidTopic, Text: "Partitions is -1; it may be 1 to 10000"},
 	}, {
 		name:   "fenced brokers count as registered, and replicas on them are out of the ISR",
 		config: config{Name: "rides", Replicas: 3},
 		fenced: ids(2, 3),
 		made:   config{Name: "rides", Replicas: 3, MinISR: 2},
 	}, {
-		name:   "partition without an active replica is refused",
+		name:   "partition without an active replica is rejected",
 		config: config{Name: "rides", Partitions: 12, Replicas: 2},
 		fenced: ids(1, 2, 3, 4),
-		want:   answer{Code: partition.InvalidReplicas, Text: "no active broker for one of the partitions"},
+		want:   resp{Code: partition.InvalidReplicas, Text: "no active broker for one of the partitions"},
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			k := withBrokers(t, 4)
-			k.ask(CreateTopic{config{Name: "taken", Partitions: 2}, taken})
+			k.call(CreateTopic{config{Name: "taken", Partitions: 2}, taken})
 			k.kill(tt.fenced...)
 			topic := uuid(2)
-			got := k.ask(CreateTopic{tt.config, topic})
+			got := k.call(CreateTopic{tt.config, topic})
 			if tt.made.Name == "" {
 				require.Equal(t, tt.want, got)
 				return
 			}
-			require.Equal(t, answer{Topic: topic, Offset: k.offset}, got)
+			require.Equal(t, resp{Topic: topic, Offset: k.offset}, got)
 			made, ok := k.table.TopicByID(topic)
 			require.True(t, ok)
 			require.True(t, made.Config.Matches(tt.made), "%+v", made.Config)
@@ -82,17 +82,17 @@ func TestCreateTopic(t *testing.T) {
 				require.Len(t, s.Replicas, made.Config.Replicas)
 				require.Contains(t, s.ISR, s.Leader)
 			}
-			k.settled()
+			k.checkQuiescent()
 		})
 	}
 }
 
-func TestTwoTopicsOfOneNameInOneEntry(t *testing.T) {
+func TestConcurrentCreatesOfSameNameYieldOneTopic(t *testing.T) {
 	k := withBrokers(t, 3)
-	k.hold = true
-	k.register(RegisterRequest{Broker: broker(9, 1)}) // something is under way
+	k.holdProposals = true
+	k.register(RegisterRequest{Broker: broker(9, 1)}) // puts an entry in flight
 	for i, name := range []string{"rides", "rides", "Rides", "other"} {
-		k.ask(CreateTopic{partition.TopicConfig{Name: name}, uuid(i + 1)})
+		k.call(CreateTopic{partition.TopicConfig{Name: name}, uuid(i + 1)})
 	}
 	k.apply()
 	require.Len(t, k.pending, 2) // rides and other
@@ -105,12 +105,12 @@ func TestTwoTopicsOfOneNameInOneEntry(t *testing.T) {
 	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(4), Offset: at}, k.replies[k.token])
 }
 
-func TestDefaultReplicasCountVoters(t *testing.T) {
+func TestDefaultReplicationFactorCountsUnregisteredVoters(t *testing.T) {
 	k := newCluster(t)
 	k.c = New(Config{Voters: 3}, k.table)
 	k.step(Lead{})
 	k.start(1)
-	got := k.ask(CreateTopic{partition.TopicConfig{Name: "rides"}, uuid(1)})
+	got := k.call(CreateTopic{partition.TopicConfig{Name: "rides"}, uuid(1)})
 	require.Equal(t, partition.InvalidReplicas, got.(partition.CreateTopicResponse).Code)
 	k.start(2)
 	k.start(3)
@@ -118,13 +118,13 @@ func TestDefaultReplicasCountVoters(t *testing.T) {
 	require.Len(t, k.state(id).Replicas, 3)
 }
 
-// Ten thousand partitions change hands in entries of a bounded size.
-func TestEntriesAreBounded(t *testing.T) {
+// The changes to ten thousand partitions are split into entries of bounded size.
+func TestEntrySizeIsBounded(t *testing.T) {
 	k := withBrokers(t, 3)
 	for i := range 4 {
 		k.create(partition.TopicConfig{Name: fmt.Sprint("topic", i), Partitions: 2500})
 	}
-	k.hold = true
+	k.holdProposals = true
 	k.kill(1)
 	entries := 0
 	for ; len(k.pending) > 0; entries++ {
@@ -132,5 +132,5 @@ func TestEntriesAreBounded(t *testing.T) {
 		k.apply()
 	}
 	require.Greater(t, entries, 1)
-	k.settled()
+	k.checkQuiescent()
 }

@@ -7,69 +7,70 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// elect has a replica elected that may be incomplete, because an operator gives up
-// what others may have (rule C12). The controller never does so by itself.
-type elect struct {
-	wish
-	in   partition.ElectRequest
-	loss string // what the entry under way may lose, in words
+// uncleanElection handles an operator's request to elect a replica that may be incomplete, which
+// gives up any records that only other replicas have (rule C12). The controller never does this on
+// its own.
+type uncleanElection struct {
+	adminRequest
+	req  partition.ElectRequest
+	loss string // describes the records that the proposed election may lose
 }
 
-func (r *elect) judge(p *plan) any {
+func (r *uncleanElection) evaluate(p *plan) any {
 	t := p.c.table
-	s, refusal := r.partition(t, r.in.ID)
+	s, rejection := r.partition(t, r.req.ID)
 	switch {
-	case refusal != nil:
-		return refusal
+	case rejection != nil:
+		return rejection
 	case s.Leader != partition.NoBroker && r.loss != "":
-		return r.done(t, r.loss)
+		return r.success(t, r.loss)
 	case s.Leader != partition.NoBroker:
-		return r.done(t, fmt.Sprintf("broker %d leads: nobody had to be elected", s.Leader))
-	case r.tries >= maxTries:
-		r.giveUp(p.c)
-		return r.answer(partition.NotAttempted)
-	case p.isTouched(r.in.ID) || p.full() || len(p.brokers) > 0 || r.electable(p, s):
+		return r.success(t, fmt.Sprintf("broker %d leads: nobody had to be elected", s.Leader))
+	case r.attempts >= maxAttempts:
+		r.abandonRecovery(p.c)
+		return r.errorResponse(partition.NotAttempted)
+	case p.isTouched(r.req.ID) || p.full() || len(p.brokers) > 0 || r.hasCleanCandidate(p, s):
 		return nil
 	}
-	voters, refusal := r.voters(p, s)
-	if refusal != nil {
-		r.giveUp(p.c)
-		return refusal
+	brokers, rejection := r.candidates(p, s)
+	if rejection != nil {
+		r.abandonRecovery(p.c)
+		return rejection
 	}
-	b := p.c.ballots[r.in.ID]
+	rec := p.c.recoveries[r.req.ID]
 	switch {
-	case b == nil, b.by == nil, b.epoch != s.PartitionEpoch, !b.among(voters) && (b.cast(t) || !p.c.complete(b)):
-		b = newBallot(s, voters)
-		b.by = r
-		p.c.ballots[r.in.ID] = b
-	case !b.among(voters):
-		return nil // an earlier request has the first turn; asking for both would go on for ever
+	case rec == nil, rec.requestedBy == nil, rec.epoch != s.PartitionEpoch, !rec.hasCandidates(brokers) && (rec.allResponded(t) || !p.c.allCandidatesActive(rec)):
+		rec = newUncleanRecovery(s, brokers)
+		rec.requestedBy = r
+		p.c.recoveries[r.req.ID] = rec
+	case !rec.hasCandidates(brokers):
+		return nil // wait for an earlier request; otherwise the two would keep replacing each other
 	}
-	if !b.cast(t) {
-		return nil // the answers come as LogEnds
+	if !rec.allResponded(t) {
+		return nil // the responses arrive as LogEnds
 	}
-	best := b.best(s)
+	best := rec.mostComplete(s)
 	if best == nil {
-		r.giveUp(p.c)
-		return r.refuse(partition.IneligibleReplica, "no copy on %v can be opened", voters)
+		r.abandonRecovery(p.c)
+		return r.reject(partition.IneligibleReplica, "no copy on %v can be opened", brokers)
 	}
-	r.loss = lossOf(s, best)
-	p.change(r.in.ID, s, partition.Change{ISR: []partition.BrokerID{best.broker}, Unclean: true})
-	p.tell(Event{Kind: UncleanElection, Broker: best.broker, Partition: r.in.ID})
+	r.loss = describeLoss(s, best)
+	p.planChange(r.req.ID, s, partition.Change{ISR: []partition.BrokerID{best.broker}, Unclean: true})
+	p.addEvent(Event{Kind: UncleanElection, Broker: best.broker, Partition: r.req.ID})
 	return nil
 }
 
-// giveUp ends the ballot of an operator's request that has failed. The controller then asks the
-// replicas that it may elect by itself, because all of them may be there.
-func (r *elect) giveUp(c *Controller) {
-	if b := c.ballots[r.in.ID]; b != nil && b.by == r {
-		delete(c.ballots, r.in.ID)
-		c.soil(r.in.ID)
+// abandonRecovery ends the recovery of a request that has failed. The controller then goes back to
+// its own recovery, whose candidates may all be available.
+func (r *uncleanElection) abandonRecovery(c *Controller) {
+	if rec := c.recoveries[r.req.ID]; rec != nil && rec.requestedBy == r {
+		delete(c.recoveries, r.req.ID)
+		c.markDirty(r.req.ID)
 	}
 }
 
-// electable reports whether the partition gets a leader without this.
-func (r *elect) electable(p *plan, s *partition.State) bool {
+// hasCleanCandidate reports whether the partition will get a leader without an unclean election.
+func (r *uncleanElection) hasCleanCandidate(p *plan, s *partition.State) bool {
 	candidates := s.ISR
 	if len(candidates) == 0 {
 		candidates = s.ELR
@@ -77,38 +78,39 @@ func (r *elect) electable(p *plan, s *partition.State) bool {
 	return slices.ContainsFunc(candidates, p.active)
 }
 
-// voters returns those among which the leader is chosen, or answers that there is none.
-func (r *elect) voters(p *plan, s *partition.State) (voters []partition.BrokerID, refusal any) {
-	if to := r.in.To; to != partition.NoBroker {
-		if why := unable(p.c.table, s, to); why != "" {
-			return nil, r.refuse(partition.IneligibleReplica, "broker %d %s", to, why)
+// candidates returns the replicas from which the leader is chosen, or a rejection if there are
+// none.
+func (r *uncleanElection) candidates(p *plan, s *partition.State) (brokers []partition.BrokerID, rejection any) {
+	if to := r.req.To; to != partition.NoBroker {
+		if reason := whyCannotLead(p.c.table, s, to); reason != "" {
+			return nil, r.reject(partition.IneligibleReplica, "broker %d %s", to, reason)
 		}
 		return []partition.BrokerID{to}, nil
 	}
-	there := slices.DeleteFunc(slices.Clone(s.Replicas), func(id partition.BrokerID) bool { return !p.active(id) })
-	if len(there) == 0 {
-		return nil, r.refuse(partition.IneligibleReplica, "none of its replicas, %v, is there", s.Replicas)
+	active := slices.DeleteFunc(slices.Clone(s.Replicas), func(id partition.BrokerID) bool { return !p.active(id) })
+	if len(active) == 0 {
+		return nil, r.reject(partition.IneligibleReplica, "none of its replicas, %v, is there", s.Replicas)
 	}
-	return there, nil
+	return active, nil
 }
 
-// lossOf says what the election of a replica may lose.
-func lossOf(s *partition.State, v *vote) string {
-	had := fmt.Sprintf("broker %d leads with a log that ends at %d, last written in epoch %d", v.broker, v.end.End, v.end.LastEpoch)
+// describeLoss describes the records that electing cand may lose.
+func describeLoss(s *partition.State, cand *candidate) string {
+	prefix := fmt.Sprintf("broker %d leads with a log that ends at %d, last written in epoch %d", cand.broker, cand.end.End, cand.end.LastEpoch)
 	var others []partition.BrokerID
 	for _, id := range slices.Concat(s.ISR, s.ELR, s.LastKnownELR) {
-		if id != v.broker {
+		if id != cand.broker {
 			others = append(others, id)
 		}
 	}
 	slices.Sort(others)
 	if len(others) == 0 {
-		return had + "; what it has lost of acknowledged records is lost"
+		return prefix + "; what it has lost of acknowledged records is lost"
 	}
-	return fmt.Sprintf("%s; acknowledged records that only brokers %v hold are lost", had, others)
+	return fmt.Sprintf("%s; acknowledged records that only brokers %v hold are lost", prefix, others)
 }
 
-// among reports whether exactly those are asked.
-func (b *ballot) among(voters []partition.BrokerID) bool {
-	return slices.EqualFunc(b.votes, voters, func(v vote, id partition.BrokerID) bool { return v.broker == id })
+// hasCandidates reports whether the recovery's candidates are exactly the given brokers.
+func (rec *uncleanRecovery) hasCandidates(brokers []partition.BrokerID) bool {
+	return slices.EqualFunc(rec.candidates, brokers, func(cand candidate, id partition.BrokerID) bool { return cand.broker == id })
 }

@@ -8,92 +8,93 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A wish is what the requests of operators have in common.
-type wish struct {
-	seen log.Offset // of the newest metadata that the asker has
-	attempts
+// adminRequest is embedded in the handlers of requests that get a ChangeResponse.
+type adminRequest struct {
+	senderOffset log.Offset // the newest metadata offset that the sender has seen
+	attemptCounter
 }
 
-func (r *wish) answer(code partition.Code) any { return r.refuse(code, "") }
+func (r *adminRequest) errorResponse(code partition.Code) any { return r.reject(code, "") }
 
-func (r *wish) refuse(code partition.Code, format string, args ...any) any {
+func (r *adminRequest) reject(code partition.Code, format string, args ...any) any {
 	return partition.ChangeResponse{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// done answers that what was asked for is so.
-func (r *wish) done(t *partition.Table, text string) any {
+// success returns the response for a request that applied state satisfies.
+func (r *adminRequest) success(t *partition.Table, text string) any {
 	return partition.ChangeResponse{Text: text, Offset: t.Offset()}
 }
 
-// deposed reports that the asker has seen more than this controller: all that it
-// does not find may be there.
-func (r *wish) deposed(t *partition.Table) bool { return r.seen > t.Offset() }
+// senderIsAhead reports whether the sender has newer metadata than this controller. If so, a topic
+// or broker that the table lacks may still exist.
+func (r *adminRequest) senderIsAhead(t *partition.Table) bool { return r.senderOffset > t.Offset() }
 
-// topic finds a topic by its id, or refuses.
-func (r *wish) topic(t *partition.Table, id partition.UUID) (topic partition.Topic, refusal any) {
+// topic looks up a topic by ID. If there is none, it returns a rejection.
+func (r *adminRequest) topic(t *partition.Table, id partition.UUID) (topic partition.Topic, rejection any) {
 	topic, ok := t.TopicByID(id)
 	switch {
 	case ok:
 		return topic, nil
-	case r.deposed(t):
-		return topic, r.answer(partition.NotController)
+	case r.senderIsAhead(t):
+		return topic, r.errorResponse(partition.NotController)
 	}
-	return topic, r.answer(partition.UnknownTopic)
+	return topic, r.errorResponse(partition.UnknownTopic)
 }
 
-// partition finds a partition, or refuses.
-func (r *wish) partition(t *partition.Table, id partition.ID) (s *partition.State, refusal any) {
-	if _, refusal := r.topic(t, id.Topic); refusal != nil {
-		return nil, refusal
+// partition looks up a partition. If there is none, it returns a rejection.
+func (r *adminRequest) partition(t *partition.Table, id partition.ID) (s *partition.State, rejection any) {
+	if _, rejection := r.topic(t, id.Topic); rejection != nil {
+		return nil, rejection
 	}
 	s, ok := t.Partition(id)
 	switch {
 	case ok:
 		return s, nil
-	case r.deposed(t):
-		return nil, r.answer(partition.NotController)
+	case r.senderIsAhead(t):
+		return nil, r.errorResponse(partition.NotController)
 	}
-	return nil, r.answer(partition.UnknownPartition)
+	return nil, r.errorResponse(partition.UnknownPartition)
 }
 
-// transfer makes another replica the leader.
-type transfer struct {
-	wish
-	in partition.TransferRequest
+// transferLeadership handles a request to make another in-sync replica the leader.
+type transferLeadership struct {
+	adminRequest
+	req partition.TransferRequest
 }
 
-func (r *transfer) judge(p *plan) any {
-	s, refusal := r.partition(p.c.table, r.in.ID)
-	if refusal != nil {
-		return refusal
+func (r *transferLeadership) evaluate(p *plan) any {
+	s, rejection := r.partition(p.c.table, r.req.ID)
+	if rejection != nil {
+		return rejection
 	}
-	to := r.in.To
+	to := r.req.To
 	if to == partition.NoBroker {
 		to = s.Replicas[0]
 	}
 	if s.Leader == to {
-		return r.done(p.c.table, "")
+		return r.success(p.c.table, "")
 	}
-	if why := unable(p.c.table, s, to); why != "" {
-		return r.refuse(partition.IneligibleReplica, "broker %d %s", to, why)
+	if reason := whyCannotLead(p.c.table, s, to); reason != "" {
+		return r.reject(partition.IneligibleReplica, "broker %d %s", to, reason)
 	}
 	if !slices.Contains(s.ISR, to) {
-		return r.refuse(partition.IneligibleReplica, "broker %d is not in sync", to)
+		return r.reject(partition.IneligibleReplica, "broker %d is not in sync", to)
 	}
 	if b, _ := p.c.table.Broker(to); b.Full {
-		return r.refuse(partition.IneligibleReplica, "the disk of broker %d is full", to)
+		return r.reject(partition.IneligibleReplica, "the disk of broker %d is full", to)
 	}
-	if r.tries >= maxTries {
-		return r.answer(partition.NotAttempted)
+	if r.attempts >= maxAttempts {
+		return r.errorResponse(partition.NotAttempted)
 	}
-	if !p.isTouched(r.in.ID) && !p.full() && len(p.brokers) == 0 {
-		p.change(r.in.ID, s, partition.Change{ISR: p.fit(r.in.ID, s), Prefer: to})
+	if !p.isTouched(r.req.ID) && !p.full() && len(p.brokers) == 0 {
+		p.planChange(r.req.ID, s, partition.Change{ISR: p.retainedISR(r.req.ID, s), Prefer: to})
 	}
 	return nil
 }
 
-// unable says why a broker cannot lead a partition, whatever its copy holds.
-func unable(t *partition.Table, s *partition.State, id partition.BrokerID) string {
+// whyCannotLead returns the reason why a broker cannot lead a partition regardless of its log, or
+// "" if there is none.
+func whyCannotLead(t *partition.Table, s *partition.State, id partition.BrokerID) string {
 	b, ok := t.Broker(id)
 	switch {
 	case !slices.Contains(s.Replicas, id):
@@ -108,44 +109,45 @@ func unable(t *partition.Table, s *partition.State, id partition.BrokerID) strin
 	return ""
 }
 
-// reassign moves a partition to other replicas, or has it stay after all (rule C11).
-type reassign struct {
-	wish
-	in partition.ReassignRequest
+// reassignPartition handles a request to start or cancel a reassignment (rule C11).
+type reassignPartition struct {
+	adminRequest
+	req partition.ReassignRequest
 }
 
-func (r *reassign) judge(p *plan) any {
+func (r *reassignPartition) evaluate(p *plan) any {
 	t := p.c.table
-	s, refusal := r.partition(t, r.in.ID)
-	if refusal != nil {
-		return refusal
+	s, rejection := r.partition(t, r.req.ID)
+	if rejection != nil {
+		return rejection
 	}
-	target, minISR := r.in.Replicas, p.minISR(r.in.ID)
+	target, minISR := r.req.Replicas, p.minISR(r.req.ID)
 	switch {
 	case len(target) == 0 && s.Target == nil:
-		return r.done(t, "")
+		return r.success(t, "")
 	case len(target) == 0 && !s.CanCancel(minISR):
-		return r.refuse(partition.NotEnoughReplicas, "of %v, its replicas before, %v are in sync; MinISR is %d",
+		return r.reject(partition.NotEnoughReplicas, "of %v, its replicas before, %v are in sync; MinISR is %d",
 			s.Origin, s.ISR, minISR)
 	case len(target) == 0:
 		target = s.Origin
 	case slices.Equal(target, s.Target), s.Target == nil && slices.Equal(target, s.Replicas):
-		return r.done(t, "")
+		return r.success(t, "")
 	}
-	if why := r.impossible(t, s, target, minISR); why != "" {
-		return r.refuse(partition.InvalidReplicas, "%s", why)
+	if reason := r.whyInvalidTarget(t, s, target, minISR); reason != "" {
+		return r.reject(partition.InvalidReplicas, "%s", reason)
 	}
-	if r.tries >= maxTries {
-		return r.answer(partition.NotAttempted)
+	if r.attempts >= maxAttempts {
+		return r.errorResponse(partition.NotAttempted)
 	}
-	if !p.isTouched(r.in.ID) && !p.full() && len(p.brokers) == 0 {
-		p.change(r.in.ID, s, partition.Change{ISR: p.fit(r.in.ID, s), Target: target})
+	if !p.isTouched(r.req.ID) && !p.full() && len(p.brokers) == 0 {
+		p.planChange(r.req.ID, s, partition.Change{ISR: p.retainedISR(r.req.ID, s), Target: target})
 	}
 	return nil
 }
 
-// impossible says why a partition cannot have those replicas.
-func (r *reassign) impossible(t *partition.Table, s *partition.State, target []partition.BrokerID, minISR int) string {
+// whyInvalidTarget returns the reason why a partition cannot be reassigned to target, or "" if it
+// can.
+func (r *reassignPartition) whyInvalidTarget(t *partition.Table, s *partition.State, target []partition.BrokerID, minISR int) string {
 	if len(target) > partition.MaxReplicas {
 		return fmt.Sprintf("%d replicas; %d are possible", len(target), partition.MaxReplicas)
 	}

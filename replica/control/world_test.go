@@ -11,221 +11,223 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// stop ends a broker: cleanly, or with what its page cache and disk lose.
-func (w *world) stop(p *process) {
+// stop stops a broker, either cleanly or with a crash that may lose records from its page cache and
+// disk.
+func (w *randomCluster) stop(p *process) {
 	if !p.up {
 		return
 	}
-	p.up, p.clean = false, 0
-	if w.chance(25) {
-		p.clean = p.epoch
+	p.up, p.cleanShutdownEpoch = false, 0
+	if w.withProbability(25) {
+		p.cleanShutdownEpoch = p.epoch
 		return
 	}
-	wiped := w.chance(20)
+	wiped := w.withProbability(20)
 	for id := range w.table.All() {
 		topic, _ := w.table.TopicByID(id.Topic)
-		held := w.copies(id)[p.ID-1]
+		held := w.replicaLogs(id)[p.ID-1]
 		cut := w.rng.IntN(len(held) + 1)
 		switch {
 		case wiped:
 			cut = 0
 		case topic.Config.Durability != partition.Synced:
-		case w.chance(30):
+		case w.withProbability(30):
 			p.suspect = append(p.suspect, id)
 		default:
 			continue
 		}
-		w.copies(id)[p.ID-1] = held[:cut:cut]
-		p.lossy = true
+		w.replicaLogs(id)[p.ID-1] = held[:cut:cut]
+		p.lostRecords = true
 	}
 	if wiped {
-		p.Directory, p.lossy = uuid(w.rng.IntN(1<<30)), true
+		p.Directory, p.lostRecords = uuid(w.rng.IntN(1<<30)), true
 	}
 }
 
-// boot starts a broker, as a new incarnation.
-func (w *world) boot(p *process) {
+// boot starts a stopped broker as a new incarnation.
+func (w *randomCluster) boot(p *process) {
 	if !p.up {
-		p.up, p.epoch, p.Incarnation, p.stops = true, 0, uuid(w.rng.IntN(1<<30)), false
+		p.up, p.epoch, p.Incarnation, p.wantStop = true, 0, uuid(w.rng.IntN(1<<30)), false
 	}
 }
 
-// live sends what a broker has to say: it registers, or it lives.
-func (w *world) live(p *process) {
+// registerOrHeartbeat sends a running broker's registration if it has no epoch, and otherwise a
+// heartbeat.
+func (w *randomCluster) registerOrHeartbeat(p *process) {
 	switch {
 	case !p.up:
 	case p.epoch == 0:
-		w.send(w.asked(RegisterRequest{Broker: p.Broker, PrevEpoch: p.clean, Suspect: p.suspect}))
+		w.send(w.newInput(RegisterRequest{Broker: p.Broker, PrevEpoch: p.cleanShutdownEpoch, Suspect: p.suspect}))
 	default:
 		applied := w.table.Offset() - log.Offset(w.rng.IntN(2))
-		w.send(w.asked(HeartbeatRequest{Broker: p.ID, Epoch: p.epoch, Applied: applied, WantFence: !w.calm && w.chance(2), WantStop: p.stops, Full: p.full}))
+		w.send(w.newInput(HeartbeatRequest{Broker: p.ID, Epoch: p.epoch, Applied: applied, WantFence: !w.faultsStopped && w.withProbability(2), WantStop: p.wantStop, Full: p.diskFull}))
 	}
 }
 
-// speaks notes that a copy has led or followed in an epoch: what it holds may count.
-func (w *world) speaks(id partition.ID, b partition.BrokerID, epoch log.Epoch) {
-	w.spoke[copyID{id, b}] = epoch
+// recordRole records that a replica has led or followed in an epoch, so the leader may rely on its
+// log.
+func (w *randomCluster) recordRole(id partition.ID, b partition.BrokerID, epoch log.Epoch) {
+	w.lastRoleEpoch[replicaID{id, b}] = epoch
 }
 
-// discardSome has brokers begin copies anew, as far as they may by now.
-func (w *world) discardSome() {
+// discardSome picks random replicas to rebuild, and advances each as far as the metadata allows.
+func (w *randomCluster) discardSome() {
 	for id, s := range w.table.All() {
 		for _, b := range s.Replicas {
-			if !w.serving(b) || w.chance(70) {
+			if !w.serving(b) || w.withProbability(70) {
 				continue
 			}
-			spoke, ok := w.spoke[copyID{id, b}]
+			roleEpoch, ok := w.lastRoleEpoch[replicaID{id, b}]
 			if !ok {
-				spoke = log.NoEpoch
+				roleEpoch = log.NoEpoch
 			}
-			switch a := (&replica.Assignment{State: s, Registered: true}); a.Remedy(b, spoke) {
+			switch a := (&replica.Assignment{State: s, Registered: true}); a.Remedy(b, roleEpoch) {
 			case replica.Announce:
-				w.send(w.asked(replica.Discard{From: b, BrokerEpoch: w.epoch(b), ID: id, Epoch: spoke}))
+				w.send(w.newInput(replica.Discard{From: b, BrokerEpoch: w.epoch(b), ID: id, Epoch: roleEpoch}))
 			case replica.Begin:
-				w.copies(id)[b-1] = nil
-				w.anew[copyID{id, b}] = true
+				w.replicaLogs(id)[b-1] = nil
+				w.rebuilding[replicaID{id, b}] = true
 			case replica.Stand:
 			}
 		}
 	}
 }
 
-// serving says that a broker is up, and is what the table takes it for.
-func (w *world) serving(id partition.BrokerID) bool {
+// serving reports whether a broker is running as the incarnation that the table has registered.
+func (w *randomCluster) serving(id partition.BrokerID) bool {
 	p := w.brokers[id-1]
 	return p.up && p.epoch != 0 && p.epoch == w.epoch(id)
 }
 
-// lead lets a broker do what it may in the partitions that it leads: write a
-// record, have followers catch up, and propose another ISR.
-func (w *world) lead(p *process) {
+// actAsLeader simulates a broker in the partitions that it leads: it writes a record, lets
+// followers catch up, and proposes a new ISR.
+func (w *randomCluster) actAsLeader(p *process) {
 	for id, s := range w.table.All() {
 		if s.Leader != p.ID || !w.serving(p.ID) {
 			continue
 		}
-		w.speaks(id, p.ID, s.Epoch)
+		w.recordRole(id, p.ID, s.Epoch)
 		isr := s.ISR
-		pending, waits := w.proposed[id]
+		pending, waits := w.outstanding[id]
 		if waits && (pending.Epoch != s.Epoch || pending.PartitionEpoch < s.PartitionEpoch) {
-			delete(w.proposed, id)
+			delete(w.outstanding, id)
 			waits = false
 		}
 		known := true
 		for _, m := range pending.ISR {
 			if waits && !slices.Contains(isr, m.ID) {
 				isr = append(slices.Clone(isr), m.ID)
-				known = known && w.epoch(m.ID) == m.Epoch // another incarnation's fetches do not count
+				known = known && w.epoch(m.ID) == m.Epoch // fetches by another incarnation do not count
 			}
 		}
 		if known {
 			w.write(id, s, isr)
 		}
-		copies := w.copies(id)
+		logs := w.replicaLogs(id)
 		for _, f := range s.Replicas {
-			if w.serving(f) && (w.calm || w.chance(25)) {
-				copies[f-1] = slices.Clone(copies[p.ID-1])
-				w.speaks(id, f, s.Epoch)
+			if w.serving(f) && (w.faultsStopped || w.withProbability(25)) {
+				logs[f-1] = slices.Clone(logs[p.ID-1])
+				w.recordRole(id, f, s.Epoch)
 			}
 		}
 		switch {
 		case waits:
-			if w.calm || w.chance(15) {
-				w.send(w.alter(pending))
+			if w.faultsStopped || w.withProbability(15) {
+				w.send(w.trackProposal(pending))
 			}
-		case w.calm || w.chance(60):
-			w.suggest(id, s)
+		case w.faultsStopped || w.withProbability(60):
+			w.proposeISR(id, s)
 		}
 	}
 }
 
-// write appends a record; it is acknowledged if all of the maximal ISR take it.
-func (w *world) write(id partition.ID, s *partition.State, maximal []partition.BrokerID) {
-	copies := w.copies(id)
-	own := append(slices.Clone(copies[s.Leader-1]), s.Epoch)
-	copies[s.Leader-1] = own
+// write appends a record, which is acknowledged if all members of the maximal ISR receive it.
+func (w *randomCluster) write(id partition.ID, s *partition.State, maximal []partition.BrokerID) {
+	logs := w.replicaLogs(id)
+	own := append(slices.Clone(logs[s.Leader-1]), s.Epoch)
+	logs[s.Leader-1] = own
 	if len(s.ISR) < w.table.MinISR(id) || slices.ContainsFunc(maximal, func(b partition.BrokerID) bool { return !w.serving(b) }) {
 		return
 	}
 	for _, b := range maximal {
-		copies[b-1] = slices.Clone(own)
-		w.speaks(id, b, s.Epoch)
+		logs[b-1] = slices.Clone(own)
+		w.recordRole(id, b, s.Epoch)
 	}
 	w.acked[id] = slices.Clone(own)
 }
 
-// suggest proposes an ISR of replicas that have all that the leader has.
-func (w *world) suggest(id partition.ID, s *partition.State) {
+// proposeISR proposes an ISR of replicas whose logs equal the leader's.
+func (w *randomCluster) proposeISR(id partition.ID, s *partition.State) {
 	req := replica.AlterISR{
 		From: s.Leader, BrokerEpoch: w.epoch(s.Leader), ID: id, Epoch: s.Epoch, PartitionEpoch: s.PartitionEpoch, Recovered: s.Recovering,
 	}
-	copies := w.copies(id)
+	logs := w.replicaLogs(id)
 	var isr []partition.BrokerID
 	for _, b := range slices.Sorted(slices.Values(s.Replicas)) {
 		switch {
 		case b == s.Leader:
-		case !w.serving(b) || !slices.Equal(copies[b-1], copies[s.Leader-1]) || !w.calm && w.chance(20):
+		case !w.serving(b) || !slices.Equal(logs[b-1], logs[s.Leader-1]) || !w.faultsStopped && w.withProbability(20):
 			continue
 		}
-		w.speaks(id, b, s.Epoch)
+		w.recordRole(id, b, s.Epoch)
 		req.ISR = append(req.ISR, partition.Member{ID: b, Epoch: w.epoch(b)})
 		isr = append(isr, b)
 	}
 	if slices.Equal(isr, s.ISR) && !s.Recovering {
 		return
 	}
-	w.proposed[id] = req
-	w.send(w.alter(req))
+	w.outstanding[id] = req
+	w.send(w.trackProposal(req))
 }
 
-// decide is the quorum: it commits what is proposed, or drops it.
-func (w *world) decide() {
+// stepQuorum simulates the quorum, which commits or drops the proposal in flight.
+func (w *randomCluster) stepQuorum() {
 	switch {
-	case len(w.late) > 0 && len(w.pending) == 0 && (w.calm || w.chance(50)):
-		records := w.late
-		w.late = nil
+	case len(w.lateRecords) > 0 && len(w.pending) == 0 && (w.faultsStopped || w.withProbability(50)):
+		records := w.lateRecords
+		w.lateRecords = nil
 		w.commit(records)
 	case len(w.pending) == 0:
-	case w.calm || w.chance(80):
+	case w.faultsStopped || w.withProbability(80):
 		records := w.pending
 		w.pending = nil
 		w.commit(records)
 	default:
-		if len(w.late) == 0 && w.chance(50) && !slices.ContainsFunc(w.pending, creates) {
-			w.late = w.pending // conditions on records make even this harmless
+		if len(w.lateRecords) == 0 && w.withProbability(50) && !slices.ContainsFunc(w.pending, isCreateTopic) {
+			w.lateRecords = w.pending // the records' preconditions make even this harmless
 		}
 		w.pending = nil
 		w.step(Dropped{})
 	}
-	w.answer()
+	w.processOutputs()
 }
 
-// creates: a topic has no condition on whether it was there before, and has been deleted
-// since. That it does not come late is the quorum's word: it commits a proposal in the term
-// that it was made in, or never.
-func creates(r partition.Record) bool {
+// isCreateTopic identifies the one record that must not be committed late: it has no precondition
+// that detects a topic that was created and deleted since. The real quorum rules this out, because
+// it commits a proposal in the term in which it was made or never.
+func isCreateTopic(r partition.Record) bool {
 	_, creates := r.(partition.CreateTopic)
 	return creates
 }
 
-// crash puts another controller in the place of this one. What was under way has
-// been committed before the new one leads, or never will be.
-func (w *world) crash() {
-	if w.chance(50) {
+// crashController replaces the controller with a new one. The proposal in flight is committed
+// before the new controller leads, or never.
+func (w *randomCluster) crashController() {
+	if w.withProbability(50) {
 		w.step(Resign{})
 	}
 	records := w.pending
-	w.pending, w.asks = nil, nil
+	w.pending, w.logEndRequests = nil, nil
 	w.c = New(Config{}, w.table)
-	if len(records) > 0 && w.chance(50) {
+	if len(records) > 0 && w.withProbability(50) {
 		w.commit(records)
 	}
 	w.step(Lead{})
-	w.answer()
+	w.processOutputs()
 }
 
-// commit applies an entry and holds what has become of the partitions against
-// what the logs hold.
-func (w *world) commit(records []partition.Record) {
+// commit applies an entry and checks the new partition states against the simulated logs.
+func (w *randomCluster) commit(records []partition.Record) {
 	before := map[partition.ID]*partition.State{}
 	for id, s := range w.table.All() {
 		before[id] = s
@@ -240,28 +242,28 @@ func (w *world) commit(records []partition.Record) {
 	for _, b := range w.table.Brokers() {
 		require.GreaterOrEqual(w.t, b.Epoch, epochs[b.ID], "broker epoch (I11)")
 		if p := w.brokers[b.ID-1]; b.Epoch != epochs[b.ID] {
-			p.epoch = 0 // to be registered again, unless this is its own
-			maps.DeleteFunc(w.spoke, func(c copyID, _ log.Epoch) bool { return c.broker == b.ID })
+			p.epoch = 0 // it must register again, unless this is its own registration
+			maps.DeleteFunc(w.lastRoleEpoch, func(c replicaID, _ log.Epoch) bool { return c.broker == b.ID })
 			if p.up && p.Incarnation == b.Incarnation {
-				p.epoch, p.lossy, p.suspect = b.Epoch, false, nil
+				p.epoch, p.lostRecords, p.suspect = b.Epoch, false, nil
 			}
 		}
 	}
 	for id, s := range w.table.All() {
 		for _, b := range s.ISR {
-			delete(w.anew, copyID{id, b})
+			delete(w.rebuilding, replicaID{id, b})
 		}
-		w.complete(id, before[id], s)
+		w.checkCompleteness(id, before[id], s)
 	}
 }
 
-// complete checks I2 and I3, and that an election without ISR and ELR is won by
-// the most complete.
-func (w *world) complete(id partition.ID, old, s *partition.State) {
-	copies := w.copies(id)
+// checkCompleteness checks invariants I2 and I3, and that the most complete replica wins an
+// election when ISR and ELR are empty.
+func (w *randomCluster) checkCompleteness(id partition.ID, old, s *partition.State) {
+	logs := w.replicaLogs(id)
 	if s.Recovering && (old == nil || !old.Recovering) {
-		// An operator has given up what the others had.
-		won := copies[s.Leader-1]
+		// An operator has given up the records that only other replicas had.
+		won := logs[s.Leader-1]
 		n := 0
 		for n < len(won) && n < len(w.acked[id]) && won[n] == w.acked[id][n] {
 			n++
@@ -269,52 +271,52 @@ func (w *world) complete(id partition.ID, old, s *partition.State) {
 		w.acked[id] = w.acked[id][:n]
 	}
 	if old != nil && old.Leader != s.Leader && s.Leader != partition.NoBroker && len(old.ISR)+len(old.ELR) == 0 {
-		won := copies[s.Leader-1]
+		won := logs[s.Leader-1]
 		for _, b := range old.LastKnownELR {
-			if w.brokers[s.Leader-1].lossy {
-				break // it has died since it answered; its next registration will say so
+			if w.brokers[s.Leader-1].lostRecords {
+				break // it crashed after responding; its next registration will report that
 			}
-			require.GreaterOrEqual(w.t, slices.Compare(won, copies[b-1]), 0, "%v: %d was elected, %d has more", id, s.Leader, b)
+			require.GreaterOrEqual(w.t, slices.Compare(won, logs[b-1]), 0, "%v: %d was elected, %d has more", id, s.Leader, b)
 		}
 		w.acked[id] = w.acked[id][:min(len(w.acked[id]), len(won))]
 	}
 	for _, b := range slices.Concat(s.ISR, s.ELR) {
-		if p := w.brokers[b-1]; !p.lossy {
+		if p := w.brokers[b-1]; !p.lostRecords {
 			n := len(w.acked[id])
-			require.GreaterOrEqual(w.t, len(copies[b-1]), n, "%v: %d of %+v has less than was acknowledged (I3)", id, b, *s)
-			require.True(w.t, slices.Equal(w.acked[id], copies[b-1][:n]), "%v: %d of %+v has other than was acknowledged (I1)", id, b, *s)
+			require.GreaterOrEqual(w.t, len(logs[b-1]), n, "%v: %d of %+v lacks acknowledged records (I3)", id, b, *s)
+			require.True(w.t, slices.Equal(w.acked[id], logs[b-1][:n]), "%v: %d of %+v differs from the acknowledged records (I1)", id, b, *s)
 		}
 	}
 }
 
-// recover ends all faults, and demands that everything comes back by itself.
-func (w *world) recover() {
-	w.calm = true
+// healAndCheck stops all faults and requires the cluster to recover without intervention.
+func (w *randomCluster) healAndCheck() {
+	w.faultsStopped = true
 	for _, p := range w.brokers {
-		p.full = false
-		w.stop(p) // what has answered that it is damaged may answer again
+		p.diskFull = false
+		w.stop(p) // restart, so that a replica that reported damage is queried again
 		w.boot(p)
 	}
-	w.mail = nil
+	w.inbox = nil
 	for range 60 {
 		for _, p := range w.brokers {
 			w.now = w.now.Add(25 * time.Millisecond)
-			w.live(p)
-			w.lead(p)
+			w.registerOrHeartbeat(p)
+			w.actAsLeader(p)
 			w.send(Tick{})
-			for n := 0; len(w.mail)+len(w.pending)+len(w.late) > 0; n++ {
-				require.Less(w.t, n, 10_000, "the controller does not come to rest")
+			for n := 0; len(w.inbox)+len(w.pending)+len(w.lateRecords) > 0; n++ {
+				require.Less(w.t, n, 10_000, "the controller never becomes idle")
 				w.deliver()
-				w.decide()
+				w.stepQuorum()
 			}
 		}
 	}
-	w.settled()
+	w.checkQuiescent()
 	require.Empty(w.t, w.fenced())
 	for id, s := range w.table.All() {
 		require.NotEqual(w.t, partition.NoBroker, s.Leader, "%v %+v has no leader (I15)", id, *s)
 		require.ElementsMatch(w.t, s.Replicas, s.ISR, "%v %+v (I15)", id, *s)
-		require.Empty(w.t, s.Target, "%v: a reassignment does not come to an end", id)
+		require.Empty(w.t, s.Target, "%v: a reassignment never completes", id)
 		require.False(w.t, s.Recovering, "%v is recovering for ever", id)
 	}
 	for _, topic := range w.table.Topics() {
