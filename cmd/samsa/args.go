@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// find returns the command that args name, or nil, the words that were read as its name, and the
-// other arguments. Flags may come before and between the words.
-func find(args []string) (cmd *command, words, rest []string) {
+// findCommand returns the command that args name, or nil. It also returns the words that it read as
+// the command's name, and the remaining arguments. Flags may come before and between the words.
+func findCommand(args []string) (cmd *command, words, rest []string) {
 	args = joinTimes(args)
 	for i := 0; i < len(args) && len(words) < 2; i++ {
 		if name, ok := flagName(args[i]); ok {
 			rest = append(rest, args[i])
-			if f := anyFlag(name); f != nil && !isBool(f) && !strings.Contains(args[i], "=") && i+1 < len(args) {
+			if f := lookupAnyFlag(name); f != nil && !isBoolFlag(f) && !strings.Contains(args[i], "=") && i+1 < len(args) {
 				i++
 				rest = append(rest, args[i])
 			}
@@ -43,22 +43,24 @@ func isHelp(arg string) bool {
 	return name == "h" || name == "help"
 }
 
-// anyFlag looks a flag up in all commands. They agree on whether it takes a value.
-func anyFlag(name string) *flag.Flag {
+// lookupAnyFlag returns a flag of the given name from any command, or nil. All commands agree on
+// whether a flag takes a value.
+func lookupAnyFlag(name string) *flag.Flag {
 	for _, cmd := range commands {
-		if f, _ := cmd.flags(new(call), new(network)); f.Lookup(name) != nil {
+		if f, _ := cmd.flags(new(invocation), new(clusterDialer)); f.Lookup(name) != nil {
 			return f.Lookup(name)
 		}
 	}
 	return nil
 }
 
-var splitTime = regexp.MustCompile(`(^| )--?(from|until|to)[ =]\d{4}[-/]\d\d?[-/]\d\d? \d\d?:\d\d\S*$`)
+var splitTimePattern = regexp.MustCompile(`(^| )--?(from|until|to)[ =]\d{4}[-/]\d\d?[-/]\d\d? \d\d?:\d\d\S*$`)
 
-// joinTimes rejoins a time that was typed without quotes, as in -from 2026-01-31 08:00.
+// joinTimes rejoins a date and time that the shell split because they were not quoted, as in -from
+// 2026-01-31 08:00.
 func joinTimes(args []string) (joined []string) {
 	for i, arg := range args {
-		if i > 0 && !strings.Contains(arg, " ") && splitTime.MatchString(strings.Join(args[max(i-2, 0):i+1], " ")) {
+		if i > 0 && !strings.Contains(arg, " ") && splitTimePattern.MatchString(strings.Join(args[max(i-2, 0):i+1], " ")) {
 			joined[len(joined)-1] += " " + arg
 		} else {
 			joined = append(joined, arg)

@@ -8,62 +8,64 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A move gives a partition to another leader.
-type move struct {
+// A leaderMove is a planned transfer of a partition's leadership.
+type leaderMove struct {
 	samsa.TopicPartition
 	Leader, New samsa.BrokerID
 }
 
-// balance lets the first replica of each partition lead it again. Each restart of a broker has moved
-// its partitions to others, and they stay there.
-func balance(*flags) func(*call) error {
-	return func(c *call) error {
-		moves, err := c.moves()
+// balance moves each partition's leadership back to its first replica, like Kafka's preferred
+// leader election. A broker's leaderships move away when it restarts, and do not return on their
+// own.
+func balance(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		moves, err := c.leaderMoves()
 		if err != nil {
 			return err
 		}
 		if len(moves) == 0 {
-			c.say("no leader has to move")
+			c.inform("no leader has to move")
 			return nil
 		}
-		if err := c.showMoves(moves); err != nil {
+		if err := c.printMoves(moves); err != nil {
 			return err
 		}
 		if err := c.confirm("move the leaders of %d partitions", len(moves)); err != nil {
 			return err
 		}
 		for i, m := range moves {
-			c.restart()
+			c.resetTimeout()
 			if err := c.client.TransferLeader(c.ctx, m.Topic, m.Partition, m.New); err != nil {
-				return fmt.Errorf("after %d of %d partitions: %w", i, len(moves), c.changed(err))
+				return fmt.Errorf("after %d of %d partitions: %w", i, len(moves), c.wrapChangeError(err))
 			}
-			c.show("leaders moved: %d of %d", i+1, len(moves))
+			c.showProgress("leaders moved: %d of %d", i+1, len(moves))
 		}
-		c.say("leaders moved: %d", len(moves))
+		c.inform("leaders moved: %d", len(moves))
 		return nil
 	}
 }
 
-// moves returns the partitions that another broker leads, although their first replica could lead them.
-func (c *call) moves() ([]move, error) {
-	var all []move
+// leaderMoves returns a move for each partition whose first replica is in sync but is not the
+// leader.
+func (c *invocation) leaderMoves() ([]leaderMove, error) {
+	var all []leaderMove
 	for _, topic := range append(c.client.Topics(), "__consumer_offsets") {
 		info, err := c.client.Topic(topic).Info(c.ctx)
-		if errors.Is(err, samsa.ErrUnknownTopic) { // it was deleted just now
+		if errors.Is(err, samsa.ErrUnknownTopic) { // the topic was just deleted, or was never created
 			continue
 		} else if err != nil {
 			return nil, err
 		}
 		for _, p := range info.Partitions {
 			if first := p.Replicas[0]; p.Leader != first && slices.Contains(p.ISR, first) {
-				all = append(all, move{samsa.TopicPartition{Topic: topic, Partition: p.ID}, p.Leader, first})
+				all = append(all, leaderMove{samsa.TopicPartition{Topic: topic, Partition: p.ID}, p.Leader, first})
 			}
 		}
 	}
 	return all, nil
 }
 
-func (c *call) showMoves(moves []move) error {
+func (c *invocation) printMoves(moves []leaderMove) error {
 	if c.json {
 		for _, m := range moves {
 			if err := c.print(m, nil); err != nil {

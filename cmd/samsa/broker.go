@@ -8,19 +8,20 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// removeBroker has the cluster forget a broker that is gone for good, and its vote.
-func removeBroker(*flags) func(*call) error {
-	return func(c *call) error {
+// removeBroker unregisters a broker that is permanently gone. If it is a voter, it is first removed
+// from the quorum.
+func removeBroker(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
 		n, err := strconv.ParseInt(c.args[0], 10, 32)
 		if err != nil {
-			return misuse(fmt.Sprintf("%q is no number of a broker", c.args[0]))
+			return usageError(fmt.Sprintf("%q is no number of a broker", c.args[0]))
 		}
 		id, info := samsa.BrokerID(n), c.client.Cluster()
 		i := slices.IndexFunc(info.Brokers, func(b samsa.BrokerInfo) bool { return b.ID == id })
 		switch {
 		case i < 0:
 			return fmt.Errorf("the cluster has no broker %d", id)
-		case live(info.Brokers[i]):
+		case isLive(info.Brokers[i]):
 			return fmt.Errorf("broker %d runs; stop it for good first", id)
 		case info.Brokers[i].Replicas > 0:
 			return fmt.Errorf("broker %d is to keep copies of %d partitions; let Client.Reassign give them to other brokers first", id, info.Brokers[i].Replicas)
@@ -29,14 +30,14 @@ func removeBroker(*flags) func(*call) error {
 			return err
 		}
 		if slices.Contains(info.Voters, id) {
-			if err := c.changed(c.client.RemoveVoter(c.ctx, id)); err != nil {
+			if err := c.wrapChangeError(c.client.RemoveVoter(c.ctx, id)); err != nil {
 				return err
 			}
 		}
-		if err := c.changed(c.client.RemoveBroker(c.ctx, id)); err != nil {
+		if err := c.wrapChangeError(c.client.RemoveBroker(c.ctx, id)); err != nil {
 			return err
 		}
-		c.say("broker %d is removed", id)
+		c.inform("broker %d is removed", id)
 		return nil
 	}
 }

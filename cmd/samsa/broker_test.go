@@ -8,16 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRemoveABroker(t *testing.T) {
-	first, addr := start(t, samsa.Config{ID: 1}, tcp.Config{})
+func TestBrokerRemoveRequiresStoppedBroker(t *testing.T) {
+	first, addr := startBroker(t, samsa.Config{ID: 1}, tcp.Config{})
 	voters := []samsa.Voter{{ID: 1, Addr: addr}}
-	second, _ := start(t, samsa.Config{ID: 2, Voters: voters}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.fails(2, `"x" is no number of a broker`, "broker remove x")
-	s.fails(1, "the cluster has no broker 7", "broker remove 7 -yes")
-	s.fails(1, "broker 2 runs; stop it for good first", "broker remove 2 -yes")
+	second, _ := startBroker(t, samsa.Config{ID: 2, Voters: voters}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.requireExit(2, `"x" is no number of a broker`, "broker remove x")
+	s.requireExit(1, "the cluster has no broker 7", "broker remove 7 -yes")
+	s.requireExit(1, "broker 2 runs; stop it for good first", "broker remove 2 -yes")
 	require.NoError(t, second.Shutdown(t.Context()))
-	s.fails(2, "forget broker 2, which never comes back? Add -yes", "broker remove 2")
-	require.Equal(t, "broker 2 is removed\n", s.ok("broker remove 2 -yes"))
+	s.requireExit(2, "forget broker 2, which never comes back? Add -yes", "broker remove 2")
+	require.Equal(t, "broker 2 is removed\n", s.mustRun("broker remove 2 -yes"))
 	require.Len(t, first.Client().Cluster().Brokers, 1)
 }

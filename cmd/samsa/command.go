@@ -13,199 +13,200 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A command is one verb of the program.
+// A command is one subcommand of the program.
 type command struct {
-	name  string
-	args  string // as in the usage; brackets mean that they may be left out, dots that there may be more
-	about string
-	is    trait
-	// define adds the command's flags, and returns what the command does.
-	define func(f *flags) func(*call) error
+	name    string
+	args    string // argument synopsis; brackets mean optional, and dots mean repeatable
+	summary string
+	traits  commandTraits
+	// define registers the command's flags and returns the function that runs the command.
+	define func(f *flagSet) func(*invocation) error
 }
 
-// flags are the flags of one command.
-type flags = flag.FlagSet
+type flagSet = flag.FlagSet
 
-// A trait is what a command has in common with others. Traits are added up.
-type trait int
+// commandTraits is a bit set that selects the shared flags and setup of a command.
+type commandTraits int
 
 const (
-	dials trait = 1 << iota // it works on a cluster, not on a directory
-	asks                    // it asks a person before it makes a change
+	needsCluster      commandTraits = 1 << iota // connects to a cluster instead of reading a directory
+	needsConfirmation                           // asks for confirmation before it makes a change
 )
 
 var commands = []command{
-	{"status", "", "show the brokers, and partitions in trouble", dials, status},
-	{"balance", "", "spread the leaders of partitions again, after brokers were restarted", dials | asks, balance},
-	{"broker remove", "BROKER", "forget a broker that is gone for good", dials | asks, removeBroker},
-	{"topic list", "", "list the topics", dials, listTopics},
-	{"topic show", "TOPIC", "show the partitions of a topic", dials, showTopic},
-	{"topic create", "TOPIC", "create a topic", dials, createTopic},
-	{"topic alter", "TOPIC", "change a topic, or add partitions", dials | asks, alterTopic},
-	{"topic delete", "TOPIC", "delete a topic with all its records", dials | asks, deleteTopic},
-	{"group list", "", "list the consumer groups", dials, listGroups},
-	{"group show", "GROUP", "show the members of a group, and how far it has read", dials, showGroup},
-	{"group reset", "GROUP [TOPIC...]", "let a group read again, or skip records", dials | asks, resetGroup},
-	{"group evict", "GROUP MEMBER", "give the partitions of a member that hangs to the others", dials | asks, evictMember},
-	{"group delete", "GROUP", "delete a group with its offsets", dials | asks, deleteGroup},
-	{"dead list", "GROUP", "list the newest dead letters of a group", dials, listLetters},
-	{"dead show", "GROUP LETTER", "show a dead letter with its value", dials, showLetter},
-	{"dead send-back", "GROUP [LETTER...]", "let the group handle dead letters again", dials | asks, sendBack},
-	{"dead drop", "GROUP [LETTER...]", "delete dead letters", dials | asks, dropLetters},
-	{"produce", "TOPIC", "send each line of the input as a record", dials, produce},
-	{"consume", "TOPIC", "print the records of a topic", dials, consume},
+	{"status", "", "show the brokers, and partitions in trouble", needsCluster, status},
+	{"balance", "", "spread the leaders of partitions again, after brokers were restarted", needsCluster | needsConfirmation, balance},
+	{"broker remove", "BROKER", "forget a broker that is gone for good", needsCluster | needsConfirmation, removeBroker},
+	{"topic list", "", "list the topics", needsCluster, listTopics},
+	{"topic show", "TOPIC", "show the partitions of a topic", needsCluster, showTopic},
+	{"topic create", "TOPIC", "create a topic", needsCluster, createTopic},
+	{"topic alter", "TOPIC", "change a topic, or add partitions", needsCluster | needsConfirmation, alterTopic},
+	{"topic delete", "TOPIC", "delete a topic with all its records", needsCluster | needsConfirmation, deleteTopic},
+	{"group list", "", "list the consumer groups", needsCluster, listGroups},
+	{"group show", "GROUP", "show the members of a group, and how far it has read", needsCluster, showGroup},
+	{"group reset", "GROUP [TOPIC...]", "let a group read again, or skip records", needsCluster | needsConfirmation, resetGroup},
+	{"group evict", "GROUP MEMBER", "give the partitions of a member that hangs to the others", needsCluster | needsConfirmation, evictMember},
+	{"group delete", "GROUP", "delete a group with its offsets", needsCluster | needsConfirmation, deleteGroup},
+	{"dead list", "GROUP", "list the newest dead letters of a group", needsCluster, listDeadLetters},
+	{"dead show", "GROUP LETTER", "show a dead letter with its value", needsCluster, showDeadLetter},
+	{"dead send-back", "GROUP [LETTER...]", "let the group handle dead letters again", needsCluster | needsConfirmation, sendBackDeadLetters},
+	{"dead drop", "GROUP [LETTER...]", "delete dead letters", needsCluster | needsConfirmation, dropDeadLetters},
+	{"produce", "TOPIC", "send each line of the input as a record", needsCluster, produce},
+	{"consume", "TOPIC", "print the records of a topic", needsCluster, consume},
 	{"dump", "DIR", "print the records in the directory of a partition, or in one segment or *.truncated file", 0, dump},
 	{"verify", "DIR", "check every byte of a partition, or of a stopped broker", 0, verify},
-	{"repair", "DIR", "give up the damaged part of a partition of a stopped broker", asks, repair},
+	{"repair", "DIR", "give up the damaged part of a partition of a stopped broker", needsConfirmation, repair},
 	{"completion", "SHELL", "print a script that completes commands in bash, zsh or fish", 0, completion},
 }
 
-// A call is one run of a command.
-type call struct {
+// An invocation holds the state of one run of a command.
+type invocation struct {
 	console
-	json   bool
-	yes    bool
-	args   []string        // without flags
-	life   context.Context // ends with an interrupt
-	ctx    context.Context // ends after -timeout too
-	cancel context.CancelFunc
-	limit  time.Duration
-	client *samsa.Client // nil for a command on a directory
-	work   *progress     // nil: no person looks at it
+	json         bool
+	yes          bool
+	args         []string        // positional arguments
+	interruptCtx context.Context // cancelled by an interrupt
+	ctx          context.Context // cancelled by an interrupt or after -timeout
+	cancel       context.CancelFunc
+	timeout      time.Duration
+	client       *samsa.Client // nil if the command does not connect to a cluster
+	progress     *progressLine // nil if standard error is not a terminal
 }
 
-// restart gives the call its whole time again.
-func (c *call) restart() {
+// resetTimeout replaces c.ctx with a context that has the full timeout.
+func (c *invocation) resetTimeout() {
 	if c.cancel != nil {
 		c.cancel()
 	}
-	c.ctx, c.cancel = context.WithTimeout(c.life, c.limit)
+	c.ctx, c.cancel = context.WithTimeout(c.interruptCtx, c.timeout)
 }
 
-// A misuse is an error in the command line.
-type misuse string
+// A usageError is an error in the command line. Its exit code is 2.
+type usageError string
 
-func (m misuse) Error() string { return string(m) }
+func (m usageError) Error() string { return string(m) }
 
-// A problem is an answer that a person should look at.
-type problem string
+// A problemError means that the command ran and found something that needs attention, such as an
+// offline partition. Its exit code is 3.
+type problemError string
 
-func (p problem) Error() string { return string(p) }
+func (p problemError) Error() string { return string(p) }
 
-// errChange marks the error of a change that may have happened.
-var errChange = errors.New("the change may or may not have happened: look, and repeat the command")
+// errOutcomeUnknown marks the error of a change that may have been applied. Its exit code is 4.
+var errOutcomeUnknown = errors.New("the change may or may not have happened: look, and repeat the command")
 
-// run runs the command in args, and returns the exit code of the program.
+// run runs the command in args and returns the program's exit code.
 func run(ctx context.Context, args []string, con console) int {
-	if len(args) > 0 && args[0] == completeVerb {
+	if len(args) > 0 && args[0] == completeCommand {
 		complete(ctx, args[1:], con.out)
 		return 0
 	}
 	if len(args) > 0 && args[0] == "help" {
 		args = append([]string{"-help"}, args[1:]...)
 	}
-	cmd, words, rest := find(args)
+	cmd, words, rest := findCommand(args)
 	switch {
 	case cmd != nil:
-		return con.fail(cmd.run(ctx, rest, con))
+		return con.reportError(cmd.run(ctx, rest, con))
 	case len(args) == 0 || slices.ContainsFunc(args, isHelp):
-		usage(con.out)
+		printUsage(con.out)
 		return 0
 	}
 	for _, arg := range rest {
-		if name, ok := flagName(arg); ok && anyFlag(name) == nil {
-			return con.fail(misuse(fmt.Sprintf("no command has the flag -%s; samsa COMMAND -help lists the flags", name)))
+		if name, ok := flagName(arg); ok && lookupAnyFlag(name) == nil {
+			return con.reportError(usageError(fmt.Sprintf("no command has the flag -%s; samsa COMMAND -help lists the flags", name)))
 		}
 	}
 	if len(words) == 0 {
-		return con.fail(misuse("the command is missing; samsa help lists them"))
-	} else if more := verbs(words[:1]); len(more) > 0 {
-		return con.fail(misuse(fmt.Sprintf("samsa %s does one of these: %s; samsa help explains them", words[0], strings.Join(more, ", "))))
+		return con.reportError(usageError("the command is missing; samsa help lists them"))
+	} else if more := nextCommandWords(words[:1]); len(more) > 0 {
+		return con.reportError(usageError(fmt.Sprintf("samsa %s does one of these: %s; samsa help explains them", words[0], strings.Join(more, ", "))))
 	}
-	return con.fail(misuse(fmt.Sprintf("%q is no command; samsa help lists them", strings.Join(words, " "))))
+	return con.reportError(usageError(fmt.Sprintf("%q is no command; samsa help lists them", strings.Join(words, " "))))
 }
 
 func (cmd command) run(ctx context.Context, args []string, con console) error {
-	c := &call{console: con, life: ctx}
-	var net network
-	f, work := cmd.flags(c, &net)
+	c := &invocation{console: con, interruptCtx: ctx}
+	var dialer clusterDialer
+	f, action := cmd.flags(c, &dialer)
 	var err error
 	if c.args, err = cmd.parse(f, args); errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintf(con.out, "usage: samsa %s [flags]: %s\n\n", cmd.usage(), cmd.about)
+		fmt.Fprintf(con.out, "usage: samsa %s [flags]: %s\n\n", cmd.usage(), cmd.summary)
 		f.SetOutput(con.out)
 		f.PrintDefaults()
 		return nil
 	} else if err != nil {
 		return err
 	}
-	c.restart()
+	c.resetTimeout()
 	defer func() { c.cancel() }()
-	c.follow()
-	defer c.work.hide()
+	c.startProgress()
+	defer c.progress.hide()
 	c.warnOctalFlags(f, args)
-	if cmd.is&dials == 0 {
-		return work(c)
+	if cmd.traits&needsCluster == 0 {
+		return action(c)
 	}
-	net.waits = func() { c.show("no broker answers at %s; trying for %v", net.addrs, c.limit) }
-	if c.client, err = net.dial(c.ctx); err != nil {
+	dialer.onRetry = func() { c.showProgress("no broker answers at %s; trying for %v", dialer.addrs, c.timeout) }
+	if c.client, err = dialer.dial(c.ctx); err != nil {
 		return err
 	}
-	err = work(c)
+	err = action(c)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("%w\nthe cluster did not answer within %v; samsa status shows which brokers are away", err, c.limit)
+		err = fmt.Errorf("%w\nthe cluster did not answer within %v; samsa status shows which brokers are away", err, c.timeout)
 	}
 	return errors.Join(err, c.client.Close())
 }
 
-// flags returns all flags of a command, and what it does. They fill in the call and the network.
-func (cmd command) flags(c *call, net *network) (*flags, func(*call) error) {
+// flags returns the command's flag set, including the shared flags, and the function that runs the
+// command. The shared flags are stored in c and dialer.
+func (cmd command) flags(c *invocation, dialer *clusterDialer) (*flagSet, func(*invocation) error) {
 	f := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
 	f.BoolVar(&c.json, "json", false, "print one JSON object a line")
-	work := cmd.define(f)
-	if cmd.is&dials != 0 {
-		f.DurationVar(&c.limit, "timeout", 15*time.Second, "`time` to wait for the cluster")
-		net.define(f)
+	action := cmd.define(f)
+	if cmd.traits&needsCluster != 0 {
+		f.DurationVar(&c.timeout, "timeout", 15*time.Second, "`time` to wait for the cluster")
+		dialer.defineFlags(f)
 	}
-	if cmd.is&asks != 0 {
+	if cmd.traits&needsConfirmation != 0 {
 		f.BoolVar(&c.yes, "yes", false, "make the change without a question")
 	}
 	acceptUnits(f)
-	return f, work
+	return f, action
 }
 
-// parse sets the flags, and returns the other arguments. Flags may come after these.
-func (cmd command) parse(f *flags, args []string) (names []string, err error) {
+// parse sets the flags and returns the positional arguments. Flags may also follow those arguments.
+func (cmd command) parse(f *flagSet, args []string) (positional []string, err error) {
 	f.SetOutput(io.Discard) // the caller prints the error
 	for {
 		if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
 			return nil, err
 		} else if err != nil {
-			return nil, misuse(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
+			return nil, usageError(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
 		}
 		if f.NArg() == 0 {
 			break
 		}
-		names, args = append(names, f.Arg(0)), f.Args()[1:]
+		positional, args = append(positional, f.Arg(0)), f.Args()[1:]
 	}
-	if least, most := cmd.count(); len(names) < least || len(names) > most {
-		return nil, misuse(fmt.Sprintf("usage: samsa %s [flags]; samsa %s -help lists the flags", cmd.usage(), cmd.name))
+	if minArgs, maxArgs := cmd.argCount(); len(positional) < minArgs || len(positional) > maxArgs {
+		return nil, usageError(fmt.Sprintf("usage: samsa %s [flags]; samsa %s -help lists the flags", cmd.usage(), cmd.name))
 	}
-	return names, nil
+	return positional, nil
 }
 
-// usage returns the command as a person types it, without flags.
+// usage returns the command's name and argument synopsis.
 func (cmd command) usage() string { return strings.TrimSpace(cmd.name + " " + cmd.args) }
 
-// count returns how many arguments a command takes.
-func (cmd command) count() (least, most int) {
+// argCount returns the minimum and maximum number of positional arguments.
+func (cmd command) argCount() (minArgs, maxArgs int) {
 	for _, arg := range strings.Fields(cmd.args) {
-		most++
+		maxArgs++
 		if !strings.HasPrefix(arg, "[") {
-			least++
+			minArgs++
 		}
 		if strings.Contains(arg, "...") {
-			most = 1000
+			maxArgs = 1000
 		}
 	}
-	return least, most
+	return minArgs, maxArgs
 }

@@ -14,12 +14,14 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// completeVerb begins a call from a shell. The words of the unfinished command line follow.
-const completeVerb = "__complete"
+// completeCommand is the hidden command that completion scripts call, followed by the words of the
+// unfinished command line.
+const completeCommand = "__complete"
 
-// scripts have the shells call this program for each completion. The answer is data to them: no name
-// from the cluster is expanded or run. If there is no answer, they complete names of files.
-var scripts = map[string]string{
+// completionScripts holds the script for each shell. A script calls this program for every
+// completion and treats the output as data, so no name from the cluster is expanded or executed. If
+// there is no output, it completes file names.
+var completionScripts = map[string]string{
 	"bash": `_samsa() {
 	local words last word
 	read -ra words <<< "${COMP_LINE:0:COMP_POINT}." # the dot keeps an empty last word
@@ -49,57 +51,58 @@ complete -c samsa -a '(__samsa)'
 `,
 }
 
-func completion(*flags) func(*call) error {
-	return func(c *call) error {
-		script, ok := scripts[c.args[0]]
+func completion(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		script, ok := completionScripts[c.args[0]]
 		if !ok {
-			return misuse(fmt.Sprintf("there is no completion for %q; give bash, zsh or fish", c.args[0]))
+			return usageError(fmt.Sprintf("there is no completion for %q; give bash, zsh or fish", c.args[0]))
 		}
 		_, err := io.WriteString(c.out, script)
 		return err
 	}
 }
 
-// complete prints what the last word of a command line may become, one a line.
+// complete prints the completions of the last word of a command line, one per line.
 func complete(ctx context.Context, words []string, out io.Writer) {
 	if len(words) == 0 {
 		words = []string{""}
 	}
 	last := words[len(words)-1]
-	for _, word := range choices(ctx, words[:len(words)-1], last) {
-		if strings.HasPrefix(word, last) && simple.MatchString(word) {
+	for _, word := range completionCandidates(ctx, words[:len(words)-1], last) {
+		if strings.HasPrefix(word, last) && shellSafeWord.MatchString(word) {
 			fmt.Fprintln(out, word)
 		}
 	}
 }
 
-// simple are words that no shell needs to quote. Others are left out.
-var simple = regexp.MustCompile(`^[\w./@:#+-]+$`)
+// shellSafeWord matches words that need no quoting in any shell. Other completions are omitted.
+var shellSafeWord = regexp.MustCompile(`^[\w./@:#+-]+$`)
 
-// choices returns what may follow some words. The word that follows begins with start.
-func choices(ctx context.Context, words []string, start string) []string {
-	cmd, name, rest := find(words)
+// completionCandidates returns the words that may follow the given ones. prefix is the part of the
+// next word that has been typed; the caller filters by it.
+func completionCandidates(ctx context.Context, words []string, prefix string) []string {
+	cmd, name, rest := findCommand(words)
 	if cmd == nil {
-		return verbs(name)
+		return nextCommandWords(name)
 	}
-	var net network
-	f, _ := cmd.flags(new(call), &net)
-	args, open := sortOut(f, rest)
+	var dialer clusterDialer
+	f, _ := cmd.flags(new(invocation), &dialer)
+	args, pendingFlag := parsePartial(f, rest)
 	switch {
-	case open != "": // the value of a flag
-		return map[string][]string{"from": places, "until": places, "to": places}[open]
-	case strings.HasPrefix(start, "-"):
+	case pendingFlag != "": // complete the value of a flag
+		return map[string][]string{"from": positionCompletions, "until": positionCompletions, "to": positionCompletions}[pendingFlag]
+	case strings.HasPrefix(prefix, "-"):
 		all := []string{"-help"}
 		f.VisitAll(func(f *flag.Flag) { all = append(all, "-"+f.Name) })
 		return all
 	}
-	return net.names(ctx, cmd.kind(len(args)), args)
+	return dialer.completeArg(ctx, cmd.argKind(len(args)), args)
 }
 
-var places = []string{"start", "end", "now", "1h", "24h"}
+var positionCompletions = []string{"start", "end", "now", "1h", "24h"}
 
-// verbs returns the next word of the commands that begin with some words.
-func verbs(words []string) []string {
+// nextCommandWords returns the next word of each command name that begins with the given words.
+func nextCommandWords(words []string) []string {
 	var all []string
 	for _, cmd := range append(commands, command{name: "help"}) {
 		name := strings.Fields(cmd.name)
@@ -110,34 +113,35 @@ func verbs(words []string) []string {
 	return all
 }
 
-// sortOut sets the flags in a part of a command line, and returns the other words. If the last flag has
-// no value yet, open is its name.
-func sortOut(f *flags, words []string) (args []string, open string) {
+// parsePartial sets the flags in an unfinished command line and returns the positional arguments.
+// If the last flag has no value yet, pendingFlag is its name.
+func parsePartial(f *flagSet, words []string) (args []string, pendingFlag string) {
 	for _, word := range words {
 		name, value, given := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		known := f.Lookup(name)
 		switch {
-		case open != "":
-			_ = f.Set(open, word) // a bad value is the user's mistake
-			open = ""
+		case pendingFlag != "":
+			_ = f.Set(pendingFlag, word) // completion ignores invalid values
+			pendingFlag = ""
 		case !strings.HasPrefix(word, "-"):
 			args = append(args, word)
 		case given:
 			_ = f.Set(name, value)
-		case known != nil && !isBool(known):
-			open = name
+		case known != nil && !isBoolFlag(known):
+			pendingFlag = name
 		}
 	}
-	return args, open
+	return args, pendingFlag
 }
 
-func isBool(f *flag.Flag) bool {
+func isBoolFlag(f *flag.Flag) bool {
 	b, ok := f.Value.(interface{ IsBoolFlag() bool })
 	return ok && b.IsBoolFlag()
 }
 
-// kind returns the name of an argument, such as TOPIC; empty: there is none at that place.
-func (cmd command) kind(at int) string {
+// argKind returns the placeholder, such as TOPIC, of the positional argument at the given index, or
+// "" if the command takes none there.
+func (cmd command) argKind(at int) string {
 	fields := strings.Fields(cmd.args)
 	if at >= len(fields) && len(fields) > 0 && strings.Contains(fields[len(fields)-1], "...") {
 		at = len(fields) - 1
@@ -148,15 +152,16 @@ func (cmd command) kind(at int) string {
 	return strings.Trim(fields[at], "[].")
 }
 
-// names returns the names of one kind. Without a cluster there are none.
-func (n *network) names(ctx context.Context, kind string, args []string) (all []string) {
+// completeArg returns the possible values of an argument of the given kind. It returns nil if it
+// needs the cluster and cannot reach it.
+func (n *clusterDialer) completeArg(ctx context.Context, kind string, args []string) (all []string) {
 	if kind == "SHELL" {
 		return []string{"bash", "zsh", "fish"}
 	}
 	if !slices.Contains([]string{"TOPIC", "GROUP", "MEMBER", "LETTER"}, kind) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a person waits
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the user is waiting at the prompt
 	defer cancel()
 	client, err := n.dial(ctx)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
-// The test binary is also the program, so that a shell can call it.
+// TestMain lets the test binary act as the samsa program, so that a shell can call it.
 func TestMain(m *testing.M) {
 	if os.Getenv("SAMSA_TEST") == "run" {
 		main()
@@ -26,19 +26,20 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// choices returns how the program completes a line. It ends with a space if the last word is new.
-func (s *shell) complete(line string) string {
+// complete returns the completions of a line, separated by spaces. A line that ends with a space
+// completes a new word.
+func (s *cliRunner) complete(line string) string {
 	var out bytes.Buffer
 	s.t.Setenv("SAMSA_ADDR", s.addr)
 	complete(s.t.Context(), strings.Split(line, " "), &out)
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
-func TestWordsAreCompleted(t *testing.T) {
-	broker, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.ok("topic create rides")
+func TestCompletionSuggestsCommandsFlagsAndNames(t *testing.T) {
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.mustRun("topic create rides")
 	client := broker.Client()
 	for _, group := range []string{"mail", "$(reboot)", "my group"} {
 		require.NoError(t, client.Group(group).Reset(t.Context(), samsa.StartEarliest, "orders"))
@@ -50,7 +51,7 @@ func TestWordsAreCompleted(t *testing.T) {
 		"topic show ":                 "orders rides",
 		"topic show r":                "rides",
 		"topic show rides ":           "",
-		"group show ":                 "mail", // a shell would run or split the others
+		"group show ":                 "mail", // the other names would need quoting
 		"group reset mail orders r":   "rides",
 		"consume -n 3 o":              "orders",
 		"consume -n=3 -raw o":         "orders",
@@ -61,23 +62,23 @@ func TestWordsAreCompleted(t *testing.T) {
 		"status -addr 127.0.0.1:1 -w": "-watch",
 		"topic show -addr 127.0.0.1:1 -timeout 1s ": "",
 		"completion ": "bash zsh fish",
-		"verify ":     "", // the shell completes names of files
+		"verify ":     "", // the shell completes file names
 		"nothing ":    "",
 	} {
 		require.Equal(t, want, s.complete(line), "%q", line)
 	}
-	s.fails(2, "give bash, zsh or fish", "completion tcsh")
+	s.requireExit(2, "give bash, zsh or fish", "completion tcsh")
 }
 
-// Each shell that is installed completes the ID of a dead letter, which has characters at which bash
-// breaks words.
-func TestShellsComplete(t *testing.T) {
-	broker, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.in = "one\ntwo\n"
-	s.ok("produce orders")
-	bury(t, broker.Client())
+// Each installed shell must complete a dead letter's ID, which contains characters at which bash
+// splits words.
+func TestCompletionScriptsWorkInInstalledShells(t *testing.T) {
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.stdin = "one\ntwo\n"
+	s.mustRun("produce orders")
+	createDeadLetters(t, broker.Client())
 	calls := map[string]string{
 		"bash": `COMP_LINE='samsa dead show mail orders/0@'; COMP_POINT=${#COMP_LINE}; _samsa; printf '%s\n' "${COMPREPLY[@]}"`,
 		"fish": `complete -C 'samsa dead show mail orders/0@'`,
@@ -94,7 +95,7 @@ func TestShellsComplete(t *testing.T) {
 				function = `function samsa; SAMSA_TEST=run "` + os.Args[0] + `" $argv; end` + "\n"
 				want = "orders/0@0\norders/0@1\n"
 			}
-			cmd := exec.CommandContext(t.Context(), program, "-c", function+s.ok("completion "+name)+call)
+			cmd := exec.CommandContext(t.Context(), program, "-c", function+s.mustRun("completion "+name)+call)
 			cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
 			out, err := cmd.CombinedOutput()
 			require.NoError(t, err, "%s", out)
@@ -104,8 +105,8 @@ func TestShellsComplete(t *testing.T) {
 	}
 }
 
-// bury makes the first two orders dead letters of group mail.
-func bury(t *testing.T, client *samsa.Client) {
+// createDeadLetters turns the first two records of topic orders into dead letters of group mail.
+func createDeadLetters(t *testing.T, client *samsa.Client) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -16,52 +16,52 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A console is what the program reads from and writes to.
+// A console holds the program's standard streams and their terminal capabilities.
 type console struct {
-	in       io.Reader
-	out, err io.Writer
-	answers  bool          // a person can answer questions
-	clears   bool          // out is a terminal, and -watch begins at its top
-	every    time.Duration // how often the terminal shows the progress of long work; 0: never
+	in               io.Reader
+	out, err         io.Writer
+	interactive      bool          // in is a terminal, so the user can confirm changes
+	canClear         bool          // out is a terminal, which -watch clears before each refresh
+	progressInterval time.Duration // time between updates of the progress line; 0 disables it
 }
 
-func usage(w io.Writer) {
+func printUsage(w io.Writer) {
 	fmt.Fprint(w, "usage: samsa COMMAND [flags]\n\n")
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, cmd := range commands {
-		fmt.Fprintf(t, "  %s\t%s\n", cmd.usage(), cmd.about)
+		fmt.Fprintf(t, "  %s\t%s\n", cmd.usage(), cmd.summary)
 	}
 	_ = t.Flush()
 	fmt.Fprint(w, "\nsamsa COMMAND -help lists the flags of a command.\n")
 }
 
-// fail prints an error, and returns its exit code.
-func (con console) fail(err error) int {
+// reportError prints err, if it is not nil, and returns the exit code for it.
+func (con console) reportError(err error) int {
 	if err == nil {
 		return 0
 	}
-	text := strings.TrimPrefix(err.Error(), "handle: ") // of package handle
+	text := strings.TrimPrefix(err.Error(), "handle: ") // the error prefix of package handle
 	if text = strings.TrimSpace(strings.TrimPrefix(text, "samsa: ")); text != "" {
 		for line := range strings.Lines(text) {
-			fmt.Fprintln(con.err, "samsa:", plain(strings.TrimSpace(line)))
+			fmt.Fprintln(con.err, "samsa:", escapeText(strings.TrimSpace(line)))
 		}
 	}
-	var bad misuse
-	var found problem
+	var usageErr usageError
+	var found problemError
 	switch {
-	case errors.As(err, &bad):
+	case errors.As(err, &usageErr):
 		return 2
 	case errors.As(err, &found):
 		return 3
-	case errors.Is(err, errChange), errors.Is(err, samsa.ErrOutcomeUnknown):
+	case errors.Is(err, errOutcomeUnknown), errors.Is(err, samsa.ErrOutcomeUnknown):
 		return 4
 	}
 	return 1
 }
 
-// plain returns text that a terminal shows as it is. Control characters, and those that change the
-// direction of the text, are escaped as in Go.
-func plain(text string) string {
+// escapeText makes text safe to print on a terminal. Control characters, including those that
+// change the text direction, are escaped as in Go.
+func escapeText(text string) string {
 	clean := func(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
 	if strings.IndexFunc(text, func(r rune) bool { return !clean(r) }) < 0 {
 		return text
@@ -80,28 +80,29 @@ func plain(text string) string {
 	return b.String()
 }
 
-// print writes v as a line of JSON, or has people write a table.
-func (c *call) print(v any, people func(row func(cells ...any))) error {
+// print writes v as a line of JSON if -json is set. Otherwise it calls table to produce the rows of
+// a table.
+func (c *invocation) print(v any, table func(row func(cells ...any))) error {
 	if c.json {
-		b, err := encode(v)
+		b, err := encodeJSON(v)
 		if err == nil {
-			_, err = c.out.Write(append(escaped(b), '\n'))
+			_, err = c.out.Write(append(escapeJSON(b), '\n'))
 		}
 		return err
 	}
 	t := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
-	people(func(cells ...any) {
+	table(func(cells ...any) {
 		texts := make([]string, len(cells))
 		for i, cell := range cells {
-			texts[i] = plain(fmt.Sprint(cell))
+			texts[i] = escapeText(fmt.Sprint(cell))
 		}
 		fmt.Fprintln(t, strings.Join(texts, "\t"))
 	})
 	return t.Flush()
 }
 
-// encode returns v as JSON. The characters of HTML stay as they are, because a terminal is no browser.
-func encode(v any) ([]byte, error) {
+// encodeJSON returns v as JSON, without escaping HTML characters.
+func encodeJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
@@ -109,21 +110,22 @@ func encode(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// A named is a line of a list in JSON.
-type named struct{ Name string }
+// A namedItem is the JSON form of one entry in a list of names.
+type namedItem struct{ Name string }
 
-// list prints names, one a line.
-func (c *call) list(names []string) error {
+// printNames prints one name per line.
+func (c *invocation) printNames(names []string) error {
 	for _, name := range names {
-		if err := c.print(named{name}, func(row func(...any)) { row(name) }); err != nil {
+		if err := c.print(namedItem{name}, func(row func(...any)) { row(name) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// escaped returns JSON that a terminal shows as it is. JSON leaves some control characters as they are.
-func escaped(b []byte) []byte {
+// escapeJSON makes JSON safe to print on a terminal, by escaping the non-printable characters that
+// encoding/json leaves alone.
+func escapeJSON(b []byte) []byte {
 	var out []byte
 	for _, r := range string(b) {
 		if r < 0x7f || strconv.IsPrint(r) {
@@ -137,33 +139,34 @@ func escaped(b []byte) []byte {
 	return out
 }
 
-// say tells a person what has been done.
-func (c *call) say(format string, args ...any) {
+// inform prints a status message, unless -json is set.
+func (c *invocation) inform(format string, args ...any) {
 	if !c.json {
-		fmt.Fprintln(c.out, plain(fmt.Sprintf(format, args...)))
+		fmt.Fprintln(c.out, escapeText(fmt.Sprintf(format, args...)))
 	}
 }
 
-// warn writes to standard error, so that scripts see the same output.
-func (c *call) warn(format string, args ...any) {
-	c.work.hide()
-	fmt.Fprintln(c.err, "samsa: warning:", plain(fmt.Sprintf(format, args...)))
+// warn prints a warning to standard error, so that it does not change the output that scripts read.
+func (c *invocation) warn(format string, args ...any) {
+	c.progress.hide()
+	fmt.Fprintln(c.err, "samsa: warning:", escapeText(fmt.Sprintf(format, args...)))
 }
 
-// confirm asks whether to make a change. It returns an error if the answer is no.
-func (c *call) confirm(format string, args ...any) error {
-	question := plain(fmt.Sprintf(format, args...))
+// confirm asks the user to confirm a change, unless -yes is set. It returns an error if the user
+// declines or cannot be asked.
+func (c *invocation) confirm(format string, args ...any) error {
+	question := escapeText(fmt.Sprintf(format, args...))
 	switch {
 	case c.yes:
 		return nil
-	case !c.answers:
-		return misuse(fmt.Sprintf("%s? Add -yes to do it", question))
+	case !c.interactive:
+		return usageError(fmt.Sprintf("%s? Add -yes to do it", question))
 	}
-	c.work.hide()
+	c.progress.hide()
 	fmt.Fprintf(c.err, "%s? [y/N] ", question)
-	for line, err := range lines(c.life, c.in) {
+	for line, err := range readLines(c.interruptCtx, c.in) {
 		if answer := strings.ToLower(strings.TrimSpace(string(line))); err == nil && (answer == "y" || answer == "yes") {
-			c.restart() // the person's time does not count
+			c.resetTimeout() // time spent at the prompt does not count towards -timeout
 			return nil
 		}
 		break
@@ -171,10 +174,11 @@ func (c *call) confirm(format string, args ...any) error {
 	return errors.New("nothing was changed")
 }
 
-// changed returns the error of a change, marked if the change may have happened.
-func (c *call) changed(err error) error {
+// wrapChangeError adds errOutcomeUnknown to the error of a change that timed out or was
+// interrupted.
+func (c *invocation) wrapChangeError(err error) error {
 	if err != nil && c.ctx.Err() != nil {
-		return fmt.Errorf("%w\n%w", err, errChange)
+		return fmt.Errorf("%w\n%w", err, errOutcomeUnknown)
 	}
 	return err
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A reading is what a user wants to read of a topic.
-type reading struct {
+// consumeOptions selects the records that "consume" reads.
+type consumeOptions struct {
 	topic       *samsa.Topic
-	partition   int // -1: all
+	partition   int // -1 for all partitions
 	from, until string
 }
 
-func consume(f *flags) func(*call) error {
-	var r reading
-	var p printer
-	p.define(f)
+func consume(f *flagSet) func(*invocation) error {
+	var r consumeOptions
+	var p recordPrinter
+	p.defineFlags(f)
 	f.IntVar(&r.partition, "partition", -1, "read only this `partition`; -1 means all")
-	f.StringVar(&r.from, "from", "end", "begin at this "+moments+"; or an offset, with -partition")
+	f.StringVar(&r.from, "from", "end", "begin at this "+positionUsage+"; or an offset, with -partition")
 	f.StringVar(&r.until, "until", "", "stop at this `place`, such as now (default: wait for new records)")
-	return func(c *call) (err error) {
+	return func(c *invocation) (err error) {
 		if r.topic, err = c.topic(c.args[0]); err != nil {
 			return err
 		}
@@ -40,8 +40,8 @@ func consume(f *flags) func(*call) error {
 				return err
 			}
 			read++
-			c.show("records read: %d, up to %s", read, rec.Time.Local().Format(time.DateTime))
-			if more, err := p.print(c, fromSamsa(rec)); !more || err != nil {
+			c.showProgress("records read: %d, up to %s", read, rec.Time.Local().Format(time.DateTime))
+			if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil {
 				return err
 			}
 		}
@@ -49,20 +49,20 @@ func consume(f *flags) func(*call) error {
 	}
 }
 
-// records returns a loop over the records.
-func (r *reading) records(c *call) (iter.Seq2[samsa.Record, error], error) {
+// records returns an iterator over the selected records.
+func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error], error) {
 	if r.until != "" {
-		return r.between(c)
+		return r.boundedRecords(c)
 	}
-	if off, ok := r.offset(r.from); ok {
+	if off, ok := r.parseOffset(r.from); ok {
 		if r.partition < 0 {
 			return nil, errNeedsPartition
 		}
-		return r.topic.Partition(samsa.PartitionID(r.partition)).Records(c.life, off), nil
+		return r.topic.Partition(samsa.PartitionID(r.partition)).Records(c.interruptCtx, off), nil
 	}
-	start, err := parseMoment(r.from)
+	start, err := parsePosition(r.from)
 	if err != nil {
-		return nil, misuse("-from: " + err.Error())
+		return nil, usageError("-from: " + err.Error())
 	}
 	cfg := samsa.ConsumerConfig{Start: start}
 	for _, p := range r.topic.Partitions() {
@@ -74,23 +74,24 @@ func (r *reading) records(c *call) (iter.Seq2[samsa.Record, error], error) {
 	if err != nil {
 		return nil, err
 	}
-	return consumer.Records(c.life), nil
+	return consumer.Records(c.interruptCtx), nil
 }
 
-var errNeedsPartition = misuse("an offset needs -partition, because each partition has its own offsets")
+var errNeedsPartition = usageError("an offset needs -partition, because each partition has its own offsets")
 
-func (r *reading) offset(text string) (samsa.Offset, bool) {
+func (r *consumeOptions) parseOffset(text string) (samsa.Offset, bool) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	return samsa.Offset(n), err == nil && n != -1 // -1 is the end, as in Kafka.
 }
 
-// between returns a loop over the records from r.from to r.until, one partition after the other.
-func (r *reading) between(c *call) (iter.Seq2[samsa.Record, error], error) {
-	from, err := r.find(c, "-from", r.from)
+// boundedRecords returns an iterator over the records from r.from to r.until, one partition after
+// another.
+func (r *consumeOptions) boundedRecords(c *invocation) (iter.Seq2[samsa.Record, error], error) {
+	from, err := r.resolvePositions(c, "-from", r.from)
 	if err != nil {
 		return nil, err
 	}
-	until, err := r.find(c, "-until", r.until)
+	until, err := r.resolvePositions(c, "-until", r.until)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +100,7 @@ func (r *reading) between(c *call) (iter.Seq2[samsa.Record, error], error) {
 			if i >= len(until) || begin.Offset >= until[i].Offset {
 				continue
 			}
-			for rec, err := range r.topic.Partition(begin.Partition).Range(c.life, begin.Offset, until[i].Offset) {
+			for rec, err := range r.topic.Partition(begin.Partition).Range(c.interruptCtx, begin.Offset, until[i].Offset) {
 				if !yield(rec, err) {
 					return
 				}
@@ -108,18 +109,19 @@ func (r *reading) between(c *call) (iter.Seq2[samsa.Record, error], error) {
 	}, nil
 }
 
-// find returns where a place is in each partition that is read.
-func (r *reading) find(c *call, name, text string) ([]samsa.Position, error) {
+// resolvePositions converts text, the value of the named flag, to an offset in each selected
+// partition.
+func (r *consumeOptions) resolvePositions(c *invocation, name, text string) ([]samsa.Position, error) {
 	one := samsa.TopicPartition{Topic: r.topic.Name(), Partition: samsa.PartitionID(r.partition)}
-	if off, ok := r.offset(text); ok {
+	if off, ok := r.parseOffset(text); ok {
 		if r.partition < 0 {
 			return nil, errNeedsPartition
 		}
 		return []samsa.Position{{TopicPartition: one, Offset: off}}, nil
 	}
-	start, err := parseMoment(text)
+	start, err := parsePosition(text)
 	if err != nil {
-		return nil, misuse(name + ": " + err.Error())
+		return nil, usageError(name + ": " + err.Error())
 	}
 	all, err := c.client.Group("samsa").Positions(c.ctx, start, r.topic.Name()) // the group need not exist
 	if err == nil && r.partition >= 0 {

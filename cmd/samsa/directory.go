@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// logs returns the directories of logs in a directory: itself, or those below it.
-func logs(dir string) ([]string, error) {
+// findLogDirs returns the directories at or below dir that contain segments.
+func findLogDirs(dir string) ([]string, error) {
 	var found []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && filepath.Ext(path) == ".log" && (len(found) == 0 || found[len(found)-1] != filepath.Dir(path)) {
@@ -22,46 +22,46 @@ func logs(dir string) ([]string, error) {
 		return err
 	})
 	if err == nil && len(found) == 0 {
-		err = noLog(dir)
+		err = noLogError(dir)
 	}
 	return found, err
 }
 
-func noLog(dir string) error {
+func noLogError(dir string) error {
 	return fmt.Errorf("%s holds no log; name the directory of a broker, or of a partition in it", dir)
 }
 
-func notPartition(dir string, below []string) error {
-	return fmt.Errorf("%s is not the directory of a partition; name one in it, such as %s", dir, below[len(below)-1]) // the first are Samsa's own
+func notPartitionError(dir string, below []string) error {
+	return fmt.Errorf("%s is not the directory of a partition; name one in it, such as %s", dir, below[len(below)-1]) // internal logs usually sort first
 }
 
-// oneLog returns an error if a directory is not that of one partition.
-func oneLog(dir string) error {
-	found, err := logs(dir)
+// checkPartitionDir returns an error unless dir is the directory of a single partition.
+func checkPartitionDir(dir string) error {
+	found, err := findLogDirs(dir)
 	if err == nil && found[0] != filepath.Clean(dir) {
-		err = notPartition(dir, found)
+		err = notPartitionError(dir, found)
 	}
 	return err
 }
 
-// lock keeps the broker of a directory from starting. The lock lies in the broker's own directory, which
-// may be above dir.
-func lock(dir string) (unlock func() error, err error) {
+// lockBrokerDir prevents the broker that owns dir from starting. The lock file is in the broker's
+// data directory, which may be an ancestor of dir.
+func lockBrokerDir(dir string) (unlock func() error, err error) {
 	at, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
 	}
-	for range 3 { // at most data/__cluster/quorum-log
+	for range 3 { // the deepest log is data/__cluster/quorum-log
 		if _, err := os.Stat(filepath.Join(at, "lock")); err == nil {
 			return log.LockDir(log.OS(), at)
 		}
 		at = filepath.Dir(at)
 	}
-	return func() error { return nil }, nil // a copy, which no broker uses
+	return func() error { return nil }, nil // no lock file, so no broker uses this directory
 }
 
-// A check is what "verify" says of one log.
-type check struct {
+// verifyResult is the JSON output of "verify" for one log.
+type verifyResult struct {
 	Dir string
 	log.Report
 }
@@ -92,9 +92,9 @@ func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 		return nil
 	})
 	if err == nil && len(dirs) == 0 {
-		err = noLog(root)
+		err = noLogError(root)
 	}
-	slices.SortFunc(dirs, func(a, b string) int { // the order of a walk
+	slices.SortFunc(dirs, func(a, b string) int { // the order of filepath.WalkDir
 		return slices.Compare(strings.Split(a, string(filepath.Separator)), strings.Split(b, string(filepath.Separator)))
 	})
 	return slices.Compact(dirs), err
@@ -102,7 +102,7 @@ func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 
 // A diagnosis is the state of one partition directory.
 type diagnosis struct {
-	log.Report  // includes the damage of the label
+	log.Report  // includes any damage to the label
 	label       labelCheck
 	logDamaged  bool
 	hasSegments bool
@@ -122,7 +122,7 @@ func diagnose(dir string, brokers brokerDirs) (d diagnosis, err error) {
 			return d, err
 		}
 	}
-	d.hasSegments = d.hasSegments || d.Batches > 0 // in the *.swap file of a compaction
+	d.hasSegments = d.hasSegments || d.Batches > 0 // batches may be in the *.swap file of a compaction
 	d.logDamaged = len(d.Damage) > 0
 	if d.label.damage != nil {
 		d.Damage = append(d.Damage, d.label.damage)
@@ -130,8 +130,8 @@ func diagnose(dir string, brokers brokerDirs) (d diagnosis, err error) {
 	return d, nil
 }
 
-// question describes the repair for the operator who must confirm it.
-func (d diagnosis) question() string {
+// repairPrompt describes the repair for the operator who must confirm it.
+func (d diagnosis) repairPrompt() string {
 	switch {
 	case !d.hasSegments && d.End > 0:
 		return fmt.Sprintf("give up all records below offset %d, and continue there with an empty log. "+
@@ -144,13 +144,13 @@ func (d diagnosis) question() string {
 	return fmt.Sprintf("rewrite the file %q, and keep all records", labelFile)
 }
 
-func verify(*flags) func(*call) error {
-	return func(c *call) error {
-		unlock, err := lock(c.args[0])
+func verify(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		unlock, err := lockBrokerDir(c.args[0])
 		if err != nil {
 			return err
 		}
-		defer unlock() //nolint:errcheck // the process ends now
+		defer unlock() //nolint:errcheck // the process is about to exit
 		brokers := make(brokerDirs)
 		dirs, err := partitionDirs(c.args[0], brokers)
 		if err != nil {
@@ -158,7 +158,7 @@ func verify(*flags) func(*call) error {
 		}
 		var bad []string
 		for i, dir := range dirs {
-			c.show("logs verified: %d of %d", i, len(dirs))
+			c.showProgress("logs verified: %d of %d", i, len(dirs))
 			d, err := diagnose(dir, brokers)
 			if err != nil {
 				return fmt.Errorf("verify %s: %w", dir, err)
@@ -166,7 +166,7 @@ func verify(*flags) func(*call) error {
 			if !d.hasSegments && len(d.Damage) == 0 && len(dirs) > 1 {
 				continue // The partition has had no records yet.
 			}
-			if err := c.print(check{dir, d.Report}, func(row func(...any)) { row(verdict(dir, d.Report)) }); err != nil {
+			if err := c.print(verifyResult{dir, d.Report}, func(row func(...any)) { row(formatReport(dir, d.Report)) }); err != nil {
 				return err
 			}
 			if len(d.Damage) > 0 {
@@ -174,14 +174,14 @@ func verify(*flags) func(*call) error {
 			}
 		}
 		if len(bad) > 0 {
-			return problem(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))
+			return problemError(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))
 		}
 		return nil
 	}
 }
 
-// verdict returns a report for people.
-func verdict(dir string, r log.Report) string {
+// formatReport returns a one-line, human-readable summary of a report.
+func formatReport(dir string, r log.Report) string {
 	text := fmt.Sprintf("%s: offsets %d to %d, %d batches, %d bytes", dir, r.Start, r.End, r.Batches, r.Bytes)
 	for _, bad := range r.Damage {
 		text += fmt.Sprintf("; damaged: %v", bad)
@@ -192,35 +192,35 @@ func verdict(dir string, r log.Report) string {
 	return text
 }
 
-func repair(f *flags) func(*call) error {
+func repair(f *flagSet) func(*invocation) error {
 	force := f.Bool("force", false, "repair a partition whose segments are missing; other replicas, if it has any, may then delete their records")
-	return func(c *call) error {
+	return func(c *invocation) error {
 		dir := filepath.Clean(c.args[0])
 		if filepath.Base(filepath.Dir(dir)) == "__cluster" {
 			return fmt.Errorf("%s is the metadata of a voter, which other brokers have too; start this broker with an empty directory instead", dir)
 		}
-		unlock, err := lock(dir)
+		unlock, err := lockBrokerDir(dir)
 		if err != nil {
 			return err
 		}
-		defer unlock() //nolint:errcheck // the process ends now
+		defer unlock() //nolint:errcheck // the process is about to exit
 		brokers := make(brokerDirs)
 		dirs, err := partitionDirs(dir, brokers)
 		if err != nil {
 			return err
 		}
 		if dirs[0] != dir {
-			return notPartition(dir, dirs)
+			return notPartitionError(dir, dirs)
 		}
 		d, err := diagnose(dir, brokers)
 		if err != nil {
 			return err
 		}
 		if len(d.Damage) == 0 {
-			c.say("%s is not damaged", dir)
+			c.inform("%s is not damaged", dir)
 			return nil
 		}
-		c.say("%s", verdict(dir, d.Report))
+		c.inform("%s", formatReport(dir, d.Report))
 		if d.label.damage != nil && d.label.repair == nil {
 			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's list of replicas identifies the partition; "+
 				"move the directory elsewhere, and read its records with samsa dump", dir, labelFile)
@@ -230,7 +230,7 @@ func repair(f *flags) func(*call) error {
 			return fmt.Errorf("%s has no segments, and a repair could delete the records below offset %d from its other replicas; "+
 				"if it has any, start the broker, which rebuilds this one; if it is the only replica, add -force", dir, d.End)
 		}
-		if err := c.confirm("%s. Go on", d.question()); err != nil {
+		if err := c.confirm("%s. Go on", d.repairPrompt()); err != nil {
 			return err
 		}
 		done := log.Repairs{End: d.End}

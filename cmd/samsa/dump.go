@@ -13,14 +13,14 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-func dump(f *flags) func(*call) error {
-	var p printer
-	p.define(f)
+func dump(f *flagSet) func(*invocation) error {
+	var p recordPrinter
+	p.defineFlags(f)
 	start := f.String("from", "0", "begin at this `offset`, or at start (earliest)")
-	return func(c *call) error {
+	return func(c *invocation) error {
 		from, err := strconv.ParseInt(*start, 0, 64)
-		if at, bad := parseMoment(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
-			return misuse(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
+		if at, bad := parsePosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
+			return usageError(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
 		}
 		c.warnOctal("from", *start)
 		if info, err := os.Stat(c.args[0]); err == nil && info.Mode().IsRegular() {
@@ -28,38 +28,38 @@ func dump(f *flags) func(*call) error {
 			if err != nil {
 				return err
 			}
-			return p.printStored(c, filepath.Dir(path), "", segmentRecords(c.args[0], log.Offset(from)))
+			return p.printLogRecords(c, filepath.Dir(path), "", segmentRecords(c.args[0], log.Offset(from)))
 		}
-		if err := oneLog(c.args[0]); err != nil {
+		if err := checkPartitionDir(c.args[0]); err != nil {
 			return err
 		}
 		l, _, err := log.View(log.OS(), c.args[0], log.Config{})
 		if err != nil {
 			return err
 		}
-		defer l.Close() //nolint:errcheck // it was only read
-		return p.printStored(c, c.args[0], fmt.Sprintf(" of %d", l.End()), stored(l, log.Offset(from)))
+		defer l.Close() //nolint:errcheck // the log is read-only
+		return p.printLogRecords(c, c.args[0], fmt.Sprintf(" of %d", l.End()), logRecords(l, log.Offset(from)))
 	}
 }
 
-// printStored prints records from the partition directory dir. The progress line ends with total.
-func (p *printer) printStored(c *call, dir, total string, records iter.Seq2[log.Record, error]) error {
+// printLogRecords prints records from the partition directory dir. The progress line ends with total.
+func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, records iter.Seq2[log.Record, error]) error {
 	topic, partition := partitionOf(dir)
 	for r, err := range records {
 		if err != nil {
 			return err
 		}
-		c.show("offset %d%s", r.Offset, total)
+		c.showProgress("offset %d%s", r.Offset, total)
 		rec := samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
-		if more, err := p.print(c, fromSamsa(rec)); !more || err != nil || c.life.Err() != nil {
+		if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil || c.interruptCtx.Err() != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// stored returns a loop over the records of a log from an offset on.
-func stored(l *log.Log, from log.Offset) iter.Seq2[log.Record, error] {
+// logRecords returns an iterator over the records of a log, starting at offset from.
+func logRecords(l *log.Log, from log.Offset) iter.Seq2[log.Record, error] {
 	return func(yield func(log.Record, error) bool) {
 		var data []byte
 		var err error

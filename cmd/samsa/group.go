@@ -12,78 +12,79 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-func listGroups(*flags) func(*call) error {
-	return func(c *call) error {
+func listGroups(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
 		names, err := c.client.Groups(c.ctx)
 		if err != nil {
 			return err
 		}
-		return c.list(names)
+		return c.printNames(names)
 	}
 }
 
-// group returns a group that exists.
-func (c *call) group(name string) (samsa.GroupInfo, error) {
+// groupInfo returns the state of a group, or an error if the group does not exist.
+func (c *invocation) groupInfo(name string) (samsa.GroupInfo, error) {
 	info, err := c.client.Group(name).Info(c.ctx)
 	if errors.Is(err, samsa.ErrUnknownGroup) {
-		return info, noGroup(name)
+		return info, unknownGroupError(name)
 	}
 	return info, err
 }
 
-func noGroup(name string) error {
+func unknownGroupError(name string) error {
 	return fmt.Errorf("group %q has neither members nor offsets; samsa group list shows the names", name)
 }
 
-func showGroup(f *flags) func(*call) error {
-	most := f.Int64("max-lag", -1, "exit with code 3 if the group is more `records` behind in a partition (default no limit)")
-	oldest := f.Duration("max-age", 0, "exit with code 3 if the oldest record that the group has still to read is older than this `time` (default no limit)")
-	again := watchFlag(f)
-	return func(c *call) error {
-		return c.watch(*again, func() error {
-			info, err := c.group(c.args[0])
+func showGroup(f *flagSet) func(*invocation) error {
+	maxLag := f.Int64("max-lag", -1, "exit with code 3 if the group is more `records` behind in a partition (default no limit)")
+	maxAge := f.Duration("max-age", 0, "exit with code 3 if the oldest record that the group has still to read is older than this `time` (default no limit)")
+	watch := watchFlag(f)
+	return func(c *invocation) error {
+		return c.watch(*watch, func() error {
+			info, err := c.groupInfo(c.args[0])
 			if err != nil {
 				return err
 			}
 			lags, err := handle.LagOf(c.ctx, c.client, info)
-			if err != nil && *oldest > 0 {
+			if err != nil && *maxAge > 0 {
 				return err
 			}
 			for i, p := range info.Partitions {
 				_, info.Partitions[i].Lag = window.Lag(p)
 			}
-			if err := c.print(info, func(row func(...any)) { describe(info, lags, row) }); err != nil {
+			if err := c.print(info, func(row func(...any)) { writeGroupTable(info, lags, row) }); err != nil {
 				return err
 			}
-			return tooFar(info, lags, *most, *oldest)
+			return checkLag(info, lags, *maxLag, *maxAge)
 		})
 	}
 }
 
-// tooFar returns a problem if a group is further behind than it may be.
-func tooFar(info samsa.GroupInfo, lags []handle.Lag, most int64, oldest time.Duration) error {
+// checkLag returns a problemError if a group exceeds maxLag or maxAge. A negative maxLag and a zero
+// maxAge mean no limit.
+func checkLag(info samsa.GroupInfo, lags []handle.Lag, maxLag int64, maxAge time.Duration) error {
 	for _, p := range info.Partitions {
-		if most >= 0 && int64(p.Lag) > most {
-			return problem(fmt.Sprintf("group %s is %d records behind in %s/%d; the limit is %d", info.Name, p.Lag, p.Topic, p.Partition, most))
+		if maxLag >= 0 && int64(p.Lag) > maxLag {
+			return problemError(fmt.Sprintf("group %s is %d records behind in %s/%d; the limit is %d", info.Name, p.Lag, p.Topic, p.Partition, maxLag))
 		}
 	}
 	for _, l := range lags {
-		if oldest > 0 && l.Age > oldest {
-			return problem(fmt.Sprintf("group %s is %v behind in %s; the limit is %v", info.Name, l.Age.Round(time.Second), l.Topic, oldest))
+		if maxAge > 0 && l.Age > maxAge {
+			return problemError(fmt.Sprintf("group %s is %v behind in %s; the limit is %v", info.Name, l.Age.Round(time.Second), l.Topic, maxAge))
 		}
 	}
 	return nil
 }
 
-func describe(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) {
-	holders := make(map[samsa.TopicPartition]string)
+func writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) {
+	owners := make(map[samsa.TopicPartition]string)
 	for _, m := range info.Members {
 		name := m.ID
-		if called := cmp.Or(m.InstanceID, m.Client); called != "" {
-			name = fmt.Sprintf("%s (%s)", called, m.ID)
+		if alias := cmp.Or(m.InstanceID, m.Client); alias != "" {
+			name = fmt.Sprintf("%s (%s)", alias, m.ID)
 		}
 		for _, p := range m.Assigned {
-			holders[p] = name
+			owners[p] = name
 		}
 	}
 	slices.SortFunc(info.Partitions, func(a, b samsa.GroupPartition) int {
@@ -91,7 +92,7 @@ func describe(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) {
 	})
 	row("PARTITION", "COMMITTED", "END", "LAG", "MEMBER")
 	for _, p := range info.Partitions {
-		row(fmt.Sprintf("%s/%d", p.Topic, p.Partition), offset(p.Committed), offset(p.End), p.Lag, holders[p.TopicPartition])
+		row(fmt.Sprintf("%s/%d", p.Topic, p.Partition), formatOffset(p.Committed), formatOffset(p.End), p.Lag, owners[p.TopicPartition])
 	}
 	if len(info.Members) > 0 {
 		row()
@@ -113,20 +114,20 @@ func describe(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) {
 	}
 }
 
-// offset returns an offset for people.
-func offset(off samsa.Offset) string {
+// formatOffset formats an offset for a table, with "-" for an unknown one.
+func formatOffset(off samsa.Offset) string {
 	if off < 0 {
 		return "-"
 	}
 	return fmt.Sprint(off)
 }
 
-func resetGroup(f *flags) func(*call) error {
-	to := f.String("to", "", "where to go on: "+moments)
-	return func(c *call) error {
-		start, err := parseMoment(*to)
+func resetGroup(f *flagSet) func(*invocation) error {
+	to := f.String("to", "", "where to go on: "+positionUsage)
+	return func(c *invocation) error {
+		start, err := parsePosition(*to)
 		if err != nil {
-			return misuse("-to: " + err.Error())
+			return usageError("-to: " + err.Error())
 		}
 		for _, name := range c.args[1:] {
 			if _, err := c.topic(name); err != nil {
@@ -137,7 +138,7 @@ func resetGroup(f *flags) func(*call) error {
 		info, err := g.Info(c.ctx)
 		creates := errors.Is(err, samsa.ErrUnknownGroup)
 		if creates && len(c.args) == 1 {
-			return fmt.Errorf("%w\na reset that names topics would create it", noGroup(g.Name()))
+			return fmt.Errorf("%w\na reset that names topics would create it", unknownGroupError(g.Name()))
 		} else if err != nil && !creates {
 			return err
 		}
@@ -145,8 +146,8 @@ func resetGroup(f *flags) func(*call) error {
 		if err != nil {
 			return err
 		}
-		if len(info.Members) == 0 { // else the cluster refuses it, and names the members
-			if err := c.showReset(info, positions); err != nil {
+		if len(info.Members) == 0 { // otherwise the cluster rejects the reset and lists the members
+			if err := c.printReset(info, positions); err != nil {
 				return err
 			}
 			question := "let group %s go on there"
@@ -158,12 +159,12 @@ func resetGroup(f *flags) func(*call) error {
 				return err
 			}
 		}
-		return c.changed(g.Commit(c.ctx, positions...))
+		return c.wrapChangeError(g.Commit(c.ctx, positions...))
 	}
 }
 
-// showReset prints what a reset changes.
-func (c *call) showReset(info samsa.GroupInfo, positions []samsa.Position) error {
+// printReset prints the offsets that a reset would commit.
+func (c *invocation) printReset(info samsa.GroupInfo, positions []samsa.Position) error {
 	committed := make(map[samsa.TopicPartition]samsa.Offset)
 	for _, p := range info.Partitions {
 		committed[p.TopicPartition] = p.Committed
@@ -183,49 +184,49 @@ func (c *call) showReset(info samsa.GroupInfo, positions []samsa.Position) error
 			if !ok {
 				old = -1
 			}
-			row(fmt.Sprintf("%s/%d", p.Topic, p.Partition), offset(old), offset(p.Offset))
+			row(fmt.Sprintf("%s/%d", p.Topic, p.Partition), formatOffset(old), formatOffset(p.Offset))
 		}
 	})
 }
 
-func evictMember(*flags) func(*call) error {
-	return func(c *call) error {
-		info, err := c.group(c.args[0])
+func evictMember(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		info, err := c.groupInfo(c.args[0])
 		if err != nil {
 			return err
 		}
 		id := c.args[1]
 		at := slices.IndexFunc(info.Members, func(m samsa.MemberInfo) bool { return m.ID == id || m.InstanceID == id })
-		if at >= 0 { // else the cluster refuses it, and names the members
+		if at >= 0 { // otherwise the cluster rejects the eviction and lists the members
 			m := info.Members[at]
 			if err := c.confirm("take %d partitions of group %s from member %s", len(m.Assigned), info.Name, id); err != nil {
 				return err
 			}
 			id = m.ID
 		}
-		if err := c.changed(c.client.Group(info.Name).Evict(c.ctx, id)); err != nil {
+		if err := c.wrapChangeError(c.client.Group(info.Name).Evict(c.ctx, id)); err != nil {
 			return err
 		}
-		c.say("member %s is evicted", c.args[1])
+		c.inform("member %s is evicted", c.args[1])
 		return nil
 	}
 }
 
-func deleteGroup(*flags) func(*call) error {
-	return func(c *call) error {
-		info, err := c.group(c.args[0])
+func deleteGroup(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		info, err := c.groupInfo(c.args[0])
 		if err != nil {
 			return err
 		}
-		if len(info.Members) == 0 { // else the cluster refuses it, and names the members
+		if len(info.Members) == 0 { // otherwise the cluster rejects the deletion and lists the members
 			if err := c.confirm("delete group %s with all its offsets", info.Name); err != nil {
 				return err
 			}
 		}
-		if err := c.changed(c.client.Group(info.Name).Delete(c.ctx)); err != nil {
+		if err := c.wrapChangeError(c.client.Group(info.Name).Delete(c.ctx)); err != nil {
 			return err
 		}
-		c.say("group %s is deleted", info.Name)
+		c.inform("group %s is deleted", info.Name)
 		return nil
 	}
 }

@@ -13,47 +13,47 @@ import (
 )
 
 func TestGroupsAreShownResetAndDeleted(t *testing.T) {
-	broker, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.in = "one\ntwo\nthree\n"
-	s.ok("produce orders")
-	require.Empty(t, s.ok("group list"))
-	s.fails(1, `group "mail" has neither members nor offsets`, "group show mail")
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.stdin = "one\ntwo\nthree\n"
+	s.mustRun("produce orders")
+	require.Empty(t, s.mustRun("group list"))
+	s.requireExit(1, `group "mail" has neither members nor offsets`, "group show mail")
 
 	member, err := broker.Client().NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Client: "host-a\x1b[1m"})
 	require.NoError(t, err)
 	recs, err := member.Poll(t.Context(), 1)
 	require.NoError(t, err)
 	require.NoError(t, member.Commit(t.Context(), recs...))
-	require.Equal(t, "mail\n", s.ok("group list"))
-	shown := s.ok("group show mail")
+	require.Equal(t, "mail\n", s.mustRun("group list"))
+	shown := s.mustRun("group show mail")
 	require.Regexp(t, `(?m)^orders/0 +1 +3 +2 +host-a\\x1b\[1m \(.*\)$`, shown)
 	require.Regexp(t, `(?m)^[0-9a-f]{32} +host-a\\x1b\[1m +- +1 +live$`, shown)
 	require.Contains(t, shown, "stable, members: 1, assignor: uniform")
-	s.ok("group show mail -max-lag 2")
-	s.fails(3, "2 records behind in orders/0; the limit is 1", "group show mail -max-lag 1")
-	s.fails(1, "close its members first, or evict those that are away: host-a", "group reset mail -to start")
-	s.fails(1, "close its members first, or evict those that are away: host-a", "group delete mail")
+	s.mustRun("group show mail -max-lag 2")
+	s.requireExit(3, "2 records behind in orders/0; the limit is 1", "group show mail -max-lag 1")
+	s.requireExit(1, "close its members first, or evict those that are away: host-a", "group reset mail -to start")
+	s.requireExit(1, "close its members first, or evict those that are away: host-a", "group delete mail")
 	require.NoError(t, member.Close())
 
-	s.fails(2, "let group mail go on there? Add -yes to do it", "group reset mail -to end")
-	require.Regexp(t, `(?m)^orders/0 +1 +3$`, s.ok("group reset mail -to end -yes"))
-	require.Regexp(t, `(?m)^orders/0 +3 +0$`, s.ok("group reset mail orders -to 24h -yes"))
-	require.Contains(t, s.ok("group show mail -json"), `"Committed":0,"End":3,"Lag":3`)
-	s.fails(2, "-to: ", "group reset mail")
-	s.fails(2, "each partition has its own", "group reset mail -to 0")
-	s.fails(1, "does not exist", "group reset mail none -to end -yes")
-	require.Equal(t, "group mail is deleted\n", s.ok("group delete mail -yes"))
-	require.Empty(t, s.ok("group list"))
+	s.requireExit(2, "let group mail go on there? Add -yes to do it", "group reset mail -to end")
+	require.Regexp(t, `(?m)^orders/0 +1 +3$`, s.mustRun("group reset mail -to end -yes"))
+	require.Regexp(t, `(?m)^orders/0 +3 +0$`, s.mustRun("group reset mail orders -to 24h -yes"))
+	require.Contains(t, s.mustRun("group show mail -json"), `"Committed":0,"End":3,"Lag":3`)
+	s.requireExit(2, "-to: ", "group reset mail")
+	s.requireExit(2, "each partition has its own", "group reset mail -to 0")
+	s.requireExit(1, "does not exist", "group reset mail none -to end -yes")
+	require.Equal(t, "group mail is deleted\n", s.mustRun("group delete mail -yes"))
+	require.Empty(t, s.mustRun("group list"))
 }
 
-func TestMembersAreEvicted(t *testing.T) {
-	broker, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders -partitions 2")
-	s.in = "one\n"
-	s.ok("produce orders")
+func TestGroupEvictRemovesMember(t *testing.T) {
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders -partitions 2")
+	s.stdin = "one\n"
+	s.mustRun("produce orders")
 	join := func(instance string) *samsa.Consumer {
 		member, err := broker.Client().NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, InstanceID: instance})
 		require.NoError(t, err)
@@ -62,30 +62,30 @@ func TestMembersAreEvicted(t *testing.T) {
 		return member
 	}
 	require.NoError(t, join("mail-0").Close())
-	require.Regexp(t, `(?m)^[0-9a-f]{32} +- +mail-0 +2 +away$`, s.ok("group show mail"))
+	require.Regexp(t, `(?m)^[0-9a-f]{32} +- +mail-0 +2 +away$`, s.mustRun("group show mail"))
 	require.Equal(t, "mail-0", s.complete("group evict mail "))
-	s.fails(2, "take 2 partitions of group mail from member mail-0? Add -yes to do it", "group evict mail mail-0")
-	s.fails(1, `away, instance "mail-0"`, "group evict mail mail-1 -yes")
-	s.fails(1, `group "none" has neither members nor offsets`, "group evict none mail-0 -yes")
-	require.Equal(t, "member mail-0 is evicted\n", s.ok("group evict mail mail-0 -yes"))
-	require.Contains(t, s.ok("group show mail"), "empty, members: 0")
+	s.requireExit(2, "take 2 partitions of group mail from member mail-0? Add -yes to do it", "group evict mail mail-0")
+	s.requireExit(1, `away, instance "mail-0"`, "group evict mail mail-1 -yes")
+	s.requireExit(1, `group "none" has neither members nor offsets`, "group evict none mail-0 -yes")
+	require.Equal(t, "member mail-0 is evicted\n", s.mustRun("group evict mail mail-0 -yes"))
+	require.Contains(t, s.mustRun("group show mail"), "empty, members: 0")
 
-	s.ok("group reset mail -to start -yes")
-	hangs := join("")
+	s.mustRun("group reset mail -to start -yes")
+	stuck := join("")
 	info, err := broker.Client().Group("mail").Info(t.Context())
 	require.NoError(t, err)
-	s.ok("group evict mail -yes", info.Members[0].ID)
-	require.Contains(t, s.ok("group show mail"), "empty, members: 0")
-	require.NoError(t, hangs.Close())
+	s.mustRun("group evict mail -yes", info.Members[0].ID)
+	require.Contains(t, s.mustRun("group show mail"), "empty, members: 0")
+	require.NoError(t, stuck.Close())
 }
 
-// A record waits for its next attempt. The newer ones are handled.
-func TestTheLagOfHandlers(t *testing.T) {
-	broker, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.in = "one\ntwo\nthree\n"
-	s.ok("produce orders")
+// One record awaits a retry while the later ones have been handled, so the lag is 1.
+func TestGroupShowExcludesHandledRecordsFromLag(t *testing.T) {
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.stdin = "one\ntwo\nthree\n"
+	s.mustRun("produce orders")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Workers: 1, Backoff: func(int) time.Duration { return time.Hour }}
@@ -98,6 +98,6 @@ func TestTheLagOfHandlers(t *testing.T) {
 		}
 		return nil
 	}))
-	require.Regexp(t, `(?m)^orders/0 +0 +3 +1 `, s.ok("group show mail -max-lag 1"))
-	s.fails(3, "1 records behind in orders/0", "group show mail -max-lag 0")
+	require.Regexp(t, `(?m)^orders/0 +0 +3 +1 `, s.mustRun("group show mail -max-lag 1"))
+	s.requireExit(3, "1 records behind in orders/0", "group show mail -max-lag 0")
 }

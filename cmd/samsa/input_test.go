@@ -16,22 +16,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func decodeLine(line string) (rec record, warnings []string, err error) {
+func decodeLine(line string) (rec jsonRecord, warnings []string, err error) {
 	in := jsonInput{report: func(w string) { warnings = append(warnings, w) }}
 	err = in.decode([]byte(line), &rec)
 	return rec, warnings, err
 }
 
-func TestJSONContentIsNilOnlyForNull(t *testing.T) {
-	want := map[string]content{`null`: nil, `""`: {}, `"a\n"`: content("a\n"), `{"Base64":"/w=="}`: {0xff}, `{"base64":""}`: {}}
+func TestJSONBytesAreNilOnlyForNull(t *testing.T) {
+	want := map[string]jsonBytes{`null`: nil, `""`: {}, `"a\n"`: jsonBytes("a\n"), `{"Base64":"/w=="}`: {0xff}, `{"base64":""}`: {}}
 	for _, text := range []string{`{"city": "Rome"}`, `{}`, `[1,null]`, `12345678901234567890.10`, `false`, `{"Base64":"/w==","name":"a"}`} {
-		want[text] = content(text)
+		want[text] = jsonBytes(text)
 	}
 	for text, c := range want {
 		rec, warnings, err := decodeLine(fmt.Sprintf(` {"key": %s ,"Value": %[1]s ,"Headers":[{"Key":"h","Value": %[1]s }]}`, text))
 		require.NoError(t, err, text)
 		require.Empty(t, warnings, text)
-		require.Equal(t, record{Key: c, Value: c, Headers: []header{{"h", c}}}, rec, text)
+		require.Equal(t, jsonRecord{Key: c, Value: c, Headers: []jsonHeader{{"h", c}}}, rec, text)
 	}
 }
 
@@ -66,20 +66,20 @@ func TestJSONWarningsAreBounded(t *testing.T) {
 }
 
 func TestProduceJSONSkipsBlankLinesAndWarnsOnce(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create users -compact")
-	s.in = "\n" + `{"Value":{"city":"Rome"},"When":1}` + "\r" + `{"Value":2,"When":1}` + "\r\n \t\n" + `{"Key":"bob"}` + "\n\n"
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create users -compact")
+	s.stdin = "\n" + `{"Value":{"city":"Rome"},"When":1}` + "\r" + `{"Value":2,"When":1}` + "\r\n \t\n" + `{"Key":"bob"}` + "\n\n"
 	code, out, warnings := s.run("produce users -json -key ann")
 	require.Zero(t, code, warnings)
 	require.Empty(t, out)
 	require.Equal(t, `samsa: warning: line 2: unknown field "When"; a record has Key, Value, Time and Headers
 samsa: warning: line 5: there is no field Value, so the whole line is the value
 `, warnings)
-	require.Equal(t, `{"city":"Rome"}`+"\n2\n"+`{"Key":"bob"}`+"\n", s.ok("consume users -from earliest -until latest -raw -n -1"))
-	s.in = `{"Key":"a","Value":1}` + "\n\n{\n"
-	s.fails(1, "line 3: unexpected end", "produce users -json")
-	s.fails(1, "records sent to users: 1", "produce users -json")
+	require.Equal(t, `{"city":"Rome"}`+"\n2\n"+`{"Key":"bob"}`+"\n", s.mustRun("consume users -from earliest -until latest -raw -n -1"))
+	s.stdin = `{"Key":"a","Value":1}` + "\n\n{\n"
+	s.requireExit(1, "line 3: unexpected end", "produce users -json")
+	s.requireExit(1, "records sent to users: 1", "produce users -json")
 }
 
 func TestScanLinesAcceptsAnyLineEnding(t *testing.T) {
@@ -135,7 +135,7 @@ func TestParseSize(t *testing.T) {
 	}
 }
 
-func TestJSONTimeAcceptsUsualForms(t *testing.T) {
+func TestJSONTimeAcceptsCommonFormats(t *testing.T) {
 	want := time.Date(2026, 1, 31, 8, 0, 0, 0, time.UTC)
 	for _, text := range []string{
 		"2026-01-31T08:00:00Z", "2026-01-31 08:00Z", "2026-01-31 08:00:00.000 UTC", "2026/1/31 9:00:00 +0100",
@@ -147,44 +147,45 @@ func TestJSONTimeAcceptsUsualForms(t *testing.T) {
 	}
 }
 
-func TestFlagsTakeUnitsAndAnyPosition(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("-retention 1w --timeout=1d topic -retention-bytes 1GB create a -max-batch-bytes 2MiB")
-	require.Contains(t, s.ok("topic show a"), "-retention 168h0m0s -retention-bytes 1000000000 -max-batch-bytes 2097152\n")
-	s.ok("-yes -retention -1 topic alter a -retention-bytes -1")
-	require.Contains(t, s.ok("topic show a"), "-retention -1ns -max-batch-bytes")
-	s.in = `{"Value":"early","Time":"2020-01-31 07:00"}` + "\n" + `{"Value":"late","Time":"2020-01-31 09:00"}`
-	s.ok("-key status -json produce a")
-	require.Equal(t, "late\n", s.ok("-from 2020-01-31 08:00 consume a -until -1 -raw -key status"))
-	require.Equal(t, "early\n", s.ok("consume -from EARLIEST -until=2020-01-31 08:00 a -raw"))
-	require.Equal(t, "early\nlate\n", s.ok("consume a -from start -raw -until", "7d ago"))
-	require.Equal(t, s.ok("topic create -help"), s.ok("help topic create"))
-	require.NotRegexp(t, `panic|default 0`, s.ok("topic create -help"))
-	s.fails(2, "no command has the flag -adr", "-adr x status")
-	s.fails(2, "the command is missing", "-addr x")
-	s.fails(2, "-yes; samsa status -help", "-yes status")
+func TestFlagsAcceptUnitsAndAnyOrder(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("-retention 1w --timeout=1d topic -retention-bytes 1GB create a -max-batch-bytes 2MiB")
+	require.Contains(t, s.mustRun("topic show a"), "-retention 168h0m0s -retention-bytes 1000000000 -max-batch-bytes 2097152\n")
+	s.mustRun("-yes -retention -1 topic alter a -retention-bytes -1")
+	require.Contains(t, s.mustRun("topic show a"), "-retention -1ns -max-batch-bytes")
+	s.stdin = `{"Value":"early","Time":"2020-01-31 07:00"}` + "\n" + `{"Value":"late","Time":"2020-01-31 09:00"}`
+	s.mustRun("-key status -json produce a")
+	require.Equal(t, "late\n", s.mustRun("-from 2020-01-31 08:00 consume a -until -1 -raw -key status"))
+	require.Equal(t, "early\n", s.mustRun("consume -from EARLIEST -until=2020-01-31 08:00 a -raw"))
+	require.Equal(t, "early\nlate\n", s.mustRun("consume a -from start -raw -until", "7d ago"))
+	require.Equal(t, s.mustRun("topic create -help"), s.mustRun("help topic create"))
+	require.NotRegexp(t, `panic|default 0`, s.mustRun("topic create -help"))
+	s.requireExit(2, "no command has the flag -adr", "-adr x status")
+	s.requireExit(2, "the command is missing", "-addr x")
+	s.requireExit(2, "-yes; samsa status -help", "-yes status")
 }
 
-// Flags before the command are read before the command is known.
+// Flags that precede the command are parsed before the command is known, so all commands must agree
+// on which flags take a value.
 func TestCommandsAgreeOnBooleanFlags(t *testing.T) {
 	for _, cmd := range commands {
-		f, _ := cmd.flags(new(call), new(network))
-		f.VisitAll(func(f *flag.Flag) { require.Equal(t, isBool(f), isBool(anyFlag(f.Name)), f.Name) })
+		f, _ := cmd.flags(new(invocation), new(clusterDialer))
+		f.VisitAll(func(f *flag.Flag) { require.Equal(t, isBoolFlag(f), isBoolFlag(lookupAnyFlag(f.Name)), f.Name) })
 	}
 }
 
-func TestGroupResetSaysThatItWouldCreateTheGroup(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.fails(1, "a reset that names topics would create it", "group reset mial -to earliest")
-	s.fails(2, "create group mial at these offsets? Add -yes", "group reset mial orders -to earliest")
-	require.Empty(t, s.ok("group list"))
+func TestGroupResetWarnsBeforeCreatingGroup(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.requireExit(1, "a reset that names topics would create it", "group reset mial -to earliest")
+	s.requireExit(2, "create group mial at these offsets? Add -yes", "group reset mial orders -to earliest")
+	require.Empty(t, s.mustRun("group list"))
 	code, _, warning := s.run("group reset mial orders -to earliest -yes -json")
 	require.Zero(t, code)
 	require.Contains(t, warning, `group "mial" does not exist, so this reset would create it`)
-	s.ok("group reset mial orders -to latest -yes")
+	s.mustRun("group reset mial orders -to latest -yes")
 }
 
 func FuzzInput(f *testing.F) {
@@ -196,13 +197,13 @@ func FuzzInput(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = parseSize(text)
-		_, _ = parseMoment(text)
-		find(strings.Fields(text))
+		_, _ = parsePosition(text)
+		findCommand(strings.Fields(text))
 		if d, err := parseDuration(text); err == nil && d < 0 {
 			require.Contains(t, text, "-")
 		}
 		var kept string
-		for line, err := range jsonLines(lines(t.Context(), strings.NewReader(text))) {
+		for line, err := range jsonLines(readLines(t.Context(), strings.NewReader(text))) {
 			require.NoError(t, err)
 			require.NotNil(t, line, "an empty line is not a tombstone")
 			kept += string(line)
@@ -214,10 +215,10 @@ func FuzzInput(f *testing.F) {
 			require.NoError(t, json.Unmarshal([]byte(text), &fields))
 			require.Equal(t, "null", string(fields.Value))
 		}
-		want := record{Key: content(text), Value: content(text)}
-		printed, err := encode(want)
+		want := jsonRecord{Key: jsonBytes(text), Value: jsonBytes(text)}
+		printed, err := encodeJSON(want)
 		require.NoError(t, err)
-		got, _, err := decodeLine(string(escaped(printed)))
+		got, _, err := decodeLine(string(escapeJSON(printed)))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	})

@@ -34,9 +34,9 @@ func (in *jsonInput) warn(format string, args ...any) {
 	in.report(text)
 }
 
-// decode sets the fields of rec that a line has. Only an explicit null makes a tombstone: a line
-// without a Value is itself the value.
-func (in *jsonInput) decode(line []byte, rec *record) error {
+// decode sets the fields of rec that appear in the line. Only an explicit null makes a tombstone:
+// if there is no Value field, the whole line is the value.
+func (in *jsonInput) decode(line []byte, rec *jsonRecord) error {
 	if !utf8.Valid(line) { // encoding/json would replace the bytes silently.
 		return errors.New(`the text is not UTF-8; save it as UTF-8, or write binary data as {"Base64":"..."}`)
 	}
@@ -52,7 +52,7 @@ func (in *jsonInput) decode(line []byte, rec *record) error {
 		return fmt.Errorf("%.40s is not an object; %s", object, remedy)
 	}
 	seen := make(map[string]bool)
-	for name, value := range members(object) {
+	for name, value := range objectFields(object) {
 		var err error
 		field := strings.ToLower(name)
 		switch field {
@@ -64,7 +64,7 @@ func (in *jsonInput) decode(line []byte, rec *record) error {
 			err = decodeTime(value, rec)
 		case "headers":
 			rec.Headers, err = in.headers(value)
-		case "topic", "partition", "offset": // consume prints where the record came from.
+		case "topic", "partition", "offset": // These appear in the output of consume and are ignored.
 		default:
 			in.warn("unknown field %.40q; a record has Key, Value, Time and Headers", name)
 			continue
@@ -84,7 +84,7 @@ func (in *jsonInput) decode(line []byte, rec *record) error {
 	return nil
 }
 
-func decodeTime(value []byte, rec *record) error {
+func decodeTime(value []byte, rec *jsonRecord) error {
 	if rec.Time.UnmarshalJSON(value) == nil {
 		return nil
 	}
@@ -98,13 +98,13 @@ func decodeTime(value []byte, rec *record) error {
 	return fmt.Errorf(`%.40s is not a time such as "2026-01-31T08:00:00Z" or "2026-01-31 08:00"`, value)
 }
 
-func (in *jsonInput) headers(value []byte) ([]header, error) {
+func (in *jsonInput) headers(value []byte) ([]jsonHeader, error) {
 	errShape := errors.New(`write a list such as [{"Key":"trace","Value":"abc"}]`)
 	var list []json.RawMessage
 	if json.Unmarshal(value, &list) != nil {
 		return nil, errShape
 	}
-	headers := make([]header, len(list))
+	headers := make([]jsonHeader, len(list))
 	for i, object := range list {
 		err := json.Unmarshal(object, &headers[i])
 		if _, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
@@ -112,7 +112,7 @@ func (in *jsonInput) headers(value []byte) ([]header, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		for name := range members(object) {
+		for name := range objectFields(object) {
 			if !strings.EqualFold(name, "Key") && !strings.EqualFold(name, "Value") {
 				in.warn("unknown field %.40q in Headers; a header has Key and Value", name)
 			}
@@ -121,9 +121,9 @@ func (in *jsonInput) headers(value []byte) ([]header, error) {
 	return headers, nil
 }
 
-// members iterates over the fields of a valid JSON object in order, repeated ones included. Other
-// JSON values have no fields.
-func members(object []byte) iter.Seq2[string, []byte] {
+// objectFields iterates over the fields of a valid JSON object in order, including repeated ones.
+// It yields nothing for other JSON values.
+func objectFields(object []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		d := json.NewDecoder(bytes.NewReader(object))
 		for open, _ := d.Token(); open == json.Delim('{') && d.More(); {

@@ -15,7 +15,8 @@ const (
 	flushedFile = "flushed"
 )
 
-// brokerDirs caches the directories of stopped brokers by absolute path. Other directories are nil.
+// brokerDirs caches the data directories of stopped brokers by absolute path. The entry is nil if
+// the path is not a broker's directory.
 type brokerDirs map[string]*datadir.Stopped
 
 func (all brokerDirs) open(dir string) (*datadir.Stopped, error) {
@@ -32,10 +33,11 @@ func (all brokerDirs) open(dir string) (*datadir.Stopped, error) {
 	return broker, err
 }
 
-// A labelCheck is the state of the label in a partition's directory. It is zero outside a broker's directory.
+// A labelCheck is the result of checking a partition directory's label, the file that identifies
+// the partition. It is zero for a directory that is not inside a broker's directory.
 type labelCheck struct {
 	damage   *log.CorruptError
-	repair   func() error // nil if the broker's list does not identify the partition
+	repair   func() error // nil if the broker's replica list does not identify the partition
 	removing bool         // the broker had begun to delete the directory
 }
 

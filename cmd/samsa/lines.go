@@ -14,9 +14,9 @@ import (
 // maxLine bounds the memory for one line. The largest record, 64 MiB, fits in base64.
 const maxLine = 128 << 20
 
-// lines iterates over the lines of r, without their line endings. It ends with ctx, even while r
-// blocks.
-func lines(ctx context.Context, r io.Reader) iter.Seq2[[]byte, error] {
+// readLines iterates over the lines of r, without their line endings. It stops when ctx is done,
+// even if a read is blocked.
+func readLines(ctx context.Context, r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// start runs a broker on this machine, and returns it with its address.
-func start(t *testing.T, cfg samsa.Config, net tcp.Config) (*samsa.Broker, string) {
+// startBroker starts a broker on the loopback interface and returns it with its address.
+func startBroker(t *testing.T, cfg samsa.Config, net tcp.Config) (*samsa.Broker, string) {
 	t.Helper()
 	net.Listener = listen(t)
 	if cfg.Addr == "" {
@@ -39,27 +39,28 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// A shell runs the command against one cluster.
-type shell struct {
-	t       *testing.T
-	addr    string
-	in      string // of the next command
-	answers bool   // in has the answers of a person
+// A cliRunner runs commands in-process against one cluster.
+type cliRunner struct {
+	t           *testing.T
+	addr        string
+	stdin       string // standard input of the following commands
+	interactive bool   // treat stdin as a terminal that can confirm changes
 }
 
-// run runs a command, given as words, and returns its exit code and what it has written.
-func (s *shell) run(command string, more ...string) (code int, out, err string) {
+// run runs a command line, which is split at spaces and followed by more. It returns the exit code,
+// standard output and standard error.
+func (s *cliRunner) run(command string, more ...string) (code int, out, err string) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	s.t.Setenv("SAMSA_ADDR", s.addr)
-	code = run(ctx, append(strings.Fields(command), more...), console{in: strings.NewReader(s.in), out: &stdout, err: &stderr, answers: s.answers})
+	code = run(ctx, append(strings.Fields(command), more...), console{in: strings.NewReader(s.stdin), out: &stdout, err: &stderr, interactive: s.interactive})
 	return code, stdout.String(), stderr.String()
 }
 
-// ok runs a command that must succeed, and returns its output.
-func (s *shell) ok(command string, more ...string) string {
+// mustRun runs a command that must succeed without warnings, and returns its output.
+func (s *cliRunner) mustRun(command string, more ...string) string {
 	s.t.Helper()
 	code, out, err := s.run(command, more...)
 	require.Equal(s.t, 0, code, "%s: %s", command, err)
@@ -67,68 +68,69 @@ func (s *shell) ok(command string, more ...string) string {
 	return out
 }
 
-// fails runs a command that must fail with a code, and say why.
-func (s *shell) fails(code int, why, command string, more ...string) {
+// requireExit runs a command that must exit with the given code and write wantStderr to standard
+// error.
+func (s *cliRunner) requireExit(code int, wantStderr, command string, more ...string) {
 	s.t.Helper()
 	got, out, err := s.run(command, more...)
 	require.Equal(s.t, code, got, "%s: %s%s", command, out, err)
-	require.Contains(s.t, err, why, command)
+	require.Contains(s.t, err, wantStderr, command)
 }
 
 func TestTopicsAreCreatedShownAndDeleted(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	require.Empty(t, s.ok("topic list"))
-	require.Equal(t, "topic orders is ready\n", s.ok("topic create orders -partitions 2 -retention 48h"))
-	require.Equal(t, "orders\n", s.ok("topic list"))
-	require.Equal(t, `{"Name":"orders"}`+"\n", s.ok("topic list -json"))
-	shown := s.ok("topic show orders")
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	require.Empty(t, s.mustRun("topic list"))
+	require.Equal(t, "topic orders is ready\n", s.mustRun("topic create orders -partitions 2 -retention 48h"))
+	require.Equal(t, "orders\n", s.mustRun("topic list"))
+	require.Equal(t, `{"Name":"orders"}`+"\n", s.mustRun("topic list -json"))
+	shown := s.mustRun("topic show orders")
 	require.Contains(t, shown, "samsa topic create orders -partitions 2 -replicas 1 -min-isr 1 -retention 48h0m0s")
 	require.Regexp(t, `(?m)^1 +1 +1 +1 +0 +0`, shown)
-	require.Contains(t, s.ok("topic show orders -json"), `"HighWatermark":0`)
+	require.Contains(t, s.mustRun("topic show orders -json"), `"HighWatermark":0`)
 
-	s.fails(1, "Partitions is 2, not 3", "topic create orders -partitions 3")
-	s.fails(1, "samsa topic alter changes a topic", "topic create orders -partitions 3")
-	s.fails(2, "what shall change?", "topic alter orders")
-	s.fails(2, "change topic orders to -partitions 3 -retention 1h0m0s? Add -yes", "topic alter orders -retention 1h -partitions 3")
-	require.Equal(t, "topic orders is changed\n", s.ok("topic alter orders -yes -partitions 3 -retention 1h -retention-bytes 5000000 -max-batch-bytes 2000000"))
-	require.Equal(t, "topic orders is changed\n", s.ok("topic alter orders -yes -partitions 4"))
-	require.Contains(t, s.ok("topic show orders"), "samsa topic create orders -partitions 4 -replicas 1 -min-isr 1 -retention 1h0m0s -retention-bytes 5000000 -max-batch-bytes 2000000\n")
-	s.fails(1, "has 4 partitions, and they cannot be taken away\nsamsa: all other changes are made", "topic alter orders -yes -partitions 1 -retention 2h")
-	s.fails(1, `topic "oders" does not exist`, "topic alter oders -yes -partitions 9")
-	s.fails(1, `topic "none" does not exist`, "topic show none")
-	s.fails(4, "samsa: the change may or may not have happened", "topic create wide -replicas 3 -timeout 300ms")
-	s.fails(4, "the cluster did not answer within 300ms; samsa status shows", "topic create wide -replicas 3 -timeout 300ms")
-	s.fails(2, "Add -yes", "topic delete orders")
-	s.answers, s.in = true, "n\n"
-	s.fails(1, "delete topic orders with all its records? [y/N] samsa: nothing was changed", "topic delete orders")
-	s.in = "y\n"
+	s.requireExit(1, "Partitions is 2, not 3", "topic create orders -partitions 3")
+	s.requireExit(1, "samsa topic alter changes a topic", "topic create orders -partitions 3")
+	s.requireExit(2, "what shall change?", "topic alter orders")
+	s.requireExit(2, "change topic orders to -partitions 3 -retention 1h0m0s? Add -yes", "topic alter orders -retention 1h -partitions 3")
+	require.Equal(t, "topic orders is changed\n", s.mustRun("topic alter orders -yes -partitions 3 -retention 1h -retention-bytes 5000000 -max-batch-bytes 2000000"))
+	require.Equal(t, "topic orders is changed\n", s.mustRun("topic alter orders -yes -partitions 4"))
+	require.Contains(t, s.mustRun("topic show orders"), "samsa topic create orders -partitions 4 -replicas 1 -min-isr 1 -retention 1h0m0s -retention-bytes 5000000 -max-batch-bytes 2000000\n")
+	s.requireExit(1, "has 4 partitions, and they cannot be taken away\nsamsa: all other changes are made", "topic alter orders -yes -partitions 1 -retention 2h")
+	s.requireExit(1, `topic "oders" does not exist`, "topic alter oders -yes -partitions 9")
+	s.requireExit(1, `topic "none" does not exist`, "topic show none")
+	s.requireExit(4, "samsa: the change may or may not have happened", "topic create wide -replicas 3 -timeout 300ms")
+	s.requireExit(4, "the cluster did not answer within 300ms; samsa status shows", "topic create wide -replicas 3 -timeout 300ms")
+	s.requireExit(2, "Add -yes", "topic delete orders")
+	s.interactive, s.stdin = true, "n\n"
+	s.requireExit(1, "delete topic orders with all its records? [y/N] samsa: nothing was changed", "topic delete orders")
+	s.stdin = "y\n"
 	code, out, _ := s.run("topic delete orders")
 	require.Equal(t, 0, code)
 	require.Equal(t, "topic orders is deleted\n", out)
-	s.fails(1, `topic "orders" does not exist`, "topic delete orders -yes")
+	s.requireExit(1, `topic "orders" does not exist`, "topic delete orders -yes")
 }
 
 func TestTopicLifecycleSettingsRoundTrip(t *testing.T) {
-	broker, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create a -compact -segment-age 1h -min-compaction-lag 2h")
-	s.ok("topic alter a -yes -max-compaction-lag 1w -tombstone-retention -1")
-	s.ok("topic alter a -yes -compact-and-delete")
-	shown, _, _ := strings.Cut(s.ok("topic show a"), "\n")
-	s.ok(strings.Replace(shown, "samsa topic create a", "topic create b", 1))
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create a -compact -segment-age 1h -min-compaction-lag 2h")
+	s.mustRun("topic alter a -yes -max-compaction-lag 1w -tombstone-retention -1")
+	s.mustRun("topic alter a -yes -compact-and-delete")
+	shown, _, _ := strings.Cut(s.mustRun("topic show a"), "\n")
+	s.mustRun(strings.Replace(shown, "samsa topic create a", "topic create b", 1))
 	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{
 		Name: "b", SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 7 * day, TombstoneRetention: -1, CompactAndDelete: true,
 	}), "CreateTopic fails if a setting differs")
-	s.fails(0, "warning: -compact=false leaves the setting as it is", "topic alter a -yes -compact=false -retention 1d")
+	s.requireExit(0, "warning: -compact=false leaves the setting as it is", "topic alter a -yes -compact=false -retention 1d")
 }
 
-func TestStatusIsAProblemWhileAReplicaIsAway(t *testing.T) {
-	_, addr := start(t, samsa.Config{SessionTimeout: time.Second}, tcp.Config{})
-	second, _ := start(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	require.Regexp(t, `(?m)^1 .* live, controller +1 +1$`, s.ok("status"))
+func TestStatusReportsProblemWhileReplicaIsDown(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{SessionTimeout: time.Second}, tcp.Config{})
+	second, _ := startBroker(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	require.Regexp(t, `(?m)^1 .* live, controller +1 +1$`, s.mustRun("status"))
 	require.NoError(t, second.Close())
 	require.Eventually(t, func() bool {
 		code, out, err := s.run("status")
@@ -136,25 +138,25 @@ func TestStatusIsAProblemWhileAReplicaIsAway(t *testing.T) {
 	}, 10*time.Second, 50*time.Millisecond)
 }
 
-// Without a controller, the other brokers do not know that a leader is away.
-func TestTopicIsShownWhileABrokerIsAway(t *testing.T) {
-	first, addr := start(t, samsa.Config{}, tcp.Config{})
-	second, addr := start(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders -partitions 2 -replicas 1")
-	_, err := second.Client().Topic("orders").Info(t.Context()) // now the second broker knows it too
+// Without a controller, the remaining broker does not learn that a leader is down.
+func TestTopicShowPrintsPartialResultWhileLeaderIsDown(t *testing.T) {
+	first, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	second, addr := startBroker(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders -partitions 2 -replicas 1")
+	_, err := second.Client().Topic("orders").Info(t.Context()) // ensures that the second broker knows the topic
 	require.NoError(t, err)
 	require.NoError(t, first.Close())
-	code, out, why := s.run("topic show orders -timeout 1500ms")
-	require.Equal(t, 3, code, out+why)
+	code, out, stderr := s.run("topic show orders -timeout 1500ms")
+	require.Equal(t, 3, code, out+stderr)
 	require.Regexp(t, `(?m)^\d +2 +2 +2 +0 +0 *$`, out)
 	require.Regexp(t, `(?m)^\d +1, no answer +1 +1 +- +- *$`, out)
-	require.Contains(t, why, "partitions without a leader that answers: 1; samsa status shows which brokers are away")
+	require.Contains(t, stderr, "partitions without a leader that answers: 1; samsa status shows which brokers are away")
 }
 
-func TestMisuseIsExplained(t *testing.T) {
-	s := &shell{t: t}
-	for command, why := range map[string]string{
+func TestUsageErrorsAreExplained(t *testing.T) {
+	s := &cliRunner{t: t}
+	for command, wantStderr := range map[string]string{
 		"":                               "",
 		"statsu":                         `"statsu" is no command`,
 		"topic":                          "samsa topic does one of these: list, show, create, alter, delete; samsa help",
@@ -176,7 +178,7 @@ func TestMisuseIsExplained(t *testing.T) {
 			continue
 		}
 		require.Equal(t, 2, code, command)
-		require.Contains(t, err, why, command)
+		require.Contains(t, err, wantStderr, command)
 	}
 	code, out, _ := s.run("consume -help")
 	require.Equal(t, 0, code)
@@ -184,8 +186,8 @@ func TestMisuseIsExplained(t *testing.T) {
 
 	silent := listen(t)
 	s.addr = silent.Addr().String()
-	s.fails(1, "no broker answers; check -addr", "status -timeout 300ms")
+	s.requireExit(1, "no broker answers; check -addr", "status -timeout 300ms")
 	require.NoError(t, silent.Close())
-	s.fails(1, "the connection is refused; start the brokers, or check -addr", "status -timeout 300ms")
-	s.fails(1, "ca.crt", "status -tls", t.TempDir())
+	s.requireExit(1, "the connection is refused; start the brokers, or check -addr", "status -timeout 300ms")
+	s.requireExit(1, "ca.crt", "status -tls", t.TempDir())
 }

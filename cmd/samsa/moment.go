@@ -9,10 +9,10 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-const moments = "`place`: start (earliest), end (latest), a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m or 7d"
+const positionUsage = "`place`: start (earliest), end (latest), a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m or 7d"
 
-// parseMoment returns the place in a topic that a user has given.
-func parseMoment(text string) (samsa.Start, error) {
+// parsePosition parses a position in a topic: its start or end, a time, or a duration before now.
+func parsePosition(text string) (samsa.Start, error) {
 	word := strings.ToLower(strings.TrimSpace(text))
 	switch word {
 	case "start", "earliest", "beginning":
@@ -32,12 +32,12 @@ func parseMoment(text string) (samsa.Start, error) {
 	return samsa.Start{}, fmt.Errorf("%q is no place; use start, end, a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m", text)
 }
 
-var timeSpelling = strings.NewReplacer(" +0000 UTC", "Z", " UTC", "Z", " Z", "Z", " +", "+", " -", "-", "T", " ", "/", "-")
+var timeNormalizer = strings.NewReplacer(" +0000 UTC", "Z", " UTC", "Z", " Z", "Z", " +", "+", " -", "-", "T", " ", "/", "-")
 
 // parseTime reads a date that starts with the year, with an optional time of day and zone. A time
 // without a zone is local.
 func parseTime(text string) (time.Time, bool) {
-	text = timeSpelling.Replace(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
+	text = timeNormalizer.Replace(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
 	for _, clock := range []string{" 15:04:05", " 15:04"} {
 		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07"} {
 			if at, err := time.ParseInLocation("2006-1-2"+clock+zone, text, time.Local); err == nil {

@@ -19,81 +19,84 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
-// A network is how the program reaches a cluster.
-type network struct {
-	addrs string
-	tls   string // directory; empty: no TLS
-	name  string
-	waits func() // called if no broker answers at first; may be nil
+// A clusterDialer holds the connection flags and connects to the cluster.
+type clusterDialer struct {
+	addrs      string
+	tlsDir     string // directory of the certificates; empty for no TLS
+	brokerName string
+	onRetry    func() // called if the first attempt times out; may be nil
 }
 
-func (n *network) define(f *flags) {
+func (n *clusterDialer) defineFlags(f *flagSet) {
 	f.StringVar(&n.addrs, "addr", os.Getenv("SAMSA_ADDR"), "`addresses` of brokers, such as a:7070,b:7070; or SAMSA_ADDR")
-	f.StringVar(&n.tls, "tls", os.Getenv("SAMSA_TLS"), "`directory` with tls.crt, tls.key and ca.crt; or SAMSA_TLS. Without it, only this machine is reached")
-	f.StringVar(&n.name, "broker-name", os.Getenv("SAMSA_BROKER_NAME"), "`name` in the certificate of each broker, if it is not the host; or SAMSA_BROKER_NAME")
+	f.StringVar(&n.tlsDir, "tls", os.Getenv("SAMSA_TLS"), "`directory` with tls.crt, tls.key and ca.crt; or SAMSA_TLS. Without it, only this machine is reached")
+	f.StringVar(&n.brokerName, "broker-name", os.Getenv("SAMSA_BROKER_NAME"), "`name` in the certificate of each broker, if it is not the host; or SAMSA_BROKER_NAME")
 }
 
-// firstLook is the time after which a wrong flag ends the program. Other faults may pass.
-const firstLook = 2 * time.Second
+// firstDialTimeout limits the first connection attempt. If its error points to a wrong flag, dial
+// fails then. Other errors may be transient, so dial keeps trying.
+const firstDialTimeout = 2 * time.Second
 
-// dial connects to the cluster. If no broker answers until ctx ends, the error says what to correct.
-func (n *network) dial(ctx context.Context) (*samsa.Client, error) {
-	addrs, err := n.list()
+// dial connects to the cluster. If no broker responds before ctx ends, the error says what to
+// correct.
+func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
+	addrs, err := n.parseAddrs()
 	if err != nil {
 		return nil, err
 	}
-	cfg := tcp.Config{BrokerName: n.name}
-	if n.tls != "" {
-		file := func(name string) string { return filepath.Join(n.tls, name) }
+	cfg := tcp.Config{BrokerName: n.brokerName}
+	if n.tlsDir != "" {
+		file := func(name string) string { return filepath.Join(n.tlsDir, name) }
 		cfg.TLS = tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt"))
 	}
 	t, err := tcp.New(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("-tls %s: %w", n.tls, err)
+		return nil, fmt.Errorf("-tls %s: %w", n.tlsDir, err)
 	}
-	first, cancel := context.WithTimeout(ctx, firstLook)
+	first, cancel := context.WithTimeout(ctx, firstDialTimeout)
 	defer cancel()
 	client, err := samsa.Dial(first, samsa.DialConfig{Addrs: addrs, Transport: t})
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && n.wrong(err) == "" {
-		if n.waits != nil {
-			n.waits()
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && n.flagHint(err) == "" {
+		if n.onRetry != nil {
+			n.onRetry()
 		}
 		client, err = samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: t})
 	}
-	file, unread := errors.AsType[*fs.PathError](err)
+	file, isPathErr := errors.AsType[*fs.PathError](err)
 	switch {
-	case unread:
-		return nil, fmt.Errorf("-tls %s needs tls.crt, tls.key and ca.crt: %w", n.tls, file)
+	case isPathErr:
+		return nil, fmt.Errorf("-tls %s needs tls.crt, tls.key and ca.crt: %w", n.tlsDir, file)
 	case !errors.Is(err, context.DeadlineExceeded):
 		return client, err
-	case n.wrong(err) != "":
-		return nil, fmt.Errorf("no broker answers at %s: %s", n.addrs, n.wrong(err))
+	case n.flagHint(err) != "":
+		return nil, fmt.Errorf("no broker answers at %s: %s", n.addrs, n.flagHint(err))
 	case errors.Is(err, transport.ErrGone):
 		return nil, fmt.Errorf("no broker answers at %s: the connection is refused; start the brokers, or check -addr", n.addrs)
 	}
 	return nil, fmt.Errorf("no broker answers; check -addr, -tls and the brokers: %w", err)
 }
 
-// list returns the addresses of the brokers.
-func (n *network) list() ([]string, error) {
+// parseAddrs returns the broker addresses in -addr.
+func (n *clusterDialer) parseAddrs() ([]string, error) {
 	var all []string
 	for addr := range strings.SplitSeq(n.addrs, ",") {
 		if addr = strings.TrimSpace(addr); addr == "" {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			return nil, misuse(fmt.Sprintf("-addr: %q is no address such as host:7070", addr))
+			return nil, usageError(fmt.Sprintf("-addr: %q is no address such as host:7070", addr))
 		}
 		all = append(all, addr)
 	}
 	if len(all) == 0 {
-		return nil, misuse("which cluster? Give the address of a broker with -addr, or in SAMSA_ADDR")
+		return nil, usageError("which cluster? Give the address of a broker with -addr, or in SAMSA_ADDR")
 	}
 	return all, nil
 }
 
-// wrong returns which flag a failed dial blames, and how to correct it. Empty: none.
-func (n *network) wrong(err error) string {
+// flagHint returns advice on which flag to correct after a failed dial, or "" if the error points
+// to no flag.
+func (n *clusterDialer) flagHint(err error) string {
 	if host, ok := errors.AsType[x509.HostnameError](err); ok {
 		names := strings.Join(host.Certificate.DNSNames, " or ")
 		if names == "" {
@@ -102,15 +105,15 @@ func (n *network) wrong(err error) string {
 		return fmt.Sprintf("the certificate there names %s, and not %s; give the name of the brokers with -broker-name", names, host.Host)
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return "another authority has issued the certificate there; check ca.crt in -tls " + n.tls
+		return "another authority has issued the certificate there; check ca.crt in -tls " + n.tlsDir
 	}
 	if refused, ok := errors.AsType[*net.OpError](err); ok && refused.Op == "remote error" {
-		return fmt.Sprintf("the certificate in -tls %s is refused there: %v", n.tls, refused.Err)
+		return fmt.Sprintf("the certificate in -tls %s is refused there: %v", n.tlsDir, refused.Err)
 	}
 	switch {
 	case !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET):
 		return ""
-	case n.tls == "":
+	case n.tlsDir == "":
 		return "the connection is closed at once; if the brokers use TLS, give -tls"
 	}
 	return "the connection is closed at once; if the brokers use no TLS, leave out -tls"

@@ -9,34 +9,34 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func produce(f *flags) func(*call) error {
-	var key content
+func produce(f *flagSet) func(*invocation) error {
+	var key jsonBytes
 	keyFlag(f, &key, "`key` of all records (default none)")
 	f.Lookup("json").Usage = "read one JSON object a line, with the fields Key, Value, Time and Headers"
-	return func(c *call) error {
+	return func(c *invocation) error {
 		topic, err := c.topic(c.args[0])
 		if err != nil {
 			return err
 		}
-		producer, err := c.client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: c.limit})
+		producer, err := c.client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: c.timeout})
 		if err != nil {
 			return err
 		}
-		var t tally
-		ctx := context.WithoutCancel(c.life) // an interrupt ends the input, and not what was read of it
+		var results sendResults
+		ctx := context.WithoutCancel(c.interruptCtx) // after an interrupt, still deliver the lines already read
 		read := 0
-		input := lines(c.life, c.in)
+		input := readLines(c.interruptCtx, c.in)
 		if c.json {
 			input = jsonLines(input)
 		}
 		objects := jsonInput{report: func(warning string) { c.warn("line %d: %s", read, warning) }}
 		for text, err := range input {
 			read++
-			line := read                             // of this record; its result comes later
-			if err == nil && (line == 1 || c.json) { // Concatenated files have several marks.
+			line := read                             // captured by the asynchronous callback
+			if err == nil && (line == 1 || c.json) { // Concatenated files have several byte-order marks.
 				text, err = trimBOM(text)
 			}
-			rec := record{Key: key, Value: text}
+			rec := jsonRecord{Key: key, Value: text}
 			if err == nil && c.json {
 				if len(bytes.TrimSpace(text)) == 0 {
 					continue
@@ -44,45 +44,45 @@ func produce(f *flags) func(*call) error {
 				err = objects.decode(text, &rec)
 			}
 			if err != nil {
-				t.add(line, err)
+				results.add(line, err)
 			}
-			if t.failed() {
+			if results.failed() {
 				break
 			}
-			c.show("lines read: %d", line)
-			producer.SendAsync(ctx, rec.toSamsa(topic.Name()), func(_ samsa.Record, err error) { t.add(line, err) })
+			c.showProgress("lines read: %d", line)
+			producer.SendAsync(ctx, rec.toSamsa(topic.Name()), func(_ samsa.Record, err error) { results.add(line, err) })
 		}
-		if err := producer.Flush(ctx); err != nil && !t.failed() {
+		if err := producer.Flush(ctx); err != nil && !results.failed() {
 			return err
 		}
-		c.say("records sent to %s: %d", topic.Name(), t.sent)
-		if t.err != nil && c.json {
-			return fmt.Errorf("%w (records sent to %s: %d)", t.err, topic.Name(), t.sent)
+		c.inform("records sent to %s: %d", topic.Name(), results.sent)
+		if results.firstErr != nil && c.json {
+			return fmt.Errorf("%w (records sent to %s: %d)", results.firstErr, topic.Name(), results.sent)
 		}
-		return t.err
+		return results.firstErr
 	}
 }
 
-// A tally counts the records that were acknowledged.
-type tally struct {
-	mu   sync.Mutex // guards all below
-	sent int
-	err  error // the first one
+// sendResults counts the acknowledged records and keeps the first error.
+type sendResults struct {
+	mu       sync.Mutex // guards the fields below
+	sent     int
+	firstErr error
 }
 
-func (t *tally) add(line int, err error) {
+func (t *sendResults) add(line int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case err == nil:
 		t.sent++
-	case t.err == nil:
-		t.err = fmt.Errorf("line %d: %w", line, err)
+	case t.firstErr == nil:
+		t.firstErr = fmt.Errorf("line %d: %w", line, err)
 	}
 }
 
-func (t *tally) failed() bool {
+func (t *sendResults) failed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.err != nil
+	return t.firstErr != nil
 }

@@ -6,44 +6,45 @@ import (
 	"time"
 )
 
-// A progress is the last line of a terminal, while long work goes on. Nil shows nothing.
-type progress struct {
-	terminal io.Writer
-	out      io.Writer // of the answer; the line makes room for it
-	every    time.Duration
-	next     time.Time // when the line may change
-	visible  bool
+// A progressLine shows the progress of a long operation on the last line of a terminal. A nil
+// progressLine shows nothing.
+type progressLine struct {
+	terminal   io.Writer
+	out        io.Writer // the command's output; the line is erased before each write
+	interval   time.Duration
+	nextUpdate time.Time // the earliest time of the next update
+	visible    bool
 }
 
-// follow shows the progress of a call from now on, if a person may look at it.
-func (c *call) follow() {
-	if c.every > 0 {
-		c.work = &progress{terminal: c.err, out: c.out, every: c.every, next: time.Now().Add(c.every)}
-		c.out = c.work
+// startProgress enables the progress line if standard error is a terminal.
+func (c *invocation) startProgress() {
+	if c.progressInterval > 0 {
+		c.progress = &progressLine{terminal: c.err, out: c.out, interval: c.progressInterval, nextUpdate: time.Now().Add(c.progressInterval)}
+		c.out = c.progress
 	}
 }
 
-// show says how far the work is.
-func (c *call) show(format string, args ...any) { c.work.show(format, args...) }
+// showProgress updates the progress line, if there is one.
+func (c *invocation) showProgress(format string, args ...any) { c.progress.show(format, args...) }
 
-// show changes the line, unless it has changed just now.
-func (p *progress) show(format string, args ...any) {
-	if p == nil || time.Now().Before(p.next) {
+// show updates the line, at most once per interval.
+func (p *progressLine) show(format string, args ...any) {
+	if p == nil || time.Now().Before(p.nextUpdate) {
 		return
 	}
-	fmt.Fprintf(p.terminal, "\r\x1b[K%s", plain(fmt.Sprintf(format, args...)))
-	p.visible, p.next = true, time.Now().Add(p.every)
+	fmt.Fprintf(p.terminal, "\r\x1b[K%s", escapeText(fmt.Sprintf(format, args...)))
+	p.visible, p.nextUpdate = true, time.Now().Add(p.interval)
 }
 
-func (p *progress) hide() {
+func (p *progressLine) hide() {
 	if p != nil && p.visible {
 		fmt.Fprint(p.terminal, "\r\x1b[K")
 		p.visible = false
 	}
 }
 
-// Write writes a part of the answer.
-func (p *progress) Write(b []byte) (int, error) {
+// Write erases the progress line and writes b to the command's output.
+func (p *progressLine) Write(b []byte) (int, error) {
 	p.hide()
 	return p.out.Write(b)
 }

@@ -11,51 +11,52 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A record is a record in JSON. "consume" and "dump" print it, and "produce" reads it.
-type record struct {
+// jsonRecord is the JSON form of a record, which "consume" and "dump" print and "produce" reads.
+type jsonRecord struct {
 	Topic     string
 	Partition samsa.PartitionID
 	Offset    samsa.Offset
 	Time      time.Time
-	Key       content
-	Value     content
-	Headers   []header `json:",omitempty"`
+	Key       jsonBytes
+	Value     jsonBytes
+	Headers   []jsonHeader `json:",omitempty"`
 }
 
-type header struct {
+type jsonHeader struct {
 	Key   string
-	Value content
+	Value jsonBytes
 }
 
-// A content is a string in JSON. If it is not UTF-8, it is {"Base64":"..."}. Nil is null.
-type content []byte
+// jsonBytes is a key or value in JSON: a string if it is valid UTF-8, {"Base64":"..."} if it is
+// not, and null if it is nil.
+type jsonBytes []byte
 
-type encoded struct{ Base64 []byte }
+type base64Object struct{ Base64 []byte }
 
 // MarshalJSON implements [json.Marshaler].
-func (c content) MarshalJSON() ([]byte, error) {
+func (c jsonBytes) MarshalJSON() ([]byte, error) {
 	switch {
 	case c == nil:
 		return []byte("null"), nil
 	case utf8.Valid(c):
-		return encode(string(c))
+		return encodeJSON(string(c))
 	}
-	return encode(encoded{c})
+	return encodeJSON(base64Object{c})
 }
 
-// UnmarshalJSON implements [json.Unmarshaler]. It reverses MarshalJSON, and takes any other JSON
-// value as its text. Only null gives nil.
-func (c *content) UnmarshalJSON(b []byte) error {
+// UnmarshalJSON implements [json.Unmarshaler]. It reverses MarshalJSON, and stores any other JSON
+// value as its source text. Only null gives nil.
+func (c *jsonBytes) UnmarshalJSON(b []byte) error {
 	switch {
 	case string(b) == "null":
 		*c = nil
 	case bytes.HasPrefix(b, []byte(`"`)):
 		var text string
 		err := json.Unmarshal(b, &text)
-		*c = content(text)
+		*c = jsonBytes(text)
 		return err
-	case isEncoded(b):
-		var e encoded
+	case isBase64Object(b):
+		var e base64Object
 		if json.Unmarshal(b, &e) != nil || e.Base64 == nil {
 			return fmt.Errorf("%.40s does not hold a string in standard, padded base64", b)
 		}
@@ -66,9 +67,9 @@ func (c *content) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// isEncoded reports whether a JSON value is an object with Base64 as its only field.
-func isEncoded(value []byte) (found bool) {
-	for name := range members(value) {
+// isBase64Object reports whether a JSON value is an object with Base64 as its only field.
+func isBase64Object(value []byte) (found bool) {
+	for name := range objectFields(value) {
 		if found || !strings.EqualFold(name, "Base64") {
 			return false
 		}
@@ -77,16 +78,16 @@ func isEncoded(value []byte) (found bool) {
 	return found
 }
 
-func fromSamsa(r samsa.Record) record {
-	out := record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: r.Time, Key: r.Key, Value: r.Value}
+func toJSONRecord(r samsa.Record) jsonRecord {
+	out := jsonRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: r.Time, Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
-		out.Headers = append(out.Headers, header{h.Key, h.Value})
+		out.Headers = append(out.Headers, jsonHeader{h.Key, h.Value})
 	}
 	return out
 }
 
-// toSamsa returns the record as it is sent to a topic. The partition follows from the key.
-func (r *record) toSamsa(topic string) samsa.Record {
+// toSamsa returns the record to send to a topic. The producer chooses the partition from the key.
+func (r *jsonRecord) toSamsa(topic string) samsa.Record {
 	out := samsa.Record{Topic: topic, Time: r.Time, Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, samsa.Header{Key: h.Key, Value: h.Value})
@@ -94,30 +95,30 @@ func (r *record) toSamsa(topic string) samsa.Record {
 	return out
 }
 
-// A printer prints the records that a user wants to see.
-type printer struct {
-	key  content // nil: any
-	most int     // 0 or less: no limit
-	raw  bool
-	seen int
+// A recordPrinter filters, limits and formats the records of "consume" and "dump".
+type recordPrinter struct {
+	key     jsonBytes // nil matches any key
+	limit   int       // 0 or less means no limit
+	raw     bool
+	printed int
 }
 
-func (p *printer) define(f *flags) {
+func (p *recordPrinter) defineFlags(f *flagSet) {
 	keyFlag(f, &p.key, "print only records with this `key`")
-	f.IntVar(&p.most, "n", 0, "stop after this `number` of records (default no limit)")
+	f.IntVar(&p.limit, "n", 0, "stop after this `number` of records (default no limit)")
 	f.BoolVar(&p.raw, "raw", false, "print only the values, each as it is, and a line feed")
 }
 
-// keyFlag defines the flag -key. An empty key is a key.
-func keyFlag(f *flags, key *content, usage string) {
+// keyFlag defines the flag -key. An empty key is distinct from no key.
+func keyFlag(f *flagSet, key *jsonBytes, usage string) {
 	f.Func("key", usage, func(text string) error {
-		*key = content(text)
+		*key = jsonBytes(text)
 		return nil
 	})
 }
 
-// print prints a record if it is wanted. It returns false after the last one.
-func (p *printer) print(c *call, r record) (more bool, err error) {
+// print prints a record if it matches the key filter. It returns false once the limit is reached.
+func (p *recordPrinter) print(c *invocation, r jsonRecord) (more bool, err error) {
 	if p.key != nil && (r.Key == nil || !bytes.Equal(p.key, r.Key)) {
 		return true, nil
 	}
@@ -127,17 +128,17 @@ func (p *printer) print(c *call, r record) (more bool, err error) {
 	case c.json:
 		err = c.print(r, nil)
 	default:
-		_, err = fmt.Fprintf(c.out, "%s/%d@%d  %s  %s  %s\n", plain(r.Topic), r.Partition, r.Offset,
-			r.Time.Local().Format(time.DateTime), orElse(r.Key, "-"), orElse(r.Value, "(deleted)"))
+		_, err = fmt.Fprintf(c.out, "%s/%d@%d  %s  %s  %s\n", escapeText(r.Topic), r.Partition, r.Offset,
+			r.Time.Local().Format(time.DateTime), formatBytes(r.Key, "-"), formatBytes(r.Value, "(deleted)"))
 	}
-	p.seen++
-	return p.most <= 0 || p.seen < p.most, err
+	p.printed++
+	return p.limit <= 0 || p.printed < p.limit, err
 }
 
-// orElse returns a content for people; none is what nil looks like.
-func orElse(c content, none string) string {
+// formatBytes returns c as text that is safe for a terminal, or ifNil if c is nil.
+func formatBytes(c jsonBytes, ifNil string) string {
 	if c == nil {
-		return none
+		return ifNil
 	}
-	return plain(string(c))
+	return escapeText(string(c))
 }

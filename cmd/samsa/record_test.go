@@ -15,82 +15,82 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRecordsAreSentAndRead(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders -partitions 3")
-	s.in = "one\ntwo\n"
-	require.Equal(t, "records sent to orders: 2\n", s.ok("produce orders -key ann"))
-	s.in = "three"
-	require.Equal(t, "records sent to orders: 1\n", s.ok("produce orders"))
+func TestProduceAndConsumeRoundTrip(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders -partitions 3")
+	s.stdin = "one\ntwo\n"
+	require.Equal(t, "records sent to orders: 2\n", s.mustRun("produce orders -key ann"))
+	s.stdin = "three"
+	require.Equal(t, "records sent to orders: 1\n", s.mustRun("produce orders"))
 
-	all := s.ok("consume orders -from start -until now")
+	all := s.mustRun("consume orders -from start -until now")
 	require.Len(t, strings.Split(all, "\n"), 4)
 	require.Regexp(t, `(?m)^orders/\d@0  \d{4}-\d\d-\d\d \d\d:\d\d:\d\d  ann  one$`, all)
 	require.Regexp(t, `(?m)  -  three$`, all)
-	require.Equal(t, "one\ntwo\n", s.ok("consume orders -from 1h -until now -key ann -raw"))
-	require.Equal(t, "one\n", s.ok("consume orders -from start -key ann -raw -n 1"), "without -until it stops too")
-	require.Empty(t, s.ok("consume orders -from end -until now"))
-	require.Empty(t, s.ok("consume orders -from start -until 2001-01-01"))
+	require.Equal(t, "one\ntwo\n", s.mustRun("consume orders -from 1h -until now -key ann -raw"))
+	require.Equal(t, "one\n", s.mustRun("consume orders -from start -key ann -raw -n 1"), "-n also stops it without -until")
+	require.Empty(t, s.mustRun("consume orders -from end -until now"))
+	require.Empty(t, s.mustRun("consume orders -from start -until 2001-01-01"))
 
-	var rec record
-	require.NoError(t, json.Unmarshal([]byte(s.ok("consume orders -from start -until now -key ann -json -n 1")), &rec))
+	var rec jsonRecord
+	require.NoError(t, json.Unmarshal([]byte(s.mustRun("consume orders -from start -until now -key ann -json -n 1")), &rec))
 	at := fmt.Sprint(" -partition ", rec.Partition)
-	require.Equal(t, "two\n", s.ok("consume orders -raw -from 1 -until 2"+at))
-	require.Equal(t, "two\n", s.ok("consume orders -raw -from 1 -n 1"+at))
-	s.fails(1, "offset out of range", "consume orders -from 7 -n 1"+at)
-	s.fails(2, "an offset needs -partition", "consume orders -from 1")
-	s.fails(2, `"yesterday" is no place`, "consume orders -from yesterday")
-	s.fails(1, "has no partition 3: its last one is 2", "consume orders -partition 3")
-	s.fails(1, "does not exist", "produce none")
+	require.Equal(t, "two\n", s.mustRun("consume orders -raw -from 1 -until 2"+at))
+	require.Equal(t, "two\n", s.mustRun("consume orders -raw -from 1 -n 1"+at))
+	s.requireExit(1, "offset out of range", "consume orders -from 7 -n 1"+at)
+	s.requireExit(2, "an offset needs -partition", "consume orders -from 1")
+	s.requireExit(2, `"yesterday" is no place`, "consume orders -from yesterday")
+	s.requireExit(1, "has no partition 3: its last one is 2", "consume orders -partition 3")
+	s.requireExit(1, "does not exist", "produce none")
 	now := time.Now().Add(time.Minute)
 	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02T15:04:05", time.DateTime} {
-		require.Equal(t, all, s.ok("consume orders -from 2001-01-01 -until", now.Format(layout)), layout)
+		require.Equal(t, all, s.mustRun("consume orders -from 2001-01-01 -until", now.Format(layout)), layout)
 	}
 }
 
-// Editors on Windows write line ends and a mark that are no part of the text.
-func TestLinesAreReadAsEditorsSaveThem(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.in = "\ufeffone\r\n\ufefftwo\r\n\r\n"
-	s.ok("produce orders")
-	require.Equal(t, "one\n\ufefftwo\n\n", s.ok("consume orders -from start -until now -raw"))
-	s.in = "\ufeff" + `{"Value":"<b>"}` + "\r\n"
-	s.ok("produce orders -json")
-	require.Contains(t, s.ok("consume orders -from start -until now -json"), `"Value":"<b>"}`)
-	s.in = "\xff\xfeo\x00n\x00e\x00\n\x00"
-	s.fails(1, "line 1: the input is in UTF-16; save it as UTF-8", "produce orders")
+// Windows editors write CRLF line endings and a byte-order mark, which are not part of the records.
+func TestProduceStripsCRLFAndByteOrderMark(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.stdin = "\ufeffone\r\n\ufefftwo\r\n\r\n"
+	s.mustRun("produce orders")
+	require.Equal(t, "one\n\ufefftwo\n\n", s.mustRun("consume orders -from start -until now -raw"))
+	s.stdin = "\ufeff" + `{"Value":"<b>"}` + "\r\n"
+	s.mustRun("produce orders -json")
+	require.Contains(t, s.mustRun("consume orders -from start -until now -json"), `"Value":"<b>"}`)
+	s.stdin = "\xff\xfeo\x00n\x00e\x00\n\x00"
+	s.requireExit(1, "line 1: the input is in UTF-16; save it as UTF-8", "produce orders")
 }
 
-// What users have written must not act on the terminal of the operator.
-func TestContentsStayText(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
-	s.in = "\x1b[2Jgone\u202e\u009b \xff \"Zoë\"\n"
-	s.ok("produce orders", "-key", "a\tb")
-	require.Contains(t, s.ok("consume orders -from start -until now"), `  a\tb  \x1b[2Jgone\u202e\u009b \xff "Zoë"`+"\n")
-	require.Equal(t, s.in, s.ok("consume orders -from start -until now -raw"))
+// Control characters in records must not affect the operator's terminal.
+func TestConsumeEscapesControlCharacters(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.stdin = "\x1b[2Jgone\u202e\u009b \xff \"Zoë\"\n"
+	s.mustRun("produce orders", "-key", "a\tb")
+	require.Contains(t, s.mustRun("consume orders -from start -until now"), `  a\tb  \x1b[2Jgone\u202e\u009b \xff "Zoë"`+"\n")
+	require.Equal(t, s.stdin, s.mustRun("consume orders -from start -until now -raw"))
 
-	s.in = `{"Key":"k\u009b","Value":{"Base64":"/w=="},"Headers":[{"Key":"h","Value":null}]}` + "\n" + `{"Key":"k","Value":null}` + "\n"
-	s.ok("produce orders -json")
-	lines := strings.Split(s.ok("consume orders -json -partition 0 -from 1 -until now"), "\n")
+	s.stdin = `{"Key":"k\u009b","Value":{"Base64":"/w=="},"Headers":[{"Key":"h","Value":null}]}` + "\n" + `{"Key":"k","Value":null}` + "\n"
+	s.mustRun("produce orders -json")
+	lines := strings.Split(s.mustRun("consume orders -json -partition 0 -from 1 -until now"), "\n")
 	require.Contains(t, lines[0], `"Key":"k\u009b","Value":{"Base64":"/w=="},"Headers":[{"Key":"h","Value":null}]}`)
 	require.Contains(t, lines[1], `"Key":"k","Value":null}`)
-	s.in = lines[0] + "\n" + lines[1]
-	s.ok("produce orders -json") // what "consume" prints can be sent again
-	require.Contains(t, s.ok("consume orders -partition 0 -from 4 -until now"), "  k  (deleted)\n")
+	s.stdin = lines[0] + "\n" + lines[1]
+	s.mustRun("produce orders -json") // the output of "consume" is valid input
+	require.Contains(t, s.mustRun("consume orders -partition 0 -from 4 -until now"), "  k  (deleted)\n")
 
-	s.in = "{}\nno JSON\n"
-	s.fails(1, "line 2: invalid character", "produce orders -json")
+	s.stdin = "{}\nno JSON\n"
+	s.requireExit(1, "line 2: invalid character", "produce orders -json")
 }
 
-func TestConsumeFollowsATopic(t *testing.T) {
-	_, addr := start(t, samsa.Config{}, tcp.Config{})
-	s := &shell{t: t, addr: addr}
-	s.ok("topic create orders")
+func TestConsumeWaitsForNewRecords(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
 	ctx, interrupt := context.WithTimeout(t.Context(), 20*time.Second)
 	defer interrupt()
 	out, in := io.Pipe()
@@ -100,8 +100,8 @@ func TestConsumeFollowsATopic(t *testing.T) {
 	}()
 	read := bufio.NewReader(out)
 	for i := range 3 {
-		s.in = fmt.Sprint(i)
-		s.ok("produce orders")
+		s.stdin = fmt.Sprint(i)
+		s.mustRun("produce orders")
 		line, err := read.ReadString('\n')
 		require.NoError(t, err)
 		require.Equal(t, fmt.Sprintln(i), line)

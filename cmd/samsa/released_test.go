@@ -12,30 +12,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var releasedFlag = flag.String("released.write", "", "write the commands and their flags into this file")
+var writeReleasedFlag = flag.String("released.write", "", "write the commands and their flags into this file")
 
 // Scripts depend on each command's arguments, flags and defaults. Each testdata/released-*.txt
 // lists those of one release. For a new release, write another list at its commit:
 //
 //	go test ./cmd/samsa -run ReleasedFlags -released.write testdata/released-COMMIT.txt
-func TestReleasedFlagsStay(t *testing.T) {
+func TestReleasedFlagsAreUnchanged(t *testing.T) {
 	for _, name := range []string{"SAMSA_ADDR", "SAMSA_TLS", "SAMSA_BROKER_NAME"} {
 		t.Setenv(name, "$"+name)
 	}
 	var now []string
 	for _, cmd := range commands {
 		now = append(now, cmd.usage())
-		f, _ := cmd.flags(new(call), new(network))
+		f, _ := cmd.flags(new(invocation), new(clusterDialer))
 		f.VisitAll(func(f *flag.Flag) {
 			value := " VALUE"
-			if isBool(f) {
+			if isBoolFlag(f) {
 				value = ""
 			}
 			now = append(now, fmt.Sprintf("%s -%s%s (default %q)", cmd.name, f.Name, value, f.DefValue))
 		})
 	}
-	if *releasedFlag != "" {
-		require.NoError(t, os.WriteFile(*releasedFlag, []byte(strings.Join(now, "\n")+"\n"), 0o644))
+	if *writeReleasedFlag != "" {
+		require.NoError(t, os.WriteFile(*writeReleasedFlag, []byte(strings.Join(now, "\n")+"\n"), 0o644))
 		return
 	}
 	lists, err := filepath.Glob("testdata/released-*.txt")

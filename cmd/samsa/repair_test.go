@@ -30,7 +30,7 @@ func openLocal(t *testing.T, dir string) localBroker {
 	b, err := samsa.Open(t.Context(), samsa.Config{Dir: dir})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, b.Close()) })
-	time.Sleep(10 * time.Second) // Elections finish.
+	time.Sleep(10 * time.Second) // Let the elections finish.
 	return localBroker{b, t}
 }
 
@@ -38,19 +38,19 @@ func openLocal(t *testing.T, dir string) localBroker {
 func (b localBroker) run(line, input string) (code int, stdout, stderr string) {
 	b.t.Helper()
 	var out, errOut bytes.Buffer
-	c := &call{console: console{in: strings.NewReader(input), out: &out, err: &errOut}, life: b.t.Context(), client: b.Client()}
-	cmd, _, args := find(strings.Fields(line))
-	f, work := cmd.flags(c, new(network))
+	c := &invocation{console: console{in: strings.NewReader(input), out: &out, err: &errOut}, interruptCtx: b.t.Context(), client: b.Client()}
+	cmd, _, args := findCommand(strings.Fields(line))
+	f, work := cmd.flags(c, new(clusterDialer))
 	var err error
 	c.args, err = cmd.parse(f, args)
 	require.NoError(b.t, err)
-	c.restart()
+	c.resetTimeout()
 	defer func() { c.cancel() }()
-	code = c.fail(work(c))
+	code = c.reportError(work(c))
 	return code, out.String(), errOut.String()
 }
 
-func (b localBroker) ok(line, input string) string {
+func (b localBroker) mustRun(line, input string) string {
 	b.t.Helper()
 	code, out, err := b.run(line, input)
 	require.Equal(b.t, 0, code, "%s: %s", line, err)
@@ -62,8 +62,8 @@ func (b localBroker) ok(line, input string) string {
 func stoppedBroker(t *testing.T) (dir, orders string) {
 	dir = t.TempDir()
 	b := openLocal(t, dir)
-	b.ok("topic create orders", "")
-	b.ok("produce orders", "one\ntwo\n")
+	b.mustRun("topic create orders", "")
+	b.mustRun("produce orders", "one\ntwo\n")
 	require.NoError(t, b.Close())
 	return dir, filepath.Join(dir, "orders-0")
 }
@@ -106,37 +106,37 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 					}
 					if startFirst {
 						b := openLocal(t, dir)
-						code, _, why := b.run("consume orders -from start -until now", "")
+						code, _, stderr := b.run("consume orders -from start -until now", "")
 						require.Equal(t, 1, code)
-						require.Contains(t, why, "the only replica is corrupt")
+						require.Contains(t, stderr, "the only replica is corrupt")
 						require.NoError(t, b.Close())
 					}
 
-					s := &shell{t: t}
+					s := &cliRunner{t: t}
 					for _, target := range []string{dir, orders} {
-						code, out, why := s.run("verify", target)
-						require.Equal(t, 3, code, why)
+						code, out, stderr := s.run("verify", target)
+						require.Equal(t, 3, code, stderr)
 						require.Contains(t, out, tt.report)
-						require.Contains(t, why, "damaged: "+orders+"\n")
+						require.Contains(t, stderr, "damaged: "+orders+"\n")
 					}
 					repair := "repair"
-					if slices.Contains(tt.remove, firstSegment) { // It would advance the log start of other replicas.
-						s.fails(1, "if it is the only replica, add -force", "repair -yes", orders)
+					if slices.Contains(tt.remove, firstSegment) { // A repair could advance the log start of other replicas.
+						s.requireExit(1, "if it is the only replica, add -force", "repair -yes", orders)
 						repair += " -force"
 					}
-					s.fails(2, "Add -yes", repair, orders)
-					s.fails(3, "damaged", "verify", dir)
+					s.requireExit(2, "Add -yes", repair, orders)
+					s.requireExit(3, "damaged", "verify", dir)
 					code, out, warning := s.run(repair+" -yes", orders)
 					require.Equal(t, 0, code, warning)
 					require.True(t, strings.HasSuffix(out, " ends at offset "+tt.end+" now\n"), out)
 					require.Equal(t, tt.end == "0", strings.Contains(warning, "offsets start again at 0"), warning)
-					s.ok("verify", dir)
+					s.mustRun("verify", dir)
 
 					b := openLocal(t, dir)
-					b.ok("status", "")
-					b.ok("produce orders", "new\n")
-					require.Equal(t, tt.records+"new\n", b.ok("consume orders -from start -until now -raw", ""))
-					require.Regexp(t, `orders/0@`+tt.end+` .* new\n$`, b.ok("consume orders -from start -until now", ""))
+					b.mustRun("status", "")
+					b.mustRun("produce orders", "new\n")
+					require.Equal(t, tt.records+"new\n", b.mustRun("consume orders -from start -until now -raw", ""))
+					require.Regexp(t, `orders/0@`+tt.end+` .* new\n$`, b.mustRun("consume orders -from start -until now", ""))
 				})
 			})
 		}
@@ -148,14 +148,14 @@ func TestRepairWritesLabelThatBrokerReads(t *testing.T) {
 		dir := t.TempDir()
 		b := openLocal(t, dir)
 		require.NoError(t, b.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a-b", Partitions: 2, SegmentBytes: 4 << 20}))
-		synctest.Wait() // The broker lists the new partitions.
+		synctest.Wait() // Let the broker add the new partitions to its replica list.
 		require.NoError(t, b.Close())
 		first, second := filepath.Join(dir, "a-b-0"), filepath.Join(dir, "a-b-1")
 		want, err := datadir.ReadLabel(log.OS(), second)
 		require.NoError(t, err)
 		repaired := func() datadir.Label {
 			require.NoError(t, os.RemoveAll(second))
-			(&shell{t: t}).fails(0, "offsets start again", "repair -yes", second)
+			(&cliRunner{t: t}).requireExit(0, "offsets start again", "repair -yes", second)
 			l, recovery, err := log.Open(log.OS(), second, log.Config{})
 			require.NoError(t, err)
 			require.NoError(t, l.Close())
@@ -177,10 +177,10 @@ func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
 		dir, orders := stoppedBroker(t)
 		b := openLocal(t, dir)
 		for _, topic := range []string{"empty", "deleted", "deleting"} {
-			b.ok("topic create "+topic, "")
+			b.mustRun("topic create "+topic, "")
 		}
-		b.ok("produce deleting", "one\n")
-		b.ok("topic delete deleted -yes", "")
+		b.mustRun("produce deleting", "one\n")
+		b.mustRun("topic delete deleted -yes", "")
 		synctest.Wait()
 		require.NoError(t, b.Close())
 		deleting := filepath.Join(dir, "deleting-0")
@@ -188,10 +188,10 @@ func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
 		require.NoError(t, os.Remove(filepath.Join(deleting, firstSegment)))
 		require.NoError(t, os.Rename(orders, orders+"-moved"))
 
-		s := &shell{t: t}
-		require.Equal(t, 2, strings.Count(s.ok("verify", dir), "\n"), "the metadata log and the renamed partition")
-		s.fails(1, "no such file", "repair -yes", orders)
-		s.fails(1, "no such file", "repair -yes", filepath.Join(dir, "oders-0"))
+		s := &cliRunner{t: t}
+		require.Equal(t, 2, strings.Count(s.mustRun("verify", dir), "\n"), "the metadata log and the renamed partition")
+		s.requireExit(1, "no such file", "repair -yes", orders)
+		s.requireExit(1, "no such file", "repair -yes", filepath.Join(dir, "oders-0"))
 	})
 }
 
@@ -200,9 +200,9 @@ func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
 		dir, orders := stoppedBroker(t)
 		corruptFile(t, filepath.Join(orders, labelFile))
 		corruptFile(t, filepath.Join(dir, "copies"))
-		s := &shell{t: t}
-		s.fails(3, "damaged: "+orders, "verify", dir)
-		s.fails(1, "read its records with samsa dump", "repair -yes", orders)
-		require.Equal(t, "one\ntwo\n", s.ok("dump -raw", orders))
+		s := &cliRunner{t: t}
+		s.requireExit(3, "damaged: "+orders, "verify", dir)
+		s.requireExit(1, "read its records with samsa dump", "repair -yes", orders)
+		require.Equal(t, "one\ntwo\n", s.mustRun("dump -raw", orders))
 	})
 }

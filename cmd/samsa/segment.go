@@ -14,7 +14,7 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Positions in the header of a Kafka RecordBatch.
+// These are byte positions in the header of a Kafka RecordBatch.
 const (
 	batchLengthAt  = 8
 	batchLengthEnd = 12
@@ -24,8 +24,9 @@ const (
 
 const readBufferSize = 256 << 10
 
-// segmentRecords returns the records of a file in segment format, from an offset on. It holds one
-// batch in memory at a time, and ends with an error at the first invalid batch.
+// segmentRecords returns an iterator over the records of a file in segment format, starting at
+// offset from. It holds one batch in memory at a time, and ends with an error at the first invalid
+// batch.
 func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
 	return func(yield func(log.Record, error) bool) {
 		file, err := os.Open(path)
@@ -56,11 +57,12 @@ func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
 	}
 }
 
+// A segmentReader reads and validates the batches of a segment file in order.
 type segmentReader struct {
 	file *os.File
 	in   *bufio.Reader // reads file sequentially
-	pos  int64         // of the next batch
-	end  log.Offset    // of the previous batch
+	pos  int64         // file position of the next batch
+	end  log.Offset    // end offset of the previous batch
 	buf  []byte
 }
 

@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDumpPrintsTruncatedFileForProduce(t *testing.T) {
+func TestDumpOfTruncatedFileCanBeProducedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, orders := stoppedBroker(t)
 		b := openLocal(t, dir)
-		b.ok("produce orders -json", `{"Key":"ann","Value":{"Base64":"/w=="},"Headers":[{"Key":"h","Value":"v"}]}`+"\n"+`{"Key":"bob","Value":null}`)
+		b.mustRun("produce orders -json", `{"Key":"ann","Value":{"Base64":"/w=="},"Headers":[{"Key":"h","Value":"v"}]}`+"\n"+`{"Key":"bob","Value":null}`)
 		require.NoError(t, b.Close())
-		s := &shell{t: t}
+		s := &cliRunner{t: t}
 		for _, flags := range []string{"", "-json", "-raw", "-from 1 -n 2", "-key ann"} {
-			require.Equal(t, s.ok("dump "+flags, orders), s.ok("dump "+flags, filepath.Join(orders, firstSegment)), flags)
+			require.Equal(t, s.mustRun("dump "+flags, orders), s.mustRun("dump "+flags, filepath.Join(orders, firstSegment)), flags)
 		}
 
 		l, _, err := log.Open(log.OS(), orders, log.Config{})
@@ -32,11 +32,11 @@ func TestDumpPrintsTruncatedFileForProduce(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, l.Truncate(2))
 		require.NoError(t, l.Close())
-		saved := s.ok("dump -json", truncated)
+		saved := s.mustRun("dump -json", truncated)
 		require.Equal(t, 2, strings.Count(saved, "\n"))
 		b = openLocal(t, dir)
-		b.ok("produce orders -json", saved)
-		require.Equal(t, saved, b.ok("consume orders -from 2 -partition 0 -until now -json", ""))
+		b.mustRun("produce orders -json", saved)
+		require.Equal(t, saved, b.mustRun("consume orders -from 2 -partition 0 -until now -json", ""))
 	})
 }
 
@@ -67,10 +67,10 @@ func TestDumpFileStopsAtDamage(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), firstSegment)
 		require.NoError(t, os.WriteFile(path, slices.Concat(first, tt.rest), 0o600))
-		code, out, why := (&shell{t: t}).run("dump -raw", path)
+		code, out, stderr := (&cliRunner{t: t}).run("dump -raw", path)
 		require.Equal(t, "one\n"+tt.out, out, name)
 		require.Equal(t, min(len(tt.err), 1), code, name)
-		require.Contains(t, why, tt.err, name)
+		require.Contains(t, stderr, tt.err, name)
 	}
 }
 

@@ -10,32 +10,32 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func status(f *flags) func(*call) error {
-	again := watchFlag(f)
-	return func(c *call) error { return c.watch(*again, c.status) }
+func status(f *flagSet) func(*invocation) error {
+	watch := watchFlag(f)
+	return func(c *invocation) error { return c.watch(*watch, c.printStatus) }
 }
 
-func (c *call) status() error {
+func (c *invocation) printStatus() error {
 	info := c.client.Cluster()
 	err := c.print(info, func(row func(...any)) {
 		row("BROKER", "ADDRESS", "STATE", "LEADS", "REPLICAS")
 		for _, b := range info.Brokers {
-			row(b.ID, b.Addr, state(b, info.Controller), b.Leading, b.Replicas)
+			row(b.ID, b.Addr, formatBrokerState(b, info.Controller), b.Leading, b.Replicas)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	return trouble(info, c.corruptPartitions(info))
+	return clusterProblems(info, c.corruptPartitions(info))
 }
 
 // corruptPartitions returns the offline partitions of which every replica is on a running broker and
 // reports damage. It omits a partition whose brokers do not respond in time.
-func (c *call) corruptPartitions(cluster samsa.ClusterInfo) map[samsa.TopicPartition]bool {
+func (c *invocation) corruptPartitions(cluster samsa.ClusterInfo) map[samsa.TopicPartition]bool {
 	if cluster.Controller == 0 {
 		return nil // Offline then includes unresponsive leaders, for which Info would wait.
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.limit/3)
+	ctx, cancel := context.WithTimeout(c.ctx, c.timeout/3)
 	defer cancel()
 	corrupt := make(map[samsa.TopicPartition]bool)
 	var mu sync.Mutex
@@ -55,12 +55,12 @@ func (c *call) corruptPartitions(cluster samsa.ClusterInfo) map[samsa.TopicParti
 	return corrupt
 }
 
-func live(b samsa.BrokerInfo) bool { return !b.Fenced && !b.Silent }
+func isLive(b samsa.BrokerInfo) bool { return !b.Fenced && !b.Silent }
 
-// state returns what a person should know of a broker.
-func state(b samsa.BrokerInfo, controller samsa.BrokerID) string {
+// formatBrokerState returns the STATE column of a broker.
+func formatBrokerState(b samsa.BrokerInfo, controller samsa.BrokerID) string {
 	words := []string{"live"}
-	if !live(b) {
+	if !isLive(b) {
 		words[0] = "away"
 	}
 	for _, s := range []struct {
@@ -74,8 +74,9 @@ func state(b samsa.BrokerInfo, controller samsa.BrokerID) string {
 	return strings.Join(words, ", ")
 }
 
-// trouble returns what a cluster cannot do now, as a problem; nil: nothing.
-func trouble(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bool) error {
+// clusterProblems returns a problemError that lists the cluster's problems, or nil if it is
+// healthy.
+func clusterProblems(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bool) error {
 	var needBroker, needRepair []samsa.TopicPartition
 	for _, p := range info.Offline {
 		if corrupt[p] {
@@ -88,7 +89,7 @@ func trouble(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bool) erro
 	if info.Controller == 0 {
 		all = append(all, "there is no controller: start more than half of the voters")
 	}
-	if !slices.ContainsFunc(info.Brokers, live) {
+	if !slices.ContainsFunc(info.Brokers, isLive) {
 		all = append(all, "no broker is live: they are away, or just starting")
 	}
 	for _, s := range []struct {
@@ -114,5 +115,5 @@ func trouble(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bool) erro
 	if len(all) == 0 {
 		return nil
 	}
-	return problem(strings.Join(all, "\n"))
+	return problemError(strings.Join(all, "\n"))
 }

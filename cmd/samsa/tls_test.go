@@ -17,58 +17,59 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestClusterIsReachedWithTLS(t *testing.T) {
+func TestDialWithTLSExplainsMisconfiguration(t *testing.T) {
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	key := sign(t, authority, authority, nil)
+	key := signCert(t, authority, authority, nil)
 	const name = "broker.rides.internal"
-	dir := issue(t, name, authority, key)
+	dir := issueCert(t, name, authority, key)
 	file := func(name string) string { return filepath.Join(dir, name) }
-	_, addr := start(t, samsa.Config{}, tcp.Config{BrokerName: name, TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt"))})
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{BrokerName: name, TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt"))})
 
-	s := &shell{t: t, addr: addr}
-	operator := issue(t, "operator.rides.internal", authority, key)
-	require.Contains(t, s.ok("status -broker-name "+name+" -tls", operator), "live, controller")
-	s.fails(1, "if the brokers use TLS, give -tls", "status -timeout 500ms")
-	s.fails(1, "the certificate there names "+name+", and not 127.0.0.1; give the name of the brokers with -broker-name", "status -timeout 500ms -tls", operator)
-	s.fails(1, "-tls nowhere needs tls.crt, tls.key and ca.crt: open nowhere", "status -tls nowhere")
+	s := &cliRunner{t: t, addr: addr}
+	operator := issueCert(t, "operator.rides.internal", authority, key)
+	require.Contains(t, s.mustRun("status -broker-name "+name+" -tls", operator), "live, controller")
+	s.requireExit(1, "if the brokers use TLS, give -tls", "status -timeout 500ms")
+	s.requireExit(1, "the certificate there names "+name+", and not 127.0.0.1; give the name of the brokers with -broker-name", "status -timeout 500ms -tls", operator)
+	s.requireExit(1, "-tls nowhere needs tls.crt, tls.key and ca.crt: open nowhere", "status -tls nowhere")
 
 	other := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	stranger := issue(t, "operator.rides.internal", other, sign(t, other, other, nil))
-	s.fails(1, "another authority has issued the certificate there; check ca.crt", "status -timeout 500ms -broker-name "+name+" -tls", stranger)
-	theirs, err := os.ReadFile(file("ca.crt"))
+	untrusted := issueCert(t, "operator.rides.internal", other, signCert(t, other, other, nil))
+	s.requireExit(1, "another authority has issued the certificate there; check ca.crt", "status -timeout 500ms -broker-name "+name+" -tls", untrusted)
+	clusterCA, err := os.ReadFile(file("ca.crt"))
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(stranger, "ca.crt"), theirs, 0o600))
-	s.fails(1, "is refused there: ", "status -timeout 500ms -broker-name "+name+" -tls", stranger)
+	require.NoError(t, os.WriteFile(filepath.Join(untrusted, "ca.crt"), clusterCA, 0o600))
+	s.requireExit(1, "is refused there: ", "status -timeout 500ms -broker-name "+name+" -tls", untrusted)
 
-	_, s.addr = start(t, samsa.Config{}, tcp.Config{})
-	s.fails(1, "if the brokers use no TLS, leave out -tls", "status -timeout 500ms -broker-name "+name+" -tls", operator)
+	_, s.addr = startBroker(t, samsa.Config{}, tcp.Config{})
+	s.requireExit(1, "if the brokers use no TLS, leave out -tls", "status -timeout 500ms -broker-name "+name+" -tls", operator)
 }
 
-func TestPersonSeesThatNoBrokerAnswers(t *testing.T) {
+func TestDialShowsProgressWhileNoBrokerResponds(t *testing.T) {
 	silent := listen(t)
 	defer silent.Close()
 	addr := silent.Addr().String()
 	var terminal bytes.Buffer
-	con := console{out: &terminal, err: &terminal, every: time.Millisecond}
+	con := console{out: &terminal, err: &terminal, progressInterval: time.Millisecond}
 	require.Equal(t, 1, run(t.Context(), []string{"status", "-addr", addr, "-timeout", "2100ms"}, con))
 	require.Contains(t, terminal.String(), "no broker answers at "+addr+"; trying for 2.1s")
 }
 
 func TestWrongCertificateIsReportedBeforeTheTimeout(t *testing.T) {
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	dir := issue(t, "broker.rides.internal", authority, sign(t, authority, authority, nil))
+	dir := issueCert(t, "broker.rides.internal", authority, signCert(t, authority, authority, nil))
 	file := func(name string) string { return filepath.Join(dir, name) }
-	_, addr := start(t, samsa.Config{}, tcp.Config{BrokerName: "broker.rides.internal", TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt"))})
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{BrokerName: "broker.rides.internal", TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt"))})
 	begin := time.Now()
-	(&shell{t: t, addr: addr}).fails(1, "give the name of the brokers", "status -timeout 18s -tls", dir)
+	(&cliRunner{t: t, addr: addr}).requireExit(1, "give the name of the brokers", "status -timeout 18s -tls", dir)
 	require.Less(t, time.Since(begin), 10*time.Second)
 }
 
-// issue returns a directory with a new certificate, its key, and that of the authority.
-func issue(t *testing.T, name string, authority *x509.Certificate, by *ecdsa.PrivateKey) (dir string) {
+// issueCert returns a directory with a new certificate, its key, and the certificate of the
+// authority.
+func issueCert(t *testing.T, name string, authority *x509.Certificate, by *ecdsa.PrivateKey) (dir string) {
 	t.Helper()
 	cert := &x509.Certificate{DNSNames: []string{name}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
-	key, err := x509.MarshalPKCS8PrivateKey(sign(t, cert, authority, by))
+	key, err := x509.MarshalPKCS8PrivateKey(signCert(t, cert, authority, by))
 	require.NoError(t, err)
 	dir = t.TempDir()
 	for file, block := range map[string]*pem.Block{
@@ -81,8 +82,9 @@ func issue(t *testing.T, name string, authority *x509.Certificate, by *ecdsa.Pri
 	return dir
 }
 
-// sign completes cert and returns its new key. An authority without a key signs itself.
-func sign(t *testing.T, cert, authority *x509.Certificate, by *ecdsa.PrivateKey) *ecdsa.PrivateKey {
+// signCert signs cert and returns its new private key. If by is nil, the certificate is
+// self-signed.
+func signCert(t *testing.T, cert, authority *x509.Certificate, by *ecdsa.PrivateKey) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)

@@ -13,34 +13,34 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func listTopics(*flags) func(*call) error {
-	return func(c *call) error { return c.list(c.client.Topics()) }
+func listTopics(*flagSet) func(*invocation) error {
+	return func(c *invocation) error { return c.printNames(c.client.Topics()) }
 }
 
-// topic returns a topic that exists.
-func (c *call) topic(name string) (*samsa.Topic, error) {
+// topic returns the named topic, or an error if it does not exist.
+func (c *invocation) topic(name string) (*samsa.Topic, error) {
 	t := c.client.Topic(name)
 	if len(t.Partitions()) == 0 {
-		return nil, noTopic(name)
+		return nil, unknownTopicError(name)
 	}
 	return t, nil
 }
 
-func noTopic(name string) error {
+func unknownTopicError(name string) error {
 	return fmt.Errorf("topic %q does not exist; samsa topic list shows the names", name)
 }
 
-func showTopic(*flags) func(*call) error {
-	return func(c *call) error {
+func showTopic(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
 		t := c.client.Topic(c.args[0])
-		info, err := c.look(t)
+		info, err := c.topicInfo(t)
 		if errors.Is(err, samsa.ErrUnknownTopic) {
-			return noTopic(t.Name())
+			return unknownTopicError(t.Name())
 		} else if err != nil {
 			return err
 		}
-		c.say("samsa topic create %s %s", t.Name(), settings(info.Config))
-		silent := 0
+		c.inform("samsa topic create %s %s", t.Name(), formatTopicFlags(info.Config))
+		unresponsive := 0
 		err = c.print(info, func(row func(...any)) {
 			row("PARTITION", "LEADER", "REPLICAS", "IN SYNC", "START", "END", "DAMAGE")
 			for _, p := range info.Partitions {
@@ -51,50 +51,52 @@ func showTopic(*flags) func(*call) error {
 				case p.Start < 0:
 					leader += ", no answer"
 				}
-				row(p.ID, leader, ids(p.Replicas), ids(p.ISR), offset(p.Start), offset(p.HighWatermark), damage(p))
+				row(p.ID, leader, formatBrokerIDs(p.Replicas), formatBrokerIDs(p.ISR), formatOffset(p.Start), formatOffset(p.HighWatermark), formatDamage(p))
 			}
 		})
 		for _, p := range info.Partitions {
 			if p.Start < 0 {
-				silent++
+				unresponsive++
 			}
 		}
-		if err == nil && silent > 0 {
-			err = problem(fmt.Sprintf("partitions without a leader that answers: %d; samsa status shows which brokers are away", silent))
+		if err == nil && unresponsive > 0 {
+			err = problemError(fmt.Sprintf("partitions without a leader that answers: %d; samsa status shows which brokers are away", unresponsive))
 		}
 		return err
 	}
 }
 
-// look returns what is known of a topic. The offsets of a partition are -1 if its leader does not answer.
-func (c *call) look(t *samsa.Topic) (samsa.TopicInfo, error) {
-	quick, cancel := context.WithTimeout(c.ctx, c.limit/3)
+// topicInfo returns the state of a topic, even if some leaders do not respond. The offsets of their
+// partitions are -1.
+func (c *invocation) topicInfo(t *samsa.Topic) (samsa.TopicInfo, error) {
+	firstCtx, cancel := context.WithTimeout(c.ctx, c.timeout/3)
 	defer cancel()
-	info, err := t.Info(quick)
+	info, err := t.Info(firstCtx)
 	if !errors.Is(err, context.DeadlineExceeded) || info.Config.Name == "" {
 		return info, err
 	}
-	// One partition has held up the others. So ask for all of them at the same time.
-	again, cancel := context.WithTimeout(c.ctx, c.limit/3)
+	// An unresponsive leader blocked the whole request, so query each partition separately and
+	// concurrently.
+	retryCtx, cancel := context.WithTimeout(c.ctx, c.timeout/3)
 	defer cancel()
 	info.Partitions = make([]samsa.PartitionInfo, info.Config.Partitions)
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	for i := range info.Partitions {
-		asking.Go(func() {
+		requests.Go(func() {
 			id := samsa.PartitionID(i)
-			one, err := t.Partition(id).Info(again)
+			one, err := t.Partition(id).Info(retryCtx)
 			if err != nil {
 				one.ID, one.Start, one.HighWatermark, one.End = id, -1, -1, -1
 			}
 			info.Partitions[i] = one
 		})
 	}
-	asking.Wait()
+	requests.Wait()
 	return info, nil
 }
 
-// settings returns a configuration as the flags of "topic create".
-func settings(cfg samsa.TopicConfig) string {
+// formatTopicFlags formats a configuration as the flags of "topic create".
+func formatTopicFlags(cfg samsa.TopicConfig) string {
 	text := fmt.Sprintf("-partitions %d -replicas %d -min-isr %d -retention %v", cfg.Partitions, cfg.Replicas, cfg.MinISR, cfg.Retention)
 	if cfg.RetentionBytes > 0 {
 		text += fmt.Sprintf(" -retention-bytes %d", cfg.RetentionBytes)
@@ -132,7 +134,7 @@ func lifecycleSettings(cfg *samsa.TopicConfig) []durationSetting {
 }
 
 // lifecycleFlags defines the flags that are the same for create and alter, and returns their names.
-func lifecycleFlags(f *flags, cfg *samsa.TopicConfig) (names []string) {
+func lifecycleFlags(f *flagSet, cfg *samsa.TopicConfig) (names []string) {
 	for _, s := range lifecycleSettings(cfg) {
 		f.DurationVar(s.value, s.flag, 0, s.usage)
 		names = append(names, s.flag)
@@ -141,9 +143,9 @@ func lifecycleFlags(f *flags, cfg *samsa.TopicConfig) (names []string) {
 	return append(names, "compact-and-delete")
 }
 
-func ids(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }
+func formatBrokerIDs(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }
 
-func damage(p samsa.PartitionInfo) string {
+func formatDamage(p samsa.PartitionInfo) string {
 	var all []string
 	for id, what := range p.Damage {
 		all = append(all, fmt.Sprintf("broker %d: %s", id, what))
@@ -152,13 +154,14 @@ func damage(p samsa.PartitionInfo) string {
 	return strings.Join(all, "; ")
 }
 
-// zeroHints completes the warning about a zero in "topic create", by flag name.
-var zeroHints = map[string]string{
+// zeroValueHints holds, by flag name, extra text for the warning that "topic create" prints about a
+// zero value.
+var zeroValueHints = map[string]string{
 	"retention":       ", 7 days; give a time such as 1h, or -1 to keep records for ever",
 	"retention-bytes": ", which is no limit on a disk; give a size such as 1GB, or -1 for no limit",
 }
 
-func createTopic(f *flags) func(*call) error {
+func createTopic(f *flagSet) func(*invocation) error {
 	var cfg samsa.TopicConfig
 	f.IntVar(&cfg.Partitions, "partitions", 0, "`number` of partitions (default 1)")
 	f.IntVar(&cfg.Replicas, "replicas", 0, "`number` of copies of each partition (default one for each broker, up to 3)")
@@ -168,25 +171,25 @@ func createTopic(f *flags) func(*call) error {
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record (default 1048576)")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age")
 	lifecycleFlags(f, &cfg)
-	return func(c *call) error {
+	return func(c *invocation) error {
 		cfg.Name = c.args[0]
 		f.Visit(func(given *flag.Flag) {
 			if given.Value.String() == given.DefValue && (given.DefValue == "0" || given.DefValue == "0s") {
-				c.warn("-%s=%s selects the default%s", given.Name, given.Value, zeroHints[given.Name])
+				c.warn("-%s=%s selects the default%s", given.Name, given.Value, zeroValueHints[given.Name])
 			}
 		})
-		err := c.changed(c.client.CreateTopic(c.ctx, cfg))
+		err := c.wrapChangeError(c.client.CreateTopic(c.ctx, cfg))
 		if errors.Is(err, samsa.ErrTopicExists) {
 			return fmt.Errorf("%w\nsamsa topic alter changes a topic", err)
 		} else if err != nil {
 			return err
 		}
-		c.say("topic %s is ready", cfg.Name)
+		c.inform("topic %s is ready", cfg.Name)
 		return nil
 	}
 }
 
-func alterTopic(f *flags) func(*call) error {
+func alterTopic(f *flagSet) func(*invocation) error {
 	var cfg samsa.TopicConfig
 	total := f.Int("partitions", 0, "`number` of partitions from now on, and not fewer than before; a key may go to another partition then")
 	f.IntVar(&cfg.MinISR, "min-isr", 0, "`number` of replicas that must have a record before it is acknowledged")
@@ -195,7 +198,7 @@ func alterTopic(f *flags) func(*call) error {
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age; it cannot be switched off again")
 	names := append([]string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"}, lifecycleFlags(f, &cfg)...)
-	return func(c *call) error {
+	return func(c *invocation) error {
 		changes := ""
 		for _, name := range names {
 			if now := f.Lookup(name); now.Value.String() != now.DefValue {
@@ -208,7 +211,7 @@ func alterTopic(f *flags) func(*call) error {
 			}
 		})
 		if changes == "" {
-			return misuse("what shall change? samsa topic alter -help lists the flags")
+			return usageError("what shall change? samsa topic alter -help lists the flags")
 		}
 		t, err := c.topic(c.args[0])
 		if err != nil {
@@ -219,25 +222,25 @@ func alterTopic(f *flags) func(*call) error {
 		}
 		if cfg != (samsa.TopicConfig{}) {
 			cfg.Name = t.Name()
-			if err := c.changed(c.client.AlterTopic(c.ctx, cfg)); err != nil {
+			if err := c.wrapChangeError(c.client.AlterTopic(c.ctx, cfg)); err != nil {
 				return err
 			}
 		}
 		if *total != 0 {
-			err := c.changed(c.client.AddPartitions(c.ctx, t.Name(), *total))
+			err := c.wrapChangeError(c.client.AddPartitions(c.ctx, t.Name(), *total))
 			if err != nil && cfg.Name != "" {
 				return fmt.Errorf("%w\nall other changes are made", err)
 			} else if err != nil {
 				return err
 			}
 		}
-		c.say("topic %s is changed", t.Name())
+		c.inform("topic %s is changed", t.Name())
 		return nil
 	}
 }
 
-func deleteTopic(*flags) func(*call) error {
-	return func(c *call) error {
+func deleteTopic(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
 		t, err := c.topic(c.args[0])
 		if err != nil {
 			return err
@@ -245,10 +248,10 @@ func deleteTopic(*flags) func(*call) error {
 		if err := c.confirm("delete topic %s with all its records", t.Name()); err != nil {
 			return err
 		}
-		if err := c.changed(c.client.DeleteTopic(c.ctx, t.Name())); err != nil {
+		if err := c.wrapChangeError(c.client.DeleteTopic(c.ctx, t.Name())); err != nil {
 			return err
 		}
-		c.say("topic %s is deleted", t.Name())
+		c.inform("topic %s is deleted", t.Name())
 		return nil
 	}
 }

@@ -28,10 +28,10 @@ var sizeUnits = map[string]int64{
 }
 
 var (
-	quantity    = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,20})?) *([a-zA-Z]+) *`)
-	errDuration = errors.New("give a number and a unit, such as 90s or 48h")
-	errSize     = errors.New("give a number of bytes, or a size such as 500MB or 1GiB")
-	errTooLarge = errors.New("the value is too large")
+	quantityPattern = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,20})?) *([a-zA-Z]+) *`)
+	errDuration     = errors.New("give a number and a unit, such as 90s or 48h")
+	errSize         = errors.New("give a number of bytes, or a size such as 500MB or 1GiB")
+	errTooLarge     = errors.New("the value is too large")
 )
 
 // scale multiplies a decimal number by a unit without floating-point error, and rounds down.
@@ -50,7 +50,7 @@ func parseDuration(text string) (time.Duration, error) {
 	}
 	var sum int64
 	for {
-		m := quantity.FindStringSubmatch(text)
+		m := quantityPattern.FindStringSubmatch(text)
 		if m == nil || m[2] == "M" || timeUnits[strings.ToLower(m[2])] == 0 { // 1M may mean a month.
 			return 0, errDuration
 		}
@@ -73,7 +73,7 @@ func parseSize(text string) (int64, error) {
 	} else if errors.Is(err, strconv.ErrRange) {
 		return 0, errTooLarge
 	}
-	m := quantity.FindStringSubmatch(text)
+	m := quantityPattern.FindStringSubmatch(text)
 	if m == nil || m[0] != text {
 		return 0, errSize
 	}
@@ -88,8 +88,9 @@ func parseSize(text string) (int64, error) {
 	return n, nil
 }
 
-// acceptUnits makes every duration flag, and every flag named *-bytes, accept the forms above.
-func acceptUnits(f *flags) {
+// acceptUnits makes every duration flag accept the syntax of parseDuration, and every flag named
+// *-bytes that of parseSize.
+func acceptUnits(f *flagSet) {
 	f.VisitAll(func(one *flag.Flag) {
 		if strings.HasSuffix(one.Name, "-bytes") {
 			one.Value = sizeValue{one.Value}
@@ -102,8 +103,8 @@ func acceptUnits(f *flags) {
 }
 
 type durationValue struct {
-	target  flag.Value // nil in the zero value that package flag compares defaults with
-	endless bool       // -1 means no limit
+	target         flag.Value // nil in the zero value that package flag compares defaults with
+	allowUnlimited bool       // accepts -1 and "forever" for no limit
 }
 
 func (v durationValue) String() string {
@@ -114,7 +115,7 @@ func (v durationValue) String() string {
 }
 
 func (v durationValue) Set(text string) error {
-	if v.endless && (text == "-1" || text == "forever") {
+	if v.allowUnlimited && (text == "-1" || text == "forever") {
 		text = "-1ns"
 	}
 	d, err := parseDuration(text)
@@ -142,11 +143,11 @@ func (v sizeValue) Set(text string) error {
 }
 
 // warnOctalFlags calls warnOctal for each numeric flag in args, which f has parsed.
-func (c *call) warnOctalFlags(f *flags, args []string) {
+func (c *invocation) warnOctalFlags(f *flagSet, args []string) {
 	for i := 0; i < len(args); i++ {
 		name, _ := flagName(args[i])
 		given := f.Lookup(name)
-		if given == nil || isBool(given) {
+		if given == nil || isBoolFlag(given) {
 			continue
 		}
 		_, text, joined := strings.Cut(args[i], "=")
@@ -175,7 +176,7 @@ func isInteger(v flag.Value) bool {
 
 // warnOctal warns if a leading zero changes the value of a number. Package flag reads such a number
 // as octal, and scripts may rely on that.
-func (c *call) warnOctal(name, text string) {
+func (c *invocation) warnOctal(name, text string) {
 	text = strings.TrimSpace(text)
 	value, err := strconv.ParseInt(text, 0, 64)
 	decimal, decimalErr := strconv.ParseInt(text, 10, 64)

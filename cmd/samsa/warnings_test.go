@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTopicCreateWarnsAboutZero(t *testing.T) {
+func TestTopicCreateWarnsAboutZeroValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openLocal(t, "")
 		for args, want := range map[string]string{
@@ -21,12 +21,12 @@ func TestTopicCreateWarnsAboutZero(t *testing.T) {
 			require.Equal(t, "topic "+args[:1]+" is ready\n", out)
 			require.Contains(t, warning, want)
 		}
-		b.ok("topic create e -retention -1 -retention-bytes -1 -compact=false -timeout 15s", "")
+		b.mustRun("topic create e -retention -1 -retention-bytes -1 -compact=false -timeout 15s", "")
 	})
 }
 
-func TestOctalNumberIsKeptWithWarning(t *testing.T) {
-	s := &shell{t: t} // Without an address, a command ends after its flags are parsed.
+func TestLeadingZeroIsParsedAsOctalWithWarning(t *testing.T) {
+	s := &cliRunner{t: t} // Without an address, a command ends after its flags are parsed.
 	for _, line := range []string{"topic create a -retention-bytes 010", "topic alter a -yes --retention-bytes=010", "topic create a -partitions 010", "dump none -from 010"} {
 		_, _, warning := s.run(line)
 		require.Contains(t, warning, "=010 is read as the octal number 8; remove the leading zero if you mean 10", line)

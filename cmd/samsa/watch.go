@@ -6,56 +6,57 @@ import (
 	"time"
 )
 
-// watchEvery is how often -watch looks again.
-const watchEvery = 2 * time.Second
+// watchInterval is the time between refreshes with -watch.
+const watchInterval = 2 * time.Second
 
-func watchFlag(f *flags) *bool {
+func watchFlag(f *flagSet) *bool {
 	return f.Bool("watch", false, "look again every 2 s, until an interrupt")
 }
 
-// watch calls look once, or again and again until an interrupt. Then it returns what the last look has
-// returned.
-func (c *call) watch(again bool, look func() error) error {
-	if !again {
-		return look()
+// watch calls render once, or repeatedly until an interrupt if repeat is set. An interrupt between
+// refreshes gives exit code 3 if the last refresh found a problem.
+func (c *invocation) watch(repeat bool, render func() error) error {
+	if !repeat {
+		return render()
 	}
 	out := c.out
 	defer func() { c.out = out }()
 	for first := true; ; first = false {
 		var page bytes.Buffer // written at once, so that a terminal does not flicker
-		if c.clears {
+		if c.canClear {
 			page.WriteString("\x1b[H\x1b[2J")
 		}
 		c.out = &page
-		err := look()
-		var found problem
+		err := render()
+		var found problemError
 		switch {
-		case c.life.Err() != nil:
+		case c.interruptCtx.Err() != nil:
 			return nil
-		case err != nil && first && !errors.As(err, &found): // such as a wrong name
+		case err != nil && first && !errors.As(err, &found): // for example, a misspelled name
 			return err
 		case err != nil && c.json:
-			c.fail(err)
+			c.reportError(err)
 		case err != nil:
-			console{err: &page}.fail(err)
+			console{err: &page}.reportError(err)
 		}
 		if _, err := out.Write(page.Bytes()); err != nil {
 			return err
 		}
 		select {
-		case <-time.After(watchEvery):
-			c.restart()
-		case <-c.life.Done():
-			return problemOf(err)
+		case <-time.After(watchInterval):
+			c.resetTimeout()
+		case <-c.interruptCtx.Done():
+			return silentProblem(err)
 		}
 	}
 }
 
-// problemOf returns err if a person should look at it, without a text. The text was shown already.
-func problemOf(err error) error {
-	var found problem
+// silentProblem returns an empty problemError if err is a problemError, and nil otherwise. This
+// sets the exit code without printing the message again.
+func silentProblem(err error) error {
+	var found problemError
 	if errors.As(err, &found) {
-		return problem("")
+		return problemError("")
 	}
 	return nil
 }
