@@ -4,11 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
+	"github.com/stretchr/testify/require"
 )
 
 // reportLogEnd has brokers report the same log end of a partition.
@@ -146,18 +144,4 @@ func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
 		k.reportLogEnd(id, witness, 1, 2)
 		require.EqualValues(t, 3, k.state(id).Leader)
 	})
-}
-
-func TestLogEndsCarryWatermarksInAnOptionalField(t *testing.T) {
-	var before, after wire.Writer
-	m := LogEndsResponse{Ends: []LogEnd{{End: 1}, {End: 2}}}
-	m.Encode(&before)
-	m.Ends[1] = LogEnd{End: 2, Committed: 1 << 40, CommittedIn: 4, RoleEpoch: 5}
-	m.Encode(&after)
-	got, err := DecodeLogEndsResponse(after.Bytes())
-	require.NoError(t, err)
-	require.Equal(t, m, got)
-	n := len(before.Bytes())
-	require.Equal(t, before.Bytes(), after.Bytes()[:n])
-	require.NoError(t, wire.NewReader(after.Bytes()[n:]).Rest(nil), "an earlier release skips the rest")
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/transport/wire/wiretest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -94,4 +95,30 @@ func checkReencode[T any](t *testing.T, b []byte, decode func([]byte) (T, error)
 	got, err := decode(encode(any(&m).(encoder)))
 	require.NoError(t, err)
 	require.Equal(t, m, got)
+}
+
+func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
+	m := messages
+	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
+		wiretest.Of("RegisterRequest", m.registerReq, DecodeRegisterRequest),
+		wiretest.Of("RegisterResponse", m.registerResp, DecodeRegisterResponse),
+		wiretest.Of("HeartbeatRequest", m.heartbeatReq, DecodeHeartbeatRequest),
+		wiretest.Of("HeartbeatResponse", m.heartbeatResp, DecodeHeartbeatResponse),
+		wiretest.Of("LogEndsRequest", m.logEndsReq, DecodeLogEndsRequest),
+		wiretest.Of("LogEndsResponse", m.logEndsResp, DecodeLogEndsResponse),
+	)
+}
+
+func TestLogEndsCarryWatermarksInAnOptionalField(t *testing.T) {
+	var before, after wire.Writer
+	m := LogEndsResponse{Ends: []LogEnd{{End: 1}, {End: 2}}}
+	m.Encode(&before)
+	m.Ends[1] = LogEnd{End: 2, Committed: 1 << 40, CommittedIn: 4, RoleEpoch: 5}
+	m.Encode(&after)
+	got, err := DecodeLogEndsResponse(after.Bytes())
+	require.NoError(t, err)
+	require.Equal(t, m, got)
+	n := len(before.Bytes())
+	require.Equal(t, before.Bytes(), after.Bytes()[:n])
+	require.NoError(t, wire.NewReader(after.Bytes()[n:]).Rest(nil), "an earlier release skips the rest")
 }
