@@ -2,19 +2,14 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport/tcp"
+	"github.com/stretchr/testify/require"
 )
 
 // TestMain lets the test binary act as the samsa program, so that a shell can call it.
@@ -103,23 +98,4 @@ func TestCompletionScriptsWorkInInstalledShells(t *testing.T) {
 			require.ElementsMatch(t, strings.Split(strings.TrimSpace(want), "\n"), lines)
 		})
 	}
-}
-
-// createDeadLetters turns the first two records of topic orders into dead letters of group mail.
-func createDeadLetters(t *testing.T, client *samsa.Client) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	left := make(chan struct{}, 2)
-	go func() {
-		for range 2 {
-			<-left
-		}
-		cancel()
-	}()
-	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Workers: 1}
-	require.NoError(t, handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error {
-		left <- struct{}{}
-		return handle.Permanent(errors.New("no\x1b[1m mailbox"))
-	}))
 }

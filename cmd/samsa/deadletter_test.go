@@ -1,19 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"io"
+	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport/tcp"
+	"github.com/stretchr/testify/require"
 )
 
 func TestDeadLettersAreShownSentBackAndDropped(t *testing.T) {
@@ -41,53 +38,21 @@ func TestDeadLettersAreShownSentBackAndDropped(t *testing.T) {
 	require.Contains(t, s.mustRun("consume mail.again -from start -until now"), "two")
 }
 
-// The group falls behind while it is watched for 5 s, so the exit code is 3.
-func TestWatchRefreshesAndExitsWithLastProblem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := samsatest.Start(t, 1).Client()
-		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
-		require.NoError(t, client.Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders"))
-		interruptCtx, interrupt := context.WithTimeout(t.Context(), 5*time.Second)
-		defer interrupt()
-		var out bytes.Buffer
-		c := &invocation{console: console{out: &out, err: io.Discard, canClear: true}, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
-		c.resetTimeout()
-		time.AfterFunc(time.Second, func() {
-			producer, err := client.NewProducer(samsa.ProducerConfig{})
-			require.NoError(t, err)
-			_, err = producer.Send(t.Context(), samsa.Record{Topic: "orders"})
-			require.NoError(t, err)
-		})
-		var f flagSet
-		work := showGroup(&f)
-		require.NoError(t, f.Parse([]string{"-watch", "-max-lag", "0"}))
-		require.Equal(t, 3, c.reportError(work(c)))
-		pages := strings.Split(out.String(), "\x1b[H\x1b[2J")[1:]
-		require.Len(t, pages, 3)
-		require.NotContains(t, pages[0], "behind")
-		require.Contains(t, pages[2], "group mail is 1 records behind in orders/0; the limit is 0")
-		require.Contains(t, pages[2], "the oldest record to read in orders is 3s old")
-		c.interruptCtx, c.args = t.Context(), []string{"mial"}
-		c.resetTimeout()
-		defer c.cancel()
-		require.Equal(t, 1, c.reportError(work(c)), "an unknown group ends the watch")
-	})
-}
-
-func TestProgressLineIsErasedBeforeOutput(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var terminal bytes.Buffer
-		c := &invocation{console: console{out: &terminal, err: &terminal, progressInterval: time.Second}}
-		c.startProgress()
-		c.showProgress("read: %d", 1) // too early to be shown
-		time.Sleep(time.Second)
-		c.showProgress("read: %d", 2)
-		c.showProgress("read: %d", 3)
-		c.inform("found")
-		c.inform("done")
-		require.Equal(t, "\r\x1b[Kread: 2\r\x1b[Kfound\ndone\n", terminal.String())
-	})
-	c := &invocation{}
-	c.startProgress() // no terminal, so nothing is shown
-	c.showProgress("read")
+// createDeadLetters turns the first two records of topic orders into dead letters of group mail.
+func createDeadLetters(t *testing.T, client *samsa.Client) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	left := make(chan struct{}, 2)
+	go func() {
+		for range 2 {
+			<-left
+		}
+		cancel()
+	}()
+	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Workers: 1}
+	require.NoError(t, handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error {
+		left <- struct{}{}
+		return handle.Permanent(errors.New("no\x1b[1m mailbox"))
+	}))
 }

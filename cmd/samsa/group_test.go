@@ -101,3 +101,16 @@ func TestGroupShowExcludesHandledRecordsFromLag(t *testing.T) {
 	require.Regexp(t, `(?m)^orders/0 +0 +3 +1 `, s.mustRun("group show mail -max-lag 1"))
 	s.requireExit(3, "1 records behind in orders/0", "group show mail -max-lag 0")
 }
+
+func TestGroupResetWarnsBeforeCreatingGroup(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders")
+	s.requireExit(1, "a reset that names topics would create it", "group reset mial -to earliest")
+	s.requireExit(2, "create group mial at these offsets? Add -yes", "group reset mial orders -to earliest")
+	require.Empty(t, s.mustRun("group list"))
+	code, _, warning := s.run("group reset mial orders -to earliest -yes -json")
+	require.Zero(t, code)
+	require.Contains(t, warning, `group "mial" does not exist, so this reset would create it`)
+	s.mustRun("group reset mial orders -to latest -yes")
+}

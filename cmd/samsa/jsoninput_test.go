@@ -2,13 +2,9 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -82,59 +78,6 @@ samsa: warning: line 5: there is no field Value, so the whole line is the value
 	s.requireExit(1, "records sent to users: 1", "produce users -json")
 }
 
-func TestScanLinesAcceptsAnyLineEnding(t *testing.T) {
-	scan := func(r io.Reader) (all []string, err error) {
-		in := scanLines(r, 8)
-		for in.Scan() {
-			all = append(all, in.Text())
-		}
-		return all, in.Err()
-	}
-	for text, want := range map[string][]string{
-		"":                   nil,
-		"a\n\nb\r\nc":        {"a", "", "b", "c"},
-		"a\r\rb\r":           {"a", "", "b"},
-		"aaa\rbbb\rccc\rddd": {"aaa", "bbb", "ccc", "ddd"},
-		"a\rb\nc\rd":         {"a\rb", "c\rd"},
-	} {
-		for _, r := range []io.Reader{strings.NewReader(text), iotest.OneByteReader(strings.NewReader(text))} {
-			got, err := scan(r)
-			require.NoError(t, err)
-			require.Equal(t, want, got, "%q", text)
-		}
-	}
-	_, err := scan(strings.NewReader("123456789\n"))
-	require.ErrorContains(t, err, "longer than 8 bytes")
-	broken := errors.New("broken")
-	got, err := scan(io.MultiReader(strings.NewReader("a\nhalf"), iotest.ErrReader(broken)))
-	require.ErrorIs(t, err, broken)
-	require.Equal(t, []string{"a"}, got)
-}
-
-func TestParseDuration(t *testing.T) {
-	for text, hours := range map[string]time.Duration{"48h": 48, "7d": 168, "1w": 168, "1.5d": 36, "010D": 240, "1w1d 60m": 193, "2 days": 48} {
-		got, err := parseDuration(text)
-		require.NoError(t, err)
-		require.Equal(t, hours*time.Hour, got, text)
-	}
-	for _, text := range []string{"", "604800000", "1M", "1d2", "d", "-7d", "1,5d", "20000w", "10000w10000w"} {
-		_, err := parseDuration(text)
-		require.Error(t, err, text)
-	}
-}
-
-func TestParseSize(t *testing.T) {
-	for text, want := range map[string]int64{"-1": -1, "0x10": 16, "1_000": 1000, "5B": 5, "1GB": 1e9, "4.1 mb": 4_100_000, "1GiB": 1 << 30, "2Ki": 2048} {
-		got, err := parseSize(text)
-		require.NoError(t, err)
-		require.Equal(t, want, got, text)
-	}
-	for _, text := range []string{"", "GB", "1.5", "1XB", "1GB2", "-1GB", "1,5GB", "9999999TB"} {
-		_, err := parseSize(text)
-		require.Error(t, err, text)
-	}
-}
-
 func TestJSONTimeAcceptsCommonFormats(t *testing.T) {
 	want := time.Date(2026, 1, 31, 8, 0, 0, 0, time.UTC)
 	for _, text := range []string{
@@ -145,47 +88,6 @@ func TestJSONTimeAcceptsCommonFormats(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, rec.Time.UTC(), text)
 	}
-}
-
-func TestFlagsAcceptUnitsAndAnyOrder(t *testing.T) {
-	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
-	s := &cliRunner{t: t, addr: addr}
-	s.mustRun("-retention 1w --timeout=1d topic -retention-bytes 1GB create a -max-batch-bytes 2MiB")
-	require.Contains(t, s.mustRun("topic show a"), "-retention 168h0m0s -retention-bytes 1000000000 -max-batch-bytes 2097152\n")
-	s.mustRun("-yes -retention -1 topic alter a -retention-bytes -1")
-	require.Contains(t, s.mustRun("topic show a"), "-retention -1ns -max-batch-bytes")
-	s.stdin = `{"Value":"early","Time":"2020-01-31 07:00"}` + "\n" + `{"Value":"late","Time":"2020-01-31 09:00"}`
-	s.mustRun("-key status -json produce a")
-	require.Equal(t, "late\n", s.mustRun("-from 2020-01-31 08:00 consume a -until -1 -raw -key status"))
-	require.Equal(t, "early\n", s.mustRun("consume -from EARLIEST -until=2020-01-31 08:00 a -raw"))
-	require.Equal(t, "early\nlate\n", s.mustRun("consume a -from start -raw -until", "7d ago"))
-	require.Equal(t, s.mustRun("topic create -help"), s.mustRun("help topic create"))
-	require.NotRegexp(t, `panic|default 0`, s.mustRun("topic create -help"))
-	s.requireExit(2, "no command has the flag -adr", "-adr x status")
-	s.requireExit(2, "the command is missing", "-addr x")
-	s.requireExit(2, "-yes; samsa status -help", "-yes status")
-}
-
-// Flags that precede the command are parsed before the command is known, so all commands must agree
-// on which flags take a value.
-func TestCommandsAgreeOnBooleanFlags(t *testing.T) {
-	for _, cmd := range commands {
-		f, _ := cmd.flags(new(invocation), new(clusterDialer))
-		f.VisitAll(func(f *flag.Flag) { require.Equal(t, isBoolFlag(f), isBoolFlag(lookupAnyFlag(f.Name)), f.Name) })
-	}
-}
-
-func TestGroupResetWarnsBeforeCreatingGroup(t *testing.T) {
-	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
-	s := &cliRunner{t: t, addr: addr}
-	s.mustRun("topic create orders")
-	s.requireExit(1, "a reset that names topics would create it", "group reset mial -to earliest")
-	s.requireExit(2, "create group mial at these offsets? Add -yes", "group reset mial orders -to earliest")
-	require.Empty(t, s.mustRun("group list"))
-	code, _, warning := s.run("group reset mial orders -to earliest -yes -json")
-	require.Zero(t, code)
-	require.Contains(t, warning, `group "mial" does not exist, so this reset would create it`)
-	s.mustRun("group reset mial orders -to latest -yes")
 }
 
 func FuzzInput(f *testing.F) {

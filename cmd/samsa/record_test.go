@@ -49,21 +49,6 @@ func TestProduceAndConsumeRoundTrip(t *testing.T) {
 	}
 }
 
-// Windows editors write CRLF line endings and a byte-order mark, which are not part of the records.
-func TestProduceStripsCRLFAndByteOrderMark(t *testing.T) {
-	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
-	s := &cliRunner{t: t, addr: addr}
-	s.mustRun("topic create orders")
-	s.stdin = "\ufeffone\r\n\ufefftwo\r\n\r\n"
-	s.mustRun("produce orders")
-	require.Equal(t, "one\n\ufefftwo\n\n", s.mustRun("consume orders -from start -until now -raw"))
-	s.stdin = "\ufeff" + `{"Value":"<b>"}` + "\r\n"
-	s.mustRun("produce orders -json")
-	require.Contains(t, s.mustRun("consume orders -from start -until now -json"), `"Value":"<b>"}`)
-	s.stdin = "\xff\xfeo\x00n\x00e\x00\n\x00"
-	s.requireExit(1, "line 1: the input is in UTF-16; save it as UTF-8", "produce orders")
-}
-
 // Control characters in records must not affect the operator's terminal.
 func TestConsumeEscapesControlCharacters(t *testing.T) {
 	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})

@@ -2,28 +2,10 @@ package main
 
 import (
 	"testing"
-	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
-
-func TestTopicCreateWarnsAboutZeroValues(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := openLocal(t, "")
-		for args, want := range map[string]string{
-			"a -retention 0":           "warning: -retention=0s selects the default, 7 days",
-			"b -retention-bytes 0":     "warning: -retention-bytes=0 selects the default, which is no limit",
-			"c -retention-bytes 0.1B":  "warning: -retention-bytes=0 selects the default, which is no limit",
-			"d -tombstone-retention 0": "warning: -tombstone-retention=0s selects the default",
-		} {
-			code, out, warning := b.run("topic create "+args, "")
-			require.Equal(t, 0, code, warning)
-			require.Equal(t, "topic "+args[:1]+" is ready\n", out)
-			require.Contains(t, warning, want)
-		}
-		b.mustRun("topic create e -retention -1 -retention-bytes -1 -compact=false -timeout 15s", "")
-	})
-}
 
 func TestLeadingZeroIsParsedAsOctalWithWarning(t *testing.T) {
 	s := &cliRunner{t: t} // Without an address, a command ends after its flags are parsed.
@@ -38,4 +20,28 @@ func TestLeadingZeroIsParsedAsOctalWithWarning(t *testing.T) {
 	size, err := parseSize("010")
 	require.NoError(t, err)
 	require.EqualValues(t, 8, size)
+}
+
+func TestParseDuration(t *testing.T) {
+	for text, hours := range map[string]time.Duration{"48h": 48, "7d": 168, "1w": 168, "1.5d": 36, "010D": 240, "1w1d 60m": 193, "2 days": 48} {
+		got, err := parseDuration(text)
+		require.NoError(t, err)
+		require.Equal(t, hours*time.Hour, got, text)
+	}
+	for _, text := range []string{"", "604800000", "1M", "1d2", "d", "-7d", "1,5d", "20000w", "10000w10000w"} {
+		_, err := parseDuration(text)
+		require.Error(t, err, text)
+	}
+}
+
+func TestParseSize(t *testing.T) {
+	for text, want := range map[string]int64{"-1": -1, "0x10": 16, "1_000": 1000, "5B": 5, "1GB": 1e9, "4.1 mb": 4_100_000, "1GiB": 1 << 30, "2Ki": 2048} {
+		got, err := parseSize(text)
+		require.NoError(t, err)
+		require.Equal(t, want, got, text)
+	}
+	for _, text := range []string{"", "GB", "1.5", "1XB", "1GB2", "-1GB", "1,5GB", "9999999TB"} {
+		_, err := parseSize(text)
+		require.Error(t, err, text)
+	}
 }

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/transport/tcp"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTopicsAreCreatedShownAndDeleted(t *testing.T) {
+	_, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	require.Empty(t, s.mustRun("topic list"))
+	require.Equal(t, "topic orders is ready\n", s.mustRun("topic create orders -partitions 2 -retention 48h"))
+	require.Equal(t, "orders\n", s.mustRun("topic list"))
+	require.Equal(t, `{"Name":"orders"}`+"\n", s.mustRun("topic list -json"))
+	shown := s.mustRun("topic show orders")
+	require.Contains(t, shown, "samsa topic create orders -partitions 2 -replicas 1 -min-isr 1 -retention 48h0m0s")
+	require.Regexp(t, `(?m)^1 +1 +1 +1 +0 +0`, shown)
+	require.Contains(t, s.mustRun("topic show orders -json"), `"HighWatermark":0`)
+
+	s.requireExit(1, "Partitions is 2, not 3", "topic create orders -partitions 3")
+	s.requireExit(1, "samsa topic alter changes a topic", "topic create orders -partitions 3")
+	s.requireExit(2, "what shall change?", "topic alter orders")
+	s.requireExit(2, "change topic orders to -partitions 3 -retention 1h0m0s? Add -yes", "topic alter orders -retention 1h -partitions 3")
+	require.Equal(t, "topic orders is changed\n", s.mustRun("topic alter orders -yes -partitions 3 -retention 1h -retention-bytes 5000000 -max-batch-bytes 2000000"))
+	require.Equal(t, "topic orders is changed\n", s.mustRun("topic alter orders -yes -partitions 4"))
+	require.Contains(t, s.mustRun("topic show orders"), "samsa topic create orders -partitions 4 -replicas 1 -min-isr 1 -retention 1h0m0s -retention-bytes 5000000 -max-batch-bytes 2000000\n")
+	s.requireExit(1, "has 4 partitions, and they cannot be taken away\nsamsa: all other changes are made", "topic alter orders -yes -partitions 1 -retention 2h")
+	s.requireExit(1, `topic "oders" does not exist`, "topic alter oders -yes -partitions 9")
+	s.requireExit(1, `topic "none" does not exist`, "topic show none")
+	s.requireExit(4, "samsa: the change may or may not have happened", "topic create wide -replicas 3 -timeout 300ms")
+	s.requireExit(4, "the cluster did not answer within 300ms; samsa status shows", "topic create wide -replicas 3 -timeout 300ms")
+	s.requireExit(2, "Add -yes", "topic delete orders")
+	s.interactive, s.stdin = true, "n\n"
+	s.requireExit(1, "delete topic orders with all its records? [y/N] samsa: nothing was changed", "topic delete orders")
+	s.stdin = "y\n"
+	code, out, _ := s.run("topic delete orders")
+	require.Equal(t, 0, code)
+	require.Equal(t, "topic orders is deleted\n", out)
+	s.requireExit(1, `topic "orders" does not exist`, "topic delete orders -yes")
+}
+
+func TestTopicLifecycleSettingsRoundTrip(t *testing.T) {
+	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create a -compact -segment-age 1h -min-compaction-lag 2h")
+	s.mustRun("topic alter a -yes -max-compaction-lag 1w -tombstone-retention -1")
+	s.mustRun("topic alter a -yes -compact-and-delete")
+	shown, _, _ := strings.Cut(s.mustRun("topic show a"), "\n")
+	s.mustRun(strings.Replace(shown, "samsa topic create a", "topic create b", 1))
+	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{
+		Name: "b", SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 7 * day, TombstoneRetention: -1, CompactAndDelete: true,
+	}), "CreateTopic fails if a setting differs")
+	s.requireExit(0, "warning: -compact=false leaves the setting as it is", "topic alter a -yes -compact=false -retention 1d")
+}
+
+// Without a controller, the remaining broker does not learn that a leader is down.
+func TestTopicShowPrintsPartialResultWhileLeaderIsDown(t *testing.T) {
+	first, addr := startBroker(t, samsa.Config{}, tcp.Config{})
+	second, addr := startBroker(t, samsa.Config{ID: 2, Voters: []samsa.Voter{{ID: 1, Addr: addr}}}, tcp.Config{})
+	s := &cliRunner{t: t, addr: addr}
+	s.mustRun("topic create orders -partitions 2 -replicas 1")
+	_, err := second.Client().Topic("orders").Info(t.Context()) // ensures that the second broker knows the topic
+	require.NoError(t, err)
+	require.NoError(t, first.Close())
+	code, out, stderr := s.run("topic show orders -timeout 1500ms")
+	require.Equal(t, 3, code, out+stderr)
+	require.Regexp(t, `(?m)^\d +2 +2 +2 +0 +0 *$`, out)
+	require.Regexp(t, `(?m)^\d +1, no answer +1 +1 +- +- *$`, out)
+	require.Contains(t, stderr, "partitions without a leader that answers: 1; samsa status shows which brokers are away")
+}
+
+func TestTopicCreateWarnsAboutZeroValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openLocal(t, "")
+		for args, want := range map[string]string{
+			"a -retention 0":           "warning: -retention=0s selects the default, 7 days",
+			"b -retention-bytes 0":     "warning: -retention-bytes=0 selects the default, which is no limit",
+			"c -retention-bytes 0.1B":  "warning: -retention-bytes=0 selects the default, which is no limit",
+			"d -tombstone-retention 0": "warning: -tombstone-retention=0s selects the default",
+		} {
+			code, out, warning := b.run("topic create "+args, "")
+			require.Equal(t, 0, code, warning)
+			require.Equal(t, "topic "+args[:1]+" is ready\n", out)
+			require.Contains(t, warning, want)
+		}
+		b.mustRun("topic create e -retention -1 -retention-bytes -1 -compact=false -timeout 15s", "")
+	})
+}
