@@ -193,12 +193,23 @@ func formatReport(dir string, r log.Report) string {
 	return text
 }
 
+// metadataLogError explains what to do instead of repairing a voter's metadata log. An empty
+// directory is a remedy only if the other voters have a quorum from which to copy the metadata.
+func metadataLogError(dir string) error {
+	return fmt.Errorf("%s is the metadata of a voter, and cannot be repaired\n"+
+		"if it is damaged, move the broker's directory aside and keep it, since it may hold the only replica of a partition\n"+
+		"only if a majority of the other voters is running and samsa status shows a controller, "+
+		"start this broker with an empty directory, and add the voter again with Client.AddVoter\n"+
+		"the only voter of a cluster must not start with an empty directory, because it would lose all topics and offsets; "+
+		"restore its whole directory from a backup, and read any newer records from the old directory with samsa dump", dir)
+}
+
 func repair(f *flagSet) func(*invocation) error {
 	force := f.Bool("force", false, "repair a partition whose segments are missing; other replicas, if it has any, may then delete their records")
 	return func(c *invocation) error {
 		dir := filepath.Clean(c.args[0])
 		if filepath.Base(filepath.Dir(dir)) == "__cluster" {
-			return fmt.Errorf("%s is the metadata of a voter, which other brokers have too; start this broker with an empty directory instead", dir)
+			return metadataLogError(dir)
 		}
 		unlock, err := lockBrokerDir(dir)
 		if err != nil {

@@ -212,3 +212,33 @@ func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
 		require.Equal(t, "one\ntwo\n", s.mustRun("dump -raw", orders))
 	})
 }
+
+// Starting the only voter with an empty directory would lose all its data, so the error must limit
+// that advice. The test also follows the remedy that the error gives for the only voter.
+func TestRepairOfMetadataLogGivesSafeAdvice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, _ := stoppedBroker(t)
+		backup := t.TempDir()
+		require.NoError(t, os.CopyFS(backup, os.DirFS(dir)))
+		b := openLocal(t, dir)
+		b.mustRun("produce orders", "three\n")
+		require.NoError(t, b.Close())
+		metadata := filepath.Join(dir, "__cluster", "quorum-log")
+		segments, err := filepath.Glob(filepath.Join(metadata, "*.log"))
+		require.NoError(t, err)
+		require.NotEmpty(t, segments)
+		corruptFile(t, segments[0])
+
+		s := &cliRunner{t: t}
+		code, out, stderr := s.run("repair -yes -force", metadata)
+		require.Equal(t, 1, code)
+		require.Empty(t, out)
+		require.NotContains(t, stderr, "other brokers have too")
+		require.Contains(t, stderr, "move the broker's directory aside and keep it, since it may hold the only replica of a partition")
+		require.Regexp(t, `only if a majority of the other voters is running.* empty directory.* Client\.AddVoter`, stderr)
+		require.Regexp(t, `the only voter of a cluster must not .* restore .* from a backup.* samsa dump`, stderr)
+
+		require.Equal(t, "one\ntwo\n", openLocal(t, backup).mustRun("consume orders -from start -until now -raw", ""))
+		require.Equal(t, "three\n", s.mustRun("dump -raw -from 2", filepath.Join(dir, "orders-0")))
+	})
+}
