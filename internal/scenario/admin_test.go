@@ -16,40 +16,41 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inCluster runs a test with n brokers in a bubble.
-func inCluster(t *testing.T, n int, run func(ctx context.Context, t *testing.T, c *samsatest.Cluster)) {
+// withCluster runs a test against a cluster of n brokers in a synctest bubble.
+func withCluster(t *testing.T, n int, run func(ctx context.Context, t *testing.T, c *samsatest.Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		c := samsatest.Start(t, n)
 		for _, id := range c.Brokers() {
-			c.Disk(id).Delay(200 * time.Microsecond) // or no time would pass under load
+			c.Disk(id).Delay(200 * time.Microsecond) // otherwise virtual time would not advance under load
 		}
 		run(ctx, t, c)
 	})
 }
 
-func brokers(list ...samsa.BrokerID) []samsa.BrokerID { return list }
+func brokerIDs(list ...samsa.BrokerID) []samsa.BrokerID { return list }
 
-// onDisk returns the names in a broker's directory that have to do with a topic.
-func onDisk(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) []string {
+// topicDirs returns the entries of a broker's data directory whose names start with topic.
+func topicDirs(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) []string {
 	names, err := c.Disk(id).ReadDir("samsa")
 	require.NoError(t, err)
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, topic) })
 }
 
-// until waits until so says yes, in a bubble.
-func until(ctx context.Context, t *testing.T, what string, so func() bool) {
-	for !so() {
+// waitUntil polls cond until it returns true, and fails the test if ctx ends first. It is meant for
+// synctest bubbles.
+func waitUntil(ctx context.Context, t *testing.T, what string, cond func() bool) {
+	for !cond() {
 		require.NoError(t, ctx.Err(), what)
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// A shutdown hands everything over before the broker goes: producers and consumers
-// see no error, and it takes no heartbeat's time.
+// Shutdown transfers all leaderships before the broker stops, so producers and consumers see no
+// error and nothing waits for a heartbeat interval.
 func TestShutdownUnderLoad(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 6}))
 		l := startLoad(ctx, t, client, 4)
@@ -65,7 +66,7 @@ func TestShutdownUnderLoad(t *testing.T) {
 			}
 		})
 		for _, id := range c.Brokers() {
-			l.until(l.acked.Load() + 50)
+			l.waitAcked(l.acked.Load() + 50)
 			b := c.Broker(id)
 			begun := time.Now()
 			require.NoError(t, b.Shutdown(ctx))
@@ -75,8 +76,8 @@ func TestShutdownUnderLoad(t *testing.T) {
 			for _, p := range mustInfo(ctx, t, client, orders).Partitions {
 				require.NotEqual(t, id, p.Leader)
 			}
-			l.until(l.acked.Load() + 50)
-			require.NoError(t, c.Kill(id)) // which has stopped
+			l.waitAcked(l.acked.Load() + 50)
+			require.NoError(t, c.Kill(id)) // Restart requires Kill, even after Shutdown
 			require.NoError(t, c.Restart(ctx, id))
 			require.NoError(t, c.WaitISR(ctx, orders, 3))
 		}
@@ -84,7 +85,7 @@ func TestShutdownUnderLoad(t *testing.T) {
 		stop()
 		read.Wait()
 		require.NoError(t, consumer.Close())
-		checkRead(ctx, t, client, "after", acked)
+		requireAckedReadable(ctx, t, client, "after", acked)
 	})
 }
 
@@ -95,7 +96,7 @@ func mustInfo(ctx context.Context, t *testing.T, client *samsa.Client, topic str
 }
 
 func TestTransferLeader(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders}))
 		l := startLoad(ctx, t, client, 2)
@@ -103,9 +104,9 @@ func TestTransferLeader(t *testing.T) {
 		before, err := p.Info(ctx)
 		require.NoError(t, err)
 		for _, to := range slices.Backward(before.Replicas) {
-			l.until(l.acked.Load() + 20)
+			l.waitAcked(l.acked.Load() + 20)
 			require.NoError(t, client.TransferLeader(ctx, orders, 0, to))
-			require.NoError(t, client.TransferLeader(ctx, orders, 0, to), "again is a success")
+			require.NoError(t, client.TransferLeader(ctx, orders, 0, to), "repeating the call succeeds")
 			info, err := p.Info(ctx)
 			require.NoError(t, err)
 			require.Equal(t, to, info.Leader)
@@ -114,12 +115,12 @@ func TestTransferLeader(t *testing.T) {
 		require.NoError(t, client.TransferLeader(ctx, orders, 0, 0))
 		info, err := p.Info(ctx)
 		require.NoError(t, err)
-		require.Equal(t, before.Replicas[0], info.Leader, "the preferred one")
-		require.Equal(t, before.Epoch+5, info.Epoch, "one epoch a change of leader")
+		require.Equal(t, before.Replicas[0], info.Leader, "broker 0 selects the preferred leader")
+		require.Equal(t, before.Epoch+5, info.Epoch, "each leader change increments the epoch once")
 
 		dead := before.Replicas[1]
 		require.NoError(t, c.Kill(dead))
-		until(ctx, t, "the broker is fenced", func() bool { return client.Cluster().Brokers[dead-1].Fenced })
+		waitUntil(ctx, t, "the broker is fenced", func() bool { return client.Cluster().Brokers[dead-1].Fenced })
 		err = client.TransferLeader(ctx, orders, 0, dead)
 		require.ErrorIs(t, err, samsa.ErrIneligible)
 		require.ErrorContains(t, err, fmt.Sprintf("broker %d is fenced", dead))
@@ -128,18 +129,18 @@ func TestTransferLeader(t *testing.T) {
 		require.ErrorContains(t, err, "keeps no copy")
 		require.ErrorIs(t, client.TransferLeader(ctx, "none", 0, 1), samsa.ErrUnknownTopic)
 		require.ErrorIs(t, client.TransferLeader(ctx, orders, 7, 1), samsa.ErrUnknownPartition)
-		checkRead(ctx, t, client, "g", l.finish())
+		requireAckedReadable(ctx, t, client, "g", l.finish())
 	})
 }
 
 func TestAddPartitions(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 2}))
 		l := startLoad(ctx, t, client, 2)
-		l.until(50)
+		l.waitAcked(50)
 		require.NoError(t, client.AddPartitions(ctx, orders, 6))
-		require.NoError(t, client.AddPartitions(ctx, orders, 6), "again is a success")
+		require.NoError(t, client.AddPartitions(ctx, orders, 6), "repeating the call succeeds")
 		info := mustInfo(ctx, t, client, orders)
 		require.Equal(t, 6, info.Config.Partitions)
 		leads := make(map[samsa.BrokerID]int)
@@ -147,7 +148,7 @@ func TestAddPartitions(t *testing.T) {
 			leads[p.Leader]++
 		}
 		require.Equal(t, map[samsa.BrokerID]int{1: 2, 2: 2, 3: 2}, leads)
-		until(ctx, t, "the producer of old uses the new partitions", func() bool {
+		waitUntil(ctx, t, "the existing producer uses the new partitions", func() bool {
 			info, err := client.Topic(orders).Partition(5).Info(ctx)
 			return err == nil && info.End > 0
 		})
@@ -158,7 +159,7 @@ func TestAddPartitions(t *testing.T) {
 		rec, err := producer.Send(ctx, samsa.Record{Topic: orders, Partition: 5, Value: make([]byte, 8)})
 		require.NoError(t, err)
 		require.Equal(t, samsa.PartitionID(5), rec.Partition)
-		checkRead(ctx, t, client, "g", acked)
+		requireAckedReadable(ctx, t, client, "g", acked)
 
 		for total, text := range map[int]string{5: "cannot be taken away", 10_001: "10000", 0: "cannot be taken away", -1: "cannot"} {
 			err := client.AddPartitions(ctx, orders, total)
@@ -169,10 +170,10 @@ func TestAddPartitions(t *testing.T) {
 	})
 }
 
-// A topic that is made again under its name has nothing to do with the one before,
-// not even for a broker that slept through all of it (KIP-516, KAFKA-9539).
-func TestDeleteAndCreateAgain(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+// A topic that is recreated under the same name shares no data with its predecessor, even on a
+// broker that was down during both the deletion and the creation (KIP-516, KAFKA-9539).
+func TestRecreatedTopicStartsEmptyOnAllReplicas(t *testing.T) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		cfg := samsa.TopicConfig{Name: orders, Partitions: 2}
 		require.NoError(t, client.CreateTopic(ctx, cfg))
@@ -186,8 +187,8 @@ func TestDeleteAndCreateAgain(t *testing.T) {
 		for i := range 10 {
 			send(fmt.Sprint("old ", i))
 		}
-		slept := mustInfo(ctx, t, client, orders).Partitions[0].Replicas[1]
-		require.NoError(t, c.Kill(slept))
+		offline := mustInfo(ctx, t, client, orders).Partitions[0].Replicas[1]
+		require.NoError(t, c.Kill(offline))
 		require.NoError(t, client.DeleteTopic(ctx, orders))
 		require.ErrorIs(t, client.DeleteTopic(ctx, orders), samsa.ErrUnknownTopic)
 		require.NotContains(t, client.Topics(), orders)
@@ -197,13 +198,13 @@ func TestDeleteAndCreateAgain(t *testing.T) {
 		require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		require.NotErrorIs(t, err, samsa.ErrOutcomeUnknown)
 		first := send("new")
-		require.Zero(t, first.Offset, "the new topic begins at 0, and a producer of the old one finds it")
-		require.NoError(t, c.Restart(ctx, slept))
+		require.Zero(t, first.Offset, "the existing producer writes to the new topic from offset 0")
+		require.NoError(t, c.Restart(ctx, offline))
 		require.NoError(t, c.WaitISR(ctx, orders, 3))
 		for _, id := range c.Brokers() {
-			until(ctx, t, "the old copies are removed", func() bool { return len(onDisk(t, c, id, orders)) == 2 })
+			waitUntil(ctx, t, "the old replicas are removed", func() bool { return len(topicDirs(t, c, id, orders)) == 2 })
 		}
-		// Each broker has the one record.
+		// Every replica holds only the new topic's single record.
 		for _, id := range c.Brokers() {
 			require.NoError(t, client.TransferLeader(ctx, orders, 0, id))
 			info, err := client.Topic(orders).Partition(0).Info(ctx)
@@ -219,14 +220,14 @@ func TestDeleteAndCreateAgain(t *testing.T) {
 }
 
 func TestAlterTopic(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Replicas: 3, MinISR: 1}))
 		require.NoError(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: orders, MinISR: 2, Retention: -1}))
 		cfg := mustInfo(ctx, t, client, orders).Config
 		require.Equal(t, 2, cfg.MinISR)
 		require.Equal(t, time.Duration(-1), cfg.Retention)
-		require.NoError(t, client.AlterTopic(ctx, cfg), "what it is already")
+		require.NoError(t, client.AlterTopic(ctx, cfg), "an unchanged configuration is accepted")
 
 		require.NoError(t, c.Kill(3))
 		require.NoError(t, c.WaitISR(ctx, orders, 2))
@@ -246,14 +247,14 @@ func TestAlterTopic(t *testing.T) {
 	})
 }
 
-// With the last complete replica gone for good an operator may give up what it
-// alone had. Nothing does so unasked.
+// When the last complete replica is permanently gone, an operator may elect another one and accept
+// the data loss. Unclean elections never happen automatically.
 func TestElectUnclean(t *testing.T) {
-	var said lines
+	var logs lockedBuffer
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		c, err := samsatest.New(ctx, samsatest.Config{Logger: slog.New(slog.NewTextHandler(&said, nil))})
+		c, err := samsatest.New(ctx, samsatest.Config{Logger: slog.New(slog.NewTextHandler(&logs, nil))})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, c.Close()) }()
 		client := c.Client()
@@ -278,7 +279,7 @@ func TestElectUnclean(t *testing.T) {
 		time.Sleep(time.Minute)
 		info, err = p.Info(ctx)
 		require.NoError(t, err)
-		require.Zero(t, info.Leader, "nobody is elected unasked")
+		require.Zero(t, info.Leader, "there is no automatic unclean election")
 		require.Equal(t, []samsa.TopicPartition{{Topic: orders}}, client.Cluster().Offline)
 
 		_, err = client.ElectUnclean(ctx, orders, 0, last)
@@ -291,7 +292,7 @@ func TestElectUnclean(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, behind, info.Leader)
 		require.Equal(t, samsa.Offset(1), info.HighWatermark)
-		until(ctx, t, "the leader reports", func() bool {
+		waitUntil(ctx, t, "the leader finishes recovery", func() bool {
 			info, err := p.Info(ctx)
 			return err == nil && !info.Recovering
 		})
@@ -300,7 +301,7 @@ func TestElectUnclean(t *testing.T) {
 		require.Contains(t, loss, "nobody had to be elected")
 
 		send()
-		require.NoError(t, c.Restart(ctx, last)) // with a record of its own that is no more
+		require.NoError(t, c.Restart(ctx, last)) // its log has a divergent record that must be truncated
 		require.NoError(t, c.WaitISR(ctx, orders, 2))
 		require.NoError(t, client.TransferLeader(ctx, orders, 0, last))
 		info, err = p.Info(ctx)
@@ -309,35 +310,17 @@ func TestElectUnclean(t *testing.T) {
 	})
 	for _, text := range []string{`level=ERROR msg="unclean election" partition=orders-0`, `level=ERROR msg="partition offline"`, `level=WARN msg="ISR shrunk"`,
 		`msg="ISR expanded"`, `msg="leader changed"`, `level=WARN msg="broker fenced: link broken"`, `msg="broker unfenced"`} {
-		require.Contains(t, said.String(), text)
+		require.Contains(t, logs.String(), text)
 	}
 }
 
-// lines takes what a logger says.
-type lines struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-func TestClusterTellsHowItIs(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+func TestClusterInfoReportsBrokersAndUnderReplication(t *testing.T) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 3, Replicas: 3, MinISR: 2}))
 		info := client.Cluster()
 		require.Len(t, info.ID, 32)
-		require.Equal(t, brokers(1, 2, 3), info.Voters)
+		require.Equal(t, brokerIDs(1, 2, 3), info.Voters)
 		require.Contains(t, info.Voters, info.Controller)
 		require.Empty(t, info.UnderReplicated)
 		for _, b := range info.Brokers {
@@ -348,7 +331,7 @@ func TestClusterTellsHowItIs(t *testing.T) {
 		require.Equal(t, samsa.ClientStats{Topics: 1, Partitions: 3}, client.Stats())
 
 		require.NoError(t, c.Kill(2))
-		until(ctx, t, "under-replicated partitions", func() bool { return len(client.Cluster().UnderReplicated) == 3 })
+		waitUntil(ctx, t, "under-replicated partitions", func() bool { return len(client.Cluster().UnderReplicated) == 3 })
 		require.Empty(t, client.Cluster().BelowMinISR)
 		require.True(t, client.Cluster().Brokers[1].Fenced)
 		require.Equal(t, 3, client.Stats().UnderReplicated)

@@ -12,9 +12,9 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A loop that is left by break has not finished its record. The next loop begins with that
-// record at once, although nothing new arrives in the partition.
-func TestAnUnfinishedRecordComesBackAtOnce(t *testing.T) {
+// Breaking out of a Records loop leaves the current record unprocessed. The next loop redelivers
+// that record immediately, even though no new record arrives in the partition.
+func TestConsumerRedeliversUnprocessedRecordImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

@@ -19,8 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// alone opens one broker in memory, and closes it with the test.
-func alone(ctx context.Context, t *testing.T) *samsa.Client {
+// openSingleBroker opens one in-memory broker, which is closed when the test ends, and returns its
+// client.
+func openSingleBroker(ctx context.Context, t *testing.T) *samsa.Client {
 	broker, err := samsa.Open(ctx, samsa.Config{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
@@ -28,41 +29,42 @@ func alone(ctx context.Context, t *testing.T) *samsa.Client {
 	return broker.Client()
 }
 
-func bounded(t *testing.T) context.Context {
+// testContext returns a context that ends with the test, or after 20 seconds.
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func TestConfigNamesEveryProblem(t *testing.T) {
+func TestOpenAndDialReportEveryConfigError(t *testing.T) {
 	_, err := samsa.Open(t.Context(), samsa.Config{
 		ID: -1, Addr: "a", SessionTimeout: -time.Second, Voters: []samsa.Voter{{ID: 2, Addr: "b"}, {ID: 2, Addr: "c"}},
 	})
 	for _, part := range []string{"ID is -1", "Addr", "Transport", "SessionTimeout", "broker 2", "an address of its own"} {
 		require.ErrorContains(t, err, part)
 	}
-	for says, cfg := range map[string]samsa.Config{
-		"SessionTimeout is 3ns":  {SessionTimeout: 3}, // the caller means seconds
+	for wantText, cfg := range map[string]samsa.Config{
+		"SessionTimeout is 3ns":  {SessionTimeout: 3}, // the caller meant seconds
 		"ElectionTimeout is 1ns": {ElectionTimeout: 1},
 		"Rack has 257 bytes":     {Rack: strings.Repeat("r", 257)},
 		`broker 2 at "b"; give`:  {ID: 3, Addr: "c", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "b"}, {ID: 2, Addr: "b"}}},
 	} {
 		_, err := samsa.Open(t.Context(), cfg)
-		require.ErrorContains(t, err, says)
+		require.ErrorContains(t, err, wantText)
 	}
 	_, err = samsa.Dial(t.Context(), samsa.DialConfig{Transport: transport.NewNetwork(), Addrs: []string{"a", ""}})
 	require.ErrorContains(t, err, `["a" ""]`)
 }
 
 func TestCreateTopic(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	base := samsa.TopicConfig{Name: "t", Partitions: 2}
 	require.NoError(t, client.CreateTopic(ctx, base))
-	require.NoError(t, client.CreateTopic(ctx, base), "the same again")
+	require.NoError(t, client.CreateTopic(ctx, base), "repeating the call succeeds")
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}), "zero fields match anything")
 	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 3}), samsa.ErrTopicExists)
-	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "T"}), samsa.ErrInvalidTopic, "another by case alone")
+	require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "T"}), samsa.ErrInvalidTopic, "the name differs from an existing one only in case")
 	for _, bad := range []samsa.TopicConfig{
 		{}, {Name: "a b"}, {Name: ".."}, {Name: "__consumer_offsets"}, {Name: "x", Partitions: -1}, {Name: "x", Replicas: 1, MinISR: 2},
 		{Name: "x", Durability: samsa.Replicated},
@@ -75,12 +77,12 @@ func TestCreateTopic(t *testing.T) {
 	defer cancel()
 	err := client.CreateTopic(short, samsa.TopicConfig{Name: "wide", Replicas: 3})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.ErrorContains(t, err, "3 replicas", "it says what it waits for")
+	require.ErrorContains(t, err, "3 replicas", "the error names the unmet requirement")
 }
 
-func TestWhatIsMissingSaysSo(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestNewProducerRejectsUnsupportedConfig(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	_, err := client.NewProducer(samsa.ProducerConfig{Compression: 5})
 	require.ErrorIs(t, err, samsa.ErrUnsupported)
 	require.ErrorContains(t, err, "Compression")
@@ -93,9 +95,9 @@ func TestWhatIsMissingSaysSo(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestRecordsComeBackWhole(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestRecordFieldsRoundTrip(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -123,9 +125,9 @@ func TestRecordsComeBackWhole(t *testing.T) {
 	}
 }
 
-// Readers get records as they were sent, whatever the codec.
-func TestCompressedRecordsComeBackPlain(t *testing.T) {
-	ctx := bounded(t)
+// Consumers receive records exactly as they were sent, with every codec.
+func TestCompressedRecordsRoundTrip(t *testing.T) {
+	ctx := testContext(t)
 	fsys := log.NewMemFS()
 	broker, err := samsa.Open(ctx, samsa.Config{FS: fsys, Dir: "d"})
 	require.NoError(t, err)
@@ -160,13 +162,13 @@ func TestCompressedRecordsComeBackPlain(t *testing.T) {
 			}
 		}
 		require.NoError(t, consumer.Close())
-		stored := segment(t, fsys, "d/"+topic+"-0")
+		stored := readFirstSegment(t, fsys, "d/"+topic+"-0")
 		require.Equal(t, codec == samsa.NoCompression, bytes.Contains(stored, in[255].Value), topic)
 	}
 }
 
-// segment returns the bytes of a log's first file.
-func segment(t *testing.T, fsys log.FS, dir string) []byte {
+// readFirstSegment returns the contents of the first segment file of the log in dir.
+func readFirstSegment(t *testing.T, fsys log.FS, dir string) []byte {
 	f, err := fsys.Open(dir + "/00000000000000000000.log")
 	require.NoError(t, err)
 	defer f.Close()
@@ -179,8 +181,8 @@ func segment(t *testing.T, fsys log.FS, dir string) []byte {
 }
 
 func TestSendErrors(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", MaxBatchBytes: 1000}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -203,7 +205,7 @@ func TestSendErrors(t *testing.T) {
 	require.ErrorIs(t, err, samsa.ErrClosed)
 }
 
-func TestOutcomeUnknownIsToldApart(t *testing.T) {
+func TestSendReturnsOutcomeUnknownOnlyIfRecordMayBeWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := samsatest.Start(t, 3)
@@ -213,7 +215,8 @@ func TestOutcomeUnknownIsToldApart(t *testing.T) {
 		_, err = producer.Send(ctx, samsa.Record{Topic: "t", Value: []byte("1")})
 		require.NoError(t, err)
 
-		// Alone, the leader writes what it cannot commit: that may yet come to be.
+		// Without followers the leader appends the record but cannot commit it. It may still be
+		// committed later.
 		leader, err := cluster.Leader(ctx, "t", 0)
 		require.NoError(t, err)
 		for _, id := range cluster.Brokers() {
@@ -227,7 +230,7 @@ func TestOutcomeUnknownIsToldApart(t *testing.T) {
 		require.ErrorIs(t, err, samsa.ErrOutcomeUnknown)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 
-		// If no broker is there, no record can have been written.
+		// With all brokers down, the record cannot have been written.
 		require.NoError(t, cluster.Kill(leader))
 		_, err = producer.Send(ctx, samsa.Record{Topic: "t", Value: []byte("3")})
 		require.ErrorIs(t, err, samsa.ErrTimeout)
@@ -235,8 +238,8 @@ func TestOutcomeUnknownIsToldApart(t *testing.T) {
 	})
 }
 
-func TestCloseInAnyOrder(t *testing.T) {
-	ctx := bounded(t)
+func TestBrokerAndClientCloseAreIdempotent(t *testing.T) {
+	ctx := testContext(t)
 	network := transport.NewNetwork()
 	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Voters: []samsa.Voter{{ID: 1, Addr: "a"}}})
 	require.NoError(t, err)
@@ -257,8 +260,8 @@ func TestCloseInAnyOrder(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestBrokerNeverMetItsPeers(t *testing.T) {
-	ctx := bounded(t)
+func TestReadyFailsWhenPeersNeverStart(t *testing.T) {
+	ctx := testContext(t)
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: transport.NewNetwork(), Voters: voters})
 	require.NoError(t, err)
@@ -269,8 +272,8 @@ func TestBrokerNeverMetItsPeers(t *testing.T) {
 	require.ErrorIs(t, broker.Ready(ctx), samsa.ErrClosed)
 }
 
-func TestDataOutlivesTheBroker(t *testing.T) {
-	ctx := bounded(t)
+func TestRecordsSurviveBrokerRestart(t *testing.T) {
+	ctx := testContext(t)
 	dir := t.TempDir()
 	for round := range 3 {
 		broker, err := samsa.Open(ctx, samsa.Config{Dir: dir})

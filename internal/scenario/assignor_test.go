@@ -13,9 +13,10 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// Two topics have equally many partitions. With range, each member has the same partitions of both,
-// whoever comes and goes. So it finds the orders of a customer beside their payments.
-func TestRangeJoinsTwoTopics(t *testing.T) {
+// Given two topics with the same partition count, the range assignor gives each member the same
+// partition numbers of both, as members join and leave. Applications rely on this to join
+// co-partitioned topics.
+func TestRangeAssignorKeepsTopicsCopartitioned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -25,7 +26,7 @@ func TestRangeJoinsTwoTopics(t *testing.T) {
 		for _, name := range topics {
 			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 5}))
 		}
-		var readers []*reader
+		var readers []*groupReader
 		check := func() {
 			t.Helper()
 			require.NoError(t, c.WaitAssigned(ctx, "g", len(readers)))
@@ -45,7 +46,7 @@ func TestRangeJoinsTwoTopics(t *testing.T) {
 			require.Equal(t, 10, total)
 		}
 		for range 3 {
-			readers = append(readers, readAs(ctx, t, client, samsa.ConsumerConfig{Topics: topics, Assignor: "range"}))
+			readers = append(readers, startGroupReader(ctx, t, client, samsa.ConsumerConfig{Topics: topics, Assignor: "range"}))
 			check()
 		}
 		require.NoError(t, readers[0].Close())
@@ -57,8 +58,8 @@ func TestRangeJoinsTwoTopics(t *testing.T) {
 	})
 }
 
-// largestFirst gives everything to the member whose instance comes last.
-func largestFirst(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
+// assignAllToLastInstance assigns every partition to the member whose instance ID sorts last.
+func assignAllToLastInstance(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
 	best := 0
 	for i, m := range members {
 		if m.Instance > members[best].Instance {
@@ -74,34 +75,34 @@ func largestFirst(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]in
 	return owners
 }
 
-func TestAGroupHasAnAssignorOfItsOwn(t *testing.T) {
+func TestGroupUsesCustomAssignor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		disk := log.NewMemFS()
-		cfg := samsa.Config{FS: disk, Assignors: map[string]samsa.Assignor{"last": largestFirst}}
+		cfg := samsa.Config{FS: disk, Assignors: map[string]samsa.Assignor{"last": assignAllToLastInstance}}
 		broker, err := samsa.Open(ctx, cfg)
 		require.NoError(t, err)
 		client := broker.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 4}))
-		a := readAs(ctx, t, client, samsa.ConsumerConfig{Assignor: "last", InstanceID: "a"})
+		a := startGroupReader(ctx, t, client, samsa.ConsumerConfig{Assignor: "last", InstanceID: "a"})
 		time.Sleep(time.Second)
 		require.Len(t, a.Assigned(), 4)
-		b := readAs(ctx, t, client, samsa.ConsumerConfig{Assignor: "last", InstanceID: "b"})
+		b := startGroupReader(ctx, t, client, samsa.ConsumerConfig{Assignor: "last", InstanceID: "b"})
 		time.Sleep(time.Second)
 		require.Empty(t, a.Assigned())
 		require.Len(t, b.Assigned(), 4)
 
-		stranger := readAs(ctx, t, client, samsa.ConsumerConfig{Assignor: "lest"})
-		err = <-stranger.ended
+		misconfigured := startGroupReader(ctx, t, client, samsa.ConsumerConfig{Assignor: "lest"})
+		err = <-misconfigured.loopErr
 		require.ErrorIs(t, err, samsa.ErrUnsupported)
 		require.ErrorContains(t, err, `no assignor "lest"`)
 		require.NoError(t, broker.Close())
 	})
 }
 
-func TestAssignorsAreChecked(t *testing.T) {
-	for name, f := range map[string]samsa.Assignor{"": largestFirst, "range": largestFirst, "mine": nil} {
+func TestOpenRejectsInvalidAssignors(t *testing.T) {
+	for name, f := range map[string]samsa.Assignor{"": assignAllToLastInstance, "range": assignAllToLastInstance, "mine": nil} {
 		_, err := samsa.Open(t.Context(), samsa.Config{Assignors: map[string]samsa.Assignor{name: f}})
 		require.ErrorContains(t, err, "Assignors")
 	}

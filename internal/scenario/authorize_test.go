@@ -13,17 +13,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// rules allow what they list, and note what they were asked.
-type rules struct {
+// allowList is an authorizer that permits only the listed requests and records every request that
+// it checks.
+type allowList struct {
 	mu      sync.Mutex
 	allowed []samsa.Request
-	asked   []samsa.Request
+	checked []samsa.Request
 }
 
-func (r *rules) authorize(q samsa.Request) error {
+func (r *allowList) authorize(q samsa.Request) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.asked = append(r.asked, q)
+	r.checked = append(r.checked, q)
 	if !slices.ContainsFunc(r.allowed, func(a samsa.Request) bool {
 		return a.Operation == q.Operation && a.Topic == q.Topic && a.Group == q.Group
 	}) {
@@ -32,15 +33,15 @@ func (r *rules) authorize(q samsa.Request) error {
 	return nil
 }
 
-func (r *rules) allow(all ...samsa.Request) {
+func (r *allowList) allow(all ...samsa.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.allowed = all
 }
 
-func TestAuthorizeDecidesOnEachOperation(t *testing.T) {
-	ctx := bounded(t)
-	var rules rules
+func TestAuthorizeChecksEveryOperation(t *testing.T) {
+	ctx := testContext(t)
+	var rules allowList
 	network := transport.NewNetwork()
 	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: rules.authorize})
 	require.NoError(t, err)
@@ -48,10 +49,10 @@ func TestAuthorizeDecidesOnEachOperation(t *testing.T) {
 	own := broker.Client()
 	for _, topic := range []string{"rides", "wages"} {
 		require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: topic}))
-		require.NoError(t, write(ctx, own, topic))
+		require.NoError(t, produceOne(ctx, own, topic))
 	}
-	require.NoError(t, receive(ctx, own, samsa.ConsumerConfig{Group: "old", Topics: []string{"rides"}}))
-	require.Empty(t, rules.asked, "a broker's own client is not asked about")
+	require.NoError(t, consumeOne(ctx, own, samsa.ConsumerConfig{Group: "old", Topics: []string{"rides"}}))
+	require.Empty(t, rules.checked, "the embedded client bypasses authorization")
 
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 	require.NoError(t, err)
@@ -69,19 +70,19 @@ func TestAuthorizeDecidesOnEachOperation(t *testing.T) {
 		call  func(context.Context) error
 		needs []samsa.Request
 	}{
-		{"send", func(ctx context.Context) error { return write(ctx, client, "rides") }, []samsa.Request{on(samsa.OpWrite, "rides")}},
+		{"send", func(ctx context.Context) error { return produceOne(ctx, client, "rides") }, []samsa.Request{on(samsa.OpWrite, "rides")}},
 		{"read", func(ctx context.Context) error {
-			return receive(ctx, client, samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "rides"}}})
+			return consumeOne(ctx, client, samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "rides"}}})
 		}, []samsa.Request{on(samsa.OpRead, "rides")}},
-		{"read what is new", func(ctx context.Context) error {
+		{"read from a timestamp", func(ctx context.Context) error {
 			cfg := samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "rides"}}, Start: samsa.StartAt(time.Unix(1, 0))}
-			return receive(ctx, client, cfg)
+			return consumeOne(ctx, client, cfg)
 		}, []samsa.Request{on(samsa.OpRead, "rides")}},
 		{"read in a group", func(ctx context.Context) error {
-			return receive(ctx, client, samsa.ConsumerConfig{Group: "new", Topics: []string{"rides"}})
+			return consumeOne(ctx, client, samsa.ConsumerConfig{Group: "new", Topics: []string{"rides"}})
 		}, []samsa.Request{ofGroup(samsa.OpJoin, "new"), on(samsa.OpRead, "rides")}},
 		{"partition", func(ctx context.Context) error { _, err := rides.Info(ctx); return err }, []samsa.Request{on(samsa.OpDescribe, "rides")}},
-		{"partition of a reader", func(ctx context.Context) error { _, err := rides.Info(ctx); return err }, []samsa.Request{on(samsa.OpRead, "rides")}},
+		{"partition with read permission", func(ctx context.Context) error { _, err := rides.Info(ctx); return err }, []samsa.Request{on(samsa.OpRead, "rides")}},
 		{"offset", func(ctx context.Context) error { _, err := rides.OffsetAt(ctx, time.Now()); return err }, []samsa.Request{on(samsa.OpDescribe, "rides")}},
 		{"group", func(ctx context.Context) error { _, err := client.Group("old").Info(ctx); return err },
 			[]samsa.Request{ofGroup(samsa.OpDescribe, "old"), on(samsa.OpDescribe, "rides")}},
@@ -92,7 +93,7 @@ func TestAuthorizeDecidesOnEachOperation(t *testing.T) {
 		}, []samsa.Request{on(samsa.OpAlter, "rides")}},
 		{"add partitions", func(ctx context.Context) error { return client.AddPartitions(ctx, "wages", 2) }, []samsa.Request{on(samsa.OpAlter, "wages")}},
 		{"transfer", func(ctx context.Context) error { return client.TransferLeader(ctx, "rides", 0, 1) }, []samsa.Request{on(samsa.OpOperate, "rides")}},
-		{"reassign", func(ctx context.Context) error { return client.Reassign(ctx, "rides", 0, brokers(1)) }, []samsa.Request{on(samsa.OpOperate, "rides")}},
+		{"reassign", func(ctx context.Context) error { return client.Reassign(ctx, "rides", 0, brokerIDs(1)) }, []samsa.Request{on(samsa.OpOperate, "rides")}},
 		{"add a voter", func(ctx context.Context) error { return client.AddVoter(ctx, 1) }, []samsa.Request{on(samsa.OpOperate, "")}},
 		{"delete records", func(ctx context.Context) error { _, err := rides.DeleteBefore(ctx, 1); return err }, []samsa.Request{on(samsa.OpDelete, "rides")}},
 		{"delete", func(ctx context.Context) error { return client.DeleteTopic(ctx, "rides") }, []samsa.Request{on(samsa.OpDelete, "rides")}},
@@ -100,16 +101,16 @@ func TestAuthorizeDecidesOnEachOperation(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			for missing := range c.needs {
 				rules.allow(slices.Delete(slices.Clone(c.needs), missing, missing+1)...)
-				require.ErrorIs(t, c.call(bounded(t)), samsa.ErrDenied, "without %v", c.needs[missing])
+				require.ErrorIs(t, c.call(testContext(t)), samsa.ErrDenied, "without %v", c.needs[missing])
 			}
 			rules.allow(c.needs...)
-			require.NoError(t, c.call(bounded(t)))
+			require.NoError(t, c.call(testContext(t)))
 		})
 	}
 }
 
-// write sends one record.
-func write(ctx context.Context, client *samsa.Client, topic string) error {
+// produceOne sends one record to topic with a temporary producer.
+func produceOne(ctx context.Context, client *samsa.Client, topic string) error {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	if err != nil {
 		return err
@@ -118,8 +119,8 @@ func write(ctx context.Context, client *samsa.Client, topic string) error {
 	return errors.Join(err, producer.Close())
 }
 
-// receive reads one record.
-func receive(ctx context.Context, client *samsa.Client, cfg samsa.ConsumerConfig) error {
+// consumeOne reads one record with a temporary consumer.
+func consumeOne(ctx context.Context, client *samsa.Client, cfg samsa.ConsumerConfig) error {
 	consumer, err := client.NewConsumer(cfg)
 	if err != nil {
 		return err

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A service meets a record that is too large. Its operator raises the limit, and the same producer
-// goes on at once. Restarted brokers know the new limit.
-func TestLargerRecordsAfterAnAlteration(t *testing.T) {
+// After an operator raises MaxBatchBytes, the same producer can immediately send a record that was
+// too large before. The new limit survives broker restarts.
+func TestRaisedMaxBatchBytesAppliesToExistingProducer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
@@ -44,7 +44,7 @@ func TestLargerRecordsAfterAnAlteration(t *testing.T) {
 }
 
 func TestLeaderWithLaggingMetadataAcceptsARaisedLimit(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "files", MaxBatchBytes: 1000}))
 		controller := c.Client().Cluster().Controller
 		leader := controller%3 + 1

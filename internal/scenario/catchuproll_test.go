@@ -11,7 +11,7 @@ import (
 
 func TestLeaderThatJustCaughtUpRollsItsOldSegment(t *testing.T) {
 	const retention = 20 * time.Minute
-	runLifecycle(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *lifecycleTest) {
 		promote := l.killFollower()
 		l.put("k", "old value")
 		deadline := time.Now().Add(retention + retention/10)
@@ -19,7 +19,7 @@ func TestLeaderThatJustCaughtUpRollsItsOldSegment(t *testing.T) {
 		promote()
 		l.put("k", "new value")
 		time.Sleep(time.Until(deadline))
-		require.Zero(t, l.stored("old value"))
-		require.Equal(t, 3, l.stored("new value"))
+		require.Zero(t, l.brokersStoring("old value"))
+		require.Equal(t, 3, l.brokersStoring("new value"))
 	})
 }

@@ -16,14 +16,14 @@ import (
 )
 
 func TestInvalidNamesFailWithoutACluster(t *testing.T) {
-	only := func(_ any, err error) error { return err }
+	errOnly := func(_ any, err error) error { return err }
 	first := func(recs iter.Seq2[samsa.Record, error]) error {
 		for _, err := range recs {
 			return err
 		}
 		return nil
 	}
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		p := ordersProducer(t, client, samsa.ProducerConfig{})
 		require.NoError(t, c.Kill(1))
@@ -33,14 +33,14 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 			for i, err := range []error{
 				client.CreateTopic(ctx, cfg), client.EnsureTopic(ctx, cfg), client.AlterTopic(ctx, cfg),
 				client.DeleteTopic(ctx, name), client.AddPartitions(ctx, name, 2), client.TransferLeader(ctx, name, 0, 1),
-				client.Reassign(ctx, name, 0, []samsa.BrokerID{1}), client.CancelReassign(ctx, name, 0), only(client.ElectUnclean(ctx, name, 0, 1)),
-				only(client.Topic(name).Info(ctx)), only(part.Info(ctx)), only(part.OffsetAt(ctx, began)), only(part.DeleteBefore(ctx, 0)),
+				client.Reassign(ctx, name, 0, []samsa.BrokerID{1}), client.CancelReassign(ctx, name, 0), errOnly(client.ElectUnclean(ctx, name, 0, 1)),
+				errOnly(client.Topic(name).Info(ctx)), errOnly(part.Info(ctx)), errOnly(part.OffsetAt(ctx, began)), errOnly(part.DeleteBefore(ctx, 0)),
 				part.AwaitReassigned(ctx), first(part.Range(ctx, 0, -1)), first(part.Records(ctx, 0)),
-				only(p.Send(ctx, recs[0])), only(p.SendAll(ctx, recs)), only(p.SendTogether(ctx, recs)),
-				only(client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{name}})),
+				errOnly(p.Send(ctx, recs[0])), errOnly(p.SendAll(ctx, recs)), errOnly(p.SendTogether(ctx, recs)),
+				errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{name}})),
 				client.Group("g").Reset(ctx, samsa.StartEarliest, name),
 				client.Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: name}}),
-				c.WaitISR(ctx, name, 1), only(c.Leader(ctx, name, 0)),
+				c.WaitISR(ctx, name, 1), errOnly(c.Leader(ctx, name, 0)),
 			} {
 				require.ErrorIs(t, err, samsa.ErrInvalidTopic, "call %d", i)
 				require.Less(t, len(err.Error()), 2000, "call %d", i)
@@ -50,14 +50,14 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 		long := strings.Repeat("g", 5000)
 		g := client.Group(long)
 		for i, err := range []error{
-			only(g.Info(ctx)), g.Delete(ctx), g.Evict(ctx, "m"), c.WaitLagZero(ctx, long), c.WaitAssigned(ctx, long, 1),
-			only(client.NewConsumer(samsa.ConsumerConfig{Group: long, Topics: []string{orders}})),
-			only(client.NewConsumer(samsa.ConsumerConfig{Group: "g", InstanceID: long, Topics: []string{orders}})),
+			errOnly(g.Info(ctx)), g.Delete(ctx), g.Evict(ctx, "m"), c.WaitLagZero(ctx, long), c.WaitAssigned(ctx, long, 1),
+			errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: long, Topics: []string{orders}})),
+			errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: "g", InstanceID: long, Topics: []string{orders}})),
 			client.Reassign(ctx, orders, 0, make([]samsa.BrokerID, 5000)),
 		} {
 			require.ErrorContains(t, err, "5000 b", "call %d", i)
 		}
-		require.ErrorContains(t, only(samsa.Open(ctx, samsa.Config{Addr: long, Transport: transport.NewNetwork()})), "1024 bytes")
+		require.ErrorContains(t, errOnly(samsa.Open(ctx, samsa.Config{Addr: long, Transport: transport.NewNetwork()})), "1024 bytes")
 		require.Zero(t, time.Since(began))
 	})
 }
@@ -91,7 +91,7 @@ func TestConstructorsCopyTheCallersSlices(t *testing.T) {
 }
 
 func TestEnsureTopicAcceptsAnyExistingConfiguration(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client, results := c.Client(), make(chan error)
 		c.Delay(0, 1, time.Millisecond) // so that all callers find the topic missing
 		for i := range 3 {
@@ -112,7 +112,7 @@ func TestEnsureTopicAcceptsAnyExistingConfiguration(t *testing.T) {
 // After a restart of the whole cluster, the metadata still names a leader that has not started yet.
 func TestCreateOfExistingTopicWaitsForRestartedLeaders(t *testing.T) {
 	for _, create := range []func(*samsa.Client, context.Context, samsa.TopicConfig) error{(*samsa.Client).CreateTopic, (*samsa.Client).EnsureTopic} {
-		inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 			cfg := samsa.TopicConfig{Name: orders, Partitions: 3, Replicas: 1}
 			require.NoError(t, create(c.Client(), ctx, cfg))
 			require.NoError(t, c.KillAll())
@@ -132,7 +132,7 @@ func TestCreateOfExistingTopicWaitsForRestartedLeaders(t *testing.T) {
 }
 
 func TestRecordEqualComparesExportedFields(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		want := samsa.Record{Topic: orders, Time: time.Now().UTC().Truncate(time.Second), Value: []byte{}, Headers: []samsa.Header{{Key: "h"}}}
 		got, err := ordersProducer(t, c.Client(), samsa.ProducerConfig{}).Send(ctx, want)
 		require.NoError(t, err)
@@ -158,7 +158,7 @@ func TestRecordEqualComparesExportedFields(t *testing.T) {
 
 func TestConsumerOfAMissingPartitionWarnsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logged := newDiary(slog.LevelWarn)
+		logged := newLogRecorder(slog.LevelWarn)
 		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(logged)})
 		require.NoError(t, err)
 		defer broker.Close()
@@ -171,6 +171,6 @@ func TestConsumerOfAMissingPartitionWarnsOnce(t *testing.T) {
 		_, _ = consumer.Poll(short, 1)
 		require.NoError(t, client.AddPartitions(t.Context(), orders, 3))
 		synctest.Wait()
-		require.Len(t, logged.about(orders), 1)
+		require.Len(t, logged.timesForTopic(orders), 1)
 	})
 }

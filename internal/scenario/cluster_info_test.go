@@ -12,9 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Without a quorum the metadata still show the dead brokers as alive. The answer shows what is
-// so, whichever client is asked, and whether the others are dead or hang.
-func TestClusterNamesWhatIsOfflineWithoutAQuorum(t *testing.T) {
+// Without a quorum, the metadata still lists dead brokers as alive. Client.Cluster must report
+// their partitions as offline anyway, for both embedded and dialed clients, and whether the brokers
+// are dead or hung.
+func TestClusterInfoReportsOfflinePartitionsWithoutQuorum(t *testing.T) {
 	for _, killed := range []bool{true, false} {
 		t.Run(fmt.Sprintf("killed=%v", killed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -30,7 +31,7 @@ func TestClusterNamesWhatIsOfflineWithoutAQuorum(t *testing.T) {
 				}
 				require.Empty(t, c.Client().Cluster().Offline)
 				left := c.Client().Cluster().Controller
-				for _, id := range c.Brokers() { // both in one moment, or the controller fences the first
+				for _, id := range c.Brokers() { // pause both at once, or the controller fences the first
 					if id != left {
 						c.Pause(id)
 					}
@@ -40,7 +41,7 @@ func TestClusterNamesWhatIsOfflineWithoutAQuorum(t *testing.T) {
 						require.NoError(t, c.Kill(id))
 					}
 				}
-				time.Sleep(4 * time.Second) // the election timeout twice, and time to tell the client
+				time.Sleep(4 * time.Second) // two election timeouts, plus time to notify the client
 				for _, client := range []*samsa.Client{c.Broker(left).Client(), c.Client()} {
 					begun := time.Now()
 					info := client.Cluster()
@@ -76,8 +77,9 @@ func TestClusterNamesWhatIsOfflineWithoutAQuorum(t *testing.T) {
 	}
 }
 
-// A broker without a vote hears nothing when the voters are gone.
-func TestClusterWithoutAVote(t *testing.T) {
+// A non-voting broker receives no metadata updates once the voters are gone, but must still report
+// their partitions as offline.
+func TestClusterInfoOnNonVoterReportsOfflinePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		network := transport.NewNetwork()
@@ -92,7 +94,7 @@ func TestClusterWithoutAVote(t *testing.T) {
 		require.NoError(t, other.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t", Replicas: 1, Partitions: 2}))
 		require.Empty(t, other.Client().Cluster().Offline)
 		require.NoError(t, voter.Close())
-		time.Sleep(3 * time.Second) // a session
+		time.Sleep(3 * time.Second) // one session timeout
 		require.Len(t, other.Client().Cluster().Offline, 1)
 	})
 }

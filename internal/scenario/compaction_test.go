@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// table reads partition 0 of a topic from its start, and returns the last value of
-// each key, and how many records there were.
-func table(ctx context.Context, t *testing.T, client *samsa.Client, topic string) (values map[string]string, records int) {
+// readLatestValues reads partition 0 of a topic from its log start offset, and returns the latest
+// value of each key and the number of records read.
+func readLatestValues(ctx context.Context, t *testing.T, client *samsa.Client, topic string) (values map[string]string, records int) {
 	p := client.Topic(topic).Partition(0)
 	info, err := p.Info(ctx)
 	require.NoError(t, err)
@@ -28,7 +28,7 @@ func table(ctx context.Context, t *testing.T, client *samsa.Client, topic string
 	require.NoError(t, err)
 	defer consumer.Close()
 	require.NoError(t, err)
-	// A last record, so that the end is seen: what was before may be gone.
+	// Append an end marker, because compaction may have removed the last record of the log.
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	last, err := producer.Send(ctx, samsa.Record{Topic: topic, Key: []byte("end"), Value: []byte("end")})
@@ -48,10 +48,10 @@ func table(ctx context.Context, t *testing.T, client *samsa.Client, topic string
 	return values, records
 }
 
-func TestACompactedTopicKeepsTheNewestOfEachKeyOnAllReplicas(t *testing.T) {
+func TestCompactedTopicKeepsLatestValuePerKeyOnAllReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		// Hours go by: brokers that say every minute that they live spare the test's time.
+		// The test spans hours of virtual time, and infrequent heartbeats keep that cheap.
 		c, err := samsatest.New(ctx, samsatest.Config{Brokers: 3, Broker: samsa.Config{HeartbeatInterval: time.Minute, SessionTimeout: 10 * time.Minute, ElectionTimeout: 10 * time.Minute}})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, c.Close()) })
@@ -79,20 +79,20 @@ func TestACompactedTopicKeepsTheNewestOfEachKeyOnAllReplicas(t *testing.T) {
 			}
 		}
 		put(400)
-		before := segments(t, c, 1, "t")
+		before := countSegments(t, c, 1, "t")
 		time.Sleep(2 * time.Minute)
-		got, records := table(ctx, t, client, "t")
+		got, records := readLatestValues(ctx, t, client, "t")
 		require.Equal(t, want, got)
 		require.Less(t, records, 150)
 		for _, id := range c.Brokers() {
-			require.LessOrEqual(t, segments(t, c, id, "t"), before, "broker %d", id)
+			require.LessOrEqual(t, countSegments(t, c, id, "t"), before, "broker %d", id)
 		}
 
 		if sample.Of(2) < 2 {
 			return // A day of virtual time takes seconds, and a minute under the race detector.
 		}
-		// A broker that was away while tombstones went copies the partition again, and holds
-		// nothing that they deleted.
+		// A broker that was down while tombstones expired must rebuild its replica, so that it
+		// keeps none of the deleted keys.
 		leader, err := c.Leader(ctx, "t", 0)
 		require.NoError(t, err)
 		away := c.Brokers()[0]
@@ -105,7 +105,7 @@ func TestACompactedTopicKeepsTheNewestOfEachKeyOnAllReplicas(t *testing.T) {
 			require.NoError(t, err)
 		}
 		clear(want)
-		for i := range 100 { // so that the tombstones are in a full segment
+		for i := range 100 { // roll the segment that holds the tombstones
 			_, err := producer.Send(ctx, samsa.Record{Topic: "t", Key: []byte("other"), Value: fmt.Appendf(nil, "other %d", i)})
 			require.NoError(t, err)
 			want["other"] = fmt.Sprintf("other %d", i)
@@ -126,14 +126,15 @@ func TestACompactedTopicKeepsTheNewestOfEachKeyOnAllReplicas(t *testing.T) {
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
-		got, _ = table(ctx, t, client, "t")
+		got, _ = readLatestValues(ctx, t, client, "t")
 		require.Equal(t, want, got)
 	})
 }
 
-// A replica has compacted old values away for the sake of newer ones, which an unclean
-// election then gives up: what is left of it must never lead, for the old ones count again.
-func TestKeysOutliveAnUncleanElection(t *testing.T) {
+// One replica has compacted old values away in favour of newer ones, which an unclean election then
+// discards. The old values are current again, so that replica must not become leader with the
+// remainder of its log.
+func TestCompactionLosesNoKeysAfterUncleanElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -144,7 +145,7 @@ func TestKeysOutliveAnUncleanElection(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Compact: true, Replicas: 2, MinISR: 1, SegmentBytes: 2 << 10}))
 		info, err := client.Topic("t").Partition(0).Info(ctx)
 		require.NoError(t, err)
-		compacts, away := info.Replicas[0], info.Replicas[1]
+		compacted, away := info.Replicas[0], info.Replicas[1]
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
 		put := func(key, value string) {
@@ -160,30 +161,30 @@ func TestKeysOutliveAnUncleanElection(t *testing.T) {
 			put("key", "new")
 		}
 		time.Sleep(2 * time.Minute)
-		_, records := table(ctx, t, client, "t")
-		require.Less(t, records, 300, "it has been compacted")
-		require.NoError(t, c.Kill(compacts))
+		_, records := readLatestValues(ctx, t, client, "t")
+		require.Less(t, records, 300, "the log has been compacted")
+		require.NoError(t, c.Kill(compacted))
 		require.NoError(t, c.Restart(ctx, away))
 		require.NoError(t, c.Broker(away).Ready(ctx))
-		until(ctx, t, "the dead leader to be fenced", func() bool { return len(client.Cluster().Offline) > 0 && client.Cluster().Controller != 0 })
+		waitUntil(ctx, t, "the dead leader to be fenced", func() bool { return len(client.Cluster().Offline) > 0 && client.Cluster().Controller != 0 })
 		_, err = client.ElectUnclean(ctx, "t", 0, away)
 		require.NoError(t, err)
-		committed := func() bool { // a new leader has to learn what is
+		committed := func() bool { // a new leader must first establish its high watermark
 			info, err := client.Topic("t").Partition(0).Info(ctx)
 			return err == nil && info.End > 0 && info.HighWatermark == info.End
 		}
-		until(ctx, t, "all to be committed", committed)
-		got, _ := table(ctx, t, client, "t")
+		waitUntil(ctx, t, "all records to be committed", committed)
+		got, _ := readLatestValues(ctx, t, client, "t")
 		require.Equal(t, old, got)
 
-		require.NoError(t, c.Restart(ctx, compacts))
+		require.NoError(t, c.Restart(ctx, compacted))
 		require.NoError(t, c.WaitISR(ctx, "t", 2))
-		require.NoError(t, client.TransferLeader(ctx, "t", 0, compacts))
-		until(ctx, t, "the other to lead", func() bool {
+		require.NoError(t, client.TransferLeader(ctx, "t", 0, compacted))
+		waitUntil(ctx, t, "the rebuilt replica to become leader", func() bool {
 			now, err := c.Leader(ctx, "t", 0)
-			return err == nil && now == compacts && committed()
+			return err == nil && now == compacted && committed()
 		})
-		got, _ = table(ctx, t, client, "t")
+		got, _ = readLatestValues(ctx, t, client, "t")
 		require.Equal(t, old, got)
 	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestDeleteBeforeDoesNotPostponeCompaction(t *testing.T) {
-	runLifecycle(t, 1, samsa.TopicConfig{Compact: true, MaxCompactionLag: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Compact: true, MaxCompactionLag: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
 		l.put("k", "old value")
 		l.put("k", "new value")
 		time.Sleep(5 * time.Minute)
@@ -18,7 +18,7 @@ func TestDeleteBeforeDoesNotPostponeCompaction(t *testing.T) {
 		_, err := l.partition.DeleteBefore(t.Context(), 2)
 		require.NoError(t, err)
 		time.Sleep(5 * time.Minute)
-		require.Zero(t, l.stored("old value"))
-		require.Equal(t, 1, l.stored("later value"))
+		require.Zero(t, l.brokersStoring("old value"))
+		require.Equal(t, 1, l.brokersStoring("later value"))
 	})
 }

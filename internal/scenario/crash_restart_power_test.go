@@ -15,13 +15,14 @@ import (
 	"github.com/samsalog/samsa/internal/sample"
 )
 
-// A broker crashes at each file operation of its life in turn, and restarts. Whatever it shows then
-// must survive a power cut, although the first process may have left names unsynced.
-func TestRestartMakesWhatItFindsDurable(t *testing.T) {
+// The broker crashes at each of its file operations in turn, and restarts. Everything that it
+// serves after the restart must survive a power failure, even though the crashed process may have
+// left directory entries unsynced.
+func TestDataRecoveredAfterCrashSurvivesPowerFailure(t *testing.T) {
 	var calls int
 	synctest.Test(t, func(t *testing.T) {
-		r := newDiskRig(t, 1)
-		require.NoError(t, r.live())
+		r := newRestorableCluster(t, 1)
+		require.NoError(t, r.runFileOperations())
 		calls = r.disks[1].Mutations()
 	})
 	t.Logf("%d file operations", calls)
@@ -29,43 +30,43 @@ func TestRestartMakesWhatItFindsDurable(t *testing.T) {
 		for _, then := range []string{"stop", "crash", "write"} {
 			t.Run(fmt.Sprint(call, " ", then), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					r := newDiskRig(t, 1)
+					r := newRestorableCluster(t, 1)
 					r.disks[1].Crash(call)
-					_ = r.live()
+					_ = r.runFileOperations()
 					r.crash(1)
 
 					client := r.start(1)
-					var loss *rand.Rand // everything that is not synced
-					want := r.contents(client)
+					var loss *rand.Rand // nil loses all unsynced data
+					want := r.partitionOffsets(client)
 					switch then {
 					case "stop":
 						require.NoError(t, r.brokers[1].Close())
 					case "write":
-						require.NoError(t, r.fill(client, len(want), 1))
-						want, loss = r.contents(client), rand.New(rand.NewSource(int64(call)))
+						require.NoError(t, r.sendToPartitions(client, len(want), 1))
+						want, loss = r.partitionOffsets(client), rand.New(rand.NewSource(int64(call)))
 					}
 					r.crash(1)
 					require.NoError(t, r.disks[1].PowerFail(loss))
 
 					client = r.start(1)
-					require.Equal(t, want, r.contents(client))
-					require.NoError(t, r.fill(client, len(want), 1))
+					require.Equal(t, want, r.partitionOffsets(client))
+					require.NoError(t, r.sendToPartitions(client, len(want), 1))
 				})
 			})
 		}
 	}
 }
 
-// live takes broker 1 through the operations that create, rename and remove files. It stops at the
-// first error.
-func (r *diskRig) live() error {
+// runFileOperations takes broker 1 through the operations that create, rename and remove files. It
+// stops at the first error.
+func (r *restorableCluster) runFileOperations() error {
 	client := func() *samsa.Client { return r.brokers[1].Client() }
 	open := func() error { return r.open(1) }
 	stop := func() error { return r.brokers[1].Close() }
 	create := func() error { return client().CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", SegmentBytes: 1 << 10}) }
-	fill := func() error { return r.fill(client(), 1, 5) }
+	fill := func() error { return r.sendToPartitions(client(), 1, 5) }
 	trim := func() error {
-		ctx, cancel := context.WithTimeout(r.ctx, time.Second) // it retries while the disk refuses
+		ctx, cancel := context.WithTimeout(r.ctx, time.Second) // DeleteBefore retries while the disk fails
 		defer cancel()
 		_, err := client().Topic("t").Partition(0).DeleteBefore(ctx, -1)
 		return err
@@ -81,8 +82,8 @@ func (r *diskRig) live() error {
 	return nil
 }
 
-// fill sends n records to each of the first partitions of topic "t".
-func (r *diskRig) fill(client *samsa.Client, partitions, n int) error {
+// sendToPartitions sends n records to each of the given number of partitions of topic "t".
+func (r *restorableCluster) sendToPartitions(client *samsa.Client, partitions, n int) error {
 	for p := range partitions {
 		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 		for i := 0; err == nil && i < n; i++ {
@@ -95,8 +96,9 @@ func (r *diskRig) fill(client *samsa.Client, partitions, n int) error {
 	return nil
 }
 
-// contents reads topic "t", and returns the log start and the offsets of each partition.
-func (r *diskRig) contents(client *samsa.Client) (all [][]samsa.Offset) {
+// partitionOffsets reads topic "t" and returns, for each partition, its log start offset followed
+// by the offsets of its records.
+func (r *restorableCluster) partitionOffsets(client *samsa.Client) (all [][]samsa.Offset) {
 	for n := samsa.PartitionID(0); ; n++ {
 		p := client.Topic("t").Partition(n)
 		start, err := p.OffsetAt(r.ctx, time.UnixMilli(1))

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A broker that is cut off from the others still answers clients. A client must not
-// believe for ever that nothing has changed.
-func TestClientLeavesABrokerThatIsCutOff(t *testing.T) {
+// A broker that is isolated from the other brokers still responds to clients. A client must not
+// trust that broker's stale metadata forever.
+func TestClientFailsOverFromIsolatedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 3)
 		client := cluster.Client()
@@ -40,15 +40,15 @@ func TestClientLeavesABrokerThatIsCutOff(t *testing.T) {
 	})
 }
 
-// A coordinator that is cut off must not keep the leases of its members alive while
-// another one gives their partitions away.
-func TestCutOffCoordinatorProlongsNoLease(t *testing.T) {
+// An isolated coordinator must not renew its members' leases while a new coordinator assigns their
+// partitions to other members.
+func TestIsolatedCoordinatorDoesNotRenewLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := samsatest.Start(t, 3)
 		client := cluster.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 3}))
-		_, _ = client.Group("warm").Info(ctx) // makes the topic of the groups' records
+		_, _ = client.Group("warm").Info(ctx) // creates the offsets topic
 		cut, err := cluster.Leader(ctx, "__consumer_offsets", group.PartitionOf("g", 8))
 		require.NoError(t, err)
 		other := cut%3 + 1
@@ -60,7 +60,7 @@ func TestCutOffCoordinatorProlongsNoLease(t *testing.T) {
 		part--
 
 		var mu sync.Mutex
-		takers := make(map[samsa.Offset]string)
+		deliveredTo := make(map[samsa.Offset]string)
 		var members sync.WaitGroup
 		reading, stop := context.WithCancel(ctx)
 		join := func(who string, c *samsa.Client) {
@@ -75,15 +75,15 @@ func TestCutOffCoordinatorProlongsNoLease(t *testing.T) {
 					}
 					mu.Lock()
 					if rec.Partition == part {
-						takers[rec.Offset] += who
+						deliveredTo[rec.Offset] += who
 					}
 					mu.Unlock()
 				}
 			})
 		}
-		dialled, err := cluster.Dial(ctx) // it reaches all brokers, whomever it believes
+		dialed, err := cluster.Dial(ctx) // this client can reach every broker, even the isolated one
 		require.NoError(t, err)
-		join("A", dialled)
+		join("A", dialed)
 		require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
 		cluster.Isolate(cut)
 		time.Sleep(10 * time.Second)
@@ -98,15 +98,15 @@ func TestCutOffCoordinatorProlongsNoLease(t *testing.T) {
 		}
 		stop()
 		members.Wait()
-		require.Len(t, takers, 50)
-		for offset, who := range takers {
+		require.Len(t, deliveredTo, 50)
+		for offset, who := range deliveredTo {
 			require.Len(t, who, 1, "offset %d was given to %s", offset, who)
 		}
 	})
 }
 
-// A broker that stops by itself also ends its client, so no call waits for ever.
-func TestFailedBrokerEndsItsClient(t *testing.T) {
+// A broker that stops after a fatal error also closes its client, so that no call blocks forever.
+func TestFailedBrokerClosesItsClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(log.NewMemFS())
 		broker, err := samsa.Open(t.Context(), samsa.Config{FS: disk})
@@ -135,16 +135,16 @@ func TestFailedBrokerEndsItsClient(t *testing.T) {
 		require.ErrorIs(t, <-ended, samsa.ErrClosed)
 		require.ErrorIs(t, <-ended, samsa.ErrClosed)
 		require.ErrorIs(t, client.CreateTopic(context.Background(), samsa.TopicConfig{Name: "u"}), samsa.ErrClosed)
-		_ = broker.Close() // its disk fails
+		_ = broker.Close() // fails because the disk does
 		for _, err := range client.Topic("t").Partition(0).Records(context.Background(), 0) {
 			require.ErrorIs(t, err, samsa.ErrClosed)
 		}
 	})
 }
 
-func TestCommitSpeaksOfWhatWasDelivered(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestCommitAcceptsOnlyDeliveredRecords(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -165,11 +165,11 @@ func TestCommitSpeaksOfWhatWasDelivered(t *testing.T) {
 	require.ErrorIs(t, consumer.Commit(ctx, samsa.Record{Topic: "t", Offset: 999}), samsa.ErrNotAssigned)
 	require.ErrorIs(t, consumer.Commit(ctx, samsa.Record{Topic: "other"}), samsa.ErrNotAssigned)
 	require.NoError(t, consumer.Commit(ctx, recs[3]))
-	require.NoError(t, consumer.Commit(ctx, recs[1]), "older words take nothing back")
+	require.NoError(t, consumer.Commit(ctx, recs[1]), "an older commit does not rewind the offset")
 	require.EqualValues(t, 4, committed())
 	require.ErrorIs(t, consumer.Seek(samsa.TopicPartition{Topic: "t"}, -1), samsa.ErrOutOfRange)
 
-	// Poll and the loop go through one batch together.
+	// Poll and Records share one position in the fetched batch.
 	loop, cancel := context.WithCancel(ctx)
 	for rec, err := range consumer.Records(loop) {
 		require.NoError(t, err)
@@ -183,17 +183,17 @@ func TestCommitSpeaksOfWhatWasDelivered(t *testing.T) {
 	require.EqualValues(t, 7, recs[0].Offset)
 }
 
-func TestDoneIsToldThePlaceAlone(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestSendAsyncCopiesValueAndOmitsItFromCallback(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	buf := []byte("hello")
-	told := make(chan samsa.Record, 1)
-	producer.SendAsync(ctx, samsa.Record{Topic: "t", Value: buf}, func(rec samsa.Record, err error) { told <- rec })
+	results := make(chan samsa.Record, 1)
+	producer.SendAsync(ctx, samsa.Record{Topic: "t", Value: buf}, func(rec samsa.Record, err error) { results <- rec })
 	copy(buf, "XXXXX")
-	rec := <-told
+	rec := <-results
 	require.Nil(t, rec.Value)
 	require.Equal(t, "t", rec.Topic)
 	for rec, err := range client.Topic("t").Partition(0).Records(ctx, 0) {

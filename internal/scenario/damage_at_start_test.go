@@ -13,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-func TestOnlyReplicaDamagedAtStartIsErrCorrupt(t *testing.T) {
+func TestSoleReplicaDamagedAtStartReturnsErrCorrupt(t *testing.T) {
 	dir := filepath.Join("samsa", "t-0")
 	for name, damage := range map[string]func(*logtest.Disk) error{
 		"missing segment":   func(d *logtest.Disk) error { return d.Remove(filepath.Join(dir, "00000000000000000000.log")) },
@@ -22,11 +22,11 @@ func TestOnlyReplicaDamagedAtStartIsErrCorrupt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newDiskRig(t, 1)
+				r := newRestorableCluster(t, 1)
 				ctx, topic := r.ctx, samsa.TopicConfig{Name: "t"}
 				client := r.start(1)
 				require.NoError(t, client.CreateTopic(ctx, topic))
-				r.send(client, 3)
+				r.sendAndCheckpoint(client, 3)
 				require.NoError(t, r.brokers[1].Close())
 				require.NoError(t, damage(r.disks[1]))
 				require.NoError(t, r.open(1))
@@ -36,7 +36,7 @@ func TestOnlyReplicaDamagedAtStartIsErrCorrupt(t *testing.T) {
 
 				for _, client := range []*samsa.Client{r.brokers[1].Client(), dialed} {
 					begun := time.Now()
-					for call, err := range r.useEveryWay(client) {
+					for call, err := range r.callPartitionAPIs(client) {
 						require.ErrorIs(t, err, samsa.ErrCorrupt, call)
 						require.NotErrorIs(t, err, samsa.ErrOutcomeUnknown, call)
 						require.ErrorContains(t, err, "t/0", call)
@@ -48,22 +48,23 @@ func TestOnlyReplicaDamagedAtStartIsErrCorrupt(t *testing.T) {
 				}
 				require.NoError(t, dialed.DeleteTopic(ctx, "t"))
 				require.NoError(t, dialed.CreateTopic(ctx, topic))
-				r.send(dialed, 1)
+				r.sendAndCheckpoint(dialed, 1)
 			})
 		})
 	}
 }
 
-// useEveryWay returns the first error of each call that needs the leader of partition t/0.
-func (r *diskRig) useEveryWay(client *samsa.Client) map[string]error {
+// callPartitionAPIs makes every call that needs the leader of partition t/0, and returns the first
+// error of each by name.
+func (r *restorableCluster) callPartitionAPIs(client *samsa.Client) map[string]error {
 	ctx, p := r.ctx, client.Topic("t").Partition(0)
 	own := []samsa.TopicPartition{{Topic: "t"}}
 	errs := map[string]error{
 		"CreateTopic":       client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}),
-		"Send":              r.fill(client, 1, 1),
-		"reader":            readAll(ctx, r.t, client, samsa.ConsumerConfig{Partitions: own}),
-		"reader at the end": readAll(ctx, r.t, client, samsa.ConsumerConfig{Partitions: own, Start: samsa.StartLatest}),
-		"group":             readAll(ctx, r.t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}),
+		"Send":              r.sendToPartitions(client, 1, 1),
+		"reader":            pollUntilError(ctx, r.t, client, samsa.ConsumerConfig{Partitions: own}),
+		"reader at the end": pollUntilError(ctx, r.t, client, samsa.ConsumerConfig{Partitions: own, Start: samsa.StartLatest}),
+		"group":             pollUntilError(ctx, r.t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}),
 		"Range":             nil,
 		"Records":           nil,
 	}
@@ -79,12 +80,12 @@ func (r *diskRig) useEveryWay(client *samsa.Client) map[string]error {
 	return errs
 }
 
-func TestDamagedOffsetsTopicIsErrCorrupt(t *testing.T) {
+func TestDamagedOffsetsTopicReturnsErrCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDiskRig(t, 1)
+		r := newRestorableCluster(t, 1)
 		client, cfg := r.start(1), samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
-		r.send(client, 1)
+		r.sendAndCheckpoint(client, 1)
 		consumer, err := client.NewConsumer(cfg)
 		require.NoError(t, err)
 		_, err = consumer.Poll(r.ctx, 1)
@@ -99,7 +100,7 @@ func TestDamagedOffsetsTopicIsErrCorrupt(t *testing.T) {
 		}
 
 		client = r.start(1)
-		require.Equal(t, 1, r.count(client))
+		require.Equal(t, 1, r.countRecords(client))
 		_, err = client.Group("g").Info(r.ctx)
 		require.ErrorIs(t, err, samsa.ErrCorrupt)
 		_, err = client.Groups(r.ctx)

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The only copy of a record is damaged. Every way to read it says so.
-func TestDamageOfTheOnlyCopyIsErrCorrupt(t *testing.T) {
+// When a record of the only replica is corrupt, every way of reading it returns ErrCorrupt.
+func TestReadOfDamagedSoleReplicaReturnsErrCorrupt(t *testing.T) {
 	const segment = "00000000000000000000.log"
 	for what, damage := range map[string]func(*logtest.Disk) error{
 		"flipped bit": func(disk *logtest.Disk) error {
@@ -40,7 +40,7 @@ func TestDamageOfTheOnlyCopyIsErrCorrupt(t *testing.T) {
 					_, err := producer.Send(ctx, samsa.Record{Topic: "t", Value: make([]byte, 50)})
 					require.NoError(t, err)
 				}
-				require.NoError(t, c.Kill(1)) // to empty its memory
+				require.NoError(t, c.Kill(1)) // to empty the broker's cache
 				require.NoError(t, c.Restart(ctx, 1))
 				require.NoError(t, c.Broker(1).Ready(ctx))
 				require.NoError(t, damage(c.Disk(1)))
@@ -56,10 +56,10 @@ func TestDamageOfTheOnlyCopyIsErrCorrupt(t *testing.T) {
 						return ctx.Err()
 					},
 					"a reader": func() error {
-						return readAll(ctx, t, client, samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "t"}}})
+						return pollUntilError(ctx, t, client, samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "t"}}})
 					},
 					"a group": func() error {
-						return readAll(ctx, t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
+						return pollUntilError(ctx, t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 					},
 					"OffsetAt": func() error { _, err := p.OffsetAt(ctx, time.Now().Add(-time.Hour)); return err },
 				} {
@@ -75,8 +75,8 @@ func TestDamageOfTheOnlyCopyIsErrCorrupt(t *testing.T) {
 	}
 }
 
-// readAll polls a new consumer until it fails.
-func readAll(ctx context.Context, t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig) error {
+// pollUntilError polls a new consumer until it fails, and returns the error.
+func pollUntilError(ctx context.Context, t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig) error {
 	consumer, err := client.NewConsumer(cfg)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, consumer.Close()) }()

@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// sendToEach sends one record to each partition of a topic.
-func sendToEach(t *testing.T, ctx context.Context, client *samsa.Client, topic string, partitions int) {
+// sendToEachPartition sends one record to each partition of a topic.
+func sendToEachPartition(t *testing.T, ctx context.Context, client *samsa.Client, topic string, partitions int) {
 	t.Helper()
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: 10 * time.Minute})
 	require.NoError(t, err)
@@ -24,9 +24,9 @@ func sendToEach(t *testing.T, ctx context.Context, client *samsa.Client, topic s
 	require.NoError(t, producer.Close())
 }
 
-// A program with a broker and a consumer is killed and started again. Its old member cannot
-// be alive, so the new one gets its partitions without waiting for the old session to end.
-func TestKilledProgramReadsAtOnceWhenItIsBack(t *testing.T) {
+// A program with an embedded broker and a consumer is killed and restarted. Its old member cannot
+// be alive, so the new member gets the partitions without waiting for the old session to expire.
+func TestEmbeddedConsumerResumesImmediatelyAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -34,7 +34,7 @@ func TestKilledProgramReadsAtOnceWhenItIsBack(t *testing.T) {
 		for range 3 {
 			client := cluster.Broker(1).Client()
 			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-			sendToEach(t, ctx, client, "t", 1)
+			sendToEachPartition(t, ctx, client, "t", 1)
 			consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 			require.NoError(t, err)
 			began := time.Now()
@@ -47,10 +47,10 @@ func TestKilledProgramReadsAtOnceWhenItIsBack(t *testing.T) {
 	})
 }
 
-// Two of three brokers have a member each. One of them is killed and comes back without a
-// consumer. The other member takes over as soon as the broker has registered. But while the
-// broker is merely cut off, its member may be at work, and keeps its partitions.
-func TestMemberOfABrokerThatIsCutOffKeepsItsSession(t *testing.T) {
+// Two of three brokers each host a group member. While a broker is only isolated, its member may
+// still be processing records, so it keeps its partitions. When the broker is killed and restarts
+// without a consumer, the other member takes over as soon as the broker has registered.
+func TestMemberOnIsolatedBrokerKeepsItsPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -64,7 +64,7 @@ func TestMemberOfABrokerThatIsCutOffKeepsItsSession(t *testing.T) {
 			go func() {
 				for rec, err := range consumer.Records(ctx) {
 					if err != nil {
-						return // its broker was killed
+						return // the consumer's broker was killed
 					}
 					got[id] <- rec
 				}
@@ -74,17 +74,17 @@ func TestMemberOfABrokerThatIsCutOffKeepsItsSession(t *testing.T) {
 		time.Sleep(5 * time.Second)
 
 		cluster.Isolate(1)
-		time.Sleep(10 * time.Second) // the broker is fenced; its member's lease lasts
-		sendToEach(t, ctx, cluster.Broker(2).Client(), "t", 2)
+		time.Sleep(10 * time.Second) // the broker is fenced, but its member's lease is still valid
+		sendToEachPartition(t, ctx, cluster.Broker(2).Client(), "t", 2)
 		time.Sleep(5 * time.Second)
-		require.Len(t, got[2], 1, "the other partition is not given away")
+		require.Len(t, got[2], 1, "the isolated member keeps its partition")
 		cluster.Heal()
 		time.Sleep(5 * time.Second)
 		require.Len(t, got[1], 1)
 
 		require.NoError(t, cluster.Kill(1))
 		require.NoError(t, cluster.Restart(ctx, 1))
-		sendToEach(t, ctx, cluster.Broker(2).Client(), "t", 2)
+		sendToEachPartition(t, ctx, cluster.Broker(2).Client(), "t", 2)
 		time.Sleep(time.Second)
 		require.Len(t, got[2], 3)
 	})

@@ -11,9 +11,9 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
-// A client waits for a broker that is not up yet. It does not wait for an address that no broker
-// can have. No connection is attempted here.
-func TestDialRefusesMalformedAddresses(t *testing.T) {
+// Dial waits for a broker that is not up yet, but fails immediately for a malformed address. This
+// test attempts no connection.
+func TestDialRejectsMalformedAddresses(t *testing.T) {
 	for _, addrs := range [][]string{{"127.0.0.1"}, {"http://a:1"}, {"::1:9092"}, {"127.0.0.1:kafka?"}, {"127.0.0.1:99999"}, {"a", "b"}} {
 		link, err := tcp.New(tcp.Config{})
 		require.NoError(t, err)

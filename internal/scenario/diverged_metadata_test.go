@@ -17,19 +17,20 @@ import (
 const orphanMessage = `level=ERROR msg="replica has records of a partition that the metadata has lost`
 
 // storedRecords counts the records in the replica of "t" on the disk of a stopped broker.
-func (r *diskRig) storedRecords(id samsa.BrokerID) int {
+func (r *restorableCluster) storedRecords(id samsa.BrokerID) int {
 	l, _, err := log.Open(r.snapshot(id), filepath.Join("samsa", "t-0"), log.Config{})
 	require.NoError(r.t, err)
 	defer func() { require.NoError(r.t, l.Close()) }()
 	return int(l.End() - l.Start())
 }
 
-// forkMetadata lets brokers 1 and 2 acknowledge 3 records after the first 3, and then starts broker 3
-// with a copy of broker 1 from before. The lost history has the given number of elections.
-func (r *diskRig) forkMetadata(elections int, clean bool) *samsa.Client {
+// forkMetadata makes the metadata log diverge. Brokers 1 and 2 acknowledge 3 records after the
+// first 3. Then broker 3 starts together with an earlier snapshot of broker 1. The lost history
+// contains the given number of elections. If clean is set, broker 2 is closed rather than crashed.
+func (r *restorableCluster) forkMetadata(elections int, clean bool) *samsa.Client {
 	client := r.start(1, 2, 3)
 	require.NoError(r.t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
-	r.send(client, 3)
+	r.sendAndCheckpoint(client, 3)
 	snapshot := r.snapshot(1)
 	r.crash(3)
 	for range elections {
@@ -37,7 +38,7 @@ func (r *diskRig) forkMetadata(elections int, clean bool) *samsa.Client {
 		client = r.start(1, 2)
 	}
 	time.Sleep(5 * time.Second)
-	r.send(client, 3)
+	r.sendAndCheckpoint(client, 3)
 	if clean {
 		require.NoError(r.t, r.brokers[2].Close())
 	}
@@ -49,15 +50,15 @@ func (r *diskRig) forkMetadata(elections int, clean bool) *samsa.Client {
 	return client
 }
 
-func TestVoterOfLostHistoryStopsAndKeepsItsRecords(t *testing.T) {
+func TestVoterWithDivergedMetadataStopsAndKeepsRecords(t *testing.T) {
 	for name, elections := range map[string]int{"lower term": 0, "same term": 1, "higher term": 4} {
 		for stop, clean := range map[string]bool{"power cut": false, "clean stop": true} {
 			t.Run(name+", "+stop, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					r := newDiskRig(t, 3)
+					r := newRestorableCluster(t, 3)
 					client := r.forkMetadata(elections, clean)
-					r.send(client, 1)
-					for range 2 { // a restart does not lose the evidence
+					r.sendAndCheckpoint(client, 1)
+					for range 2 { // the divergence is detected again after a restart
 						require.NoError(t, r.open(2))
 						time.Sleep(10 * time.Second)
 						require.ErrorContains(t, r.brokers[2].Err(), "metadata log has diverged")
@@ -69,24 +70,24 @@ func TestVoterOfLostHistoryStopsAndKeepsItsRecords(t *testing.T) {
 					require.NoError(t, r.brokers[1].Err())
 					require.NoError(t, r.brokers[3].Err())
 
-					r.disks[2] = logtest.NewDisk(log.NewMemFS()) // the remedy
+					r.disks[2] = logtest.NewDisk(log.NewMemFS()) // the remedy is an empty directory
 					r.start(2)
 					require.NoError(t, client.AddVoter(r.ctx, 2))
-					r.send(client, 1)
+					r.sendAndCheckpoint(client, 1)
 					r.crash(3)
-					r.send(client, 1)
-					require.Equal(t, 6, r.count(client))
+					r.sendAndCheckpoint(client, 1)
+					require.Equal(t, 6, r.countRecords(client))
 				})
 			})
 		}
 	}
 }
 
-// Broker 2 has the higher term and wins the election, so the voter of the other history stops.
-func TestVoterStoppedByLeaderOfLostHistoryStartsUnchanged(t *testing.T) {
+// Broker 2 has the higher term and wins the election, so the voter with the other history stops.
+func TestVoterStoppedByDivergedLeaderCanRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDiskRig(t, 3)
-		r.send(r.forkMetadata(4, false), 1)
+		r := newRestorableCluster(t, 3)
+		r.sendAndCheckpoint(r.forkMetadata(4, false), 1)
 		r.crash(1, 3)
 		require.NoError(t, r.open(2))
 		require.NoError(t, r.open(3))
@@ -98,20 +99,20 @@ func TestVoterStoppedByLeaderOfLostHistoryStartsUnchanged(t *testing.T) {
 		r.disks[2] = logtest.NewDisk(log.NewMemFS())
 		client := r.start(1, 3, 2)
 		require.NoError(t, client.AddVoter(r.ctx, 2))
-		r.send(client, 1)
-		require.Equal(t, 5, r.count(client))
+		r.sendAndCheckpoint(client, 1)
+		require.Equal(t, 5, r.countRecords(client))
 	})
 }
 
-func TestBrokerReportsReplicaOfLostTopic(t *testing.T) {
+func TestBrokerLogsReplicaOfTopicMissingFromMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDiskRig(t, 1)
+		r := newRestorableCluster(t, 1)
 		r.disks[2] = logtest.NewDisk(log.NewMemFS())
 		client := r.start(1, 2)
 		snapshot := r.snapshot(1)
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 2}))
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "empty", Replicas: 2}))
-		r.send(client, 3)
+		r.sendAndCheckpoint(client, 3)
 		r.crash(1, 2)
 		r.disks[1] = snapshot
 		r.start(1)
@@ -126,14 +127,14 @@ func TestBrokerReportsReplicaOfLostTopic(t *testing.T) {
 	})
 }
 
-func TestTopicDeletedWhileBrokerWasAwayIsNotReported(t *testing.T) {
-	for _, voters := range []samsa.BrokerID{1, 3} { // broker 3 without and with a vote
+func TestTopicDeletedWhileBrokerWasDownIsNotLoggedAsOrphan(t *testing.T) {
+	for _, voters := range []samsa.BrokerID{1, 3} { // broker 3 as a non-voter, then as a voter
 		synctest.Test(t, func(t *testing.T) {
-			r := newDiskRig(t, voters)
+			r := newRestorableCluster(t, voters)
 			r.disks[2], r.disks[3] = logtest.NewDisk(log.NewMemFS()), logtest.NewDisk(log.NewMemFS())
 			client := r.start(1, 2, 3)
 			require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 3}))
-			r.send(client, 3)
+			r.sendAndCheckpoint(client, 3)
 			r.crash(3)
 			time.Sleep(5 * time.Second)
 			require.NoError(t, client.DeleteTopic(r.ctx, "t"))

@@ -1,3 +1,3 @@
-// Package scenario tests whole clusters through the public API: one file for each kind of
-// trouble. It has no code of its own.
+// Package scenario tests whole clusters through the public API, mostly in virtual time. It contains
+// only tests, with one file for each feature or kind of failure.
 package scenario

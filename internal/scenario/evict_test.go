@@ -12,10 +12,10 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// The loop body of one of two consumers hangs. An operator evicts it, and the other one gets all
-// partitions. The evicted one learns it by OnLost and by its commit, and joins again when its body
-// is done.
-func TestAnOperatorEvictsAMemberThatHangs(t *testing.T) {
+// One of two consumers hangs while processing a record. An operator evicts it, and the other
+// consumer gets all partitions. The evicted consumer finds out through OnLost and a failed commit,
+// and rejoins when its loop body returns.
+func TestEvictReassignsPartitionsOfHungMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -35,18 +35,18 @@ func TestAnOperatorEvictsAMemberThatHangs(t *testing.T) {
 					return
 				}
 				select {
-				case <-done: // it works again
+				case <-done: // no longer hanging
 				default:
 					<-done
 					commit <- hanging.Commit(ctx, rec)
 				}
 			}
 		}()
-		other := readAs(ctx, t, client, samsa.ConsumerConfig{})
+		other := startGroupReader(ctx, t, client, samsa.ConsumerConfig{})
 		require.NoError(t, c.WaitAssigned(ctx, "g", 2))
 		synctest.Wait()
 		for _, p := range hanging.Assigned() {
-			sendTo(ctx, t, client, "t", int(p.Partition), "v")
+			sendToPartition(ctx, t, client, "t", int(p.Partition), "v")
 		}
 		time.Sleep(time.Minute)
 		require.Len(t, other.Assigned(), 2)
@@ -60,35 +60,35 @@ func TestAnOperatorEvictsAMemberThatHangs(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		require.Len(t, other.Assigned(), 4, "it has all partitions a second later")
+		require.Len(t, other.Assigned(), 4, "the other member has all partitions a second later")
 		time.Sleep(2 * time.Minute)
-		require.Len(t, other.Assigned(), 4, "and keeps them while the body hangs")
+		require.Len(t, other.Assigned(), 4, "the other member keeps them while the loop body hangs")
 		require.NoError(t, c.WaitLagZero(ctx, "g"))
 
 		close(done)
 		require.ErrorIs(t, <-commit, samsa.ErrNotAssigned)
 		require.Len(t, <-lost, 2)
 		time.Sleep(time.Second)
-		require.Len(t, hanging.Assigned(), 2, "it has joined again")
+		require.Len(t, hanging.Assigned(), 2, "the evicted member has rejoined")
 		require.Len(t, other.Assigned(), 2)
 	})
 }
 
-func TestWhomAnOperatorCannotEvict(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestEvictRejectsUnknownGroupOrMember(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.ErrorIs(t, client.Group("g").Evict(ctx, "m"), samsa.ErrUnknownGroup)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	member, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, Client: "host-a"})
 	require.NoError(t, err)
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
-	_, err = member.Poll(short, 1) // it joins
+	_, err = member.Poll(short, 1) // joins the group
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	for _, id := range []string{"", "host-a", "\x1b[31m"} {
 		err = client.Group("g").Evict(ctx, id)
 		require.ErrorIs(t, err, samsa.ErrUnknownMember)
-		require.ErrorContains(t, err, "host-a (", "it names the members")
+		require.ErrorContains(t, err, "host-a (", "the error lists the members")
 		require.NotContains(t, err.Error(), "\x1b")
 	}
 	require.NoError(t, member.Close())

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A new version of a program asks for its topic with another configuration. The error
-// lists all that differs, and the calls that it names remove the differences.
-func TestAnExistingTopicSaysHowItDiffers(t *testing.T) {
+// A new version of a program creates its existing topic with a different configuration. The error
+// lists every difference and names the calls that resolve them.
+func TestCreateTopicListsConfigDifferences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -16,16 +16,16 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A broker whose disk fails stops. Its partitions move as fast as after a crash, whatever
-// the broker did: lead the partition, follow it, or run the controller.
-func TestFailedDiskCostsNoSession(t *testing.T) {
+// A broker stops when its disk fails. Its partitions fail over as quickly as after a crash, whether
+// the broker was the leader, a follower or the controller.
+func TestDiskFailureFailsOverBeforeSessionTimeout(t *testing.T) {
 	const topic = "orders"
 	for _, tt := range []struct {
 		name string
-		file string // whose next sync fails
+		file string // the file whose next sync fails
 	}{
-		{"of the partition", "00000000000000000000.log"},
-		{"of the quorum", "00000000000000000001.log"},
+		{"partition log", "00000000000000000000.log"},
+		{"metadata log", "00000000000000000001.log"},
 	} {
 		for id := samsa.BrokerID(1); id <= 3; id++ {
 			t.Run(fmt.Sprintf("%s on broker %d", tt.name, id), func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestFailedDiskCostsNoSession(t *testing.T) {
 					var created error
 					var creating sync.WaitGroup
 					creating.Go(func() { created = cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "payments"}) })
-					longest := longestSend(ctx, t, producer, topic, 5*time.Second)
+					longest := maxSendLatency(ctx, t, producer, topic, 5*time.Second)
 					creating.Wait()
 					require.NoError(t, created)
 					require.Less(t, longest, 500*time.Millisecond)
@@ -51,9 +51,9 @@ func TestFailedDiskCostsNoSession(t *testing.T) {
 	}
 }
 
-// longestSend sends one record after another for a while, and returns how long the slowest
-// took.
-func longestSend(ctx context.Context, t *testing.T, producer *samsa.Producer, topic string, total time.Duration) time.Duration {
+// maxSendLatency sends records sequentially for the given total time, and returns the highest latency
+// of a send.
+func maxSendLatency(ctx context.Context, t *testing.T, producer *samsa.Producer, topic string, total time.Duration) time.Duration {
 	t.Helper()
 	var longest time.Duration
 	for began := time.Now(); time.Since(began) < total; time.Sleep(5 * time.Millisecond) {
@@ -65,16 +65,16 @@ func longestSend(ctx context.Context, t *testing.T, producer *samsa.Producer, to
 	return longest
 }
 
-// The disk fails one sync, and does not answer another. The program still hears that its broker
-// has stopped, so that it can end.
-func TestAFailureIsToldWhileTheDiskHangs(t *testing.T) {
+// One sync fails while another hangs. The broker must still report that it has stopped, so that the
+// program can exit.
+func TestBrokerReportsFailureWhileDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 1)
 		client, disk := cluster.Client(), cluster.Disk(1)
 		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: time.Second})
 		require.NoError(t, err)
-		release := disk.Hold(logtest.Sync, "00000000000000000001.log") // of the quorum
+		release := disk.Hold(logtest.Sync, "00000000000000000001.log") // the metadata log
 		defer release()
 		go func() { _ = client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "payments"}) }()
 		synctest.Wait()

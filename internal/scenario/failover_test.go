@@ -22,98 +22,100 @@ import (
 
 const orders = "orders"
 
-// A load is some senders at work, and what has been acknowledged to them.
-type load struct {
+// producerLoad runs concurrent senders on the orders topic and tracks their acknowledged records.
+type producerLoad struct {
 	t      *testing.T
 	client *samsa.Client
 	stop   atomic.Bool
-	done   sync.WaitGroup
+	wg     sync.WaitGroup
 	acked  atomic.Int64
 
-	started int // senders, so far
-	// For those started from now on: bytes behind the number in each value, and how long
-	// each sender rests after a record, in a bubble.
-	pad  int
-	rest time.Duration
+	senderCount int // number of senders started so far
+	// padding and pause apply to senders that start later. padding is the number of bytes after the
+	// record ID in each value, and pause is the sleep after each record.
+	padding int
+	pause   time.Duration
 
-	mu     sync.Mutex
-	places map[uint64]samsa.Record // by the number of the record
-	last   time.Time               // of an acknowledgement
-	gap    time.Duration           // the longest without one
+	mu           sync.Mutex
+	ackedRecords map[uint64]samsa.Record // by record ID
+	lastAck      time.Time               // time of the latest acknowledgement
+	longestGap   time.Duration           // longest interval without an acknowledgement
 }
 
-// startLoad starts senders that each send one record after another, a thousand a second at
-// most. Without the pause, a bubble's clock would stand still while they send.
-func startLoad(ctx context.Context, t *testing.T, client *samsa.Client, senders int) *load {
-	l := &load{t: t, client: client, places: make(map[uint64]samsa.Record), rest: time.Millisecond}
+// startLoad starts senders that each send records sequentially, at most 1,000 per second. Without
+// the pause between records, virtual time would not advance while they send.
+func startLoad(ctx context.Context, t *testing.T, client *samsa.Client, senders int) *producerLoad {
+	l := &producerLoad{t: t, client: client, ackedRecords: make(map[uint64]samsa.Record), pause: time.Millisecond}
 	l.start(ctx, senders)
 	return l
 }
 
-// start starts more senders: those of a load that has been finished.
-func (l *load) start(ctx context.Context, senders int) {
+// start starts more senders. It can also restart a load after finish.
+func (l *producerLoad) start(ctx context.Context, senders int) {
 	l.stop.Store(false)
-	base, pad, rest := l.started, l.pad, l.rest
-	l.started += senders
+	base, padding, pause := l.senderCount, l.padding, l.pause
+	l.senderCount += senders
 	producer, err := l.client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: 2 * time.Minute})
 	require.NoError(l.t, err)
-	for s := base; s < l.started; s++ {
-		l.done.Go(func() {
+	for s := base; s < l.senderCount; s++ {
+		l.wg.Go(func() {
 			for i := 0; !l.stop.Load(); i++ {
 				number := uint64(s)<<32 | uint64(i)
-				value := append(binary.BigEndian.AppendUint64(nil, number), make([]byte, pad)...)
+				value := append(binary.BigEndian.AppendUint64(nil, number), make([]byte, padding)...)
 				rec, err := producer.Send(ctx, samsa.Record{Topic: orders, Key: fmt.Appendf(nil, "%d-%d", s, i%7), Value: value})
 				if err != nil {
-					// The load waits out every failover, so nothing but the test's end stops it.
+					// The delivery timeout outlasts any failover, so every error fails the test.
 					l.t.Errorf("sender %d, record %d: %v", s, i, err)
 					return
 				}
 				l.mu.Lock()
-				l.places[number] = rec
-				l.heard(time.Now())
+				l.ackedRecords[number] = rec
+				l.recordAck(time.Now())
 				l.mu.Unlock()
 				l.acked.Add(1)
-				if rest > 0 {
-					time.Sleep(rest)
+				if pause > 0 {
+					time.Sleep(pause)
 				}
 			}
 		})
 	}
 }
 
-// heard notes an acknowledgement. The lock is held.
-func (l *load) heard(now time.Time) {
-	if !l.last.IsZero() {
-		l.gap = max(l.gap, now.Sub(l.last))
+// recordAck updates the gap statistics for an acknowledgement. l.mu must be held.
+func (l *producerLoad) recordAck(now time.Time) {
+	if !l.lastAck.IsZero() {
+		l.longestGap = max(l.longestGap, now.Sub(l.lastAck))
 	}
-	l.last = now
+	l.lastAck = now
 }
 
-// silence returns the longest time without an acknowledgement so far, and starts again at zero.
-func (l *load) silence() time.Duration {
+// takeLongestGap returns the longest interval without an acknowledgement since the previous call,
+// and resets the measurement.
+func (l *producerLoad) takeLongestGap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	gap := max(l.gap, time.Since(l.last))
-	l.gap, l.last = 0, time.Now()
+	gap := max(l.longestGap, time.Since(l.lastAck))
+	l.longestGap, l.lastAck = 0, time.Now()
 	return gap
 }
 
-// until waits for that many acknowledged records.
-func (l *load) until(n int64) {
+// waitAcked waits until n records in total have been acknowledged.
+func (l *producerLoad) waitAcked(n int64) {
 	for l.acked.Load() < n && !l.t.Failed() {
-		time.Sleep(time.Millisecond) // in a bubble
+		time.Sleep(time.Millisecond) // virtual time
 	}
 }
 
-func (l *load) finish() map[uint64]samsa.Record {
+// finish stops the senders and returns the acknowledged records by record ID.
+func (l *producerLoad) finish() map[uint64]samsa.Record {
 	l.stop.Store(true)
-	l.done.Wait()
-	return l.places
+	l.wg.Wait()
+	return l.ackedRecords
 }
 
-// checkRead has a fresh group read everything and look for each acknowledged record
-// at its place.
-func checkRead(ctx context.Context, t *testing.T, client *samsa.Client, group string, acked map[uint64]samsa.Record) {
+// requireAckedReadable reads the orders topic with a new group and checks that every acknowledged
+// record is at its acknowledged offset.
+func requireAckedReadable(ctx context.Context, t *testing.T, client *samsa.Client, group string, acked map[uint64]samsa.Record) {
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{orders}})
 	require.NoError(t, err)
 	defer consumer.Close()
@@ -133,15 +135,15 @@ func checkRead(ctx context.Context, t *testing.T, client *samsa.Client, group st
 		}
 	}
 	for number, rec := range acked {
-		require.True(t, found[number], "%d of %d acknowledged records are missing from their places, one of them at %d/%d",
+		require.True(t, found[number], "%d of %d acknowledged records are missing from their offsets, one of them at %d/%d",
 			len(acked)-len(found), len(acked), rec.Partition, rec.Offset)
 	}
 }
 
-// checkCopies compares the replicas' logs, batch for batch, up to the high watermarks.
-// The brokers must be down.
-func checkCopies(t *testing.T, cluster *samsatest.Cluster, high []samsa.PartitionInfo) {
-	for _, p := range high {
+// requireReplicasEqual checks that the replicas of each partition are byte-identical up to the high
+// watermark. The brokers must be down.
+func requireReplicasEqual(t *testing.T, cluster *samsatest.Cluster, infos []samsa.PartitionInfo) {
+	for _, p := range infos {
 		var first []byte
 		for _, id := range p.Replicas {
 			disk := cluster.Disk(id)
@@ -170,7 +172,9 @@ func checkCopies(t *testing.T, cluster *samsatest.Cluster, high []samsa.Partitio
 	}
 }
 
-func newOrders(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
+// setUpOrders creates the orders topic with six partitions, and gives every disk a sync latency so
+// that virtual time advances under load.
+func setUpOrders(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 6}))
 	require.NoError(t, cluster.WaitISR(ctx, orders, 3))
 	for _, id := range cluster.Brokers() {
@@ -178,22 +182,22 @@ func newOrders(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
 	}
 }
 
-// closeAndCompare ends the cluster and compares what its disks hold.
-func closeAndCompare(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
+// closeAndCompareReplicas closes the cluster and checks that the replicas of the orders topic are
+// identical.
+func closeAndCompareReplicas(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
 	info, err := cluster.Client().Topic(orders).Info(ctx)
 	require.NoError(t, err)
 	require.NoError(t, cluster.Close())
-	checkCopies(t, cluster, info.Partitions)
+	requireReplicasEqual(t, cluster, info.Partitions)
 }
 
-// Each broker in turn dies while it leads partitions at which requests are parked,
-// and comes back.
-func TestEachBrokerDiesInTurn(t *testing.T) {
+// Each broker in turn is killed and restarted while it leads partitions that have delayed requests.
+func TestNoRecordsLostWhenEachBrokerIsKilledInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		newOrders(ctx, t, cluster)
+		setUpOrders(ctx, t, cluster)
 		reader, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "live", Topics: []string{orders}})
 		require.NoError(t, err)
 		var reading sync.WaitGroup
@@ -207,36 +211,37 @@ func TestEachBrokerDiesInTurn(t *testing.T) {
 		})
 		l := startLoad(ctx, t, cluster.Client(), 8)
 		step := int64(sample.Of(1800) + 200)
-		l.until(step)
+		l.waitAcked(step)
 		for i, id := range cluster.Brokers() {
 			stats := cluster.Broker(id).Stats()
 			for try := 0; stats.Parked == 0 && try < 1000; try++ {
-				time.Sleep(10 * time.Microsecond) // under load they come and go
+				time.Sleep(10 * time.Microsecond) // delayed requests are short-lived under load
 				stats = cluster.Broker(id).Stats()
 			}
-			require.Positive(t, stats.Leading, "broker %d leads nothing", id)
-			require.Positive(t, stats.Parked, "nothing is parked at broker %d", id)
+			require.Positive(t, stats.Leading, "broker %d leads no partition", id)
+			require.Positive(t, stats.Parked, "broker %d has no delayed requests", id)
 			before := time.Now()
 			require.NoError(t, cluster.Kill(id))
-			l.until(l.acked.Load() + step)
+			l.waitAcked(l.acked.Load() + step)
 			t.Logf("broker %d killed, led %d; %d records more after %v", id, stats.Leading, step, time.Since(before))
 			require.NoError(t, cluster.Restart(ctx, id))
 			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
-			l.until(int64(2*i+3) * step)
-			leadAgain(ctx, t, cluster, id%3+1)
+			l.waitAcked(int64(2*i+3) * step)
+			ensureLeadsPartition(ctx, t, cluster, id%3+1)
 		}
 		acked := l.finish()
 		require.GreaterOrEqual(t, len(acked), int(5*step))
 		stopReading()
 		reading.Wait()
-		checkRead(ctx, t, cluster.Client(), "fresh", acked)
-		closeAndCompare(ctx, t, cluster)
+		requireAckedReadable(ctx, t, cluster.Client(), "fresh", acked)
+		closeAndCompareReplicas(ctx, t, cluster)
 	})
 }
 
-// leadAgain sees to it that the broker to die next leads something: leadership does
-// not come back by itself, so the leaders of the rest are hurried off one by one.
-func leadAgain(ctx context.Context, t *testing.T, cluster *samsatest.Cluster, next samsa.BrokerID) {
+// ensureLeadsPartition makes broker next the leader of at least one partition. Leadership does not
+// return to a restarted broker on its own, so the other brokers are restarted one at a time until
+// it moves there.
+func ensureLeadsPartition(ctx context.Context, t *testing.T, cluster *samsatest.Cluster, next samsa.BrokerID) {
 	for _, id := range cluster.Brokers() {
 		if cluster.Broker(next).Stats().Leading > 0 {
 			return
@@ -257,20 +262,20 @@ func waitLeading(ctx context.Context, cluster *samsatest.Cluster, id samsa.Broke
 		}
 		time.Sleep(time.Millisecond)
 	}
-	return errors.Join(errors.New("it leads nothing"), ctx.Err())
+	return errors.Join(errors.New("the broker leads no partition"), ctx.Err())
 }
 
-// All brokers die at once, once by the death of their processes and once by a power
-// cut that takes what was not synced, and come back unattended.
-func TestAllBrokersDieAtOnce(t *testing.T) {
+// All brokers stop at the same time, first by a process crash and then by power failures that lose
+// unsynced data. The cluster recovers without an operator.
+func TestNoRecordsLostWhenAllBrokersCrashTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		newOrders(ctx, t, cluster)
+		setUpOrders(ctx, t, cluster)
 		l := startLoad(ctx, t, cluster.Client(), 8)
 		step := int64(sample.Of(2500) + 200)
-		l.until(step)
+		l.waitAcked(step)
 		for round, kill := range []func() error{cluster.KillAll, cluster.PowerFailAll, cluster.PowerFailAll} {
 			before := time.Now()
 			require.NoError(t, kill())
@@ -278,26 +283,26 @@ func TestAllBrokersDieAtOnce(t *testing.T) {
 				require.NoError(t, cluster.Restart(ctx, id))
 			}
 			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
-			l.until(l.acked.Load() + step)
+			l.waitAcked(l.acked.Load() + step)
 			t.Logf("round %d: %d records more after %v", round, step, time.Since(before))
 		}
 		acked := l.finish()
 		require.GreaterOrEqual(t, len(acked), int(4*step))
-		checkRead(ctx, t, cluster.Client(), "fresh", acked)
-		closeAndCompare(ctx, t, cluster)
+		requireAckedReadable(ctx, t, cluster.Client(), "fresh", acked)
+		closeAndCompareReplicas(ctx, t, cluster)
 	})
 }
 
-// A failed fsync is final: the broker goes offline and says why, others lead in its
-// place, and the process lives.
+// A failed fsync is fatal to the broker, but not to the process. The broker stops and reports the
+// cause, and other brokers take over its partitions.
 func TestFailedSyncTakesTheBrokerOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		newOrders(ctx, t, cluster)
+		setUpOrders(ctx, t, cluster)
 		l := startLoad(ctx, t, cluster.Client(), 4)
-		l.until(500)
+		l.waitAcked(500)
 		id, err := cluster.Leader(ctx, orders, 0)
 		require.NoError(t, err)
 		broker := cluster.Broker(id)
@@ -307,14 +312,14 @@ func TestFailedSyncTakesTheBrokerOffline(t *testing.T) {
 		<-broker.Done()
 		require.ErrorIs(t, broker.Err(), broken)
 		require.ErrorIs(t, broker.Ready(ctx), samsa.ErrClosed)
-		l.until(l.acked.Load() + 500)
+		l.waitAcked(l.acked.Load() + 500)
 
-		// What it had not called synced may be gone; all else is there.
+		// Only data that the broker had not reported as synced may be lost.
 		require.NoError(t, cluster.PowerFail(id))
 		require.NoError(t, cluster.Restart(ctx, id))
 		require.NoError(t, cluster.WaitISR(ctx, orders, 3))
 		acked := l.finish()
-		checkRead(ctx, t, cluster.Client(), "fresh", acked)
-		closeAndCompare(ctx, t, cluster)
+		requireAckedReadable(ctx, t, cluster.Client(), "fresh", acked)
+		closeAndCompareReplicas(ctx, t, cluster)
 	})
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// flip flips a bit in the first segment of partition 0 of a topic on a broker's disk.
-func flip(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) {
+// flipSegmentBit flips a bit in the first segment of partition 0 of a topic on a broker's disk.
+func flipSegmentBit(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) {
 	require.NoError(t, c.Disk(id).FlipBit(filepath.Join("samsa", topic+"-0", "00000000000000000000.log"), 100, 2))
 }
 
-// read reads partition 0 of a topic from the start, and returns the values.
-func read(ctx context.Context, t *testing.T, client *samsa.Client, topic string, n int) (values []string, err error) {
+// readValues returns the first n values of partition 0 of a topic, or those that precede an error.
+func readValues(ctx context.Context, t *testing.T, client *samsa.Client, topic string, n int) (values []string, err error) {
 	for rec, err := range client.Topic(topic).Partition(0).Records(ctx, 0) {
 		if err != nil {
 			return values, err
@@ -32,9 +32,9 @@ func read(ctx context.Context, t *testing.T, client *samsa.Client, topic string,
 	return values, nil
 }
 
-// Damage of one copy costs no record: another replica serves its readers, and the copy is
-// rebuilt.
-func TestADamagedCopyIsMadeAnewFromAPeer(t *testing.T) {
+// Corruption of one replica loses no records: another replica serves the consumers, and the corrupt
+// one is rebuilt.
+func TestCorruptReplicaIsRebuiltFromPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := samsatest.Start(t, 3)
@@ -42,30 +42,30 @@ func TestADamagedCopyIsMadeAnewFromAPeer(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", SegmentBytes: 2 << 10}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		send(ctx, t, producer, "t", 0, 100)
-		want, err := read(ctx, t, client, "t", 100)
+		sendNumbered(ctx, t, producer, "t", 0, 100)
+		want, err := readValues(ctx, t, client, "t", 100)
 		require.NoError(t, err)
 
 		leader, err := c.Leader(ctx, "t", 0)
 		require.NoError(t, err)
 		require.NoError(t, c.Kill(leader))
-		flip(t, c, leader, "t")
+		flipSegmentBit(t, c, leader, "t")
 		require.NoError(t, c.Restart(ctx, leader))
 		require.NoError(t, c.WaitISR(ctx, "t", 3))
 		require.NoError(t, client.TransferLeader(ctx, "t", 0, leader))
 		begun := time.Now()
-		got, err := read(ctx, t, client, "t", 100) // the leader's memory is empty
+		got, err := readValues(ctx, t, client, "t", 100) // the leader's cache is empty, so it reads from disk
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		now, err := c.Leader(ctx, "t", 0)
 		require.NoError(t, err)
 		require.NotEqual(t, leader, now)
-		require.Less(t, time.Since(begun), 5*time.Second, "by this reader alone, not by the broker's own rounds")
+		require.Less(t, time.Since(begun), 5*time.Second, "the read triggers the failover, not the broker's periodic check")
 
-		send(ctx, t, producer, "t", 100, 10)
+		sendNumbered(ctx, t, producer, "t", 100, 10)
 		require.NoError(t, c.WaitISR(ctx, "t", 3))
 		require.NoError(t, client.TransferLeader(ctx, "t", 0, leader))
-		got, err = read(ctx, t, client, "t", 110)
+		got, err = readValues(ctx, t, client, "t", 110)
 		require.NoError(t, err)
 		require.Equal(t, want, got[:100])
 		report, err := log.Verify(c.Disk(leader), filepath.Join("samsa", "t-0"))
@@ -74,8 +74,9 @@ func TestADamagedCopyIsMadeAnewFromAPeer(t *testing.T) {
 	})
 }
 
-// A sole copy is kept, with a clear error where it is damaged.
-func TestTheDamageOfASoleCopyIsTold(t *testing.T) {
+// A corrupt replica is kept if it is the only one, and reads of the corrupt range return a clear
+// error.
+func TestCorruptSoleReplicaIsReportedAndRepairable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := samsatest.Start(t, 1)
@@ -83,13 +84,13 @@ func TestTheDamageOfASoleCopyIsTold(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", SegmentBytes: 2 << 10}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		send(ctx, t, producer, "t", 0, 100)
+		sendNumbered(ctx, t, producer, "t", 0, 100)
 		require.NoError(t, c.Kill(1))
-		flip(t, c, 1, "t")
+		flipSegmentBit(t, c, 1, "t")
 		require.NoError(t, c.Restart(ctx, 1))
 		require.NoError(t, c.Broker(1).Ready(ctx))
 
-		got, err := read(ctx, t, client, "t", 100)
+		got, err := readValues(ctx, t, client, "t", 100)
 		require.ErrorContains(t, err, "corrupt batch")
 		require.Less(t, len(got), 10)
 		_, err = producer.Send(ctx, samsa.Record{Topic: "t", Value: []byte("goes on")})
@@ -110,7 +111,7 @@ func TestTheDamageOfASoleCopyIsTold(t *testing.T) {
 		}
 		require.Equal(t, 51, count)
 
-		// What does not even open is offline, and says why.
+		// A log that cannot be opened is offline, and Info reports the reason.
 		require.NoError(t, c.Kill(1))
 		for _, at := range []int64{20, 532} {
 			require.NoError(t, c.Disk(1).FlipBit(filepath.Join("samsa", "t-0", "flushed"), at, 1))
@@ -124,7 +125,7 @@ func TestTheDamageOfASoleCopyIsTold(t *testing.T) {
 		require.Contains(t, info.Damage[1], "flushed")
 		require.Contains(t, client.Cluster().Offline, samsa.TopicPartition{Topic: "t"})
 
-		// The way out is explicit: what is damaged is given up.
+		// Recovery takes an explicit repair, which discards the corrupt data.
 		require.NoError(t, c.Kill(1))
 		c.Disk(1).Revive()
 		repairs, err := log.Repair(c.Disk(1), filepath.Join("samsa", "t-0"), log.Config{})

@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// Other programs take the last bytes of all disks, while topics are made, written to and
-// deleted. The brokers wait, and go on when there is room again.
-func TestBrokersOutliveDisksThatOthersFill(t *testing.T) {
+// Other programs use up the free space on all disks while topics are created and written to. The
+// brokers keep running, and resume work when space is available again.
+func TestBrokersSurviveDisksFilledByOtherPrograms(t *testing.T) {
 	for _, left := range []int64{0, 100, 500, 2_000, 10_000} {
 		t.Run(fmt.Sprint(left, " bytes left"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// readFor returns the places of all records that a new consumer gets in that time.
+// readFor runs a new consumer for duration d, and returns its records as "topic/partition:offset".
 func readFor(t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig, d time.Duration) (got []string) {
 	t.Helper()
 	consumer, err := client.NewConsumer(cfg)
@@ -30,36 +30,36 @@ func readFor(t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig, d tim
 	return got
 }
 
-// A group that starts at the newest record skips what is older than the group. Partitions and
-// topics that come later have nothing of that kind.
-func TestStartLatestSkipsNothingThatIsYoungerThanTheGroup(t *testing.T) {
+// A group with StartLatest skips only records that are older than the group. It reads partitions
+// and topics that were created later from their beginning.
+func TestStartLatestReadsPartitionsCreatedAfterGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		client := samsatest.Start(t, 3).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "old"}))
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "added"}))
-		sendToEach(t, ctx, client, "old", 1)
-		sendToEach(t, ctx, client, "added", 1)
+		sendToEachPartition(t, ctx, client, "old", 1)
+		sendToEachPartition(t, ctx, client, "added", 1)
 		cfg := samsa.ConsumerConfig{Group: "g", Topics: []string{"old"}, Start: samsa.StartLatest}
 		require.Empty(t, readFor(t, client, cfg, time.Minute))
 
 		require.NoError(t, client.AddPartitions(ctx, "old", 2))
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "young"}))
-		sendToEach(t, ctx, client, "old", 2)
-		sendToEach(t, ctx, client, "young", 1)
+		sendToEachPartition(t, ctx, client, "old", 2)
+		sendToEachPartition(t, ctx, client, "young", 1)
 		cfg.Topics = []string{"old", "young", "added"}
 		require.ElementsMatch(t, []string{"old/0:1", "old/1:0", "young/0:0"}, readFor(t, client, cfg, time.Minute))
 	})
 }
 
-// A program reads from the newest record on, and commits by itself. It is killed before its
-// first commit. The next run begins where the first one did.
-func TestStartLatestIsTheSamePlaceAfterACrash(t *testing.T) {
+// A consumer with StartLatest and manual commits is killed before its first commit. The next
+// consumer starts at the same offset as the first.
+func TestStartLatestKeepsInitialOffsetAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := samsatest.Start(t, 1)
 		require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-		sendToEach(t, ctx, cluster.Client(), "t", 1)
+		sendToEachPartition(t, ctx, cluster.Client(), "t", 1)
 		consumer, err := cluster.Broker(1).Client().NewConsumer(samsa.ConsumerConfig{
 			Group: "g", Topics: []string{"t"}, Start: samsa.StartLatest, Manual: true,
 		})
@@ -67,12 +67,12 @@ func TestStartLatestIsTheSamePlaceAfterACrash(t *testing.T) {
 		var sending sync.WaitGroup
 		sending.Go(func() {
 			time.Sleep(time.Minute)
-			sendToEach(t, ctx, cluster.Client(), "t", 1)
+			sendToEachPartition(t, ctx, cluster.Client(), "t", 1)
 		})
 		recs, err := consumer.Poll(ctx, 1)
 		require.NoError(t, err)
 		require.Equal(t, samsa.Offset(1), recs[0].Offset)
-		sending.Wait() // a record without its answer would be sent again
+		sending.Wait() // an unacknowledged record would be sent again
 		require.NoError(t, cluster.Kill(1))
 		require.NoError(t, cluster.Restart(ctx, 1))
 		cfg := samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, Start: samsa.StartLatest}
@@ -80,8 +80,9 @@ func TestStartLatestIsTheSamePlaceAfterACrash(t *testing.T) {
 	})
 }
 
-// A consumer waits for a topic. It gets the first record, however soon that is sent.
-func TestConsumerThatWaitsForATopicGetsItsFirstRecord(t *testing.T) {
+// A consumer that is waiting for a topic receives its first record, however soon after the creation
+// it is sent.
+func TestConsumerWaitingForTopicGetsFirstRecord(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Millisecond, 100 * time.Millisecond, time.Minute} {
 		t.Run(wait.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -92,22 +93,22 @@ func TestConsumerThatWaitsForATopicGetsItsFirstRecord(t *testing.T) {
 				sending.Go(func() {
 					time.Sleep(wait)
 					if client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "t"}) == nil {
-						sendToEach(t, t.Context(), client, "t", 1)
+						sendToEachPartition(t, t.Context(), client, "t", 1)
 					}
 				})
 				recs, err := consumer.Poll(t.Context(), 1)
 				require.NoError(t, err)
 				require.Zero(t, recs[0].Offset)
-				sending.Wait() // the group may be quicker than the answer
+				sending.Wait() // the consumer may get the record before the producer's ack
 				require.NoError(t, consumer.Close())
 			})
 		})
 	}
 }
 
-// A program is off for a year. What it had read it does not read again, because the topic
-// still has the records.
-func TestGroupKeepsItsPlaceWhileItIsAway(t *testing.T) {
+// A program is stopped for a year. Its committed offsets are kept because the topic still has the
+// records, unless CommitRetention expires them.
+func TestInactiveGroupKeepsOffsetsUntilCommitRetention(t *testing.T) {
 	for _, retention := range []time.Duration{0, 24 * time.Hour} {
 		t.Run(retention.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -117,7 +118,7 @@ func TestGroupKeepsItsPlaceWhileItIsAway(t *testing.T) {
 					require.NoError(t, err)
 					defer func() { require.NoError(t, broker.Close()) }()
 					require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "t", Retention: -1}))
-					sendToEach(t, t.Context(), broker.Client(), "t", 1)
+					sendToEachPartition(t, t.Context(), broker.Client(), "t", 1)
 					return readFor(t, broker.Client(), samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, CommitRetention: retention}, time.Minute)
 				}
 				require.Equal(t, []string{"t/0:0"}, run())
@@ -132,16 +133,16 @@ func TestGroupKeepsItsPlaceWhileItIsAway(t *testing.T) {
 	}
 }
 
-// Records that were removed before a group has read them are no lag.
-func TestLagIsWhatAGroupCanStillRead(t *testing.T) {
+// Records that were deleted before the group read them do not count as lag.
+func TestGroupLagExcludesDeletedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		client := samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-		sendToEach(t, ctx, client, "t", 1)
+		sendToEachPartition(t, ctx, client, "t", 1)
 		require.Len(t, readFor(t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}, time.Minute), 1)
 		for range 5 {
-			sendToEach(t, ctx, client, "t", 1)
+			sendToEachPartition(t, ctx, client, "t", 1)
 		}
 		for _, at := range []struct{ before, lag samsa.Offset }{{1, 5}, {4, 2}, {6, 0}} {
 			_, err := client.Topic("t").Partition(0).DeleteBefore(ctx, at.before)
@@ -153,9 +154,9 @@ func TestLagIsWhatAGroupCanStillRead(t *testing.T) {
 	})
 }
 
-// A slow worker commits a record of a topic that has been deleted and created again. The
-// commit is refused, and the group still has the new topic's record to read.
-func TestCommitForADeletedTopicDoesNotReachItsSuccessor(t *testing.T) {
+// A slow consumer commits a record of a topic that has since been deleted and recreated. The commit
+// is rejected, and the new topic's record remains unread.
+func TestCommitForDeletedTopicDoesNotApplyToRecreatedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		client := samsatest.Start(t, 3).Client()
@@ -164,7 +165,7 @@ func TestCommitForADeletedTopicDoesNotReachItsSuccessor(t *testing.T) {
 		var got []samsa.Record
 		for range 2 {
 			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-			sendToEach(t, ctx, client, "t", 1)
+			sendToEachPartition(t, ctx, client, "t", 1)
 			recs, err := consumer.Poll(ctx, 1)
 			require.NoError(t, err)
 			got = append(got, recs...)
@@ -181,9 +182,9 @@ func TestCommitForADeletedTopicDoesNotReachItsSuccessor(t *testing.T) {
 	})
 }
 
-// A group has fallen behind, and retention has removed what it had to read next. It goes on
-// with the oldest record that is left, also if it began at the newest one.
-func TestStartLatestSkipsNothingThatIsLeft(t *testing.T) {
+// A group has fallen behind, and its next records have been deleted. It continues with the oldest
+// remaining record, even if it uses StartLatest.
+func TestStartLatestResumesAtLogStartAfterDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		client := samsatest.Start(t, 1).Client()
@@ -191,7 +192,7 @@ func TestStartLatestSkipsNothingThatIsLeft(t *testing.T) {
 		cfg := samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, Start: samsa.StartLatest}
 		require.Empty(t, readFor(t, client, cfg, time.Minute))
 		for range 5 {
-			sendToEach(t, ctx, client, "t", 1)
+			sendToEachPartition(t, ctx, client, "t", 1)
 		}
 		_, err := client.Topic("t").Partition(0).DeleteBefore(ctx, 3)
 		require.NoError(t, err)

@@ -13,48 +13,48 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A tally is what a group has been given.
-type tally struct {
-	mu       sync.Mutex
-	seen     map[uint64]int
-	furthest map[samsa.PartitionID]samsa.Offset // of the first deliveries
-	skipped  []samsa.Record
+// deliveryTracker tracks the records delivered to the members of a group.
+type deliveryTracker struct {
+	mu         sync.Mutex
+	deliveries map[uint64]int
+	nextOffset map[samsa.PartitionID]samsa.Offset // one past the highest delivered offset
+	skipped    []samsa.Record
 }
 
-func newTally() *tally {
-	return &tally{seen: make(map[uint64]int), furthest: make(map[samsa.PartitionID]samsa.Offset)}
+func newDeliveryTracker() *deliveryTracker {
+	return &deliveryTracker{deliveries: make(map[uint64]int), nextOffset: make(map[samsa.PartitionID]samsa.Offset)}
 }
 
-func (y *tally) take(rec samsa.Record) {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	y.seen[binary.BigEndian.Uint64(rec.Value)]++
-	if next := y.furthest[rec.Partition]; rec.Offset > next {
-		y.skipped = append(y.skipped, rec) // no member got the records before it
+func (d *deliveryTracker) record(rec samsa.Record) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.deliveries[binary.BigEndian.Uint64(rec.Value)]++
+	if next := d.nextOffset[rec.Partition]; rec.Offset > next {
+		d.skipped = append(d.skipped, rec) // no member received the records before this one
 	}
-	y.furthest[rec.Partition] = max(y.furthest[rec.Partition], rec.Offset+1)
+	d.nextOffset[rec.Partition] = max(d.nextOffset[rec.Partition], rec.Offset+1)
 }
 
-func (y *tally) has(acked map[uint64]samsa.Record) bool {
-	y.mu.Lock()
-	defer y.mu.Unlock()
+func (d *deliveryTracker) deliveredAll(acked map[uint64]samsa.Record) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	for number := range acked {
-		if y.seen[number] == 0 {
+		if d.deliveries[number] == 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// A group of three shares a topic. One member dies without a word, and so does the
-// broker that coordinates the group; nothing is skipped.
-func TestGroupLosesAMemberAndItsCoordinator(t *testing.T) {
+// Three members share a topic. One member dies without leaving the group, and then the coordinator
+// dies too. No record is skipped.
+func TestGroupSurvivesLossOfMemberAndCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		newOrders(ctx, t, cluster)
-		given := newTally()
+		setUpOrders(ctx, t, cluster)
+		tracker := newDeliveryTracker()
 		var members sync.WaitGroup
 		var clients []*samsa.Client
 		readCtx, stop := context.WithCancel(ctx)
@@ -67,9 +67,9 @@ func TestGroupLosesAMemberAndItsCoordinator(t *testing.T) {
 			members.Go(func() {
 				for rec, err := range consumer.Records(readCtx) {
 					if err != nil {
-						return // of the one that dies
+						return // the member whose client was closed
 					}
-					given.take(rec)
+					tracker.record(rec)
 				}
 			})
 		}
@@ -81,9 +81,9 @@ func TestGroupLosesAMemberAndItsCoordinator(t *testing.T) {
 		}
 
 		l := startLoad(ctx, t, cluster.Client(), 4)
-		l.until(1000)
+		l.waitAcked(1000)
 		require.NoError(t, clients[1].Close())
-		l.until(2000)
+		l.waitAcked(2000)
 		l.finish()
 		before := time.Now()
 		require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
@@ -91,29 +91,29 @@ func TestGroupLosesAMemberAndItsCoordinator(t *testing.T) {
 		l.start(ctx, 4)
 		for _, id := range cluster.Brokers() { // one of them is the coordinator
 			require.NoError(t, cluster.Kill(id))
-			l.until(l.acked.Load() + 500)
+			l.waitAcked(l.acked.Load() + 500)
 			require.NoError(t, cluster.Restart(ctx, id))
 			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
 		}
 		acked := l.finish()
-		for !given.has(acked) && ctx.Err() == nil {
+		for !tracker.deliveredAll(acked) && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
 		require.NoError(t, cluster.WaitLagZero(ctx, "g"))
 		stop()
 		members.Wait()
-		require.True(t, given.has(acked), "records that no member was given")
-		require.Empty(t, given.skipped)
+		require.True(t, tracker.deliveredAll(acked), "some records were not delivered to any member")
+		require.Empty(t, tracker.skipped)
 	})
 }
 
-// The list has the groups of all coordinators.
-func TestGroupsAreListed(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+// Client.Groups lists the groups of all coordinators.
+func TestGroupsListsGroupsOfAllCoordinators(t *testing.T) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		names, err := client.Groups(ctx)
 		require.NoError(t, err)
-		require.Empty(t, names, "before the first")
+		require.Empty(t, names, "no group exists yet")
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders}))
 		want := []string{"a", "b", "c", "d", "e", "f"}
 		for _, name := range want {
@@ -121,7 +121,7 @@ func TestGroupsAreListed(t *testing.T) {
 			require.NoError(t, err)
 			defer func() { require.NoError(t, member.Close()) }()
 			short, cancel := context.WithTimeout(ctx, time.Second)
-			_, err = member.Poll(short, 1) // it joins
+			_, err = member.Poll(short, 1) // joins the group
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			cancel()
 		}
@@ -133,12 +133,12 @@ func TestGroupsAreListed(t *testing.T) {
 		require.NoError(t, c.Kill(leader))
 		names, err = client.Groups(ctx)
 		require.NoError(t, err)
-		require.Equal(t, want, names, "the others coordinate them")
+		require.Equal(t, want, names, "the remaining brokers coordinate the groups")
 	})
 }
 
-// How a loop is left decides what is delivered again.
-func TestLoopSaysWhatIsProcessed(t *testing.T) {
+// The way a Records loop exits determines whether its last record is redelivered.
+func TestRecordsLoopExitDeterminesRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := samsatest.Start(t, 1)
@@ -150,7 +150,7 @@ func TestLoopSaysWhatIsProcessed(t *testing.T) {
 			_, err := producer.Send(ctx, samsa.Record{Topic: "t", Value: []byte{byte(i)}})
 			require.NoError(t, err)
 		}
-		// loop reads n records in a consumer of its own and leaves by the last.
+		// loop reads n records with a new consumer, and calls leave and breaks at the last one.
 		loop := func(n int, leave func(c *samsa.Consumer, rec samsa.Record)) (got []byte) {
 			consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 			require.NoError(t, err)
@@ -171,8 +171,8 @@ func TestLoopSaysWhatIsProcessed(t *testing.T) {
 		loop(2, func(*samsa.Consumer, samsa.Record) { panic("at record 4") })
 		require.Equal(t, []byte{4, 5}, loop(2, func(c *samsa.Consumer, rec samsa.Record) {
 			require.NoError(t, c.Commit(ctx, rec))
-		}), "a panic is no better")
-		require.Equal(t, []byte{6}, loop(1, nothing), "Commit said otherwise")
+		}), "panic: the last record was not processed")
+		require.Equal(t, []byte{6}, loop(1, nothing), "an explicit Commit marks the last record as processed")
 
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 		require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestLoopSaysWhatIsProcessed(t *testing.T) {
 		for _, err := range consumer.Records(ended) {
 			require.NoError(t, err)
 			if n++; n == 2 {
-				cancel() // the body goes on to its end, and that one counts
+				cancel() // the body runs to completion, so this record is processed
 			}
 		}
 		require.Equal(t, 2, n)

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A leader that has just begun, and may not commit alone, does not know what has been
-// committed, perhaps for days. An operator is told the rest.
-func TestInfoOfALeaderThatWaitsForOthers(t *testing.T) {
+// A new leader whose ISR is below MinISR does not know the high watermark, possibly for days. Info
+// must still return promptly with the other fields.
+func TestPartitionInfoReturnsWhileHighWatermarkIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -19,18 +19,19 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// A reader is one consumer of group g at work. It counts how often its partitions change.
-type reader struct {
+// groupReader is a running consumer of group "g" that counts the changes to its assignment.
+type groupReader struct {
 	*samsa.Consumer
-	changes atomic.Int32
-	ended   chan error // the error of its loop, or nil
+	assignmentChanges atomic.Int32
+	loopErr           chan error // receives the error that ended the loop, or nil
 }
 
-// readAs starts a consumer of topic t in group g.
-func readAs(ctx context.Context, t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig) *reader {
+// startGroupReader starts a consumer in group "g". It reads topic "t" unless cfg names other
+// topics.
+func startGroupReader(ctx context.Context, t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig) *groupReader {
 	t.Helper()
-	r := &reader{ended: make(chan error, 1)}
-	change := func([]samsa.TopicPartition) { r.changes.Add(1) }
+	r := &groupReader{loopErr: make(chan error, 1)}
+	change := func([]samsa.TopicPartition) { r.assignmentChanges.Add(1) }
 	cfg.Group, cfg.OnAssigned, cfg.OnRevoked, cfg.OnLost = "g", change, change, change
 	if cfg.Topics == nil {
 		cfg.Topics = []string{"t"}
@@ -41,36 +42,36 @@ func readAs(ctx context.Context, t *testing.T, client *samsa.Client, cfg samsa.C
 	go func() {
 		for _, err := range r.Records(ctx) {
 			if err != nil {
-				r.ended <- err
+				r.loopErr <- err
 				return
 			}
 		}
-		r.ended <- nil
+		r.loopErr <- nil
 	}()
 	return r
 }
 
-// Programs with an instance each are replaced one after the other, as in a rolling deployment. Each
-// new one gets the partitions of the old one at once, and the others notice nothing.
-func TestInstancesAreReplacedWithoutARebalance(t *testing.T) {
+// Static members are replaced one at a time, as in a rolling deployment. Each replacement
+// immediately gets its predecessor's partitions, and the other members are not rebalanced.
+func TestStaticMembersAreReplacedWithoutRebalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		c := samsatest.Start(t, 3)
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 7}))
-		readers := make([]*reader, 3)
+		readers := make([]*groupReader, 3)
 		for i := range readers {
-			readers[i] = readAs(ctx, t, client, samsa.ConsumerConfig{InstanceID: fmt.Sprint("mail-", i)})
+			readers[i] = startGroupReader(ctx, t, client, samsa.ConsumerConfig{InstanceID: fmt.Sprint("mail-", i)})
 		}
 		require.NoError(t, c.WaitAssigned(ctx, "g", 3))
 		synctest.Wait()
 		for i, old := range readers {
 			had := old.Assigned()
 			require.NotEmpty(t, had)
-			before := readers[(i+1)%3].changes.Load() + readers[(i+2)%3].changes.Load()
+			before := readers[(i+1)%3].assignmentChanges.Load() + readers[(i+2)%3].assignmentChanges.Load()
 			require.NoError(t, old.Close())
-			time.Sleep(20 * time.Second) // the program starts again
+			time.Sleep(20 * time.Second) // the program restarts
 
 			info, err := client.Group("g").Info(ctx)
 			require.NoError(t, err)
@@ -86,82 +87,84 @@ func TestInstancesAreReplacedWithoutARebalance(t *testing.T) {
 			require.Equal(t, 1, away)
 
 			began := time.Now()
-			readers[i] = readAs(ctx, t, client, samsa.ConsumerConfig{InstanceID: fmt.Sprint("mail-", i)})
+			readers[i] = startGroupReader(ctx, t, client, samsa.ConsumerConfig{InstanceID: fmt.Sprint("mail-", i)})
 			for len(readers[i].Assigned()) == 0 {
 				time.Sleep(time.Millisecond)
 			}
 			require.Less(t, time.Since(began), 100*time.Millisecond)
 			require.ElementsMatch(t, had, readers[i].Assigned())
 			time.Sleep(10 * time.Second)
-			require.Equal(t, before, readers[(i+1)%3].changes.Load()+readers[(i+2)%3].changes.Load())
+			require.Equal(t, before, readers[(i+1)%3].assignmentChanges.Load()+readers[(i+2)%3].assignmentChanges.Load())
 		}
-		// One of them does not come back.
+		// A member that does not return loses its partitions after the session timeout.
 		require.NoError(t, readers[0].Close())
 		time.Sleep(31 * time.Second)
 		require.Len(t, append(readers[1].Assigned(), readers[2].Assigned()...), 7)
 	})
 }
 
-// A program with a broker is killed. Its instance comes back with the same broker, and another
-// program never gets its partitions.
-func TestAnInstanceComesBackAfterACrash(t *testing.T) {
+// A program with an embedded broker and a static member is killed and restarted. The member gets
+// its partitions back, and they are never assigned to another member.
+func TestStaticMemberKeepsPartitionsAcrossBrokerCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		c := samsatest.Start(t, 3)
 		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 4}))
-		other := readAs(ctx, t, c.Client(), samsa.ConsumerConfig{InstanceID: "b"})
-		first := readAs(ctx, t, c.Broker(2).Client(), samsa.ConsumerConfig{InstanceID: "a"})
+		other := startGroupReader(ctx, t, c.Client(), samsa.ConsumerConfig{InstanceID: "b"})
+		first := startGroupReader(ctx, t, c.Broker(2).Client(), samsa.ConsumerConfig{InstanceID: "a"})
 		require.NoError(t, c.WaitAssigned(ctx, "g", 2))
 		synctest.Wait()
-		had, before := first.Assigned(), other.changes.Load()
+		had, before := first.Assigned(), other.assignmentChanges.Load()
 		require.Len(t, had, 2)
 		require.NoError(t, c.Kill(2))
 		require.NoError(t, c.Restart(ctx, 2))
 		began := time.Now()
-		again := readAs(ctx, t, c.Broker(2).Client(), samsa.ConsumerConfig{InstanceID: "a"})
+		again := startGroupReader(ctx, t, c.Broker(2).Client(), samsa.ConsumerConfig{InstanceID: "a"})
 		for len(again.Assigned()) == 0 {
 			time.Sleep(time.Millisecond)
 		}
 		require.Less(t, time.Since(began), 5*time.Second)
 		require.ElementsMatch(t, had, again.Assigned())
-		require.Equal(t, before, other.changes.Load())
+		require.Equal(t, before, other.assignmentChanges.Load())
 	})
 }
 
-// Two replicas of a deployment have the same instance id by mistake. The first one goes on.
-func TestAnInstanceHasOneLiveConsumer(t *testing.T) {
+// Two processes of a deployment use the same instance ID by mistake. The first keeps running and
+// the second fails.
+func TestDuplicateInstanceIDIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		c := samsatest.Start(t, 1)
 		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-		first := readAs(ctx, t, c.Client(), samsa.ConsumerConfig{InstanceID: "mail"})
+		first := startGroupReader(ctx, t, c.Client(), samsa.ConsumerConfig{InstanceID: "mail"})
 		require.NoError(t, c.WaitAssigned(ctx, "g", 1))
 		time.Sleep(time.Minute)
 		began := time.Now()
-		second := readAs(ctx, t, c.Client(), samsa.ConsumerConfig{InstanceID: "mail"})
-		err := <-second.ended
+		second := startGroupReader(ctx, t, c.Client(), samsa.ConsumerConfig{InstanceID: "mail"})
+		err := <-second.loopErr
 		require.Less(t, time.Since(began), 4*time.Second)
 		require.ErrorIs(t, err, samsa.ErrInstanceInUse)
 		require.ErrorContains(t, err, `instance id "mail"`)
 		require.NoError(t, second.Close())
 		require.Len(t, first.Assigned(), 1)
-		require.EqualValues(t, 1, first.changes.Load())
+		require.EqualValues(t, 1, first.assignmentChanges.Load())
 	})
 }
 
-// An earlier is the transport of a broker whose release knows no static members.
-type earlier struct {
+// noStaticMembersTransport makes a broker behave like a release without static membership, by
+// rejecting heartbeats that use it.
+type noStaticMembersTransport struct {
 	transport.Transport
-	asked atomic.Int32
+	rejected atomic.Int32
 }
 
-func (e *earlier) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
-	return e.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
+func (tr *noStaticMembersTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
+	return tr.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
 		if f.Kind == cluster.KindGroupHeartbeat {
 			if req, err := group.DecodeHeartbeatRequest(f.Head); err == nil && (req.Instance != "" || req.Epoch < group.Leave) {
-				e.asked.Add(1)
+				tr.rejected.Add(1)
 				var w wire.Writer
 				(&group.HeartbeatResponse{Code: partition.Unsupported}).Encode(&w)
 				return transport.Frame{Kind: f.Kind, Head: w.Bytes()}, nil
@@ -171,14 +174,14 @@ func (e *earlier) Join(addr transport.Addr, handler transport.Handler) (transpor
 	})
 }
 
-// While a cluster is upgraded, a broker of the last release may coordinate the group. A consumer
-// with an instance then is a member like any other.
-func TestAnOlderBrokerKnowsNoInstances(t *testing.T) {
+// During an upgrade, a broker of the previous release may coordinate the group. A consumer with an
+// instance ID then joins as a dynamic member.
+func TestStaticMemberJoinsDynamicallyOnOlderBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		network := transport.NewNetwork()
-		link := &earlier{Transport: network}
+		link := &noStaticMembersTransport{Transport: network}
 		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: link})
 		require.NoError(t, err)
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
@@ -186,14 +189,14 @@ func TestAnOlderBrokerKnowsNoInstances(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 		for range 2 {
 			began := time.Now()
-			r := readAs(ctx, t, client, samsa.ConsumerConfig{InstanceID: "a"})
+			r := startGroupReader(ctx, t, client, samsa.ConsumerConfig{InstanceID: "a"})
 			for len(r.Assigned()) == 0 {
 				time.Sleep(time.Millisecond)
 			}
 			require.Less(t, time.Since(began), time.Second)
 			require.NoError(t, r.Close())
 		}
-		require.EqualValues(t, 2, link.asked.Load())
+		require.EqualValues(t, 2, link.rejected.Load())
 		require.NoError(t, client.Close())
 		require.NoError(t, broker.Close())
 	})

@@ -9,18 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// placed sends a record with a key, and returns its partition.
-func placed(t *testing.T, p *samsa.Producer, topic, key string) samsa.PartitionID {
+// sendKeyed sends a record with the given key, and returns the partition that it was written to.
+func sendKeyed(t *testing.T, p *samsa.Producer, topic, key string) samsa.PartitionID {
 	t.Helper()
 	rec, err := p.Send(t.Context(), samsa.Record{Topic: topic, Key: []byte(key)})
 	require.NoError(t, err)
 	return rec.Partition
 }
 
-// A producer puts a key where the topic's hash says, also after a restart. The partitions are
-// those of the Java client (murmur2) and of the first release (xxhash64).
-func TestTheKeyHashBelongsToTheTopic(t *testing.T) {
-	ctx := bounded(t)
+// Producers partition keys with the topic's key hash, also after a restart. The expected partitions
+// match the Java client (murmur2) and Samsa's first release (xxhash64).
+func TestProducerUsesTopicKeyHash(t *testing.T) {
+	ctx := testContext(t)
 	fsys := log.NewMemFS()
 	var client *samsa.Client
 	for range 2 {
@@ -33,9 +33,9 @@ func TestTheKeyHashBelongsToTheTopic(t *testing.T) {
 		p, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
 		for key, want := range map[string]samsa.PartitionID{"a": 4, "21": 0, "foobar": 0, "order-1": 4} {
-			require.Equal(t, want, placed(t, p, "kafka", key), key)
+			require.Equal(t, want, sendKeyed(t, p, "kafka", key), key)
 			own, _ := samsa.ByKey.Partition([]byte(key), 6)
-			require.Equal(t, own, placed(t, p, "own", key), key)
+			require.Equal(t, own, sendKeyed(t, p, "own", key), key)
 		}
 		info, err := client.Topic("kafka").Info(ctx)
 		require.NoError(t, err)
@@ -51,15 +51,15 @@ func TestTheKeyHashBelongsToTheTopic(t *testing.T) {
 	}
 }
 
-// The brokers of a new cluster need not wait until the level of the metadata rises by itself.
-func TestAKeyHashInANewCluster(t *testing.T) {
-	ctx := bounded(t)
+// A new cluster accepts a KeyHash without waiting for the automatic upgrade of the metadata level.
+func TestNewClusterAcceptsKeyHashImmediately(t *testing.T) {
+	ctx := testContext(t)
 	c := samsatest.Start(t, 3)
 	client := c.Client()
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "kafka", Partitions: 1000, Replicas: 1, KeyHash: samsa.Murmur2}))
 	p, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
-	require.EqualValues(t, 326, placed(t, p, "kafka", "order-1"))
+	require.EqualValues(t, 326, sendKeyed(t, p, "kafka", "order-1"))
 	records, err := p.SendTogether(ctx, []samsa.Record{{Topic: "kafka", Key: []byte("order-1")}, {Topic: "kafka", Key: []byte("order-1")}})
 	require.NoError(t, err)
 	require.EqualValues(t, 326, records[0].Partition)

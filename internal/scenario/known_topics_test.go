@@ -13,8 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// asks are the calls that look a topic up. Each needs one that exists, with one partition.
-var asks = map[string]func(context.Context, *samsa.Client, string) error{
+// topicLookups holds the calls that look up a topic. Each expects the topic to exist and to have
+// one partition.
+var topicLookups = map[string]func(context.Context, *samsa.Client, string) error{
 	"Topic.Info": func(ctx context.Context, c *samsa.Client, name string) error {
 		info, err := c.Topic(name).Info(ctx)
 		if err == nil && len(info.Partitions) != 1 {
@@ -63,9 +64,9 @@ var asks = map[string]func(context.Context, *samsa.Client, string) error{
 	},
 }
 
-// A program that starts again asks for its topics at once, before there is a controller.
-func TestTopicsAreKnownRightAfterARestart(t *testing.T) {
-	for what, ask := range asks {
+// A restarted program looks up its topics immediately, before a controller has been elected.
+func TestTopicLookupsSucceedRightAfterRestart(t *testing.T) {
+	for what, lookup := range topicLookups {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -76,14 +77,15 @@ func TestTopicsAreKnownRightAfterARestart(t *testing.T) {
 				for _, id := range c.Brokers() {
 					require.NoError(t, c.Restart(ctx, id))
 				}
-				require.NoError(t, ask(ctx, c.Broker(1).Client(), "t"))
+				require.NoError(t, lookup(ctx, c.Broker(1).Client(), "t"))
 			})
 		})
 	}
 }
 
-// A topic that one client has created exists for all others, also for those that hear of it late.
-func TestTopicsAreKnownToAClientThatIsBehind(t *testing.T) {
+// Once one client has created a topic, it exists for all other clients, including those whose
+// metadata lags.
+func TestTopicLookupsSucceedWithLaggingMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -91,11 +93,11 @@ func TestTopicsAreKnownToAClientThatIsBehind(t *testing.T) {
 		c.Delay(1, 3, 50*time.Millisecond)
 		c.Delay(2, 3, 50*time.Millisecond)
 		n := 0
-		for what, ask := range asks {
+		for what, lookup := range topicLookups {
 			name := fmt.Sprint("t-", n)
 			n++
 			require.NoError(t, c.Broker(1).Client().CreateTopic(ctx, samsa.TopicConfig{Name: name}))
-			require.NoError(t, ask(ctx, c.Broker(3).Client(), name), what)
+			require.NoError(t, lookup(ctx, c.Broker(3).Client(), name), what)
 		}
 
 		require.NoError(t, c.Broker(1).Client().CreateTopic(ctx, samsa.TopicConfig{Name: "grows"}))
@@ -106,8 +108,8 @@ func TestTopicsAreKnownToAClientThatIsBehind(t *testing.T) {
 	})
 }
 
-// Without a quorum no broker knows whether a topic exists, so no call says that it does not.
-func TestNobodyDeniesATopicWithoutAQuorum(t *testing.T) {
+// Without a quorum no broker knows whether a topic exists, so no call may return ErrUnknownTopic.
+func TestTopicIsNotReportedUnknownWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
 		require.NoError(t, c.Kill(1))
@@ -121,7 +123,7 @@ func TestNobodyDeniesATopicWithoutAQuorum(t *testing.T) {
 		require.ErrorContains(t, err, "no controller")
 
 		begun := time.Now()
-		for range 10 { // the first call waits in vain, and the others do not
+		for range 10 { // only the first call waits for a controller
 			require.Empty(t, client.Topics())
 		}
 		require.LessOrEqual(t, time.Since(begun), 5*time.Second)

@@ -13,11 +13,12 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// Two of three brokers are gone, so no consumer of the third can leave its group. Shutdown gives
-// the consumers their time once. A consumer that is opened after them would need as much again.
+// Two of three brokers are down, so the consumers of the third cannot leave their group. Shutdown
+// waits for its consumers only once. A consumer that is opened during that wait must not cause a
+// second one.
 func TestShutdownWaitsOnceForConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = time.Second
+		const timeout = time.Second
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
@@ -43,12 +44,12 @@ func TestShutdownWaitsOnceForConsumers(t *testing.T) {
 		require.NoError(t, cluster.Kill(2))
 
 		began := time.Now()
-		last, cancel := context.WithTimeout(ctx, patience)
+		last, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		second := make(chan error, 1)
-		time.AfterFunc(patience/2, func() { second <- read() })
+		time.AfterFunc(timeout/2, func() { second <- read() })
 		require.ErrorIs(t, broker.Shutdown(last), context.DeadlineExceeded)
-		require.Less(t, time.Since(began), patience+time.Second)
+		require.Less(t, time.Since(began), timeout+time.Second)
 		require.NoError(t, <-first)
 		require.ErrorIs(t, <-second, samsa.ErrClosed)
 	})

@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A program polls twice, so that the records of the first Poll are finished, and ends in one
-// of the ways that programs end. Its next run begins at once, with the records of the second.
-func TestTheNextRunGoesOnAtOnce(t *testing.T) {
+// A program polls twice, which marks the records of the first Poll as processed, and then closes
+// its client or broker. Its next run immediately resumes with the records of the second Poll.
+func TestConsumerResumesImmediatelyAfterCleanStop(t *testing.T) {
 	for how, end := range map[string]func(context.Context, *samsa.Broker) error{
 		"Client.Close":    func(_ context.Context, b *samsa.Broker) error { return b.Client().Close() },
 		"Broker.Close":    func(_ context.Context, b *samsa.Broker) error { return b.Close() },
@@ -60,9 +60,9 @@ func TestTheNextRunGoesOnAtOnce(t *testing.T) {
 	}
 }
 
-// Three programs have a broker and a member of the group each, and are stopped one after the
-// other. Those that remain take over at once, and none waits for those that are gone.
-func TestProgramsAreStoppedOneAfterTheOther(t *testing.T) {
+// Three programs, each with a broker and a group member, are shut down one at a time. The remaining
+// members take over immediately, and no shutdown waits for a program that has already stopped.
+func TestMembersTakeOverDuringSequentialShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -104,8 +104,9 @@ func TestProgramsAreStoppedOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// A broker that is killed cannot say goodbye, and does not try for long.
-func TestAKilledBrokerLeavesNoGroup(t *testing.T) {
+// The consumers of a killed broker cannot leave their groups, and must not delay Kill by trying for
+// long.
+func TestKillDoesNotWaitForConsumersToLeave(t *testing.T) {
 	for _, idle := range []time.Duration{0, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -125,7 +126,7 @@ func TestAKilledBrokerLeavesNoGroup(t *testing.T) {
 			for _, id := range cluster.Brokers() {
 				began := time.Now()
 				require.NoError(t, cluster.Kill(id))
-				require.Less(t, time.Since(began), 2*time.Second) // a call that hangs may take one
+				require.Less(t, time.Since(began), 2*time.Second) // a hanging call may take one second
 			}
 		})
 	}

@@ -21,10 +21,11 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// rareHeartbeats makes hours of virtual time cheap.
+// rareHeartbeats is a broker configuration that makes hours of virtual time cheap to simulate.
 var rareHeartbeats = samsa.Config{HeartbeatInterval: 20 * time.Second, SessionTimeout: time.Minute, ElectionTimeout: time.Minute}
 
-// A lifecycleTest is a cluster with one topic "t" of one partition.
+// lifecycleTest is a cluster with a single-partition topic "t", for tests of retention and
+// compaction.
 type lifecycleTest struct {
 	*samsatest.Cluster
 	t         *testing.T
@@ -32,7 +33,7 @@ type lifecycleTest struct {
 	producer  *samsa.Producer
 }
 
-func runLifecycle(t *testing.T, brokers int, topic samsa.TopicConfig, run func(*testing.T, *lifecycleTest)) {
+func runLifecycleTest(t *testing.T, brokers int, topic samsa.TopicConfig, run func(*testing.T, *lifecycleTest)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := samsatest.New(t.Context(), samsatest.Config{Brokers: brokers, Broker: rareHeartbeats})
 		require.NoError(t, err)
@@ -45,7 +46,7 @@ func runLifecycle(t *testing.T, brokers int, topic samsa.TopicConfig, run func(*
 	})
 }
 
-// put sends a record with a timestamp from 1970. An empty value is a tombstone.
+// put sends a record with a timestamp from 1970. An empty value sends a tombstone.
 func (l *lifecycleTest) put(key, value string) {
 	rec := samsa.Record{Topic: "t", Key: []byte(key), Time: time.UnixMilli(1)}
 	if value != "" {
@@ -55,8 +56,8 @@ func (l *lifecycleTest) put(key, value string) {
 	require.NoError(l.t, err)
 }
 
-// stored returns the number of brokers that have text in a segment.
-func (l *lifecycleTest) stored(text string) (brokers int) {
+// brokersStoring returns the number of brokers that have text in a segment file.
+func (l *lifecycleTest) brokersStoring(text string) (brokers int) {
 	synctest.Wait()
 	for _, id := range l.Brokers() {
 		if segmentsContain(l.t, l.Disk(id), "t", text) {
@@ -70,7 +71,7 @@ func segmentsContain(t *testing.T, disk log.FS, topic, text string) bool {
 	dir := filepath.Join("samsa", topic+"-0")
 	names, err := disk.ReadDir(dir)
 	require.NoError(t, err)
-	data := make([]byte, 32<<10) // more than any segment of these tests holds
+	data := make([]byte, 32<<10) // larger than any segment in these tests
 	for _, name := range names {
 		if strings.HasSuffix(name, ".log") {
 			f, err := disk.Open(filepath.Join(dir, name))
@@ -85,7 +86,7 @@ func segmentsContain(t *testing.T, disk log.FS, topic, text string) bool {
 	return false
 }
 
-func (l *lifecycleTest) start() samsa.Offset {
+func (l *lifecycleTest) logStartOffset() samsa.Offset {
 	info, err := l.partition.Info(l.t.Context())
 	require.NoError(l.t, err)
 	return info.Start
@@ -107,7 +108,7 @@ func (l *lifecycleTest) killFollower() (promote func()) {
 	}
 }
 
-func numbered(i int) string { return fmt.Sprintf("<value %d>", i) }
+func numberedValue(i int) string { return fmt.Sprintf("<value %d>", i) }
 
 func TestLowTrafficTopicExpiresWithinATenthOfRetention(t *testing.T) {
 	for name, topic := range map[string]samsa.TopicConfig{
@@ -116,12 +117,12 @@ func TestLowTrafficTopicExpiresWithinATenthOfRetention(t *testing.T) {
 		"compact and delete": {Retention: 10 * time.Minute, CompactAndDelete: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runLifecycle(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
+			runLifecycleTest(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
 				for i := range 140 {
-					l.put(fmt.Sprint(i), numbered(i))
+					l.put(fmt.Sprint(i), numberedValue(i))
 					if i >= 110 {
-						require.Zero(t, l.stored(numbered(i-110)), "step %d", i)
-						require.LessOrEqual(t, l.start(), samsa.Offset(i-99))
+						require.Zero(t, l.brokersStoring(numberedValue(i-110)), "step %d", i)
+						require.LessOrEqual(t, l.logStartOffset(), samsa.Offset(i-99))
 					}
 					time.Sleep(topic.Retention / 100)
 				}
@@ -131,7 +132,7 @@ func TestLowTrafficTopicExpiresWithinATenthOfRetention(t *testing.T) {
 }
 
 func TestRetentionCountsFromArrivalAcrossRestarts(t *testing.T) {
-	runLifecycle(t, 1, samsa.TopicConfig{Retention: time.Hour}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Retention: time.Hour}, func(t *testing.T, l *lifecycleTest) {
 		began := time.Now()
 		until := func(minutes time.Duration) { time.Sleep(time.Until(began.Add(minutes * time.Minute))) }
 		l.put("k", "before a power cut")
@@ -149,34 +150,34 @@ func TestRetentionCountsFromArrivalAcrossRestarts(t *testing.T) {
 			start  samsa.Offset
 		}{{59, 0}, {66, 1}, {79, 1}, {86, 2}} {
 			until(want.minute)
-			require.Equal(t, want.start, l.start(), "minute %d", want.minute)
+			require.Equal(t, want.start, l.logStartOffset(), "minute %d", want.minute)
 		}
 	})
 }
 
 func TestReplicaThatCatchesUpAdoptsArrivalTimes(t *testing.T) {
 	const retention = 40 * time.Minute
-	runLifecycle(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *lifecycleTest) {
 		promote := l.killFollower()
 		l.put("k", "waits for the ISR to shrink")
 		var arrived []time.Time
 		for i := range 3 {
-			l.put("k", numbered(i))
+			l.put("k", numberedValue(i))
 			arrived = append(arrived, time.Now())
 			time.Sleep(8 * time.Minute)
 		}
 		promote()
 		for i, at := range arrived {
 			time.Sleep(time.Until(at.Add(retention - time.Second)))
-			require.Equal(t, 3, l.stored(numbered(i)))
+			require.Equal(t, 3, l.brokersStoring(numberedValue(i)))
 			time.Sleep(retention / 10)
-			require.Zero(t, l.stored(numbered(i)))
+			require.Zero(t, l.brokersStoring(numberedValue(i)))
 		}
 	})
 }
 
 func TestRetentionHonoursMissingAndFutureTimestamps(t *testing.T) {
-	runLifecycle(t, 1, samsa.TopicConfig{Retention: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Retention: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
 		for _, at := range []time.Time{time.UnixMilli(-1), time.Now().Add(20 * time.Minute)} {
 			_, err := l.producer.Send(t.Context(), samsa.Record{Topic: "t", Time: at})
 			require.NoError(t, err)
@@ -184,61 +185,61 @@ func TestRetentionHonoursMissingAndFutureTimestamps(t *testing.T) {
 		}
 		for want, wait := range []time.Duration{7 * time.Minute, 20 * time.Minute, 2 * time.Minute} {
 			time.Sleep(wait)
-			require.EqualValues(t, want, l.start())
+			require.EqualValues(t, want, l.logStartOffset())
 		}
 	})
 }
 
-func TestCompactionKeepsItsLagsAndTombstoneRetention(t *testing.T) {
+func TestCompactionHonoursLagsAndTombstoneRetention(t *testing.T) {
 	topic := samsa.TopicConfig{
 		Compact: true, Retention: time.Minute,
 		MinCompactionLag: 5 * time.Minute, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: 15 * time.Minute,
 	}
-	runLifecycle(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
-		l.put("live", "live value"+strings.Repeat(".", 10_000)) // keeps the share of new bytes small
+	runLifecycleTest(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
+		l.put("live", "live value"+strings.Repeat(".", 10_000)) // keeps the dirty ratio low
 		time.Sleep(10 * time.Minute)
 		l.put("deleted key", "secret")
 		l.put("deleted key", "")
 		for minute := 1; minute <= 26; minute++ {
-			l.put("counter", numbered(minute))
+			l.put("counter", numberedValue(minute))
 			time.Sleep(time.Minute)
-			require.Equal(t, 3, l.stored(numbered(max(minute-3, 1))), "minute %d", minute)
-			require.Zero(t, l.stored(numbered(minute-10)), "minute %d", minute)
+			require.Equal(t, 3, l.brokersStoring(numberedValue(max(minute-3, 1))), "minute %d", minute)
+			require.Zero(t, l.brokersStoring(numberedValue(minute-10)), "minute %d", minute)
 			if minute >= 10 && minute < 20 {
-				require.Zero(t, l.stored("secret"))
-				require.Equal(t, 3, l.stored("deleted key"))
+				require.Zero(t, l.brokersStoring("secret"))
+				require.Equal(t, 3, l.brokersStoring("deleted key"))
 			}
 		}
-		require.Zero(t, l.stored("deleted key"))
-		require.Equal(t, 3, l.stored("live value"), "Compact alone deletes nothing by age")
+		require.Zero(t, l.brokersStoring("deleted key"))
+		require.Equal(t, 3, l.brokersStoring("live value"), "Compact alone deletes nothing by age")
 	})
 }
 
 func TestReplicaThatCatchesUpCompactsOnTime(t *testing.T) {
 	const lag = 30 * time.Minute
-	runLifecycle(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *lifecycleTest) {
 		l.put("k", "secret")
-		time.Sleep(lag) // every replica compacts the log so far
+		time.Sleep(lag) // every replica compacts the existing records
 		promote := l.killFollower()
 		l.put("other", "waits for the ISR to shrink")
 		l.put("k", "")
 		for i := range 50 { // the leader compacts again, and merges its segments
-			l.put("other", numbered(i))
+			l.put("other", numberedValue(i))
 			time.Sleep(time.Minute)
 		}
 		promote()
 		time.Sleep(time.Minute)
-		require.Zero(t, l.stored("secret"))
+		require.Zero(t, l.brokersStoring("secret"))
 	})
 }
 
 func TestIdleTopicIsCompactedWithinADayAndThenWritesNothing(t *testing.T) {
-	runLifecycle(t, 1, samsa.TopicConfig{Compact: true}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Compact: true}, func(t *testing.T, l *lifecycleTest) {
 		l.put("k", "old value")
 		l.put("k", "new value")
 		time.Sleep(24 * time.Hour)
-		require.Zero(t, l.stored("old value"))
-		require.Equal(t, 1, l.stored("new value"))
+		require.Zero(t, l.brokersStoring("old value"))
+		require.Equal(t, 1, l.brokersStoring("new value"))
 
 		var writes atomic.Int64
 		l.Disk(1).Before(func(op logtest.Op, _ string) {
@@ -252,18 +253,18 @@ func TestIdleTopicIsCompactedWithinADayAndThenWritesNothing(t *testing.T) {
 }
 
 func TestSegmentAgeRollsSegments(t *testing.T) {
-	runLifecycle(t, 1, samsa.TopicConfig{Retention: -1}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Retention: -1}, func(t *testing.T, l *lifecycleTest) {
 		require.NoError(t, l.Client().AlterTopic(t.Context(), samsa.TopicConfig{Name: "t", SegmentAge: 150 * time.Second}))
 		for i := range 9 {
-			l.put("k", numbered(i))
+			l.put("k", numberedValue(i))
 			time.Sleep(time.Minute)
 		}
-		require.Equal(t, 3, segments(t, l.Cluster, 1, "t"))
+		require.Equal(t, 3, countSegments(t, l.Cluster, 1, "t"))
 	})
 }
 
 func TestDeleteBeforeIsExactAcrossFailoverAndRestart(t *testing.T) {
-	runLifecycle(t, 3, samsa.TopicConfig{}, func(t *testing.T, l *lifecycleTest) {
+	runLifecycleTest(t, 3, samsa.TopicConfig{}, func(t *testing.T, l *lifecycleTest) {
 		ctx := t.Context()
 		promote := l.killFollower()
 		l.put("k", "offset 0")
@@ -278,13 +279,13 @@ func TestDeleteBeforeIsExactAcrossFailoverAndRestart(t *testing.T) {
 		require.EqualValues(t, 3, start)
 		check := func() {
 			t.Helper()
-			require.ErrorIs(t, firstOf(ctx, l.partition, 2), samsa.ErrOutOfRange)
-			got, err := offsets(ctx, l.partition, l.start(), 6)
+			require.ErrorIs(t, firstReadError(ctx, l.partition, 2), samsa.ErrOutOfRange)
+			got, err := rangeOffsets(ctx, l.partition, l.logStartOffset(), 6)
 			require.NoError(t, err)
 			require.Equal(t, []samsa.Offset{3, 4, 5}, got)
 		}
 		check()
-		promote() // its log ends below the leader's start, so it is rebuilt
+		promote() // its log ends before the leader's start offset, so it is rebuilt
 		check()
 		require.NoError(t, l.PowerFailAll())
 		for _, id := range l.Brokers() {
@@ -325,9 +326,9 @@ func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(10 * time.Hour)
 		upgraded := time.Now()
-		var logged lines
+		var logged lockedBuffer
 		cfg := rareHeartbeats
-		cfg.FS, cfg.Logger = unpack(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
+		cfg.FS, cfg.Logger = unzipToMemFS(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
 		runUntil := func(since time.Duration) {
 			broker, err := samsa.Open(t.Context(), cfg)
 			require.NoError(t, err)
@@ -344,63 +345,63 @@ func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
 
 		runUntil(time.Hour)
 		runUntil(2 * time.Hour)
-		require.True(t, segmentsContain(t, cfg.FS, "events", numbered(0)))
+		require.True(t, segmentsContain(t, cfg.FS, "events", numberedValue(0)))
 		runUntil(2*time.Hour + 12*time.Minute)
-		require.False(t, segmentsContain(t, cfg.FS, "events", numbered(9)), "a restart must not extend the grace period")
+		require.False(t, segmentsContain(t, cfg.FS, "events", numberedValue(9)), "a restart must not extend the grace period")
 
 		time.Sleep(27 * time.Hour)
 		runUntil(30 * time.Hour)
-		require.True(t, segmentsContain(t, cfg.FS, "state", numbered(0)))
+		require.True(t, segmentsContain(t, cfg.FS, "state", numberedValue(0)))
 		runUntil(31 * time.Hour)
-		require.False(t, segmentsContain(t, cfg.FS, "state", numbered(8)))
-		require.True(t, segmentsContain(t, cfg.FS, "state", numbered(9)))
+		require.False(t, segmentsContain(t, cfg.FS, "state", numberedValue(8)))
+		require.True(t, segmentsContain(t, cfg.FS, "state", numberedValue(9)))
 	})
 }
 
-func TestUnlimitedRetentionKeepsTheUpgradeGrace(t *testing.T) {
+func TestUpgradeGracePeriodAppliesWithUnlimitedRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(10 * time.Hour)
 		ctx, cfg := t.Context(), rareHeartbeats
-		cfg.FS = unpack(t, "testdata/low-traffic.zip")
+		cfg.FS = unzipToMemFS(t, "testdata/low-traffic.zip")
 		for _, away := range []time.Duration{6 * 24 * time.Hour, 24 * time.Hour, 0} {
 			broker, err := samsa.Open(ctx, cfg)
 			require.NoError(t, err)
 			require.NoError(t, broker.Client().AlterTopic(ctx, samsa.TopicConfig{Name: "state", Retention: -1}))
 			time.Sleep(11 * time.Minute)
 			require.NoError(t, broker.Close())
-			require.Equal(t, away > 0, segmentsContain(t, cfg.FS, "state", numbered(0)), "a compacted topic gets seven days")
+			require.Equal(t, away > 0, segmentsContain(t, cfg.FS, "state", numberedValue(0)), "a compacted topic gets seven days")
 			time.Sleep(away)
 		}
 	})
 }
 
-// Topic "busy" of the same directory is like "events", but has one segment per record and a
+// Topic "busy" in testdata/low-traffic.zip is like "events", but has one segment per record and a
 // Retention of 12 hours.
-func TestUpgradeGraceYieldsToAFullDisk(t *testing.T) {
+func TestUpgradeGracePeriodEndsWhenDiskIsNearlyFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(20 * time.Hour)
-		disk := &shrinkingDisk{FS: unpack(t, "testdata/low-traffic.zip")}
+		disk := &fakeFreeSpaceFS{FS: unzipToMemFS(t, "testdata/low-traffic.zip")}
 		disk.free.Store(1 << 40)
 		broker, err := samsa.Open(t.Context(), samsa.Config{FS: disk})
 		require.NoError(t, err)
 		defer broker.Close()
 		time.Sleep(time.Minute)
-		require.True(t, segmentsContain(t, disk, "busy", numbered(0)))
+		require.True(t, segmentsContain(t, disk, "busy", numberedValue(0)))
 		disk.free.Store(100 << 20)
 		time.Sleep(time.Minute)
-		require.False(t, segmentsContain(t, disk, "busy", numbered(8)))
-		require.True(t, segmentsContain(t, disk, "events", numbered(0)))
+		require.False(t, segmentsContain(t, disk, "busy", numberedValue(8)))
+		require.True(t, segmentsContain(t, disk, "events", numberedValue(0)))
 	})
 }
 
 func TestUpgradeBlockedByAnAbsentBrokerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var logged lines
+		var logged lockedBuffer
 		ctx, cfg := t.Context(), rareHeartbeats
 		cfg.Transport, cfg.Voters = transport.NewNetwork(), []samsa.Voter{{ID: 1, Addr: "a"}}
 		other := cfg
 		other.ID, other.Addr = 2, "b"
-		cfg.Addr, cfg.FS, cfg.Logger = "a", unpack(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
+		cfg.Addr, cfg.FS, cfg.Logger = "a", unzipToMemFS(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
 		broker, err := samsa.Open(ctx, cfg)
 		require.NoError(t, err)
 		absent, err := samsa.Open(ctx, other)
@@ -424,16 +425,17 @@ func TestUpgradeBlockedByAnAbsentBrokerIsReported(t *testing.T) {
 	})
 }
 
-type shrinkingDisk struct {
+// fakeFreeSpaceFS reports an adjustable amount of free space.
+type fakeFreeSpaceFS struct {
 	log.FS
 	free atomic.Int64
 }
 
-func (d *shrinkingDisk) Room(string) (int64, error) { return d.free.Load(), nil }
+func (d *fakeFreeSpaceFS) Room(string) (int64, error) { return d.free.Load(), nil }
 
 func TestSuspiciousTopicSettingsAreLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var logged lines
+		var logged lockedBuffer
 		ctx := t.Context()
 		broker, err := samsa.Open(ctx, samsa.Config{Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 		require.NoError(t, err)

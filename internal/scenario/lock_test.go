@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// osDir returns a directory on the system's disk, which on some systems locks
-// nothing.
+// osDir returns a path on the real file system. It skips the test on platforms without directory
+// locking.
 func osDir(t *testing.T) string {
 	if _, ok := log.OS().(log.Locker); !ok {
 		t.Skip("the system's disk is no log.Locker here")
@@ -23,8 +23,8 @@ func osDir(t *testing.T) string {
 	return filepath.Join(t.TempDir(), "a", "b")
 }
 
-func TestADirectoryIsOpenedByOneBrokerAtATime(t *testing.T) {
-	ctx, dir := bounded(t), osDir(t)
+func TestOpenLocksDataDirectory(t *testing.T) {
+	ctx, dir := testContext(t), osDir(t)
 	first, err := samsa.Open(ctx, samsa.Config{Dir: dir})
 	require.NoError(t, err)
 	_, err = samsa.Open(ctx, samsa.Config{Dir: dir})
@@ -35,8 +35,8 @@ func TestADirectoryIsOpenedByOneBrokerAtATime(t *testing.T) {
 	require.Equal(t, dir, held.Dir)
 
 	other, err := samsa.Open(ctx, samsa.Config{Dir: filepath.Join(dir, "..", "other")})
-	require.NoError(t, err, "a directory each")
-	require.NoError(t, first.Ready(ctx), "the first one works on")
+	require.NoError(t, err, "another directory is not locked")
+	require.NoError(t, first.Ready(ctx), "the first broker is unaffected")
 	require.NoError(t, other.Close())
 	require.NoError(t, first.Close())
 	again, err := samsa.Open(ctx, samsa.Config{Dir: dir})
@@ -44,12 +44,12 @@ func TestADirectoryIsOpenedByOneBrokerAtATime(t *testing.T) {
 	require.NoError(t, again.Ready(ctx))
 	require.NoError(t, again.Shutdown(ctx))
 	again, err = samsa.Open(ctx, samsa.Config{Dir: dir})
-	require.NoError(t, err, "after Shutdown too")
+	require.NoError(t, err, "Shutdown also releases the lock")
 	require.NoError(t, again.Close())
 }
 
-func TestABrokerThatDoesNotOpenLeavesNoLock(t *testing.T) {
-	ctx, dir := bounded(t), osDir(t)
+func TestFailedOpenReleasesDirectoryLock(t *testing.T) {
+	ctx, dir := testContext(t), osDir(t)
 	network := transport.NewNetwork()
 	taken, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
 	require.NoError(t, err)
@@ -61,7 +61,7 @@ func TestABrokerThatDoesNotOpenLeavesNoLock(t *testing.T) {
 	_, err = samsa.Open(ctx, samsa.Config{Dir: dir, ID: 2})
 	require.ErrorContains(t, err, "is broker 1's, not broker 2's")
 
-	state := filepath.Join(dir, "__cluster", "quorum-state") // not written before there is a quorum
+	state := filepath.Join(dir, "__cluster", "quorum-state") // not written until a quorum exists
 	require.NoError(t, os.WriteFile(state, []byte("no state at all"), 0o600))
 	_, err = samsa.Open(ctx, samsa.Config{Dir: dir})
 	require.ErrorIs(t, err, samsa.ErrCorrupt)
@@ -72,8 +72,8 @@ func TestABrokerThatDoesNotOpenLeavesNoLock(t *testing.T) {
 	require.NoError(t, broker.Close())
 }
 
-func TestTheDeathOfABrokerFreesItsDirectory(t *testing.T) {
-	ctx, dir := bounded(t), osDir(t)
+func TestKilledBrokerReleasesDirectoryLock(t *testing.T) {
+	ctx, dir := testContext(t), osDir(t)
 	cluster, err := samsatest.New(ctx, samsatest.Config{Dir: dir})
 	require.NoError(t, err)
 	for _, id := range cluster.Brokers() {

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Writers send more than a leader has memory for requests. Followers must still be able to read, because a
-// write ends when they have its records. One of the writers is a broker's own client, so its records and
-// what its broker reads go to the same leaders.
-func TestManyWritersLeaveRoomForFollowers(t *testing.T) {
+// Producers send more data than fits in a leader's request memory budget. Followers must still be
+// able to fetch, because a write only completes once they have replicated it. Some producers use
+// embedded clients, so their records go to the same leaders as their brokers' replica fetches.
+func TestFollowersFetchWhenProducersExhaustRequestMemory(t *testing.T) {
 	var voters []samsa.Voter
 	links := make([]*tcp.TCP, 3)
 	for i := range links {

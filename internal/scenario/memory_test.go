@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A broker in memory gets more records than it may keep. It deletes the oldest, of whichever
-// topic has the default size, and says so. No sender sees an error.
-func TestABrokerInMemoryDeletesItsOldestRecords(t *testing.T) {
+// An in-memory broker receives more data than its MemoryLimit. It deletes the oldest records of all
+// topics that have the default RetentionBytes, and logs a warning. Producers see no error.
+func TestMemoryLimitDeletesOldestRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -54,8 +54,8 @@ func TestABrokerInMemoryDeletesItsOldestRecords(t *testing.T) {
 		send("idle", 20)
 		require.Empty(t, messages.String())
 		send("busy", 500)
-		require.Zero(t, left("idle"), "they are older")
-		require.EqualValues(t, 20, left("kept"), "its topic says how much it keeps")
+		require.Zero(t, left("idle"), "the idle topic has the oldest records")
+		require.EqualValues(t, 20, left("kept"), "a topic with explicit RetentionBytes is exempt")
 		require.Greater(t, left("busy"), samsa.Offset(limit/3/size))
 		require.Less(t, left("busy"), samsa.Offset(limit/size-20))
 		require.Contains(t, messages.String(), "memory filled up; oldest records deleted")
@@ -64,9 +64,9 @@ func TestABrokerInMemoryDeletesItsOldestRecords(t *testing.T) {
 	})
 }
 
-// Topics that say how much they keep lose nothing. If they fill the memory, the broker refuses
-// records until an operator deletes some.
-func TestABrokerInMemoryRefusesRecordsIfNoneMayGo(t *testing.T) {
+// Topics with an explicit RetentionBytes lose no records to memory pressure. If they fill the
+// memory, the broker rejects records until an operator deletes some.
+func TestMemoryLimitRejectsRecordsIfNoneCanBeDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

@@ -12,31 +12,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A diary keeps the log messages from a level on.
-type diary struct {
+// logRecorder is a slog.Handler that stores the records at or above a minimum level.
+type logRecorder struct {
 	slog.Handler
-	least slog.Level
+	minLevel slog.Level
 
-	mu   sync.Mutex
-	kept []slog.Record
+	mu      sync.Mutex
+	records []slog.Record
 }
 
-func newDiary(least slog.Level) *diary { return &diary{Handler: slog.DiscardHandler, least: least} }
+func newLogRecorder(minLevel slog.Level) *logRecorder {
+	return &logRecorder{Handler: slog.DiscardHandler, minLevel: minLevel}
+}
 
-func (d *diary) Enabled(_ context.Context, level slog.Level) bool { return level >= d.least }
+func (h *logRecorder) Enabled(_ context.Context, level slog.Level) bool { return level >= h.minLevel }
 
-func (d *diary) Handle(_ context.Context, r slog.Record) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.kept = append(d.kept, r)
+func (h *logRecorder) Handle(_ context.Context, r slog.Record) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.records = append(h.records, r)
 	return nil
 }
 
-// about returns when messages named a topic.
-func (d *diary) about(topic string) (times []time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, r := range d.kept {
+// timesForTopic returns the times of the log records whose "topic" attribute is topic.
+func (h *logRecorder) timesForTopic(topic string) (times []time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, r := range h.records {
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "topic" && a.Value.String() == topic {
 				times = append(times, r.Time)
@@ -47,12 +49,12 @@ func (d *diary) about(topic string) (times []time.Time) {
 	return times
 }
 
-// A misspelled topic is named in the log at once, not when the delivery timeout has passed.
-func TestAMissingTopicIsNamedAtOnce(t *testing.T) {
+// A misspelled topic is logged immediately, rather than after the delivery timeout.
+func TestMissingTopicIsLoggedImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		said := newDiary(slog.LevelWarn)
-		broker, err := samsa.Open(ctx, samsa.Config{Logger: slog.New(said)})
+		logs := newLogRecorder(slog.LevelWarn)
+		broker, err := samsa.Open(ctx, samsa.Config{Logger: slog.New(logs)})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, broker.Close()) }()
 		client := broker.Client()
@@ -88,22 +90,22 @@ func TestAMissingTopicIsNamedAtOnce(t *testing.T) {
 			require.ErrorContains(t, err, `topic "oders" does not exist; create it with Client.CreateTopic`)
 		}
 		for _, name := range []string{"groupd", "raed", "laap", "oders"} {
-			require.Len(t, said.about(name), 1, name)
-			require.Less(t, said.about(name)[0].Sub(begun), 100*time.Millisecond, name)
+			require.Len(t, logs.timesForTopic(name), 1, name)
+			require.Less(t, logs.timesForTopic(name)[0].Sub(begun), 100*time.Millisecond, name)
 		}
-		require.Empty(t, said.about("there"))
+		require.Empty(t, logs.timesForTopic("there"))
 
-		// After it was created and deleted, it is missing again.
+		// A topic that is created and then deleted is logged as missing again.
 		created := make(chan error, 1)
 		time.AfterFunc(time.Second, func() { created <- client.CreateTopic(ctx, samsa.TopicConfig{Name: "oders"}) })
 		_, err = producer.Send(ctx, samsa.Record{Topic: "oders"})
 		require.NoError(t, err)
 		require.NoError(t, <-created)
 		require.NoError(t, client.DeleteTopic(ctx, "oders"))
-		for range 3 { // the first may have left before the deletion was known
+		for range 3 { // the first may be sent before the client sees the deletion
 			_, err = producer.Send(ctx, samsa.Record{Topic: "oders"})
 			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		}
-		require.Len(t, said.about("oders"), 2)
+		require.Len(t, logs.timesForTopic("oders"), 2)
 	})
 }

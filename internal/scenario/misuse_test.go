@@ -12,23 +12,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// firstOf returns the error of the first record that is read.
-func firstOf(ctx context.Context, p *samsa.Partition, from samsa.Offset) error {
+// firstReadError reads one record from the given offset and returns the resulting error.
+func firstReadError(ctx context.Context, p *samsa.Partition, from samsa.Offset) error {
 	for _, err := range p.Records(ctx, from) {
 		return err
 	}
 	return ctx.Err()
 }
 
-// A refusal is a call that asks for what cannot be.
-type refusal struct {
-	says string // what is wrong, in the error's text
-	is   error  // what it matches; nil: nothing that can be tested for
-	call func(ctx context.Context) error
+// invalidCall is a call with invalid arguments, and the error that it must return.
+type invalidCall struct {
+	wantText string // a substring of the error text
+	wantErr  error  // a sentinel that the error matches, or nil if it has none
+	call     func(ctx context.Context) error
 }
 
-func refused(t *testing.T, client *samsa.Client) []refusal {
-	const own = "__consumer_offsets"
+func invalidCalls(t *testing.T, client *samsa.Client) []invalidCall {
+	const offsetsTopic = "__consumer_offsets"
 	none, topic := client.Topic("none"), client.Topic("t")
 	producer := func(cfg samsa.ProducerConfig) error { _, err := client.NewProducer(cfg); return err }
 	consumer := func(cfg samsa.ConsumerConfig) error { _, err := client.NewConsumer(cfg); return err }
@@ -41,9 +41,9 @@ func refused(t *testing.T, client *samsa.Client) []refusal {
 	}
 	group := samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}
 	with := func(change func(*samsa.ConsumerConfig)) samsa.ConsumerConfig { cfg := group; change(&cfg); return cfg }
-	return []refusal{
+	return []invalidCall{
 		{`"a b"`, samsa.ErrInvalidTopic, func(ctx context.Context) error { return client.CreateTopic(ctx, samsa.TopicConfig{Name: "a b"}) }},
-		{own, samsa.ErrInvalidTopic, func(ctx context.Context) error { return client.CreateTopic(ctx, samsa.TopicConfig{Name: own}) }},
+		{offsetsTopic, samsa.ErrInvalidTopic, func(ctx context.Context) error { return client.CreateTopic(ctx, samsa.TopicConfig{Name: offsetsTopic}) }},
 		{"Partitions is -1", samsa.ErrInvalidTopic, func(ctx context.Context) error {
 			return client.CreateTopic(ctx, samsa.TopicConfig{Name: "n", Partitions: -1})
 		}},
@@ -53,12 +53,12 @@ func refused(t *testing.T, client *samsa.Client) []refusal {
 		{`"none"`, samsa.ErrUnknownTopic, func(ctx context.Context) error { return client.AlterTopic(ctx, samsa.TopicConfig{Name: "none"}) }},
 		{"taken away", samsa.ErrInvalidTopic, func(ctx context.Context) error { return client.AddPartitions(ctx, "t", -1) }},
 		{`"none"`, samsa.ErrUnknownTopic, func(ctx context.Context) error { return client.DeleteTopic(ctx, "none") }},
-		{own, samsa.ErrInvalidTopic, func(ctx context.Context) error { return client.DeleteTopic(ctx, own) }},
-		{"none/0", samsa.ErrUnknownTopic, func(ctx context.Context) error { return client.Reassign(ctx, "none", 0, brokers(1)) }},
+		{offsetsTopic, samsa.ErrInvalidTopic, func(ctx context.Context) error { return client.DeleteTopic(ctx, offsetsTopic) }},
+		{"none/0", samsa.ErrUnknownTopic, func(ctx context.Context) error { return client.Reassign(ctx, "none", 0, brokerIDs(1)) }},
 		{"t/7", samsa.ErrUnknownPartition, func(ctx context.Context) error { return client.CancelReassign(ctx, "t", 7) }},
 		{"no broker is named", samsa.ErrInvalidReplicas, func(ctx context.Context) error { return client.Reassign(ctx, "t", 0, nil) }},
-		{"broker 1 is named twice", samsa.ErrInvalidReplicas, func(ctx context.Context) error { return client.Reassign(ctx, "t", 0, brokers(1, 1)) }},
-		{"broker -1", samsa.ErrInvalidReplicas, func(ctx context.Context) error { return client.Reassign(ctx, "t", 0, brokers(-1)) }},
+		{"broker 1 is named twice", samsa.ErrInvalidReplicas, func(ctx context.Context) error { return client.Reassign(ctx, "t", 0, brokerIDs(1, 1)) }},
+		{"broker -1", samsa.ErrInvalidReplicas, func(ctx context.Context) error { return client.Reassign(ctx, "t", 0, brokerIDs(-1)) }},
 		{"broker 9", samsa.ErrIneligible, func(ctx context.Context) error { return client.TransferLeader(ctx, "t", 0, 9) }},
 		{"t/-1", samsa.ErrUnknownPartition, func(ctx context.Context) error { _, err := client.ElectUnclean(ctx, "t", -1, 0); return err }},
 		{"voter 0", samsa.ErrInvalidVoters, func(ctx context.Context) error { return client.AddVoter(ctx, 0) }},
@@ -71,15 +71,15 @@ func refused(t *testing.T, client *samsa.Client) []refusal {
 		{"t/7", samsa.ErrUnknownPartition, func(ctx context.Context) error { return topic.Partition(7).AwaitReassigned(ctx) }},
 		{"offset -2", samsa.ErrOutOfRange, func(ctx context.Context) error { _, err := topic.Partition(0).DeleteBefore(ctx, -2); return err }},
 		{"offset 9", samsa.ErrOutOfRange, func(ctx context.Context) error { _, err := topic.Partition(0).DeleteBefore(ctx, 9); return err }},
-		{own, samsa.ErrInvalidTopic, func(ctx context.Context) error {
-			_, err := client.Topic(own).Partition(0).DeleteBefore(ctx, -1)
+		{offsetsTopic, samsa.ErrInvalidTopic, func(ctx context.Context) error {
+			_, err := client.Topic(offsetsTopic).Partition(0).DeleteBefore(ctx, -1)
 			return err
 		}},
-		{"t/7", samsa.ErrUnknownPartition, func(ctx context.Context) error { return firstOf(ctx, topic.Partition(7), 0) }},
-		{"t/-1", samsa.ErrUnknownPartition, func(ctx context.Context) error { return firstOf(ctx, topic.Partition(-1), 0) }},
-		{"offset -1", samsa.ErrOutOfRange, func(ctx context.Context) error { return firstOf(ctx, topic.Partition(0), -1) }},
-		{"offset 17", samsa.ErrOutOfRange, func(ctx context.Context) error { return firstOf(ctx, topic.Partition(0), 17) }},
-		{`"a b"`, samsa.ErrInvalidTopic, func(ctx context.Context) error { return firstOf(ctx, client.Topic("a b").Partition(0), 0) }},
+		{"t/7", samsa.ErrUnknownPartition, func(ctx context.Context) error { return firstReadError(ctx, topic.Partition(7), 0) }},
+		{"t/-1", samsa.ErrUnknownPartition, func(ctx context.Context) error { return firstReadError(ctx, topic.Partition(-1), 0) }},
+		{"offset -1", samsa.ErrOutOfRange, func(ctx context.Context) error { return firstReadError(ctx, topic.Partition(0), -1) }},
+		{"offset 17", samsa.ErrOutOfRange, func(ctx context.Context) error { return firstReadError(ctx, topic.Partition(0), 17) }},
+		{`"a b"`, samsa.ErrInvalidTopic, func(ctx context.Context) error { return firstReadError(ctx, client.Topic("a b").Partition(0), 0) }},
 		{`"none"`, samsa.ErrUnknownGroup, func(ctx context.Context) error { _, err := client.Group("none").Info(ctx); return err }},
 		{`""`, samsa.ErrUnknownGroup, func(ctx context.Context) error { _, err := client.Group("").Info(ctx); return err }},
 
@@ -93,7 +93,7 @@ func refused(t *testing.T, client *samsa.Client) []refusal {
 		{"room for", samsa.ErrTooLarge, func(ctx context.Context) error {
 			return send(ctx, samsa.Record{Topic: "t", Value: make([]byte, 2<<20)})
 		}},
-		{own, samsa.ErrInvalidTopic, func(ctx context.Context) error { return send(ctx, samsa.Record{Topic: own, Key: []byte("k")}) }},
+		{offsetsTopic, samsa.ErrInvalidTopic, func(ctx context.Context) error { return send(ctx, samsa.Record{Topic: offsetsTopic, Key: []byte("k")}) }},
 		{"t/0", samsa.ErrInvalidTimestamp, func(ctx context.Context) error {
 			return send(ctx, samsa.Record{Topic: "t", Time: time.Unix(math.MaxInt64/2, 0)})
 		}},
@@ -119,30 +119,30 @@ func refused(t *testing.T, client *samsa.Client) []refusal {
 	}
 }
 
-// A request that cannot be met fails at once, with an error that names the cause.
-func TestBadInputIsNamed(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+// An invalid request fails immediately, with an error that names the cause.
+func TestInvalidInputErrorsNameTheCause(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 	require.NoError(t, err)
 	require.NoError(t, consumer.Close())
-	_, err = client.Group("g").Info(ctx) // now there is the topic of the groups' records
+	_, err = client.Group("g").Info(ctx) // ensures that the offsets topic exists
 	require.ErrorIs(t, err, samsa.ErrUnknownGroup)
-	for _, r := range refused(t, client) {
+	for _, r := range invalidCalls(t, client) {
 		err := r.call(ctx)
-		require.ErrorContains(t, err, r.says)
-		requirePlain(t, r.says, err)
-		if r.is != nil {
-			require.ErrorIs(t, err, r.is, "%s", r.says)
+		require.ErrorContains(t, err, r.wantText)
+		requireUserFacing(t, r.wantText, err)
+		if r.wantErr != nil {
+			require.ErrorIs(t, err, r.wantErr, "%s", r.wantText)
 		}
 	}
 	require.Equal(t, []string{"t"}, client.Topics())
 }
 
-func TestConsumerRefusesWhatItHasNot(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestConsumerRejectsInvalidOperations(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -153,7 +153,7 @@ func TestConsumerRefusesWhatItHasNot(t *testing.T) {
 	require.NoError(t, err)
 	recs, err := consumer.Poll(ctx, -1)
 	require.NoError(t, err)
-	require.Len(t, recs, 1, "as few as there can be")
+	require.Len(t, recs, 1, "a negative limit returns one record")
 	require.ErrorIs(t, consumer.Commit(ctx), samsa.ErrUnsupported, "there is no group")
 	require.ErrorIs(t, consumer.Seek(other, 0), samsa.ErrNotAssigned)
 	require.ErrorIs(t, consumer.Seek(here, -1), samsa.ErrOutOfRange)
@@ -166,26 +166,26 @@ func TestConsumerRefusesWhatItHasNot(t *testing.T) {
 	require.ErrorIs(t, err, samsa.ErrClosed)
 }
 
-// A call of a client that is closed, or of a ctx that has ended, is not made: an error
-// and an effect would be one too many.
-func TestNothingLeavesAClosedClient(t *testing.T) {
-	ctx := bounded(t)
+// A call on a closed client, or with a cancelled context, returns an error and must have no effect
+// on the cluster.
+func TestClosedClientAndCancelledContextHaveNoEffect(t *testing.T) {
+	ctx := testContext(t)
 	network := transport.NewNetwork()
 	broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	require.NoError(t, broker.Ready(ctx))
-	dialled, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
+	dialed, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, dialled.Close()) })
-	require.NoError(t, dialled.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-	producer, err := dialled.NewProducer(samsa.ProducerConfig{})
+	t.Cleanup(func() { require.NoError(t, dialed.Close()) })
+	require.NoError(t, dialed.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
+	producer, err := dialed.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	_, err = producer.Send(ctx, samsa.Record{Topic: "t"})
 	require.NoError(t, err)
 
 	client := broker.Client()
-	tried := func(ctx context.Context, want error) {
+	requireAllFail := func(ctx context.Context, want error) {
 		p := client.Topic("t").Partition(0)
 		require.ErrorIs(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "new"}), want)
 		require.ErrorIs(t, client.AddPartitions(ctx, "t", 2), want)
@@ -200,20 +200,20 @@ func TestNothingLeavesAClosedClient(t *testing.T) {
 	}
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	tried(ended, context.Canceled)
+	requireAllFail(ended, context.Canceled)
 	require.NoError(t, client.Close())
-	tried(ctx, samsa.ErrClosed)
+	requireAllFail(ctx, samsa.ErrClosed)
 	_, err = client.NewProducer(samsa.ProducerConfig{})
 	require.ErrorIs(t, err, samsa.ErrClosed)
 
-	info, err := dialled.Topic("t").Info(ctx)
+	info, err := dialed.Topic("t").Info(ctx)
 	require.NoError(t, err)
 	require.False(t, info.Config.Compact)
 	require.Len(t, info.Partitions, 1)
 	require.Zero(t, info.Partitions[0].Start)
-	require.Equal(t, []string{"t"}, dialled.Topics())
+	require.Equal(t, []string{"t"}, dialed.Topics())
 }
 
-func TestABatchErrorOfNothingHasAText(t *testing.T) {
+func TestZeroBatchErrorHasMessage(t *testing.T) {
 	require.Equal(t, "samsa: 0 of 0 records were not confirmed", (&samsa.BatchError{}).Error())
 }

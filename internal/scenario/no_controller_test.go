@@ -11,14 +11,14 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A call that ends for want of a controller says so.
-func TestErrorsSayThatNoControllerAnswers(t *testing.T) {
+// When a call times out because there is no controller, the error gives that reason.
+func TestTimeoutErrorsMentionMissingController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, client, _ := reading(t, true)
+		cluster, client, _ := startWithConsumer(t, true)
 		require.NoError(t, cluster.Kill(1))
 		require.NoError(t, cluster.Kill(2))
 		time.Sleep(10 * time.Second)
-		for name, c := range map[string]*samsa.Client{"dialled": client, "of a broker": cluster.Broker(3).Client()} {
+		for name, c := range map[string]*samsa.Client{"dialled": client, "embedded": cluster.Broker(3).Client()} {
 			for what, call := range map[string]func(context.Context) error{
 				"create topic": func(ctx context.Context) error { return c.CreateTopic(ctx, samsa.TopicConfig{Name: "new"}) },
 				"delete topic": func(ctx context.Context) error { return c.DeleteTopic(ctx, "t") },

@@ -11,19 +11,19 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// reading starts a cluster of three with a topic, and returns a dialled client, or that of broker 3,
-// with a consumer that has read a record.
-func reading(t *testing.T, dialled bool) (*samsatest.Cluster, *samsa.Client, *samsa.Consumer) {
+// startWithConsumer starts three brokers with topic "t" and a consumer that has read one record.
+// The consumer's client is a dialed one, or else the embedded client of broker 3.
+func startWithConsumer(t *testing.T, dialed bool) (*samsatest.Cluster, *samsa.Client, *samsa.Consumer) {
 	t.Helper()
 	cluster := samsatest.Start(t, 3)
 	client := cluster.Broker(3).Client()
-	if dialled {
+	if dialed {
 		var err error
 		client, err = cluster.Dial(t.Context())
 		require.NoError(t, err)
 	}
 	require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "t"}))
-	sendToEach(t, t.Context(), client, "t", 1)
+	sendToEachPartition(t, t.Context(), client, "t", 1)
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 	require.NoError(t, err)
 	_, err = consumer.Poll(t.Context(), 1)
@@ -31,12 +31,12 @@ func reading(t *testing.T, dialled bool) (*samsatest.Cluster, *samsa.Client, *sa
 	return cluster, client, consumer
 }
 
-// If too few brokers are left to take the last commit, Close gives up after 1 s.
-func TestCloseIsQuickWithoutBrokers(t *testing.T) {
+// If too few brokers remain to accept the final commit, Close gives up after 1 s.
+func TestClientCloseIsQuickWithoutQuorum(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		dialled bool
-		killed  []samsa.BrokerID
+		name   string
+		dialed bool
+		killed []samsa.BrokerID
 	}{
 		{"all killed", true, []samsa.BrokerID{1, 2, 3}},
 		{"two of three killed", true, []samsa.BrokerID{1, 2}},
@@ -44,7 +44,7 @@ func TestCloseIsQuickWithoutBrokers(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				cluster, client, _ := reading(t, tt.dialled)
+				cluster, client, _ := startWithConsumer(t, tt.dialed)
 				for _, id := range tt.killed {
 					require.NoError(t, cluster.Kill(id))
 				}
@@ -57,11 +57,11 @@ func TestCloseIsQuickWithoutBrokers(t *testing.T) {
 	}
 }
 
-// While two of three brokers elect a controller and a coordinator, the consumer has the full time to
-// leave its group.
-func TestCloseDuringAnElectionLeavesTheGroup(t *testing.T) {
+// While the two remaining brokers elect a controller and a coordinator, Close gives the consumer
+// its full timeout to leave the group.
+func TestConsumerCloseWaitsForElectionToLeaveGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, _, consumer := reading(t, true)
+		cluster, _, consumer := startWithConsumer(t, true)
 		cluster.Pause(1)
 		defer cluster.Resume(1)
 		time.Sleep(time.Second)

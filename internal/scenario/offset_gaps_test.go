@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireAllReadersGet reads partition 0 of orders in every way, and checks that a group's commit
-// reaches the end.
+// requireAllReadersGet checks that every read API returns the wanted offsets from partition 0 of
+// the orders topic, and that each group's commit reaches the high watermark.
 func requireAllReadersGet(t *testing.T, client *samsa.Client, want []samsa.Offset) {
 	t.Helper()
 	briefly := func() context.Context {

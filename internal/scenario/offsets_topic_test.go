@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A worker sends a record, reads one of its group, and commits it.
+// worker is a producer and a group consumer on the "jobs" topic.
 type worker struct {
 	producer *samsa.Producer
 	consumer *samsa.Consumer
@@ -28,11 +28,12 @@ func newWorker(t *testing.T, client *samsa.Client) worker {
 	return worker{producer, consumer}
 }
 
-// mustWork repeats the work until it succeeds, as a service does, or ctx ends.
-func (w worker) mustWork(ctx context.Context, t *testing.T, when string) {
+// mustRoundTrip retries roundTrip until it succeeds, as a service would, and fails the test if ctx
+// ends first.
+func (w worker) mustRoundTrip(ctx context.Context, t *testing.T, when string) {
 	t.Helper()
 	for {
-		err := w.work(ctx)
+		err := w.roundTrip(ctx)
 		if err == nil {
 			return
 		}
@@ -40,7 +41,8 @@ func (w worker) mustWork(ctx context.Context, t *testing.T, when string) {
 	}
 }
 
-func (w worker) work(ctx context.Context) error {
+// roundTrip sends a record, reads one, and commits it.
+func (w worker) roundTrip(ctx context.Context) error {
 	if _, err := w.producer.Send(ctx, samsa.Record{Topic: "jobs"}); err != nil {
 		return err
 	}
@@ -51,9 +53,9 @@ func (w worker) work(ctx context.Context) error {
 	return w.consumer.Commit(ctx, records...)
 }
 
-// The group begins while one broker of three is away. After that each other broker is away
-// in turn, so that the three are never there at once. The group goes on with any two.
-func TestGroupsNeverSeeAllBrokersAtOnce(t *testing.T) {
+// The group is first used while one of three brokers is down. Then each other broker is down in
+// turn, so that all three never run at the same time. The group must work with any two.
+func TestGroupWorksWithOneBrokerAlwaysDown(t *testing.T) {
 	for away := samsa.BrokerID(1); away <= 3; away++ {
 		t.Run(fmt.Sprint("first without broker ", away), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -64,21 +66,22 @@ func TestGroupsNeverSeeAllBrokersAtOnce(t *testing.T) {
 				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "jobs"}))
 				w := newWorker(t, client)
 				require.NoError(t, cluster.Kill(away))
-				w.mustWork(ctx, t, "at first")
+				w.mustRoundTrip(ctx, t, "at first")
 				for range 3 {
 					next := away%3 + 1
 					require.NoError(t, cluster.Kill(next))
 					require.NoError(t, cluster.Restart(ctx, away))
 					away = next
-					w.mustWork(ctx, t, fmt.Sprintf("without broker %d", away))
+					w.mustRoundTrip(ctx, t, fmt.Sprintf("without broker %d", away))
 				}
 			})
 		})
 	}
 }
 
-// Two brokers keep copies, and the third only votes. Groups go on when one of the two is lost.
-func TestGroupsOfTwoBrokersAndAVoter(t *testing.T) {
+// Two brokers hold replicas, and the third only votes. Groups keep working when one of the two is
+// lost.
+func TestGroupWorksWithTwoBrokersAndVoterOnlyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
@@ -106,8 +109,8 @@ func TestGroupsOfTwoBrokersAndAVoter(t *testing.T) {
 		defer client.Close()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "jobs", MinISR: 1}))
 		w := newWorker(t, client)
-		w.mustWork(ctx, t, "with both brokers")
+		w.mustRoundTrip(ctx, t, "with both brokers")
 		require.NoError(t, byID[1].Close())
-		w.mustWork(ctx, t, "with one of them")
+		w.mustRoundTrip(ctx, t, "with one of them")
 	})
 }

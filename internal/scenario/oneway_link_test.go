@@ -11,15 +11,16 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A link that is cut in one direction leaves both brokers alive for the controller. The leader
-// commits without the follower after the allowed lag, which by default is a session.
-func TestOneWayCutStopsWritesForASessionAtMost(t *testing.T) {
+// When a link is cut in one direction, the controller still considers both brokers alive. The
+// leader commits without the follower after the maximum replica lag, which defaults to the session
+// timeout.
+func TestOneWayLinkFailureStallsWritesForAtMostOneSession(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		cut  func(c *samsatest.Cluster, leader, follower samsa.BrokerID)
 	}{
-		{"requests of the follower", func(c *samsatest.Cluster, leader, follower samsa.BrokerID) { c.Cut(follower, leader) }},
-		{"answers of the leader", func(c *samsatest.Cluster, leader, follower samsa.BrokerID) { c.Cut(leader, follower) }},
+		{"follower to leader", func(c *samsatest.Cluster, leader, follower samsa.BrokerID) { c.Cut(follower, leader) }},
+		{"leader to follower", func(c *samsatest.Cluster, leader, follower samsa.BrokerID) { c.Cut(leader, follower) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -35,7 +36,7 @@ func TestOneWayCutStopsWritesForASessionAtMost(t *testing.T) {
 				leader, err := cluster.Leader(ctx, topic, 0)
 				require.NoError(t, err)
 				tt.cut(cluster, leader, leader%3+1)
-				require.Less(t, longestSend(ctx, t, producer, topic, 10*time.Second), 5*time.Second)
+				require.Less(t, maxSendLatency(ctx, t, producer, topic, 10*time.Second), 5*time.Second)
 				cluster.Heal()
 				require.NoError(t, cluster.WaitISR(ctx, topic, 3))
 			})

@@ -13,8 +13,8 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A broker has more partitions in use than it may have files open. It serves all of them.
-func TestABrokerKeepsToItsLimitOfOpenFiles(t *testing.T) {
+// A broker serves all of its partitions even if it has more of them than its OpenFiles limit.
+func TestBrokerRespectsOpenFilesLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -31,7 +31,7 @@ func TestABrokerKeepsToItsLimitOfOpenFiles(t *testing.T) {
 				_, err := producer.Send(ctx, samsa.Record{Topic: "rides", Partition: p})
 				require.NoError(t, err)
 			}
-			require.LessOrEqual(t, len(disk.Handles()), limit+5, "with those of the quorum")
+			require.LessOrEqual(t, len(disk.Handles()), limit+5, "including the metadata log's files")
 		}
 		for _, p := range client.Topic("rides").Partitions() {
 			n := 0

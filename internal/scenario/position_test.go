@@ -8,8 +8,9 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A member leaves a note with its position. The next member finds it when it gets the partition.
-func TestPositionsKeepMetadata(t *testing.T) {
+// A member commits metadata with its offset. The next member to be assigned the partition can read
+// it.
+func TestCommitMetadataIsVisibleToNextMember(t *testing.T) {
 	ctx := t.Context()
 	broker, err := samsa.Open(ctx, samsa.Config{})
 	require.NoError(t, err)

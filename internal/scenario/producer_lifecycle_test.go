@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ordersProducer ensures the topic orders, and returns a producer.
+// ordersProducer creates the orders topic if it is missing, and returns a new producer.
 func ordersProducer(t *testing.T, client *samsa.Client, cfg samsa.ProducerConfig) *samsa.Producer {
 	t.Helper()
 	require.NoError(t, client.EnsureTopic(t.Context(), samsa.TopicConfig{Name: orders}))
@@ -26,7 +26,7 @@ func ordersProducer(t *testing.T, client *samsa.Client, cfg samsa.ProducerConfig
 }
 
 func TestShutdownDeliversAcceptedRecords(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		var p *samsa.Producer
 		for range 2 {
 			p = ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{Linger: 20 * time.Second})
@@ -43,15 +43,15 @@ func TestShutdownDeliversAcceptedRecords(t *testing.T) {
 
 func TestShutdownCountsDroppedRecords(t *testing.T) {
 	for _, limit := range []time.Duration{time.Second, 10 * time.Second} { // below and above DeliveryTimeout
-		inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 			p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{DeliveryTimeout: 2 * time.Second})
 			c.Isolate(1)
 			for range 21 {
 				p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
 				p.SendAsync(ctx, samsa.Record{Topic: orders}, func(samsa.Record, error) {})
 			}
-			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, nil)                          // refused before the Shutdown
-			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, func(samsa.Record, error) {}) // its callback knows
+			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, nil)                          // rejected before Shutdown, but counted
+			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, func(samsa.Record, error) {}) // reported to its callback, so not counted
 			go p.Close()
 			synctest.Wait()
 			short, cancel := context.WithTimeout(ctx, limit)
@@ -66,7 +66,7 @@ func TestShutdownCountsDroppedRecords(t *testing.T) {
 }
 
 func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		check := func(client *samsa.Client, stop func() error) {
 			p := ordersProducer(t, client, samsa.ProducerConfig{Linger: time.Second})
 			request, cancel := context.WithCancel(ctx)
@@ -85,7 +85,7 @@ func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
 
 func TestFailedSendWithoutCallbackIsReturnedOnce(t *testing.T) {
 	for _, first := range []string{"Flush", "Producer.Close", "Client.Close", "Broker.Close", "Shutdown"} {
-		inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 			broker := c.Broker(1)
 			p := ordersProducer(t, broker.Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
 			for range 5 {
@@ -108,7 +108,7 @@ func TestFailedSendWithoutCallbackIsReturnedOnce(t *testing.T) {
 }
 
 func TestOverlappingFlushesBothReportAFailure(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
 		c.Isolate(1)
 		p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
@@ -122,7 +122,7 @@ func TestOverlappingFlushesBothReportAFailure(t *testing.T) {
 
 func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logged := newDiary(slog.LevelError)
+		logged := newLogRecorder(slog.LevelError)
 		broker, err := samsa.Open(t.Context(), samsa.Config{Logger: slog.New(logged)})
 		require.NoError(t, err)
 		defer broker.Close()
@@ -137,9 +137,9 @@ func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 			cancel()
 		}
 		require.ErrorContains(t, p.Close(), "dropped 100 records")
-		require.Len(t, logged.about(orders), 4)
+		require.Len(t, logged.timesForTopic(orders), 4)
 		var counts []int64
-		for _, r := range logged.kept {
+		for _, r := range logged.records {
 			for a := range r.Attrs {
 				if a.Key == "records" {
 					counts = append(counts, a.Value.Int64())
@@ -154,7 +154,7 @@ func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 }
 
 func TestProducerRoutesByCurrentMetadata(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		for _, client := range []*samsa.Client{c.Client(), c.Broker(1).Client()} {
 			p := ordersProducer(t, client, samsa.ProducerConfig{})
 			one := func(ctx context.Context, recs []samsa.Record) ([]samsa.Record, error) {
@@ -182,7 +182,7 @@ func TestProducerRoutesByCurrentMetadata(t *testing.T) {
 }
 
 func TestProducerWaitsOnceForMissingTopic(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		p := ordersProducer(t, c.Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
 		recs := slices.Repeat([]samsa.Record{{Topic: "later"}, {Topic: orders}}, 100)
 		began := time.Now()
@@ -198,8 +198,8 @@ func TestProducerWaitsOnceForMissingTopic(t *testing.T) {
 	})
 }
 
-func TestProducerRefusesOnlyTheRecordWithTooManyHeaders(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+func TestProducerRejectsOnlyTheRecordWithTooManyHeaders(t *testing.T) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{})
 		headers := make([]samsa.Header, log.MaxHeaders+1)
 		_, err := p.SendAll(ctx, []samsa.Record{{Topic: orders, Headers: headers}, {Topic: orders, Headers: headers[1:]}})
@@ -208,9 +208,10 @@ func TestProducerRefusesOnlyTheRecordWithTooManyHeaders(t *testing.T) {
 	})
 }
 
-// A Close that waited for a mutex would stop the bubble's clock, and the loop body would never wake.
+// Close must not block on a mutex here: that would stop virtual time, and the loop body would never
+// wake up.
 func TestKillAndCloseWaitForLoopBodyInVirtualTime(t *testing.T) {
-	inCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Broker(1).Client()
 		_, err := ordersProducer(t, client, samsa.ProducerConfig{}).Send(ctx, samsa.Record{Topic: orders})
 		require.NoError(t, err)

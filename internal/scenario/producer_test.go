@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each run of a command sends one record without a key through a producer of its own. The
-// records are spread over all partitions.
+// Each run of a command sends one unkeyed record with a new producer. The records must still be
+// spread over all partitions.
 func TestShortLivedProducersUseAllPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -31,15 +31,16 @@ func TestShortLivedProducersUseAllPartitions(t *testing.T) {
 			sent[rec.Partition]++
 		}
 		for n, records := range sent {
-			// Less than 50 of 400 at one of four partitions comes once in 10^10 runs.
+			// The chance that one of four partitions gets fewer than 50 of 400 records is about 1
+			// in 10^10.
 			require.Greater(t, records, 50, "partition %d of %v", n, sent)
 		}
 	})
 }
 
-// Five megabytes take 40 s at 1 Mbit/s, longer than a record may take to be delivered. All
-// of them arrive, because only so many are on their way as the link carries in time.
-func TestASlowLinkCostsNoRecords(t *testing.T) {
+// Five megabytes take 40 s at 1 Mbit/s, which exceeds the delivery timeout. All records still
+// arrive, because the producer only has as many in flight as the link can carry in time.
+func TestProducerDeliversAllRecordsOverSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -57,6 +58,6 @@ func TestASlowLinkCostsNoRecords(t *testing.T) {
 		_, err = producer.SendAll(ctx, recs)
 		require.NoError(t, err)
 		require.Greater(t, time.Since(begin), 40*time.Second)
-		require.Less(t, time.Since(begin), 50*time.Second, "hardly a record travelled twice")
+		require.Less(t, time.Since(begin), 50*time.Second, "few records are sent twice")
 	})
 }

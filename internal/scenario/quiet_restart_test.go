@@ -15,7 +15,7 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A lockedBuffer takes the lines of several brokers.
+// lockedBuffer is a buffer for log output that is safe for concurrent use.
 type lockedBuffer struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
@@ -33,8 +33,8 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// Brokers that are shut down and started again log no warning.
-func TestACleanRestartWarnsOfNothing(t *testing.T) {
+// Brokers that are shut down cleanly and restarted log no warnings.
+func TestCleanRestartLogsNoWarnings(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := t.Context()
@@ -50,7 +50,7 @@ func TestACleanRestartWarnsOfNothing(t *testing.T) {
 				limited, cancel := context.WithTimeout(ctx, 15*time.Second)
 				defer cancel()
 				require.NoError(t, cluster.Broker(id).Shutdown(limited))
-				require.NoError(t, cluster.Kill(id)) // it has stopped; its place is free
+				require.NoError(t, cluster.Kill(id)) // Restart requires Kill, even after Shutdown
 			}
 			for _, id := range cluster.Brokers() {
 				stop(id)

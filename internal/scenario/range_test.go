@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// offsets reads a range.
-func offsets(ctx context.Context, p *samsa.Partition, from, to samsa.Offset) (all []samsa.Offset, err error) {
+// rangeOffsets returns the offsets of the records that Partition.Range yields.
+func rangeOffsets(ctx context.Context, p *samsa.Partition, from, to samsa.Offset) (all []samsa.Offset, err error) {
 	for rec, err := range p.Range(ctx, from, to) {
 		if err != nil {
 			return all, err
@@ -23,17 +23,17 @@ func offsets(ctx context.Context, p *samsa.Partition, from, to samsa.Offset) (al
 	return all, nil
 }
 
-func TestRangeEnds(t *testing.T) {
+func TestRangeRespectsBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), samsatest.Start(t, 3)
-		fillEvenly(t, c.Client(), "orders")
+		fillTwoPartitions(t, c.Client(), "orders")
 		p := c.Client().Topic("orders").Partition(1)
 		for _, r := range []struct{ from, to, end samsa.Offset }{{0, 10, 10}, {0, -1, 10}, {3, 7, 7}, {9, 10, 10}, {5, 5, 5}, {10, -1, 10}} {
 			var want []samsa.Offset
 			for off := r.from; off < r.end; off++ {
 				want = append(want, off)
 			}
-			got, err := offsets(ctx, p, r.from, r.to)
+			got, err := rangeOffsets(ctx, p, r.from, r.to)
 			require.NoError(t, err)
 			require.Equal(t, want, got, "%+v", r)
 		}
@@ -45,22 +45,23 @@ func TestRangeEnds(t *testing.T) {
 		}
 
 		for _, bad := range [][2]samsa.Offset{{0, 11}, {11, -1}, {-1, 5}, {6, 5}, {0, -2}} {
-			_, err := offsets(ctx, p, bad[0], bad[1])
+			_, err := rangeOffsets(ctx, p, bad[0], bad[1])
 			require.ErrorIs(t, err, samsa.ErrOutOfRange, "%v", bad)
 		}
-		_, err := offsets(ctx, c.Client().Topic("orders").Partition(2), 0, -1)
+		_, err := rangeOffsets(ctx, c.Client().Topic("orders").Partition(2), 0, -1)
 		require.ErrorIs(t, err, samsa.ErrUnknownPartition)
-		_, err = offsets(ctx, c.Client().Topic("none").Partition(0), 0, -1)
+		_, err = rangeOffsets(ctx, c.Client().Topic("none").Partition(0), 0, -1)
 		require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
-		_, err = offsets(ended, p, 0, -1)
-		require.ErrorIs(t, err, context.Canceled, "an end without an error would look complete")
+		_, err = rangeOffsets(ended, p, 0, -1)
+		require.ErrorIs(t, err, context.Canceled, "ending without an error would look like a complete range")
 	})
 }
 
-// large creates a topic that takes more than one request to read.
-func large(t *testing.T, client *samsa.Client) *samsa.Partition {
+// createLargeTopic creates a topic that takes more than one fetch to read, and returns its
+// partition.
+func createLargeTopic(t *testing.T, client *samsa.Client) *samsa.Partition {
 	t.Helper()
 	require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "large"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
@@ -72,13 +73,13 @@ func large(t *testing.T, client *samsa.Client) *samsa.Partition {
 	return client.Topic("large").Partition(0)
 }
 
-func TestRangeGoesOnWithTheNextLeader(t *testing.T) {
+func TestRangeContinuesAfterLeaderFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), samsatest.Start(t, 3)
 		client, err := c.Dial(ctx)
 		require.NoError(t, err)
 		got := 0
-		for _, err := range large(t, client).Range(ctx, 0, -1) {
+		for _, err := range createLargeTopic(t, client).Range(ctx, 0, -1) {
 			require.NoError(t, err)
 			if got++; got == 1 {
 				leader, err := c.Leader(ctx, "large", 0)
@@ -90,22 +91,22 @@ func TestRangeGoesOnWithTheNextLeader(t *testing.T) {
 	})
 }
 
-func TestRangeDoesNotGoOnInANewTopic(t *testing.T) {
+func TestRangeFailsWhenTopicIsRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
 		var last error
-		for rec, err := range large(t, client).Range(ctx, 0, -1) {
+		for rec, err := range createLargeTopic(t, client).Range(ctx, 0, -1) {
 			if last = err; err == nil && rec.Offset == 0 {
 				require.NoError(t, client.DeleteTopic(ctx, "large"))
-				large(t, client)
+				createLargeTopic(t, client)
 			}
 		}
 		require.ErrorIs(t, last, samsa.ErrUnknownTopic)
 	})
 }
 
-// Compaction has removed most records, the last ones before the end too.
-func TestRangeEndsInACompactedTopic(t *testing.T) {
+// Range must terminate even if compaction has removed the records just before the end of the range.
+func TestRangeTerminatesInCompactedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Compact: true, SegmentBytes: 2 << 10}))
@@ -117,12 +118,12 @@ func TestRangeEndsInACompactedTopic(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		p := client.Topic("t").Partition(0)
-		left, err := offsets(ctx, p, 0, -1)
+		left, err := rangeOffsets(ctx, p, 0, -1)
 		require.NoError(t, err)
 		require.Less(t, len(left), 200)
 		require.Greater(t, left[0], samsa.Offset(100))
 		for to := samsa.Offset(0); to <= 400; to += 7 {
-			got, err := offsets(ctx, p, 0, to)
+			got, err := rangeOffsets(ctx, p, 0, to)
 			require.NoError(t, err)
 			var want []samsa.Offset
 			for _, off := range left {

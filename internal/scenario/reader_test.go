@@ -12,9 +12,10 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A topic is deleted and created again while two consumers read it without a group. One goes
-// on with the new topic. The other had asked for an offset, and gets an error.
-func TestReadersOfATopicThatIsCreatedAgain(t *testing.T) {
+// A topic is deleted and recreated while two readers without a group consume it. The Consumer
+// continues with the new topic. Partition.Records was given an explicit offset, so it returns an
+// error.
+func TestReadersWithoutGroupHandleRecreatedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

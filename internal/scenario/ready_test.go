@@ -12,16 +12,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// readyWithin asks a broker once whether it is ready.
+// readyWithin calls Broker.Ready with a timeout.
 func readyWithin(t *testing.T, b *samsa.Broker, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	return b.Ready(ctx)
 }
 
-// A broker that lost the others is not ready from that moment on, whether or not it has
-// noticed, and is ready again by itself.
-func TestReadyNeedsAQuorumNow(t *testing.T) {
+// A broker stops being ready as soon as it loses the quorum, whether or not it has detected the
+// loss. It becomes ready again on its own when the quorum returns.
+func TestReadyRequiresLiveQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := samsatest.Start(t, 3)
@@ -48,8 +48,8 @@ func TestReadyNeedsAQuorumNow(t *testing.T) {
 	})
 }
 
-// A broker that is cut off from the others is fenced, although it still knows a leader.
-func TestReadyIsTheLeadersView(t *testing.T) {
+// An isolated broker is not ready, even though it still knows of a quorum leader.
+func TestReadyFailsOnIsolatedBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
 		controller := c.Client().Cluster().Controller
@@ -62,8 +62,8 @@ func TestReadyIsTheLeadersView(t *testing.T) {
 	})
 }
 
-// A broker without a vote asks the voters.
-func TestReadyWithoutAVote(t *testing.T) {
+// A non-voting broker determines its readiness by querying the voters.
+func TestReadyOnNonVoterQueriesVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
 		voters := []samsa.Voter{{ID: 1, Addr: "a"}}
@@ -76,7 +76,7 @@ func TestReadyWithoutAVote(t *testing.T) {
 		defer other.Close()
 		require.NoError(t, readyWithin(t, other, 10*time.Second))
 		require.NoError(t, other.Client().Close())
-		require.NoError(t, readyWithin(t, other, time.Second), "a closed client is no fault of the broker")
+		require.NoError(t, readyWithin(t, other, time.Second), "closing the client does not affect readiness")
 		require.NoError(t, voter.Close())
 		require.Error(t, readyWithin(t, other, 10*time.Second))
 		require.NoError(t, other.Close())

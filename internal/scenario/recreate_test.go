@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A group whose topic is deleted and made again reads the new one from its start:
-// what it had committed was of the old one.
-func TestGroupReadsATopicThatIsMadeAgain(t *testing.T) {
-	inCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+// A group reads a recreated topic from its beginning, because the group's commits belong to the
+// deleted topic.
+func TestGroupReadsRecreatedTopicFromStart(t *testing.T) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		cfg := samsa.TopicConfig{Name: orders}
 		require.NoError(t, client.CreateTopic(ctx, cfg))
@@ -66,10 +66,10 @@ func TestGroupReadsATopicThatIsMadeAgain(t *testing.T) {
 	})
 }
 
-// A broker in memory forgets everything when it is opened again, and begins another
-// cluster at the same address. A client of the old cluster, which had newer metadata,
-// accepts the new one and works with it.
-func TestAClientOutlivesItsCluster(t *testing.T) {
+// An in-memory broker loses all state when it is reopened, and forms a new cluster at the same
+// address. A client of the old cluster accepts the new one, even though the client's metadata is
+// more recent.
+func TestClientAcceptsNewClusterAtSameAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -97,7 +97,7 @@ func TestAClientOutlivesItsCluster(t *testing.T) {
 
 		again := open()
 		defer again.Close()
-		until(ctx, t, "the new cluster", func() bool { return client.Cluster().ID != before })
+		waitUntil(ctx, t, "the new cluster", func() bool { return client.Cluster().ID != before })
 		require.Empty(t, client.Topics())
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 2}))
 		_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("for the old topic")})

@@ -18,8 +18,9 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A diskRig is a cluster whose disks a test can swap while their brokers are down.
-type diskRig struct {
+// restorableCluster is a cluster whose disks a test can snapshot, and replace while their brokers
+// are down.
+type restorableCluster struct {
 	t       *testing.T
 	ctx     context.Context
 	network *transport.Network
@@ -29,9 +30,9 @@ type diskRig struct {
 	logs    lockedBuffer
 }
 
-func newDiskRig(t *testing.T, voters samsa.BrokerID) *diskRig {
+func newRestorableCluster(t *testing.T, voters samsa.BrokerID) *restorableCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-	r := &diskRig{t: t, ctx: ctx, network: transport.NewNetwork(), disks: map[samsa.BrokerID]*logtest.Disk{}, brokers: map[samsa.BrokerID]*samsa.Broker{}}
+	r := &restorableCluster{t: t, ctx: ctx, network: transport.NewNetwork(), disks: map[samsa.BrokerID]*logtest.Disk{}, brokers: map[samsa.BrokerID]*samsa.Broker{}}
 	t.Cleanup(func() {
 		cancel()
 		for id := range r.brokers {
@@ -45,7 +46,7 @@ func newDiskRig(t *testing.T, voters samsa.BrokerID) *diskRig {
 	return r
 }
 
-func (r *diskRig) open(id samsa.BrokerID) error {
+func (r *restorableCluster) open(id samsa.BrokerID) error {
 	b, err := samsa.Open(r.ctx, samsa.Config{
 		ID: id, Addr: fmt.Sprint(id), Voters: r.voters, Transport: r.network, FS: r.disks[id],
 		Logger: slog.New(slog.NewTextHandler(&r.logs, &slog.HandlerOptions{Level: slog.LevelWarn})),
@@ -57,7 +58,7 @@ func (r *diskRig) open(id samsa.BrokerID) error {
 }
 
 // start opens brokers, waits until they are ready, and returns the client of the first.
-func (r *diskRig) start(ids ...samsa.BrokerID) *samsa.Client {
+func (r *restorableCluster) start(ids ...samsa.BrokerID) *samsa.Client {
 	for _, id := range ids {
 		require.NoError(r.t, r.open(id))
 	}
@@ -67,29 +68,30 @@ func (r *diskRig) start(ids ...samsa.BrokerID) *samsa.Client {
 	return r.brokers[ids[0]].Client()
 }
 
-// crash ends the processes of brokers at the same moment.
-func (r *diskRig) crash(ids ...samsa.BrokerID) {
+// crash simulates the simultaneous death of the given brokers' processes.
+func (r *restorableCluster) crash(ids ...samsa.BrokerID) {
 	for _, id := range ids {
 		r.disks[id].Fail(logtest.ErrCrashed)
 	}
 	for _, id := range ids {
 		if b := r.brokers[id]; b != nil {
-			_ = b.Close() // its disk has failed
+			_ = b.Close() // fails because the disk does
 		}
 		delete(r.brokers, id)
 		r.disks[id].Revive()
 	}
 }
 
-func (r *diskRig) snapshot(id samsa.BrokerID) *logtest.Disk {
+func (r *restorableCluster) snapshot(id samsa.BrokerID) *logtest.Disk {
 	synctest.Wait()
 	disk, err := r.disks[id].Clone("samsa", log.NewMemFS())
 	require.NoError(r.t, err)
 	return disk
 }
 
-// send appends n records to topic "t", and waits until the high watermarks are checkpointed.
-func (r *diskRig) send(client *samsa.Client, n int) {
+// sendAndCheckpoint appends n records to topic "t", and waits until the high watermarks are
+// checkpointed.
+func (r *restorableCluster) sendAndCheckpoint(client *samsa.Client, n int) {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(r.t, err)
 	for range n {
@@ -100,7 +102,7 @@ func (r *diskRig) send(client *samsa.Client, n int) {
 	synctest.Wait()
 }
 
-func (r *diskRig) count(client *samsa.Client) (n int) {
+func (r *restorableCluster) countRecords(client *samsa.Client) (n int) {
 	for _, err := range client.Topic("t").Partition(0).Range(r.ctx, 0, -1) {
 		require.NoError(r.t, err)
 		n++
@@ -109,7 +111,7 @@ func (r *diskRig) count(client *samsa.Client) (n int) {
 }
 
 // savedOffsets returns the offsets in the *.truncated files of a broker's replica of "t".
-func (r *diskRig) savedOffsets(id samsa.BrokerID) (offsets []samsa.Offset) {
+func (r *restorableCluster) savedOffsets(id samsa.BrokerID) (offsets []samsa.Offset) {
 	dir := filepath.Join("samsa", "t-0")
 	names, err := r.disks[id].ReadDir(dir)
 	require.NoError(r.t, err)
@@ -120,7 +122,7 @@ func (r *diskRig) savedOffsets(id samsa.BrokerID) (offsets []samsa.Offset) {
 		f, err := r.disks[id].Open(filepath.Join(dir, name))
 		require.NoError(r.t, err)
 		data := make([]byte, 1<<16)
-		n, _ := f.ReadAt(data, 0) // the file is shorter
+		n, _ := f.ReadAt(data, 0) // a short read is expected
 		require.NoError(r.t, f.Close())
 		for data = data[:n]; len(data) > 0; {
 			var b log.Batch
@@ -133,8 +135,9 @@ func (r *diskRig) savedOffsets(id samsa.BrokerID) (offsets []samsa.Offset) {
 	return offsets
 }
 
-// requireOld checks that a broker stops with ErrOldDirectory, and refuses to open afterwards.
-func (r *diskRig) requireOld(id samsa.BrokerID, proof string) {
+// requireOldDirectory checks that a broker stops with ErrOldDirectory and then refuses to open. The
+// errors must contain proof.
+func (r *restorableCluster) requireOldDirectory(id samsa.BrokerID, proof string) {
 	require.NoError(r.t, r.open(id))
 	time.Sleep(10 * time.Second)
 	stopped := r.brokers[id].Err()
@@ -149,18 +152,18 @@ func (r *diskRig) requireOld(id samsa.BrokerID, proof string) {
 
 func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 	for _, minISR := range []int{1, 2, 3} {
-		for _, before := range []int{0, 3} { // 0: the snapshot predates the topic
+		for _, before := range []int{0, 3} { // 0 means that the snapshot predates the topic
 			for old := samsa.BrokerID(1); old <= 3; old++ {
 				t.Run(fmt.Sprintf("MinISR %d, broker %d with %d records", minISR, old, before), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
-						r := newDiskRig(t, 3)
+						r := newRestorableCluster(t, 3)
 						client := r.start(1, 2, 3)
 						snapshot := r.snapshot(old)
 						require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", MinISR: minISR}))
-						if r.send(client, before); before > 0 {
+						if r.sendAndCheckpoint(client, before); before > 0 {
 							snapshot = r.snapshot(old)
 						}
-						r.send(client, 6-before)
+						r.sendAndCheckpoint(client, 6-before)
 						r.crash(1, 2, 3)
 						r.disks[old] = snapshot
 						order := []samsa.BrokerID{old%3 + 1, old, (old+1)%3 + 1}
@@ -172,8 +175,8 @@ func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 						client = r.start(order[:2]...)
 						r.network.Resume(addr)
 						r.start(order[2])
-						r.send(client, 1)
-						require.Equal(t, 7, r.count(client))
+						r.sendAndCheckpoint(client, 1)
+						require.Equal(t, 7, r.countRecords(client))
 						require.Empty(t, r.savedOffsets(old%3+1))
 					})
 				})
@@ -182,7 +185,8 @@ func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 	}
 }
 
-// The old replica leads, because the complete one stays away for longer than a session.
+// The restored replica becomes leader, because the complete one stays down for longer than a
+// session timeout.
 func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 	for name, tt := range map[string]struct {
 		deleteBefore samsa.Offset
@@ -193,16 +197,16 @@ func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newDiskRig(t, 3)
+				r := newRestorableCluster(t, 3)
 				client := r.start(1, 2, 3)
 				require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 2, MinISR: 2}))
 				p := client.Topic("t").Partition(0)
 				info, err := p.Info(r.ctx)
 				require.NoError(t, err)
 				old, complete := info.Replicas[0], info.Replicas[1]
-				r.send(client, 3)
+				r.sendAndCheckpoint(client, 3)
 				snapshot := r.snapshot(old)
-				r.send(client, 3)
+				r.sendAndCheckpoint(client, 3)
 				_, err = p.DeleteBefore(r.ctx, tt.deleteBefore)
 				require.NoError(t, err)
 				r.crash(1, 2, 3)
@@ -211,16 +215,16 @@ func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 				client = r.start(old, 6-old-complete)
 				time.Sleep(10 * time.Second)
 				r.start(complete)
-				r.send(client, 1)
-				require.Equal(t, 4, r.count(client))
+				r.sendAndCheckpoint(client, 1)
+				require.Equal(t, 4, r.countRecords(client))
 
 				r.crash(complete)
 				require.NoError(t, r.disks[complete].PowerFail(nil))
 				r.start(complete)
-				r.send(client, 1)
+				r.sendAndCheckpoint(client, 1)
 				require.Equal(t, tt.saved, r.savedOffsets(complete))
 				require.Equal(t, 1, strings.Count(r.logs.String(), `level=ERROR msg="leader lacks committed records`))
-				require.NotContains(t, r.logs.String(), "partition offline", "the wait for a ballot needs no operator")
+				require.NotContains(t, r.logs.String(), "partition offline", "waiting for unclean recovery needs no operator")
 			})
 		})
 	}
@@ -228,32 +232,32 @@ func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 
 func TestVoterThatLostEntriesStopsWithErrOldDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDiskRig(t, 3)
+		r := newRestorableCluster(t, 3)
 		r.start(1, 2, 3)
 		r.crash(3) // so that another broker is the controller
 		time.Sleep(5 * time.Second)
 		r.start(3)
 		client, snapshot := r.brokers[1].Client(), r.snapshot(3)
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
-		r.send(client, 3)
+		r.sendAndCheckpoint(client, 3)
 		r.crash(3)
 		r.disks[3] = snapshot
-		r.requireOld(3, "had acknowledged entry")
+		r.requireOldDirectory(3, "had acknowledged entry")
 
 		r.disks[3] = logtest.NewDisk(log.NewMemFS())
 		r.start(3)
 		require.NoError(t, client.AddVoter(r.ctx, 3))
-		r.send(client, 1)
+		r.sendAndCheckpoint(client, 1)
 		r.crash(2)
-		r.send(client, 1)
-		require.Equal(t, 5, r.count(client))
+		r.sendAndCheckpoint(client, 1)
+		require.Equal(t, 5, r.countRecords(client))
 	})
 }
 
-func TestDirectoryOfAnEarlierStartStopsWithErrOldDirectory(t *testing.T) {
+func TestBrokerRestoredFromEarlierIncarnationStopsWithErrOldDirectory(t *testing.T) {
 	for _, starts := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newDiskRig(t, 3)
+			r := newRestorableCluster(t, 3)
 			r.start(1, 2, 3)
 			snapshot := r.snapshot(3)
 			for range starts {
@@ -264,17 +268,17 @@ func TestDirectoryOfAnEarlierStartStopsWithErrOldDirectory(t *testing.T) {
 			r.crash(1, 2, 3)
 			r.disks[3] = snapshot
 			r.start(1, 2)
-			r.requireOld(3, fmt.Sprintf("1 earlier starts, and the cluster of %d", 1+starts))
+			r.requireOldDirectory(3, fmt.Sprintf("1 earlier starts, and the cluster of %d", 1+starts))
 
 			require.NoError(t, r.disks[3].Remove(filepath.Join("samsa", "old-copy")))
-			r.start(3) // the operator has overruled the mark
+			r.start(3) // removing the marker file overrides the check
 		})
 	}
 }
 
-func TestLostCountOfStartsDoesNotMarkADirectory(t *testing.T) {
+func TestLostIncarnationCounterDoesNotMarkDirectoryOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDiskRig(t, 3)
+		r := newRestorableCluster(t, 3)
 		r.start(1, 2, 3)
 		r.crash(3)
 		r.start(3)
@@ -289,7 +293,7 @@ func TestLostCountOfStartsDoesNotMarkADirectory(t *testing.T) {
 func TestWatermarkCheckpointSkipsIdleAndUnreplicatedPartitions(t *testing.T) {
 	for replicas, writes := range map[int]int{1: 0, 3: 1} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newDiskRig(t, 3)
+			r := newRestorableCluster(t, 3)
 			var created lockedBuffer
 			for _, disk := range r.disks {
 				disk.Before(func(op logtest.Op, name string) {
@@ -300,7 +304,7 @@ func TestWatermarkCheckpointSkipsIdleAndUnreplicatedPartitions(t *testing.T) {
 			}
 			client := r.start(1, 2, 3)
 			require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: replicas}))
-			r.send(client, 1)
+			r.sendAndCheckpoint(client, 1)
 			time.Sleep(30 * time.Second)
 			require.Equal(t, 3*writes, strings.Count(created.String(), "watermarks"))
 		})

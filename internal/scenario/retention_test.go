@@ -18,17 +18,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// send sends n records to partition 0, a second apart, with values that number them.
-func send(ctx context.Context, t *testing.T, p *samsa.Producer, topic string, from, n int) {
+// sendNumbered sends n records to a topic, one per second. Their values contain consecutive numbers
+// starting at from.
+func sendNumbered(ctx context.Context, t *testing.T, p *samsa.Producer, topic string, from, n int) {
 	for i := from; i < from+n; i++ {
 		_, err := p.Send(ctx, samsa.Record{Topic: topic, Value: fmt.Appendf(nil, "record %06d", i)})
 		require.NoError(t, err)
-		time.Sleep(time.Second) // in a bubble
+		time.Sleep(time.Second) // virtual time
 	}
 }
 
-// segments counts the segment files of partition 0 of a topic on a broker's disk.
-func segments(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) int {
+// countSegments returns the number of segment files of partition 0 of a topic on a broker's disk.
+func countSegments(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) int {
 	names, err := c.Disk(id).ReadDir(filepath.Join("samsa", topic+"-0"))
 	require.NoError(t, err)
 	n := 0
@@ -44,7 +45,7 @@ func TestRetentionRemovesOldRecordsOnAllReplicas(t *testing.T) {
 	const keep = 10 * time.Minute
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		// Half an hour goes by: brokers with few heartbeats spare the test's time.
+		// The test spans half an hour of virtual time, and infrequent heartbeats keep that cheap.
 		c, err := samsatest.New(ctx, samsatest.Config{Brokers: 3, Broker: samsa.Config{HeartbeatInterval: time.Minute, SessionTimeout: 5 * time.Minute, ElectionTimeout: 5 * time.Minute}})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, c.Close()) })
@@ -52,21 +53,21 @@ func TestRetentionRemovesOldRecordsOnAllReplicas(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Retention: keep, SegmentBytes: 2 << 10}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		send(ctx, t, producer, "t", 0, 100)
+		sendNumbered(ctx, t, producer, "t", 0, 100)
 		began := time.Now()
 		time.Sleep(keep / 2)
-		send(ctx, t, producer, "t", 100, 100)
+		sendNumbered(ctx, t, producer, "t", 100, 100)
 		require.NoError(t, c.WaitISR(ctx, "t", 3))
-		many := segments(t, c, 1, "t")
+		many := countSegments(t, c, 1, "t")
 		p := client.Topic("t").Partition(0)
 
-		time.Sleep(time.Until(began.Add(keep + 2*time.Minute))) // the first hundred are too old now
+		time.Sleep(time.Until(began.Add(keep + 2*time.Minute))) // the first 100 records have expired
 		info, err := p.Info(ctx)
 		require.NoError(t, err)
-		require.Greater(t, info.Start, samsa.Offset(70), "whole segments have gone")
-		require.LessOrEqual(t, info.Start, samsa.Offset(100), "what is younger stays")
+		require.Greater(t, info.Start, samsa.Offset(70), "expired segments are deleted")
+		require.LessOrEqual(t, info.Start, samsa.Offset(100), "unexpired records are kept")
 		for _, id := range c.Brokers() {
-			require.Less(t, segments(t, c, id, "t"), many, "broker %d", id)
+			require.Less(t, countSegments(t, c, id, "t"), many, "broker %d", id)
 		}
 		first := time.Now().Add(-keep)
 		for rec, err := range p.Records(ctx, info.Start) {
@@ -75,26 +76,27 @@ func TestRetentionRemovesOldRecordsOnAllReplicas(t *testing.T) {
 			first = rec.Time
 			break
 		}
-		require.True(t, first.After(began.Add(-time.Minute)), "%v is left, of before %v", first, began)
+		require.True(t, first.After(began.Add(-time.Minute)), "a record from %v remains, which is well before %v", first, began)
 
-		// A consumer whose place is gone goes on at the oldest record.
+		// A consumer whose first records have been deleted starts at the oldest remaining one.
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 		require.NoError(t, err)
 		recs, err := consumer.Poll(ctx, 1)
 		require.NoError(t, err)
 		require.Equal(t, info.Start, recs[0].Offset)
 
-		// In the end no record is left, and the partition goes on at the next offset under any leader.
+		// Eventually all records expire, and offsets continue where they left off, even under a new
+		// leader.
 		time.Sleep(2 * keep)
 		info, err = p.Info(ctx)
 		require.NoError(t, err)
 		require.Equal(t, []samsa.Offset{200, 200}, []samsa.Offset{info.Start, info.End})
 		require.NoError(t, c.Kill(info.Leader))
-		send(ctx, t, producer, "t", 200, 1)
+		sendNumbered(ctx, t, producer, "t", 200, 1)
 		require.NoError(t, c.Restart(ctx, info.Leader))
 		require.NoError(t, c.WaitISR(ctx, "t", 3))
 		for _, id := range c.Brokers() {
-			require.LessOrEqual(t, segments(t, c, id, "t"), 2, "broker %d", id)
+			require.LessOrEqual(t, countSegments(t, c, id, "t"), 2, "broker %d", id)
 		}
 	})
 }
@@ -107,15 +109,15 @@ func TestRetentionBySize(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", RetentionBytes: 10 << 10, SegmentBytes: 2 << 10}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		send(ctx, t, producer, "t", 0, 400)
+		sendNumbered(ctx, t, producer, "t", 0, 400)
 		time.Sleep(time.Minute)
-		n := segments(t, c, 1, "t")
+		n := countSegments(t, c, 1, "t")
 		require.GreaterOrEqual(t, n, 5)
 		require.LessOrEqual(t, n, 7)
 	})
 }
 
-func TestRecordsAreFoundByTimeAndRemovedByOffset(t *testing.T) {
+func TestSeekByTimeAndDeleteBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := samsatest.Start(t, 3)
@@ -124,7 +126,7 @@ func TestRecordsAreFoundByTimeAndRemovedByOffset(t *testing.T) {
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
 		began := time.Now()
-		send(ctx, t, producer, "t", 0, 100)
+		sendNumbered(ctx, t, producer, "t", 0, 100)
 		p := client.Topic("t").Partition(0)
 		at := func(d time.Duration) samsa.Offset {
 			off, err := p.OffsetAt(ctx, began.Add(d))
@@ -134,7 +136,7 @@ func TestRecordsAreFoundByTimeAndRemovedByOffset(t *testing.T) {
 		require.Equal(t, samsa.Offset(0), at(-time.Hour))
 		mid := at(50 * time.Second)
 		require.InDelta(t, 50, int(mid), 2)
-		require.Equal(t, samsa.Offset(100), at(time.Hour), "behind the newest")
+		require.Equal(t, samsa.Offset(100), at(time.Hour), "a time after the newest record gives the end offset")
 
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{
 			Group: "g", Topics: []string{"t"}, Start: samsa.StartAt(began.Add(50 * time.Second)),
@@ -166,7 +168,7 @@ func TestRecordsAreFoundByTimeAndRemovedByOffset(t *testing.T) {
 			info, err = p.Info(ctx)
 		}
 		require.NoError(t, err)
-		require.Equal(t, samsa.Offset(60), info.Start, "a new leader brings nothing back")
+		require.Equal(t, samsa.Offset(60), info.Start, "the new leader keeps the log start offset")
 
 		start, err = p.DeleteBefore(ctx, -1)
 		require.NoError(t, err)
@@ -174,25 +176,26 @@ func TestRecordsAreFoundByTimeAndRemovedByOffset(t *testing.T) {
 	})
 }
 
-// hundred starts three brokers with a topic of a hundred records, and returns its leader.
-func hundred(ctx context.Context, t *testing.T) (*samsatest.Cluster, samsa.BrokerID) {
+// startWithHundredRecords starts three brokers with 100 records in topic "t", and returns the
+// cluster and the partition's leader.
+func startWithHundredRecords(ctx context.Context, t *testing.T) (*samsatest.Cluster, samsa.BrokerID) {
 	c := samsatest.Start(t, 3)
 	require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	producer, err := c.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
-	send(ctx, t, producer, "t", 0, 100)
+	sendNumbered(ctx, t, producer, "t", 0, 100)
 	require.NoError(t, c.WaitISR(ctx, "t", 3))
 	leader, err := c.Leader(ctx, "t", 0)
 	require.NoError(t, err)
 	return c, leader
 }
 
-// Records are deleted when no replica has them that may lead next: until the followers have
-// heard of it the call has not succeeded.
-func TestNoLeaderBringsBackWhatIsDeleted(t *testing.T) {
+// DeleteBefore succeeds only once the followers know the new log start offset, so that no future
+// leader can serve the deleted records.
+func TestDeleteBeforeWaitsForFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		c, leader := hundred(ctx, t)
+		c, leader := startWithHundredRecords(ctx, t)
 		c.Isolate(leader)
 		p := c.Broker(leader).Client().Topic("t").Partition(0)
 		soon, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
@@ -215,11 +218,12 @@ func TestNoLeaderBringsBackWhatIsDeleted(t *testing.T) {
 	})
 }
 
-// All that is committed is what was when it was asked for, however often the call asks.
-func TestDeletingAllTakesNothingThatComesMeanwhile(t *testing.T) {
+// DeleteBefore(-1) deletes up to the high watermark at the time of the call, however often the call
+// retries.
+func TestDeleteBeforeEndKeepsConcurrentRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		c, leader := hundred(ctx, t)
+		c, leader := startWithHundredRecords(ctx, t)
 		for _, other := range c.Brokers() {
 			if other != leader {
 				c.Delay(other, leader, 700*time.Millisecond)
@@ -227,17 +231,17 @@ func TestDeletingAllTakesNothingThatComesMeanwhile(t *testing.T) {
 			}
 		}
 		client := c.Broker(leader).Client()
-		near, err := client.NewProducer(samsa.ProducerConfig{})
+		leaderProducer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
 		var sent sync.WaitGroup
 		sent.Add(1)
-		near.SendAsync(ctx, samsa.Record{Topic: "t", Value: []byte("new")}, func(_ samsa.Record, err error) {
+		leaderProducer.SendAsync(ctx, samsa.Record{Topic: "t", Value: []byte("new")}, func(_ samsa.Record, err error) {
 			require.NoError(t, err)
 			sent.Done()
 		})
 		time.Sleep(900 * time.Millisecond)
-		// It is committed before the followers hear of the first attempt, which is over
-		// before they have done as it says.
+		// The new record is committed before the followers learn of the first attempt, and that
+		// attempt times out before they apply it.
 		time.AfterFunc(1100*time.Millisecond, c.Heal)
 		start, err := client.Topic("t").Partition(0).DeleteBefore(ctx, -1)
 		require.NoError(t, err)
@@ -246,11 +250,11 @@ func TestDeletingAllTakesNothingThatComesMeanwhile(t *testing.T) {
 	})
 }
 
-// What a disk would not remove at first is not taken for removed.
-func TestAllIsDeletedAlthoughTheDiskRefusesAtFirst(t *testing.T) {
+// A deletion that failed with a disk error must be retried, and not treated as complete.
+func TestDeleteBeforeRetriesAfterDiskError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		c, leader := hundred(ctx, t)
+		c, leader := startWithHundredRecords(ctx, t)
 		p := c.Client().Topic("t").Partition(0)
 		_, err := p.DeleteBefore(ctx, 60)
 		require.NoError(t, err)
@@ -261,9 +265,9 @@ func TestAllIsDeletedAlthoughTheDiskRefusesAtFirst(t *testing.T) {
 	})
 }
 
-func TestATimeFarAheadIsRefused(t *testing.T) {
-	ctx := bounded(t)
-	client := alone(ctx, t)
+func TestSendRejectsFarFutureTimestamp(t *testing.T) {
+	ctx := testContext(t)
+	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)

@@ -12,12 +12,12 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A consumer has paused its partitions, so no request of it waits at the broker. When it closes,
-// the broker forgets its fetch session at once, and not after two minutes.
-func TestAClosedConsumerLeavesNoFetchSession(t *testing.T) {
+// A consumer has paused its partitions, so it has no fetch in flight. When it closes, the broker
+// must drop its fetch session immediately rather than after the two-minute expiry.
+func TestConsumerCloseEndsFetchSession(t *testing.T) {
 	for name, cfg := range map[string]samsa.ConsumerConfig{
 		"in a group":      {Group: "g", Topics: []string{"rides"}},
-		"without a group": {Partitions: allOf("rides", 20)},
+		"without a group": {Partitions: allPartitions("rides", 20)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -26,13 +26,13 @@ func TestAClosedConsumerLeavesNoFetchSession(t *testing.T) {
 				cluster := samsatest.Start(t, 1)
 				client := cluster.Client()
 				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 20}))
-				sendTo(ctx, t, client, "rides", 0, "v")
+				sendToPartition(ctx, t, client, "rides", 0, "v")
 				consumer, err := client.NewConsumer(cfg)
 				require.NoError(t, err)
 				_, err = consumer.Poll(ctx, 1)
 				require.NoError(t, err)
 				time.Sleep(time.Second)
-				require.NoError(t, consumer.Pause(allOf("rides", 20)...))
+				require.NoError(t, consumer.Pause(allPartitions("rides", 20)...))
 				time.Sleep(10 * time.Second)
 				require.Positive(t, cluster.Broker(1).Stats().Parked)
 

@@ -17,8 +17,9 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// allOf returns so many partitions of a topic: enough for a fetch session.
-func allOf(topic string, partitions int) []samsa.TopicPartition {
+// allPartitions lists the given number of partitions of a topic. Callers pass enough of them for
+// the consumer to use a fetch session.
+func allPartitions(topic string, partitions int) []samsa.TopicPartition {
 	all := make([]samsa.TopicPartition, partitions)
 	for i := range all {
 		all[i] = samsa.TopicPartition{Topic: topic, Partition: samsa.PartitionID(i)}
@@ -26,8 +27,8 @@ func allOf(topic string, partitions int) []samsa.TopicPartition {
 	return all
 }
 
-// sendTo sends one record to a partition.
-func sendTo(ctx context.Context, t *testing.T, client *samsa.Client, topic string, p int, value string) {
+// sendToPartition sends one record to a partition.
+func sendToPartition(ctx context.Context, t *testing.T, client *samsa.Client, topic string, p int, value string) {
 	t.Helper()
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -36,9 +37,9 @@ func sendTo(ctx context.Context, t *testing.T, client *samsa.Client, topic strin
 	require.NoError(t, producer.Close())
 }
 
-// The consumer has a session with each of three brokers. Brokers die and come back, so that the
-// partitions change their leaders while they wait there.
-func TestAConsumerOfManyPartitionsFollowsTheirLeaders(t *testing.T) {
+// The consumer has a fetch session with each of three brokers. Brokers are killed and restarted, so
+// that partitions change leaders while they are part of a session.
+func TestFetchSessionsFollowLeaderChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 60
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -46,13 +47,13 @@ func TestAConsumerOfManyPartitionsFollowsTheirLeaders(t *testing.T) {
 		c := samsatest.Start(t, 3)
 		client := c.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 3}))
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allOf("rides", partitions)})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allPartitions("rides", partitions)})
 		require.NoError(t, err)
 		defer consumer.Close()
 		next := make([]samsa.Offset, partitions)
 		round := func() {
 			for p := range partitions {
-				sendTo(ctx, t, client, "rides", p, fmt.Sprint(next[p]))
+				sendToPartition(ctx, t, client, "rides", p, fmt.Sprint(next[p]))
 			}
 			for got := 0; got < partitions; {
 				recs, err := consumer.Poll(ctx, 10)
@@ -76,17 +77,18 @@ func TestAConsumerOfManyPartitionsFollowsTheirLeaders(t *testing.T) {
 	})
 }
 
-// An older transport belongs to a broker of a release without fetch sessions.
-type older struct {
+// noFetchSessionsTransport makes a broker behave like a release without fetch sessions, until
+// upgraded is set.
+type noFetchSessionsTransport struct {
 	transport.Transport
-	sessions atomic.Int64 // requests of a session that it was sent
-	upgraded atomic.Bool
+	sessionFetches atomic.Int64 // number of session fetches received
+	upgraded       atomic.Bool
 }
 
-func (o *older) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
-	return o.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
+func (tr *noFetchSessionsTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
+	return tr.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
 		if f.Kind == cluster.KindReadSession {
-			if o.sessions.Add(1); !o.upgraded.Load() {
+			if tr.sessionFetches.Add(1); !tr.upgraded.Load() {
 				return transport.Frame{}, transport.ErrUnknownKind
 			}
 		}
@@ -94,24 +96,24 @@ func (o *older) Join(addr transport.Addr, handler transport.Handler) (transport.
 	})
 }
 
-func TestAnOlderBrokerIsReadWithoutASession(t *testing.T) {
+func TestConsumerFetchesWithoutSessionFromOlderBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 20
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		network := transport.NewNetwork()
-		link := &older{Transport: network}
+		link := &noFetchSessionsTransport{Transport: network}
 		cfg := samsa.Config{Addr: "a", Transport: link, Dir: "d", FS: log.NewMemFS()}
 		broker, err := samsa.Open(ctx, cfg)
 		require.NoError(t, err)
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 		require.NoError(t, err)
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: partitions}))
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allOf("rides", partitions)})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allPartitions("rides", partitions)})
 		require.NoError(t, err)
 		round := func() {
 			for p := range partitions {
-				sendTo(ctx, t, client, "rides", p, "v")
+				sendToPartition(ctx, t, client, "rides", p, "v")
 				recs, err := consumer.Poll(ctx, 1)
 				require.NoError(t, err)
 				require.EqualValues(t, p, recs[0].Partition)
@@ -119,27 +121,28 @@ func TestAnOlderBrokerIsReadWithoutASession(t *testing.T) {
 		}
 		round()
 		round()
-		require.EqualValues(t, 1, link.sessions.Load(), "it is asked once")
+		require.EqualValues(t, 1, link.sessionFetches.Load(), "a session is attempted only once")
 
 		require.NoError(t, broker.Close())
 		link.upgraded.Store(true)
 		broker, err = samsa.Open(ctx, cfg)
 		require.NoError(t, err)
 		round()
-		require.Greater(t, link.sessions.Load(), int64(partitions), "it is asked again after an upgrade")
+		require.Greater(t, link.sessionFetches.Load(), int64(partitions), "sessions are used after the upgrade")
 		require.NoError(t, consumer.Close())
 		require.NoError(t, client.Close())
 		require.NoError(t, broker.Close())
 	})
 }
 
-// The partitions wait in a session when a permission ends. No record may leave the broker after that.
-func TestAPermissionEndsForPartitionsThatWait(t *testing.T) {
+// A read permission is revoked while the partitions are in a fetch session. The broker must return
+// no further records.
+func TestRevokedPermissionAppliesToFetchSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 20
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		var rules rules
+		var rules allowList
 		network := transport.NewNetwork()
 		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: rules.authorize})
 		require.NoError(t, err)
@@ -147,24 +150,24 @@ func TestAPermissionEndsForPartitionsThatWait(t *testing.T) {
 		require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: "wages", Partitions: partitions}))
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 		require.NoError(t, err)
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allOf("wages", partitions)})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allPartitions("wages", partitions)})
 		require.NoError(t, err)
 		rules.allow(samsa.Request{Operation: samsa.OpRead, Topic: "wages"})
 		for p := range 2 {
-			sendTo(ctx, t, own, "wages", p, "v")
+			sendToPartition(ctx, t, own, "wages", p, "v")
 			_, err = consumer.Poll(ctx, 1)
 			require.NoError(t, err)
 		}
 		synctest.Wait()
 		rules.allow()
-		sendTo(ctx, t, own, "wages", 7, "secret")
+		sendToPartition(ctx, t, own, "wages", 7, "secret")
 		for range 3 {
 			_, err = consumer.Poll(ctx, 1)
 			require.ErrorIs(t, err, samsa.ErrDenied)
 		}
 		rules.allow(samsa.Request{Operation: samsa.OpRead, Topic: "wages"})
 		recs, err := consumer.Poll(ctx, 1)
-		for err != nil { // one that was refused before
+		for err != nil { // errors from fetches that were denied earlier
 			require.ErrorIs(t, err, samsa.ErrDenied)
 			recs, err = consumer.Poll(ctx, 1)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// runBriefly opens a broker, sends records to a topic, and returns the broker.
-func runBriefly(t *testing.T, cfg samsa.Config, topic samsa.TopicConfig, recs ...samsa.Record) *samsa.Broker {
+// openAndSend opens a broker, sends records to a topic, and returns the broker.
+func openAndSend(t *testing.T, cfg samsa.Config, topic samsa.TopicConfig, recs ...samsa.Record) *samsa.Broker {
 	t.Helper()
 	broker, err := samsa.Open(t.Context(), cfg)
 	require.NoError(t, err)
@@ -40,7 +40,7 @@ func TestDailyJobDeletesObsoleteRecords(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					disk := logtest.NewDisk(log.NewMemFS())
 					for day := range 6 {
-						broker := runBriefly(t, samsa.Config{FS: disk}, topic, samsa.Record{Key: []byte("k"), Value: []byte(numbered(day))})
+						broker := openAndSend(t, samsa.Config{FS: disk}, topic, samsa.Record{Key: []byte("k"), Value: []byte(numberedValue(day))})
 						if crashes { // before the first checkpoint
 							time.Sleep(2 * time.Second)
 							disk.Fail(logtest.ErrCrashed)
@@ -49,10 +49,10 @@ func TestDailyJobDeletesObsoleteRecords(t *testing.T) {
 						} else {
 							require.NoError(t, broker.Close())
 						}
-						require.True(t, segmentsContain(t, disk, "t", numbered(day)))
+						require.True(t, segmentsContain(t, disk, "t", numberedValue(day)))
 						time.Sleep(24 * time.Hour)
 					}
-					require.False(t, segmentsContain(t, disk, "t", numbered(1)))
+					require.False(t, segmentsContain(t, disk, "t", numberedValue(1)))
 				})
 			})
 		}
@@ -62,7 +62,7 @@ func TestDailyJobDeletesObsoleteRecords(t *testing.T) {
 func TestCloseFinishesTheFirstCompactionOrWarns(t *testing.T) {
 	for _, slow := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			var logged lines
+			var logged lockedBuffer
 			disk := logtest.NewDisk(log.NewMemFS())
 			cfg := samsa.Config{FS: disk, Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 			topic := samsa.TopicConfig{Name: "t", Compact: true}
@@ -70,10 +70,10 @@ func TestCloseFinishesTheFirstCompactionOrWarns(t *testing.T) {
 			for i := range 12 {
 				recs = append(recs, samsa.Record{Key: fmt.Append(nil, i), Value: make([]byte, 500_000)})
 			}
-			require.NoError(t, runBriefly(t, cfg, topic, recs...).Close())
+			require.NoError(t, openAndSend(t, cfg, topic, recs...).Close())
 			time.Sleep(24 * time.Hour)
 
-			broker := runBriefly(t, cfg, topic)
+			broker := openAndSend(t, cfg, topic)
 			if slow {
 				disk.Delay(time.Second)
 			}

@@ -14,9 +14,10 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// For a few seconds the process has no file descriptor left, while segments and topics are
-// begun. Nothing is wrong with the disk: the broker refuses what it cannot do, and goes on.
-func TestABrokerOutlivesAShortageOfDescriptors(t *testing.T) {
+// The process runs out of file descriptors for a few seconds while the broker needs to create
+// segments. This is not a disk failure, so the broker rejects the affected requests and keeps
+// running.
+func TestBrokerSurvivesFileDescriptorExhaustion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

@@ -15,9 +15,9 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// All disks sync slowly. A group begins, a second member joins, and both work, with a commit
-// a second. No member loses its partitions, unless the commits before a revocation take longer
-// than its rebalance timeout.
+// All disks sync slowly. A group is created, a second member joins, and both consume with one
+// commit per second. No member loses its partitions, unless the commits before a revocation take
+// longer than the rebalance timeout.
 func TestGroupWorksOnSlowDisks(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		for _, sync := range []time.Duration{100 * time.Millisecond, 1700 * time.Millisecond, 5 * time.Second} {
@@ -25,13 +25,13 @@ func TestGroupWorksOnSlowDisks(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%d brokers, %v", brokers, sync), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { workOnSlowDisks(t, brokers, sync) })
+				synctest.Test(t, func(t *testing.T) { runGroupOnSlowDisks(t, brokers, sync) })
 			})
 		}
 	}
 }
 
-func workOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
+func runGroupOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	cluster := samsatest.Start(t, brokers)
@@ -58,7 +58,7 @@ func workOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
 		}()
 	}
 	read()
-	sendToEach(t, ctx, client, "t", 2)
+	sendToEachPartition(t, ctx, client, "t", 2)
 	<-got
 	<-got
 	began := time.Now()
@@ -66,7 +66,7 @@ func workOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 	require.Less(t, time.Since(began), time.Minute+10*sync)
 	for range 20 {
-		sendToEach(t, ctx, client, "t", 2)
+		sendToEachPartition(t, ctx, client, "t", 2)
 		<-got
 		<-got
 		time.Sleep(3 * time.Second)

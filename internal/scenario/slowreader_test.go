@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A consumer reads a backlog of 20 MB over a slow link, in a group. Its heartbeats cross the
-// same link. It needs little more time than the link does.
-func TestAConsumerBehindASlowLinkCatchesUp(t *testing.T) {
+// A group member reads a backlog of 20 MB over a slow link that also carries its heartbeats. It
+// must take little longer than the transfer itself.
+func TestConsumerCatchesUpOverSlowLink(t *testing.T) {
 	for _, megabits := range []int{1, 8, 50} {
 		t.Run(fmt.Sprint(megabits, " Mbit/s"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestAConsumerBehindASlowLinkCatchesUp(t *testing.T) {
 				next := samsa.Offset(0)
 				for rec, err := range consumer.Records(ctx) {
 					require.NoError(t, err)
-					require.Equal(t, next, rec.Offset, "nothing comes twice")
+					require.Equal(t, next, rec.Offset, "no record is delivered twice")
 					if next++; next == records {
 						break
 					}

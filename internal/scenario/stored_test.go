@@ -18,13 +18,14 @@ import (
 )
 
 // The directories in testdata/stored were written by brokers of each format version; see
-// docs/formats.md. One was stopped by Shutdown, one killed while a member of its group was at
-// work. Both hold topic "rides" with 20 records in two partitions, the compacted topic "fares",
-// and group "payment", which has committed four records of each partition. In version 3 its
-// member has an InstanceID. In version 4 "rides" has the key hash of Kafka. Version 5 adds the topic
-// "tips", which has all lifecycle settings and starts inside its only batch.
+// docs/formats.md. For each version, one broker was stopped with Shutdown, and one was killed while
+// a group member was active. Both directories hold topic "rides" with 20 records in two partitions,
+// the compacted topic "fares", and group "payment", which has committed four records of each
+// partition. In version 3 the group's member has an InstanceID. In version 4 "rides" uses Kafka's
+// key hash. Version 5 adds the topic "tips", which has all lifecycle settings and whose log starts
+// inside its only batch.
 //
-// Every later release opens them. A new version of a format adds two directories.
+// Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
@@ -34,16 +35,16 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
-				disk := unpack(t, file)
-				for range 2 { // the second time the directory is one of today's
+				disk := unzipToMemFS(t, file)
+				for range 2 { // the second Open sees the directory as this release left it
 					broker, err := samsa.Open(ctx, samsa.Config{FS: disk})
 					require.NoError(t, err)
-					readStored(ctx, t, broker.Client())
+					requireStoredData(ctx, t, broker.Client())
 					info, err := broker.Client().Topic("rides").Info(ctx)
 					require.NoError(t, err)
 					require.Equal(t, strings.Contains(file, "version-4"), info.Config.KeyHash == samsa.Murmur2)
 					if strings.Contains(file, "version-5") {
-						readTips(ctx, t, broker.Client())
+						requireTipsTopic(ctx, t, broker.Client())
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
@@ -52,7 +53,7 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	}
 }
 
-func readStored(ctx context.Context, t *testing.T, client *samsa.Client) {
+func requireStoredData(ctx context.Context, t *testing.T, client *samsa.Client) {
 	t.Helper()
 	for p := range samsa.PartitionID(2) {
 		n := 0
@@ -95,7 +96,7 @@ func readStored(ctx context.Context, t *testing.T, client *samsa.Client) {
 	require.Equal(t, map[samsa.PartitionID]samsa.Offset{0: 4, 1: 4}, first)
 }
 
-func readTips(ctx context.Context, t *testing.T, client *samsa.Client) {
+func requireTipsTopic(ctx context.Context, t *testing.T, client *samsa.Client) {
 	t.Helper()
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{ // fails if a setting differs
 		Name: "tips", CompactAndDelete: true,
@@ -112,9 +113,9 @@ func readTips(ctx context.Context, t *testing.T, client *samsa.Client) {
 	require.Equal(t, []string{"15", "16", "17", "18", "19"}, values)
 }
 
-// unpack returns a disk in memory with the files of a zip archive, as the directory that a
-// broker without Dir uses.
-func unpack(t *testing.T, archive string) log.FS {
+// unzipToMemFS returns an in-memory file system that holds the files of a zip archive, in the
+// directory that a broker uses when Config.Dir is empty.
+func unzipToMemFS(t *testing.T, archive string) log.FS {
 	t.Helper()
 	disk := log.NewMemFS()
 	z, err := zip.OpenReader(archive)

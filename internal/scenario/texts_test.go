@@ -18,23 +18,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inner matches the names of packages that a user never imports, where a part of an error
-// begins with them. Packages log and transport are a user's too.
-var inner = regexp.MustCompile(`(^|: |\n)(samsa|cluster|consume|control|datadir|group|local|node|offsets|partition|produce|replica|span|wire): `)
+// internalPackagePrefix matches an error prefix that names a package which users never import.
+// Packages log and transport are allowed, because users do import them.
+var internalPackagePrefix = regexp.MustCompile(`(^|: |\n)(samsa|cluster|consume|control|datadir|group|local|node|offsets|partition|produce|replica|span|wire): `)
 
-// requirePlain asserts that an error speaks to a user. It begins with the module, once, and
-// names no package inside it.
-func requirePlain(t *testing.T, what string, err error) {
+// requireUserFacing asserts that an error starts with "samsa: ", does not repeat that prefix, and
+// names no internal package.
+func requireUserFacing(t *testing.T, what string, err error) {
 	t.Helper()
 	require.Error(t, err, what)
 	text, ok := strings.CutPrefix(err.Error(), "samsa: ")
-	if !ok || inner.MatchString(text) {
+	if !ok || internalPackagePrefix.MatchString(text) {
 		t.Errorf("%s: an error for users names a package: %v", what, err)
 	}
 }
 
-func TestErrorsOfOpenArePlain(t *testing.T) {
-	ctx := bounded(t)
+func TestOpenErrorsNameNoInternalPackages(t *testing.T) {
+	ctx := testContext(t)
 	dir := t.TempDir()
 	broker, err := samsa.Open(ctx, samsa.Config{Dir: dir})
 	require.NoError(t, err)
@@ -44,14 +44,14 @@ func TestErrorsOfOpenArePlain(t *testing.T) {
 		"locked": {Dir: dir}, "a file": {Dir: file}, "config": {ID: -1, SessionTimeout: 1},
 	} {
 		_, err := samsa.Open(ctx, cfg)
-		requirePlain(t, what, err)
+		requireUserFacing(t, what, err)
 	}
 	require.NoError(t, broker.Close())
-	requirePlain(t, "closed", broker.Ready(ctx))
+	requireUserFacing(t, "closed", broker.Ready(ctx))
 }
 
-// Calls that time out, whose client closes, or whose broker dies.
-func TestErrorsOfTroubleArePlain(t *testing.T) {
+// This test covers calls that time out, calls on a closed client, and the error of a failed broker.
+func TestRuntimeErrorsNameNoInternalPackages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
 		client := c.Client()
@@ -87,11 +87,11 @@ func TestErrorsOfTroubleArePlain(t *testing.T) {
 		}
 		c.Disk(1).Inject(logtest.Fault{Op: logtest.Sync, Err: syscall.EIO, Every: 1})
 		<-c.Broker(1).Done()
-		requirePlain(t, "Err", c.Broker(1).Err())
+		requireUserFacing(t, "Err", c.Broker(1).Err())
 		require.NoError(t, c.Kill(2))
 		for what, call := range calls {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			requirePlain(t, "without a quorum: "+what, call(ctx))
+			requireUserFacing(t, "without a quorum: "+what, call(ctx))
 			cancel()
 		}
 		require.NoError(t, client.Close())
@@ -99,7 +99,7 @@ func TestErrorsOfTroubleArePlain(t *testing.T) {
 			if what == "Ready" || what == "Dial" {
 				continue
 			}
-			requirePlain(t, "closed: "+what, call(t.Context()))
+			requireUserFacing(t, "closed: "+what, call(t.Context()))
 		}
 	})
 }

@@ -15,171 +15,172 @@ import (
 )
 
 const (
-	topic      = "orders"
-	partitions = 3
-	delivery   = 5 * time.Minute // of a producer: with syncs of 5 s a new leader takes more than one
+	trafficTopic           = "orders"
+	trafficPartitions      = 3
+	trafficDeliveryTimeout = 5 * time.Minute // with 5 s syncs, a failover takes more than a minute
 )
 
-// Traffic is an ordinary application at work: a producer for each partition that sends
-// one record after another, and a group of two members that reads them. It fails its test
-// if a send fails, or if the group skips a record.
+// traffic simulates a typical application: one sequential sender per partition, and a group of two
+// members that reads the records. It fails the test if a send fails or if the group skips a record.
 type traffic struct {
-	t        *testing.T
-	cluster  *samsatest.Cluster
-	pause    time.Duration // between two records of a partition
-	size     int           // of a record
-	stop     context.CancelFunc
-	sending  sync.WaitGroup
-	reading  sync.WaitGroup
-	members  []*samsa.Consumer
-	mu       sync.Mutex // guards all below
-	acked    [partitions]uint64
-	read     [partitions]uint64 // the records below have all been delivered
-	progress time.Time          // of the last delivery
-	gap      time.Duration      // the longest time between two deliveries
+	t            *testing.T
+	cluster      *samsatest.Cluster
+	pause        time.Duration // between two records of a partition
+	valueSize    int           // value size in bytes
+	stop         context.CancelFunc
+	senders      sync.WaitGroup
+	readers      sync.WaitGroup
+	members      []*samsa.Consumer
+	mu           sync.Mutex // guards the fields below
+	acked        [trafficPartitions]uint64
+	delivered    [trafficPartitions]uint64 // all records with lower numbers have been delivered
+	lastDelivery time.Time                 // time of the latest first-time delivery
+	longestGap   time.Duration             // longest interval between two such deliveries
 }
 
-// begin creates the topic and starts the traffic: a record of size bytes for each
-// partition, then a pause.
-func begin(t *testing.T, cluster *samsatest.Cluster, size int, pause time.Duration) *traffic {
+// startTraffic creates the topic and starts sending values of size bytes to each partition, with a
+// pause after each record. It returns once the group has read some records.
+func startTraffic(t *testing.T, cluster *samsatest.Cluster, size int, pause time.Duration) *traffic {
 	t.Helper()
-	w := &traffic{t: t, cluster: cluster, pause: pause, size: max(size, 8)}
-	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: partitions}))
-	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: delivery})
+	tr := &traffic{t: t, cluster: cluster, pause: pause, valueSize: max(size, 8)}
+	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: trafficTopic, Partitions: trafficPartitions}))
+	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: trafficDeliveryTimeout})
 	require.NoError(t, err)
 	var ctx context.Context
-	ctx, w.stop = context.WithCancel(context.Background())
-	t.Cleanup(func() { // after a failure
-		w.stop()
-		w.sending.Wait()
-		for _, member := range w.members {
+	ctx, tr.stop = context.WithCancel(context.Background())
+	t.Cleanup(func() { // only has work to do if the test failed before finish
+		tr.stop()
+		tr.senders.Wait()
+		for _, member := range tr.members {
 			_ = member.Close()
 		}
-		w.reading.Wait()
+		tr.readers.Wait()
 	})
-	for p := range samsa.PartitionID(partitions) {
-		w.sending.Go(func() { w.send(ctx, producer, p) })
+	for p := range samsa.PartitionID(trafficPartitions) {
+		tr.senders.Go(func() { tr.sendLoop(ctx, producer, p) })
 	}
 	for range 2 {
-		w.join("kitchen")
+		tr.addMember("kitchen")
 	}
-	w.await(5, time.Minute)
-	return w
+	tr.waitForMore(5, time.Minute)
+	return tr
 }
 
-func (w *traffic) send(ctx context.Context, producer *samsa.Producer, p samsa.PartitionID) {
-	for n := uint64(0); ctx.Err() == nil && !w.t.Failed(); n++ {
-		value := make([]byte, w.size)
+func (tr *traffic) sendLoop(ctx context.Context, producer *samsa.Producer, p samsa.PartitionID) {
+	for n := uint64(0); ctx.Err() == nil && !tr.t.Failed(); n++ {
+		value := make([]byte, tr.valueSize)
 		binary.BigEndian.PutUint64(value, n)
 		begin := time.Now()
-		_, err := producer.Send(context.Background(), samsa.Record{Topic: topic, Partition: p, Value: value})
+		_, err := producer.Send(context.Background(), samsa.Record{Topic: trafficTopic, Partition: p, Value: value})
 		if err != nil {
-			w.t.Errorf("record %d of partition %d failed after %v: %v", n, p, time.Since(begin), err)
+			tr.t.Errorf("record %d of partition %d failed after %v: %v", n, p, time.Since(begin), err)
 			return
 		}
-		w.mu.Lock()
-		w.acked[p] = n + 1
-		w.mu.Unlock()
-		time.Sleep(w.pause)
+		tr.mu.Lock()
+		tr.acked[p] = n + 1
+		tr.mu.Unlock()
+		time.Sleep(tr.pause)
 	}
 }
 
-// join adds a member to a group.
-func (w *traffic) join(group string) {
-	consumer, err := w.cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{topic}})
-	require.NoError(w.t, err)
-	w.members = append(w.members, consumer)
-	w.reading.Go(func() {
+// addMember starts a new member of the group.
+func (tr *traffic) addMember(group string) {
+	consumer, err := tr.cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{trafficTopic}})
+	require.NoError(tr.t, err)
+	tr.members = append(tr.members, consumer)
+	tr.readers.Go(func() {
 		for rec, err := range consumer.Records(context.Background()) {
 			if errors.Is(err, samsa.ErrClosed) {
 				return
 			}
 			if err != nil {
-				w.t.Errorf("the group's member ended: %v", err)
+				tr.t.Errorf("the group's member ended: %v", err)
 				return
 			}
-			w.deliver(rec)
+			tr.recordDelivery(rec)
 		}
 	})
 }
 
-// deliver takes a record. One may come again, but none before the one that was sent
-// before it.
-func (w *traffic) deliver(rec samsa.Record) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, next := binary.BigEndian.Uint64(rec.Value), &w.read[rec.Partition]
+// recordDelivery checks the order of a delivered record. Redeliveries are allowed, but gaps are
+// not.
+func (tr *traffic) recordDelivery(rec samsa.Record) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	n, next := binary.BigEndian.Uint64(rec.Value), &tr.delivered[rec.Partition]
 	switch {
 	case n > *next:
-		w.t.Errorf("partition %d: record %d at offset %d came before record %d", rec.Partition, n, rec.Offset, *next)
+		tr.t.Errorf("partition %d: record %d at offset %d came before record %d", rec.Partition, n, rec.Offset, *next)
 	case n == *next:
 		*next++
 		now := time.Now()
-		if !w.progress.IsZero() {
-			w.gap = max(w.gap, now.Sub(w.progress))
+		if !tr.lastDelivery.IsZero() {
+			tr.longestGap = max(tr.longestGap, now.Sub(tr.lastDelivery))
 		}
-		w.progress = now
+		tr.lastDelivery = now
 	}
 }
 
-// await waits until the group has read more records of each partition than it has now.
-func (w *traffic) await(more uint64, patience time.Duration) {
-	w.t.Helper()
-	w.mu.Lock()
-	until := w.read
-	w.mu.Unlock()
-	for p := range until {
-		until[p] += more
+// waitForMore waits until the group has read the given number of additional records from each
+// partition.
+func (tr *traffic) waitForMore(more uint64, timeout time.Duration) {
+	tr.t.Helper()
+	tr.mu.Lock()
+	target := tr.delivered
+	tr.mu.Unlock()
+	for p := range target {
+		target[p] += more
 	}
-	w.reach(until, patience)
+	tr.waitDelivered(target, timeout)
 }
 
-func (w *traffic) reach(until [partitions]uint64, patience time.Duration) {
-	w.t.Helper()
+func (tr *traffic) waitDelivered(target [trafficPartitions]uint64, timeout time.Duration) {
+	tr.t.Helper()
 	for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		w.mu.Lock()
-		read, acked, missing := w.read, w.acked, false
-		w.mu.Unlock()
-		for p := range until {
-			missing = missing || read[p] < until[p]
+		tr.mu.Lock()
+		read, acked, missing := tr.delivered, tr.acked, false
+		tr.mu.Unlock()
+		for p := range target {
+			missing = missing || read[p] < target[p]
 		}
-		if !missing || w.t.Failed() {
+		if !missing || tr.t.Failed() {
 			return
 		}
-		require.Less(w.t, time.Since(begin), patience, "read %v of %v, acknowledged %v\n%s", read, until, acked, w.standing())
+		require.Less(tr.t, time.Since(begin), timeout, "read %v of %v, acknowledged %v\n%s", read, target, acked, tr.describeCluster())
 	}
 }
 
-// standing is what the cluster says of itself.
-func (w *traffic) standing() string {
+// describeCluster returns the state of the cluster, topic and group, for failure messages.
+func (tr *traffic) describeCluster() string {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	info, err := w.cluster.Client().Topic(topic).Info(ctx)
-	group, gerr := w.cluster.Client().Group("kitchen").Info(ctx)
-	return fmt.Sprintf("cluster %+v\ntopic %+v, %v\ngroup %+v, %v", w.cluster.Client().Cluster(), info, err, group, gerr)
+	info, err := tr.cluster.Client().Topic(trafficTopic).Info(ctx)
+	group, gerr := tr.cluster.Client().Group("kitchen").Info(ctx)
+	return fmt.Sprintf("cluster %+v\ntopic %+v, %v\ngroup %+v, %v", tr.cluster.Client().Cluster(), info, err, group, gerr)
 }
 
-// inSync waits until each partition of a topic has all its replicas in sync.
-func (w *traffic) inSync(topic string, patience time.Duration) {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// waitInSync waits until all replicas of each partition of a topic are in sync.
+func (tr *traffic) waitInSync(topic string, timeout time.Duration) {
+	tr.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if err := w.cluster.WaitISR(ctx, topic, 3); err != nil {
-		require.NoError(w.t, err, w.standing())
+	if err := tr.cluster.WaitISR(ctx, topic, 3); err != nil {
+		require.NoError(tr.t, err, tr.describeCluster())
 	}
 }
 
-// end stops the producers, waits until the group has read everything, and closes it.
-func (w *traffic) end(patience time.Duration) {
-	w.t.Helper()
-	w.stop()
-	w.sending.Wait()
-	w.mu.Lock()
-	acked := w.acked
-	w.mu.Unlock()
-	w.reach(acked, patience)
-	for _, member := range w.members {
-		require.NoError(w.t, member.Close())
+// finish stops the senders, waits until the group has read all acknowledged records, and closes the
+// consumers.
+func (tr *traffic) finish(timeout time.Duration) {
+	tr.t.Helper()
+	tr.stop()
+	tr.senders.Wait()
+	tr.mu.Lock()
+	acked := tr.acked
+	tr.mu.Unlock()
+	tr.waitDelivered(acked, timeout)
+	for _, member := range tr.members {
+		require.NoError(tr.t, member.Close())
 	}
-	w.reading.Wait()
+	tr.readers.Wait()
 }

@@ -47,7 +47,7 @@ func TestTypedTopicSendsAndReads(t *testing.T) {
 		default:
 			require.NoError(t, err)
 		}
-		require.Contains(t, string(m.Record.Value), m.Value.Customer, "people can read it")
+		require.Contains(t, string(m.Record.Value), m.Value.Customer, "the JSON is not HTML-escaped")
 		got = append(got, fmt.Sprintf("%s %s %d", m.Record.Key, m.Value.Customer, m.Value.Cents))
 		if m.Record.Offset == 2 {
 			break
@@ -56,7 +56,7 @@ func TestTypedTopicSendsAndReads(t *testing.T) {
 	require.Equal(t, []string{"ann ann 100", "bad", " <bob & co> 200"}, got)
 }
 
-func TestTypedTopicDecodesWhatItUnderstands(t *testing.T) {
+func TestTypedTopicValidatesContentTypeAndJSON(t *testing.T) {
 	typed := func(value string) []samsa.Header {
 		return []samsa.Header{{Key: "trace", Value: []byte("1")}, {Key: "Content-Type", Value: []byte(value)}}
 	}
@@ -65,14 +65,14 @@ func TestTypedTopicDecodesWhatItUnderstands(t *testing.T) {
 		want order
 		err  string
 	}{
-		"without a content-type":    {samsa.Record{Value: []byte(`{"Cents":3}`)}, order{Cents: 3}, ""},
-		"with parameters":           {samsa.Record{Value: []byte(`{"Cents":3}`), Headers: typed("Application/JSON; charset=utf-8")}, order{Cents: 3}, ""},
-		"a tombstone":               {samsa.Record{}, order{}, ""},
-		"an empty value":            {samsa.Record{Value: []byte{}}, order{}, "unexpected end of JSON input"},
-		"another content-type":      {samsa.Record{Value: []byte(`{"Cents":3}`), Headers: typed("text/xml")}, order{}, `its content-type is "text/xml", not "application/json"`},
-		"a value of a wrong type":   {samsa.Record{Value: []byte(`{"Customer":"ann","Cents":"3"}`)}, order{}, "json: cannot unmarshal string into Go struct field order.Cents of type int"},
-		"an empty content-type":     {samsa.Record{Value: []byte(`{}`), Headers: typed("")}, order{}, `its content-type is "", not "application/json"`},
-		"two values behind another": {samsa.Record{Value: []byte(`{} {}`)}, order{}, "invalid character '{' after top-level value"},
+		"without a content-type":  {samsa.Record{Value: []byte(`{"Cents":3}`)}, order{Cents: 3}, ""},
+		"with parameters":         {samsa.Record{Value: []byte(`{"Cents":3}`), Headers: typed("Application/JSON; charset=utf-8")}, order{Cents: 3}, ""},
+		"a tombstone":             {samsa.Record{}, order{}, ""},
+		"an empty value":          {samsa.Record{Value: []byte{}}, order{}, "unexpected end of JSON input"},
+		"another content-type":    {samsa.Record{Value: []byte(`{"Cents":3}`), Headers: typed("text/xml")}, order{}, `its content-type is "text/xml", not "application/json"`},
+		"a value of a wrong type": {samsa.Record{Value: []byte(`{"Customer":"ann","Cents":"3"}`)}, order{}, "json: cannot unmarshal string into Go struct field order.Cents of type int"},
+		"an empty content-type":   {samsa.Record{Value: []byte(`{}`), Headers: typed("")}, order{}, `its content-type is "", not "application/json"`},
+		"two concatenated values": {samsa.Record{Value: []byte(`{} {}`)}, order{}, "invalid character '{' after top-level value"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestTypedTopicDecodesWhatItUnderstands(t *testing.T) {
 	}
 }
 
-func TestTypedTopicReportsOtherErrors(t *testing.T) {
+func TestTypedTopicPropagatesEncodeAndReadErrors(t *testing.T) {
 	fault := errors.New("no bytes for this")
 	topic := samsa.TypedTopic[int]{Name: "n", Encode: func(int) ([]byte, error) { return nil, fault }}
 	_, err := topic.Send(context.Background(), nil, nil, 1)

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An operator replaces a voter that lost its disk, and then the next one. In between the new
-// voter must have its vote, or the quorum is lost.
-func TestAddVoterWaitsForTheVote(t *testing.T) {
+// An operator replaces a voter that lost its disk, and then stops another voter. AddVoter must not
+// return before the new voter can vote, or the quorum would be lost.
+func TestAddVoterWaitsForPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -17,8 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A fleet is some brokers of one network, of which the first voters have votes.
-type fleet struct {
+// voterCluster is a set of brokers on one network, of which only those with the lowest IDs are
+// initial voters.
+type voterCluster struct {
 	t       *testing.T
 	net     *transport.Network
 	voters  []samsa.Voter
@@ -26,58 +27,58 @@ type fleet struct {
 	brokers map[samsa.BrokerID]*samsa.Broker
 }
 
-func newFleet(t *testing.T, voters int) *fleet {
-	f := &fleet{t: t, net: transport.NewNetwork(), disks: make(map[samsa.BrokerID]log.FS), brokers: make(map[samsa.BrokerID]*samsa.Broker)}
+func newVoterCluster(t *testing.T, voters int) *voterCluster {
+	c := &voterCluster{t: t, net: transport.NewNetwork(), disks: make(map[samsa.BrokerID]log.FS), brokers: make(map[samsa.BrokerID]*samsa.Broker)}
 	for id := samsa.BrokerID(1); int(id) <= voters; id++ {
-		f.voters = append(f.voters, samsa.Voter{ID: id, Addr: addrOf(id)})
+		c.voters = append(c.voters, samsa.Voter{ID: id, Addr: brokerAddr(id)})
 	}
-	return f
+	return c
 }
 
-func addrOf(id samsa.BrokerID) string { return fmt.Sprint("broker-", id) }
+func brokerAddr(id samsa.BrokerID) string { return fmt.Sprint("broker-", id) }
 
-func (f *fleet) open(ids ...samsa.BrokerID) {
-	f.t.Helper()
+func (c *voterCluster) open(ids ...samsa.BrokerID) {
+	c.t.Helper()
 	for _, id := range ids {
-		if f.disks[id] == nil {
-			f.disks[id] = log.NewMemFS()
+		if c.disks[id] == nil {
+			c.disks[id] = log.NewMemFS()
 		}
-		b, err := samsa.Open(f.t.Context(), samsa.Config{
-			ID: id, Addr: addrOf(id), Transport: f.net, Voters: f.voters, FS: f.disks[id], Dir: "data",
+		b, err := samsa.Open(c.t.Context(), samsa.Config{
+			ID: id, Addr: brokerAddr(id), Transport: c.net, Voters: c.voters, FS: c.disks[id], Dir: "data",
 		})
-		require.NoError(f.t, err)
-		f.brokers[id] = b
+		require.NoError(c.t, err)
+		c.brokers[id] = b
 	}
 }
 
-func (f *fleet) ready(ctx context.Context, ids ...samsa.BrokerID) {
-	f.t.Helper()
+func (c *voterCluster) waitReady(ctx context.Context, ids ...samsa.BrokerID) {
+	c.t.Helper()
 	for _, id := range ids {
-		require.NoError(f.t, f.brokers[id].Ready(ctx))
+		require.NoError(c.t, c.brokers[id].Ready(ctx))
 	}
 }
 
-func (f *fleet) closeAll() {
+func (c *voterCluster) closeAll() {
 	for _, id := range []samsa.BrokerID{5, 4, 3, 2, 1} {
-		if b := f.brokers[id]; b != nil {
-			require.NoError(f.t, b.Close())
+		if b := c.brokers[id]; b != nil {
+			require.NoError(c.t, b.Close())
 		}
 	}
 }
 
-// until waits until a broker's quorum is as wanted.
-func (f *fleet) until(id samsa.BrokerID, good func(samsa.QuorumStatus) bool) {
-	f.t.Helper()
+// waitQuorum waits until a broker's quorum status satisfies cond.
+func (c *voterCluster) waitQuorum(id samsa.BrokerID, cond func(samsa.QuorumStatus) bool) {
+	c.t.Helper()
 	for range 10_000 {
-		if good(f.brokers[id].Quorum()) {
+		if cond(c.brokers[id].Quorum()) {
 			return
 		}
-		time.Sleep(10 * time.Millisecond) // in a bubble
+		time.Sleep(10 * time.Millisecond) // virtual time
 	}
-	require.FailNow(f.t, "not so", "%+v", f.brokers[id].Quorum())
+	require.FailNow(c.t, "timed out waiting for the quorum status", "%+v", c.brokers[id].Quorum())
 }
 
-func votersOf(s samsa.QuorumStatus) []samsa.BrokerID {
+func voterIDs(s samsa.QuorumStatus) []samsa.BrokerID {
 	var ids []samsa.BrokerID
 	for _, v := range s.Voters {
 		ids = append(ids, v.ID)
@@ -85,17 +86,17 @@ func votersOf(s samsa.QuorumStatus) []samsa.BrokerID {
 	return ids
 }
 
-// Two brokers without a vote hold copies, lead and are read from like the others, also
-// after a restart; one gets a vote, so that the quorum outlives a founder.
-func TestBrokersThatAreNoVoters(t *testing.T) {
+// Non-voting brokers hold replicas and lead partitions like voters do, also after a restart. One of
+// them is promoted to voter, so that the quorum survives the loss of an initial voter.
+func TestNonVotersServePartitionsAndCanBePromoted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		f := newFleet(t, 3)
-		f.open(1, 2, 3, 4, 5)
-		f.ready(ctx, 1, 2, 3, 4, 5)
-		require.Equal(t, quorum.Observer, f.brokers[4].Quorum().Role)
-		client := f.brokers[4].Client()
+		c := newVoterCluster(t, 3)
+		c.open(1, 2, 3, 4, 5)
+		c.waitReady(ctx, 1, 2, 3, 4, 5)
+		require.Equal(t, quorum.Observer, c.brokers[4].Quorum().Role)
+		client := c.brokers[4].Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 10, Replicas: 3}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
@@ -106,125 +107,125 @@ func TestBrokersThatAreNoVoters(t *testing.T) {
 			}
 		}
 		send(50)
-		require.Positive(t, f.brokers[4].Stats().Leading)
-		require.Positive(t, f.brokers[5].Stats().Leading)
+		require.Positive(t, c.brokers[4].Stats().Leading)
+		require.Positive(t, c.brokers[5].Stats().Leading)
 
-		require.NoError(t, f.brokers[5].Close())
+		require.NoError(t, c.brokers[5].Close())
 		send(50)
-		f.open(5)
-		f.ready(ctx, 5)
+		c.open(5)
+		c.waitReady(ctx, 5)
 
-		require.NoError(t, f.brokers[5].Client().AddVoter(ctx, 4))
-		f.until(5, func(s samsa.QuorumStatus) bool { return slices.Equal(votersOf(s), []samsa.BrokerID{1, 2, 3, 4}) })
-		require.NoError(t, f.brokers[4].Client().RemoveVoter(ctx, 1))
-		f.until(4, func(s samsa.QuorumStatus) bool { return slices.Equal(votersOf(s), []samsa.BrokerID{2, 3, 4}) })
-		require.NoError(t, f.brokers[1].Close())
+		require.NoError(t, c.brokers[5].Client().AddVoter(ctx, 4))
+		c.waitQuorum(5, func(s samsa.QuorumStatus) bool { return slices.Equal(voterIDs(s), []samsa.BrokerID{1, 2, 3, 4}) })
+		require.NoError(t, c.brokers[4].Client().RemoveVoter(ctx, 1))
+		c.waitQuorum(4, func(s samsa.QuorumStatus) bool { return slices.Equal(voterIDs(s), []samsa.BrokerID{2, 3, 4}) })
+		require.NoError(t, c.brokers[1].Close())
 		send(50)
-		f.open(1) // a founder that has no vote any more
-		f.ready(ctx, 1)
-		f.until(1, func(s samsa.QuorumStatus) bool { return s.Role == quorum.Stranger })
-		require.NoError(t, f.brokers[2].Close())
-		f.brokers[2] = nil
+		c.open(1) // an initial voter that has been removed
+		c.waitReady(ctx, 1)
+		c.waitQuorum(1, func(s samsa.QuorumStatus) bool { return s.Role == quorum.Stranger })
+		require.NoError(t, c.brokers[2].Close())
+		c.brokers[2] = nil
 		send(50)
-		require.Error(t, f.brokers[5].Client().AddVoter(ctx, 77))
-		require.NoError(t, f.brokers[5].Client().AddVoter(ctx, 4), "it has one")
-		f.closeAll()
+		require.Error(t, c.brokers[5].Client().AddVoter(ctx, 77))
+		require.NoError(t, c.brokers[5].Client().AddVoter(ctx, 4), "adding an existing voter succeeds")
+		c.closeAll()
 	})
 }
 
-// A voter that lost its disk works as a broker at once, and has its vote again when an
-// operator says so.
-func TestVoterThatLostItsDisk(t *testing.T) {
+// A voter that lost its disk immediately works as a broker, but votes again only after an operator
+// calls AddVoter.
+func TestVoterWithLostDiskRejoinsThroughAddVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		f := newFleet(t, 3)
-		f.open(1, 2, 3)
-		f.ready(ctx, 1, 2, 3)
-		require.NoError(t, f.brokers[1].Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-		require.NoError(t, f.brokers[3].Close())
-		f.disks[3] = log.NewMemFS()
-		f.open(3)
-		f.ready(ctx, 3)
-		require.Equal(t, quorum.Stranger, f.brokers[3].Quorum().Role)
-		leader := f.brokers[1].Quorum().Leader
-		f.until(leader, func(s samsa.QuorumStatus) bool { return len(s.Strangers) == 1 && s.Strangers[0].ID == 3 })
-		require.NoError(t, f.brokers[2].Client().AddVoter(ctx, 3))
-		f.until(3, func(s samsa.QuorumStatus) bool {
-			return s.Role == quorum.Follower && slices.Equal(votersOf(s), []samsa.BrokerID{1, 2, 3})
+		c := newVoterCluster(t, 3)
+		c.open(1, 2, 3)
+		c.waitReady(ctx, 1, 2, 3)
+		require.NoError(t, c.brokers[1].Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
+		require.NoError(t, c.brokers[3].Close())
+		c.disks[3] = log.NewMemFS()
+		c.open(3)
+		c.waitReady(ctx, 3)
+		require.Equal(t, quorum.Stranger, c.brokers[3].Quorum().Role)
+		leader := c.brokers[1].Quorum().Leader
+		c.waitQuorum(leader, func(s samsa.QuorumStatus) bool { return len(s.Strangers) == 1 && s.Strangers[0].ID == 3 })
+		require.NoError(t, c.brokers[2].Client().AddVoter(ctx, 3))
+		c.waitQuorum(3, func(s samsa.QuorumStatus) bool {
+			return s.Role == quorum.Follower && slices.Equal(voterIDs(s), []samsa.BrokerID{1, 2, 3})
 		})
-		require.NoError(t, f.brokers[leader].Close())
-		f.brokers[leader] = nil
-		f.until(3, func(s samsa.QuorumStatus) bool { return s.Leader != leader && s.Leader != 0 })
-		f.closeAll()
+		require.NoError(t, c.brokers[leader].Close())
+		c.brokers[leader] = nil
+		c.waitQuorum(3, func(s samsa.QuorumStatus) bool { return s.Leader != leader && s.Leader != 0 })
+		c.closeAll()
 	})
 }
 
-// A voter that has lost its promises, but not its identity, reports that instead of voting
-// again. With an empty directory it is another voter.
-func TestVoterThatLostItsPromisesAlone(t *testing.T) {
+// A voter that has lost its Raft state but kept its identity must fail to open rather than vote
+// again. With an empty directory it starts as a non-voter.
+func TestVoterWithLostRaftStateFailsToOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		f := newFleet(t, 3)
-		f.open(1, 2, 3)
-		f.ready(ctx, 1, 2, 3)
-		require.NoError(t, f.brokers[3].Close())
+		c := newVoterCluster(t, 3)
+		c.open(1, 2, 3)
+		c.waitReady(ctx, 1, 2, 3)
+		require.NoError(t, c.brokers[3].Close())
 		clusterDir := filepath.Join("data", "__cluster")
-		require.NoError(t, logtest.RemoveTree(f.disks[3], clusterDir))
-		_, err := samsa.Open(ctx, samsa.Config{ID: 3, Addr: addrOf(3), Transport: f.net, Voters: f.voters, FS: f.disks[3], Dir: "data"})
+		require.NoError(t, logtest.RemoveTree(c.disks[3], clusterDir))
+		_, err := samsa.Open(ctx, samsa.Config{ID: 3, Addr: brokerAddr(3), Transport: c.net, Voters: c.voters, FS: c.disks[3], Dir: "data"})
 		require.ErrorIs(t, err, samsa.ErrCorrupt)
 		require.ErrorContains(t, err, clusterDir+" is not what voter 3 in directory ")
 		require.ErrorContains(t, err, "it is gone; put the newest directory back")
-		f.disks[3] = log.NewMemFS()
-		f.open(3)
-		f.ready(ctx, 3)
-		require.Equal(t, quorum.Stranger, f.brokers[3].Quorum().Role)
-		f.closeAll()
+		c.disks[3] = log.NewMemFS()
+		c.open(3)
+		c.waitReady(ctx, 3)
+		require.Equal(t, quorum.Stranger, c.brokers[3].Quorum().Role)
+		c.closeAll()
 	})
 }
 
-// A client without a broker changes the voters too, whichever voter leads.
-func TestADialledClientChangesTheVoters(t *testing.T) {
+// A dialed client can change the voters, whichever voter is the leader.
+func TestDialedClientChangesVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		f := newFleet(t, 3)
-		f.open(1, 2, 3, 4)
-		f.ready(ctx, 1, 2, 3, 4)
-		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{addrOf(2), addrOf(4)}, Transport: f.net})
+		c := newVoterCluster(t, 3)
+		c.open(1, 2, 3, 4)
+		c.waitReady(ctx, 1, 2, 3, 4)
+		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{brokerAddr(2), brokerAddr(4)}, Transport: c.net})
 		require.NoError(t, err)
 		defer client.Close()
 		require.NoError(t, client.AddVoter(ctx, 4))
-		require.NoError(t, client.AddVoter(ctx, 4), "it is on the way")
-		f.until(2, func(s samsa.QuorumStatus) bool { return slices.Equal(votersOf(s), []samsa.BrokerID{1, 2, 3, 4}) })
-		require.NoError(t, client.AddVoter(ctx, 4), "it is there")
-		f.until(2, func(samsa.QuorumStatus) bool { // no record says so
+		require.NoError(t, client.AddVoter(ctx, 4), "repeating the call succeeds")
+		c.waitQuorum(2, func(s samsa.QuorumStatus) bool { return slices.Equal(voterIDs(s), []samsa.BrokerID{1, 2, 3, 4}) })
+		require.NoError(t, client.AddVoter(ctx, 4), "adding an existing voter succeeds")
+		c.waitQuorum(2, func(samsa.QuorumStatus) bool { // no metadata record announces the change
 			return slices.Equal(client.Cluster().Voters, []samsa.BrokerID{1, 2, 3, 4})
 		})
 
-		f.until(4, func(s samsa.QuorumStatus) bool { return s.Leader != 0 }) // it may be just being elected
-		leader := f.brokers[4].Quorum().Leader
+		c.waitQuorum(4, func(s samsa.QuorumStatus) bool { return s.Leader != 0 }) // an election may be in progress
+		leader := c.brokers[4].Quorum().Leader
 		require.NoError(t, client.RemoveVoter(ctx, leader), "the leader itself")
-		f.until(4, func(s samsa.QuorumStatus) bool { return len(s.Voters) == 3 && s.Leader != leader && s.Leader != 0 })
-		require.NoError(t, client.RemoveVoter(ctx, leader), "it is gone")
+		c.waitQuorum(4, func(s samsa.QuorumStatus) bool { return len(s.Voters) == 3 && s.Leader != leader && s.Leader != 0 })
+		require.NoError(t, client.RemoveVoter(ctx, leader), "removing it again succeeds")
 
 		err = client.AddVoter(ctx, 77)
 		require.ErrorIs(t, err, samsa.ErrInvalidVoters)
 		require.ErrorContains(t, err, "samsa: add voter 77: ")
 		require.ErrorContains(t, err, "the broker is not registered")
 		require.ErrorIs(t, client.AddVoter(ctx, 0), samsa.ErrInvalidVoters)
-		for _, id := range votersOf(f.brokers[4].Quorum())[:2] {
+		for _, id := range voterIDs(c.brokers[4].Quorum())[:2] {
 			require.NoError(t, client.RemoveVoter(ctx, id))
 		}
-		f.until(4, func(s samsa.QuorumStatus) bool { return len(s.Voters) == 1 }) // it may hear of it later
-		last := votersOf(f.brokers[4].Quorum())
+		c.waitQuorum(4, func(s samsa.QuorumStatus) bool { return len(s.Voters) == 1 }) // broker 4 may learn of the change later
+		last := voterIDs(c.brokers[4].Quorum())
 		require.ErrorIs(t, client.RemoveVoter(ctx, last[0]), samsa.ErrInvalidVoters)
 		short, stop := context.WithTimeout(ctx, time.Second)
 		defer stop()
-		require.NoError(t, f.brokers[last[0]].Close())
-		f.brokers[last[0]] = nil
+		require.NoError(t, c.brokers[last[0]].Close())
+		c.brokers[last[0]] = nil
 		require.ErrorIs(t, client.AddVoter(short, 1), context.DeadlineExceeded)
-		f.closeAll()
+		c.closeAll()
 	})
 }
