@@ -13,11 +13,11 @@ import (
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
-// An ident names a record. The value carries it.
-type ident = history.Record
+// A recordID identifies a record. It is encoded in the record's value.
+type recordID = history.Record
 
-// valueOf is what the record of that name carries, of a size that its name decides.
-func valueOf(id ident) []byte {
+// valueForID returns the value of a record. Its size and contents are derived from the ID.
+func valueForID(id recordID) []byte {
 	rng := rand.New(rand.NewPCG(uint64(id.Sender), uint64(id.Number)))
 	size := rng.IntN(100)
 	if rng.IntN(50) == 0 {
@@ -32,76 +32,75 @@ func valueOf(id ident) []byte {
 	return v
 }
 
-func identOf(value []byte) (ident, bool) {
+// parseValue returns the record ID in value, and reports whether value is intact.
+func parseValue(value []byte) (recordID, bool) {
 	if len(value) < 8 {
-		return ident{}, false
+		return recordID{}, false
 	}
-	id := ident{Sender: binary.BigEndian.Uint32(value), Number: binary.BigEndian.Uint32(value[4:])}
-	return id, bytes.Equal(value, valueOf(id))
+	id := recordID{Sender: binary.BigEndian.Uint32(value), Number: binary.BigEndian.Uint32(value[4:])}
+	return id, bytes.Equal(value, valueForID(id))
 }
 
-func partitionOf(name string, p samsa.PartitionID) history.Log {
+func historyLog(name string, p samsa.PartitionID) history.Log {
 	return history.Log{Topic: name, Partition: p}
 }
 
-func placeOf(rec samsa.Record) history.Place {
-	return history.Place{Log: partitionOf(rec.Topic, rec.Partition), Offset: rec.Offset}
+func historyPosition(rec samsa.Record) history.Position {
+	return history.Position{Log: historyLog(rec.Topic, rec.Partition), Offset: rec.Offset}
 }
 
-// A book keeps the history of a run. Many goroutines write to it at once. It reports what
-// cannot be.
-type book struct {
+// historyRecorder wraps a run's history for concurrent use, and fails the run on any violation.
+type historyRecorder struct {
 	c *chaos
 
-	mu        sync.Mutex // guards all below
+	mu        sync.Mutex // guards the fields below
 	h         *history.History
 	delivered int
 	loops     int
 }
 
-// tell adds to the history.
-func (b *book) tell(add func(h *history.History) error) {
+// update calls add with the history locked, and fails the run if it returns an error.
+func (b *historyRecorder) update(add func(h *history.History) error) {
 	b.mu.Lock()
 	err := add(b.h)
 	b.mu.Unlock()
 	if err != nil {
-		b.c.complain("%v", err)
+		b.c.errorf("%v", err)
 	}
 }
 
-func (b *book) summary() string {
+func (b *historyRecorder) summary() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	sent, acked, failed, unknown := b.h.Counts()
 	return fmt.Sprintf("%d sent, %d acknowledged, %d failed, %d unknown; %d delivered in %d loops", sent, acked, failed, unknown, b.delivered, b.loops)
 }
 
-// sends says that a record is about to be sent.
-func (b *book) sends(id ident, safe bool) {
-	b.tell(func(h *history.History) error {
-		h.Send(id, safe)
+// recordSend records that a record is about to be sent.
+func (b *historyRecorder) recordSend(id recordID, durable bool) {
+	b.update(func(h *history.History) error {
+		h.Send(id, durable)
 		return nil
 	})
 }
 
-// told takes in what has become of a record that was under way for so long. One of
-// which the outcome is not known may be tried for longer than its sender waited: for
-// as long as limit.
-func (b *book) told(id ident, rec samsa.Record, err error, took, limit time.Duration) {
-	b.tell(func(h *history.History) error {
+// recordResult records the result of a send that lasted for took. A record with an unknown outcome
+// may be retried after its sender has stopped waiting, for up to limit in total.
+func (b *historyRecorder) recordResult(id recordID, rec samsa.Record, err error, took, limit time.Duration) {
+	b.update(func(h *history.History) error {
 		switch {
 		case err == nil:
-			return h.Acked(id, placeOf(rec), rec.Epoch, attempts(took))
+			return h.Acked(id, historyPosition(rec), rec.Epoch, maxAttempts(took))
 		case errors.Is(err, samsa.ErrOutcomeUnknown):
-			return h.Unknown(id, attempts(limit))
+			return h.Unknown(id, maxAttempts(limit))
 		}
 		return h.Failed(id)
 	})
 }
 
-// attempts is how often a producer can have tried a batch in that time: it waits
-// between two attempts, for 5 ms at first, and then longer.
-func attempts(took time.Duration) int {
+// maxAttempts returns how many times a producer can have tried a batch in the given time, with a
+// backoff that starts at 5 ms and doubles up to 250 ms.
+func maxAttempts(took time.Duration) int {
 	n := 1
 	for wait := 5 * time.Millisecond; took >= wait; n++ {
 		took -= wait
@@ -110,32 +109,32 @@ func attempts(took time.Duration) int {
 	return n
 }
 
-// read notes that a record has been delivered.
-func (b *book) read(r history.Reader, rec samsa.Record) {
-	id, whole := identOf(rec.Value)
-	if !whole {
-		b.c.complain("%v read at %v what nobody sent: %x", r, placeOf(rec), rec.Value)
+// recordRead records that a record has been delivered to a reader.
+func (b *historyRecorder) recordRead(r history.Reader, rec samsa.Record) {
+	id, intact := parseValue(rec.Value)
+	if !intact {
+		b.c.errorf("%v read a corrupt value at %v: %x", r, historyPosition(rec), rec.Value)
 		return
 	}
-	b.tell(func(h *history.History) error {
+	b.update(func(h *history.History) error {
 		b.delivered++
-		return h.Read(r, placeOf(rec), id)
+		return h.Read(r, historyPosition(rec), id)
 	})
 }
 
-// done notes that a record has been processed.
-func (b *book) done(r history.Reader, rec samsa.Record) {
-	b.tell(func(h *history.History) error {
-		h.Done(r, placeOf(rec))
+// recordProcessed records that a reader has processed a record.
+func (b *historyRecorder) recordProcessed(r history.Reader, rec samsa.Record) {
+	b.update(func(h *history.History) error {
+		h.Done(r, historyPosition(rec))
 		return nil
 	})
 }
 
-// commits notes that commits have been accepted.
-func (b *book) commits(group string, recs ...samsa.Record) {
-	b.tell(func(h *history.History) error {
+// recordCommits records that commits have been accepted.
+func (b *historyRecorder) recordCommits(group string, recs ...samsa.Record) {
+	b.update(func(h *history.History) error {
 		for _, rec := range recs {
-			h.Commit(group, placeOf(rec))
+			h.Commit(group, historyPosition(rec))
 		}
 		return nil
 	})

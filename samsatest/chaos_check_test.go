@@ -16,36 +16,38 @@ import (
 
 const offsetsTopic = "__consumer_offsets"
 
-// converge waits until the cluster is whole again.
+// converge waits until all reassignments have finished, all brokers are ready and all ISRs are
+// full.
 func (c *chaos) converge() {
-	c.operating.Wait()
+	c.adminCalls.Wait()
 	begin := time.Now()
-	ctx, cancel := context.WithTimeout(c.ctx, convergence)
+	ctx, cancel := context.WithTimeout(c.ctx, convergeTimeout)
 	defer cancel()
 	for _, p := range c.cluster.Client().Topic(topic).Partitions() {
-		require.NoError(c.t, p.AwaitReassigned(ctx), "%s", c.standing())
+		require.NoError(c.t, p.AwaitReassigned(ctx), "%s", c.describeCluster())
 	}
 	for _, id := range c.cluster.Brokers() {
 		if b := c.cluster.Broker(id); b != nil {
-			require.NoError(c.t, b.Ready(ctx), "broker %d\n%s", id, c.standing())
+			require.NoError(c.t, b.Ready(ctx), "broker %d\n%s", id, c.describeCluster())
 		}
 	}
 	c.waitISR(ctx)
 	c.checkAlive()
-	c.converged = time.Since(begin)
-	c.note("converged after %v", c.converged)
+	c.convergeTime = time.Since(begin)
+	c.logEvent("converged after %v", c.convergeTime)
 }
 
 func (c *chaos) waitISR(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, convergence)
+	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
 	for _, name := range []string{topic, offsetsTopic} {
-		require.NoError(c.t, c.cluster.WaitISR(ctx, name, 3), "%s", c.standing())
+		require.NoError(c.t, c.cluster.WaitISR(ctx, name, 3), "%s", c.describeCluster())
 	}
 }
 
-// standing returns what the cluster reports about itself, to help to find a fault.
-func (c *chaos) standing() string {
+// describeCluster returns the state of the cluster, its partitions and the group, for failure
+// messages.
+func (c *chaos) describeCluster() string {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Second)
 	defer cancel()
 	s := fmt.Sprintf("%+v\n", c.cluster.Client().Cluster())
@@ -55,65 +57,66 @@ func (c *chaos) standing() string {
 			s += fmt.Sprintf("%s/%d: %+v, %v\n", name, p.ID(), info, err)
 		}
 	}
-	info, err := c.cluster.Client().Group(live).Info(ctx)
+	info, err := c.cluster.Client().Group(liveGroup).Info(ctx)
 	return s + fmt.Sprintf("%+v, %v", info, err)
 }
 
-// high returns the partitions as they stand after the last producer has ended.
-func (c *chaos) high() []samsa.PartitionInfo {
-	ctx, cancel := context.WithTimeout(c.ctx, convergence)
+// finalPartitions waits until every high watermark has reached its log end offset, and returns the
+// partitions. All producers must have stopped.
+func (c *chaos) finalPartitions() []samsa.PartitionInfo {
+	ctx, cancel := context.WithTimeout(c.ctx, convergeTimeout)
 	defer cancel()
 	for {
-		looks := c.looks(c.cluster.Client().Topic(topic).Partitions())
+		queries := c.beginQueries(c.cluster.Client().Topic(topic).Partitions())
 		info, err := c.cluster.Client().Topic(topic).Info(ctx)
 		require.NoError(c.t, err)
 		settled := true
 		for i, p := range info.Partitions {
-			c.sawHigh(looks[i], p)
+			c.checkHighWatermark(queries[i], p)
 			settled = settled && p.HighWatermark == p.End
 		}
 		if settled {
 			return info.Partitions
 		}
 		time.Sleep(10 * time.Millisecond)
-		require.NoError(c.t, ctx.Err(), "the high watermarks do not reach the ends: %+v", info.Partitions)
+		require.NoError(c.t, ctx.Err(), "the high watermarks do not reach the log end offsets: %+v", info.Partitions)
 	}
 }
 
-// catchUp waits until the group has processed everything.
-func (c *chaos) catchUp(high []samsa.PartitionInfo) {
+// waitGroupCaughtUp waits until the group has processed every record.
+func (c *chaos) waitGroupCaughtUp(partitions []samsa.PartitionInfo) {
 	begin := time.Now()
 	for {
 		missing := ""
-		c.book.tell(func(h *history.History) error {
-			for _, p := range high {
-				if done := h.Processed(live, partitionOf(topic, p.ID)); done < p.HighWatermark {
+		c.recorder.update(func(h *history.History) error {
+			for _, p := range partitions {
+				if done := h.Processed(liveGroup, historyLog(topic, p.ID)); done < p.HighWatermark {
 					missing += fmt.Sprintf(" partition %d: %d of %d;", p.ID, done, p.HighWatermark)
 				}
 			}
 			return nil
 		})
 		if missing == "" {
-			c.caughtUp = time.Since(begin)
-			c.note("the group has caught up after %v", c.caughtUp)
+			c.catchUpTime = time.Since(begin)
+			c.logEvent("the group has caught up after %v", c.catchUpTime)
 			return
 		}
-		if time.Since(begin) > catchingUp || c.t.Failed() {
-			c.complain("the group does not process everything:%s\n%s", missing, c.standing())
+		if time.Since(begin) > catchUpTimeout || c.t.Failed() {
+			c.errorf("the group does not process everything:%s\n%s", missing, c.describeCluster())
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// check compares what was promised with what a fresh group reads, and what is on
-// the disks.
-func (c *chaos) check(high []samsa.PartitionInfo) {
-	logs := c.readAll(high)
-	maps.Copy(logs, c.remade.logs)
-	c.book.tell(func(h *history.History) error {
+// checkFinalState checks the history against the records that a new group reads, and compares the
+// replicas on disk.
+func (c *chaos) checkFinalState(partitions []samsa.PartitionInfo) {
+	logs := c.readAll(partitions)
+	maps.Copy(logs, c.recreated.logs)
+	c.recorder.update(func(h *history.History) error {
 		for _, err := range h.End(logs) {
-			c.complain("%v", err)
+			c.errorf("%v", err)
 		}
 		return nil
 	})
@@ -121,91 +124,90 @@ func (c *chaos) check(high []samsa.PartitionInfo) {
 	info, err := c.cluster.Client().Topic(offsetsTopic).Info(c.ctx)
 	require.NoError(c.t, err)
 	c.checkAlive()
-	c.checkEnd()
-	c.checkCopies(topic, high)
-	c.checkCopies(offsetsTopic, info.Partitions)
+	c.closeAndCheckLeaks()
+	c.checkReplicasEqual(topic, partitions)
+	c.checkReplicasEqual(offsetsTopic, info.Partitions)
 }
 
-// checkEnd closes the cluster and checks that nothing of it is left: no request, no
-// open file, no word or write an hour later. A goroutine that is left fails the
-// bubble.
-func (c *chaos) checkEnd() {
+// closeAndCheckLeaks closes the cluster and checks that no request or open file remains, and that
+// nothing logs or writes during the next hour. A leaked goroutine fails the synctest bubble.
+func (c *chaos) closeAndCheckLeaks() {
 	client := c.cluster.Client()
 	require.NoError(c.t, c.cluster.Close())
 	c.closed.Store(true)
 	if n := client.Stats(); n.Calls > 0 || n.Open > 0 {
-		c.complain("the client is closed, and has %d calls under way and %d producers and consumers", n.Calls, n.Open)
+		c.errorf("the closed client has %d calls in flight and %d open producers and consumers", n.Calls, n.Open)
 	}
 	writes := make(map[samsa.BrokerID]int)
 	for _, id := range c.cluster.Brokers() {
-		c.leftNothing(id, c.cluster.Broker(id))
+		c.checkNoLeaks(id, c.cluster.Broker(id))
 		writes[id] = c.cluster.Disk(id).Mutations()
 	}
 	time.Sleep(time.Hour)
 	for id, n := range writes {
 		if now := c.cluster.Disk(id).Mutations(); now != n {
-			c.complain("broker %d has been closed, and writes", id)
+			c.errorf("broker %d wrote to its disk after Close", id)
 		}
 	}
-	if n := c.words.Load(); n > 0 {
-		c.complain("all is closed, and something has been said %d times", n)
+	if n := c.logsAfterClose.Load(); n > 0 {
+		c.errorf("%d log calls after the cluster was closed", n)
 	}
 }
 
-// readAll has a fresh group read everything, and returns what stands there.
-func (c *chaos) readAll(high []samsa.PartitionInfo) map[history.Log][]ident {
-	ctx, cancel := context.WithTimeout(c.ctx, convergence)
+// readAll reads the whole topic with a new group, and returns the contents of each partition.
+func (c *chaos) readAll(partitions []samsa.PartitionInfo) map[history.Log][]recordID {
+	ctx, cancel := context.WithTimeout(c.ctx, convergeTimeout)
 	defer cancel()
 	consumer, err := c.cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "fresh", Topics: []string{topic}})
 	require.NoError(c.t, err)
 	left := 0
-	for _, p := range high {
+	for _, p := range partitions {
 		left += int(p.HighWatermark)
 	}
-	final := make(map[history.Log][]ident)
+	final := make(map[history.Log][]recordID)
 	if left == 0 {
-		c.complain("nothing was written")
+		c.errorf("nothing was written")
 		return final
 	}
 	reader := history.Reader{Name: "the last reader", Group: "fresh"}
 	for rec, err := range consumer.Records(ctx) {
 		require.NoError(c.t, err)
-		c.book.read(reader, rec)
-		c.book.done(reader, rec)
-		id, _ := identOf(rec.Value)
-		at := partitionOf(topic, rec.Partition)
+		c.recorder.recordRead(reader, rec)
+		c.recorder.recordProcessed(reader, rec)
+		id, _ := parseValue(rec.Value)
+		at := historyLog(topic, rec.Partition)
 		if final[at] = append(final[at], id); len(final[at]) != int(rec.Offset)+1 {
-			c.complain("the fresh group got %v as the record %d of its partition", placeOf(rec), len(final[at]))
+			c.errorf("the fresh group got %v as the record %d of its partition", historyPosition(rec), len(final[at]))
 		}
 		if left--; left == 0 {
 			break
 		}
 	}
 	if left > 0 {
-		c.complain("the fresh group has still to read %d records", left)
+		c.errorf("the fresh group has still to read %d records", left)
 	}
 	require.NoError(c.t, consumer.Close())
 	return final
 }
 
-// checkCopies compares the replicas' logs, byte for byte, up to the high
-// watermarks. The brokers must be down.
-func (c *chaos) checkCopies(name string, high []samsa.PartitionInfo) {
-	for _, p := range high {
+// checkReplicasEqual checks that the replicas of each partition are byte-identical up to the high
+// watermark. The brokers must be down.
+func (c *chaos) checkReplicasEqual(name string, partitions []samsa.PartitionInfo) {
+	for _, p := range partitions {
 		var first []byte
 		for _, id := range p.Replicas {
-			all := c.readCopy(id, filepath.Join("samsa", fmt.Sprintf("%s-%d", name, p.ID)), p.HighWatermark)
+			all := c.readReplica(id, filepath.Join("samsa", fmt.Sprintf("%s-%d", name, p.ID)), p.HighWatermark)
 			if id == p.Replicas[0] {
 				first = all
 			}
 			if !bytes.Equal(first, all) {
-				c.complain("%s/%d: the copies of brokers %d and %d differ: %d and %d bytes", name, p.ID, p.Replicas[0], id, len(first), len(all))
+				c.errorf("%s/%d: the replicas on brokers %d and %d differ: %d and %d bytes", name, p.ID, p.Replicas[0], id, len(first), len(all))
 			}
 		}
 	}
 }
 
-func (c *chaos) readCopy(id samsa.BrokerID, dir string, end samsa.Offset) []byte {
+func (c *chaos) readReplica(id samsa.BrokerID, dir string, end samsa.Offset) []byte {
 	l, _, err := log.Open(c.cluster.Disk(id), dir, log.Config{})
 	require.NoError(c.t, err)
 	var all []byte

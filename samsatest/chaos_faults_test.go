@@ -13,16 +13,16 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// carryOut runs the plan.
-func (c *chaos) carryOut() {
+// injectFaults executes the plan.
+func (c *chaos) injectFaults() {
 	for _, f := range c.plan.faults {
-		time.Sleep(f.at - c.at())
+		time.Sleep(f.at - c.elapsed())
 		c.checkAlive()
-		switch possible := f.do(c); {
+		switch possible := f.apply(c); {
 		case !possible:
-			c.note("(not possible: %s)", f.what)
-		case f.what != "":
-			c.note("%s", f.what)
+			c.logEvent("(not possible: %s)", f.description)
+		case f.description != "":
+			c.logEvent("%s", f.description)
 		}
 		if c.t.Failed() {
 			return
@@ -30,66 +30,68 @@ func (c *chaos) carryOut() {
 	}
 }
 
-// checkAlive looks for brokers that have gone offline by themselves: no disk fails
-// here, and no broker takes another's place.
+// checkAlive fails the run if a broker has stopped on its own. That must not happen, because no
+// disk fails in this test and no two brokers share an ID.
 func (c *chaos) checkAlive() {
 	for _, id := range c.cluster.Brokers() {
 		b := c.cluster.Broker(id)
-		if b == nil || c.isAway(id) {
+		if b == nil || c.inShutdown(id) {
 			continue
 		}
 		select {
 		case <-b.Done():
-			c.complain("broker %d has stopped by itself: %v", id, b.Err())
+			c.errorf("broker %d has stopped by itself: %v", id, b.Err())
 		default:
 		}
 	}
 }
 
-// possible reports whether the broker is up, and no goroutine is about to shut it down.
-func (c *chaos) possible(id samsa.BrokerID) bool {
-	return c.cluster.Broker(id) != nil && !c.isAway(id)
+// isRunning reports whether the broker is up and is not being shut down.
+func (c *chaos) isRunning(id samsa.BrokerID) bool {
+	return c.cluster.Broker(id) != nil && !c.inShutdown(id)
 }
 
-func (c *chaos) down(id samsa.BrokerID, torn *oldrand.Rand, power bool) bool {
-	if !c.possible(id) || power && !c.mayLose(id) {
+// crash kills a broker and, if power is set, discards its unsynced data. It reports whether that
+// was possible.
+func (c *chaos) crash(id samsa.BrokerID, torn *oldrand.Rand, power bool) bool {
+	if !c.isRunning(id) || power && !c.allowPowerFailure(id) {
 		return false
 	}
 	b := c.cluster.Broker(id)
-	c.must(c.cluster.Kill(id))
-	c.leftNothing(id, b)
+	c.checkNoError(c.cluster.Kill(id))
+	c.checkNoLeaks(id, b)
 	if power {
-		c.must(c.cluster.Disk(id).PowerFail(torn))
+		c.checkNoError(c.cluster.Disk(id).PowerFail(torn))
 	}
 	return true
 }
 
-// mayLose says whether a broker may lose what it has not synced, without breach of a
-// promise: of a Replicated topic one at a time may, until it is in sync again.
-func (c *chaos) mayLose(id samsa.BrokerID) bool {
+// allowPowerFailure reports whether a broker may lose its unsynced data without breaking the
+// topic's durability guarantee, and if so records the loss. A Replicated topic tolerates one such
+// broker until it is back in sync.
+func (c *chaos) allowPowerFailure(id samsa.BrokerID) bool {
 	if c.cfg.Durability != samsa.Replicated {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for other := range c.wounded {
+	for other := range c.lostData {
 		if c.recovered(other) {
-			delete(c.wounded, other)
+			delete(c.lostData, other)
 		}
 	}
-	if len(c.wounded) > 0 && !c.wounded[id] {
+	if len(c.lostData) > 0 && !c.lostData[id] {
 		return false
 	}
-	c.wounded[id] = true
+	c.lostData[id] = true
 	return true
 }
 
-// recovered says whether a broker whose power failed is known to have been in sync
-// since. It is by what itself has heard of, and that is no older than its return once
-// it is ready.
+// recovered reports whether a broker has been back in sync since its power failure. It uses the
+// broker's own metadata, which postdates the restart once the broker is ready.
 func (c *chaos) recovered(id samsa.BrokerID) bool {
 	b := c.cluster.Broker(id)
-	if b == nil || c.away[id] {
+	if b == nil || c.shuttingDown[id] {
 		return false
 	}
 	now, cancel := context.WithCancel(c.ctx)
@@ -105,63 +107,64 @@ func (c *chaos) recovered(id samsa.BrokerID) bool {
 	return true
 }
 
-// leftNothing checks that a broker that has been stopped holds nothing.
-func (c *chaos) leftNothing(id samsa.BrokerID, b *samsa.Broker) {
+// checkNoLeaks checks that a stopped broker holds no requests, files, producers or consumers.
+func (c *chaos) checkNoLeaks(id samsa.BrokerID, b *samsa.Broker) {
 	if n := b.Stats().Parked; n > 0 {
-		c.complain("broker %d has stopped, and %d requests are parked there", id, n)
+		c.errorf("stopped broker %d still has %d delayed requests", id, n)
 	}
 	if open := c.cluster.Disk(id).Handles(); len(open) > 0 {
-		c.complain("broker %d has stopped, and has %v open", id, open)
+		c.errorf("stopped broker %d still has %v open", id, open)
 	}
 	n := b.Client().Stats()
 	if n.Calls > 0 {
-		synctest.Wait() // callers have been told, and leave
+		synctest.Wait() // let callers that were just woken return
 		n = b.Client().Stats()
 	}
 	if n.Calls > 0 || n.Open > 0 {
-		c.complain("broker %d has stopped, and its client has %d calls under way and %d producers and consumers", id, n.Calls, n.Open)
+		c.errorf("the client of stopped broker %d has %d calls in flight and %d open producers and consumers", id, n.Calls, n.Open)
 	}
 }
 
-func (c *chaos) allDown(torn *oldrand.Rand, power bool) bool {
+func (c *chaos) crashAll(torn *oldrand.Rand, power bool) bool {
 	up := make(map[samsa.BrokerID]*samsa.Broker)
 	for _, id := range c.cluster.Brokers() {
-		if c.isAway(id) {
+		if c.inShutdown(id) {
 			return false
 		}
 		if b := c.cluster.Broker(id); b != nil {
 			up[id] = b
 		}
 	}
-	c.must(c.cluster.KillAll())
+	c.checkNoError(c.cluster.KillAll())
 	for _, id := range slices.Sorted(maps.Keys(up)) {
-		c.leftNothing(id, up[id])
+		c.checkNoLeaks(id, up[id])
 		if power {
-			c.must(c.cluster.Disk(id).PowerFail(torn))
+			c.checkNoError(c.cluster.Disk(id).PowerFail(torn))
 		}
 	}
 	return len(up) > 0
 }
 
 func (c *chaos) restart(id samsa.BrokerID) bool {
-	if c.cluster.Broker(id) != nil || c.isAway(id) {
+	if c.cluster.Broker(id) != nil || c.inShutdown(id) {
 		return false
 	}
-	c.must(c.cluster.Restart(c.ctx, id))
+	c.checkNoError(c.cluster.Restart(c.ctx, id))
 	return true
 }
 
-// shutDown stops a broker in good order, beside what else happens, and starts it
-// again. The power goes once it has stopped: what it has said is safe must be.
-func (c *chaos) shutDown(id samsa.BrokerID, patience, hold time.Duration) bool {
+// shutDown shuts a broker down gracefully in the background, and restarts it after downtime. A
+// power failure follows the shutdown, to check that the broker has synced everything that it
+// reported as durable.
+func (c *chaos) shutDown(id samsa.BrokerID, timeout, downtime time.Duration) bool {
 	b := c.cluster.Broker(id)
-	if b == nil || c.isAway(id) {
+	if b == nil || c.inShutdown(id) {
 		return false
 	}
-	c.setAway(id, true)
-	c.stopping.Go(func() {
-		defer c.setAway(id, false)
-		ctx, cancel := context.WithTimeout(c.ctx, patience)
+	c.setInShutdown(id, true)
+	c.shutdowns.Go(func() {
+		defer c.setInShutdown(id, false)
+		ctx, cancel := context.WithTimeout(c.ctx, timeout)
 		defer cancel()
 		begin := time.Now()
 		timedOut := c.timedOut.Load()
@@ -169,17 +172,17 @@ func (c *chaos) shutDown(id samsa.BrokerID, patience, hold time.Duration) bool {
 		if err != nil && ctx.Err() == nil {
 			c.checkDropped(id, err, timedOut)
 		}
-		if took := time.Since(begin); took > patience+5*time.Second {
-			c.complain("to shut broker %d down took %v, with a limit of %v", id, took, patience)
+		if took := time.Since(begin); took > timeout+5*time.Second {
+			c.errorf("shutting down broker %d took %v, with a limit of %v", id, took, timeout)
 		}
 		if err := b.Err(); err != nil {
-			c.complain("broker %d was shut down, and has failed: %v", id, err)
+			c.errorf("broker %d was shut down, and has failed: %v", id, err)
 		}
-		c.must(c.cluster.PowerFail(id))
-		c.note("broker %d is down after %v: %v", id, time.Since(begin), err)
-		time.Sleep(hold)
-		c.must(c.cluster.Restart(c.ctx, id))
-		c.note("restart %d", id)
+		c.checkNoError(c.cluster.PowerFail(id))
+		c.logEvent("broker %d is down after %v: %v", id, time.Since(begin), err)
+		time.Sleep(downtime)
+		c.checkNoError(c.cluster.Restart(c.ctx, id))
+		c.logEvent("restart %d", id)
 	})
 	return true
 }
@@ -196,36 +199,37 @@ func (c *chaos) checkDropped(id samsa.BrokerID, err error, before int64) {
 			return
 		}
 	}
-	c.complain("shut down broker %d while %d records timed out: %v", id, timedOut, err)
+	c.errorf("shut down broker %d while %d records timed out: %v", id, timedOut, err)
 }
 
-func (c *chaos) must(err error) {
+func (c *chaos) checkNoError(err error) {
 	if err != nil {
-		c.complain("%v", err)
+		c.errorf("%v", err)
 	}
 }
 
-// heal ends every fault.
+// heal ends every fault and restarts the brokers that are down.
 func (c *chaos) heal() {
-	c.stopping.Wait()
+	c.shutdowns.Wait()
 	c.cluster.Heal()
 	for _, id := range c.cluster.Brokers() {
 		c.cluster.Resume(id)
 		c.restart(id)
 		c.cluster.Disk(id).Delay(100 * time.Microsecond)
 	}
-	c.note("all is well again")
+	c.logEvent("all faults have ended")
 }
 
-// isAway says whether a broker is being shut down, or kept down after that.
-func (c *chaos) isAway(id samsa.BrokerID) bool {
+// inShutdown reports whether a broker is being shut down or is waiting for the restart that
+// follows.
+func (c *chaos) inShutdown(id samsa.BrokerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.away[id]
+	return c.shuttingDown[id]
 }
 
-func (c *chaos) setAway(id samsa.BrokerID, away bool) {
+func (c *chaos) setInShutdown(id samsa.BrokerID, value bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.away[id] = away
+	c.shuttingDown[id] = value
 }

@@ -11,19 +11,18 @@ import (
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
-// The group whose members come and go.
-const live = "live"
+// liveGroup is the group that consumes during the faults. Its members join and leave at random.
+const liveGroup = "live"
 
-// A member is one goroutine that reads for the group, with one consumer after
-// another.
+// A member is a goroutine that consumes in liveGroup with a succession of consumers.
 type member struct {
-	c        *chaos
-	rng      *rand.Rand
-	name     string
-	embedded bool
-	polls    bool // and commits by itself
-	session  time.Duration
-	reader   history.Reader
+	c              *chaos
+	rng            *rand.Rand
+	name           string
+	embedded       bool
+	usesPoll       bool // uses Poll and manual commits instead of Records
+	sessionTimeout time.Duration
+	reader         history.Reader
 }
 
 func (c *chaos) startReaders() {
@@ -32,21 +31,22 @@ func (c *chaos) startReaders() {
 	for i := range n {
 		m := &member{
 			c: c, rng: rand.New(rand.NewPCG(c.seed, 200+uint64(i))), name: fmt.Sprintf("member %d", i), embedded: i == 2,
-			polls: i == 3, session: session,
+			usesPoll: i == 3, sessionTimeout: session,
 		}
-		m.reader = history.Reader{Name: m.name, Group: live}
-		c.read.Go(m.run)
+		m.reader = history.Reader{Name: m.name, Group: liveGroup}
+		c.readers.Go(m.run)
 	}
-	c.read.Go(c.tail)
+	c.readers.Go(c.tailPartition)
 }
 
-// tail reads one partition without a group, from its beginning to the end.
-func (c *chaos) tail() {
+// tailPartition reads partition 0 from its beginning without a group, until the readers are
+// stopped.
+func (c *chaos) tailPartition() {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	go func() {
 		select {
-		case <-c.gone:
+		case <-c.readersStopped:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -55,21 +55,21 @@ func (c *chaos) tail() {
 	next := samsa.Offset(0)
 	for rec, err := range c.cluster.Client().Topic(topic).Partition(0).Records(ctx, 0) {
 		if err != nil {
-			c.complain("the reader of partition 0, at %d: %v", next, err)
+			c.errorf("the reader of partition 0, at %d: %v", next, err)
 			return
 		}
 		if next == 0 && rec.Offset != 0 {
-			c.complain("the reader of partition 0 begins at %d", rec.Offset)
+			c.errorf("the reader of partition 0 begins at %d", rec.Offset)
 		}
 		next = rec.Offset + 1
-		c.book.read(reader, rec)
-		c.book.done(reader, rec)
+		c.recorder.recordRead(reader, rec)
+		c.recorder.recordProcessed(reader, rec)
 	}
 }
 
-// run joins and leaves the group until the readers shall go.
+// run repeatedly joins and leaves the group until the readers are stopped.
 func (m *member) run() {
-	for !ended(m.c.gone) {
+	for !isDone(m.c.readersStopped) {
 		client := m.c.cluster.Client()
 		if m.embedded {
 			b := m.c.cluster.Broker(samsa.BrokerID(1 + m.rng.IntN(m.c.plan.brokers)))
@@ -80,56 +80,56 @@ func (m *member) run() {
 			client = b.Client()
 		}
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{
-			Group: live, Topics: []string{topic}, Client: m.name, SessionTimeout: m.session,
-			RebalanceTimeout: 2 * m.session, CommitInterval: time.Duration(50+m.rng.IntN(2000)) * time.Millisecond,
-			Manual: m.polls, OnAssigned: m.assigned,
+			Group: liveGroup, Topics: []string{topic}, Client: m.name, SessionTimeout: m.sessionTimeout,
+			RebalanceTimeout: 2 * m.sessionTimeout, CommitInterval: time.Duration(50+m.rng.IntN(2000)) * time.Millisecond,
+			Manual: m.usesPoll, OnAssigned: m.onAssigned,
 		})
-		if m.died(err) {
+		if m.brokerStopped(err) {
 			continue
 		}
 		if err != nil {
-			m.c.complain("%s: %v", m.name, err)
+			m.c.errorf("%s: %v", m.name, err)
 			return
 		}
-		for again := true; again && !ended(m.c.gone); {
-			again = m.loop(consumer) && (m.rng.IntN(4) != 0 || ended(m.c.calm))
+		for again := true; again && !isDone(m.c.readersStopped); {
+			again = m.runLoop(consumer) && (m.rng.IntN(4) != 0 || isDone(m.c.faultsEnded))
 		}
-		begin, calm := time.Now(), ended(m.c.calm)
+		begin, faultsEnded := time.Now(), isDone(m.c.faultsEnded)
 		err = consumer.Close()
 		if took := time.Since(begin); took > 6*time.Second {
-			m.c.complain("%s: close took %v", m.name, took)
+			m.c.errorf("%s: close took %v", m.name, took)
 		}
-		if err != nil && calm && !m.embedded {
-			m.c.complain("%s: close: %v", m.name, err)
+		if err != nil && faultsEnded && !m.embedded {
+			m.c.errorf("%s: close: %v", m.name, err)
 		}
-		if !ended(m.c.calm) {
+		if !isDone(m.c.faultsEnded) {
 			time.Sleep(time.Duration(m.rng.IntN(4000)) * time.Millisecond)
 		}
 	}
 }
 
-func (m *member) died(err error) bool { return m.embedded && errors.Is(err, samsa.ErrClosed) }
+func (m *member) brokerStopped(err error) bool { return m.embedded && errors.Is(err, samsa.ErrClosed) }
 
-// assigned is told of partitions that come: of each it begins where the group has
-// committed.
-func (m *member) assigned(ps []samsa.TopicPartition) {
-	m.c.book.tell(func(h *history.History) error {
+// onAssigned records new assignments. The member must start each partition at or after the group's
+// committed offset.
+func (m *member) onAssigned(ps []samsa.TopicPartition) {
+	m.c.recorder.update(func(h *history.History) error {
 		for _, p := range ps {
-			h.Assigned(m.reader, partitionOf(p.Topic, p.Partition))
+			h.Assigned(m.reader, historyLog(p.Topic, p.Partition))
 		}
 		return nil
 	})
 }
 
-// loop runs one loop. It leaves it in one of the ways there are, and reports
-// whether there may be another.
-func (m *member) loop(consumer *samsa.Consumer) bool {
+// runLoop runs one consume loop and exits it in a randomly chosen way. It reports whether the
+// consumer is still usable.
+func (m *member) runLoop(consumer *samsa.Consumer) bool {
 	ctx, cancel := context.WithCancel(m.c.ctx)
 	defer cancel()
-	m.c.book.mu.Lock()
-	m.c.book.loops++
-	m.c.book.mu.Unlock()
-	calm := ended(m.c.calm)
+	m.c.recorder.mu.Lock()
+	m.c.recorder.loops++
+	m.c.recorder.mu.Unlock()
+	faultsEnded := isDone(m.c.faultsEnded)
 	left := make(chan struct{})
 	defer close(left)
 	lasts := time.Duration(m.rng.IntN(15_000)) * time.Millisecond
@@ -137,70 +137,70 @@ func (m *member) loop(consumer *samsa.Consumer) bool {
 		timer := time.NewTimer(lasts)
 		defer timer.Stop()
 		late := timer.C
-		if calm {
+		if faultsEnded {
 			late = nil
 		}
 		select {
-		case <-m.c.gone:
+		case <-m.c.readersStopped:
 		case <-late:
 		case <-left:
 		}
 		cancel()
 	}()
-	if m.polls {
-		return m.poll(ctx, consumer, calm)
+	if m.usesPoll {
+		return m.poll(ctx, consumer, faultsEnded)
 	}
 	for rec, err := range consumer.Records(ctx) {
 		if err != nil {
-			if !m.died(err) {
-				m.c.complain("%s: %v", m.name, err)
+			if !m.brokerStopped(err) {
+				m.c.errorf("%s: %v", m.name, err)
 			}
 			return false
 		}
-		m.c.book.read(m.reader, rec)
-		if !calm && m.work(ctx, consumer, rec) {
+		m.c.recorder.recordRead(m.reader, rec)
+		if !faultsEnded && m.process(ctx, consumer, rec) {
 			break
 		}
-		m.c.book.done(m.reader, rec)
+		m.c.recorder.recordProcessed(m.reader, rec)
 	}
 	return true
 }
 
-// poll takes some records at a time, and commits them.
-func (m *member) poll(ctx context.Context, consumer *samsa.Consumer, calm bool) bool {
+// poll reads batches of random size and commits them.
+func (m *member) poll(ctx context.Context, consumer *samsa.Consumer, faultsEnded bool) bool {
 	for {
 		recs, err := consumer.Poll(ctx, 1+m.rng.IntN(50))
 		switch {
 		case ctx.Err() != nil && len(recs) == 0:
 			return true
 		case err != nil:
-			m.c.complain("%s: %v", m.name, err)
+			m.c.errorf("%s: %v", m.name, err)
 			return false
 		}
 		for _, rec := range recs {
-			m.c.book.read(m.reader, rec)
-			m.c.book.done(m.reader, rec)
+			m.c.recorder.recordRead(m.reader, rec)
+			m.c.recorder.recordProcessed(m.reader, rec)
 		}
-		if !calm && m.rng.IntN(4) == 0 {
+		if !faultsEnded && m.rng.IntN(4) == 0 {
 			time.Sleep(time.Duration(m.rng.IntN(100)) * time.Millisecond)
 		}
 		if err := consumer.Commit(ctx, recs...); err == nil {
-			m.c.book.commits(live, recs...)
+			m.c.recorder.recordCommits(liveGroup, recs...)
 		}
 	}
 }
 
-// work is the loop body. It reports whether to break.
-func (m *member) work(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record) bool {
+// process simulates the loop body, and reports whether to break out of the loop.
+func (m *member) process(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record) bool {
 	switch m.rng.IntN(400) {
 	case 0:
 		return true
 	case 1:
-		m.c.book.done(m.reader, rec) // a caller that hears of it may take it as done
+		m.c.recorder.recordProcessed(m.reader, rec) // before the commit, which an observer may see immediately
 		if err := consumer.Commit(ctx, rec); err != nil {
-			m.c.note("%s: commit of %v: %v", m.name, placeOf(rec), err)
+			m.c.logEvent("%s: commit of %v: %v", m.name, historyPosition(rec), err)
 		} else {
-			m.c.book.commits(live, rec)
+			m.c.recorder.recordCommits(liveGroup, rec)
 		}
 		return true
 	case 2:

@@ -12,29 +12,29 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A sender is one goroutine that sends.
+// A sender is a goroutine that produces records.
 type sender struct {
-	c        *chaos
-	rng      *rand.Rand
-	number   uint32 // its own
-	next     uint32
-	embedded bool          // through brokers' own clients, which die with them
-	window   chan struct{} // records under way, of one that does not wait
-	pace     time.Duration
-	cfg      samsa.ProducerConfig
+	c          *chaos
+	rng        *rand.Rand
+	id         uint32
+	nextRecord uint32
+	embedded   bool          // uses brokers' embedded clients, which close with their brokers
+	window     chan struct{} // limits the records in flight; nil if the sender uses Send
+	meanPause  time.Duration
+	cfg        samsa.ProducerConfig
 
-	mu     sync.Mutex // guards all below
-	closed bool       // the producer's broker has gone
-	chosen map[string]samsa.PartitionID
-	told   map[samsa.PartitionID]uint32 // the newest record of which has been told
+	mu             sync.Mutex // guards the fields below
+	closed         bool       // the producer's broker has stopped
+	partitionByKey map[string]samsa.PartitionID
+	lastCallback   map[samsa.PartitionID]uint32 // number of the latest record whose callback has run
 }
 
-// Partition implements [samsa.Partitioner]: by key, and it is noted.
+// Partition implements [samsa.Partitioner]. It partitions by key and remembers the result.
 func (s *sender) Partition(key []byte, partitions int) (samsa.PartitionID, bool) {
 	p, ok := samsa.ByKey.Partition(key, partitions)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.chosen[string(key)] = p
+	s.partitionByKey[string(key)] = p
 	return p, ok
 }
 
@@ -42,9 +42,9 @@ func (c *chaos) startLoad() {
 	for i := range 6 {
 		rng := rand.New(rand.NewPCG(c.seed, 100+uint64(i)))
 		s := &sender{
-			c: c, rng: rng, number: uint32(i), embedded: i == 3 || i == 4,
-			chosen: make(map[string]samsa.PartitionID), told: make(map[samsa.PartitionID]uint32),
-			pace: time.Duration(float64(10+rng.IntN(120)) * max(1, *chaosMinutes) * float64(time.Millisecond)), // a long run has no more records
+			c: c, rng: rng, id: uint32(i), embedded: i == 3 || i == 4,
+			partitionByKey: make(map[string]samsa.PartitionID), lastCallback: make(map[samsa.PartitionID]uint32),
+			meanPause: time.Duration(float64(10+rng.IntN(120)) * max(1, *chaosMinutes) * float64(time.Millisecond)), // longer runs send more slowly
 			cfg: samsa.ProducerConfig{
 				DeliveryTimeout: []time.Duration{3 * time.Second, 10 * time.Second, 30 * time.Second, 2 * time.Minute}[rng.IntN(4)],
 				Linger:          []time.Duration{0, 0, 0, 3 * time.Millisecond}[rng.IntN(4)],
@@ -59,13 +59,13 @@ func (c *chaos) startLoad() {
 		if i%2 == 1 {
 			s.window = make(chan struct{}, 1+rng.IntN(100))
 		}
-		c.load.Go(s.run)
+		c.senders.Go(s.run)
 	}
 }
 
-// run sends until the load shall end, with one producer after another.
+// run sends with a succession of producers until the load is stopped.
 func (s *sender) run() {
-	for !ended(s.c.stop) {
+	for !isDone(s.c.loadStopped) {
 		client := s.c.cluster.Client()
 		if s.embedded {
 			b := s.c.cluster.Broker(samsa.BrokerID(1 + s.rng.IntN(s.c.plan.brokers)))
@@ -76,38 +76,38 @@ func (s *sender) run() {
 			client = b.Client()
 		}
 		producer, err := client.NewProducer(s.cfg)
-		if s.died(err) {
+		if s.brokerStopped(err) {
 			continue
 		}
 		if err != nil {
-			s.c.complain("sender %d: %v", s.number, err)
+			s.c.errorf("sender %d: %v", s.id, err)
 			return
 		}
 		s.send(producer)
 		begin := time.Now()
 		if err := producer.Close(); err != nil && !s.embedded {
-			s.c.complain("sender %d: close: %v", s.number, err)
+			s.c.errorf("sender %d: close: %v", s.id, err)
 		}
-		for range cap(s.window) { // all have been told
+		for range cap(s.window) { // wait for all callbacks
 			s.window <- struct{}{}
 		}
 		for range cap(s.window) {
 			<-s.window
 		}
 		if took := time.Since(begin); took > s.cfg.DeliveryTimeout+time.Second {
-			s.c.complain("sender %d: close took %v, the delivery timeout is %v", s.number, took, s.cfg.DeliveryTimeout)
+			s.c.errorf("sender %d: close took %v, the delivery timeout is %v", s.id, took, s.cfg.DeliveryTimeout)
 		}
 	}
 }
 
-// died says whether the broker whose client this was has gone.
-func (s *sender) died(err error) bool { return s.embedded && errors.Is(err, samsa.ErrClosed) }
+// brokerStopped reports whether err means that the broker of an embedded client has stopped.
+func (s *sender) brokerStopped(err error) bool { return s.embedded && errors.Is(err, samsa.ErrClosed) }
 
-// send sends through one producer, until the load shall end or its broker has gone.
+// send sends with one producer until the load is stopped or the producer's broker stops.
 func (s *sender) send(producer *samsa.Producer) {
-	for first := true; !s.isClosed() && !ended(s.c.stop); {
+	for first := true; !s.isClosed() && !isDone(s.c.loadStopped); {
 		if s.rng.IntN(4) == 0 {
-			time.Sleep(time.Duration(s.rng.ExpFloat64() * float64(s.pace) * 4))
+			time.Sleep(time.Duration(s.rng.ExpFloat64() * float64(s.meanPause) * 4))
 		}
 		first = lookupFailed(s.sendOne(producer, first)) && first
 	}
@@ -121,44 +121,44 @@ func lookupFailed(err error) bool {
 	return errors.Is(err, samsa.ErrUnknownTopic) || err != nil && strings.Contains(err.Error(), fmt.Sprintf("topic %q: no controller has answered", topic))
 }
 
-// sendOne sends one record. One that is the first, as far as is known, may have to wait
-// for the topic. The error is that of a record that was waited for.
+// sendOne sends one record. If first is set, the producer may not have found the topic yet and may
+// have to wait for it. Asynchronous sends always return nil.
 func (s *sender) sendOne(producer *samsa.Producer, first bool) error {
-	id := ident{Sender: s.number, Number: s.next}
-	s.next++
-	rec := samsa.Record{Topic: topic, Key: fmt.Append(nil, id), Value: valueOf(id)}
+	id := recordID{Sender: s.id, Number: s.nextRecord}
+	s.nextRecord++
+	rec := samsa.Record{Topic: topic, Key: fmt.Append(nil, id), Value: valueForID(id)}
 	ctx, cancel := context.Background(), func() {}
-	calm := ended(s.c.calm)
+	faultsEnded := isDone(s.c.faultsEnded)
 	limit := s.cfg.DeliveryTimeout + 2*time.Second
-	if first { // the topic is waited for as long
+	if first { // the topic lookup has its own delivery timeout
 		limit += s.cfg.DeliveryTimeout
 	}
-	if !calm && s.rng.IntN(10) == 0 {
+	if !faultsEnded && s.rng.IntN(10) == 0 {
 		d := time.Duration(s.rng.IntN(2000)) * time.Millisecond
 		ctx, cancel = context.WithTimeout(ctx, d)
 		limit = min(limit, d+2*time.Second)
 	}
-	s.c.book.sends(id, s.cfg.Acks == samsa.AcksAll)
+	s.c.recorder.recordSend(id, s.cfg.Acks == samsa.AcksAll)
 	begin := time.Now()
-	tell := func(got samsa.Record, err error) {
-		s.note(id, got, err, time.Since(begin), calm)
+	finish := func(got samsa.Record, err error) {
+		s.recordResult(id, got, err, time.Since(begin), faultsEnded)
 		cancel()
 	}
 	if s.window != nil {
 		s.window <- struct{}{}
 		begin = time.Now()
 		producer.SendAsync(ctx, rec, func(got samsa.Record, err error) {
-			s.inOrder(rec.Key, id)
-			tell(got, err)
+			s.checkCallbackOrder(rec.Key, id)
+			finish(got, err)
 			<-s.window
 		})
 		return nil
 	}
 	got, err := producer.Send(ctx, rec)
 	if took := time.Since(begin); took > limit {
-		s.c.complain("%v: Send took %v, with a limit of %v: %v", id, took, limit, err)
+		s.c.errorf("%v: Send took %v, with a limit of %v: %v", id, took, limit, err)
 	}
-	tell(got, err)
+	finish(got, err)
 	return err
 }
 
@@ -168,44 +168,44 @@ func (s *sender) isClosed() bool {
 	return s.closed
 }
 
-// note tells the book. In calm every record must arrive.
-func (s *sender) note(id ident, rec samsa.Record, err error, took time.Duration, calm bool) {
+// recordResult adds the result of a send to the history. A record that was sent after the faults
+// ended must succeed.
+func (s *sender) recordResult(id recordID, rec samsa.Record, err error, took time.Duration, faultsEnded bool) {
 	if s.cfg.Acks == samsa.AcksAll {
-		s.c.book.told(id, rec, err, 0, 0) // it stands once, however often it was sent
+		s.c.recorder.recordResult(id, rec, err, 0, 0) // idempotent, so retries add no duplicates
 	} else {
-		s.c.book.told(id, rec, err, took, 2*s.cfg.DeliveryTimeout)
+		s.c.recorder.recordResult(id, rec, err, took, 2*s.cfg.DeliveryTimeout)
 	}
 	if s.embedded && errors.Is(err, samsa.ErrTimeout) {
 		s.c.timedOut.Add(1)
 	}
-	if calm && err != nil && !s.died(err) {
-		s.c.complain("%v was sent when all was well: %v", id, err)
+	if faultsEnded && err != nil && !s.brokerStopped(err) {
+		s.c.errorf("%v failed after all faults had ended: %v", id, err)
 	}
-	if s.died(err) {
+	if s.brokerStopped(err) {
 		s.mu.Lock()
 		s.closed = true
 		s.mu.Unlock()
 	} else if errors.Is(err, samsa.ErrClosed) {
-		s.c.complain("%v: %v", id, err)
+		s.c.errorf("%v: %v", id, err)
 	}
 }
 
-// inOrder checks that senders are told of the records of a partition in the order in
-// which they were sent.
-func (s *sender) inOrder(key []byte, id ident) {
+// checkCallbackOrder checks that the callbacks of a partition's records run in send order.
+func (s *sender) checkCallbackOrder(key []byte, id recordID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p, known := s.chosen[string(key)]
+	p, known := s.partitionByKey[string(key)]
 	if !known {
-		return // it was refused before it had one
+		return // the record failed before it was assigned a partition
 	}
-	if last, ok := s.told[p]; ok && last >= id.Number {
-		s.c.complain("%v was told of after %d, which is of partition %d too", id, last, p)
+	if last, ok := s.lastCallback[p]; ok && last >= id.Number {
+		s.c.errorf("the callback of %v ran after that of record %d of the same partition %d", id, last, p)
 	}
-	s.told[p] = id.Number
+	s.lastCallback[p] = id.Number
 }
 
-func ended(ch <-chan struct{}) bool {
+func isDone(ch <-chan struct{}) bool {
 	select {
 	case <-ch:
 		return true

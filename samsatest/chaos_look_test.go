@@ -10,56 +10,56 @@ import (
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
-// look asks, as an operator does, for high watermarks and commits, until the readers
-// go.
-func (c *chaos) look() {
+// observe repeatedly queries high watermarks and committed offsets, as an operator would, until the
+// readers are stopped.
+func (c *chaos) observe() {
 	rng := rand.New(rand.NewPCG(c.seed, 300))
-	for !ended(c.gone) {
-		c.lookAtPartition(rng.Int())
-		c.lookAtGroup()
+	for !isDone(c.readersStopped) {
+		c.observePartition(rng.Int())
+		c.observeGroup()
 		time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 	}
 }
 
-// looks begins a question about each of some partitions.
-func (c *chaos) looks(ps []*samsa.Partition) []*history.Look {
-	all := make([]*history.Look, len(ps))
-	c.book.tell(func(h *history.History) error {
+// beginQueries records the start of a query for each of the partitions.
+func (c *chaos) beginQueries(ps []*samsa.Partition) []*history.Query {
+	all := make([]*history.Query, len(ps))
+	c.recorder.update(func(h *history.History) error {
 		for i, p := range ps {
-			all[i] = h.Look(partitionOf(topic, p.ID()))
+			all[i] = h.BeginQuery(historyLog(topic, p.ID()))
 		}
 		return nil
 	})
 	return all
 }
 
-func (c *chaos) lookAtPartition(drawn int) {
+func (c *chaos) observePartition(random int) {
 	all := c.cluster.Client().Topic(topic).Partitions()
-	p := all[drawn%len(all)]
-	looks := c.looks([]*samsa.Partition{p})
+	p := all[random%len(all)]
+	queries := c.beginQueries([]*samsa.Partition{p})
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()
 	if info, err := p.Info(ctx); err == nil {
-		c.sawHigh(looks[0], info)
+		c.checkHighWatermark(queries[0], info)
 	}
 }
 
-func (c *chaos) sawHigh(look *history.Look, info samsa.PartitionInfo) {
+func (c *chaos) checkHighWatermark(query *history.Query, info samsa.PartitionInfo) {
 	if info.HighWatermark < 0 {
-		return // no leader
+		return // the high watermark is unknown
 	}
-	c.book.tell(func(*history.History) error { return look.High(info.Epoch, info.HighWatermark) })
+	c.recorder.update(func(*history.History) error { return query.HighWatermark(info.Epoch, info.HighWatermark) })
 	if info.HighWatermark > info.End {
-		c.complain("partition %d has the high watermark %d, and ends at %d", info.ID, info.HighWatermark, info.End)
+		c.errorf("partition %d has the high watermark %d, and ends at %d", info.ID, info.HighWatermark, info.End)
 	}
 }
 
-func (c *chaos) lookAtGroup() {
+func (c *chaos) observeGroup() {
 	all := c.cluster.Client().Topic(topic).Partitions()
-	looks := c.looks(all)
+	queries := c.beginQueries(all)
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()
-	info, err := c.cluster.Client().Group(live).Info(ctx)
+	info, err := c.cluster.Client().Group(liveGroup).Info(ctx)
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
 		return
 	}
@@ -68,6 +68,6 @@ func (c *chaos) lookAtGroup() {
 		committed[p.Partition] = p.Committed
 	}
 	for i, p := range all {
-		c.book.tell(func(*history.History) error { return looks[i].Committed(live, committed[p.ID()]) })
+		c.recorder.update(func(*history.History) error { return queries[i].Committed(liveGroup, committed[p.ID()]) })
 	}
 }

@@ -11,49 +11,49 @@ import (
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
-// What an operator's call may meet while brokers die.
-var refusals = []error{
+// expectedAdminErrors lists the errors that an admin call may return while brokers are failing.
+var expectedAdminErrors = []error{
 	context.DeadlineExceeded, samsa.ErrOutcomeUnknown, samsa.ErrIneligible, samsa.ErrNotEnoughReplicas, samsa.ErrInvalidReplicas,
 	samsa.ErrInvalidTopic, samsa.ErrUnknownPartition,
 }
 
-// operate makes an operator's call beside what else happens.
-func (c *chaos) operate(what string, call func(ctx context.Context, client *samsa.Client) error) bool {
-	c.operating.Go(func() {
+// runAdminCall makes an admin call in the background, concurrently with other faults.
+func (c *chaos) runAdminCall(what string, call func(ctx context.Context, client *samsa.Client) error) bool {
+	c.adminCalls.Go(func() {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Second)
 		defer cancel()
 		err := call(ctx, c.cluster.Client())
-		c.note("%s: %v", what, err)
+		c.logEvent("%s: %v", what, err)
 		if err == nil {
 			c.mu.Lock()
-			c.operated[what]++
+			c.adminSuccesses[what]++
 			c.mu.Unlock()
 			return
 		}
-		for _, known := range refusals {
+		for _, known := range expectedAdminErrors {
 			if errors.Is(err, known) {
 				return
 			}
 		}
-		c.complain("%s: %v", what, err)
+		c.errorf("%s: %v", what, err)
 	})
 	return true
 }
 
-// pick chooses a partition among those there are.
-func pick(client *samsa.Client, drawn int) samsa.PartitionID {
-	return samsa.PartitionID(drawn % len(client.Topic(topic).Partitions()))
+// pickPartition maps a random number to one of the topic's current partitions.
+func pickPartition(client *samsa.Client, random int) samsa.PartitionID {
+	return samsa.PartitionID(random % len(client.Topic(topic).Partitions()))
 }
 
-func (c *chaos) transfer(drawn int, to samsa.BrokerID) bool {
-	return c.operate("transfer", func(ctx context.Context, client *samsa.Client) error {
-		return client.TransferLeader(ctx, topic, pick(client, drawn), to)
+func (c *chaos) transferLeader(random int, to samsa.BrokerID) bool {
+	return c.runAdminCall("transfer", func(ctx context.Context, client *samsa.Client) error {
+		return client.TransferLeader(ctx, topic, pickPartition(client, random), to)
 	})
 }
 
-func (c *chaos) reassign(drawn int, to []samsa.BrokerID, cancel bool) bool {
-	return c.operate("reassign", func(ctx context.Context, client *samsa.Client) error {
-		p := pick(client, drawn)
+func (c *chaos) reassign(random int, to []samsa.BrokerID, cancel bool) bool {
+	return c.runAdminCall("reassign", func(ctx context.Context, client *samsa.Client) error {
+		p := pickPartition(client, random)
 		if err := client.Reassign(ctx, topic, p, to); err != nil || !cancel {
 			return err
 		}
@@ -61,73 +61,75 @@ func (c *chaos) reassign(drawn int, to []samsa.BrokerID, cancel bool) bool {
 	})
 }
 
-func (c *chaos) grow() bool {
+func (c *chaos) addPartition() bool {
 	n := len(c.cluster.Client().Topic(topic).Partitions()) + 1
 	if n > 8 {
 		return false
 	}
-	return c.operate("grow", func(ctx context.Context, client *samsa.Client) error {
+	return c.runAdminCall("grow", func(ctx context.Context, client *samsa.Client) error {
 		return client.AddPartitions(ctx, topic, n)
 	})
 }
 
-// A remade is a topic that is deleted and made again, over and over.
-type remade struct {
+// recreatedTopic is a topic that is repeatedly deleted and recreated.
+type recreatedTopic struct {
 	c    *chaos
 	cfg  samsa.TopicConfig
-	busy bool // guarded by chaos.mu; the goroutine that is busy owns the fields below
+	busy bool // guarded by chaos.mu; the goroutine that set it owns the fields below
 
-	life uint32
-	made bool
-	logs map[history.Log][]ident // what stood in each of its lives
+	incarnation uint32
+	created     bool
+	logs        map[history.Log][]recordID // final contents of each incarnation's partitions
 }
 
-func newRemade(c *chaos) *remade {
+func newRecreatedTopic(c *chaos) *recreatedTopic {
 	cfg := samsa.TopicConfig{Name: "fleeting", Partitions: 2, Replicas: 3, MinISR: 2}
-	return &remade{c: c, cfg: cfg, logs: make(map[history.Log][]ident)}
+	return &recreatedTopic{c: c, cfg: cfg, logs: make(map[history.Log][]recordID)}
 }
 
-// sendersOf returns the numbers of the senders within one life, and of the sender that goes
-// on while the life ends. The last records of that one may land in the next life.
-func sendersOf(life uint32) (within [2]uint32, across uint32) {
-	base := 1000 + 10*life
+// senderIDs returns the IDs of the senders that write within one incarnation, and of the sender
+// that keeps writing while the topic is recreated. The last records of that sender may land in the
+// next incarnation.
+func senderIDs(incarnation uint32) (within [2]uint32, across uint32) {
+	base := 1000 + 10*incarnation
 	return [2]uint32{base, base + 1}, base + 2
 }
 
-// remake ends a life of the topic that is deleted and made again, unless one is
-// being ended.
-func (c *chaos) remake() bool {
+// recreateTopic runs one incarnation of the recreated topic in the background, unless one is
+// already running.
+func (c *chaos) recreateTopic() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := c.remade
+	r := c.recreated
 	if r.busy {
 		return false
 	}
 	r.busy = true
-	c.operating.Go(func() {
+	c.adminCalls.Go(func() {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Minute)
 		defer cancel()
-		if err := r.live(ctx); err != nil {
-			c.complain("life %d of topic %s: %v", r.life, r.cfg.Name, err)
+		if err := r.runIncarnation(ctx); err != nil {
+			c.errorf("incarnation %d of topic %s: %v", r.incarnation, r.cfg.Name, err)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		r.busy = false
-		c.operated["remake"]++
+		c.adminSuccesses["remake"]++
 	})
 	return true
 }
 
-// live is one life: written, read, deleted and made again while a sender writes.
-func (r *remade) live(ctx context.Context) error {
+// runIncarnation writes to the topic and reads it back. It then deletes and recreates the topic
+// while a sender is still writing.
+func (r *recreatedTopic) runIncarnation(ctx context.Context) error {
 	client := r.c.cluster.Client()
-	if !r.made {
+	if !r.created {
 		if err := client.CreateTopic(ctx, r.cfg); err != nil {
 			return fmt.Errorf("create: %w", err)
 		}
-		r.made = true
+		r.created = true
 	}
-	within, across := sendersOf(r.life)
+	within, across := senderIDs(r.incarnation)
 	var load sync.WaitGroup
 	for _, number := range within {
 		load.Go(func() { r.send(ctx, number, 40, nil) })
@@ -138,17 +140,17 @@ func (r *remade) live(ctx context.Context) error {
 			return fmt.Errorf("read partition %d: %w", p, err)
 		}
 	}
-	over := make(chan struct{})
-	load.Go(func() { r.send(ctx, across, 1<<20, over) })
-	err := r.again(ctx)
-	close(over)
+	stop := make(chan struct{})
+	load.Go(func() { r.send(ctx, across, 1<<20, stop) })
+	err := r.recreate(ctx)
+	close(stop)
 	load.Wait()
-	r.life++
+	r.incarnation++
 	return err
 }
 
-// again deletes the topic and makes it again.
-func (r *remade) again(ctx context.Context) error {
+// recreate deletes the topic and creates it again.
+func (r *recreatedTopic) recreate(ctx context.Context) error {
 	client := r.c.cluster.Client()
 	err := client.DeleteTopic(ctx, r.cfg.Name)
 	for errors.Is(err, samsa.ErrOutcomeUnknown) {
@@ -157,45 +159,45 @@ func (r *remade) again(ctx context.Context) error {
 	if err != nil && !errors.Is(err, samsa.ErrUnknownTopic) {
 		return fmt.Errorf("delete: %w", err)
 	}
-	r.c.note("life %d of topic %s is over", r.life, r.cfg.Name)
+	r.c.logEvent("incarnation %d of topic %s was deleted", r.incarnation, r.cfg.Name)
 	if err := client.CreateTopic(ctx, r.cfg); err != nil {
-		return fmt.Errorf("make again: %w", err)
+		return fmt.Errorf("recreate: %w", err)
 	}
 	return nil
 }
 
-// send sends up to n records, until over. What is sent while the topic goes may have
-// been acknowledged in either life.
-func (r *remade) send(ctx context.Context, number uint32, n uint32, over chan struct{}) {
+// send sends up to n records, or until stop is closed. A non-nil stop means that the topic is being
+// recreated, so an acknowledgement may refer to either incarnation.
+func (r *recreatedTopic) send(ctx context.Context, number uint32, n uint32, stop chan struct{}) {
 	cfg := samsa.ProducerConfig{DeliveryTimeout: 5 * time.Second}
 	producer, err := r.c.cluster.Client().NewProducer(cfg)
 	if err != nil {
-		r.c.complain("sender %d: %v", number, err)
+		r.c.errorf("sender %d: %v", number, err)
 		return
 	}
 	defer producer.Close()
 	for i := range n {
-		if over != nil && ended(over) {
+		if stop != nil && isDone(stop) {
 			return
 		}
-		id := ident{Sender: number, Number: i}
-		r.c.book.sends(id, over == nil)
-		rec, err := producer.Send(ctx, samsa.Record{Topic: r.cfg.Name, Key: fmt.Append(nil, i), Value: valueOf(id)})
-		if over != nil && err == nil {
+		id := recordID{Sender: number, Number: i}
+		r.c.recorder.recordSend(id, stop == nil)
+		rec, err := producer.Send(ctx, samsa.Record{Topic: r.cfg.Name, Key: fmt.Append(nil, i), Value: valueForID(id)})
+		if stop != nil && err == nil {
 			err = samsa.ErrOutcomeUnknown
 		}
-		rec.Topic = r.name()
-		r.c.book.told(id, rec, err, 0, 0)
+		rec.Topic = r.historyName()
+		r.c.recorder.recordResult(id, rec, err, 0, 0)
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// name is what this life of the topic is called in the history.
-func (r *remade) name() string { return fmt.Sprintf("%s#%d", r.cfg.Name, r.life) }
+// historyName returns the name of the topic's current incarnation in the history.
+func (r *recreatedTopic) historyName() string { return fmt.Sprintf("%s#%d", r.cfg.Name, r.incarnation) }
 
-// read reads all of a partition while no sender writes, and looks for records of an earlier
-// life, which should not be there.
-func (r *remade) read(ctx context.Context, n samsa.PartitionID) error {
+// read reads a whole partition while no sender is writing, and checks that it has no records of an
+// earlier incarnation.
+func (r *recreatedTopic) read(ctx context.Context, n samsa.PartitionID) error {
 	p := r.c.cluster.Client().Topic(r.cfg.Name).Partition(n)
 	info, err := p.Info(ctx)
 	for ; err == nil && (info.HighWatermark < 0 || info.HighWatermark < info.End); info, err = p.Info(ctx) {
@@ -204,21 +206,21 @@ func (r *remade) read(ctx context.Context, n samsa.PartitionID) error {
 	if err != nil || info.End == 0 {
 		return err
 	}
-	reader := history.Reader{Name: "the reader of " + r.name()}
-	within, _ := sendersOf(r.life)
-	_, across := sendersOf(r.life - 1) // no sender, at first
+	reader := history.Reader{Name: "the reader of " + r.historyName()}
+	within, _ := senderIDs(r.incarnation)
+	_, across := senderIDs(r.incarnation - 1) // matches no sender in the first incarnation
 	for rec, err := range p.Records(ctx, 0) {
 		if err != nil {
 			return err
 		}
-		rec.Topic = r.name()
-		r.c.book.read(reader, rec)
-		r.c.book.done(reader, rec)
-		id, _ := identOf(rec.Value)
+		rec.Topic = r.historyName()
+		r.c.recorder.recordRead(reader, rec)
+		r.c.recorder.recordProcessed(reader, rec)
+		id, _ := parseValue(rec.Value)
 		if id.Sender != within[0] && id.Sender != within[1] && id.Sender != across {
-			r.c.complain("%v stands at %v: it is of an earlier life", id, placeOf(rec))
+			r.c.errorf("%v at %v belongs to an earlier incarnation", id, historyPosition(rec))
 		}
-		at := partitionOf(r.name(), n)
+		at := historyLog(r.historyName(), n)
 		if r.logs[at] = append(r.logs[at], id); rec.Offset == info.End-1 {
 			return nil
 		}

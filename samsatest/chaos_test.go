@@ -31,17 +31,16 @@ var (
 
 const topic = "orders"
 
-// Bounds of what must happen once every fault is over.
+// Time limits for recovery after all faults have ended.
 const (
-	convergence = time.Minute
-	catchingUp  = 3 * time.Minute // a member that is gone holds on for its session
+	convergeTimeout = time.Minute
+	catchUpTimeout  = 3 * time.Minute // a dead member keeps its partitions until its session expires
 )
 
-// TestChaos runs a cluster under load through a seeded plan of faults, and then
-// checks what it has promised. The seed fixes the plan, the load's choices and the
-// configuration. A bubble gives virtual time and not replay: goroutines that wake
-// at one instant run in any order, so a seed that failed may need some runs
-// to fail again.
+// TestChaos runs a cluster under load through a seeded plan of faults, and then checks the
+// cluster's guarantees. The seed determines the plan, the load's choices and the configuration. A
+// synctest bubble provides virtual time but not determinism: goroutines that wake at the same
+// instant run in any order, so a failing seed may need several runs to fail again.
 //
 // The long run is
 //
@@ -69,72 +68,72 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// A chaos is one run.
+// chaos holds the state of one run of TestChaos.
 type chaos struct {
-	t       *testing.T
-	rng     *rand.Rand
-	seed    uint64
-	begin   time.Time
-	cluster *samsatest.Cluster
-	plan    plan
-	cfg     samsa.TopicConfig
-	book    *book
-	closed  atomic.Bool // the cluster is closed, and no goroutine may log any more
-	words   atomic.Int64
+	t              *testing.T
+	rng            *rand.Rand
+	seed           uint64
+	startTime      time.Time
+	cluster        *samsatest.Cluster
+	plan           plan
+	cfg            samsa.TopicConfig
+	recorder       *historyRecorder
+	closed         atomic.Bool // the cluster is closed, so nothing may log any more
+	logsAfterClose atomic.Int64
 
-	timedOut atomic.Int64 // records of the brokers' own clients that reached their DeliveryTimeout
+	timedOut atomic.Int64 // records of embedded clients that reached their DeliveryTimeout
 
-	ctx  context.Context // ends with the run
-	calm chan struct{}   // closed when all faults are over and the cluster has converged
-	load sync.WaitGroup
-	read sync.WaitGroup
-	stop chan struct{} // closed when the load shall end, by endLoad
-	gone chan struct{} // closed when the readers shall go, by endReading
+	ctx            context.Context // ends with the run
+	faultsEnded    chan struct{}   // closed when all faults have ended and the cluster has converged
+	senders        sync.WaitGroup
+	readers        sync.WaitGroup
+	loadStopped    chan struct{} // closed by stopLoad
+	readersStopped chan struct{} // closed by stopReaders
 
-	endLoad, endReading func()
-	converged, caughtUp time.Duration
+	stopLoad, stopReaders     func()
+	convergeTime, catchUpTime time.Duration
 
-	stopping  sync.WaitGroup // shutdowns under way
-	operating sync.WaitGroup // operators' calls
+	shutdowns  sync.WaitGroup // shutdowns in progress
+	adminCalls sync.WaitGroup // admin calls in progress
 
-	mu       sync.Mutex // guards all below
-	away     map[samsa.BrokerID]bool
-	wounded  map[samsa.BrokerID]bool // the power failed, and what was lost has not been fetched again
-	remade   *remade
-	operated map[string]int // operators' calls that succeeded
-	done     []string       // the faults, as they came
-	wrong    int            // complaints so far
+	mu             sync.Mutex // guards the fields below
+	shuttingDown   map[samsa.BrokerID]bool
+	lostData       map[samsa.BrokerID]bool // brokers that lost unsynced data and have not caught up yet
+	recreated      *recreatedTopic
+	adminSuccesses map[string]int // number of successful admin calls by kind
+	events         []string       // log of faults and other events, in order
+	failures       int            // number of failures reported so far
 }
 
 func runChaos(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	c := &chaos{
-		t: t, rng: rng, seed: seed, begin: time.Now(), away: make(map[samsa.BrokerID]bool),
-		wounded: make(map[samsa.BrokerID]bool), operated: make(map[string]int),
-		calm: make(chan struct{}), stop: make(chan struct{}), gone: make(chan struct{}),
+		t: t, rng: rng, seed: seed, startTime: time.Now(), shuttingDown: make(map[samsa.BrokerID]bool),
+		lostData: make(map[samsa.BrokerID]bool), adminSuccesses: make(map[string]int),
+		faultsEnded: make(chan struct{}), loadStopped: make(chan struct{}), readersStopped: make(chan struct{}),
 	}
-	c.endLoad = sync.OnceFunc(func() { close(c.stop) })
-	c.endReading = sync.OnceFunc(func() { close(c.gone) })
+	c.stopLoad = sync.OnceFunc(func() { close(c.loadStopped) })
+	c.stopReaders = sync.OnceFunc(func() { close(c.readersStopped) })
 	c.plan = newPlan(rng)
-	c.cfg = newTopic(rng, c.plan.classes)
-	c.book = &book{c: c, h: history.New()}
-	c.remade = newRemade(c)
-	t.Cleanup(c.tell)
+	c.cfg = randomTopicConfig(rng, c.plan.kinds)
+	c.recorder = &historyRecorder{c: c, h: history.New()}
+	c.recreated = newRecreatedTopic(c)
+	t.Cleanup(c.report)
 	var end context.CancelFunc
 	c.ctx, end = context.WithCancel(context.Background())
 
 	var err error
 	c.cluster, err = samsatest.New(c.ctx, samsatest.Config{Brokers: c.plan.brokers, Logger: c.logger()})
 	require.NoError(t, err)
-	t.Cleanup(func() { // after a failure all of it may still be at work
-		c.endLoad()
-		c.endReading()
+	t.Cleanup(func() { // after a failure, any of these goroutines may still be running
+		c.stopLoad()
+		c.stopReaders()
 		_ = c.cluster.Close()
 		end()
-		c.load.Wait()
-		c.read.Wait()
-		c.stopping.Wait()
-		c.operating.Wait()
+		c.senders.Wait()
+		c.readers.Wait()
+		c.shutdowns.Wait()
+		c.adminCalls.Wait()
 	})
 	require.NoError(t, c.cluster.Client().CreateTopic(c.ctx, c.cfg))
 	for _, id := range c.cluster.Brokers() {
@@ -142,23 +141,24 @@ func runChaos(t *testing.T, seed uint64) {
 	}
 	c.startLoad()
 	c.startReaders()
-	c.read.Go(c.look)
-	c.carryOut()
+	c.readers.Go(c.observe)
+	c.injectFaults()
 	c.heal()
 	c.converge()
-	close(c.calm)
+	close(c.faultsEnded)
 	time.Sleep(2 * time.Second)
-	c.endLoad()
-	c.load.Wait()
-	high := c.high()
-	c.catchUp(high)
-	c.endReading()
-	c.read.Wait()
-	c.check(high)
+	c.stopLoad()
+	c.senders.Wait()
+	partitions := c.finalPartitions()
+	c.waitGroupCaughtUp(partitions)
+	c.stopReaders()
+	c.readers.Wait()
+	c.checkFinalState(partitions)
 }
 
-// newTopic varies what promises the same to this load.
-func newTopic(rng *rand.Rand, classes class) samsa.TopicConfig {
+// randomTopicConfig returns a random topic configuration that loses no acknowledged records under
+// the given kinds of faults.
+func randomTopicConfig(rng *rand.Rand, kinds faultKinds) samsa.TopicConfig {
 	cfg := samsa.TopicConfig{Name: topic, Partitions: 3 + rng.IntN(2), Replicas: 3, MinISR: 2}
 	if rng.IntN(6) == 0 {
 		cfg.MinISR = 1
@@ -167,24 +167,25 @@ func newTopic(rng *rand.Rand, classes class) samsa.TopicConfig {
 		cfg.SegmentBytes = 16 << 10
 	}
 	switch {
-	case classes&(power|powerAll) == 0 && rng.IntN(4) == 0:
-		cfg.Durability = samsa.Unsynced // the deaths of processes take nothing
-	case classes&powerAll == 0 && cfg.MinISR == 2 && rng.IntN(3) == 0:
-		cfg.Durability = samsa.Replicated // one power cut at a time takes nothing
+	case kinds&(faultPowerFail|faultPowerFailAll) == 0 && rng.IntN(4) == 0:
+		cfg.Durability = samsa.Unsynced // process crashes lose no data
+	case kinds&faultPowerFailAll == 0 && cfg.MinISR == 2 && rng.IntN(3) == 0:
+		cfg.Durability = samsa.Replicated // one power failure at a time loses no data
 	}
 	return cfg
 }
 
-// logger counts words, and writes them to a file if that was asked for.
+// logger returns a logger that counts log calls after the cluster has closed. It writes to the file
+// named by -samsa.log, if any.
 func (c *chaos) logger() *slog.Logger {
 	if *chaosLog == "" {
-		return slog.New(&counter{Handler: slog.DiscardHandler, c: c})
+		return slog.New(&lateLogCounter{Handler: slog.DiscardHandler, c: c})
 	}
 	f, err := os.Create(*chaosLog)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = f.Close() })
-	begin := c.begin
-	return slog.New(&counter{c: c, Handler: slog.NewTextHandler(f, &slog.HandlerOptions{
+	begin := c.startTime
+	return slog.New(&lateLogCounter{c: c, Handler: slog.NewTextHandler(f, &slog.HandlerOptions{
 		Level: slog.LevelDebug,
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
@@ -195,62 +196,62 @@ func (c *chaos) logger() *slog.Logger {
 	})})
 }
 
-// A counter counts what is said once the cluster has been closed.
-type counter struct {
+// lateLogCounter is a slog.Handler that counts the log calls made after the cluster has closed.
+type lateLogCounter struct {
 	slog.Handler
 	c *chaos
 }
 
-func (h *counter) Enabled(ctx context.Context, level slog.Level) bool {
+func (h *lateLogCounter) Enabled(ctx context.Context, level slog.Level) bool {
 	if h.c.closed.Load() {
-		h.c.words.Add(1)
+		h.c.logsAfterClose.Add(1)
 	}
 	return h.Handler.Enabled(ctx, level)
 }
 
-func (h *counter) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &counter{h.Handler.WithAttrs(attrs), h.c}
+func (h *lateLogCounter) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &lateLogCounter{h.Handler.WithAttrs(attrs), h.c}
 }
 
-func (h *counter) WithGroup(name string) slog.Handler {
-	return &counter{h.Handler.WithGroup(name), h.c}
+func (h *lateLogCounter) WithGroup(name string) slog.Handler {
+	return &lateLogCounter{h.Handler.WithGroup(name), h.c}
 }
 
-// at is how far the run has come.
-func (c *chaos) at() time.Duration { return time.Since(c.begin) }
+// elapsed returns the time since the start of the run.
+func (c *chaos) elapsed() time.Duration { return time.Since(c.startTime) }
 
-// complain fails the run. The first few complaints say why.
-func (c *chaos) complain(format string, args ...any) {
+// errorf fails the run. Only the first ten messages are printed.
+func (c *chaos) errorf(format string, args ...any) {
 	c.mu.Lock()
-	c.wrong++
-	n := c.wrong
+	c.failures++
+	n := c.failures
 	c.mu.Unlock()
 	if n <= 10 {
-		c.t.Errorf("%v: %s", c.at(), fmt.Sprintf(format, args...))
+		c.t.Errorf("%v: %s", c.elapsed(), fmt.Sprintf(format, args...))
 	} else {
 		c.t.Fail()
 	}
 }
 
-// note keeps a fault for the story of the run.
-func (c *chaos) note(format string, args ...any) {
+// logEvent adds a line to the run's event log.
+func (c *chaos) logEvent(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.done = append(c.done, fmt.Sprintf("%12v %s", c.at().Round(time.Microsecond), fmt.Sprintf(format, args...)))
+	c.events = append(c.events, fmt.Sprintf("%12v %s", c.elapsed().Round(time.Microsecond), fmt.Sprintf(format, args...)))
 }
 
-// tell tells the story of a run that failed.
-func (c *chaos) tell() {
+// report prints the event log of a failed run, or a summary of a successful one in verbose mode.
+func (c *chaos) report() {
 	c.mu.Lock()
-	story, operated := strings.Join(c.done, "\n"), fmt.Sprint(c.operated)
+	events, adminSuccesses := strings.Join(c.events, "\n"), fmt.Sprint(c.adminSuccesses)
 	c.mu.Unlock()
 	switch {
 	case c.t.Failed():
 		c.t.Logf("seed %d (go test ./samsatest -run TestChaos -samsa.seed=%d -samsa.minutes=%v; it may take some runs)\nfaults of %v, topic %+v\n%s\n%s",
-			c.seed, c.seed, *chaosMinutes, c.plan.classes, c.cfg, story, c.book.summary())
+			c.seed, c.seed, *chaosMinutes, c.plan.kinds, c.cfg, events, c.recorder.summary())
 	case testing.Verbose():
 		c.t.Logf("seed %d: %d brokers, %v, %d faults of %v in %v; %s; operators %s; converged in %v, caught up in %v",
-			c.seed, c.plan.brokers, c.cfg.Durability, len(c.plan.faults), c.plan.classes, c.at().Round(time.Second), c.book.summary(), operated,
-			c.converged.Round(time.Millisecond), c.caughtUp.Round(time.Millisecond))
+			c.seed, c.plan.brokers, c.cfg.Durability, len(c.plan.faults), c.plan.kinds, c.elapsed().Round(time.Second), c.recorder.summary(), adminSuccesses,
+			c.convergeTime.Round(time.Millisecond), c.catchUpTime.Round(time.Millisecond))
 	}
 }

@@ -21,68 +21,71 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A Config describes a cluster. The zero value is three brokers in memory.
+// Config configures a [Cluster]. The zero value describes three in-memory brokers.
 type Config struct {
-	// Brokers is the number of brokers. All of them are voters.
+	// Brokers is the number of brokers. Their IDs start at 1, and all of them are voters in the
+	// metadata quorum.
 	//
 	// Zero means 3.
 	Brokers int
 
-	// Dir is the directory for the data of all brokers. Broker 1 uses Dir/1, broker 2 uses
-	// Dir/2, and so on.
+	// Dir is the parent of the brokers' data directories: broker 1 uses Dir/1, broker 2 uses Dir/2,
+	// and so on.
 	//
-	// Empty means memory.
+	// If Dir is empty, the brokers keep their data in memory.
 	Dir string
 
-	// Broker is the configuration of every broker. The cluster sets the fields ID, Dir, FS,
-	// Addr, Transport and Voters itself.
+	// Broker is the configuration template for every broker. The cluster overrides its ID, Dir, FS,
+	// Addr, Transport and Voters fields.
 	Broker samsa.Config
 
-	// TCP connects brokers and clients by sockets on the loopback interface, as in production. All
-	// faults of the cluster work there too. A testing/synctest bubble cannot have such a cluster.
+	// TCP connects brokers and clients through real sockets on the loopback interface. All faults
+	// work over TCP too, but such a cluster cannot run in a [testing/synctest] bubble.
 	//
-	// False means a network in memory, which is faster.
+	// If TCP is false, the cluster uses an in-memory network, which is faster.
 	TCP bool
 
-	// Logger receives the messages of brokers and clients. If Broker.Logger is set, the brokers
-	// use that one.
+	// Logger receives the log output of brokers and clients. If Broker.Logger is set, the brokers
+	// use that logger instead.
 	//
-	// Nil means silence.
+	// If Logger is nil, the output is discarded.
 	Logger *slog.Logger
 }
 
-// A Cluster has several brokers in this process. Its methods may be called at any time, from
-// any goroutine. Only calls that name the same broker must not overlap.
+// A Cluster is a set of brokers that run in the current process, with methods to inject faults and
+// to wait for recovery. Create one with [Start] or [New].
+//
+// Its methods are safe for concurrent use, except that calls for the same broker must not overlap.
 type Cluster struct {
-	cfg     Config
-	network *transport.Network  // decides about faults
-	carrier transport.Transport // network, or sockets that obey it
-	voters  []samsa.Voter
-	mistake func(error) // reports a mistake of the test in a call that returns no error
+	cfg          Config
+	network      *transport.Network  // applies the network faults
+	link         transport.Transport // network, or loopback sockets gated by it
+	voters       []samsa.Voter
+	reportMisuse func(error) // reports invalid arguments to methods that return no error
 
-	mu     sync.Mutex // guards all below
+	mu     sync.Mutex // guards the fields below
 	hosts  []*host
-	client *samsa.Client // dialled; what Client returns
+	client *samsa.Client // the dialed client that Client returns
 	dialed []*samsa.Client
 	closed bool
 }
 
-// A host is the place of one broker. Its disk stays when the broker ends.
+// A host is the simulated machine of one broker. Its disk persists across broker restarts.
 type host struct {
 	id     samsa.BrokerID
 	dir    string
 	disk   *logtest.Disk
-	broker *samsa.Broker // nil while it is down
+	broker *samsa.Broker // nil while the broker is down
 }
 
-// errDown is the error of every call to the disk of a killed broker.
-var errDown = errors.New("samsatest: the broker was killed")
+// errKilled is returned by every operation on the disk of a killed broker.
+var errKilled = errors.New("samsatest: the broker was killed")
 
-// errClosed is the error of opening a broker or a client in a closed cluster.
+// errClosed is returned when a broker or client is opened in a closed cluster.
 var errClosed = fmt.Errorf("samsatest: cluster: %w", samsa.ErrClosed)
 
-// New makes a cluster and waits until all its brokers are ready. Close it when you no longer
-// need it.
+// New starts a cluster and waits until all of its brokers are ready. ctx bounds only the startup.
+// The caller must call [Cluster.Close].
 func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Brokers == 0 {
 		cfg.Brokers = 3
@@ -93,22 +96,22 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads it again
+	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads the map again later
 	c := &Cluster{cfg: cfg, network: transport.NewNetwork()}
-	c.mistake = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }
-	c.carrier = c.network
+	c.reportMisuse = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }
+	c.link = c.network
 	if cfg.TCP {
-		c.carrier = newSockets(c.network)
+		c.link = newSocketTransport(c.network)
 	}
 	for i := range cfg.Brokers {
 		id := samsa.BrokerID(i + 1)
-		c.voters = append(c.voters, quorum.Voter{ID: id, Addr: addr(id)})
+		c.voters = append(c.voters, quorum.Voter{ID: id, Addr: brokerAddr(id)})
 		h := &host{id: id, dir: "samsa"}
-		under := log.FS(log.NewMemFS())
+		fsys := log.FS(log.NewMemFS())
 		if cfg.Dir != "" {
-			h.dir, under = filepath.Join(cfg.Dir, fmt.Sprint(id)), log.OS()
+			h.dir, fsys = filepath.Join(cfg.Dir, fmt.Sprint(id)), log.OS()
 		}
-		h.disk = logtest.NewDisk(under)
+		h.disk = logtest.NewDisk(fsys)
 		c.hosts = append(c.hosts, h)
 	}
 	for _, h := range c.hosts {
@@ -128,25 +131,28 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Start makes a cluster of n brokers in memory for a test. If that fails, so does the test.
-// When the test ends, Start closes the cluster. If goroutines of Samsa are left then, the test
-// fails. It also fails if a fault names a broker that does not exist.
+// Start starts a cluster of n in-memory brokers, waits until they are ready, and closes the cluster
+// when the test ends.
+//
+// The test fails if the cluster cannot be started or closed, if a fault names a broker that does
+// not exist, or if more of Samsa's goroutines are running after the cluster has closed than before
+// it started.
 func Start(t testing.TB, n int) *Cluster {
 	t.Helper()
-	before := ours()
+	before := samsaGoroutines()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	c, err := New(ctx, Config{Brokers: n})
 	if err != nil {
 		t.Fatalf("samsatest: %v", err)
 	}
-	c.mistake = func(err error) { t.Error(err) }
+	c.reportMisuse = func(err error) { t.Error(err) }
 	t.Cleanup(func() {
 		if err := c.Close(); err != nil {
 			t.Errorf("samsatest: close: %v", err)
 		}
 		for try := 0; ; try++ {
-			left := ours()
+			left := samsaGoroutines()
 			if len(left) <= len(before) {
 				return
 			}
@@ -154,14 +160,14 @@ func Start(t testing.TB, n int) *Cluster {
 				t.Errorf("samsatest: %d goroutines of Samsa are left, %d before; one is\n%s", len(left), len(before), left[len(left)-1])
 				return
 			}
-			time.Sleep(10 * time.Millisecond) // they have been told to end, and do
+			time.Sleep(10 * time.Millisecond) // goroutines may still be exiting
 		}
 	})
 	return c
 }
 
-// ours returns the stacks of the goroutines that Samsa started.
-func ours() []string {
+// samsaGoroutines returns the stacks of the goroutines that were started by Samsa's non-test code.
+func samsaGoroutines() []string {
 	buf := make([]byte, 1<<20)
 	buf = buf[:runtime.Stack(buf, true)]
 	return slices.DeleteFunc(strings.Split(string(buf), "\n\n"), func(stack string) bool {
@@ -170,17 +176,19 @@ func ours() []string {
 	})
 }
 
-// addr returns a broker's address. Dialled clients have none, and their id is 0.
-func addr(id samsa.BrokerID) string {
+// brokerAddr returns a broker's network address. ID 0 stands for dialed clients, whose address is
+// empty.
+func brokerAddr(id samsa.BrokerID) string {
 	if id == 0 {
 		return ""
 	}
 	return fmt.Sprintf("broker-%d", id)
 }
 
+// open starts the broker of h on the host's disk.
 func (c *Cluster) open(ctx context.Context, h *host) error {
 	cfg := c.cfg.Broker
-	cfg.ID, cfg.Dir, cfg.FS, cfg.Addr, cfg.Transport, cfg.Voters = h.id, h.dir, h.disk, addr(h.id), c.carrier, c.voters
+	cfg.ID, cfg.Dir, cfg.FS, cfg.Addr, cfg.Transport, cfg.Voters = h.id, h.dir, h.disk, brokerAddr(h.id), c.link, c.voters
 	if cfg.Logger == nil {
 		cfg.Logger = c.cfg.Logger
 	}
@@ -198,18 +206,19 @@ func (c *Cluster) open(ctx context.Context, h *host) error {
 	return nil
 }
 
-// Client returns a client of the cluster. Every call returns the same one. It survives the
-// death of any broker. [Cluster.Close] closes it.
+// Client returns the cluster's shared client. It is connected over the cluster's network rather
+// than embedded in a broker, so it survives the failure of any broker. Every call returns the same
+// client, and [Cluster.Close] closes it.
 func (c *Cluster) Client() *samsa.Client { return c.client }
 
-// Dial returns a new client with connections of its own. If you do not close it,
-// [Cluster.Close] does.
+// Dial returns a new client with its own connections, for example to simulate a second process.
+// [Cluster.Close] closes the client if the caller has not.
 func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 	var addrs []string
 	for _, v := range c.voters {
 		addrs = append(addrs, v.Addr)
 	}
-	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: c.carrier, Logger: c.cfg.Logger})
+	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: c.link, Logger: c.cfg.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +232,8 @@ func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 	return client, nil
 }
 
-// Broker returns a broker. If the broker is down or does not exist, Broker returns nil.
+// Broker returns the broker with the given ID, or nil if it has been killed or does not exist.
+// [Cluster.Restart] creates a new [samsa.Broker], so call Broker again after a restart.
 func (c *Cluster) Broker(id samsa.BrokerID) *samsa.Broker {
 	h, err := c.host(id)
 	if err != nil {
@@ -234,7 +244,7 @@ func (c *Cluster) Broker(id samsa.BrokerID) *samsa.Broker {
 	return h.broker
 }
 
-// Brokers returns the ids of all brokers, including those that are down.
+// Brokers returns the IDs of all brokers in ascending order, including those that are down.
 func (c *Cluster) Brokers() []samsa.BrokerID {
 	ids := make([]samsa.BrokerID, len(c.hosts))
 	for i, h := range c.hosts {
@@ -243,8 +253,8 @@ func (c *Cluster) Brokers() []samsa.BrokerID {
 	return ids
 }
 
-// Disk returns the disk of a broker. It stays the same when the broker is killed and restarted.
-// If the broker does not exist, Disk returns nil.
+// Disk returns a broker's disk, through which a test can inject storage faults, or nil if the
+// broker does not exist. The same disk is used across restarts of the broker.
 func (c *Cluster) Disk(id samsa.BrokerID) *logtest.Disk {
 	h, err := c.host(id)
 	if err != nil {
@@ -260,7 +270,8 @@ func (c *Cluster) host(id samsa.BrokerID) (*host, error) {
 	return c.hosts[id-1], nil
 }
 
-// Close closes all clients and brokers. A second call has no effect.
+// Close closes all clients and then all brokers. It returns the errors from closing the brokers,
+// except for brokers that had already failed. Further calls do nothing.
 func (c *Cluster) Close() error {
 	c.mu.Lock()
 	dialed, closed := c.dialed, c.closed
@@ -270,7 +281,7 @@ func (c *Cluster) Close() error {
 		return nil
 	}
 	var errs []error
-	var clients sync.WaitGroup // consumers leave their groups while all brokers still serve
+	var clients sync.WaitGroup // close clients first, so that consumers can leave their groups
 	for _, client := range dialed {
 		clients.Go(func() { _ = client.Close() }) // a test may end with records in flight
 	}
@@ -282,7 +293,7 @@ func (c *Cluster) Close() error {
 	clients.Wait()
 	for _, h := range c.hosts {
 		if broker := c.Broker(h.id); broker != nil {
-			failed := broker.Err() != nil // a test that broke its disk knows
+			failed := broker.Err() != nil // expected if the test broke the disk
 			if err := broker.Close(); !failed {
 				errs = append(errs, err)
 			}

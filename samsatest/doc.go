@@ -1,30 +1,48 @@
-// Package samsatest runs whole clusters for the tests of programs that use Samsa, and causes
-// failures in them.
+// Package samsatest runs Samsa clusters inside a test and injects failures into them, so that you
+// can check how your program handles broker crashes, network partitions and slow disks.
 //
-// A [Cluster] has several brokers in this process. They run the same code as in production. A
-// network in memory connects them, and each has a disk that a test can break. [Start] makes a
-// cluster for a test, and closes it when the test ends. [New] makes one for a program.
+// A [Cluster] is a set of real brokers in the current process. They run the same code as in
+// production. Faults are injected only into their transport and file system, so they also react as
+// they would in production. By default the network and the disks are in memory.
+//
+// [Start] creates a cluster and closes it when the test ends. Use [New] to configure the cluster,
+// or to create one outside a test.
 //
 //	cluster := samsatest.Start(t, 3)
 //	client := cluster.Client()
 //	// ... create a topic, send, consume ...
 //	leader, err := cluster.Leader(ctx, "orders", 0)
-//	err = cluster.Kill(leader)     // as if its process had died
+//	err = cluster.Kill(leader) // as if its process had crashed
 //	err = cluster.Restart(ctx, leader)
 //	err = cluster.WaitISR(ctx, "orders", 3)
 //
-// A test can cut, slow down or narrow a link: see [Cluster.Cut], [Cluster.Delay] and
-// [Cluster.Bandwidth]. It can also make a disk slow or let it hang. The disk that
-// [Cluster.Disk] returns delays its syncs, or holds them until the test releases them.
+// # Broker failures
 //
-//	cluster.Disk(leader).Delay(2 * time.Second)
+// [Cluster.Kill] simulates a process crash, and [Cluster.PowerFail] a power failure that also loses
+// unsynced data. [Cluster.Restart] starts the broker again on the same disk. [Cluster.Pause] makes
+// a broker unresponsive until [Cluster.Resume].
+//
+// # Network failures
+//
+// [Cluster.Cut] and [Cluster.Isolate] drop traffic, [Cluster.Delay] adds latency, and
+// [Cluster.Bandwidth] limits throughput. [Cluster.Heal] undoes all four. In Cut, Delay and
+// Bandwidth, broker ID 0 stands for all clients from [Cluster.Client] and [Cluster.Dial].
+//
+// # Disk failures
+//
+// [Cluster.Disk] returns a broker's [logtest.Disk], which a test can slow down, hang, fill up or
+// corrupt:
+//
+//	cluster.Disk(leader).Delay(2 * time.Second) // every sync takes 2 s
 //	release := cluster.Disk(leader).Hold(logtest.Sync|logtest.SyncDir, "")
-//	defer release()
+//	defer release() // syncs hang until release is called
 //
-// Brokers meet faults only in their file system and their transport. So they react as they
-// would in production.
+// # Waiting
 //
-// Tests need no sleeps. Each Wait method returns when its condition holds, or when ctx ends.
+// Tests do not need to sleep. [Cluster.Leader], [Cluster.WaitISR], [Cluster.WaitAssigned] and
+// [Cluster.WaitLagZero] block until their condition holds. If the context ends first, they return
+// an error that describes the last state observed.
 //
-// Everything here also works in a testing/synctest bubble, where waiting takes no real time.
+// An in-memory cluster also works in a [testing/synctest] bubble, where timeouts and delays take no
+// real time.
 package samsatest

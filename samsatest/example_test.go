@@ -9,14 +9,14 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// An acknowledged record survives the death of the partition's leader. In a test,
-// [samsatest.Start] makes the cluster and closes it.
+// This example shows that an acknowledged record survives a crash of the partition's leader. In a
+// test, use [samsatest.Start] instead of New, so that the cluster is closed automatically.
 func Example() {
 	if err := killTheLeader(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 	// Output:
-	// another leads
+	// leadership moved to another broker
 	// tea
 }
 
@@ -54,7 +54,7 @@ func killTheLeader(ctx context.Context) error {
 			return err
 		}
 		if now != first {
-			fmt.Println("another leads")
+			fmt.Println("leadership moved to another broker")
 		}
 		fmt.Printf("%s\n", rec.Value)
 		break

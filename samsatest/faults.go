@@ -9,41 +9,43 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Kill ends a broker as the death of its process would. Its links break and its disk stops
-// working at the same moment. The broker hands no partitions over, and sends no farewell.
-// Everything that it has written stays on its disk.
+// Kill stops a broker as if its process had crashed. Its connections break and its disk access ends
+// at the same moment, so it cannot transfer leadership or notify other brokers. Everything that it
+// has written stays on its disk, whether synced or not.
 //
-// Kill returns when no goroutine of the broker runs any more.
-func (c *Cluster) Kill(id samsa.BrokerID) error { return c.down(id, false) }
+// Kill returns once all of the broker's goroutines have exited. It returns an error if the broker
+// does not exist or has already been killed.
+func (c *Cluster) Kill(id samsa.BrokerID) error { return c.crash(id, false) }
 
-// PowerFail is like [Cluster.Kill], and also removes everything from the broker's disk that was
-// not synced.
-func (c *Cluster) PowerFail(id samsa.BrokerID) error { return c.down(id, true) }
+// PowerFail is like [Cluster.Kill], but also discards all unsynced data on the broker's disk.
+func (c *Cluster) PowerFail(id samsa.BrokerID) error { return c.crash(id, true) }
 
-// KillAll kills all running brokers at the same moment.
-func (c *Cluster) KillAll() error { return c.allDown(false) }
+// KillAll is like [Cluster.Kill] for all running brokers at the same moment.
+func (c *Cluster) KillAll() error { return c.crashAll(false) }
 
-// PowerFailAll cuts the power of all running brokers at the same moment.
-func (c *Cluster) PowerFailAll() error { return c.allDown(true) }
+// PowerFailAll is like [Cluster.PowerFail] for all running brokers at the same moment.
+func (c *Cluster) PowerFailAll() error { return c.crashAll(true) }
 
-func (c *Cluster) allDown(power bool) error {
+// crashAll disconnects all running brokers before it closes any, so that no broker can react to the
+// loss of another.
+func (c *Cluster) crashAll(power bool) error {
 	var up []samsa.BrokerID
 	for _, h := range c.hosts {
 		if c.Broker(h.id) != nil {
-			c.network.Detach(transport.Addr(addr(h.id)))
-			h.disk.Fail(errDown)
+			c.network.Detach(transport.Addr(brokerAddr(h.id)))
+			h.disk.Fail(errKilled)
 			up = append(up, h.id)
 		}
 	}
 	for _, id := range up {
-		if err := c.down(id, power); err != nil {
+		if err := c.crash(id, power); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) down(id samsa.BrokerID, power bool) error {
+func (c *Cluster) crash(id samsa.BrokerID, power bool) error {
 	h, err := c.host(id)
 	if err != nil {
 		return err
@@ -55,18 +57,20 @@ func (c *Cluster) down(id samsa.BrokerID, power bool) error {
 	if b == nil {
 		return fmt.Errorf("samsatest: broker %d is down; start it with Restart", id)
 	}
-	c.network.Detach(transport.Addr(addr(id)))
-	h.disk.Fail(errDown)
-	_ = b.Close() // its disk fails: that is the point
+	c.network.Detach(transport.Addr(brokerAddr(id)))
+	h.disk.Fail(errKilled)
+	_ = b.Close() // expected to fail, because the disk does
 	if power {
 		return h.disk.PowerFail(nil)
 	}
 	return nil
 }
 
-// Restart starts a broker that is down, with the disk that it had. It returns when the broker
-// serves. Some replicas may still be catching up then. [samsa.Broker.Ready] waits until the
-// broker takes part in the cluster. [Cluster.WaitISR] waits until replicas are in sync.
+// Restart starts a killed broker again on its existing disk. A broker that was shut down or that
+// failed on its own must be passed to [Cluster.Kill] first.
+//
+// Restart returns as soon as the broker is open. Use [samsa.Broker.Ready] to wait until it has
+// rejoined the cluster, and [Cluster.WaitISR] to wait until its replicas have caught up.
 func (c *Cluster) Restart(ctx context.Context, id samsa.BrokerID) error {
 	h, err := c.host(id)
 	if err != nil {
@@ -79,29 +83,32 @@ func (c *Cluster) Restart(ctx context.Context, id samsa.BrokerID) error {
 	return c.open(ctx, h)
 }
 
-// at returns the address of a broker, or that of all dialled clients for 0. A fault at an address
-// that does not exist would have no effect, and its test would prove nothing.
-func (c *Cluster) at(id samsa.BrokerID) transport.Addr {
+// faultAddr returns the address of a broker, or the address of all dialed clients for ID 0. It
+// reports an unknown ID as misuse, because the fault would have no effect and the test would prove
+// nothing.
+func (c *Cluster) faultAddr(id samsa.BrokerID) transport.Addr {
 	if _, err := c.host(id); err != nil && id != 0 {
-		c.mistake(err)
+		c.reportMisuse(err)
 	}
-	return transport.Addr(addr(id))
+	return transport.Addr(brokerAddr(id))
 }
 
-// Pause holds back everything that is sent to and from a broker, as if its process were
-// suspended. Nothing is lost. The pause lasts until [Cluster.Resume].
-func (c *Cluster) Pause(id samsa.BrokerID) { c.network.Pause(c.at(id)) }
+// Pause holds back all network traffic to and from a broker, so that it appears to others as a
+// suspended process. No traffic is lost. The pause lasts until [Cluster.Resume] is called or the
+// broker stops.
+func (c *Cluster) Pause(id samsa.BrokerID) { c.network.Pause(c.faultAddr(id)) }
 
-// Resume ends a pause, and delivers what the pause has held back.
-func (c *Cluster) Resume(id samsa.BrokerID) { c.network.Resume(c.at(id)) }
+// Resume ends a [Cluster.Pause] and delivers the traffic that was held back.
+func (c *Cluster) Resume(id samsa.BrokerID) { c.network.Resume(c.faultAddr(id)) }
 
-// Cut silently drops everything that one broker sends to another, until [Cluster.Heal].
+// Cut silently drops all traffic from one broker to another until [Cluster.Heal] is called. The
+// opposite direction is not affected. Broker ID 0 stands for all dialed clients.
 func (c *Cluster) Cut(from, to samsa.BrokerID) {
-	c.network.Cut(c.at(from), c.at(to))
+	c.network.Cut(c.faultAddr(from), c.faultAddr(to))
 }
 
-// Isolate cuts the links between a broker and all others, in both directions, until
-// [Cluster.Heal]. Clients still reach the broker.
+// Isolate cuts the links between a broker and all other brokers, in both directions, until
+// [Cluster.Heal] is called. Dialed clients can still reach the broker.
 func (c *Cluster) Isolate(id samsa.BrokerID) {
 	for _, h := range c.hosts {
 		if h.id != id {
@@ -111,24 +118,25 @@ func (c *Cluster) Isolate(id samsa.BrokerID) {
 	}
 }
 
-// Delay makes everything that one broker sends to another take d longer, until [Cluster.Heal].
+// Delay adds latency d to all traffic from one broker to another until [Cluster.Heal] is called.
+// The opposite direction is not affected. Zero removes the delay. Broker ID 0 stands for all dialed
+// clients.
 func (c *Cluster) Delay(from, to samsa.BrokerID, d time.Duration) {
-	c.network.Delay(c.at(from), c.at(to), d)
+	c.network.Delay(c.faultAddr(from), c.faultAddr(to), d)
 }
 
-// Bandwidth limits what one broker can send to another to a number of bits per second, until
-// [Cluster.Heal]. Zero removes the limit. Broker 0 stands for all dialled clients. They share
-// one link to each broker, and one link back.
+// Bandwidth limits the traffic from one broker to another to bitsPerSecond until [Cluster.Heal] is
+// called. Zero removes the limit. Broker ID 0 stands for all dialed clients, which share one link
+// to each broker and one link back.
 //
-// A link is a queue, so a heartbeat waits behind a long answer. See
-// [transport.Network.Bandwidth] for the details.
+// A link is a FIFO queue, so a heartbeat waits behind a large response. See
+// [transport.Network.Bandwidth] for details.
 func (c *Cluster) Bandwidth(from, to samsa.BrokerID, bitsPerSecond int) {
-	c.network.Bandwidth(c.at(from), c.at(to), bitsPerSecond)
+	c.network.Bandwidth(c.faultAddr(from), c.faultAddr(to), bitsPerSecond)
 }
 
-// BandwidthAll limits every link, as [Cluster.Bandwidth] does. That includes the links between
-// brokers, and those between dialled clients and brokers. Each direction of a link has a limit
-// of its own.
+// BandwidthAll applies [Cluster.Bandwidth] to every link between two brokers, and between the
+// dialed clients and a broker. Each direction of a link is limited separately.
 func (c *Cluster) BandwidthAll(bitsPerSecond int) {
 	for _, h := range c.hosts {
 		for other := range h.id {
@@ -138,5 +146,6 @@ func (c *Cluster) BandwidthAll(bitsPerSecond int) {
 	}
 }
 
-// Heal ends all cuts, delays and bandwidth limits. Pauses stay.
+// Heal removes all cuts, delays and bandwidth limits from the network. It does not resume paused
+// brokers.
 func (c *Cluster) Heal() { c.network.Heal() }

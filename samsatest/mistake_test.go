@@ -9,17 +9,17 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// A tester is a test that notes its errors.
-type tester struct {
+// errorRecorder is a testing.TB that records calls to Error instead of failing the test.
+type errorRecorder struct {
 	testing.TB
 	errors []string
 }
 
-func (t *tester) Error(args ...any) { t.errors = append(t.errors, args[0].(error).Error()) }
+func (t *errorRecorder) Error(args ...any) { t.errors = append(t.errors, args[0].(error).Error()) }
 
-// A test with a wrong broker would pass without its fault.
-func TestFaultsNameBrokersThatExist(t *testing.T) {
-	test := &tester{TB: t}
+// A fault on an unknown broker must fail the test, which would otherwise pass without the fault.
+func TestFaultOnUnknownBrokerFailsTest(t *testing.T) {
+	test := &errorRecorder{TB: t}
 	cluster := samsatest.Start(test, 3)
 	for _, fault := range []func(){
 		func() { cluster.Pause(4) }, func() { cluster.Cut(1, 4) }, func() { cluster.Isolate(-1) },

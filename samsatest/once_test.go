@@ -17,17 +17,17 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// Leaders die again and again, while a producer has several batches on their way. Each record is
-// in the log once, where its sender was told, and in order.
-func TestEachRecordOnceWhateverLeaderDies(t *testing.T) {
-	const each = 20
-	deaths := sample.Of(1000)
-	for seed := range uint64((deaths + each - 1) / each) {
-		synctest.Test(t, func(t *testing.T) { dieOften(t, seed, min(each, deaths)) })
+// Leaders are killed repeatedly while a producer has several batches in flight. Each record must be
+// in the log exactly once, in order, and at its acknowledged offset.
+func TestRecordsAreWrittenOnceAcrossLeaderCrashes(t *testing.T) {
+	const killsPerSeed = 20
+	kills := sample.Of(1000)
+	for seed := range uint64((kills + killsPerSeed - 1) / killsPerSeed) {
+		synctest.Test(t, func(t *testing.T) { killLeadersUnderLoad(t, seed, min(killsPerSeed, kills)) })
 	}
 }
 
-func dieOften(t *testing.T, seed uint64, deaths int) {
+func killLeadersUnderLoad(t *testing.T, seed uint64, kills int) {
 	defer func() {
 		if t.Failed() {
 			t.Logf("seed %d", seed)
@@ -48,18 +48,18 @@ func dieOften(t *testing.T, seed uint64, deaths int) {
 	require.NoError(t, err)
 
 	loading, stop := context.WithCancel(ctx)
-	var placed []samsa.Offset // by the number of the record
-	var wrong atomic.Value
+	var ackedOffsets []samsa.Offset // indexed by record number
+	var firstFailure atomic.Value
 	sent := make(chan int, 1)
 	go func() {
 		n, rng := 0, rand.New(rand.NewPCG(seed, 1))
 		for ; loading.Err() == nil; n++ {
 			number := n
 			producer.SendAsync(ctx, samsa.Record{Topic: topic, Value: fmt.Appendf(nil, "%d %s", n, strings.Repeat("x", rng.IntN(300)))}, func(rec samsa.Record, err error) {
-				if err != nil || len(placed) != number {
-					wrong.CompareAndSwap(nil, fmt.Sprintf("record %d after %d: %v", number, len(placed), err))
+				if err != nil || len(ackedOffsets) != number {
+					firstFailure.CompareAndSwap(nil, fmt.Sprintf("record %d after %d: %v", number, len(ackedOffsets), err))
 				}
-				placed = append(placed, rec.Offset) // calls are in order, for there is one partition
+				ackedOffsets = append(ackedOffsets, rec.Offset) // callbacks run in order, as there is one partition
 			})
 			if n%5 == 0 {
 				time.Sleep(time.Millisecond)
@@ -67,7 +67,7 @@ func dieOften(t *testing.T, seed uint64, deaths int) {
 		}
 		sent <- n
 	}()
-	for range deaths {
+	for range kills {
 		time.Sleep(time.Duration(20+rng.IntN(80)) * time.Millisecond)
 		leader, err := c.Leader(ctx, topic, 0)
 		require.NoError(t, err)
@@ -79,8 +79,8 @@ func dieOften(t *testing.T, seed uint64, deaths int) {
 	stop()
 	n := <-sent
 	require.NoError(t, producer.Close())
-	require.Nil(t, wrong.Load())
-	require.Len(t, placed, n)
+	require.Nil(t, firstFailure.Load())
+	require.Len(t, ackedOffsets, n)
 
 	reader, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: topic}}})
 	require.NoError(t, err)
@@ -89,7 +89,7 @@ func dieOften(t *testing.T, seed uint64, deaths int) {
 		require.NoError(t, err)
 		number, _, _ := strings.Cut(string(rec.Value), " ")
 		require.Equal(t, fmt.Sprint(next), number)
-		require.Equal(t, placed[next], rec.Offset)
+		require.Equal(t, ackedOffsets[next], rec.Offset)
 		if next++; next == n {
 			break
 		}

@@ -11,11 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A record of a megabyte takes 8 s from a client to the leader at 1 Mbit/s.
-func TestBandwidthOfAClient(t *testing.T) {
+// At 1 Mbit/s, a 1 MB record takes 8 s from the client to the leader. A limit on the opposite
+// direction does not slow it down.
+func TestBandwidthLimitsClientLinkInOneDirection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 1)
-		producer := topicAndProducer(t, c)
+		producer := newWarmProducer(t, c)
 		rec := samsa.Record{Topic: topic, Value: make([]byte, 1_000_000)}
 		for _, tt := range []struct {
 			from, to samsa.BrokerID
@@ -35,11 +36,12 @@ func TestBandwidthOfAClient(t *testing.T) {
 	})
 }
 
-// With acks from all, the record crosses two links one after the other.
-func TestBandwidthOfAllLinks(t *testing.T) {
+// With acks=all, the record crosses two links in sequence: to the leader, and then to the
+// followers.
+func TestBandwidthAllLimitsClientAndReplicationLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
-		producer := topicAndProducer(t, c)
+		producer := newWarmProducer(t, c)
 		c.BandwidthAll(10_000_000)
 		begin := time.Now()
 		_, err := producer.Send(t.Context(), samsa.Record{Topic: topic, Value: make([]byte, 500_000)})
@@ -49,11 +51,11 @@ func TestBandwidthOfAllLinks(t *testing.T) {
 	})
 }
 
-// A sync that hangs holds an acknowledgement back until it is released.
-func TestHangingSync(t *testing.T) {
+// A hung sync delays the acknowledgement until the sync is released.
+func TestHeldSyncDelaysAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 1)
-		producer := topicAndProducer(t, c)
+		producer := newWarmProducer(t, c)
 		release := c.Disk(1).Hold(logtest.Sync|logtest.SyncDir, "")
 		begin := time.Now()
 		time.AfterFunc(2*time.Second, release)
@@ -63,7 +65,7 @@ func TestHangingSync(t *testing.T) {
 	})
 }
 
-func topicAndProducer(t *testing.T, c *samsatest.Cluster) *samsa.Producer {
+func newWarmProducer(t *testing.T, c *samsatest.Cluster) *samsa.Producer {
 	require.NoError(t, c.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic}))
 	producer, err := c.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)

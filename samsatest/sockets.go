@@ -10,35 +10,36 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
-// Sockets is a transport that carries all frames over TCP on the loopback interface. The network in
-// memory decides when and whether a frame may go, so that its faults work here too.
-type sockets struct {
+// socketTransport carries all frames over TCP on the loopback interface. Each call first passes
+// through the in-memory network, so that the network's faults apply to TCP too.
+type socketTransport struct {
 	network *transport.Network
 
 	mu    sync.Mutex
-	names map[transport.Addr]transport.Addr // of nodes, by the addresses of their sockets
+	names map[transport.Addr]transport.Addr // node names by socket address
 }
 
-func newSockets(n *transport.Network) *sockets {
-	return &sockets{network: n, names: make(map[transport.Addr]transport.Addr)}
+func newSocketTransport(n *transport.Network) *socketTransport {
+	return &socketTransport{network: n, names: make(map[transport.Addr]transport.Addr)}
 }
 
-// A socketNode has a place in the network, and a socket.
+// A socketNode is a node of both the in-memory network and a TCP transport.
 type socketNode struct {
-	near transport.Node
-	far  transport.Node
+	memNode transport.Node
+	tcpNode transport.Node
 }
 
-// A crossing is one call on its way from the network to a socket.
-type crossing struct {
-	far transport.Node // of the caller
-	err error          // what TCP says about the call
+// A forwardedCall travels in the context of a call, from the caller to the in-memory handler that
+// forwards the call over TCP.
+type forwardedCall struct {
+	tcpNode transport.Node // the caller's TCP node
+	err     error          // the transport error of the TCP call
 }
 
-type crossingKey struct{}
+type forwardedCallKey struct{}
 
 // Join implements [transport.Transport].
-func (s *sockets) Join(name transport.Addr, handler transport.Handler) (transport.Node, error) {
+func (s *socketTransport) Join(name transport.Addr, handler transport.Handler) (transport.Node, error) {
 	if name == "" || handler == nil {
 		return s.join(name, "", handler, tcp.Config{}, nil)
 	}
@@ -51,46 +52,47 @@ func (s *sockets) Join(name transport.Addr, handler transport.Handler) (transpor
 			ln.Close()
 		}
 	}()
-	at := transport.Addr(ln.Addr().String())
+	tcpAddr := transport.Addr(ln.Addr().String())
 	s.mu.Lock()
-	s.names[at] = name
+	s.names[tcpAddr] = name
 	s.mu.Unlock()
 	var n transport.Node
-	n, err = s.join(name, at, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	n, err = s.join(name, tcpAddr, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		s.mu.Lock()
 		caller := s.names[from]
 		s.mu.Unlock()
 		return handler(ctx, caller, req)
 	}, tcp.Config{Listener: ln}, func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
-		c := ctx.Value(crossingKey{}).(*crossing)
-		answer, err := c.far.Call(ctx, at, req)
+		c := ctx.Value(forwardedCallKey{}).(*forwardedCall)
+		resp, err := c.tcpNode.Call(ctx, tcpAddr, req)
 		if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
 			return transport.Frame{}, errors.New(remote.Text)
 		}
 		c.err = err
-		return answer, err
+		return resp, err
 	})
 	return n, err
 }
 
-// join joins the network at name with cross, and TCP at an address with handler.
-func (s *sockets) join(name, at transport.Addr, handler transport.Handler, cfg tcp.Config, cross transport.Handler) (transport.Node, error) {
-	if cross == nil {
-		cross = handler // nil, or refused below
+// join joins the in-memory network as name with the forward handler, and the TCP transport at
+// tcpAddr with handler.
+func (s *socketTransport) join(name, tcpAddr transport.Addr, handler transport.Handler, cfg tcp.Config, forward transport.Handler) (transport.Node, error) {
+	if forward == nil {
+		forward = handler // nil for a client; otherwise the name is empty and Join fails
 	}
-	near, err := s.network.Join(name, cross)
+	memNode, err := s.network.Join(name, forward)
 	if err != nil {
 		return nil, err
 	}
 	t, err := tcp.New(cfg)
 	if err != nil {
-		return nil, errors.Join(err, near.Close())
+		return nil, errors.Join(err, memNode.Close())
 	}
-	far, err := t.Join(at, handler)
+	tcpNode, err := t.Join(tcpAddr, handler)
 	if err != nil {
-		return nil, errors.Join(err, near.Close())
+		return nil, errors.Join(err, memNode.Close())
 	}
-	return &socketNode{near: near, far: far}, nil
+	return &socketNode{memNode: memNode, tcpNode: tcpNode}, nil
 }
 
 // ReportsGone implements [transport.GoneReporter].
@@ -98,13 +100,13 @@ func (n *socketNode) ReportsGone() bool { return true }
 
 // Call implements [transport.Node].
 func (n *socketNode) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
-	c := &crossing{far: n.far}
-	answer, err := n.near.Call(context.WithValue(ctx, crossingKey{}, c), to, req)
+	c := &forwardedCall{tcpNode: n.tcpNode}
+	resp, err := n.memNode.Call(context.WithValue(ctx, forwardedCallKey{}, c), to, req)
 	if _, remote := errors.AsType[*transport.RemoteError](err); remote && c.err != nil {
 		return transport.Frame{}, c.err
 	}
-	return answer, err
+	return resp, err
 }
 
 // Close implements [transport.Node].
-func (n *socketNode) Close() error { return errors.Join(n.far.Close(), n.near.Close()) }
+func (n *socketNode) Close() error { return errors.Join(n.tcpNode.Close(), n.memNode.Close()) }

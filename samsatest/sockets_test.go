@@ -12,11 +12,11 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-func TestSocketsAreATransport(t *testing.T) {
-	transporttest.Run(t, func(*testing.T) transport.Transport { return newSockets(transport.NewNetwork()) })
+func TestSocketTransportConformance(t *testing.T) {
+	transporttest.Run(t, func(*testing.T) transport.Transport { return newSocketTransport(transport.NewNetwork()) })
 }
 
-// Over TCP a cluster does what it does in memory, faults included.
+// A cluster behaves the same over TCP as in memory, including under faults.
 func TestClusterOverTCPSurvivesAKill(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 	defer cancel()

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A replica that had not heard of its partition when all died has a copy that was
-// made late, and lacks nothing.
-func TestAllDieBeforeAReplicaHearsOfItsPartition(t *testing.T) {
+// All brokers crash before one of them has learned of its new replica. That replica is created
+// late, and must not be treated as having lost data.
+func TestISRRecoversWhenAllCrashBeforeReplicaIsCreated(t *testing.T) {
 	for _, durability := range []samsa.Durability{samsa.Synced, samsa.Replicated, samsa.Unsynced} {
 		t.Run(durability.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -21,10 +21,10 @@ func TestAllDieBeforeAReplicaHearsOfItsPartition(t *testing.T) {
 				defer cancel()
 				c := samsatest.Start(t, 3)
 				client := c.Client()
-				time.Sleep(time.Second) // each broker has noted that its directory is new
+				time.Sleep(time.Second) // let each broker record that its directory is new
 				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: topic, Durability: durability}))
-				deaf := client.Cluster().Controller%3 + 1
-				c.Isolate(deaf)
+				isolated := client.Cluster().Controller%3 + 1
+				c.Isolate(isolated)
 				require.NoError(t, client.AddPartitions(ctx, topic, 2))
 				require.NoError(t, c.KillAll())
 				c.Heal()

@@ -10,22 +10,24 @@ import (
 	"github.com/samsalog/samsa/group"
 )
 
-// firstLook is the time from the first look at the cluster to the second. Each later interval
-// is a twentieth of the time waited so far. So a long wait costs little, even over a narrow
-// link.
-const firstLook = 5 * time.Millisecond
+// minPollInterval is the shortest interval between two checks of a condition. Above that, the
+// interval is a twentieth of the time waited so far, so that a long wait is cheap even over a
+// low-bandwidth link.
+const minPollInterval = 5 * time.Millisecond
 
-// until calls so until it returns neither a text nor an error. The text says what is missing.
-func until(ctx context.Context, what string, so func() (missing string, err error)) error {
+// pollUntil calls check until it returns an empty string and no error, or until ctx ends. A
+// non-empty string describes why the condition does not hold yet. Errors are retried, except for an
+// invalid topic name.
+func pollUntil(ctx context.Context, what string, check func() (missing string, err error)) error {
 	for begin := time.Now(); ; {
-		missing, err := so()
+		missing, err := check()
 		if err == nil && missing == "" {
 			return nil
 		}
 		if errors.Is(err, samsa.ErrInvalidTopic) {
 			return fmt.Errorf("samsatest: wait for %.300s: %w", what, err)
 		}
-		timer := time.NewTimer(max(firstLook, time.Since(begin)/20))
+		timer := time.NewTimer(max(minPollInterval, time.Since(begin)/20))
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -38,9 +40,10 @@ func until(ctx context.Context, what string, so func() (missing string, err erro
 	}
 }
 
-// Leader waits until a partition has a leader, and returns the leader's id.
+// Leader waits until a partition has a leader, and returns the leader's broker ID. Right after a
+// failure it may still return the previous leader, until the controller has replaced it.
 func (c *Cluster) Leader(ctx context.Context, topic string, p samsa.PartitionID) (leader samsa.BrokerID, err error) {
-	err = until(ctx, fmt.Sprintf("a leader of %s/%d", topic, p), func() (string, error) {
+	err = pollUntil(ctx, fmt.Sprintf("a leader of %s/%d", topic, p), func() (string, error) {
 		info, err := c.client.Topic(topic).Partition(p).Info(ctx)
 		if err != nil {
 			return "", err
@@ -54,9 +57,9 @@ func (c *Cluster) Leader(ctx context.Context, topic string, p samsa.PartitionID)
 	return leader, err
 }
 
-// WaitISR waits until each partition of a topic has exactly n replicas in sync.
+// WaitISR waits until every partition of a topic has exactly n in-sync replicas.
 func (c *Cluster) WaitISR(ctx context.Context, topic string, n int) error {
-	return until(ctx, fmt.Sprintf("an ISR of %d in %s", n, topic), func() (string, error) {
+	return pollUntil(ctx, fmt.Sprintf("an ISR of %d in %s", n, topic), func() (string, error) {
 		info, err := c.client.Topic(topic).Info(ctx)
 		if err != nil {
 			return "", err
@@ -70,10 +73,10 @@ func (c *Cluster) WaitISR(ctx context.Context, topic string, n int) error {
 	})
 }
 
-// WaitAssigned waits until a group has exactly n members, and each holds all partitions that
-// are assigned to it.
+// WaitAssigned waits until a group has exactly n members and is stable, which means that every
+// member owns all partitions assigned to it.
 func (c *Cluster) WaitAssigned(ctx context.Context, group string, n int) error {
-	return c.untilGroup(ctx, group, fmt.Sprintf("%d members of group %s", n, group), func(info samsa.GroupInfo) (string, error) {
+	return c.pollGroupUntil(ctx, group, fmt.Sprintf("%d members of group %s", n, group), func(info samsa.GroupInfo) (string, error) {
 		if len(info.Members) != n || info.Status != "stable" {
 			return fmt.Sprintf("it has %d and is %s", len(info.Members), info.Status), nil
 		}
@@ -81,9 +84,9 @@ func (c *Cluster) WaitAssigned(ctx context.Context, group string, n int) error {
 	})
 }
 
-// WaitLagZero waits until a group has committed all records of its partitions.
+// WaitLagZero waits until a group has committed all records in each of its partitions.
 func (c *Cluster) WaitLagZero(ctx context.Context, group string) error {
-	return c.untilGroup(ctx, group, fmt.Sprintf("group %s to have read everything", group), func(info samsa.GroupInfo) (string, error) {
+	return c.pollGroupUntil(ctx, group, fmt.Sprintf("group %s to have read everything", group), func(info samsa.GroupInfo) (string, error) {
 		for _, p := range info.Partitions {
 			if p.Lag != 0 || p.End < 0 {
 				return fmt.Sprintf("%s/%d lags by %d", p.Topic, p.Partition, p.Lag), nil
@@ -93,17 +96,18 @@ func (c *Cluster) WaitLagZero(ctx context.Context, group string) error {
 	})
 }
 
-// untilGroup is until for the state of a group. An invalid name fails at once.
-func (c *Cluster) untilGroup(ctx context.Context, name, what string, so func(samsa.GroupInfo) (missing string, err error)) error {
+// pollGroupUntil is like pollUntil for a condition on a group's state. An invalid group name fails
+// immediately.
+func (c *Cluster) pollGroupUntil(ctx context.Context, name, what string, check func(samsa.GroupInfo) (missing string, err error)) error {
 	if name == "" || len(name) > group.MaxName {
 		_, err := c.client.Group(name).Info(ctx)
 		return err
 	}
-	return until(ctx, what, func() (string, error) {
+	return pollUntil(ctx, what, func() (string, error) {
 		info, err := c.client.Group(name).Info(ctx)
 		if err != nil {
 			return "", err
 		}
-		return so(info)
+		return check(info)
 	})
 }

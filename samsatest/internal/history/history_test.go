@@ -10,14 +10,14 @@ import (
 )
 
 var (
-	zero  = history.Log{Topic: "t", Partition: 0}
-	alone = history.Reader{Name: "reader"}
-	m1    = history.Reader{Name: "m1", Group: "g"}
-	m2    = history.Reader{Name: "m2", Group: "g"}
+	testLog    = history.Log{Topic: "t", Partition: 0}
+	soloReader = history.Reader{Name: "reader"}
+	member1    = history.Reader{Name: "m1", Group: "g"}
+	member2    = history.Reader{Name: "m2", Group: "g"}
 )
 
-func rec(number uint32) history.Record   { return history.Record{Sender: 1, Number: number} }
-func at(offset log.Offset) history.Place { return history.Place{Log: zero, Offset: offset} }
+func rec(number uint32) history.Record      { return history.Record{Sender: 1, Number: number} }
+func at(offset log.Offset) history.Position { return history.Position{Log: testLog, Offset: offset} }
 func recs(ns ...uint32) (r []history.Record) {
 	for _, n := range ns {
 		r = append(r, rec(n))
@@ -25,213 +25,215 @@ func recs(ns ...uint32) (r []history.Record) {
 	return r
 }
 
-// A story tells a history, and keeps what it complains of.
-type story struct {
+// A script builds a history and collects the violations that it reports.
+type script struct {
 	*history.History
 	errs []error
 }
 
-func (s *story) note(err error) {
+func (s *script) addError(err error) {
 	if err != nil {
 		s.errs = append(s.errs, err)
 	}
 }
 
-// acked sends records of those numbers, which are acknowledged from an offset on.
-func (s *story) acked(from log.Offset, numbers ...uint32) {
+// acked sends the records with the given numbers, and acknowledges them at consecutive offsets
+// starting at from.
+func (s *script) acked(from log.Offset, numbers ...uint32) {
 	for i, n := range numbers {
 		s.Send(rec(n), true)
-		s.note(s.Acked(rec(n), at(from+log.Offset(i)), 1, 1))
+		s.addError(s.Acked(rec(n), at(from+log.Offset(i)), 1, 1))
 	}
 }
 
-// read has a reader read records of those numbers, and process them.
-func (s *story) read(r history.Reader, from log.Offset, numbers ...uint32) {
+// read makes r read and process the records with the given numbers, at consecutive offsets starting
+// at from.
+func (s *script) read(r history.Reader, from log.Offset, numbers ...uint32) {
 	for i, n := range numbers {
 		p := at(from + log.Offset(i))
-		s.note(s.Read(r, p, rec(n)))
+		s.addError(s.Read(r, p, rec(n)))
 		s.Done(r, p)
 	}
 }
 
-func (s *story) end(numbers ...uint32) {
-	for _, err := range s.End(map[history.Log][]history.Record{zero: recs(numbers...)}) {
-		s.note(err)
+func (s *script) end(numbers ...uint32) {
+	for _, err := range s.End(map[history.Log][]history.Record{testLog: recs(numbers...)}) {
+		s.addError(err)
 	}
 }
 
-// Each way to be wrong is named, at its place.
-var wrongs = []struct {
-	name string
-	kind history.Kind
-	at   log.Offset
-	tell func(s *story)
+// invalidHistories each contain exactly one violation, of the given kind and at the given offset.
+var invalidHistories = []struct {
+	name  string
+	kind  history.Kind
+	at    log.Offset
+	build func(s *script)
 }{
-	{"an acknowledged record is not where it was, and others are behind it", history.Lost, 1, func(s *story) {
+	{"an acknowledged record is replaced in the middle of the log", history.Lost, 1, func(s *script) {
 		s.acked(0, 0, 1, 2)
 		s.Send(rec(3), true)
-		s.note(s.Unknown(rec(3), 1))
+		s.addError(s.Unknown(rec(3), 1))
 		s.end(0, 3, 2)
 	}},
-	{"an acknowledged record stands elsewhere", history.Lost, 0, func(s *story) {
+	{"an acknowledged record is at another offset", history.Lost, 0, func(s *script) {
 		s.Send(rec(0), true)
-		s.note(s.Acked(rec(0), at(0), 1, 2))
+		s.addError(s.Acked(rec(0), at(0), 1, 2))
 		s.acked(1, 1)
 		s.Send(rec(2), true)
-		s.note(s.Unknown(rec(2), 1))
+		s.addError(s.Unknown(rec(2), 1))
 		s.end(2, 1, 0)
 	}},
-	{"the log ends before an acknowledged record", history.Unseen, 1, func(s *story) {
+	{"the log ends before an acknowledged record", history.Unseen, 1, func(s *script) {
 		s.acked(0, 0, 1)
 		s.end(0)
 	}},
-	{"the group does not come to the end", history.Unseen, 1, func(s *story) {
+	{"the group does not reach the log end", history.Unseen, 1, func(s *script) {
 		s.acked(0, 0, 1)
-		s.read(m1, 0, 0)
+		s.read(member1, 0, 0)
 		s.end(0, 1)
 	}},
-	{"the group is given a record and does not process it", history.Unseen, 0, func(s *story) {
+	{"the group receives a record and does not process it", history.Unseen, 0, func(s *script) {
 		s.acked(0, 0)
-		s.note(s.Read(m1, at(0), rec(0)))
+		s.addError(s.Read(member1, at(0), rec(0)))
 		s.end(0)
 	}},
-	{"nobody has sent what is read", history.Unsent, 0, func(s *story) { s.read(alone, 0, 7) }},
-	{"nobody has sent what stands there", history.Unsent, 0, func(s *story) { s.end(7) }},
-	{"nobody has sent what is acknowledged", history.Unsent, 0, func(s *story) {
-		s.note(s.Acked(rec(0), at(0), 1, 1))
+	{"an unsent record is read", history.Unsent, 0, func(s *script) { s.read(soloReader, 0, 7) }},
+	{"an unsent record is in the final log", history.Unsent, 0, func(s *script) { s.end(7) }},
+	{"an unsent record is acknowledged", history.Unsent, 0, func(s *script) {
+		s.addError(s.Acked(rec(0), at(0), 1, 1))
 	}},
-	{"a send that failed for certain is read", history.Unsent, 0, func(s *story) {
+	{"a failed record is read", history.Unsent, 0, func(s *script) {
 		s.Send(rec(0), true)
-		s.note(s.Failed(rec(0)))
-		s.read(alone, 0, 0)
+		s.addError(s.Failed(rec(0)))
+		s.read(soloReader, 0, 0)
 	}},
-	{"a send that failed for certain stands there", history.Unsent, 0, func(s *story) {
+	{"a failed record is in the final log", history.Unsent, 0, func(s *script) {
 		s.Send(rec(0), true)
-		s.note(s.Failed(rec(0)))
+		s.addError(s.Failed(rec(0)))
 		s.end(0)
 	}},
-	{"one attempt stands twice", history.Repeated, 0, func(s *story) {
+	{"a record appears twice after one attempt", history.Repeated, 0, func(s *script) {
 		s.acked(0, 0)
 		s.end(0, 0)
 	}},
-	{"two attempts stand three times", history.Repeated, 0, func(s *story) {
+	{"a record appears three times after two attempts", history.Repeated, 0, func(s *script) {
 		s.Send(rec(0), true)
-		s.note(s.Unknown(rec(0), 2))
+		s.addError(s.Unknown(rec(0), 2))
 		s.end(0, 0, 0)
 	}},
-	{"the leader alone acknowledged it, and it stands twice", history.Repeated, 1, func(s *story) {
+	{"a non-durable record appears twice after one attempt", history.Repeated, 1, func(s *script) {
 		s.Send(rec(0), false)
-		s.note(s.Acked(rec(0), at(1), 1, 1))
+		s.addError(s.Acked(rec(0), at(1), 1, 1))
 		s.end(0, 0)
 	}},
-	{"acknowledged in another order", history.OutOfOrder, 0, func(s *story) {
+	{"records are acknowledged out of order", history.OutOfOrder, 0, func(s *script) {
 		s.acked(1, 0)
 		s.acked(0, 1)
 		s.end(1, 0)
 	}},
-	{"the leader alone acknowledged it in another order", history.OutOfOrder, 0, func(s *story) {
+	{"non-durable records are acknowledged out of order", history.OutOfOrder, 0, func(s *script) {
 		for n := range uint32(2) {
 			s.Send(rec(n), false)
-			s.note(s.Acked(rec(n), at(log.Offset(1-n)), 1, 1))
+			s.addError(s.Acked(rec(n), at(log.Offset(1-n)), 1, 1))
 		}
 		s.end(1, 0)
 	}},
-	{"two records are acknowledged at one place", history.Inconsistent, 0, func(s *story) {
+	{"two records are acknowledged at one offset", history.Inconsistent, 0, func(s *script) {
 		s.acked(0, 0)
 		s.acked(0, 1)
 	}},
-	{"two records are read at one place", history.Inconsistent, 0, func(s *story) {
+	{"two records are read at one offset", history.Inconsistent, 0, func(s *script) {
 		s.Send(rec(0), true)
 		s.Send(rec(1), true)
-		s.read(alone, 0, 0)
-		s.read(m1, 0, 1)
+		s.read(soloReader, 0, 0)
+		s.read(member1, 0, 1)
 	}},
-	{"another record is read than was acknowledged", history.Inconsistent, 0, func(s *story) {
+	{"the record read differs from the one acknowledged", history.Inconsistent, 0, func(s *script) {
 		s.acked(0, 0)
 		s.Send(rec(1), true)
-		s.read(alone, 0, 1)
+		s.read(soloReader, 0, 1)
 	}},
-	{"a record is told two outcomes", history.Inconsistent, 0, func(s *story) {
+	{"a record has two outcomes", history.Inconsistent, 0, func(s *script) {
 		s.acked(0, 0)
-		s.note(s.Failed(rec(0)))
+		s.addError(s.Failed(rec(0)))
 	}},
-	{"what was read is not there in the end", history.Inconsistent, 0, func(s *story) {
+	{"a record that was read is missing from the final log", history.Inconsistent, 0, func(s *script) {
 		for n := range uint32(2) {
 			s.Send(rec(n), true)
-			s.note(s.Unknown(rec(n), 1))
+			s.addError(s.Unknown(rec(n), 1))
 		}
-		s.read(alone, 0, 0)
+		s.read(soloReader, 0, 0)
 		s.end(1)
 	}},
-	{"a reader goes past a record", history.Skipped, 2, func(s *story) {
+	{"a reader skips a record", history.Skipped, 2, func(s *script) {
 		s.acked(0, 0, 1, 2)
-		s.read(alone, 0, 0)
-		s.read(alone, 2, 2)
+		s.read(soloReader, 0, 0)
+		s.read(soloReader, 2, 2)
 	}},
-	{"a member begins behind what its group has processed", history.Skipped, 2, func(s *story) {
+	{"a member starts beyond its group's processed offset", history.Skipped, 2, func(s *script) {
 		s.acked(0, 0, 1, 2)
-		s.read(m1, 0, 0)
-		s.note(s.Read(m1, at(1), rec(1)))
-		s.Assigned(m2, zero)
-		s.read(m2, 2, 2)
+		s.read(member1, 0, 0)
+		s.addError(s.Read(member1, at(1), rec(1)))
+		s.Assigned(member2, testLog)
+		s.read(member2, 2, 2)
 	}},
-	{"a group commits what it has not processed", history.Skipped, 1, func(s *story) {
+	{"a group commits an unprocessed record", history.Skipped, 1, func(s *script) {
 		s.acked(0, 0)
-		s.note(s.Read(m1, at(0), rec(0)))
-		s.note(s.Look(zero).Committed("g", 1))
+		s.addError(s.Read(member1, at(0), rec(0)))
+		s.addError(s.BeginQuery(testLog).Committed("g", 1))
 	}},
-	{"a reader is given a record again", history.Rewound, 0, func(s *story) {
+	{"a reader receives a processed record again", history.Rewound, 0, func(s *script) {
 		s.acked(0, 0)
-		s.read(alone, 0, 0)
-		s.read(alone, 0, 0)
+		s.read(soloReader, 0, 0)
+		s.read(soloReader, 0, 0)
 	}},
-	{"a member begins before what its group has committed", history.Rewound, 0, func(s *story) {
+	{"a member starts below its group's committed offset", history.Rewound, 0, func(s *script) {
 		s.acked(0, 0, 1)
-		s.read(m1, 0, 0)
+		s.read(member1, 0, 0)
 		s.Commit("g", at(0))
-		s.Assigned(m2, zero)
-		s.read(m2, 0, 0)
+		s.Assigned(member2, testLog)
+		s.read(member2, 0, 0)
 	}},
-	{"a high watermark goes back within an epoch", history.Rewound, 1, func(s *story) {
-		s.note(s.Look(zero).High(3, 2))
-		s.note(s.Look(zero).High(3, 1))
+	{"a high watermark goes back within an epoch", history.Rewound, 1, func(s *script) {
+		s.addError(s.BeginQuery(testLog).HighWatermark(3, 2))
+		s.addError(s.BeginQuery(testLog).HighWatermark(3, 1))
 	}},
-	{"an epoch has acknowledged what is not below its high watermark", history.AboveHigh, 1, func(s *story) {
+	{"a record is acknowledged above its epoch's high watermark", history.AboveHighWatermark, 1, func(s *script) {
 		s.acked(0, 0, 1)
-		s.note(s.Look(zero).High(1, 1))
+		s.addError(s.BeginQuery(testLog).HighWatermark(1, 1))
 	}},
-	{"read above the high watermark", history.AboveHigh, 1, func(s *story) {
+	{"read above the high watermark", history.AboveHighWatermark, 1, func(s *script) {
 		s.acked(0, 0)
 		s.Send(rec(1), true)
-		s.read(alone, 0, 0, 1)
-		s.note(s.Look(zero).High(2, 1))
-		s.note(s.Unknown(rec(1), 1))
+		s.read(soloReader, 0, 0, 1)
+		s.addError(s.BeginQuery(testLog).HighWatermark(2, 1))
+		s.addError(s.Unknown(rec(1), 1))
 		s.end(0, 1)
 	}},
-	{"a commit is not there any more", history.Uncommitted, 0, func(s *story) {
+	{"an accepted commit is lost", history.Uncommitted, 0, func(s *script) {
 		s.acked(0, 0)
-		s.read(m1, 0, 0)
+		s.read(member1, 0, 0)
 		s.Commit("g", at(0))
-		s.note(s.Look(zero).Committed("g", 0))
+		s.addError(s.BeginQuery(testLog).Committed("g", 0))
 	}},
-	{"a commit that was seen is not there any more", history.Uncommitted, -1, func(s *story) {
+	{"an observed commit is lost", history.Uncommitted, -1, func(s *script) {
 		s.acked(0, 0)
-		s.read(m1, 0, 0)
-		s.note(s.Look(zero).Committed("g", 1))
-		s.note(s.Look(zero).Committed("g", -1))
+		s.read(member1, 0, 0)
+		s.addError(s.BeginQuery(testLog).Committed("g", 1))
+		s.addError(s.BeginQuery(testLog).Committed("g", -1))
 	}},
-	{"a sender is not told", history.Unanswered, 0, func(s *story) {
+	{"a send has no outcome", history.Unanswered, 0, func(s *script) {
 		s.Send(rec(0), true)
 		s.end()
 	}},
 }
 
-func TestWhatIsWrongIsNamed(t *testing.T) {
+func TestHistoryClassifiesViolations(t *testing.T) {
 	named := make(map[history.Kind]bool)
-	for _, c := range wrongs {
+	for _, c := range invalidHistories {
 		t.Run(c.name, func(t *testing.T) {
-			s := &story{History: history.New()}
-			c.tell(s)
+			s := &script{History: history.New()}
+			c.build(s)
 			require.Len(t, s.errs, 1, "%v", s.errs)
 			v, ok := errors.AsType[*history.Violation](s.errs[0])
 			require.True(t, ok)
@@ -242,123 +244,123 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 		})
 	}
 	for k := history.Lost; k <= history.Unanswered; k++ {
-		require.True(t, named[k], "no history is wrong in the way %v", k)
+		require.True(t, named[k], "no test case covers violation kind %v", k)
 	}
 }
 
-// What may be is not complained of.
-var rights = []struct {
-	name string
-	tell func(s *story)
+// validHistories must not be reported as violations.
+var validHistories = []struct {
+	name  string
+	build func(s *script)
 }{
-	{"nothing at all", func(s *story) { s.end() }},
-	{"sent, read, committed", func(s *story) {
+	{"empty history", func(s *script) { s.end() }},
+	{"sent, read, committed", func(s *script) {
 		s.acked(0, 0, 1)
-		s.Assigned(m1, zero)
-		s.read(m1, 0, 0, 1)
+		s.Assigned(member1, testLog)
+		s.read(member1, 0, 0, 1)
 		s.Commit("g", at(1))
-		k := s.Look(zero)
-		s.note(k.High(1, 2))
-		s.note(k.Committed("g", 2))
+		q := s.BeginQuery(testLog)
+		s.addError(q.HighWatermark(1, 2))
+		s.addError(q.Committed("g", 2))
 		s.end(0, 1)
 	}},
-	{"an outcome that is not known, either way and as often as it was tried", func(s *story) {
+	{"records with unknown outcomes appear up to once per attempt", func(s *script) {
 		for n := range uint32(3) {
 			s.Send(rec(n), true)
-			s.note(s.Unknown(rec(n), 2))
+			s.addError(s.Unknown(rec(n), 2))
 		}
 		s.end(2, 0, 2)
 	}},
-	{"acknowledged at the second attempt, and the first stands too, before or behind", func(s *story) {
+	{"a retried record has a duplicate before or after it", func(s *script) {
 		for n := range uint32(2) {
 			s.Send(rec(n), true)
-			s.note(s.Acked(rec(n), at(1+log.Offset(n)), 1, 2))
+			s.addError(s.Acked(rec(n), at(1+log.Offset(n)), 1, 2))
 		}
 		s.end(0, 0, 1, 1)
 	}},
-	{"the leader alone acknowledged it, and it is gone, and the place another's", func(s *story) {
+	{"a non-durable record is replaced by another", func(s *script) {
 		s.Send(rec(0), false)
-		s.note(s.Acked(rec(0), at(0), 1, 1))
+		s.addError(s.Acked(rec(0), at(0), 1, 1))
 		s.acked(0, 1)
-		s.read(alone, 0, 1)
+		s.read(soloReader, 0, 1)
 		s.end(1)
 	}},
-	{"two senders have no order between them", func(s *story) {
+	{"two senders have no order between them", func(s *script) {
 		s.acked(1, 0)
 		other := history.Record{Sender: 2, Number: 9}
 		s.Send(other, true)
-		s.note(s.Acked(other, at(0), 1, 1))
-		for _, err := range s.End(map[history.Log][]history.Record{zero: {other, rec(0)}}) {
-			s.note(err)
+		s.addError(s.Acked(other, at(0), 1, 1))
+		for _, err := range s.End(map[history.Log][]history.Record{testLog: {other, rec(0)}}) {
+			s.addError(err)
 		}
 	}},
-	{"given again, for it was not processed", func(s *story) {
+	{"an unprocessed record is redelivered", func(s *script) {
 		s.acked(0, 0)
-		s.note(s.Read(m1, at(0), rec(0)))
-		s.read(m1, 0, 0)
+		s.addError(s.Read(member1, at(0), rec(0)))
+		s.read(member1, 0, 0)
 		s.end(0)
 	}},
-	{"given to the next member, for it was not committed", func(s *story) {
+	{"an uncommitted record is redelivered to the next member", func(s *script) {
 		s.acked(0, 0, 1)
-		s.read(m1, 0, 0, 1)
+		s.read(member1, 0, 0, 1)
 		s.Commit("g", at(0))
-		s.Assigned(m2, zero)
-		s.read(m2, 1, 1)
+		s.Assigned(member2, testLog)
+		s.read(member2, 1, 1)
 		s.end(0, 1)
 	}},
-	{"committed while the question was under way", func(s *story) {
+	{"committed while a query is in flight", func(s *script) {
 		s.acked(0, 0)
-		s.read(m1, 0, 0)
-		k := s.Look(zero)
+		s.read(member1, 0, 0)
+		q := s.BeginQuery(testLog)
 		s.Commit("g", at(0))
-		s.note(k.Committed("g", -1))
+		s.addError(q.Committed("g", -1))
 		s.end(0)
 	}},
-	{"acknowledged while the question was under way", func(s *story) {
-		k := s.Look(zero)
+	{"acknowledged while a query is in flight", func(s *script) {
+		q := s.BeginQuery(testLog)
 		s.acked(0, 0)
-		s.note(k.High(1, 0))
+		s.addError(q.HighWatermark(1, 0))
 		s.end(0)
 	}},
-	{"a deposed leader shows what it knew", func(s *story) {
-		s.note(s.Look(zero).High(1, 0))
+	{"a deposed leader returns a stale high watermark", func(s *script) {
+		s.addError(s.BeginQuery(testLog).HighWatermark(1, 0))
 		s.Send(rec(0), true)
-		s.note(s.Acked(rec(0), at(0), 2, 1))
-		s.read(alone, 0, 0)
-		s.note(s.Look(zero).High(1, 0))
+		s.addError(s.Acked(rec(0), at(0), 2, 1))
+		s.read(soloReader, 0, 0)
+		s.addError(s.BeginQuery(testLog).HighWatermark(1, 0))
 		s.end(0)
 	}},
-	{"a reader that begins anew goes anywhere", func(s *story) {
+	{"a reassigned reader without a group may start anywhere", func(s *script) {
 		s.acked(0, 0, 1, 2)
-		s.read(alone, 0, 0, 1, 2)
-		s.Assigned(alone, zero)
-		s.read(alone, 1, 1)
+		s.read(soloReader, 0, 0, 1, 2)
+		s.Assigned(soloReader, testLog)
+		s.read(soloReader, 1, 1)
 		s.end(0, 1, 2)
 	}},
 }
 
-func TestWhatMayBeIsNotComplainedOf(t *testing.T) {
-	for _, c := range rights {
+func TestHistoryAcceptsValidRuns(t *testing.T) {
+	for _, c := range validHistories {
 		t.Run(c.name, func(t *testing.T) {
-			s := &story{History: history.New()}
-			c.tell(s)
+			s := &script{History: history.New()}
+			c.build(s)
 			require.Empty(t, s.errs)
 		})
 	}
 }
 
 func TestCounts(t *testing.T) {
-	s := &story{History: history.New()}
+	s := &script{History: history.New()}
 	s.acked(0, 0, 1)
 	for n := uint32(2); n < 6; n++ {
 		s.Send(rec(n), true)
 	}
-	s.note(s.Failed(rec(2)))
-	s.note(s.Unknown(rec(3), 1))
+	s.addError(s.Failed(rec(2)))
+	s.addError(s.Unknown(rec(3), 1))
 	require.Empty(t, s.errs)
-	sent, ok, no, open := s.Counts()
-	require.Equal(t, []int{6, 2, 1, 1}, []int{sent, ok, no, open})
-	s.read(m1, 0, 0)
-	require.EqualValues(t, 1, s.Processed("g", zero))
-	require.EqualValues(t, 0, s.Processed("h", zero))
+	sent, acked, failed, unknown := s.Counts()
+	require.Equal(t, []int{6, 2, 1, 1}, []int{sent, acked, failed, unknown})
+	s.read(member1, 0, 0)
+	require.EqualValues(t, 1, s.Processed("g", testLog))
+	require.EqualValues(t, 0, s.Processed("h", testLog))
 }

@@ -5,128 +5,133 @@ import "github.com/samsalog/samsa/log"
 // A Reader is a consumer, with or without a group.
 type Reader struct {
 	Name  string
-	Group string // empty: none
+	Group string // empty if the reader has no group
 }
 
 func (r Reader) String() string { return r.Name }
 
-// A position is where a reader is in a log. It has one from its first record on.
-type position struct {
-	begun bool
-	next  log.Offset // begun: the record that it must be given
-	floor log.Offset // not begun: what its group had committed when it was assigned
+// readerState tracks a reader's position in one log. The position is unknown until the reader
+// receives its first record.
+type readerState struct {
+	started  bool
+	next     log.Offset // if started: the offset that must be delivered next
+	minStart log.Offset // if not started: the group's committed offset at assignment
 }
 
-// A progress is how far a group is in a log.
-type progress struct {
-	done      map[log.Offset]bool // processed, above frontier
-	frontier  log.Offset          // all below has been processed
-	committed log.Offset          // the most that was accepted
+// groupProgress tracks a group's progress in one log.
+type groupProgress struct {
+	processed    map[log.Offset]bool // processed offsets above processedEnd
+	processedEnd log.Offset          // all lower offsets have been processed
+	committed    log.Offset          // the highest accepted commit
 }
 
-// Assigned reports that a reader begins to read a log. If the reader has a group, it must not
-// begin below the group's last commit. Otherwise it may begin anywhere.
+// Assigned reports that a reader starts to read a log. A reader in a group must not start below the
+// group's committed offset. Any other reader may start anywhere.
 func (h *History) Assigned(r Reader, l Log) {
-	p := &position{}
+	p := &readerState{}
 	if r.Group != "" {
-		p.floor = h.progress(r.Group, l).committed
+		p.minStart = h.progressOf(r.Group, l).committed
 	}
-	h.positions(r)[l] = p
+	h.readerStates(r)[l] = p
 }
 
-// Read reports that a reader has received rec. It must receive the same record again, unless
-// [History.Done] is called first.
-func (h *History) Read(r Reader, at Place, rec Record) error {
-	h.reach(at.Log).read(at.Offset)
-	if err := h.sendable(at, rec); err != nil {
+// Read reports that a reader has received rec. The reader's next record must be the same one again,
+// unless [History.Done] is called first.
+func (h *History) Read(r Reader, at Position, rec Record) error {
+	h.boundsOf(at.Log).observeRead(at.Offset)
+	if err := h.checkWasSent(at, rec); err != nil {
 		return err
 	}
-	if err := h.stands(at, rec, "read"); err != nil {
+	if err := h.observeRecord(at, rec, "read"); err != nil {
 		return err
 	}
-	return h.step(r, at)
+	return h.advanceReader(r, at)
 }
 
-// sendable checks that a record can stand anywhere.
-func (h *History) sendable(at Place, rec Record) error {
+// checkWasSent checks that rec was sent and did not definitely fail, which is required for it to be
+// in a log.
+func (h *History) checkWasSent(at Position, rec Record) error {
 	switch s := h.sends[rec]; {
 	case s == nil:
-		return wrong(Unsent, at, "%v stands there, and nobody has sent it", rec)
-	case s.outcome == failed:
-		return wrong(Unsent, at, "%v stands there, and its send had failed for certain", rec)
+		return violationf(Unsent, at, "%v stands there, and nobody has sent it", rec)
+	case s.outcome == outcomeFailed:
+		return violationf(Unsent, at, "%v stands there, and its send had failed for certain", rec)
 	}
 	return nil
 }
 
-// step checks that a reader goes on from where it was.
-func (h *History) step(r Reader, at Place) error {
-	p := h.positions(r)[at.Log]
+// advanceReader moves a reader to the given position, and checks that it neither skipped records
+// nor went back.
+func (h *History) advanceReader(r Reader, at Position) error {
+	p := h.readerStates(r)[at.Log]
 	if p == nil {
-		p = &position{}
-		h.positions(r)[at.Log] = p
+		p = &readerState{}
+		h.readerStates(r)[at.Log] = p
 	}
 	was := *p
-	p.begun, p.next = true, at.Offset
+	p.started, p.next = true, at.Offset
 	switch {
-	case was.begun && at.Offset > was.next:
-		return wrong(Skipped, at, "%v should have been given %d", r, was.next)
-	case was.begun && at.Offset < was.next:
-		return wrong(Rewound, at, "%v should have been given %d", r, was.next)
-	case at.Offset < was.floor:
-		return wrong(Rewound, at, "%v begins there, and its group had committed up to %d", r, was.floor)
+	case was.started && at.Offset > was.next:
+		return violationf(Skipped, at, "%v should have been given %d", r, was.next)
+	case was.started && at.Offset < was.next:
+		return violationf(Rewound, at, "%v should have been given %d", r, was.next)
+	case at.Offset < was.minStart:
+		return violationf(Rewound, at, "%v begins there, and its group had committed up to %d", r, was.minStart)
 	}
 	if r.Group == "" {
 		return nil
 	}
-	if g := h.progress(r.Group, at.Log); at.Offset > g.frontier {
-		return wrong(Skipped, at, "%v was given it, and its group has processed up to %d", r, g.frontier)
+	if g := h.progressOf(r.Group, at.Log); at.Offset > g.processedEnd {
+		return violationf(Skipped, at, "%v was given it, and its group has processed up to %d", r, g.processedEnd)
 	}
 	return nil
 }
 
 // Done reports that a reader has processed the record that it received last.
-func (h *History) Done(r Reader, at Place) {
-	if p := h.positions(r)[at.Log]; p != nil && p.begun && p.next == at.Offset {
+func (h *History) Done(r Reader, at Position) {
+	if p := h.readerStates(r)[at.Log]; p != nil && p.started && p.next == at.Offset {
 		p.next++
 	}
 	if r.Group == "" {
 		return
 	}
-	g := h.progress(r.Group, at.Log)
-	if at.Offset < g.frontier {
+	g := h.progressOf(r.Group, at.Log)
+	if at.Offset < g.processedEnd {
 		return
 	}
-	g.done[at.Offset] = true
-	for g.done[g.frontier] {
-		delete(g.done, g.frontier)
-		g.frontier++
+	g.processed[at.Offset] = true
+	for g.processed[g.processedEnd] {
+		delete(g.processed, g.processedEnd)
+		g.processedEnd++
 	}
 }
 
-// Commit reports that a group's commit was accepted. It covers the record at a place, and all
-// records before it in that log.
-func (h *History) Commit(group string, at Place) {
-	g := h.progress(group, at.Log)
+// Commit reports that a group's commit was accepted. The commit covers the record at the given
+// position and all earlier records of that log.
+func (h *History) Commit(group string, at Position) {
+	g := h.progressOf(group, at.Log)
 	g.committed = max(g.committed, at.Offset+1)
 }
 
 // Processed returns the offset below which a group has processed every record of a log.
-func (h *History) Processed(group string, l Log) log.Offset { return h.progress(group, l).frontier }
+func (h *History) Processed(group string, l Log) log.Offset {
+	return h.progressOf(group, l).processedEnd
+}
 
-func (h *History) positions(r Reader) map[Log]*position {
+func (h *History) readerStates(r Reader) map[Log]*readerState {
 	if h.readers[r] == nil {
-		h.readers[r] = make(map[Log]*position)
+		h.readers[r] = make(map[Log]*readerState)
 	}
 	return h.readers[r]
 }
 
-func (h *History) progress(group string, l Log) *progress {
+func (h *History) progressOf(group string, l Log) *groupProgress {
 	if h.groups[group] == nil {
-		h.groups[group] = make(map[Log]*progress)
+		h.groups[group] = make(map[Log]*groupProgress)
 	}
 	g := h.groups[group][l]
 	if g == nil {
-		g = &progress{done: make(map[log.Offset]bool)}
+		g = &groupProgress{processed: make(map[log.Offset]bool)}
 		h.groups[group][l] = g
 	}
 	return g

@@ -2,80 +2,80 @@ package history
 
 import "github.com/samsalog/samsa/log"
 
-// A send is one record's way.
-type send struct {
-	safe     bool // an acknowledgement means that it stands for good
+// sendState tracks the send of one record.
+type sendState struct {
+	durable  bool // an acknowledgement guarantees that the record is never lost
 	outcome  outcome
-	at       Place // if acknowledged
-	attempts int   // how often it may stand
+	at       Position // set if acknowledged
+	attempts int      // maximum number of times that the record may appear
 }
 
 type outcome int
 
 const (
-	underWay outcome = iota
-	acked
-	failed
-	unknown
+	outcomePending outcome = iota
+	outcomeAcked
+	outcomeFailed
+	outcomeUnknown
 )
 
-// Send reports that a sender is about to send rec, after all its earlier records. If safe is
-// true, an acknowledgement promises that the record stays.
-func (h *History) Send(rec Record, safe bool) { h.sends[rec] = &send{safe: safe} }
+// Send reports that a sender is about to send rec, after all of its earlier records. If durable is
+// true, an acknowledgement guarantees that the record is never lost.
+func (h *History) Send(rec Record, durable bool) { h.sends[rec] = &sendState{durable: durable} }
 
-// Acked reports that rec was acknowledged at a place, in a leader epoch, after at most the
+// Acked reports that rec was acknowledged at a position and in a leader epoch, after at most the
 // given number of attempts.
-func (h *History) Acked(rec Record, at Place, epoch log.Epoch, attempts int) error {
-	s, err := h.settle(rec, acked, at, attempts)
+func (h *History) Acked(rec Record, at Position, epoch log.Epoch, attempts int) error {
+	s, err := h.setOutcome(rec, outcomeAcked, at, attempts)
 	if err != nil {
 		return err
 	}
 	s.at = at
-	if !s.safe {
-		return nil // the place may be another's in the end
+	if !s.durable {
+		return nil // another record may end up at this offset
 	}
-	h.reach(at.Log).answered(epoch, at.Offset)
-	return h.stands(at, rec, "acknowledged")
+	h.boundsOf(at.Log).observeAck(epoch, at.Offset)
+	return h.observeRecord(at, rec, "acknowledged")
 }
 
-// Failed reports that the send of rec certainly failed. The record must never be in a log.
+// Failed reports that the send of rec definitely failed. The record must never appear in a log.
 func (h *History) Failed(rec Record) error {
-	_, err := h.settle(rec, failed, Place{}, 0)
+	_, err := h.setOutcome(rec, outcomeFailed, Position{}, 0)
 	return err
 }
 
-// Unknown reports that the outcome of rec is unknown. The record may be in the log, or still
-// arrive there, up to attempts times.
+// Unknown reports that the outcome of the send of rec is unknown. The record may appear in the log,
+// now or later, up to attempts times.
 func (h *History) Unknown(rec Record, attempts int) error {
-	_, err := h.settle(rec, unknown, Place{}, attempts)
+	_, err := h.setOutcome(rec, outcomeUnknown, Position{}, attempts)
 	return err
 }
 
-func (h *History) settle(rec Record, out outcome, at Place, attempts int) (*send, error) {
+func (h *History) setOutcome(rec Record, out outcome, at Position, attempts int) (*sendState, error) {
 	s := h.sends[rec]
 	if s == nil {
-		return nil, wrong(Unsent, at, "%v has an outcome, and was not sent", rec)
+		return nil, violationf(Unsent, at, "%v has an outcome, and was not sent", rec)
 	}
-	if s.outcome != underWay {
-		return nil, wrong(Inconsistent, at, "%v has an outcome for the second time", rec)
+	if s.outcome != outcomePending {
+		return nil, violationf(Inconsistent, at, "%v has an outcome for the second time", rec)
 	}
 	s.outcome, s.attempts = out, attempts
 	return s, nil
 }
 
-// Counts returns the number of records that were sent, that were acknowledged, that certainly
-// failed, and whose outcome is unknown.
-func (h *History) Counts() (sent, ok, no, open int) {
+// Counts returns the number of records that were sent, and how many of them were acknowledged,
+// definitely failed, or have an unknown outcome.
+func (h *History) Counts() (sent, acked, failed, unknown int) {
 	for _, s := range h.sends {
 		switch s.outcome {
-		case acked:
-			ok++
-		case failed:
-			no++
-		case unknown:
-			open++
-		case underWay:
+		case outcomeAcked:
+			acked++
+		case outcomeFailed:
+			failed++
+		case outcomeUnknown:
+			unknown++
+		case outcomePending:
 		}
 	}
-	return len(h.sends), ok, no, open
+	return len(h.sends), acked, failed, unknown
 }
