@@ -16,12 +16,12 @@ import (
 )
 
 // BenchmarkConsume sends one record at a time to a random partition, and reads it with a consumer
-// of all partitions. It reports the processor time of producer, broker and consumer together:
+// of all partitions. It reports the combined CPU time of the producer, broker and consumer:
 //
-//	cpu-µs/rec    for one record, after each partition has been read once
-//	first-ms      for the first record of all partitions
+//	cpu-µs/rec    per record, after each partition has been read once
+//	first-ms      for the first records of all partitions
 //
-// For figures: go test ./internal/bench -run - -bench Consume -benchtime 20000x
+// For stable results: go test ./internal/bench -run - -bench Consume -benchtime 20000x
 func BenchmarkConsume(b *testing.B) {
 	for _, partitions := range []int{1, 100, 1000, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {
@@ -45,16 +45,16 @@ func BenchmarkConsume(b *testing.B) {
 				require.NoError(b, err)
 				require.Equal(b, all[to].Partition, recs[0].Partition)
 			}
-			began := processor()
+			began := cpuTime()
 			for i := range all {
 				one(i)
 			}
-			first := processor() - began
-			began = processor()
+			first := cpuTime() - began
+			began = cpuTime()
 			for b.Loop() {
 				one(rand.IntN(partitions))
 			}
-			b.ReportMetric(float64(processor()-began)/float64(b.N)/1000, "cpu-µs/rec")
+			b.ReportMetric(float64(cpuTime()-began)/float64(b.N)/1000, "cpu-µs/rec")
 			b.ReportMetric(float64(first)/1e6, "first-ms")
 			require.NoError(b, consumer.Close())
 			require.NoError(b, producer.Close())
@@ -62,8 +62,8 @@ func BenchmarkConsume(b *testing.B) {
 	}
 }
 
-// processor returns the time that this process has had of all processors.
-func processor() time.Duration {
+// cpuTime returns the user and system CPU time that this process has used.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
 		return 0
@@ -71,13 +71,13 @@ func processor() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkFirst creates a topic and sends the first record to each of its partitions, in memory. It
-// reports the time and the processor time of the records, and the memory that one of them takes. On
-// a busy machine the least processor time says most.
+// BenchmarkFirst creates an in-memory topic and sends the first record to each of its partitions.
+// It reports the elapsed time and CPU time of the sends, and the bytes allocated per record. On a
+// busy machine, the minimum CPU time is the most reliable figure.
 func BenchmarkFirst(b *testing.B) {
 	for _, partitions := range []int{1000, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {
-			var all, worked []time.Duration
+			var all, cpuTimes []time.Duration
 			var m, after runtime.MemStats
 			bytes := uint64(0)
 			for b.Loop() {
@@ -87,20 +87,20 @@ func BenchmarkFirst(b *testing.B) {
 				producer, err := broker.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 				require.NoError(b, err)
 				runtime.ReadMemStats(&m)
-				began, before := time.Now(), processor()
+				began, before := time.Now(), cpuTime()
 				for i := range partitions {
 					_, err := producer.Send(b.Context(), samsa.Record{Topic: "t", Partition: samsa.PartitionID(i), Value: []byte("v")})
 					require.NoError(b, err)
 				}
-				all, worked = append(all, time.Since(began)), append(worked, processor()-before)
+				all, cpuTimes = append(all, time.Since(began)), append(cpuTimes, cpuTime()-before)
 				runtime.ReadMemStats(&after)
 				bytes += after.TotalAlloc - m.TotalAlloc
 				require.NoError(b, producer.Close())
 				require.NoError(b, broker.Close())
 			}
 			b.ReportMetric(percentile(all, 50), "p50-ms")
-			b.ReportMetric(percentile(worked, 50), "cpu-p50-ms")
-			b.ReportMetric(percentile(worked, 0), "cpu-least-ms")
+			b.ReportMetric(percentile(cpuTimes, 50), "cpu-p50-ms")
+			b.ReportMetric(percentile(cpuTimes, 0), "cpu-least-ms")
 			b.ReportMetric(float64(bytes)/float64(b.N*partitions), "B/rec")
 		})
 	}

@@ -16,24 +16,25 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// BenchmarkCreate creates a topic on disk, with a copy on each broker, and deletes it. It reports:
+// BenchmarkCreate creates a topic on disk, with a replica on each broker, and deletes it. It
+// reports:
 //
-//	create-ms     from CreateTopic until each partition has answered its leader's first question
+//	create-ms     from CreateTopic until the leader of each partition has responded
 //	delete-ms     from DeleteTopic until no broker has a directory of the topic
-//	syncs/copy    for both together
+//	syncs/copy    syncs per replica, for creation and deletion together
 //
-// For figures: go test ./internal/bench -run - -bench Create -benchtime 5x
+// For stable results: go test ./internal/bench -run - -bench Create -benchtime 5x
 func BenchmarkCreate(b *testing.B) {
 	for _, brokers := range []int{1, 3} {
 		for _, partitions := range []int{100, 1000} {
 			b.Run(fmt.Sprintf("%d brokers/%d partitions", brokers, partitions), func(b *testing.B) {
 				ctx := b.Context()
 				var syncs atomic.Int64
-				disk := countedDisk{log.OS(), &syncs, make(chan string, brokers*partitions)}
+				disk := countingFS{log.OS(), &syncs, make(chan string, brokers*partitions)}
 				client := openOnDisk(ctx, b, brokers, disk)
 				var created, deleted []time.Duration
 				for i := 0; b.Loop(); i++ {
-					topic := fmt.Sprintf("%s%d", benchTopic, i)
+					topic := fmt.Sprintf("%s%d", topicPrefix, i)
 					began := time.Now()
 					require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: partitions, Replicas: brokers}))
 					awaitLeaders(b, client, topic)
@@ -53,9 +54,9 @@ func BenchmarkCreate(b *testing.B) {
 	}
 }
 
-const benchTopic = "topic" // and a number
+const topicPrefix = "topic" // followed by a number
 
-// awaitLeaders returns when the leader of each partition of a topic has answered.
+// awaitLeaders returns when the leader of each partition of a topic has responded.
 func awaitLeaders(b *testing.B, client *samsa.Client, topic string) {
 	for _, p := range client.Topic(topic).Partitions() {
 		_, err := p.Info(b.Context())
@@ -80,42 +81,42 @@ func openOnDisk(ctx context.Context, b *testing.B, brokers int, disk log.FS) *sa
 	return client
 }
 
-// A countedDisk counts the syncs of files and directories, and says which partitions' directories were removed.
-type countedDisk struct {
+// countingFS counts file and directory syncs, and reports the removal of partition directories.
+type countingFS struct {
 	log.FS
 	syncs   *atomic.Int64
-	removed chan string // has room for all
+	removed chan string // buffered for all replicas of a topic
 }
 
-func (d countedDisk) Remove(name string) error {
+func (d countingFS) Remove(name string) error {
 	err := d.FS.Remove(name)
-	if err == nil && strings.HasPrefix(filepath.Base(name), benchTopic) {
+	if err == nil && strings.HasPrefix(filepath.Base(name), topicPrefix) {
 		d.removed <- name
 	}
 	return err
 }
 
-type countedFile struct {
+type countingFile struct {
 	log.File
 	syncs *atomic.Int64
 }
 
-func (d countedDisk) Open(name string) (log.File, error)   { return d.count(d.FS.Open(name)) }
-func (d countedDisk) Create(name string) (log.File, error) { return d.count(d.FS.Create(name)) }
+func (d countingFS) Open(name string) (log.File, error)   { return d.wrap(d.FS.Open(name)) }
+func (d countingFS) Create(name string) (log.File, error) { return d.wrap(d.FS.Create(name)) }
 
-func (d countedDisk) count(f log.File, err error) (log.File, error) {
+func (d countingFS) wrap(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return countedFile{f, d.syncs}, nil
+	return countingFile{f, d.syncs}, nil
 }
 
-func (d countedDisk) SyncDir(dir string) error {
+func (d countingFS) SyncDir(dir string) error {
 	d.syncs.Add(1)
 	return d.FS.SyncDir(dir)
 }
 
-func (f countedFile) Sync() error {
+func (f countingFile) Sync() error {
 	f.syncs.Add(1)
 	return f.File.Sync()
 }

@@ -1,3 +1,3 @@
-// Package bench measures whole clusters beside the limit of the machine. It has no code of its
-// own. docs/performance.md has its figures.
+// Package bench benchmarks whole clusters, in part against a baseline that shows the limit of the
+// machine. It contains only benchmarks. The results are in docs/performance.md.
 package bench

@@ -12,16 +12,17 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// BenchmarkLatency sends records of 1 KiB to one partition over links with latency. It compares
-// a producer that has several batches on their way with one that waits for each, in turns.
+// BenchmarkLatency sends 1 KiB records to one partition over links with latency. It alternates
+// between a producer with one batch in flight and a producer with several, and compares their
+// throughput.
 func BenchmarkLatency(b *testing.B) {
 	for _, delay := range []time.Duration{0, time.Millisecond / 2, 5 * time.Millisecond} {
 		b.Run(fmt.Sprint(2*delay), func(b *testing.B) {
-			network, brokers := openThree(b.Context(), b)
+			network, brokers := openThreeBrokers(b.Context(), b)
 			client, err := samsa.Dial(b.Context(), samsa.DialConfig{Addrs: []string{"a", "b", "c"}, Transport: network})
 			require.NoError(b, err)
 			require.NoError(b, client.CreateTopic(b.Context(), samsa.TopicConfig{Name: "t", Replicas: 3, RetentionBytes: 64 << 20}))
-			if delay > 0 { // between all, also the clients without an address
+			if delay > 0 { // on all links, including those of clients, whose address is ""
 				addrs := []transport.Addr{"a", "b", "c", ""}
 				for _, from := range addrs {
 					for _, to := range addrs {
@@ -36,7 +37,7 @@ func BenchmarkLatency(b *testing.B) {
 				for i, one := range []bool{true, false} {
 					p, err := client.NewProducer(samsa.ProducerConfig{AllowDuplicates: one})
 					require.NoError(b, err)
-					speeds[i] = append(speeds[i], speed(b, p))
+					speeds[i] = append(speeds[i], measureThroughput(b, p))
 					require.NoError(b, p.Close())
 				}
 			}
@@ -46,29 +47,29 @@ func BenchmarkLatency(b *testing.B) {
 			}
 			same := func(v float64) float64 { return v }
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(medians(speeds[0], same), "one-rec/s")
-			b.ReportMetric(medians(speeds[1], same), "several-rec/s")
-			b.ReportMetric(medians(speeds[1], same)/medians(speeds[0], same), "ratio")
+			b.ReportMetric(medianOf(speeds[0], same), "one-rec/s")
+			b.ReportMetric(medianOf(speeds[1], same), "several-rec/s")
+			b.ReportMetric(medianOf(speeds[1], same)/medianOf(speeds[0], same), "ratio")
 		})
 	}
 }
 
-// speed returns how many records a second are acknowledged.
-func speed(b *testing.B, p *samsa.Producer) float64 {
+// measureThroughput returns the number of records acknowledged per second.
+func measureThroughput(b *testing.B, p *samsa.Producer) float64 {
 	record := samsa.Record{Topic: "t", Value: make([]byte, 1<<10)}
 	_, err := p.Send(b.Context(), record)
 	require.NoError(b, err)
-	var answered sync.WaitGroup
+	var acked sync.WaitGroup
 	began, n := time.Now(), 0
 	for ; time.Since(began) < time.Second/2; n++ {
-		answered.Add(1)
+		acked.Add(1)
 		p.SendAsync(b.Context(), record, func(_ samsa.Record, err error) {
 			if err != nil {
 				b.Error(err)
 			}
-			answered.Done()
+			acked.Done()
 		})
 	}
-	answered.Wait()
+	acked.Wait()
 	return float64(n) / time.Since(began).Seconds()
 }

@@ -13,67 +13,67 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A limit is what three brokers are held against: the same bytes, copied into batches
-// with a checksum, which each of three writers checks before it writes, and group
-// commit. There is no protocol: the writers ask nothing and number nothing, and none could
-// take over.
-type limit struct{ parts []*limitPart }
+// baseline is the minimal replicated write path that three brokers are compared with. Metrics and
+// docs/performance.md call it "the limit". It copies the same bytes into checksummed batches, and
+// each of three writers verifies the checksum, writes the batch and syncs with group commit. It has
+// no protocol: the writers make no requests, assign no offsets and cannot fail over.
+type baseline struct{ parts []*baselinePartition }
 
-// A limitPart is one partition. A batch leaves when none is on its way, or when it is
-// full.
-type limitPart struct {
+// baselinePartition is one partition of the baseline. Its open batch is dispatched when it is full
+// or when no other batch is in flight.
+type baselinePartition struct {
 	files   [3]log.File
-	queues  [3]chan *limitBatch
+	queues  [3]chan *baselineBatch
 	synced  bool
 	writers sync.WaitGroup
 
-	mu      sync.Mutex // guards all below
-	landing sync.Cond
-	open    *limitBatch
-	flights int
-	end     int64 // of the files
+	mu        sync.Mutex // guards the fields below
+	batchDone sync.Cond
+	openBatch *baselineBatch
+	inFlight  int
+	end       int64 // file offset of the next batch
 }
 
-// A limitBatch is answered by the last of its writers.
-type limitBatch struct {
-	buf  []byte
-	pos  int64
-	left atomic.Int32
-	tell []func(samsa.Record, error)
+// A baselineBatch is acknowledged by the last writer to finish it.
+type baselineBatch struct {
+	buf           []byte
+	pos           int64
+	pendingWrites atomic.Int32
+	callbacks     []func(samsa.Record, error)
 }
 
 const (
-	limitHead    = 4  // the checksum
-	limitFrame   = 12 // of a record beside its value
-	limitBytes   = 64 << 10
-	limitFlights = 32 // of one partition
+	baselineHeaderBytes    = 4  // the checksum
+	baselineRecordOverhead = 12 // bytes per record in addition to its value
+	baselineBatchBytes     = 64 << 10
+	baselineMaxInFlight    = 32 // per partition
 )
 
 var (
-	castagnoli   = crc32.MakeTable(crc32.Castagnoli)
-	limitBatches = sync.Pool{New: func() any { return new(limitBatch) }}
+	castagnoli        = crc32.MakeTable(crc32.Castagnoli)
+	baselineBatchPool = sync.Pool{New: func() any { return new(baselineBatch) }}
 )
 
-func newLimit(fsys log.FS, dir string, partitions int, synced bool) (*limit, error) {
-	l := &limit{}
+func newBaseline(fsys log.FS, dir string, partitions int, synced bool) (*baseline, error) {
+	l := &baseline{}
 	for n := range partitions {
-		p := &limitPart{synced: synced}
-		p.landing.L = &p.mu
+		p := &baselinePartition{synced: synced}
+		p.batchDone.L = &p.mu
 		l.parts = append(l.parts, p)
 		for i := range p.files {
 			f, err := fsys.Create(filepath.Join(dir, fmt.Sprintf("limit-%d-%d", n, i)))
 			if err != nil {
 				return nil, errors.Join(err, l.close())
 			}
-			p.files[i], p.queues[i] = f, make(chan *limitBatch, 2*limitFlights)
-			p.writers.Go(func() { p.run(i) })
+			p.files[i], p.queues[i] = f, make(chan *baselineBatch, 2*baselineMaxInFlight)
+			p.writers.Go(func() { p.runWriter(i) })
 		}
 	}
 	return l, nil
 }
 
-// close drops the bytes, so that none is written back while something else is timed.
-func (l *limit) close() error {
+// close truncates the files, so that their writeback does not disturb later measurements.
+func (l *baseline) close() error {
 	var errs []error
 	for _, p := range l.parts {
 		for i, f := range p.files {
@@ -92,57 +92,58 @@ func (l *limit) close() error {
 	return errors.Join(errs...)
 }
 
-// send calls done, on any goroutine, once three writers have the record. A caller that
-// waits for that writes the first copy itself, if its batch leaves at once.
-func (p *limitPart) send(value []byte, waits bool, done func(samsa.Record, error)) {
+// send calls done, on any goroutine, once all three writers have written the record. If the caller
+// is synchronous and its batch is dispatched immediately, the caller writes the first replica
+// itself.
+func (p *baselinePartition) send(value []byte, synchronous bool, done func(samsa.Record, error)) {
 	p.mu.Lock()
-	if p.open == nil {
-		p.open = limitBatches.Get().(*limitBatch)
-		p.open.buf = append(p.open.buf[:0], make([]byte, limitHead)...)
+	if p.openBatch == nil {
+		p.openBatch = baselineBatchPool.Get().(*baselineBatch)
+		p.openBatch.buf = append(p.openBatch.buf[:0], make([]byte, baselineHeaderBytes)...)
 	}
-	b := p.open
-	b.buf = append(append(b.buf, make([]byte, limitFrame)...), value...)
-	b.tell = append(b.tell, done)
-	full := len(b.buf) >= limitBytes
-	for full && p.flights == limitFlights {
-		p.landing.Wait()
+	b := p.openBatch
+	b.buf = append(append(b.buf, make([]byte, baselineRecordOverhead)...), value...)
+	b.callbacks = append(b.callbacks, done)
+	full := len(b.buf) >= baselineBatchBytes
+	for full && p.inFlight == baselineMaxInFlight {
+		p.batchDone.Wait()
 	}
-	leaves := p.open == b && (full || p.flights == 0)
-	if leaves {
-		p.take()
+	dispatchNow := p.openBatch == b && (full || p.inFlight == 0)
+	if dispatchNow {
+		p.sealBatch()
 	}
 	p.mu.Unlock()
-	if leaves {
-		p.start(b, waits)
+	if dispatchNow {
+		p.dispatch(b, synchronous)
 	}
 }
 
-// take makes the open batch one on its way; p.mu is held.
-func (p *limitPart) take() *limitBatch {
-	b := p.open
-	p.open = nil
-	p.flights++
+// sealBatch marks the open batch as in flight and returns it. p.mu must be held.
+func (p *baselinePartition) sealBatch() *baselineBatch {
+	b := p.openBatch
+	p.openBatch = nil
+	p.inFlight++
 	b.pos = p.end
 	p.end += int64(len(b.buf))
 	return b
 }
 
-func (p *limitPart) start(b *limitBatch, inline bool) {
-	b.left.Store(int32(len(p.files)))
-	binary.BigEndian.PutUint32(b.buf, crc32.Checksum(b.buf[limitHead:], castagnoli))
+func (p *baselinePartition) dispatch(b *baselineBatch, inline bool) {
+	b.pendingWrites.Store(int32(len(p.files)))
+	binary.BigEndian.PutUint32(b.buf, crc32.Checksum(b.buf[baselineHeaderBytes:], castagnoli))
 	for i := len(p.queues) - 1; i >= 0; i-- {
 		if i > 0 || !inline {
 			p.queues[i] <- b
 		}
 	}
 	if inline {
-		p.write(0, []*limitBatch{b})
+		p.write(0, []*baselineBatch{b})
 	}
 }
 
-// run writes what has come together, and syncs it once.
-func (p *limitPart) run(i int) {
-	var group []*limitBatch
+// runWriter writes all queued batches to file i as a group, with one sync per group.
+func (p *baselinePartition) runWriter(i int) {
+	var group []*baselineBatch
 	for b := range p.queues[i] {
 		group = append(group[:0], b)
 		for range len(p.queues[i]) {
@@ -152,9 +153,9 @@ func (p *limitPart) run(i int) {
 	}
 }
 
-func (p *limitPart) write(i int, group []*limitBatch) {
+func (p *baselinePartition) write(i int, group []*baselineBatch) {
 	for _, b := range group {
-		if binary.BigEndian.Uint32(b.buf) != crc32.Checksum(b.buf[limitHead:], castagnoli) {
+		if binary.BigEndian.Uint32(b.buf) != crc32.Checksum(b.buf[baselineHeaderBytes:], castagnoli) {
 			panic("a batch of the limit is damaged")
 		}
 		if _, err := p.files[i].WriteAt(b.buf, b.pos); err != nil {
@@ -167,29 +168,30 @@ func (p *limitPart) write(i int, group []*limitBatch) {
 		}
 	}
 	for _, b := range group {
-		if b.left.Add(-1) == 0 {
-			p.land(b)
+		if b.pendingWrites.Add(-1) == 0 {
+			p.complete(b)
 		}
 	}
 }
 
-// land answers the callers of a batch, and sends the records that arrived meanwhile.
-func (p *limitPart) land(b *limitBatch) {
+// complete dispatches the records that accumulated while b was in flight, and runs the callbacks of
+// b.
+func (p *baselinePartition) complete(b *baselineBatch) {
 	p.mu.Lock()
-	p.flights--
-	var next *limitBatch
-	if p.flights == 0 && p.open != nil {
-		next = p.take()
+	p.inFlight--
+	var next *baselineBatch
+	if p.inFlight == 0 && p.openBatch != nil {
+		next = p.sealBatch()
 	}
-	p.landing.Broadcast()
+	p.batchDone.Broadcast()
 	p.mu.Unlock()
 	if next != nil {
-		p.start(next, false)
+		p.dispatch(next, false)
 	}
-	for _, done := range b.tell {
+	for _, done := range b.callbacks {
 		done(samsa.Record{}, nil)
 	}
-	clear(b.tell)
-	b.tell = b.tell[:0]
-	limitBatches.Put(b)
+	clear(b.callbacks)
+	b.callbacks = b.callbacks[:0]
+	baselineBatchPool.Put(b)
 }

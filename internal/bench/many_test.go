@@ -14,54 +14,54 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// BenchmarkRestart starts and stops a broker. The broker's directory has many partitions, and each
-// partition has a record. The benchmark reports:
+// BenchmarkRestart starts and stops a broker whose directory has many partitions with records in
+// each. It reports:
 //
-//	start-ms       from Open until the broker has answered for each partition
-//	stop-ms        of a clean stop, with nothing written since the start
-//	stop-used-ms   of a clean stop, with a record to each partition since the start
-//	stats-µs       of Client.Stats
+//	start-ms       from Open until the broker has responded for each partition
+//	stop-ms        a clean stop, with nothing written since the start
+//	stop-used-ms   a clean stop, after one record to each partition
+//	stats-µs       one call of Client.Stats
 //
-// For figures: go test ./internal/bench -run - -bench Restart -benchtime 5x
+// For stable results: go test ./internal/bench -run - -bench Restart -benchtime 5x
 func BenchmarkRestart(b *testing.B) {
 	for _, partitions := range []int{500, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {
 			dir := b.TempDir()
-			first := openWith(b, samsa.Config{Dir: dir, FS: unsynced{log.OS()}})
+			first := mustOpen(b, samsa.Config{Dir: dir, FS: noSyncFS{log.OS()}})
 			require.NoError(b, first.Client().CreateTopic(b.Context(), samsa.TopicConfig{Name: "t", Partitions: partitions}))
 			sendToAll(b, first, partitions)
 			require.NoError(b, first.Close())
-			var started, stopped, used, asked []time.Duration
+			var started, stopped, used, statsTimes []time.Duration
 			for b.Loop() {
 				began := time.Now()
-				broker := openWith(b, samsa.Config{Dir: dir})
+				broker := mustOpen(b, samsa.Config{Dir: dir})
 				awaitLeaders(b, broker.Client(), "t")
 				started = append(started, time.Since(began))
 				began = time.Now()
 				require.Equal(b, partitions, broker.Client().Stats().Partitions)
-				asked = append(asked, time.Since(began))
-				stopped = append(stopped, timeOf(b, broker.Close))
+				statsTimes = append(statsTimes, time.Since(began))
+				stopped = append(stopped, timeCall(b, broker.Close))
 
-				broker = openWith(b, samsa.Config{Dir: dir})
+				broker = mustOpen(b, samsa.Config{Dir: dir})
 				sendToAll(b, broker, partitions)
-				used = append(used, timeOf(b, broker.Close))
+				used = append(used, timeCall(b, broker.Close))
 			}
 			b.ReportMetric(percentile(started, 50), "start-ms")
 			b.ReportMetric(percentile(stopped, 50), "stop-ms")
 			b.ReportMetric(percentile(used, 50), "stop-used-ms")
-			b.ReportMetric(1000*percentile(asked, 50), "stats-µs")
+			b.ReportMetric(1000*percentile(statsTimes, 50), "stats-µs")
 		})
 	}
 }
 
-// BenchmarkLeaders stops one of three brokers in memory. It reports how long it takes until the leader
-// of each partition has answered again.
+// BenchmarkLeaders shuts down one of three in-memory brokers, and reports the time until the leader
+// of every partition responds again.
 func BenchmarkLeaders(b *testing.B) {
 	for _, partitions := range []int{500, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {
 			var all []time.Duration
 			for b.Loop() {
-				_, brokers := openThree(b.Context(), b)
+				_, brokers := openThreeBrokers(b.Context(), b)
 				for _, broker := range brokers {
 					require.NoError(b, broker.Ready(b.Context()))
 				}
@@ -80,7 +80,7 @@ func BenchmarkLeaders(b *testing.B) {
 	}
 }
 
-func openWith(b *testing.B, cfg samsa.Config) *samsa.Broker {
+func mustOpen(b *testing.B, cfg samsa.Config) *samsa.Broker {
 	broker, err := samsa.Open(b.Context(), cfg)
 	require.NoError(b, err)
 	return broker
@@ -101,26 +101,26 @@ func sendToAll(b *testing.B, broker *samsa.Broker, partitions int) {
 	require.NoError(b, producer.Close())
 }
 
-func timeOf(b *testing.B, do func() error) time.Duration {
+func timeCall(b *testing.B, do func() error) time.Duration {
 	began := time.Now()
 	require.NoError(b, do())
 	return time.Since(began)
 }
 
-// An unsynced disk is the operating system's, but does not wait for it.
-type unsynced struct{ log.FS }
+// noSyncFS wraps a file system and turns its syncs into no-ops.
+type noSyncFS struct{ log.FS }
 
-type unsyncedFile struct{ log.File }
+type noSyncFile struct{ log.File }
 
-func (unsyncedFile) Sync() error { return nil }
+func (noSyncFile) Sync() error { return nil }
 
-func (unsynced) SyncDir(string) error                   { return nil }
-func (d unsynced) Open(name string) (log.File, error)   { return d.wrap(d.FS.Open(name)) }
-func (d unsynced) Create(name string) (log.File, error) { return d.wrap(d.FS.Create(name)) }
+func (noSyncFS) SyncDir(string) error                   { return nil }
+func (d noSyncFS) Open(name string) (log.File, error)   { return d.wrap(d.FS.Open(name)) }
+func (d noSyncFS) Create(name string) (log.File, error) { return d.wrap(d.FS.Create(name)) }
 
-func (d unsynced) wrap(f log.File, err error) (log.File, error) {
+func (d noSyncFS) wrap(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return unsyncedFile{f}, nil
+	return noSyncFile{f}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// BenchmarkMemoryLimit sends at full speed to a broker in memory that may keep 64 MiB. It
-// reports what is in use at the end, in MiB. Limit: 100 MiB, with all that is not records.
+// BenchmarkMemoryLimit sends at full speed to an in-memory broker with a MemoryLimit of 64 MiB, and
+// reports the final heap size. The target is at most 100 MiB, including all overhead.
 func BenchmarkMemoryLimit(b *testing.B) {
 	ctx := b.Context()
 	broker, err := samsa.Open(ctx, samsa.Config{MemoryLimit: 64 << 20})

@@ -16,31 +16,30 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// These benchmarks hold a record's way through three brokers, to an acknowledgement of
-// all of them, against what the machine can do: see limit. An iteration is a round of
-// both sides, in turn, each on fresh files, so that a machine that is slower for a
-// while is so for both. They report medians of the rounds:
+// These benchmarks compare producing to three brokers with acks=all against the limit of the
+// machine; see baseline. Each iteration runs one round of each side on fresh files, so that a
+// temporary slowdown of the machine affects both. They report medians over the rounds:
 //
-//	share            speed of the brokers as a part of the limit's, of the same round
-//	rec/s            records a second through the brokers
-//	limit-rec/s      likewise, of the limit
-//	allocs/rec       allocations a record, of all that the brokers and the client do
-//	limit-of-figure  speed of the limit as a part of what the machine of reference
-//	                 did; below 0.7 something else was at work, and void is 1
+//	share            throughput of the brokers as a fraction of the baseline's in the same round
+//	rec/s            records per second through the brokers
+//	limit-rec/s      records per second through the baseline
+//	allocs/rec       allocations per record, in the brokers and the client together
+//	limit-of-figure  throughput of the baseline as a fraction of that on the reference machine;
+//	                 below 0.7 the machine was busy, and the metric "void" is 1
 //
-// The first round is short and is dropped if others follow, so that one round shows
-// that they run, and no more. For figures: go test -bench 'Produce|Ack' -benchtime 6x
+// The first round is short and is discarded if others follow, so a single round is only a smoke
+// test. For stable results: go test -bench 'Produce|Ack' -benchtime 6x
 
-// A cell is one way to produce.
-type cell struct {
-	disk       bool // the operating system's, and not memory
-	durability samsa.Durability
-	senders    int // each waits for its record; 0: one sender that does not wait
-	bytes      int
-	partitions int
+// A workload is one combination of benchmark parameters.
+type workload struct {
+	disk        bool // use the real file system instead of memory
+	durability  samsa.Durability
+	senders     int // number of synchronous senders; 0 means one asynchronous sender
+	recordBytes int
+	partitions  int
 }
 
-func (c cell) String() string {
+func (c workload) String() string {
 	where, how, mode := "mem", "Synced", "async"
 	if c.disk {
 		where = "disk"
@@ -51,16 +50,16 @@ func (c cell) String() string {
 	if c.senders > 0 {
 		mode = fmt.Sprintf("%dwait", c.senders)
 	}
-	return fmt.Sprintf("%s/%s/%s/%dB/%dparts", where, how, mode, c.bytes, c.partitions)
+	return fmt.Sprintf("%s/%s/%s/%dB/%dparts", where, how, mode, c.recordBytes, c.partitions)
 }
 
-// records returns how many make a round: some tenths of a second.
-func (c cell) records(short bool) int {
+// recordsPerRound returns enough records for a round of a few tenths of a second.
+func (c workload) recordsPerRound(short bool) int {
 	slow := c.disk && c.durability == samsa.Synced
 	var n int
 	switch {
 	case c.senders == 0:
-		n = min(48<<20/c.bytes, 250_000)
+		n = min(48<<20/c.recordBytes, 250_000)
 	case c.senders == 1 && slow:
 		n = 300
 	case c.senders == 1:
@@ -76,11 +75,11 @@ func (c cell) records(short bool) int {
 	return n
 }
 
-// figure returns what the limit did on the machine of reference, in records a second;
-// 0 if that is not known.
-func (c cell) figure() float64 {
+// referenceRate returns the baseline's records per second on the reference machine, or 0 if that is
+// unknown.
+func (c workload) referenceRate() float64 {
 	switch {
-	case !c.disk || c.bytes != 1<<10:
+	case !c.disk || c.recordBytes != 1<<10:
 		return 0
 	case c.senders == 0 && c.durability == samsa.Replicated:
 		return map[int]float64{1: 619e3, 3: 675e3, 12: 770e3}[c.partitions]
@@ -92,14 +91,14 @@ func (c cell) figure() float64 {
 	return 0
 }
 
-// cells returns all ways with records of those bytes and those numbers of senders.
-func cells(sizes []int, senders ...int) (all []cell) {
+// allWorkloads returns every workload with the given record sizes and numbers of senders.
+func allWorkloads(sizes []int, senders ...int) (all []workload) {
 	for _, disk := range []bool{false, true} {
 		for _, durability := range []samsa.Durability{samsa.Synced, samsa.Replicated} {
 			for _, n := range senders {
 				for _, bytes := range sizes {
 					for _, partitions := range []int{1, 3, 12} {
-						all = append(all, cell{disk, durability, n, bytes, partitions})
+						all = append(all, workload{disk, durability, n, bytes, partitions})
 					}
 				}
 			}
@@ -108,24 +107,23 @@ func cells(sizes []int, senders ...int) (all []cell) {
 	return all
 }
 
-// A run is one side's round. Each of its senders waits for its record, or one sender gets
-// its answers through a callback.
-type run struct {
-	wait  func(sender int)
-	post  func(done func(samsa.Record, error))
-	close func()
+// A target is the system under test for one round: either the brokers or the baseline.
+type target struct {
+	sendSync  func(sender int)
+	sendAsync func(done func(samsa.Record, error))
+	close     func()
 }
 
-// A bed is where the rounds take place: three brokers in memory, and three on the disk.
-type bed struct {
-	*testing.B // of all rounds
+// benchEnv holds the clusters that all rounds share: three brokers in memory and three on disk.
+type benchEnv struct {
+	*testing.B // the parent benchmark
 	clients    map[bool]*samsa.Client
-	topics     int
+	topicCount int
 }
 
-// client opens the brokers that are wanted first.
-func (bed *bed) client(disk bool) *samsa.Client {
-	if c := bed.clients[disk]; c != nil {
+// client returns a client of the on-disk or in-memory cluster, which it opens on first use.
+func (env *benchEnv) client(disk bool) *samsa.Client {
+	if c := env.clients[disk]; c != nil {
 		return c
 	}
 	network := transport.NewNetwork()
@@ -134,28 +132,28 @@ func (bed *bed) client(disk bool) *samsa.Client {
 	for _, v := range voters {
 		cfg := samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters}
 		if disk {
-			cfg.Dir = filepath.Join(bed.TempDir(), v.Addr)
+			cfg.Dir = filepath.Join(env.TempDir(), v.Addr)
 		}
-		broker, err := samsa.Open(bed.Context(), cfg)
-		require.NoError(bed, err)
-		bed.Cleanup(func() { _ = broker.Close() })
+		broker, err := samsa.Open(env.Context(), cfg)
+		require.NoError(env, err)
+		env.Cleanup(func() { _ = broker.Close() })
 		brokers = append(brokers, broker)
 	}
 	for _, broker := range brokers {
-		require.NoError(bed, broker.Ready(bed.Context()))
+		require.NoError(env, broker.Ready(env.Context()))
 	}
-	if bed.clients == nil {
-		bed.clients = make(map[bool]*samsa.Client)
+	if env.clients == nil {
+		env.clients = make(map[bool]*samsa.Client)
 	}
-	bed.clients[disk] = brokers[0].Client()
-	return bed.clients[disk]
+	env.clients[disk] = brokers[0].Client()
+	return env.clients[disk]
 }
 
-// brokers makes a topic, and sees each of its partitions acknowledge.
-func (bed *bed) brokers(b *testing.B, c cell) run {
-	ctx, client := b.Context(), bed.client(c.disk)
-	bed.topics++
-	topic := fmt.Sprintf("t%d", bed.topics)
+// brokerTarget creates a topic for one round, and warms up each partition with a record.
+func (env *benchEnv) brokerTarget(b *testing.B, c workload) target {
+	ctx, client := b.Context(), env.client(c.disk)
+	env.topicCount++
+	topic := fmt.Sprintf("t%d", env.topicCount)
 	require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{
 		Name: topic, Partitions: c.partitions, Replicas: 3, MinISR: 2, Durability: c.durability,
 	}))
@@ -171,14 +169,14 @@ func (bed *bed) brokers(b *testing.B, c cell) run {
 	require.NoError(b, first.Close())
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(b, err)
-	rec := samsa.Record{Topic: topic, Value: make([]byte, c.bytes)}
-	return run{
-		wait: func(int) {
+	rec := samsa.Record{Topic: topic, Value: make([]byte, c.recordBytes)}
+	return target{
+		sendSync: func(int) {
 			if _, err := producer.Send(ctx, rec); err != nil {
 				b.Error(err)
 			}
 		},
-		post: func(done func(samsa.Record, error)) { producer.SendAsync(ctx, rec, done) },
+		sendAsync: func(done func(samsa.Record, error)) { producer.SendAsync(ctx, rec, done) },
 		close: func() {
 			require.NoError(b, producer.Close())
 			require.NoError(b, client.DeleteTopic(ctx, topic))
@@ -186,75 +184,77 @@ func (bed *bed) brokers(b *testing.B, c cell) run {
 	}
 }
 
-// limit makes the files for a round of the limit.
-func (bed *bed) limit(b *testing.B, c cell) run {
+// baselineTarget creates the baseline's files for one round.
+func (env *benchEnv) baselineTarget(b *testing.B, c workload) target {
 	fsys, dir := log.FS(log.NewMemFS()), "."
 	if c.disk {
 		fsys, dir = log.OS(), b.TempDir()
 	}
-	l, err := newLimit(fsys, dir, c.partitions, c.durability == samsa.Synced)
+	l, err := newBaseline(fsys, dir, c.partitions, c.durability == samsa.Synced)
 	require.NoError(b, err)
-	value, sent := make([]byte, c.bytes), 0
+	value, sent := make([]byte, c.recordBytes), 0
 	waiting := make([]chan struct{}, c.senders)
-	answer := make([]func(samsa.Record, error), c.senders)
+	callbacks := make([]func(samsa.Record, error), c.senders)
 	for i := range waiting {
 		waiting[i] = make(chan struct{}, 1)
-		answer[i] = func(samsa.Record, error) { waiting[i] <- struct{}{} }
+		callbacks[i] = func(samsa.Record, error) { waiting[i] <- struct{}{} }
 	}
-	return run{
-		wait: func(sender int) {
-			l.parts[sender%c.partitions].send(value, true, answer[sender])
+	return target{
+		sendSync: func(sender int) {
+			l.parts[sender%c.partitions].send(value, true, callbacks[sender])
 			<-waiting[sender]
 		},
-		post: func(done func(samsa.Record, error)) {
-			// As records without a key do: a batch's worth, then the next partition.
+		sendAsync: func(done func(samsa.Record, error)) {
+			// Like the producer with unkeyed records, fill one batch before moving to the next
+			// partition.
 			sent++
-			l.parts[sent*c.bytes/limitBytes%c.partitions].send(value, false, done)
+			l.parts[sent*c.recordBytes/baselineBatchBytes%c.partitions].send(value, false, done)
 		},
 		close: func() { require.NoError(b, l.close()) },
 	}
 }
 
-// rounds runs both sides in turn, and returns what a round came to, of each side. The
-// first round is short, and is not among them if others follow.
-func rounds[T any](b *testing.B, bed *bed, c cell, round func(r run, short bool) T) (limits, ours []T) {
+// runRounds alternates between the baseline and the brokers, and returns the result of each round
+// for both. The first round is short, and is omitted if others follow.
+func runRounds[T any](b *testing.B, env *benchEnv, c workload, round func(r target, short bool) T) (baselineResults, brokerResults []T) {
 	for i := 0; b.Loop(); i++ {
 		for n := range 2 {
-			isLimit := n == i%2
-			ready := bed.brokers
-			if isLimit {
-				ready = bed.limit
+			isBaseline := n == i%2
+			newTarget := env.brokerTarget
+			if isBaseline {
+				newTarget = env.baselineTarget
 			}
-			r := ready(b, c)
-			runtime.GC() // neither side pays for the other's garbage
+			r := newTarget(b, c)
+			runtime.GC() // so that neither side pays for the other's garbage
 			got := round(r, i == 0)
 			r.close()
-			if isLimit {
-				limits = append(limits, got)
+			if isBaseline {
+				baselineResults = append(baselineResults, got)
 			} else {
-				ours = append(ours, got)
+				brokerResults = append(brokerResults, got)
 			}
 		}
 	}
-	b.ReportMetric(0, "ns/op") // of a round: means nothing
-	if len(ours) > 1 {
-		limits, ours = limits[1:], ours[1:]
+	b.ReportMetric(0, "ns/op") // the duration of a round is meaningless
+	if len(brokerResults) > 1 {
+		baselineResults, brokerResults = baselineResults[1:], brokerResults[1:]
 	}
-	return limits, ours
+	return baselineResults, brokerResults
 }
 
-// medians returns the median of what each round comes to.
-func medians[T any](rounds []T, of func(T) float64) float64 {
+// medianOf returns the median of a metric over the rounds.
+func medianOf[T any](rounds []T, metric func(T) float64) float64 {
 	var v []float64
 	for _, r := range rounds {
-		v = append(v, of(r))
+		v = append(v, metric(r))
 	}
 	slices.Sort(v)
 	return v[len(v)/2]
 }
 
-// reportLimit says whether the limit did what it should have done.
-func reportLimit(b *testing.B, share float64) {
+// reportBaselineShare reports the baseline's throughput relative to the reference machine, and
+// marks the run as void if it is too low.
+func reportBaselineShare(b *testing.B, share float64) {
 	if share == 0 {
 		return
 	}
@@ -264,115 +264,116 @@ func reportLimit(b *testing.B, share float64) {
 	}
 }
 
-// A pace is how fast a round was.
-type pace struct{ perSecond, allocs float64 }
+// throughputResult is the result of one round of BenchmarkProduce.
+type throughputResult struct{ perSecond, allocs float64 }
 
-// BenchmarkProduce produces as fast as it goes.
+// BenchmarkProduce measures the maximum produce throughput.
 func BenchmarkProduce(b *testing.B) {
-	bed := &bed{B: b}
-	for _, c := range cells([]int{100, 1 << 10}, 1, 64, 0) {
+	env := &benchEnv{B: b}
+	for _, c := range allWorkloads([]int{100, 1 << 10}, 1, 64, 0) {
 		b.Run(c.String(), func(b *testing.B) {
-			limits, ours := rounds(b, bed, c, func(r run, short bool) pace { return produce(b, r, c, c.records(short)) })
+			baselineResults, brokerResults := runRounds(b, env, c, func(r target, short bool) throughputResult {
+				return runThroughputRound(b, r, c, c.recordsPerRound(short))
+			})
 			var shares []float64
-			for i := range ours {
-				shares = append(shares, ours[i].perSecond/limits[i].perSecond)
+			for i := range brokerResults {
+				shares = append(shares, brokerResults[i].perSecond/baselineResults[i].perSecond)
 			}
-			perSecond := func(p pace) float64 { return p.perSecond }
-			b.ReportMetric(medians(shares, func(s float64) float64 { return s }), "share")
-			b.ReportMetric(medians(ours, perSecond), "rec/s")
-			b.ReportMetric(medians(limits, perSecond), "limit-rec/s")
-			b.ReportMetric(medians(ours, func(p pace) float64 { return p.allocs }), "allocs/rec")
-			if f := c.figure(); f > 0 {
-				reportLimit(b, medians(limits, perSecond)/f)
+			perSecond := func(p throughputResult) float64 { return p.perSecond }
+			b.ReportMetric(medianOf(shares, func(s float64) float64 { return s }), "share")
+			b.ReportMetric(medianOf(brokerResults, perSecond), "rec/s")
+			b.ReportMetric(medianOf(baselineResults, perSecond), "limit-rec/s")
+			b.ReportMetric(medianOf(brokerResults, func(p throughputResult) float64 { return p.allocs }), "allocs/rec")
+			if f := c.referenceRate(); f > 0 {
+				reportBaselineShare(b, medianOf(baselineResults, perSecond)/f)
 			}
 		})
 	}
 }
 
-func produce(b *testing.B, r run, c cell, records int) pace {
+func runThroughputRound(b *testing.B, r target, c workload, records int) throughputResult {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	var answered sync.WaitGroup
+	var acked sync.WaitGroup
 	began := time.Now()
 	if c.senders == 0 {
-		answered.Add(records)
+		acked.Add(records)
 		done := func(_ samsa.Record, err error) {
 			if err != nil {
 				b.Error(err)
 			}
-			answered.Done()
+			acked.Done()
 		}
 		for range records {
-			r.post(done)
+			r.sendAsync(done)
 		}
 	}
 	for sender := range c.senders {
-		answered.Go(func() {
+		acked.Go(func() {
 			for n := sender; n < records; n += c.senders {
-				r.wait(sender)
+				r.sendSync(sender)
 			}
 		})
 	}
-	answered.Wait()
+	acked.Wait()
 	took := time.Since(began)
 	runtime.ReadMemStats(&after)
-	return pace{float64(records) / took.Seconds(), float64(after.Mallocs-before.Mallocs) / float64(records)}
+	return throughputResult{float64(records) / took.Seconds(), float64(after.Mallocs-before.Mallocs) / float64(records)}
 }
 
-// ackRate is at what rate BenchmarkAck sends, in records a second.
+// ackRate is the send rate of BenchmarkAck, in records per second.
 const ackRate = 2000
 
-// A delay is how long the acknowledgements of a round took.
-type delay struct{ p50, p99 time.Duration }
+// latencyResult holds the acknowledgement latencies of one round of BenchmarkAck.
+type latencyResult struct{ p50, p99 time.Duration }
 
-// BenchmarkAck sends at a fixed rate that is far below what goes through, and times
-// each acknowledgement. Where it takes longer than a record has, they overlap. It
-// reports the microseconds of the brokers and of the limit, and how many times as long
-// the brokers take.
+// BenchmarkAck sends at a fixed rate far below the maximum throughput, and times each
+// acknowledgement. Sends overlap if the latency exceeds the send interval. It reports the latency
+// of the brokers and of the baseline in microseconds, and the ratio of their medians.
 func BenchmarkAck(b *testing.B) {
-	bed := &bed{B: b}
-	for _, c := range cells([]int{1 << 10}, 0) {
+	env := &benchEnv{B: b}
+	for _, c := range allWorkloads([]int{1 << 10}, 0) {
 		b.Run(c.String(), func(b *testing.B) {
-			limits, ours := rounds(b, bed, c, func(r run, short bool) delay { return acks(b, r, short) })
+			baselineResults, brokerResults := runRounds(b, env, c, func(r target, short bool) latencyResult { return runLatencyRound(b, r, short) })
 			var times []float64
-			for i := range ours {
-				times = append(times, float64(ours[i].p50)/float64(limits[i].p50))
+			for i := range brokerResults {
+				times = append(times, float64(brokerResults[i].p50)/float64(baselineResults[i].p50))
 			}
-			micros := func(of func(delay) time.Duration) func(delay) float64 {
-				return func(d delay) float64 { return float64(of(d).Nanoseconds()) / 1e3 }
+			micros := func(of func(latencyResult) time.Duration) func(latencyResult) float64 {
+				return func(d latencyResult) float64 { return float64(of(d).Nanoseconds()) / 1e3 }
 			}
-			p50 := micros(func(d delay) time.Duration { return d.p50 })
-			p99 := micros(func(d delay) time.Duration { return d.p99 })
-			b.ReportMetric(medians(times, func(s float64) float64 { return s }), "p50-of-limit")
-			b.ReportMetric(medians(ours, p50), "p50-µs")
-			b.ReportMetric(medians(ours, p99), "p99-µs")
-			b.ReportMetric(medians(limits, p50), "limit-p50-µs")
-			b.ReportMetric(medians(limits, p99), "limit-p99-µs")
+			p50 := micros(func(d latencyResult) time.Duration { return d.p50 })
+			p99 := micros(func(d latencyResult) time.Duration { return d.p99 })
+			b.ReportMetric(medianOf(times, func(s float64) float64 { return s }), "p50-of-limit")
+			b.ReportMetric(medianOf(brokerResults, p50), "p50-µs")
+			b.ReportMetric(medianOf(brokerResults, p99), "p99-µs")
+			b.ReportMetric(medianOf(baselineResults, p50), "limit-p50-µs")
+			b.ReportMetric(medianOf(baselineResults, p99), "limit-p99-µs")
 		})
 	}
 }
 
-func acks(b *testing.B, r run, short bool) delay {
+func runLatencyRound(b *testing.B, r target, short bool) latencyResult {
 	records := ackRate / 2
 	if short {
 		records = 20
 	}
 	took := make([]time.Duration, records)
-	var answered sync.WaitGroup
+	var acked sync.WaitGroup
 	began := time.Now()
 	for i := range records {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / ackRate)))
 		sent := time.Now()
-		answered.Add(1)
-		r.post(func(_ samsa.Record, err error) {
+		acked.Add(1)
+		r.sendAsync(func(_ samsa.Record, err error) {
 			took[i] = time.Since(sent)
 			if err != nil {
 				b.Error(err)
 			}
-			answered.Done()
+			acked.Done()
 		})
 	}
-	answered.Wait()
+	acked.Wait()
 	slices.Sort(took)
-	return delay{took[records/2], took[records*99/100]}
+	return latencyResult{took[records/2], took[records*99/100]}
 }

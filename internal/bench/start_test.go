@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// openThree opens three brokers in memory, with the default Config, one after another.
-func openThree(ctx context.Context, b testing.TB) (*transport.Network, []*samsa.Broker) {
+// openThreeBrokers opens three in-memory brokers in sequence, with the default configuration.
+func openThreeBrokers(ctx context.Context, b testing.TB) (*transport.Network, []*samsa.Broker) {
 	network := transport.NewNetwork()
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 	var brokers []*samsa.Broker
@@ -30,14 +30,14 @@ func percentile(all []time.Duration, p int) float64 {
 	return float64(all[min(len(all)*p/100, len(all)-1)].Microseconds()) / 1000
 }
 
-// BenchmarkStart times three Open, CreateTopic with 3 replicas, and the first record
-// with acks=all, in memory. Limit: 20 ms.
+// BenchmarkStart measures the time to open three in-memory brokers, create a topic with 3 replicas
+// and send the first record with acks=all. The target is at most 20 ms.
 func BenchmarkStart(b *testing.B) {
 	ctx := b.Context()
 	var all []time.Duration
 	for b.Loop() {
 		began := time.Now()
-		_, brokers := openThree(ctx, b)
+		_, brokers := openThreeBrokers(ctx, b)
 		client := brokers[0].Client()
 		require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Replicas: 3}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
@@ -60,15 +60,15 @@ func BenchmarkStart(b *testing.B) {
 	b.ReportMetric(percentile(all, 99), "p99-ms")
 }
 
-// BenchmarkKill times how long a partition takes no record with acks=all after its
-// leader was killed: from the last acknowledgement before to the first after. The leader may run
-// the controller too; then an election comes on top.
+// BenchmarkKill measures how long a partition is unavailable for writes with acks=all after its
+// leader is killed, from the last acknowledgement before the kill to the first one after it. If the
+// leader is also the controller, the time includes a controller election.
 func BenchmarkKill(b *testing.B) {
 	for _, controller := range []bool{false, true} {
 		b.Run(fmt.Sprintf("controller=%v", controller), func(b *testing.B) {
 			var all []time.Duration
 			for b.Loop() {
-				all = append(all, killOnce(b, controller))
+				all = append(all, measureFailover(b, controller))
 			}
 			b.ReportMetric(percentile(all, 50), "p50-ms")
 			b.ReportMetric(percentile(all, 99), "p99-ms")
@@ -76,10 +76,10 @@ func BenchmarkKill(b *testing.B) {
 	}
 }
 
-func killOnce(b *testing.B, controller bool) time.Duration {
+func measureFailover(b *testing.B, controller bool) time.Duration {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	defer cancel()
-	network, brokers := openThree(ctx, b)
+	network, brokers := openThreeBrokers(ctx, b)
 	defer func() {
 		for _, broker := range brokers {
 			_ = broker.Close()

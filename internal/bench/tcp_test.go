@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkTransport compares three brokers that call one another by functions with three that use
-// TCP over loopback. They keep 1 KiB records in memory. One sender waits for each record; then
-// records are sent as fast as it goes.
+// BenchmarkTransport compares the in-memory network with loopback TCP, using three in-memory
+// brokers and 1 KiB records. It measures the latency of synchronous sends, and then the maximum
+// throughput.
 func BenchmarkTransport(b *testing.B) {
 	open := func(tcp bool) (*samsatest.Cluster, *samsa.Producer) {
 		c, err := samsatest.New(b.Context(), samsatest.Config{Brokers: 3, TCP: tcp})
@@ -37,26 +37,26 @@ func BenchmarkTransport(b *testing.B) {
 			}
 			waits[i] = append(waits[i], 1000*percentile(all, 50))
 			const records = 100_000
-			var answered sync.WaitGroup
-			answered.Add(records)
+			var acked sync.WaitGroup
+			acked.Add(records)
 			began := time.Now()
 			for range records {
 				p.SendAsync(b.Context(), record, func(_ samsa.Record, err error) {
 					if err != nil {
 						b.Error(err)
 					}
-					answered.Done()
+					acked.Done()
 				})
 			}
-			answered.Wait()
+			acked.Wait()
 			speeds[i] = append(speeds[i], records/time.Since(began).Seconds())
 			require.NoError(b, c.Close())
 		}
 	}
 	same := func(v float64) float64 { return v }
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(medians(waits[0], same), "memory-µs")
-	b.ReportMetric(medians(waits[1], same), "tcp-µs")
-	b.ReportMetric(medians(speeds[0], same), "memory-rec/s")
-	b.ReportMetric(medians(speeds[1], same), "tcp-rec/s")
+	b.ReportMetric(medianOf(waits[0], same), "memory-µs")
+	b.ReportMetric(medianOf(waits[1], same), "tcp-µs")
+	b.ReportMetric(medianOf(speeds[0], same), "memory-rec/s")
+	b.ReportMetric(medianOf(speeds[1], same), "tcp-rec/s")
 }
