@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -127,4 +128,73 @@ func consumeOne(ctx context.Context, client *samsa.Client, cfg samsa.ConsumerCon
 	}
 	_, err = consumer.Poll(ctx, 1)
 	return errors.Join(err, consumer.Close())
+}
+
+func TestGroupAdminCallsRequirePermission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, network, allowed := t.Context(), transport.NewNetwork(), samsa.OpDescribe
+		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: func(r samsa.Request) error {
+			if r.Operation != allowed {
+				return errors.New("not on the list")
+			}
+			return nil
+		}})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, broker.Close()) }()
+		fillTwoPartitions(t, broker.Client(), "orders")
+		require.NoError(t, joinAndCommitAll(t, broker.Client(), "mail", "orders").Close())
+
+		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, client.Close()) }()
+		_, err = client.Group("mail").Positions(ctx, samsa.StartLatest)
+		require.NoError(t, err)
+		require.ErrorIs(t, client.Group("mail").Reset(ctx, samsa.StartLatest), samsa.ErrDenied)
+		require.ErrorIs(t, client.Group("mail").Delete(ctx), samsa.ErrDenied)
+		_, err = rangeOffsets(ctx, client.Topic("orders").Partition(0), 0, -1)
+		require.ErrorIs(t, err, samsa.ErrDenied)
+	})
+}
+
+// A read permission is revoked while the partitions are in a fetch session. The broker must return
+// no further records.
+func TestRevokedPermissionAppliesToFetchSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 20
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		var rules allowList
+		network := transport.NewNetwork()
+		broker, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network, Authorize: rules.authorize})
+		require.NoError(t, err)
+		own := broker.Client()
+		require.NoError(t, own.CreateTopic(ctx, samsa.TopicConfig{Name: "wages", Partitions: partitions}))
+		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
+		require.NoError(t, err)
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: allPartitions("wages", partitions)})
+		require.NoError(t, err)
+		rules.allow(samsa.Request{Operation: samsa.OpRead, Topic: "wages"})
+		for p := range 2 {
+			sendToPartition(ctx, t, own, "wages", p, "v")
+			_, err = consumer.Poll(ctx, 1)
+			require.NoError(t, err)
+		}
+		synctest.Wait()
+		rules.allow()
+		sendToPartition(ctx, t, own, "wages", 7, "secret")
+		for range 3 {
+			_, err = consumer.Poll(ctx, 1)
+			require.ErrorIs(t, err, samsa.ErrDenied)
+		}
+		rules.allow(samsa.Request{Operation: samsa.OpRead, Topic: "wages"})
+		recs, err := consumer.Poll(ctx, 1)
+		for err != nil { // errors from fetches that were denied earlier
+			require.ErrorIs(t, err, samsa.ErrDenied)
+			recs, err = consumer.Poll(ctx, 1)
+		}
+		require.Equal(t, "secret", string(recs[0].Value))
+		require.NoError(t, consumer.Close())
+		require.NoError(t, client.Close())
+		require.NoError(t, broker.Close())
+	})
 }

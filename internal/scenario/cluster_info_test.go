@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,33 @@ import (
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
+
+func TestClusterInfoReportsBrokersAndUnderReplication(t *testing.T) {
+	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		client := c.Client()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 3, Replicas: 3, MinISR: 2}))
+		info := client.Cluster()
+		require.Len(t, info.ID, 32)
+		require.Equal(t, brokerIDs(1, 2, 3), info.Voters)
+		require.Contains(t, info.Voters, info.Controller)
+		require.Empty(t, info.UnderReplicated)
+		for _, b := range info.Brokers {
+			require.Equal(t, 3, b.Replicas)
+			require.Equal(t, 1, b.Leading)
+		}
+		require.Equal(t, info, c.Broker(1).Client().Cluster(), "a broker's client sees the same")
+		require.Equal(t, samsa.ClientStats{Topics: 1, Partitions: 3}, client.Stats())
+
+		require.NoError(t, c.Kill(2))
+		waitUntil(ctx, t, "under-replicated partitions", func() bool { return len(client.Cluster().UnderReplicated) == 3 })
+		require.Empty(t, client.Cluster().BelowMinISR)
+		require.True(t, client.Cluster().Brokers[1].Fenced)
+		require.Equal(t, 3, client.Stats().UnderReplicated)
+		for _, p := range mustInfo(ctx, t, client, orders).Partitions {
+			require.Len(t, p.Lag, 2)
+		}
+	})
+}
 
 // Without a quorum, the metadata still lists dead brokers as alive. Client.Cluster must report
 // their partitions as offline anyway, for both embedded and dialed clients, and whether the brokers
@@ -96,5 +124,40 @@ func TestClusterInfoOnNonVoterReportsOfflinePartitions(t *testing.T) {
 		require.NoError(t, voter.Close())
 		time.Sleep(3 * time.Second) // one session timeout
 		require.Len(t, other.Client().Cluster().Offline, 1)
+	})
+}
+
+// A new leader whose ISR is below MinISR does not know the high watermark, possibly for days. Info
+// must still return promptly with the other fields.
+func TestPartitionInfoReturnsWhileHighWatermarkIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c := samsatest.Start(t, 3)
+		client, err := c.Dial(ctx)
+		require.NoError(t, err)
+		defer client.Close()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Replicas: 2, MinISR: 2}))
+		producer, err := client.NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("a")})
+		require.NoError(t, err)
+		p := client.Topic(orders).Partition(0)
+		info, err := p.Info(ctx)
+		require.NoError(t, err)
+		require.Equal(t, samsa.Offset(1), info.HighWatermark)
+
+		require.NoError(t, c.Kill(info.ISR[0]+info.ISR[1]-info.Leader))
+		require.NoError(t, c.WaitISR(ctx, orders, 1))
+		require.NoError(t, c.Kill(info.Leader))
+		require.NoError(t, c.Restart(ctx, info.Leader))
+		_, err = c.Leader(ctx, orders, 0)
+		require.NoError(t, err)
+		begun := time.Now()
+		after, err := p.Info(ctx)
+		require.NoError(t, err)
+		require.Less(t, time.Since(begun), 3*time.Second)
+		require.Equal(t, info.Leader, after.Leader)
+		require.Equal(t, []samsa.Offset{0, -1, 1}, []samsa.Offset{after.Start, after.HighWatermark, after.End})
 	})
 }

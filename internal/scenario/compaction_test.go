@@ -3,6 +3,8 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -186,5 +189,81 @@ func TestCompactionLosesNoKeysAfterUncleanElection(t *testing.T) {
 		})
 		got, _ = readLatestValues(ctx, t, client, "t")
 		require.Equal(t, old, got)
+	})
+}
+
+func TestCompactionHonoursLagsAndTombstoneRetention(t *testing.T) {
+	topic := samsa.TopicConfig{
+		Compact: true, Retention: time.Minute,
+		MinCompactionLag: 5 * time.Minute, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: 15 * time.Minute,
+	}
+	runLifecycleTest(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
+		l.put("live", "live value"+strings.Repeat(".", 10_000)) // keeps the dirty ratio low
+		time.Sleep(10 * time.Minute)
+		l.put("deleted key", "secret")
+		l.put("deleted key", "")
+		for minute := 1; minute <= 26; minute++ {
+			l.put("counter", numberedValue(minute))
+			time.Sleep(time.Minute)
+			require.Equal(t, 3, l.brokersStoring(numberedValue(max(minute-3, 1))), "minute %d", minute)
+			require.Zero(t, l.brokersStoring(numberedValue(minute-10)), "minute %d", minute)
+			if minute >= 10 && minute < 20 {
+				require.Zero(t, l.brokersStoring("secret"))
+				require.Equal(t, 3, l.brokersStoring("deleted key"))
+			}
+		}
+		require.Zero(t, l.brokersStoring("deleted key"))
+		require.Equal(t, 3, l.brokersStoring("live value"), "Compact alone deletes nothing by age")
+	})
+}
+
+func TestReplicaThatCatchesUpCompactsOnTime(t *testing.T) {
+	const lag = 30 * time.Minute
+	runLifecycleTest(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *lifecycleTest) {
+		l.put("k", "secret")
+		time.Sleep(lag) // every replica compacts the existing records
+		promote := l.killFollower()
+		l.put("other", "waits for the ISR to shrink")
+		l.put("k", "")
+		for i := range 50 { // the leader compacts again, and merges its segments
+			l.put("other", numberedValue(i))
+			time.Sleep(time.Minute)
+		}
+		promote()
+		time.Sleep(time.Minute)
+		require.Zero(t, l.brokersStoring("secret"))
+	})
+}
+
+func TestIdleTopicIsCompactedWithinADayAndThenWritesNothing(t *testing.T) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Compact: true}, func(t *testing.T, l *lifecycleTest) {
+		l.put("k", "old value")
+		l.put("k", "new value")
+		time.Sleep(24 * time.Hour)
+		require.Zero(t, l.brokersStoring("old value"))
+		require.Equal(t, 1, l.brokersStoring("new value"))
+
+		var writes atomic.Int64
+		l.Disk(1).Before(func(op logtest.Op, _ string) {
+			if op&logtest.Mutate != 0 {
+				writes.Add(1)
+			}
+		})
+		time.Sleep(3 * time.Hour)
+		require.Zero(t, writes.Load())
+	})
+}
+
+func TestDeleteBeforeDoesNotPostponeCompaction(t *testing.T) {
+	runLifecycleTest(t, 1, samsa.TopicConfig{Compact: true, MaxCompactionLag: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
+		l.put("k", "old value")
+		l.put("k", "new value")
+		time.Sleep(5 * time.Minute)
+		l.put("other", "later value")
+		_, err := l.partition.DeleteBefore(t.Context(), 2)
+		require.NoError(t, err)
+		time.Sleep(5 * time.Minute)
+		require.Zero(t, l.brokersStoring("old value"))
+		require.Equal(t, 1, l.brokersStoring("later value"))
 	})
 }

@@ -3,13 +3,16 @@ package scenario
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -107,88 +110,265 @@ func TestGroupSurvivesLossOfMemberAndCoordinator(t *testing.T) {
 	})
 }
 
-// Client.Groups lists the groups of all coordinators.
-func TestGroupsListsGroupsOfAllCoordinators(t *testing.T) {
-	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+// Given two topics with the same partition count, the range assignor gives each member the same
+// partition numbers of both, as members join and leave. Applications rely on this to join
+// co-partitioned topics.
+func TestRangeAssignorKeepsTopicsCopartitioned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		c := samsatest.Start(t, 3)
 		client := c.Client()
-		names, err := client.Groups(ctx)
-		require.NoError(t, err)
-		require.Empty(t, names, "no group exists yet")
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders}))
-		want := []string{"a", "b", "c", "d", "e", "f"}
-		for _, name := range want {
-			member, err := client.NewConsumer(samsa.ConsumerConfig{Group: name, Topics: []string{orders}})
-			require.NoError(t, err)
-			defer func() { require.NoError(t, member.Close()) }()
-			short, cancel := context.WithTimeout(ctx, time.Second)
-			_, err = member.Poll(short, 1) // joins the group
-			require.ErrorIs(t, err, context.DeadlineExceeded)
-			cancel()
+		topics := []string{"orders", "payments"}
+		for _, name := range topics {
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 5}))
 		}
-		names, err = client.Groups(ctx)
+		var readers []*groupReader
+		check := func() {
+			t.Helper()
+			require.NoError(t, c.WaitAssigned(ctx, "g", len(readers)))
+			synctest.Wait()
+			total := 0
+			for _, r := range readers {
+				of := make(map[string]map[samsa.PartitionID]bool)
+				for _, name := range topics {
+					of[name] = make(map[samsa.PartitionID]bool)
+				}
+				for _, p := range r.Assigned() {
+					of[p.Topic][p.Partition] = true
+					total++
+				}
+				require.Equal(t, of["orders"], of["payments"])
+			}
+			require.Equal(t, 10, total)
+		}
+		for range 3 {
+			readers = append(readers, startGroupReader(ctx, t, client, samsa.ConsumerConfig{Topics: topics, Assignor: "range"}))
+			check()
+		}
+		require.NoError(t, readers[0].Close())
+		readers = readers[1:]
+		check()
+		info, err := client.Group("g").Info(ctx)
 		require.NoError(t, err)
-		require.Equal(t, want, names)
-		leader, err := c.Leader(ctx, "__consumer_offsets", 0)
-		require.NoError(t, err)
-		require.NoError(t, c.Kill(leader))
-		names, err = client.Groups(ctx)
-		require.NoError(t, err)
-		require.Equal(t, want, names, "the remaining brokers coordinate the groups")
+		require.Equal(t, "range", info.Assignor)
 	})
 }
 
-// The way a Records loop exits determines whether its last record is redelivered.
-func TestRecordsLoopExitDeterminesRedelivery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx := t.Context()
-		cluster := samsatest.Start(t, 1)
-		client := cluster.Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-		producer, err := client.NewProducer(samsa.ProducerConfig{})
-		require.NoError(t, err)
-		for i := range 10 {
-			_, err := producer.Send(ctx, samsa.Record{Topic: "t", Value: []byte{byte(i)}})
-			require.NoError(t, err)
+// assignAllToLastInstance assigns every partition to the member whose instance ID sorts last.
+func assignAllToLastInstance(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
+	best := 0
+	for i, m := range members {
+		if m.Instance > members[best].Instance {
+			best = i
 		}
-		// loop reads n records with a new consumer, and calls leave and breaks at the last one.
-		loop := func(n int, leave func(c *samsa.Consumer, rec samsa.Record)) (got []byte) {
+	}
+	owners := make([][]int, len(topics))
+	for t, topic := range topics {
+		for range topic.Partitions {
+			owners[t] = append(owners[t], best)
+		}
+	}
+	return owners
+}
+
+func TestGroupUsesCustomAssignor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		disk := log.NewMemFS()
+		cfg := samsa.Config{FS: disk, Assignors: map[string]samsa.Assignor{"last": assignAllToLastInstance}}
+		broker, err := samsa.Open(ctx, cfg)
+		require.NoError(t, err)
+		client := broker.Client()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 4}))
+		a := startGroupReader(ctx, t, client, samsa.ConsumerConfig{Assignor: "last", InstanceID: "a"})
+		time.Sleep(time.Second)
+		require.Len(t, a.Assigned(), 4)
+		b := startGroupReader(ctx, t, client, samsa.ConsumerConfig{Assignor: "last", InstanceID: "b"})
+		time.Sleep(time.Second)
+		require.Empty(t, a.Assigned())
+		require.Len(t, b.Assigned(), 4)
+
+		misconfigured := startGroupReader(ctx, t, client, samsa.ConsumerConfig{Assignor: "lest"})
+		err = <-misconfigured.loopErr
+		require.ErrorIs(t, err, samsa.ErrUnsupported)
+		require.ErrorContains(t, err, `no assignor "lest"`)
+		require.NoError(t, broker.Close())
+	})
+}
+
+func TestOpenRejectsInvalidAssignors(t *testing.T) {
+	for name, f := range map[string]samsa.Assignor{"": assignAllToLastInstance, "range": assignAllToLastInstance, "mine": nil} {
+		_, err := samsa.Open(t.Context(), samsa.Config{Assignors: map[string]samsa.Assignor{name: f}})
+		require.ErrorContains(t, err, "Assignors")
+	}
+}
+
+// A program with an embedded broker and a consumer is killed and restarted. Its old member cannot
+// be alive, so the new member gets the partitions without waiting for the old session to expire.
+func TestEmbeddedConsumerResumesImmediatelyAfterCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		cluster := samsatest.Start(t, 1)
+		for range 3 {
+			client := cluster.Broker(1).Client()
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
+			sendToEachPartition(t, ctx, client, "t", 1)
 			consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 			require.NoError(t, err)
-			defer func() { require.NoError(t, consumer.Close()) }()
-			defer func() { _ = recover() }()
-			for rec, err := range consumer.Records(ctx) {
-				require.NoError(t, err)
-				if got = append(got, rec.Value[0]); len(got) == n {
-					leave(consumer, rec)
-					break
-				}
-			}
-			return got
-		}
-		nothing := func(*samsa.Consumer, samsa.Record) {}
-		require.Equal(t, []byte{0, 1, 2}, loop(3, nothing))
-		require.Equal(t, []byte{2, 3}, loop(2, nothing), "break: the last one was not processed")
-		loop(2, func(*samsa.Consumer, samsa.Record) { panic("at record 4") })
-		require.Equal(t, []byte{4, 5}, loop(2, func(c *samsa.Consumer, rec samsa.Record) {
-			require.NoError(t, c.Commit(ctx, rec))
-		}), "panic: the last record was not processed")
-		require.Equal(t, []byte{6}, loop(1, nothing), "an explicit Commit marks the last record as processed")
-
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
-		require.NoError(t, err)
-		defer consumer.Close()
-		ended, cancel := context.WithCancel(ctx)
-		defer cancel()
-		n := 0
-		for _, err := range consumer.Records(ended) {
+			began := time.Now()
+			_, err = consumer.Poll(ctx, 1)
 			require.NoError(t, err)
-			if n++; n == 2 {
-				cancel() // the body runs to completion, so this record is processed
-			}
+			require.Less(t, time.Since(began), time.Second)
+			require.NoError(t, cluster.Kill(1))
+			require.NoError(t, cluster.Restart(ctx, 1))
 		}
-		require.Equal(t, 2, n)
-		recs, err := consumer.Poll(ctx, 1)
+	})
+}
+
+// Two of three brokers each host a group member. While a broker is only isolated, its member may
+// still be processing records, so it keeps its partitions. When the broker is killed and restarts
+// without a consumer, the other member takes over as soon as the broker has registered.
+func TestMemberOnIsolatedBrokerKeepsItsPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		cluster := samsatest.Start(t, 3)
+		require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 2}))
+		got := make(map[samsa.BrokerID]chan samsa.Record)
+		for _, id := range []samsa.BrokerID{1, 2} {
+			got[id] = make(chan samsa.Record, 100)
+			consumer, err := cluster.Broker(id).Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
+			require.NoError(t, err)
+			go func() {
+				for rec, err := range consumer.Records(ctx) {
+					if err != nil {
+						return // the consumer's broker was killed
+					}
+					got[id] <- rec
+				}
+			}()
+		}
+		require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
+		time.Sleep(5 * time.Second)
+
+		cluster.Isolate(1)
+		time.Sleep(10 * time.Second) // the broker is fenced, but its member's lease is still valid
+		sendToEachPartition(t, ctx, cluster.Broker(2).Client(), "t", 2)
+		time.Sleep(5 * time.Second)
+		require.Len(t, got[2], 1, "the isolated member keeps its partition")
+		cluster.Heal()
+		time.Sleep(5 * time.Second)
+		require.Len(t, got[1], 1)
+
+		require.NoError(t, cluster.Kill(1))
+		require.NoError(t, cluster.Restart(ctx, 1))
+		sendToEachPartition(t, ctx, cluster.Broker(2).Client(), "t", 2)
+		time.Sleep(time.Second)
+		require.Len(t, got[2], 3)
+	})
+}
+
+// worker is a producer and a group consumer on the "jobs" topic.
+type worker struct {
+	producer *samsa.Producer
+	consumer *samsa.Consumer
+}
+
+func newWorker(t *testing.T, client *samsa.Client) worker {
+	t.Helper()
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(t, err)
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "workers", Topics: []string{"jobs"}})
+	require.NoError(t, err)
+	return worker{producer, consumer}
+}
+
+// mustRoundTrip retries roundTrip until it succeeds, as a service would, and fails the test if ctx
+// ends first.
+func (w worker) mustRoundTrip(ctx context.Context, t *testing.T, when string) {
+	t.Helper()
+	for {
+		err := w.roundTrip(ctx)
+		if err == nil {
+			return
+		}
+		require.NoError(t, ctx.Err(), "%s: %v", when, err)
+	}
+}
+
+// roundTrip sends a record, reads one, and commits it.
+func (w worker) roundTrip(ctx context.Context) error {
+	if _, err := w.producer.Send(ctx, samsa.Record{Topic: "jobs"}); err != nil {
+		return err
+	}
+	records, err := w.consumer.Poll(ctx, 1)
+	if err != nil {
+		return err
+	}
+	return w.consumer.Commit(ctx, records...)
+}
+
+// The group is first used while one of three brokers is down. Then each other broker is down in
+// turn, so that all three never run at the same time. The group must work with any two.
+func TestGroupWorksWithOneBrokerAlwaysDown(t *testing.T) {
+	for away := samsa.BrokerID(1); away <= 3; away++ {
+		t.Run(fmt.Sprint("first without broker ", away), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+				defer cancel()
+				cluster := samsatest.Start(t, 3)
+				client := cluster.Client()
+				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "jobs"}))
+				w := newWorker(t, client)
+				require.NoError(t, cluster.Kill(away))
+				w.mustRoundTrip(ctx, t, "at first")
+				for range 3 {
+					next := away%3 + 1
+					require.NoError(t, cluster.Kill(next))
+					require.NoError(t, cluster.Restart(ctx, away))
+					away = next
+					w.mustRoundTrip(ctx, t, fmt.Sprintf("without broker %d", away))
+				}
+			})
+		})
+	}
+}
+
+// Two brokers hold replicas, and the third only votes. Groups keep working when one of the two is
+// lost.
+func TestGroupWorksWithTwoBrokersAndVoterOnlyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		network := transport.NewNetwork()
+		voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
+		brokers := make(chan *samsa.Broker, len(voters))
+		for _, v := range voters {
+			go func() {
+				b, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters, VoterOnly: v.ID == 3})
+				if err != nil {
+					t.Error(err)
+				}
+				brokers <- b
+			}()
+		}
+		byID := make(map[samsa.BrokerID]*samsa.Broker)
+		for range voters {
+			b := <-brokers
+			require.NotNil(t, b)
+			defer b.Close()
+			byID[b.ID()] = b
+		}
+		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a", "b", "c"}, Transport: network})
 		require.NoError(t, err)
-		require.Equal(t, []byte{8}, recs[0].Value)
+		defer client.Close()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "jobs", MinISR: 1}))
+		w := newWorker(t, client)
+		w.mustRoundTrip(ctx, t, "with both brokers")
+		require.NoError(t, byID[1].Close())
+		w.mustRoundTrip(ctx, t, "with one of them")
 	})
 }

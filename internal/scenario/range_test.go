@@ -12,17 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// rangeOffsets returns the offsets of the records that Partition.Range yields.
-func rangeOffsets(ctx context.Context, p *samsa.Partition, from, to samsa.Offset) (all []samsa.Offset, err error) {
-	for rec, err := range p.Range(ctx, from, to) {
-		if err != nil {
-			return all, err
-		}
-		all = append(all, rec.Offset)
-	}
-	return all, nil
-}
-
 func TestRangeRespectsBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), samsatest.Start(t, 3)

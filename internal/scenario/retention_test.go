@@ -2,10 +2,6 @@ package scenario
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -17,29 +13,6 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
-
-// sendNumbered sends n records to a topic, one per second. Their values contain consecutive numbers
-// starting at from.
-func sendNumbered(ctx context.Context, t *testing.T, p *samsa.Producer, topic string, from, n int) {
-	for i := from; i < from+n; i++ {
-		_, err := p.Send(ctx, samsa.Record{Topic: topic, Value: fmt.Appendf(nil, "record %06d", i)})
-		require.NoError(t, err)
-		time.Sleep(time.Second) // virtual time
-	}
-}
-
-// countSegments returns the number of segment files of partition 0 of a topic on a broker's disk.
-func countSegments(t *testing.T, c *samsatest.Cluster, id samsa.BrokerID, topic string) int {
-	names, err := c.Disk(id).ReadDir(filepath.Join("samsa", topic+"-0"))
-	require.NoError(t, err)
-	n := 0
-	for _, name := range names {
-		if strings.HasSuffix(name, ".log") {
-			n++
-		}
-	}
-	return n
-}
 
 func TestRetentionRemovesOldRecordsOnAllReplicas(t *testing.T) {
 	const keep = 10 * time.Minute
@@ -265,15 +238,34 @@ func TestDeleteBeforeRetriesAfterDiskError(t *testing.T) {
 	})
 }
 
-func TestSendRejectsFarFutureTimestamp(t *testing.T) {
-	ctx := testContext(t)
-	client := openSingleBroker(ctx, t)
-	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
-	producer, err := client.NewProducer(samsa.ProducerConfig{})
-	require.NoError(t, err)
-	_, err = producer.Send(ctx, samsa.Record{Topic: "t", Time: time.Now().Add(2 * time.Hour)})
-	require.ErrorIs(t, err, samsa.ErrInvalidTimestamp)
-	require.False(t, errors.Is(err, samsa.ErrOutcomeUnknown))
-	_, err = producer.Send(ctx, samsa.Record{Topic: "t", Time: time.Now().Add(time.Minute)})
-	require.NoError(t, err)
+func TestDeleteBeforeIsExactAcrossFailoverAndRestart(t *testing.T) {
+	runLifecycleTest(t, 3, samsa.TopicConfig{}, func(t *testing.T, l *lifecycleTest) {
+		ctx := t.Context()
+		promote := l.killFollower()
+		l.put("k", "offset 0")
+		batch := make([]samsa.Record, 5)
+		for i := range batch {
+			batch[i] = samsa.Record{Topic: "t", Key: []byte("k")}
+		}
+		_, err := l.producer.SendTogether(ctx, batch)
+		require.NoError(t, err)
+		start, err := l.partition.DeleteBefore(ctx, 3)
+		require.NoError(t, err)
+		require.EqualValues(t, 3, start)
+		check := func() {
+			t.Helper()
+			require.ErrorIs(t, firstReadError(ctx, l.partition, 2), samsa.ErrOutOfRange)
+			got, err := rangeOffsets(ctx, l.partition, l.logStartOffset(), 6)
+			require.NoError(t, err)
+			require.Equal(t, []samsa.Offset{3, 4, 5}, got)
+		}
+		check()
+		promote() // its log ends before the leader's start offset, so it is rebuilt
+		check()
+		require.NoError(t, l.PowerFailAll())
+		for _, id := range l.Brokers() {
+			require.NoError(t, l.Restart(ctx, id))
+		}
+		check()
+	})
 }

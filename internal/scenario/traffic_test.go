@@ -184,3 +184,14 @@ func (tr *traffic) finish(timeout time.Duration) {
 	}
 	tr.readers.Wait()
 }
+
+// moveLeadersFrom transfers the leadership of the topic's partitions away from a broker.
+func (tr *traffic) moveLeadersFrom(from samsa.BrokerID) {
+	for p := range samsa.PartitionID(trafficPartitions) {
+		leader, err := tr.cluster.Leader(tr.t.Context(), trafficTopic, p)
+		require.NoError(tr.t, err)
+		if leader == from {
+			require.NoError(tr.t, tr.cluster.Client().TransferLeader(tr.t.Context(), trafficTopic, p, from%3+1))
+		}
+	}
+}

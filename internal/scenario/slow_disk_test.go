@@ -1,0 +1,216 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/stretchr/testify/require"
+)
+
+var slowSyncDelays = []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
+
+// All disks become slow under traffic. The application keeps making progress at the speed of the
+// disks.
+func TestTrafficContinuesWhenAllDisksBecomeSlow(t *testing.T) {
+	for _, sync := range slowSyncDelays {
+		t.Run(sync.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := samsatest.Start(t, 3)
+				tr := startTraffic(t, cluster, 100, 100*time.Millisecond)
+				setSyncDelay(cluster, sync)
+				defer setSyncDelay(cluster, 0)
+				tr.waitForMore(10, 100*sync)
+				setSyncDelay(cluster, 0)
+				tr.finish(time.Minute)
+			})
+		})
+	}
+}
+
+// A broker dies while all disks are slow. The other brokers take over, and it catches up after its
+// restart.
+func TestFailoverWorksWhileDisksAreSlow(t *testing.T) {
+	for _, sync := range slowSyncDelays {
+		t.Run(sync.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := samsatest.Start(t, 3)
+				tr := startTraffic(t, cluster, 100, 100*time.Millisecond)
+				setSyncDelay(cluster, sync)
+				defer setSyncDelay(cluster, 0)
+				victim := cluster.Client().Cluster().Controller%3 + 1
+				require.NoError(t, cluster.Kill(victim))
+				tr.waitForMore(3, 100*sync)
+				require.NoError(t, cluster.Restart(t.Context(), victim))
+				tr.waitInSync(trafficTopic, 100*sync)
+				setSyncDelay(cluster, 0)
+				tr.finish(time.Minute)
+			})
+		})
+	}
+}
+
+func setSyncDelay(cluster *samsatest.Cluster, sync time.Duration) {
+	for _, id := range cluster.Brokers() {
+		cluster.Disk(id).Delay(sync)
+	}
+}
+
+// All disks sync slowly. A group is created, a second member joins, and both consume with one
+// commit per second. No member loses its partitions, unless the commits before a revocation take
+// longer than the rebalance timeout.
+func TestGroupWorksOnSlowDisks(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		for _, sync := range []time.Duration{100 * time.Millisecond, 1700 * time.Millisecond, 5 * time.Second} {
+			if sample.Of(2) < 2 && sync < time.Second {
+				continue
+			}
+			t.Run(fmt.Sprintf("%d brokers, %v", brokers, sync), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { runGroupOnSlowDisks(t, brokers, sync) })
+			})
+		}
+	}
+}
+
+func runGroupOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	cluster := samsatest.Start(t, brokers)
+	client := cluster.Client()
+	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 2}))
+	for _, id := range cluster.Brokers() {
+		cluster.Disk(id).Delay(sync)
+		defer cluster.Disk(id).Delay(0)
+	}
+	var lost atomic.Int32
+	got := make(chan samsa.Record, 100)
+	read := func() {
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{
+			Group: "g", Topics: []string{"t"}, OnLost: func([]samsa.TopicPartition) { lost.Add(1) },
+		})
+		require.NoError(t, err)
+		go func() {
+			for rec, err := range consumer.Records(ctx) {
+				if err != nil {
+					return
+				}
+				got <- rec
+			}
+		}()
+	}
+	read()
+	sendToEachPartition(t, ctx, client, "t", 2)
+	<-got
+	<-got
+	began := time.Now()
+	read()
+	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
+	require.Less(t, time.Since(began), time.Minute+10*sync)
+	for range 20 {
+		sendToEachPartition(t, ctx, client, "t", 2)
+		<-got
+		<-got
+		time.Sleep(3 * time.Second)
+	}
+	if sync < 5*time.Second {
+		require.Zero(t, lost.Load())
+	}
+}
+
+const allSyncOps = logtest.Sync | logtest.SyncDir
+
+// The syncs of one broker's disk hang without returning an error. Other brokers take over within
+// two session timeouts, and the application continues. When the disk recovers or the broker
+// restarts, its replicas catch up.
+func TestClusterFailsOverFromHungDisk(t *testing.T) {
+	for _, role := range []struct {
+		name       string
+		leader     bool // the broker leads a partition of the topic
+		controller bool
+	}{{"leader", true, false}, {"follower", false, false}, {"controller", true, true}} {
+		for _, after := range []string{"recovery", "restart"} {
+			t.Run(role.name+", then "+after, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					cluster := samsatest.Start(t, 3)
+					tr := startTraffic(t, cluster, 100, 100*time.Millisecond)
+					controller := cluster.Client().Cluster().Controller
+					victim := controller
+					if !role.controller {
+						victim = controller%3 + 1
+					}
+					if !role.leader {
+						tr.moveLeadersFrom(victim)
+					}
+					release := cluster.Disk(victim).Hold(allSyncOps, "")
+					defer release()
+					tr.waitForMore(10, 30*time.Second)
+					time.Sleep(20 * time.Second)
+					tr.waitForMore(10, time.Second)
+					if after == "restart" {
+						require.NoError(t, cluster.Kill(victim))
+						require.NoError(t, cluster.Restart(t.Context(), victim))
+					}
+					release()
+					if after != "restart" && cluster.Broker(victim).Err() != nil { // the broker stopped on its own
+						require.NoError(t, cluster.Kill(victim))
+						require.NoError(t, cluster.Restart(t.Context(), victim))
+					}
+					tr.waitInSync(trafficTopic, time.Minute)
+					tr.finish(time.Minute)
+					require.Less(t, tr.longestGap, 10*time.Second, "between two deliveries")
+				})
+			})
+		}
+	}
+}
+
+// The disk of the only broker hangs. Each call returns by its caller's deadline, and Close, which
+// has no deadline, returns within a bounded time.
+func TestCallsReturnWhileTheDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := samsatest.Start(t, 1)
+		client := cluster.Client()
+		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: trafficTopic}))
+		producer, err := client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: 3 * time.Second})
+		require.NoError(t, err)
+		send := func(ctx context.Context) error {
+			_, err := producer.Send(ctx, samsa.Record{Topic: trafficTopic, Value: []byte("tea")})
+			return err
+		}
+		require.NoError(t, send(t.Context()))
+		release := cluster.Disk(1).Hold(allSyncOps, "")
+		defer time.AfterFunc(time.Minute, release).Stop() // lets a stuck call return, which fails the test
+		defer func() {
+			release()
+			synctest.Wait() // let the disk calls return before the cluster closes
+		}()
+		broker := cluster.Broker(1)
+		for _, call := range []struct {
+			name              string
+			do                func(ctx context.Context) error
+			ctxTimeout, limit time.Duration // the context's timeout, and the longest the call may take
+			want              error
+		}{
+			{"Send until its ctx ends", send, time.Second, time.Second, samsa.ErrOutcomeUnknown},
+			{"Send until its DeliveryTimeout", send, time.Hour, 3 * time.Second, samsa.ErrTimeout},
+			{"Shutdown", broker.Shutdown, time.Second, time.Second, context.DeadlineExceeded},
+			{"Close", func(context.Context) error { return broker.Close() }, time.Hour, 15 * time.Second, nil},
+		} {
+			begin := time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), call.ctxTimeout)
+			err := call.do(ctx)
+			cancel()
+			require.Less(t, time.Since(begin), call.limit+100*time.Millisecond, call.name)
+			if call.want != nil {
+				require.ErrorIs(t, err, call.want, call.name)
+			}
+		}
+	})
+}

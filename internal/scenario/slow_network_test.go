@@ -1,0 +1,201 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	mbit               = 1_000_000 // bits per second
+	archiveTopic       = "archive"
+	archivePartitions  = 8
+	archiveBytes       = 8_000_000 // total size of the archive's values
+	archiveRecordBytes = 10_000    // value size of each archive record
+)
+
+// forEachBandwidth runs a test on a new cluster for each of several link speeds. Calling narrow
+// limits all links to that speed, and transfer is the time needed to send the archive topic over
+// one of them.
+func forEachBandwidth(t *testing.T, run func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration)) {
+	rates := []int{1, 10, 5, 50}
+	for _, rate := range rates[:2*sample.Of(2)] {
+		t.Run(fmt.Sprintf("%d Mbit per second", rate), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := samsatest.Start(t, 3)
+				defer cluster.Heal()
+				run(t, cluster, func() { cluster.BandwidthAll(rate * mbit) }, time.Duration(archiveBytes*8/rate)*time.Second/mbit)
+			})
+		})
+	}
+}
+
+// A follower that missed the archive topic catches up over low-bandwidth links while other traffic
+// continues.
+func TestFollowerCatchesUpOverNarrowLink(t *testing.T) {
+	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
+		tr := startTraffic(t, cluster, 1000, time.Second)
+		createArchive(t, cluster)
+		victim := cluster.Client().Cluster().Controller%3 + 1
+		require.NoError(t, cluster.Kill(victim))
+		fillArchive(t, cluster)
+		narrow()
+		require.NoError(t, cluster.Restart(t.Context(), victim))
+		tr.waitInSync(archiveTopic, 3*transfer+10*time.Second)
+		tr.waitInSync(trafficTopic, 10*time.Second)
+		tr.waitForMore(5, 30*time.Second)
+		tr.finish(time.Minute)
+	})
+}
+
+// A group reads the archive topic over low-bandwidth links while other traffic continues.
+func TestGroupReadsOverNarrowLink(t *testing.T) {
+	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
+		tr := startTraffic(t, cluster, 1000, time.Second)
+		createArchive(t, cluster)
+		fillArchive(t, cluster)
+		narrow()
+		consumer, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "historians", Topics: []string{archiveTopic}})
+		require.NoError(t, err)
+		start, next := time.Now(), make(map[samsa.PartitionID]samsa.Offset)
+		for n := range archiveBytes / archiveRecordBytes {
+			recs, err := consumer.Poll(t.Context(), 1)
+			require.NoError(t, err)
+			require.Equal(t, next[recs[0].Partition], recs[0].Offset)
+			next[recs[0].Partition]++
+			require.Less(t, time.Since(start), 3*transfer+10*time.Second, "at record %d", n)
+		}
+		require.NoError(t, consumer.Close())
+		tr.waitForMore(5, 30*time.Second)
+		tr.finish(time.Minute)
+	})
+}
+
+// A producer fills the archive topic over low-bandwidth links while other traffic continues. Each
+// byte crosses the link to the leader, and then the links to both followers in parallel.
+func TestProducerSaturatesNarrowLinks(t *testing.T) {
+	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
+		tr := startTraffic(t, cluster, 1000, time.Second)
+		createArchive(t, cluster)
+		narrow()
+		start := time.Now()
+		fillArchive(t, cluster)
+		require.Less(t, time.Since(start), 3*transfer+10*time.Second)
+		tr.waitInSync(archiveTopic, 10*time.Second)
+		tr.waitForMore(5, 30*time.Second)
+		tr.finish(time.Minute)
+	})
+}
+
+// A large record crosses two low-bandwidth links within the default delivery timeout. At 1 Mbit/s
+// the test uses a smaller record, because a frame that delays heartbeats for a whole session
+// timeout causes a leader change.
+func TestLargeRecordIsDeliveredOverNarrowLinks(t *testing.T) {
+	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
+		createArchive(t, cluster)
+		producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		size := 500_000
+		if transfer > archiveBytes*8/mbit/2*time.Second {
+			size = 200_000
+		}
+		narrow()
+		for range 3 {
+			_, err = producer.Send(t.Context(), samsa.Record{Topic: archiveTopic, Key: []byte("k"), Value: make([]byte, size)})
+			require.NoError(t, err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		require.NoError(t, cluster.WaitISR(ctx, archiveTopic, 3))
+	})
+}
+
+func createArchive(t *testing.T, cluster *samsatest.Cluster) {
+	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: archiveTopic, Partitions: archivePartitions}))
+}
+
+func fillArchive(t *testing.T, cluster *samsatest.Cluster) {
+	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(t, err)
+	for n := 0; n < archiveBytes/archiveRecordBytes; n += 10 {
+		recs := make([]samsa.Record, 10)
+		for i := range recs {
+			recs[i] = samsa.Record{Topic: archiveTopic, Partition: samsa.PartitionID(n / 10 % archivePartitions), Value: make([]byte, archiveRecordBytes)}
+		}
+		_, err = producer.SendAll(t.Context(), recs)
+		require.NoError(t, err)
+	}
+	require.NoError(t, producer.Close())
+}
+
+// A group member reads a backlog of 20 MB over a slow link that also carries its heartbeats. It
+// must take little longer than the transfer itself.
+func TestConsumerCatchesUpOverSlowLink(t *testing.T) {
+	for _, megabits := range []int{1, 8, 50} {
+		t.Run(fmt.Sprint(megabits, " Mbit/s"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+				defer cancel()
+				const records, size = 200, 100_000
+				cluster := samsatest.Start(t, 1)
+				client := cluster.Broker(1).Client()
+				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "photos"}))
+				producer, err := client.NewProducer(samsa.ProducerConfig{})
+				require.NoError(t, err)
+				recs := make([]samsa.Record, records)
+				for i := range recs {
+					recs[i] = samsa.Record{Topic: "photos", Value: make([]byte, size)}
+				}
+				_, err = producer.SendAll(ctx, recs)
+				require.NoError(t, err)
+
+				cluster.Bandwidth(1, 0, megabits*1_000_000)
+				consumer, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "albums", Topics: []string{"photos"}})
+				require.NoError(t, err)
+				began := time.Now()
+				next := samsa.Offset(0)
+				for rec, err := range consumer.Records(ctx) {
+					require.NoError(t, err)
+					require.Equal(t, next, rec.Offset, "no record is delivered twice")
+					if next++; next == records {
+						break
+					}
+				}
+				ideal := time.Duration(records*size*8/megabits) * time.Microsecond
+				require.Less(t, time.Since(began), ideal*3/2+20*time.Second)
+				require.NoError(t, consumer.Close())
+			})
+		})
+	}
+}
+
+// Five megabytes take 40 s at 1 Mbit/s, which exceeds the delivery timeout. All records still
+// arrive, because the producer only has as many in flight as the link can carry in time.
+func TestProducerDeliversAllRecordsOverSlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		cluster := samsatest.Start(t, 1)
+		client := cluster.Client()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "runs", Partitions: 4}))
+		producer, err := client.NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		cluster.Bandwidth(0, 1, 1_000_000)
+		recs := make([]samsa.Record, 500)
+		for i := range recs {
+			recs[i] = samsa.Record{Topic: "runs", Key: fmt.Append(nil, i), Value: make([]byte, 10_000)}
+		}
+		begin := time.Now()
+		_, err = producer.SendAll(ctx, recs)
+		require.NoError(t, err)
+		require.Greater(t, time.Since(begin), 40*time.Second)
+		require.Less(t, time.Since(begin), 50*time.Second, "few records are sent twice")
+	})
+}

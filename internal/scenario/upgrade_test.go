@@ -1,0 +1,255 @@
+package scenario
+
+import (
+	"archive/zip"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/transport"
+	"github.com/stretchr/testify/require"
+)
+
+// The directories in testdata/stored were written by brokers of each format version; see
+// docs/formats.md. For each version, one broker was stopped with Shutdown, and one was killed while
+// a group member was active. Both directories hold topic "rides" with 20 records in two partitions,
+// the compacted topic "fares", and group "payment", which has committed four records of each
+// partition. In version 3 the group's member has an InstanceID. In version 4 "rides" uses Kafka's
+// key hash. Version 5 adds the topic "tips", which has all lifecycle settings and whose log starts
+// inside its only batch.
+//
+// Every later release must open them. Each new format version adds two directories.
+func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
+	files, err := filepath.Glob("testdata/stored/*.zip")
+	require.NoError(t, err)
+	require.Len(t, files, 10)
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+				defer cancel()
+				disk := unzipToMemFS(t, file)
+				for range 2 { // the second Open sees the directory as this release left it
+					broker, err := samsa.Open(ctx, samsa.Config{FS: disk})
+					require.NoError(t, err)
+					requireStoredData(ctx, t, broker.Client())
+					info, err := broker.Client().Topic("rides").Info(ctx)
+					require.NoError(t, err)
+					require.Equal(t, strings.Contains(file, "version-4"), info.Config.KeyHash == samsa.Murmur2)
+					if strings.Contains(file, "version-5") {
+						requireTipsTopic(ctx, t, broker.Client())
+					}
+					require.NoError(t, broker.Shutdown(ctx))
+				}
+			})
+		})
+	}
+}
+
+func requireStoredData(ctx context.Context, t *testing.T, client *samsa.Client) {
+	t.Helper()
+	for p := range samsa.PartitionID(2) {
+		n := 0
+		for rec, err := range client.Topic("rides").Partition(p).Records(ctx, 0) {
+			require.NoError(t, err)
+			i := 2*n + int(p)
+			require.Equal(t, samsa.Offset(n), rec.Offset)
+			require.Equal(t, fmt.Sprint("zone ", i%3), string(rec.Key))
+			require.Equal(t, fmt.Sprint("ride ", i), string(rec.Value))
+			require.Equal(t, time.UnixMilli(1_700_000_000_000).Add(time.Duration(i)*time.Second), rec.Time)
+			require.Equal(t, []samsa.Header{{Key: "n", Value: []byte{byte(i)}}}, rec.Headers)
+			if n++; n == 10 {
+				break
+			}
+		}
+	}
+	newest := make(map[string]string)
+	for rec, err := range client.Topic("fares").Partition(0).Records(ctx, 0) {
+		require.NoError(t, err)
+		newest[string(rec.Key)] = string(rec.Value)
+		if rec.Offset == 19 {
+			break
+		}
+	}
+	require.Equal(t, map[string]string{"zone 0": "18", "zone 1": "19", "zone 2": "17"}, newest)
+
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "payment", Topics: []string{"rides"}, Manual: true})
+	require.NoError(t, err)
+	defer consumer.Close()
+	first := make(map[samsa.PartitionID]samsa.Offset)
+	for rec, err := range consumer.Records(ctx) {
+		require.NoError(t, err)
+		if _, seen := first[rec.Partition]; !seen {
+			first[rec.Partition] = rec.Offset
+		}
+		if len(first) == 2 {
+			break
+		}
+	}
+	require.Equal(t, map[samsa.PartitionID]samsa.Offset{0: 4, 1: 4}, first)
+}
+
+func requireTipsTopic(ctx context.Context, t *testing.T, client *samsa.Client) {
+	t.Helper()
+	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{ // fails if a setting differs
+		Name: "tips", CompactAndDelete: true,
+		SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 3 * time.Hour, TombstoneRetention: 4 * time.Hour,
+	}))
+	part := client.Topic("tips").Partition(0)
+	info, err := part.Info(ctx)
+	require.NoError(t, err)
+	var values []string
+	for rec, err := range part.Range(ctx, info.Start, -1) {
+		require.NoError(t, err)
+		values = append(values, string(rec.Value))
+	}
+	require.Equal(t, []string{"15", "16", "17", "18", "19"}, values)
+}
+
+// unzipToMemFS returns an in-memory file system that holds the files of a zip archive, in the
+// directory that a broker uses when Config.Dir is empty.
+func unzipToMemFS(t *testing.T, archive string) log.FS {
+	t.Helper()
+	disk := log.NewMemFS()
+	z, err := zip.OpenReader(archive)
+	require.NoError(t, err)
+	defer z.Close()
+	for _, file := range z.File {
+		name := path.Join("samsa", file.Name)
+		require.NoError(t, disk.MkdirAll(path.Dir(name)))
+		in, err := file.Open()
+		require.NoError(t, err)
+		text, err := io.ReadAll(in)
+		require.NoError(t, err)
+		out, err := disk.Create(name)
+		require.NoError(t, err)
+		_, err = out.WriteAt(text, 0)
+		require.NoError(t, err)
+		require.NoError(t, out.Close())
+	}
+	return disk
+}
+
+// Release c2f5cd0 wrote testdata/low-traffic.zip in the first ten hours of a synctest bubble. Its
+// topics "events" and "state" (compacted) each got <value 0> to <value 9> under one key, an hour
+// apart. Their Retention is 2 and 30 hours.
+func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(10 * time.Hour)
+		upgraded := time.Now()
+		var logged lockedBuffer
+		cfg := rareHeartbeats
+		cfg.FS, cfg.Logger = unzipToMemFS(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
+		runUntil := func(since time.Duration) {
+			broker, err := samsa.Open(t.Context(), cfg)
+			require.NoError(t, err)
+			time.Sleep(time.Until(upgraded.Add(since)))
+			require.NoError(t, broker.Close())
+		}
+		runUntil(time.Minute)
+		require.Regexp(t, `WARN.*scheduled for deletion.*topic=events date=2000-01-01T12:00.*remedy=.*Retention`, logged.String())
+		require.Regexp(t, `WARN.*topic=state date=2000-01-02T16:00.*remedy=.*MinCompactionLag`, logged.String())
+		require.Regexp(t, `WARN.*upgrade not completed.*ten minutes`, logged.String())
+		names, err := cfg.FS.ReadDir("samsa/events-0")
+		require.NoError(t, err)
+		require.NotContains(t, names, "arrivals", "new formats wait for the metadata level")
+
+		runUntil(time.Hour)
+		runUntil(2 * time.Hour)
+		require.True(t, segmentsContain(t, cfg.FS, "events", numberedValue(0)))
+		runUntil(2*time.Hour + 12*time.Minute)
+		require.False(t, segmentsContain(t, cfg.FS, "events", numberedValue(9)), "a restart must not extend the grace period")
+
+		time.Sleep(27 * time.Hour)
+		runUntil(30 * time.Hour)
+		require.True(t, segmentsContain(t, cfg.FS, "state", numberedValue(0)))
+		runUntil(31 * time.Hour)
+		require.False(t, segmentsContain(t, cfg.FS, "state", numberedValue(8)))
+		require.True(t, segmentsContain(t, cfg.FS, "state", numberedValue(9)))
+	})
+}
+
+func TestUpgradeGracePeriodAppliesWithUnlimitedRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(10 * time.Hour)
+		ctx, cfg := t.Context(), rareHeartbeats
+		cfg.FS = unzipToMemFS(t, "testdata/low-traffic.zip")
+		for _, away := range []time.Duration{6 * 24 * time.Hour, 24 * time.Hour, 0} {
+			broker, err := samsa.Open(ctx, cfg)
+			require.NoError(t, err)
+			require.NoError(t, broker.Client().AlterTopic(ctx, samsa.TopicConfig{Name: "state", Retention: -1}))
+			time.Sleep(11 * time.Minute)
+			require.NoError(t, broker.Close())
+			require.Equal(t, away > 0, segmentsContain(t, cfg.FS, "state", numberedValue(0)), "a compacted topic gets seven days")
+			time.Sleep(away)
+		}
+	})
+}
+
+// Topic "busy" in testdata/low-traffic.zip is like "events", but has one segment per record and a
+// Retention of 12 hours.
+func TestUpgradeGracePeriodEndsWhenDiskIsNearlyFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(20 * time.Hour)
+		disk := &fakeFreeSpaceFS{FS: unzipToMemFS(t, "testdata/low-traffic.zip")}
+		disk.free.Store(1 << 40)
+		broker, err := samsa.Open(t.Context(), samsa.Config{FS: disk})
+		require.NoError(t, err)
+		defer broker.Close()
+		time.Sleep(time.Minute)
+		require.True(t, segmentsContain(t, disk, "busy", numberedValue(0)))
+		disk.free.Store(100 << 20)
+		time.Sleep(time.Minute)
+		require.False(t, segmentsContain(t, disk, "busy", numberedValue(8)))
+		require.True(t, segmentsContain(t, disk, "events", numberedValue(0)))
+	})
+}
+
+// fakeFreeSpaceFS reports an adjustable amount of free space.
+type fakeFreeSpaceFS struct {
+	log.FS
+	free atomic.Int64
+}
+
+func (d *fakeFreeSpaceFS) Room(string) (int64, error) { return d.free.Load(), nil }
+
+func TestUpgradeBlockedByAnAbsentBrokerIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged lockedBuffer
+		ctx, cfg := t.Context(), rareHeartbeats
+		cfg.Transport, cfg.Voters = transport.NewNetwork(), []samsa.Voter{{ID: 1, Addr: "a"}}
+		other := cfg
+		other.ID, other.Addr = 2, "b"
+		cfg.Addr, cfg.FS, cfg.Logger = "a", unzipToMemFS(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
+		broker, err := samsa.Open(ctx, cfg)
+		require.NoError(t, err)
+		absent, err := samsa.Open(ctx, other)
+		require.NoError(t, err)
+		require.NoError(t, absent.Ready(ctx))
+		require.NoError(t, absent.Close())
+		require.NoError(t, broker.Close())
+
+		broker, err = samsa.Open(ctx, cfg)
+		require.NoError(t, err)
+		defer broker.Close()
+		time.Sleep(61 * time.Minute)
+		require.Regexp(t, `upgrade not completed.*RemoveBroker`, logged.String())
+
+		raise := samsa.TopicConfig{Name: "events", SegmentAge: -1}
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		require.ErrorContains(t, broker.Client().AlterTopic(soon, raise), "broker 2 has not reported its release")
+		require.NoError(t, broker.Client().RemoveBroker(ctx, 2))
+		require.NoError(t, broker.Client().AlterTopic(ctx, raise))
+	})
+}
