@@ -25,7 +25,7 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(reqTopic.Partitions))
 		t, code := c.authorizedTopic(ctx, samsa.OpDelete, reqTopic.Topic)
-		if code == 0 && cluster.NotOwn(reqTopic.Topic) != nil {
+		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
 		}
 		forEachParallel(len(reqTopic.Partitions), func(k int) {

@@ -50,7 +50,7 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(reqTopic.Partitions))
 		topic, code := c.authorizedTopic(ctx, samsa.OpWrite, reqTopic.Topic)
-		if code == 0 && cluster.NotOwn(reqTopic.Topic) != nil {
+		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
 		}
 		for k := range reqTopic.Partitions {

@@ -40,7 +40,7 @@ type Config struct {
 // A Listener serves Kafka clients until it or its Samsa client is closed.
 type Listener struct {
 	cfg             Config
-	backend         cluster.Behind
+	backend         cluster.ClientInternals
 	router          *cluster.Router
 	addrs           map[samsa.BrokerID]address // advertised addresses of all listeners, including this one under self
 	self            samsa.BrokerID             // partition.NoBroker if the client is from samsa.Dial
@@ -94,7 +94,7 @@ func listen(cfg Config, memory int) (*Listener, error) {
 		Go:            l.wg.Go,
 	})
 	context.AfterFunc(l.ctx, func() { _ = cfg.Listener.Close() })
-	l.stopAdvertising = l.router.Listens()
+	l.stopAdvertising = l.router.RegisterListener()
 	l.wg.Go(l.acceptLoop)
 	return l, nil
 }

@@ -81,13 +81,13 @@ func (w *randomCluster) discardSome() {
 			if !ok {
 				roleEpoch = log.NoEpoch
 			}
-			switch a := (&replica.Assignment{State: s, Registered: true}); a.Remedy(b, roleEpoch) {
-			case replica.Announce:
+			switch a := (&replica.Assignment{State: s, Registered: true}); a.NextRepairStep(b, roleEpoch) {
+			case replica.RepairNotify:
 				w.send(w.newInput(replica.Discard{From: b, BrokerEpoch: w.epoch(b), ID: id, Epoch: roleEpoch}))
-			case replica.Begin:
+			case replica.RepairDiscard:
 				w.replicaLogs(id)[b-1] = nil
 				w.rebuilding[replicaID{id, b}] = true
-			case replica.Stand:
+			case replica.RepairWait:
 			}
 		}
 	}

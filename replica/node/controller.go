@@ -55,7 +55,7 @@ func (d *controllerRunner) runController() {
 
 // setLeading activates the controller in the given term, or deactivates it.
 func (d *controllerRunner) setLeading(leading bool, term log.Epoch) {
-	d.step(func(now time.Time) control.Output { return d.control.End(now, leading, term) })
+	d.step(func(now time.Time) control.Output { return d.control.ResignIfDeposed(now, leading, term) })
 	if !leading || d.controllerActive() {
 		return
 	}
@@ -77,7 +77,7 @@ func (d *controllerRunner) step(do func(now time.Time) control.Output) {
 	d.mu.Lock()
 	output := do(time.Now())
 	d.mu.Unlock()
-	output.Carry(controlHost{d})
+	output.Execute(controlHost{d})
 }
 
 // submit passes an input to the controller.
@@ -90,7 +90,7 @@ func (d *controllerRunner) submit(in control.Input) {
 func submitAndWait[T any](ctx context.Context, d *controllerRunner, fallback T, request any) T {
 	d.awaitActivation(ctx)
 	reply := make(chan any, 1)
-	d.submit(control.Asked{Request: request, Answer: func(v any) { reply <- v }})
+	d.submit(control.IncomingRequest{Request: request, Answer: func(v any) { reply <- v }})
 	select {
 	case v := <-reply:
 		if got, ok := v.(T); ok {
@@ -198,7 +198,7 @@ func (d *controllerRunner) expectHeartbeat(b partition.Broker) {
 func (d *controllerRunner) lastHeartbeat(id partition.BrokerID) time.Time {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return d.control.Heard(id)
+	return d.control.LastHeartbeat(id)
 }
 
 // probe checks whether a broker whose connection broke is still running, and has it fenced if not.
@@ -217,7 +217,7 @@ func (d *controllerRunner) probe(b partition.Broker) {
 		switch {
 		case errors.Is(err, ErrUnreachable):
 			d.logger.Info("broker disappeared", "broker", b.ID, "epoch", b.Epoch)
-			d.submit(control.Broken{Broker: b.ID, Epoch: b.Epoch})
+			d.submit(control.LinkBroken{Broker: b.ID, Epoch: b.Epoch})
 			return
 		case err == nil, errors.Is(err, context.DeadlineExceeded), d.ctx.Err() != nil:
 			return

@@ -16,7 +16,7 @@ import (
 var eventLogLevels = map[control.EventKind]slog.Level{
 	control.FencedSilent:     slog.LevelWarn,
 	control.FencedBroken:     slog.LevelWarn,
-	control.CopyDiscarded:    slog.LevelWarn,
+	control.ReplicaDiscarded: slog.LevelWarn,
 	control.BalancedElection: slog.LevelWarn,
 	control.UncleanElection:  slog.LevelError,
 }

@@ -59,7 +59,7 @@ func (n *Node) Apply(index log.Offset, data []byte) {
 	}
 	n.notifyChanged()
 	n.mu.Unlock()
-	output.Carry(controlHost{n.controllerRunner})
+	output.Execute(controlHost{n.controllerRunner})
 }
 
 // Snapshot encodes the table as of the entries applied so far. The quorum calls it from the same
