@@ -1,35 +1,48 @@
-// Package sqloffsets stores the offsets of a consumer group in your SQL database, in the same
-// transaction as your results. So each record takes effect once, whatever crashes.
+// Package sqloffsets stores a consumer group's offsets in your SQL database, in the same
+// transaction as the results of processing. Each record therefore takes effect exactly once, even
+// across crashes.
 //
 //	offsets := sqloffsets.New(db, "billing")
 //	err := offsets.CreateTable(ctx)
 //	consumer, err := client.NewConsumer(samsa.ConsumerConfig{
 //		Group: "billing", Topics: []string{"rides"}, ExternalOffsets: offsets,
 //	})
+//	defer consumer.Close()
 //	for rec, err := range consumer.Records(ctx) {
 //		if err != nil {
 //			return err
 //		}
 //		if err := offsets.Do(ctx, rec, func(tx *sql.Tx) error { return bill(ctx, tx, rec) }); err != nil {
-//			return err // the next consumer gets the record again
+//			return err // rec is not marked as processed
 //		}
 //	}
 //
-// If the table is missing, or the database does not answer, the consumer logs a warning and tries again. It
-// receives nothing until then. So give the broker or client a Logger.
+// # Errors
+//
+// If [Offsets.Do] fails, leave the loop or call Do for the same record again. Leaving the loop does
+// not release the partition: the consumer keeps it, and its next Records loop or Poll delivers the
+// record again. Another consumer gets the partition only after this one is closed or the group
+// rebalances, and it resumes at the offset stored in the database.
+//
+// A consumer receives no records from a partition until it has read the partition's offset from the
+// database. If that fails, for example because the table is missing or the database is down, the
+// consumer retries and logs a warning at most once a minute, so give the broker or client a Logger.
+// If the database has not worked since the consumer was created, the Records loop or Poll fails
+// with the error after 10 s. Once the database has worked, such errors are only logged and retried.
 //
 // # How it works
 //
-// A row of the table samsa_offsets says which record of a partition comes next. [Offsets.Do]
-// moves the row from the old offset to the new one, and then calls your function in the same
-// transaction. If the row does not have the old offset, another consumer was quicker, and Do
-// does not call the function.
+// The table samsa_offsets has one row per group and partition, which holds the offset of the next
+// record to process. [Offsets.Do] updates the row from the expected offset to the new one, and then
+// calls your function in the same transaction. If another consumer has already moved the row past
+// the record, Do does not call the function.
 //
-// So it does no harm that two consumers may have the same partition for a while, such as when a
-// process wakes up after a long sleep. The database decides, without locks or leases.
+// It is therefore harmless if two consumers briefly own the same partition, as can happen when a
+// process resumes after a long pause. The conditional update picks the winner, without separate
+// locks or leases.
 //
 // # Databases
 //
-// The package uses database/sql alone, and works with any driver that takes $1 or ? for a
-// parameter. It is tested with PostgreSQL, MariaDB and SQLite.
+// The package uses only database/sql, and works with any driver whose placeholders are $1 or ?. It
+// is tested with PostgreSQL, MariaDB and SQLite.
 package sqloffsets

@@ -18,19 +18,19 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// mariadb starts a server that listens only on a socket in a new directory.
-func mariadb(t *testing.T) *sql.DB {
+// startMariaDB starts a server that listens only on a Unix socket in a temporary directory.
+func startMariaDB(t *testing.T) *sql.DB {
 	t.Helper()
-	daemon := cmp.Or(program("mariadbd"), program("/usr/sbin/mariadbd"))
+	daemon := cmp.Or(findProgram("mariadbd"), findProgram("/usr/sbin/mariadbd"))
 	if daemon == "" {
 		t.Skip("MariaDB is not installed")
 	}
-	dir, err := os.MkdirTemp("", "maria") //nolint:usetesting // t.TempDir is too long a name for a socket
+	dir, err := os.MkdirTemp("", "maria") //nolint:usetesting // the path of t.TempDir is too long for a Unix socket
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	run(t, dir, "mkdir", "samsa") // a database is a directory
+	runCommand(t, dir, "mkdir", "samsa") // in MariaDB, creating a directory creates a database
 	socket := filepath.Join(dir, "socket")
-	server := command(t, dir, daemon, "--no-defaults", "--datadir="+dir, "--tmpdir="+dir, "--socket="+socket, "--skip-networking",
+	server := serverCommand(t, dir, daemon, "--no-defaults", "--datadir="+dir, "--tmpdir="+dir, "--socket="+socket, "--skip-networking",
 		"--skip-grant-tables", "--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=0", "--innodb-log-file-size=8M")
 	require.NoError(t, server.Start())
 	t.Cleanup(func() {
@@ -49,10 +49,12 @@ func mariadb(t *testing.T) *sql.DB {
 	return db
 }
 
-func TestRivalsOnMariaDB(t *testing.T) { rivals(t, mariadb(t), "bigint PRIMARY KEY AUTO_INCREMENT") }
+func TestCompetingOwnersOnMariaDB(t *testing.T) {
+	testCompetingOwners(t, startMariaDB(t), "bigint PRIMARY KEY AUTO_INCREMENT")
+}
 
-func TestGroupNamesOnMariaDB(t *testing.T) {
-	ctx, db := t.Context(), mariadb(t)
+func TestGroupNamesAreComparedExactlyOnMariaDB(t *testing.T) {
+	ctx, db := t.Context(), startMariaDB(t)
 	execute := func(statement string) {
 		_, err := db.ExecContext(ctx, statement)
 		require.NoError(t, err)
@@ -70,12 +72,12 @@ func TestGroupNamesOnMariaDB(t *testing.T) {
 
 	execute("DROP TABLE samsa_offsets")
 	execute(`CREATE TABLE samsa_offsets (grp varchar(249) NOT NULL, topic varchar(249) NOT NULL, topic_id char(32) NOT NULL,
-		part integer NOT NULL, next bigint NOT NULL, PRIMARY KEY (grp, topic_id, part))`) // as earlier releases did
+		part integer NOT NULL, next bigint NOT NULL, PRIMARY KEY (grp, topic_id, part))`) // the schema of earlier releases
 	execute("INSERT INTO samsa_offsets VALUES ('billing', 'rides', REPEAT('0', 32), 0, 7)")
 	require.Equal(t, 7, begin("billing", 0))
 	require.Equal(t, 7, begin("Billing", 0), "a group that has used this row keeps it")
 
-	execute("ALTER TABLE samsa_offsets MODIFY grp varbinary(249) NOT NULL") // as documented
+	execute("ALTER TABLE samsa_offsets MODIFY grp varbinary(249) NOT NULL") // the migration in docs/services.md
 	require.Equal(t, 7, begin("billing", 0))
 	require.Equal(t, 0, begin("Billing", 0))
 }

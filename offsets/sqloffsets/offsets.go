@@ -12,72 +12,77 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// ErrMovedBack means that a stored offset is lower than it was, such as after the database was
-// restored from a backup. Records since then have not taken effect. Close the consumer, and begin
-// again with a new one: it begins where the database says.
+// ErrMovedBack means that a stored offset has decreased or disappeared, for example because the
+// database was restored from a backup. The effects of the records after that offset are lost. Close
+// the consumer and create a new one, which resumes at the stored offset.
 var ErrMovedBack = errors.New("sqloffsets: stored offset has moved back")
 
-// Offsets are those of one consumer group. Its methods may be called at any time, from any
-// goroutine. Use one Offsets for all consumers of the group in a process, or one for each.
+// Offsets stores the offsets of one consumer group in a SQL database. It implements
+// [samsa.ExternalOffsets] and is safe for concurrent use. The group's consumers in a process may
+// share one Offsets or have one each.
 type Offsets struct {
 	db    *sql.DB
 	group string
 
-	mu        sync.Mutex                             // guards all below
-	next      map[samsa.StoredPartition]samsa.Offset // as stored, when this process last looked
-	failed    map[samsa.StoredPartition]*failure
-	calls     map[samsa.StoredPartition][]*call // running, oldest first
-	questions bool                              // the driver takes ?, and not $1
+	mu            sync.Mutex                             // guards the fields below
+	next          map[samsa.StoredPartition]samsa.Offset // stored offsets, as last read or written by this Offsets
+	failed        map[samsa.StoredPartition]*failedRecords
+	calls         map[samsa.StoredPartition][]*call // calls in progress, oldest first
+	questionMarks bool                              // the driver's placeholder is ? rather than $1
 }
 
 var _ samsa.ExternalOffsets = (*Offsets)(nil)
 
-// New returns the offsets of a group in a database. It does not use the database yet.
+// New returns the Offsets for a group. It does not access the database.
 func New(db *sql.DB, group string) *Offsets {
 	return &Offsets{
 		db: db, group: group, next: make(map[samsa.StoredPartition]samsa.Offset),
-		failed: make(map[samsa.StoredPartition]*failure), calls: make(map[samsa.StoredPartition][]*call),
+		failed: make(map[samsa.StoredPartition]*failedRecords), calls: make(map[samsa.StoredPartition][]*call),
 	}
 }
 
-// Do processes a record once. It calls process in a transaction, which also stores the offset
-// after the record. It commits the transaction, unless process returns an error. Then Do returns
-// that error, and nothing has taken effect.
+// Do processes a record exactly once. It calls process in a transaction that also stores the offset
+// after the record, and commits that transaction. If process returns an error, Do rolls the
+// transaction back and returns the error. The record must come from a consumer that has o as its
+// ExternalOffsets.
 //
-// After any error, later records of the partition fail with [ErrOutOfOrder] until the record has
-// succeeded; a new consumer delivers it again. If retention has deleted it by then, that consumer
-// gets ErrOutOfOrder too, and the next one goes on. To give up on a record, call Do with a function
-// that does nothing. Pass a partition's records in order: one that was left out counts as
-// processed once a later one is.
+// After any error, Do fails with [ErrOutOfOrder] for later records of the partition until the
+// failed record succeeds; a new consumer delivers that record again. If retention has deleted it by
+// then, the new consumer also gets ErrOutOfOrder, and the one after that continues. To skip a
+// record, call Do with a function that does nothing.
 //
-// If another consumer has processed the record, Do returns nil without calling process. After a
-// conflict with another consumer it may call process again, in a new transaction.
+// Pass the records of a partition in order. An omitted record counts as processed as soon as a
+// later one has been processed.
+//
+// If the record has already been processed, for example by another consumer, Do returns nil without
+// calling process. After a conflict with another consumer, Do may call process again in a new
+// transaction.
 func (o *Offsets) Do(ctx context.Context, rec samsa.Record, process func(tx *sql.Tx) error) error {
 	return o.DoAll(ctx, []samsa.Record{rec}, func(tx *sql.Tx, _ []samsa.Record) error { return process(tx) })
 }
 
-// DoAll processes records in one transaction, such as those of a Poll. It works as [Offsets.Do].
-// The function gets the records that have not taken effect yet.
+// DoAll is like [Offsets.Do], but processes several records, such as the result of a Poll, in one
+// transaction. It passes to process only the records that have not been processed yet.
 func (o *Offsets) DoAll(ctx context.Context, recs []samsa.Record, process func(tx *sql.Tx, recs []samsa.Record) error) error {
-	c, err := o.enter(ctx, recs)
-	defer o.leave(c)
+	c, err := o.beginCall(ctx, recs)
+	defer o.endCall(c)
 	if err != nil {
 		return err
 	}
 	for {
-		moves, left, err := o.plan(recs)
-		if err != nil || len(left) == 0 {
+		updates, unprocessed, err := o.planUpdates(recs)
+		if err != nil || len(unprocessed) == 0 {
 			return err
 		}
-		if refusal := o.checkOrder(c, moves); refusal != nil {
-			if advanced, err := o.look(ctx, moves); !advanced {
-				return errors.Join(refusal, err)
+		if orderErr := o.checkOrder(c, updates); orderErr != nil {
+			if advanced, err := o.refreshOffsets(ctx, updates); !advanced {
+				return errors.Join(orderErr, err)
 			}
 			continue // another consumer may have processed the failed record
 		}
-		done, err := o.try(ctx, moves, func(tx *sql.Tx) error { return process(tx, left) })
+		done, err := o.runTransaction(ctx, updates, func(tx *sql.Tx) error { return process(tx, unprocessed) })
 		if done {
-			o.markOvertaken(c, moves)
+			o.markOvertaken(c, updates)
 		}
 		if done || err != nil {
 			return err
@@ -85,15 +90,15 @@ func (o *Offsets) DoAll(ctx context.Context, recs []samsa.Record, process func(t
 	}
 }
 
-// A move takes the row of a partition from one offset to another.
-type move struct {
+// An offsetUpdate advances the row of a partition from one offset to another.
+type offsetUpdate struct {
 	partition     samsa.StoredPartition
 	before, after samsa.Offset
 }
 
-// plan returns the records that have not taken effect as far as is known here, and the moves of
-// the partitions that they come from.
-func (o *Offsets) plan(recs []samsa.Record) (moves []move, left []samsa.Record, err error) {
+// planUpdates returns the records that are still unprocessed according to the cached offsets, and
+// the updates that processing them requires.
+func (o *Offsets) planUpdates(recs []samsa.Record) (updates []offsetUpdate, unprocessed []samsa.Record, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, rec := range recs {
@@ -105,68 +110,71 @@ func (o *Offsets) plan(recs []samsa.Record) (moves []move, left []samsa.Record, 
 		case rec.Offset < next:
 			continue
 		}
-		left = append(left, rec)
-		if i := slices.IndexFunc(moves, func(m move) bool { return m.partition == p }); i >= 0 {
-			moves[i].after = max(moves[i].after, rec.Offset+1)
+		unprocessed = append(unprocessed, rec)
+		if i := slices.IndexFunc(updates, func(u offsetUpdate) bool { return u.partition == p }); i >= 0 {
+			updates[i].after = max(updates[i].after, rec.Offset+1)
 		} else {
-			moves = append(moves, move{p, next, rec.Offset + 1})
+			updates = append(updates, offsetUpdate{p, next, rec.Offset + 1})
 		}
 	}
-	slices.SortFunc(moves, func(a, b move) int { // so that no two transactions wait for each other
+	slices.SortFunc(updates, func(a, b offsetUpdate) int { // a fixed lock order prevents deadlocks
 		if c := strings.Compare(a.partition.TopicID, b.partition.TopicID); c != 0 {
 			return c
 		}
 		return int(a.partition.Partition) - int(b.partition.Partition)
 	})
-	return moves, left, nil
+	return updates, unprocessed, nil
 }
 
-// try makes one transaction. It reports whether that took effect. If it is false without an
-// error, another consumer was quicker.
-func (o *Offsets) try(ctx context.Context, moves []move, process func(tx *sql.Tx) error) (done bool, err error) {
+// runTransaction applies the updates and calls process in one transaction, and reports whether it
+// committed. If it returns false and no error, the stored offsets have advanced, and the caller
+// must plan again.
+func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, process func(tx *sql.Tx) error) (done bool, err error) {
 	tx, err := o.db.BeginTx(ctx, nil)
 	if err != nil {
 		return false, fmt.Errorf("sqloffsets: %w", err)
 	}
-	defer func() { _ = tx.Rollback() }() // of no effect after a commit
-	for _, m := range moves {
-		moved, err := o.move(ctx, tx, m)
-		if moved {
+	defer func() { _ = tx.Rollback() }() // a no-op after Commit
+	for _, u := range updates {
+		updated, err := o.applyUpdate(ctx, tx, u)
+		if updated {
 			continue
 		}
 		_ = tx.Rollback()
-		// A database may report a conflict as an error. The row shows whether it was one.
-		again, lookErr := o.look(ctx, moves)
+		// Some databases report a conflict as an error. Reread the rows to find out whether it was
+		// one.
+		advanced, refreshErr := o.refreshOffsets(ctx, updates)
 		switch {
-		case errors.Is(lookErr, ErrMovedBack), lookErr != nil && err == nil:
-			return false, lookErr
-		case again:
+		case errors.Is(refreshErr, ErrMovedBack), refreshErr != nil && err == nil:
+			return false, refreshErr
+		case advanced:
 			return false, nil
 		case err == nil:
 			err = errors.New("the row is as expected, and was not updated")
 		}
-		return false, fmt.Errorf("sqloffsets: offset of %v: %w", m.partition, err)
+		return false, fmt.Errorf("sqloffsets: offset of %v: %w", u.partition, err)
 	}
 	if err := process(tx); err != nil {
 		return false, err
 	}
 	err = tx.Commit()
 	if err == nil {
-		o.note(moves)
+		o.cacheUpdates(updates)
 		return true, nil
 	}
-	// The answer may have been lost, and then the row shows that the transaction took effect.
-	if again, lookErr := o.look(ctx, moves); lookErr == nil && again {
+	// The commit may have succeeded and only its response been lost. In that case the rows have
+	// advanced.
+	if advanced, refreshErr := o.refreshOffsets(ctx, updates); refreshErr == nil && advanced {
 		return false, nil
 	}
 	return false, fmt.Errorf("sqloffsets: commit: %w", err)
 }
 
-// note remembers moves that have taken effect.
-func (o *Offsets) note(moves []move) {
+// cacheUpdates records committed updates in o.next.
+func (o *Offsets) cacheUpdates(updates []offsetUpdate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, m := range moves {
-		o.next[m.partition] = m.after
+	for _, u := range updates {
+		o.next[u.partition] = u.after
 	}
 }

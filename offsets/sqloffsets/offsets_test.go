@@ -18,7 +18,7 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func sqlite(t *testing.T) *sql.DB {
+func openSQLite(t *testing.T) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
 	require.NoError(t, err)
@@ -26,19 +26,20 @@ func sqlite(t *testing.T) *sql.DB {
 	return db
 }
 
-// rides returns a client, and the topic "rides" with one partition and so many records.
-func rides(t *testing.T, records int) *samsa.Client {
+// brokerWithRides starts a broker whose single-partition topic "rides" holds the given number of
+// records, and returns its client.
+func brokerWithRides(t *testing.T, records int) *samsa.Client {
 	t.Helper()
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	client := broker.Client()
 	require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "rides"}))
-	send(t, client, records)
+	sendRides(t, client, records)
 	return client
 }
 
-func send(t *testing.T, client *samsa.Client, records int) {
+func sendRides(t *testing.T, client *samsa.Client, records int) {
 	t.Helper()
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -51,17 +52,17 @@ func send(t *testing.T, client *samsa.Client, records int) {
 	require.NoError(t, producer.Close())
 }
 
-func consumer(t *testing.T, client *samsa.Client, offsets *Offsets) *samsa.Consumer {
+func newConsumer(t *testing.T, client *samsa.Client, offsets *Offsets) *samsa.Consumer {
 	t.Helper()
 	c, err := client.NewConsumer(samsa.ConsumerConfig{Group: "billing", Topics: []string{"rides"}, ExternalOffsets: offsets})
 	require.NoError(t, err)
 	return c
 }
 
-// received returns the first n records, as a group receives them.
-func received(t *testing.T, client *samsa.Client, offsets *Offsets, n int) []samsa.Record {
+// consumeRecords returns the first n records that a new consumer receives.
+func consumeRecords(t *testing.T, client *samsa.Client, offsets *Offsets, n int) []samsa.Record {
 	t.Helper()
-	c := consumer(t, client, offsets)
+	c := newConsumer(t, client, offsets)
 	defer func() { require.NoError(t, c.Close()) }()
 	var recs []samsa.Record
 	for rec, err := range c.Records(t.Context()) {
@@ -73,38 +74,40 @@ func received(t *testing.T, client *samsa.Client, offsets *Offsets, n int) []sam
 	return recs
 }
 
-func TestRivalsOnSQLite(t *testing.T) { rivals(t, sqlite(t), "integer PRIMARY KEY AUTOINCREMENT") }
+func TestCompetingOwnersOnSQLite(t *testing.T) {
+	testCompetingOwners(t, openSQLite(t), "integer PRIMARY KEY AUTOINCREMENT")
+}
 
-// rivals has three owners of one partition, each of which believes that it is the only one, and
-// is killed at random. Each record must take effect once, in order.
-func rivals(t *testing.T, db *sql.DB, serial string) {
+// testCompetingOwners runs three consumers that each believe they own the same partition and are
+// killed at random. Every record must take effect exactly once, in order.
+func testCompetingOwners(t *testing.T, db *sql.DB, serial string) {
 	const records = 1000
 	ctx := t.Context()
 	_, err := db.ExecContext(ctx, "CREATE TABLE bills (id "+serial+", ride bigint NOT NULL)")
 	require.NoError(t, err)
 	first := New(db, "billing")
 	require.NoError(t, first.CreateTable(ctx))
-	require.NoError(t, first.CreateTable(ctx), "again")
-	recs := received(t, rides(t, records), first, records)
+	require.NoError(t, first.CreateTable(ctx), "CreateTable is idempotent")
+	recs := consumeRecords(t, brokerWithRides(t, records), first, records)
 
 	var tried, kills atomic.Int64
 	var running sync.WaitGroup
 	for n := range uint64(3) {
 		running.Go(func() {
 			rng := rand.New(rand.NewPCG(n, 0))
-			for longest := 30; ; {
+			for maxLifetimeMillis := 30; ; {
 				before := tried.Load()
-				life, kill := context.WithCancel(ctx)
-				death := time.AfterFunc(time.Duration(rng.IntN(longest))*time.Millisecond, kill)
-				done := own(life, New(db, "billing"), recs, rng, &tried)
-				death.Stop()
+				ownerCtx, kill := context.WithCancel(ctx)
+				killTimer := time.AfterFunc(time.Duration(rng.IntN(maxLifetimeMillis))*time.Millisecond, kill)
+				done := processFromStoredOffset(ownerCtx, New(db, "billing"), recs, rng, &tried)
+				killTimer.Stop()
 				kill()
 				if done {
 					return
 				}
 				kills.Add(1)
-				if longest *= 2; tried.Load() > before { // a busy machine needs longer just to connect
-					longest = 30
+				if maxLifetimeMillis *= 2; tried.Load() > before { // on a busy machine, even connecting may take longer
+					maxLifetimeMillis = 30
 				}
 				if ctx.Err() != nil {
 					return
@@ -128,18 +131,18 @@ func rivals(t *testing.T, db *sql.DB, serial string) {
 	t.Logf("%d transactions for %d records, %d kills", tried.Load(), records, kills.Load())
 }
 
-// own processes records from the stored offset on, as a consumer's loop does. It is false if it
-// was killed on the way.
-func own(ctx context.Context, offsets *Offsets, recs []samsa.Record, rng *rand.Rand, tried *atomic.Int64) bool {
+// processFromStoredOffset processes records from the stored offset on, as a consumer loop would. It
+// returns false if it was killed before finishing.
+func processFromStoredOffset(ctx context.Context, offsets *Offsets, recs []samsa.Record, rng *rand.Rand, tried *atomic.Int64) bool {
 	next, err := offsets.Next(ctx, "billing", []samsa.StoredPartition{recs[0].StoredPartition()})
 	if err != nil {
 		return false
 	}
 	for at := int(next[0]); at < len(recs); {
-		some := recs[at:min(len(recs), at+1+rng.IntN(3))]
-		err := offsets.DoAll(ctx, some, func(tx *sql.Tx, left []samsa.Record) error {
-			tried.Add(int64(len(left)))
-			for _, rec := range left {
+		batch := recs[at:min(len(recs), at+1+rng.IntN(3))]
+		err := offsets.DoAll(ctx, batch, func(tx *sql.Tx, unprocessed []samsa.Record) error {
+			tried.Add(int64(len(unprocessed)))
+			for _, rec := range unprocessed {
 				if _, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO bills (ride) VALUES (%d)", rec.Offset)); err != nil {
 					return err
 				}
@@ -150,20 +153,20 @@ func own(ctx context.Context, offsets *Offsets, recs []samsa.Record, rng *rand.R
 		case ctx.Err() != nil:
 			return false
 		case err == nil:
-			at += len(some)
+			at += len(batch)
 		}
 	}
 	return true
 }
 
-func TestAConsumerGoesOnWhereTheTransactionsEnded(t *testing.T) {
-	db, client := sqlite(t), rides(t, 10)
+func TestConsumerResumesAtStoredOffset(t *testing.T) {
+	db, client := openSQLite(t), brokerWithRides(t, 10)
 	require.NoError(t, New(db, "billing").CreateTable(t.Context()))
 	var got []samsa.Offset
 	failed := errors.New("no such driver")
 	for _, until := range []samsa.Offset{4, 7, 9} {
-		offsets := New(db, "billing") // as after a crash
-		c := consumer(t, client, offsets)
+		offsets := New(db, "billing") // a fresh Offsets, as after a crash
+		c := newConsumer(t, client, offsets)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			err = offsets.Do(t.Context(), rec, func(*sql.Tx) error {
@@ -186,8 +189,8 @@ func TestAConsumerGoesOnWhereTheTransactionsEnded(t *testing.T) {
 	require.Equal(t, []samsa.Offset{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}, got)
 }
 
-func TestWhatDoRefuses(t *testing.T) {
-	ctx, db, client := t.Context(), sqlite(t), rides(t, 5)
+func TestOffsetsRejectMisuseAndRewoundOffset(t *testing.T) {
+	ctx, db, client := t.Context(), openSQLite(t), brokerWithRides(t, 5)
 	offsets := New(db, "billing")
 	process := func(*sql.Tx) error { return errors.New("must not be called") }
 
@@ -198,9 +201,9 @@ func TestWhatDoRefuses(t *testing.T) {
 	require.ErrorContains(t, err, `"billing"`)
 	require.ErrorContains(t, offsets.Do(ctx, samsa.Record{Topic: "rides"}, process), "ExternalOffsets")
 
-	recs := received(t, client, offsets, 5)
+	recs := consumeRecords(t, client, offsets, 5)
 	require.NoError(t, offsets.Do(ctx, recs[2], func(*sql.Tx) error { return nil }), "records may be left out")
-	require.NoError(t, offsets.Do(ctx, recs[1], process), "and have then taken effect")
+	require.NoError(t, offsets.Do(ctx, recs[1], process), "an omitted record counts as processed")
 	_, err = db.ExecContext(ctx, "UPDATE samsa_offsets SET next = 1")
 	require.NoError(t, err)
 	for range 2 {
@@ -208,22 +211,22 @@ func TestWhatDoRefuses(t *testing.T) {
 		require.ErrorIs(t, err, ErrMovedBack)
 		require.ErrorContains(t, err, "rides/0 was 3, and is 1")
 	}
-	require.Equal(t, samsa.Offset(1), received(t, client, offsets, 1)[0].Offset)
+	require.Equal(t, samsa.Offset(1), consumeRecords(t, client, offsets, 1)[0].Offset)
 	require.NoError(t, offsets.Do(ctx, recs[1], func(*sql.Tx) error { return nil }))
 }
 
-func TestATopicThatIsCreatedAgainBeginsAgain(t *testing.T) {
-	ctx, db, client := t.Context(), sqlite(t), rides(t, 5)
+func TestRecreatedTopicGetsNewOffsets(t *testing.T) {
+	ctx, db, client := t.Context(), openSQLite(t), brokerWithRides(t, 5)
 	offsets := New(db, "billing")
 	require.NoError(t, offsets.CreateTable(ctx))
-	old := received(t, client, offsets, 5)
+	old := consumeRecords(t, client, offsets, 5)
 	require.NoError(t, offsets.DoAll(ctx, old, func(*sql.Tx, []samsa.Record) error { return nil }))
 	require.NoError(t, client.DeleteTopic(ctx, "rides"))
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
-	send(t, client, 2)
-	again := received(t, client, offsets, 2)
+	sendRides(t, client, 2)
+	again := consumeRecords(t, client, offsets, 2)
 	require.Zero(t, again[0].Offset)
 	n := 0
-	require.NoError(t, offsets.DoAll(ctx, append(old, again...), func(_ *sql.Tx, left []samsa.Record) error { n = len(left); return nil }))
+	require.NoError(t, offsets.DoAll(ctx, append(old, again...), func(_ *sql.Tx, unprocessed []samsa.Record) error { n = len(unprocessed); return nil }))
 	require.Equal(t, 2, n)
 }

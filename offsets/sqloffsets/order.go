@@ -10,56 +10,59 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// ErrOutOfOrder means that a record was not processed because of another record of its partition.
-// A partition has one stored offset, so processing a record passes over all earlier ones.
+// ErrOutOfOrder means that a record was not processed because an earlier record of its partition
+// has failed, or because a concurrent call has already processed a later one. Each partition has a
+// single stored offset, so processing a record skips all earlier ones.
 var ErrOutOfOrder = errors.New("sqloffsets: record is out of order")
 
-// A call is a running DoAll.
+// A call represents a DoAll call in progress.
 type call struct {
-	offsets   map[samsa.StoredPartition][]samsa.Offset // of its records, ascending; never changes
+	offsets   map[samsa.StoredPartition][]samsa.Offset // offsets of its records, ascending; immutable
 	done      chan struct{}
-	overtaken error // a concurrent call has passed over one of its records; guarded by Offsets.mu
+	overtaken error // set if a concurrent call skipped one of its records; guarded by Offsets.mu
 }
 
-// A failure holds the records of a partition for which Do has failed.
+// A failedRecords holds the offsets in one partition for which Do has failed.
 //
-// A new consumer normally delivers them again, so a restart alone does not lift the refusal: the old
-// consumer may still be about to pass a later record. But retention may have deleted them. So they
-// are forgotten once a restarted consumer was refused without having tried the first of them, and
-// has restarted again.
-type failure struct {
+// A new consumer normally redelivers these records, so a restart alone does not lift the block on
+// later records: the old consumer may still be about to submit one. However, retention may have
+// deleted the failed records. They are therefore forgotten when a consumer restarts, is rejected
+// without having retried the first of them, and restarts again.
+type failedRecords struct {
 	offsets   []samsa.Offset // ascending
-	restarted bool           // a consumer has begun since offsets[0] was last tried
-	refused   bool           // since that restart, a call was refused
+	restarted bool           // a consumer has started since offsets[0] was last tried
+	rejected  bool           // a call has been rejected since that restart
 }
 
-// noteRestart records that a consumer begins at the stored offset of p. The caller holds mu.
-func (o *Offsets) noteRestart(p samsa.StoredPartition) {
+// recordRestart records that a consumer is starting at the stored offset of p. The caller must hold
+// o.mu.
+func (o *Offsets) recordRestart(p samsa.StoredPartition) {
 	switch f := o.failed[p]; {
 	case f == nil:
-	case f.refused:
+	case f.rejected:
 		delete(o.failed, p)
 	default:
 		f.restarted = true
 	}
 }
 
-// firstMissing returns the first of the ascending offsets that m passes over without c processing it.
-func (c *call) firstMissing(m move, offsets []samsa.Offset) (samsa.Offset, bool) {
+// firstSkipped returns the first of the ascending offsets that u would skip without c processing
+// it.
+func (c *call) firstSkipped(u offsetUpdate, offsets []samsa.Offset) (samsa.Offset, bool) {
 	for _, at := range offsets {
-		if at >= m.after {
+		if at >= u.after {
 			break
 		}
-		if _, own := slices.BinarySearch(c.offsets[m.partition], at); !own && at >= m.before {
+		if _, own := slices.BinarySearch(c.offsets[u.partition], at); !own && at >= u.before {
 			return at, true
 		}
 	}
 	return 0, false
 }
 
-// enter registers a call, and waits for earlier calls in the same partitions, which may yet fail.
-// The caller must call leave, also after an error.
-func (o *Offsets) enter(ctx context.Context, recs []samsa.Record) (*call, error) {
+// beginCall registers a call and waits for the earlier calls for the same partitions, since those
+// may still fail. The caller must call endCall, even after an error.
+func (o *Offsets) beginCall(ctx context.Context, recs []samsa.Record) (*call, error) {
 	c := &call{offsets: make(map[samsa.StoredPartition][]samsa.Offset), done: make(chan struct{})}
 	for _, rec := range recs {
 		p := rec.StoredPartition()
@@ -69,7 +72,7 @@ func (o *Offsets) enter(ctx context.Context, recs []samsa.Record) (*call, error)
 	o.mu.Lock()
 	for p, offsets := range c.offsets {
 		slices.Sort(offsets)
-		if offsets[len(offsets)-1] >= o.next[p] { // duplicates need not wait
+		if offsets[len(offsets)-1] >= o.next[p] { // a call with only processed records need not wait
 			earlier = append(earlier, o.calls[p]...)
 		}
 		o.calls[p] = append(o.calls[p], c)
@@ -87,8 +90,8 @@ func (o *Offsets) enter(ctx context.Context, recs []samsa.Record) (*call, error)
 	return c, c.overtaken
 }
 
-// leave ends a call. Its records that have not taken effect count as failed.
-func (o *Offsets) leave(c *call) {
+// endCall unregisters a call and marks its unprocessed records as failed.
+func (o *Offsets) endCall(c *call) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	defer close(c.done)
@@ -97,7 +100,7 @@ func (o *Offsets) leave(c *call) {
 			delete(o.calls, p)
 		}
 		next, known := o.next[p]
-		f := cmp.Or(o.failed[p], new(failure))
+		f := cmp.Or(o.failed[p], new(failedRecords))
 		stored, _ := slices.BinarySearch(f.offsets, next)
 		f.offsets = f.offsets[stored:]
 		for _, at := range offsets {
@@ -109,40 +112,40 @@ func (o *Offsets) leave(c *call) {
 			delete(o.failed, p)
 			continue
 		}
-		if slices.Contains(offsets, f.offsets[0]) { // the record still exists
-			f.restarted, f.refused = false, false
+		if slices.Contains(offsets, f.offsets[0]) { // the first failed record was retried, so it still exists
+			f.restarted, f.rejected = false, false
 		}
 		o.failed[p] = f
 	}
 }
 
-// checkOrder returns an error if one of the moves would pass over a record that has failed.
-func (o *Offsets) checkOrder(c *call, moves []move) error {
+// checkOrder returns an error if one of the updates would skip a failed record.
+func (o *Offsets) checkOrder(c *call, updates []offsetUpdate) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, m := range moves {
-		f := o.failed[m.partition]
+	for _, u := range updates {
+		f := o.failed[u.partition]
 		if f == nil {
 			continue
 		}
-		if at, ok := c.firstMissing(m, f.offsets); ok {
-			f.refused = f.restarted
+		if at, ok := c.firstSkipped(u, f.offsets); ok {
+			f.rejected = f.restarted
 			return fmt.Errorf("%w: offset %d of %v has failed, and offset %d would skip it; call Do for it again first, or restart the consumer",
-				ErrOutOfOrder, at, m.partition, m.after-1)
+				ErrOutOfOrder, at, u.partition, u.after-1)
 		}
 	}
 	return nil
 }
 
-// markOvertaken fails the waiting calls whose records c has just passed over.
-func (o *Offsets) markOvertaken(c *call, moves []move) {
+// markOvertaken fails the waiting calls whose records c has just skipped.
+func (o *Offsets) markOvertaken(c *call, updates []offsetUpdate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, m := range moves {
-		for _, other := range o.calls[m.partition] {
-			if at, ok := c.firstMissing(m, other.offsets[m.partition]); ok {
+	for _, u := range updates {
+		for _, other := range o.calls[u.partition] {
+			if at, ok := c.firstSkipped(u, other.offsets[u.partition]); ok {
 				other.overtaken = fmt.Errorf("%w: offset %d of %v was skipped by a concurrent call for offset %d; process a partition's records one after another",
-					ErrOutOfOrder, at, m.partition, m.after-1)
+					ErrOutOfOrder, at, u.partition, u.after-1)
 			}
 		}
 	}

@@ -17,11 +17,11 @@ var errDeclined = errors.New("card declined")
 func succeed(*sql.Tx) error { return nil }
 func decline(*sql.Tx) error { return errDeclined }
 
-// fourRides returns offsets that stand before four received records.
+// fourRides returns an Offsets and four records that have been received but not processed.
 func fourRides(t *testing.T) (*Offsets, *samsa.Client, []samsa.Record) {
-	offsets, client := New(sqlite(t), "billing"), rides(t, 4)
+	offsets, client := New(openSQLite(t), "billing"), brokerWithRides(t, 4)
 	require.NoError(t, offsets.CreateTable(t.Context()))
-	return offsets, client, received(t, client, offsets, 4)
+	return offsets, client, consumeRecords(t, client, offsets, 4)
 }
 
 func TestDoRefusesToSkipFailedRecord(t *testing.T) {
@@ -44,8 +44,8 @@ func TestDoRefusesToSkipFailedRecord(t *testing.T) {
 		book := func(*sql.Tx) error { booked++; return nil }
 		require.ErrorContains(t, offsets.Do(ctx, recs[1], book), "offset 0 of rides/0 has failed", name)
 		require.NoError(t, offsets.Do(ctx, recs[0], book), name)
-		require.ErrorIs(t, offsets.Do(ctx, recs[2], book), ErrOutOfOrder, "%s: the refused record is due first", name)
-		for _, rec := range recs { // the first is a duplicate
+		require.ErrorIs(t, offsets.Do(ctx, recs[2], book), ErrOutOfOrder, "%s: the rejected record must be processed first", name)
+		for _, rec := range recs { // the first record has already been processed
 			require.NoError(t, offsets.Do(ctx, rec, book), name)
 		}
 		require.Equal(t, 4, booked, name)
@@ -54,20 +54,20 @@ func TestDoRefusesToSkipFailedRecord(t *testing.T) {
 	}
 }
 
-func TestFailureEndsWithRivalOrRestart(t *testing.T) {
+func TestFailedRecordIsClearedByOtherConsumerOrRestart(t *testing.T) {
 	ctx := t.Context()
 	offsets, client, recs := fourRides(t)
 	require.Error(t, offsets.Do(ctx, recs[0], decline))
-	rival := New(offsets.db, "billing")
-	require.NoError(t, rival.Do(ctx, received(t, client, rival, 1)[0], succeed))
+	other := New(offsets.db, "billing")
+	require.NoError(t, other.Do(ctx, consumeRecords(t, client, other, 1)[0], succeed))
 	require.NoError(t, offsets.Do(ctx, recs[1], succeed))
 
 	require.Error(t, offsets.Do(ctx, recs[2], decline))
 	_, err := client.Topic("rides").Partition(0).DeleteBefore(ctx, -1)
 	require.NoError(t, err)
-	send(t, client, 1)
-	require.ErrorIs(t, offsets.Do(ctx, received(t, client, offsets, 1)[0], succeed), ErrOutOfOrder, "the loss is reported once")
-	require.NoError(t, offsets.Do(ctx, received(t, client, offsets, 1)[0], succeed), "the failed record cannot come again")
+	sendRides(t, client, 1)
+	require.ErrorIs(t, offsets.Do(ctx, consumeRecords(t, client, offsets, 1)[0], succeed), ErrOutOfOrder, "the loss is reported once")
+	require.NoError(t, offsets.Do(ctx, consumeRecords(t, client, offsets, 1)[0], succeed), "the failed record cannot be redelivered")
 }
 
 func TestPreviousOwnerCannotSkipFailedRecordAfterTakeover(t *testing.T) {
@@ -75,13 +75,13 @@ func TestPreviousOwnerCannotSkipFailedRecordAfterTakeover(t *testing.T) {
 	offsets, client, stale := fourRides(t)
 	require.Error(t, offsets.Do(ctx, stale[0], decline))
 	for _, late := range stale[1:] {
-		again := received(t, client, offsets, 1)[0] // a new owner with the same Offsets
+		again := consumeRecords(t, client, offsets, 1)[0] // a new owner that shares the same Offsets
 		require.ErrorIs(t, offsets.Do(ctx, late, succeed), ErrOutOfOrder)
 		require.ErrorIs(t, offsets.Do(ctx, again, decline), errDeclined, "its function is called")
 	}
 }
 
-func TestConcurrentCallsDropNoRecordSilently(t *testing.T) {
+func TestConcurrentCallsNeverSkipRecordSilently(t *testing.T) {
 	for _, c := range []struct {
 		first, second int
 		result, want  error

@@ -18,8 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// program returns the path of a program of PostgreSQL, or "". Debian keeps them out of PATH.
-func program(name string) string {
+// findProgram returns the path of a program, or "" if it is not installed. It also searches the
+// directories outside PATH where Debian installs PostgreSQL.
+func findProgram(name string) string {
 	if at, err := exec.LookPath(name); err == nil {
 		return at
 	}
@@ -30,21 +31,21 @@ func program(name string) string {
 	return found[len(found)-1]
 }
 
-// postgres starts a server of its own, which listens on a socket in a new directory alone.
-func postgres(t *testing.T) *sql.DB {
+// startPostgres starts a server that listens only on a Unix socket in a temporary directory.
+func startPostgres(t *testing.T) *sql.DB {
 	t.Helper()
-	if program("initdb") == "" {
+	if findProgram("initdb") == "" {
 		if os.Getenv("CI") != "" {
 			t.Fatal("PostgreSQL is not installed")
 		}
 		t.Skip("PostgreSQL is not installed")
 	}
-	dir, err := os.MkdirTemp("", "pg") // t.TempDir is too long a name for a socket
+	dir, err := os.MkdirTemp("", "pg") //nolint:usetesting // the path of t.TempDir is too long for a Unix socket
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	data := filepath.Join(dir, "data")
-	run(t, dir, program("initdb"), "--auth=trust", "--username=samsa", "--no-sync", data)
-	server := command(t, dir, program("postgres"), "-D", data, "-k", dir, "-h", "", "-F")
+	runCommand(t, dir, findProgram("initdb"), "--auth=trust", "--username=samsa", "--no-sync", data)
+	server := serverCommand(t, dir, findProgram("postgres"), "-D", data, "-k", dir, "-h", "", "-F")
 	require.NoError(t, server.Start())
 	t.Cleanup(func() {
 		_ = server.Process.Signal(syscall.SIGINT)
@@ -56,20 +57,21 @@ func postgres(t *testing.T) *sql.DB {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for db.PingContext(ctx) != nil {
-		require.NoError(t, ctx.Err(), "the server does not answer")
-		time.Sleep(20 * time.Millisecond) // it says nothing else when it is ready
+		require.NoError(t, ctx.Err(), "the server does not respond")
+		time.Sleep(20 * time.Millisecond) // the server does not signal when it is ready
 	}
 	return db
 }
 
-func run(t *testing.T, dir, name string, args ...string) {
+func runCommand(t *testing.T, dir, name string, args ...string) {
 	t.Helper()
-	out, err := command(t, dir, name, args...).CombinedOutput()
+	out, err := serverCommand(t, dir, name, args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }
 
-// command runs as another user if this is root, for whom PostgreSQL does not start.
-func command(t *testing.T, dir, name string, args ...string) *exec.Cmd {
+// serverCommand returns a command that runs in dir. If the test runs as root, the command runs as
+// nobody, because PostgreSQL refuses to start as root.
+func serverCommand(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	t.Helper()
 	c := exec.Command(name, args...)
 	c.Dir = dir
@@ -87,15 +89,15 @@ func command(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	return c
 }
 
-func TestRivalsOnPostgres(t *testing.T) {
+func TestCompetingOwnersOnPostgres(t *testing.T) {
 	for _, level := range []string{"read committed", "serializable"} {
 		t.Run(level, func(t *testing.T) {
-			db := postgres(t)
+			db := startPostgres(t)
 			_, err := db.ExecContext(t.Context(), "ALTER DATABASE postgres SET default_transaction_isolation = '"+level+"'")
 			require.NoError(t, err)
-			db.SetMaxIdleConns(0) // a connection keeps what it began with
+			db.SetMaxIdleConns(0) // close idle connections, which keep the old isolation level
 			db.SetMaxIdleConns(3)
-			rivals(t, db, "bigserial PRIMARY KEY")
+			testCompetingOwners(t, db, "bigserial PRIMARY KEY")
 		})
 	}
 }

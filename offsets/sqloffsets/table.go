@@ -9,9 +9,9 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Schema creates the table, unless it exists. Run it with your other migrations, or call
-// [Offsets.CreateTable]. Keep the /*! comment: MySQL and MariaDB execute it, and then compare group
-// names exactly.
+// Schema is the statement that creates the table samsa_offsets if it does not exist. Run it with
+// your other migrations, or call [Offsets.CreateTable]. Do not strip the /*! comment: MySQL and
+// MariaDB execute it, which makes them compare group names exactly.
 const Schema = `CREATE TABLE IF NOT EXISTS samsa_offsets (
 	grp      varchar(249) /*! CHARACTER SET binary */ NOT NULL, -- the consumer group
 	topic    varchar(249) NOT NULL, -- for people: topic_id decides
@@ -21,8 +21,9 @@ const Schema = `CREATE TABLE IF NOT EXISTS samsa_offsets (
 	PRIMARY KEY (grp, topic_id, part)
 )`
 
-// maxGroup is the width of the column grp. Some databases would truncate a longer name.
-const maxGroup = 249
+// maxGroupBytes is the width of the column grp. Some databases would silently truncate a longer
+// name.
+const maxGroupBytes = 249
 
 const (
 	selectRows = `SELECT topic_id, part, next FROM samsa_offsets WHERE grp = $1`
@@ -30,27 +31,30 @@ const (
 	updateRow  = `UPDATE samsa_offsets SET next = $1 WHERE grp = $2 AND topic_id = $3 AND part = $4 AND next = $5`
 )
 
-// CreateTable creates the table samsa_offsets, unless it exists.
+// CreateTable creates the table samsa_offsets if it does not exist. Several processes may call it
+// concurrently.
 func (o *Offsets) CreateTable(ctx context.Context) error {
 	_, err := o.db.ExecContext(ctx, Schema)
 	if err == nil {
 		return nil
 	}
-	if _, there := o.rows(ctx); there == nil {
-		return nil // another process has created it in the same moment
+	if _, readErr := o.readOffsets(ctx); readErr == nil {
+		return nil // another process created the table concurrently
 	}
 	return fmt.Errorf("sqloffsets: create table: %w", err)
 }
 
-// Next implements [samsa.ExternalOffsets].
+// Next returns the stored offset of each partition, or -1 for a partition that has none. It
+// implements [samsa.ExternalOffsets], and is normally called only by the consumer. The group must
+// be the one passed to [New].
 func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.StoredPartition) ([]samsa.Offset, error) {
-	if n := max(len(group), len(o.group)); n > maxGroup {
-		return nil, fmt.Errorf("sqloffsets: the group's name has %d bytes; the limit is %d", n, maxGroup)
+	if n := max(len(group), len(o.group)); n > maxGroupBytes {
+		return nil, fmt.Errorf("sqloffsets: the group's name has %d bytes; the limit is %d", n, maxGroupBytes)
 	}
 	if group != o.group {
 		return nil, fmt.Errorf("sqloffsets: these are the offsets of group %q, and the consumer's group is %q", o.group, group)
 	}
-	rows, err := o.rows(ctx)
+	rows, err := o.readOffsets(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -58,52 +62,56 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 	defer o.mu.Unlock()
 	list := make([]samsa.Offset, len(partitions))
 	for i, p := range partitions {
-		at, ok := rows[key(p)]
+		at, ok := rows[rowKeyOf(p)]
 		if !ok {
 			list[i] = -1
 			continue
 		}
 		list[i], o.next[p] = at, at
-		o.noteRestart(p)
+		o.recordRestart(p)
 	}
 	return list, nil
 }
 
-// Begin implements [samsa.ExternalOffsets].
+// Begin stores first as the offset of a partition unless it already has one, and returns the stored
+// offset. It implements [samsa.ExternalOffsets]. Applications can call it to migrate the committed
+// offsets of an existing group.
 func (o *Offsets) Begin(ctx context.Context, group string, p samsa.StoredPartition, first samsa.Offset) (samsa.Offset, error) {
-	// This validates the group before anything is stored, and detects the driver's placeholders.
+	// Next validates the group before anything is stored, and detects the driver's placeholder
+	// style.
 	if _, err := o.Next(ctx, group, nil); err != nil {
 		return 0, err
 	}
-	_, failed := o.db.ExecContext(ctx, o.adapt(insertRow), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
+	_, insertErr := o.db.ExecContext(ctx, o.rebind(insertRow), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
 	got, err := o.Next(ctx, group, []samsa.StoredPartition{p})
 	switch {
 	case err != nil:
 		return 0, err
-	case got[0] < 0 && failed != nil:
-		return 0, fmt.Errorf("sqloffsets: first offset of %v: %w", p, failed)
+	case got[0] < 0 && insertErr != nil:
+		return 0, fmt.Errorf("sqloffsets: first offset of %v: %w", p, insertErr)
 	case got[0] < 0:
 		return 0, fmt.Errorf("sqloffsets: first offset of %v was stored and is not there", p)
 	}
-	return got[0], nil // perhaps that of another consumer, which was quicker
+	return got[0], nil // may have been stored by another consumer first
 }
 
-// A rowKey names a row of the group.
+// A rowKey identifies one of the group's rows.
 type rowKey struct {
-	topic string
-	part  int64
+	topicID   string
+	partition int64
 }
 
-func key(p samsa.StoredPartition) rowKey { return rowKey{p.TopicID, int64(p.Partition)} }
+func rowKeyOf(p samsa.StoredPartition) rowKey { return rowKey{p.TopicID, int64(p.Partition)} }
 
-// rows returns the group's offsets.
-func (o *Offsets) rows(ctx context.Context) (map[rowKey]samsa.Offset, error) {
-	rows, err := o.db.QueryContext(ctx, o.adapt(selectRows), o.group)
-	if err != nil && ctx.Err() == nil && !o.asks() {
-		var other error
-		if rows, other = o.db.QueryContext(ctx, questioned(selectRows), o.group); other == nil {
+// readOffsets reads all of the group's offsets. If the query fails with $1 placeholders, it retries
+// with ? and remembers if that works.
+func (o *Offsets) readOffsets(ctx context.Context) (map[rowKey]samsa.Offset, error) {
+	rows, err := o.db.QueryContext(ctx, o.rebind(selectRows), o.group)
+	if err != nil && ctx.Err() == nil && !o.usesQuestionMarks() {
+		var retryErr error
+		if rows, retryErr = o.db.QueryContext(ctx, toQuestionMarks(selectRows), o.group); retryErr == nil {
 			o.mu.Lock()
-			o.questions = true
+			o.questionMarks = true
 			o.mu.Unlock()
 			err = nil
 		}
@@ -116,7 +124,7 @@ func (o *Offsets) rows(ctx context.Context) (map[rowKey]samsa.Offset, error) {
 	for rows.Next() {
 		var k rowKey
 		var next int64
-		if err := rows.Scan(&k.topic, &k.part, &next); err != nil {
+		if err := rows.Scan(&k.topicID, &k.partition, &next); err != nil {
 			return nil, fmt.Errorf("sqloffsets: read table samsa_offsets: %w", err)
 		}
 		all[k] = samsa.Offset(next)
@@ -127,32 +135,34 @@ func (o *Offsets) rows(ctx context.Context) (map[rowKey]samsa.Offset, error) {
 	return all, nil
 }
 
-// look reads the rows of moves that failed. It reports whether one has moved on.
-func (o *Offsets) look(ctx context.Context, moves []move) (bool, error) {
-	rows, err := o.rows(ctx)
+// refreshOffsets rereads the rows that the updates refer to, caches those that have advanced, and
+// reports whether any has. It returns ErrMovedBack if a row has a lower offset than expected or is
+// missing.
+func (o *Offsets) refreshOffsets(ctx context.Context, updates []offsetUpdate) (bool, error) {
+	rows, err := o.readOffsets(ctx)
 	if err != nil {
 		return false, err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	on := false
-	for _, m := range moves {
-		at, ok := rows[key(m.partition)]
+	advanced := false
+	for _, u := range updates {
+		at, ok := rows[rowKeyOf(u.partition)]
 		switch {
 		case !ok:
-			return false, fmt.Errorf("%w: that of %v was %d, and is gone", ErrMovedBack, m.partition, m.before)
-		case at < m.before:
-			return false, fmt.Errorf("%w: that of %v was %d, and is %d", ErrMovedBack, m.partition, m.before, at)
-		case at > m.before:
-			o.next[m.partition], on = at, true
+			return false, fmt.Errorf("%w: that of %v was %d, and is gone", ErrMovedBack, u.partition, u.before)
+		case at < u.before:
+			return false, fmt.Errorf("%w: that of %v was %d, and is %d", ErrMovedBack, u.partition, u.before, at)
+		case at > u.before:
+			o.next[u.partition], advanced = at, true
 		}
 	}
-	return on, nil
+	return advanced, nil
 }
 
-// move reports whether the row had the expected offset.
-func (o *Offsets) move(ctx context.Context, tx *sql.Tx, m move) (bool, error) {
-	res, err := tx.ExecContext(ctx, o.adapt(updateRow), int64(m.after), o.group, m.partition.TopicID, int64(m.partition.Partition), int64(m.before))
+// applyUpdate executes an update and reports whether the row had the expected offset.
+func (o *Offsets) applyUpdate(ctx context.Context, tx *sql.Tx, u offsetUpdate) (bool, error) {
+	res, err := tx.ExecContext(ctx, o.rebind(updateRow), int64(u.after), o.group, u.partition.TopicID, int64(u.partition.Partition), int64(u.before))
 	if err != nil {
 		return false, err
 	}
@@ -160,22 +170,22 @@ func (o *Offsets) move(ctx context.Context, tx *sql.Tx, m move) (bool, error) {
 	return n == 1, err
 }
 
-func (o *Offsets) asks() bool {
+func (o *Offsets) usesQuestionMarks() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.questions
+	return o.questionMarks
 }
 
-// adapt returns a statement as the driver takes it.
-func (o *Offsets) adapt(statement string) string {
-	if o.asks() {
-		return questioned(statement)
+// rebind rewrites a statement for the driver's placeholder style.
+func (o *Offsets) rebind(statement string) string {
+	if o.usesQuestionMarks() {
+		return toQuestionMarks(statement)
 	}
 	return statement
 }
 
-// questioned returns a statement with ? in place of $1 and so on, which are in their order.
-func questioned(statement string) string {
+// toQuestionMarks replaces the placeholders $1 to $5 with ?. They must appear in ascending order.
+func toQuestionMarks(statement string) string {
 	for _, n := range "12345" {
 		statement = strings.Replace(statement, "$"+string(n), "?", 1)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// lagFrom returns the lag of a group that has committed an offset.
+// lagFrom commits an offset for the group "mail" and returns the resulting lag.
 func (f *fixture) lagFrom(topic string, offset samsa.Offset) handle.Lag {
 	g := f.client.Group("mail")
 	require.NoError(f, g.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset}))
@@ -24,10 +24,10 @@ func (f *fixture) lagFrom(topic string, offset samsa.Offset) handle.Lag {
 }
 
 func TestLagAgeWithMisleadingTimestamps(t *testing.T) {
-	now := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // of a new bubble
+	now := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the time at which a synctest bubble starts
 	future, ancient := now.Add(50*time.Minute), now.AddDate(-10, 0, 0)
 	for name, c := range map[string]struct {
-		times []time.Time // the first record is committed
+		times []time.Time // record timestamps; the group has consumed the first record
 		want  time.Duration
 	}{
 		"future, handled":   {[]time.Time{future, now}, 3 * time.Minute},
@@ -51,7 +51,7 @@ func TestLagAgeWithMisleadingTimestamps(t *testing.T) {
 	}
 }
 
-// awaitCompaction waits until a topic has only so many records.
+// awaitCompaction waits until compaction has left exactly want records in a topic.
 func (f *fixture) awaitCompaction(topic string, want int) {
 	left := -1
 	for i := 0; i < 30 && left != want; i++ {
@@ -65,7 +65,8 @@ func (f *fixture) awaitCompaction(topic string, want int) {
 	require.Equal(f, want, left)
 }
 
-// quicklyCompacted returns a topic that loses overwritten records and tombstones within minutes.
+// quicklyCompacted returns the configuration of a topic that drops overwritten records and
+// tombstones within minutes.
 func quicklyCompacted(name string) samsa.TopicConfig {
 	return samsa.TopicConfig{Name: name, Compact: true, MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute}
 }
@@ -82,12 +83,12 @@ func TestLagIgnoresOffsetsWithoutRecords(t *testing.T) {
 	})
 }
 
-func TestLettersCrossOffsetsWithoutRecords(t *testing.T) {
+func TestNewestLettersSkipsCompactedGaps(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.create(quicklyCompacted("mail.dead"))
 		for _, value := range []string{"a", "b"} {
 			f.send("orders", value)
-			f.run(mailOf("orders"), reject)
+			f.run(mailConfig("orders"), reject)
 			f.produce(slices.Repeat([]samsa.Record{{Topic: "mail.dead", Key: []byte("dropped")}}, 5000)...)
 		}
 		f.awaitCompaction("mail.dead", 2)

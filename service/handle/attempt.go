@@ -14,241 +14,245 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// A result is what an attempt has come to. It is made before the runner's mu is locked, because it
-// calls functions of the application.
-type result struct {
-	failed bool
-	text   string        // of the error
-	reason Reason        // why no other attempt may help; empty: it may
-	later  bool          // the attempt does not count
-	wait   time.Duration // before the next attempt
+// An attemptResult is the outcome of one attempt. It must be computed without holding runner.mu,
+// because doing so calls application code.
+type attemptResult struct {
+	failed    bool
+	errText   string        // error message, truncated to fit in a dead letter
+	reason    Reason        // why the failure is permanent; empty if a retry may succeed
+	postponed bool          // the attempt does not count toward Config.Attempts
+	wait      time.Duration // delay before the next attempt
 
-	forwarded bool // the letter went to another member, and no handler was called
+	forwarded bool // the dead letter was moved to a forward topic; no handler was called
 }
 
-// notStarted is the result of an attempt that was cancelled at the gate.
-var notStarted = result{failed: true, later: true}
+// notStarted is the result of an attempt that was canceled while waiting at the gate.
+var notStarted = attemptResult{failed: true, postponed: true}
 
 const (
-	maxStagger    = 10 * time.Second // see isolate
-	quickRewrites = 5                // failed writes of a dead letter before the waits grow
+	maxStagger        = 10 * time.Second // maximum random delay in runIsolated
+	fastLetterRetries = 5                // failed dead-letter writes before exponential backoff starts
 )
 
-// judge returns the result of an attempt that has ended with err.
-func (r *runner) judge(it *window.Item, err error) result {
+// resultOf converts the error of an attempt into its result.
+func (r *runner) resultOf(it *window.Item, err error) attemptResult {
 	if err == nil {
-		return result{}
+		return attemptResult{}
 	}
-	res := result{failed: true, text: short(err)}
-	var last *final
-	var later *postponed
+	res := attemptResult{failed: true, errText: errorText(err)}
+	var permanent *permanentError
+	var postponed *postponedError
 	switch {
-	case errors.As(err, &last):
-		res.reason = last.reason
-	case errors.As(err, &later):
-		res.later, res.wait = true, later.wait
+	case errors.As(err, &permanent):
+		res.reason = permanent.reason
+	case errors.As(err, &postponed):
+		res.postponed, res.wait = true, postponed.wait
 		return res
 	}
 	res.wait = r.cfg.Backoff(it.Attempt)
 	return res
 }
 
-// handle waits for the turn of an attempt, and runs it.
-func (r *runner) handle(s *share, it *window.Item) {
+// runAttempt waits until the gate admits an attempt, then runs it.
+func (r *runner) runAttempt(s *partitionState, it *window.Item) {
 	if it.Alone {
-		r.isolate(s, it)
+		r.runIsolated(s, it)
 		return
 	}
-	generation, ok := r.gate.enter(s.admitting)
+	generation, ok := r.gate.enter(s.admitCtx)
 	if !ok {
-		r.conclude(s, it, notStarted)
+		r.finishAttempt(s, it, notStarted)
 		return
 	}
 	defer r.gate.leave(generation)
 	r.attempt(s, it)
 }
 
-// isolate runs a crash suspect alone. The attempt is committed first, so that it counts if the
-// process ends. Its result is committed before any other handler can end the process.
-func (r *runner) isolate(s *share, it *window.Item) {
-	release := r.gate.isolate(s.admitting)
+// runIsolated runs a crash suspect while no other handler of the client runs. The attempt is
+// committed first, so that it counts if the process crashes. Its result is committed before any
+// other handler can crash the process.
+func (r *runner) runIsolated(s *partitionState, it *window.Item) {
+	release := r.gate.isolate(s.admitCtx)
 	defer release()
-	defer context.AfterFunc(s.ctx, release)() // the handler may ignore its context
+	defer context.AfterFunc(s.ctx, release)() // release even if the handler ignores its context
 	if it.Attempt > 1 && r.staggered.CompareAndSwap(false, true) {
-		// Handlers of other clients in this process have another gate. A random delay keeps their
-		// suspects from running beside this one after every restart.
+		// Other clients in this process have their own gates. A random delay keeps their suspects
+		// from overlapping with this one after every restart.
 		select {
 		case <-time.After(1 + rand.N(maxStagger)):
-		case <-s.admitting.Done():
+		case <-s.admitCtx.Done():
 		}
 	}
-	if s.admitting.Err() != nil {
-		r.conclude(s, it, notStarted)
+	if s.admitCtx.Err() != nil {
+		r.finishAttempt(s, it, notStarted)
 		return
 	}
 	commit := func() {
 		if err := r.commit(s.ctx, s); err != nil {
-			r.cfg.Logger.Debug("commit of an isolated attempt failed", "topic", s.place.Topic, "partition", s.place.Partition, "error", err)
+			r.cfg.Logger.Debug("commit of an isolated attempt failed", "topic", s.tp.Topic, "partition", s.tp.Partition, "error", err)
 		}
 	}
 	r.mu.Lock()
-	s.window.Charge(it, true)
+	s.window.CountAttempt(it, true)
 	r.mu.Unlock()
 	commit()
 	defer commit()
 	r.attempt(s, it)
 }
 
-// attempt is one attempt at one record.
-func (r *runner) attempt(s *share, it *window.Item) {
-	if r.isForeign(s, it) {
-		r.conclude(s, it, r.forward(s, it))
+// attempt makes one attempt for a record and records its result, even if the handler calls
+// runtime.Goexit.
+func (r *runner) attempt(s *partitionState, it *window.Item) {
+	if r.needsForwarding(s, it) {
+		r.finishAttempt(s, it, r.forward(s, it))
 		return
 	}
 	r.mu.Lock()
 	crashed := s.window.Crashed(it)
 	r.mu.Unlock()
 	if crashed {
-		r.conclude(s, it, r.judge(it, errCrashed))
+		r.finishAttempt(s, it, r.resultOf(it, errCrashed))
 		return
 	}
-	var res result
+	var res attemptResult
 	returned := false
 	defer func() {
 		if !returned {
-			res = r.judge(it, errExited)
+			res = r.resultOf(it, errGoexit)
 		}
-		r.conclude(s, it, res)
+		r.finishAttempt(s, it, res)
 	}()
-	res = r.call(s, it)
+	res = r.callHandler(s, it)
 	returned = true
 }
 
-// call calls the handler. A panic becomes an error.
-func (r *runner) call(s *share, it *window.Item) (res result) {
+// callHandler calls the handler and converts a panic into a failed result.
+func (r *runner) callHandler(s *partitionState, it *window.Item) (res attemptResult) {
 	defer func() {
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
-			res = r.judge(it, err)
+			res = r.resultOf(it, err)
 			r.cfg.Logger.Warn("handler panicked", "topic", it.Record.Topic, "partition", it.Record.Partition, "offset", it.Record.Offset,
 				"error", err, "stack", string(debug.Stack()))
 		}
 	}()
-	defer s.count.timed()()
-	ctx := context.WithValue(s.ctx, currentKey{}, &current{it.Record, it.Attempt})
-	return r.judge(it, r.fn(ctx, it.Record))
+	defer s.counters.startTimer()()
+	ctx := context.WithValue(s.ctx, currentKey{}, &currentAttempt{it.Record, it.Attempt})
+	return r.resultOf(it, r.handler(ctx, it.Record))
 }
 
-// conclude takes in the result of an attempt, and starts the next handlers.
-func (r *runner) conclude(s *share, it *window.Item, res result) {
-	letter := r.letter(s, it, res)
-	written := letter != nil && r.write(s, letter) == nil
+// finishAttempt applies the result of an attempt: it writes a dead letter if one is due, updates
+// the window and the statistics, and starts further attempts.
+func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptResult) {
+	letter := r.deadLetterFor(s, it, res)
+	written := letter != nil && r.writeDeadLetter(s, letter) == nil
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	became := wasPostponed
-	unwritten := s.unwritten[it]
-	delete(s.unwritten, it)
+	counted := outcomePostponed
+	writeFailures := s.letterWriteFailures[it]
+	delete(s.letterWriteFailures, it)
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
-		if source := r.shares[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil && s.requeue {
+		if source := r.partitions[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil && s.isRequeue {
 			source.window.KeySucceeded(it.Record.Key)
 		}
-		became = wasHandled
+		counted = outcomeHandled
 	case written:
-		s.window.Buried(now, it, letter.Reason == ReasonAttempts || letter.Reason == ReasonCrash)
-		became = wasBuried
-	case letter == nil && s.ctx.Err() != nil: // the handler was interrupted
+		s.window.DeadLettered(now, it, letter.Reason == ReasonAttempts || letter.Reason == ReasonCrash)
+		counted = outcomeDeadLettered
+	case letter == nil && s.ctx.Err() != nil: // the handler was canceled
 		s.window.Postponed(now, it, 0)
 	case letter != nil:
-		s.unwritten[it] = unwritten + 1
-		if unwritten >= quickRewrites {
-			res.wait = max(res.wait, backoff(unwritten-quickRewrites+2))
+		s.letterWriteFailures[it] = writeFailures + 1
+		if writeFailures >= fastLetterRetries {
+			res.wait = max(res.wait, defaultBackoff(writeFailures-fastLetterRetries+2))
 		}
 		s.window.Postponed(now, it, res.wait)
-	case res.later:
+	case res.postponed:
 		s.window.Postponed(now, it, res.wait)
 	default:
 		s.window.Failed(now, it, res.wait)
-		became = wasRetried
+		counted = outcomeRetried
 	}
 	if !res.failed || written {
-		r.account(s, -it.Bytes)
+		r.chargeBytes(s, -it.Bytes)
 	}
-	if s.gone && became != wasBuried { // another member gets the record
-		became = wasPostponed
+	if s.dropped && counted != outcomeDeadLettered { // the partition's new owner will get the record
+		counted = outcomePostponed
 	}
 	if !res.forwarded {
-		s.count.add(became)
+		s.counters.add(counted)
 	}
-	r.busy--
-	if r.active[s.place]--; r.active[s.place] == 0 {
-		delete(r.active, s.place)
+	r.running--
+	if r.runningByPartition[s.tp]--; r.runningByPartition[s.tp] == 0 {
+		delete(r.runningByPartition, s.tp)
 	}
-	if next := r.shares[s.place]; next != nil && next != s && next.strays > 0 {
-		next.strays--
-		r.offer(next)
+	if next := r.partitions[s.tp]; next != nil && next != s && next.staleHandlers > 0 {
+		next.staleHandlers--
+		r.enqueue(next)
 	}
-	r.throttle(s)
-	r.offer(s)
+	r.updatePause(s)
+	r.enqueue(s)
 	r.dispatch()
-	r.changed.Broadcast()
+	r.attemptEnded.Broadcast()
 }
 
-// letter returns a dead letter, or nil if the record gets another attempt.
-func (r *runner) letter(s *share, it *window.Item, res result) *Letter {
+// deadLetterFor returns the dead letter to write after an attempt, or nil if the record succeeded
+// or will be retried.
+func (r *runner) deadLetterFor(s *partitionState, it *window.Item, res attemptResult) *Letter {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !res.failed || res.later || s.gone || s.ctx.Err() != nil || res.reason == "" && !s.window.Spent(it) {
+	if !res.failed || res.postponed || s.dropped || s.ctx.Err() != nil || res.reason == "" && !s.window.Exhausted(it) {
 		return nil
 	}
-	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.reason, ReasonAttempts), Error: res.text, Returns: it.Returns}
+	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.reason, ReasonAttempts), Error: res.errText, Returns: it.Returns}
 	if l.Reason == ReasonCrash {
-		l.Attempts-- // this one has not begun
+		l.Attempts-- // the current attempt never called the handler
 	}
 	return l
 }
 
-// write writes a dead letter.
-func (r *runner) write(s *share, l *Letter) error {
-	ctx, cancel := context.WithTimeout(s.ctx, letterLimit)
+// writeDeadLetter gives l a unique ID, appends it to the dead-letter topic and logs the outcome.
+func (r *runner) writeDeadLetter(s *partitionState, l *Letter) error {
+	ctx, cancel := context.WithTimeout(s.ctx, letterTimeout)
 	defer cancel()
-	topic := r.cfg.Group + deadTopic
-	err := r.ids.reserve(ctx, l)
-	if errors.Is(err, samsa.ErrUnknownTopic) { // an operator has deleted it
+	topic := r.cfg.Group + deadSuffix
+	err := r.letterIDs.reserve(ctx, l)
+	if errors.Is(err, samsa.ErrUnknownTopic) { // an operator deleted the topic
 		if err = createTopic(ctx, r.client, r.cfg.Group, topic); err == nil {
-			err = r.ids.reserve(ctx, l)
+			err = r.letterIDs.reserve(ctx, l)
 		}
 	}
 	if err == nil {
-		err = r.store(s.ctx, topic, l)
+		err = r.appendLetter(s.ctx, topic, l)
 	}
-	about := []any{
+	attrs := []any{
 		"group", r.cfg.Group, "topic", l.Record.Topic, "partition", l.Record.Partition, "offset", l.Record.Offset,
 		"attempts", l.Attempts, "reason", l.Reason, "error", l.Error,
 	}
 	if err != nil {
 		level := slog.LevelWarn
-		if errors.Is(err, samsa.ErrTooLarge) { // no retry helps
+		if errors.Is(err, samsa.ErrTooLarge) { // retrying will not help
 			level = slog.LevelError
 		}
-		r.cfg.Logger.Log(s.ctx, level, "dead letter not written; its record stays open", append(about, "refusal", err)...)
+		r.cfg.Logger.Log(s.ctx, level, "dead letter not written; its record stays open", append(attrs, "refusal", err)...)
 		return err
 	}
-	r.cfg.Logger.Error("record became a dead letter", about...)
+	r.cfg.Logger.Error("record became a dead letter", attrs...)
 	return nil
 }
 
-// store appends a letter to one of the group's topics.
-func (r *runner) store(ctx context.Context, topic string, l *Letter) error {
-	rec := l.record(r.cfg.Group)
+// appendLetter appends a dead letter to the group's dead-letter topic or to a requeue topic.
+func (r *runner) appendLetter(ctx context.Context, topic string, l *Letter) error {
+	rec := l.encode(r.cfg.Group)
 	rec.Topic = topic
-	altering, cancel := context.WithTimeout(ctx, letterLimit)
+	alterCtx, cancel := context.WithTimeout(ctx, letterTimeout)
 	defer cancel()
-	return growIfTooLarge(altering, r.client, topic, func() error {
-		_, err := r.letters.Send(ctx, rec)
+	return growIfTooLarge(alterCtx, r.client, topic, func() error {
+		_, err := r.letterProducer.Send(ctx, rec)
 		return err
 	})
 }

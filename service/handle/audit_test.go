@@ -13,11 +13,11 @@ import (
 
 func postpone(context.Context, samsa.Record) error { return handle.Later(time.Hour, nil) }
 
-func TestOvertakenRetriesAreReportedOnce(t *testing.T) {
+func TestExpiredOpenRecordsAreReportedOnce(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "a")
 		f.send("orders", "b")
-		cfg := mailOf("orders")
+		cfg := mailConfig("orders")
 		cfg.Stats = new(handle.Stats)
 		f.run(cfg, postpone)
 		stop := f.start(cfg, postpone)
@@ -30,18 +30,18 @@ func TestOvertakenRetriesAreReportedOnce(t *testing.T) {
 		f.requireLogged(1, `level=WARN msg="retention overtook open records`)
 		f.requireLogged(0, "level=ERROR")
 		for range 2 {
-			f.run(cfg, nothing)
+			f.run(cfg, noopHandler)
 			f.requireLogged(1, `level=ERROR msg="open records expired" topic=orders partition=0 records=2 offsets="[0 1]"`)
 		}
 		require.EqualValues(f, 2, cfg.Stats.Topics()[1].Expired)
 	})
 }
 
-func TestRetriesOfDeletedTopicAreReported(t *testing.T) {
+func TestOpenRecordsOfDeletedTopicAreReported(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "a")
 		f.send("refunds", "b")
-		f.start(mailOf("orders", "refunds"), postpone)
+		f.start(mailConfig("orders", "refunds"), postpone)
 		time.Sleep(time.Second)
 		f.recreate("orders")
 		f.send("orders", "c")

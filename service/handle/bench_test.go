@@ -13,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// BenchmarkRun has handlers that do nothing, for 5,000 keys in 12 partitions on 3 brokers.
+// BenchmarkRun measures no-op handlers with 5,000 keys in 12 partitions on 3 brokers.
 func BenchmarkRun(b *testing.B) {
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()

@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// 128 MiB of compressed records wait, first for a worker and then for a retry.
-func TestOpenRecordsStayWithinBudget(t *testing.T) {
+// The records decompress to 128 MiB. They first wait for a worker and then for a retry.
+func TestOpenRecordsStayWithinMemoryBudget(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		const partitions, films = 8, 128
 		f.create(samsa.TopicConfig{Name: "films", Partitions: partitions, MaxBatchBytes: 2 << 20})
@@ -23,7 +23,7 @@ func TestOpenRecordsStayWithinBudget(t *testing.T) {
 			_, err := p.Send(f.Context(), samsa.Record{Topic: "films", Partition: i % partitions, Value: film})
 			require.NoError(f, err)
 		}
-		cfg, begun := mailOf("films", "orders"), time.Now()
+		cfg, begun := mailConfig("films", "orders"), time.Now()
 		cfg.Workers, cfg.Stats = 2, new(handle.Stats)
 		f.start(cfg, func(ctx context.Context, rec samsa.Record) error {
 			time.Sleep(time.Until(begun.Add(10 * time.Second)))

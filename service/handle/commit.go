@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// commitOften commits until ctx ends.
-func (r *runner) commitOften(ctx context.Context) {
+// commitLoop commits every CommitInterval until ctx is done.
+func (r *runner) commitLoop(ctx context.Context) {
 	ticker := time.NewTicker(r.cfg.Consumer.CommitInterval)
 	defer ticker.Stop()
 	for {
@@ -27,70 +27,73 @@ func (r *runner) commitOften(ctx context.Context) {
 	}
 }
 
-// A due is the position of a partition, and the version of the window that it describes.
-type due struct {
-	share    *share
+// A pendingCommit is a position to commit, together with the window version that it reflects.
+type pendingCommit struct {
+	state    *partitionState
 	position samsa.Position
 	version  int
 }
 
-// commit commits the positions of partitions, or of all, if they have changed. It takes the
-// positions when its turn has come. So an older one never replaces a newer one.
-func (r *runner) commit(ctx context.Context, shares ...*share) error {
-	r.commits <- struct{}{}
-	defer func() { <-r.commits }()
-	all := r.due(shares)
-	if len(all) == 0 {
+// commit commits the changed positions of the given partitions, or of all partitions if none are
+// given. It reads the positions only after acquiring commitLock, so an older position never
+// overwrites a newer one.
+func (r *runner) commit(ctx context.Context, states ...*partitionState) error {
+	r.commitLock <- struct{}{}
+	defer func() { <-r.commitLock }()
+	pending := r.pendingCommits(states)
+	if len(pending) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.limit)
+	ctx, cancel := context.WithTimeout(ctx, r.commitTimeout)
 	defer cancel()
-	err := r.send(ctx, all...)
-	if errors.Is(err, samsa.ErrNotAssigned) && len(all) > 1 { // nothing was committed
+	err := r.sendCommit(ctx, pending...)
+	if errors.Is(err, samsa.ErrNotAssigned) && len(pending) > 1 { // nothing was committed, so retry each partition separately
 		var errs []error
-		for _, d := range all {
-			errs = append(errs, r.send(ctx, d))
+		for _, d := range pending {
+			errs = append(errs, r.sendCommit(ctx, d))
 		}
 		err = errors.Join(errs...)
 	}
 	switch {
 	case err == nil:
-		r.limit = commitLimit
+		r.commitTimeout = baseCommitTimeout
 	case !errors.Is(err, context.Canceled):
-		r.limit = min(2*r.limit, r.cfg.Consumer.RebalanceTimeout)
+		r.commitTimeout = min(2*r.commitTimeout, r.cfg.Consumer.RebalanceTimeout)
 	}
 	return err
 }
 
-// due returns what there is to commit, in the order of topics and partitions.
-func (r *runner) due(shares []*share) (all []due) {
+// pendingCommits returns the positions that have changed since their last commit, sorted by topic
+// and partition.
+func (r *runner) pendingCommits(states []*partitionState) (pending []pendingCommit) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(shares) == 0 {
-		for _, s := range r.shares {
-			shares = append(shares, s)
+	if len(states) == 0 {
+		for _, s := range r.partitions {
+			states = append(states, s)
 		}
 	}
 	now := time.Now()
-	for _, s := range shares {
-		if s.gone || s.committed == s.window.Version() {
+	for _, s := range states {
+		if s.dropped || s.committedVersion == s.window.Version() {
 			continue
 		}
 		if pos := s.window.Position(now); pos.Offset >= 0 {
-			all = append(all, due{s, pos, s.window.Version()})
+			pending = append(pending, pendingCommit{s, pos, s.window.Version()})
 		}
 	}
-	slices.SortFunc(all, func(a, b due) int {
-		return cmp.Or(strings.Compare(a.share.place.Topic, b.share.place.Topic), cmp.Compare(a.share.place.Partition, b.share.place.Partition))
+	slices.SortFunc(pending, func(a, b pendingCommit) int {
+		return cmp.Or(strings.Compare(a.state.tp.Topic, b.state.tp.Topic), cmp.Compare(a.state.tp.Partition, b.state.tp.Partition))
 	})
-	return all
+	return pending
 }
 
-// send makes one commit. If it is for one partition that this member does not have any more, the
-// partition is dropped. OnLost does not name a partition that is lost while OnAssigned runs.
-func (r *runner) send(ctx context.Context, all ...due) error {
-	positions := make([]samsa.Position, len(all))
-	for i, d := range all {
+// sendCommit sends one commit request. If the request is for a single partition that this member no
+// longer owns, it drops the partition, because OnLost does not report partitions that are lost
+// while OnAssigned is running.
+func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error {
+	positions := make([]samsa.Position, len(pending))
+	for i, d := range pending {
 		positions[i] = d.position
 	}
 	err := r.consumer.CommitAt(ctx, positions...)
@@ -98,11 +101,11 @@ func (r *runner) send(ctx context.Context, all ...due) error {
 	defer r.mu.Unlock()
 	switch {
 	case err == nil:
-		for _, d := range all {
-			d.share.committed, d.share.finished = d.version, d.position.Offset
+		for _, d := range pending {
+			d.state.committedVersion, d.state.committedOffset = d.version, d.position.Offset
 		}
-	case len(all) == 1 && errors.Is(err, samsa.ErrNotAssigned):
-		r.drop(all[0].share)
+	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned):
+		r.dropPartition(pending[0].state)
 	}
 	return err
 }

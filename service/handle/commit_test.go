@@ -11,8 +11,8 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// A runner believes that it has a partition, but the group has given it to another member. The runner
-// commits all others, and drops this one.
+// The runner still has state for a partition that is not assigned to it. It must drop that
+// partition and commit the others.
 func TestCommitDropsLostPartitions(t *testing.T) {
 	ctx := t.Context()
 	broker, err := samsa.Open(ctx, samsa.Config{})
@@ -25,25 +25,25 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	_, err = producer.Send(ctx, samsa.Record{Topic: "orders"})
 	require.NoError(t, err)
 
-	cfg, err := Config{Group: "mail", Topics: []string{"orders"}}.complete()
+	cfg, err := Config{Group: "mail", Topics: []string{"orders"}}.withDefaults()
 	require.NoError(t, err)
-	r := &runner{cfg: cfg, ctx: ctx, commits: make(chan struct{}, 1), limit: commitLimit, shares: make(map[samsa.TopicPartition]*share)}
-	r.changed = sync.NewCond(&r.mu)
+	r := &runner{cfg: cfg, handlerCtx: ctx, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout, partitions: make(map[samsa.TopicPartition]*partitionState)}
+	r.attemptEnded = sync.NewCond(&r.mu)
 	r.consumer, err = client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Manual: true})
 	require.NoError(t, err)
 	_, err = r.consumer.Poll(ctx, 1)
 	require.NoError(t, err)
 
-	var shares []*share
+	var states []*partitionState
 	for _, topic := range []string{"cars", "orders"} {
-		s := r.adopt(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
+		s := r.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
 		s.window.Take(s.wakeAt, 0, 0, &window.Item{})
-		shares = append(shares, s)
+		states = append(states, s)
 	}
 	require.ErrorIs(t, r.commit(ctx), samsa.ErrNotAssigned)
-	require.True(t, shares[0].gone)
-	require.ErrorIs(t, shares[0].ctx.Err(), context.Canceled)
-	require.False(t, shares[1].gone)
+	require.True(t, states[0].dropped)
+	require.ErrorIs(t, states[0].ctx.Err(), context.Canceled)
+	require.False(t, states[1].dropped)
 	require.NoError(t, r.commit(ctx))
 	got, err := r.consumer.Committed(ctx)
 	require.NoError(t, err)

@@ -10,86 +10,88 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A Config says what [Run] reads, and how often it tries. Group and Topics are needed.
+// Config configures [Run]. Group and Topics are required.
 type Config struct {
-	// Group is the name of the consumer group. All programs that call Run with it share the
-	// records. It must be a valid name of a topic, because the group's dead letters are in the
-	// topic that has this name with ".dead" at its end.
-	Group  string
+	// Group is the name of the consumer group. All processes that call Run with the same Group
+	// share the partitions. It must be valid as a topic name, because the group's dead letters are
+	// stored in the topic "<Group>.dead".
+	Group string
+	// Topics are the topics to consume. They must not include the group's own ".dead" and ".again"
+	// topics.
 	Topics []string
 
-	// Workers is how many handlers run at the same time.
+	// Workers is the maximum number of handlers that run concurrently.
 	//
 	// Zero means 16.
 	Workers int
 
-	// Attempts is how often the handler gets a record before the record becomes a dead letter.
-	// -1 means no limit.
+	// Attempts is the number of times a record is passed to the handler before it becomes a dead
+	// letter. -1 means no limit.
 	//
 	// Zero means 10.
 	Attempts int
 
-	// Backoff returns the wait after a failed attempt. The number of the first attempt is 1.
+	// Backoff returns the delay after a failed attempt. Attempts are numbered from 1.
 	//
-	// Nil means 200 ms after the first attempt, then 3 times as long each time, and 10 min at
-	// most. With 10 attempts that is 21 min in all.
+	// Nil means 200 ms after the first attempt, tripling each time up to 10 minutes. With 10
+	// attempts, the delays add up to 21 minutes.
 	Backoff func(attempt int) time.Duration
 
-	// Grace is how long running handlers may go on when Run stops, or when their partition
-	// goes to another member. Then their contexts end. It must be shorter than the consumer's
-	// RebalanceTimeout.
+	// Grace is how long running handlers may continue after Run is told to stop or their partition
+	// is revoked. Their contexts are then canceled. Grace must be shorter than
+	// Consumer.RebalanceTimeout.
 	//
 	// Zero means 10 s.
 	Grace time.Duration
 
-	// Consumer has other settings of the consumer, such as Start. Run sets Group, Topics, Manual
-	// and the call-backs itself. CommitInterval is how often the state of the records is
-	// committed.
+	// Consumer holds further consumer settings, such as Start. Its CommitInterval determines how
+	// often progress and retry state are committed. Run sets Manual itself, and returns an error if
+	// Group, Topics, Partitions, ExternalOffsets or a rebalance callback is set.
 	//
-	// Zero means the defaults of a consumer.
+	// The zero value means the consumer's defaults.
 	Consumer samsa.ConsumerConfig
 
-	// Stats counts what the handlers do. Package service/ops shows it to Prometheus.
+	// Stats collects statistics about the handlers. Package service/ops exports them to Prometheus.
 	//
-	// Nil counts nothing.
+	// Nil disables statistics.
 	Stats *Stats
 
-	// Logger receives an ERROR for each dead letter and for open records that have expired,
-	// and a WARN with the stack of each panic.
+	// Logger receives an ERROR for each dead letter and for expired open records, and a WARN with
+	// the stack trace for each panic.
 	//
-	// Nil means silence.
+	// Nil disables logging.
 	Logger *slog.Logger
 }
 
-// complete returns c with its defaults, or says what is wrong with it.
-func (c Config) complete() (Config, error) {
-	var wrong []error
+// withDefaults validates c and returns a copy with the defaults filled in.
+func (c Config) withDefaults() (Config, error) {
+	var errs []error
 	check := func(bad bool, format string, args ...any) {
 		if bad {
-			wrong = append(wrong, fmt.Errorf(format, args...))
+			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
 	check(c.Group == "", "Group is missing")
 	check(len(c.Topics) == 0, "Topics are missing")
 	if c.Group != "" {
-		wrong = append(wrong, checkName("Group", c.Group, againTopic))
+		errs = append(errs, checkName("Group", c.Group, againSuffix))
 	}
 	c.Topics = slices.Clone(c.Topics)
 	for _, topic := range c.Topics {
-		wrong = append(wrong, checkName("topic", topic, ""))
-		check(topic == c.Group+deadTopic || topic == c.Group+againTopic,
+		errs = append(errs, checkName("topic", topic, ""))
+		check(topic == c.Group+deadSuffix || topic == c.Group+againSuffix,
 			"Topics has %q, which belongs to this group's dead letters; read them with another group", topic)
 	}
 	check(c.Workers < 0, "Workers is %d; give 1 or more, or 0 for 16", c.Workers)
 	check(c.Attempts < -1, "Attempts is %d; give 1 or more, 0 for 10, or -1 for no limit", c.Attempts)
 	check(c.Grace < 0, "Grace is %v; give a positive time, or 0 for 10 s", c.Grace)
-	in := c.Consumer
-	check(in.Group != "" || len(in.Topics) > 0, "Consumer has Group or Topics; set them in Config itself")
-	check(max(len(in.InstanceID), len(in.Client), len(in.Assignor)) > maxName,
-		"Consumer.InstanceID, Client and Assignor may have at most %d bytes", maxName)
-	check(len(in.Partitions) > 0, "Consumer.Partitions: %w; give Topics", samsa.ErrUnsupported)
-	check(in.ExternalOffsets != nil, "Consumer.ExternalOffsets: %w; use a Consumer without handlers", samsa.ErrUnsupported)
-	check(in.OnAssigned != nil || in.OnRevoked != nil || in.OnLost != nil, "call-backs in Consumer: %w", samsa.ErrUnsupported)
+	consumer := c.Consumer
+	check(consumer.Group != "" || len(consumer.Topics) > 0, "Consumer has Group or Topics; set them in Config itself")
+	check(max(len(consumer.InstanceID), len(consumer.Client), len(consumer.Assignor)) > maxNameBytes,
+		"Consumer.InstanceID, Client and Assignor may have at most %d bytes", maxNameBytes)
+	check(len(consumer.Partitions) > 0, "Consumer.Partitions: %w; give Topics", samsa.ErrUnsupported)
+	check(consumer.ExternalOffsets != nil, "Consumer.ExternalOffsets: %w; use a Consumer without handlers", samsa.ErrUnsupported)
+	check(consumer.OnAssigned != nil || consumer.OnRevoked != nil || consumer.OnLost != nil, "call-backs in Consumer: %w", samsa.ErrUnsupported)
 	if c.Workers == 0 {
 		c.Workers = 16
 	}
@@ -97,7 +99,7 @@ func (c Config) complete() (Config, error) {
 		c.Attempts = 10
 	}
 	if c.Backoff == nil {
-		c.Backoff = backoff
+		c.Backoff = defaultBackoff
 	}
 	if c.Grace == 0 {
 		c.Grace = 10 * time.Second
@@ -108,19 +110,19 @@ func (c Config) complete() (Config, error) {
 	if c.Consumer.CommitInterval <= 0 {
 		c.Consumer.CommitInterval = time.Second
 	}
-	if in.RebalanceTimeout == 0 {
+	if consumer.RebalanceTimeout == 0 {
 		c.Consumer.RebalanceTimeout = time.Minute
 	}
 	check(c.Grace >= c.Consumer.RebalanceTimeout, "Grace is %v, and must be shorter than Consumer.RebalanceTimeout, which is %v",
 		c.Grace, c.Consumer.RebalanceTimeout)
-	if err := errors.Join(wrong...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return c, fmt.Errorf("handle: bad Config: %w", err)
 	}
 	return c, nil
 }
 
-// backoff is the default of Config.Backoff.
-func backoff(attempt int) time.Duration {
+// defaultBackoff is the default for Config.Backoff.
+func defaultBackoff(attempt int) time.Duration {
 	wait := 200 * time.Millisecond
 	for ; attempt > 1 && wait < 10*time.Minute; attempt-- {
 		wait *= 3

@@ -11,9 +11,10 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// An order ends the process each time, while slower handlers of another topic and of another group
-// would be running. With one attempt, a single wrong charge makes a dead letter.
-func TestCrashIsChargedOnlyToItsRecord(t *testing.T) {
+// One order crashes the process on every attempt, while slower handlers for another topic and
+// another group would be running. With Attempts set to 1, a single wrongly counted crash would
+// produce a dead letter.
+func TestCrashCountsOnlyAgainstCrashingRecord(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "poison")
 		f.send("refunds", "healthy")

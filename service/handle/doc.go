@@ -1,61 +1,69 @@
-// Package handle calls a function for each record of some topics, and calls it again if it fails.
+// Package handle runs a function for each record that a consumer group receives, with concurrency,
+// per-key ordering, retries and dead letters.
 //
 //	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}}
 //	err := handle.Run(ctx, client, cfg, func(ctx context.Context, rec samsa.Record) error {
 //		return mail.Send(ctx, rec.Key, "Thank you")
 //	})
 //
-// All programs that call [Run] with the same group share the records. Each runs several handlers at
-// the same time.
+// All processes that call [Run] with the same group share the partitions, and each of them runs up
+// to Config.Workers handlers concurrently. The handler's result decides what happens to the record:
 //
-//	the handler returns     the record
-//	nil                     is handled
-//	an error, or panics     comes again after Config.Backoff; after Config.Attempts it is a dead letter
-//	Permanent(err)          is a dead letter at once
-//	Later(d, err)           comes again after d, and the attempt does not count
+//	nil                   the record is handled
+//	an error, or a panic  it is retried after Config.Backoff, and becomes a dead letter after Config.Attempts
+//	Permanent(err)        it becomes a dead letter immediately
+//	Later(d, err)         it is retried after d, and the attempt does not count
 //
-// # What a handler may rely on
+// A record is called open from the time Run reads it until it is handled or becomes a dead letter.
 //
-//   - Each record is handled successfully at least once, or it becomes a dead letter. If the dead
-//     letter cannot be written, the record comes again.
-//   - Records with the same key come in the order of their partition. The next one comes when the one
-//     before is handled or a dead letter. So they never run at the same time. Records without a key
-//     have no order, and neither has a dead letter that was sent back.
-//   - A record that waits for its next attempt holds up only later records of its key. If a partition
-//     has 150 records that are neither handled nor dead letters, Run reads no more of it until there
-//     are fewer than 75. So a long outage of what the handlers call makes few dead letters.
-//   - Above 64 MiB of open records, Run also pauses the partitions that hold more than their part.
-//   - Attempts and waits go on after a restart, and when a partition goes to another member.
+// # Guarantees
 //
-// # When a record is handled twice
+//   - Every record is handled successfully at least once or becomes a dead letter. If the dead
+//     letter cannot be written, the record is retried.
+//   - Records with the same key are handled one at a time, in partition order: the next one starts
+//     only when the previous one is no longer open. Records without a key and requeued dead letters
+//     are not ordered.
+//   - A record that is waiting for a retry blocks only later records with the same key. When a
+//     partition has 150 open records, Run stops reading it until fewer than 75 remain, so a long
+//     outage of a downstream service produces few dead letters.
+//   - When the open records exceed 64 MiB, Run also pauses the partitions that hold more than an
+//     equal share of that budget.
+//   - Attempt counts and retry delays survive restarts and rebalances.
 //
-//   - A clean stop repeats nothing. Neither does the death of a broker, or a new member. If a handler
-//     needs longer than Config.Grace then, its record is repeated.
-//   - After the crash of a process, the records that it has handled since its last commit are
-//     repeated. That is about a second of work.
-//   - If a process cannot reach the cluster for longer than SessionTimeout, it loses its partitions.
-//     Then all that it has handled since its last commit is repeated. The contexts of its handlers
-//     end. A handler that ignores this may run beside the new owner's.
+// # Duplicates
 //
-// So make handlers safe for repeats: for example, store the record's topic, partition and offset
-// with its result.
+//   - A clean shutdown, a broker failure or a rebalance repeats no record, unless its handler is
+//     still running after Config.Grace.
+//   - After a process crashes, the records that it handled since its last commit are repeated. By
+//     default that is about one second of work.
+//   - A process that cannot reach the cluster for longer than the consumer's SessionTimeout loses
+//     its partitions, and everything that it handled since its last commit is repeated. The
+//     contexts of its handlers are canceled; a handler that ignores this may run concurrently with
+//     the new owner's.
+//
+// Handlers should therefore be idempotent. For example, store the record's topic, partition and
+// offset together with its result.
 //
 // # Dead letters
 //
-// The topic with the name of the group and ".dead" has the dead letters. They never expire.
-// [Letters] returns them, and [NewestLetters] begins with the newest. [SendBack] has this group handle
-// them again, and [Drop] deletes them. A letter that was sent back waits, without a time limit, for a
-// member that has its topic in Config.Topics.
+// A group's dead letters are stored in the topic "<group>.dead" and never expire. [Letters] lists
+// them oldest first and [NewestLetters] newest first. [SendBack] requeues them for the same group,
+// and [Drop] deletes them. A requeued dead letter waits indefinitely for a member that has its
+// topic in Config.Topics.
 //
-// After a record has used up its attempts, the next records of its key get one attempt each, until
-// one succeeds. This rule rests while all other records of the partition fail too.
+// After a record has exhausted its attempts, later records with its key get one attempt each until
+// one of them succeeds. This rule does not apply while all other records of the partition are
+// failing too.
 //
-// A record may end the process, for example because it needs too much memory. If a partition has
-// lost its process three times in a row, its next records run one at a time, while all other handlers
-// of the client wait. Each of them that ends the process loses an attempt, and becomes a dead letter
-// in the end.
+// A record may crash the process, for example by using too much memory. After a partition's owner
+// has crashed three times in a row, its next records run one at a time while all other handlers of
+// the same client wait. Each further crash then counts as an attempt of the record that was
+// running, which eventually becomes a dead letter.
 //
-// A record waits for 21 minutes at most with the default settings. The topic's Retention must be
-// longer than the waits, because an expired record cannot be read again after a restart or rebalance.
-// Run then logs the ERROR "open records expired", and counts it in [TopicStats].Expired.
+// # Retention
+//
+// With the default settings, a record's retry delays add up to 21 minutes. The topic's Retention
+// must be longer than the delays, because an expired record cannot be read again after a restart or
+// rebalance. If that happens, Run logs the ERROR "open records expired" and counts the record in
+// [TopicStats].Expired.
 package handle

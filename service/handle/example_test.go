@@ -10,7 +10,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A mail server refuses the first call. The handler gets the record again.
+// The mail server rejects the first call, so Run retries the record.
 func ExampleRun() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -38,7 +38,7 @@ func ExampleRun() {
 			return errors.New("busy")
 		}
 		fmt.Printf("thank %s for %s\n", rec.Key, rec.Value)
-		stop() // a service runs until it is stopped
+		stop() // a real service would run until it is shut down
 		return nil
 	})
 	if err != nil {

@@ -17,12 +17,13 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A fixture is a broker with the topics "orders" and "refunds", in virtual time.
+// A fixture is a single-broker cluster with the topics "orders" and "refunds" that runs in virtual
+// time.
 type fixture struct {
 	*testing.T
 	cluster *samsatest.Cluster
 	client  *samsa.Client
-	denied  sync.Map // keys such as "read mail.dead", or "create" for all topics
+	denied  sync.Map // denied operations, such as "read mail.dead", or "create" for all topics
 
 	mu      sync.Mutex // guards the fields below
 	log     strings.Builder
@@ -70,10 +71,10 @@ func (f *fixture) send(topic, value string) {
 	f.produce(samsa.Record{Topic: topic, Value: []byte(value)})
 }
 
-// mailOf returns the configuration of a member of the group "mail".
-func mailOf(topics ...string) handle.Config { return handle.Config{Group: "mail", Topics: topics} }
+// mailConfig returns the configuration for a member of the group "mail".
+func mailConfig(topics ...string) handle.Config { return handle.Config{Group: "mail", Topics: topics} }
 
-// start runs handlers until stop is called or the test ends.
+// start runs handlers in the background until stop is called or the test ends.
 func (f *fixture) start(cfg handle.Config, fn handle.Func) (stop func() error) {
 	cfg.Logger = slog.New(slog.NewTextHandler(f, nil))
 	ctx, cancel := context.WithCancel(f.Context())
@@ -84,6 +85,7 @@ func (f *fixture) start(cfg handle.Config, fn handle.Func) (stop func() error) {
 	return stop
 }
 
+// run runs handlers for five seconds.
 func (f *fixture) run(cfg handle.Config, fn handle.Func) {
 	stop := f.start(cfg, fn)
 	time.Sleep(5 * time.Second)
@@ -92,7 +94,8 @@ func (f *fixture) run(cfg handle.Config, fn handle.Func) {
 
 func reject(context.Context, samsa.Record) error { return handle.Permanent(errors.New("rejected")) }
 
-// accept returns a handler that notes the values of its records after a prefix.
+// accept returns a handler that succeeds and records each value, with prefix prepended, in
+// f.handled.
 func (f *fixture) accept(prefix string) handle.Func {
 	return func(_ context.Context, rec samsa.Record) error {
 		f.mu.Lock()
@@ -109,7 +112,7 @@ func (f *fixture) requireHandled(want ...string) {
 	require.ElementsMatch(f, want, f.handled)
 }
 
-func (f *fixture) letters() []handle.Letter { return lettersOf(f.T, f.Context(), f.client) }
+func (f *fixture) letters() []handle.Letter { return listLetters(f.T, f.Context(), f.client) }
 
 func (f *fixture) sendBack() {
 	require.NoError(f, handle.SendBack(f.Context(), f.client, "mail", f.letters()...))

@@ -8,55 +8,58 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// gateTimeout bounds how long a crash suspect and ordinary attempts wait for each other. A handler
-// may run for hours, or depend on the result of another one.
+// gateTimeout bounds how long a crash suspect and ordinary attempts wait for each other. The bound
+// is needed because a handler may run for hours or depend on the result of another handler.
 const gateTimeout = 5 * time.Minute
 
-// A gate lets a crash suspect run while no other handler of the same client does, whatever its group
-// or partition. It is a readers-writer lock with timeouts, in which suspects are the writers.
-type gate struct {
-	users   int           // calls of Run; guarded by gates.mu
-	suspect chan struct{} // capacity 1; full while a suspect has its turn
+// An isolationGate lets a crash suspect, a record that may have crashed the process, run while no
+// other handler of the same client does, whatever its group or partition. It is a readers-writer
+// lock with timeouts in which suspects are the writers.
+type isolationGate struct {
+	refs        int           // active calls of Run; guarded by gates.mu
+	suspectLock chan struct{} // capacity 1; held by the current suspect
 
 	mu         sync.Mutex    // guards the fields below
-	closed     chan struct{} // ordinary attempts wait for it; nil: they may start
-	drained    chan struct{} // the suspect waits for it; nil: none waits
-	running    int           // ordinary attempts of this generation
-	generation int           // rises when running attempts have outlasted gateTimeout
+	reopened   chan struct{} // closed when ordinary attempts may start again; nil if they may start now
+	drained    chan struct{} // closed when running reaches 0; nil if no suspect needs that signal
+	running    int           // ordinary attempts of the current generation
+	generation int           // incremented when a suspect gives up waiting for running attempts
 }
 
-// gates has the gate of each client for which Run is running.
+// gates holds the gate of every client for which Run is active.
 var gates = struct {
 	mu       sync.Mutex
-	byClient map[*samsa.Client]*gate
-}{byClient: make(map[*samsa.Client]*gate)}
+	byClient map[*samsa.Client]*isolationGate
+}{byClient: make(map[*samsa.Client]*isolationGate)}
 
-// gateOf returns the gate of a client, which is kept until release is called.
-func gateOf(client *samsa.Client) (g *gate, release func()) {
+// acquireGate returns the gate of a client, creating it if necessary. The gate is removed once
+// every caller has called release.
+func acquireGate(client *samsa.Client) (g *isolationGate, release func()) {
 	gates.mu.Lock()
 	defer gates.mu.Unlock()
 	if g = gates.byClient[client]; g == nil {
-		g = &gate{suspect: make(chan struct{}, 1)}
+		g = &isolationGate{suspectLock: make(chan struct{}, 1)}
 		gates.byClient[client] = g
 	}
-	g.users++
+	g.refs++
 	return g, func() {
 		gates.mu.Lock()
 		defer gates.mu.Unlock()
-		if g.users--; g.users == 0 {
+		if g.refs--; g.refs == 0 {
 			delete(gates.byClient, client)
 		}
 	}
 }
 
-// enter admits an ordinary attempt, unless ctx ends while it waits. Pass the generation to leave.
-func (g *gate) enter(ctx context.Context) (generation int, ok bool) {
+// enter waits until an ordinary attempt may start. It returns ok == false if ctx is done first.
+// Otherwise the caller must pass generation to leave when the attempt ends.
+func (g *isolationGate) enter(ctx context.Context) (generation int, ok bool) {
 	g.mu.Lock()
-	for g.closed != nil {
-		closed := g.closed
+	for g.reopened != nil {
+		reopened := g.reopened
 		g.mu.Unlock()
 		select {
-		case <-closed:
+		case <-reopened:
 		case <-ctx.Done():
 			return 0, false
 		}
@@ -67,7 +70,7 @@ func (g *gate) enter(ctx context.Context) (generation int, ok bool) {
 	return g.generation, true
 }
 
-func (g *gate) leave(generation int) {
+func (g *isolationGate) leave(generation int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if generation != g.generation {
@@ -79,17 +82,17 @@ func (g *gate) leave(generation int) {
 	}
 }
 
-// isolate waits until a suspect may run alone, or ctx ends. In both cases the caller must call
+// isolate waits until a suspect may run alone or ctx is done. In both cases the caller must call
 // release, which is idempotent.
-func (g *gate) isolate(ctx context.Context) (release func()) {
+func (g *isolationGate) isolate(ctx context.Context) (release func()) {
 	select {
-	case g.suspect <- struct{}{}:
+	case g.suspectLock <- struct{}{}:
 	case <-ctx.Done():
 		return func() {}
 	}
-	closed, drained := make(chan struct{}), make(chan struct{})
+	reopened, drained := make(chan struct{}), make(chan struct{})
 	g.mu.Lock()
-	g.closed, g.drained = closed, drained
+	g.reopened, g.drained = reopened, drained
 	busy := g.running > 0
 	g.mu.Unlock()
 	if busy {
@@ -106,13 +109,13 @@ func (g *gate) isolate(ctx context.Context) (release func()) {
 	reopen := sync.OnceFunc(func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.closed, g.drained = nil, nil
-		close(closed)
+		g.reopened, g.drained = nil, nil
+		close(reopened)
 	})
 	timer := time.AfterFunc(gateTimeout, reopen)
 	return sync.OnceFunc(func() {
 		timer.Stop()
 		reopen()
-		<-g.suspect
+		<-g.suspectLock
 	})
 }

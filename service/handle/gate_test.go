@@ -11,13 +11,13 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func TestGateBoundsItsWaits(t *testing.T) {
+func TestIsolationGateTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, forget := gateOf(new(samsa.Client))
-		defer forget()
+		g, release := acquireGate(new(samsa.Client))
+		defer release()
 		ctx, last := t.Context(), time.Now()
-		waited := func(want time.Duration, why string) {
-			require.Equal(t, want, time.Since(last), why)
+		waited := func(want time.Duration, msg string) {
+			require.Equal(t, want, time.Since(last), msg)
 			last = time.Now()
 		}
 		hung, _ := g.enter(ctx)
@@ -28,7 +28,7 @@ func TestGateBoundsItsWaits(t *testing.T) {
 		g.leave(hung)
 		time.AfterFunc(time.Second, func() { g.leave(quick) })
 		defer g.isolate(ctx)()
-		waited(time.Second, "the next one waits only for newer handlers")
+		waited(time.Second, "the next suspect waits only for newer handlers")
 
 		_, ok := g.enter(ctx)
 		require.True(t, ok)

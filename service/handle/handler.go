@@ -9,28 +9,29 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A Func handles one record. If it returns nil, the record is handled. After any other error, and
-// after a panic, it gets the record again: see [Config.Backoff], [Permanent] and [Later].
+// A Func handles one record. Returning nil marks the record as handled. After an error or a panic
+// the record is retried; see [Config.Backoff], [Permanent] and [Later].
 //
-// Its context ends when the result cannot count any more, for example because the partition has
-// another owner. A Func must then return soon. To add something to each call, such as a time limit,
-// wrap a Func in another one.
+// The context is canceled when the result can no longer be committed, for example because the
+// partition has moved to another member. The Func must then return promptly. To add behavior to
+// every call, such as a timeout, wrap the Func in another one.
 type Func func(ctx context.Context, rec samsa.Record) error
 
-// Typed returns a Func for the values of a typed topic. If a record cannot be decoded, it becomes a
-// dead letter at once. For a tombstone, fn gets the zero value. [Current] returns the record.
+// Typed returns a Func that decodes each record of a typed topic and passes its value to fn. A
+// record that cannot be decoded becomes a dead letter immediately. For a tombstone, fn receives the
+// zero value. Use [Current] to get the underlying record.
 func Typed[T any](topic samsa.TypedTopic[T], fn func(context.Context, T) error) Func {
 	return func(ctx context.Context, rec samsa.Record) error {
 		m, err := topic.Message(rec)
 		if err != nil {
-			return &final{ReasonDecode, err}
+			return &permanentError{ReasonDecode, err}
 		}
 		return fn(ctx, m.Value)
 	}
 }
 
-// RunTyped is [Run] for the values of a typed topic: see [Typed]. If Config has no Topics, it reads
-// only that topic.
+// RunTyped calls [Run] with the handler that [Typed] returns for topic and fn. If cfg.Topics is
+// empty, it consumes just that topic.
 func RunTyped[T any](ctx context.Context, client *samsa.Client, cfg Config, topic samsa.TypedTopic[T], fn func(context.Context, T) error) error {
 	if len(cfg.Topics) == 0 {
 		cfg.Topics = []string{topic.Name}
@@ -38,58 +39,59 @@ func RunTyped[T any](ctx context.Context, client *samsa.Client, cfg Config, topi
 	return Run(ctx, client, cfg, Typed(topic, fn))
 }
 
-// Permanent marks an error that no other attempt can cure. The record becomes a dead letter at once.
-// Permanent(nil) is nil.
+// Permanent wraps err to indicate that retrying is pointless. When a handler returns the result,
+// the record becomes a dead letter immediately. Permanent(nil) returns nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &final{ReasonPermanent, err}
+	return &permanentError{ReasonPermanent, err}
 }
 
-// Later asks for another call after d. The present attempt does not count, so this can go on for
-// ever. The record holds up later records of its key. The error may be nil.
-func Later(d time.Duration, err error) error { return &postponed{d, err} }
+// Later returns an error that makes [Run] retry the record after d. The current attempt does not
+// count toward Config.Attempts, so a record can be postponed indefinitely. Meanwhile it blocks
+// later records with the same key. The err argument may be nil.
+func Later(d time.Duration, err error) error { return &postponedError{d, err} }
 
-// final is an error that ends the attempts.
-type final struct {
+// A permanentError turns a record into a dead letter without further attempts.
+type permanentError struct {
 	reason Reason
 	err    error
 }
 
-func (e *final) Error() string { return e.err.Error() }
-func (e *final) Unwrap() error { return e.err }
+func (e *permanentError) Error() string { return e.err.Error() }
+func (e *permanentError) Unwrap() error { return e.err }
 
-// postponed is the error of Later.
-type postponed struct {
+// A postponedError is the error that Later returns.
+type postponedError struct {
 	wait time.Duration
 	err  error
 }
 
-func (e *postponed) Error() string {
+func (e *postponedError) Error() string {
 	if e.err == nil {
 		return fmt.Sprintf("postponed for %v", e.wait)
 	}
 	return fmt.Sprintf("postponed for %v: %v", e.wait, e.err)
 }
-func (e *postponed) Unwrap() error { return e.err }
+func (e *postponedError) Unwrap() error { return e.err }
 
 var (
-	errExited  = errors.New("the handler called runtime.Goexit")
-	errCrashed = &final{ReasonCrash, errors.New("the process has ended during each of the last attempts")}
+	errGoexit  = errors.New("the handler called runtime.Goexit")
+	errCrashed = &permanentError{ReasonCrash, errors.New("the process has ended during each of the last attempts")}
 )
 
 type currentKey struct{}
 
-type current struct {
+type currentAttempt struct {
 	rec     samsa.Record
 	attempt int
 }
 
-// Current returns the record that a handler has, and the number of the attempt. The first is 1. The
-// context must be that of the handler, or come from it. Otherwise the attempt is 0.
+// Current returns the record being handled and the attempt number, starting at 1. If ctx is not a
+// handler's context or derived from one, it returns a zero record and attempt 0.
 func Current(ctx context.Context) (rec samsa.Record, attempt int) {
-	if c, ok := ctx.Value(currentKey{}).(*current); ok {
+	if c, ok := ctx.Value(currentKey{}).(*currentAttempt); ok {
 		return c.rec, c.attempt
 	}
 	return samsa.Record{}, 0

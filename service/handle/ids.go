@@ -10,30 +10,31 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// indexLifetime is how long an idIndex is used before it is rebuilt, which forgets the letters that
-// compaction has removed.
+// indexLifetime is how long an idIndex is used before it is rebuilt. Rebuilding drops the dead
+// letters that compaction has removed.
 const indexLifetime = 24 * time.Hour
 
-// An idIndex keeps two different records from getting the same letter ID. Offsets repeat when a
-// topic is recreated or truncated, and the ID is the key in a compacted topic.
+// An idIndex prevents the dead letters of two different records from getting the same ID. Offsets
+// repeat when a topic is recreated or truncated, and since the ID is the key in a compacted topic,
+// one dead letter would overwrite the other.
 //
-// The index reads the dead-letter topic when it is first needed, and afterwards only new records.
-// It ignores tombstones, so that a repeated Drop does not hit a newer letter.
+// The index reads the whole dead-letter topic on first use, and only new records after that. It
+// ignores tombstones, so that repeating a Drop cannot delete a newer dead letter.
 type idIndex struct {
 	part *samsa.Partition
 
-	lock  chan struct{}     // capacity 1; guards the fields below
-	taken map[uint64]uint64 // hash of an ID to the fingerprint of its record
-	next  samsa.Offset      // the first offset that is not indexed
-	built time.Time
+	lock    chan struct{}     // capacity 1; guards the fields below
+	taken   map[uint64]uint64 // maps the hash of an ID to the fingerprint of its record
+	next    samsa.Offset      // first offset that has not been indexed
+	builtAt time.Time
 }
 
 func newIDIndex(client *samsa.Client, group string) *idIndex {
-	return &idIndex{part: client.Topic(group + deadTopic).Partition(0), lock: make(chan struct{}, 1)}
+	return &idIndex{part: client.Topic(group + deadSuffix).Partition(0), lock: make(chan struct{}, 1)}
 }
 
-// reserve sets l.Variant so that no other record has the letter's ID. The variant is derived from
-// the record, so a letter that two members write still counts once.
+// reserve sets l.Variant so that no other record's dead letter has the same ID. The variant is
+// derived from the record, so two members that write the same dead letter choose the same ID.
 func (x *idIndex) reserve(ctx context.Context, l *Letter) error {
 	select {
 	case x.lock <- struct{}{}:
@@ -45,7 +46,7 @@ func (x *idIndex) reserve(ctx context.Context, l *Letter) error {
 	variant := *l
 	variant.Variant = int(own%maxVariant) + 1
 	switch err := x.catchUp(ctx); {
-	case errors.Is(err, samsa.ErrDenied), errors.Is(err, samsa.ErrCorrupt): // the plain ID may be taken
+	case errors.Is(err, samsa.ErrDenied), errors.Is(err, samsa.ErrCorrupt): // the topic is unreadable, so the plain ID may be taken
 		*l = variant
 	case err != nil:
 		return err
@@ -63,9 +64,10 @@ func (x *idIndex) reserve(ctx context.Context, l *Letter) error {
 	}
 }
 
-// catchUp indexes the letters that were written since the last call. Progress survives an error.
+// catchUp indexes the dead letters written since the last call. It keeps its progress after an
+// error.
 func (x *idIndex) catchUp(ctx context.Context) error {
-	if time.Since(x.built) > indexLifetime {
+	if time.Since(x.builtAt) > indexLifetime {
 		x.reset()
 	}
 	info, err := awaitOffsets(ctx, x.part)
@@ -79,7 +81,7 @@ func (x *idIndex) catchUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if l, ok := letterOf(rec); ok {
+		if l, ok := decodeLetter(rec); ok {
 			x.taken[hashID(string(rec.Key))] = fingerprint(l.Record)
 		}
 		x.next = rec.Offset + 1
@@ -87,7 +89,7 @@ func (x *idIndex) catchUp(ctx context.Context) error {
 	return nil
 }
 
-func (x *idIndex) reset() { x.taken, x.next, x.built = make(map[uint64]uint64), 0, time.Now() }
+func (x *idIndex) reset() { x.taken, x.next, x.builtAt = make(map[uint64]uint64), 0, time.Now() }
 
 func hashID(id string) uint64 {
 	h := fnv.New64a()
@@ -95,7 +97,8 @@ func hashID(id string) uint64 {
 	return h.Sum64()
 }
 
-// fingerprint hashes the time and content of a record, identically in every process.
+// fingerprint hashes the timestamp and contents of a record. The result is the same in every
+// process.
 func fingerprint(rec samsa.Record) uint64 {
 	h := fnv.New64a()
 	number := func(n int64) { _, _ = h.Write(binary.AppendVarint(nil, n)) }

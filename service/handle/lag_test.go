@@ -12,9 +12,9 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// One record of five waits for its next attempt. The others are handled, or come after it.
+// Of five records, one is waiting for a retry, one is queued behind it, and three are handled.
 func TestLagCountsOnlyOpenRecords(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1", "bob 1", "cat 1", "bob 2", "ann 2")
 		runFor(t, ctx, client, time.Minute, handle.Config{Backoff: func(int) time.Duration { return time.Hour }}, func(_ context.Context, rec samsa.Record) error {
 			if string(rec.Key) == "ann" {
@@ -38,11 +38,11 @@ func TestLagCountsOnlyOpenRecords(t *testing.T) {
 	})
 }
 
-// A handler's program restarts, and its partitions wait for it.
-func TestConsumerSettingsAreUsed(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
+// With an InstanceID the member is static, so it stays in the group after Run returns.
+func TestRunAppliesConsumerConfig(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
 		cfg := handle.Config{Consumer: samsa.ConsumerConfig{InstanceID: "mail-0", Assignor: "range"}}
-		runFor(t, ctx, client, 10*time.Second, cfg, nothing)
+		runFor(t, ctx, client, 10*time.Second, cfg, noopHandler)
 		info, err := client.Group("mail").Info(ctx)
 		require.NoError(t, err)
 		require.Equal(t, "range", info.Assignor)

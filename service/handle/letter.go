@@ -11,44 +11,47 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A Reason says why a record has become a dead letter.
+// A Reason explains why a record became a dead letter.
 type Reason string
 
-// The reasons.
+// The values of [Letter].Reason.
 const (
-	ReasonAttempts  Reason = "attempts"  // all attempts have failed
-	ReasonPermanent Reason = "permanent" // the handler has returned a Permanent error
-	ReasonDecode    Reason = "decode"    // Typed cannot decode the record
-	ReasonCrash     Reason = "crash"     // the process has ended during the attempts
+	ReasonAttempts  Reason = "attempts"  // every allowed attempt failed
+	ReasonPermanent Reason = "permanent" // the handler returned a Permanent error
+	ReasonDecode    Reason = "decode"    // Typed could not decode the record
+	ReasonCrash     Reason = "crash"     // the record's attempts crashed the process
 )
 
-// A Letter is a dead letter: a record that [Run] has given up.
+// A Letter is a dead letter: a record that [Run] has stopped retrying, together with the details of
+// its failure.
 type Letter struct {
-	Record   samsa.Record // as the handler got it, except for Epoch, which is 0
-	Time     time.Time    // when it was given up
+	Record   samsa.Record // the record as the handler received it, except that Epoch is 0
+	Time     time.Time    // when the record became a dead letter
 	Attempts int
 	Reason   Reason
-	Error    string // of the last attempt, for people; at most 1,000 bytes
-	Returns  int    // how often it had been sent back with [SendBack] before
+	Error    string // error message of the last attempt, truncated to 1,000 bytes
+	Returns  int    // number of times the record had already been requeued with [SendBack]
 
-	// Variant is 0, unless the letter of another record may have the same topic, partition and
-	// offset, as after a topic was recreated. Then it is a number that makes the ID unique.
+	// Variant distinguishes the dead letters of different records that have the same topic,
+	// partition and offset, as can happen after a topic is recreated. It is 0 unless such a
+	// collision is possible.
 	Variant int
 }
 
-// The number after "#" in an ID is Variant*variantUnit + Returns. Earlier releases take all of it
-// for Returns, so they can list, drop and send back every letter.
+// The number after "#" in an ID is Variant*variantUnit + Returns. Earlier releases interpret the
+// whole number as Returns, so they can still list, drop and requeue every dead letter.
 const (
 	variantUnit = 1000
-	maxVariant  = 1_999_999 // the number fits into 31 bits
+	maxVariant  = 1_999_999 // keeps the number within 31 bits
 )
 
-// ID returns a name that no other letter of the group has, such as orders/3@743: the topic, the
-// partition and the offset of the record. If the record had been sent back once before, "#1" follows.
-// A letter with a Variant has a longer number there.
+// ID returns an identifier that is unique among the group's dead letters. It consists of the
+// record's topic, partition and offset, as in "orders/3@743". If the record had been requeued, the
+// count follows, as in "orders/3@743#1". A nonzero Variant makes that suffix a larger number.
 //
-// It is also the key of the letter in its topic. So a letter that is written twice counts once, and a
-// record that fails again does not share the tombstone of its last letter.
+// The ID is also the key in the dead-letter topic. A dead letter that is written twice therefore
+// appears once, and a requeued record that fails again is not hidden by the tombstone of its
+// previous dead letter.
 func (l Letter) ID() string {
 	key := fmt.Sprintf("%s/%d@%d", l.Record.Topic, l.Record.Partition, l.Record.Offset)
 	if n := l.Variant*variantUnit + l.Returns; n > 0 {
@@ -57,15 +60,16 @@ func (l Letter) ID() string {
 	return key
 }
 
-// parseKey fills in what a key says.
+// parseKey sets the topic, partition, offset and Returns from an ID, and reports whether the ID is
+// well formed. l.Variant must already be set.
 func (l *Letter) parseKey(key string) bool {
 	slash := strings.LastIndexByte(key, '/')
 	if slash < 0 {
 		return false
 	}
 	l.Record.Topic = key[:slash]
-	place, returns, returned := strings.Cut(key[slash+1:], "#")
-	partition, offset, _ := strings.Cut(place, "@")
+	position, returns, returned := strings.Cut(key[slash+1:], "#")
+	partition, offset, _ := strings.Cut(position, "@")
 	n, err1 := strconv.ParseInt(partition, 10, 32)
 	at, err2 := strconv.ParseInt(offset, 10, 64)
 	l.Record.Partition, l.Record.Offset = samsa.PartitionID(n), samsa.Offset(at)
@@ -80,72 +84,73 @@ func (l *Letter) parseKey(key string) bool {
 	return errors.Join(err1, err2, err3) == nil
 }
 
-// Headers of a letter. They follow those of the record, and begin with headGroup.
+// Header keys of a stored dead letter. These headers follow the original record's, starting with
+// headerGroup.
 const (
-	headPrefix    = "dead."
-	headGroup     = headPrefix + "group"
-	headTime      = headPrefix + "time" // of the record
-	headKey       = headPrefix + "key"  // of the record; missing if it has none
-	headTombstone = headPrefix + "tombstone"
-	headAttempts  = headPrefix + "attempts"
-	headReason    = headPrefix + "reason"
-	headError     = headPrefix + "error"
-	headVariant   = headPrefix + "variant" // missing if it is 0
+	headerPrefix    = "dead."
+	headerGroup     = headerPrefix + "group"
+	headerTime      = headerPrefix + "time" // timestamp of the original record
+	headerKey       = headerPrefix + "key"  // key of the original record; absent if that is nil
+	headerTombstone = headerPrefix + "tombstone"
+	headerAttempts  = headerPrefix + "attempts"
+	headerReason    = headerPrefix + "reason"
+	headerError     = headerPrefix + "error"
+	headerVariant   = headerPrefix + "variant" // absent if Variant is 0
 )
 
-// record returns the letter as it is stored. The caller fills in the topic.
-func (l *Letter) record(group string) samsa.Record {
+// encode returns the record that stores the dead letter. The caller must set its topic.
+func (l *Letter) encode(group string) samsa.Record {
 	rec := samsa.Record{Key: []byte(l.ID()), Value: l.Record.Value, Headers: slices.Clone(l.Record.Headers)}
 	add := func(key, value string) {
 		rec.Headers = append(rec.Headers, samsa.Header{Key: key, Value: []byte(value)})
 	}
-	add(headGroup, group)
-	add(headTime, l.Record.Time.UTC().Format(time.RFC3339Nano))
+	add(headerGroup, group)
+	add(headerTime, l.Record.Time.UTC().Format(time.RFC3339Nano))
 	if l.Record.Key != nil {
-		add(headKey, string(l.Record.Key))
+		add(headerKey, string(l.Record.Key))
 	}
 	if rec.Value == nil {
-		rec.Value = []byte{} // nil would delete the letter
-		add(headTombstone, "true")
+		rec.Value = []byte{} // a nil value would be a tombstone for the dead letter
+		add(headerTombstone, "true")
 	}
-	add(headAttempts, strconv.Itoa(l.Attempts))
-	add(headReason, string(l.Reason))
-	add(headError, l.Error)
+	add(headerAttempts, strconv.Itoa(l.Attempts))
+	add(headerReason, string(l.Reason))
+	add(headerError, l.Error)
 	if l.Variant != 0 {
-		add(headVariant, strconv.Itoa(l.Variant))
+		add(headerVariant, strconv.Itoa(l.Variant))
 	}
 	return rec
 }
 
-// letterOf returns the letter that a record has. False: it has none.
-func letterOf(rec samsa.Record) (Letter, bool) {
-	own := len(rec.Headers) - 1
-	for own >= 0 && rec.Headers[own].Key != headGroup {
-		own--
+// decodeLetter is the inverse of [Letter.encode]. It returns false if rec is not a dead letter.
+func decodeLetter(rec samsa.Record) (Letter, bool) {
+	first := len(rec.Headers) - 1
+	for first >= 0 && rec.Headers[first].Key != headerGroup {
+		first--
 	}
-	if own < 0 {
+	if first < 0 {
 		return Letter{}, false
 	}
 	l := Letter{Time: rec.Time, Record: samsa.Record{Value: rec.Value}}
-	if own > 0 {
-		l.Record.Headers = slices.Clip(rec.Headers[:own])
+	if first > 0 {
+		l.Record.Headers = slices.Clip(rec.Headers[:first])
 	}
-	for _, h := range rec.Headers[own:] {
+	for _, h := range rec.Headers[first:] {
 		value := string(h.Value)
 		switch h.Key {
-		case headTime:
+		case headerTime:
 			l.Record.Time, _ = time.Parse(time.RFC3339Nano, value)
-		case headKey:
+		case headerKey:
 			l.Record.Key = append([]byte{}, value...)
-		case headTombstone:
+		case headerTombstone:
 			l.Record.Value = nil
-		case headAttempts:
+		case headerAttempts:
 			l.Attempts, _ = strconv.Atoi(value)
-		case headReason:
+		case headerReason:
 			l.Reason = Reason(value)
-		case headError:
+		case headerError:
 			l.Error = value
-		case headVariant:
+		case headerVariant:
 			l.Variant, _ = strconv.Atoi(value)
 		}
 	}
@@ -154,8 +159,9 @@ func letterOf(rec samsa.Record) (Letter, bool) {
 	return l, ok
 }
 
-// short returns the text of an error, as it fits into a letter.
-func short(err error) string {
+// errorText returns the message of err as valid UTF-8, truncated to the 1,000 bytes that a dead
+// letter stores.
+func errorText(err error) string {
 	text := err.Error()
 	return strings.ToValidUTF8(text[:min(len(text), 1000)], "")
 }

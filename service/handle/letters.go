@@ -12,16 +12,17 @@ import (
 	"github.com/samsalog/samsa/service/internal/gaps"
 )
 
-// Letters returns a loop over the dead letters of a group, oldest first. It ends after the newest
-// letter that was there at the call. If the group has never run, the error matches
-// [samsa.ErrUnknownTopic].
+// Letters returns an iterator over the dead letters of a group, oldest first. It covers the dead
+// letters that exist when iteration starts, and stops after the first error. If [Run] has never
+// been called for the group, the error matches [samsa.ErrUnknownTopic].
 //
-// Letters reads all of them twice before the first one. If you need only some, use [NewestLetters].
+// Letters reads the dead-letter topic twice, and completes the first pass before it yields
+// anything. If you need only recent dead letters, use [NewestLetters].
 func Letters(ctx context.Context, client *samsa.Client, group string) iter.Seq2[Letter, error] {
 	return func(yield func(Letter, error) bool) {
-		newest := make(map[string]samsa.Offset) // by key
-		fail := failLetters(group, yield)
-		part, info, err := deadLetters(ctx, client, group)
+		newest := make(map[string]samsa.Offset) // latest offset of each key
+		fail := yieldErrorFunc(group, yield)
+		part, info, err := deadLetterPartition(ctx, client, group)
 		if err != nil {
 			fail(err)
 			return
@@ -38,65 +39,66 @@ func Letters(ctx context.Context, client *samsa.Client, group string) iter.Seq2[
 				fail(err)
 				return
 			}
-			if l, ok := letterOf(rec); ok && newest[string(rec.Key)] == rec.Offset && !yield(l, nil) {
+			if l, ok := decodeLetter(rec); ok && newest[string(rec.Key)] == rec.Offset && !yield(l, nil) {
 				return
 			}
 		}
 	}
 }
 
-// NewestLetters is [Letters] with the newest letter first. It reads no more than the loop needs. So
-// stop the loop when you have enough letters, or when their Time is too long ago.
+// NewestLetters is like [Letters] but yields the newest dead letter first. It reads the topic
+// incrementally, so break out of the loop once you have enough dead letters or their Time is too
+// old.
 func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter.Seq2[Letter, error] {
 	return func(yield func(Letter, error) bool) {
-		part, info, err := deadLetters(ctx, client, group)
+		part, info, err := deadLetterPartition(ctx, client, group)
 		if err != nil {
-			failLetters(group, yield)(err)
+			yieldErrorFunc(group, yield)(err)
 			return
 		}
 		occupied := func(from, to samsa.Offset) (bool, error) {
 			_, found, err := firstRecord(ctx, part, from, to)
 			return found, err
 		}
-		seen := make(map[string]bool) // keys of newer records
-		for end, step := info.HighWatermark, samsa.Offset(firstStep); end > info.Start; {
+		seen := make(map[string]bool) // keys for which a newer record has been read
+		for end, step := info.HighWatermark, samsa.Offset(firstChunkOffsets); end > info.Start; {
 			begin := max(end-step, info.Start)
 			var recs []samsa.Record
 			size := 1
 			for rec, err := range part.Range(ctx, begin, end) {
 				if err != nil {
-					failLetters(group, yield)(err)
+					yieldErrorFunc(group, yield)(err)
 					return
 				}
 				recs = append(recs, rec)
 				size += len(rec.Value)
 			}
 			for _, rec := range slices.Backward(recs) {
-				l, ok := letterOf(rec)
+				l, ok := decodeLetter(rec)
 				if ok && !seen[string(rec.Key)] && !yield(l, nil) {
 					return
 				}
 				seen[string(rec.Key)] = true
 			}
-			end, step = begin, min(2*step, lastStep)
+			end, step = begin, min(2*step, maxChunkOffsets)
 			if len(recs) > 0 {
-				step = min(step, max(1, samsa.Offset(stepBytes*len(recs)/size)))
+				step = min(step, max(1, samsa.Offset(maxChunkBytes*len(recs)/size)))
 				continue
 			}
-			step = firstStep
+			step = firstChunkOffsets
 			if end, err = gaps.SkipBack(info.Start, end, occupied); err != nil {
-				failLetters(group, yield)(err)
+				yieldErrorFunc(group, yield)(err)
 				return
 			}
 		}
 	}
 }
 
-// How much NewestLetters reads at a time.
+// NewestLetters scans backward in chunks that grow within these limits.
 const (
-	firstStep = 32 // offsets
-	lastStep  = 16 << 10
-	stepBytes = 4 << 20 // about; one record may be larger
+	firstChunkOffsets = 32
+	maxChunkOffsets   = 16 << 10
+	maxChunkBytes     = 4 << 20 // approximate; a single record may be larger
 )
 
 var (
@@ -104,12 +106,13 @@ var (
 	errNeverRun = fmt.Errorf("no handlers have run for this group: %w", samsa.ErrUnknownTopic)
 )
 
-// deadLetters returns the partition that has the dead letters of a group. It waits for a leader.
-func deadLetters(ctx context.Context, client *samsa.Client, group string) (*samsa.Partition, samsa.PartitionInfo, error) {
+// deadLetterPartition returns the partition that stores a group's dead letters, and its offsets. It
+// waits for the partition to have a leader.
+func deadLetterPartition(ctx context.Context, client *samsa.Client, group string) (*samsa.Partition, samsa.PartitionInfo, error) {
 	if err := checkGroup(group); err != nil {
 		return nil, samsa.PartitionInfo{}, err
 	}
-	part := client.Topic(group + deadTopic).Partition(0)
+	part := client.Topic(group + deadSuffix).Partition(0)
 	info, err := awaitOffsets(ctx, part)
 	if errors.Is(err, samsa.ErrUnknownTopic) {
 		err = errNeverRun
@@ -117,18 +120,18 @@ func deadLetters(ctx context.Context, client *samsa.Client, group string) (*sams
 	return part, info, err
 }
 
-// checkGroup returns an error if no group of handlers can have that name.
+// checkGroup returns an error if group is not a valid name for a handler group.
 func checkGroup(group string) error {
-	if err := checkName("name", group, deadTopic); err != nil {
+	if err := checkName("name", group, deadSuffix); err != nil {
 		return fmt.Errorf("%w; %w", err, errNeverRun)
 	}
 	return nil
 }
 
-// awaitOffsets returns the state of a partition once it has a leader that knows its offsets.
+// awaitOffsets returns a partition's info once it has a leader that knows its high watermark.
 func awaitOffsets(ctx context.Context, part *samsa.Partition) (samsa.PartitionInfo, error) {
 	info, err := part.Info(ctx)
-	for err == nil && info.HighWatermark < 0 { // as in the first moments of a broker
+	for err == nil && info.HighWatermark < 0 { // unknown, for example just after a broker has started
 		if _, err := part.OffsetAt(ctx, time.Time{}); err != nil {
 			return info, fmt.Errorf("%w: %w", errNoLeader, err)
 		}
@@ -137,46 +140,50 @@ func awaitOffsets(ctx context.Context, part *samsa.Partition) (samsa.PartitionIn
 	return info, err
 }
 
-// failLetters returns a function that ends a loop with an error.
-func failLetters(group string, yield func(Letter, error) bool) func(error) {
+// yieldErrorFunc returns a function that adds the group's name to an error and passes it to yield.
+func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
 	return func(err error) { yield(Letter{}, fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)) }
 }
 
-// SendBack gives dead letters to the handlers of their group again, with new attempts, and deletes the
-// letters. Other groups do not get the records. If a record fails again, it becomes a new dead
-// letter. If the group has never run, the error matches [samsa.ErrUnknownTopic].
+// SendBack requeues dead letters for the handlers of their group and deletes them from the
+// dead-letter topic. Each record gets a fresh set of attempts, and becomes a new dead letter if it
+// fails again. Other groups do not see the records. If [Run] has never been called for the group,
+// the error matches [samsa.ErrUnknownTopic].
 //
-// A record that is sent back has left the order of its key: it may run before, after or beside newer
-// records of the key. It waits for a handler of its own topic without a time limit, and no reset
-// skips it. After an error, some of the letters may have been sent back. Call again with those that
-// [Letters] still returns.
+// A requeued record is no longer ordered with its key: it may run before, after or concurrently
+// with newer records that have the same key. It waits indefinitely for a member that handles its
+// topic, and resetting the group's offsets does not skip it.
+//
+// If SendBack returns an error, some of the dead letters may have been requeued. Call it again with
+// those that [Letters] still returns.
 func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
-	return change(ctx, client, group, letters, func(p *samsa.Producer) error {
-		if err := createTopics(ctx, client, group); err != nil { // a person may have deleted one
+	return modifyLetters(ctx, client, group, letters, func(p *samsa.Producer) error {
+		if err := createTopics(ctx, client, group); err != nil { // an operator may have deleted one of them
 			return err
 		}
-		// A client that may only write can still send letters back; Run warns if the limit stays.
-		if err := disableRetention(ctx, client, group+againTopic); err != nil && !errors.Is(err, samsa.ErrDenied) {
+		// A client without permission to alter the topic can still requeue. Run warns if the
+		// retention limit remains.
+		if err := disableRetention(ctx, client, group+againSuffix); err != nil && !errors.Is(err, samsa.ErrDenied) {
 			return err
 		}
-		again := make([]samsa.Record, len(letters))
+		requeued := make([]samsa.Record, len(letters))
 		for i, l := range letters {
 			l.Returns++
-			again[i] = l.record(group)
-			again[i].Topic = group + againTopic
+			requeued[i] = l.encode(group)
+			requeued[i].Topic = group + againSuffix
 		}
-		err := growIfTooLarge(ctx, client, group+againTopic, func() (err error) {
-			again, err = sendAll(ctx, p, again)
+		err := growIfTooLarge(ctx, client, group+againSuffix, func() (err error) {
+			requeued, err = sendAll(ctx, p, requeued)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		return remove(ctx, client, p, group, letters)
+		return writeTombstones(ctx, client, p, group, letters)
 	})
 }
 
-// sendAll sends records, and returns those that were not acknowledged.
+// sendAll sends records and returns those that were not acknowledged.
 func sendAll(ctx context.Context, p *samsa.Producer, recs []samsa.Record) (failed []samsa.Record, err error) {
 	if _, err = p.SendAll(ctx, recs); err == nil {
 		return nil, nil
@@ -190,18 +197,19 @@ func sendAll(ctx context.Context, p *samsa.Producer, recs []samsa.Record) (faile
 	return failed, err
 }
 
-// Drop deletes dead letters of a group. If the group has never run, the error matches
-// [samsa.ErrUnknownTopic].
+// Drop permanently deletes dead letters of a group, as returned by [Letters] or [NewestLetters]. If
+// [Run] has never been called for the group, the error matches [samsa.ErrUnknownTopic].
 func Drop(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
-	return change(ctx, client, group, letters, func(p *samsa.Producer) error { return remove(ctx, client, p, group, letters) })
+	return modifyLetters(ctx, client, group, letters, func(p *samsa.Producer) error { return writeTombstones(ctx, client, p, group, letters) })
 }
 
-// change calls do with a producer, if the group exists and the letters come from [Letters].
-func change(ctx context.Context, client *samsa.Client, group string, letters []Letter, do func(*samsa.Producer) error) error {
+// modifyLetters checks that the group exists and that every dead letter has a record, then calls do
+// with a temporary producer.
+func modifyLetters(ctx context.Context, client *samsa.Client, group string, letters []Letter, do func(*samsa.Producer) error) error {
 	if err := checkGroup(group); err != nil {
 		return fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)
 	}
-	_, err := client.Topic(group + deadTopic).Info(ctx)
+	_, err := client.Topic(group + deadSuffix).Info(ctx)
 	switch {
 	case errors.Is(err, samsa.ErrUnknownTopic):
 		err = errNeverRun
@@ -219,17 +227,18 @@ func change(ctx context.Context, client *samsa.Client, group string, letters []L
 	return nil
 }
 
-// remove writes tombstones. A compaction deletes them later. So the batch ends with a record that
-// stays, because Letters of earlier releases waits for the last offset.
-func remove(ctx context.Context, client *samsa.Client, p *samsa.Producer, group string, letters []Letter) error {
-	const each = 1000
-	for ; len(letters) > 0; letters = letters[min(each, len(letters)):] {
+// writeTombstones deletes dead letters by writing tombstones for their IDs. Compaction eventually
+// removes the tombstones, so each batch ends with a marker record that survives: in earlier
+// releases, Letters waits until it has read the last offset.
+func writeTombstones(ctx context.Context, client *samsa.Client, p *samsa.Producer, group string, letters []Letter) error {
+	const batchSize = 1000
+	for ; len(letters) > 0; letters = letters[min(batchSize, len(letters)):] {
 		var batch []samsa.Record
-		for _, l := range letters[:min(each, len(letters))] {
-			batch = append(batch, samsa.Record{Topic: group + deadTopic, Key: []byte(l.ID())})
+		for _, l := range letters[:min(batchSize, len(letters))] {
+			batch = append(batch, samsa.Record{Topic: group + deadSuffix, Key: []byte(l.ID())})
 		}
-		batch = append(batch, samsa.Record{Topic: group + deadTopic, Key: []byte("end"), Value: []byte{}})
-		err := growIfTooLarge(ctx, client, group+deadTopic, func() error {
+		batch = append(batch, samsa.Record{Topic: group + deadSuffix, Key: []byte("end"), Value: []byte{}})
+		err := growIfTooLarge(ctx, client, group+deadSuffix, func() error {
 			_, err := p.SendTogether(ctx, batch)
 			return err
 		})

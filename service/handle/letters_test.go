@@ -22,8 +22,8 @@ type order struct{ Cents int }
 
 var orders = samsa.JSON[order]("orders")
 
-func TestDeadLettersSayWhy(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+func TestDeadLettersRecordReasonAndError(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		sent := time.Now()
 		send(`a {"Cents":1}`, `b {"Cents":2}`, `c {"Cents":3}`, `d {"Cents":4}`, `e {`, `f {"Cents":6}`)
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
@@ -44,12 +44,12 @@ func TestDeadLettersSayWhy(t *testing.T) {
 				runtime.Goexit()
 			case 6:
 				var none *samsa.DecodeError
-				return none // a mistake that many programs make
+				return none // a typed nil error, which is a common bug
 			}
 			return handle.Permanent(nil)
 		}))
 		got := make(map[string]handle.Letter)
-		for _, l := range lettersOf(t, ctx, client) {
+		for _, l := range listLetters(t, ctx, client) {
 			require.Equal(t, "orders", l.Record.Topic)
 			require.True(t, l.Record.Time.Equal(sent), l.Record.Time)
 			require.WithinDuration(t, sent, l.Time, time.Second)
@@ -74,9 +74,10 @@ func TestDeadLettersSayWhy(t *testing.T) {
 	})
 }
 
-// A person repairs the mailbox and sends the letter back. Only this group gets the record again.
-func TestDeadLettersAreSentBackAndDropped(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// An operator requeues one dead letter and drops another. A requeued record keeps its original
+// topic and offset.
+func TestSendBackAndDrop(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		_, err := client.Topic("orders").Info(ctx)
 		require.NoError(t, err)
 		for _, err := range handle.Letters(ctx, client, "mial") {
@@ -86,40 +87,41 @@ func TestDeadLettersAreSentBackAndDropped(t *testing.T) {
 		send("ann 1", "bob 1", "bob 2")
 		broken := func(context.Context, samsa.Record) error { return handle.Permanent(errors.New("mailbox is full")) }
 		runFor(t, ctx, client, time.Second, handle.Config{}, broken)
-		letters := lettersOf(t, ctx, client)
+		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, 3)
 
 		require.NoError(t, handle.SendBack(ctx, client, "mail", letters[0]))
 		require.NoError(t, handle.Drop(ctx, client, "mail", letters[1]))
-		require.Len(t, lettersOf(t, ctx, client), 1)
+		require.Len(t, listLetters(t, ctx, client), 1)
 
 		runFor(t, ctx, client, time.Second, handle.Config{}, broken)
-		left := lettersOf(t, ctx, client)
+		left := listLetters(t, ctx, client)
 		require.Len(t, left, 2)
 		require.Equal(t, letters[2], left[0])
 		require.Equal(t, 1, left[1].Returns)
-		require.Equal(t, letters[0].Record, left[1].Record, "with its first topic, offset and headers")
+		require.Equal(t, letters[0].Record, left[1].Record, "with its original topic, offset and headers")
 
 		require.NoError(t, handle.SendBack(ctx, client, "mail", left...))
-		require.Empty(t, lettersOf(t, ctx, client))
-		d := &diary{begun: time.Now()}
+		require.Empty(t, listLetters(t, ctx, client))
+		d := &eventLog{start: time.Now()}
 		runFor(t, ctx, client, time.Second, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
 			_, attempt := handle.Current(ctx)
-			d.note("%s/%d@%d %s %s, attempt %d", rec.Topic, rec.Partition, rec.Offset, rec.Key, rec.Value, attempt)
+			d.add("%s/%d@%d %s %s, attempt %d", rec.Topic, rec.Partition, rec.Offset, rec.Key, rec.Value, attempt)
 			return nil
 		})
 		var want []string
 		for _, l := range left {
 			want = append(want, fmt.Sprintf("0.0 orders/0@%d %s %s, attempt 1", l.Record.Offset, l.Record.Key, l.Record.Value))
 		}
-		require.ElementsMatch(t, want, d.take())
-		require.Empty(t, lettersOf(t, ctx, client))
+		require.ElementsMatch(t, want, d.drain())
+		require.Empty(t, listLetters(t, ctx, client))
 	})
 }
 
-// The topic of a dead letter takes larger records than others, because a letter has more headers.
-func TestTheLargestRecordFitsIntoALetter(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// The dead-letter topic must accept larger batches than the source topic, because a dead letter has
+// extra headers.
+func TestLargestRecordFitsInDeadLetter(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "films", MaxBatchBytes: 8 << 20}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
@@ -131,15 +133,15 @@ func TestTheLargestRecordFitsIntoALetter(t *testing.T) {
 		require.NoError(t, handle.Run(running, client, handle.Config{Group: "mail", Topics: []string{"films"}}, func(context.Context, samsa.Record) error {
 			return handle.Permanent(errors.New(strings.Repeat("é", 2000)))
 		}))
-		letters := lettersOf(t, ctx, client)
+		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, film, letters[0].Record.Value)
 		require.Equal(t, strings.Repeat("é", 500), letters[0].Error)
 	})
 }
 
-// A person has created the topics of the dead letters, and the client may not.
-func TestRunTakesTopicsThatExist(t *testing.T) {
+// An operator has created the group's topics, and the client may not create topics.
+func TestRunUsesExistingDeadLetterTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -156,20 +158,20 @@ func TestRunTakesTopicsThatExist(t *testing.T) {
 		for _, cfg := range []samsa.TopicConfig{{Name: "orders"}, {Name: "mail.dead", Compact: true}, {Name: "mail.again"}, {Name: "tax.dead"}} {
 			require.NoError(t, client.CreateTopic(ctx, cfg))
 		}
-		runFor(t, ctx, client, time.Second, handle.Config{}, nothing)
-		err = handle.Run(ctx, client, handle.Config{Group: "tax", Topics: []string{"orders"}}, nothing)
+		runFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
+		err = handle.Run(ctx, client, handle.Config{Group: "tax", Topics: []string{"orders"}}, noopHandler)
 		require.ErrorIs(t, err, samsa.ErrTopicExists)
 		require.ErrorContains(t, err, `handle: group "tax" needs topic "tax.dead": `)
 
 		strict.Store(true)
-		runFor(t, ctx, client, time.Second, handle.Config{}, nothing)
-		err = handle.Run(ctx, client, handle.Config{Group: "new", Topics: []string{"orders"}}, nothing)
+		runFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
+		err = handle.Run(ctx, client, handle.Config{Group: "new", Topics: []string{"orders"}}, noopHandler)
 		require.ErrorIs(t, err, samsa.ErrDenied)
 	})
 }
 
-// While the topic of the dead letters takes no records, a record stays open.
-func TestARecordStaysOpenUntilItsLetterIsWritten(t *testing.T) {
+// While writes to the dead-letter topic are denied, the record stays open and is retried.
+func TestRecordStaysOpenUntilDeadLetterIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -194,15 +196,15 @@ func TestARecordStaysOpenUntilItsLetterIsWritten(t *testing.T) {
 			return errors.New("mailbox is full")
 		})
 		require.Equal(t, 6, calls, "every 200 ms, until the letter is written")
-		letters := lettersOf(t, ctx, client)
+		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, 1, letters[0].Attempts)
 	})
 }
 
-// The newest letters come first, and those that were sent back or dropped are missing.
+// NewestLetters yields the newest dead letter first and omits those that were requeued or dropped.
 func TestNewestLetters(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		for _, err := range handle.NewestLetters(ctx, client, "mail") {
 			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		}
@@ -214,7 +216,7 @@ func TestNewestLetters(t *testing.T) {
 			runFor(t, ctx, client, time.Minute, handle.Config{Workers: 1}, func(context.Context, samsa.Record) error { return err })
 		}
 		run(handle.Permanent(errors.New("no mailbox")))
-		letters := lettersOf(t, ctx, client)
+		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, all)
 		require.Equal(t, "orders/0@3", letters[3].ID())
 		require.NoError(t, handle.Drop(ctx, client, "mail", letters[3], letters[all-1]))

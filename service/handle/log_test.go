@@ -16,9 +16,9 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A service logs at level INFO. Its log names each record that needs a person, and nothing else.
-func TestTheLogNamesWhatNeedsAPerson(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// At level INFO, the log reports panics and dead letters and nothing else.
+func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann fine", "bob panics", "cyd fails")
 		var out bytes.Buffer
 		cfg := handle.Config{Attempts: 2, Logger: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo}))}
@@ -43,14 +43,14 @@ func TestTheLogNamesWhatNeedsAPerson(t *testing.T) {
 	})
 }
 
-// A name that is misspelled gets an error at once, and creates nothing.
-func TestDeadLettersOfAnUnknownGroup(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// A misspelled group name fails immediately and creates no topics.
+func TestSendBackAndDropRejectInvalidArguments(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1")
 		runFor(t, ctx, client, time.Minute, handle.Config{}, func(context.Context, samsa.Record) error {
 			return handle.Permanent(errors.New("no"))
 		})
-		letters := lettersOf(t, ctx, client)
+		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		begun := time.Now()
 		for name, err := range map[string]error{
@@ -71,15 +71,15 @@ func TestDeadLettersOfAnUnknownGroup(t *testing.T) {
 			_, err := client.Topic("mial" + end).Info(ctx)
 			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		}
-		require.Equal(t, letters, lettersOf(t, ctx, client))
+		require.Equal(t, letters, listLetters(t, ctx, client))
 	})
 }
 
-// Handlers that read their own dead letters would make new ones without end.
-func TestAGroupDoesNotReadItsOwnDeadLetters(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
+// A group that consumed its own dead letters could produce new ones forever.
+func TestRunRejectsOwnDeadLetterTopics(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
 		for _, topic := range []string{"mail.dead", "mail.again"} {
-			err := handle.Run(ctx, client, handle.Config{Group: "mail", Topics: []string{"orders", topic}}, nothing)
+			err := handle.Run(ctx, client, handle.Config{Group: "mail", Topics: []string{"orders", topic}}, noopHandler)
 			require.ErrorContains(t, err, fmt.Sprintf("Topics has %q, which belongs to this group's dead letters; read them with another group", topic))
 		}
 	})

@@ -15,9 +15,10 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A member is cut off for so long that it loses its partition, and then gets it back. Meanwhile a
-// handler ignores the end of its context. The partition waits for it, but not longer than Grace.
-func TestALostPartitionComesBack(t *testing.T) {
+// A member is disconnected long enough to lose its partition, and then gets it back. One handler
+// from the first assignment ignores cancellation. New attempts wait for that handler, but no longer
+// than Grace.
+func TestReassignedPartitionWaitsForStaleHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -26,11 +27,11 @@ func TestALostPartitionComesBack(t *testing.T) {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		for _, key := range []string{"deaf", "polite"} {
+		for _, key := range []string{"stuck", "cooperative"} {
 			_, err = producer.Send(ctx, samsa.Record{Topic: "orders", Key: []byte(key)})
 			require.NoError(t, err)
 		}
-		d := &diary{begun: time.Now()}
+		d := &eventLog{start: time.Now()}
 		time.AfterFunc(time.Second, func() { cluster.Isolate(1) })
 		time.AfterFunc(61*time.Second, cluster.Heal)
 		calls := 0
@@ -39,21 +40,21 @@ func TestALostPartitionComesBack(t *testing.T) {
 			calls++
 			first := calls <= 2
 			d.mu.Unlock()
-			d.note("%s begins", rec.Key)
+			d.add("%s begins", rec.Key)
 			switch {
-			case first && string(rec.Key) == "deaf":
+			case first && string(rec.Key) == "stuck":
 				time.Sleep(200 * time.Second)
 			case first:
 				<-ctx.Done()
-				require.Less(t, time.Since(d.begun), 40*time.Second)
+				require.Less(t, time.Since(d.start), 40*time.Second)
 			}
-			d.note("%s ends", rec.Key)
+			d.add("%s ends", rec.Key)
 			return nil
 		})
-		lines := d.take()
+		lines := d.drain()
 		require.Len(t, lines, 8)
-		require.ElementsMatch(t, []string{"0.0 deaf begins", "0.0 polite begins"}, lines[:2])
-		require.Contains(t, lines[2], " polite ends")
+		require.ElementsMatch(t, []string{"0.0 stuck begins", "0.0 cooperative begins"}, lines[:2])
+		require.Contains(t, lines[2], " cooperative ends")
 		var again []string
 		for _, line := range lines[3:7] {
 			at, what, _ := strings.Cut(line, " ")
@@ -62,8 +63,8 @@ func TestALostPartitionComesBack(t *testing.T) {
 			require.InDelta(t, 110, seconds, 40)
 			again = append(again, what)
 		}
-		require.ElementsMatch(t, []string{"deaf begins", "polite begins", "deaf ends", "polite ends"}, again)
-		require.Equal(t, "200.0 deaf ends", lines[7])
-		require.Empty(t, lettersOf(t, ctx, client))
+		require.ElementsMatch(t, []string{"stuck begins", "cooperative begins", "stuck ends", "cooperative ends"}, again)
+		require.Equal(t, "200.0 stuck ends", lines[7])
+		require.Empty(t, listLetters(t, ctx, client))
 	})
 }

@@ -11,21 +11,24 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// SendBack appends letters to the group's topic ".again", which one member owns. If that member has
-// no handler for a letter's topic, it moves the letter to a forward topic, which only the members
-// with such a handler read. Both are requeue topics: nothing in them expires, and their owner deletes
-// the letters that it has finished.
+// SendBack appends dead letters to the topic "<group>.again", whose single partition is owned by
+// one member. If that member does not handle a dead letter's original topic, it moves the dead
+// letter to a forward topic, to which only the members that handle the original topic subscribe.
+// Both kinds are called requeue topics. They have no retention limit; instead, their owner deletes
+// the records that it has finished.
 
-// errResubscribe ends a runner so that Run starts another one, which reads a new forward topic.
+// errResubscribe stops a runner so that Run starts a new one, which subscribes to a newly created
+// forward topic.
 var errResubscribe = errors.New("a forward topic was created")
 
-// forwardCheckInterval is how often a runner that forwards letters checks their destination.
+// forwardCheckInterval is the minimum time between two checks of the same forward topic.
 const forwardCheckInterval = time.Minute
 
-// requeueTopics returns the requeue topics that a member has to read. Forward topics are included
-// only once they exist, so a group whose members all have the same topics needs no permission for them.
+// requeueTopics returns the requeue topics that a member must subscribe to. Forward topics are
+// included only once they exist, so a group whose members all handle the same topics needs no
+// permission for them.
 func requeueTopics(client *samsa.Client, cfg Config) []string {
-	names := []string{cfg.Group + againTopic}
+	names := []string{cfg.Group + againSuffix}
 	existing := client.Topics()
 	for _, topic := range cfg.Topics {
 		name := forwardTopic(cfg.Group, topic)
@@ -36,27 +39,29 @@ func requeueTopics(client *samsa.Client, cfg Config) []string {
 	return names
 }
 
-func (r *runner) isRequeue(topic string) bool { return slices.Contains(r.requeue, topic) }
+func (r *runner) isRequeueTopic(topic string) bool { return slices.Contains(r.requeueTopics, topic) }
 
-// resubscribe ends the runner if a forward topic for it has appeared.
-func (r *runner) resubscribe() {
+// resubscribeIfNeeded stops the runner with errResubscribe if a forward topic has been created for
+// one of its topics.
+func (r *runner) resubscribeIfNeeded() {
 	for _, name := range requeueTopics(r.client, r.cfg) {
-		if !r.isRequeue(name) {
-			r.fail(errResubscribe)
+		if !r.isRequeueTopic(name) {
+			r.abort(errResubscribe)
 		}
 	}
 }
 
-// keepLetters disables the retention of a requeue topic, or warns.
-func keepLetters(ctx context.Context, client *samsa.Client, cfg Config, topic string) {
+// disableRetentionOrWarn disables retention for a requeue topic and logs a warning if that fails.
+func disableRetentionOrWarn(ctx context.Context, client *samsa.Client, cfg Config, topic string) {
 	if err := disableRetention(ctx, client, topic); err != nil && ctx.Err() == nil {
 		cfg.Logger.Warn("letters that are sent back can expire; set Retention and RetentionBytes of the topic to -1",
 			"group", cfg.Group, "topic", topic, "error", err)
 	}
 }
 
-// skipsLetters reports whether reading a requeue topic from pos may skip unhandled letters: pos was
-// committed by a reset rather than by a handler, or is missing and Start would apply.
+// skipsLetters reports whether reading a requeue topic from pos could skip unhandled dead letters.
+// That is the case if pos was committed by an offset reset rather than by a runner, or if there is
+// no commit and Start would apply.
 func (r *runner) skipsLetters(pos samsa.Position) bool {
 	if pos.Offset < 0 {
 		return r.cfg.Consumer.Start != samsa.StartEarliest
@@ -64,33 +69,35 @@ func (r *runner) skipsLetters(pos samsa.Position) bool {
 	return pos.Offset > 0 && pos.Epoch < 0 && pos.Metadata == ""
 }
 
-// isForeign reports whether an item is a sent-back letter of a topic that this member does not handle.
-func (r *runner) isForeign(s *share, it *window.Item) bool {
-	return s.requeue && it.Record.Topic != s.place.Topic && !slices.Contains(r.cfg.Topics, it.Record.Topic)
+// needsForwarding reports whether an item is a requeued dead letter from a topic that this member
+// does not handle.
+func (r *runner) needsForwarding(s *partitionState, it *window.Item) bool {
+	return s.isRequeue && it.Record.Topic != s.tp.Topic && !slices.Contains(r.cfg.Topics, it.Record.Topic)
 }
 
-// forward moves a foreign letter to its forward topic. If that keeps failing, it becomes a dead
-// letter again.
-func (r *runner) forward(s *share, it *window.Item) result {
-	ctx, cancel := context.WithTimeout(s.ctx, letterLimit)
+// forward moves a requeued dead letter to the forward topic of its original topic. A failure counts
+// as a failed attempt, so the record eventually becomes a dead letter again.
+func (r *runner) forward(s *partitionState, it *window.Item) attemptResult {
+	ctx, cancel := context.WithTimeout(s.ctx, letterTimeout)
 	defer cancel()
 	source := it.Record.Topic
 	l := Letter{Record: it.Record, Returns: it.Returns}
 	err := r.prepareForward(ctx, source)
 	if err == nil {
-		err = r.store(ctx, forwardTopic(r.cfg.Group, source), &l)
+		err = r.appendLetter(ctx, forwardTopic(r.cfg.Group, source), &l)
 	}
 	if err == nil {
-		return result{forwarded: true}
+		return attemptResult{forwarded: true}
 	}
 	err = fmt.Errorf("forward the letter to a handler of topic %q: %w", source, err)
 	if errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrInvalidTopic) {
 		err = Permanent(err)
 	}
-	return r.judge(it, err)
+	return r.resultOf(it, err)
 }
 
-// prepareForward creates the forward topic of a source topic, and warns if no member reads the source.
+// prepareForward creates the forward topic for a source topic, and warns if no member consumes the
+// source topic.
 func (r *runner) prepareForward(ctx context.Context, source string) error {
 	r.mu.Lock()
 	checked := r.forwardChecked[source]
@@ -109,7 +116,7 @@ func (r *runner) prepareForward(ctx context.Context, source string) error {
 	if !first {
 		return nil
 	}
-	keepLetters(ctx, r.client, r.cfg, name)
+	disableRetentionOrWarn(ctx, r.client, r.cfg, name)
 	info, err := r.client.Group(r.cfg.Group).Info(ctx)
 	if err == nil && !slices.ContainsFunc(info.Members, func(m samsa.MemberInfo) bool {
 		return slices.ContainsFunc(m.Target, func(p samsa.TopicPartition) bool { return p.Topic == source })
@@ -119,31 +126,32 @@ func (r *runner) prepareForward(ctx context.Context, source string) error {
 	return nil
 }
 
-// trim deletes the finished letters of a requeue topic.
-func (r *runner) trim(ctx context.Context, s *share) {
+// trimRequeue deletes the finished records from a partition of a requeue topic.
+func (r *runner) trimRequeue(ctx context.Context, s *partitionState) {
 	r.mu.Lock()
-	finished, trimmed := s.finished, s.trimmed
+	finished, trimmed := s.committedOffset, s.trimmedOffset
 	r.mu.Unlock()
 	if finished <= trimmed {
 		return
 	}
-	// Commits go by topic ID, so this finds none if the topic was recreated since s was assigned.
+	// Commits are keyed by topic ID, so this check fails if the topic was recreated after s was
+	// assigned.
 	info, err := r.client.Group(r.cfg.Group).Info(ctx)
 	if err != nil || !slices.ContainsFunc(info.Partitions, func(p samsa.GroupPartition) bool {
-		return p.TopicPartition == s.place && p.Committed >= finished
+		return p.TopicPartition == s.tp && p.Committed >= finished
 	}) {
 		return
 	}
-	_, err = r.partition(s).DeleteBefore(ctx, finished)
+	_, err = r.partitionHandle(s).DeleteBefore(ctx, finished)
 	switch {
 	case errors.Is(err, samsa.ErrDenied):
 		r.cfg.Logger.Warn("handled letters not deleted; allow this client to delete records of the topic",
-			"group", r.cfg.Group, "topic", s.place.Topic, "error", err)
+			"group", r.cfg.Group, "topic", s.tp.Topic, "error", err)
 	case err != nil:
-		r.cfg.Logger.Debug("deletion of handled letters failed", "group", r.cfg.Group, "topic", s.place.Topic, "error", err)
+		r.cfg.Logger.Debug("deletion of handled letters failed", "group", r.cfg.Group, "topic", s.tp.Topic, "error", err)
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.trimmed = max(s.trimmed, finished)
+	s.trimmedOffset = max(s.trimmedOffset, finished)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// requireDrained checks that the group has so many requeue topics, all empty and without retention.
+// requireDrained checks that the group has the given number of requeue topics, all empty and
+// without retention limits.
 func (f *fixture) requireDrained(topics int) {
 	f.Helper()
 	for _, name := range f.client.Topics() {
@@ -33,13 +34,13 @@ func (f *fixture) requireDrained(topics int) {
 	require.Zero(f, topics)
 }
 
-func TestSentBackLetterReachesHandlerOfItsTopic(t *testing.T) {
+func TestRequeuedLetterReachesHandlerOfItsTopic(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "order")
 		f.send("refunds", "refund")
-		f.run(mailOf("orders", "refunds"), reject)
+		f.run(mailConfig("orders", "refunds"), reject)
 		for _, topic := range []string{"orders", "refunds"} {
-			cfg := mailOf(topic)
+			cfg := mailConfig(topic)
 			cfg.Consumer.InstanceID, cfg.Consumer.Start = topic, samsa.StartLatest
 			f.start(cfg, f.accept(topic+": "))
 		}
@@ -52,26 +53,26 @@ func TestSentBackLetterReachesHandlerOfItsTopic(t *testing.T) {
 	})
 }
 
-func TestSentBackLetterWaitsForHandlerOfItsTopic(t *testing.T) {
+func TestRequeuedLetterWaitsForHandlerOfItsTopic(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("refunds", "refund")
-		f.run(mailOf("refunds"), reject)
+		f.run(mailConfig("refunds"), reject)
 		f.denied.Store("create", true)
 		f.sendBack()
-		f.run(mailOf("orders"), f.accept("wrong: "))
+		f.run(mailConfig("orders"), f.accept("wrong: "))
 		require.Len(f, f.letters(), 1, "it cannot be forwarded")
 		require.Contains(f, f.letters()[0].Error, `needs topic "mail.again-`)
 
 		f.denied.Clear()
 		f.sendBack()
-		f.run(mailOf("orders"), f.accept("wrong: "))
+		f.run(mailConfig("orders"), f.accept("wrong: "))
 		f.requireLogged(1, `wait for a handler of their topic" group=mail topic=refunds`)
-		f.run(mailOf("refunds"), f.accept(""))
+		f.run(mailConfig("refunds"), f.accept(""))
 		f.requireHandled("refund")
 	})
 }
 
-func TestResetNeitherSkipsNorRepeatsSentBackLetters(t *testing.T) {
+func TestResetNeitherSkipsNorRepeatsRequeuedLetters(t *testing.T) {
 	for name, reset := range map[string]func(context.Context, *samsa.Group) error{
 		"latest": func(ctx context.Context, g *samsa.Group) error { return g.Reset(ctx, samsa.StartLatest) },
 		"named":  func(ctx context.Context, g *samsa.Group) error { return g.Reset(ctx, samsa.StartLatest, "mail.again") },
@@ -86,7 +87,7 @@ func TestResetNeitherSkipsNorRepeatsSentBackLetters(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(f *fixture) {
 				f.send("orders", "order")
-				cfg := mailOf("orders")
+				cfg := mailConfig("orders")
 				for range 2 {
 					f.run(cfg, reject)
 					f.sendBack()
@@ -101,29 +102,29 @@ func TestResetNeitherSkipsNorRepeatsSentBackLetters(t *testing.T) {
 	}
 }
 
-func TestLettersOutliveLimitsOfExistingTopics(t *testing.T) {
+func TestRunLiftsLimitsOfExistingDeadLetterTopics(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.create(samsa.TopicConfig{Name: "mail.dead", Compact: true, MaxBatchBytes: 1000},
 			samsa.TopicConfig{Name: "mail.again", Retention: time.Minute, MaxBatchBytes: 1000})
 		large := strings.Repeat("x", 2000)
 		f.send("orders", "small")
 		f.send("orders", large)
-		f.run(mailOf("orders"), reject)
+		f.run(mailConfig("orders"), reject)
 		require.Len(f, f.letters(), 2)
 		f.sendBack()
 		time.Sleep(10 * time.Minute)
-		f.run(mailOf("orders"), f.accept(""))
+		f.run(mailConfig("orders"), f.accept(""))
 		f.requireHandled("small", large)
 		f.requireDrained(1)
 	})
 }
 
-func TestLetterThatCannotFitIsRetriedWithBackoff(t *testing.T) {
+func TestOversizedDeadLetterIsRetriedWithBackoff(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.create(samsa.TopicConfig{Name: "mail.dead", Compact: true, MaxBatchBytes: 1000}, samsa.TopicConfig{Name: "mail.again"})
 		f.denied.Store("alter", true)
 		f.send("orders", strings.Repeat("x", 2000))
-		f.start(mailOf("orders"), reject)
+		f.start(mailConfig("orders"), reject)
 		time.Sleep(time.Minute)
 		f.requireLogged(1, "letters that are sent back can expire")
 		f.requireLogged(10, `level=ERROR msg="dead letter not written`)
@@ -133,7 +134,7 @@ func TestLetterThatCannotFitIsRetriedWithBackoff(t *testing.T) {
 	})
 }
 
-func TestRecreatedTopicOverwritesNoLetter(t *testing.T) {
+func TestRecreatedTopicDoesNotOverwriteDeadLetters(t *testing.T) {
 	for _, writeOnly := range []bool{false, true} {
 		withFixture(t, func(f *fixture) {
 			if writeOnly {
@@ -143,9 +144,9 @@ func TestRecreatedTopicOverwritesNoLetter(t *testing.T) {
 			for _, value := range []string{"a", "b", "c"} {
 				f.recreate("orders")
 				f.send("orders", value)
-				f.run(mailOf("orders"), reject)
+				f.run(mailConfig("orders"), reject)
 				require.NoError(f, f.client.Group("mail").Reset(f.Context(), samsa.StartEarliest))
-				f.run(mailOf("orders"), reject) // the same record makes no second letter
+				f.run(mailConfig("orders"), reject) // the same record must not produce a second dead letter
 			}
 			f.denied.Clear()
 			for returns := range 2 {
@@ -154,19 +155,19 @@ func TestRecreatedTopicOverwritesNoLetter(t *testing.T) {
 					require.Equal(f, returns, l.Returns)
 				}
 				f.sendBack()
-				f.run(mailOf("orders"), reject)
+				f.run(mailConfig("orders"), reject)
 			}
 			f.sendBack()
-			f.run(mailOf("orders"), f.accept(""))
+			f.run(mailConfig("orders"), f.accept(""))
 			f.requireHandled("a", "b", "c")
 			require.Empty(f, f.letters())
 		})
 	}
 }
 
-func TestGroupTopicsMayBeDeletedWhileHandlersRun(t *testing.T) {
+func TestDeletedDeadLetterTopicsAreRecreated(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.start(mailOf("orders"), reject)
+		f.start(mailConfig("orders"), reject)
 		for range 2 {
 			f.send("orders", "order")
 			time.Sleep(3 * time.Second)
@@ -187,8 +188,8 @@ func TestInvalidNamesFailWithoutCluster(t *testing.T) {
 		defer cancel()
 		for _, name := range []string{"a b", strings.Repeat("x", 250), strings.Repeat("x", 1<<20)} {
 			errs := []error{
-				handle.Run(ctx, f.client, mailOf(name), nothing),
-				handle.Run(ctx, f.client, handle.Config{Group: name, Topics: []string{"orders"}}, nothing),
+				handle.Run(ctx, f.client, mailConfig(name), noopHandler),
+				handle.Run(ctx, f.client, handle.Config{Group: name, Topics: []string{"orders"}}, noopHandler),
 				handle.SendBack(ctx, f.client, name),
 			}
 			for _, err := range handle.Letters(ctx, f.client, name) {
@@ -199,9 +200,9 @@ func TestInvalidNamesFailWithoutCluster(t *testing.T) {
 				require.Less(f, len(err.Error()), 1000)
 			}
 		}
-		cfg := mailOf("orders")
+		cfg := mailConfig("orders")
 		cfg.Consumer.InstanceID = strings.Repeat("x", 250)
-		require.ErrorContains(f, handle.Run(ctx, f.client, cfg, nothing), "InstanceID")
+		require.ErrorContains(f, handle.Run(ctx, f.client, cfg, noopHandler), "InstanceID")
 		require.ErrorIs(f, f.client.Group("").Reset(ctx, samsa.StartLatest, "orders"), samsa.ErrUnknownGroup)
 		require.ErrorIs(f, f.client.Group("").Commit(ctx), samsa.ErrUnknownGroup)
 		require.NoError(f, ctx.Err())
@@ -211,7 +212,7 @@ func TestInvalidNamesFailWithoutCluster(t *testing.T) {
 func TestLagCountsUntouchedPartitionsWhileTheGroupIsDown(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "tea")
-		f.run(mailOf("orders", "refunds"), reject)
+		f.run(mailConfig("orders", "refunds"), reject)
 		f.send("refunds", "coffee")
 		f.sendBack()
 		info, err := f.client.Group("mail").Info(f.Context())
@@ -229,10 +230,10 @@ func withoutAges(lags []handle.Lag) []handle.Lag {
 	return lags
 }
 
-func TestHandledLetterRestoresTheAttemptsOfItsKey(t *testing.T) {
+func TestHandledDeadLetterRestoresAttemptsOfItsKey(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		var calls sync.Map // by value
-		cfg := mailOf("orders")
+		var calls sync.Map // call counts by record value
+		cfg := mailConfig("orders")
 		cfg.Attempts = 2
 		f.start(cfg, func(ctx context.Context, rec samsa.Record) error {
 			n, _ := calls.LoadOrStore(string(rec.Value), new(atomic.Int32))

@@ -14,56 +14,58 @@ import (
 )
 
 const (
-	lastMoment  = time.Second      // that a handler gets when its context has ended
-	commitLimit = 10 * time.Second // of one commit; the next one has newer positions, and more time
-	letterLimit = 10 * time.Second // in which a dead letter is written, or the record waits
+	cancelTimeout     = time.Second      // time for a handler to return after its context is canceled
+	baseCommitTimeout = 10 * time.Second // doubles after a failed commit; see runner.commit
+	letterTimeout     = 10 * time.Second // for writing a dead letter; afterwards the record stays open
 )
 
-// A runner is one membership of Run in its group.
+// A runner holds the state of one group membership of Run.
 type runner struct {
-	cfg       Config
-	fn        Func
-	client    *samsa.Client
-	requeue   []string // the topics with sent-back letters that it reads
-	ids       *idIndex
-	gate      *gate
-	staggered atomic.Bool   // see isolate
-	auditNow  chan struct{} // capacity 1
-	consumer  *samsa.Consumer
-	letters   *samsa.Producer
-	reading   context.Context         // ends with that of Run, and with fail
-	fail      context.CancelCauseFunc // ends Run with an error
-	ctx       context.Context         // that of all handlers
-	commits   chan struct{}           // room for one: the call with its token in it commits
-	limit     time.Duration           // of the next commit; only that call may use it
+	cfg            Config
+	handler        Func
+	client         *samsa.Client
+	requeueTopics  []string // requeue topics that this member subscribes to
+	letterIDs      *idIndex
+	gate           *isolationGate
+	staggered      atomic.Bool   // the random delay in runIsolated has been applied
+	auditNow       chan struct{} // triggers an audit; capacity 1
+	consumer       *samsa.Consumer
+	letterProducer *samsa.Producer
+	readCtx        context.Context         // canceled with the context of Run, or by abort
+	abort          context.CancelCauseFunc // stops the runner with an error
+	handlerCtx     context.Context         // parent of all handler contexts
+	commitLock     chan struct{}           // capacity 1; serializes commits
+	commitTimeout  time.Duration           // timeout of the next commit; guarded by commitLock
 
-	mu      sync.Mutex // guards all below; never held across a call that may wait
-	changed *sync.Cond // a handler has come back
-	shares  map[samsa.TopicPartition]*share
-	turns   []*share // partitions that may have records to start, in turn
-	busy    int      // handlers that run
-	active  map[samsa.TopicPartition]int
-	over    bool // no more handlers start
-	waited  bool // Run waits for no handler any more
+	mu                 sync.Mutex // guards the fields below; never held across a blocking call
+	attemptEnded       *sync.Cond // broadcast when an attempt ends
+	partitions         map[samsa.TopicPartition]*partitionState
+	runQueue           []*partitionState // partitions that may have runnable records, served round-robin
+	running            int               // attempts in progress
+	runningByPartition map[samsa.TopicPartition]int
+	stopping           bool // no new attempts may start
+	shutdownWaitDone   bool // shutdown has finished waiting for handlers
 
-	budget         budget
-	forwardChecked map[string]time.Time // by source topic; see prepareForward
+	budget         memoryBudget
+	forwardChecked map[string]time.Time // time of the last check by source topic; see prepareForward
 }
 
-// Run calls fn for the records of the topics, as a member of the group, until ctx ends. The package
-// comment says what fn may rely on.
+// Run joins the consumer group and calls fn for each record of the configured topics until ctx is
+// done. See the package documentation for the delivery guarantees.
 //
-// Run creates the topics of the group's dead letters. If the client may not create topics, create
-// them for it: the group's name with ".dead", which must be compacted, and with ".again", with
-// Retention -1. Both have one partition. Run raises their MaxBatchBytes if a letter does not fit.
+// Run creates the group's two dead-letter topics. If the client may not create topics, create them
+// in advance with one partition each: "<group>.dead", which must be compacted, and "<group>.again",
+// with Retention -1. Run raises their MaxBatchBytes if a dead letter does not fit.
 //
-// When ctx ends, no more handlers start. Running ones may go on for Config.Grace. Then Run commits
-// their results, leaves the group and returns nil. Wait for that before you close the client or its
-// broker. If a handler ignores the end of its context, Run returns an error a second later.
+// When ctx is done, Run starts no more handlers and gives the running ones Config.Grace to finish.
+// It then commits their results, leaves the group and returns nil. Wait for Run to return before
+// closing the client or its broker. If a handler is still running one second after its context was
+// canceled, Run stops waiting and returns an error.
 //
-// Run also returns an error if it cannot go on, for example because the group refuses it.
+// Run also returns an error if cfg is invalid or it cannot continue, for example because the group
+// rejects the member.
 func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
-	cfg, err := cfg.complete()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return err
 	}
@@ -76,8 +78,8 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 		}
 		return err
 	}
-	keepLetters(ctx, client, cfg, cfg.Group+againTopic)
-	gate, release := gateOf(client)
+	disableRetentionOrWarn(ctx, client, cfg, cfg.Group+againSuffix)
+	gate, release := acquireGate(client)
 	defer release()
 	for {
 		if err := runMember(ctx, client, cfg, fn, gate); !errors.Is(err, errResubscribe) {
@@ -86,68 +88,71 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 	}
 }
 
-// runMember joins the group and handles records until there is a reason to leave.
-func runMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, gate *gate) (err error) {
+// runMember joins the group and handles records until ctx is done, an error occurs, or the
+// subscription must change (errResubscribe).
+func runMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, gate *isolationGate) (err error) {
 	r := &runner{
-		client: client, requeue: requeueTopics(client, cfg), ids: newIDIndex(client, cfg.Group), gate: gate,
+		client: client, requeueTopics: requeueTopics(client, cfg), letterIDs: newIDIndex(client, cfg.Group), gate: gate,
 		auditNow: make(chan struct{}, 1), forwardChecked: make(map[string]time.Time),
-		cfg: cfg, fn: fn, commits: make(chan struct{}, 1), limit: commitLimit,
-		shares: make(map[samsa.TopicPartition]*share), active: make(map[samsa.TopicPartition]int),
+		cfg: cfg, handler: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout,
+		partitions: make(map[samsa.TopicPartition]*partitionState), runningByPartition: make(map[samsa.TopicPartition]int),
 	}
-	r.changed = sync.NewCond(&r.mu)
-	handlers, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	r.ctx = handlers
-	r.reading, r.fail = context.WithCancelCause(ctx)
-	defer r.fail(nil)
+	r.attemptEnded = sync.NewCond(&r.mu)
+	handlerCtx, cancelHandlers := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelHandlers()
+	r.handlerCtx = handlerCtx
+	r.readCtx, r.abort = context.WithCancelCause(ctx)
+	defer r.abort(nil)
 
-	r.letters, err = newLetterProducer(client, samsa.ProducerConfig{DeliveryTimeout: letterLimit})
+	r.letterProducer, err = newLetterProducer(client, samsa.ProducerConfig{DeliveryTimeout: letterTimeout})
 	if err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
-	defer func() { _ = r.letters.Close() }() // each letter has its result, or its record stays open
-	defer cfg.Stats.join(r)()
-	in := cfg.Consumer
-	in.Group, in.Topics, in.Manual = cfg.Group, slices.Concat(r.requeue, cfg.Topics), true
-	in.OnAssigned, in.OnRevoked, in.OnLost = r.assigned, r.revoked, r.lost
-	if r.consumer, err = client.NewConsumer(in); err != nil {
+	defer func() { _ = r.letterProducer.Close() }() // every write has completed, or its record stays open
+	defer cfg.Stats.register(r)()
+	consumerCfg := cfg.Consumer
+	consumerCfg.Group, consumerCfg.Topics, consumerCfg.Manual = cfg.Group, slices.Concat(r.requeueTopics, cfg.Topics), true
+	consumerCfg.OnAssigned, consumerCfg.OnRevoked, consumerCfg.OnLost = r.onAssigned, r.onRevoked, r.onLost
+	if r.consumer, err = client.NewConsumer(consumerCfg); err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
-	return r.run(ctx, end)
+	return r.run(ctx, cancelHandlers)
 }
 
-func (r *runner) run(ctx context.Context, end context.CancelFunc) error {
-	committing, stop := context.WithCancel(context.WithoutCancel(ctx))
+// run consumes records until the poll loop ends, then waits for the handlers, commits and leaves
+// the group.
+func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) error {
+	loopCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var committer, auditor sync.WaitGroup
 	defer auditor.Wait()
-	auditor.Go(func() { r.auditOften(committing) })
-	committer.Go(func() { r.commitOften(committing) })
-	err := r.read()
+	auditor.Go(func() { r.auditLoop(loopCtx) })
+	committer.Go(func() { r.commitLoop(loopCtx) })
+	err := r.pollLoop()
 
 	r.mu.Lock()
-	r.over = true
-	for _, s := range r.shares {
+	r.stopping = true
+	for _, s := range r.partitions {
 		s.stopAdmitting()
 	}
-	late := r.await(end, func() int { return r.busy })
-	r.waited = true
+	stuck := r.awaitHandlers(cancelHandlers, func() int { return r.running })
+	r.shutdownWaitDone = true
 	r.mu.Unlock()
 	stop()
 	committer.Wait()
-	left := r.consumer.Close() // OnRevoked commits
+	closeErr := r.consumer.Close() // commits through onRevoked
 	r.mu.Lock()
-	for _, s := range r.shares { // if the consumer could not leave
-		r.drop(s)
+	for _, s := range r.partitions { // some remain if the consumer could not leave the group
+		r.dropPartition(s)
 	}
 	r.mu.Unlock()
 	if ctx.Err() != nil {
 		err = nil
 	}
-	if late > 0 {
-		left = errors.Join(fmt.Errorf("handlers that ignore the end of their context: %d; their records are handled again", late), left)
+	if stuck > 0 {
+		closeErr = errors.Join(fmt.Errorf("handlers that ignore the end of their context: %d; their records are handled again", stuck), closeErr)
 	}
 	if err == nil {
-		err = left
+		err = closeErr
 	}
 	if err != nil {
 		return fmt.Errorf("handle: group %q: %w", r.cfg.Group, err)
@@ -155,127 +160,129 @@ func (r *runner) run(ctx context.Context, end context.CancelFunc) error {
 	return nil
 }
 
-// read takes records in until there is a reason to stop.
-func (r *runner) read() error {
+// pollLoop polls the consumer and dispatches its records until readCtx is done or polling fails.
+func (r *runner) pollLoop() error {
 	for {
-		most := window.Limit / 2
+		maxRecords := window.Limit / 2
 		r.mu.Lock()
-		if r.budget.tight { // a partition exceeds its part of the budget by one record at most
-			most = 1
+		if r.budget.exceeded { // a partition may exceed its share of the budget by at most one record
+			maxRecords = 1
 		}
 		r.mu.Unlock()
-		recs, err := r.consumer.Poll(r.reading, most)
-		if r.reading.Err() != nil {
-			return context.Cause(r.reading)
+		recs, err := r.consumer.Poll(r.readCtx, maxRecords)
+		if r.readCtx.Err() != nil {
+			return context.Cause(r.readCtx)
 		}
 		if err != nil {
 			return err
 		}
-		begun := r.take(recs)
-		if len(begun) == 0 {
+		takenOver := r.addRecords(recs)
+		if len(takenOver) == 0 {
 			continue
 		}
-		if err := r.commit(r.reading, begun...); err != nil { // the take-over, before any handler starts
+		if err := r.commit(r.readCtx, takenOver...); err != nil { // commit the takeover before any handler starts
 			r.cfg.Logger.Debug("commit of a take-over failed", "group", r.cfg.Group, "error", err)
 		}
 		r.mu.Lock()
-		for _, s := range begun {
-			s.begun = true
-			r.offer(s)
+		for _, s := range takenOver {
+			s.takeoverDone = true
+			r.enqueue(s)
 		}
 		r.dispatch()
 		r.mu.Unlock()
 	}
 }
 
-// take gives records to the windows of their partitions. It returns the partitions that get their
-// first records.
-func (r *runner) take(recs []samsa.Record) (begun []*share) {
+// addRecords adds polled records to the windows of their partitions and starts handlers. It returns
+// the partitions that received their first records, whose takeover the caller must commit.
+func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	for _, rec := range recs {
-		s := r.shares[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]
+		s := r.partitions[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]
 		if s == nil {
-			continue // another member gets the record
+			continue // the partition is no longer owned; its new owner gets the record
 		}
-		if !s.window.Reads(rec.Offset) {
+		if !s.window.Accepts(rec.Offset) {
 			s = r.rewind(s, rec.Offset)
 		}
 		r.reportExpired(s, s.window.Expire(rec.Offset))
-		it := s.item(rec)
-		it.Bytes = sizeOf(&it.Record)
+		it := s.newItem(rec)
+		it.Bytes = recordSize(&it.Record)
 		before, _ := s.window.Open()
 		s.window.Take(now, rec.Offset, rec.Epoch, it)
-		if after, _ := s.window.Open(); after > before { // else the previous owner has handled it
-			r.account(s, it.Bytes)
+		if after, _ := s.window.Open(); after > before { // otherwise an earlier owner has finished the record
+			r.chargeBytes(s, it.Bytes)
 		}
-		if !s.begun && !s.beginning {
-			s.beginning, s.topicID = true, rec.StoredPartition().TopicID
-			begun = append(begun, s)
+		if !s.takeoverDone && !s.takeoverStarted {
+			s.takeoverStarted, s.topicID = true, rec.StoredPartition().TopicID
+			takenOver = append(takenOver, s)
 		}
-		r.offer(s)
+		r.enqueue(s)
 	}
 	r.dispatch()
 	for _, rec := range recs {
-		if s := r.shares[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]; s != nil {
-			r.throttle(s)
+		if s := r.partitions[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]; s != nil {
+			r.updatePause(s)
 		}
 	}
-	return begun
+	return takenOver
 }
 
-// item returns what the handler gets for a record. A letter that was sent back becomes its record.
-func (s *share) item(rec samsa.Record) *window.Item {
-	if s.requeue {
-		if l, ok := letterOf(rec); ok {
+// newItem returns the window item for rec. A requeued dead letter is unwrapped to its original
+// record.
+func (s *partitionState) newItem(rec samsa.Record) *window.Item {
+	if s.isRequeue {
+		if l, ok := decodeLetter(rec); ok {
 			return &window.Item{Record: l.Record, Returns: l.Returns}
 		}
 	}
 	return &window.Item{Record: rec}
 }
 
-// dispatch starts handlers, one partition after another. The caller holds mu.
+// dispatch starts attempts on idle workers, taking partitions round-robin. The caller must hold
+// r.mu.
 func (r *runner) dispatch() {
 	now := time.Now()
-	for r.busy < r.cfg.Workers && len(r.turns) > 0 && !r.over {
-		s := r.turns[0]
-		r.turns = r.turns[1:]
-		s.inTurn = false
+	for r.running < r.cfg.Workers && len(r.runQueue) > 0 && !r.stopping {
+		s := r.runQueue[0]
+		r.runQueue = r.runQueue[1:]
+		s.inRunQueue = false
 		if !s.startable() {
 			continue
 		}
 		it := s.window.Start(now)
 		if it == nil {
-			r.wakeLater(s, now)
+			r.scheduleWakeup(s, now)
 			continue
 		}
 		if it.Alone {
-			s.window.Charge(it, false) // until the handlers of other partitions have returned
+			s.window.CountAttempt(it, false) // not counted until the other partitions' handlers have returned
 		}
-		r.busy++
-		r.active[s.place]++
-		r.offer(s)
-		go r.handle(s, it)
+		r.running++
+		r.runningByPartition[s.tp]++
+		r.enqueue(s)
+		go r.runAttempt(s, it)
 	}
 	r.enforceBudget()
 }
 
-// await waits until busy returns 0. After Grace it calls end, and a moment later it returns what is
-// still busy. The caller holds mu.
-func (r *runner) await(end func(), busy func() int) int {
-	late := false
-	grace := time.AfterFunc(r.cfg.Grace, end)
+// awaitHandlers waits until running returns 0. It calls cancel after Config.Grace and gives up
+// cancelTimeout later. It returns the number of handlers still running. The caller must hold r.mu.
+func (r *runner) awaitHandlers(cancel func(), running func() int) int {
+	timedOut := false
+	grace := time.AfterFunc(r.cfg.Grace, cancel)
 	defer grace.Stop()
-	moment := time.AfterFunc(r.cfg.Grace+lastMoment, func() {
+	deadline := time.AfterFunc(r.cfg.Grace+cancelTimeout, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		late = true
-		r.changed.Broadcast()
+		timedOut = true
+		r.attemptEnded.Broadcast()
 	})
-	defer moment.Stop()
-	for busy() > 0 && !late && !r.waited {
-		r.changed.Wait()
+	defer deadline.Stop()
+	for running() > 0 && !timedOut && !r.shutdownWaitDone {
+		r.attemptEnded.Wait()
 	}
-	return busy()
+	return running()
 }

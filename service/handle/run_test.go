@@ -18,20 +18,20 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A diary notes what handlers do, with the seconds since it was begun.
-type diary struct {
+// An eventLog records handler events, each prefixed with the seconds elapsed since start.
+type eventLog struct {
 	mu    sync.Mutex // guards lines
-	begun time.Time
+	start time.Time
 	lines []string
 }
 
-func (d *diary) note(format string, args ...any) {
+func (d *eventLog) add(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lines = append(d.lines, fmt.Sprintf("%.1f ", time.Since(d.begun).Seconds())+fmt.Sprintf(format, args...))
+	d.lines = append(d.lines, fmt.Sprintf("%.1f ", time.Since(d.start).Seconds())+fmt.Sprintf(format, args...))
 }
 
-func (d *diary) take() []string {
+func (d *eventLog) drain() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	lines := d.lines
@@ -39,9 +39,9 @@ func (d *diary) take() []string {
 	return lines
 }
 
-// service starts a cluster of one broker with topic orders, in a bubble of virtual time. send sends
-// records of the form "key value".
-func service(t *testing.T, test func(ctx context.Context, client *samsa.Client, send func(...string))) {
+// withCluster runs test in virtual time against a single-broker cluster with the topic "orders".
+// The send function produces records given as "key value".
+func withCluster(t *testing.T, test func(ctx context.Context, client *samsa.Client, send func(...string))) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -60,7 +60,7 @@ func service(t *testing.T, test func(ctx context.Context, client *samsa.Client, 
 	})
 }
 
-// runFor runs a handler for some time.
+// runFor runs fn as the group "mail" on the topic "orders" for the duration d.
 func runFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Duration, cfg handle.Config, fn handle.Func) {
 	t.Helper()
 	cfg.Group, cfg.Topics = "mail", []string{"orders"}
@@ -69,9 +69,9 @@ func runFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Dura
 	require.NoError(t, handle.Run(ctx, client, cfg, fn))
 }
 
-func nothing(context.Context, samsa.Record) error { return nil }
+func noopHandler(context.Context, samsa.Record) error { return nil }
 
-func lettersOf(t *testing.T, ctx context.Context, client *samsa.Client) (letters []handle.Letter) {
+func listLetters(t *testing.T, ctx context.Context, client *samsa.Client) (letters []handle.Letter) {
 	t.Helper()
 	for l, err := range handle.Letters(ctx, client, "mail") {
 		require.NoError(t, err)
@@ -80,20 +80,20 @@ func lettersOf(t *testing.T, ctx context.Context, client *samsa.Client) (letters
 	return letters
 }
 
-func TestARecordThatFailsHoldsUpOnlyItsKey(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+func TestFailingRecordBlocksOnlyItsKey(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1", "bob 1", "ann 2", "bob 2")
-		d := &diary{begun: time.Now()}
+		d := &eventLog{start: time.Now()}
 		runFor(t, ctx, client, time.Minute, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
 			same, attempt := handle.Current(ctx)
 			require.Equal(t, rec, same)
-			d.note("%s %s, attempt %d", rec.Key, rec.Value, attempt)
+			d.add("%s %s, attempt %d", rec.Key, rec.Value, attempt)
 			if string(rec.Key) == "ann" && string(rec.Value) == "1" && attempt < 4 {
 				return errors.New("mailbox is full")
 			}
 			return nil
 		})
-		lines := d.take()
+		lines := d.drain()
 		slices.Sort(lines[:3])
 		require.Equal(t, []string{
 			"0.0 ann 1, attempt 1", "0.0 bob 1, attempt 1", "0.0 bob 2, attempt 1",
@@ -103,6 +103,6 @@ func TestARecordThatFailsHoldsUpOnlyItsKey(t *testing.T) {
 			t.Error("a record is repeated after a clean stop")
 			return nil
 		})
-		require.Empty(t, lettersOf(t, ctx, client))
+		require.Empty(t, listLetters(t, ctx, client))
 	})
 }

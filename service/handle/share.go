@@ -9,44 +9,48 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// A share is a partition that this runner has. All of it is guarded by the runner's mu.
-type share struct {
-	place     samsa.TopicPartition
-	window    *window.Window
-	count     *count          // nil: nothing is counted
-	ctx       context.Context // of its handlers
-	end       context.CancelFunc
-	beginning bool // the take-over is being committed
-	begun     bool // that is done
-	leaving   bool // no more handlers start
-	gone      bool // results do not count
-	paused    bool
-	inTurn    bool
-	strays    int // handlers that still run from the last time that the runner had the partition, and are waited for
-	committed int // the version of the window
-	timer     *time.Timer
-	wakeAt    time.Time
+// A partitionState is a runner's state for one assigned partition. Its mutable fields are guarded
+// by runner.mu.
+type partitionState struct {
+	tp               samsa.TopicPartition
+	window           *window.Window
+	counters         *topicCounters  // nil if Config.Stats is nil
+	ctx              context.Context // context of this partition's handlers
+	cancel           context.CancelFunc
+	takeoverStarted  bool // the commit that records the takeover has been started
+	takeoverDone     bool // that commit has returned, so handlers may start
+	revoking         bool // the partition is being handed over; no new attempts start
+	dropped          bool // the partition is no longer owned; results are not committed
+	paused           bool
+	inRunQueue       bool
+	staleHandlers    int // handlers from an earlier assignment that must return before new ones start
+	committedVersion int // window version at the last commit; -1 forces a commit
+	timer            *time.Timer
+	wakeAt           time.Time
 
-	bytes         int             // of its open records
-	admitting     context.Context // ends when attempts that wait at the gate must not start any more
-	stopAdmitting context.CancelFunc
-	topicID       string               // of the records that were read
-	warned        samsa.Offset         // open records below it were reported as overtaken by retention
-	unwritten     map[*window.Item]int // how often the dead letter of a record could not be written
+	bytes               int             // total size of the open records
+	admitCtx            context.Context // canceled when attempts waiting at the gate must not start
+	stopAdmitting       context.CancelFunc
+	topicID             string               // ID of the topic that the records were read from
+	warnedBelow         samsa.Offset         // the retention warning has been logged for open records below this offset
+	letterWriteFailures map[*window.Item]int // failed dead-letter writes per record
 
-	requeue  bool         // it has letters that were sent back; never changes
-	finished samsa.Offset // the committed offset
-	trimmed  samsa.Offset // letters below it are deleted
+	isRequeue       bool         // the partition belongs to a requeue topic; immutable
+	committedOffset samsa.Offset // last committed offset
+	trimmedOffset   samsa.Offset // requeued dead letters below this offset have been deleted
 }
 
-func (s *share) startable() bool { return s.begun && !s.leaving && !s.gone && s.strays == 0 }
+func (s *partitionState) startable() bool {
+	return s.takeoverDone && !s.revoking && !s.dropped && s.staleHandlers == 0
+}
 
-// assigned begins with partitions.
-func (r *runner) assigned(places []samsa.TopicPartition) {
-	positions, err := r.consumer.Committed(r.reading, places...)
+// onAssigned is the consumer's OnAssigned callback. It restores the state of each partition from
+// its committed position.
+func (r *runner) onAssigned(tps []samsa.TopicPartition) {
+	positions, err := r.consumer.Committed(r.readCtx, tps...)
 	if err != nil {
-		if !errors.Is(err, samsa.ErrNotAssigned) { // OnLost follows
-			r.fail(err)
+		if !errors.Is(err, samsa.ErrNotAssigned) { // after ErrNotAssigned, OnLost follows
+			r.abort(err)
 		}
 		return
 	}
@@ -55,17 +59,19 @@ func (r *runner) assigned(places []samsa.TopicPartition) {
 	for _, pos := range positions {
 		start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
 		switch {
-		case r.isRequeue(pos.Topic) && r.skipsLetters(pos):
-			// Finished letters are deleted, so the start of the log is the first unfinished one. The
-			// position is committed for members of earlier releases, which would apply Start.
-			if r.consumer.Seek(pos.TopicPartition, 0) == nil { // it fails only if the partition is being lost
-				r.adopt(start).committed = -1
+		case r.isRequeueTopic(pos.Topic) && r.skipsLetters(pos):
+			// Finished dead letters are deleted, so the log starts at the first unfinished one. The
+			// position is committed for the sake of members from earlier releases, which would
+			// otherwise apply Start.
+			if r.consumer.Seek(pos.TopicPartition, 0) == nil { // Seek fails only if the partition is being lost
+				r.addPartition(start).committedVersion = -1
 			}
 		case pos.Offset < 0 && r.cfg.Consumer.Start == samsa.StartEarliest:
-			// Without a commit, the partition would show no lag while the group has no members.
-			r.adopt(start).committed = -1
+			// Force a commit. Without one, the partition would show no lag while the group has no
+			// members.
+			r.addPartition(start).committedVersion = -1
 		default:
-			r.adopt(pos)
+			r.addPartition(pos)
 		}
 	}
 	select {
@@ -74,114 +80,119 @@ func (r *runner) assigned(places []samsa.TopicPartition) {
 	}
 }
 
-// adopt begins with a partition at a position; the caller holds mu.
-func (r *runner) adopt(pos samsa.Position) *share {
-	if old := r.shares[pos.TopicPartition]; old != nil {
-		r.drop(old)
+// addPartition creates the state for a partition at pos, replacing any previous state. If handlers
+// from an earlier assignment are still running, new ones wait for them for up to Config.Grace. The
+// caller must hold r.mu.
+func (r *runner) addPartition(pos samsa.Position) *partitionState {
+	if old := r.partitions[pos.TopicPartition]; old != nil {
+		r.dropPartition(old)
 	}
-	s := &share{place: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), strays: r.active[pos.TopicPartition]}
-	s.requeue, s.finished, s.unwritten = r.isRequeue(pos.Topic), pos.Offset, make(map[*window.Item]int)
-	s.count = r.cfg.Stats.of(r.source(s))
-	s.ctx, s.end = context.WithCancel(r.ctx)
-	s.admitting, s.stopAdmitting = context.WithCancel(s.ctx)
-	r.shares[s.place] = s
-	r.throttle(s)
-	if s.strays > 0 {
+	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), staleHandlers: r.runningByPartition[pos.TopicPartition]}
+	s.isRequeue, s.committedOffset, s.letterWriteFailures = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
+	s.counters = r.cfg.Stats.countersFor(r.statsKey(s))
+	s.ctx, s.cancel = context.WithCancel(r.handlerCtx)
+	s.admitCtx, s.stopAdmitting = context.WithCancel(s.ctx)
+	r.partitions[s.tp] = s
+	r.updatePause(s)
+	if s.staleHandlers > 0 {
 		s.timer = time.AfterFunc(r.cfg.Grace, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			s.strays = 0
-			r.offer(s)
+			s.staleHandlers = 0
+			r.enqueue(s)
 			r.dispatch()
 		})
 	}
 	return s
 }
 
-// rewind begins again with a partition after its reader was moved back, because the cluster has lost
-// records. The caller holds mu.
-func (r *runner) rewind(s *share, to samsa.Offset) *share {
-	next := r.adopt(samsa.Position{TopicPartition: s.place, Offset: to, Epoch: -1})
-	next.paused = next.paused || s.paused // the consumer keeps its pause
+// rewind resets a partition's state after the consumer has moved backward because the cluster lost
+// records. The caller must hold r.mu.
+func (r *runner) rewind(s *partitionState, to samsa.Offset) *partitionState {
+	next := r.addPartition(samsa.Position{TopicPartition: s.tp, Offset: to, Epoch: -1})
+	next.paused = next.paused || s.paused // the consumer still has the partition paused
 	return next
 }
 
-// revoked hands partitions over: running handlers get their time, and then their results are
-// committed.
-func (r *runner) revoked(places []samsa.TopicPartition) {
+// onRevoked is the consumer's OnRevoked callback. It gives running handlers the grace period to
+// finish, then commits their results as a clean handover.
+func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 	r.mu.Lock()
-	var leaving []*share
-	for _, place := range places {
-		if s := r.shares[place]; s != nil {
-			s.leaving = true
+	var revoking []*partitionState
+	for _, tp := range tps {
+		if s := r.partitions[tp]; s != nil {
+			s.revoking = true
 			s.stopAdmitting()
-			leaving = append(leaving, s)
+			revoking = append(revoking, s)
 		}
 	}
-	if len(leaving) == 0 {
+	if len(revoking) == 0 {
 		r.mu.Unlock()
 		return
 	}
-	r.await(func() {
-		for _, s := range leaving {
-			s.end()
+	r.awaitHandlers(func() {
+		for _, s := range revoking {
+			s.cancel()
 		}
-	}, func() (busy int) {
-		for _, s := range leaving {
-			busy += s.window.Running()
+	}, func() (running int) {
+		for _, s := range revoking {
+			running += s.window.Running()
 		}
-		return busy
+		return running
 	})
-	for _, s := range leaving {
+	for _, s := range revoking {
 		s.window.Release()
 	}
 	r.mu.Unlock()
-	if err := r.commit(context.Background(), leaving...); err != nil {
+	if err := r.commit(context.Background(), revoking...); err != nil {
 		r.cfg.Logger.Warn("last commit of partitions failed", "group", r.cfg.Group, "error", err)
 	}
-	r.auditRevoked(leaving)
+	r.auditRevoked(revoking)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, s := range leaving {
-		r.drop(s)
+	for _, s := range revoking {
+		r.dropPartition(s)
 	}
 }
 
-// lost drops partitions that another member has. Results of their handlers do not count.
-func (r *runner) lost(places []samsa.TopicPartition) {
+// onLost is the consumer's OnLost callback. It drops the partitions without committing the results
+// of their handlers.
+func (r *runner) onLost(tps []samsa.TopicPartition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, place := range places {
-		if s := r.shares[place]; s != nil {
-			r.drop(s)
+	for _, tp := range tps {
+		if s := r.partitions[tp]; s != nil {
+			r.dropPartition(s)
 		}
 	}
 }
 
-// drop forgets a partition; the caller holds mu.
-func (r *runner) drop(s *share) {
-	r.account(s, -s.bytes)
-	s.gone = true
-	s.end()
+// dropPartition discards a partition's state and cancels its handlers. The caller must hold r.mu.
+func (r *runner) dropPartition(s *partitionState) {
+	r.chargeBytes(s, -s.bytes)
+	s.dropped = true
+	s.cancel()
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	if r.shares[s.place] == s {
-		delete(r.shares, s.place)
+	if r.partitions[s.tp] == s {
+		delete(r.partitions, s.tp)
 	}
 	r.enforceBudget()
 }
 
-// offer gives a partition a turn, if it has none. The caller holds mu, and calls dispatch.
-func (r *runner) offer(s *share) {
-	if !s.inTurn {
-		s.inTurn = true
-		r.turns = append(r.turns, s)
+// enqueue adds a partition to the run queue unless it is already there. The caller must hold r.mu
+// and call dispatch afterwards.
+func (r *runner) enqueue(s *partitionState) {
+	if !s.inRunQueue {
+		s.inRunQueue = true
+		r.runQueue = append(r.runQueue, s)
 	}
 }
 
-// wakeLater gives a partition a turn when its next waiting record is due. The caller holds mu.
-func (r *runner) wakeLater(s *share, now time.Time) {
+// scheduleWakeup arranges for a partition to be enqueued when its earliest retry is due. The caller
+// must hold r.mu.
+func (r *runner) scheduleWakeup(s *partitionState, now time.Time) {
 	due := s.window.Due()
 	if due.Equal(s.wakeAt) {
 		return
@@ -197,16 +208,17 @@ func (r *runner) wakeLater(s *share, now time.Time) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		s.wakeAt = time.Time{}
-		r.offer(s)
+		r.enqueue(s)
 		r.dispatch()
 	})
 }
 
-// throttle stops or resumes the reading of a partition. The caller holds mu, so that an older
-// decision never wins. Pause and Resume do not wait.
-func (r *runner) throttle(s *share) {
-	full := s.window.Full() || r.budget.pauses(s.bytes, len(r.shares))
-	if full == s.paused || s.gone {
+// updatePause pauses or resumes a partition according to its window and the memory budget. The
+// caller must hold r.mu, so that an older decision cannot overwrite a newer one. That is safe
+// because Pause and Resume do not block.
+func (r *runner) updatePause(s *partitionState) {
+	full := s.window.Full() || r.budget.shouldPause(s.bytes, len(r.partitions))
+	if full == s.paused || s.dropped {
 		return
 	}
 	s.paused = full
@@ -214,5 +226,5 @@ func (r *runner) throttle(s *share) {
 	if full {
 		set = r.consumer.Pause
 	}
-	_ = set(s.place) // it fails only if the partition is being lost
+	_ = set(s.tp) // fails only if the partition is being lost
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// Right after a start, no partition has a leader yet. A program may ask for its dead letters then.
-func TestDeadLettersWaitForALeader(t *testing.T) {
+// Just after a broker starts, no partition has a leader. Listing dead letters must wait for one
+// instead of failing.
+func TestLettersWaitsForLeaderAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 1)
 		ctx, client := t.Context(), cluster.Client()

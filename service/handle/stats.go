@@ -10,57 +10,59 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Stats shows what handlers do. The zero value is ready for use: set Config.Stats to its address, for
-// one call of [Run] or for several.
+// Stats collects statistics about handlers. The zero value is ready to use: set Config.Stats to its
+// address. One Stats may be shared by several calls of [Run], and is safe for concurrent use.
 type Stats struct {
-	mu      sync.Mutex // guards all below; a runner's mu may be held when it is locked, and never the other way round
-	runners map[*runner]struct{}
-	counts  map[source]*count
+	mu       sync.Mutex // guards the fields below; lock order: runner.mu before Stats.mu
+	runners  map[*runner]struct{}
+	counters map[statsKey]*topicCounters
 }
 
-// A source is a topic that a group handles.
-type source struct{ group, topic string }
+// A statsKey identifies the counters for one group and topic.
+type statsKey struct{ group, topic string }
 
-// source returns the name under which a partition is counted.
-func (r *runner) source(s *share) source {
-	if s.requeue {
-		return source{r.cfg.Group, r.cfg.Group + againTopic}
+// statsKey returns the key under which a partition is counted. All requeue topics count as
+// "<group>.again".
+func (r *runner) statsKey(s *partitionState) statsKey {
+	if s.isRequeue {
+		return statsKey{r.cfg.Group, r.cfg.Group + againSuffix}
 	}
-	return source{r.cfg.Group, s.place.Topic}
+	return statsKey{r.cfg.Group, s.tp.Topic}
 }
 
-// TopicStats counts what the handlers of this program have done for a group and a topic. The results
-// are those of single attempts. Records that were sent back are in the topic with ".again".
+// TopicStats describes the work of this process's handlers for one group and topic. Handled,
+// Retried, Postponed and Dead count individual attempts by their result. Requeued dead letters are
+// counted under the topic "<group>.again".
 type TopicStats struct {
 	Group, Topic string
 
 	Handled   int64 // successful attempts
-	Retried   int64 // failed attempts after which the record comes again
-	Postponed int64 // attempts that do not count, because of Later, or because Run stops or has lost the partition
-	Dead      int64 // records that have become dead letters
+	Retried   int64 // failed attempts that will be retried
+	Postponed int64 // attempts that do not count, because of Later, shutdown or a lost partition
+	Dead      int64 // records that became dead letters
 
-	Took samsa.Durations // of all attempts
+	Took samsa.Durations // histogram of the durations of all handler calls
 
-	Running int                 // handlers that run now
-	Open    int                 // records that were read, and are neither handled nor dead letters
-	Oldest  time.Time           // when the oldest open record was sent; zero: none is open
-	Paused  []samsa.PartitionID // of which Run reads no more until fewer records are open
+	Running int                 // handlers currently running
+	Open    int                 // records that were read but are neither handled nor dead letters
+	Oldest  time.Time           // timestamp of the oldest open record; zero if there is none
+	Paused  []samsa.PartitionID // partitions that Run has paused until fewer records are open
 
-	Expired int64 // open records that were lost, because they were deleted from their topic before their next attempt
+	Expired int64 // open records that were lost because they were deleted from their topic before their next attempt
 }
 
-// Topics returns the counts by group and topic, in the order of their names. Results stay when Run has
-// returned.
+// Topics returns a snapshot of the statistics, sorted by group and topic. The counters remain
+// available after Run has returned.
 func (s *Stats) Topics() []TopicStats {
 	s.mu.Lock()
-	all := make(map[source]*TopicStats)
-	for from, c := range s.counts {
-		all[from] = c.stats(from)
+	all := make(map[statsKey]*TopicStats)
+	for key, c := range s.counters {
+		all[key] = c.snapshot(key)
 	}
 	runners := slices.Collect(maps.Keys(s.runners))
 	s.mu.Unlock()
 	for _, r := range runners {
-		r.addTo(all)
+		r.addGauges(all)
 	}
 	var sorted []TopicStats
 	for _, t := range all {
@@ -73,15 +75,15 @@ func (s *Stats) Topics() []TopicStats {
 	return sorted
 }
 
-// join adds a runner until the result is called. A nil Stats does nothing.
-func (s *Stats) join(r *runner) (leave func()) {
+// register adds a runner to s until unregister is called. It does nothing if s is nil.
+func (s *Stats) register(r *runner) (unregister func()) {
 	if s == nil {
 		return func() {}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.runners == nil {
-		s.runners, s.counts = make(map[*runner]struct{}), make(map[source]*count)
+		s.runners, s.counters = make(map[*runner]struct{}), make(map[statsKey]*topicCounters)
 	}
 	s.runners[r] = struct{}{}
 	return func() {
@@ -91,41 +93,43 @@ func (s *Stats) join(r *runner) (leave func()) {
 	}
 }
 
-// of returns the count of a topic. It is nil if s is nil.
-func (s *Stats) of(from source) *count {
+// countersFor returns the counters for a key, creating them if necessary. It returns nil if s is
+// nil.
+func (s *Stats) countersFor(key statsKey) *topicCounters {
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.counts[from]
+	c := s.counters[key]
 	if c == nil {
-		c = new(count)
-		s.counts[from] = c
+		c = new(topicCounters)
+		s.counters[key] = c
 	}
 	return c
 }
 
-// An outcome is what has become of an attempt.
+// An outcome is the category under which an attempt or an expired record is counted.
 type outcome int
 
 const (
-	wasHandled outcome = iota
-	wasRetried
-	wasPostponed
-	wasBuried
-	wasExpired
-	outcomes
+	outcomeHandled outcome = iota
+	outcomeRetried
+	outcomePostponed
+	outcomeDeadLettered
+	outcomeExpired
+	numOutcomes
 )
 
-// A count has the attempts at the records of a topic. All methods work on nil, and then do nothing.
-type count struct {
-	mu      sync.Mutex // guards all below
-	results [outcomes]int64
-	took    samsa.Durations
+// topicCounters counts the attempts for one group and topic. Its add and startTimer methods do
+// nothing on a nil receiver.
+type topicCounters struct {
+	mu        sync.Mutex // guards the fields below
+	results   [numOutcomes]int64
+	durations samsa.Durations
 }
 
-func (c *count) add(o outcome) {
+func (c *topicCounters) add(o outcome) {
 	if c == nil {
 		return
 	}
@@ -134,8 +138,8 @@ func (c *count) add(o outcome) {
 	c.results[o]++
 }
 
-// timed returns a function that adds the time since this call.
-func (c *count) timed() func() {
+// startTimer returns a function that records the time elapsed since this call.
+func (c *topicCounters) startTimer() func() {
 	if c == nil {
 		return func() {}
 	}
@@ -143,32 +147,33 @@ func (c *count) timed() func() {
 	return func() {
 		took := time.Since(begin)
 		bucket := 0
-		for took > c.took.Bound(bucket) {
+		for took > c.durations.Bound(bucket) {
 			bucket++
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.took.Buckets[bucket]++
-		c.took.Sum += took
+		c.durations.Buckets[bucket]++
+		c.durations.Sum += took
 	}
 }
 
-func (c *count) stats(from source) *TopicStats {
+func (c *topicCounters) snapshot(key statsKey) *TopicStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return &TopicStats{
-		Group: from.group, Topic: from.topic, Handled: c.results[wasHandled], Retried: c.results[wasRetried], Postponed: c.results[wasPostponed], Dead: c.results[wasBuried], Took: c.took,
-		Expired: c.results[wasExpired],
+		Group: key.group, Topic: key.topic, Handled: c.results[outcomeHandled], Retried: c.results[outcomeRetried], Postponed: c.results[outcomePostponed], Dead: c.results[outcomeDeadLettered], Took: c.durations,
+		Expired: c.results[outcomeExpired],
 	}
 }
 
-// addTo adds what the runner has at this moment.
-func (r *runner) addTo(all map[source]*TopicStats) {
+// addGauges adds the runner's current numbers of running handlers, open records and paused
+// partitions to all.
+func (r *runner) addGauges(all map[statsKey]*TopicStats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, s := range r.shares {
-		t := all[r.source(s)]
-		if t == nil { // the runner has got the topic this very moment
+	for _, s := range r.partitions {
+		t := all[r.statsKey(s)]
+		if t == nil { // the topic was assigned after the counters were copied
 			continue
 		}
 		t.Running += s.window.Running()
@@ -178,7 +183,7 @@ func (r *runner) addTo(all map[source]*TopicStats) {
 			t.Oldest = oldest
 		}
 		if s.paused {
-			t.Paused = append(t.Paused, s.place.Partition)
+			t.Paused = append(t.Paused, s.tp.Partition)
 		}
 	}
 }

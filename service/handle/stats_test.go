@@ -13,9 +13,10 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// One record is handled at once, one at the second attempt, one never, and one waits for an hour.
-func TestStats(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// One record succeeds immediately, one succeeds on the second attempt, one fails permanently, and
+// one is postponed for an hour.
+func TestStatsCountAttemptsByResult(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		var stats handle.Stats
 		require.Empty(t, stats.Topics())
 		sent := time.Now()
@@ -57,16 +58,16 @@ func TestStats(t *testing.T) {
 		require.Equal(t, want, got)
 		require.Zero(t, find("mail.again").Handled)
 		<-done
-		want.Open = 0 // this program has none any more
+		want.Open = 0 // the runner has stopped, so it holds no open records
 		got = find("orders")
 		got.Took = samsa.Durations{}
 		require.Equal(t, want, got)
 	})
 }
 
-// All records fail, so Run soon reads no more of them.
-func TestStatsNamePausedPartitions(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// All handlers block, so Run soon pauses the partition.
+func TestStatsListPausedPartitions(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		for i := range 200 {
 			send(fmt.Sprint(i, " busy"))
 		}

@@ -15,36 +15,37 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A service stops while records wait. The next one continues their attempts at the same time.
-func TestARestartKeepsAttemptsAndWaits(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// Run stops while records are waiting for retries. The next Run resumes them on the original
+// schedule.
+func TestRestartPreservesAttemptsAndDelays(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1", "bob 1", "cat 1", "ann 2")
-		d := &diary{begun: time.Now()}
+		d := &eventLog{start: time.Now()}
 		cfg := handle.Config{Backoff: func(int) time.Duration { return 10500 * time.Millisecond }}
 		fn := func(ctx context.Context, rec samsa.Record) error {
 			_, attempt := handle.Current(ctx)
-			d.note("%s %s, attempt %d", rec.Key, rec.Value, attempt)
+			d.add("%s %s, attempt %d", rec.Key, rec.Value, attempt)
 			switch {
 			case string(rec.Key) == "ann" && attempt < 3:
 				return errors.New("mailbox is full")
-			case string(rec.Key) == "bob" && time.Since(d.begun) < 20*time.Second:
+			case string(rec.Key) == "bob" && time.Since(d.start) < 20*time.Second:
 				return handle.Later(30500*time.Millisecond, nil)
 			}
 			return nil
 		}
 		runFor(t, ctx, client, 5*time.Second, cfg, fn)
-		require.ElementsMatch(t, []string{"0.0 ann 1, attempt 1", "0.0 bob 1, attempt 1", "0.0 cat 1, attempt 1"}, d.take())
+		require.ElementsMatch(t, []string{"0.0 ann 1, attempt 1", "0.0 bob 1, attempt 1", "0.0 cat 1, attempt 1"}, d.drain())
 		runFor(t, ctx, client, time.Minute, cfg, fn)
-		require.ElementsMatch(t, []string{ // waits are kept in whole seconds
+		require.ElementsMatch(t, []string{ // delays are stored in whole seconds
 			"11.0 ann 1, attempt 2", "21.5 ann 1, attempt 3", "21.5 ann 2, attempt 1", "32.0 ann 2, attempt 2", "42.5 ann 2, attempt 3",
 			"31.0 bob 1, attempt 1",
-		}, d.take())
+		}, d.drain())
 	})
 }
 
-func TestStopGivesHandlersTime(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
-		send("quick 1", "slow 1", "deaf 1")
+func TestShutdownGivesHandlersGracePeriod(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+		send("quick 1", "slow 1", "stuck 1")
 		began := time.Now()
 		run := func(fn handle.Func) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -60,7 +61,7 @@ func TestStopGivesHandlersTime(t *testing.T) {
 				<-ctx.Done()
 				require.Equal(t, 6*time.Second, time.Since(began))
 				return ctx.Err()
-			case "deaf":
+			case "stuck":
 				<-released
 			}
 			return nil
@@ -69,18 +70,18 @@ func TestStopGivesHandlersTime(t *testing.T) {
 		require.Equal(t, 7*time.Second, time.Since(began))
 		close(released)
 
-		d := &diary{begun: time.Now()}
+		d := &eventLog{start: time.Now()}
 		require.NoError(t, run(func(ctx context.Context, rec samsa.Record) error {
 			_, attempt := handle.Current(ctx)
-			d.note("%s, attempt %d", rec.Key, attempt)
+			d.add("%s, attempt %d", rec.Key, attempt)
 			return nil
 		}))
-		require.ElementsMatch(t, []string{"0.0 slow, attempt 1", "0.0 deaf, attempt 1"}, d.take())
+		require.ElementsMatch(t, []string{"0.0 slow, attempt 1", "0.0 stuck, attempt 1"}, d.drain())
 	})
 }
 
-// The cluster is gone, so nothing can be committed. Run ends all the same.
-func TestStopWithoutACluster(t *testing.T) {
+// The cluster is down, so nothing can be committed. Run must still return promptly.
+func TestShutdownCompletesWhileClusterIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Hour)
 		defer stop()
@@ -110,8 +111,8 @@ func TestStopWithoutACluster(t *testing.T) {
 	})
 }
 
-func TestRunSaysWhyItEnds(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		for text, cfg := range map[string]handle.Config{
 			"handle: bad Config: Group is missing\nTopics are missing": {},
 			"handle: bad Config: Workers is -1; give 1 or more, or 0 for 16\nAttempts is -2; give 1 or more, 0 for 10, or -1 for no limit": {
@@ -119,10 +120,10 @@ func TestRunSaysWhyItEnds(t *testing.T) {
 			"handle: bad Config: Grace is 1m0s, and must be shorter than Consumer.RebalanceTimeout, which is 1m0s": {Group: "g", Topics: []string{"t"}, Grace: time.Minute},
 			"handle: bad Config: Consumer has Group or Topics; set them in Config itself":                          {Group: "g", Topics: []string{"t"}, Consumer: samsa.ConsumerConfig{Group: "g"}},
 		} {
-			require.EqualError(t, handle.Run(ctx, client, cfg, nothing), text)
+			require.EqualError(t, handle.Run(ctx, client, cfg, noopHandler), text)
 		}
 		cfg := handle.Config{Group: "a b", Topics: []string{"orders"}}
-		require.ErrorIs(t, handle.Run(ctx, client, cfg, nothing), samsa.ErrInvalidTopic)
+		require.ErrorIs(t, handle.Run(ctx, client, cfg, noopHandler), samsa.ErrInvalidTopic)
 		require.Error(t, handle.Run(ctx, client, cfg, nil))
 
 		send("ann 1")
@@ -138,15 +139,15 @@ func TestRunSaysWhyItEnds(t *testing.T) {
 	})
 }
 
-// In an outage all records fail. Reading stops, and no record becomes a dead letter. Afterwards all
-// are handled in order.
-func TestAnOutageStopsReading(t *testing.T) {
-	service(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+// During an outage every record fails. Run stops reading, and no record becomes a dead letter.
+// Afterwards all records are handled in order.
+func TestDownstreamOutagePausesReading(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		for n := range 1000 {
 			send(fmt.Sprintf("%d %d", n%700, n))
 		}
 		begun, tried, next := time.Now(), make(map[string]bool), make(map[string]samsa.Offset)
-		d := &diary{}
+		d := &eventLog{}
 		runFor(t, ctx, client, time.Hour/2, handle.Config{}, func(_ context.Context, rec samsa.Record) error {
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -161,16 +162,16 @@ func TestAnOutageStopsReading(t *testing.T) {
 		require.GreaterOrEqual(t, len(tried), 150)
 		require.Less(t, len(tried), 300)
 		require.Len(t, next, 700)
-		require.Empty(t, lettersOf(t, ctx, client))
+		require.Empty(t, listLetters(t, ctx, client))
 	})
 }
 
-// A record ends the process in each attempt, and the service is started again each time.
-func TestARecordThatEndsTheProcessBecomesADeadLetter(t *testing.T) {
+// One record crashes the process on every attempt, and the service is restarted each time.
+func TestCrashingRecordBecomesDeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
 		defer cancel()
-		s := &storm{t: t, cluster: samsatest.Start(t, 3)}
+		s := &stressTest{t: t, cluster: samsatest.Start(t, 3)}
 		client := s.cluster.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
@@ -185,7 +186,7 @@ func TestARecordThatEndsTheProcessBecomesADeadLetter(t *testing.T) {
 			died = false
 			m := &member{done: make(chan error, 1)}
 			process, end := context.WithCancel(ctx)
-			d := &diary{}
+			d := &eventLog{}
 			go func() {
 				cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Attempts: 2}
 				m.done <- handle.Run(process, s.cluster.Broker(1).Client(), cfg, func(_ context.Context, rec samsa.Record) error {
@@ -219,7 +220,7 @@ func TestARecordThatEndsTheProcessBecomesADeadLetter(t *testing.T) {
 		}
 		require.Equal(t, 3+2, crashes)
 		require.Len(t, handled, 49)
-		letters := lettersOf(t, ctx, client)
+		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, handle.ReasonCrash, letters[0].Reason)
 		require.Equal(t, 2, letters[0].Attempts)

@@ -19,63 +19,63 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-const stormKeys = 500
+const stressKeys = 500
 
-// A ledger has what all handlers together have done. The records are numbers from 0. Those with the
-// same remainder of stormKeys have the same key.
-type ledger struct {
-	mu      sync.Mutex        // guards all below
-	handled []int             // how often, by record
-	running map[int]*member   // by key
-	passed  map[int]time.Time // records that had not been handled when a later one of their key began
-	twoRun  int
-	repeats int
+// A handlerHistory records the work of all members' handlers. Records are numbered from 0, and
+// record n has the key n%stressKeys.
+type handlerHistory struct {
+	mu          sync.Mutex        // guards all below
+	handled     []int             // successful attempts per record
+	running     map[int]*member   // the member that is currently handling each key
+	overtakenAt map[int]time.Time // when a later record with the same key started before this one was handled
+	keyOverlaps int
+	duplicates  int
 }
 
-func (l *ledger) begin(n int, m *member) {
+func (l *handlerHistory) recordStart(n int, m *member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if other := l.running[n%stormKeys]; other != nil && !other.dead.Load() {
-		l.twoRun++
+	if other := l.running[n%stressKeys]; other != nil && !other.crashed.Load() {
+		l.keyOverlaps++
 	}
-	l.running[n%stormKeys] = m
-	for before := n % stormKeys; before < n; before += stormKeys {
-		if _, known := l.passed[before]; !known && l.handled[before] == 0 {
-			l.passed[before] = time.Now()
+	l.running[n%stressKeys] = m
+	for before := n % stressKeys; before < n; before += stressKeys {
+		if _, known := l.overtakenAt[before]; !known && l.handled[before] == 0 {
+			l.overtakenAt[before] = time.Now()
 		}
 	}
 }
 
-func (l *ledger) end(n int, ok bool) {
+func (l *handlerHistory) recordEnd(n int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.running[n%stormKeys] = nil
+	l.running[n%stressKeys] = nil
 	if ok {
 		if l.handled[n]++; l.handled[n] > 1 {
-			l.repeats++
+			l.duplicates++
 		}
 	}
 }
 
-// A member is one program with handlers.
+// A member simulates one process that runs handlers.
 type member struct {
-	client *samsa.Client
-	stop   context.CancelFunc
-	done   chan error
-	dead   atomic.Bool // its process has ended: what its handlers do has no effect
+	client  *samsa.Client
+	stop    context.CancelFunc
+	done    chan error
+	crashed atomic.Bool // the process has crashed, so its handlers have no effect
 }
 
 var errMailbox = errors.New("mailbox is full")
 
-// storm is a group at work while its brokers and members come and go.
-type storm struct {
+// A stressTest runs a group while its brokers and members fail and restart.
+type stressTest struct {
 	t       *testing.T
 	cluster *samsatest.Cluster
-	ledger  ledger
+	history handlerHistory
 }
 
-// join starts a member. Its process ends with its client.
-func (s *storm) join(ctx context.Context, client *samsa.Client) *member {
+// join starts a member that uses the given client.
+func (s *stressTest) join(ctx context.Context, client *samsa.Client) *member {
 	m := &member{client: client, done: make(chan error, 1)}
 	ctx, m.stop = context.WithCancel(ctx)
 	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Attempts: 5, Backoff: func(n int) time.Duration { return 100 * time.Millisecond << n }}
@@ -85,32 +85,32 @@ func (s *storm) join(ctx context.Context, client *samsa.Client) *member {
 	return m
 }
 
-func (s *storm) handle(m *member, rec samsa.Record) error {
+func (s *stressTest) handle(m *member, rec samsa.Record) error {
 	n, err := strconv.Atoi(string(rec.Value))
 	if err != nil {
 		return handle.Permanent(err)
 	}
 	gone := handle.Later(time.Hour, nil)
-	if m.dead.Load() {
+	if m.crashed.Load() {
 		return gone
 	}
-	s.ledger.begin(n, m)
+	s.history.recordStart(n, m)
 	time.Sleep(rand.N(time.Second))
-	if m.dead.Load() {
+	if m.crashed.Load() {
 		return gone
 	}
 	ok := n%499 != 7 && rand.N(100) >= 5
-	s.ledger.end(n, ok)
+	s.history.recordEnd(n, ok)
 	if !ok {
 		return errMailbox
 	}
 	return nil
 }
 
-// crash ends a member and its broker as one process, and starts both again. First the process is cut
-// off, because what the member still does must have no effect.
-func (s *storm) crash(ctx context.Context, m *member, id samsa.BrokerID) *member {
-	m.dead.Store(true)
+// crash kills a member and its broker as if they were one process, and restarts both. It
+// disconnects the broker first, so that the member's shutdown has no effect on the cluster.
+func (s *stressTest) crash(ctx context.Context, m *member, id samsa.BrokerID) *member {
+	m.crashed.Store(true)
 	s.cluster.Isolate(id)
 	m.stop()
 	<-m.done
@@ -120,51 +120,51 @@ func (s *storm) crash(ctx context.Context, m *member, id samsa.BrokerID) *member
 	return s.join(ctx, s.cluster.Broker(id).Client())
 }
 
-// leave ends a member in order, and starts another one.
-func (s *storm) leave(ctx context.Context, m *member) *member {
+// restartCleanly stops a member gracefully and starts a replacement.
+func (s *stressTest) restartCleanly(ctx context.Context, m *member) *member {
 	m.stop()
 	require.NoError(s.t, <-m.done)
 	return s.join(ctx, m.client)
 }
 
-// Handlers fail, brokers die, and members leave or die with them. Each record is handled or a dead
-// letter, and the records of a key are handled in order. Only the death of a member repeats records.
-func TestHandlersInAStorm(t *testing.T) {
-	for name, crashes := range map[string]bool{"members leave, and brokers die or stall": false, "members die with their brokers": true} {
+// Handlers fail, brokers crash, and members leave or crash with their brokers. Every record must be
+// handled or dead-lettered, in order per key. Only a member's crash may cause duplicates.
+func TestHandlersSurviveRandomFailures(t *testing.T) {
+	for name, crashes := range map[string]bool{"members leave and brokers crash or stall": false, "members crash with their brokers": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { runStorm(t, sample.Of(100_000), crashes) })
+			synctest.Test(t, func(t *testing.T) { runStressTest(t, sample.Of(100_000), crashes) })
 		})
 	}
 }
 
-func runStorm(t *testing.T, records int, crashes bool) {
+func runStressTest(t *testing.T, records int, crashes bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
-	s := &storm{t: t, cluster: samsatest.Start(t, 3)}
-	s.ledger = ledger{handled: make([]int, records), running: make(map[int]*member), passed: make(map[int]time.Time)}
+	s := &stressTest{t: t, cluster: samsatest.Start(t, 3)}
+	s.history = handlerHistory{handled: make([]int, records), running: make(map[int]*member), overtakenAt: make(map[int]time.Time)}
 	client := s.cluster.Client()
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 12}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	for n := range records {
-		producer.SendAsync(ctx, samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(n%stormKeys), 10), Value: strconv.AppendInt(nil, int64(n), 10)}, nil)
+		producer.SendAsync(ctx, samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(n%stressKeys), 10), Value: strconv.AppendInt(nil, int64(n), 10)}, nil)
 	}
 	require.NoError(t, producer.Close())
 
 	members := make([]*member, 3)
 	for i := range members {
-		home := client
+		memberClient := client
 		if crashes {
-			home = s.cluster.Broker(samsa.BrokerID(i + 1)).Client()
+			memberClient = s.cluster.Broker(samsa.BrokerID(i + 1)).Client()
 		}
-		members[i] = s.join(ctx, home)
+		members[i] = s.join(ctx, memberClient)
 	}
 	begun, changes := time.Now(), 0
 	for ; ; changes++ {
 		time.Sleep(rand.N(20 * time.Second))
 		info, err := client.Group("mail").Info(ctx)
 		require.NoError(t, err)
-		if lag(info) == 0 && len(info.Partitions) == 13 {
+		if totalLag(info) == 0 && len(info.Partitions) == 13 {
 			break
 		}
 		i := rand.N(len(members))
@@ -173,7 +173,7 @@ func runStorm(t *testing.T, records int, crashes bool) {
 		case crashes:
 			members[i] = s.crash(ctx, members[i], id)
 		case changes%3 == 0:
-			members[i] = s.leave(ctx, members[i])
+			members[i] = s.restartCleanly(ctx, members[i])
 		case changes%3 == 1:
 			s.cluster.Pause(id)
 			time.Sleep(5 * time.Second)
@@ -190,11 +190,11 @@ func runStorm(t *testing.T, records int, crashes bool) {
 		m.stop()
 		require.NoError(t, <-m.done)
 	}
-	s.check(ctx, client, crashes)
-	t.Logf("%d records in %v of virtual time, with %d changes: %d handled again", records, took.Round(time.Second), changes, s.ledger.repeats)
+	s.verify(ctx, client, crashes)
+	t.Logf("%d records in %v of virtual time, with %d changes: %d handled again", records, took.Round(time.Second), changes, s.history.duplicates)
 }
 
-func lag(info samsa.GroupInfo) (lag samsa.Offset) {
+func totalLag(info samsa.GroupInfo) (lag samsa.Offset) {
 	for _, p := range info.Partitions {
 		lag += p.Lag
 		if p.Committed < 0 && p.End != 0 {
@@ -204,8 +204,8 @@ func lag(info samsa.GroupInfo) (lag samsa.Offset) {
 	return lag
 }
 
-func (s *storm) check(ctx context.Context, client *samsa.Client, crashes bool) {
-	dead := make(map[int]time.Time) // when the first letter was written
+func (s *stressTest) verify(ctx context.Context, client *samsa.Client, crashes bool) {
+	dead := make(map[int]time.Time) // when each record's first dead letter was written
 	for l, err := range handle.Letters(ctx, client, "mail") {
 		require.NoError(s.t, err)
 		n, err := strconv.Atoi(string(l.Record.Value))
@@ -219,26 +219,26 @@ func (s *storm) check(ctx context.Context, client *samsa.Client, crashes bool) {
 		require.NoError(s.t, err)
 		n, err := strconv.Atoi(string(rec.Value))
 		require.NoError(s.t, err)
-		if rec.Time.Before(dead[n]) { // its writer died before the commit, and the next owner wrote it again
+		if rec.Time.Before(dead[n]) { // the writer crashed before committing, and the next owner wrote a duplicate
 			dead[n] = rec.Time
 		}
 		if rec.Offset == info.HighWatermark-1 {
 			break
 		}
 	}
-	for n, times := range s.ledger.handled {
-		if _, given := dead[n]; times == 0 && !given {
+	for n, times := range s.history.handled {
+		if _, deadLettered := dead[n]; times == 0 && !deadLettered {
 			s.t.Errorf("record %d is lost", n)
 		}
 	}
-	for n, at := range s.ledger.passed {
-		if given, ok := dead[n]; !ok || given.After(at) {
+	for n, at := range s.history.overtakenAt {
+		if deadLettered, ok := dead[n]; !ok || deadLettered.After(at) {
 			s.t.Errorf("a later record of its key was handled before record %d", n)
 		}
 	}
-	require.Zero(s.t, s.ledger.twoRun, "two records of a key at the same time")
+	require.Zero(s.t, s.history.keyOverlaps, "two records of a key at the same time")
 	if !crashes {
-		require.Zero(s.t, s.ledger.repeats)
+		require.Zero(s.t, s.history.duplicates)
 	}
-	require.Less(s.t, len(dead), len(s.ledger.handled)/100)
+	require.Less(s.t, len(dead), len(s.history.handled)/100)
 }

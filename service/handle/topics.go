@@ -9,29 +9,30 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Suffixes of a group's own topics.
+// Suffixes that turn a group's name into the names of its topics.
 const (
-	deadTopic  = ".dead"  // the dead letters, by ID
-	againTopic = ".again" // letters that were sent back
+	deadSuffix  = ".dead"  // dead letters, keyed by ID
+	againSuffix = ".again" // dead letters requeued by SendBack
 )
 
 const (
-	initialBatchBytes = 32 << 20 // MaxBatchBytes of a group's topics when they are created
+	initialBatchBytes = 32 << 20 // MaxBatchBytes with which a group's topics are created
 	maxBatchBytes     = 64 << 20 // the highest MaxBatchBytes that a broker accepts
-	maxName           = 249
+	maxNameBytes      = 249
 )
 
-// forwardTopic returns the name of the topic for those sent-back letters of a source topic that the
-// owner of ".again" has no handler for. The hash bounds the length, and avoids the application's
-// names. Keep the form in step with group.IsRequeueTopic.
+// forwardTopic returns the name of the topic that receives the requeued dead letters of a source
+// topic when the owner of ".again" does not handle that topic. The hash bounds the length and
+// avoids collisions with the application's topics. Keep the format in sync with
+// group.IsRequeueTopic.
 func forwardTopic(group, source string) string {
 	sum := sha256.Sum256([]byte(source))
-	return fmt.Sprintf("%s%s-%x", group, againTopic, sum[:8])
+	return fmt.Sprintf("%s%s-%x", group, againSuffix, sum[:8])
 }
 
 // checkName returns an error if name+suffix is not a valid topic name.
 func checkName(what, name, suffix string) error {
-	limit := maxName - len(suffix)
+	limit := maxNameBytes - len(suffix)
 	valid := name != "" && len(name) <= limit && name+suffix != "." && name+suffix != ".."
 	for i := 0; valid && i < len(name); i++ {
 		c := name[i]
@@ -43,28 +44,28 @@ func checkName(what, name, suffix string) error {
 	return nil
 }
 
-// createTopics creates the two topics that every group has, if they are missing.
+// createTopics creates the group's ".dead" and ".again" topics if they do not exist.
 func createTopics(ctx context.Context, client *samsa.Client, group string) error {
-	if err := createTopic(ctx, client, group, group+deadTopic); err != nil {
+	if err := createTopic(ctx, client, group, group+deadSuffix); err != nil {
 		return err
 	}
-	return createTopic(ctx, client, group, group+againTopic)
+	return createTopic(ctx, client, group, group+againSuffix)
 }
 
-// createTopic creates one of a group's topics, if it is missing.
+// createTopic creates one of a group's topics if it does not exist.
 func createTopic(ctx context.Context, client *samsa.Client, group, name string) error {
-	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == group+deadTopic}
+	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == group+deadSuffix}
 	cfg := required
 	cfg.MaxBatchBytes = initialBatchBytes
 	if !cfg.Compact {
-		cfg.Retention, cfg.RetentionBytes = -1, -1 // see runner.trim
+		cfg.Retention, cfg.RetentionBytes = -1, -1 // runner.trimRequeue deletes the finished records
 	}
 	err := client.CreateTopic(ctx, cfg)
-	if errors.Is(err, samsa.ErrTopicExists) { // with sizes of the user's choice
+	if errors.Is(err, samsa.ErrTopicExists) { // accept an existing topic with different limits
 		err = client.CreateTopic(ctx, required)
 	}
-	if errors.Is(err, samsa.ErrDenied) { // an operator may have created it for this client
-		if _, missing := client.Topic(name).Info(ctx); missing == nil {
+	if errors.Is(err, samsa.ErrDenied) { // an operator may have created the topic in advance
+		if _, infoErr := client.Topic(name).Info(ctx); infoErr == nil {
 			err = nil
 		}
 	}
@@ -74,8 +75,8 @@ func createTopic(ctx context.Context, client *samsa.Client, group, name string) 
 	return nil
 }
 
-// disableRetention removes the limits of a requeue topic that an operator or an earlier release
-// has created.
+// disableRetention removes the retention limits from a requeue topic that an operator or an earlier
+// release has created.
 func disableRetention(ctx context.Context, client *samsa.Client, name string) error {
 	info, err := client.Topic(name).Info(ctx)
 	if err == nil && info.Config.Retention == -1 && info.Config.RetentionBytes == -1 {
@@ -84,21 +85,21 @@ func disableRetention(ctx context.Context, client *samsa.Client, name string) er
 	return client.AlterTopic(ctx, samsa.TopicConfig{Name: name, Retention: -1, RetentionBytes: -1})
 }
 
-// newLetterProducer returns a producer whose buffer holds the largest letter.
+// newLetterProducer returns a producer whose buffer can hold the largest possible dead letter.
 func newLetterProducer(client *samsa.Client, cfg samsa.ProducerConfig) (*samsa.Producer, error) {
 	cfg.Partitioner, cfg.BufferBytes = samsa.Manual, maxBatchBytes
 	return client.NewProducer(cfg)
 }
 
-// growIfTooLarge calls send. If the topic's MaxBatchBytes is too small, it raises the limit and
-// calls send once more.
+// growIfTooLarge calls send. If that fails because the topic's MaxBatchBytes is too small, it
+// raises the limit and calls send once more.
 func growIfTooLarge(ctx context.Context, client *samsa.Client, topic string, send func() error) error {
 	err := send()
 	if !errors.Is(err, samsa.ErrTooLarge) {
 		return err
 	}
-	if refused := client.AlterTopic(ctx, samsa.TopicConfig{Name: topic, MaxBatchBytes: maxBatchBytes}); refused != nil {
-		return fmt.Errorf("%w; raise MaxBatchBytes of topic %q, which this client could not do: %w", err, topic, refused)
+	if alterErr := client.AlterTopic(ctx, samsa.TopicConfig{Name: topic, MaxBatchBytes: maxBatchBytes}); alterErr != nil {
+		return fmt.Errorf("%w; raise MaxBatchBytes of topic %q, which this client could not do: %w", err, topic, alterErr)
 	}
 	return send()
 }

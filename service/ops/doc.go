@@ -1,13 +1,13 @@
-// Package ops answers over HTTP whether a program is healthy, how far its groups are behind, how fast it
-// is, and what has failed.
+// Package ops provides HTTP handlers for liveness and readiness probes and for Prometheus metrics,
+// which cover consumer lag, throughput, latency and errors.
 //
-//	mux.Handle("GET /live", ops.Live(broker))   // restart the program if this fails
-//	mux.Handle("GET /ready", ops.Ready(broker)) // send it work while this succeeds
+//	mux.Handle("GET /live", ops.Live(broker))   // restart the process if this fails
+//	mux.Handle("GET /ready", ops.Ready(broker)) // route traffic to it while this succeeds
 //	mux.Handle("GET /metrics", ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail"}, Handlers: &stats}))
 //
-// Never connect a liveness probe to [Ready]. While the cluster has no controller, no broker is
-// ready. Then all programs would restart at the same time, and the cluster would take longer to
-// recover.
+// Never use [Ready] as a liveness probe. While the cluster has no controller, no broker is ready,
+// so all processes would be restarted at once and the cluster would take longer to recover.
 //
-// The answers name brokers and addresses. Serve them at a port that only your own systems reach.
+// The responses reveal broker IDs and addresses. Serve them on a port that only your own systems
+// can reach.
 package ops

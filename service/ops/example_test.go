@@ -11,30 +11,30 @@ import (
 	"github.com/samsalog/samsa/service/ops"
 )
 
-// A program answers its probes and its monitoring beside its own pages.
+// A service serves its probes and metrics from the same mux as its own routes.
 func Example() {
 	broker, err := samsa.Open(context.Background(), samsa.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}
-	mux := http.NewServeMux() // for http.ListenAndServe(":8080", mux)
+	mux := http.NewServeMux() // pass this to http.ListenAndServe(":8080", mux)
 	mux.Handle("GET /live", ops.Live(broker))
 	mux.Handle("GET /ready", ops.Ready(broker))
 	mux.Handle("GET /metrics", ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail"}}))
 
-	ask := func(path string) {
-		answer := httptest.NewRecorder()
-		mux.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, path, nil))
-		fmt.Println(path, answer.Code)
+	probe := func(path string) {
+		resp := httptest.NewRecorder()
+		mux.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, path, nil))
+		fmt.Println(path, resp.Code)
 	}
-	ask("/live")
-	ask("/ready")
-	ask("/metrics")
+	probe("/live")
+	probe("/ready")
+	probe("/metrics")
 	if err := broker.Close(); err != nil {
 		log.Fatal(err)
 	}
-	ask("/live")
-	ask("/ready")
+	probe("/live")
+	probe("/ready")
 	// Output:
 	// /live 200
 	// /ready 200

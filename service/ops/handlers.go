@@ -6,12 +6,13 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-func (t *text) handlers(topics []handle.TopicStats) {
+// writeHandlerMetrics writes the statistics of package handle.
+func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 	if len(topics) == 0 {
 		return
 	}
 	var results, running, open, oldest, paused, expired []sample
-	var took []timing
+	var durations []histogramSample
 	for _, h := range topics {
 		labels := []string{"group", h.Group, "topic", h.Topic}
 		for _, r := range []struct {
@@ -29,13 +30,13 @@ func (t *text) handlers(topics []handle.TopicStats) {
 		oldest = append(oldest, sample{age, labels})
 		paused = append(paused, sample{float64(len(h.Paused)), labels})
 		expired = append(expired, sample{float64(h.Expired), labels})
-		took = append(took, timing{&h.Took, labels})
+		durations = append(durations, histogramSample{&h.Took, labels})
 	}
-	t.add("samsa_handler_results_total", counter, "Attempts to handle a record, by what has become of them.", results)
-	t.histograms("samsa_handler_duration_seconds", "How long attempts to handle a record took.", took)
-	t.add("samsa_handler_running", gauge, "Handlers that run now.", running)
-	t.add("samsa_handler_open_records", gauge, "Records that this program has read, and that are neither handled nor dead letters.", open)
-	t.add("samsa_handler_oldest_seconds", gauge, "Age of the oldest open record.", oldest)
-	t.add("samsa_handler_paused_partitions", gauge, "Partitions that are not read until fewer of their records are open.", paused)
-	t.add("samsa_handler_expired_records_total", counter, "Open records that were deleted from their topic before their next attempt.", expired)
+	w.writeMetric("samsa_handler_results_total", counter, "Attempts to handle a record, by what has become of them.", results)
+	w.writeHistograms("samsa_handler_duration_seconds", "How long attempts to handle a record took.", durations)
+	w.writeMetric("samsa_handler_running", gauge, "Handlers that run now.", running)
+	w.writeMetric("samsa_handler_open_records", gauge, "Records that this program has read, and that are neither handled nor dead letters.", open)
+	w.writeMetric("samsa_handler_oldest_seconds", gauge, "Age of the oldest open record.", oldest)
+	w.writeMetric("samsa_handler_paused_partitions", gauge, "Partitions that are not read until fewer of their records are open.", paused)
+	w.writeMetric("samsa_handler_expired_records_total", counter, "Open records that were deleted from their topic before their next attempt.", expired)
 }

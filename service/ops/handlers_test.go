@@ -15,8 +15,8 @@ import (
 	"github.com/samsalog/samsa/service/ops"
 )
 
-// A mailbox is full for hours. The mails to others go on.
-func TestMetricsOfHandlers(t *testing.T) {
+// One record keeps waiting for a retry while the records with other keys are handled.
+func TestMetricsReportHandlerStats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))

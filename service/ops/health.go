@@ -9,14 +9,15 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// readyWithin is how long [Ready] waits for the controller. It is longer than an election with the
-// default settings.
-const readyWithin = 3 * time.Second
+// readyTimeout is how long [Ready] waits for the controller. It is longer than an election takes
+// with the default settings.
+const readyTimeout = 3 * time.Second
 
-// Live answers 200 while the broker runs. It answers 503 when [samsa.Broker.Done] is closed, because
-// only a restart of the program helps then. The text of the answer says why the broker stopped.
+// Live returns a handler for a liveness probe. It responds with 200 while the broker is running.
+// Once [samsa.Broker.Done] is closed, only restarting the process can help, so it responds with 503
+// and the reason why the broker stopped.
 func Live(broker *samsa.Broker) http.Handler {
-	return check(func(context.Context) error {
+	return healthCheck(func(context.Context) error {
 		select {
 		case <-broker.Done():
 			if err := broker.Err(); err != nil {
@@ -29,22 +30,24 @@ func Live(broker *samsa.Broker) http.Handler {
 	})
 }
 
-// Ready answers 200 if the broker takes part in the cluster now, and 503 if not. The text of the
-// answer says what is missing. It waits 3 s at most, so give the probe 4 s. See [samsa.Broker.Ready].
+// Ready returns a handler for a readiness probe. It responds with 200 if [samsa.Broker.Ready]
+// confirms that the broker is participating in the cluster, and otherwise with 503 and the reason.
+// It waits for up to 3 s, so set the probe's timeout to at least 4 s.
 func Ready(broker *samsa.Broker) http.Handler {
-	return check(func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	return healthCheck(func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 		defer cancel()
 		return broker.Ready(ctx)
 	})
 }
 
-// A check is a question that a probe asks. Its answer is 200 if the result is nil.
-type check func(ctx context.Context) error
+// A healthCheck is an HTTP handler that responds with 200 if the function returns nil, and with 503
+// and the error text otherwise.
+type healthCheck func(ctx context.Context) error
 
-func (ask check) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Cache-Control", "no-store") // an old answer is worth nothing
-	if err := ask(r.Context()); err != nil {
+func (check healthCheck) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store") // a cached result would be misleading
+	if err := check(r.Context()); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}

@@ -13,15 +13,14 @@ import (
 	"github.com/samsalog/samsa/service/ops"
 )
 
-// get returns the answer of a handler.
+// get sends a GET request to h and returns the response.
 func get(h http.Handler) *httptest.ResponseRecorder {
-	answer := httptest.NewRecorder()
-	h.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/", nil))
-	return answer
+	resp := httptest.NewRecorder()
+	h.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/", nil))
+	return resp
 }
 
-// A broker that has lost its quorum is not ready, and lives.
-func TestABrokerWithoutAQuorumIsLive(t *testing.T) {
+func TestBrokerWithoutQuorumIsLiveButNotReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 3)
 		broker := cluster.Broker(1)
@@ -31,20 +30,20 @@ func TestABrokerWithoutAQuorumIsLive(t *testing.T) {
 
 		cluster.Kill(2)
 		cluster.Kill(3)
-		answer := get(ops.Ready(broker))
-		require.Equal(t, http.StatusServiceUnavailable, answer.Code)
-		require.Contains(t, answer.Body.String(), "more than half of its 3 voters must run")
+		resp := get(ops.Ready(broker))
+		require.Equal(t, http.StatusServiceUnavailable, resp.Code)
+		require.Contains(t, resp.Body.String(), "more than half of its 3 voters must run")
 		require.Equal(t, http.StatusOK, get(ops.Live(broker)).Code)
 	})
 }
 
-func TestAStoppedBrokerIsNotLive(t *testing.T) {
+func TestClosedBrokerFailsBothProbes(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	require.NoError(t, broker.Close())
 	for _, h := range []http.Handler{ops.Live(broker), ops.Ready(broker)} {
-		answer := get(h)
-		require.Equal(t, http.StatusServiceUnavailable, answer.Code)
-		require.Contains(t, answer.Body.String(), "closed")
+		resp := get(h)
+		require.Equal(t, http.StatusServiceUnavailable, resp.Code)
+		require.Contains(t, resp.Body.String(), "closed")
 	}
 }

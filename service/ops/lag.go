@@ -10,20 +10,21 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A lag says how far a group is behind in one topic.
-type lag struct {
+// A groupLag is the lag of one group in one topic.
+type groupLag struct {
 	group string
 	handle.Lag
 }
 
-// lagOf returns the lag of groups by topic. A group is missing if it does not exist, or if ctx ends
-// before the cluster has answered. errs has the reasons, and a nil for each other group.
-func lagOf(ctx context.Context, client *samsa.Client, groups []string) (lags []lag, errs []error) {
-	found := make([][]lag, len(groups))
+// fetchLags fetches the per-topic lag of the groups concurrently. A group is omitted if it does not
+// exist or its lag cannot be determined before ctx is done. errs[i] is the reason why groups[i] was
+// omitted, or nil.
+func fetchLags(ctx context.Context, client *samsa.Client, groups []string) (lags []groupLag, errs []error) {
+	found := make([][]groupLag, len(groups))
 	errs = make([]error, len(groups))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, name := range groups {
-		asking.Go(func() {
+		wg.Go(func() {
 			info, err := client.Group(name).Info(ctx)
 			if err != nil {
 				errs[i] = err
@@ -35,18 +36,18 @@ func lagOf(ctx context.Context, client *samsa.Client, groups []string) (lags []l
 				return
 			}
 			for _, l := range all {
-				found[i] = append(found[i], lag{name, l})
+				found[i] = append(found[i], groupLag{name, l})
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return slices.Concat(found...), errs
 }
 
-func (t *text) lag(lags []lag, errs []error) {
+func (w *promWriter) writeLagMetrics(lags []groupLag, errs []error) {
 	for _, err := range errs {
 		if err != nil {
-			t.comment("No lag: " + err.Error())
+			w.writeComment("No lag: " + err.Error())
 		}
 	}
 	var records, ages []sample
@@ -55,6 +56,6 @@ func (t *text) lag(lags []lag, errs []error) {
 		records = append(records, sample{float64(l.Records), labels})
 		ages = append(ages, sample{l.Age.Seconds(), labels})
 	}
-	t.add("samsa_consumer_lag_records", gauge, "Records that a group has still to read.", records)
-	t.add("samsa_consumer_lag_seconds", gauge, "Age of the oldest record that a group has still to read.", ages)
+	w.writeMetric("samsa_consumer_lag_records", gauge, "Records that a group has still to read.", records)
+	w.writeMetric("samsa_consumer_lag_seconds", gauge, "Age of the oldest record that a group has still to read.", ages)
 }

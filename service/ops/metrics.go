@@ -11,69 +11,74 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A MetricsConfig says what [Metrics] shows. It needs Broker, Client, or both.
+// MetricsConfig selects the metrics that [Metrics] exports. At least one of Broker and Client must
+// be set.
 type MetricsConfig struct {
-	// Broker is the program's broker. Its numbers are shown, and those of the cluster.
+	// Broker is the broker embedded in this process. Its storage and throughput metrics are
+	// exported.
 	//
-	// Nil means that the program has no broker.
+	// Nil omits the broker metrics.
 	Broker *samsa.Broker
 
-	// Client is the client whose producers and consumers are shown.
+	// Client is the client whose producer and consumer metrics are exported. It also supplies the
+	// cluster metrics and the lag.
 	//
-	// Nil means the broker's own client.
+	// Nil means Broker.Client().
 	Client *samsa.Client
 
-	// Groups are the consumer groups whose lag is shown. Each request asks the cluster for it. One
-	// program is enough for each group.
+	// Groups lists the consumer groups whose lag is exported. Every scrape queries the cluster for
+	// the lag, so it is enough to list each group in one process.
 	Groups []string
 
-	// Handlers are those of the program: use the same Stats in [handle.Config].
+	// Handlers supplies the handler metrics. Use the same Stats as in [handle.Config].
 	//
-	// Nil means that there are none.
+	// Nil omits the handler metrics.
 	Handlers *handle.Stats
 }
 
-// Metrics answers with numbers in the text format of Prometheus. The page docs/metrics.md lists them.
+// Metrics returns a handler that serves metrics in the Prometheus text format. They are listed in
+// docs/metrics.md.
 //
-// A request takes a few milliseconds. While partitions have no leader, it may take 5 s. Then the lag of
-// their groups is missing.
+// A scrape normally takes a few milliseconds, but may take 5 s while partitions have no leader. If
+// a group's lag cannot be determined in that time, it is omitted and a comment line gives the
+// reason.
 func Metrics(cfg MetricsConfig) http.Handler {
 	if cfg.Client == nil && cfg.Broker != nil {
 		cfg.Client = cfg.Broker.Client()
 	}
 	cfg.Groups = slices.Clone(cfg.Groups)
-	return metrics(cfg)
+	return metricsHandler(cfg)
 }
 
-type metrics MetricsConfig
+type metricsHandler MetricsConfig
 
-func (m metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m metricsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if m.Client == nil {
 		http.Error(w, "ops: MetricsConfig has neither Broker nor Client; set one of them", http.StatusInternalServerError)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), lagWithin)
+	ctx, cancel := context.WithTimeout(r.Context(), lagTimeout)
 	defer cancel()
-	var lags []lag
+	var lags []groupLag
 	var errs []error
-	var asking sync.WaitGroup
-	asking.Go(func() { lags, errs = lagOf(ctx, m.Client, m.Groups) })
+	var wg sync.WaitGroup
+	wg.Go(func() { lags, errs = fetchLags(ctx, m.Client, m.Groups) })
 
-	var t text
-	t.cluster(m.Client.Cluster())
+	var out promWriter
+	out.writeClusterMetrics(m.Client.Cluster())
 	if m.Broker != nil {
-		t.broker(m.Broker.Stats())
+		out.writeBrokerMetrics(m.Broker.Stats())
 	}
 	stats := m.Client.Stats()
-	t.producers(stats)
-	t.consumers(stats)
+	out.writeProducerMetrics(stats)
+	out.writeConsumerMetrics(stats)
 	if m.Handlers != nil {
-		t.handlers(m.Handlers.Topics())
+		out.writeHandlerMetrics(m.Handlers.Topics())
 	}
-	asking.Wait()
-	t.lag(lags, errs)
-	w.Header().Set("Content-Type", textType)
-	_, _ = w.Write([]byte(t.String())) // the caller may have gone
+	wg.Wait()
+	out.writeLagMetrics(lags, errs)
+	w.Header().Set("Content-Type", promContentType)
+	_, _ = w.Write([]byte(out.String())) // the client may have disconnected
 }
 
 const (
@@ -81,11 +86,11 @@ const (
 	gauge   = "gauge"
 )
 
-func (t *text) cluster(info samsa.ClusterInfo) {
-	t.add("samsa_cluster_has_controller", gauge, "1 if the cluster has a controller, 0 if not.", one(truth(info.Controller != 0)))
-	t.add("samsa_cluster_offline_partitions", gauge, "Partitions without a leader.", one(float64(len(info.Offline))))
-	t.add("samsa_cluster_below_min_isr_partitions", gauge, "Partitions that refuse writes with AcksAll.", one(float64(len(info.BelowMinISR))))
-	t.add("samsa_cluster_under_replicated_partitions", gauge, "Partitions with a replica that is not in sync.", one(float64(len(info.UnderReplicated))))
+func (w *promWriter) writeClusterMetrics(info samsa.ClusterInfo) {
+	w.writeMetric("samsa_cluster_has_controller", gauge, "1 if the cluster has a controller, 0 if not.", unlabeled(boolToFloat(info.Controller != 0)))
+	w.writeMetric("samsa_cluster_offline_partitions", gauge, "Partitions without a leader.", unlabeled(float64(len(info.Offline))))
+	w.writeMetric("samsa_cluster_below_min_isr_partitions", gauge, "Partitions that refuse writes with AcksAll.", unlabeled(float64(len(info.BelowMinISR))))
+	w.writeMetric("samsa_cluster_under_replicated_partitions", gauge, "Partitions with a replica that is not in sync.", unlabeled(float64(len(info.UnderReplicated))))
 	var live, fenced, full float64
 	for _, b := range info.Brokers {
 		switch {
@@ -97,26 +102,26 @@ func (t *text) cluster(info samsa.ClusterInfo) {
 			live++
 		}
 	}
-	t.add("samsa_cluster_brokers", gauge, "Brokers by state. A broker that does not answer counts as fenced.", []sample{
+	w.writeMetric("samsa_cluster_brokers", gauge, "Brokers by state. A broker that does not answer counts as fenced.", []sample{
 		{live, []string{"state", "live"}}, {fenced, []string{"state", "fenced"}}, {full, []string{"state", "full"}},
 	})
 }
 
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-func (t *text) broker(s samsa.Stats) {
-	t.add("samsa_broker_replicas", gauge, "Partitions of which this broker has a copy.", one(float64(s.Replicas)))
-	t.add("samsa_broker_leaders", gauge, "Partitions that this broker leads.", one(float64(s.Leading)))
+func (w *promWriter) writeBrokerMetrics(s samsa.Stats) {
+	w.writeMetric("samsa_broker_replicas", gauge, "Partitions of which this broker has a copy.", unlabeled(float64(s.Replicas)))
+	w.writeMetric("samsa_broker_leaders", gauge, "Partitions that this broker leads.", unlabeled(float64(s.Leading)))
 	if s.Disk != nil {
-		t.add("samsa_broker_log_bytes", gauge, "Bytes of all records that this broker keeps.", one(float64(s.Disk.Logs)))
+		w.writeMetric("samsa_broker_log_bytes", gauge, "Bytes of all records that this broker keeps.", unlabeled(float64(s.Disk.Logs)))
 	}
 	if s.Disk != nil && s.Disk.Free > 0 {
-		t.add("samsa_broker_disk_free_bytes", gauge, "Bytes that this broker can still write to its disk.", one(float64(s.Disk.Free)))
+		w.writeMetric("samsa_broker_disk_free_bytes", gauge, "Bytes that this broker can still write to its disk.", unlabeled(float64(s.Disk.Free)))
 	}
 	if s.Work == nil {
 		return
@@ -128,15 +133,15 @@ func (t *text) broker(s samsa.Stats) {
 		bytes = append(bytes, sample{float64(topic.Bytes), labels})
 		read = append(read, sample{float64(topic.Read), labels})
 	}
-	t.add("samsa_broker_produced_records_total", counter, "Records that this broker has appended as leader.", records)
-	t.add("samsa_broker_produced_bytes_total", counter, "Bytes that this broker has appended as leader.", bytes)
-	t.add("samsa_broker_read_bytes_total", counter, "Bytes that consumers have read from this broker.", read)
-	t.histogram("samsa_broker_produce_duration_seconds", "How long batches took to be as safe as their producer asked.", &s.Work.Produced)
-	t.histogram("samsa_broker_flush_duration_seconds", "How long the disk took to flush a partition.", &s.Work.Flushed)
+	w.writeMetric("samsa_broker_produced_records_total", counter, "Records that this broker has appended as leader.", records)
+	w.writeMetric("samsa_broker_produced_bytes_total", counter, "Bytes that this broker has appended as leader.", bytes)
+	w.writeMetric("samsa_broker_read_bytes_total", counter, "Bytes that consumers have read from this broker.", read)
+	w.writeHistogram("samsa_broker_produce_duration_seconds", "How long batches took to be as safe as their producer asked.", &s.Work.Produced)
+	w.writeHistogram("samsa_broker_flush_duration_seconds", "How long the disk took to flush a partition.", &s.Work.Flushed)
 }
 
-func (t *text) producers(s samsa.ClientStats) {
-	t.add("samsa_producer_buffered_bytes", gauge, "Records that wait to be sent or acknowledged.", one(float64(s.Buffered)))
+func (w *promWriter) writeProducerMetrics(s samsa.ClientStats) {
+	w.writeMetric("samsa_producer_buffered_bytes", gauge, "Records that wait to be sent or acknowledged.", unlabeled(float64(s.Buffered)))
 	if s.Sent == nil {
 		return
 	}
@@ -149,13 +154,13 @@ func (t *text) producers(s samsa.ClientStats) {
 			sample{float64(topic.Failed), []string{"topic", topic.Topic, "outcome", "failed"}},
 			sample{float64(topic.Unknown), []string{"topic", topic.Topic, "outcome", "unknown"}})
 	}
-	t.add("samsa_producer_records_total", counter, "Acknowledged records.", records)
-	t.add("samsa_producer_bytes_total", counter, "Bytes of acknowledged batches, after compression.", bytes)
-	t.add("samsa_producer_errors_total", counter, "Records without an acknowledgement: failed ones are not in the log, unknown ones may be.", errors)
-	t.histogram("samsa_producer_send_duration_seconds", "How long batches took, from their first record to their result.", &s.Sent.Took)
+	w.writeMetric("samsa_producer_records_total", counter, "Acknowledged records.", records)
+	w.writeMetric("samsa_producer_bytes_total", counter, "Bytes of acknowledged batches, after compression.", bytes)
+	w.writeMetric("samsa_producer_errors_total", counter, "Records without an acknowledgement: failed ones are not in the log, unknown ones may be.", errors)
+	w.writeHistogram("samsa_producer_send_duration_seconds", "How long batches took, from their first record to their result.", &s.Sent.Took)
 }
 
-func (t *text) consumers(s samsa.ClientStats) {
+func (w *promWriter) writeConsumerMetrics(s samsa.ClientStats) {
 	if s.Read == nil {
 		return
 	}
@@ -168,11 +173,11 @@ func (t *text) consumers(s samsa.ClientStats) {
 		rebalances = append(rebalances, sample{float64(group.Rebalances), labels})
 		commits = append(commits, sample{float64(group.CommitErrors), labels})
 	}
-	t.add("samsa_consumer_records_total", counter, "Records that consumers have received.", records)
-	t.add("samsa_consumer_rebalances_total", counter, "How often partitions were assigned to a consumer, revoked or lost.", rebalances)
-	t.add("samsa_consumer_commit_errors_total", counter, "Commits that have failed for good.", commits)
+	w.writeMetric("samsa_consumer_records_total", counter, "Records that consumers have received.", records)
+	w.writeMetric("samsa_consumer_rebalances_total", counter, "How often partitions were assigned to a consumer, revoked or lost.", rebalances)
+	w.writeMetric("samsa_consumer_commit_errors_total", counter, "Commits that have failed for good.", commits)
 }
 
-// lagWithin is how long a request waits for the lag of groups. It is shorter than Prometheus waits by
-// default.
-const lagWithin = 5 * time.Second
+// lagTimeout is how long a scrape waits for the lag of the groups. It is shorter than the default
+// scrape timeout of Prometheus.
+const lagTimeout = 5 * time.Second

@@ -20,14 +20,15 @@ import (
 	"github.com/samsalog/samsa/service/ops"
 )
 
-// scrape returns the samples of a page by their names and labels.
+// scrape requests the metrics from h, validates their format, and returns the values keyed by name
+// and labels.
 func scrape(t *testing.T, h http.Handler) map[string]float64 {
 	t.Helper()
-	answer := get(h)
-	require.Equal(t, http.StatusOK, answer.Code, answer.Body)
-	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", answer.Header().Get("Content-Type"))
+	resp := get(h)
+	require.Equal(t, http.StatusOK, resp.Code, resp.Body)
+	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", resp.Header().Get("Content-Type"))
 	samples, metric := make(map[string]float64), ""
-	for line := range strings.Lines(answer.Body.String()) {
+	for line := range strings.Lines(resp.Body.String()) {
 		if strings.HasPrefix(line, "# HELP ") || strings.HasPrefix(line, "# TYPE ") {
 			metric = strings.Fields(line)[2]
 		}
@@ -44,8 +45,8 @@ func scrape(t *testing.T, h http.Handler) map[string]float64 {
 	return samples
 }
 
-// A group has handled 3 of 10 orders, and then its service stops for ten minutes.
-func TestMetricsOfAService(t *testing.T) {
+// A group consumes 3 of 10 orders and then makes no progress for ten minutes.
+func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
 		defer cancel()
@@ -98,12 +99,12 @@ func TestMetricsOfAService(t *testing.T) {
 		require.InDelta(t, 600, got[`samsa_consumer_lag_seconds{group="mail",topic="orders"}`], 1)
 		leader, err := cluster.Leader(ctx, "orders", 0)
 		require.NoError(t, err)
-		led := scrape(t, ops.Metrics(ops.MetricsConfig{Broker: cluster.Broker(leader)}))
-		require.Equal(t, 10.0, led[`samsa_broker_produced_records_total{topic="orders"}`])
-		require.Positive(t, led["samsa_broker_flush_duration_seconds_count"])
-		require.Positive(t, led[`samsa_broker_read_bytes_total{topic="orders"}`])
+		leaderMetrics := scrape(t, ops.Metrics(ops.MetricsConfig{Broker: cluster.Broker(leader)}))
+		require.Equal(t, 10.0, leaderMetrics[`samsa_broker_produced_records_total{topic="orders"}`])
+		require.Positive(t, leaderMetrics["samsa_broker_flush_duration_seconds_count"])
+		require.Positive(t, leaderMetrics[`samsa_broker_read_bytes_total{topic="orders"}`])
 
-		// The counters of closed ones stay.
+		// Counters survive closing the producer and the consumer.
 		require.NoError(t, producer.Close())
 		require.NoError(t, consumer.Close())
 		closed := scrape(t, metrics)
@@ -111,7 +112,7 @@ func TestMetricsOfAService(t *testing.T) {
 			require.Equal(t, got[name], closed[name], name)
 		}
 
-		// Two brokers die.
+		// Two of the three brokers crash, so the cluster loses its quorum.
 		require.NoError(t, cluster.Kill(2))
 		require.NoError(t, cluster.Kill(3))
 		time.Sleep(time.Minute)
@@ -123,15 +124,16 @@ func TestMetricsOfAService(t *testing.T) {
 	})
 }
 
-func TestMetricsOfAClosedBroker(t *testing.T) {
+func TestMetricsAreServedAfterBrokerCloses(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	require.NoError(t, broker.Close())
 	require.Contains(t, scrape(t, ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail"}})), "samsa_cluster_has_controller")
 }
 
-// Compaction has removed the record at which a group goes on. The next one that is left counts.
-func TestTheLagOfACompactedTopic(t *testing.T) {
+// Compaction has removed the record at the group's committed offset. The age must come from the
+// next remaining record.
+func TestLagAgeSkipsCompactedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "seats", Compact: true, SegmentBytes: 1 << 20}))
@@ -161,8 +163,8 @@ func TestTheLagOfACompactedTopic(t *testing.T) {
 	})
 }
 
-// A group that reads more than 200 topics has a time series for each of the first ones.
-func TestTopicsShareALabel(t *testing.T) {
+// The first 200 topics get a time series each, and the remaining ones share the label "_other".
+func TestMetricsLimitTopicLabelCardinality(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := samsatest.Start(t, 1).Client()
 		cfg := samsa.ConsumerConfig{Group: "mail"}
@@ -196,13 +198,13 @@ func TestTopicsShareALabel(t *testing.T) {
 	})
 }
 
-func TestMetricsNeedABrokerOrAClient(t *testing.T) {
-	answer := get(ops.Metrics(ops.MetricsConfig{}))
-	require.Equal(t, http.StatusInternalServerError, answer.Code)
-	require.Contains(t, answer.Body.String(), "set one of them")
+func TestMetricsRequireBrokerOrClient(t *testing.T) {
+	resp := get(ops.Metrics(ops.MetricsConfig{}))
+	require.Equal(t, http.StatusInternalServerError, resp.Code)
+	require.Contains(t, resp.Body.String(), "set one of them")
 }
 
-func TestMetricsOfADisk(t *testing.T) {
+func TestMetricsReportDiskUsage(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
@@ -217,8 +219,8 @@ func TestMetricsOfADisk(t *testing.T) {
 	require.Greater(t, scrape(t, metrics)["samsa_broker_disk_free_bytes"], 1e6)
 }
 
-// The page lists each metric that the handler writes, and no other one.
-func TestThePageListsAllMetrics(t *testing.T) {
+// docs/metrics.md must list exactly the metrics that this package exports.
+func TestDocsListAllMetrics(t *testing.T) {
 	var source []byte
 	for _, file := range []string{"metrics.go", "lag.go", "handlers.go"} {
 		text, err := os.ReadFile(file)

@@ -9,57 +9,57 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A text is a page in the text format of Prometheus, version 0.0.4:
+// A promWriter builds a response in the Prometheus text format, version 0.0.4:
 //
 //	# HELP name what it counts
 //	# TYPE name counter
 //	name{label="value",label="value"} 12
 //
-// All samples of a name follow its two comments. Two samples of a name must differ in a label. Each
-// line ends with a line feed.
-type text struct{ strings.Builder }
+// All samples of a metric follow its HELP and TYPE lines, and no two of them may have the same
+// labels. Every line ends with a line feed.
+type promWriter struct{ strings.Builder }
 
-const textType = "text/plain; version=0.0.4; charset=utf-8"
+const promContentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// A sample is one value of a metric. Its labels are names and values by turns.
+// A sample is one value of a metric. Its labels alternate between names and values.
 type sample struct {
 	value  float64
 	labels []string
 }
 
-// one returns the samples of a metric without labels.
-func one(value float64) []sample { return []sample{{value: value}} }
+// unlabeled returns a single sample without labels.
+func unlabeled(value float64) []sample { return []sample{{value: value}} }
 
-// add writes a metric. It writes nothing if there are no samples. If two samples have the same labels,
-// it writes the first one.
-func (t *text) add(name, kind, help string, samples []sample) {
+// writeMetric writes a metric, or nothing if there are no samples. Of several samples with the same
+// labels, it writes only the first.
+func (w *promWriter) writeMetric(name, kind, help string, samples []sample) {
 	if len(samples) == 0 {
 		return
 	}
-	t.head(name, kind, help)
+	w.writeHeader(name, kind, help)
 	written := make(map[string]bool)
 	for _, s := range samples {
-		if labels := labelled(s.labels); !written[labels] {
+		if labels := formatLabels(s.labels); !written[labels] {
 			written[labels] = true
-			t.line(name+labels, s.value)
+			w.writeSample(name+labels, s.value)
 		}
 	}
 }
 
-// A timing is one histogram of a metric.
-type timing struct {
+// A histogramSample is the histogram for one set of labels.
+type histogramSample struct {
 	*samsa.Durations
 	labels []string
 }
 
-// histogram writes the durations of a metric without labels.
-func (t *text) histogram(name, help string, d *samsa.Durations) {
-	t.histograms(name, help, []timing{{d, nil}})
+// writeHistogram writes a histogram metric without labels.
+func (w *promWriter) writeHistogram(name, help string, d *samsa.Durations) {
+	w.writeHistograms(name, help, []histogramSample{{d, nil}})
 }
 
-// histograms writes durations in seconds. Each bucket of the format contains the ones before it.
-func (t *text) histograms(name, help string, all []timing) {
-	t.head(name, "histogram", help)
+// writeHistograms writes a histogram metric in seconds. Buckets are cumulative in this format.
+func (w *promWriter) writeHistograms(name, help string, all []histogramSample) {
+	w.writeHeader(name, "histogram", help)
 	for _, d := range all {
 		count := int64(0)
 		for i, events := range d.Buckets {
@@ -68,10 +68,10 @@ func (t *text) histograms(name, help string, all []timing) {
 			if i < len(d.Buckets)-1 {
 				bound = d.Bound(i).Seconds()
 			}
-			t.line(name+"_bucket"+labelled(append(slices.Clip(d.labels), "le", number(bound))), float64(count))
+			w.writeSample(name+"_bucket"+formatLabels(append(slices.Clip(d.labels), "le", formatNumber(bound))), float64(count))
 		}
-		t.line(name+"_sum"+labelled(d.labels), d.Sum.Seconds())
-		t.line(name+"_count"+labelled(d.labels), float64(count))
+		w.writeSample(name+"_sum"+formatLabels(d.labels), d.Sum.Seconds())
+		w.writeSample(name+"_count"+formatLabels(d.labels), float64(count))
 	}
 }
 
@@ -80,21 +80,22 @@ var (
 	labelEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 )
 
-func (t *text) head(name, kind, help string) {
-	t.WriteString("# HELP " + name + " " + helpEscapes.Replace(help) + "\n# TYPE " + name + " " + kind + "\n")
+func (w *promWriter) writeHeader(name, kind, help string) {
+	w.WriteString("# HELP " + name + " " + helpEscapes.Replace(help) + "\n# TYPE " + name + " " + kind + "\n")
 }
 
-// comment writes a line for people, which Prometheus ignores.
-func (t *text) comment(s string) {
-	t.WriteString("# " + helpEscapes.Replace(strings.ToValidUTF8(s, "\uFFFD")) + "\n")
+// writeComment writes a comment line, which Prometheus ignores.
+func (w *promWriter) writeComment(s string) {
+	w.WriteString("# " + helpEscapes.Replace(strings.ToValidUTF8(s, "\uFFFD")) + "\n")
 }
 
-func (t *text) line(series string, value float64) {
-	t.WriteString(series + " " + number(value) + "\n")
+func (w *promWriter) writeSample(series string, value float64) {
+	w.WriteString(series + " " + formatNumber(value) + "\n")
 }
 
-// labelled returns labels as they follow the name of a metric.
-func labelled(labels []string) string {
+// formatLabels formats alternating names and values as {name="value",...}. It returns "" if there
+// are none.
+func formatLabels(labels []string) string {
 	var pairs []string
 	for pair := range slices.Chunk(labels, 2) {
 		value := strings.ToValidUTF8(pair[1], "\uFFFD")
@@ -106,10 +107,10 @@ func labelled(labels []string) string {
 	return "{" + strings.Join(pairs, ",") + "}"
 }
 
-// number returns a number as the format has it: infinity is +Inf.
-func number(v float64) string {
+// formatNumber formats a sample value or bucket bound. Infinity is written as +Inf.
+func formatNumber(v float64) string {
 	if v == math.Trunc(v) && math.Abs(v) < 1<<53 {
-		return strconv.FormatInt(int64(v), 10) // without an exponent, for people
+		return strconv.FormatInt(int64(v), 10) // avoid an exponent, for readability
 	}
 	return strconv.FormatFloat(v, 'g', -1, 64)
 }

@@ -9,54 +9,54 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Each case is a rule of the format's documentation.
+// Each case checks one rule from the documentation of the Prometheus text format.
 func TestTextFormat(t *testing.T) {
 	tests := []struct {
 		rule string
-		add  func(*text)
+		add  func(*promWriter)
 		want string
 	}{{
 		"comments come first, and each line ends with a line feed",
-		func(t *text) { t.add("m", gauge, "Help.", one(1.5)) },
+		func(w *promWriter) { w.writeMetric("m", gauge, "Help.", unlabeled(1.5)) },
 		"# HELP m Help.\n# TYPE m gauge\nm 1.5\n",
 	}, {
 		"help texts escape backslashes and line feeds, but no quotes",
-		func(t *text) { t.add("m", counter, "a\\b\n\"c\"", one(1)) },
+		func(w *promWriter) { w.writeMetric("m", counter, "a\\b\n\"c\"", unlabeled(1)) },
 		"# HELP m a\\\\b\\n\"c\"\n# TYPE m counter\nm 1\n",
 	}, {
 		"label values escape backslashes, line feeds and quotes",
-		func(t *text) {
-			t.add("m", gauge, "h", []sample{{1, []string{"group", "a\\b\n\"c\"", "topic", "{x=1, é}"}}})
+		func(w *promWriter) {
+			w.writeMetric("m", gauge, "h", []sample{{1, []string{"group", "a\\b\n\"c\"", "topic", "{x=1, é}"}}})
 		},
 		"# HELP m h\n# TYPE m gauge\nm{group=\"a\\\\b\\n\\\"c\\\"\",topic=\"{x=1, é}\"} 1\n",
 	}, {
 		"label values are UTF-8",
-		func(t *text) { t.add("m", gauge, "h", []sample{{1, []string{"group", "a\xffb"}}}) },
+		func(w *promWriter) { w.writeMetric("m", gauge, "h", []sample{{1, []string{"group", "a\xffb"}}}) },
 		"# HELP m h\n# TYPE m gauge\nm{group=\"a\uFFFDb\"} 1\n",
 	}, {
 		"no two samples have the same name and labels",
-		func(t *text) {
-			t.add("m", gauge, "h", []sample{{1, []string{"group", "\xfe"}}, {2, []string{"group", "\xff"}}, {3, []string{"group", ""}}})
+		func(w *promWriter) {
+			w.writeMetric("m", gauge, "h", []sample{{1, []string{"group", "\xfe"}}, {2, []string{"group", "\xff"}}, {3, []string{"group", ""}}})
 		},
 		"# HELP m h\n# TYPE m gauge\nm{group=\"\uFFFD\"} 1\nm{group=\"\"} 3\n",
 	}, {
-		"a comment for people is one line",
-		func(t *text) { t.comment("a\nb 1\xff") },
+		"a comment stays on one line",
+		func(w *promWriter) { w.writeComment("a\nb 1\xff") },
 		"# a\\nb 1\uFFFD\n",
 	}, {
 		"a metric without samples has no comments either",
-		func(t *text) { t.add("m", gauge, "h", nil) },
+		func(w *promWriter) { w.writeMetric("m", gauge, "h", nil) },
 		"",
 	}, {
-		"large counts keep each digit",
-		func(t *text) { t.add("m", counter, "h", one(9_007_199_254_740_991)) },
+		"large counts are written without an exponent",
+		func(w *promWriter) { w.writeMetric("m", counter, "h", unlabeled(9_007_199_254_740_991)) },
 		"# HELP m h\n# TYPE m counter\nm 9007199254740991\n",
 	}, {
-		"a bucket has the events of all buckets before it, and the last one has all events",
-		func(t *text) {
+		"histogram buckets are cumulative",
+		func(w *promWriter) {
 			var d samsa.Durations
 			d.Buckets[0], d.Buckets[3], d.Buckets[16], d.Sum = 1, 2, 4, 90*time.Second
-			t.histogram("m", "h", &d)
+			w.writeHistogram("m", "h", &d)
 		},
 		`# HELP m h
 # TYPE m histogram
@@ -83,9 +83,9 @@ m_count 7
 	}}
 	for _, tt := range tests {
 		t.Run(tt.rule, func(t *testing.T) {
-			var page text
-			tt.add(&page)
-			require.Equal(t, tt.want, page.String())
+			var w promWriter
+			tt.add(&w)
+			require.Equal(t, tt.want, w.String())
 		})
 	}
 }

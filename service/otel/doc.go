@@ -1,29 +1,31 @@
-// Package otel traces records with OpenTelemetry, from their producer to their handlers, and reports
-// the metrics of a client.
+// Package otel integrates Samsa with OpenTelemetry. It traces records from their producer to their
+// handlers, and reports client and handler metrics.
 //
 //	rec, err := otel.Send(ctx, producer, samsa.Record{Topic: "orders", Value: order})
 //
 //	err := handle.Run(ctx, client, cfg, otel.Handler(thank))
 //
-//	registration, err := otel.Metrics(meter, client, "mail") // with the lag of the group "mail"
-//	registration, err = otel.HandlerMetrics(meter, &stats)   // what the handlers do
+//	registration, err := otel.Metrics(meter, client, "mail") // includes the lag of the group "mail"
+//	registration, err = otel.HandlerMetrics(meter, &stats)   // statistics of package handle
 //
 // # Traces
 //
-// The context of a trace travels in the headers traceparent and tracestate of the record, as W3C
-// defines them. So the spans of a record belong to one trace:
+// The trace context is propagated in the record headers traceparent and tracestate, as defined by
+// W3C Trace Context, so all spans of a record belong to one trace:
 //
-//	send orders       from Send until the record is acknowledged
-//	process orders    one for each attempt of the handler
+//	send orders       from the call of Send until the record is acknowledged
+//	process orders    one span for each attempt of the handler
 //
-// For other ways to send and to receive, there are [Inject] and [Extract].
+// To propagate traces when you send or receive records in other ways, use [Inject] and [Extract].
 //
-// # Names
+// # Naming
 //
-// Names follow version 1.45.0 of the semantic conventions for messaging, with the system "samsa".
-// They are not stable yet, so a later release of this package may change them. The attributes
-// messaging.samsa.offset and messaging.samsa.delivery_attempt are Samsa's own.
+// Span, metric and attribute names follow version 1.45.0 of the semantic conventions for messaging,
+// with the system name "samsa". The conventions are not stable yet, so a later release of this
+// package may change the names. The attributes messaging.samsa.offset and
+// messaging.samsa.delivery_attempt are specific to Samsa.
 //
-// [Send] and [Handler] use the global providers of go.opentelemetry.io/otel. They also record the
-// histograms messaging.client.operation.duration and messaging.process.duration.
+// [Send] and [Handler] use the global tracer and meter providers of go.opentelemetry.io/otel. They
+// record the histograms messaging.client.operation.duration and messaging.process.duration,
+// respectively.
 package otel

@@ -14,7 +14,7 @@ import (
 	"github.com/samsalog/samsa/service/otel"
 )
 
-// This is the code of docs/services.md. It must only compile.
+// This function mirrors the snippet in docs/services.md. It only has to compile.
 var _ = func(
 	ctx context.Context, client *samsa.Client, producer *samsa.Producer, order []byte, thank handle.Func, cfg handle.Config,
 	meter metric.Meter,
@@ -27,7 +27,7 @@ var _ = func(
 	_, _, _ = rec, registration, err
 }
 
-func TestTheDocsShowCodeThatCompiles(t *testing.T) {
+func TestDocsSnippetCompiles(t *testing.T) {
 	page, err := os.ReadFile("../../docs/services.md")
 	require.NoError(t, err)
 	code, err := os.ReadFile("docs_test.go")

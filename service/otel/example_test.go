@@ -14,8 +14,8 @@ import (
 	"github.com/samsalog/samsa/service/otel"
 )
 
-// An order is sent and handled within one trace. A service exports its spans to a collector, not to
-// memory.
+// An order is sent and handled within one trace. A real service would export its spans to a
+// collector instead of keeping them in memory.
 func Example() {
 	exporter := tracetest.NewInMemoryExporter()
 	global.SetTracerProvider(trace.NewTracerProvider(trace.WithSyncer(exporter)))
@@ -41,7 +41,7 @@ func Example() {
 
 	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}}
 	err = handle.Run(ctx, client, cfg, otel.Handler(func(context.Context, samsa.Record) error {
-		stop() // a service runs until it is stopped
+		stop() // a real service would run until it is shut down
 		return nil
 	}))
 	if err != nil {

@@ -16,42 +16,42 @@ import (
 )
 
 var processDuration = sync.OnceValue(func() messagingconv.ProcessDuration {
-	return must(messagingconv.NewProcessDuration(otel.Meter(scope)))
+	return handleError(messagingconv.NewProcessDuration(otel.Meter(scopeName)))
 })
 
-// panicked is the error of an attempt that did not return.
-type panicked struct{}
+// panicError is the error recorded for a handler that did not return.
+type panicError struct{}
 
-func (panicked) Error() string     { return "the handler panicked" }
-func (panicked) ErrorType() string { return "panic" }
+func (panicError) Error() string     { return "the handler panicked" }
+func (panicError) ErrorType() string { return "panic" }
 
-// Handler returns a handler that calls fn within a span. Each attempt is a span, and a child of the
-// span that sent the record. The context of fn has the span.
+// Handler wraps fn so that each attempt runs in its own span. The span is a child of the span that
+// sent the record, and is available from the context passed to fn.
 //
-// If fn returns an error, the attempt has failed. The attribute error.type names the error's type, or
-// is "panic". The error of [handle.Later] counts as well.
+// If fn returns an error, including one from [handle.Later], the span is marked as failed and its
+// error.type attribute names the error's type. If fn panics, error.type is "panic".
 func Handler(fn handle.Func) handle.Func {
 	return func(ctx context.Context, rec samsa.Record) (err error) {
-		about := place(rec)
+		attrs := positionAttributes(rec)
 		if _, attempt := handle.Current(ctx); attempt > 0 {
-			about = append(about, attribute.Int("messaging.samsa.delivery_attempt", attempt))
+			attrs = append(attrs, attribute.Int("messaging.samsa.delivery_attempt", attempt))
 		}
-		opts := []trace.SpanStartOption{trace.WithAttributes(about...)}
+		opts := []trace.SpanStartOption{trace.WithAttributes(attrs...)}
 		ctx = Extract(ctx, rec)
 		if sender := trace.LinkFromContext(ctx); sender.SpanContext.IsValid() {
 			opts = append(opts, trace.WithLinks(sender))
 		}
-		ctx, span := start(ctx, trace.SpanKindConsumer, "process", rec, opts...)
-		defer span.End() // notes a panic
+		ctx, span := startSpan(ctx, trace.SpanKindConsumer, "process", rec, opts...)
+		defer span.End() // also records a panic as a span event
 		begin := time.Now()
-		err = panicked{}
+		err = panicError{}
 		defer func() {
 			var failure attribute.KeyValue
 			if err != nil {
 				failure = semconv.ErrorType(err)
-				fail(span, failure, err.Error())
+				markFailed(span, failure, err.Error())
 			}
-			processDuration().Record(ctx, seconds(begin), "process", system, labels(rec.Topic, failure)...)
+			processDuration().Record(ctx, secondsSince(begin), "process", systemName, durationAttributes(rec.Topic, failure)...)
 		}()
 		return fn(ctx, rec)
 	}

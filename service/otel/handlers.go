@@ -13,16 +13,17 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// HandlerMetrics reports what handlers do, by group and topic. Use the same Stats in [handle.Config]:
+// HandlerMetrics registers observable metrics for stats, with attributes for the group and topic.
+// Pass the same Stats as in [handle.Config]. The metrics are:
 //
-//	samsa.handler.results           attempts; result is "ok", "retry", "later" or "dead"
-//	samsa.handler.running           handlers that run now
-//	samsa.handler.open.records      records that are neither handled nor dead letters
-//	samsa.handler.open.age          seconds since the oldest of them was sent
-//	samsa.handler.paused.partitions partitions that are not read until fewer records are open
-//	samsa.handler.expired.records   open records that were deleted before their next attempt
+//	samsa.handler.results           attempts, with result "ok", "retry", "later" or "dead"
+//	samsa.handler.running           handlers currently running
+//	samsa.handler.open.records      records read but neither handled nor dead letters
+//	samsa.handler.open.age          age of the oldest open record in seconds
+//	samsa.handler.paused.partitions partitions paused until fewer records are open
+//	samsa.handler.expired.records   open records deleted before their next attempt
 //
-// [Handler] records the duration of each attempt.
+// The duration of each attempt is recorded by [Handler]. Unregister the result to stop reporting.
 func HandlerMetrics(meter metric.Meter, stats *handle.Stats) (metric.Registration, error) {
 	results, err1 := meter.Int64ObservableCounter("samsa.handler.results", metric.WithUnit("{attempt}"), metric.WithDescription("Attempts to handle a record."))
 	running, err2 := meter.Int64ObservableGauge("samsa.handler.running", metric.WithUnit("{handler}"), metric.WithDescription("Handlers that run now."))
@@ -35,17 +36,17 @@ func HandlerMetrics(meter metric.Meter, stats *handle.Stats) (metric.Registratio
 	}
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		for _, t := range stats.Topics() {
-			topic := []attribute.KeyValue{group(t.Group), semconv.MessagingDestinationName(t.Topic)}
+			topic := []attribute.KeyValue{groupAttribute(t.Group), semconv.MessagingDestinationName(t.Topic)}
 			for result, n := range map[string]int64{"ok": t.Handled, "retry": t.Retried, "later": t.Postponed, "dead": t.Dead} {
 				o.ObserveInt64(results, n, metric.WithAttributes(append(topic[:2:2], attribute.String("result", result))...))
 			}
-			about := metric.WithAttributes(topic...)
-			o.ObserveInt64(running, int64(t.Running), about)
-			o.ObserveInt64(open, int64(t.Open), about)
-			o.ObserveInt64(paused, int64(len(t.Paused)), about)
-			o.ObserveInt64(expired, t.Expired, about)
+			attrs := metric.WithAttributes(topic...)
+			o.ObserveInt64(running, int64(t.Running), attrs)
+			o.ObserveInt64(open, int64(t.Open), attrs)
+			o.ObserveInt64(paused, int64(len(t.Paused)), attrs)
+			o.ObserveInt64(expired, t.Expired, attrs)
 			if !t.Oldest.IsZero() {
-				o.ObserveFloat64(age, max(0, time.Since(t.Oldest).Seconds()), about)
+				o.ObserveFloat64(age, max(0, time.Since(t.Oldest).Seconds()), attrs)
 			}
 		}
 		return nil

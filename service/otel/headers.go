@@ -10,33 +10,34 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-var w3c propagation.TraceContext
+var traceContext propagation.TraceContext
 
-// Inject returns the record with the trace of ctx in its headers. Headers of another trace are
-// replaced. If ctx has no trace, the record stays as it is.
+// Inject returns a copy of rec whose headers carry the trace context of ctx, replacing any trace
+// headers that it had. If ctx has no valid span context, rec is returned unchanged.
 func Inject(ctx context.Context, rec samsa.Record) samsa.Record {
 	if !trace.SpanContextFromContext(ctx).IsValid() {
 		return rec
 	}
-	headers := headers(slices.DeleteFunc(slices.Clone(rec.Headers), func(h samsa.Header) bool {
-		return slices.Contains(w3c.Fields(), h.Key)
+	carrier := headerCarrier(slices.DeleteFunc(slices.Clone(rec.Headers), func(h samsa.Header) bool {
+		return slices.Contains(traceContext.Fields(), h.Key)
 	}))
-	w3c.Inject(ctx, &headers)
-	rec.Headers = headers
+	traceContext.Inject(ctx, &carrier)
+	rec.Headers = carrier
 	return rec
 }
 
-// Extract returns ctx with the trace in the headers of a record. The next span that begins with it
-// is a child of the one that sent the record. Without such headers, Extract returns ctx.
+// Extract returns a copy of ctx with the trace context from the headers of rec. A span started from
+// the result is a child of the span that sent the record. If rec has no valid trace headers,
+// Extract returns ctx.
 func Extract(ctx context.Context, rec samsa.Record) context.Context {
-	headers := headers(rec.Headers)
-	return w3c.Extract(ctx, &headers)
+	carrier := headerCarrier(rec.Headers)
+	return traceContext.Extract(ctx, &carrier)
 }
 
-// headers implements [propagation.TextMapCarrier].
-type headers []samsa.Header
+// headerCarrier adapts record headers to [propagation.TextMapCarrier].
+type headerCarrier []samsa.Header
 
-func (hs *headers) Get(key string) string {
+func (hs *headerCarrier) Get(key string) string {
 	for _, h := range *hs {
 		if h.Key == key {
 			return string(h.Value)
@@ -45,11 +46,11 @@ func (hs *headers) Get(key string) string {
 	return ""
 }
 
-func (hs *headers) Set(key, value string) {
+func (hs *headerCarrier) Set(key, value string) {
 	*hs = append(*hs, samsa.Header{Key: key, Value: []byte(value)})
 }
 
-func (hs *headers) Keys() []string {
+func (hs *headerCarrier) Keys() []string {
 	var keys []string
 	for _, h := range *hs {
 		keys = append(keys, h.Key)

@@ -13,17 +13,18 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// lagWithin is how long a collection waits for the lag of groups.
-const lagWithin = 5 * time.Second
+// lagTimeout is how long a collection waits for the lag of the groups.
+const lagTimeout = 5 * time.Second
 
-// lags reports the lag of the groups by topic. A group that does not exist has none.
-func (m *metrics) lags(ctx context.Context, o metric.Observer) error {
-	ctx, cancel := context.WithTimeout(ctx, lagWithin)
+// observeLag reports the lag of each group by topic. Groups that do not exist are skipped without
+// an error.
+func (m *clientMetrics) observeLag(ctx context.Context, o metric.Observer) error {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	found, errs := make([][]handle.Lag, len(m.groups)), make([]error, len(m.groups))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, name := range m.groups {
-		asking.Go(func() {
+		wg.Go(func() {
 			info, err := m.client.Group(name).Info(ctx)
 			if err == nil {
 				found[i], err = handle.LagOf(ctx, m.client, info)
@@ -33,12 +34,12 @@ func (m *metrics) lags(ctx context.Context, o metric.Observer) error {
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	for i, lags := range found {
 		for _, l := range lags {
-			about := metric.WithAttributes(group(m.groups[i]), semconv.MessagingDestinationName(l.Topic))
-			o.ObserveInt64(m.lag, int64(l.Records), about)
-			o.ObserveFloat64(m.age, l.Age.Seconds(), about)
+			attrs := metric.WithAttributes(groupAttribute(m.groups[i]), semconv.MessagingDestinationName(l.Topic))
+			o.ObserveInt64(m.lag, int64(l.Records), attrs)
+			o.ObserveFloat64(m.lagAge, l.Age.Seconds(), attrs)
 		}
 	}
 	return errors.Join(errs...)

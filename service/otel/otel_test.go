@@ -19,7 +19,7 @@ import (
 	"github.com/samsalog/samsa/service/otel"
 )
 
-// The global providers are set once, because instruments stay with the first ones.
+// The global providers are set only once, because instruments stay bound to the first provider.
 var (
 	spans  = tracetest.NewSpanRecorder()
 	reader = metric.NewManualReader()
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// orders returns a client with the topic "orders", and a producer.
+// orders starts a broker with the topic "orders" and returns a client and a producer for it.
 func orders(t *testing.T) (*samsa.Client, *samsa.Producer) {
 	t.Helper()
 	spans.Reset()
@@ -54,7 +54,8 @@ func attributes(span trace.ReadOnlySpan) map[string]any {
 	return all
 }
 
-// collect returns the sums and gauges by name and attributes, and the counts of histograms.
+// collect returns the values of all sums and gauges and the counts of all histograms, keyed by name
+// and attributes.
 func collect(t *testing.T) map[string]int64 {
 	t.Helper()
 	var got metricdata.ResourceMetrics
@@ -88,8 +89,8 @@ func collect(t *testing.T) map[string]int64 {
 	return all
 }
 
-// A record fails twice and is then handled. Its spans are one trace.
-func TestTraceOfARecord(t *testing.T) {
+// A record fails twice and then succeeds. All of its spans must belong to one trace.
+func TestSendAndHandlerSpansShareTrace(t *testing.T) {
 	client, producer := orders(t)
 	before := collect(t)
 	sent, err := otel.Send(t.Context(), producer, samsa.Record{Topic: "orders", Value: []byte("a lamp")})
@@ -143,7 +144,7 @@ func TestTraceOfARecord(t *testing.T) {
 	}
 }
 
-func TestSendFails(t *testing.T) {
+func TestSendMarksSpanAsFailed(t *testing.T) {
 	_, producer := orders(t)
 	require.NoError(t, producer.Close())
 	_, err := otel.Send(t.Context(), producer, samsa.Record{Topic: "orders"})
@@ -152,7 +153,7 @@ func TestSendFails(t *testing.T) {
 	require.Equal(t, codes.Error, spans.Ended()[0].Status().Code)
 }
 
-func TestHeaders(t *testing.T) {
+func TestInjectAndExtractPropagateTrace(t *testing.T) {
 	ctx, span := global.Tracer("test").Start(t.Context(), "request")
 	defer span.End()
 	old := []samsa.Header{{Key: "traceparent", Value: []byte("old")}, {Key: "tracestate", Value: []byte("a=b")}, {Key: "colour", Value: []byte("red")}}
@@ -162,13 +163,13 @@ func TestHeaders(t *testing.T) {
 
 	sent := otel.Inject(ctx, rec)
 	require.Len(t, sent.Headers, 2)
-	require.Equal(t, "old", string(old[0].Value), "the caller's headers stay")
+	require.Equal(t, "old", string(old[0].Value), "the caller's headers are not modified")
 	_, child := global.Tracer("test").Start(otel.Extract(t.Context(), sent), "work")
 	defer child.End()
 	require.Equal(t, span.SpanContext().TraceID(), child.SpanContext().TraceID())
 }
 
-func TestMetrics(t *testing.T) {
+func TestMetricsReportClientLagAndCluster(t *testing.T) {
 	client, producer := orders(t)
 	registration, err := otel.Metrics(meters.Meter("test"), client, "mail", "no such group")
 	require.NoError(t, err)

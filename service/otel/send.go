@@ -15,38 +15,38 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// The values of error.type for records that were not acknowledged.
+// Values of error.type for records that were not acknowledged.
 var (
-	failed  = semconv.ErrorTypeKey.String("failed")  // the record is not in the log
-	unknown = semconv.ErrorTypeKey.String("unknown") // it may be in the log
+	errorTypeFailed  = semconv.ErrorTypeKey.String("failed")  // the record is not in the log
+	errorTypeUnknown = semconv.ErrorTypeKey.String("unknown") // the record may be in the log
 )
 
 var sendDuration = sync.OnceValue(func() messagingconv.ClientOperationDuration {
-	return must(messagingconv.NewClientOperationDuration(otel.Meter(scope)))
+	return handleError(messagingconv.NewClientOperationDuration(otel.Meter(scopeName)))
 })
 
-// Send sends a record as [samsa.Producer.Send] does, within a span. The record carries the trace to
-// its handlers.
+// Send is like [samsa.Producer.Send], but runs in a span and injects the trace context into the
+// record's headers.
 //
-// If the send fails, the attribute error.type is "failed", or "unknown" if the error matches
-// [samsa.ErrOutcomeUnknown].
+// If sending fails, the span's error.type attribute is "unknown" if the error matches
+// [samsa.ErrOutcomeUnknown], and "failed" otherwise.
 func Send(ctx context.Context, producer *samsa.Producer, rec samsa.Record) (samsa.Record, error) {
-	ctx, span := start(ctx, trace.SpanKindProducer, "send", rec)
+	ctx, span := startSpan(ctx, trace.SpanKindProducer, "send", rec)
 	defer span.End()
 	begin := time.Now()
 	sent, err := producer.Send(ctx, Inject(ctx, rec))
 	var failure attribute.KeyValue
 	switch {
 	case err == nil:
-		span.SetAttributes(place(sent)...)
+		span.SetAttributes(positionAttributes(sent)...)
 	case errors.Is(err, samsa.ErrOutcomeUnknown):
-		failure = unknown
+		failure = errorTypeUnknown
 	default:
-		failure = failed
+		failure = errorTypeFailed
 	}
 	if err != nil {
-		fail(span, failure, err.Error())
+		markFailed(span, failure, err.Error())
 	}
-	sendDuration().Record(ctx, seconds(begin), "send", system, labels(rec.Topic, failure)...)
+	sendDuration().Record(ctx, secondsSince(begin), "send", systemName, durationAttributes(rec.Topic, failure)...)
 	return sent, err
 }

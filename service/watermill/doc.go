@@ -1,5 +1,5 @@
-// Package watermill publishes and subscribes to the topics of a Samsa cluster with Watermill, the
-// library github.com/ThreeDotsLabs/watermill.
+// Package watermill implements the Publisher and Subscriber interfaces of Watermill
+// (github.com/ThreeDotsLabs/watermill) on top of a Samsa cluster.
 //
 //	publisher, err := watermill.NewPublisher(client, watermill.PublisherConfig{})
 //	subscriber, err := watermill.NewSubscriber(client, watermill.SubscriberConfig{Group: "mail"})
@@ -8,25 +8,25 @@
 //	router.AddConsumerHandler("thank", "orders", subscriber, func(msg *message.Message) error { ... })
 //	err = publisher.Publish("orders", message.NewMessage(watermill.NewUUID(), payload))
 //
-// # What a handler may rely on
+// # Guarantees
 //
-//   - Each message of a group is acknowledged at least once. After [message.Message.Nack] it comes
-//     again, to the subscription that has its partition by then.
-//   - A subscription delivers its next message after the previous one is acknowledged. So the
-//     messages of one partition come in the order of their offsets. [PublisherConfig] has a Key,
-//     which sends related messages to one partition.
-//   - A clean stop repeats nothing, if the running handlers end within [SubscriberConfig].Grace.
-//     After a crash, about a second of work is repeated.
+//   - Delivery is at least once per group. After [message.Message.Nack], a message is redelivered
+//     to whichever subscription then owns its partition.
+//   - A subscription delivers a message only after the previous one has been acknowledged, so the
+//     messages of a partition arrive in offset order. Set [PublisherConfig].Key to send related
+//     messages to the same partition.
+//   - A clean shutdown repeats no message, provided that running handlers finish within
+//     [SubscriberConfig].Grace. After a crash, about one second of work is repeated.
 //
-// A message that fails again and again holds up its subscription. The middleware PoisonQueue of
-// Watermill sends it to another topic instead. Package service/handle retries without holding up other
-// keys, and has dead letters.
+// A message that keeps failing blocks its subscription. Use Watermill's PoisonQueue middleware to
+// move such messages to another topic. Alternatively, package service/handle retries without
+// blocking other keys, and supports dead letters.
 //
-// To handle several messages at the same time, subscribe several times with one group, and give the
-// topic at least as many partitions.
+// To handle messages concurrently, subscribe several times with the same group, and give the topic
+// at least that many partitions.
 //
-// # Records
+// # Record format
 //
-// The payload of a message is the value of its record, and the metadata are the headers. The header
-// [UUIDHeader] has the UUID. [Record] returns the record of a received message.
+// A message's payload is stored as the record's value, its metadata as headers, and its UUID in the
+// header [UUIDHeader]. [Record] returns the record behind a received message.
 package watermill

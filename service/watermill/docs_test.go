@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/service/watermill"
 )
 
-// This is the code of docs/services.md. It must only compile.
+// This function mirrors the snippet in docs/services.md. It only has to compile.
 var _ = func(client *samsa.Client, router *message.Router, thank message.NoPublishHandlerFunc, id string, order []byte) {
 	publisher, err := watermill.NewPublisher(client, watermill.PublisherConfig{})
 	subscriber, err := watermill.NewSubscriber(client, watermill.SubscriberConfig{Group: "mail"})
@@ -22,7 +22,7 @@ var _ = func(client *samsa.Client, router *message.Router, thank message.NoPubli
 	_ = err
 }
 
-func TestTheDocsShowCodeThatCompiles(t *testing.T) {
+func TestDocsSnippetCompiles(t *testing.T) {
 	page, err := os.ReadFile("../../docs/services.md")
 	require.NoError(t, err)
 	code, err := os.ReadFile("docs_test.go")

@@ -13,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/service/watermill"
 )
 
-// A mail server refuses the first call. The handler gets the message again.
+// The mail server rejects the first call, so the message is redelivered.
 func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -52,7 +52,7 @@ func Example() {
 			return errors.New("busy")
 		}
 		fmt.Printf("thank you for ordering %s\n", msg.Payload)
-		stop() // a service runs until it is stopped
+		stop() // a real service would run until it is shut down
 		return nil
 	})
 	if err := router.Run(ctx); err != nil {

@@ -13,29 +13,30 @@ import (
 )
 
 const (
-	maxName       = 249             // bytes of a group's name or an instance ID
-	lookupTimeout = 5 * time.Second // for the members of a group
+	maxNameBytes  = 249             // limit for a group name or an instance ID
+	lookupTimeout = 5 * time.Second // for fetching the members of a group
 )
 
-// claimInstance returns an instance ID that no other subscription of this subscriber has, until
-// release is called.
+// claimInstanceID returns an instance ID that no other subscription of this subscriber will use
+// until release is called.
 //
-// One subscription gets the configured ID, and the others IDs that are derived from their topics. A
-// router subscribes in random order, so a subscription prefers its derived ID if the group knows it.
-func (s *Subscriber) claimInstance(ctx context.Context, topic string) (id string, release func()) {
+// One subscription gets the configured ID, and the others get IDs derived from their topics. A
+// router subscribes in random order, so a subscription prefers its derived ID if the group already
+// has a member with that ID.
+func (s *Subscriber) claimInstanceID(ctx context.Context, topic string) (id string, release func()) {
 	base := s.cfg.Consumer.InstanceID
 	if base == "" || s.cfg.Group == "" {
 		return base, func() {}
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	info, _ := s.client.Group(s.cfg.Group).Info(ctx) // without it, partitions may wait for SessionTimeout
+	info, _ := s.client.Group(s.cfg.Group).Info(ctx) // on error, partitions may stay idle until SessionTimeout
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := 0; id == "" || s.instances[id]; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%d", base, topic, n))
-		id = fmt.Sprintf("%s-%x", strings.ToValidUTF8(base[:min(len(base), maxName-17)], ""), sum[:8])
+		id = fmt.Sprintf("%s-%x", strings.ToValidUTF8(base[:min(len(base), maxNameBytes-17)], ""), sum[:8])
 	}
 	if !s.instances[base] && !slices.ContainsFunc(info.Members, func(m samsa.MemberInfo) bool { return m.InstanceID == id }) {
 		id = base
@@ -48,11 +49,12 @@ func (s *Subscriber) claimInstance(ctx context.Context, topic string) (id string
 	}
 }
 
-// awaitStart waits until a group has committed its start in every partition of a topic, or ctx ends.
-// A topic that is created later is read from its first record, so there is nothing to wait for.
-func (s *Subscriber) awaitStart(ctx context.Context, group, topic string) error {
+// awaitStartOffsets waits until a group has committed a start offset for every partition of a
+// topic, or ctx is done. A topic that does not exist yet will be read from its first record, so in
+// that case there is nothing to wait for.
+func (s *Subscriber) awaitStartOffsets(ctx context.Context, group, topic string) error {
 	for wait := time.Millisecond; ; wait = min(2*wait, 250*time.Millisecond) {
-		described, err := s.client.Topic(topic).Info(ctx)
+		topicInfo, err := s.client.Topic(topic).Info(ctx)
 		if errors.Is(err, samsa.ErrUnknownTopic) {
 			return nil
 		}
@@ -64,7 +66,7 @@ func (s *Subscriber) awaitStart(ctx context.Context, group, topic string) error 
 			return err
 		}
 		started := slices.DeleteFunc(info.Partitions, func(p samsa.GroupPartition) bool { return p.Topic != topic || p.Committed < 0 })
-		if len(started) >= len(described.Partitions) {
+		if len(started) >= len(topicInfo.Partitions) {
 			return nil
 		}
 		select {

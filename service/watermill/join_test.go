@@ -29,7 +29,7 @@ func subscribe(t *testing.T, s *Subscriber, topic string) <-chan *message.Messag
 	return msgs
 }
 
-// nextMessage returns a message that arrives well within a session timeout.
+// nextMessage returns the next message, which must arrive well within the session timeout.
 func nextMessage(t *testing.T, msgs <-chan *message.Message) *message.Message {
 	t.Helper()
 	var msg *message.Message
@@ -41,15 +41,15 @@ func nextMessage(t *testing.T, msgs <-chan *message.Message) *message.Message {
 	return msg
 }
 
-func TestInstanceIDServesSeveralTopicsInAnyOrder(t *testing.T) {
+func TestInstanceIDsAreStableInAnySubscriptionOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := open(t)
-		p := publisher(t, client, PublisherConfig{})
+		client := openClient(t)
+		p := newPublisher(t, client, PublisherConfig{})
 		for _, topics := range []string{"a b c", "c b a", "b a c"} {
-			s := newSubscriber(t, client, SubscriberConfig{Group: "mail", Consumer: samsa.ConsumerConfig{InstanceID: strings.Repeat("x", maxName)}})
+			s := newSubscriber(t, client, SubscriberConfig{Group: "mail", Consumer: samsa.ConsumerConfig{InstanceID: strings.Repeat("x", maxNameBytes)}})
 			for topic := range strings.FieldsSeq(topics) {
 				msgs := subscribe(t, s, topic)
-				require.NoError(t, p.Publish(topic, orders(0, 1)...))
+				require.NoError(t, p.Publish(topic, orderMessages(0, 1)...))
 				nextMessage(t, msgs).Ack()
 			}
 			info, err := client.Group("mail").Info(t.Context())
@@ -63,30 +63,30 @@ func TestInstanceIDServesSeveralTopicsInAnyOrder(t *testing.T) {
 func TestStartLatestBeginsWhenSubscribeReturns(t *testing.T) {
 	for _, group := range []string{"", "mail"} {
 		synctest.Test(t, func(t *testing.T) {
-			client := open(t)
-			p := publisher(t, client, PublisherConfig{})
+			client := openClient(t)
+			p := newPublisher(t, client, PublisherConfig{})
 			s := newSubscriber(t, client, SubscriberConfig{Group: group, Topic: samsa.TopicConfig{Partitions: 3}, Consumer: samsa.ConsumerConfig{Start: samsa.StartLatest}})
 			for _, topic := range []string{"a", "b"} {
 				require.NoError(t, s.SubscribeInitialize(topic))
-				require.NoError(t, p.Publish(topic, orders(0, 1)...))
+				require.NoError(t, p.Publish(topic, orderMessages(0, 1)...))
 			}
 			for _, topic := range []string{"a", "b", "created-later"} {
 				msgs, err := s.Subscribe(t.Context(), topic)
 				require.NoError(t, err)
 				require.NoError(t, s.SubscribeInitialize(topic))
-				require.NoError(t, p.Publish(topic, orders(1, 2)...))
-				require.Equal(t, "1", nextMessage(t, msgs).UUID) // and stays unacknowledged
+				require.NoError(t, p.Publish(topic, orderMessages(1, 2)...))
+				require.Equal(t, "1", nextMessage(t, msgs).UUID) // the message is left unacknowledged
 			}
 		})
 	}
 }
 
-func TestNackedMessageStopsWithItsPartition(t *testing.T) {
+func TestNackedMessageIsNotResentAfterPartitionIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := open(t)
-		p, s := publisher(t, client, PublisherConfig{}), newSubscriber(t, client, SubscriberConfig{Group: "mail"})
+		client := openClient(t)
+		p, s := newPublisher(t, client, PublisherConfig{}), newSubscriber(t, client, SubscriberConfig{Group: "mail"})
 		first := subscribe(t, s, "orders")
-		require.NoError(t, p.Publish("orders", orders(0, 1)...))
+		require.NoError(t, p.Publish("orders", orderMessages(0, 1)...))
 		held := nextMessage(t, first)
 		info, err := client.Group("mail").Info(t.Context())
 		require.NoError(t, err)
@@ -100,15 +100,15 @@ func TestNackedMessageStopsWithItsPartition(t *testing.T) {
 		held.Nack()
 		cancel()
 		time.Sleep(time.Minute)
-		require.NoError(t, p.Publish("orders", orders(1, 2)...))
+		require.NoError(t, p.Publish("orders", orderMessages(1, 2)...))
 		require.Equal(t, "1", nextMessage(t, first).UUID, "the first subscription has rejoined")
 	})
 }
 
 func TestPublishWaitsOnceForMissingTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, begun := publisher(t, open(t), PublisherConfig{}), time.Now()
-		require.ErrorIs(t, p.Publish("missing", orders(0, 10)...), samsa.ErrUnknownTopic)
+		p, begun := newPublisher(t, openClient(t), PublisherConfig{}), time.Now()
+		require.ErrorIs(t, p.Publish("missing", orderMessages(0, 10)...), samsa.ErrUnknownTopic)
 		require.Less(t, time.Since(begun), time.Minute)
 	})
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// UUIDHeader is the header with the UUID of a message. Watermill's adaptor for Kafka uses the same
-// name. Metadata cannot have it as a key.
+// UUIDHeader is the record header that holds a message's UUID. Watermill's Kafka adapter uses the
+// same name. It cannot be used as a metadata key.
 const UUIDHeader = "_watermill_message_uuid"
 
 type recordKey struct{}
 
-// Record returns the record of a received message, with its partition, offset, time and key. ctx
-// must be the context of the message, or come from it. Otherwise ok is false.
+// Record returns the record behind a received message, including its partition, offset, timestamp
+// and key. If ctx is not the message's context or derived from it, ok is false.
 func Record(ctx context.Context) (rec samsa.Record, ok bool) {
 	rec, ok = ctx.Value(recordKey{}).(samsa.Record)
 	return rec, ok
 }
 
-// toRecord returns the record of a message, without a key. Its headers are sorted.
+// toRecord converts a message to a record without a key. The metadata headers are sorted by name.
 func toRecord(topic string, msg *message.Message) (samsa.Record, error) {
 	if _, taken := msg.Metadata[UUIDHeader]; taken {
 		return samsa.Record{}, fmt.Errorf("watermill: message %q: metadata must not have the key %q", msg.UUID, UUIDHeader)
@@ -37,8 +37,8 @@ func toRecord(topic string, msg *message.Message) (samsa.Record, error) {
 	return rec, nil
 }
 
-// toMessage returns a message that the application may change. If a header repeats, the last one
-// counts.
+// toMessage converts a record to a message that the application may modify. If a header is
+// repeated, the last value wins.
 func toMessage(rec samsa.Record) *message.Message {
 	msg := message.NewMessage("", slices.Clone(rec.Value))
 	for _, h := range rec.Headers {

@@ -13,28 +13,28 @@ import (
 
 var _ message.Publisher = (*Publisher)(nil)
 
-// A PublisherConfig says how a publisher sends. The zero value is safe.
+// PublisherConfig configures a [Publisher]. The zero value is valid.
 type PublisherConfig struct {
-	// Producer has the settings of the producer.
+	// Producer configures the underlying producer.
 	//
-	// Zero means the defaults of a producer.
+	// The zero value means the producer's defaults.
 	Producer samsa.ProducerConfig
 
-	// Key returns the key of a message's record. Messages with the same key go to one partition
-	// and keep their order. Publishers call it at the same time.
+	// Key returns the record key for a message. Messages with the same key go to the same partition
+	// and stay in order. Key may be called concurrently.
 	//
-	// Nil means that the records have no key.
+	// Nil means that records have no key.
 	Key func(topic string, msg *message.Message) []byte
 }
 
-// A Publisher sends messages. It implements [message.Publisher], and its methods may be called at
-// any time, from any goroutine.
+// A Publisher publishes messages to Samsa topics. It implements [message.Publisher] and is safe for
+// concurrent use.
 type Publisher struct {
 	producer *samsa.Producer
 	key      func(string, *message.Message) []byte
 }
 
-// NewPublisher returns a publisher. Close it when you no longer need it.
+// NewPublisher returns a Publisher that sends through client. Close it when it is no longer needed.
 func NewPublisher(client *samsa.Client, cfg PublisherConfig) (*Publisher, error) {
 	producer, err := client.NewProducer(cfg.Producer)
 	if err != nil {
@@ -43,11 +43,12 @@ func NewPublisher(client *samsa.Client, cfg PublisherConfig) (*Publisher, error)
 	return &Publisher{producer: producer, key: cfg.Key}, nil
 }
 
-// Publish sends messages, and returns when all of them have a result. If a message was not
-// acknowledged, the error is a [*samsa.BatchError], which has a place for each message. Other
-// messages may be in the log then.
+// Publish sends messages to a topic and waits until each has been acknowledged or has failed. If
+// any was not acknowledged, the error is a [*samsa.BatchError] with one entry per message, and the
+// other messages may have been written.
 //
-// The context of a message bounds its sending. If the topic does not exist, Publish waits for it.
+// Each message's context bounds the time for sending it. If the topic does not exist, Publish waits
+// for it to be created, and fails with [samsa.ErrUnknownTopic] if that takes too long.
 func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	recs := make([]samsa.Record, len(messages))
 	for i, msg := range messages {
@@ -62,9 +63,9 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	}
 	errs := make([]error, len(recs))
 	var results sync.WaitGroup
-	var missing atomic.Pointer[error] // the wait for the topic has timed out
+	var unknownTopicErr atomic.Pointer[error] // set once the wait for the topic has timed out
 	for i, rec := range recs {
-		if err := missing.Load(); err != nil {
+		if err := unknownTopicErr.Load(); err != nil {
 			errs[i] = *err
 			continue
 		}
@@ -72,7 +73,7 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 		p.producer.SendAsync(messages[i].Context(), rec, func(_ samsa.Record, err error) {
 			errs[i] = err
 			if errors.Is(err, samsa.ErrUnknownTopic) && messages[i].Context().Err() == nil {
-				missing.Store(&errs[i])
+				unknownTopicErr.Store(&errs[i])
 			}
 			results.Done()
 		})
@@ -84,6 +85,6 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	return nil
 }
 
-// Close refuses new messages, and waits until every message has its result. A second call has no
-// effect.
+// Close rejects further messages and waits until every pending message has been acknowledged or has
+// failed. Calling it again has no effect.
 func (p *Publisher) Close() error { return p.producer.Close() }

@@ -21,129 +21,136 @@ var (
 	_ message.SubscribeInitializer = (*Subscriber)(nil)
 )
 
-// A SubscriberConfig says what a subscriber receives. The zero value receives all messages.
+// SubscriberConfig configures a [Subscriber]. With the zero value, every subscription receives all
+// messages of its topic.
 type SubscriberConfig struct {
-	// Group is the name of the consumer group. All subscriptions with the same group and topic
-	// share the messages, and go on where the group has acknowledged.
+	// Group is the name of the consumer group. Subscriptions with the same group and topic share
+	// the partitions and resume after the last acknowledged message.
 	//
-	// Empty means that each subscription receives all messages, from Consumer.Start on.
+	// Empty means that each subscription receives all messages, starting at Consumer.Start.
 	Group string
 
-	// Consumer has other settings of the consumers, such as Start. The subscriber sets Group,
-	// Topics and Manual itself. Each subscription is a member of the group, so all but one get
-	// an InstanceID with a suffix.
+	// Consumer holds further consumer settings, such as Start. Leave its Group, Topics, Partitions
+	// and Manual unset. Each subscription is a separate group member, so if InstanceID is set, at
+	// most one subscription uses it as is and the others add a suffix.
 	//
-	// Zero means the defaults of a consumer.
+	// The zero value means the consumer's defaults.
 	Consumer samsa.ConsumerConfig
 
-	// Topic is the configuration with which SubscribeInitialize creates a topic. Leave out Name.
+	// Topic is the configuration with which SubscribeInitialize creates topics. Leave its Name
+	// empty.
 	//
-	// Zero means the defaults of a topic.
+	// The zero value means the default topic settings.
 	Topic samsa.TopicConfig
 
-	// ResendDelay is the time from a Nack until the message comes again.
+	// ResendDelay is the delay between a Nack and the redelivery of the message.
 	//
 	// Zero means 100 ms.
 	ResendDelay time.Duration
 
-	// Grace is how long a subscription that ends waits for the Ack of its last message. Then the
-	// context of the message ends. A router closes its subscribers while handlers still run.
+	// Grace is how long a subscription that is shutting down waits for the Ack of its last message
+	// before it cancels that message's context. It is needed because a router closes its
+	// subscribers while handlers are still running.
 	//
 	// Zero means 10 s.
 	Grace time.Duration
 
-	// Logger receives the errors that end a subscription.
+	// Logger receives the errors that terminate a subscription.
 	//
-	// Nil means silence.
+	// Nil disables logging.
 	Logger *slog.Logger
 }
 
-// A Subscriber receives messages. It implements [message.Subscriber], and its methods may be called
-// at any time, from any goroutine.
+// A Subscriber receives messages from Samsa topics. It implements [message.Subscriber] and
+// [message.SubscribeInitializer], and is safe for concurrent use.
 type Subscriber struct {
 	client *samsa.Client
 	cfg    SubscriberConfig
-	closed context.Context // ends with Close
-	close  context.CancelFunc
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
 
-	mu            sync.Mutex      // orders Subscribe before or after Close, and guards instances
-	instances     map[string]bool // the instance IDs of running subscriptions
+	mu            sync.Mutex      // serializes Subscribe with Close, and guards instances
+	instances     map[string]bool // instance IDs of the active subscriptions
 	subscriptions sync.WaitGroup
 }
 
-// NewSubscriber returns a subscriber. Close it when you no longer need it.
+// NewSubscriber returns a Subscriber that receives through client, or an error if cfg is invalid.
+// Close it when it is no longer needed.
 func NewSubscriber(client *samsa.Client, cfg SubscriberConfig) (*Subscriber, error) {
-	if err := cfg.check(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("watermill: bad SubscriberConfig: %w", err)
 	}
 	cfg.ResendDelay = cmp.Or(cfg.ResendDelay, 100*time.Millisecond)
 	cfg.Grace = cmp.Or(cfg.Grace, 10*time.Second)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Subscriber{client: client, cfg: cfg, instances: make(map[string]bool)}
-	s.closed, s.close = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
 }
 
-// check returns what is wrong with the configuration, or nil.
-func (c SubscriberConfig) check() error {
-	var wrong []error
+// validate returns an error that lists every invalid setting, or nil.
+func (c SubscriberConfig) validate() error {
+	var errs []error
 	check := func(bad bool, format string, args ...any) {
 		if bad {
-			wrong = append(wrong, fmt.Errorf(format, args...))
+			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	in := c.Consumer
-	check(len(c.Group) > maxName, "Group has %d bytes; the limit is %d", len(c.Group), maxName)
-	check(len(in.InstanceID) > maxName, "Consumer.InstanceID has %d bytes; the limit is %d", len(in.InstanceID), maxName)
-	check(in.Group != "", "Consumer has Group; set it in SubscriberConfig itself")
-	check(len(in.Topics) > 0 || len(in.Partitions) > 0, "Consumer has Topics or Partitions; give the topic to Subscribe")
-	check(in.Manual, "Consumer.Manual: %w; an Ack commits", samsa.ErrUnsupported)
-	check(in.ExternalOffsets != nil && c.Group == "", "Consumer.ExternalOffsets needs Group")
+	consumer := c.Consumer
+	check(len(c.Group) > maxNameBytes, "Group has %d bytes; the limit is %d", len(c.Group), maxNameBytes)
+	check(len(consumer.InstanceID) > maxNameBytes, "Consumer.InstanceID has %d bytes; the limit is %d", len(consumer.InstanceID), maxNameBytes)
+	check(consumer.Group != "", "Consumer has Group; set it in SubscriberConfig itself")
+	check(len(consumer.Topics) > 0 || len(consumer.Partitions) > 0, "Consumer has Topics or Partitions; give the topic to Subscribe")
+	check(consumer.Manual, "Consumer.Manual: %w; an Ack commits", samsa.ErrUnsupported)
+	check(consumer.ExternalOffsets != nil && c.Group == "", "Consumer.ExternalOffsets needs Group")
 	check(c.Topic.Name != "", "Topic has Name; give it to SubscribeInitialize")
 	check(c.ResendDelay < 0, "ResendDelay is %v; give a positive time, or 0 for 100 ms", c.ResendDelay)
 	check(c.Grace < 0, "Grace is %v; give a positive time, or 0 for 10 s", c.Grace)
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
-// SubscribeInitialize creates the topic if it does not exist.
+// SubscribeInitialize creates the topic with the settings in [SubscriberConfig].Topic if it does
+// not exist.
 func (s *Subscriber) SubscribeInitialize(topic string) error {
 	cfg := s.cfg.Topic
 	cfg.Name = topic
-	if err := s.client.EnsureTopic(s.closed, cfg); err != nil {
+	if err := s.client.EnsureTopic(s.ctx, cfg); err != nil {
 		return fmt.Errorf("watermill: %w", err)
 	}
 	return nil
 }
 
-// Subscribe returns a channel with the messages of a topic. The next message comes after the
-// previous one is acknowledged. If the topic does not exist, the subscription waits for it.
+// Subscribe returns a channel that delivers the messages of a topic. Each message is delivered only
+// after the previous one has been acknowledged. If the topic does not exist, the subscription waits
+// for it to be created.
 //
-// With [samsa.StartLatest], Subscribe waits until the group has its start positions, so that it
-// receives every message that is published afterwards.
+// With [samsa.StartLatest], Subscribe blocks until the group has committed its start offsets, so
+// every message published after it returns is received.
 //
-// If a message gets neither Ack nor Nack within Consumer.RebalanceTimeout, the group may give it to
-// another subscription too.
+// If a message is neither acked nor nacked within Consumer.RebalanceTimeout, the group may also
+// deliver it to another subscription.
 //
-// The channel is closed when ctx ends or Close is called, after Grace at most. It is also closed when
-// the client is closed, and after an error that no retry can cure. The Logger receives that error.
+// The channel is closed when ctx is done or Close is called, after waiting up to Grace for the
+// current message. It is also closed when the client is closed, and after a non-retriable error,
+// which is reported to the Logger.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	detach := context.AfterFunc(s.closed, func() { cancel(samsa.ErrClosed) })
-	cfg := s.consumer(topic)
-	instance, release := s.claimInstance(ctx, topic)
+	detach := context.AfterFunc(s.ctx, func() { cancel(samsa.ErrClosed) })
+	cfg := s.consumerConfig(topic)
+	instance, release := s.claimInstanceID(ctx, topic)
 	cfg.InstanceID = instance
 	cleanup := func(cause error) {
 		release()
 		detach()
 		cancel(cause)
 	}
-	out, err := s.start(ctx, cfg, cleanup)
+	out, err := s.startSubscription(ctx, cfg, cleanup)
 	if err != nil {
 		cleanup(err)
 		return nil, err
 	}
 	if cfg.Start == samsa.StartLatest {
-		if err := s.awaitStart(ctx, cfg.Group, topic); err != nil {
+		if err := s.awaitStartOffsets(ctx, cfg.Group, topic); err != nil {
 			cancel(err)
 			return nil, fmt.Errorf("watermill: find the end of topic %q: %w", topic, context.Cause(ctx))
 		}
@@ -151,11 +158,12 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 	return out, nil
 }
 
-// start runs a subscription, which calls cleanup with the error that ends it, or nil.
-func (s *Subscriber) start(ctx context.Context, cfg samsa.ConsumerConfig, cleanup func(error)) (<-chan *message.Message, error) {
+// startSubscription starts the goroutine of a subscription. When the subscription ends, it calls
+// cleanup with the error that ended it, or with nil.
+func (s *Subscriber) startSubscription(ctx context.Context, cfg samsa.ConsumerConfig, cleanup func(error)) (<-chan *message.Message, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed.Err() != nil {
+	if s.ctx.Err() != nil {
 		return nil, fmt.Errorf("watermill: %w: this subscriber was closed", samsa.ErrClosed)
 	}
 	consumer, err := s.client.NewConsumer(cfg)
@@ -170,33 +178,35 @@ func (s *Subscriber) start(ctx context.Context, cfg samsa.ConsumerConfig, cleanu
 	return out, nil
 }
 
-// Close ends all subscriptions, commits what is acknowledged, and returns when all channels are
-// closed. A message that is not acknowledged comes again. A second call waits for the first.
+// Close ends all subscriptions, commits the acknowledged messages, and returns once all channels
+// are closed. Unacknowledged messages will be redelivered to the group. A concurrent call waits for
+// the first one to finish.
 func (s *Subscriber) Close() error {
 	s.mu.Lock()
-	s.close()
+	s.cancel()
 	s.mu.Unlock()
 	s.subscriptions.Wait()
 	return nil
 }
 
-// consumer returns the configuration of a subscription's consumer.
-func (s *Subscriber) consumer(topic string) samsa.ConsumerConfig {
+// consumerConfig returns the consumer configuration for a subscription to topic.
+func (s *Subscriber) consumerConfig(topic string) samsa.ConsumerConfig {
 	cfg := s.cfg.Consumer
 	cfg.Group, cfg.Topics = s.cfg.Group, []string{topic}
-	if cfg.Group == "" { // a group of its own also receives partitions that are added later
+	if cfg.Group == "" { // use a private group, so that partitions added later are consumed too
 		cfg.Group = "watermill-" + watermill.NewUUID()
 		cfg.CommitRetention = cmp.Or(cfg.CommitRetention, time.Hour)
 	}
 	return cfg
 }
 
-// receive delivers the records of a consumer until ctx ends or it fails, and closes it.
+// receive delivers the consumer's records until ctx is done or the consumer fails, and then closes
+// the consumer.
 func (s *Subscriber) receive(ctx context.Context, consumer *samsa.Consumer, topic string, out chan<- *message.Message) (err error) {
 	for err == nil && ctx.Err() == nil {
 		err = s.deliverAll(ctx, consumer, out)
 	}
-	if err != nil && !errors.Is(err, samsa.ErrClosed) { // ErrClosed: the client was closed first
+	if err != nil && !errors.Is(err, samsa.ErrClosed) { // ErrClosed means that the client was closed first
 		s.cfg.Logger.Error("subscription ended", "topic", topic, "group", s.cfg.Group, "error", err)
 	}
 	if err := consumer.Close(); err != nil {
@@ -205,8 +215,8 @@ func (s *Subscriber) receive(ctx context.Context, consumer *samsa.Consumer, topi
 	return err
 }
 
-// deliverAll delivers records until one stays unacknowledged. Asking for the next record commits the
-// previous one, and leaving the loop returns the current one to the group.
+// deliverAll delivers records until one is left unacknowledged. Advancing the iterator marks the
+// previous record as processed, whereas leaving the loop causes the current one to be redelivered.
 func (s *Subscriber) deliverAll(ctx context.Context, consumer *samsa.Consumer, out chan<- *message.Message) error {
 	for rec, err := range consumer.Records(ctx) {
 		if err != nil || !s.deliver(ctx, consumer, rec, out) {
@@ -216,12 +226,12 @@ func (s *Subscriber) deliverAll(ctx context.Context, consumer *samsa.Consumer, o
 	return nil
 }
 
-// deliver sends a record until it is acknowledged. It returns false if ctx ends first, or if the
-// partition is revoked or lost.
+// deliver redelivers a record until it is acknowledged. It returns false if ctx is done first, or
+// if the partition is revoked or lost.
 func (s *Subscriber) deliver(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record, out chan<- *message.Message) bool {
-	for !s.attempt(ctx, consumer, rec, out) {
+	for !s.deliverOnce(ctx, consumer, rec, out) {
 		for resend := time.Now().Add(s.cfg.ResendDelay); ; {
-			if ctx.Err() != nil || !owns(consumer, rec) {
+			if ctx.Err() != nil || !ownsPartition(consumer, rec) {
 				return false
 			}
 			left := time.Until(resend)
@@ -238,20 +248,22 @@ func (s *Subscriber) deliver(ctx context.Context, consumer *samsa.Consumer, rec 
 }
 
 // ownershipInterval is how often a subscription with an undelivered message checks that it still
-// has the partition. The consumer's callbacks cannot say so, because they wait for the loop body.
+// owns the partition. The consumer's rebalance callbacks cannot be used for this, because they wait
+// for the loop body to finish.
 const ownershipInterval = time.Second
 
-func owns(consumer *samsa.Consumer, rec samsa.Record) bool {
+func ownsPartition(consumer *samsa.Consumer, rec samsa.Record) bool {
 	return slices.Contains(consumer.Assigned(), samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition})
 }
 
-// attempt sends a record once, and returns whether it was acknowledged. The context of the message
-// ends with the attempt. If ctx ends, the receiver of the message still has the time of Grace.
-func (s *Subscriber) attempt(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record, out chan<- *message.Message) bool {
-	own, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(ctx), recordKey{}, rec))
+// deliverOnce delivers a record once and reports whether it was acknowledged. The message's context
+// is canceled when deliverOnce returns. If ctx is done after delivery, the receiver still has Grace
+// to acknowledge the message.
+func (s *Subscriber) deliverOnce(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record, out chan<- *message.Message) bool {
+	msgCtx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(ctx), recordKey{}, rec))
 	defer cancel()
 	msg := toMessage(rec)
-	msg.SetContext(own)
+	msg.SetContext(msgCtx)
 	for sent := false; !sent; {
 		select {
 		case out <- msg:
@@ -259,7 +271,7 @@ func (s *Subscriber) attempt(ctx context.Context, consumer *samsa.Consumer, rec 
 		case <-ctx.Done():
 			return false
 		case <-time.After(ownershipInterval):
-			if !owns(consumer, rec) {
+			if !ownsPartition(consumer, rec) {
 				return false
 			}
 		}

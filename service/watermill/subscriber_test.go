@@ -16,7 +16,7 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-func publisher(t *testing.T, client *samsa.Client, cfg PublisherConfig) *Publisher {
+func newPublisher(t *testing.T, client *samsa.Client, cfg PublisherConfig) *Publisher {
 	t.Helper()
 	p, err := NewPublisher(client, cfg)
 	require.NoError(t, err)
@@ -24,8 +24,9 @@ func publisher(t *testing.T, client *samsa.Client, cfg PublisherConfig) *Publish
 	return p
 }
 
-// subscriber returns a subscriber of the group "mail", and its messages of the topic "orders".
-func subscriber(t *testing.T, client *samsa.Client, grace time.Duration) (*Subscriber, <-chan *message.Message) {
+// subscribeToOrders returns a subscriber in the group "mail" and its channel for the topic
+// "orders".
+func subscribeToOrders(t *testing.T, client *samsa.Client, grace time.Duration) (*Subscriber, <-chan *message.Message) {
 	t.Helper()
 	s, err := NewSubscriber(client, SubscriberConfig{Group: "mail", Grace: grace})
 	require.NoError(t, err)
@@ -36,7 +37,7 @@ func subscriber(t *testing.T, client *samsa.Client, grace time.Duration) (*Subsc
 	return s, msgs
 }
 
-func orders(from, to int) []*message.Message {
+func orderMessages(from, to int) []*message.Message {
 	var msgs []*message.Message
 	for i := from; i < to; i++ {
 		msgs = append(msgs, message.NewMessage(fmt.Sprint(i), []byte("a lamp")))
@@ -44,10 +45,10 @@ func orders(from, to int) []*message.Message {
 	return msgs
 }
 
-func TestCleanStopRepeatsNothing(t *testing.T) {
-	client := open(t)
-	first, msgs := subscriber(t, client, time.Minute)
-	require.NoError(t, publisher(t, client, PublisherConfig{}).Publish("orders", orders(0, 3)...))
+func TestCloseCommitsMessageAckedDuringGrace(t *testing.T) {
+	client := openClient(t)
+	first, msgs := subscribeToOrders(t, client, time.Minute)
+	require.NoError(t, newPublisher(t, client, PublisherConfig{}).Publish("orders", orderMessages(0, 3)...))
 
 	running := <-msgs
 	closed := make(chan struct{})
@@ -55,40 +56,40 @@ func TestCleanStopRepeatsNothing(t *testing.T) {
 		defer close(closed)
 		_ = first.Close()
 	}()
-	<-first.closed.Done()
-	require.NoError(t, running.Context().Err(), "the handler may go on")
+	<-first.ctx.Done()
+	require.NoError(t, running.Context().Err(), "the handler may continue during Grace")
 	require.True(t, running.Ack())
 	<-closed
 	_, more := <-msgs
 	require.False(t, more)
 
-	_, msgs = subscriber(t, client, time.Minute)
+	_, msgs = subscribeToOrders(t, client, time.Minute)
 	next := <-msgs
 	require.Equal(t, "1", next.UUID)
 	next.Ack()
 }
 
-func TestMessageWithoutAnswerComesAgain(t *testing.T) {
-	client := open(t)
-	first, msgs := subscriber(t, client, time.Millisecond)
-	require.NoError(t, publisher(t, client, PublisherConfig{}).Publish("orders", orders(0, 1)...))
+func TestUnacknowledgedMessageIsRedelivered(t *testing.T) {
+	client := openClient(t)
+	first, msgs := subscribeToOrders(t, client, time.Millisecond)
+	require.NoError(t, newPublisher(t, client, PublisherConfig{}).Publish("orders", orderMessages(0, 1)...))
 
 	hung := <-msgs
 	require.NoError(t, first.Close())
 	require.Error(t, hung.Context().Err())
 
-	_, msgs = subscriber(t, client, time.Millisecond)
+	_, msgs = subscribeToOrders(t, client, time.Millisecond)
 	again := <-msgs
 	require.Equal(t, "0", again.UUID)
 	again.Ack()
 }
 
-func TestRecord(t *testing.T) {
-	client := open(t)
-	_, msgs := subscriber(t, client, time.Millisecond)
+func TestRecordReturnsUnderlyingRecord(t *testing.T) {
+	client := openClient(t)
+	_, msgs := subscribeToOrders(t, client, time.Millisecond)
 	key := func(_ string, msg *message.Message) []byte { return []byte(msg.Metadata.Get("customer")) }
-	p := publisher(t, client, PublisherConfig{Key: key})
-	sent := orders(0, 1)[0]
+	p := newPublisher(t, client, PublisherConfig{Key: key})
+	sent := orderMessages(0, 1)[0]
 	sent.Metadata.Set("customer", "ann")
 	sent.Metadata.Set("colour", "red")
 	require.NoError(t, p.Publish("orders", sent))
@@ -106,10 +107,10 @@ func TestRecord(t *testing.T) {
 }
 
 func TestPublishErrors(t *testing.T) {
-	client := open(t)
-	subscriber(t, client, time.Millisecond)
-	p := publisher(t, client, PublisherConfig{})
-	msgs := orders(0, 2)
+	client := openClient(t)
+	subscribeToOrders(t, client, time.Millisecond)
+	p := newPublisher(t, client, PublisherConfig{})
+	msgs := orderMessages(0, 2)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	msgs[0].SetContext(ended)
@@ -124,7 +125,7 @@ func TestPublishErrors(t *testing.T) {
 }
 
 func TestSubscriberErrors(t *testing.T) {
-	client := open(t)
+	client := openClient(t)
 	_, err := NewSubscriber(client, SubscriberConfig{
 		Consumer: samsa.ConsumerConfig{Group: "mail", Manual: true}, ResendDelay: -1,
 	})
@@ -132,7 +133,7 @@ func TestSubscriberErrors(t *testing.T) {
 	require.ErrorContains(t, err, "ResendDelay")
 	require.ErrorIs(t, err, samsa.ErrUnsupported)
 
-	s, _ := subscriber(t, client, time.Millisecond)
+	s, _ := subscribeToOrders(t, client, time.Millisecond)
 	require.NoError(t, s.SubscribeInitialize("orders"), "the topic exists")
 	require.Error(t, s.SubscribeInitialize("no topic"))
 	require.NoError(t, s.Close())
@@ -140,15 +141,15 @@ func TestSubscriberErrors(t *testing.T) {
 	require.ErrorIs(t, err, samsa.ErrClosed)
 }
 
-func TestSubscriptionEndsWithItsClient(t *testing.T) {
-	client := open(t)
+func TestSubscriptionEndsWhenClientCloses(t *testing.T) {
+	client := openClient(t)
 	var log bytes.Buffer
 	s, err := NewSubscriber(client, SubscriberConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	require.NoError(t, err)
 	require.NoError(t, s.SubscribeInitialize("orders"))
 	msgs, err := s.Subscribe(t.Context(), "orders")
 	require.NoError(t, err)
-	require.NoError(t, publisher(t, client, PublisherConfig{}).Publish("orders", orders(0, 1)...))
+	require.NoError(t, newPublisher(t, client, PublisherConfig{}).Publish("orders", orderMessages(0, 1)...))
 	(<-msgs).Ack()
 	require.NoError(t, client.Close())
 	_, more := <-msgs
@@ -157,8 +158,8 @@ func TestSubscriptionEndsWithItsClient(t *testing.T) {
 	require.Empty(t, log.String())
 }
 
-// A broker refuses the group.
-func TestErrorEndsASubscription(t *testing.T) {
+// The broker denies all group requests.
+func TestAuthorizationErrorEndsSubscription(t *testing.T) {
 	authorize := func(r samsa.Request) error {
 		if r.Group != "" {
 			return errors.New("no groups")
@@ -180,22 +181,22 @@ func TestErrorEndsASubscription(t *testing.T) {
 	require.Contains(t, log.String(), "not allowed")
 }
 
-// All brokers restart while messages are on their way, and later the leader dies for good.
-func TestBrokersRestart(t *testing.T) {
+// All brokers restart while messages are being published, and later the leader crashes permanently.
+func TestMessagesSurviveBrokerRestarts(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
-	_, msgs := subscriber(t, cluster.Client(), time.Millisecond)
-	p := publisher(t, cluster.Client(), PublisherConfig{})
+	_, msgs := subscribeToOrders(t, cluster.Client(), time.Millisecond)
+	p := newPublisher(t, cluster.Client(), PublisherConfig{})
 	const total = 3000
 	published := make(chan error, 1)
 	go func() {
 		var err error
 		for i := 0; i < total && err == nil; i++ {
-			err = p.Publish("orders", orders(i, i+1)...)
+			err = p.Publish("orders", orderMessages(i, i+1)...)
 		}
 		published <- err
 	}()
 	missing := make(map[string]bool)
-	for _, msg := range orders(0, total) {
+	for _, msg := range orderMessages(0, total) {
 		missing[msg.UUID] = true
 	}
 	restarted, died := false, false

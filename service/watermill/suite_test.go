@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// open returns the client of a broker that keeps its data in memory.
-func open(t *testing.T) *samsa.Client {
+// openClient starts an in-memory broker and returns its client.
+func openClient(t *testing.T) *samsa.Client {
 	t.Helper()
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
@@ -21,10 +21,11 @@ func open(t *testing.T) *samsa.Client {
 	return broker.Client()
 }
 
-// pair returns what makes a publisher and a subscriber of a group. The payload is the key, because
-// the suite expects messages with the same payload in order. Grace is short, because the suite
-// closes 50 subscribers one after another and leaves a message of each without an answer.
-func pair(client *samsa.Client) tests.ConsumerGroupPubSubConstructor {
+// pubSubConstructor returns a function that creates a publisher and a subscriber for Watermill's
+// test suite. The payload is used as the key, because the suite expects messages with the same
+// payload in order. Grace is short, because the suite closes 50 subscribers in sequence and leaves
+// one message of each unacknowledged.
+func pubSubConstructor(client *samsa.Client) tests.ConsumerGroupPubSubConstructor {
 	return func(t *testing.T, group string) (message.Publisher, message.Subscriber) {
 		key := func(_ string, msg *message.Message) []byte { return msg.Payload }
 		pub, err := NewPublisher(client, PublisherConfig{Key: key})
@@ -37,31 +38,32 @@ func pair(client *samsa.Client) tests.ConsumerGroupPubSubConstructor {
 	}
 }
 
-// features are those of the suite that both kinds of subscriptions have. These stay off:
-//   - ExactlyOnceDelivery: a message may come again after a failure.
-//   - RequireSingleInstance: a restriction, which is not needed.
-//   - ContextPreserved: the context of a publisher cannot travel through a log.
-//   - RestartServiceCommand: the suite's test compares the messages with a list that still grows, so the
-//     race detector refuses it. TestBrokersRestart takes its place.
+// features lists the suite's features that apply both with and without a group. These are disabled:
+//   - ExactlyOnceDelivery: a message may be redelivered after a failure.
+//   - RequireSingleInstance: Samsa does not need this restriction.
+//   - ContextPreserved: a publisher's context cannot be stored in a log.
+//   - RestartServiceCommand: the suite's test reads a list that is still being appended to, which
+//     the race detector reports. TestMessagesSurviveBrokerRestarts replaces it.
 var features = tests.Features{GuaranteedOrder: true, Persistent: true}
 
-// NewSubscriberReceivesOldMessages is off, because the subscribers of a group share the messages.
-func TestSuiteWithGroup(t *testing.T) {
+// NewSubscriberReceivesOldMessages is disabled, because the subscribers of a group share the
+// messages.
+func TestWatermillSuiteWithGroup(t *testing.T) {
 	features := features
 	features.ConsumerGroups = true
-	constructor := pair(samsatest.Start(t, 3).Client())
+	constructor := pubSubConstructor(samsatest.Start(t, 3).Client())
 	tests.TestPubSub(t, features, func(t *testing.T) (message.Publisher, message.Subscriber) {
 		return constructor(t, "test")
 	}, constructor)
 }
 
-// ConsumerGroups is off, because these subscribers have no group. For the test of order they are
-// alone: several of them would each receive all messages.
-func TestSuiteWithoutGroup(t *testing.T) {
+// ConsumerGroups is disabled, because these subscribers have no group. The ordering test uses a
+// single subscriber, since several would each receive all messages.
+func TestWatermillSuiteWithoutGroup(t *testing.T) {
 	features := features
 	features.NewSubscriberReceivesOldMessages = true
 	features.GuaranteedOrderWithSingleSubscriber = true
-	constructor := pair(open(t))
+	constructor := pubSubConstructor(openClient(t))
 	tests.TestPubSub(t, features, func(t *testing.T) (message.Publisher, message.Subscriber) {
 		return constructor(t, "")
 	}, constructor)

@@ -3,75 +3,81 @@ package window
 import "github.com/samsalog/samsa"
 
 const (
-	freeCrashes = 3   // owners that may end without handing over before records run alone
-	maxSuspects = 300 // keys
+	crashesBeforeIsolation = 3   // unclean ends of owners after which records run one at a time
+	maxFailingKeys         = 300 // the set of failing keys is cleared when it reaches this size
 )
 
-// A guard finds records that end the process, for example because they use all of its memory.
-type guard struct {
-	owners int          // as in state
-	from   samsa.Offset // the committed offset when this owner began; -1: none
-	blame  samsa.Offset // records below it may have ended the last owner
+// A crashGuard identifies records that crash the process, for example by exhausting its memory.
+type crashGuard struct {
+	owners      int          // see commitState.owners
+	startOffset samsa.Offset // committed offset when this owner took over, or -1 if unknown
+	suspectEnd  samsa.Offset // records below this offset may have crashed the previous owner
 }
 
-// alone reports whether a record must run alone. An attempt that came back clears the record.
-func (g *guard) alone(it *Item) bool {
-	return g.owners > freeCrashes && it.offset < g.blame && !it.tried
+// mustIsolate reports whether a record must run alone. A record is no longer a suspect once one of
+// its attempts has ended without a crash.
+func (g *crashGuard) mustIsolate(it *Item) bool {
+	return g.owners > crashesBeforeIsolation && it.offset < g.suspectEnd && !it.survived
 }
 
-// moved notes the offset that is committed next. If it has moved on, this owner got further than
-// the one before.
-func (g *guard) moved(to samsa.Offset) {
-	if g.owners > 1 && to > g.from && (g.owners <= freeCrashes || to >= g.blame) {
+// recordProgress resets the crash count if the offset about to be committed shows that this owner
+// got further than the previous one. During isolation, the offset must pass all suspects.
+func (g *crashGuard) recordProgress(to samsa.Offset) {
+	if g.owners > 1 && to > g.startOffset && (g.owners <= crashesBeforeIsolation || to >= g.suspectEnd) {
 		g.owners = 1
 	}
 }
 
 // Isolating reports whether so many owners have crashed that records run alone.
-func (w *Window) Isolating() bool { return w.guard.owners > freeCrashes }
+func (w *Window) Isolating() bool { return w.crashGuard.owners > crashesBeforeIsolation }
 
-// LimitBlame clears the records from end on, which were written after the last crash.
-func (w *Window) LimitBlame(end samsa.Offset) { w.guard.blame = min(w.guard.blame, end) }
+// LimitSuspects exempts the records at or after end from isolation, because they were written after
+// the last crash.
+func (w *Window) LimitSuspects(end samsa.Offset) {
+	w.crashGuard.suspectEnd = min(w.crashGuard.suspectEnd, end)
+}
 
-// Charge sets whether the attempt of a record that runs alone counts if the process ends now.
-// [Window.Start] charges it; a caller that first waits for other partitions suspends the charge.
-func (w *Window) Charge(it *Item, counts bool) {
-	it.failed = it.Attempt - 1
+// CountAttempt sets whether the current attempt of an isolated record counts if the process crashes
+// now. [Window.Start] counts it; a caller that must first wait for other partitions can suspend
+// that until the handler starts.
+func (w *Window) CountAttempt(it *Item, counts bool) {
+	it.failedAttempts = it.Attempt - 1
 	if counts {
-		it.failed++
+		it.failedAttempts++
 	}
 	w.version++
 }
 
-// Suspects are keys. The last record of each has used up its attempts. The value is the number of
-// records that had succeeded by then.
-type suspects struct {
+// failingKeys tracks the keys whose latest record exhausted its attempts. It maps each key to the
+// number of records that had succeeded at that time.
+type failingKeys struct {
 	succeeded int
 	keys      map[string]int
 }
 
-func (s *suspects) success(it *Item) {
+func (s *failingKeys) recordSuccess(it *Item) {
 	s.succeeded++
 	delete(s.keys, string(it.Record.Key))
 }
 
-// KeySucceeded gives the records of a key all their attempts again, after its dead letter was sent
-// back and handled.
-func (w *Window) KeySucceeded(key []byte) { delete(w.suspects.keys, string(key)) }
+// KeySucceeded restores the full number of attempts for the records of a key. Call it after a
+// requeued dead letter with that key has been handled.
+func (w *Window) KeySucceeded(key []byte) { delete(w.failingKeys.keys, string(key)) }
 
-func (s *suspects) add(it *Item) {
+func (s *failingKeys) add(it *Item) {
 	if it.Record.Key == nil {
 		return
 	}
-	if s.keys == nil || len(s.keys) >= maxSuspects {
+	if s.keys == nil || len(s.keys) >= maxFailingKeys {
 		s.keys = make(map[string]int)
 	}
 	s.keys[string(it.Record.Key)] = s.succeeded
 }
 
-// has reports whether a record of that key gets only one attempt. While nothing else succeeds, the
-// fault is not that of the key.
-func (s *suspects) has(it *Item) bool {
+// limitsAttempts reports whether a record gets only one attempt because its key is failing. If no
+// other record has succeeded since the key failed, the cause is probably a general outage, and the
+// limit does not apply.
+func (s *failingKeys) limitsAttempts(it *Item) bool {
 	before, ok := s.keys[string(it.Record.Key)]
 	return ok && it.Record.Key != nil && s.succeeded > before
 }

@@ -1,23 +1,26 @@
-// Package window decides which records of one partition a handler gets, and what the group commits.
-// Applications should not import this package, because only what package handle names from it is
-// stable.
+// Package window tracks the unfinished records of one partition for package handle. It decides
+// which records may be passed to a handler and which position the group commits. Applications
+// should not import this package; only the parts that package handle documents are stable.
 //
-// A record is open from the moment when the runner has read it until it is handled or a dead
-// letter. A [Window] has the open records of one partition.
+// A record is open from the time it is read until it has been handled successfully or has become a
+// dead letter. A [Window] holds the open records of one partition. The owner of a partition is the
+// group member to which it is assigned.
 //
-// # The rules
+// # Rules
 //
-//   - Each key has a queue. Only the first record of a queue runs, or waits for its next attempt.
-//     Records without a key have no queue.
-//   - The committed offset is that of the oldest open record. The metadata of the commit name the
-//     other open records, with their attempts and waits. So the next owner of the partition repeats
-//     no record, and continues the attempts.
-//   - A partition has at most [Limit] open records, because their state must fit into the metadata.
-//   - If an attempt ends the process, the partition gets a new owner. The commits count the owners
-//     that end without handing over. After three of them, the records that may be to blame run
-//     alone, and each attempt is committed before it begins.
-//   - After a record has used up its attempts, the next records of its key get one attempt each,
-//     until one succeeds. This rule rests while no other record of the partition succeeds.
+//   - Each key has a queue, and only the record at its head may run or wait for a retry. Records
+//     without a key are not queued.
+//   - The committed offset is that of the oldest open record. The commit metadata lists the open
+//     records with their attempt counts and remaining delays, so the next owner skips the finished
+//     records and resumes the retries.
+//   - A partition has at most [Limit] open records, because their state must fit in the commit
+//     metadata.
+//   - If an attempt crashes the process, the partition gets a new owner. The commit metadata counts
+//     the owners that ended without a clean handover. After three of them, the records that may
+//     have caused the crashes run one at a time, and each attempt is committed before it starts.
+//   - After a record has exhausted its attempts, later records with its key get one attempt each
+//     until one of them succeeds. This rule applies only once another record of the partition has
+//     succeeded in the meantime.
 //
-// Everything here is pure: times come from the caller.
+// The package does no I/O and does not read the clock; the caller supplies all times.
 package window

@@ -6,20 +6,20 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Lag returns how many records of a partition a group has still to handle, and the offset of the first
-// one. If the group has no handlers, or the commit does not name the open records, these are all records
-// from the committed one on.
+// Lag returns the offset of the first record that a group has yet to handle in a partition, and the
+// number of such records. If the commit metadata does not list the open records, as for a group
+// that does not use package handle, every record from the committed offset on counts.
 func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 	first = p.End - p.Lag
-	s, ok := decode(p.Metadata, p.Committed)
+	s, ok := decodeState(p.Metadata, p.Committed)
 	if !ok || p.Lag == 0 {
 		return first, p.Lag
 	}
-	kept := slices.DeleteFunc(s.open, func(e entry) bool { return e.offset < first || e.offset >= p.End })
+	open := slices.DeleteFunc(s.open, func(e openEntry) bool { return e.offset < first || e.offset >= p.End })
 	first = max(first, s.next)
-	records = samsa.Offset(len(kept)) + max(p.End-first, 0)
-	if len(kept) > 0 {
-		first = kept[0].offset
+	records = samsa.Offset(len(open)) + max(p.End-first, 0)
+	if len(open) > 0 {
+		first = open[0].offset
 	}
 	return first, records
 }

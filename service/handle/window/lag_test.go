@@ -8,11 +8,11 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func TestLagLeavesOutWhatIsHandled(t *testing.T) {
+func TestLagExcludesHandledRecords(t *testing.T) {
 	open := func(next samsa.Offset, offsets ...samsa.Offset) string {
-		s := state{next: next, time: now}
+		s := commitState{next: next, time: now}
 		for _, off := range offsets {
-			s.open = append(s.open, entry{offset: off})
+			s.open = append(s.open, openEntry{offset: off})
 		}
 		return s.encode(700)
 	}
@@ -21,15 +21,15 @@ func TestLagLeavesOutWhatIsHandled(t *testing.T) {
 		start, end          samsa.Offset
 		wantFirst, wantLeft samsa.Offset
 	}{
-		"no handlers":                  {"", 0, 900, 700, 200},
-		"a note of another program":    {"h1!!", 0, 900, 700, 200},
-		"one waits, the rest is done":  {open(900, 700), 0, 900, 700, 1},
-		"two wait, and some are new":   {open(850, 700, 750), 0, 900, 700, 52},
-		"the first one has expired":    {open(900, 700, 750), 720, 900, 750, 1},
-		"all that were open expired":   {open(800, 700, 750), 760, 900, 800, 100},
-		"all that were read expired":   {open(800, 700, 750), 850, 900, 850, 50},
-		"nothing is left":              {open(900, 700), 900, 900, 900, 0},
-		"the end has moved back since": {open(900, 700, 850), 0, 800, 700, 1},
+		"no metadata":                 {"", 0, 900, 700, 200},
+		"metadata of another program": {"h1!!", 0, 900, 700, 200},
+		"one open, the rest finished": {open(900, 700), 0, 900, 700, 1},
+		"two open, some unread":       {open(850, 700, 750), 0, 900, 700, 52},
+		"first open record expired":   {open(900, 700, 750), 720, 900, 750, 1},
+		"all open records expired":    {open(800, 700, 750), 760, 900, 800, 100},
+		"all read records expired":    {open(800, 700, 750), 850, 900, 850, 50},
+		"partition is empty":          {open(900, 700), 900, 900, 900, 0},
+		"log was truncated":           {open(900, 700, 850), 0, 800, 700, 1},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -40,5 +40,5 @@ func TestLagLeavesOutWhatIsHandled(t *testing.T) {
 		})
 	}
 	_, left := Lag(samsa.GroupPartition{Committed: 700, End: -1, Metadata: open(900, 700)})
-	require.Zero(t, left, "the end is not known")
+	require.Zero(t, left, "the end offset is unknown")
 }

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// A schedule says which records may run now.
+// A schedule orders the open records for execution.
 type schedule struct {
-	queues  map[string][]*Item // by key; only the first record of each runs or waits
-	ready   []*Item            // in the order in which they run
-	waiting []*Item            // for their next attempt
-	soonest time.Time          // when the first of waiting is due; zero: none waits
+	queues      map[string][]*Item // open records by key; only the head of a queue runs or waits
+	ready       []*Item            // records that may run now, in FIFO order
+	waiting     []*Item            // records whose retry is not due yet
+	earliestDue time.Time          // earliest retry time in waiting, or zero if waiting is empty
 }
 
-// add takes a record in.
+// add schedules a new record, or queues it behind earlier records with the same key.
 func (s *schedule) add(now time.Time, it *Item) {
 	if it.Record.Key != nil {
 		if s.queues == nil {
@@ -26,34 +26,35 @@ func (s *schedule) add(now time.Time, it *Item) {
 			return
 		}
 	}
-	s.put(now, it)
+	s.enqueue(now, it)
 }
 
-// put has a record run when it is due.
-func (s *schedule) put(now time.Time, it *Item) {
-	if !it.due.After(now) {
+// enqueue appends a record to ready if it is due, and to waiting otherwise.
+func (s *schedule) enqueue(now time.Time, it *Item) {
+	if !it.nextAttempt.After(now) {
 		s.ready = append(s.ready, it)
 		return
 	}
 	s.waiting = append(s.waiting, it)
-	if s.soonest.IsZero() || it.due.Before(s.soonest) {
-		s.soonest = it.due
+	if s.earliestDue.IsZero() || it.nextAttempt.Before(s.earliestDue) {
+		s.earliestDue = it.nextAttempt
 	}
 }
 
-// wake makes the records ready that are due.
-func (s *schedule) wake(now time.Time) {
-	if s.soonest.IsZero() || now.Before(s.soonest) {
+// promoteDue moves the records that have become due from waiting to ready.
+func (s *schedule) promoteDue(now time.Time) {
+	if s.earliestDue.IsZero() || now.Before(s.earliestDue) {
 		return
 	}
 	waiting := s.waiting
-	s.waiting, s.soonest = nil, time.Time{}
+	s.waiting, s.earliestDue = nil, time.Time{}
 	for _, it := range waiting {
-		s.put(now, it)
+		s.enqueue(now, it)
 	}
 }
 
-// remove ends the turn of a record that is not open any more. The next one of its key follows.
+// remove removes a completed record from its key's queue and schedules the next record with that
+// key.
 func (s *schedule) remove(now time.Time, it *Item) {
 	if it.Record.Key == nil {
 		return
@@ -65,5 +66,5 @@ func (s *schedule) remove(now time.Time, it *Item) {
 		return
 	}
 	s.queues[key] = queue
-	s.put(now, queue[0])
+	s.enqueue(now, queue[0])
 }

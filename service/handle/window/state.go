@@ -11,108 +11,114 @@ import (
 )
 
 const (
-	format      = "h1" // begins the metadata
-	maxMetadata = 4096 // bytes that a commit may have
-	maxAttempts = 1<<14 - 1
-	maxWait     = 1<<21 - 1 // seconds: 24 days
+	metadataPrefix     = "h1" // identifies the format of the commit metadata
+	maxMetadataBytes   = 4096 // maximum size of commit metadata in bytes
+	maxEncodedAttempts = 1<<14 - 1
+	maxEncodedDelay    = 1<<21 - 1 // in seconds; about 24 days
 )
 
-// A state is what the metadata of a commit say about a partition. After the format follow, in
-// base64, these numbers as uvarints: next less the committed offset, time in milliseconds, and
-// owners. Then follow two or four numbers for each open record: see [entry].
-type state struct {
-	next   samsa.Offset // all records below it have been read; those not in open are handled
-	time   time.Time    // of the commit
-	owners int          // members that have begun with the partition since the last one handed it over, or moved on
-	open   []entry      // by rising offset
+// A commitState is the state of a partition that is stored in the commit metadata.
+//
+// The encoding is metadataPrefix followed by a base64 sequence of uvarints: next minus the
+// committed offset, time in Unix milliseconds, owners, and then one or three numbers for each open
+// record (see [openEntry]).
+type commitState struct {
+	next   samsa.Offset // lower offsets have been read, and are finished unless listed in open
+	time   time.Time    // time of the commit
+	owners int          // owners since the last clean handover or the last progress
+	open   []openEntry  // sorted by offset
 }
 
-// An entry is one open record. Its first number is twice the distance to the entry before it, or to
-// the committed offset. If it has failed or waits, that number is odd, and the attempts and the
-// remaining wait in seconds follow.
-type entry struct {
+// An openEntry describes one open record in a commitState.
+//
+// Its first encoded number is twice the distance from the previous entry's offset, or from the
+// committed offset for the first entry. If the record has failed attempts or a pending delay, the
+// low bit of that number is set, and the attempt count and the remaining delay in seconds follow.
+type openEntry struct {
 	offset   samsa.Offset
-	attempts int       // that have failed
-	due      time.Time // of the next attempt; zero: at once
+	attempts int       // failed attempts so far
+	due      time.Time // time of the next attempt; zero means immediately
 }
 
-// encode returns the metadata of a commit at an offset. It is empty if the offset says it all, or
-// if the state is too long. Then the next owner handles some records again.
-func (s state) encode(from samsa.Offset) string {
+// encode returns the metadata for a commit at offset from. It returns "" if the offset alone
+// describes the state, or if the encoding is too long. In the latter case the next owner handles
+// some records again.
+func (s commitState) encode(from samsa.Offset) string {
 	if len(s.open) == 0 && s.owners == 0 {
 		return ""
 	}
 	b := binary.AppendUvarint(nil, uint64(s.next-from))
 	b = binary.AppendUvarint(b, uint64(max(s.time.UnixMilli(), 0)))
 	b = binary.AppendUvarint(b, uint64(s.owners))
-	before := from
+	prev := from
 	for _, e := range s.open {
-		gap := uint64(e.offset-before) << 1
-		before = e.offset
+		gap := uint64(e.offset-prev) << 1
+		prev = e.offset
 		wait := max(e.due.Sub(s.time), 0)
 		if e.attempts == 0 && wait == 0 {
 			b = binary.AppendUvarint(b, gap)
 			continue
 		}
 		b = binary.AppendUvarint(b, gap|1)
-		b = binary.AppendUvarint(b, uint64(min(e.attempts, maxAttempts)))
-		b = binary.AppendUvarint(b, uint64(min((wait+time.Second-1)/time.Second, maxWait)))
+		b = binary.AppendUvarint(b, uint64(min(e.attempts, maxEncodedAttempts)))
+		b = binary.AppendUvarint(b, uint64(min((wait+time.Second-1)/time.Second, maxEncodedDelay)))
 	}
-	text := format + base64.RawStdEncoding.EncodeToString(b)
-	if len(text) > maxMetadata {
+	text := metadataPrefix + base64.RawStdEncoding.EncodeToString(b)
+	if len(text) > maxMetadataBytes {
 		return ""
 	}
 	return text
 }
 
-// decode returns the state that belongs to a committed offset. If the metadata say nothing, or are
-// not from [state.encode], ok is false.
-func decode(metadata string, from samsa.Offset) (s state, ok bool) {
-	text, ok := strings.CutPrefix(metadata, format)
+// decodeState parses the metadata that was committed with offset from. It returns ok == false if the
+// metadata is empty or was not produced by [commitState.encode].
+func decodeState(metadata string, from samsa.Offset) (s commitState, ok bool) {
+	text, ok := strings.CutPrefix(metadata, metadataPrefix)
 	if !ok {
-		return state{}, false
+		return commitState{}, false
 	}
 	b, err := base64.RawStdEncoding.DecodeString(text)
 	if err != nil {
-		return state{}, false
+		return commitState{}, false
 	}
-	r := reader{left: b}
-	s.next = from + samsa.Offset(r.number(math.MaxInt64-uint64(from)))
-	s.time = time.UnixMilli(int64(r.number(math.MaxInt64)))
-	s.owners = int(r.number(math.MaxInt32))
-	before := from
-	for len(r.left) > 0 && !r.bad {
-		gap := r.number(math.MaxUint64)
-		e := entry{offset: before + samsa.Offset(gap>>1)}
-		if e.offset < before || e.offset >= s.next || e.offset == before && len(s.open) > 0 {
-			return state{}, false
+	r := uvarintReader{buf: b}
+	s.next = from + samsa.Offset(r.read(math.MaxInt64-uint64(from)))
+	s.time = time.UnixMilli(int64(r.read(math.MaxInt64)))
+	s.owners = int(r.read(math.MaxInt32))
+	prev := from
+	for len(r.buf) > 0 && !r.failed {
+		gap := r.read(math.MaxUint64)
+		e := openEntry{offset: prev + samsa.Offset(gap>>1)}
+		if e.offset < prev || e.offset >= s.next || e.offset == prev && len(s.open) > 0 {
+			return commitState{}, false
 		}
 		if gap&1 == 1 {
-			e.attempts = int(r.number(maxAttempts))
-			if wait := r.number(maxWait); wait > 0 {
+			e.attempts = int(r.read(maxEncodedAttempts))
+			if wait := r.read(maxEncodedDelay); wait > 0 {
 				e.due = s.time.Add(time.Duration(wait) * time.Second)
 			}
 		}
-		before = e.offset
+		prev = e.offset
 		s.open = append(s.open, e)
 	}
-	if r.bad {
-		return state{}, false
+	if r.failed {
+		return commitState{}, false
 	}
 	return s, true
 }
 
-// A reader takes numbers off bytes. After a fault, bad is true and all numbers are 0.
-type reader struct {
-	left []byte
-	bad  bool
+// A uvarintReader reads uvarints from a buffer. After a malformed or out-of-range value, failed is
+// true and every read returns 0.
+type uvarintReader struct {
+	buf    []byte
+	failed bool
 }
 
-func (r *reader) number(most uint64) uint64 {
-	v, n := binary.Uvarint(r.left)
-	if r.bad = r.bad || n <= 0 || v > most; r.bad {
+func (r *uvarintReader) read(limit uint64) uint64 {
+	v, n := binary.Uvarint(r.buf)
+	if r.failed = r.failed || n <= 0 || v > limit; r.failed {
 		return 0
 	}
-	r.left = r.left[n:]
+	r.buf = r.buf[n:]
 	return v
 }

@@ -9,27 +9,28 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Limit is the number of open records that a partition may have.
+// Limit is the maximum number of open records in a partition.
 const Limit = 300
 
-// An Item is one open record. The caller fills in Record, Returns and Bytes, and the window all others.
+// An Item is one open record. The caller sets Record, Returns and Bytes; the window sets the other
+// fields.
 type Item struct {
-	Record  samsa.Record // as the handler gets it
-	Returns int          // how often it has been a dead letter that was sent back
-	Bytes   int          // that the caller has charged to its memory budget
-	Attempt int          // the number of the present attempt; the first is 1
-	Alone   bool         // the record may end the process: commit the position before the handler runs
+	Record  samsa.Record // the record as it is passed to the handler
+	Returns int          // number of times the record was requeued from the dead-letter topic
+	Bytes   int          // size that the caller has charged to its memory budget
+	Attempt int          // number of the current attempt, starting at 1
+	Alone   bool         // the record is a crash suspect; commit the position before calling the handler
 
-	offset samsa.Offset // in the partition; that of Record may be another
-	failed int          // attempts that count
-	due    time.Time    // of the next attempt
-	since  time.Time    // Record.Time, or the time of reading if that is in the future or missing
-	tried  bool         // an attempt of this owner has come back
+	offset         samsa.Offset // offset in this partition; differs from Record.Offset for a requeued dead letter
+	failedAttempts int          // attempts that count toward the limit
+	nextAttempt    time.Time    // earliest time of the next attempt
+	sentAt         time.Time    // Record.Time, or the time of reading if that is missing or in the future
+	survived       bool         // an attempt under this owner ended without a crash
 }
 
-// detach copies a record out of its batch. Otherwise one small record of each partition could keep
-// a decompressed batch of 64 MiB in memory.
-func detach(rec *samsa.Record) {
+// copyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
+// record per partition could pin a decompressed batch of 64 MiB in memory.
+func copyRecordData(rec *samsa.Record) {
 	size := len(rec.Key) + len(rec.Value)
 	for _, h := range rec.Headers {
 		size += len(h.Value)
@@ -49,83 +50,84 @@ func detach(rec *samsa.Record) {
 	}
 }
 
-// A Window has the open records of one partition. It is not safe for concurrent use.
+// A Window holds the open records of one partition. It is not safe for concurrent use.
 type Window struct {
-	place    samsa.TopicPartition
-	attempts int          // that a record gets; -1: no limit
-	next     samsa.Offset // all below it has been read; -1: nothing has
-	epoch    samsa.Epoch  // of the last record read
-	known    samsa.Offset // below it, saved says which records are open
-	saved    []entry      // open records that this owner has still to read
-	open     []*Item      // by rising offset
-	running  int
-	alone    bool // a record runs alone
-	full     bool
-	version  int
+	partition      samsa.TopicPartition
+	maxAttempts    int          // attempts per record, or -1 for no limit
+	nextOffset     samsa.Offset // all lower offsets have been read; -1 if nothing was read or committed
+	epoch          samsa.Epoch  // leader epoch of the last record read
+	inheritedEnd   samsa.Offset // records below this offset are finished unless they are in inherited
+	inherited      []openEntry  // open records of earlier owners that this owner has not read yet
+	open           []*Item      // sorted by offset
+	running        int
+	suspectRunning bool // a crash suspect is running, so no other record may start
+	full           bool
+	version        int
 
-	schedule schedule
-	guard    guard
-	suspects suspects
+	schedule    schedule
+	crashGuard  crashGuard
+	failingKeys failingKeys
 }
 
-// New returns the window of a member that begins with a partition. It continues with what the group
-// has committed. A record gets so many attempts; -1 means no limit.
+// New returns the window for a newly assigned partition, resuming from the group's committed
+// position. Each record gets the given number of attempts; -1 means no limit.
 func New(committed samsa.Position, attempts int) *Window {
-	w := &Window{place: committed.TopicPartition, attempts: attempts, next: committed.Offset, epoch: committed.Epoch}
-	w.known = committed.Offset
-	s, ok := decode(committed.Metadata, committed.Offset)
+	w := &Window{partition: committed.TopicPartition, maxAttempts: attempts, nextOffset: committed.Offset, epoch: committed.Epoch}
+	w.inheritedEnd = committed.Offset
+	s, ok := decodeState(committed.Metadata, committed.Offset)
 	if ok {
-		w.known, w.saved = s.next, s.open
+		w.inheritedEnd, w.inherited = s.next, s.open
 	}
-	w.guard = guard{owners: s.owners + 1, from: committed.Offset, blame: w.known + Limit}
+	w.crashGuard = crashGuard{owners: s.owners + 1, startOffset: committed.Offset, suspectEnd: w.inheritedEnd + Limit}
 	return w
 }
 
-// Reads reports whether the record at an offset comes next. If not, the partition has lost records,
-// or its reader has been moved back.
-func (w *Window) Reads(offset samsa.Offset) bool { return offset >= w.next }
+// Accepts reports whether offset lies after every record read so far. If it does not, the partition
+// has lost records or the consumer has been rewound.
+func (w *Window) Accepts(offset samsa.Offset) bool { return offset >= w.nextOffset }
 
-// Take takes in the next record of the partition. Its offset and epoch there may differ from those
-// that the handler gets. Take returns the number of open records that are not in the partition any
-// more.
+// Take adds the next record of the partition, unless an earlier owner has finished it. The offset
+// and epoch are those in this partition, and may differ from those in it.Record. Take returns the
+// number of inherited open records that the partition no longer contains.
 func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it *Item) (expired int) {
-	if w.next < 0 {
-		w.guard.from, w.guard.blame = offset, offset+Limit
+	if w.nextOffset < 0 {
+		w.crashGuard.startOffset, w.crashGuard.suspectEnd = offset, offset+Limit
 	}
-	w.next, w.epoch = offset+1, epoch
+	w.nextOffset, w.epoch = offset+1, epoch
 	w.version++
 	expired = len(w.Expire(offset))
-	it.offset, it.since = offset, it.Record.Time
-	if it.since.After(now) || it.since.UnixMilli() <= 0 {
-		it.since = now
+	it.offset, it.sentAt = offset, it.Record.Time
+	if it.sentAt.After(now) || it.sentAt.UnixMilli() <= 0 {
+		it.sentAt = now
 	}
-	if offset < w.known {
-		if len(w.saved) == 0 || w.saved[0].offset > offset {
-			return expired // it was handled before
+	if offset < w.inheritedEnd {
+		if len(w.inherited) == 0 || w.inherited[0].offset > offset {
+			return expired // an earlier owner finished this record
 		}
-		it.failed, it.due = w.saved[0].attempts, w.saved[0].due
-		w.saved = w.saved[1:]
+		it.failedAttempts, it.nextAttempt = w.inherited[0].attempts, w.inherited[0].due
+		w.inherited = w.inherited[1:]
 	}
-	detach(&it.Record)
+	copyRecordData(&it.Record)
 	w.open = append(w.open, it)
 	w.schedule.add(now, it)
 	return expired
 }
 
-// FirstUnread returns the first open record of the previous owner that this one has not read yet.
+// FirstUnread returns the offset of the first open record that this owner has inherited but not
+// read yet, if there is one.
 func (w *Window) FirstUnread() (offset samsa.Offset, ok bool) {
-	if len(w.saved) == 0 {
+	if len(w.inherited) == 0 {
 		return -1, false
 	}
-	return w.saved[0].offset, true
+	return w.inherited[0].offset, true
 }
 
-// Expire drops the unread open records below an offset, which the partition no longer has, and
-// returns their offsets.
+// Expire drops the inherited, unread open records below the given offset and returns their offsets.
+// Call it when the partition no longer contains those records.
 func (w *Window) Expire(before samsa.Offset) (expired []samsa.Offset) {
-	for len(w.saved) > 0 && w.saved[0].offset < before {
-		expired = append(expired, w.saved[0].offset)
-		w.saved = w.saved[1:]
+	for len(w.inherited) > 0 && w.inherited[0].offset < before {
+		expired = append(expired, w.inherited[0].offset)
+		w.inherited = w.inherited[1:]
 		w.version++
 	}
 	return expired
@@ -140,7 +142,8 @@ func (w *Window) Offsets() []samsa.Offset {
 	return offsets
 }
 
-// Full reports whether no more records may be read. It stays true until many records have ended.
+// Full reports whether the caller should stop reading the partition. It becomes true at Limit/2
+// open records and stays true until there are fewer than Limit/4.
 func (w *Window) Full() bool {
 	switch n := len(w.open); {
 	case n >= Limit/2:
@@ -151,120 +154,126 @@ func (w *Window) Full() bool {
 	return w.full
 }
 
-// Start returns a record that the handler gets now, or nil.
+// Start begins an attempt for the next runnable record and returns that record, or nil if none may
+// run now.
 func (w *Window) Start(now time.Time) *Item {
-	w.schedule.wake(now)
-	if len(w.schedule.ready) == 0 || w.alone {
+	w.schedule.promoteDue(now)
+	if len(w.schedule.ready) == 0 || w.suspectRunning {
 		return nil
 	}
 	it := w.schedule.ready[0]
-	alone := w.guard.alone(it)
+	alone := w.crashGuard.mustIsolate(it)
 	if alone && w.running > 0 {
 		return nil
 	}
 	w.schedule.ready = w.schedule.ready[1:]
 	w.running++
-	it.Attempt, it.Alone, it.due = it.failed+1, alone, time.Time{}
+	it.Attempt, it.Alone, it.nextAttempt = it.failedAttempts+1, alone, time.Time{}
 	if alone {
-		w.alone = true
-		it.failed = it.Attempt // it counts now, because the process may end
+		w.suspectRunning = true
+		it.failedAttempts = it.Attempt // count the attempt in advance, because the process may crash
 		w.version++
 	}
 	return it
 }
 
-// Due returns when the next waiting record is due. The zero time means that none waits.
-func (w *Window) Due() time.Time { return w.schedule.soonest }
+// Due returns the time of the earliest pending retry, or the zero time if there is none.
+func (w *Window) Due() time.Time { return w.schedule.earliestDue }
 
-// Running returns the number of records that a handler has.
+// Running returns the number of attempts in progress.
 func (w *Window) Running() int { return w.running }
 
-// Open returns the number of open records that this owner has read, and the time of the first one.
+// Open returns the number of open records that this owner has read, and the timestamp of the one
+// with the lowest offset.
 func (w *Window) Open() (n int, oldest time.Time) {
 	if len(w.open) > 0 {
-		oldest = w.open[0].since
+		oldest = w.open[0].sentAt
 	}
 	return len(w.open), oldest
 }
 
-// Crashed reports whether each attempt of a record that [Window.Start] has returned has ended the
-// process. Do not start another one.
-func (w *Window) Crashed(it *Item) bool { return it.Alone && w.attempts > 0 && it.Attempt > w.attempts }
-
-// Spent reports whether a record that has failed gets no more attempts.
-func (w *Window) Spent(it *Item) bool {
-	return w.attempts > 0 && (it.Attempt >= w.attempts || w.suspects.has(it))
+// Crashed reports whether a record returned by [Window.Start] has exhausted its attempts by
+// crashing the process. If so, the caller must not call the handler.
+func (w *Window) Crashed(it *Item) bool {
+	return it.Alone && w.maxAttempts > 0 && it.Attempt > w.maxAttempts
 }
 
-// Handled ends a record that the handler has handled.
+// Exhausted reports whether a record whose attempt has just failed has no attempts left.
+func (w *Window) Exhausted(it *Item) bool {
+	return w.maxAttempts > 0 && (it.Attempt >= w.maxAttempts || w.failingKeys.limitsAttempts(it))
+}
+
+// Handled completes a record whose attempt has succeeded.
 func (w *Window) Handled(now time.Time, it *Item) {
-	w.suspects.success(it)
-	w.end(now, it)
+	w.failingKeys.recordSuccess(it)
+	w.complete(now, it)
 }
 
-// Buried ends a record that is a dead letter now. Worn out means that it has used up its attempts.
-func (w *Window) Buried(now time.Time, it *Item, wornOut bool) {
-	if wornOut {
-		w.suspects.add(it)
+// DeadLettered completes a record that has been written to the dead-letter topic. If exhausted is
+// true, the record used up its attempts, and its key is marked as failing.
+func (w *Window) DeadLettered(now time.Time, it *Item, exhausted bool) {
+	if exhausted {
+		w.failingKeys.add(it)
 	}
-	w.end(now, it)
+	w.complete(now, it)
 }
 
-// Failed has a record wait for its next attempt.
+// Failed counts the current attempt as failed and schedules a retry after wait.
 func (w *Window) Failed(now time.Time, it *Item, wait time.Duration) {
-	it.failed = it.Attempt
-	w.wait(now, it, wait)
+	it.failedAttempts = it.Attempt
+	w.scheduleRetry(now, it, wait)
 }
 
-// Postponed has a record wait. The present attempt does not count.
+// Postponed schedules a retry after wait without counting the current attempt.
 func (w *Window) Postponed(now time.Time, it *Item, wait time.Duration) {
-	it.failed = it.Attempt - 1
-	w.wait(now, it, wait)
+	it.failedAttempts = it.Attempt - 1
+	w.scheduleRetry(now, it, wait)
 }
 
-func (w *Window) wait(now time.Time, it *Item, wait time.Duration) {
-	w.back(it)
-	it.due = now.Add(wait)
-	w.schedule.put(now, it)
+func (w *Window) scheduleRetry(now time.Time, it *Item, wait time.Duration) {
+	w.endAttempt(it)
+	it.nextAttempt = now.Add(wait)
+	w.schedule.enqueue(now, it)
 }
 
-func (w *Window) end(now time.Time, it *Item) {
-	w.back(it)
+func (w *Window) complete(now time.Time, it *Item) {
+	w.endAttempt(it)
 	at, _ := slices.BinarySearchFunc(w.open, it.offset, func(it *Item, at samsa.Offset) int { return cmp.Compare(it.offset, at) })
 	w.open = slices.Delete(w.open, at, at+1)
 	w.schedule.remove(now, it)
 }
 
-// back notes that the handler has come back.
-func (w *Window) back(it *Item) {
+// endAttempt records that the running attempt for an item has ended.
+func (w *Window) endAttempt(it *Item) {
 	w.version++
 	w.running--
-	w.alone = w.alone && !it.Alone
-	it.tried = true
+	w.suspectRunning = w.suspectRunning && !it.Alone
+	it.survived = true
 }
 
-// Release notes that this member hands the partition over in order.
+// Release marks a clean handover of the partition, which resets the crash count in the next
+// committed position.
 func (w *Window) Release() {
-	w.guard.owners = 0
+	w.crashGuard.owners = 0
 	w.version++
 }
 
-// Version changes with the position.
+// Version returns a counter that increases whenever the position to commit may have changed.
 func (w *Window) Version() int { return w.version }
 
-// Position returns what the group has to commit. If nothing has been read of a partition without a
-// commit, the offset is -1, and there is nothing to commit.
+// Position returns the position to commit. Its offset is -1, and there is nothing to commit, if the
+// partition had no committed offset and no record has been read.
 func (w *Window) Position(now time.Time) samsa.Position {
-	s := state{next: max(w.next, w.known), time: now, open: make([]entry, 0, len(w.open)+len(w.saved))}
+	s := commitState{next: max(w.nextOffset, w.inheritedEnd), time: now, open: make([]openEntry, 0, len(w.open)+len(w.inherited))}
 	for _, it := range w.open {
-		s.open = append(s.open, entry{it.offset, it.failed, it.due})
+		s.open = append(s.open, openEntry{it.offset, it.failedAttempts, it.nextAttempt})
 	}
-	s.open = append(s.open, w.saved...)
+	s.open = append(s.open, w.inherited...)
 	offset := s.next
 	if len(s.open) > 0 {
 		offset = s.open[0].offset
 	}
-	w.guard.moved(offset)
-	s.owners = w.guard.owners
-	return samsa.Position{TopicPartition: w.place, Offset: offset, Epoch: w.epoch, Metadata: s.encode(offset)}
+	w.crashGuard.recordProgress(offset)
+	s.owners = w.crashGuard.owners
+	return samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: w.epoch, Metadata: s.encode(offset)}
 }

@@ -1,16 +1,18 @@
-// Package gaps lets a backward walk over a partition cross offsets that have no record.
+// Package gaps helps a backward scan of a partition skip ranges of offsets that contain no records,
+// such as those left by compaction.
 package gaps
 
 import "github.com/samsalog/samsa"
 
-// precision is the largest number of empty offsets that SkipBack leaves to its caller.
+// precision is the maximum number of empty offsets that SkipBack may leave unskipped.
 const precision = 32
 
-// SkipBack returns an offset end such that [end, high) has no record, and either end is low or a
-// record lies shortly before it. occupied reports whether [from, to) has a record; the number of
-// calls is logarithmic in the size of the gap. After an error, [end, high) is still empty.
+// SkipBack skips the empty offsets just below high. It returns an offset end such that [end, high)
+// contains no record, and either end is low or a record lies shortly before end. The occupied
+// function reports whether [from, to) contains a record; the number of calls is logarithmic in the
+// size of the gap. Even after an error, [end, high) is known to be empty.
 func SkipBack(low, high samsa.Offset, occupied func(from, to samsa.Offset) (bool, error)) (end samsa.Offset, err error) {
-	bisecting := false // [low, high) has a record
+	bisecting := false // true once [low, high) is known to contain a record
 	for step := samsa.Offset(precision); high > low && (!bisecting || high-low > precision); step *= 2 {
 		if bisecting {
 			step = (high - low) / 2

@@ -25,7 +25,7 @@ func TestSkipBackStopsJustAfterLastRecord(t *testing.T) {
 	}
 }
 
-func TestSkipBackSkipsNothingUnread(t *testing.T) {
+func TestSkipBackSkipsNothingAfterError(t *testing.T) {
 	end, err := SkipBack(0, 100, func(_, _ samsa.Offset) (bool, error) { return false, errors.ErrUnsupported })
 	require.ErrorIs(t, err, errors.ErrUnsupported)
 	require.EqualValues(t, 100, end)

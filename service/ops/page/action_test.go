@@ -19,20 +19,21 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// allow lets a site change the cluster, and returns what it has been asked for.
+// allow enables changes, except to the group "tax", and returns the list of actions passed to
+// Config.Allow.
 func (s *site) allow() *[]page.Action {
-	asked := new([]page.Action)
+	actions := new([]page.Action)
 	s.Handler = page.New(page.Config{Client: s.client, Allow: func(_ *http.Request, a page.Action) error {
-		*asked = append(*asked, a)
+		*actions = append(*actions, a)
 		if a.Group == "tax" {
 			return errors.New("ask the tax team")
 		}
 		return nil
 	}})
-	return asked
+	return actions
 }
 
-func TestDeadLettersAreSentBackAndDropped(t *testing.T) {
+func TestSendBackAndDropActions(t *testing.T) {
 	inBubble(t, func(s *site, _ *samsatest.Cluster) {
 		s.create(samsa.TopicConfig{Name: "orders"})
 		for i := range 5 {
@@ -46,33 +47,33 @@ func TestDeadLettersAreSentBackAndDropped(t *testing.T) {
 		require.NotContains(s, html, "<button name")
 		require.Contains(s, s.get(200, "group", "mail"), `href="?letters=mail"`)
 
-		asked := s.allow()
+		actions := s.allow()
 		ids := regexp.MustCompile(`name="letter" value="([^"]+@[^"]+)"`).FindAllStringSubmatch(s.get(200, "letters", "mail"), -1)
 		require.Len(s, ids, 5)
 		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}}).Code)
-		answer := s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": {ids[0][1], ids[3][1]}})
-		require.Equal(s, http.StatusSeeOther, answer.Code, answer.Body.String())
-		require.Equal(s, "?letters=mail", answer.Header().Get("Location"))
-		require.Equal(s, page.Action{Kind: page.Drop, Group: "mail"}, (*asked)[1])
+		resp := s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}, "letter": {ids[0][1], ids[3][1]}})
+		require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
+		require.Equal(s, "?letters=mail", resp.Header().Get("Location"))
+		require.Equal(s, page.Action{Kind: page.Drop, Group: "mail"}, (*actions)[1])
 		html = s.get(200, "letters", "mail")
 		require.Contains(s, html, "3 dead letters")
 		require.NotContains(s, html, "&lt;b&gt;3")
 
 		all := url.Values{"action": {"send-back"}, "group": {"mail"}, "letter": {"all"}, "last": {ids[3][1]}}
-		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", all).Code, "the last letter that the person saw is gone")
+		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", all).Code, "the newest dead letter that the visitor saw is gone")
 		all.Set("last", ids[2][1])
 		require.Equal(s, http.StatusSeeOther, s.post("?letters=mail", all).Code)
-		require.Contains(s, s.get(200, "letters", "mail"), "1 dead letter ", "the person has not seen this one")
+		require.Contains(s, s.get(200, "letters", "mail"), "1 dead letter ", "a dead letter that the visitor has not seen remains")
 		all.Set("last", ids[4][1])
-		answer = s.post("?letters=mail", all)
-		require.Equal(s, http.StatusSeeOther, answer.Code, answer.Body.String())
+		resp = s.post("?letters=mail", all)
+		require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
 		require.Contains(s, s.get(200, "letters", "mail"), "0 dead letters")
 		s.handle(errors.New("still full"))
 		require.Contains(s, s.get(200, "letters", "mail"), "3 dead letters")
 	})
 }
 
-// handle lets the group "mail" handle records for a second. Each fails.
+// handle runs the group "mail" for one second with a handler that fails permanently with err.
 func (s *site) handle(err error) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
@@ -81,7 +82,7 @@ func (s *site) handle(err error) {
 		func(context.Context, samsa.Record) error { return handle.Permanent(err) }))
 }
 
-func TestGroupIsResetAndDeleted(t *testing.T) {
+func TestResetAndDeleteGroupActions(t *testing.T) {
 	s := open(t)
 	s.allow()
 	s.create(samsa.TopicConfig{Name: "orders"})
@@ -95,12 +96,12 @@ func TestGroupIsResetAndDeleted(t *testing.T) {
 		{"end", 303, "lag 0"}, {"1h", 303, "lag 2"}, {"end", 303, "lag 0"}, {"start", 303, "lag 2"},
 		{"", 400, "lag 2"}, {"7", 400, "lag 2"}, {"soon", 400, "lag 2"},
 	} {
-		answer := s.post("?group=mail", url.Values{"action": {"reset-group"}, "group": {"mail"}, "to": {c.to}})
-		require.Equal(t, c.code, answer.Code, c.to)
+		resp := s.post("?group=mail", url.Values{"action": {"reset-group"}, "group": {"mail"}, "to": {c.to}})
+		require.Equal(t, c.code, resp.Code, c.to)
 		require.Contains(t, s.get(200, "group", "mail"), c.lag, c.to)
 	}
-	answer := s.post("?group=mail", url.Values{"action": {"delete-group"}, "group": {"mail"}})
-	require.Equal(t, http.StatusSeeOther, answer.Code)
+	resp := s.post("?group=mail", url.Values{"action": {"delete-group"}, "group": {"mail"}})
+	require.Equal(t, http.StatusSeeOther, resp.Code)
 	s.get(404, "group", "mail")
 }
 
@@ -123,56 +124,56 @@ func TestMembersAreShownAndEvicted(t *testing.T) {
 	require.NoError(t, err)
 	evict := url.Values{"action": {"evict-member"}, "group": {"mail"}, "member": {info.Members[0].ID}}
 	require.Equal(t, http.StatusForbidden, s.post("?group=mail", evict).Code)
-	asked := s.allow()
+	actions := s.allow()
 	require.Contains(t, s.get(200, "group", "mail"), `<option value="`+info.Members[0].ID+`">&lt;mail&gt;-0 `)
-	answer := s.post("?group=mail", evict)
-	require.Equal(t, http.StatusSeeOther, answer.Code, answer.Body.String())
-	require.Equal(t, "?group=mail", answer.Header().Get("Location"))
-	require.Equal(t, []page.Action{{Kind: page.EvictMember, Group: "mail", Member: info.Members[0].ID}}, *asked)
+	resp := s.post("?group=mail", evict)
+	require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())
+	require.Equal(t, "?group=mail", resp.Header().Get("Location"))
+	require.Equal(t, []page.Action{{Kind: page.EvictMember, Group: "mail", Member: info.Members[0].ID}}, *actions)
 	require.Contains(t, s.get(200, "group", "mail"), "0 members")
 	require.Equal(t, http.StatusNotFound, s.post("?group=mail", evict).Code)
 }
 
-func TestChangesNeedPermission(t *testing.T) {
+func TestActionsRequirePermission(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders"})
 	for _, group := range []string{"mail", "tax"} {
 		require.NoError(t, s.client.Group(group).Reset(t.Context(), samsa.StartEarliest, "orders"))
 	}
 	remove := func(group string) url.Values { return url.Values{"action": {"delete-group"}, "group": {group}} }
-	answer := s.post("", remove("mail"))
-	require.Equal(t, http.StatusForbidden, answer.Code)
-	require.Contains(t, answer.Body.String(), "Its program allows no changes.")
+	resp := s.post("", remove("mail"))
+	require.Equal(t, http.StatusForbidden, resp.Code)
+	require.Contains(t, resp.Body.String(), "Its program allows no changes.")
 
-	asked := s.allow()
-	answer = s.post("", remove("tax"))
-	require.Equal(t, http.StatusForbidden, answer.Code)
-	require.Contains(t, answer.Body.String(), "ask the tax team")
-	require.Len(t, *asked, 1)
+	actions := s.allow()
+	resp = s.post("", remove("tax"))
+	require.Equal(t, http.StatusForbidden, resp.Code)
+	require.Contains(t, resp.Body.String(), "ask the tax team")
+	require.Len(t, *actions, 1)
 
-	// A form of another site, and a link.
+	// Neither a cross-site form nor parameters in the URL can trigger an action.
 	r := httptest.NewRequest(http.MethodPost, "/samsa?action=delete-group&group=mail", nil)
 	r.Header.Set("Sec-Fetch-Site", "cross-site")
-	answer = httptest.NewRecorder()
-	s.ServeHTTP(answer, r)
-	require.Equal(t, http.StatusForbidden, answer.Code)
+	resp = httptest.NewRecorder()
+	s.ServeHTTP(resp, r)
+	require.Equal(t, http.StatusForbidden, resp.Code)
 	require.Equal(t, http.StatusBadRequest, s.post("?action=delete-group&group=mail", nil).Code)
 	s.get(200, "action", "delete-group", "group", "mail")
-	require.Len(t, *asked, 1)
+	require.Len(t, *actions, 1)
 	s.get(200, "group", "mail")
 	s.get(200, "group", "tax")
 }
 
-func TestLeaderMoves(t *testing.T) {
+func TestMoveLeaderAction(t *testing.T) {
 	s := open(t)
 	s.allow()
 	s.create(samsa.TopicConfig{Name: "orders"})
 	move := url.Values{"action": {"move-leader"}, "topic": {"orders"}, "partition": {"0"}, "to": {"1"}}
-	answer := s.post("?topic=orders", move)
-	require.Equal(t, http.StatusSeeOther, answer.Code, answer.Body.String())
-	require.Equal(t, "?topic=orders", answer.Header().Get("Location"))
+	resp := s.post("?topic=orders", move)
+	require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())
+	require.Equal(t, "?topic=orders", resp.Header().Get("Location"))
 	move.Set("to", "7")
-	require.Equal(t, http.StatusConflict, s.post("?topic=orders", move).Code, "broker 7 has no copy")
+	require.Equal(t, http.StatusConflict, s.post("?topic=orders", move).Code, "broker 7 has no replica")
 	move.Set("partition", "7")
 	require.Equal(t, http.StatusNotFound, s.post("?topic=orders", move).Code)
 	move.Set("partition", "0")

@@ -1,18 +1,20 @@
-// Package page shows a cluster in a browser: brokers, topics, records, consumer groups and dead letters.
+// Package page serves a web UI for a Samsa cluster. It shows brokers, topics, records, consumer
+// groups and dead letters.
 //
 //	mux.Handle("/samsa", page.New(page.Config{Client: client}))
 //
-// All views have the path at which the page is mounted. The query chooses the view, such as
-// ?topic=orders. So the page works behind every prefix and every proxy.
+// All views share the path at which the handler is mounted, and the query string selects the view,
+// as in ?topic=orders. The UI therefore works under any path prefix and behind any proxy.
 //
-// # Access
+// # Access control
 //
-// Put your own login before the page, because records may hold personal data. Each visitor can read
-// all records that the client can read. The page changes the cluster only if [Config.Allow] permits it.
+// The handler does no authentication, and every visitor can read all records that the client can
+// read. Records may contain personal data, so put the handler behind your own login. The UI is
+// read-only unless [Config.Allow] is set.
 //
-// # Records
+// # Searching records
 //
-// A search reads for 2 s at most. Then the page offers to continue. It finds an exact key, or a text
-// in the value. Keys, values and names appear as text. Control characters and characters that change
-// the direction of writing appear as escapes, such as \u202e.
+// A search matches an exact key, a substring of the value, or both. It reads for at most 2 s and
+// then offers a link to continue. Keys, values and names are always rendered as text. Control
+// characters and bidirectional formatting characters are shown as escapes, such as \u202e.
 package page

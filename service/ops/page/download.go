@@ -9,18 +9,19 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// download writes the whole value of one record. A browser saves it and never shows it.
-func (p *page) download(ctx context.Context, w http.ResponseWriter, q query) {
+// serveValue writes the complete value of one record as an attachment, so that the browser saves it
+// instead of rendering it.
+func (p *server) serveValue(ctx context.Context, w http.ResponseWriter, q query) {
 	n, err1 := strconv.ParseInt(q.Get("partition"), 10, 32)
 	off, err2 := strconv.ParseInt(q.Get("offset"), 10, 64)
 	if err1 != nil || err2 != nil || n < 0 || off < 0 {
-		p.show(w, view{}, mistake("This link is damaged. Begin at the topic again."))
+		p.render(w, view{}, inputError("This link is damaged. Begin at the topic again."))
 		return
 	}
 	topic, at := q.Get("topic"), samsa.Offset(off)
 	for rec, err := range p.Client.Topic(topic).Partition(samsa.PartitionID(n)).Range(ctx, at, at+1) {
 		if err != nil {
-			p.show(w, view{}, err)
+			p.render(w, view{}, err)
 			return
 		}
 		h := w.Header()
@@ -28,8 +29,8 @@ func (p *page) download(ctx context.Context, w http.ResponseWriter, q query) {
 		h.Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s-%d-%d.bin"`, topic, n, off))
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Cache-Control", "no-store")
-		_, _ = w.Write(rec.Value) // the caller may have gone
+		_, _ = w.Write(rec.Value) // the client may have disconnected
 		return
 	}
-	p.show(w, view{}, fmt.Errorf("record %s/%d@%d is not there: %w", topic, n, off, samsa.ErrOutOfRange))
+	p.render(w, view{}, fmt.Errorf("record %s/%d@%d is not there: %w", topic, n, off, samsa.ErrOutOfRange))
 }

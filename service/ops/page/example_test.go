@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// Each visitor sees the cluster, and operators may also change it.
+// Every visitor can view the cluster, but only the operator can change it.
 func Example() {
 	broker, err := samsa.Open(context.Background(), samsa.Config{})
 	if err != nil {
@@ -25,11 +25,11 @@ func Example() {
 		}
 		return nil
 	}
-	mux := http.NewServeMux() // for http.ListenAndServe(":8080", login(mux))
+	mux := http.NewServeMux() // pass this to http.ListenAndServe(":8080", login(mux))
 	mux.Handle("/samsa", page.New(page.Config{Client: broker.Client(), Allow: allow}))
 
-	answer := httptest.NewRecorder()
-	mux.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/samsa", nil))
-	fmt.Println(answer.Code)
+	resp := httptest.NewRecorder()
+	mux.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa", nil))
+	fmt.Println(resp.Code)
 	// Output: 200
 }

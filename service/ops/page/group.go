@@ -11,56 +11,58 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-type group struct {
+// groupData is the data of the "group" template.
+type groupData struct {
 	samsa.GroupInfo
-	Lag        samsa.Offset // of all partitions
-	Age        string       // of the oldest record to read
-	Graph      graph
-	Partitions []progress
-	Dead       bool                // it has a topic of dead letters
-	Handlers   []handle.TopicStats // of this program
+	Lag            samsa.Offset // sum over all partitions
+	Age            string       // age of the oldest unconsumed record
+	Graph          lagGraph
+	Partitions     []groupPartitionRow
+	HasDeadLetters bool                // the group has a dead-letter topic
+	Handlers       []handle.TopicStats // statistics of this process's handlers
 }
 
-// A progress says how far a group is in one partition.
-type progress struct {
+// A groupPartitionRow shows a group's progress in one partition.
+type groupPartitionRow struct {
 	samsa.GroupPartition
-	Member member // zero: no member reads it
-	Paused bool   // by the handlers of this program
+	Member memberLabel // zero if the partition is unassigned
+	Paused bool        // paused by this process's handlers
 }
 
-// A member has a name for people. It begins with the instance or the name that the consumer has chosen.
-type member struct{ Name, ID string }
+// A memberLabel identifies a group member. Name is the member's instance ID or client name,
+// followed by the first 8 bytes of its ID.
+type memberLabel struct{ Name, ID string }
 
-func memberOf(m samsa.MemberInfo) member {
-	start := string(first([]byte(m.ID), 8))
-	return member{strings.TrimSpace(cmp.Or(m.InstanceID, m.Client) + " " + start), m.ID}
+func newMemberLabel(m samsa.MemberInfo) memberLabel {
+	start := string(truncateUTF8([]byte(m.ID), 8))
+	return memberLabel{strings.TrimSpace(cmp.Or(m.InstanceID, m.Client) + " " + start), m.ID}
 }
 
-func (p *page) group(ctx context.Context, name string) (view, error) {
+func (p *server) groupView(ctx context.Context, name string) (view, error) {
 	info, err := p.Client.Group(name).Info(ctx)
 	if err != nil {
 		return view{}, err
 	}
-	members := make(map[samsa.TopicPartition]member)
+	members := make(map[samsa.TopicPartition]memberLabel)
 	for _, m := range info.Members {
 		for _, part := range m.Assigned {
-			members[part] = memberOf(m)
+			members[part] = newMemberLabel(m)
 		}
 	}
-	g := group{GroupInfo: info, Lag: lagOf(info)}
-	if past := p.history.of(name, g.Lag); len(past) > 1 {
-		g.Graph = graphOf(past)
+	g := groupData{GroupInfo: info, Lag: totalLag(info)}
+	if past := p.history.samplesFor(name, g.Lag); len(past) > 1 {
+		g.Graph = newLagGraph(past)
 	}
-	g.Age = p.age(ctx, info)
-	topics, paused := p.handlers(name)
+	g.Age = p.lagAge(ctx, info)
+	topics, paused := p.handlerStats(name)
 	g.Handlers = topics
 	slices.SortFunc(info.Partitions, func(a, b samsa.GroupPartition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	for _, part := range info.Partitions {
 		_, part.Lag = window.Lag(part)
-		g.Partitions = append(g.Partitions, progress{part, members[part.TopicPartition], paused[part.TopicPartition]})
+		g.Partitions = append(g.Partitions, groupPartitionRow{part, members[part.TopicPartition], paused[part.TopicPartition]})
 	}
-	g.Dead = len(p.Client.Topic(name+".dead").Partitions()) > 0
-	return view{Name: "group", Title: "Group " + name, Live: true, Data: g}, nil
+	g.HasDeadLetters = len(p.Client.Topic(name+".dead").Partitions()) > 0
+	return view{Name: "group", Title: "Group " + name, AutoRefresh: true, Data: g}, nil
 }

@@ -12,70 +12,72 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// The history of a group's lag has a sample every 10 s for an hour. It ends an hour after the last
-// request for the group.
+// A group's lag is sampled every sampleInterval, and samples are kept for historyLength. Sampling
+// stops historyLength after the last request for the group.
 const (
-	sampleEvery = 10 * time.Second
-	sampleFor   = time.Hour
+	sampleInterval = 10 * time.Second
+	historyLength  = time.Hour
 )
 
-// A history has the lag of the groups that people look at. No goroutine waits for the next sample, so
-// that the page needs no Close.
-type history struct {
+// A lagHistory records the lag of recently viewed groups. It uses timers instead of a long-lived
+// goroutine, so the handler needs no Close method.
+type lagHistory struct {
 	client *samsa.Client
 
 	mu     sync.Mutex // guards groups
-	groups map[string]*series
+	groups map[string]*lagSeries
 }
 
-type series struct {
-	asked   time.Time // the last request
-	samples []sample  // oldest first
+type lagSeries struct {
+	lastViewed time.Time   // time of the last request for the group
+	samples    []lagSample // oldest first
 }
 
-type sample struct {
+type lagSample struct {
 	at  time.Time
 	lag samsa.Offset
 }
 
-// of returns the history of a group. Its last sample is the lag that the caller has found now.
-func (h *history) of(group string, lag samsa.Offset) []sample {
+// samplesFor returns the samples of a group followed by one for the given current lag. It starts
+// sampling the group if necessary.
+func (h *lagHistory) samplesFor(group string, lag samsa.Offset) []lagSample {
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.groups[group]
 	if s == nil {
-		s = new(series)
+		s = new(lagSeries)
 		h.groups[group] = s
-		time.AfterFunc(sampleEvery, func() { h.sample(group) })
+		time.AfterFunc(sampleInterval, func() { h.takeSample(group) })
 	}
-	s.asked = now
-	return append(s.samples[:len(s.samples):len(s.samples)], sample{now, lag})
+	s.lastViewed = now
+	return append(s.samples[:len(s.samples):len(s.samples)], lagSample{now, lag})
 }
 
-// sample adds a sample to the history of a group, and plans the next one.
-func (h *history) sample(group string) {
-	ctx, cancel := context.WithTimeout(context.Background(), sampleEvery/2)
+// takeSample records the current lag of a group and schedules the next sample. It stops if the
+// group no longer exists, the client is closed, or the group has not been viewed for historyLength.
+func (h *lagHistory) takeSample(group string) {
+	ctx, cancel := context.WithTimeout(context.Background(), sampleInterval/2)
 	defer cancel()
 	info, err := h.client.Group(group).Info(ctx)
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.groups[group]
-	if errors.Is(err, samsa.ErrClosed) || errors.Is(err, samsa.ErrUnknownGroup) || now.Sub(s.asked) > sampleFor {
+	if errors.Is(err, samsa.ErrClosed) || errors.Is(err, samsa.ErrUnknownGroup) || now.Sub(s.lastViewed) > historyLength {
 		delete(h.groups, group)
 		return
 	}
-	for len(s.samples) > 0 && now.Sub(s.samples[0].at) > sampleFor {
+	for len(s.samples) > 0 && now.Sub(s.samples[0].at) > historyLength {
 		s.samples = s.samples[1:]
 	}
 	if err == nil {
-		s.samples = append(s.samples, sample{now, lagOf(info)})
+		s.samples = append(s.samples, lagSample{now, totalLag(info)})
 	}
-	time.AfterFunc(sampleEvery, func() { h.sample(group) })
+	time.AfterFunc(sampleInterval, func() { h.takeSample(group) })
 }
 
-func lagOf(info samsa.GroupInfo) (lag samsa.Offset) {
+func totalLag(info samsa.GroupInfo) (lag samsa.Offset) {
 	for _, p := range info.Partitions {
 		_, records := window.Lag(p)
 		lag += records
@@ -83,21 +85,21 @@ func lagOf(info samsa.GroupInfo) (lag samsa.Offset) {
 	return lag
 }
 
-// A graph shows a history as the points of a line, 360 wide and 60 high.
-type graph struct {
+// A lagGraph holds the points of an SVG polyline in an area of 360 by 60 units.
+type lagGraph struct {
 	Points string
-	Most   samsa.Offset // the largest lag
+	MaxLag samsa.Offset // highest lag among the samples
 }
 
-func graphOf(samples []sample) graph {
-	var g graph
+func newLagGraph(samples []lagSample) lagGraph {
+	var g lagGraph
 	for _, s := range samples {
-		g.Most = max(g.Most, s.lag)
+		g.MaxLag = max(g.MaxLag, s.lag)
 	}
 	var points []string
 	for _, s := range samples {
 		x := 360 * (1 - samples[len(samples)-1].at.Sub(s.at).Hours())
-		y := 59 - 58*float64(s.lag)/float64(max(g.Most, 1))
+		y := 59 - 58*float64(s.lag)/float64(max(g.MaxLag, 1))
 		points = append(points, fmt.Sprintf("%.1f,%.1f", x, y))
 	}
 	g.Points = strings.Join(points, " ")

@@ -13,30 +13,30 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-var points = regexp.MustCompile(`points="([^"]*)"`)
+var pointsPattern = regexp.MustCompile(`points="([^"]*)"`)
 
-func TestGroupShowsTheLagOfTheLastHour(t *testing.T) {
+func TestGroupViewGraphsLagOfLastHour(t *testing.T) {
 	inBubble(t, func(s *site, cluster *samsatest.Cluster) {
 		s.create(samsa.TopicConfig{Name: "orders"})
 		require.NoError(s, s.client.Group("mail").Reset(context.Background(), samsa.StartEarliest, "orders"))
-		look := func() []string {
-			return strings.Fields(points.FindStringSubmatch(s.get(200, "group", "mail") + `points=""`)[1])
+		graphPoints := func() []string {
+			return strings.Fields(pointsPattern.FindStringSubmatch(s.get(200, "group", "mail") + `points=""`)[1])
 		}
-		require.Empty(s, look(), "one sample is no line")
+		require.Empty(s, graphPoints(), "a single sample draws no graph")
 
 		time.Sleep(time.Minute)
 		s.send(samsa.Record{Topic: "orders"}, samsa.Record{Topic: "orders"})
-		got := look()
+		got := graphPoints()
 		require.InDelta(s, 7, len(got), 1)
 		require.Regexp(s, `,59\.0$`, got[0])
 		require.Equal(s, "360.0,1.0", got[len(got)-1])
 
 		time.Sleep(59 * time.Minute)
-		require.InDelta(s, 360, len(look()), 2)
+		require.InDelta(s, 360, len(graphPoints()), 2)
 		time.Sleep(2 * time.Hour)
-		require.Empty(s, look(), "the page has stopped, because there was no request")
+		require.Empty(s, graphPoints(), "sampling stops an hour after the last request")
 		require.NoError(s, cluster.Close())
 		_, err := s.client.Group("mail").Info(context.Background())
-		require.ErrorIs(s, err, samsa.ErrClosed, "this ends the history too")
+		require.ErrorIs(s, err, samsa.ErrClosed, "this error also stops the sampling")
 	})
 }

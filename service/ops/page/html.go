@@ -10,45 +10,58 @@ import (
 //go:embed files
 var files embed.FS
 
-// policy lets a browser load only the files of this page. It runs no script and no style from a
-// record, even if a template had a mistake.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy allows the browser to load only this handler's own files. Scripts and
+// styles in a record cannot take effect even if a template fails to escape them.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-func parse() *template.Template {
+func parseTemplates() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
-		"plain": plain, "short": short, "state": state, "ids": ids, "kept": kept, "offset": offset, "clock": clock, "minute": minute, "reason": reason, "rate": rate, "member": memberOf, "size": size, "zone": zone,
+		"abbreviate":        abbreviate,
+		"escapeLine":        escapeLine,
+		"formatBrokerIDs":   formatBrokerIDs,
+		"formatBrokerState": formatBrokerState,
+		"formatBytes":       formatBytes,
+		"formatMinute":      formatMinute,
+		"formatOffset":      formatOffset,
+		"formatRate":        formatRate,
+		"formatReason":      formatReason,
+		"formatRetention":   formatRetention,
+		"formatTime":        formatTime,
+		"newMemberLabel":    newMemberLabel,
+		"timeZoneName":      timeZoneName,
 	}).ParseFS(files, "files/*.html"))
 }
 
-// show writes a view, or an error in its place. A view beside an error says itself what is wrong.
-func (p *page) show(w http.ResponseWriter, v view, err error) {
-	code := status(err)
-	v.Allow = p.Allow != nil
+// render writes v with the status code for err. If err is non-nil and v is empty, it writes the
+// error view instead; a non-empty view must display the error itself.
+func (p *server) render(w http.ResponseWriter, v view, err error) {
+	code := httpStatus(err)
+	v.AllowChanges = p.Allow != nil
 	if err != nil && v.Name == "" {
 		v = view{Name: "error", Title: http.StatusText(code), Data: err.Error()}
 	}
 	var b bytes.Buffer
-	if err := p.html.ExecuteTemplate(&b, v.Name, v); err != nil {
+	if err := p.templates.ExecuteTemplate(&b, v.Name, v); err != nil {
 		http.Error(w, "page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	_, _ = w.Write(b.Bytes()) // the caller may have gone
+	_, _ = w.Write(b.Bytes()) // the client may have disconnected
 }
 
-// serveFile writes the style sheet or the script.
+// serveFile serves the style sheet or the script.
 func serveFile(w http.ResponseWriter, r *http.Request, name string) {
 	if name != "page.css" && name != "page.js" {
 		http.NotFound(w, r)
 		return
 	}
-	w.Header().Set("Cache-Control", "no-store") // they are small, and must fit the page after an upgrade
+	w.Header().Set("Cache-Control", "no-store") // the files are small and must match the HTML after an upgrade
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	http.ServeFileFS(w, r, files, "files/"+name)
 }

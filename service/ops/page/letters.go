@@ -10,90 +10,92 @@ import (
 )
 
 const (
-	lettersMost = 100 // dead letters that a page shows
-	errorMost   = 100 // bytes of an error that are shown at once
+	maxLetters        = 100 // dead letters per view, and per call of a letterAction
+	errorPreviewBytes = 100 // bytes of an error that are shown without expanding it
 )
 
-type letters struct {
-	Group string
-	Count int      // of all letters
-	Last  string   // the ID of the newest
-	Found []letter // the oldest
+// lettersData is the data of the "letters" template.
+type lettersData struct {
+	Group  string
+	Count  int         // total number of dead letters
+	LastID string      // ID of the newest dead letter
+	Found  []letterRow // the oldest dead letters, up to maxLetters
 }
 
-type letter struct {
+type letterRow struct {
 	handle.Letter
-	ID    string
-	Value record
-	Start string // of the error
-	Rest  string // of a long error; empty: there is no more
+	ID             string
+	Value          recordRow
+	ErrorPreview   string // beginning of the error text
+	ErrorRemainder string // remainder of a long error text, or empty
 }
 
-func (p *page) letters(ctx context.Context, group string) (view, error) {
-	l := letters{Group: group}
+func (p *server) lettersView(ctx context.Context, group string) (view, error) {
+	l := lettersData{Group: group}
 	for found, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil {
 			return view{}, err
 		}
-		l.Last = found.ID()
-		if l.Count++; l.Count <= lettersMost {
-			one := letter{Letter: found, ID: found.ID(), Value: recordOf(found.Record)}
-			start := first([]byte(found.Error), errorMost)
-			one.Start, one.Rest = plain(start), plain(found.Error[len(start):])
-			l.Found = append(l.Found, one)
+		l.LastID = found.ID()
+		if l.Count++; l.Count <= maxLetters {
+			row := letterRow{Letter: found, ID: found.ID(), Value: newRecordRow(found.Record)}
+			start := truncateUTF8([]byte(found.Error), errorPreviewBytes)
+			row.ErrorPreview, row.ErrorRemainder = escapeLine(start), escapeLine(found.Error[len(start):])
+			l.Found = append(l.Found, row)
 		}
 	}
 	return view{Name: "letters", Title: "Dead letters of " + group, Data: l}, nil
 }
 
-// reason says why a record was given up, and after how many attempts.
-func reason(l letter) string {
+// formatReason describes why a record became a dead letter. If it exhausted its attempts, the
+// result is their number.
+func formatReason(l letterRow) string {
 	if l.Reason == handle.ReasonAttempts {
 		return fmt.Sprintf("%d attempts", l.Attempts)
 	}
-	return plain(string(l.Reason))
+	return escapeLine(string(l.Reason))
 }
 
-// A change of dead letters is [handle.SendBack] or [handle.Drop].
-type change func(ctx context.Context, client *samsa.Client, group string, letters ...handle.Letter) error
+// A letterAction is [handle.SendBack] or [handle.Drop].
+type letterAction func(ctx context.Context, client *samsa.Client, group string, letters ...handle.Letter) error
 
-// changeLetters changes the letters that a form has chosen, some at a time.
-func (p *page) changeLetters(ctx context.Context, form query, do change) error {
+// applyToLetters applies an action, in batches, to the dead letters selected in a form.
+func (p *server) applyToLetters(ctx context.Context, form query, do letterAction) error {
 	group, ids, last := form.Get("group"), form["letter"], form.Get("last")
 	all := slices.Contains(ids, "all")
-	switch there, err := p.hasLetter(ctx, group, last); {
+	switch lastExists, err := p.hasLetter(ctx, group, last); {
 	case len(ids) == 0:
-		return mistake("Choose dead letters first.")
+		return inputError("Choose dead letters first.")
 	case err != nil:
 		return err
-	case all && !there:
-		return mistake("The dead letters have changed. Look at them again.")
+	case all && !lastExists:
+		return inputError("The dead letters have changed. Look at them again.")
 	}
-	var some []handle.Letter
+	var batch []handle.Letter
 	for l, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil {
 			return err
 		}
 		if all || slices.Contains(ids, l.ID()) {
-			some = append(some, l)
+			batch = append(batch, l)
 		}
-		if len(some) == lettersMost {
-			if err := do(ctx, p.Client, group, some...); err != nil {
+		if len(batch) == maxLetters {
+			if err := do(ctx, p.Client, group, batch...); err != nil {
 				return err
 			}
-			some = nil
+			batch = nil
 		}
-		if all && l.ID() == last { // the person has not seen the next ones
+		if all && l.ID() == last { // the visitor has not seen the newer dead letters
 			break
 		}
 	}
-	if len(some) == 0 {
+	if len(batch) == 0 {
 		return nil
 	}
-	return do(ctx, p.Client, group, some...)
+	return do(ctx, p.Client, group, batch...)
 }
 
-func (p *page) hasLetter(ctx context.Context, group, id string) (bool, error) {
+func (p *server) hasLetter(ctx context.Context, group, id string) (bool, error) {
 	for l, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil || l.ID() == id {
 			return err == nil, err

@@ -10,31 +10,31 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// rateOver is the time over which records are counted.
-const rateOver = 10 * time.Second
+// rateWindow is the period over which record rates are averaged.
+const rateWindow = 10 * time.Second
 
-// rates returns how many records a second partitions have got lately, by the times of the records. -1
-// means that the leader does not answer.
-func (p *page) rates(ctx context.Context, topic string, parts []samsa.PartitionInfo) []float64 {
-	ctx, cancel := context.WithTimeout(ctx, within/8)
+// recordRates returns the recent rate of each partition in records per second, based on record
+// timestamps. The rate is -1 if the partition's leader does not respond.
+func (p *server) recordRates(ctx context.Context, topic string, parts []samsa.PartitionInfo) []float64 {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout/8)
 	defer cancel()
 	all := make([]float64, len(parts))
-	since := time.Now().Add(-rateOver)
-	var asking sync.WaitGroup
+	since := time.Now().Add(-rateWindow)
+	var wg sync.WaitGroup
 	for i, part := range parts {
-		asking.Go(func() {
+		wg.Go(func() {
 			first, err := p.Client.Topic(topic).Partition(part.ID).OffsetAt(ctx, since)
 			if all[i] = -1; err == nil && part.HighWatermark >= 0 {
-				all[i] = float64(max(0, part.HighWatermark-first)) / rateOver.Seconds()
+				all[i] = float64(max(0, part.HighWatermark-first)) / rateWindow.Seconds()
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return all
 }
 
-// rate returns a number of records a second for people.
-func rate(r float64) string {
+// formatRate formats a rate in records per second. A negative rate means unknown.
+func formatRate(r float64) string {
 	switch {
 	case r < 0:
 		return "-"
@@ -44,8 +44,8 @@ func rate(r float64) string {
 	return fmt.Sprintf("%.1f", r)
 }
 
-// size returns a number of bytes for people.
-func size(bytes int64) string {
+// formatBytes formats a byte count with a decimal unit.
+func formatBytes(bytes int64) string {
 	n, units := float64(bytes), []string{"B", "kB", "MB", "GB", "TB"}
 	for n >= 1000 && len(units) > 1 {
 		n, units = n/1000, units[1:]
@@ -56,10 +56,10 @@ func size(bytes int64) string {
 	return fmt.Sprintf("%.0f %s", n, units[0])
 }
 
-// age returns how old the oldest record is that a group has still to read. Empty: it has read them all,
-// or a leader does not answer.
-func (p *page) age(ctx context.Context, info samsa.GroupInfo) string {
-	ctx, cancel := context.WithTimeout(ctx, within/4)
+// lagAge returns the formatted age of the oldest record that a group has yet to consume. It returns
+// "" if the group has no lag or the age cannot be determined.
+func (p *server) lagAge(ctx context.Context, info samsa.GroupInfo) string {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout/4)
 	defer cancel()
 	lags, _ := handle.LagOf(ctx, p.Client, info)
 	behind, oldest := false, time.Duration(0)
@@ -75,9 +75,9 @@ func (p *page) age(ctx context.Context, info samsa.GroupInfo) string {
 	return oldest.Round(time.Second).String()
 }
 
-// handlers returns what the handlers of this program do for a group, and which partitions they have
-// paused.
-func (p *page) handlers(group string) (topics []handle.TopicStats, paused map[samsa.TopicPartition]bool) {
+// handlerStats returns the statistics of this process's handlers for a group, and the partitions
+// that they have paused.
+func (p *server) handlerStats(group string) (topics []handle.TopicStats, paused map[samsa.TopicPartition]bool) {
 	if p.Handlers == nil {
 		return nil, nil
 	}

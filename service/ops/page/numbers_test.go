@@ -15,8 +15,8 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// 20 records come within 10 s, and then none for a minute.
-func TestTopicShowsItsRate(t *testing.T) {
+// Twenty records arrive within 10 s, followed by a minute without any.
+func TestTopicViewShowsRecordRate(t *testing.T) {
 	inBubble(t, func(s *site, _ *samsatest.Cluster) {
 		s.create(samsa.TopicConfig{Name: "orders", Partitions: 2})
 		for i := range 20 {
@@ -29,9 +29,9 @@ func TestTopicShowsItsRate(t *testing.T) {
 	})
 }
 
-// The handlers of a program hang. The page shows how old the oldest record is, and which partition is
-// paused.
-func TestGroupShowsItsHandlers(t *testing.T) {
+// All handlers hang. The group view must show the age of the oldest record and the paused
+// partition.
+func TestGroupViewShowsHandlerStats(t *testing.T) {
 	inBubble(t, func(s *site, _ *samsatest.Cluster) {
 		s.create(samsa.TopicConfig{Name: "orders"})
 		for i := range 400 {
@@ -51,7 +51,8 @@ func TestGroupShowsItsHandlers(t *testing.T) {
 		html := s.get(200, "group", "mail")
 		require.Contains(s, html, "lag 400, 5m0s")
 		require.Contains(s, html, "paused, because many records are open")
-		// A partition is paused at 150 open records. The last poll before that may bring as many.
+		// A partition is paused at 150 open records, and the last poll may have added up to 150
+		// more.
 		require.Regexp(s, `>orders</a><td class="n">16<td class="n">(1[5-9]|2\d)\d<td class="n">0<td class="n">0<td class="n">0`, html)
 		stop()
 		require.NoError(s, <-done)
@@ -59,14 +60,14 @@ func TestGroupShowsItsHandlers(t *testing.T) {
 	})
 }
 
-var free = regexp.MustCompile(`<th class="n">Free disk</thead>(?s:.*)<td class="n">[\d.]+ [MGT]B\n`)
+var freeDiskPattern = regexp.MustCompile(`<th class="n">Free disk</thead>(?s:.*)<td class="n">[\d.]+ [MGT]B\n`)
 
-func TestOverviewShowsTheFreeDisk(t *testing.T) {
+func TestOverviewShowsFreeDiskSpace(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
 	s := &site{t, broker.Client(), page.New(page.Config{Client: broker.Client(), Broker: broker})}
-	require.Eventually(t, func() bool { // the disk answers in its own time
-		return free.MatchString(s.get(200))
+	require.Eventually(t, func() bool { // disk usage is measured asynchronously
+		return freeDiskPattern.MatchString(s.get(200))
 	}, 10*time.Second, time.Millisecond)
 }

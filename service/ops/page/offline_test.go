@@ -14,15 +14,16 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// A broker dies or hangs that has the only copy of some partitions. The page shows the others.
-func TestPartitionsWithoutALeader(t *testing.T) {
+// The broker with the only replica of a partition crashes or hangs. The UI must still show the
+// other partitions.
+func TestViewsTolerateOfflinePartitions(t *testing.T) {
 	t.Run("dead", func(t *testing.T) {
-		lose(t, func(c *samsatest.Cluster, id samsa.BrokerID) { require.NoError(t, c.Kill(id)) })
+		testOfflinePartition(t, func(c *samsatest.Cluster, id samsa.BrokerID) { require.NoError(t, c.Kill(id)) })
 	})
-	t.Run("silent", func(t *testing.T) { lose(t, (*samsatest.Cluster).Pause) })
+	t.Run("silent", func(t *testing.T) { testOfflinePartition(t, (*samsatest.Cluster).Pause) })
 }
 
-func lose(t *testing.T, fault func(*samsatest.Cluster, samsa.BrokerID)) {
+func testOfflinePartition(t *testing.T, fault func(*samsatest.Cluster, samsa.BrokerID)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -40,7 +41,7 @@ func lose(t *testing.T, fault func(*samsatest.Cluster, samsa.BrokerID)) {
 		require.NoError(t, err)
 		fault(cluster, lost)
 
-		for range 2 { // before the controller has fenced the broker, and after that
+		for range 2 { // once before and once after the controller fences the broker
 			begun := time.Now()
 			s.get(200, "topic", "orders")
 			s.get(200)

@@ -10,74 +10,75 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-type overview struct {
-	Info      samsa.ClusterInfo
-	Own       samsa.BrokerID // the broker of this program; 0: none
-	Free      int64          // bytes of its disk; 0: not known
-	Problems  []problem
-	Find      string // a part of the names that are shown; empty: all
-	Topics    names
-	Groups    names
-	GroupsErr error
+// overviewData is the data of the "overview" template.
+type overviewData struct {
+	Info        samsa.ClusterInfo
+	LocalBroker samsa.BrokerID // ID of this process's broker, or 0 if there is none
+	FreeBytes   int64          // free disk space of that broker in bytes, or 0 if unknown
+	Problems    []clusterProblem
+	Filter      string // substring by which topics and groups are filtered
+	Topics      nameList
+	Groups      nameList
+	GroupsErr   error
 }
 
-// namesMost is how many topics, and how many groups, a page shows.
-const namesMost = 500
+// maxNames is the maximum number of topics, and of groups, in the overview.
+const maxNames = 500
 
-type names struct {
+type nameList struct {
 	All  []string
-	More int // names that are not shown
+	More int // number of matching names that are omitted
 }
 
-func namesWith(part string, all []string) names {
+func filterNames(part string, all []string) nameList {
 	all = slices.DeleteFunc(all, func(name string) bool { return !strings.Contains(name, part) })
-	n := min(len(all), namesMost)
-	return names{all[:n], len(all) - n}
+	n := min(len(all), maxNames)
+	return nameList{all[:n], len(all) - n}
 }
 
-// A problem is something that the cluster cannot do now.
-type problem struct {
+// A clusterProblem is a warning about the cluster's health.
+type clusterProblem struct {
 	Text   string
-	Topics []affected // at most 20
-	More   int        // topics that are not listed
+	Topics []affectedTopic // at most 20
+	More   int             // number of affected topics that are omitted
 }
 
-// affected says which partitions of a topic have a problem.
-type affected struct {
-	Topic string
-	First samsa.PartitionID
-	Count int
+// An affectedTopic summarizes the partitions of one topic that have a problem.
+type affectedTopic struct {
+	Topic          string
+	FirstPartition samsa.PartitionID
+	Count          int
 }
 
-func (p *page) overview(ctx context.Context, find string) view {
-	o := overview{Find: find}
-	var asking sync.WaitGroup
-	asking.Go(func() { o.Info = p.Client.Cluster() })
-	asking.Go(func() {
+func (p *server) overviewView(ctx context.Context, find string) view {
+	o := overviewData{Filter: find}
+	var wg sync.WaitGroup
+	wg.Go(func() { o.Info = p.Client.Cluster() })
+	wg.Go(func() {
 		if p.Broker == nil {
 			return
 		}
-		o.Own = p.Broker.ID()
+		o.LocalBroker = p.Broker.ID()
 		if use := p.Broker.Stats().Disk; use != nil {
-			o.Free = use.Free
+			o.FreeBytes = use.Free
 		}
 	})
-	asking.Go(func() { o.Topics = namesWith(find, p.Client.Topics()) })
-	asking.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, within/2)
+	wg.Go(func() { o.Topics = filterNames(find, p.Client.Topics()) })
+	wg.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout/2)
 		defer cancel()
 		groups, err := p.Client.Groups(ctx)
-		o.Groups, o.GroupsErr = namesWith(find, groups), err
+		o.Groups, o.GroupsErr = filterNames(find, groups), err
 	})
-	asking.Wait()
-	o.Problems = problems(o.Info)
-	return view{Name: "overview", Title: "Cluster", Live: true, Data: o}
+	wg.Wait()
+	o.Problems = clusterProblems(o.Info)
+	return view{Name: "overview", Title: "Cluster", AutoRefresh: true, Data: o}
 }
 
-func problems(info samsa.ClusterInfo) []problem {
-	var all []problem
+func clusterProblems(info samsa.ClusterInfo) []clusterProblem {
+	var all []clusterProblem
 	if info.Controller == 0 {
-		all = append(all, problem{Text: "There is no controller. Start more than half of the voters."})
+		all = append(all, clusterProblem{Text: "There is no controller. Start more than half of the voters."})
 	}
 	for _, s := range []struct {
 		text string
@@ -90,40 +91,40 @@ func problems(info samsa.ClusterInfo) []problem {
 		if len(s.all) == 0 {
 			continue
 		}
-		topics := byTopic(s.all)
+		topics := groupByTopic(s.all)
 		n := min(len(topics), 20)
-		all = append(all, problem{s.text, topics[:n], len(topics) - n})
+		all = append(all, clusterProblem{s.text, topics[:n], len(topics) - n})
 	}
 	return all
 }
 
-// byTopic sums up partitions, which are sorted by topic.
-func byTopic(parts []samsa.TopicPartition) []affected {
-	var all []affected
+// groupByTopic summarizes partitions by topic. They must be sorted by topic.
+func groupByTopic(parts []samsa.TopicPartition) []affectedTopic {
+	var all []affectedTopic
 	for _, p := range parts {
 		if n := len(all); n == 0 || all[n-1].Topic != p.Topic {
-			all = append(all, affected{p.Topic, p.Partition, 0})
+			all = append(all, affectedTopic{p.Topic, p.Partition, 0})
 		}
 		all[len(all)-1].Count++
 	}
 	return all
 }
 
-// state returns what a person should know of a broker.
-func state(b samsa.BrokerInfo) string {
+// formatBrokerState describes a broker's state in a few words.
+func formatBrokerState(b samsa.BrokerInfo) string {
 	words := []string{"live"}
 	if b.Fenced || b.Silent {
 		words[0] = "away"
 	}
 	for _, s := range []struct {
-		so   bool
+		set  bool
 		word string
 	}{{b.Stopping, "stopping"}, {b.Full, "disk full"}, {b.VoterOnly, "voter only"}} {
-		if s.so {
+		if s.set {
 			words = append(words, s.word)
 		}
 	}
 	return strings.Join(words, ", ")
 }
 
-func ids(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }
+func formatBrokerIDs(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }

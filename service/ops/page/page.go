@@ -12,76 +12,79 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// A Config says what a page shows. It needs Client.
+// Config configures the handler that [New] returns. Client is required.
 type Config struct {
-	// Client reads the cluster. It comes from [samsa.Broker.Client] or from [samsa.Dial].
+	// Client is used for all access to the cluster. Obtain it from [samsa.Broker.Client] or
+	// [samsa.Dial].
 	Client *samsa.Client
 
-	// Broker is the program's own broker. The page shows how much room its disk has.
+	// Broker is the broker embedded in this process. The UI shows its free disk space.
 	//
-	// Nil means that the program has no broker.
+	// Nil omits that column.
 	Broker *samsa.Broker
 
-	// Handlers are those of the program: use the same Stats in [handle.Config]. The page shows what they
-	// do, and which partitions they have paused.
+	// Handlers supplies the statistics of this process's handlers, including the partitions that
+	// they have paused. Use the same Stats as in [handle.Config].
 	//
-	// Nil means that there are none.
+	// Nil omits the statistics.
 	Handlers *handle.Stats
 
-	// Allow decides about each change that a person asks for. If it returns an error, nothing is
-	// changed, and the page shows the error. The request is that of the person.
+	// Allow authorizes changes to the cluster. It is called with the visitor's request before each
+	// action. If it returns an error, the action is not performed and the error is shown with
+	// status 403.
 	//
-	// Nil allows no change.
+	// Nil makes the UI read-only.
 	Allow func(r *http.Request, a Action) error
 }
 
-// New returns the page. It answers every path that it gets.
+// New returns an HTTP handler that serves the UI. The handler ignores the request path and does not
+// need to be closed.
 func New(cfg Config) http.Handler {
-	return &page{Config: cfg, html: parse(), history: history{client: cfg.Client, groups: make(map[string]*series)}}
+	return &server{Config: cfg, templates: parseTemplates(), history: lagHistory{client: cfg.Client, groups: make(map[string]*lagSeries)}}
 }
 
-type page struct {
+type server struct {
 	Config
-	html    *template.Template
-	history history
+	templates *template.Template
+	history   lagHistory
 }
 
-// A view is what a template shows.
+// A view is the input of a page template.
 type view struct {
-	Name  string // of the template
-	Title string
-	Topic string // of the records, for a link
-	Live  bool   // the script fetches it again every 2 s
-	Allow bool   // it has the forms for changes
-	Data  any
+	Name         string // name of the template
+	Title        string
+	Topic        string // topic to link to in the breadcrumb, if any
+	AutoRefresh  bool   // page.js reloads the view every 2 s
+	AllowChanges bool   // show the forms that change the cluster
+	Data         any
 }
 
-// A request waits for the cluster no longer than this.
+// These timeouts limit how long a request waits for the cluster.
 const (
-	within        = 8 * time.Second
-	lettersWithin = 30 * time.Second // all dead letters are read for each request
+	requestTimeout = 8 * time.Second
+	lettersTimeout = 30 * time.Second // longer, because each request reads all dead letters
 )
 
-func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if p.Client == nil {
 		http.Error(w, "page: Config has no Client; set it", http.StatusInternalServerError)
 		return
 	}
 	q := r.URL.Query()
-	limit := within
+	timeout := requestTimeout
 	if q.Has("letters") {
-		limit = lettersWithin
+		timeout = lettersTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), limit)
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	switch {
 	case r.Method == http.MethodPost:
-		next, err := p.act(ctx, r)
+		next, err := p.performAction(ctx, r)
 		if err != nil {
-			p.show(w, view{}, err)
+			p.render(w, view{}, err)
 			return
 		}
-		w.Header().Set("Location", "?"+next) // relative, because a proxy may have changed the path
+		w.Header().Set("Location", "?"+next) // relative, because a proxy may have rewritten the path
 		w.WriteHeader(http.StatusSeeOther)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD, POST")
@@ -89,40 +92,40 @@ func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case q.Has("file"):
 		serveFile(w, r, q.Get("file"))
 	case q.Has("value"):
-		p.download(ctx, w, q)
+		p.serveValue(ctx, w, q)
 	default:
-		v, err := p.view(ctx, q)
-		p.show(w, v, err)
+		v, err := p.buildView(ctx, q)
+		p.render(w, v, err)
 	}
 }
 
-// view returns the view that a query chooses.
-func (p *page) view(ctx context.Context, q query) (view, error) {
+// buildView returns the view that the query selects.
+func (p *server) buildView(ctx context.Context, q query) (view, error) {
 	switch {
 	case q.Has("group"):
-		return p.group(ctx, q.Get("group"))
+		return p.groupView(ctx, q.Get("group"))
 	case q.Has("letters"):
-		return p.letters(ctx, q.Get("letters"))
+		return p.lettersView(ctx, q.Get("letters"))
 	case q.Has("records"):
-		return p.records(ctx, q)
+		return p.recordsView(ctx, q)
 	case q.Has("topic"):
-		return p.topic(ctx, q.Get("topic"))
+		return p.topicView(ctx, q.Get("topic"))
 	}
-	return p.overview(ctx, strings.TrimSpace(q.Get("find"))), nil
+	return p.overviewView(ctx, strings.TrimSpace(q.Get("find"))), nil
 }
 
-// status returns the HTTP status of an error.
-func status(err error) int {
-	var wrong mistake
-	var refused refusal
+// httpStatus returns the HTTP status code for err.
+func httpStatus(err error) int {
+	var invalid inputError
+	var forbidden forbiddenError
 	switch {
 	case err == nil:
 		return http.StatusOK
-	case errors.As(err, &refused), errors.Is(err, samsa.ErrDenied):
+	case errors.As(err, &forbidden), errors.Is(err, samsa.ErrDenied):
 		return http.StatusForbidden
 	case errors.Is(err, samsa.ErrGroupNotEmpty), errors.Is(err, samsa.ErrIneligible):
 		return http.StatusConflict
-	case errors.As(err, &wrong):
+	case errors.As(err, &invalid):
 		return http.StatusBadRequest
 	case errors.Is(err, samsa.ErrUnknownTopic), errors.Is(err, samsa.ErrUnknownPartition), errors.Is(err, samsa.ErrUnknownGroup), errors.Is(err, samsa.ErrUnknownMember), errors.Is(err, samsa.ErrOutOfRange):
 		return http.StatusNotFound
@@ -130,8 +133,8 @@ func status(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-// A mistake is an error in what a person has asked for.
-type mistake string
+// An inputError reports invalid input. Its text is shown to the visitor.
+type inputError string
 
 // Error implements error.
-func (m mistake) Error() string { return string(m) }
+func (e inputError) Error() string { return string(e) }

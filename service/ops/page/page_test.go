@@ -18,19 +18,20 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// A site is a page of an in-memory cluster.
+// A site is a test fixture that serves the UI for an in-memory cluster.
 type site struct {
 	*testing.T
 	client *samsa.Client
 	http.Handler
 }
 
+// open returns a read-only site for a new single-broker cluster.
 func open(t *testing.T) *site {
 	client := samsatest.Start(t, 1).Client()
 	return &site{t, client, page.New(page.Config{Client: client})}
 }
 
-// inBubble runs a test in which waiting takes no real time.
+// inBubble runs test against a new site in a synctest bubble, where time is virtual.
 func inBubble(t *testing.T, test func(*site, *samsatest.Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -42,17 +43,18 @@ func inBubble(t *testing.T, test func(*site, *samsatest.Cluster)) {
 	})
 }
 
-// post sends a form to a view as a browser does, and returns the answer.
+// post submits a form to a view as a browser would, and returns the response.
 func (s *site) post(view string, form url.Values) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodPost, "/samsa"+view, strings.NewReader(form.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Sec-Fetch-Site", "same-origin")
-	answer := httptest.NewRecorder()
-	s.ServeHTTP(answer, r)
-	return answer
+	resp := httptest.NewRecorder()
+	s.ServeHTTP(resp, r)
+	return resp
 }
 
-// get returns an answer of the page. The query has names and values in turn.
+// get requests the view with the given alternating query names and values, checks the status code
+// and returns the body.
 func (s *site) get(code int, pairs ...string) string {
 	s.Helper()
 	q := url.Values{}
@@ -62,12 +64,13 @@ func (s *site) get(code int, pairs ...string) string {
 	return s.follow(code, "?"+q.Encode())
 }
 
+// follow is like get but takes a link as it appears in the HTML.
 func (s *site) follow(code int, link string) string {
 	s.Helper()
-	answer := httptest.NewRecorder()
-	s.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/samsa"+link, nil))
-	require.Equal(s, code, answer.Code, answer.Body.String())
-	return answer.Body.String()
+	resp := httptest.NewRecorder()
+	s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa"+link, nil))
+	require.Equal(s, code, resp.Code, resp.Body.String())
+	return resp.Body.String()
 }
 
 func (s *site) create(cfg samsa.TopicConfig) {
@@ -85,7 +88,7 @@ func (s *site) send(recs ...samsa.Record) []samsa.Record {
 	return sent
 }
 
-func TestOverviewLeadsToTopicsAndGroups(t *testing.T) {
+func TestOverviewLinksToTopicsAndGroups(t *testing.T) {
 	s := open(t)
 	require.Contains(t, s.get(200), "No topic.")
 	s.create(samsa.TopicConfig{Name: "orders", Partitions: 3})
@@ -111,7 +114,7 @@ func TestOverviewLeadsToTopicsAndGroups(t *testing.T) {
 	require.Regexp(t, `href="\?topic=orders&amp;records&amp;partition=\d&amp;from=0"`, html)
 }
 
-func TestGroupShowsItsMembers(t *testing.T) {
+func TestGroupViewShowsMembers(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders"})
 	s.send(samsa.Record{Topic: "orders"})
@@ -131,32 +134,32 @@ func TestGroupShowsItsMembers(t *testing.T) {
 	require.NoError(t, consumer.Close())
 }
 
-func TestMistakesHaveAnAnswer(t *testing.T) {
+func TestInvalidRequestsGetErrorStatus(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders", Partitions: 2})
 	require.Contains(t, s.get(404, "topic", "oders"), "Back to the cluster")
 	s.get(404, "group", "mial")
 	s.get(404, "file", "page.html")
 	s.get(404, "topic", "orders", "value", "", "partition", "0", "offset", "7")
-	for _, wrong := range [][]string{
+	for _, params := range [][]string{
 		{"partition", "2"}, {"partition", "x"}, {"from", "17"}, {"from", "soon"}, {"at", "0.x"},
 		{"value", "", "offset", "x"},
 	} {
-		s.get(400, append(wrong, "topic", "orders", "records", "")...)
+		s.get(400, append(params, "topic", "orders", "records", "")...)
 	}
-	again := s.get(400, "topic", "orders", "records", "", "from", "17", "text", "ann")
-	require.Contains(t, again, "An offset needs a partition")
-	require.Contains(t, again, `name="text" value="ann"`, "the search can be corrected")
-	answer := httptest.NewRecorder()
-	s.ServeHTTP(answer, httptest.NewRequest(http.MethodPut, "/samsa", nil))
-	require.Equal(t, http.StatusMethodNotAllowed, answer.Code)
-	answer = httptest.NewRecorder()
-	page.New(page.Config{}).ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/samsa", nil))
-	require.Equal(t, http.StatusInternalServerError, answer.Code)
+	html := s.get(400, "topic", "orders", "records", "", "from", "17", "text", "ann")
+	require.Contains(t, html, "An offset needs a partition")
+	require.Contains(t, html, `name="text" value="ann"`, "the search can be corrected")
+	resp := httptest.NewRecorder()
+	s.ServeHTTP(resp, httptest.NewRequest(http.MethodPut, "/samsa", nil))
+	require.Equal(t, http.StatusMethodNotAllowed, resp.Code)
+	resp = httptest.NewRecorder()
+	page.New(page.Config{}).ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa", nil))
+	require.Equal(t, http.StatusInternalServerError, resp.Code)
 }
 
-// Keys and values appear as text, whatever they contain.
-func TestRecordsAreText(t *testing.T) {
+// Keys, values and headers are rendered as text, whatever they contain.
+func TestRecordContentsAreEscaped(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders"})
 	for _, c := range []struct{ text, want string }{
@@ -182,7 +185,7 @@ func TestRecordsAreText(t *testing.T) {
 	}
 }
 
-func TestNamesAreText(t *testing.T) {
+func TestGroupAndTopicNamesAreEscaped(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders"})
 	group := `"><script>alert(1)</script>` + "\u202e"
@@ -194,7 +197,7 @@ func TestNamesAreText(t *testing.T) {
 	}
 }
 
-func TestLongKeysAndValuesAreCut(t *testing.T) {
+func TestLongKeysAndValuesAreTruncated(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders"})
 	long := []byte(strings.Repeat("é", 100_000))
@@ -206,25 +209,25 @@ func TestLongKeysAndValuesAreCut(t *testing.T) {
 	require.Equal(t, string(long), s.get(200, "topic", "orders", "value", "", "partition", "0", "offset", "0"))
 }
 
-func TestAnswersForbidInlineScripts(t *testing.T) {
+func TestResponsesForbidInlineScripts(t *testing.T) {
 	s := open(t)
 	s.create(samsa.TopicConfig{Name: "orders"})
 	s.send(samsa.Record{Topic: "orders", Value: []byte("<script>")})
-	answer := httptest.NewRecorder()
-	s.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/samsa?topic=nothing", nil))
-	require.Contains(t, answer.Header().Get("Content-Security-Policy"), "default-src 'none'")
-	require.NotContains(t, answer.Header().Get("Content-Security-Policy"), "unsafe")
+	resp := httptest.NewRecorder()
+	s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa?topic=nothing", nil))
+	require.Contains(t, resp.Header().Get("Content-Security-Policy"), "default-src 'none'")
+	require.NotContains(t, resp.Header().Get("Content-Security-Policy"), "unsafe")
 	for _, link := range []string{"", "?topic=orders", "?topic=orders&records", "?topic=nothing"} {
-		answer = httptest.NewRecorder()
-		s.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/samsa"+link, nil))
-		require.NotRegexp(t, `(?i)<style|<script>| style=| on[a-z]+=`, answer.Body.String())
+		resp = httptest.NewRecorder()
+		s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa"+link, nil))
+		require.NotRegexp(t, `(?i)<style|<script>| style=| on[a-z]+=`, resp.Body.String())
 	}
 
-	answer = httptest.NewRecorder()
-	s.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/samsa?topic=orders&value&partition=0&offset=0", nil))
-	require.Equal(t, "<script>", answer.Body.String())
-	require.Equal(t, "application/octet-stream", answer.Header().Get("Content-Type"))
-	require.Equal(t, `attachment; filename="orders-0-0.bin"`, answer.Header().Get("Content-Disposition"))
+	resp = httptest.NewRecorder()
+	s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa?topic=orders&value&partition=0&offset=0", nil))
+	require.Equal(t, "<script>", resp.Body.String())
+	require.Equal(t, "application/octet-stream", resp.Header().Get("Content-Type"))
+	require.Equal(t, `attachment; filename="orders-0-0.bin"`, resp.Header().Get("Content-Disposition"))
 
 	script := s.get(200, "file", "page.js")
 	require.LessOrEqual(t, strings.Count(script, "\n"), 40)

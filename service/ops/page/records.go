@@ -16,183 +16,185 @@ import (
 
 type query = url.Values
 
-// The limits of a search.
+// Limits of a record search.
 const (
-	searchWithin = 2 * time.Second
-	searchMost   = 50      // records on a page
-	shown        = 4 << 10 // bytes of a value
-	manyParts    = 200     // partitions that a search reads if none is chosen
+	searchTimeout       = 2 * time.Second
+	maxResults          = 50      // records per page
+	maxValueBytes       = 4 << 10 // bytes of a value that are displayed
+	maxSearchPartitions = 200     // partitions searched unless the visitor selects one
 )
 
-// records is what a person sees of a search.
-type records struct {
+// recordsData is the data of the "records" template: the search parameters and the results.
+type recordsData struct {
 	Topic      string
-	Partition  string // chosen; empty: the search decides
+	Partition  string // a partition number, "all", or empty to choose automatically
 	From       string
 	Key, Text  string
 	Partitions []samsa.PartitionInfo
-	hash       samsa.KeyHash
+	keyHash    samsa.KeyHash
 
-	Found    []record
-	Wrong    string // what is wrong with the search; empty: nothing
-	Note     string
-	Searched samsa.Offset
-	Left     samsa.Offset
-	Next     template.URL // where the search continues; empty: it is complete
+	Found      []recordRow
+	InputError string // describes invalid search parameters, if any
+	Note       string
+	Searched   samsa.Offset
+	Remaining  samsa.Offset
+	Next       template.URL // link that continues the search; empty if it is complete
 }
 
-// A record is a record for people.
-type record struct {
+// A recordRow is a record prepared for display.
+type recordRow struct {
 	samsa.Record
-	NoKey   string // "none" or "empty"; empty: it has a key
-	NoValue string // "tombstone" or "empty"; empty: it has a value
-	Long    string // the value, up to a limit
-	Size    int    // of the value, in bytes
+	NoKey     string // "none" or "empty" if there is no key to show
+	NoValue   string // "tombstone" or "empty" if there is no value to show
+	ValueText string // the escaped value, truncated to maxValueBytes
+	Size      int    // size of the value in bytes
 }
 
-func (p *page) records(ctx context.Context, q query) (view, error) {
-	r := records{Topic: q.Get("topic"), Partition: q.Get("partition"), From: strings.TrimSpace(q.Get("from")), Key: q.Get("key"), Text: q.Get("text")}
-	info, err := p.look(ctx, r.Topic)
+func (p *server) recordsView(ctx context.Context, q query) (view, error) {
+	r := recordsData{Topic: q.Get("topic"), Partition: q.Get("partition"), From: strings.TrimSpace(q.Get("from")), Key: q.Get("key"), Text: q.Get("text")}
+	info, err := p.describeTopic(ctx, r.Topic)
 	if err != nil {
 		return view{}, err
 	}
-	r.Partitions, r.hash = info.Partitions, info.Config.KeyHash
-	s := search{topic: p.Client.Topic(r.Topic), key: []byte(r.Key), text: []byte(r.Text), oldest: r.From != "", most: searchMost, first: firstStep}
+	r.Partitions, r.keyHash = info.Partitions, info.Config.KeyHash
+	s := search{topic: p.Client.Topic(r.Topic), key: []byte(r.Key), text: []byte(r.Text), oldestFirst: r.From != "", limit: maxResults, firstStep: defaultFirstStep}
 	if n, err := strconv.Atoi(q.Get("step")); err == nil && n > 0 {
-		s.first = min(samsa.Offset(n), firstStep)
+		s.firstStep = min(samsa.Offset(n), defaultFirstStep)
 	}
-	parts, err := r.choose()
+	parts, err := r.selectPartitions()
 	if err != nil {
-		return r.again(err)
+		return r.errorView(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, searchWithin)
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	if s.spans, err = r.begin(ctx, s.topic, parts, q.Get("at")); err != nil {
-		return r.again(err)
+	if s.ranges, err = r.initialRanges(ctx, s.topic, parts, q.Get("at")); err != nil {
+		return r.errorView(err)
 	}
-	before := s.left()
+	before := s.remaining()
 	found, err := s.run(ctx)
 	if err != nil {
 		return view{}, err
 	}
 	for _, rec := range found {
-		r.Found = append(r.Found, recordOf(rec))
+		r.Found = append(r.Found, newRecordRow(rec))
 	}
-	if r.Left = s.left(); r.Left > 0 {
-		r.Next = r.next(s)
+	if r.Remaining = s.remaining(); r.Remaining > 0 {
+		r.Next = r.continueURL(s)
 	}
-	r.Searched = before - r.Left
+	r.Searched = before - r.Remaining
 	return r.view(), nil
 }
 
-func (r *records) view() view {
+func (r *recordsData) view() view {
 	return view{Name: "records", Title: "Records of " + r.Topic, Topic: r.Topic, Data: r}
 }
 
-// again returns the view after an error. If it is the person's mistake, the form is there to correct it.
-func (r *records) again(err error) (view, error) {
-	if wrong, ok := errors.AsType[mistake](err); ok {
-		r.Wrong = string(wrong)
+// errorView returns the view for a failed search. For invalid input, that is the search form with a
+// message, so that the visitor can correct it.
+func (r *recordsData) errorView(err error) (view, error) {
+	if invalid, ok := errors.AsType[inputError](err); ok {
+		r.InputError = string(invalid)
 		return r.view(), err
 	}
 	return view{}, err
 }
 
-// choose returns the partitions that are searched. A key is searched in its own partition, unless a
-// person has chosen another one, or all.
-func (r *records) choose() ([]samsa.PartitionInfo, error) {
+// selectPartitions returns the partitions to search. A search by key covers only the partition that
+// the key hashes to, unless the visitor has selected another partition or all of them.
+func (r *recordsData) selectPartitions() ([]samsa.PartitionInfo, error) {
 	all := r.Partitions
 	switch n, err := strconv.Atoi(r.Partition); {
 	case err == nil && n >= 0 && n < len(all):
 		return all[n : n+1], nil
 	case r.Partition != "" && r.Partition != "all":
-		return nil, mistake(fmt.Sprintf("Topic %s has no partition %q. Its last one is %d.", r.Topic, r.Partition, len(all)-1))
+		return nil, inputError(fmt.Sprintf("Topic %s has no partition %q. Its last one is %d.", r.Topic, r.Partition, len(all)-1))
 	case r.Partition == "" && r.Key != "":
-		own, _ := r.hash.Partition([]byte(r.Key), len(all))
+		own, _ := r.keyHash.Partition([]byte(r.Key), len(all))
 		r.Note = fmt.Sprintf("Searched only partition %d, where producers put this key by default.", own)
 		return all[own : own+1], nil
-	case len(all) > manyParts:
-		r.Note = fmt.Sprintf("Searched only the first %d partitions. Choose one to see the others.", manyParts)
-		return all[:manyParts], nil
+	case len(all) > maxSearchPartitions:
+		r.Note = fmt.Sprintf("Searched only the first %d partitions. Choose one to see the others.", maxSearchPartitions)
+		return all[:maxSearchPartitions], nil
 	}
 	return all, nil
 }
 
-// begin returns what there is to read: from the place that a person has chosen, or from where the
-// last request has stopped.
-func (r *records) begin(ctx context.Context, topic *samsa.Topic, parts []samsa.PartitionInfo, at string) ([]span, error) {
-	stopped, err := parseStops(at)
+// initialRanges returns the offset ranges to search. They start at the position that the visitor
+// entered or, if the cursor at is not empty, where the previous request stopped.
+func (r *recordsData) initialRanges(ctx context.Context, topic *samsa.Topic, parts []samsa.PartitionInfo, at string) ([]offsetRange, error) {
+	stopped, err := parseCursor(at)
 	if err != nil {
 		return nil, err
 	}
-	from, err := parsePlace(r.From)
+	from, err := parseStartPosition(r.From)
 	if err != nil {
 		return nil, err
 	}
 	if from.offset >= 0 && len(parts) > 1 {
-		return nil, mistake("An offset needs a partition, because each partition has its own offsets.")
+		return nil, inputError("An offset needs a partition, because each partition has its own offsets.")
 	}
-	var spans []span
+	var ranges []offsetRange
 	for _, part := range parts {
 		if part.HighWatermark < 0 {
 			r.Note += fmt.Sprintf(" Partition %d has no leader now, so its records are missing.", part.ID)
 			continue
 		}
-		s := span{part.ID, part.Start, part.HighWatermark}
+		s := offsetRange{part.ID, part.Start, part.HighWatermark}
 		stop, ok := stopped[part.ID]
 		switch {
 		case ok && r.From == "":
 			s.high = min(s.high, stop)
 		case ok:
 			s.low = max(s.low, stop)
-		case at != "": // it is complete
+		case at != "": // an earlier request finished this partition
 			continue
 		case from.offset >= 0:
 			s.low = max(s.low, from.offset)
 		}
-		spans = append(spans, s)
+		ranges = append(ranges, s)
 	}
 	if at == "" && !from.time.IsZero() {
-		return r.since(ctx, topic, spans, from.time)
+		return r.rangesFromTime(ctx, topic, ranges, from.time)
 	}
-	return spans, nil
+	return ranges, nil
 }
 
-// since returns the parts of spans that begin at a time.
-func (r *records) since(ctx context.Context, topic *samsa.Topic, spans []span, t time.Time) ([]span, error) {
-	errs := make([]error, len(spans))
-	var asking sync.WaitGroup
-	for i := range spans {
-		asking.Go(func() {
-			low, err := topic.Partition(spans[i].partition).OffsetAt(ctx, t)
-			spans[i].low, errs[i] = max(spans[i].low, low), err
+// rangesFromTime advances each range to its first record at or after t. Partitions that do not
+// respond in time are omitted, with a note.
+func (r *recordsData) rangesFromTime(ctx context.Context, topic *samsa.Topic, ranges []offsetRange, t time.Time) ([]offsetRange, error) {
+	errs := make([]error, len(ranges))
+	var wg sync.WaitGroup
+	for i := range ranges {
+		wg.Go(func() {
+			low, err := topic.Partition(ranges[i].partition).OffsetAt(ctx, t)
+			ranges[i].low, errs[i] = max(ranges[i].low, low), err
 		})
 	}
-	asking.Wait()
-	var answered []span
-	for i, s := range spans {
+	wg.Wait()
+	var responded []offsetRange
+	for i, s := range ranges {
 		switch {
 		case errs[i] == nil:
-			answered = append(answered, s)
+			responded = append(responded, s)
 		case ctx.Err() != nil:
 			r.Note += fmt.Sprintf(" Partition %d does not answer, so its records are missing.", s.partition)
 		default:
 			return nil, errs[i]
 		}
 	}
-	return answered, nil
+	return responded, nil
 }
 
-// next returns the query that continues a search.
-func (r *records) next(s search) template.URL {
+// continueURL returns the relative URL that continues a search.
+func (r *recordsData) continueURL(s search) template.URL {
 	var stops []string
-	for _, left := range s.spans {
-		stop := left.high
-		if s.oldest {
-			stop = left.low
+	for _, rng := range s.ranges {
+		stop := rng.high
+		if s.oldestFirst {
+			stop = rng.low
 		}
-		if left.low < left.high {
-			stops = append(stops, fmt.Sprintf("%d.%d", left.partition, stop))
+		if rng.low < rng.high {
+			stops = append(stops, fmt.Sprintf("%d.%d", rng.partition, stop))
 		}
 	}
 	q := query{"topic": {r.Topic}, "records": {""}, "at": {strings.Join(stops, "_")}}
@@ -201,14 +203,15 @@ func (r *records) next(s search) template.URL {
 			q.Set(name, value)
 		}
 	}
-	if s.stuck {
-		q.Set("step", fmt.Sprint(max(1, s.first/8)))
+	if s.noProgress {
+		q.Set("step", fmt.Sprint(max(1, s.firstStep/8)))
 	}
 	return template.URL("?" + q.Encode())
 }
 
-// parseStops reads where a search has stopped in each partition, as next has written it.
-func parseStops(text string) (map[samsa.PartitionID]samsa.Offset, error) {
+// parseCursor parses the offsets at which a search stopped in each partition, as encoded by
+// continueURL.
+func parseCursor(text string) (map[samsa.PartitionID]samsa.Offset, error) {
 	stops := make(map[samsa.PartitionID]samsa.Offset)
 	if text == "" {
 		return stops, nil
@@ -218,48 +221,50 @@ func parseStops(text string) (map[samsa.PartitionID]samsa.Offset, error) {
 		n, err1 := strconv.ParseInt(part, 10, 32)
 		at, err2 := strconv.ParseInt(off, 10, 64)
 		if err1 != nil || err2 != nil {
-			return nil, mistake("This link is damaged. Begin the search again.")
+			return nil, inputError("This link is damaged. Begin the search again.")
 		}
 		stops[samsa.PartitionID(n)] = samsa.Offset(at)
 	}
 	return stops, nil
 }
 
-// A place is where a search begins: an offset, a time, or the start.
-type place struct {
-	offset samsa.Offset // -1: none
+// A startPosition is where a search or an offset reset starts: an offset, a time, or, if neither is
+// set, the start of the log.
+type startPosition struct {
+	offset samsa.Offset // -1 if not set
 	time   time.Time
 }
 
-func parsePlace(text string) (place, error) {
+func parseStartPosition(text string) (startPosition, error) {
 	if text == "" || text == "start" {
-		return place{offset: -1}, nil
+		return startPosition{offset: -1}, nil
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
-		return place{offset: samsa.Offset(n)}, nil
+		return startPosition{offset: samsa.Offset(n)}, nil
 	}
 	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return place{-1, time.Now().Add(-ago)}, nil
+		return startPosition{-1, time.Now().Add(-ago)}, nil
 	}
 	date := strings.Replace(text, "T", " ", 1)
 	for _, layout := range []string{"2006-01-02 15:04:05Z07:00", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
 		if at, err := time.ParseInLocation(layout, date, time.Local); err == nil {
-			return place{-1, at}, nil
+			return startPosition{-1, at}, nil
 		}
 	}
-	return place{}, mistake(fmt.Sprintf("%q is no place in a topic. Use an offset, a time such as 2026-01-31 08:00, how long ago, such as 1h30m, or start.", text))
+	return startPosition{}, inputError(fmt.Sprintf("%q is no place in a topic. Use an offset, a time such as 2026-01-31 08:00, how long ago, such as 1h30m, or start.", text))
 }
 
-func recordOf(rec samsa.Record) record {
-	r := record{Record: rec, Size: len(rec.Value)}
-	r.Long = lines(first(rec.Value, shown))
-	r.NoKey = nothing(rec.Key, "none")
-	r.NoValue = nothing(rec.Value, "tombstone")
+func newRecordRow(rec samsa.Record) recordRow {
+	r := recordRow{Record: rec, Size: len(rec.Value)}
+	r.ValueText = escapeMultiline(truncateUTF8(rec.Value, maxValueBytes))
+	r.NoKey = emptyLabel(rec.Key, "none")
+	r.NoValue = emptyLabel(rec.Value, "tombstone")
 	return r
 }
 
-// nothing says what kind of nothing b is: empty, or the word for nil.
-func nothing(b []byte, word string) string {
+// emptyLabel returns the placeholder to display for b: word if b is nil, "empty" if it has length
+// zero, and "" otherwise.
+func emptyLabel(b []byte, word string) string {
 	switch {
 	case b == nil:
 		return word

@@ -10,57 +10,56 @@ import (
 	"github.com/samsalog/samsa/service/internal/gaps"
 )
 
-// A span is what a search has still to read of a partition: the records from low up to, but not
-// including, high.
-type span struct {
+// An offsetRange is the range [low, high) that a search has yet to read in one partition.
+type offsetRange struct {
 	partition samsa.PartitionID
 	low, high samsa.Offset
 }
 
-// A search finds records in some partitions of a topic, newest first or oldest first. It reads the
-// partitions in turn, in steps that grow.
+// A search finds records in some partitions of a topic, either newest first or oldest first. It
+// reads the partitions round-robin, in steps of increasing size.
 type search struct {
-	topic  *samsa.Topic
-	key    []byte       // empty: any
-	text   []byte       // in the value; empty: any
-	oldest bool         // oldest first
-	most   int          // records to find
-	first  samsa.Offset // size of the first step
-	stuck  bool         // the time was too short for the first step
+	topic       *samsa.Topic
+	key         []byte // exact key to match; empty matches any
+	text        []byte // substring of the value; empty matches any
+	oldestFirst bool
+	limit       int          // maximum number of results
+	firstStep   samsa.Offset // number of offsets in the first step
+	noProgress  bool         // the search timed out before completing a single step
 
-	spans []span
-	found [][]samsa.Record // by span, in the order of the search
+	ranges []offsetRange
+	found  [][]samsa.Record // matches for each range, in search order
 }
 
-// firstStep is the number of offsets that the first step reads, unless the link is slow. It is at least
-// search.most, so that a search without key and text needs one step. lastStep limits the time that is
-// lost if a step does not end.
+// defaultFirstStep is the number of offsets in the first step, unless an earlier request timed out.
+// It is at least maxResults, so an unfiltered search needs only one step. maxStep limits the work
+// that is wasted when a step times out.
 const (
-	firstStep = 64
-	lastStep  = 16 << 10
+	defaultFirstStep = 64
+	maxStep          = 16 << 10
 )
 
-// run searches until it has found enough, has read everything, or ctx has ended. Afterwards spans say
-// what is left to read.
+// run searches until it has found enough records, has read everything, or ctx is done. Afterwards
+// s.ranges holds the offsets that remain to be searched.
 func (s *search) run(ctx context.Context) ([]samsa.Record, error) {
-	s.found = make([][]samsa.Record, len(s.spans))
-	s.stuck = true
+	s.found = make([][]samsa.Record, len(s.ranges))
+	s.noProgress = true
 	total := 0
-	for step := s.first; total < s.most; step = min(2*step, lastStep) {
+	for step := s.firstStep; total < s.limit; step = min(2*step, maxStep) {
 		read := false
-		for i := range s.spans {
-			if s.spans[i].low >= s.spans[i].high || len(s.found[i]) >= s.most {
+		for i := range s.ranges {
+			if s.ranges[i].low >= s.ranges[i].high || len(s.found[i]) >= s.limit {
 				continue
 			}
 			n, err := s.step(ctx, i, step)
 			if err != nil && ctx.Err() == nil {
 				return nil, err
 			}
-			if ctx.Err() != nil { // show what there is
+			if ctx.Err() != nil { // return the partial results
 				read = false
 				break
 			}
-			read, s.stuck = true, false
+			read, s.noProgress = true, false
 			total += n
 		}
 		if !read {
@@ -70,102 +69,103 @@ func (s *search) run(ctx context.Context) ([]samsa.Record, error) {
 	return s.merge(), nil
 }
 
-// step reads the next offsets of a span, and returns how many records it has found. If it fails, the
-// span stays as it is.
+// step reads the next size offsets of range i and returns the number of matches. If it fails, the
+// range is unchanged.
 func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error) {
-	left := &s.spans[i]
-	from, to := max(left.low, left.high-size), left.high
-	if s.oldest {
-		from, to = left.low, min(left.high, left.low+size)
+	rng := &s.ranges[i]
+	from, to := max(rng.low, rng.high-size), rng.high
+	if s.oldestFirst {
+		from, to = rng.low, min(rng.high, rng.low+size)
 	}
 	var found []samsa.Record
 	full, empty := false, true
-	part := s.topic.Partition(left.partition)
+	part := s.topic.Partition(rng.partition)
 	for rec, err := range part.Range(ctx, from, to) {
 		if errors.Is(err, samsa.ErrOutOfRange) {
-			return 0, s.expired(ctx, left)
+			return 0, s.clampToLog(ctx, rng)
 		}
 		if err != nil {
 			return 0, err
 		}
 		empty = false
-		if !s.wants(rec) {
+		if !s.matches(rec) {
 			continue
 		}
 		found = append(found, rec)
-		if full = full || len(found) > s.most; !full {
+		if full = full || len(found) > s.limit; !full {
 			continue
 		}
-		if s.oldest {
+		if s.oldestFirst {
 			break
 		}
-		found = slices.Delete(found, 0, 1) // the newest ones stay
+		found = slices.Delete(found, 0, 1) // keep the newest matches
 	}
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
 	switch {
-	case s.oldest && full:
-		left.low = found[len(found)-1].Offset + 1
-	case s.oldest:
-		left.low = to
+	case s.oldestFirst && full:
+		rng.low = found[len(found)-1].Offset + 1
+	case s.oldestFirst:
+		rng.low = to
 	case full:
-		left.high = found[0].Offset
+		rng.high = found[0].Offset
 	default:
-		left.high = from
+		rng.high = from
 	}
-	if !s.oldest {
+	if !s.oldestFirst {
 		slices.Reverse(found)
 	}
 	s.found[i] = append(s.found[i], found...)
 	if empty {
-		s.skipGap(ctx, left)
+		s.skipGap(ctx, rng)
 	}
 	return len(found), nil
 }
 
-// skipGap moves a span past offsets that have no record. It stops at an error, which the next step
-// meets again.
-func (s *search) skipGap(ctx context.Context, left *span) {
+// skipGap shrinks a range past offsets that have no records. It stops at an error, which the next
+// step will encounter again.
+func (s *search) skipGap(ctx context.Context, rng *offsetRange) {
 	first := func(from, to samsa.Offset) (samsa.Offset, error) {
-		for rec, err := range s.topic.Partition(left.partition).Range(ctx, from, to) {
+		for rec, err := range s.topic.Partition(rng.partition).Range(ctx, from, to) {
 			return max(from, rec.Offset), err
 		}
 		return to, nil
 	}
-	if s.oldest {
-		left.low, _ = first(left.low, left.high)
+	if s.oldestFirst {
+		rng.low, _ = first(rng.low, rng.high)
 		return
 	}
-	left.high, _ = gaps.SkipBack(left.low, left.high, func(from, to samsa.Offset) (bool, error) {
+	rng.high, _ = gaps.SkipBack(rng.low, rng.high, func(from, to samsa.Offset) (bool, error) {
 		at, err := first(from, to)
 		return at < to, err
 	})
 }
 
-// expired leaves out the records that have been deleted since the search began.
-func (s *search) expired(ctx context.Context, left *span) error {
-	info, err := s.topic.Partition(left.partition).Info(ctx)
+// clampToLog shrinks a range to exclude the records that have been deleted since the search began.
+func (s *search) clampToLog(ctx context.Context, rng *offsetRange) error {
+	info, err := s.topic.Partition(rng.partition).Info(ctx)
 	if err != nil {
 		return err
 	}
-	if info.Start <= left.low { // the leader has lost the newest ones
-		left.high = min(left.high, max(info.HighWatermark, left.low))
+	if info.Start <= rng.low { // the start is intact, so the end of the log was truncated
+		rng.high = min(rng.high, max(info.HighWatermark, rng.low))
 		return nil
 	}
-	left.low = min(info.Start, left.high)
+	rng.low = min(info.Start, rng.high)
 	return nil
 }
 
-func (s *search) wants(rec samsa.Record) bool {
+func (s *search) matches(rec samsa.Record) bool {
 	return (len(s.key) == 0 || bytes.Equal(s.key, rec.Key)) && bytes.Contains(rec.Value, s.text)
 }
 
-// merge returns the first records of all partitions by time. Those of a partition stay in their
-// order. The rest goes back to the spans.
+// merge merges the matches of all partitions by timestamp, preserving the order within each
+// partition, and returns up to s.limit of them. The offsets of the surplus matches are returned to
+// their ranges.
 func (s *search) merge() []samsa.Record {
 	var all []samsa.Record
-	for len(all) < s.most {
+	for len(all) < s.limit {
 		next := -1
 		for i, found := range s.found {
 			if len(found) > 0 && (next < 0 || s.before(found[0], s.found[next][0])) {
@@ -181,26 +181,26 @@ func (s *search) merge() []samsa.Record {
 	for i, found := range s.found {
 		switch {
 		case len(found) == 0:
-		case s.oldest:
-			s.spans[i].low = found[0].Offset
+		case s.oldestFirst:
+			s.ranges[i].low = found[0].Offset
 		default:
-			s.spans[i].high = found[0].Offset + 1
+			s.ranges[i].high = found[0].Offset + 1
 		}
 	}
 	return all
 }
 
 func (s *search) before(a, b samsa.Record) bool {
-	if s.oldest {
+	if s.oldestFirst {
 		return a.Time.Before(b.Time)
 	}
 	return a.Time.After(b.Time)
 }
 
-// left returns how many offsets are left to read.
-func (s *search) left() (n samsa.Offset) {
-	for _, left := range s.spans {
-		n += max(0, left.high-left.low)
+// remaining returns the number of offsets that have not been searched yet.
+func (s *search) remaining() (n samsa.Offset) {
+	for _, rng := range s.ranges {
+		n += max(0, rng.high-rng.low)
 	}
 	return n
 }

@@ -16,19 +16,19 @@ import (
 )
 
 var (
-	value  = regexp.MustCompile(`<summary>(.*)</summary>`)
-	onward = regexp.MustCompile(`href="([^"]*)">Continue`)
+	valuePattern    = regexp.MustCompile(`<summary>(.*)</summary>`)
+	continuePattern = regexp.MustCompile(`href="([^"]*)">Continue`)
 )
 
-// all follows a search to its end, and returns the values that it has found.
+// all runs a search, follows its Continue links to the end, and returns the values found.
 func (s *site) all(pairs ...string) (found []string) {
 	s.Helper()
 	text := s.get(200, append(pairs, "topic", "orders", "records", "")...)
 	for range 100 {
-		for _, m := range value.FindAllStringSubmatch(text, -1) {
+		for _, m := range valuePattern.FindAllStringSubmatch(text, -1) {
 			found = append(found, m[1])
 		}
-		next := onward.FindStringSubmatch(text)
+		next := continuePattern.FindStringSubmatch(text)
 		if next == nil {
 			return found
 		}
@@ -77,9 +77,9 @@ func TestSearchFindsEachRecordOnce(t *testing.T) {
 	}
 }
 
-// The records of the first step are too large for the time of a request. The next requests ask for
-// less.
-func TestSearchOverASlowLink(t *testing.T) {
+// The first step cannot be transferred within the search timeout, so the following requests must
+// use smaller steps.
+func TestSearchShrinksStepsOnSlowNetwork(t *testing.T) {
 	inBubble(t, func(s *site, cluster *samsatest.Cluster) {
 		s.create(samsa.TopicConfig{Name: "orders"})
 		for range 10 {
@@ -91,7 +91,7 @@ func TestSearchOverASlowLink(t *testing.T) {
 	})
 }
 
-func TestSearchCrossesOffsetsWithoutRecords(t *testing.T) {
+func TestSearchSkipsCompactedGaps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t)
 		s.create(samsa.TopicConfig{Name: "orders", Compact: true, MaxCompactionLag: time.Minute})

@@ -10,12 +10,12 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// plain returns text on one line. Characters that do not print, and those that change the direction
-// of writing, become escapes such as \u202e.
-func plain(text any) string { return escape(text, "") }
+// escapeLine returns text as a single line. Non-printing and bidirectional formatting characters
+// are replaced by escapes such as \u202e.
+func escapeLine(text any) string { return escape(text, "") }
 
-// lines is as plain, but keeps line breaks and tabs.
-func lines(text any) string { return escape(text, "\n\t") }
+// escapeMultiline is like escapeLine but preserves newlines and tabs.
+func escapeMultiline(text any) string { return escape(text, "\n\t") }
 
 func escape(text any, keep string) string {
 	s, ok := text.(string)
@@ -38,39 +38,40 @@ func escape(text any, keep string) string {
 	return b.String()
 }
 
-// short is as plain, but ends after 200 bytes.
-func short(b []byte) string {
-	if start := first(b, 200); len(start) < len(b) {
-		return plain(start) + "…"
+// abbreviate is like escapeLine but truncates its input to 200 bytes.
+func abbreviate(b []byte) string {
+	if start := truncateUTF8(b, 200); len(start) < len(b) {
+		return escapeLine(start) + "…"
 	}
-	return plain(b)
+	return escapeLine(b)
 }
 
-// first returns the first bytes of a text, and does not cut the last character.
-func first(b []byte, most int) []byte {
-	if len(b) <= most {
+// truncateUTF8 returns at most limit leading bytes of b without splitting a UTF-8 sequence.
+func truncateUTF8(b []byte, limit int) []byte {
+	if len(b) <= limit {
 		return b
 	}
-	for end := most; end > most-utf8.UTFMax; end-- {
+	for end := limit; end > limit-utf8.UTFMax; end-- {
 		if utf8.RuneStart(b[end]) {
 			return b[:end]
 		}
 	}
-	return b[:most]
+	return b[:limit]
 }
 
-// offset returns an offset for people.
-func offset(off samsa.Offset) string {
+// formatOffset formats an offset. A negative offset means unknown.
+func formatOffset(off samsa.Offset) string {
 	if off < 0 {
 		return "-"
 	}
 	return strconv.FormatInt(int64(off), 10)
 }
 
-// Times are those of the server's time zone. A search reads them in the same zone.
-func clock(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05.000") }
+// formatTime formats t in the server's time zone, which is also the zone in which searches
+// interpret times.
+func formatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05.000") }
 
-// minute is as clock, for lists in which seconds do not matter.
-func minute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
+// formatMinute is like formatTime but omits the seconds.
+func formatMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
 
-func zone() string { return time.Now().Format("MST") }
+func timeZoneName() string { return time.Now().Format("MST") }

@@ -12,66 +12,67 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-type topic struct {
-	Config     samsa.TopicConfig
-	Rate       float64 // records a second
-	Problems   bool    // a partition has one
-	Partitions []partition
+// topicData is the data of the "topic" template.
+type topicData struct {
+	Config      samsa.TopicConfig
+	Rate        float64 // records per second
+	HasProblems bool    // at least one partition has a problem
+	Partitions  []partitionRow
 }
 
-type partition struct {
+type partitionRow struct {
 	samsa.PartitionInfo
-	Rate    float64 // records a second; -1: not known
-	Problem string  // empty: none
+	Rate    float64 // records per second, or -1 if unknown
+	Problem string  // empty if the partition is healthy
 }
 
-func (p *page) topic(ctx context.Context, name string) (view, error) {
-	info, err := p.look(ctx, name)
+func (p *server) topicView(ctx context.Context, name string) (view, error) {
+	info, err := p.describeTopic(ctx, name)
 	if err != nil {
 		return view{}, err
 	}
-	t := topic{Config: info.Config}
-	rates := p.rates(ctx, name, info.Partitions)
+	t := topicData{Config: info.Config}
+	rates := p.recordRates(ctx, name, info.Partitions)
 	for i, part := range info.Partitions {
 		t.Rate += max(0, rates[i])
-		one := partition{part, rates[i], trouble(part)}
-		t.Problems = t.Problems || one.Problem != ""
-		t.Partitions = append(t.Partitions, one)
+		row := partitionRow{part, rates[i], partitionProblem(part)}
+		t.HasProblems = t.HasProblems || row.Problem != ""
+		t.Partitions = append(t.Partitions, row)
 	}
-	return view{Name: "topic", Title: "Topic " + name, Live: true, Data: t}, nil
+	return view{Name: "topic", Title: "Topic " + name, AutoRefresh: true, Data: t}, nil
 }
 
-// look returns what is known of a topic. The offsets of a partition are -1 if its leader does not
-// answer.
-func (p *page) look(ctx context.Context, name string) (samsa.TopicInfo, error) {
-	quick, cancel := context.WithTimeout(ctx, within/4)
+// describeTopic returns a topic's configuration and partitions. The offsets of a partition are -1
+// if its leader does not respond.
+func (p *server) describeTopic(ctx context.Context, name string) (samsa.TopicInfo, error) {
+	infoCtx, cancel := context.WithTimeout(ctx, requestTimeout/4)
 	defer cancel()
 	t := p.Client.Topic(name)
-	info, err := t.Info(quick)
+	info, err := t.Info(infoCtx)
 	if err == nil || !errors.Is(err, context.DeadlineExceeded) || info.Config.Name == "" {
 		return info, err
 	}
-	// One partition has held up the others. So ask for all of them at the same time.
-	again, cancel := context.WithTimeout(ctx, within/4)
+	// One unresponsive partition has delayed the others, so query each partition concurrently.
+	retryCtx, cancel := context.WithTimeout(ctx, requestTimeout/4)
 	defer cancel()
 	parts := t.Partitions()
 	info.Partitions = make([]samsa.PartitionInfo, len(parts))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, part := range parts {
-		asking.Go(func() {
-			one, err := part.Info(again)
+		wg.Go(func() {
+			partInfo, err := part.Info(retryCtx)
 			if err != nil {
-				one = samsa.PartitionInfo{ID: part.ID(), Start: -1, HighWatermark: -1, End: -1}
+				partInfo = samsa.PartitionInfo{ID: part.ID(), Start: -1, HighWatermark: -1, End: -1}
 			}
-			info.Partitions[i] = one
+			info.Partitions[i] = partInfo
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return info, nil
 }
 
-// trouble returns what is wrong with a partition.
-func trouble(p samsa.PartitionInfo) string {
+// partitionProblem describes the problems of a partition, or returns "" if it is healthy.
+func partitionProblem(p samsa.PartitionInfo) string {
 	var all []string
 	switch {
 	case len(p.Replicas) == 0:
@@ -88,8 +89,8 @@ func trouble(p samsa.PartitionInfo) string {
 	return strings.Join(all, "; ")
 }
 
-// kept says how long a topic keeps its records.
-func kept(cfg samsa.TopicConfig) string {
+// formatRetention describes how long a topic retains its records.
+func formatRetention(cfg samsa.TopicConfig) string {
 	const day = 24 * time.Hour
 	switch {
 	case cfg.Compact:

@@ -1,5 +1,5 @@
-// Replaces <main> with a new one every 2 s. It waits while the page is hidden, while text is selected, and
-// while a form is open.
+// Reloads the <main> element of an auto-refreshing view every 2 s. Reloading is suspended while it is paused,
+// the tab is hidden, text is selected, a <details> element is open or an input has the focus.
 const live = () => document.querySelector("main[data-live]");
 const pause = document.querySelector("#pause");
 let paused = false;
@@ -15,8 +15,8 @@ const busy = () => paused || document.hidden || !getSelection().isCollapsed || l
 async function update() {
   try {
     if (!busy()) {
-      const answer = await fetch(location.href, { signal: AbortSignal.timeout(10000) });
-      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      const response = await fetch(location.href, { signal: AbortSignal.timeout(10000) });
+      const page = new DOMParser().parseFromString(await response.text(), "text/html");
       const next = page.querySelector("main");
       if (next && !busy()) {
         const focus = [...live().querySelectorAll("a, summary")].indexOf(document.activeElement);
