@@ -222,7 +222,7 @@ func TestMetricsReportDiskUsage(t *testing.T) {
 // docs/metrics.md must list exactly the metrics that this package exports.
 func TestDocsListAllMetrics(t *testing.T) {
 	var source []byte
-	for _, file := range []string{"metrics.go", "lag.go", "handlers.go"} {
+	for _, file := range []string{"metrics.go", "lag.go", "handler_metrics.go"} {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		source = append(source, text...)
