@@ -3,7 +3,6 @@ package handle_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -11,11 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/stretchr/testify/require"
 )
 
 type order struct{ Cents int }
@@ -71,50 +69,6 @@ func TestDeadLettersRecordReasonAndError(t *testing.T) {
 			"f": {Record: rec(5, "f", `{"Cents":6}`), Attempts: 2, Reason: handle.ReasonAttempts, Error: "panic: runtime error: invalid memory address or nil pointer dereference"},
 			"":  {Record: samsa.Record{Offset: 6}, Attempts: 1, Reason: handle.ReasonPermanent, Error: "there is no order"},
 		}, got)
-	})
-}
-
-// An operator requeues one dead letter and drops another. A requeued record keeps its original
-// topic and offset.
-func TestSendBackAndDrop(t *testing.T) {
-	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
-		_, err := client.Topic("orders").Info(ctx)
-		require.NoError(t, err)
-		for _, err := range handle.Letters(ctx, client, "mial") {
-			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
-			require.EqualError(t, err, `handle: dead letters of group "mial": no handlers have run for this group: topic does not exist`)
-		}
-		send("ann 1", "bob 1", "bob 2")
-		broken := func(context.Context, samsa.Record) error { return handle.Permanent(errors.New("mailbox is full")) }
-		runFor(t, ctx, client, time.Second, handle.Config{}, broken)
-		letters := listLetters(t, ctx, client)
-		require.Len(t, letters, 3)
-
-		require.NoError(t, handle.SendBack(ctx, client, "mail", letters[0]))
-		require.NoError(t, handle.Drop(ctx, client, "mail", letters[1]))
-		require.Len(t, listLetters(t, ctx, client), 1)
-
-		runFor(t, ctx, client, time.Second, handle.Config{}, broken)
-		left := listLetters(t, ctx, client)
-		require.Len(t, left, 2)
-		require.Equal(t, letters[2], left[0])
-		require.Equal(t, 1, left[1].Returns)
-		require.Equal(t, letters[0].Record, left[1].Record, "with its original topic, offset and headers")
-
-		require.NoError(t, handle.SendBack(ctx, client, "mail", left...))
-		require.Empty(t, listLetters(t, ctx, client))
-		d := &eventLog{start: time.Now()}
-		runFor(t, ctx, client, time.Second, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
-			_, attempt := handle.Current(ctx)
-			d.add("%s/%d@%d %s %s, attempt %d", rec.Topic, rec.Partition, rec.Offset, rec.Key, rec.Value, attempt)
-			return nil
-		})
-		var want []string
-		for _, l := range left {
-			want = append(want, fmt.Sprintf("0.0 orders/0@%d %s %s, attempt 1", l.Record.Offset, l.Record.Key, l.Record.Value))
-		}
-		require.ElementsMatch(t, want, d.drain())
-		require.Empty(t, listLetters(t, ctx, client))
 	})
 }
 
@@ -199,43 +153,5 @@ func TestRecordStaysOpenUntilDeadLetterIsWritten(t *testing.T) {
 		letters := listLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, 1, letters[0].Attempts)
-	})
-}
-
-// NewestLetters yields the newest dead letter first and omits those that were requeued or dropped.
-func TestNewestLetters(t *testing.T) {
-	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
-		for _, err := range handle.NewestLetters(ctx, client, "mail") {
-			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
-		}
-		const all = 500
-		for i := range all {
-			send(fmt.Sprint(i, " bad"))
-		}
-		run := func(err error) {
-			runFor(t, ctx, client, time.Minute, handle.Config{Workers: 1}, func(context.Context, samsa.Record) error { return err })
-		}
-		run(handle.Permanent(errors.New("no mailbox")))
-		letters := listLetters(t, ctx, client)
-		require.Len(t, letters, all)
-		require.Equal(t, "orders/0@3", letters[3].ID())
-		require.NoError(t, handle.Drop(ctx, client, "mail", letters[3], letters[all-1]))
-		require.NoError(t, handle.SendBack(ctx, client, "mail", letters[all-2]))
-		run(handle.Permanent(errors.New("still no mailbox")))
-
-		newest := func(most int) (ids []string) {
-			for l, err := range handle.NewestLetters(ctx, client, "mail") {
-				require.NoError(t, err)
-				if ids = append(ids, l.ID()); len(ids) == most {
-					break
-				}
-			}
-			return ids
-		}
-		require.Equal(t, []string{"orders/0@498#1", "orders/0@497", "orders/0@496"}, newest(3))
-		ids := newest(-1)
-		require.Len(t, ids, all-2)
-		require.NotContains(t, ids, "orders/0@3")
-		require.Equal(t, "orders/0@0", ids[len(ids)-1])
 	})
 }

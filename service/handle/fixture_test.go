@@ -3,6 +3,7 @@ package handle_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -10,11 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/stretchr/testify/require"
 )
 
 // A fixture is a single-broker cluster with the topics "orders" and "refunds" that runs in virtual
@@ -129,4 +129,86 @@ func (f *fixture) requireLogged(times int, text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	require.Equal(f, times, strings.Count(f.log.String(), text), "%s in:\n%s", text, f.log.String())
+}
+
+// An eventLog records handler events, each prefixed with the seconds elapsed since start.
+type eventLog struct {
+	mu    sync.Mutex // guards lines
+	start time.Time
+	lines []string
+}
+
+func (d *eventLog) add(format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.lines = append(d.lines, fmt.Sprintf("%.1f ", time.Since(d.start).Seconds())+fmt.Sprintf(format, args...))
+}
+
+func (d *eventLog) drain() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	lines := d.lines
+	d.lines = nil
+	return lines
+}
+
+// withCluster runs test in virtual time against a single-broker cluster with the topic "orders".
+// The send function produces records given as "key value".
+func withCluster(t *testing.T, test func(ctx context.Context, client *samsa.Client, send func(...string))) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		client := samsatest.Start(t, 1).Client()
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}))
+		producer, err := client.NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		test(ctx, client, func(recs ...string) {
+			for _, rec := range recs {
+				key, value, _ := strings.Cut(rec, " ")
+				_, err := producer.Send(ctx, samsa.Record{Topic: "orders", Key: []byte(key), Value: []byte(value), Headers: []samsa.Header{{Key: "trace", Value: []byte(value)}}})
+				require.NoError(t, err)
+			}
+		})
+		require.NoError(t, producer.Close())
+	})
+}
+
+// runFor runs fn as the group "mail" on the topic "orders" for the duration d.
+func runFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Duration, cfg handle.Config, fn handle.Func) {
+	t.Helper()
+	cfg.Group, cfg.Topics = "mail", []string{"orders"}
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	require.NoError(t, handle.Run(ctx, client, cfg, fn))
+}
+
+func noopHandler(context.Context, samsa.Record) error { return nil }
+
+func listLetters(t *testing.T, ctx context.Context, client *samsa.Client) (letters []handle.Letter) {
+	t.Helper()
+	for l, err := range handle.Letters(ctx, client, "mail") {
+		require.NoError(t, err)
+		letters = append(letters, l)
+	}
+	return letters
+}
+
+// awaitCompaction waits until compaction has left exactly want records in a topic.
+func (f *fixture) awaitCompaction(topic string, want int) {
+	left := -1
+	for i := 0; i < 30 && left != want; i++ {
+		time.Sleep(time.Minute)
+		left = 0
+		for _, err := range f.client.Topic(topic).Partition(0).Range(f.Context(), 0, -1) {
+			require.NoError(f, err)
+			left++
+		}
+	}
+	require.Equal(f, want, left)
+}
+
+// quicklyCompacted returns the configuration of a topic that drops overwritten records and
+// tombstones within minutes.
+func quicklyCompacted(name string) samsa.TopicConfig {
+	return samsa.TopicConfig{Name: name, Compact: true, MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute}
 }

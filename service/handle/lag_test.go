@@ -3,13 +3,13 @@ package handle_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/stretchr/testify/require"
 )
 
 // Of five records, one is waiting for a retry, one is queued behind it, and three are handled.
@@ -38,16 +38,75 @@ func TestLagCountsOnlyOpenRecords(t *testing.T) {
 	})
 }
 
-// With an InstanceID the member is static, so it stays in the group after Run returns.
-func TestRunAppliesConsumerConfig(t *testing.T) {
-	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
-		cfg := handle.Config{Consumer: samsa.ConsumerConfig{InstanceID: "mail-0", Assignor: "range"}}
-		runFor(t, ctx, client, 10*time.Second, cfg, noopHandler)
-		info, err := client.Group("mail").Info(ctx)
-		require.NoError(t, err)
-		require.Equal(t, "range", info.Assignor)
-		require.Len(t, info.Members, 1)
-		require.Equal(t, "mail-0", info.Members[0].InstanceID)
-		require.True(t, info.Members[0].Away)
+// lagFrom commits an offset for the group "mail" and returns the resulting lag.
+func (f *fixture) lagFrom(topic string, offset samsa.Offset) handle.Lag {
+	g := f.client.Group("mail")
+	require.NoError(f, g.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset}))
+	info, err := g.Info(f.Context())
+	require.NoError(f, err)
+	lags, err := handle.LagOf(f.Context(), f.client, info)
+	require.NoError(f, err)
+	require.Equal(f, info.Partitions[0].Lag, lags[0].Records)
+	return lags[0]
+}
+
+func TestLagAgeWithMisleadingTimestamps(t *testing.T) {
+	now := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the time at which a synctest bubble starts
+	future, ancient := now.Add(50*time.Minute), now.AddDate(-10, 0, 0)
+	for name, c := range map[string]struct {
+		times []time.Time // record timestamps; the group has consumed the first record
+		want  time.Duration
+	}{
+		"future, handled":   {[]time.Time{future, now}, 3 * time.Minute},
+		"future, waiting":   {append(slices.Repeat([]time.Time{future}, 2500), now), 3 * time.Minute},
+		"future until now":  {[]time.Time{now, now.Add(2 * time.Minute), now}, 3 * time.Minute},
+		"no timestamp":      {[]time.Time{now, time.UnixMilli(-1), now}, 3 * time.Minute},
+		"backfilled, later": {[]time.Time{now, now, ancient}, 3 * time.Minute},
+		"backfilled, first": {[]time.Time{now, ancient}, 7 * 24 * time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, func(f *fixture) {
+				var recs []samsa.Record
+				for _, at := range c.times {
+					recs = append(recs, samsa.Record{Topic: "orders", Time: at})
+				}
+				f.produce(recs...)
+				time.Sleep(3 * time.Minute)
+				require.Equal(f, c.want, f.lagFrom("orders", 1).Age.Round(time.Minute))
+			})
+		})
+	}
+}
+
+func TestLagIgnoresOffsetsWithoutRecords(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.create(quicklyCompacted("users"))
+		f.produce(samsa.Record{Topic: "users", Key: []byte("ann"), Value: []byte("1")})
+		f.produce(slices.Repeat([]samsa.Record{{Topic: "users", Key: []byte("bob")}}, 100)...)
+		f.awaitCompaction("users", 1)
+		require.Equal(f, handle.Lag{Topic: "users"}, f.lagFrom("users", 1))
+		f.produce(samsa.Record{Topic: "users", Key: []byte("cyd"), Value: []byte("1")})
+		require.Equal(f, handle.Lag{Topic: "users", Records: 1}, f.lagFrom("users", 1))
 	})
+}
+
+func TestLagCountsUntouchedPartitionsWhileTheGroupIsDown(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.send("orders", "tea")
+		f.run(mailConfig("orders", "refunds"), reject)
+		f.send("refunds", "coffee")
+		f.sendBack()
+		info, err := f.client.Group("mail").Info(f.Context())
+		require.NoError(f, err)
+		lags, err := handle.LagOf(f.Context(), f.client, info)
+		require.NoError(f, err)
+		require.Equal(f, []handle.Lag{{Topic: "mail.again", Records: 1}, {Topic: "orders"}, {Topic: "refunds", Records: 1}}, withoutAges(lags))
+	})
+}
+
+func withoutAges(lags []handle.Lag) []handle.Lag {
+	for i := range lags {
+		lags[i].Age = 0
+	}
+	return lags
 }

@@ -9,11 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/service/handle"
+	"github.com/stretchr/testify/require"
 )
 
 // requireDrained checks that the group has the given number of requeue topics, all empty and
@@ -179,55 +177,6 @@ func TestDeletedDeadLetterTopicsAreRecreated(t *testing.T) {
 			require.NoError(f, f.client.DeleteTopic(f.Context(), "mail.again"))
 		}
 	})
-}
-
-func TestInvalidNamesFailWithoutCluster(t *testing.T) {
-	withFixture(t, func(f *fixture) {
-		require.NoError(f, f.cluster.Kill(1))
-		ctx, cancel := context.WithTimeout(f.Context(), time.Second)
-		defer cancel()
-		for _, name := range []string{"a b", strings.Repeat("x", 250), strings.Repeat("x", 1<<20)} {
-			errs := []error{
-				handle.Run(ctx, f.client, mailConfig(name), noopHandler),
-				handle.Run(ctx, f.client, handle.Config{Group: name, Topics: []string{"orders"}}, noopHandler),
-				handle.SendBack(ctx, f.client, name),
-			}
-			for _, err := range handle.Letters(ctx, f.client, name) {
-				errs = append(errs, err)
-			}
-			for _, err := range errs {
-				require.ErrorIs(f, err, samsa.ErrInvalidTopic)
-				require.Less(f, len(err.Error()), 1000)
-			}
-		}
-		cfg := mailConfig("orders")
-		cfg.Consumer.InstanceID = strings.Repeat("x", 250)
-		require.ErrorContains(f, handle.Run(ctx, f.client, cfg, noopHandler), "InstanceID")
-		require.ErrorIs(f, f.client.Group("").Reset(ctx, samsa.StartLatest, "orders"), samsa.ErrUnknownGroup)
-		require.ErrorIs(f, f.client.Group("").Commit(ctx), samsa.ErrUnknownGroup)
-		require.NoError(f, ctx.Err())
-	})
-}
-
-func TestLagCountsUntouchedPartitionsWhileTheGroupIsDown(t *testing.T) {
-	withFixture(t, func(f *fixture) {
-		f.send("orders", "tea")
-		f.run(mailConfig("orders", "refunds"), reject)
-		f.send("refunds", "coffee")
-		f.sendBack()
-		info, err := f.client.Group("mail").Info(f.Context())
-		require.NoError(f, err)
-		lags, err := handle.LagOf(f.Context(), f.client, info)
-		require.NoError(f, err)
-		require.Equal(f, []handle.Lag{{Topic: "mail.again", Records: 1}, {Topic: "orders"}, {Topic: "refunds", Records: 1}}, withoutAges(lags))
-	})
-}
-
-func withoutAges(lags []handle.Lag) []handle.Lag {
-	for i := range lags {
-		lags[i].Age = 0
-	}
-	return lags
 }
 
 func TestHandledDeadLetterRestoresAttemptsOfItsKey(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 const (
 	cancelTimeout     = time.Second      // time for a handler to return after its context is canceled
-	baseCommitTimeout = 10 * time.Second // doubles after a failed commit; see runner.commit
+	baseCommitTimeout = 10 * time.Second // initial value of runner.commitTimeout, which doubles after a failure
 	letterTimeout     = 10 * time.Second // for writing a dead letter; afterwards the record stays open
 )
 

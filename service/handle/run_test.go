@@ -1,84 +1,20 @@
 package handle_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/stretchr/testify/require"
 )
-
-// An eventLog records handler events, each prefixed with the seconds elapsed since start.
-type eventLog struct {
-	mu    sync.Mutex // guards lines
-	start time.Time
-	lines []string
-}
-
-func (d *eventLog) add(format string, args ...any) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.lines = append(d.lines, fmt.Sprintf("%.1f ", time.Since(d.start).Seconds())+fmt.Sprintf(format, args...))
-}
-
-func (d *eventLog) drain() []string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	lines := d.lines
-	d.lines = nil
-	return lines
-}
-
-// withCluster runs test in virtual time against a single-broker cluster with the topic "orders".
-// The send function produces records given as "key value".
-func withCluster(t *testing.T, test func(ctx context.Context, client *samsa.Client, send func(...string))) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		client := samsatest.Start(t, 1).Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}))
-		producer, err := client.NewProducer(samsa.ProducerConfig{})
-		require.NoError(t, err)
-		test(ctx, client, func(recs ...string) {
-			for _, rec := range recs {
-				key, value, _ := strings.Cut(rec, " ")
-				_, err := producer.Send(ctx, samsa.Record{Topic: "orders", Key: []byte(key), Value: []byte(value), Headers: []samsa.Header{{Key: "trace", Value: []byte(value)}}})
-				require.NoError(t, err)
-			}
-		})
-		require.NoError(t, producer.Close())
-	})
-}
-
-// runFor runs fn as the group "mail" on the topic "orders" for the duration d.
-func runFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Duration, cfg handle.Config, fn handle.Func) {
-	t.Helper()
-	cfg.Group, cfg.Topics = "mail", []string{"orders"}
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	require.NoError(t, handle.Run(ctx, client, cfg, fn))
-}
-
-func noopHandler(context.Context, samsa.Record) error { return nil }
-
-func listLetters(t *testing.T, ctx context.Context, client *samsa.Client) (letters []handle.Letter) {
-	t.Helper()
-	for l, err := range handle.Letters(ctx, client, "mail") {
-		require.NoError(t, err)
-		letters = append(letters, l)
-	}
-	return letters
-}
 
 func TestFailingRecordBlocksOnlyItsKey(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
@@ -104,5 +40,139 @@ func TestFailingRecordBlocksOnlyItsKey(t *testing.T) {
 			return nil
 		})
 		require.Empty(t, listLetters(t, ctx, client))
+	})
+}
+
+// With an InstanceID the member is static, so it stays in the group after Run returns.
+func TestRunAppliesConsumerConfig(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
+		cfg := handle.Config{Consumer: samsa.ConsumerConfig{InstanceID: "mail-0", Assignor: "range"}}
+		runFor(t, ctx, client, 10*time.Second, cfg, noopHandler)
+		info, err := client.Group("mail").Info(ctx)
+		require.NoError(t, err)
+		require.Equal(t, "range", info.Assignor)
+		require.Len(t, info.Members, 1)
+		require.Equal(t, "mail-0", info.Members[0].InstanceID)
+		require.True(t, info.Members[0].Away)
+	})
+}
+
+func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+		for text, cfg := range map[string]handle.Config{
+			"handle: bad Config: Group is missing\nTopics are missing": {},
+			"handle: bad Config: Workers is -1; give 1 or more, or 0 for 16\nAttempts is -2; give 1 or more, 0 for 10, or -1 for no limit": {
+				Group: "g", Topics: []string{"t"}, Workers: -1, Attempts: -2},
+			"handle: bad Config: Grace is 1m0s, and must be shorter than Consumer.RebalanceTimeout, which is 1m0s": {Group: "g", Topics: []string{"t"}, Grace: time.Minute},
+			"handle: bad Config: Consumer has Group or Topics; set them in Config itself":                          {Group: "g", Topics: []string{"t"}, Consumer: samsa.ConsumerConfig{Group: "g"}},
+		} {
+			require.EqualError(t, handle.Run(ctx, client, cfg, noopHandler), text)
+		}
+		cfg := handle.Config{Group: "a b", Topics: []string{"orders"}}
+		require.ErrorIs(t, handle.Run(ctx, client, cfg, noopHandler), samsa.ErrInvalidTopic)
+		require.Error(t, handle.Run(ctx, client, cfg, nil))
+
+		send("ann 1")
+		ended := make(chan error)
+		begun := make(chan struct{})
+		go func() {
+			cfg.Group = "mail"
+			ended <- handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error { close(begun); return nil })
+		}()
+		<-begun
+		require.NoError(t, client.Close())
+		require.ErrorIs(t, <-ended, samsa.ErrClosed)
+	})
+}
+
+// During an outage every record fails. Run stops reading, and no record becomes a dead letter.
+// Afterwards all records are handled in order.
+func TestDownstreamOutagePausesReading(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+		for n := range 1000 {
+			send(fmt.Sprintf("%d %d", n%700, n))
+		}
+		begun, tried, next := time.Now(), make(map[string]bool), make(map[string]samsa.Offset)
+		d := &eventLog{}
+		runFor(t, ctx, client, time.Hour/2, handle.Config{}, func(_ context.Context, rec samsa.Record) error {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			if time.Since(begun) < 10*time.Minute {
+				tried[string(rec.Value)] = true
+				return errors.New("no connection")
+			}
+			require.GreaterOrEqual(t, rec.Offset, next[string(rec.Key)])
+			next[string(rec.Key)] = rec.Offset + 1
+			return nil
+		})
+		require.GreaterOrEqual(t, len(tried), 150)
+		require.Less(t, len(tried), 300)
+		require.Len(t, next, 700)
+		require.Empty(t, listLetters(t, ctx, client))
+	})
+}
+
+// At level INFO, the log reports panics and dead letters and nothing else.
+func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
+		send("ann fine", "bob panics", "cyd fails")
+		var out bytes.Buffer
+		cfg := handle.Config{Attempts: 2, Logger: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo}))}
+		runFor(t, ctx, client, time.Minute, cfg, func(_ context.Context, rec samsa.Record) error {
+			switch string(rec.Key) {
+			case "bob":
+				panic("no bob")
+			case "cyd":
+				return errors.New("no cyd")
+			}
+			return nil
+		})
+		log := out.String()
+		for message, times := range map[string]int{
+			`level=WARN msg="handler panicked" topic=orders partition=0 offset=1 error="panic: no bob" stack=`:                                            2,
+			`level=ERROR msg="record became a dead letter" group=mail topic=orders partition=0 offset=1 attempts=2 reason=attempts error="panic: no bob"`: 1,
+			`level=ERROR msg="record became a dead letter" group=mail topic=orders partition=0 offset=2 attempts=2 reason=attempts error="no cyd"`:        1,
+		} {
+			require.Equal(t, times, strings.Count(log, message), "%s\n%s", message, log)
+		}
+		require.Equal(t, 4, strings.Count(log, "level="), log)
+	})
+}
+
+// A group that consumed its own dead letters could produce new ones forever.
+func TestRunRejectsOwnDeadLetterTopics(t *testing.T) {
+	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
+		for _, topic := range []string{"mail.dead", "mail.again"} {
+			err := handle.Run(ctx, client, handle.Config{Group: "mail", Topics: []string{"orders", topic}}, noopHandler)
+			require.ErrorContains(t, err, fmt.Sprintf("Topics has %q, which belongs to this group's dead letters; read them with another group", topic))
+		}
+	})
+}
+
+func TestInvalidNamesFailWithoutCluster(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		require.NoError(f, f.cluster.Kill(1))
+		ctx, cancel := context.WithTimeout(f.Context(), time.Second)
+		defer cancel()
+		for _, name := range []string{"a b", strings.Repeat("x", 250), strings.Repeat("x", 1<<20)} {
+			errs := []error{
+				handle.Run(ctx, f.client, mailConfig(name), noopHandler),
+				handle.Run(ctx, f.client, handle.Config{Group: name, Topics: []string{"orders"}}, noopHandler),
+				handle.SendBack(ctx, f.client, name),
+			}
+			for _, err := range handle.Letters(ctx, f.client, name) {
+				errs = append(errs, err)
+			}
+			for _, err := range errs {
+				require.ErrorIs(f, err, samsa.ErrInvalidTopic)
+				require.Less(f, len(err.Error()), 1000)
+			}
+		}
+		cfg := mailConfig("orders")
+		cfg.Consumer.InstanceID = strings.Repeat("x", 250)
+		require.ErrorContains(f, handle.Run(ctx, f.client, cfg, noopHandler), "InstanceID")
+		require.ErrorIs(f, f.client.Group("").Reset(ctx, samsa.StartLatest, "orders"), samsa.ErrUnknownGroup)
+		require.ErrorIs(f, f.client.Group("").Commit(ctx), samsa.ErrUnknownGroup)
+		require.NoError(f, ctx.Err())
 	})
 }

@@ -3,16 +3,14 @@ package handle_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/stretchr/testify/require"
 )
 
 // Run stops while records are waiting for retries. The next Run resumes them on the original
@@ -108,122 +106,5 @@ func TestShutdownCompletesWhileClusterIsDown(t *testing.T) {
 		stopped := time.Now()
 		require.ErrorContains(t, <-ended, "consumer did not leave group")
 		require.LessOrEqual(t, time.Since(stopped), 5*time.Second)
-	})
-}
-
-func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
-	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
-		for text, cfg := range map[string]handle.Config{
-			"handle: bad Config: Group is missing\nTopics are missing": {},
-			"handle: bad Config: Workers is -1; give 1 or more, or 0 for 16\nAttempts is -2; give 1 or more, 0 for 10, or -1 for no limit": {
-				Group: "g", Topics: []string{"t"}, Workers: -1, Attempts: -2},
-			"handle: bad Config: Grace is 1m0s, and must be shorter than Consumer.RebalanceTimeout, which is 1m0s": {Group: "g", Topics: []string{"t"}, Grace: time.Minute},
-			"handle: bad Config: Consumer has Group or Topics; set them in Config itself":                          {Group: "g", Topics: []string{"t"}, Consumer: samsa.ConsumerConfig{Group: "g"}},
-		} {
-			require.EqualError(t, handle.Run(ctx, client, cfg, noopHandler), text)
-		}
-		cfg := handle.Config{Group: "a b", Topics: []string{"orders"}}
-		require.ErrorIs(t, handle.Run(ctx, client, cfg, noopHandler), samsa.ErrInvalidTopic)
-		require.Error(t, handle.Run(ctx, client, cfg, nil))
-
-		send("ann 1")
-		ended := make(chan error)
-		begun := make(chan struct{})
-		go func() {
-			cfg.Group = "mail"
-			ended <- handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error { close(begun); return nil })
-		}()
-		<-begun
-		require.NoError(t, client.Close())
-		require.ErrorIs(t, <-ended, samsa.ErrClosed)
-	})
-}
-
-// During an outage every record fails. Run stops reading, and no record becomes a dead letter.
-// Afterwards all records are handled in order.
-func TestDownstreamOutagePausesReading(t *testing.T) {
-	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
-		for n := range 1000 {
-			send(fmt.Sprintf("%d %d", n%700, n))
-		}
-		begun, tried, next := time.Now(), make(map[string]bool), make(map[string]samsa.Offset)
-		d := &eventLog{}
-		runFor(t, ctx, client, time.Hour/2, handle.Config{}, func(_ context.Context, rec samsa.Record) error {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			if time.Since(begun) < 10*time.Minute {
-				tried[string(rec.Value)] = true
-				return errors.New("no connection")
-			}
-			require.GreaterOrEqual(t, rec.Offset, next[string(rec.Key)])
-			next[string(rec.Key)] = rec.Offset + 1
-			return nil
-		})
-		require.GreaterOrEqual(t, len(tried), 150)
-		require.Less(t, len(tried), 300)
-		require.Len(t, next, 700)
-		require.Empty(t, listLetters(t, ctx, client))
-	})
-}
-
-// One record crashes the process on every attempt, and the service is restarted each time.
-func TestCrashingRecordBecomesDeadLetter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
-		defer cancel()
-		s := &stressTest{t: t, cluster: samsatest.Start(t, 3)}
-		client := s.cluster.Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders"}))
-		producer, err := client.NewProducer(samsa.ProducerConfig{})
-		require.NoError(t, err)
-		for n := range 50 {
-			_, err := producer.Send(ctx, samsa.Record{Topic: "orders", Key: []byte{byte(n % 5)}, Value: []byte{byte(n)}})
-			require.NoError(t, err)
-		}
-		handled := make(map[byte]bool)
-		crashes := 0
-		for died := true; died; {
-			died = false
-			m := &member{done: make(chan error, 1)}
-			process, end := context.WithCancel(ctx)
-			d := &eventLog{}
-			go func() {
-				cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Attempts: 2}
-				m.done <- handle.Run(process, s.cluster.Broker(1).Client(), cfg, func(_ context.Context, rec samsa.Record) error {
-					time.Sleep(time.Millisecond)
-					d.mu.Lock()
-					defer d.mu.Unlock()
-					if rec.Value[0] == 7 && !died {
-						died = true
-						s.cluster.Isolate(1)
-						end()
-					}
-					if died {
-						return handle.Later(time.Hour, nil)
-					}
-					handled[rec.Value[0]] = true
-					return nil
-				})
-			}()
-			select {
-			case <-process.Done():
-				crashes++
-			case <-time.After(10 * time.Minute):
-				end()
-			}
-			<-m.done
-			if died {
-				require.NoError(t, s.cluster.Kill(1))
-				s.cluster.Heal()
-				require.NoError(t, s.cluster.Restart(ctx, 1))
-			}
-		}
-		require.Equal(t, 3+2, crashes)
-		require.Len(t, handled, 49)
-		letters := listLetters(t, ctx, client)
-		require.Len(t, letters, 1)
-		require.Equal(t, handle.ReasonCrash, letters[0].Reason)
-		require.Equal(t, 2, letters[0].Attempts)
-		require.Equal(t, []byte{7}, letters[0].Record.Value)
 	})
 }

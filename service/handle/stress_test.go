@@ -24,7 +24,7 @@ const stressKeys = 500
 // A handlerHistory records the work of all members' handlers. Records are numbered from 0, and
 // record n has the key n%stressKeys.
 type handlerHistory struct {
-	mu          sync.Mutex        // guards all below
+	mu          sync.Mutex        // guards the fields below
 	handled     []int             // successful attempts per record
 	running     map[int]*member   // the member that is currently handling each key
 	overtakenAt map[int]time.Time // when a later record with the same key started before this one was handled

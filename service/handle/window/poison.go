@@ -3,7 +3,7 @@ package window
 import "github.com/samsalog/samsa"
 
 const (
-	crashesBeforeIsolation = 3   // unclean ends of owners after which records run one at a time
+	crashesBeforeIsolation = 3   // after this many owners crash in a row, records run one at a time
 	maxFailingKeys         = 300 // the set of failing keys is cleared when it reaches this size
 )
 

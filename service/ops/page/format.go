@@ -75,3 +75,26 @@ func formatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:
 func formatMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
 
 func timeZoneName() string { return time.Now().Format("MST") }
+
+// formatRate formats a rate in records per second. A negative rate means unknown.
+func formatRate(r float64) string {
+	switch {
+	case r < 0:
+		return "-"
+	case r == 0 || r >= 10:
+		return fmt.Sprintf("%.0f", r)
+	}
+	return fmt.Sprintf("%.1f", r)
+}
+
+// formatBytes formats a byte count with a decimal unit.
+func formatBytes(bytes int64) string {
+	n, units := float64(bytes), []string{"B", "kB", "MB", "GB", "TB"}
+	for n >= 1000 && len(units) > 1 {
+		n, units = n/1000, units[1:]
+	}
+	if n < 10 && units[0] != "B" {
+		return fmt.Sprintf("%.1f %s", n, units[0])
+	}
+	return fmt.Sprintf("%.0f %s", n, units[0])
+}

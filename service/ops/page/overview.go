@@ -39,7 +39,7 @@ func filterNames(part string, all []string) nameList {
 // A clusterProblem is a warning about the cluster's health.
 type clusterProblem struct {
 	Text   string
-	Topics []affectedTopic // at most 20
+	Topics []affectedTopic // the first 20 affected topics
 	More   int             // number of affected topics that are omitted
 }
 
