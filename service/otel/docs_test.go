@@ -21,8 +21,11 @@ var _ = func(
 ) {
 	var stats handle.Stats
 	rec, err := otel.Send(ctx, producer, samsa.Record{Topic: "orders", Value: order})
+	_ = err
 	err = handle.Run(ctx, client, cfg, otel.Handler(thank))
+	_ = err
 	registration, err := otel.Metrics(meter, client, "mail") // with the lag of the group "mail"
+	_, _ = registration, err                                 // not in the docs; keeps the linter quiet
 	registration, err = otel.HandlerMetrics(meter, &stats)   // the handle.Stats in cfg
 	_, _, _ = rec, registration, err
 }

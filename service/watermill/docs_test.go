@@ -15,8 +15,11 @@ import (
 // This function mirrors the snippet in docs/services.md. It only has to compile.
 var _ = func(client *samsa.Client, router *message.Router, thank message.NoPublishHandlerFunc, id string, order []byte) {
 	publisher, err := watermill.NewPublisher(client, watermill.PublisherConfig{})
+	_ = err
 	subscriber, err := watermill.NewSubscriber(client, watermill.SubscriberConfig{Group: "mail"})
+	_ = err
 	err = subscriber.SubscribeInitialize("orders") // creates the topic
+	_ = err
 	router.AddConsumerHandler("thank", "orders", subscriber, thank)
 	err = publisher.Publish("orders", message.NewMessage(id, order))
 	_ = err
