@@ -10,39 +10,39 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// Clone copies dir and everything below it to the empty FS onto, and returns a new Disk there.
-// Data that was not synced is not synced in the copy either. So a test can cut the power of the
-// copy while this disk goes on.
+// Clone copies the tree rooted at dir to the empty FS onto, and returns a new Disk for the copy.
+// Unsynced data remains unsynced in the copy, so a test can simulate a power failure on the copy
+// while it continues to use the original.
 //
-// In the copy no file is open and nothing is locked. It has no faults, and no setting of Delay,
-// Before or Limit. Clone may overlap all other calls, and copies the state between two of them.
+// The copy has no open files, locks or faults, and does not inherit the settings of Delay, Before
+// and Limit. Clone may run concurrently with other calls, and takes a consistent snapshot.
 func (d *Disk) Clone(dir string, onto log.FS) (*Disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := NewDisk(onto)
-	c.trash = d.trash
-	d.cloneFresh(filepath.Clean(dir), c)
+	c.lastHiddenID = d.lastHiddenID
+	d.cloneUnsyncedDirs(filepath.Clean(dir), c)
 	return c, d.copyDir(filepath.Clean(dir), c)
 }
 
 func (d *Disk) copyDir(path string, c *Disk) error {
-	names, err := d.under.ReadDir(path)
+	names, err := d.underlying.ReadDir(path)
 	if err != nil {
 		return err
 	}
-	if err := c.under.MkdirAll(path); err != nil {
+	if err := c.underlying.MkdirAll(path); err != nil {
 		return err
 	}
 	for _, name := range names {
 		full := filepath.Join(path, name)
-		if _, err := d.under.ReadDir(full); err == nil {
+		if _, err := d.underlying.ReadDir(full); err == nil {
 			err = d.copyDir(full, c)
 			if err != nil {
 				return err
 			}
 			continue
 		}
-		if err := copyFile(c.under, d.under, full); err != nil {
+		if err := copyFile(c.underlying, d.underlying, full); err != nil {
 			return err
 		}
 	}
@@ -74,10 +74,11 @@ func copyFile(to, from log.FS, name string) error {
 	return errors.Join(err, out.Close())
 }
 
-// clone copies a directory. Its files have been copied to the same paths before.
-func (in *dir) clone() *dir {
-	copies := map[*node]*node{nil: nil}
-	of := func(n *node) *node {
+// clone returns a deep copy of the directory's state. The files must already have been copied to
+// the same paths on the new disk.
+func (dir *dirState) clone() *dirState {
+	copies := map[*inode]*inode{nil: nil}
+	cloneOf := func(n *inode) *inode {
 		c, ok := copies[n]
 		if !ok {
 			c = n.clone()
@@ -85,25 +86,25 @@ func (in *dir) clone() *dir {
 		}
 		return c
 	}
-	names := func(m map[string]*node) map[string]*node {
-		out := make(map[string]*node, len(m))
+	names := func(m map[string]*inode) map[string]*inode {
+		out := make(map[string]*inode, len(m))
 		for name, n := range m {
-			out[name] = of(n)
+			out[name] = cloneOf(n)
 		}
 		return out
 	}
-	out := &dir{synced: names(in.synced), now: names(in.now), changes: slices.Clone(in.changes)}
+	out := &dirState{durable: names(dir.durable), current: names(dir.current), changes: slices.Clone(dir.changes)}
 	for i := range out.changes {
-		out.changes[i].node = of(out.changes[i].node)
+		out.changes[i].inode = cloneOf(out.changes[i].inode)
 	}
 	return out
 }
 
-// clone shares the saved bytes, which never change.
-func (n *node) clone() *node {
-	c := &node{path: n.path, name: n.name, size: n.size, serial: n.serial, refs: n.refs}
+// clone returns a copy of n that shares the saved sectors, which are immutable.
+func (n *inode) clone() *inode {
+	c := &inode{path: n.path, name: n.name, size: n.size, serial: n.serial, refs: n.refs}
 	for _, l := range n.layers {
-		c.layers = append(c.layers, &layer{serial: l.serial, size: l.size, old: maps.Clone(l.old)})
+		c.layers = append(c.layers, &undoLayer{serial: l.serial, size: l.size, oldSectors: maps.Clone(l.oldSectors)})
 	}
 	return c
 }

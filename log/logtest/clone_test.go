@@ -11,12 +11,12 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// churn does something to the files of a directory.
-func churn(t *testing.T, d *logtest.Disk, rng *rand.Rand) {
+// mutateRandomly performs a random operation on one of the files in directory "d".
+func mutateRandomly(t *testing.T, d *logtest.Disk, rng *rand.Rand) {
 	name, to := fmt.Sprint("d/", rng.Intn(5)), fmt.Sprint("d/", rng.Intn(5))
 	f, err := d.Open(name)
 	if err != nil {
-		f = create(t, d, name, name, false)
+		f = createFile(t, d, name, name, false)
 	}
 	defer f.Close()
 	switch rng.Intn(6) {
@@ -34,64 +34,65 @@ func churn(t *testing.T, d *logtest.Disk, rng *rand.Rand) {
 	}
 }
 
-func all(t *testing.T, d log.FS) map[string]string {
+// dirContents returns the contents of the files in directory "d", by name.
+func dirContents(t *testing.T, d log.FS) map[string]string {
 	out := map[string]string{}
 	names, err := d.ReadDir("d")
 	require.NoError(t, err)
 	for _, name := range names {
 		if name != "below" {
-			out[name] = contents(t, d, "d/"+name)
+			out[name] = readContents(t, d, "d/"+name)
 		}
 	}
 	return out
 }
 
-// A clone is as the disk is, and a crash takes the same of both.
-func TestACloneIsTheDiskAndItsUnsyncedPart(t *testing.T) {
+// A clone has the same contents as the original, and loses the same data in a power failure.
+func TestCloneCopiesContentsAndUnsyncedState(t *testing.T) {
 	for seed := range int64(100) {
 		rng := rand.New(rand.NewSource(seed))
 		d := newDisk(t)
 		require.NoError(t, d.MkdirAll("d/below/deep"))
-		require.NoError(t, create(t, d, "d/below/deep/x", "x", true).Close())
+		require.NoError(t, createFile(t, d, "d/below/deep/x", "x", true).Close())
 		for range rng.Intn(60) {
-			churn(t, d, rng)
+			mutateRandomly(t, d, rng)
 		}
 		d.Inject(logtest.Fault{Every: 1, Err: errBroken})
 		c, err := d.Clone("d", log.NewMemFS())
 		require.NoError(t, err)
 		d.Revive()
 		require.Empty(t, c.Handles())
-		require.Equal(t, all(t, d), all(t, c), "seed %d", seed)
+		require.Equal(t, dirContents(t, d), dirContents(t, c), "seed %d", seed)
 		require.Equal(t, d.Used(), c.Used())
-		before := all(t, d)
+		before := dirContents(t, d)
 		other, err := d.Clone("d", log.NewMemFS())
 		require.NoError(t, err)
-		for range 20 { // what befalls one does not befall another
-			churn(t, other, rng)
+		for range 20 { // changes to a clone do not affect the original
+			mutateRandomly(t, other, rng)
 		}
 		require.NoError(t, other.PowerFail(rng))
-		require.Equal(t, before, all(t, d))
+		require.Equal(t, before, dirContents(t, d))
 
 		require.NoError(t, d.PowerFail(rand.New(rand.NewSource(seed))))
 		require.NoError(t, c.PowerFail(rand.New(rand.NewSource(seed))))
-		require.Equal(t, all(t, d), all(t, c), "seed %d", seed)
-		require.Equal(t, contents(t, d, "d/below/deep/x"), contents(t, c, "d/below/deep/x"))
+		require.Equal(t, dirContents(t, d), dirContents(t, c), "seed %d", seed)
+		require.Equal(t, readContents(t, d, "d/below/deep/x"), readContents(t, c, "d/below/deep/x"))
 	}
 	_, err := newDisk(t).Clone("none", log.NewMemFS())
 	require.Error(t, err)
 }
 
-func TestADirectoryThatCouldNotBeRemovedIsAsItWas(t *testing.T) {
+func TestFailedRemoveDoesNotSyncDirectory(t *testing.T) {
 	d := newDisk(t)
-	create(t, d, "d/a", "x", true)
+	createFile(t, d, "d/a", "x", true)
 	require.Error(t, d.Remove("d"))
 	require.NoError(t, d.PowerFail(nil))
-	require.Equal(t, "(none)", contents(t, d, "d/a"), "its name was not synced")
+	require.Equal(t, "(none)", readContents(t, d, "d/a"), "its name was not synced")
 
-	require.NoError(t, create(t, d, "d/b", "x", true).Close())
+	require.NoError(t, createFile(t, d, "d/b", "x", true).Close())
 	require.NoError(t, d.SyncDir("d"))
 	require.NoError(t, d.Remove("d/b"))
-	require.NoError(t, d.Remove("d"), "a directory that was emptied can go")
+	require.NoError(t, d.Remove("d"), "an emptied directory can be removed")
 	require.NoError(t, d.PowerFail(nil))
 	_, err := d.ReadDir("d")
 	require.Error(t, err)

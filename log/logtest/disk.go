@@ -12,66 +12,66 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A Disk is a [log.FS] that keeps its files on another FS, and causes faults. Nothing else may
-// use the other FS meanwhile. Everything that it held at the start counts as synced. All
-// methods may be called from any goroutine.
+// A Disk is a [log.FS] that stores its files on an underlying FS and injects faults. Nothing else
+// may use the underlying FS while the Disk is in use. Files that already exist there count as
+// synced. A Disk is safe for concurrent use.
 //
-// A Disk survives the brokers that use it. [Disk.Fail], [Disk.Crash] and [Disk.PowerFail] end
-// the process that uses the disk, as far as the disk can tell. Its open files fail from then
-// on, and its locks are free.
+// A Disk outlives the brokers that use it. [Disk.Fail], [Disk.Crash] and [Disk.PowerFail] simulate
+// the death of the process that uses the disk: calls on the files that it has open fail from then
+// on, and its locks are released.
 type Disk struct {
-	under log.FS
+	underlying log.FS
 
-	mu      sync.Mutex // guards all below; held while under is called, not while calls wait
-	dirs    map[string]*dir
-	fresh   map[string]bool // directories with names that no sync of the directory above covers
-	life    int             // rises with each death: handles of an earlier life are dead
-	down    error           // what every call returns now
-	trash   int
-	count   int // mutating calls so far
-	handles map[*file]bool
-	locks   []*lock
+	mu           sync.Mutex // guards the fields below; held during calls to underlying, but not while a call waits
+	dirs         map[string]*dirState
+	unsyncedDirs map[string]bool // directories whose entry in their parent has not been synced
+	incarnation  int             // number of simulated process deaths; older handles are invalid
+	downErr      error           // if non-nil, every call fails with this error
+	lastHiddenID int
+	mutations    int // number of mutating calls so far
+	handles      map[*file]bool
+	locks        []*heldLock
 
-	delay    time.Duration
-	traps    []*trap
-	released sync.Cond // a trap has ended, or a life; uses mu
-	before   func(op Op, name string)
-	room     room
+	delay      time.Duration
+	faults     []*activeFault
+	faultEnded sync.Cond // signaled when a fault ends or the process dies; uses mu
+	beforeHook func(op Op, name string)
+	capacity   capacity
 }
 
-// NewDisk returns a disk that keeps its files on under.
-func NewDisk(under log.FS) *Disk {
-	d := &Disk{under: under, dirs: map[string]*dir{}, fresh: map[string]bool{}, handles: map[*file]bool{}}
-	d.released.L = &d.mu
+// NewDisk returns a Disk that stores its files on underlying.
+func NewDisk(underlying log.FS) *Disk {
+	d := &Disk{underlying: underlying, dirs: map[string]*dirState{}, unsyncedDirs: map[string]bool{}, handles: map[*file]bool{}}
+	d.faultEnded.L = &d.mu
 	return d
 }
 
-// Mutations returns the number of calls so far that change the disk or sync it.
+// Mutations returns the number of calls so far that modify or sync the disk. See [Mutate].
 func (d *Disk) Mutations() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.count
+	return d.mutations
 }
 
-// Handles returns the names of the open files in rising order. A file that was opened twice is
-// listed twice. Files of a dead process count as closed.
+// Handles returns the sorted names of the open files. A file that is open twice is listed twice.
+// Files that were open when the process died count as closed.
 func (d *Disk) Handles() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	names := []string{}
 	for f := range d.handles {
-		names = append(names, f.node.name)
+		names = append(names, f.inode.name)
 	}
 	slices.Sort(names)
 	return names
 }
 
-// FlipBit changes one bit of a file, as a bad disk does. at is the position of the byte, and
-// bit is 0 to 7.
+// FlipBit corrupts a file by inverting one bit. at is the position of the byte, and bit is between
+// 0 and 7.
 func (d *Disk) FlipBit(name string, at int64, bit uint) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f, err := d.under.Open(name)
+	f, err := d.underlying.Open(name)
 	if err != nil {
 		return err
 	}
@@ -92,42 +92,42 @@ func (d *Disk) Create(name string) (log.File, error) { return d.open(Create, nam
 func (d *Disk) open(op Op, name string) (log.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.begin(op, name); err != nil {
+	if err := d.beginCall(op, name); err != nil {
 		return nil, err
 	}
-	in, base, err := d.dir(name)
+	dir, base, err := d.parentDir(name)
 	if err != nil {
 		return nil, err
 	}
-	n := in.now[base]
+	n := dir.current[base]
 	var f log.File
 	switch {
 	case op == Open:
-		f, err = d.under.Open(name)
+		f, err = d.underlying.Open(name)
 	case n == nil:
-		if err := d.roomForName("create", name); err != nil {
+		if err := d.checkSpaceForEntry("create", name); err != nil {
 			return nil, err
 		}
-		f, err = d.under.Create(name)
+		f, err = d.underlying.Create(name)
 	default:
-		f, err = d.recreate(n)
+		f, err = d.truncateExisting(n)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if n == nil {
 		path := filepath.Clean(name)
-		n = &node{path: path, name: path}
-		in.do(change{add: base, node: n})
+		n = &inode{path: path, name: path}
+		dir.record(dirChange{add: base, inode: n})
 	}
-	h := &file{disk: d, node: n, under: f, life: d.life}
+	h := &file{disk: d, inode: n, underlying: f, incarnation: d.incarnation}
 	d.handles[h] = true
 	return h, nil
 }
 
-// recreate empties a file that is there.
-func (d *Disk) recreate(n *node) (log.File, error) {
-	f, err := d.under.Open(n.path)
+// truncateExisting implements Create for a file that already exists.
+func (d *Disk) truncateExisting(n *inode) (log.File, error) {
+	f, err := d.underlying.Open(n.path)
 	if err != nil {
 		return nil, err
 	}
@@ -135,45 +135,45 @@ func (d *Disk) recreate(n *node) (log.File, error) {
 		return nil, err
 	}
 	n.size = 0
-	return d.under.Create(n.path)
+	return d.underlying.Create(n.path)
 }
 
-// Rename implements [log.FS]. Both names must be in one directory.
+// Rename implements [log.FS]. Both names must be in the same directory.
 func (d *Disk) Rename(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.begin(Rename, from); err != nil {
+	if err := d.beginCall(Rename, from); err != nil {
 		return err
 	}
-	in, a, err := d.dir(from)
+	dir, a, err := d.parentDir(from)
 	if err != nil {
 		return err
 	}
-	other, b, err := d.dir(to)
+	other, b, err := d.parentDir(to)
 	if err != nil {
 		return err
 	}
-	n := in.now[a]
+	n := dir.current[a]
 	if n == nil {
 		return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
 	}
-	if in != other {
+	if dir != other {
 		return &fs.PathError{Op: "rename", Path: to, Err: errors.New("logtest: to another directory")}
 	}
 	if a == b {
 		return nil
 	}
-	if old := in.now[b]; old != nil {
-		if err := d.discard(old); err != nil {
+	if old := dir.current[b]; old != nil {
+		if err := d.hideFile(old); err != nil {
 			return err
 		}
 	}
-	if err := d.under.Rename(from, to); err != nil {
+	if err := d.underlying.Rename(from, to); err != nil {
 		return err
 	}
 	n.path = filepath.Clean(to)
 	n.name = n.path
-	in.do(change{drop: a, add: b, node: n})
+	dir.record(dirChange{drop: a, add: b, inode: n})
 	return nil
 }
 
@@ -181,51 +181,52 @@ func (d *Disk) Rename(from, to string) error {
 func (d *Disk) Remove(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.begin(Remove, name); err != nil {
+	if err := d.beginCall(Remove, name); err != nil {
 		return err
 	}
-	in, base, err := d.dir(name)
+	dir, base, err := d.parentDir(name)
 	if err != nil {
 		return err
 	}
-	n := in.now[base]
+	n := dir.current[base]
 	if n == nil {
 		return d.removeDir(name)
 	}
-	if err := d.discard(n); err != nil {
+	if err := d.hideFile(n); err != nil {
 		return err
 	}
-	in.do(change{drop: base})
+	dir.record(dirChange{drop: base})
 	return nil
 }
 
-// removeDir removes an empty directory. That it went is durable at once, and so is
-// what was in it.
+// removeDir removes an empty directory. The removal is immediately durable, as are the earlier
+// removals of the directory's files.
 func (d *Disk) removeDir(name string) error {
-	names, err := d.list(name)
+	names, err := d.visibleNames(name)
 	if err != nil {
 		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrNotExist}
 	}
 	path := filepath.Clean(name)
-	if in := d.dirs[path]; in != nil && len(names) == 0 {
-		if err := d.settle(in, len(in.changes)); err != nil {
+	if dir := d.dirs[path]; dir != nil && len(names) == 0 {
+		if err := d.commitChanges(dir, len(dir.changes)); err != nil {
 			return err
 		}
 	}
-	if err := d.under.Remove(name); err != nil {
+	if err := d.underlying.Remove(name); err != nil {
 		return err
 	}
 	delete(d.dirs, path)
-	delete(d.fresh, path)
+	delete(d.unsyncedDirs, path)
 	return nil
 }
 
-// discard moves a file out of sight: a crash may bring it back.
-func (d *Disk) discard(n *node) error {
-	d.trash++
-	dir, _ := filepath.Split(n.path)
-	hidden := dir + hiddenName(d.trash)
-	if err := d.under.Rename(n.path, hidden); err != nil {
+// hideFile renames a removed or replaced file to a hidden name. The file cannot be deleted yet,
+// because a power failure may restore it.
+func (d *Disk) hideFile(n *inode) error {
+	d.lastHiddenID++
+	parent, _ := filepath.Split(n.path)
+	hidden := parent + hiddenName(d.lastHiddenID)
+	if err := d.underlying.Rename(n.path, hidden); err != nil {
 		return err
 	}
 	n.path = hidden
@@ -236,20 +237,20 @@ func (d *Disk) discard(n *node) error {
 func (d *Disk) MkdirAll(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.begin(Mkdir, name); err != nil {
+	if err := d.beginCall(Mkdir, name); err != nil {
 		return err
 	}
-	made := d.absent(filepath.Clean(name))
-	if len(made) > 0 {
-		if err := d.roomForName("mkdir", name); err != nil {
+	created := d.missingDirs(filepath.Clean(name))
+	if len(created) > 0 {
+		if err := d.checkSpaceForEntry("mkdir", name); err != nil {
 			return err
 		}
 	}
-	if err := d.under.MkdirAll(name); err != nil {
+	if err := d.underlying.MkdirAll(name); err != nil {
 		return err
 	}
-	for _, path := range made {
-		d.fresh[path] = true
+	for _, path := range created {
+		d.unsyncedDirs[path] = true
 	}
 	return nil
 }
@@ -258,14 +259,14 @@ func (d *Disk) MkdirAll(name string) error {
 func (d *Disk) ReadDir(name string) ([]string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.begin(Read, name); err != nil {
+	if err := d.beginCall(Read, name); err != nil {
 		return nil, err
 	}
-	return d.list(name)
+	return d.visibleNames(name)
 }
 
-func (d *Disk) list(name string) ([]string, error) {
-	names, err := d.under.ReadDir(name)
+func (d *Disk) visibleNames(name string) ([]string, error) {
+	names, err := d.underlying.ReadDir(name)
 	return slices.DeleteFunc(names, isHidden), err
 }
 
@@ -273,32 +274,33 @@ func (d *Disk) list(name string) ([]string, error) {
 func (d *Disk) SyncDir(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	life := d.life
-	o := d.enter(SyncDir, name, life)
-	if d.gone(life) != nil {
+	incarnation := d.incarnation
+	o := d.applyFaults(SyncDir, name, incarnation)
+	if d.processErr(incarnation) != nil {
 		return o.err
 	}
-	in, err := d.at(name)
+	dir, err := d.loadDir(name)
 	if err != nil {
 		return err
 	}
-	upTo, made := len(in.changes), d.freshIn(name)
-	if err := d.wait(o, life); err != nil {
-		if !log.Transient(err) || log.NoRoom(err) { // otherwise the directory was not even opened
-			in.failed = life + 1
+	upTo, created := len(dir.changes), d.unsyncedSubdirs(name)
+	if err := d.waitForSync(o, incarnation); err != nil {
+		if !log.Transient(err) || log.NoRoom(err) { // otherwise the directory could not be opened, so no sync failed
+			dir.syncFailedIn = incarnation + 1
 		}
 		return err
 	}
-	if o.lie || in.failed == life+1 {
+	if o.skipSync || dir.syncFailedIn == incarnation+1 {
 		return nil
 	}
-	for _, path := range made {
-		delete(d.fresh, path)
+	for _, path := range created {
+		delete(d.unsyncedDirs, path)
 	}
-	// Another sync may have been faster, and have done some of it already.
-	return d.settle(in, min(upTo, len(in.changes)))
+	// A concurrent sync may already have committed some of these changes.
+	return d.commitChanges(dir, min(upTo, len(dir.changes)))
 }
 
 const hiddenPrefix = "~logtest-"
 
+// isHidden reports whether name was generated by hideFile.
 func isHidden(name string) bool { return strings.HasPrefix(name, hiddenPrefix) }

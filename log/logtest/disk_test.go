@@ -26,7 +26,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-func create(t *testing.T, d log.FS, name, contents string, sync bool) log.File {
+func createFile(t *testing.T, d log.FS, name, contents string, sync bool) log.File {
 	f, err := d.Create(name)
 	require.NoError(t, err)
 	_, err = f.WriteAt([]byte(contents), 0)
@@ -37,7 +37,7 @@ func create(t *testing.T, d log.FS, name, contents string, sync bool) log.File {
 	return f
 }
 
-func contents(t *testing.T, d log.FS, name string) string {
+func readContents(t *testing.T, d log.FS, name string) string {
 	f, err := d.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "(none)"
@@ -60,9 +60,9 @@ func newDisk(t *testing.T) *logtest.Disk {
 	return d
 }
 
-// A directory goes with all that is in it, however well that was synced, unless its own
-// name was.
-func TestPowerFailTakesDirectoriesWhoseNamesWereNotSynced(t *testing.T) {
+// A directory whose own entry was not synced is lost with all of its contents, even if those were
+// synced.
+func TestPowerFailDropsUnsyncedDirectories(t *testing.T) {
 	for _, named := range []bool{false, true} {
 		d := logtest.NewDisk(log.NewMemFS())
 		require.NoError(t, d.MkdirAll("a"))
@@ -93,47 +93,47 @@ func TestPowerFailTakesDirectoriesWhoseNamesWereNotSynced(t *testing.T) {
 	}
 }
 
-func TestPowerFailTakesWhatWasNotSynced(t *testing.T) {
+func TestPowerFailDiscardsUnsyncedChanges(t *testing.T) {
 	d := newDisk(t)
-	a := create(t, d, "d/a", "old", true)
-	create(t, d, "d/gone", "x", true)
+	a := createFile(t, d, "d/a", "old", true)
+	createFile(t, d, "d/gone", "x", true)
 	require.NoError(t, d.SyncDir("d"))
-	create(t, d, "d/unnamed", "x", true)
+	createFile(t, d, "d/unnamed", "x", true)
 	_, err := a.WriteAt([]byte("newer"), 1)
 	require.NoError(t, err)
 	require.NoError(t, d.Remove("d/gone"))
 	require.NoError(t, d.PowerFail(nil))
-	require.Equal(t, "old", contents(t, d, "d/a"))
-	require.Equal(t, "x", contents(t, d, "d/gone"))
-	require.Equal(t, "(none)", contents(t, d, "d/unnamed"))
+	require.Equal(t, "old", readContents(t, d, "d/a"))
+	require.Equal(t, "x", readContents(t, d, "d/gone"))
+	require.Equal(t, "(none)", readContents(t, d, "d/unnamed"))
 	_, err = a.WriteAt([]byte("zombie"), 0)
 	require.ErrorIs(t, err, logtest.ErrCrashed)
 }
 
-func TestPowerFailUndoesARenameInOneStep(t *testing.T) {
+func TestPowerFailKeepsRenameAtomic(t *testing.T) {
 	for seed := range int64(50) {
 		d := newDisk(t)
-		create(t, d, "d/a", "old", true)
+		createFile(t, d, "d/a", "old", true)
 		require.NoError(t, d.SyncDir("d"))
-		create(t, d, "d/a.tmp", "new", true)
+		createFile(t, d, "d/a.tmp", "new", true)
 		require.NoError(t, d.Rename("d/a.tmp", "d/a"))
 		require.NoError(t, d.PowerFail(rand.New(rand.NewSource(seed))))
-		require.Contains(t, []string{"old", "new"}, contents(t, d, "d/a"), "seed %d", seed)
+		require.Contains(t, []string{"old", "new"}, readContents(t, d, "d/a"), "seed %d", seed)
 	}
 }
 
-func TestPowerFailKeepsAnyPartOfWhatWasWritten(t *testing.T) {
+func TestPowerFailKeepsRandomSubsetOfWrites(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range int64(200) {
 		d := newDisk(t)
-		f := create(t, d, "d/a", "", true)
+		f := createFile(t, d, "d/a", "", true)
 		require.NoError(t, d.SyncDir("d"))
 		_, err := f.WriteAt(make([]byte, 512), 0)
 		require.NoError(t, err)
 		_, err = f.WriteAt([]byte("x"), 600)
 		require.NoError(t, err)
 		require.NoError(t, d.PowerFail(rand.New(rand.NewSource(seed))))
-		c := contents(t, d, "d/a")
+		c := readContents(t, d, "d/a")
 		switch {
 		case c == "":
 			seen["none"] = true
@@ -146,10 +146,10 @@ func TestPowerFailKeepsAnyPartOfWhatWasWritten(t *testing.T) {
 	require.Len(t, seen, 3)
 }
 
-func TestASyncCoversWhatWasWrittenBeforeItAlone(t *testing.T) {
+func TestSyncCoversOnlyEarlierWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
-		f := create(t, d, "d/a", "one", true)
+		f := createFile(t, d, "d/a", "one", true)
 		require.NoError(t, d.SyncDir("d"))
 		d.Delay(time.Second)
 		_, err := f.WriteAt([]byte("two"), 0)
@@ -163,11 +163,11 @@ func TestASyncCoversWhatWasWrittenBeforeItAlone(t *testing.T) {
 		require.NoError(t, <-done)
 		require.Equal(t, time.Second, time.Since(began))
 		require.NoError(t, d.PowerFail(nil))
-		require.Equal(t, "two", contents(t, d, "d/a"))
+		require.Equal(t, "two", readContents(t, d, "d/a"))
 	})
 }
 
-func TestTheDeathOfADiskFreesItsLocks(t *testing.T) {
+func TestProcessDeathReleasesLocks(t *testing.T) {
 	broken := errors.New("broken")
 	for name, kill := range map[string]func(d *logtest.Disk) error{
 		"Fail":      func(d *logtest.Disk) error { d.Fail(broken); return nil },
@@ -186,16 +186,16 @@ func TestTheDeathOfADiskFreesItsLocks(t *testing.T) {
 			dead, err := d.Lock("d")
 			require.NoError(t, err)
 			_, err = under.Lock("d")
-			require.ErrorIs(t, err, log.ErrLocked, "it is the disk below that is locked")
+			require.ErrorIs(t, err, log.ErrLocked, "the lock is taken on the underlying FS")
 
 			require.NoError(t, kill(d))
 			free, err := under.Lock("d")
-			require.NoError(t, err, "at once, not when it is revived")
+			require.NoError(t, err, "the lock is released before Revive")
 			require.NoError(t, free())
 			d.Revive()
 			unlock, err := d.Lock("d")
 			require.NoError(t, err)
-			require.NoError(t, dead(), "the dead tidy up late")
+			require.NoError(t, dead(), "a late unlock by the dead process is harmless")
 			_, err = d.Lock("d")
 			require.ErrorIs(t, err, log.ErrLocked)
 			require.NoError(t, unlock())
@@ -203,7 +203,7 @@ func TestTheDeathOfADiskFreesItsLocks(t *testing.T) {
 	}
 }
 
-func TestLocksThatADiskRefuses(t *testing.T) {
+func TestLockWithFaultsOrWithoutLocker(t *testing.T) {
 	d := newDisk(t)
 	broken := errors.New("broken")
 	d.FailNth(logtest.Lock, 1, broken)
@@ -217,7 +217,7 @@ func TestLocksThatADiskRefuses(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, unlock())
 
-	d = logtest.NewDisk(struct{ log.FS }{log.NewMemFS()}) // which is no Locker
+	d = logtest.NewDisk(struct{ log.FS }{log.NewMemFS()}) // hides the Lock method
 	for range 2 {
 		unlock, err := d.Lock("d")
 		require.NoError(t, err)
@@ -225,9 +225,9 @@ func TestLocksThatADiskRefuses(t *testing.T) {
 	}
 }
 
-func TestFailAndFailNth(t *testing.T) {
+func TestBasicFaultsTakeEffect(t *testing.T) {
 	d := newDisk(t)
-	f := create(t, d, "d/a", "one", true)
+	f := createFile(t, d, "d/a", "one", true)
 	broken := errors.New("broken")
 	d.FailNth(logtest.Sync, 2, broken)
 	require.NoError(t, f.Sync())
@@ -239,16 +239,16 @@ func TestFailAndFailNth(t *testing.T) {
 	require.ErrorIs(t, err, broken)
 	require.ErrorIs(t, f.Sync(), broken)
 	d.Revive()
-	require.Error(t, f.Sync(), "a handle of a dead process works again")
-	require.Equal(t, "one", contents(t, d, "d/a"))
+	require.Error(t, f.Sync(), "a handle of a dead process must stay unusable")
+	require.Equal(t, "one", readContents(t, d, "d/a"))
 
 	require.NoError(t, d.FlipBit("d/a", 0, 1))
-	require.Equal(t, "mne", contents(t, d, "d/a"))
+	require.Equal(t, "mne", readContents(t, d, "d/a"))
 
-	g := create(t, d, "d/b", "", true)
+	g := createFile(t, d, "d/b", "", true)
 	d.Crash(1)
 	_, err = g.WriteAt([]byte("halfhalf"), 0)
 	require.ErrorIs(t, err, logtest.ErrCrashed)
 	d.Revive()
-	require.Equal(t, "half", contents(t, d, "d/b"))
+	require.Equal(t, "half", readContents(t, d, "d/b"))
 }

@@ -1,16 +1,17 @@
-// Package logtest helps to test programs that use a [log.FS], and implementations of it.
+// Package logtest provides a fault-injecting disk for testing programs that use a [log.FS], and a
+// conformance suite for implementations of that interface.
 //
-// A [Disk] wraps any FS, and causes the faults of real disks and machines:
+// A [Disk] wraps any FS and simulates the faults of real disks and machines:
 //
-//   - [Disk.PowerFail] takes everything that was not synced.
-//   - [Disk.Crash] ends the process in the middle of a call.
+//   - [Disk.PowerFail] discards unsynced data.
+//   - [Disk.Crash] simulates a process crash in the middle of a call.
 //   - [Disk.Delay] makes syncs slow.
-//   - [Disk.Limit] makes the disk small, so that it gets full.
-//   - [Disk.FlipBit] changes a bit in a file.
-//   - [Disk.Inject] makes chosen calls fail, lie, hang or stop halfway.
+//   - [Disk.Limit] limits the capacity, so that the disk fills up.
+//   - [Disk.FlipBit] corrupts a file.
+//   - [Disk.Inject] makes selected calls fail, block, write partially or skip a sync.
 //
-// To test a crash at every call, use copies of the disk: see [Disk.Before] and [Disk.Clone]. To
-// find files that were not closed, use [Disk.Handles].
+// To test a crash at every call, install a hook with [Disk.Before] that crashes a [Disk.Clone] of
+// the disk. To find leaked files, use [Disk.Handles].
 //
-// [RunFS] is the test suite that every FS must pass.
+// [RunFS] is the conformance suite that every FS must pass.
 package logtest

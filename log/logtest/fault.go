@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// An Op is a kind of call. Combine several with |.
+// An Op is a set of file system operations. Combine values with |.
 type Op uint
 
-// The kinds of calls. Read includes asking for the size of a file. Mutate combines all calls
-// that change the disk or sync it.
+// The operations of a [Disk] and its files. Read includes Size and ReadDir. Mutate is the set of
+// all operations that modify or sync the disk.
 const (
 	Open Op = 1 << iota
 	Read
@@ -25,67 +25,68 @@ const (
 	Sync
 	SyncDir
 	Lock
-	Close // of a file; the file is closed even if the call fails
+	Close // closes the file even if the call fails
 
 	Mutate = Create | Rename | Remove | Mkdir | Write | Truncate | Sync | SyncDir
 )
 
-// ErrCrashed: the process has crashed, because of [Disk.Crash], or has lost its open files.
+// ErrCrashed is returned by every call after a crash scheduled with [Disk.Crash], and by calls on a
+// file that was opened before the simulated process died.
 var ErrCrashed = errors.New("logtest: crashed")
 
-// A Fault makes chosen calls of a [Disk] go wrong. See [Disk.Inject].
+// A Fault selects calls of a [Disk] and describes how they misbehave. See [Disk.Inject].
 //
-// After a failed sync, later syncs of the same file or directory succeed, but make nothing
-// durable. This lasts until the process ends. The worst operating systems behave like that.
+// After a failed sync, later syncs of the same file or directory succeed but make nothing durable,
+// until the process dies. This models the worst behaviour of real operating systems.
 type Fault struct {
-	// Op is the kind of calls that go wrong.
+	// Op selects calls by operation.
 	//
-	// Zero means all kinds.
+	// Zero means all operations.
 	Op Op
 
-	// Name chooses calls by the name of the file or directory, without its parent directories.
-	// It is a pattern of [filepath.Match]. For a rename the old name counts.
+	// Name is a [filepath.Match] pattern that selects calls by the base name of the file or
+	// directory. A rename is matched by its old name.
 	//
 	// Empty means all names.
 	Name string
 
-	// Nth is the number of the first call that goes wrong, counted from now among the chosen
-	// ones.
+	// Nth is the position of the first affected call among the selected calls that follow Inject.
 	//
-	// Zero means 1, the next call.
+	// Zero means 1, the next selected call.
 	Nth int
 
-	// Every says which calls go wrong after the first one. With 1 it is each call, with 2 every
-	// second one, and so on.
+	// Every is the interval at which the fault repeats after the first affected call: 1 affects
+	// every selected call, 2 every second one, and so on.
 	//
-	// Zero means no others.
+	// Zero means that the fault does not repeat.
 	Every int
 
-	// Err is the error of a call that goes wrong. The call has no effect.
+	// Err is the error that an affected call returns. The call then has no effect.
 	//
-	// Nil means that the call returns nil. A sync then makes nothing durable, and any other
-	// call does its work.
+	// Nil means that the call succeeds. Unless Hold is set, a sync then makes nothing durable.
+	// Other operations run normally.
 	Err error
 
-	// Short makes a write do the first half of its work before it returns Err.
+	// Short makes an affected write store the first half of its data before it returns Err.
 	Short bool
 
-	// Hold makes a call wait until the fault ends. Then the call does its work, or returns Err.
-	// A sync covers only what was written before it was called.
+	// Hold blocks an affected call until the fault ends. The call then runs normally, or returns
+	// Err if that is set. A blocked sync covers only the writes that preceded the call.
 	Hold bool
 }
 
-// A trap is a fault, and how many calls are left until it strikes.
-type trap struct {
+// An activeFault is an injected Fault and its progress. countdown is the number of selected calls
+// up to and including the next affected one. If crash is set, the fault also kills the process.
+type activeFault struct {
 	Fault
-	left  int
-	crash bool
-	ended bool
+	countdown int
+	crash     bool
+	ended     bool
 }
 
-// Inject starts a fault. The fault ends when end, [Disk.Revive] or [Disk.PowerFail] is called.
-// Several faults may be active. If more than one applies to a call, the oldest counts. If Name
-// is not a valid pattern, Inject panics.
+// Inject activates a fault until end, [Disk.Revive] or [Disk.PowerFail] is called. Several faults
+// may be active at once. If more than one affects a call, the oldest takes precedence. Inject
+// panics if f.Name is not a valid pattern.
 func (d *Disk) Inject(f Fault) (end func()) {
 	if _, err := filepath.Match(f.Name, ""); err != nil {
 		panic("logtest: " + f.Name + ": " + err.Error())
@@ -93,195 +94,198 @@ func (d *Disk) Inject(f Fault) (end func()) {
 	if f.Op == 0 {
 		f.Op = ^Op(0)
 	}
-	return d.set(&trap{Fault: f, left: max(f.Nth, 1)})
+	return d.addFault(&activeFault{Fault: f, countdown: max(f.Nth, 1)})
 }
 
-func (d *Disk) set(t *trap) (end func()) {
+func (d *Disk) addFault(fault *activeFault) (end func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.traps = append(d.traps, t)
+	d.faults = append(d.faults, fault)
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		t.ended = true
-		d.traps = slices.DeleteFunc(d.traps, func(o *trap) bool { return o == t })
-		d.released.Broadcast()
+		fault.ended = true
+		d.faults = slices.DeleteFunc(d.faults, func(o *activeFault) bool { return o == fault })
+		d.faultEnded.Broadcast()
 	}
 }
 
-// FailNth makes one call return err without effect. n counts the calls of the given kinds from
-// now, and 1 is the next one. Later calls succeed.
+// FailNth makes the n-th following call of the operations in op return err and have no effect. If n
+// is 1, that is the next such call. Later calls succeed.
 func (d *Disk) FailNth(op Op, n int, err error) {
 	d.Inject(Fault{Op: op, Nth: n, Err: err})
 }
 
-// Lie makes syncs of files and directories succeed without making anything durable, until end
-// is called. name is a pattern as in [Fault], and "" means all names.
+// Lie makes syncs of files and directories report success without making anything durable, until
+// end is called. name is a pattern as in [Fault], and "" matches all names.
 func (d *Disk) Lie(name string) (end func()) {
 	return d.Inject(Fault{Op: Sync | SyncDir, Name: name, Every: 1})
 }
 
-// Hold makes all calls of the given kinds wait until release is called, or until the process
-// ends. name is a pattern as in [Fault], and "" means all names. In a testing/synctest bubble
-// the waiting calls are durably blocked.
+// Hold blocks all calls of the operations in op until release is called or the process dies. name
+// is a pattern as in [Fault], and "" matches all names. In a testing/synctest bubble, the calls are
+// durably blocked.
 func (d *Disk) Hold(op Op, name string) (release func()) {
 	return d.Inject(Fault{Op: op, Name: name, Every: 1, Hold: true})
 }
 
-// Crash ends the process that uses the disk at its n-th mutating call from now. If that call is
-// a write, half of it is done. Any other call has no effect. From then on all calls return
-// [ErrCrashed], until [Disk.Revive].
+// Crash simulates a process crash at the n-th mutating call from now. If that call is a write, it
+// stores the first half of its data. Any other call has no effect. That call and all later ones
+// return [ErrCrashed], until [Disk.Revive].
 func (d *Disk) Crash(n int) {
-	d.set(&trap{Fault: Fault{Op: Mutate, Err: ErrCrashed, Short: true}, left: n, crash: true})
+	d.addFault(&activeFault{Fault: Fault{Op: Mutate, Err: ErrCrashed, Short: true}, countdown: n, crash: true})
 }
 
-// Fail makes every call return err until [Disk.Revive], as if the process was killed or the
-// disk was removed. All locks are free. Everything that was written stays, even if it was not
-// synced.
+// Fail makes every call return err until [Disk.Revive], as if the process had been killed or the
+// disk removed. All locks are released. Written data is kept, even if it has not been synced.
 func (d *Disk) Fail(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.die(err)
+	d.killProcess(err)
 }
 
-// die ends the process that uses the disk. d.mu is held.
-func (d *Disk) die(down error) {
-	d.life++
-	d.down = down
+// killProcess simulates the death of the process that uses the disk. Later calls fail with downErr
+// if it is not nil. d.mu must be held.
+func (d *Disk) killProcess(downErr error) {
+	d.incarnation++
+	d.downErr = downErr
 	for _, l := range d.locks {
-		_ = l.free() // a dead process is told nothing
+		_ = l.release() // there is no caller to report the error to
 	}
 	d.locks = nil
 	clear(d.handles)
-	d.released.Broadcast()
+	d.faultEnded.Broadcast()
 }
 
-// Revive ends the effect of [Disk.Fail] and [Disk.Crash], and all other faults. Files that were
-// opened before stay unusable.
+// Revive makes the disk usable again after [Disk.Fail] or [Disk.Crash], and ends all injected
+// faults. Files that were opened before the process died remain unusable.
 func (d *Disk) Revive() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.down = nil
-	d.endTraps()
+	d.downErr = nil
+	d.endAllFaults()
 }
 
-// endTraps takes away all faults; d.mu is held.
-func (d *Disk) endTraps() {
-	for _, t := range d.traps {
-		t.ended = true
+// endAllFaults ends all active faults and wakes the calls that they block. d.mu must be held.
+func (d *Disk) endAllFaults() {
+	for _, fault := range d.faults {
+		fault.ended = true
 	}
-	d.traps = nil
-	d.released.Broadcast()
+	d.faults = nil
+	d.faultEnded.Broadcast()
 }
 
-// Delay makes each sync of a file or a directory take the given time. Zero ends this.
+// Delay makes every sync of a file or directory take the given time. Zero removes the delay.
 func (d *Disk) Delay(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = delay
 }
 
-// Before sets a function that the disk calls before each call takes effect. It receives the
-// kind of the call and the name. The call waits until f returns. Calls of f may overlap,
-// because each runs on the goroutine of its caller. Nil removes the function.
+// Before installs a hook that runs before each call takes effect, and receives the operation and
+// the name of the file or directory. The hook runs on the caller's goroutine, so it blocks the call
+// and may run concurrently with itself. Nil removes the hook.
 //
-// f may use methods such as [Disk.Clone]. It must not use the disk as an FS, or any of its
+// f may call methods such as [Disk.Clone], but must not use the disk as an FS or use any of its
 // files.
 func (d *Disk) Before(f func(op Op, name string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.before = f
+	d.beforeHook = f
 }
 
-// An outcome is what becomes of a call.
-type outcome struct {
-	err   error // what it returns
-	half  bool  // of a write: half of it is done all the same
-	lie   bool  // of a sync: it is not done
-	until *trap // it waits for the end of this first
+// A callOutcome describes how the active faults affect one call.
+type callOutcome struct {
+	err        error        // error to return
+	shortWrite bool         // a write stores the first half of its data, even if it fails
+	skipSync   bool         // a sync makes nothing durable
+	heldBy     *activeFault // if non-nil, the call blocks until this fault ends
 }
 
-// enter counts a call that belongs to a life, and returns what becomes of it; d.mu
-// is held.
-func (d *Disk) enter(op Op, name string, life int) outcome {
-	if before := d.before; before != nil && d.gone(life) == nil {
-		d.tell(before, op, name)
+// applyFaults runs the hook for a call made by the given incarnation of the process, counts the
+// call, and returns its outcome. d.mu must be held.
+func (d *Disk) applyFaults(op Op, name string, incarnation int) callOutcome {
+	if before := d.beforeHook; before != nil && d.processErr(incarnation) == nil {
+		d.callUnlocked(before, op, name)
 	}
-	if err := d.gone(life); err != nil {
-		return outcome{err: err}
+	if err := d.processErr(incarnation); err != nil {
+		return callOutcome{err: err}
 	}
 	if op&Mutate != 0 {
-		d.count++
+		d.mutations++
 	}
-	var struck *trap
-	d.traps = slices.DeleteFunc(d.traps, func(t *trap) bool {
-		if t.strikes(op, name) && struck == nil {
-			struck = t
+	var triggered *activeFault
+	d.faults = slices.DeleteFunc(d.faults, func(fault *activeFault) bool {
+		if fault.triggers(op, name) && triggered == nil {
+			triggered = fault
 		}
-		return t.left == 0
+		return fault.countdown == 0
 	})
-	if struck == nil {
-		return outcome{}
+	if triggered == nil {
+		return callOutcome{}
 	}
-	if struck.crash {
-		d.die(struck.Err)
+	if triggered.crash {
+		d.killProcess(triggered.Err)
 	}
-	o := outcome{err: struck.Err, half: struck.Short && op == Write, lie: struck.Err == nil && !struck.Hold}
-	if struck.Hold {
-		o.until = struck
+	o := callOutcome{err: triggered.Err, shortWrite: triggered.Short && op == Write, skipSync: triggered.Err == nil && !triggered.Hold}
+	if triggered.Hold {
+		o.heldBy = triggered
 	}
 	return o
 }
 
-// tell calls f without the mutex, which is held again also when f ends a test.
-func (d *Disk) tell(f func(op Op, name string), op Op, name string) {
+// callUnlocked calls f without holding d.mu. It reacquires the mutex even if f ends the goroutine,
+// as t.Fatal does.
+func (d *Disk) callUnlocked(f func(op Op, name string), op Op, name string) {
 	d.mu.Unlock()
 	defer d.mu.Lock()
 	f(op, name)
 }
 
-// strikes counts a call; left is 0 when there will be no other.
-func (t *trap) strikes(op Op, name string) bool {
-	if t.Op&op == 0 {
+// triggers counts a call and reports whether the fault affects it. Afterwards countdown is 0 if the
+// fault is exhausted and can be removed.
+func (f *activeFault) triggers(op Op, name string) bool {
+	if f.Op&op == 0 {
 		return false
 	}
-	if ok, _ := filepath.Match(t.Name, filepath.Base(name)); !ok && t.Name != "" {
+	if ok, _ := filepath.Match(f.Name, filepath.Base(name)); !ok && f.Name != "" {
 		return false
 	}
-	t.left--
-	if t.left > 0 {
+	f.countdown--
+	if f.countdown > 0 {
 		return false
 	}
-	t.left = max(t.Every, 0)
-	if t.left == 0 && t.Hold {
-		t.left = math.MaxInt // it has struck for the last time, but not ended
+	f.countdown = max(f.Every, 0)
+	if f.countdown == 0 && f.Hold {
+		f.countdown = math.MaxInt // never triggers again, but stays active to block the call
 	}
 	return true
 }
 
-// begin is enter for calls of the FS that are no syncs: they wait where they are
-// held, and are not done if they fail.
-func (d *Disk) begin(op Op, name string) error {
-	life := d.life
-	o := d.enter(op, name, life)
-	if err := d.hold(o.until, life); err != nil {
+// beginCall applies the active faults to an FS call other than SyncDir, and blocks if one holds the
+// call. If it returns an error, the call must have no effect. d.mu must be held.
+func (d *Disk) beginCall(op Op, name string) error {
+	incarnation := d.incarnation
+	o := d.applyFaults(op, name, incarnation)
+	if err := d.waitForRelease(o.heldBy, incarnation); err != nil {
 		return err
 	}
 	return o.err
 }
 
-// hold waits for the end of a trap, if there is one, or of a life; d.mu is held.
-func (d *Disk) hold(t *trap, life int) error {
-	for t != nil && !t.ended && d.life == life {
-		d.released.Wait()
+// waitForRelease blocks until fault has ended or the process has died. It does not block if fault
+// is nil. d.mu must be held.
+func (d *Disk) waitForRelease(fault *activeFault, incarnation int) error {
+	for fault != nil && !fault.ended && d.incarnation == incarnation {
+		d.faultEnded.Wait()
 	}
-	return d.gone(life)
+	return d.processErr(incarnation)
 }
 
-// wait lets a sync take its time, and returns its error; d.mu is held before and
-// after.
-func (d *Disk) wait(o outcome, life int) error {
-	if o.err != nil && o.until == nil {
+// waitForSync applies the configured delay and any hold to a sync, and returns the sync's error.
+// d.mu must be held, and is released while waiting.
+func (d *Disk) waitForSync(o callOutcome, incarnation int) error {
+	if o.err != nil && o.heldBy == nil {
 		return o.err
 	}
 	if delay := d.delay; delay > 0 {
@@ -289,16 +293,16 @@ func (d *Disk) wait(o outcome, life int) error {
 		time.Sleep(delay)
 		d.mu.Lock()
 	}
-	if err := d.hold(o.until, life); err != nil {
+	if err := d.waitForRelease(o.heldBy, incarnation); err != nil {
 		return err
 	}
 	return o.err
 }
 
-// gone returns what calls of a life return when it is over, or the disk is down.
-func (d *Disk) gone(life int) error {
-	if d.life != life && d.down == nil {
+// processErr returns an error if the disk is down or the given incarnation of the process has died.
+func (d *Disk) processErr(incarnation int) error {
+	if d.incarnation != incarnation && d.downErr == nil {
 		return ErrCrashed
 	}
-	return d.down
+	return d.downErr
 }

@@ -18,10 +18,10 @@ import (
 
 var errBroken = errors.New("broken")
 
-func TestFaultsStrikeTheCallsThatTheyName(t *testing.T) {
+func TestFaultAffectsSelectedCalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault logtest.Fault
-		want  string // of ten calls: x fails
+		want  string // results of ten calls, where x is a failure
 	}{
 		"the next":              {logtest.Fault{Op: logtest.Write}, "x........."},
 		"the third":             {logtest.Fault{Op: logtest.Write, Nth: 3}, "..x......."},
@@ -34,7 +34,7 @@ func TestFaultsStrikeTheCallsThatTheyName(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
-			f := create(t, d, "d/a.index", "", true)
+			f := createFile(t, d, "d/a.index", "", true)
 			c.fault.Err = errBroken
 			end := d.Inject(c.fault)
 			got := ""
@@ -58,9 +58,9 @@ func TestFaultsStrikeTheCallsThatTheyName(t *testing.T) {
 	require.Panics(t, func() { newDisk(t).Inject(logtest.Fault{Name: "["}) })
 }
 
-func TestEachOfSeveralFaultsCountsAllCalls(t *testing.T) {
+func TestOverlappingFaultsCountCallsIndependently(t *testing.T) {
 	d := newDisk(t)
-	f := create(t, d, "d/a", "", true)
+	f := createFile(t, d, "d/a", "", true)
 	other := errors.New("other")
 	d.FailNth(logtest.Write, 2, errBroken)
 	d.FailNth(logtest.Write, 2, other)
@@ -71,7 +71,7 @@ func TestEachOfSeveralFaultsCountsAllCalls(t *testing.T) {
 	}
 }
 
-func TestFaultsEndWithTheProcess(t *testing.T) {
+func TestReviveAndPowerFailEndFaults(t *testing.T) {
 	for name, end := range map[string]func(d *logtest.Disk) error{
 		"Revive":    func(d *logtest.Disk) error { d.Revive(); return nil },
 		"PowerFail": func(d *logtest.Disk) error { return d.PowerFail(nil) },
@@ -86,24 +86,24 @@ func TestFaultsEndWithTheProcess(t *testing.T) {
 	}
 }
 
-func TestAShortWriteDoesOneHalf(t *testing.T) {
+func TestShortWriteStoresFirstHalf(t *testing.T) {
 	d := newDisk(t)
-	f := create(t, d, "d/a", "12345678", true)
+	f := createFile(t, d, "d/a", "12345678", true)
 	d.Inject(logtest.Fault{Op: logtest.Write, Nth: 2, Err: syscall.EIO, Short: true})
 	_, err := f.WriteAt([]byte("a"), 0)
 	require.NoError(t, err)
 	n, err := f.WriteAt([]byte("bcde"), 1)
 	require.Equal(t, 2, n)
 	require.ErrorIs(t, err, syscall.EIO)
-	require.Equal(t, "abc45678", contents(t, d, "d/a"))
+	require.Equal(t, "abc45678", readContents(t, d, "d/a"))
 	require.NoError(t, d.SyncDir("d"))
 	require.NoError(t, d.PowerFail(nil))
-	require.Equal(t, "12345678", contents(t, d, "d/a"))
+	require.Equal(t, "12345678", readContents(t, d, "d/a"))
 }
 
-func TestADiskThatLies(t *testing.T) {
+func TestDiskThatLiesSkipsMatchingSyncs(t *testing.T) {
 	d := newDisk(t)
-	a, b := create(t, d, "d/a", "old", true), create(t, d, "d/b", "old", true)
+	a, b := createFile(t, d, "d/a", "old", true), createFile(t, d, "d/b", "old", true)
 	require.NoError(t, d.SyncDir("d"))
 	end := d.Lie("a")
 	for _, f := range []log.File{a, b} {
@@ -111,25 +111,25 @@ func TestADiskThatLies(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, f.Sync())
 	}
-	twin, err := d.Clone("d", log.NewMemFS())
+	clone, err := d.Clone("d", log.NewMemFS())
 	require.NoError(t, err)
-	require.NoError(t, twin.PowerFail(nil))
-	require.Equal(t, "old", contents(t, twin, "d/a"))
-	require.Equal(t, "new", contents(t, twin, "d/b"))
+	require.NoError(t, clone.PowerFail(nil))
+	require.Equal(t, "old", readContents(t, clone, "d/a"))
+	require.Equal(t, "new", readContents(t, clone, "d/b"))
 
 	end()
 	require.NoError(t, a.Sync())
 	d.Lie("")
-	create(t, d, "d/c", "x", true)
+	createFile(t, d, "d/c", "x", true)
 	require.NoError(t, d.SyncDir("d"))
 	require.NoError(t, d.PowerFail(nil))
-	require.Equal(t, "new", contents(t, d, "d/a"), "the lie was over")
-	require.Equal(t, "(none)", contents(t, d, "d/c"))
+	require.Equal(t, "new", readContents(t, d, "d/a"), "the sync after the fault ended is durable")
+	require.Equal(t, "(none)", readContents(t, d, "d/c"))
 }
 
-func TestAFailedSyncIsNotMendedByLaterOnes(t *testing.T) {
+func TestSyncAfterFailedSyncMakesNothingDurable(t *testing.T) {
 	d := newDisk(t)
-	f := create(t, d, "d/a", "old", true)
+	f := createFile(t, d, "d/a", "old", true)
 	require.NoError(t, d.SyncDir("d"))
 	d.FailNth(logtest.Sync|logtest.SyncDir, 1, errBroken)
 	_, err := f.WriteAt([]byte("new"), 0)
@@ -137,22 +137,22 @@ func TestAFailedSyncIsNotMendedByLaterOnes(t *testing.T) {
 	require.ErrorIs(t, f.Sync(), errBroken)
 	require.NoError(t, f.Sync())
 	d.FailNth(logtest.SyncDir, 1, errBroken)
-	create(t, d, "d/b", "x", true)
+	createFile(t, d, "d/b", "x", true)
 	require.ErrorIs(t, d.SyncDir("d"), errBroken)
 	require.NoError(t, d.SyncDir("d"))
 	require.NoError(t, d.PowerFail(nil))
-	require.Equal(t, "old", contents(t, d, "d/a"))
-	require.Equal(t, "(none)", contents(t, d, "d/b"))
+	require.Equal(t, "old", readContents(t, d, "d/a"))
+	require.Equal(t, "(none)", readContents(t, d, "d/b"))
 
-	create(t, d, "d/a", "new", true) // by another process
+	createFile(t, d, "d/a", "new", true) // in a new process, syncs work again
 	require.NoError(t, d.PowerFail(nil))
-	require.Equal(t, "new", contents(t, d, "d/a"))
+	require.Equal(t, "new", readContents(t, d, "d/a"))
 }
 
-func TestHeldCallsWaitForTheirRelease(t *testing.T) {
+func TestHeldSyncBlocksUntilReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
-		f, other := create(t, d, "d/a", "one", true), create(t, d, "d/b", "", true)
+		f, other := createFile(t, d, "d/a", "one", true), createFile(t, d, "d/b", "", true)
 		require.NoError(t, d.SyncDir("d"))
 		release := d.Inject(logtest.Fault{Op: logtest.Sync, Name: "a", Nth: 2, Hold: true})
 		_, err := f.WriteAt([]byte("two"), 0)
@@ -162,9 +162,9 @@ func TestHeldCallsWaitForTheirRelease(t *testing.T) {
 		require.NoError(t, err)
 		began, done := time.Now(), make(chan error)
 		go func() { done <- f.Sync() }()
-		synctest.Wait() // it is durably blocked, so that time can pass
+		synctest.Wait() // the sync is durably blocked, so the fake clock can advance
 
-		require.NoError(t, f.Sync(), "it was the second that was to be held")
+		require.NoError(t, f.Sync(), "only the second sync is held")
 		require.NoError(t, other.Sync())
 		_, err = f.WriteAt([]byte("four!"), 0)
 		require.NoError(t, err)
@@ -173,11 +173,11 @@ func TestHeldCallsWaitForTheirRelease(t *testing.T) {
 		require.NoError(t, <-done)
 		require.Equal(t, time.Hour, time.Since(began))
 		require.NoError(t, d.PowerFail(nil))
-		require.Equal(t, "three", contents(t, d, "d/a"))
+		require.Equal(t, "three", readContents(t, d, "d/a"))
 	})
 }
 
-func TestHeldCallsOfEachKindGoOnOrDie(t *testing.T) {
+func TestHeldCallsResumeOnReleaseAndFailOnCrash(t *testing.T) {
 	for name, call := range map[string]func(d *logtest.Disk, f log.File) error{
 		"Write":   func(_ *logtest.Disk, f log.File) error { _, err := f.WriteAt([]byte("x"), 0); return err },
 		"Read":    func(_ *logtest.Disk, f log.File) error { _, err := f.ReadAt(make([]byte, 1), 0); return err },
@@ -198,9 +198,9 @@ func TestHeldCallsOfEachKindGoOnOrDie(t *testing.T) {
 			t.Run(name+" "+end, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					d := newDisk(t)
-					f := create(t, d, "d/a", "old", true)
+					f := createFile(t, d, "d/a", "old", true)
 					release := d.Hold(0, "")
-					release() // of nothing
+					release() // releasing a hold that blocked no call is harmless
 					release = d.Hold(^logtest.Op(0), "")
 					done := make(chan error, 1)
 					go func() { done <- call(d, f) }()
@@ -218,7 +218,7 @@ func TestHeldCallsOfEachKindGoOnOrDie(t *testing.T) {
 	}
 }
 
-func TestBeforeIsToldOfEachCall(t *testing.T) {
+func TestBeforeHookSeesEachOperation(t *testing.T) {
 	d := newDisk(t)
 	var calls []string
 	names := map[logtest.Op]string{
@@ -229,7 +229,7 @@ func TestBeforeIsToldOfEachCall(t *testing.T) {
 	d.Before(func(op logtest.Op, name string) {
 		calls = append(calls, fmt.Sprint(names[op], " ", name, " ", d.Mutations()))
 	})
-	f := create(t, d, "d/a", "x", true)
+	f := createFile(t, d, "d/a", "x", true)
 	require.NoError(t, f.Truncate(0))
 	_, err := f.Size()
 	require.NoError(t, err)
@@ -246,10 +246,10 @@ func TestBeforeIsToldOfEachCall(t *testing.T) {
 	require.Len(t, calls, 9)
 }
 
-func TestHandlesAreCountedUntilTheyAreClosed(t *testing.T) {
+func TestHandlesListsOpenFiles(t *testing.T) {
 	d := newDisk(t)
 	require.Empty(t, d.Handles())
-	a, b := create(t, d, "d/b", "x", true), create(t, d, "d/a", "y", true)
+	a, b := createFile(t, d, "d/b", "x", true), createFile(t, d, "d/a", "y", true)
 	_, err := d.Open("d/none")
 	require.Error(t, err)
 	again, err := d.Open("d/a")
@@ -267,21 +267,21 @@ func TestHandlesAreCountedUntilTheyAreClosed(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestAPowerFailTearsTheLastBlockOfAnAppend(t *testing.T) {
+func TestPowerFailTearsLastSectorOfAppend(t *testing.T) {
 	const synced, size = 100, 1500
 	seen := map[string]int{}
 	for seed := range int64(1000) {
 		rng := rand.New(rand.NewSource(seed))
 		d := newDisk(t)
-		f := create(t, d, "d/a", string(filled(synced, 'o')), true)
+		f := createFile(t, d, "d/a", string(repeatByte(synced, 'o')), true)
 		require.NoError(t, d.SyncDir("d"))
-		_, err := f.WriteAt(filled(size, 'n'), synced)
+		_, err := f.WriteAt(repeatByte(size, 'n'), synced)
 		require.NoError(t, err)
 		share := []float64{0.5, 1}[seed%2]
 		require.NoError(t, d.PowerFailKeeping(share, rng))
-		c := contents(t, d, "d/a")
+		c := readContents(t, d, "d/a")
 		require.GreaterOrEqual(t, len(c), synced)
-		require.Equal(t, string(filled(synced, 'o')), c[:synced])
+		require.Equal(t, string(repeatByte(synced, 'o')), c[:synced])
 		last, whole := len(c)-1, true
 		for i := synced; i <= last; i++ {
 			require.Contains(t, "n\x00", c[i:i+1])
@@ -316,7 +316,7 @@ func trimZeros(s string) string {
 	return s
 }
 
-func filled(n int, c byte) []byte {
+func repeatByte(n int, c byte) []byte {
 	b := make([]byte, n)
 	for i := range b {
 		b[i] = c
@@ -324,17 +324,17 @@ func filled(n int, c byte) []byte {
 	return b
 }
 
-func TestPowerFailKeepsTheShareThatIsAskedFor(t *testing.T) {
+func TestPowerFailKeepingNoneOrAll(t *testing.T) {
 	for share, want := range map[float64][2]string{0: {"old", "(none)"}, 1: {"new", "x"}} {
 		d := newDisk(t)
-		f := create(t, d, "d/a", "old", true)
+		f := createFile(t, d, "d/a", "old", true)
 		require.NoError(t, d.SyncDir("d"))
 		_, err := f.WriteAt([]byte("new"), 0)
 		require.NoError(t, err)
-		create(t, d, "d/b", "x", false)
+		createFile(t, d, "d/b", "x", false)
 		require.NoError(t, d.PowerFailKeeping(share, nil))
-		require.Equal(t, want[0], contents(t, d, "d/a"))
-		require.Equal(t, want[1], contents(t, d, "d/b"))
+		require.Equal(t, want[0], readContents(t, d, "d/a"))
+		require.Equal(t, want[1], readContents(t, d, "d/b"))
 		_, err = f.ReadAt(make([]byte, 1), 0)
 		require.ErrorIs(t, err, logtest.ErrCrashed)
 		require.NotErrorIs(t, err, io.EOF)

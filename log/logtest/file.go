@@ -2,22 +2,22 @@ package logtest
 
 import "github.com/samsalog/samsa/log"
 
-// A file is an open file of a Disk.
+// A file is an open file of a Disk. It is usable only until the process that opened it dies.
 type file struct {
-	disk  *Disk
-	node  *node
-	under log.File
-	life  int
+	disk        *Disk
+	inode       *inode
+	underlying  log.File
+	incarnation int
 }
 
-// enter is Disk.enter for a handle, which waits where it is held unless it syncs;
-// the disk's mutex is held.
-func (f *file) enter(op Op) outcome {
-	o := f.disk.enter(op, f.node.name, f.life)
+// applyFaults is Disk.applyFaults for a call on this file. It also blocks if a fault holds the
+// call, except for Sync, which waits later. f.disk.mu must be held.
+func (f *file) applyFaults(op Op) callOutcome {
+	o := f.disk.applyFaults(op, f.inode.name, f.incarnation)
 	if op == Sync {
 		return o
 	}
-	if err := f.disk.hold(o.until, f.life); err != nil && !o.half {
+	if err := f.disk.waitForRelease(o.heldBy, f.incarnation); err != nil && !o.shortWrite {
 		o.err = err
 	}
 	return o
@@ -26,18 +26,18 @@ func (f *file) enter(op Op) outcome {
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if o := f.enter(Read); o.err != nil {
+	if o := f.applyFaults(Read); o.err != nil {
 		return 0, o.err
 	}
-	return f.under.ReadAt(p, off)
+	return f.underlying.ReadAt(p, off)
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	o := f.enter(Write)
+	o := f.applyFaults(Write)
 	switch {
-	case o.half:
+	case o.shortWrite:
 		p = p[:len(p)/2]
 	case o.err != nil:
 		return 0, o.err
@@ -49,22 +49,22 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// write writes what there is room for.
+// write writes as much of p as the disk's capacity allows.
 func (f *file) write(p []byte, off int64) (int, error) {
 	if off < 0 || len(p) == 0 {
-		return f.under.WriteAt(p, off)
+		return f.underlying.WriteAt(p, off)
 	}
-	fit, full := f.disk.fit(f.node, off, len(p))
+	fit, errFull := f.disk.writableBytes(f.inode, off, len(p))
 	if fit == 0 {
-		return 0, full
+		return 0, errFull
 	}
-	if err := f.node.save(f.under, off, int64(fit)); err != nil {
+	if err := f.inode.saveSectors(f.underlying, off, int64(fit)); err != nil {
 		return 0, err
 	}
-	n, err := f.under.WriteAt(p[:fit], off)
-	f.node.size = max(f.node.size, off+int64(n))
+	n, err := f.underlying.WriteAt(p[:fit], off)
+	f.inode.size = max(f.inode.size, off+int64(n))
 	if err == nil {
-		err = full
+		err = errFull
 	}
 	return n, err
 }
@@ -72,52 +72,52 @@ func (f *file) write(p []byte, off int64) (int, error) {
 func (f *file) Truncate(size int64) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if o := f.enter(Truncate); o.err != nil {
+	if o := f.applyFaults(Truncate); o.err != nil {
 		return o.err
 	}
 	if size < 0 {
-		return f.under.Truncate(size)
+		return f.underlying.Truncate(size)
 	}
-	if err := f.disk.roomForSize(f.node, size); err != nil {
+	if err := f.disk.checkSpaceForSize(f.inode, size); err != nil {
 		return err
 	}
-	if err := f.node.saveTruncate(f.under, size); err != nil {
+	if err := f.inode.saveTruncate(f.underlying, size); err != nil {
 		return err
 	}
-	if err := f.under.Truncate(size); err != nil {
+	if err := f.underlying.Truncate(size); err != nil {
 		return err
 	}
-	f.node.size = size
+	f.inode.size = size
 	return nil
 }
 
 func (f *file) Sync() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	o := f.enter(Sync)
-	if f.disk.gone(f.life) != nil {
+	o := f.applyFaults(Sync)
+	if f.disk.processErr(f.incarnation) != nil {
 		return o.err
 	}
-	n := f.node
-	size, err := f.under.Size()
+	n := f.inode
+	size, err := f.underlying.Size()
 	if err != nil {
 		return err
 	}
 	serial := 0
 	if len(n.layers) > 0 {
-		n.push(size)
+		n.pushLayer(size)
 		serial = n.serial
 	}
-	if err := f.disk.wait(o, f.life); err != nil {
-		n.failed = f.life + 1
+	if err := f.disk.waitForSync(o, f.incarnation); err != nil {
+		n.syncFailedIn = f.incarnation + 1
 		return err
 	}
-	if o.lie || n.failed == f.life+1 {
+	if o.skipSync || n.syncFailedIn == f.incarnation+1 {
 		return nil
 	}
-	n.synced(serial)
-	if len(n.layers) == 1 && len(n.layers[0].old) == 0 {
-		if now, err := f.under.Size(); err == nil && now == n.layers[0].size {
+	n.dropLayersBefore(serial)
+	if len(n.layers) == 1 && len(n.layers[0].oldSectors) == 0 {
+		if current, err := f.underlying.Size(); err == nil && current == n.layers[0].size {
 			n.layers = nil
 		}
 	}
@@ -127,20 +127,20 @@ func (f *file) Sync() error {
 func (f *file) Size() (int64, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if o := f.enter(Read); o.err != nil {
+	if o := f.applyFaults(Read); o.err != nil {
 		return 0, o.err
 	}
-	return f.under.Size()
+	return f.underlying.Size()
 }
 
-// Close closes the handle below even when the disk is down: a dead process
-// leaves none open.
+// Close closes the underlying file even if the disk is down, because a process that dies leaks no
+// file descriptors.
 func (f *file) Close() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	delete(f.disk.handles, f)
-	err := f.enter(Close).err
-	if cerr := f.under.Close(); err == nil {
+	err := f.applyFaults(Close).err
+	if cerr := f.underlying.Close(); err == nil {
 		err = cerr
 	}
 	return err

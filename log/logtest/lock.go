@@ -6,26 +6,26 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A lock is held by a process that is alive.
-type lock struct{ free func() error }
+// A heldLock is a directory lock that the current incarnation of the process holds.
+type heldLock struct{ release func() error }
 
-// Lock implements [log.Locker]. If the FS below is no Locker, nothing is locked. [Disk.Fail],
-// [Disk.Crash] and [Disk.PowerFail] free the lock, and unlock then has no effect.
+// Lock implements [log.Locker]. It locks nothing if the underlying FS is not a Locker. [Disk.Fail],
+// [Disk.Crash] and [Disk.PowerFail] release the lock, after which unlock has no effect.
 func (d *Disk) Lock(name string) (unlock func() error, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.begin(Lock, name); err != nil {
+	if err := d.beginCall(Lock, name); err != nil {
 		return nil, err
 	}
-	under, ok := d.under.(log.Locker)
+	locker, ok := d.underlying.(log.Locker)
 	if !ok {
 		return func() error { return nil }, nil
 	}
-	free, err := under.Lock(name)
+	release, err := locker.Lock(name)
 	if err != nil {
 		return nil, err
 	}
-	l := &lock{free}
+	l := &heldLock{release}
 	d.locks = append(d.locks, l)
 	return func() error {
 		d.mu.Lock()
@@ -35,6 +35,6 @@ func (d *Disk) Lock(name string) (unlock func() error, err error) {
 			return nil
 		}
 		d.locks = slices.Delete(d.locks, i, i+1)
-		return l.free()
+		return l.release()
 	}, nil
 }

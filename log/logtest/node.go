@@ -10,169 +10,174 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// sector is what a disk writes in one step.
-const sector = 512
+// sectorSize is the granularity at which a power failure loses writes.
+const sectorSize = 512
 
-// zeros are what each sector behind the end of a file is.
-var zeros [sector]byte
+// zeroSector stands for the previous contents of any sector beyond the end of a file.
+var zeroSector [sectorSize]byte
 
-// A node is a file, whatever its name. Layers hold what its bytes were before
-// they were overwritten: the first since the last sync, each later one since a
-// sync that is under way began.
-type node struct {
-	path   string // where the disk below has it
-	name   string // the newest name that a user of the disk has seen
-	size   int64
-	layers []*layer
-	serial int // of the newest layer
-	failed int // one more than the life in which a sync of it failed
-	refs   int // durable names, and changes not yet durable that give one: 0 is gone for good
+// An inode is a file, independent of its name. Its layers record how to undo the unsynced writes:
+// the first layer covers the writes since the last completed sync, and each later one the writes
+// since the start of a sync that is still in progress.
+type inode struct {
+	path         string // current path on the underlying FS, which may be a hidden name
+	name         string // most recent name that was visible to users of the Disk
+	size         int64
+	layers       []*undoLayer
+	serial       int // serial number of the newest layer
+	syncFailedIn int // 1 + the incarnation in which a sync last failed, or 0
+	refs         int // durable entries and pending changes that name the file; deleted at 0
 }
 
-// A layer is what a file was at the moment when the layer began, as far as it
-// has changed since.
-type layer struct {
-	serial int
-	size   int64
-	old    map[int64][]byte // by sector
+// An undoLayer holds a file's size at the time the layer was created, and the original contents of
+// the sectors that have been modified since.
+type undoLayer struct {
+	serial     int
+	size       int64
+	oldSectors map[int64][]byte // keyed by sector number
 }
 
-// save keeps the bytes [off, off+n) before they change.
-func (n *node) save(f log.File, off, count int64) error {
+// saveSectors records the sectors that overlap [off, off+count) in the newest layer, before they
+// are modified.
+func (n *inode) saveSectors(f log.File, off, count int64) error {
 	size, err := f.Size()
 	if err != nil {
 		return err
 	}
 	if len(n.layers) == 0 {
-		n.push(size)
+		n.pushLayer(size)
 	}
 	top := n.layers[len(n.layers)-1]
-	for s := off / sector; s*sector < off+count; s++ {
-		if _, ok := top.old[s]; ok {
+	for s := off / sectorSize; s*sectorSize < off+count; s++ {
+		if _, ok := top.oldSectors[s]; ok {
 			continue
 		}
-		if s*sector >= size {
-			top.old[s] = zeros[:]
+		if s*sectorSize >= size {
+			top.oldSectors[s] = zeroSector[:]
 			continue
 		}
-		b := make([]byte, sector)
-		if _, err := f.ReadAt(b, s*sector); err != nil && !errors.Is(err, io.EOF) {
+		b := make([]byte, sectorSize)
+		if _, err := f.ReadAt(b, s*sectorSize); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		top.old[s] = b
+		top.oldSectors[s] = b
 	}
 	return nil
 }
 
-func (n *node) push(size int64) {
+func (n *inode) pushLayer(size int64) {
 	n.serial++
-	n.layers = append(n.layers, &layer{serial: n.serial, size: size, old: map[int64][]byte{}})
+	n.layers = append(n.layers, &undoLayer{serial: n.serial, size: size, oldSectors: map[int64][]byte{}})
 }
 
-// saveTruncate keeps what a change of size will change.
-func (n *node) saveTruncate(f log.File, size int64) error {
-	was, err := f.Size()
+// saveTruncate records the sectors that resizing the file to size would discard.
+func (n *inode) saveTruncate(f log.File, size int64) error {
+	oldSize, err := f.Size()
 	if err != nil {
 		return err
 	}
-	return n.save(f, min(size, was), max(was-size, 0))
+	return n.saveSectors(f, min(size, oldSize), max(oldSize-size, 0))
 }
 
-// synced drops the layers before the one that began with a sync.
-func (n *node) synced(serial int) {
+// dropLayersBefore discards the layers older than the one that was created when a sync began,
+// because the sync has made their writes durable.
+func (n *inode) dropLayersBefore(serial int) {
 	for len(n.layers) > 0 && n.layers[0].serial < serial {
 		n.layers = n.layers[1:]
 	}
 }
 
-// durable is what a crash that keeps nothing leaves: the size, and the sectors
-// that differ from what is there now.
-func (n *node) durable() (size int64, old map[int64][]byte) {
+// durableState returns the state of the file if all unsynced writes are lost: its size, and the
+// durable contents of the modified sectors.
+func (n *inode) durableState() (size int64, old map[int64][]byte) {
 	old = map[int64][]byte{}
 	for i := len(n.layers) - 1; i >= 0; i-- {
-		maps.Copy(old, n.layers[i].old)
+		maps.Copy(old, n.layers[i].oldSectors)
 	}
 	return n.layers[0].size, old
 }
 
-// A change is what one call did to a directory.
-type change struct {
+// A dirChange is the effect of one call on a directory: it removes the entry drop, adds the entry
+// add, or both.
+type dirChange struct {
 	drop, add string
-	node      *node // what add names
+	inode     *inode // file that add refers to
 }
 
-func (c change) apply(names map[string]*node) {
+func (c dirChange) apply(names map[string]*inode) {
 	if c.drop != "" {
 		delete(names, c.drop)
 	}
 	if c.add != "" {
-		names[c.add] = c.node
+		names[c.add] = c.inode
 	}
 }
 
-// A dir is a directory: what a crash leaves, what has changed since, and what
-// it is now.
-type dir struct {
-	synced  map[string]*node
-	changes []change
-	now     map[string]*node
-	failed  int // as of a node
+// A dirState tracks the files of a directory: the durable entries, the unsynced changes, and the
+// current entries that result from both.
+type dirState struct {
+	durable      map[string]*inode
+	changes      []dirChange
+	current      map[string]*inode
+	syncFailedIn int // see inode.syncFailedIn
 }
 
-func (in *dir) do(c change) {
-	in.changes = append(in.changes, c)
-	c.apply(in.now)
-	if c.node != nil {
-		c.node.refs++
+// record applies c to the current entries and adds it to the unsynced changes.
+func (dir *dirState) record(c dirChange) {
+	dir.changes = append(dir.changes, c)
+	c.apply(dir.current)
+	if c.inode != nil {
+		c.inode.refs++
 	}
 }
 
-// dir returns the directory of a name; d.mu is held.
-func (d *Disk) dir(name string) (*dir, string, error) {
+// parentDir returns the directory that contains name, and the base name. d.mu must be held.
+func (d *Disk) parentDir(name string) (*dirState, string, error) {
 	path, base := filepath.Split(name)
 	if len(path) > 1 {
 		path = path[:len(path)-1]
 	}
-	if in := d.dirs[path]; in != nil { // the name is clean, as that of its directory is
-		return in, base, nil
+	if dir := d.dirs[path]; dir != nil { // fast path: the directory part is already clean
+		return dir, base, nil
 	}
 	path, base = filepath.Split(filepath.Clean(name))
-	in, err := d.at(path)
-	return in, base, err
+	dir, err := d.loadDir(path)
+	return dir, base, err
 }
 
-// at returns a directory; d.mu is held.
-func (d *Disk) at(path string) (*dir, error) {
-	if in := d.dirs[path]; in != nil {
-		return in, nil
+// loadDir returns the state of a directory, reading it from the underlying FS on first use. d.mu
+// must be held.
+func (d *Disk) loadDir(path string) (*dirState, error) {
+	if dir := d.dirs[path]; dir != nil {
+		return dir, nil
 	}
 	path = filepath.Clean(path)
-	if in := d.dirs[path]; in != nil {
-		return in, nil
+	if dir := d.dirs[path]; dir != nil {
+		return dir, nil
 	}
-	names, err := d.list(path)
+	names, err := d.visibleNames(path)
 	if err != nil {
 		return nil, err
 	}
-	in := &dir{synced: map[string]*node{}, now: map[string]*node{}}
+	dir := &dirState{durable: map[string]*inode{}, current: map[string]*inode{}}
 	for _, name := range names {
 		full := filepath.Join(path, name)
-		if _, err := d.under.ReadDir(full); err == nil {
-			continue // a directory
+		if _, err := d.underlying.ReadDir(full); err == nil {
+			continue // subdirectories are tracked separately
 		}
-		size, err := d.size(full)
+		size, err := d.fileSize(full)
 		if err != nil {
-			continue // a socket, a running program or another user's file is not part of this disk
+			continue // ignore sockets, running executables and other users' files
 		}
-		n := &node{path: full, name: full, size: size, refs: 1}
-		in.synced[name], in.now[name] = n, n
+		n := &inode{path: full, name: full, size: size, refs: 1}
+		dir.durable[name], dir.current[name] = n, n
 	}
-	d.dirs[path] = in
-	return in, nil
+	d.dirs[path] = dir
+	return dir, nil
 }
 
-func (d *Disk) size(path string) (int64, error) {
-	f, err := d.under.Open(path)
+func (d *Disk) fileSize(path string) (int64, error) {
+	f, err := d.underlying.Open(path)
 	if err != nil {
 		return 0, err
 	}
@@ -180,13 +185,13 @@ func (d *Disk) size(path string) (int64, error) {
 	return size, errors.Join(err, f.Close())
 }
 
-// settle makes the first n changes durable, and removes for good the files that
-// lose their last name by it: no crash can bring those back.
-func (d *Disk) settle(in *dir, n int) error {
-	var lost []*node
-	for _, c := range in.changes[:n] {
+// commitChanges makes the first n changes of a directory durable. It deletes the files that thereby
+// lose their last reference, because no power failure can restore them.
+func (d *Disk) commitChanges(dir *dirState, n int) error {
+	var lost []*inode
+	for _, c := range dir.changes[:n] {
 		for _, name := range []string{c.drop, c.add} {
-			old := in.synced[name]
+			old := dir.durable[name]
 			if old == nil {
 				continue
 			}
@@ -194,11 +199,11 @@ func (d *Disk) settle(in *dir, n int) error {
 				lost = append(lost, old)
 			}
 		}
-		c.apply(in.synced)
+		c.apply(dir.durable)
 	}
-	in.changes = in.changes[n:]
+	dir.changes = dir.changes[n:]
 	for _, old := range lost {
-		if err := d.under.Remove(old.path); err != nil {
+		if err := d.underlying.Remove(old.path); err != nil {
 			return err
 		}
 	}

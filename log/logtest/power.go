@@ -12,12 +12,12 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// PowerFail cuts the power, and removes data that was not synced. If rng is nil, all of that
-// data is lost. Otherwise rng chooses how much is lost, from nothing to everything. It chooses
-// any sectors of files, some of them torn, and any changes of directories.
+// PowerFail simulates a power failure, which discards unsynced data. If rng is nil, all unsynced
+// data is lost. Otherwise rng determines how much is lost, from nothing to everything: any subset
+// of the unsynced sectors and directory changes may survive, and some sectors may be torn.
 //
-// Files that were opened before stay unusable. The disk can be used again at once, and all
-// other faults have ended.
+// All injected faults end, and the disk is usable again immediately. Files that were opened before
+// the failure remain unusable.
 func (d *Disk) PowerFail(rng *rand.Rand) error {
 	keep := 0.0
 	if rng != nil {
@@ -26,169 +26,173 @@ func (d *Disk) PowerFail(rng *rand.Rand) error {
 	return d.PowerFailKeeping(keep, rng)
 }
 
-// PowerFailKeeping is [Disk.PowerFail] with a given share of unsynced data that survives, from
-// 0 for nothing to 1 for everything. rng chooses the data. It also tears sectors: some of the
-// lost ones, and sometimes the last surviving one of a file.
+// PowerFailKeeping is like [Disk.PowerFail], but the given fraction of the unsynced data survives,
+// from 0 for none to 1 for all. rng selects that data. It also tears some of the lost sectors, and
+// sometimes the last modified sector of a file even if that survives.
 //
-// If rng is nil, no sector is torn. Then a share below 1 counts as 0.
-func (d *Disk) PowerFailKeeping(share float64, rng *rand.Rand) error {
+// If rng is nil, no sector is torn, and a fraction below 1 is treated as 0.
+func (d *Disk) PowerFailKeeping(fraction float64, rng *rand.Rand) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.die(nil)
-	d.endTraps()
-	cut := powerCut{share, rng}
-	if err := d.failTrees(cut); err != nil {
+	d.killProcess(nil)
+	d.endAllFaults()
+	failure := powerFailure{fraction, rng}
+	if err := d.dropUnsyncedDirs(failure); err != nil {
 		return err
 	}
 	for _, path := range slices.Sorted(maps.Keys(d.dirs)) {
-		if err := d.failDir(path, d.dirs[path], cut); err != nil {
+		if err := d.revertDir(path, d.dirs[path], failure); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// A powerCut draws what is left of what was not synced.
-type powerCut struct {
-	share float64
-	rng   *rand.Rand
+// A powerFailure makes the random decisions about which unsynced data survives.
+type powerFailure struct {
+	keepFraction float64
+	rng          *rand.Rand
 }
 
-func (c powerCut) stays() bool {
+// survives decides whether one unsynced sector, size or directory change is kept.
+func (c powerFailure) survives() bool {
 	if c.rng == nil {
-		return c.share >= 1
+		return c.keepFraction >= 1
 	}
-	return c.rng.Float64() < c.share
+	return c.rng.Float64() < c.keepFraction
 }
 
-// one tells whether something that happens to one in n happens.
-func (c powerCut) one(n int) bool { return c.rng != nil && c.rng.Intn(n) == 0 }
+// oneIn returns true with probability 1/n, or always false if there is no rng.
+func (c powerFailure) oneIn(n int) bool { return c.rng != nil && c.rng.Intn(n) == 0 }
 
-func (d *Disk) failDir(path string, in *dir, cut powerCut) error {
-	all := map[*node]bool{}
-	for _, n := range in.synced {
+// revertDir applies a power failure to the entries of a directory and to its files.
+func (d *Disk) revertDir(path string, dir *dirState, failure powerFailure) error {
+	all := map[*inode]bool{}
+	for _, n := range dir.durable {
 		all[n] = true
 	}
-	for _, c := range in.changes {
-		if c.node != nil {
-			all[c.node] = true
+	for _, c := range dir.changes {
+		if c.inode != nil {
+			all[c.inode] = true
 		}
 	}
-	left := maps.Clone(in.synced)
-	for _, c := range in.changes {
-		if cut.stays() {
-			c.apply(left)
+	surviving := maps.Clone(dir.durable)
+	for _, c := range dir.changes {
+		if failure.survives() {
+			c.apply(surviving)
 		}
 	}
-	// Files first get unused names, and then the names that they had.
-	names := map[*node]string{}
-	for _, name := range slices.Sorted(maps.Keys(left)) {
-		n := left[name]
-		if names[n] != "" { // a kept creation and a lost rename name it twice
-			delete(left, name)
+	// Move all files to hidden names first, so that restoring the surviving names cannot overwrite
+	// a file.
+	names := map[*inode]string{}
+	for _, name := range slices.Sorted(maps.Keys(surviving)) {
+		n := surviving[name]
+		if names[n] != "" { // a partly surviving series of changes gave the file two names
+			delete(surviving, name)
 			continue
 		}
 		names[n] = name
 	}
-	order := slices.SortedFunc(maps.Keys(all), func(a, b *node) int { return strings.Compare(a.path, b.path) })
+	order := slices.SortedFunc(maps.Keys(all), func(a, b *inode) int { return strings.Compare(a.path, b.path) })
 	for _, n := range order {
-		if err := d.failFile(n, cut); err != nil {
+		if err := d.revertFile(n, failure); err != nil {
 			return err
 		}
 		if !isHidden(filepath.Base(n.path)) {
-			if err := d.discard(n); err != nil {
+			if err := d.hideFile(n); err != nil {
 				return err
 			}
 		}
 	}
 	for _, n := range order {
 		if names[n] == "" {
-			if err := d.under.Remove(n.path); err != nil {
+			if err := d.underlying.Remove(n.path); err != nil {
 				return err
 			}
 			continue
 		}
 		to := filepath.Join(path, names[n])
-		if err := d.under.Rename(n.path, to); err != nil {
+		if err := d.underlying.Rename(n.path, to); err != nil {
 			return err
 		}
 		n.path, n.name, n.refs = to, to, 1
 	}
-	in.synced, in.changes, in.now = left, nil, maps.Clone(left)
+	dir.durable, dir.changes, dir.current = surviving, nil, maps.Clone(surviving)
 	return nil
 }
 
-// failFile takes what was not synced of one file.
-func (d *Disk) failFile(n *node, cut powerCut) error {
+// revertFile applies a power failure to the contents of one file.
+func (d *Disk) revertFile(n *inode, failure powerFailure) error {
 	if len(n.layers) == 0 {
 		return nil
 	}
-	f, err := d.under.Open(n.path)
+	f, err := d.underlying.Open(n.path)
 	if err != nil {
 		return err
 	}
-	n.size, err = cut.revert(f, n)
+	n.size, err = failure.revert(f, n)
 	n.layers = nil
 	return errors.Join(err, f.Close())
 }
 
-// revert puts sectors back as they were, and returns the size that is left.
-func (c powerCut) revert(f log.File, n *node) (int64, error) {
-	was, old := n.durable()
-	now, err := f.Size()
+// revert restores the old contents of the sectors that do not survive, and returns the resulting
+// file size.
+func (c powerFailure) revert(f log.File, n *inode) (int64, error) {
+	oldSize, old := n.durableState()
+	newSize, err := f.Size()
 	if err != nil {
 		return 0, err
 	}
-	left := c.size(was, now)
-	if err := f.Truncate(max(was, now)); err != nil {
+	finalSize := c.survivingSize(oldSize, newSize)
+	if err := f.Truncate(max(oldSize, newSize)); err != nil {
 		return 0, err
 	}
 	sectors := slices.Sorted(maps.Keys(old))
 	for i, s := range sectors {
-		at := 0 // from here on the sector is as it was
-		switch stays := c.stays(); {
-		case stays && (i < len(sectors)-1 || !c.one(2)):
+		at := 0 // position in the sector from which the old contents are restored
+		switch survives := c.survives(); {
+		case survives && (i < len(sectors)-1 || !c.oneIn(2)):
 			continue
-		case stays || c.one(8): // torn: its first bytes are new
-			if at, err = c.tear(f, s, old[s]); err != nil {
+		case survives || c.oneIn(8): // torn sector: only its first bytes keep the new contents
+			if at, err = c.tearPoint(f, s, old[s]); err != nil {
 				return 0, err
 			}
 		}
-		if _, err := f.WriteAt(old[s][at:], s*sector+int64(at)); err != nil {
+		if _, err := f.WriteAt(old[s][at:], s*sectorSize+int64(at)); err != nil {
 			return 0, err
 		}
 	}
-	return left, f.Truncate(left)
+	return finalSize, f.Truncate(finalSize)
 }
 
-// tear draws where a sector is torn, among the bytes that have changed.
-func (c powerCut) tear(f log.File, s int64, old []byte) (int, error) {
-	now := make([]byte, sector)
-	if _, err := f.ReadAt(now, s*sector); err != nil && !errors.Is(err, io.EOF) {
+// tearPoint picks a random position within the modified bytes of sector s at which to tear it.
+func (c powerFailure) tearPoint(f log.File, s int64, old []byte) (int, error) {
+	current := make([]byte, sectorSize)
+	if _, err := f.ReadAt(current, s*sectorSize); err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
-	first, last := 0, sector-1
-	for first < last && now[first] == old[first] {
+	first, last := 0, sectorSize-1
+	for first < last && current[first] == old[first] {
 		first++
 	}
-	for last > first && now[last] == old[last] {
+	for last > first && current[last] == old[last] {
 		last--
 	}
 	return first + 1 + c.rng.Intn(last-first+1), nil
 }
 
-// size draws the size of a file that was of one size, and is of another now. One
-// that grew may have come to anywhere between.
-func (c powerCut) size(was, now int64) int64 {
-	low := was
-	if c.share >= 1 {
-		low = max(was, (now-1)/sector*sector) // all blocks but the last are whole
+// survivingSize picks the size that a file has after the failure, given its durable and its current
+// size. A file that has grown may end up with any size in between.
+func (c powerFailure) survivingSize(oldSize, newSize int64) int64 {
+	low := oldSize
+	if c.keepFraction >= 1 {
+		low = max(oldSize, (newSize-1)/sectorSize*sectorSize) // only the last sector may be incomplete
 	}
 	switch {
-	case now > was && c.one(4):
-		return low + c.rng.Int63n(now-low)
-	case c.stays():
-		return now
+	case newSize > oldSize && c.oneIn(4):
+		return low + c.rng.Int63n(newSize-low)
+	case c.survives():
+		return newSize
 	}
-	return was
+	return oldSize
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// RemoveTree removes a directory and everything in it, as an operator might do by hand. If the
-// directory does not exist, RemoveTree returns nil.
+// RemoveTree removes a directory and everything in it, as an operator might do by hand. It returns
+// nil if the directory does not exist.
 func RemoveTree(fsys log.FS, dir string) error {
 	names, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -6,59 +6,60 @@ import (
 	"syscall"
 )
 
-// A room is how much a disk holds.
-type room struct {
-	limited bool
-	bytes   int64
-	names   bool // new names need room too
+// capacity holds the settings of Disk.Limit and Disk.LimitNames.
+type capacity struct {
+	limited    bool
+	bytes      int64
+	limitNames bool // creating a file or directory fails while the disk is full
 }
 
-// Limit sets the number of bytes that files may use. A negative number means no limit, as at
-// the start. The size of each file counts, including holes, if the file has a name or is open.
-// Files in directories that nothing has used since [NewDisk] do not count.
+// Limit sets the capacity of the disk in bytes. A negative value means no limit, which is the
+// default. Every file that has a name or is open counts with its full size, including holes. Files
+// in directories that have not been accessed since [NewDisk] do not count.
 //
-// If a write needs more space, it writes as much as fits. If a Truncate needs more, it has no
-// effect. Both then return an error that matches [syscall.ENOSPC]. Overwriting needs no space.
-// To get space, remove or shorten files, or raise the limit.
+// A write that exceeds the capacity stores as much as fits, and a Truncate that exceeds it has no
+// effect. Both return an error that matches [syscall.ENOSPC]. Overwriting existing bytes needs no
+// space. To free space, remove or truncate files, or raise the limit.
 func (d *Disk) Limit(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.room.limited, d.room.bytes = bytes >= 0, bytes
+	d.capacity.limited, d.capacity.bytes = bytes >= 0, bytes
 }
 
-// LimitNames says whether making a file or a directory also fails while the disk is full.
+// LimitNames sets whether creating a file or directory also fails while the disk is full.
 func (d *Disk) LimitNames(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.room.names = on
+	d.capacity.limitNames = on
 }
 
-// Room implements [log.Roomer], for a [log.Space].
+// Room implements [log.Roomer]. It returns the number of free bytes, or [math.MaxInt64] if the disk
+// has no limit.
 func (d *Disk) Room(string) (int64, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.room.limited {
+	if !d.capacity.limited {
 		return math.MaxInt64, nil
 	}
-	return d.free(), nil
+	return d.freeBytes(), nil
 }
 
 // Used returns the number of bytes that count against the limit.
 func (d *Disk) Used() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.used()
+	return d.usedBytes()
 }
 
-func (d *Disk) used() int64 {
-	held := map[*node]bool{}
-	for _, in := range d.dirs {
-		for _, n := range in.now {
+func (d *Disk) usedBytes() int64 {
+	held := map[*inode]bool{}
+	for _, dir := range d.dirs {
+		for _, n := range dir.current {
 			held[n] = true
 		}
 	}
 	for f := range d.handles {
-		held[f.node] = true
+		held[f.inode] = true
 	}
 	sum := int64(0)
 	for n := range held {
@@ -67,39 +68,39 @@ func (d *Disk) used() int64 {
 	return sum
 }
 
-// free returns for how many bytes there is room; d.mu is held.
-func (d *Disk) free() int64 { return max(d.room.bytes-d.used(), 0) }
+// freeBytes returns the unused capacity. d.mu must be held.
+func (d *Disk) freeBytes() int64 { return max(d.capacity.bytes-d.usedBytes(), 0) }
 
-func noRoom(op, name string) error {
+func noSpaceError(op, name string) error {
 	return &fs.PathError{Op: op, Path: name, Err: syscall.ENOSPC}
 }
 
-// fit returns how much of a write of count bytes at off there is room for, and the
-// error if that is not all.
-func (d *Disk) fit(n *node, off int64, count int) (int, error) {
+// writableBytes returns how many bytes of a write of count bytes at off fit on the disk, and an
+// ENOSPC error if that is fewer than count.
+func (d *Disk) writableBytes(n *inode, off int64, count int) (int, error) {
 	grow := off + int64(count) - n.size
-	if !d.room.limited || grow <= 0 {
+	if !d.capacity.limited || grow <= 0 {
 		return count, nil
 	}
-	free := d.free()
+	free := d.freeBytes()
 	if grow <= free {
 		return count, nil
 	}
-	return int(max(int64(count)-(grow-free), 0)), noRoom("write", n.name)
+	return int(max(int64(count)-(grow-free), 0)), noSpaceError("write", n.name)
 }
 
-// roomForSize tells whether a file may get a size.
-func (d *Disk) roomForSize(n *node, size int64) error {
-	if d.room.limited && size > n.size && size-n.size > d.free() {
-		return noRoom("truncate", n.name)
+// checkSpaceForSize returns an ENOSPC error if the disk is too full to resize n to size.
+func (d *Disk) checkSpaceForSize(n *inode, size int64) error {
+	if d.capacity.limited && size > n.size && size-n.size > d.freeBytes() {
+		return noSpaceError("truncate", n.name)
 	}
 	return nil
 }
 
-// roomForName tells whether a new file or directory may be made.
-func (d *Disk) roomForName(op, name string) error {
-	if d.room.limited && d.room.names && d.free() == 0 {
-		return noRoom(op, name)
+// checkSpaceForEntry returns an ENOSPC error if the disk is too full to create a file or directory.
+func (d *Disk) checkSpaceForEntry(op, name string) error {
+	if d.capacity.limited && d.capacity.limitNames && d.freeBytes() == 0 {
+		return noSpaceError(op, name)
 	}
 	return nil
 }

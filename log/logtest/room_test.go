@@ -13,10 +13,10 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-func TestAFullDiskTakesWhatFits(t *testing.T) {
+func TestLimitTruncatesWritesAtCapacity(t *testing.T) {
 	d := newDisk(t)
-	create(t, d, "d/other", "1234567890", false)
-	f := create(t, d, "d/a", "", false)
+	createFile(t, d, "d/other", "1234567890", false)
+	f := createFile(t, d, "d/a", "", false)
 	room, err := d.Room("d")
 	require.NoError(t, err)
 	require.Equal(t, int64(math.MaxInt64), room)
@@ -30,25 +30,25 @@ func TestAFullDiskTakesWhatFits(t *testing.T) {
 	n, err = f.WriteAt([]byte("efgh"), 4)
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.Equal(t, 2, n)
-	require.Equal(t, "abcdef", contents(t, d, "d/a"))
+	require.Equal(t, "abcdef", readContents(t, d, "d/a"))
 	n, err = f.WriteAt([]byte("g"), 6)
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.Zero(t, n)
 	n, err = f.WriteAt([]byte("ABCDEF"), 0)
-	require.NoError(t, err, "what replaces bytes needs no room")
+	require.NoError(t, err, "overwriting needs no space")
 	require.Equal(t, 6, n)
 	require.ErrorIs(t, f.Truncate(7), syscall.ENOSPC)
 	require.NoError(t, f.Truncate(6))
 
-	create(t, d, "d/empty", "", false)
+	createFile(t, d, "d/empty", "", false)
 	require.NoError(t, d.MkdirAll("d/e"))
 	d.LimitNames(true)
 	_, err = d.Create("d/new")
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.ErrorIs(t, d.MkdirAll("d/new"), syscall.ENOSPC)
 	require.NoError(t, d.MkdirAll("d/e"))
-	require.Equal(t, "(none)", contents(t, d, "d/new"))
-	create(t, d, "d/other", "", false) // room is made so, too
+	require.Equal(t, "(none)", readContents(t, d, "d/new"))
+	createFile(t, d, "d/other", "", false) // truncating a file by recreating it also frees space
 
 	n, err = f.WriteAt([]byte("ghijklmnopq"), 6)
 	require.ErrorIs(t, err, syscall.ENOSPC)
@@ -57,27 +57,28 @@ func TestAFullDiskTakesWhatFits(t *testing.T) {
 	_, err = f.WriteAt([]byte("q"), 16)
 	require.NoError(t, err)
 	require.NoError(t, d.Remove("d/a"))
-	require.EqualValues(t, 17, d.Used(), "somebody has it open")
+	require.EqualValues(t, 17, d.Used(), "a removed file counts while it is open")
 	require.NoError(t, f.Close())
 	require.Zero(t, d.Used())
 	d.Limit(-1)
-	create(t, d, "d/b", string(make([]byte, 1000)), false)
+	createFile(t, d, "d/b", string(make([]byte, 1000)), false)
 }
 
-// What counts is what is there, whatever was done, undone and taken.
-func TestTheRoomThatIsUsedIsThatOfTheFiles(t *testing.T) {
+// Used equals the total size of the visible files after any sequence of operations and power
+// failures.
+func TestUsedEqualsTotalFileSize(t *testing.T) {
 	for seed := range int64(30) {
 		rng := rand.New(rand.NewSource(seed))
 		under := log.NewMemFS()
 		require.NoError(t, under.MkdirAll("d"))
-		create(t, under, "d/3", "before", true)
+		createFile(t, under, "d/3", "before", true)
 		d := logtest.NewDisk(under)
 		require.NoError(t, d.SyncDir("d"))
 		for range 200 {
 			name := fmt.Sprint("d/", rng.Intn(6))
 			f, err := d.Open(name)
 			if err != nil {
-				f = create(t, d, name, "", false)
+				f = createFile(t, d, name, "", false)
 			}
 			switch rng.Intn(7) {
 			case 0:
@@ -100,7 +101,7 @@ func TestTheRoomThatIsUsedIsThatOfTheFiles(t *testing.T) {
 			names, err := d.ReadDir("d")
 			require.NoError(t, err)
 			for _, name := range names {
-				sum += len(contents(t, d, "d/"+name))
+				sum += len(readContents(t, d, "d/"+name))
 			}
 			require.EqualValues(t, sum, d.Used(), "seed %d", seed)
 		}

@@ -9,41 +9,42 @@ import (
 	"sync/atomic"
 )
 
-// anew checks that an open file stays the same when its name is given to a new file.
-func (f fixture) anew() {
-	old := f.made("x", "old")
-	f.ok(f.fsys.Remove(f.path("x")))
-	fresh := f.made("x", "new")
+// testNameReuse checks that an open file is unaffected when its name is reused for a new file.
+func (f fsTester) testNameReuse() {
+	old := f.createFile("x", "old")
+	f.must(f.fsys.Remove(f.path("x")))
+	fresh := f.createFile("x", "new")
 	_, err := old.WriteAt([]byte("OLD"), 0)
-	f.ok(err)
-	f.ok(old.Sync())
-	f.holds(old, "OLD")
-	f.holds(fresh, "new")
-	f.reads("x", "new")
-	f.ok(old.Close())
-	f.ok(fresh.Close())
+	f.must(err)
+	f.must(old.Sync())
+	f.checkContents(old, "OLD")
+	f.checkContents(fresh, "new")
+	f.openAndCheck("x", "new")
+	f.must(old.Close())
+	f.must(fresh.Close())
 }
 
-func (f fixture) shared() {
-	one := f.made("x", "hello")
+func (f fsTester) testSharedHandles() {
+	one := f.createFile("x", "hello")
 	two, err := f.fsys.Open(f.path("x"))
-	f.ok(err)
+	f.must(err)
 	_, err = one.WriteAt([]byte("J"), 0)
-	f.ok(err)
-	f.holds(two, "Jello")
-	f.ok(two.Truncate(2))
-	f.holds(one, "Je")
-	f.ok(one.Close())
-	f.holds(two, "Je")
-	f.ok(f.made("x", "").Close()) // empties the same file
-	f.holds(two, "")
-	f.ok(two.Close())
+	f.must(err)
+	f.checkContents(two, "Jello")
+	f.must(two.Truncate(2))
+	f.checkContents(one, "Je")
+	f.must(one.Close())
+	f.checkContents(two, "Je")
+	f.must(f.createFile("x", "").Close()) // truncates the existing file
+	f.checkContents(two, "")
+	f.must(two.Close())
 }
 
-// beside: one writes numbers, one behind another; others read all that are there.
-func (f fixture) beside() {
+// testConcurrentReads checks that readers see every completed write while a writer appends
+// consecutive numbers.
+func (f fsTester) testConcurrentReads() {
 	const numbers, width = 3000, 8
-	file := f.made("x", "")
+	file := f.createFile("x", "")
 	defer file.Close()
 	var written atomic.Int64
 	var wg sync.WaitGroup
@@ -85,9 +86,9 @@ func (f fixture) beside() {
 	wg.Wait()
 }
 
-func (f fixture) kinds() {
-	f.ok(f.fsys.MkdirAll(f.path("dir")))
-	f.ok(f.made("file", "hello").Close())
+func (f fsTester) testFileTypeMismatch() {
+	f.must(f.fsys.MkdirAll(f.path("dir")))
+	f.must(f.createFile("file", "hello").Close())
 	_, createErr := f.fsys.Create(f.path("dir"))
 	_, openErr := f.fsys.Open(f.path("dir"))
 	_, listErr := f.fsys.ReadDir(f.path("file"))
@@ -101,21 +102,21 @@ func (f fixture) kinds() {
 			f.Errorf("%s succeeds", call)
 		}
 	}
-	f.reads("file", "hello")
+	f.openAndCheck("file", "hello")
 	if err := f.fsys.SyncDir(f.path("none")); runtime.GOOS != "windows" && !errors.Is(err, fs.ErrNotExist) {
-		f.Errorf("SyncDir of nothing returns %v; want fs.ErrNotExist", err)
+		f.Errorf("SyncDir of a missing directory returns %v; want fs.ErrNotExist", err)
 	}
 }
 
-func (f fixture) negative() {
-	file := f.made("x", "hello")
+func (f fsTester) testNegativeOffsets() {
+	file := f.createFile("x", "hello")
 	defer file.Close()
 	_, read := file.ReadAt(make([]byte, 1), -1)
 	_, write := file.WriteAt([]byte("x"), -1)
 	for call, err := range map[string]error{"ReadAt": read, "WriteAt": write, "Truncate": file.Truncate(-1)} {
 		if err == nil {
-			f.Errorf("%s below zero succeeds", call)
+			f.Errorf("%s with a negative argument succeeds", call)
 		}
 	}
-	f.holds(file, "hello")
+	f.checkContents(file, "hello")
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-func (f fixture) locker() log.Locker {
+func (f fsTester) lockerOrSkip() log.Locker {
 	locker, ok := f.fsys.(log.Locker)
 	if !ok {
-		f.Skip("the disk is no log.Locker")
+		f.Skip("the FS does not implement log.Locker")
 	}
 	return locker
 }
 
-// refused checks that the directory is locked.
-func (f fixture) refused(locker log.Locker, dir string) {
+// checkLocked checks that locking dir fails with a LockedError.
+func (f fsTester) checkLocked(locker log.Locker, dir string) {
 	f.Helper()
 	unlock, err := locker.Lock(dir)
 	if !errors.Is(err, log.ErrLocked) || unlock != nil {
@@ -30,38 +30,38 @@ func (f fixture) refused(locker log.Locker, dir string) {
 	}
 }
 
-func (f fixture) lock() {
-	locker := f.locker()
+func (f fsTester) testLock() {
+	locker := f.lockerOrSkip()
 	if _, err := locker.Lock(f.path("none")); !errors.Is(err, fs.ErrNotExist) {
 		f.Errorf("locking a directory that is not there returns %v; want fs.ErrNotExist", err)
 	}
-	f.ok(f.made("x", "hello").Close())
+	f.must(f.createFile("x", "hello").Close())
 	first, err := locker.Lock(f.dir)
-	f.ok(err)
-	f.refused(locker, f.dir)
-	f.refused(locker, f.dir+string(filepath.Separator)+".") // the same by another name
+	f.must(err)
+	f.checkLocked(locker, f.dir)
+	f.checkLocked(locker, f.dir+string(filepath.Separator)+".") // another path to the same directory
 
-	f.reads("x", "hello") // a lock does not protect the files
-	f.ok(f.made("y", "new").Close())
-	f.ok(f.fsys.MkdirAll(f.path("other")))
+	f.openAndCheck("x", "hello") // the lock is advisory
+	f.must(f.createFile("y", "new").Close())
+	f.must(f.fsys.MkdirAll(f.path("other")))
 	other, err := locker.Lock(f.path("other"))
-	f.ok(err)
+	f.must(err)
 
-	f.ok(first())
+	f.must(first())
 	second, err := locker.Lock(f.dir)
-	f.ok(err)
-	f.ok(first()) // has no effect on the next holder
-	f.refused(locker, f.dir)
-	f.refused(locker, f.path("other"))
-	f.ok(other())
-	f.ok(second())
+	f.must(err)
+	f.must(first()) // a repeated unlock must not release the new holder's lock
+	f.checkLocked(locker, f.dir)
+	f.checkLocked(locker, f.path("other"))
+	f.must(other())
+	f.must(second())
 	again, err := locker.Lock(f.dir)
-	f.ok(err)
-	f.ok(again())
+	f.must(err)
+	f.must(again())
 }
 
-func (f fixture) race() {
-	locker := f.locker()
+func (f fsTester) testConcurrentLock() {
+	locker := f.lockerOrSkip()
 	for range 20 {
 		var got atomic.Int32
 		var begin, tried, done sync.WaitGroup
@@ -75,7 +75,7 @@ func (f fixture) race() {
 				switch {
 				case err == nil:
 					got.Add(1)
-					tried.Wait() // a late caller must not find the directory free
+					tried.Wait() // hold the lock until every goroutine has tried
 					err = unlock()
 				case errors.Is(err, log.ErrLocked):
 					err = nil

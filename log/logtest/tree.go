@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// absent returns path and the directories above it that do not exist.
-func (d *Disk) absent(path string) []string {
+// missingDirs returns those of path and its ancestors that do not exist.
+func (d *Disk) missingDirs(path string) []string {
 	var dirs []string
 	for {
-		if _, err := d.under.ReadDir(path); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := d.underlying.ReadDir(path); !errors.Is(err, fs.ErrNotExist) {
 			return dirs
 		}
 		dirs = append(dirs, path)
@@ -21,10 +21,10 @@ func (d *Disk) absent(path string) []string {
 	}
 }
 
-// freshIn returns the directories in name that have no durable name.
-func (d *Disk) freshIn(name string) []string {
+// unsyncedSubdirs returns the subdirectories of name whose entries are not durable.
+func (d *Disk) unsyncedSubdirs(name string) []string {
 	var dirs []string
-	for path := range d.fresh {
+	for path := range d.unsyncedDirs {
 		if filepath.Dir(path) == filepath.Clean(name) {
 			dirs = append(dirs, path)
 		}
@@ -32,25 +32,26 @@ func (d *Disk) freshIn(name string) []string {
 	return dirs
 }
 
-// failTrees removes the directories that have no synced name, with everything in them. Synced
-// files in them are lost too, because no path leads to them any more.
-func (d *Disk) failTrees(cut powerCut) error {
-	for _, path := range slices.Sorted(maps.Keys(d.fresh)) { // those above come first
-		if !d.fresh[path] || cut.stays() {
+// dropUnsyncedDirs applies a power failure to the directories whose entries are not durable. A lost
+// directory takes all of its contents with it, including synced files, which are no longer
+// reachable.
+func (d *Disk) dropUnsyncedDirs(failure powerFailure) error {
+	for _, path := range slices.Sorted(maps.Keys(d.unsyncedDirs)) { // parents sort before their children
+		if !d.unsyncedDirs[path] || failure.survives() {
 			continue
 		}
 		if err := d.removeTree(path); err != nil {
 			return err
 		}
 	}
-	clear(d.fresh)
+	clear(d.unsyncedDirs)
 	return nil
 }
 
 func (d *Disk) removeTree(path string) error {
-	names, err := d.under.ReadDir(path)
+	names, err := d.underlying.ReadDir(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return d.under.Remove(path) // a file
+		return d.underlying.Remove(path) // path is a file
 	}
 	if err != nil {
 		return err
@@ -61,15 +62,15 @@ func (d *Disk) removeTree(path string) error {
 		}
 	}
 	delete(d.dirs, path)
-	delete(d.fresh, path)
-	return d.under.Remove(path)
+	delete(d.unsyncedDirs, path)
+	return d.underlying.Remove(path)
 }
 
-// cloneFresh copies what is fresh below a directory.
-func (d *Disk) cloneFresh(dir string, c *Disk) {
-	for path := range d.fresh {
+// cloneUnsyncedDirs copies the entries of d.unsyncedDirs at or below dir to c.
+func (d *Disk) cloneUnsyncedDirs(dir string, c *Disk) {
+	for path := range d.unsyncedDirs {
 		if path == dir || strings.HasPrefix(path, dir+string(filepath.Separator)) || dir == "." {
-			c.fresh[path] = true
+			c.unsyncedDirs[path] = true
 		}
 	}
 }
