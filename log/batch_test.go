@@ -23,8 +23,8 @@ func goldenBatch() Batch {
 	return batch
 }
 
-// The bytes below are put together by hand from Kafka's description of the
-// format. They are a promise to files on users' disks.
+// The expected bytes were assembled by hand from Kafka's description of the format. They must never
+// change, because existing logs contain this format.
 func TestBatchGolden(t *testing.T) {
 	records := "" +
 		"26" + "00" + "00" + "00" + "02" + "6b" + "0a" + "68656c6c6f" + "04" + "02" + "68" + "02" + "01" + "02" + "6e" + "01" +
@@ -41,7 +41,7 @@ func TestBatchGolden(t *testing.T) {
 	require.Equal(t, hex.EncodeToString(append(head, covered...)), hex.EncodeToString(goldenBatch()))
 }
 
-func TestBatchSaysWhatItHolds(t *testing.T) {
+func TestBatchAccessorsAndRecords(t *testing.T) {
 	b := goldenBatch()
 	require.NoError(t, b.Check())
 	require.NoError(t, b.CheckRecords())
@@ -67,34 +67,34 @@ func TestBatchSaysWhatItHolds(t *testing.T) {
 	}, got)
 }
 
-// reseal makes the checksum fit again, so that a check behind it is reached.
-func reseal(b Batch) Batch {
+// fixChecksum recomputes the checksum of b in place, so that a test reaches the later validations.
+func fixChecksum(b Batch) Batch {
 	binary.BigEndian.PutUint32(b[atCRC:], checksum(b[atAttrs:]))
 	return b
 }
 
-func TestCheckFindsWhatIsWrong(t *testing.T) {
+func TestBatchCheckRejectsInvalidBatches(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(b Batch) Batch
-		want   error // of CheckRecords
-		check  error // of Check
+		want   error // expected from CheckRecords
+		check  error // expected from Check
 	}{
-		"a flipped bit in a record":  {func(b Batch) Batch { b[70] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
-		"a flipped bit in the crc":   {func(b Batch) Batch { b[atCRC] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
-		"another magic":              {func(b Batch) Batch { b[atMagic] = 1; return b }, ErrCorrupt, ErrCorrupt},
-		"bytes missing":              {func(b Batch) Batch { return b[:len(b)-1] }, ErrCorrupt, ErrCorrupt},
-		"less than a header":         {func(b Batch) Batch { return b[:60] }, ErrCorrupt, ErrCorrupt},
-		"unknown attributes":         {func(b Batch) Batch { b[atAttrs] = 1; return reseal(b) }, ErrCorrupt, ErrCorrupt},
-		"compression by codec 5":     {func(b Batch) Batch { b[atAttrs+1] = 5; return reseal(b) }, ErrUnsupported, ErrUnsupported},
-		"compression by nobody":      {func(b Batch) Batch { b[atAttrs+1] = 7; return reseal(b) }, ErrUnsupported, ErrUnsupported},
-		"a codec that was not used":  {func(b Batch) Batch { b[atAttrs+1] = 4; return reseal(b) }, ErrCorrupt, nil},
-		"a transaction":              {func(b Batch) Batch { b[atAttrs+1] = 16; return reseal(b) }, ErrUnsupported, nil},
-		"a control batch":            {func(b Batch) Batch { b[atAttrs+1] = 32; return reseal(b) }, ErrCorrupt, nil},
-		"fewer records than offsets": {func(b Batch) Batch { b[atCount+3] = 2; return reseal(b) }, ErrCorrupt, nil},
-		"more records than offsets":  {func(b Batch) Batch { b[atCount+3] = 4; return reseal(b) }, ErrCorrupt, ErrCorrupt},
-		"a negative count":           {func(b Batch) Batch { b[atCount] = 0xff; return reseal(b) }, ErrCorrupt, ErrCorrupt},
-		"a record that is too long":  {func(b Batch) Batch { b[BatchOverhead] = 0x7e; return reseal(b) }, ErrCorrupt, nil},
-		"a hole in the offsets":      {func(b Batch) Batch { b[BatchOverhead+3] = 2; return reseal(b) }, ErrCorrupt, nil},
+		"a flipped bit in a record":         {func(b Batch) Batch { b[70] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
+		"a flipped bit in the crc":          {func(b Batch) Batch { b[atCRC] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
+		"another magic":                     {func(b Batch) Batch { b[atMagic] = 1; return b }, ErrCorrupt, ErrCorrupt},
+		"bytes missing":                     {func(b Batch) Batch { return b[:len(b)-1] }, ErrCorrupt, ErrCorrupt},
+		"less than a header":                {func(b Batch) Batch { return b[:60] }, ErrCorrupt, ErrCorrupt},
+		"unknown attributes":                {func(b Batch) Batch { b[atAttrs] = 1; return fixChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"unknown codec 5":                   {func(b Batch) Batch { b[atAttrs+1] = 5; return fixChecksum(b) }, ErrUnsupported, ErrUnsupported},
+		"unknown codec 7":                   {func(b Batch) Batch { b[atAttrs+1] = 7; return fixChecksum(b) }, ErrUnsupported, ErrUnsupported},
+		"codec set on uncompressed records": {func(b Batch) Batch { b[atAttrs+1] = 4; return fixChecksum(b) }, ErrCorrupt, nil},
+		"a transaction":                     {func(b Batch) Batch { b[atAttrs+1] = 16; return fixChecksum(b) }, ErrUnsupported, nil},
+		"a control batch":                   {func(b Batch) Batch { b[atAttrs+1] = 32; return fixChecksum(b) }, ErrCorrupt, nil},
+		"fewer records than offsets":        {func(b Batch) Batch { b[atCount+3] = 2; return fixChecksum(b) }, ErrCorrupt, nil},
+		"more records than offsets":         {func(b Batch) Batch { b[atCount+3] = 4; return fixChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"a negative count":                  {func(b Batch) Batch { b[atCount] = 0xff; return fixChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"a record that is too long":         {func(b Batch) Batch { b[BatchOverhead] = 0x7e; return fixChecksum(b) }, ErrCorrupt, nil},
+		"gap in the offsets":                {func(b Batch) Batch { b[BatchOverhead+3] = 2; return fixChecksum(b) }, ErrCorrupt, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := c.change(goldenBatch())
@@ -108,7 +108,7 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestSplitBatchAsksForMoreOrRefuses(t *testing.T) {
+func TestSplitBatchRejectsShortOrCorruptInput(t *testing.T) {
 	g := goldenBatch()
 	two := append(append([]byte(nil), g...), g...)
 	b, rest, err := SplitBatch(two)
@@ -156,17 +156,17 @@ func FuzzBatch(f *testing.F) {
 	f.Add(make([]byte, 100))
 	for _, codec := range codecs {
 		var b Builder
-		rides(&b, 1<<10)
+		buildRides(&b, 1<<10)
 		f.Add([]byte(b.Compress(codec)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b, rest, err := SplitBatch(bytes.Clone(data)) // the fuzzer's own must not change
+		b, rest, err := SplitBatch(bytes.Clone(data)) // the fuzzer's input must not be modified
 		if err != nil {
 			return
 		}
 		require.Equal(t, len(data), len(b)+len(rest))
 		if len(b) >= BatchOverhead {
-			reseal(b) // so that most inputs get past the checksum
+			fixChecksum(b) // so that most inputs get past the checksum
 		}
 		if b.Check() != nil {
 			return
@@ -187,8 +187,9 @@ func FuzzBatch(f *testing.F) {
 	})
 }
 
-// A reader may stop and go on, and says how many records are left. Damage ends it with an error.
-func TestARecordReaderGoesOnWhereItStopped(t *testing.T) {
+// A RecordReader can be resumed and reports how many records remain. Corruption ends the iteration
+// with an error.
+func TestRecordReaderResumesAndStopsAtCorruption(t *testing.T) {
 	var b Builder
 	for n := range 5 {
 		b.Append(int64(1000+n), nil, fmt.Appendf(nil, "value %d", n), nil)
@@ -222,7 +223,7 @@ func TestARecordReaderGoesOnWhereItStopped(t *testing.T) {
 	}
 }
 
-// varint decodes short numbers by itself, and must agree with the standard library.
+// varint has its own fast path for short numbers, which must agree with the standard library.
 func TestVarint(t *testing.T) {
 	for first := range 256 {
 		for second := range 256 {

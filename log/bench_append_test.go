@@ -9,44 +9,45 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-const roundBytes = 48 << 20 // within one segment
+const roundBytes = 48 << 20 // fits in one segment
 
-// A shape is records of so many bytes in batches of so many, and what a batch takes
-// on the machine of reference: written, and written and synced into a file that
-// grows by it.
-type shape struct {
+// A batchShape gives the record size and the record count of a benchmark batch. unsynced and synced
+// are the times that the reference machine takes to append such a batch to a plain file, without
+// and with a sync, or 0 if unknown.
+type batchShape struct {
 	bytes, records   int
 	unsynced, synced time.Duration
 }
 
-func (s shape) String() string { return fmt.Sprintf("%dx%d", s.bytes, s.records) }
+func (s batchShape) String() string { return fmt.Sprintf("%dx%d", s.bytes, s.records) }
 
-var shapes = []shape{
-	{bytes: 100, records: 1, unsynced: perBatch(0.83e6, 1)},
-	{bytes: 100, records: 100, unsynced: perBatch(8.5e6, 100)},
+var batchShapes = []batchShape{
+	{bytes: 100, records: 1, unsynced: timePerBatch(0.83e6, 1)},
+	{bytes: 100, records: 100, unsynced: timePerBatch(8.5e6, 100)},
 	{bytes: 100, records: 1000},
-	{bytes: 1 << 10, records: 1, synced: perBatch(6.2e3, 1)},
-	{bytes: 1 << 10, records: 100, unsynced: perBatch(1.52e6, 100), synced: perBatch(426e3, 100)},
-	{bytes: 1 << 10, records: 1000, synced: perBatch(1.16e6, 1000)},
+	{bytes: 1 << 10, records: 1, synced: timePerBatch(6.2e3, 1)},
+	{bytes: 1 << 10, records: 100, unsynced: timePerBatch(1.52e6, 100), synced: timePerBatch(426e3, 100)},
+	{bytes: 1 << 10, records: 1000, synced: timePerBatch(1.16e6, 1000)},
 	{bytes: 10 << 10, records: 1},
-	{bytes: 10 << 10, records: 100, unsynced: perBatch(0.26e6, 100)},
+	{bytes: 10 << 10, records: 100, unsynced: timePerBatch(0.26e6, 100)},
 	{bytes: 10 << 10, records: 1000},
 }
 
-// perBatch returns what a batch takes where so many records go into a second.
-func perBatch(perSecond, records float64) time.Duration {
+// timePerBatch converts a throughput in records per second to the time per batch.
+func timePerBatch(perSecond, records float64) time.Duration {
 	return time.Duration(records / perSecond * float64(time.Second))
 }
 
-// An act is something that is done after an append.
-type act struct {
-	raw func(b *testing.B, f *rawFile)
-	log func(b *testing.B, l *log.Log)
+// An afterAppend is an operation that follows each append, in one variant for the baseline and one
+// for the log.
+type afterAppend struct {
+	baseline func(b *testing.B, f *rawFile)
+	log      func(b *testing.B, l *log.Log)
 }
 
-var nothing = act{func(*testing.B, *rawFile) {}, func(*testing.B, *log.Log) {}}
+var thenNothing = afterAppend{func(*testing.B, *rawFile) {}, func(*testing.B, *log.Log) {}}
 
-var flushing = act{
+var thenFlush = afterAppend{
 	func(b *testing.B, f *rawFile) {
 		if err := datasync(f.File); err != nil {
 			b.Fatal(err)
@@ -59,10 +60,10 @@ var flushing = act{
 	},
 }
 
-// reading reads what was appended, and keeps it. The limit has nothing to do: it
-// shows what reading costs, and that memory which was handed out is not filled anew.
-func reading(s shape) act {
-	return act{nothing.raw, func(b *testing.B, l *log.Log) {
+// thenRead reads each batch back with Read, while the baseline does nothing. This measures the cost
+// of the read, including that a cache buffer cannot be reused once a reader has seen it.
+func thenRead(s batchShape) afterAppend {
+	return afterAppend{thenNothing.baseline, func(b *testing.B, l *log.Log) {
 		if _, err := l.Read(l.End()-log.Offset(s.records), l.End(), 1<<20); err != nil {
 			b.Fatal(err)
 		}
@@ -70,31 +71,31 @@ func reading(s shape) act {
 }
 
 func BenchmarkAppend(b *testing.B) {
-	for _, s := range shapes {
+	for _, s := range batchShapes {
 		batch := benchBatch(s.bytes, s.records)
 		n := roundBytes / len(batch)
-		b.Run(s.String()+"/Unsynced", func(b *testing.B) { compareAppends(b, s.unsynced, batch, n, nothing) })
-		b.Run(s.String()+"/Synced", func(b *testing.B) { compareAppends(b, s.synced, batch, min(n, 300), flushing) })
-		b.Run(s.String()+"/Followed", func(b *testing.B) { compareAppends(b, s.unsynced, batch, n, reading(s)) })
+		b.Run(s.String()+"/Unsynced", func(b *testing.B) { compareAppends(b, s.unsynced, batch, n, thenNothing) })
+		b.Run(s.String()+"/Synced", func(b *testing.B) { compareAppends(b, s.synced, batch, min(n, 300), thenFlush) })
+		b.Run(s.String()+"/Followed", func(b *testing.B) { compareAppends(b, s.unsynced, batch, n, thenRead(s)) })
 	}
 }
 
-// compareAppends appends n batches a round, each followed by an act.
-func compareAppends(b *testing.B, figure time.Duration, batch log.Batch, n int, after act) {
+// compareAppends appends n batches per round, and runs after following each append.
+func compareAppends(b *testing.B, reference time.Duration, batch log.Batch, n int, after afterAppend) {
 	var raw rawFile
-	var l rawLog
-	compare(b, figure, side{
-		ready: func(b *testing.B) { raw.ready(b, batch) },
+	var l benchLog
+	compareWithBaseline(b, reference, benchSide{
+		setUp: func(b *testing.B) { raw.setUp(b, batch) },
 		run: func(b *testing.B) int {
 			for range n {
 				raw.append(b, batch)
-				after.raw(b, &raw)
+				after.baseline(b, &raw)
 			}
 			return n
 		},
-		done: raw.done,
-	}, side{
-		ready: func(b *testing.B) { l.ready(b, batch) },
+		tearDown: raw.tearDown,
+	}, benchSide{
+		setUp: func(b *testing.B) { l.setUp(b, batch) },
 		run: func(b *testing.B) int {
 			for range n {
 				l.append(b, batch)
@@ -102,29 +103,29 @@ func compareAppends(b *testing.B, figure time.Duration, batch log.Batch, n int, 
 			}
 			return n
 		},
-		done: l.done,
+		tearDown: l.tearDown,
 	})
 }
 
-// BenchmarkReplicate holds a follower that is given a leader's batches against the
-// same, checked and written.
+// BenchmarkReplicate compares Replicate with validating the same batches and writing them to a
+// plain file.
 func BenchmarkReplicate(b *testing.B) {
-	for _, s := range shapes {
+	for _, s := range batchShapes {
 		batch := benchBatch(s.bytes, s.records)
 		n := roundBytes / len(batch)
 		if s.records != 100 {
 			continue
 		}
 		b.Run(s.String(), func(b *testing.B) {
-			data := make([]log.Batch, n) // a leader's, which never change
+			data := make([]log.Batch, n) // the leader's batches, which are immutable
 			for i := range data {
 				data[i] = append(log.Batch(nil), batch...)
 				data[i].Place(log.Offset((i+1)*s.records), 0)
 			}
 			var raw rawFile
-			var l rawLog
-			compare(b, 0, side{
-				ready: func(b *testing.B) { raw.ready(b, batch) },
+			var l benchLog
+			compareWithBaseline(b, 0, benchSide{
+				setUp: func(b *testing.B) { raw.setUp(b, batch) },
 				run: func(b *testing.B) int {
 					for _, d := range data {
 						if err := d.Check(); err != nil {
@@ -134,9 +135,9 @@ func BenchmarkReplicate(b *testing.B) {
 					}
 					return n
 				},
-				done: raw.done,
-			}, side{
-				ready: func(b *testing.B) { l.ready(b, batch) },
+				tearDown: raw.tearDown,
+			}, benchSide{
+				setUp: func(b *testing.B) { l.setUp(b, batch) },
 				run: func(b *testing.B) int {
 					for _, d := range data {
 						if _, err := l.Replicate(d); err != nil {
@@ -145,30 +146,29 @@ func BenchmarkReplicate(b *testing.B) {
 					}
 					return n
 				},
-				done: l.done,
+				tearDown: l.tearDown,
 			})
 		})
 	}
 }
 
-// BenchmarkFlushTogether holds many writers, who take turns at appending and
-// share flushes, against one who does both alone: here share says how many
-// times faster they are together.
+// BenchmarkFlushTogether compares many writers that serialize their appends and share flushes with
+// a single writer. The share metric is the speedup over the single writer.
 func BenchmarkFlushTogether(b *testing.B) {
 	batch := benchBatch(100, 1)
-	var l rawLog
-	run := func(writers, each int) side {
-		return side{
-			ready: func(b *testing.B) { l.ready(b, batch) },
+	var l benchLog
+	run := func(writers, each int) benchSide {
+		return benchSide{
+			setUp: func(b *testing.B) { l.setUp(b, batch) },
 			run: func(b *testing.B) int {
-				var turn sync.Mutex
+				var appendMu sync.Mutex
 				var all sync.WaitGroup
 				for range writers {
 					all.Go(func() {
 						for range each {
-							turn.Lock()
+							appendMu.Lock()
 							_, err := l.Append(0, batch)
-							turn.Unlock()
+							appendMu.Unlock()
 							if err == nil {
 								_, err = l.Flush()
 							}
@@ -182,8 +182,8 @@ func BenchmarkFlushTogether(b *testing.B) {
 				all.Wait()
 				return writers * each
 			},
-			done: l.done,
+			tearDown: l.tearDown,
 		}
 	}
-	compare(b, 0, run(1, 400), run(64, 200))
+	compareWithBaseline(b, 0, run(1, 400), run(64, 200))
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// BenchmarkCompact holds a compaction of 48 MiB, in which every key comes twice, against
-// reading the same bytes, checking them, and writing and syncing one half: here a
-// batch is all of it.
+// BenchmarkCompact compares a compaction of 48 MiB, in which every key occurs twice, with reading
+// and checksumming as many bytes and writing and syncing half of them. The metrics are per
+// compaction rather than per batch.
 func BenchmarkCompact(b *testing.B) {
 	const records, size = 48 << 10, 1 << 10
 	fill := func(b *testing.B, l *log.Log) {
@@ -35,8 +35,8 @@ func BenchmarkCompact(b *testing.B) {
 	}
 	var l *log.Log
 	var dir string
-	ours := side{
-		ready: func(b *testing.B) {
+	ours := benchSide{
+		setUp: func(b *testing.B) {
 			dir = b.TempDir()
 			var err error
 			l, _, err = log.Open(log.OS(), dir, log.Config{SegmentBytes: 16 << 20})
@@ -49,11 +49,11 @@ func BenchmarkCompact(b *testing.B) {
 			require.True(b, c.Ran)
 			return 1
 		},
-		done: func(b *testing.B) { require.NoError(b, l.Close()) },
+		tearDown: func(b *testing.B) { require.NoError(b, l.Close()) },
 	}
 	var raw []byte
-	limit := side{
-		ready: func(b *testing.B) {
+	baseline := benchSide{
+		setUp: func(b *testing.B) {
 			dir = b.TempDir()
 			raw = make([]byte, records*size)
 			require.NoError(b, os.WriteFile(filepath.Join(dir, "in"), raw, 0o600))
@@ -79,7 +79,7 @@ func BenchmarkCompact(b *testing.B) {
 			require.NoError(b, in.Close())
 			return 1
 		},
-		done: func(*testing.B) {},
+		tearDown: func(*testing.B) {},
 	}
-	compare(b, 0, limit, ours)
+	compareWithBaseline(b, 0, baseline, ours)
 }

@@ -5,5 +5,5 @@ import (
 	"syscall"
 )
 
-// datasync is the cheapest way to make what was written durable.
+// datasync makes the file's data durable in the cheapest way available.
 func datasync(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) }

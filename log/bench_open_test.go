@@ -12,43 +12,43 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// BenchmarkOpenAfterDeath opens a log of 1 GiB whose process died, from the page
-// cache. The limit reads and checks what must be scanned, and nothing else.
+// BenchmarkOpenAfterDeath opens a 1 GiB log from the page cache after a process crash. The baseline
+// only reads and validates as many bytes as recovery scans.
 func BenchmarkOpenAfterDeath(b *testing.B) {
 	dir := b.TempDir()
 	batch := benchBatch(1<<10, 100)
-	dead := open(b, log.OS(), dir, log.Config{})
+	crashed := openLog(b, log.OS(), dir, log.Config{})
 	for i := range (1 << 30) / len(batch) {
-		_, err := dead.Append(0, batch)
+		_, err := crashed.Append(0, batch)
 		require.NoError(b, err)
 		if i%10 == 0 {
-			_, err = dead.Flush()
+			_, err = crashed.Flush()
 			require.NoError(b, err)
 		}
 	}
-	slots := filepath.Join(dir, "flushed")
-	before, err := os.ReadFile(slots)
+	checkpointPath := filepath.Join(dir, "flushed")
+	before, err := os.ReadFile(checkpointPath)
 	require.NoError(b, err)
 
 	var l *log.Log
 	var rec log.Recovery
-	ours := side{
-		ready: func(b *testing.B) { require.NoError(b, os.WriteFile(slots, before, 0o600)) },
+	ours := benchSide{
+		setUp: func(b *testing.B) { require.NoError(b, os.WriteFile(checkpointPath, before, 0o600)) },
 		run: func(b *testing.B) int {
 			l, rec, err = log.Open(log.OS(), dir, log.Config{})
 			require.NoError(b, err)
 			return 1
 		},
-		done: func(b *testing.B) {
-			require.Equal(b, dead.End(), l.End())
+		tearDown: func(b *testing.B) {
+			require.Equal(b, crashed.End(), l.End())
 			require.False(b, rec.Lost)
 			require.NoError(b, l.Close())
 		},
 	}
-	ours.time(b) // it syncs what the dead one had not
+	ours.timeRound(b) // warm up: this syncs the crashed process's unsynced data
 	data := make([]byte, rec.Scanned/int64(len(batch))*int64(len(batch)))
 	none := func(*testing.B) {}
-	limit := side{ready: none, done: none, run: func(b *testing.B) int {
+	baseline := benchSide{setUp: none, tearDown: none, run: func(b *testing.B) int {
 		f, err := os.Open(filepath.Join(dir, fmt.Sprintf("%020d.log", 0)))
 		require.NoError(b, err)
 		_, err = f.ReadAt(data, 0)
@@ -63,11 +63,11 @@ func BenchmarkOpenAfterDeath(b *testing.B) {
 		require.NoError(b, f.Close())
 		return 1
 	}}
-	compare(b, 0, limit, ours)
+	compareWithBaseline(b, 0, baseline, ours)
 	b.ReportMetric(float64(rec.Scanned)/(1<<20), "MiB-scanned")
 }
 
-// BenchmarkOpen opens a log that was closed, and closes it again.
+// BenchmarkOpen opens and closes a log that was shut down cleanly.
 func BenchmarkOpen(b *testing.B) {
 	for _, c := range []struct {
 		name string
@@ -75,8 +75,8 @@ func BenchmarkOpen(b *testing.B) {
 	}{{"os", log.OS()}, {"memory", log.NewMemFS()}} {
 		b.Run(c.name, func(b *testing.B) {
 			dir := b.TempDir()
-			l := open(b, c.fsys, dir, log.Config{})
-			appendTo(b, l, 0, "a", "b")
+			l := openLog(b, c.fsys, dir, log.Config{})
+			appendValues(b, l, 0, "a", "b")
 			require.NoError(b, l.Close())
 			for b.Loop() {
 				l, _, err := log.Open(c.fsys, dir, log.Config{})
@@ -87,8 +87,8 @@ func BenchmarkOpen(b *testing.B) {
 	}
 }
 
-// BenchmarkPartition says what a log costs that is open and not used: bytes of
-// memory, and files and their bytes.
+// BenchmarkPartition reports the cost of an open, idle log: heap bytes, number of files and bytes
+// on disk.
 func BenchmarkPartition(b *testing.B) {
 	const logs = 500
 	for _, c := range []struct {
@@ -103,9 +103,9 @@ func BenchmarkPartition(b *testing.B) {
 				held := make([]*log.Log, logs)
 				before := heapBytes()
 				for i := range held {
-					held[i] = open(b, log.OS(), filepath.Join(dir, fmt.Sprint(i)), log.Config{Memory: memory})
+					held[i] = openLog(b, log.OS(), filepath.Join(dir, fmt.Sprint(i)), log.Config{Memory: memory})
 					for range c.records {
-						appendTo(b, held[i], 0, "a")
+						appendValues(b, held[i], 0, "a")
 					}
 				}
 				heap = float64(heapBytes() - before)

@@ -19,12 +19,12 @@ func BenchmarkRead(b *testing.B) {
 	batch := benchBatch(1<<10, 100)
 	n := roundBytes / len(batch)
 	dir := b.TempDir()
-	l := open(b, log.OS(), dir, log.Config{})
+	l := openLog(b, log.OS(), dir, log.Config{})
 	for range n {
 		_, err := l.Append(0, batch)
 		require.NoError(b, err)
 	}
-	// The newest batches are in memory; both sides leave them out.
+	// Both sides skip the newest batches, which the log would serve from its cache.
 	n -= (2 << 20) / len(batch)
 	end := log.Offset(n * 100)
 
@@ -32,7 +32,7 @@ func BenchmarkRead(b *testing.B) {
 	require.NoError(b, err)
 	defer f.Close()
 	none := func(*testing.B) {}
-	limit := side{ready: none, done: none, run: func(b *testing.B) int {
+	baseline := benchSide{setUp: none, tearDown: none, run: func(b *testing.B) int {
 		table := crc32.MakeTable(crc32.Castagnoli)
 		buf := make([]byte, step/len(batch)*len(batch))
 		for i := 0; i < n; {
@@ -50,8 +50,8 @@ func BenchmarkRead(b *testing.B) {
 		}
 		return n
 	}}
-	through := func(read func(from log.Offset) ([]byte, error), each func(log.Batch)) side {
-		return side{ready: none, done: none, run: func(b *testing.B) int {
+	readAll := func(read func(from log.Offset) ([]byte, error), each func(log.Batch)) benchSide {
+		return benchSide{setUp: none, tearDown: none, run: func(b *testing.B) int {
 			for at := log.Offset(0); at < end; {
 				data, err := read(at)
 				if err != nil {
@@ -69,10 +69,10 @@ func BenchmarkRead(b *testing.B) {
 			return n
 		}}
 	}
-	kept := func(from log.Offset) ([]byte, error) { return l.Read(from, end, step) }
+	read := func(from log.Offset) ([]byte, error) { return l.Read(from, end, step) }
 	skip := func(log.Batch) {}
 	buf := make([]byte, step)
-	passing := func(from log.Offset) ([]byte, error) { return l.ReadInto(buf, from, end) }
+	readInto := func(from log.Offset) ([]byte, error) { return l.ReadInto(buf, from, end) }
 	records := func(batch log.Batch) {
 		for _, err := range batch.Records() {
 			if err != nil {
@@ -80,9 +80,9 @@ func BenchmarkRead(b *testing.B) {
 			}
 		}
 	}
-	versus := func(ours side) func(b *testing.B) {
+	versus := func(ours benchSide) func(b *testing.B) {
 		return func(b *testing.B) {
-			compare(b, perBatch(5.0e6, 100), limit, ours)
+			compareWithBaseline(b, timePerBatch(5.0e6, 100), baseline, ours)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
 			ours.run(b)
@@ -90,14 +90,14 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportMetric(float64(after.Mallocs-before.Mallocs)/float64(end), "allocs/record")
 		}
 	}
-	b.Run("passing", versus(through(passing, skip)))
-	b.Run("passing/each record", versus(through(passing, records)))
-	b.Run("kept", versus(through(kept, skip)))
+	b.Run("passing", versus(readAll(readInto, skip)))
+	b.Run("passing/each record", versus(readAll(readInto, records)))
+	b.Run("kept", versus(readAll(read, skip)))
 }
 
 func BenchmarkReadTail(b *testing.B) {
 	batch := benchBatch(1<<10, 1)
-	l := open(b, log.OS(), b.TempDir(), log.Config{})
+	l := openLog(b, log.OS(), b.TempDir(), log.Config{})
 	for range 100 {
 		_, err := l.Append(0, batch)
 		require.NoError(b, err)
@@ -122,7 +122,7 @@ func BenchmarkBuilder(b *testing.B) {
 	}
 }
 
-// BenchmarkRecords decodes the records of a batch. It reports the time of one record.
+// BenchmarkRecords decodes the records of a batch, and reports the time per record.
 func BenchmarkRecords(b *testing.B) {
 	var built log.Builder
 	for i := range 640 {

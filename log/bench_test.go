@@ -14,67 +14,66 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// These benchmarks hold the log against what the machine can do: the same bytes
-// with pwrite, fdatasync, pread and CRC-32C, and nothing else. An iteration is a
-// round of both sides, in turn, each on a fresh file, so that a machine that is
-// slower for a while is so for both, and both touch as many fresh pages. They
-// report medians of the rounds:
+// These benchmarks compare the log with a baseline that shows the limit of the machine: it handles
+// the same bytes with only pwrite, fdatasync, pread and CRC-32C. Each iteration is a round that
+// runs both sides in alternating order, each on a new file, so that a temporary slowdown affects
+// both and both touch the same number of new pages. The metrics are medians over the rounds:
 //
-//	share            speed of the log as a part of the limit's, of the same round
-//	limit-ns         for a batch
-//	log-ns           for a batch
-//	limit-of-figure  speed of the limit as a part of what the machine of reference
-//	                 did; below 0.7 something else was at work, and the run is void
+//	share            speed of the log relative to the baseline in the same round
+//	limit-ns         time per batch of the baseline
+//	log-ns           time per batch of the log
+//	limit-of-figure  speed of the baseline relative to the reference machine; below
+//	                 0.7, other load has disturbed the run and it should be discarded
 //
-// For a firm figure: go test -bench . -benchtime 30x
+// For stable results, run: go test -bench . -benchtime 30x
 
-// A side is one of the two that are compared.
-type side struct {
-	// ready prepares a round.
-	ready func(b *testing.B)
-	// run is what is timed, and returns how many batches it did.
+// A benchSide is one side of a comparison: the baseline or the log.
+type benchSide struct {
+	// setUp prepares a round.
+	setUp func(b *testing.B)
+	// run is the timed part of a round. It returns the number of batches processed.
 	run func(b *testing.B) int
-	// done clears away what a round left.
-	done func(b *testing.B)
+	// tearDown cleans up after a round.
+	tearDown func(b *testing.B)
 }
 
-// compare runs rounds of both sides, and reports their medians. The figure is what
-// the limit takes for a batch on the machine of reference; 0 if it is not known.
-func compare(b *testing.B, figure time.Duration, limit, ours side) {
-	var limits, times, shares []float64
+// compareWithBaseline runs rounds of both sides and reports the medians. reference is the
+// baseline's time per batch on the reference machine, or 0 if unknown.
+func compareWithBaseline(b *testing.B, reference time.Duration, baseline, ours benchSide) {
+	var baselineTimes, times, ratios []float64
 	for i := 0; b.Loop(); i++ {
-		order := []*side{&limit, &ours}
+		order := []*benchSide{&baseline, &ours}
 		if i%2 == 1 {
 			slices.Reverse(order)
 		}
 		var l, o float64
 		for _, s := range order {
-			ns := s.time(b)
-			if s == &limit {
+			ns := s.timeRound(b)
+			if s == &baseline {
 				l = ns
 			} else {
 				o = ns
 			}
 		}
-		limits, times, shares = append(limits, l), append(times, o), append(shares, l/o)
+		baselineTimes, times, ratios = append(baselineTimes, l), append(times, o), append(ratios, l/o)
 	}
-	if figure > 0 {
-		b.ReportMetric(float64(figure)/median(limits), "limit-of-figure")
+	if reference > 0 {
+		b.ReportMetric(float64(reference)/median(baselineTimes), "limit-of-figure")
 	}
-	b.ReportMetric(median(shares), "share")
-	b.ReportMetric(median(limits), "limit-ns")
+	b.ReportMetric(median(ratios), "share")
+	b.ReportMetric(median(baselineTimes), "limit-ns")
 	b.ReportMetric(median(times), "log-ns")
-	b.ReportMetric(0, "ns/op") // of a round: means nothing
+	b.ReportMetric(0, "ns/op") // suppress the time per round, which is meaningless
 }
 
-// time returns the nanoseconds that a batch took.
-func (s *side) time(b *testing.B) float64 {
-	s.ready(b)
-	runtime.GC() // nobody pays for the garbage of the other
+// timeRound runs one round and returns the nanoseconds per batch.
+func (s *benchSide) timeRound(b *testing.B) float64 {
+	s.setUp(b)
+	runtime.GC() // so that neither side pays for the other's garbage
 	began := time.Now()
 	n := s.run(b)
 	took := time.Since(began)
-	s.done(b)
+	s.tearDown(b)
 	return float64(took) / float64(n)
 }
 
@@ -91,36 +90,36 @@ func benchBatch(bytes, records int) log.Batch {
 	return b.Build()
 }
 
-// A rawFile writes batches one behind another.
+// A rawFile is the baseline for appends. It writes batches consecutively to a plain file.
 type rawFile struct {
 	*os.File
-	at int64
+	size int64
 }
 
-func (f *rawFile) ready(b *testing.B, batch []byte) {
+func (f *rawFile) setUp(b *testing.B, batch []byte) {
 	var err error
 	f.File, err = os.Create(filepath.Join(b.TempDir(), "raw"))
 	require.NoError(b, err)
-	f.at = 0
+	f.size = 0
 	f.append(b, batch)
 }
 
 func (f *rawFile) append(b *testing.B, batch []byte) {
-	if _, err := f.WriteAt(batch, f.at); err != nil {
+	if _, err := f.WriteAt(batch, f.size); err != nil {
 		b.Fatal(err)
 	}
-	f.at += int64(len(batch))
+	f.size += int64(len(batch))
 }
 
-// done drops the bytes, so that none is written back during the next round.
-func (f *rawFile) done(b *testing.B) {
+// tearDown discards the data, so that its writeback does not slow down the next round.
+func (f *rawFile) tearDown(b *testing.B) {
 	require.NoError(b, errors.Join(f.Truncate(0), f.Sync(), f.Close()))
 }
 
-// A rawLog is the log that is held against a rawFile.
-type rawLog struct{ *log.Log }
+// A benchLog is the log that is compared with a rawFile.
+type benchLog struct{ *log.Log }
 
-func (l *rawLog) ready(b *testing.B, batch []byte) {
+func (l *benchLog) setUp(b *testing.B, batch []byte) {
 	var err error
 	l.Log, _, err = log.Open(log.OS(), filepath.Join(b.TempDir(), "log"), log.Config{MaxBatchBytes: 16 << 20})
 	require.NoError(b, err)
@@ -129,12 +128,12 @@ func (l *rawLog) ready(b *testing.B, batch []byte) {
 	require.NoError(b, err)
 }
 
-func (l *rawLog) append(b *testing.B, batch []byte) {
+func (l *benchLog) append(b *testing.B, batch []byte) {
 	if _, err := l.Append(0, batch); err != nil {
 		b.Fatal(err)
 	}
 }
 
-func (l *rawLog) done(b *testing.B) {
+func (l *benchLog) tearDown(b *testing.B) {
 	require.NoError(b, errors.Join(l.Truncate(0), l.Close()))
 }

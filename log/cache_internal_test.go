@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func memoryLog(t *testing.T, fsys FS, dir string, m *Memory) *Log {
+func openWithCache(t *testing.T, fsys FS, dir string, m *Memory) *Log {
 	l, _, err := Open(fsys, dir, Config{Memory: m})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
@@ -25,33 +25,34 @@ func batchOfSize(n int) Batch {
 	return b.Build()
 }
 
-// kept returns how many bytes of batches are in memory, having checked the account.
-func kept(t *testing.T, m *Memory, logs ...*Log) []int {
+// cachedBytes verifies the cache's accounting and its LRU list, and returns the number of cached
+// bytes of each log.
+func cachedBytes(t *testing.T, m *Memory, logs ...*Log) []int {
 	t.Helper()
-	held, sizes := 0, make([]int, len(logs))
-	var places []*cacheChunk
+	charged, sizes := 0, make([]int, len(logs))
+	var chunks []*cacheChunk
 	for i, l := range logs {
 		for _, c := range l.state.tail.chunks {
-			held += c.charged
+			charged += c.charged
 			sizes[i] += len(c.buf)
 			require.LessOrEqual(t, len(c.buf), c.charged)
-			places = append(places, c)
+			chunks = append(chunks, c)
 		}
 	}
-	require.Equal(t, held, m.used)
+	require.Equal(t, charged, m.used)
 	require.LessOrEqual(t, m.used, m.budget)
 	n := 0
 	next := map[*tailCache]int{}
 	for c := m.lru.next; c != &m.lru; c = c.next {
-		require.Same(t, c, c.tail.chunks[next[c.tail]], "the ring has a tail's chunks in their order")
+		require.Same(t, c, c.tail.chunks[next[c.tail]], "the LRU list has each log's chunks in order")
 		next[c.tail]++
 		n++
 	}
-	require.Len(t, places, n)
+	require.Len(t, chunks, n)
 	return sizes
 }
 
-func TestLogsShareOneMemory(t *testing.T) {
+func TestSharedCacheEvictsOldestChunks(t *testing.T) {
 	fsys, m := NewMemFS(), NewMemory(64<<10)
 	var logs []*Log
 	add := func(i, size int) {
@@ -59,14 +60,14 @@ func TestLogsShareOneMemory(t *testing.T) {
 		require.NoError(t, err)
 	}
 	for i := range 4 {
-		logs = append(logs, memoryLog(t, fsys, fmt.Sprint(i), m))
+		logs = append(logs, openWithCache(t, fsys, fmt.Sprint(i), m))
 		add(i, 1000)
 	}
-	for i, n := range kept(t, m, logs...) {
+	for i, n := range cachedBytes(t, m, logs...) {
 		require.Positive(t, n, "log %d", i)
 	}
-	// What was appended longest ago leaves first, to the last byte of an idle log.
-	for i := 0; kept(t, m, logs...)[1] > 0; i++ {
+	// The least recently appended chunks are evicted first, until an idle log has none left.
+	for i := 0; cachedBytes(t, m, logs...)[1] > 0; i++ {
 		require.Less(t, i, 100)
 		add(0, 3000)
 		add(2, 10)
@@ -76,34 +77,34 @@ func TestLogsShareOneMemory(t *testing.T) {
 		add(0, 3000)
 		add(3, 10)
 	}
-	sizes := kept(t, m, logs...)
-	require.Greater(t, sizes[3], 30*BatchOverhead, "a chunk in use stays, however old it is")
+	sizes := cachedBytes(t, m, logs...)
+	require.Greater(t, sizes[3], 30*BatchOverhead, "a chunk that is still being appended to is not evicted")
 	for range 100 {
 		add(0, 3000)
 	}
-	sizes = kept(t, m, logs...)
+	sizes = cachedBytes(t, m, logs...)
 	require.Greater(t, sizes[0], 30<<10)
 	require.Equal(t, []int{0, 0, 0}, sizes[1:])
 
 	for i := range logs {
 		add(i, 1000)
-		require.True(t, i == 0 || logs[i].state.tail.last().charged == minChunkSize, "an idle log begins small again")
+		require.True(t, i == 0 || logs[i].state.tail.last().charged == minChunkSize, "an idle log restarts with the smallest chunk")
 	}
 	require.NoError(t, logs[0].Truncate(50))
-	kept(t, m, logs...)
+	cachedBytes(t, m, logs...)
 	require.NoError(t, logs[1].Reset(7))
-	require.Zero(t, kept(t, m, logs...)[1])
+	require.Zero(t, cachedBytes(t, m, logs...)[1])
 	for _, l := range logs {
 		require.NoError(t, l.Close())
 		require.NoError(t, l.Close())
 	}
-	require.Equal(t, []int{0, 0, 0, 0}, kept(t, m, logs...))
+	require.Equal(t, []int{0, 0, 0, 0}, cachedBytes(t, m, logs...))
 	require.Zero(t, m.used)
 }
 
-// Room that is left over at the end of a chunk is cleared for nothing, and counts as held.
-func TestLongBatchesLeaveNoRoomInAChunk(t *testing.T) {
-	l := memoryLog(t, NewMemFS(), "0", NewMemory(4<<20))
+// Unused space at the end of a chunk would be zeroed needlessly and charged to the budget.
+func TestLargeBatchesFillCacheChunksExactly(t *testing.T) {
+	l := openWithCache(t, NewMemFS(), "0", NewMemory(4<<20))
 	for range 40 {
 		_, err := l.Append(0, batchOfSize(70_000))
 		require.NoError(t, err)
@@ -115,11 +116,11 @@ func TestLongBatchesLeaveNoRoomInAChunk(t *testing.T) {
 	require.Greater(t, len(chunks[2].buf), 2*70_000, "a reader gets several batches at a time")
 }
 
-// A log whose chunk must go while it writes into it does not share it with the
-// log that pushed it out.
-func TestAChunkThatIsBeingFilledIsNotFilledByAnother(t *testing.T) {
+// If a chunk is evicted while its log is still writing to it, its buffer must not be reused for
+// another log.
+func TestCacheDoesNotReuseChunkDuringWrite(t *testing.T) {
 	fsys, m := NewMemFS(), NewMemory(16<<10)
-	a, b := memoryLog(t, fsys, "a", m), memoryLog(t, fsys, "b", m)
+	a, b := openWithCache(t, fsys, "a", m), openWithCache(t, fsys, "b", m)
 	_, err := a.Append(0, batchOfSize(10))
 	require.NoError(t, err)
 	tail := &a.state.tail
@@ -130,30 +131,31 @@ func TestAChunkThatIsBeingFilledIsNotFilledByAnother(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.Equal(t, want, buf)
-	require.Zero(t, kept(t, m, a, b)[0])
+	require.Zero(t, cachedBytes(t, m, a, b)[0])
 	tail.commit(100, 2)
-	require.Zero(t, kept(t, m, a, b)[0])
+	require.Zero(t, cachedBytes(t, m, a, b)[0])
 
 	require.NoError(t, errors.Join(a.Close(), b.Close()))
 	tail.put(a.active, 0, 2, want)
-	require.Zero(t, m.used, "a log that was closed takes nothing more")
+	require.Zero(t, m.used, "a closed log caches nothing")
 }
 
-func TestAMemoryOfNothingKeepsNothing(t *testing.T) {
+func TestZeroSizeCacheStoresNothing(t *testing.T) {
 	m := NewMemory(0)
-	l := memoryLog(t, NewMemFS(), "d", m)
+	l := openWithCache(t, NewMemFS(), "d", m)
 	for range 10 {
 		_, err := l.Append(0, batchOfSize(10))
 		require.NoError(t, err)
 	}
-	require.Equal(t, []int{0}, kept(t, m, l))
+	require.Equal(t, []int{0}, cachedBytes(t, m, l))
 	data, err := l.Read(9, 10, 1)
 	require.NoError(t, err)
 	require.NoError(t, Batch(data).Check())
 }
 
-// placed returns n batches that follow from, of some bytes each.
-func placed(from Offset, n, size int) []byte {
+// consecutiveBatches returns n one-record batches starting at offset from, with values of the given
+// size.
+func consecutiveBatches(from Offset, n, size int) []byte {
 	var data []byte
 	for i := range n {
 		b := batchOfSize(size)
@@ -163,14 +165,14 @@ func placed(from Offset, n, size int) []byte {
 	return data
 }
 
-func TestReplicateKeepsWhatIsLongAndCopiesNothing(t *testing.T) {
+func TestReplicateCachesLargeWritesWithoutCopying(t *testing.T) {
 	for _, c := range []struct {
 		n      int
 		shared bool
 	}{{3, false}, {40, true}} {
 		m := NewMemory(1 << 20)
-		l := memoryLog(t, NewMemFS(), "d", m)
-		data := placed(0, c.n, 1000)
+		l := openWithCache(t, NewMemFS(), "d", m)
+		data := consecutiveBatches(0, c.n, 1000)
 		before := slices.Clone(data)
 		_, err := l.Replicate(data)
 		require.NoError(t, err)
@@ -178,17 +180,17 @@ func TestReplicateKeepsWhatIsLongAndCopiesNothing(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 		require.Equal(t, c.shared, &got[0] == &data[0])
-		require.Equal(t, c.shared, m.used > 0, "what is short is on the disk alone")
-		_, err = l.Replicate(placed(l.End(), 1, 10))
+		require.Equal(t, c.shared, m.used > 0, "small writes are not cached")
+		_, err = l.Replicate(consecutiveBatches(l.End(), 1, 10))
 		require.NoError(t, err)
 		require.Equal(t, before, data)
-		kept(t, m, l)
+		cachedBytes(t, m, l)
 	}
 }
 
 type failingFS struct {
 	FS
-	fail error // of the next write
+	writeErr error // returned by the next write only
 }
 
 type failingFile struct {
@@ -202,45 +204,45 @@ func (f *failingFS) Create(name string) (File, error) {
 }
 
 func (f failingFile) WriteAt(p []byte, off int64) (int, error) {
-	if err := f.fsys.fail; err != nil {
-		f.fsys.fail = nil
+	if err := f.fsys.writeErr; err != nil {
+		f.fsys.writeErr = nil
 		return 0, err
 	}
 	return f.File.WriteAt(p, off)
 }
 
-// The room behind bytes that are somebody else's is theirs, even if nothing of it
-// was used.
-func TestBorrowedBytesAreNeverWritten(t *testing.T) {
+// The cache must never write to a buffer that it has borrowed from the caller of Replicate, even if
+// the write failed and none of the buffer was used.
+func TestCacheNeverWritesToBorrowedBuffer(t *testing.T) {
 	fsys := &failingFS{FS: NewMemFS()}
-	l := memoryLog(t, fsys, "d", NewMemory(100<<10))
-	_, err := l.Replicate(placed(0, 1, 10))
+	l := openWithCache(t, fsys, "d", NewMemory(100<<10))
+	_, err := l.Replicate(consecutiveBatches(0, 1, 10))
 	require.NoError(t, err)
-	data := placed(1, 40, 1000)
+	data := consecutiveBatches(1, 40, 1000)
 	before := slices.Clone(data)
-	fsys.fail = errors.New("no space left on device")
+	fsys.writeErr = errors.New("no space left on device")
 	_, err = l.Replicate(data)
 	require.Error(t, err)
 	_, err = l.Append(0, batchOfSize(100))
 	require.NoError(t, err)
 	require.Equal(t, before, data)
 
-	data = placed(l.End(), 40, 1000)
+	data = consecutiveBatches(l.End(), 40, 1000)
 	before = slices.Clone(data)
 	_, err = l.Replicate(data)
 	require.NoError(t, err)
-	for i := range 300 { // until they have left, and longer
+	for i := range 300 { // until well after the borrowed buffer has been evicted
 		_, err = l.Append(0, batchOfSize(10*i))
 		require.NoError(t, err)
 	}
 	require.Equal(t, before, data)
 }
 
-func TestWhatIsReadFromASharedMemoryStaysTrue(t *testing.T) {
+func TestSharedCacheReadsStayValidUnderConcurrentAppends(t *testing.T) {
 	fsys, m := NewMemFS(), NewMemory(40<<10)
 	var all sync.WaitGroup
 	for i := range 4 {
-		l := memoryLog(t, fsys, fmt.Sprint(i), m)
+		l := openWithCache(t, fsys, fmt.Sprint(i), m)
 		const records = 3000
 		all.Go(func() {
 			for at := range records {
@@ -289,7 +291,7 @@ func TestWhatIsReadFromASharedMemoryStaysTrue(t *testing.T) {
 func TestSmallSegmentsGetSmallChunks(t *testing.T) {
 	const segments = 30
 	m := NewMemory(64 << 20)
-	l := memoryLog(t, NewMemFS(), "0", m)
+	l := openWithCache(t, NewMemFS(), "0", m)
 	for range segments {
 		_, err := l.Append(0, batchOfSize(100))
 		require.NoError(t, err)

@@ -22,8 +22,8 @@ func FuzzSlots(f *testing.F) {
 	})
 }
 
-func TestASlotIsNeverWrittenOverTheOneThatCounts(t *testing.T) {
-	// Of the two slots one is always whole, whatever a crash does to the other.
+func TestCheckpointNeverOverwritesSyncedSlot(t *testing.T) {
+	// The synced slot must stay intact, because a crash may tear the slot that is being written.
 	w := checkpointFile{syncedSequence: 4, last: checkpointSlot{sequence: 4}}
 	fsys := NewMemFS()
 	var err error

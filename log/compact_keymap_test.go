@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestKeyMapEntriesTakeWhatTheyAreCountedAs(t *testing.T) {
+func TestKeyEntrySizeMatchesStruct(t *testing.T) {
 	require.EqualValues(t, keyEntrySize, unsafe.Sizeof(keyEntry{}))
 }
 
@@ -28,8 +28,8 @@ func TestKeyMapKeepsTheLastOffset(t *testing.T) {
 				model[key] = max(off, before)
 				continue
 			}
-			require.False(t, known, "a key that is there always has room")
-			require.Equal(t, len(m.entries)*3/4, len(model), "full before its bound")
+			require.False(t, known, "updating an existing key always succeeds")
+			require.Equal(t, len(m.entries)*3/4, len(model), "the map is full only at its load limit")
 		}
 		require.LessOrEqual(t, 4*m.used, 3*len(m.entries))
 		for key, want := range model {
@@ -42,7 +42,7 @@ func TestKeyMapKeepsTheLastOffset(t *testing.T) {
 	})
 }
 
-func TestKeyMapTakesNoMoreThanItsRangeNeeds(t *testing.T) {
+func TestKeyMapIsSizedForItsOffsetRange(t *testing.T) {
 	for _, span := range []Offset{0, 1, 2, 3, 4, 5, 100, 101, 102} {
 		m := newKeyMap(1<<20, 50, 50+span)
 		require.LessOrEqual(t, len(m.entries), int(span)*4/3+2)
@@ -54,14 +54,14 @@ func TestKeyMapTakesNoMoreThanItsRangeNeeds(t *testing.T) {
 	require.Len(t, newKeyMap(10*keyEntrySize, 0, 1<<62).entries, 10)
 }
 
-func TestKeyMapLooksAtTheWholeHash(t *testing.T) {
+func TestKeyMapComparesFullHash(t *testing.T) {
 	m := newKeyMap(10*keyEntrySize, 0, 100)
 	*m.probe([2]uint64{1, 1}) = keyEntry{hash: [2]uint64{1, 1}, next: 1}
 	require.Zero(t, *m.probe([2]uint64{1, 2}))
 	require.Zero(t, *m.probe([2]uint64{2, 1}))
 }
 
-func TestKeyMapAllocatesNothingAKey(t *testing.T) {
+func TestKeyMapDoesNotAllocatePerKey(t *testing.T) {
 	m := newKeyMap(1<<20, 0, 1<<20)
 	var key [8]byte
 	require.Zero(t, testing.AllocsPerRun(10_000, func() {
@@ -72,7 +72,7 @@ func TestKeyMapAllocatesNothingAKey(t *testing.T) {
 }
 
 func TestKeyMapSeedsDiffer(t *testing.T) {
-	// Neither from one map to the next nor from one half of a hash to the other.
+	// Seeds must differ between maps, and between the two halves of a hash.
 	a, b := newKeyMap(100, 0, 1), newKeyMap(100, 0, 1)
 	key := []byte("key")
 	require.NotEqual(t, a.hash(key), b.hash(key))
@@ -80,9 +80,9 @@ func TestKeyMapSeedsDiffer(t *testing.T) {
 	require.Equal(t, a.hash(key), a.hash(key))
 }
 
-// keyed makes a batch of records "key=value"; "key" alone is a tombstone, and
-// "=value" has no key. Their times are the base and one more for each.
-func keyed(first Offset, epoch Epoch, base int64, records ...string) Batch {
+// keyedBatch builds a batch from records of the form "key=value". "key" alone is a tombstone, and
+// "=value" has no key. Timestamps start at base and increase by one per record.
+func keyedBatch(first Offset, epoch Epoch, base int64, records ...string) Batch {
 	var b Builder
 	for i, r := range records {
 		key, value := splitRecord(r)
@@ -105,7 +105,7 @@ func splitRecord(r string) (key, value []byte) {
 	return []byte(r), nil
 }
 
-func TestKeyMapCoversARange(t *testing.T) {
+func TestKeyMapAddBatchExtendsRange(t *testing.T) {
 	m := newKeyMap(1<<10, 1, 100)
 	cover := func(b Batch) bool {
 		full, err := m.addBatch(b, 1<<20)
@@ -119,37 +119,37 @@ func TestKeyMapCoversARange(t *testing.T) {
 		}
 		return off
 	}
-	require.False(t, cover(keyed(0, 1, 0, "before=1", "a=1", "=none", "b=1")))
+	require.False(t, cover(keyedBatch(0, 1, 0, "before=1", "a=1", "=none", "b=1")))
 	require.EqualValues(t, 4, m.end)
-	require.False(t, cover(keyed(4, 1, 0, "a=2", "b")))
+	require.False(t, cover(keyedBatch(4, 1, 0, "a=2", "b")))
 	for _, attrs := range []byte{attrControl, attrTransactional} {
-		b := keyed(m.end, 1, 0, "a=3", "c=3")
+		b := keyedBatch(m.end, 1, 0, "a=3", "c=3")
 		b[atAttrs+1] = attrs
-		require.False(t, cover(reseal(b)))
+		require.False(t, cover(fixChecksum(b)))
 	}
 	require.EqualValues(t, 10, m.end)
 	require.Equal(t, []Offset{-1, 4, 5, -1}, []Offset{find("before"), find("a"), find("b"), find("c")})
 
-	_, err := m.addBatch(keyed(11, 1, 0, "a=5"), 1<<20)
-	require.ErrorIs(t, err, ErrCorrupt, "a hole")
-	_, err = m.addBatch(keyed(8, 1, 0, "a=5"), 1<<20)
-	require.ErrorIs(t, err, ErrCorrupt, "a batch that is covered already")
-	damaged := keyed(10, 1, 0, "a=5")
+	_, err := m.addBatch(keyedBatch(11, 1, 0, "a=5"), 1<<20)
+	require.ErrorIs(t, err, ErrCorrupt, "gap")
+	_, err = m.addBatch(keyedBatch(8, 1, 0, "a=5"), 1<<20)
+	require.ErrorIs(t, err, ErrCorrupt, "a batch that was already added")
+	damaged := keyedBatch(10, 1, 0, "a=5")
 	damaged[BatchOverhead+5] ^= 1
 	_, err = m.addBatch(damaged, 1<<20)
 	require.ErrorIs(t, err, ErrCorrupt)
 	for _, codec := range []byte{5, 7} {
-		b := keyed(10, 1, 0, "a=5")
+		b := keyedBatch(10, 1, 0, "a=5")
 		b[atAttrs+1] = codec
-		_, err = m.addBatch(reseal(b), 1<<20)
+		_, err = m.addBatch(fixChecksum(b), 1<<20)
 		require.ErrorIs(t, err, ErrUnsupported, "codec %d", codec)
 	}
-	require.Equal(t, []Offset{10, 4}, []Offset{m.end, find("a")}, "what is refused covers nothing")
+	require.Equal(t, []Offset{10, 4}, []Offset{m.end, find("a")}, "rejected batches do not change the map")
 }
 
-func TestKeyMapEndsWhereItIsFull(t *testing.T) {
-	m := newKeyMap(4*keyEntrySize, 0, 100) // room for three
-	b := keyed(0, 1, 0, "a=1", "b=1", "a=2", "c=1", "b=2", "d=1", "a=3")
+func TestKeyMapStopsMidBatchWhenFull(t *testing.T) {
+	m := newKeyMap(4*keyEntrySize, 0, 100) // holds three keys
+	b := keyedBatch(0, 1, 0, "a=1", "b=1", "a=2", "c=1", "b=2", "d=1", "a=3")
 	full, err := m.addBatch(b, 1<<20)
 	require.NoError(t, err)
 	require.True(t, full)
@@ -157,7 +157,7 @@ func TestKeyMapEndsWhereItIsFull(t *testing.T) {
 	off, _ := m.find([]byte("a"))
 	require.EqualValues(t, 2, off)
 
-	// The next pass goes on within the batch.
+	// The next pass resumes in the middle of the batch.
 	m = newKeyMap(4*keyEntrySize, m.end, 100)
 	full, err = m.addBatch(b, 1<<20)
 	require.NoError(t, err)

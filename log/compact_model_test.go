@@ -8,50 +8,51 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A compacted is a log as compaction sees it, beside all that was ever written.
-type compacted struct {
+// A compactionModel holds the segments of a log in memory and compacts them. It also keeps every
+// record ever written, as the reference for the results.
+type compactionModel struct {
 	*rapid.T
-	policy   compactPolicy
-	segments [][]Batch // the last one is active
-	written  []Record  // by offset
-	epochs   []Epoch   // by offset
-	last     map[int64]Offset
-	sequence map[int64]int32
+	policy       compactPolicy
+	segments     [][]Batch // the last segment is the active one
+	written      []Record  // indexed by offset
+	epochs       []Epoch   // indexed by offset
+	lastOffset   map[int64]Offset
+	nextSequence map[int64]int32
 
-	now         int64
-	upTo        Offset
-	cleanTo     Offset
-	nextHorizon int64
-	removed     Offset           // below it tombstones may be gone
-	met         map[Offset]int64 // when a pass first went over a tombstone
+	now            int64
+	upTo           Offset
+	compactedBelow Offset
+	nextHorizon    int64
+	removedBelow   Offset           // tombstones below this offset may have been removed
+	firstPassAt    map[Offset]int64 // time of the first pass over each tombstone
 
 	reader slowReader
 }
 
-// A slowReader reads from the start to the end, some batches at a time.
+// A slowReader reads the log from start to end, a few batches at a time.
 type slowReader struct {
-	next  Offset
-	since int64
-	state map[string]string
+	next      Offset
+	startedAt int64
+	values    map[string]string
 }
 
-func newCompacted(t *rapid.T) *compacted {
-	return &compacted{
-		T:           t,
-		policy:      compactPolicy{segmentBytes: int64(rapid.IntRange(200, 1500).Draw(t, "segment bytes")), dirtyRatio: 0.3},
-		segments:    [][]Batch{nil},
-		last:        map[int64]Offset{},
-		sequence:    map[int64]int32{},
-		now:         1 << 40,
-		nextHorizon: noHorizon,
-		met:         map[Offset]int64{},
-		reader:      slowReader{state: map[string]string{}, since: 1 << 40},
+func newCompactionModel(t *rapid.T) *compactionModel {
+	return &compactionModel{
+		T:            t,
+		policy:       compactPolicy{segmentBytes: int64(rapid.IntRange(200, 1500).Draw(t, "segment bytes")), dirtyRatio: 0.3},
+		segments:     [][]Batch{nil},
+		lastOffset:   map[int64]Offset{},
+		nextSequence: map[int64]int32{},
+		now:          1 << 40,
+		nextHorizon:  noHorizon,
+		firstPassAt:  map[Offset]int64{},
+		reader:       slowReader{values: map[string]string{}, startedAt: 1 << 40},
 	}
 }
 
-func (c *compacted) end() Offset { return Offset(len(c.written)) }
+func (c *compactionModel) end() Offset { return Offset(len(c.written)) }
 
-func (c *compacted) batches() []Batch {
+func (c *compactionModel) batches() []Batch {
 	var all []Batch
 	for _, s := range c.segments {
 		all = append(all, s...)
@@ -59,7 +60,7 @@ func (c *compacted) batches() []Batch {
 	return all
 }
 
-func (c *compacted) views() []compactSegment {
+func (c *compactionModel) segmentInfos() []compactSegment {
 	var views []compactSegment
 	next := Offset(0)
 	for _, s := range c.segments {
@@ -74,7 +75,7 @@ func (c *compacted) views() []compactSegment {
 	return views
 }
 
-func (c *compacted) append() {
+func (c *compactionModel) append() {
 	epoch := Epoch(1)
 	if n := len(c.epochs); n > 0 {
 		epoch = c.epochs[n-1]
@@ -101,41 +102,41 @@ func (c *compacted) append() {
 	batch := b.Build()
 	batch.Place(c.end(), epoch)
 	if id := int64(rapid.IntRange(0, 5).Draw(c.T, "producer")); id > 0 {
-		batch = withProducer(batch, id, 0, c.sequence[id])
-		c.sequence[id] = addSequence(c.sequence[id], int32(batch.Count()))
-		c.last[id] = batch.Last()
+		batch = withProducer(batch, id, 0, c.nextSequence[id])
+		c.nextSequence[id] = addSequence(c.nextSequence[id], int32(batch.Count()))
+		c.lastOffset[id] = batch.Last()
 	}
 	if rapid.IntRange(0, 3).Draw(c.T, "append time") == 0 {
 		batch = withAttrs(batch, attrAppendTime)
 	}
-	for _, r := range records(c.T, batch) {
+	for _, r := range decodeRecords(c.T, batch) {
 		c.written = append(c.written, r)
 		c.epochs = append(c.epochs, epoch)
 	}
 	active := len(c.segments) - 1
 	c.segments[active] = append(c.segments[active], batch)
-	if c.views()[active].size > c.policy.segmentBytes/2 {
+	if c.segmentInfos()[active].size > c.policy.segmentBytes/2 {
 		c.segments = append(c.segments, nil)
 	}
 }
 
-// compact runs a pass, or as many of its groups as come before a crash.
-func (c *compacted) compact() {
-	views := c.policy.compactable(c.views(), c.upTo, c.now)
+// compact runs one pass. A simulated crash may stop it between two groups.
+func (c *compactionModel) compact() {
+	views := c.policy.compactable(c.segmentInfos(), c.upTo, c.now)
 	if len(views) == 0 {
 		return
 	}
 	upTo := views[len(views)-1].end
 	pass := compactParams{
-		keys: newKeyMap(rapid.IntRange(2, 20).Draw(c.T, "keys")*keyEntrySize, c.cleanTo, upTo),
-		now:  c.now, tombstoneAge: testAge, limit: 1 << 20,
+		keys: newKeyMap(rapid.IntRange(2, 20).Draw(c.T, "keys")*keyEntrySize, c.compactedBelow, upTo),
+		now:  c.now, tombstoneAge: testTombstoneAge, limit: 1 << 20,
 		isProducersLast: func(b Batch) bool {
-			last, ok := c.last[b.ProducerID()]
+			last, ok := c.lastOffset[b.ProducerID()]
 			return ok && last == b.Last()
 		},
 	}
 	for _, b := range c.batches() {
-		if b.Next() <= c.cleanTo || b.First() >= upTo {
+		if b.Next() <= c.compactedBelow || b.First() >= upTo {
 			continue
 		}
 		full, err := pass.keys.addBatch(b, 1<<20)
@@ -145,25 +146,25 @@ func (c *compacted) compact() {
 		}
 	}
 	groups := c.policy.mergeGroups(views, pass.keys.end)
-	whole := true
+	complete := true
 	stats := compactStats{nextHorizon: noHorizon}
-	for i, g := range groups { // those before are one segment each by now
+	for i, g := range groups { // each earlier group has become one segment, so g starts at index i
 		if rapid.IntRange(0, 9).Draw(c.T, "crash") == 0 {
-			whole = false
+			complete = false
 			break
 		}
 		stats.add(c.rewrite(pass, i, g))
 	}
-	c.removed = max(c.removed, stats.removedBelow)
-	if whole {
-		c.cleanTo, c.nextHorizon = max(c.cleanTo, pass.keys.end), stats.nextHorizon
-		c.checkClean(pass)
+	c.removedBelow = max(c.removedBelow, stats.removedBelow)
+	if complete {
+		c.compactedBelow, c.nextHorizon = max(c.compactedBelow, pass.keys.end), stats.nextHorizon
+		c.checkCompacted(pass)
 	}
 	c.check()
 }
 
-// rewrite puts one segment in the place of those from at on.
-func (c *compacted) rewrite(pass compactParams, at int, group []compactSegment) compactStats {
+// rewrite replaces the group of segments that starts at index at with one compacted segment.
+func (c *compactionModel) rewrite(pass compactParams, at int, group []compactSegment) compactStats {
 	size := int64(0)
 	for _, g := range group {
 		size += g.size
@@ -176,9 +177,9 @@ func (c *compacted) rewrite(pass compactParams, at int, group []compactSegment) 
 			buf, err = r.rewrite(buf[:0], b)
 			require.NoError(c, err)
 			out = append(out, buf...)
-			for _, rec := range records(c.T, b) {
-				if _, ok := c.met[rec.Offset]; !ok && rec.Value == nil && b.First() < pass.keys.end {
-					c.met[rec.Offset] = c.now
+			for _, rec := range decodeRecords(c.T, b) {
+				if _, ok := c.firstPassAt[rec.Offset]; !ok && rec.Value == nil && b.First() < pass.keys.end {
+					c.firstPassAt[rec.Offset] = c.now
 				}
 			}
 		}
@@ -186,19 +187,20 @@ func (c *compacted) rewrite(pass compactParams, at int, group []compactSegment) 
 	out = append(out, r.finish(nil)...)
 	require.EqualValues(c, len(out), r.stats.bytesOut)
 	require.LessOrEqual(c, len(out), int(size)+9*int(r.stats.recordsIn))
-	c.segments = append(c.segments[:at:at], append([][]Batch{splitAll(c.T, out)}, c.segments[at+len(group):]...)...)
+	c.segments = append(c.segments[:at:at], append([][]Batch{splitBatches(c.T, out)}, c.segments[at+len(group):]...)...)
 	return r.stats
 }
 
-// check tells whether the log still says all that it has to.
-func (c *compacted) check() {
+// check verifies that the log is contiguous, and still has every record and batch that compaction
+// must keep.
+func (c *compactionModel) check() {
 	next := Offset(0)
 	state := map[string]string{}
 	kept := map[Offset]bool{}
 	lasts := map[int64]Offset{}
 	for _, b := range c.batches() {
 		require.NoError(c, b.Check())
-		require.Equal(c, next, b.First(), "no hole")
+		require.Equal(c, next, b.First(), "batches are contiguous")
 		next = b.Next()
 		for off := b.First(); off < b.Next(); off++ {
 			require.Equal(c, c.epochs[off], b.Epoch(), "the epoch of %d", off)
@@ -206,15 +208,15 @@ func (c *compacted) check() {
 		if b.ProducerID() >= 0 {
 			lasts[b.ProducerID()] = b.Last()
 		}
-		for _, r := range records(c.T, b) {
+		for _, r := range decodeRecords(c.T, b) {
 			require.Equal(c, c.written[r.Offset], r)
 			kept[r.Offset] = true
-			apply(state, r)
+			applyRecord(state, r)
 		}
 	}
 	require.Equal(c, c.end(), next)
-	require.Equal(c, c.model(), state, "what a reader from the start learns")
-	for id, last := range c.last {
+	require.Equal(c, c.latestValues(), state, "state seen by a reader from the start")
+	for id, last := range c.lastOffset {
 		require.Equal(c, last, lasts[id], "the last batch of producer %d", id)
 	}
 	newest := map[string]Offset{}
@@ -230,13 +232,14 @@ func (c *compacted) check() {
 			continue
 		}
 		require.Nil(c, c.written[off].Value, "the last value of %q", key)
-		require.LessOrEqual(c, c.met[off]+testAge, c.now, "tombstone %d went too soon", off)
-		require.Less(c, off, c.removed, "who has to begin anew is told of tombstone %d", off)
+		require.LessOrEqual(c, c.firstPassAt[off]+testTombstoneAge, c.now, "tombstone %d was removed too early", off)
+		require.Less(c, off, c.removedBelow, "removedBelow must cover tombstone %d", off)
 	}
 }
 
-// checkClean looks at what must be gone below the end of a pass.
-func (c *compacted) checkClean(pass compactParams) {
+// checkCompacted verifies that a complete pass has left no superseded records, expired tombstones
+// or unmerged fillers below its end.
+func (c *compactionModel) checkCompacted(pass compactParams) {
 	newest := map[string]Offset{}
 	for _, r := range c.written[:pass.keys.end] {
 		if r.Key != nil {
@@ -245,20 +248,20 @@ func (c *compacted) checkClean(pass compactParams) {
 	}
 	pending := noHorizon
 	for i, b := range c.batches() {
-		for _, r := range records(c.T, b) {
+		for _, r := range decodeRecords(c.T, b) {
 			if r.Key == nil || r.Offset >= pass.keys.end {
 				continue
 			}
-			require.Equal(c, newest[string(r.Key)], r.Offset, "%q comes again", r.Key)
+			require.Equal(c, newest[string(r.Key)], r.Offset, "a superseded record of %q remains", r.Key)
 			if r.Value == nil {
 				require.NotZero(c, b.Attributes()&attrDeleteHorizon)
-				require.Greater(c, b.BaseTimestamp(), c.now, "tombstone %d is due", r.Offset)
+				require.Greater(c, b.BaseTimestamp(), c.now, "expired tombstone %d remains", r.Offset)
 				pending = min(pending, b.BaseTimestamp())
 			}
 		}
 		if i > 0 && isFiller(b) && b.Last() < pass.keys.end {
 			before := c.batches()[i-1]
-			joined := isFiller(before) && before.Epoch() == b.Epoch() && !c.starts(b.First())
+			joined := isFiller(before) && before.Epoch() == b.Epoch() && !c.isSegmentBase(b.First())
 			require.False(c, joined, "fillers at %d are not merged", b.First())
 		}
 	}
@@ -267,8 +270,8 @@ func (c *compacted) checkClean(pass compactParams) {
 
 func isFiller(b Batch) bool { return b.Count() == 0 && b.ProducerID() < 0 }
 
-func (c *compacted) starts(off Offset) bool {
-	for _, v := range c.views() {
+func (c *compactionModel) isSegmentBase(off Offset) bool {
+	for _, v := range c.segmentInfos() {
 		if v.base == off {
 			return true
 		}
@@ -276,7 +279,7 @@ func (c *compacted) starts(off Offset) bool {
 	return false
 }
 
-func apply(state map[string]string, r Record) {
+func applyRecord(state map[string]string, r Record) {
 	switch {
 	case r.Key == nil:
 	case r.Value == nil:
@@ -286,42 +289,42 @@ func apply(state map[string]string, r Record) {
 	}
 }
 
-func (c *compacted) model() map[string]string {
+func (c *compactionModel) latestValues() map[string]string {
 	state := map[string]string{}
 	for _, r := range c.written {
-		apply(state, r)
+		applyRecord(state, r)
 	}
 	return state
 }
 
-// read lets the reader go on. Once it is at the end it knows what is there, unless
-// it took longer than tombstones stay.
-func (c *compacted) read() {
+// read advances the slow reader. On reaching the end of the log, the reader must have the latest
+// value of every key, unless it took longer than tombstones are retained.
+func (c *compactionModel) read() {
 	left := rapid.IntRange(1, 6).Draw(c.T, "batches")
 	for _, b := range c.batches() {
 		if b.Last() < c.reader.next || left == 0 {
 			continue
 		}
 		left--
-		for _, r := range records(c.T, b) {
+		for _, r := range decodeRecords(c.T, b) {
 			if r.Offset >= c.reader.next {
-				apply(c.reader.state, r)
+				applyRecord(c.reader.values, r)
 			}
 		}
 		c.reader.next = b.Next()
 	}
-	slow := c.now >= c.reader.since+testAge
+	slow := c.now >= c.reader.startedAt+testTombstoneAge
 	if c.reader.next == c.end() && !slow {
-		require.Equal(c, c.model(), c.reader.state, "what a slow reader learns")
+		require.Equal(c, c.latestValues(), c.reader.values, "state seen by a slow reader")
 	}
 	if c.reader.next == c.end() || slow {
-		c.reader = slowReader{state: map[string]string{}, since: c.now}
+		c.reader = slowReader{values: map[string]string{}, startedAt: c.now}
 	}
 }
 
 func TestCompactionModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCompacted(t)
+		c := newCompactionModel(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"append": func(*rapid.T) { c.append() },
 			"append more": func(*rapid.T) {
@@ -332,10 +335,10 @@ func TestCompactionModel(t *testing.T) {
 			"commit":                    func(t *rapid.T) { c.upTo = Offset(rapid.IntRange(int(c.upTo), int(c.end())).Draw(t, "up to")) },
 			"compact":                   func(*rapid.T) { c.upTo = c.end(); c.compact() },
 			"compact what is committed": func(*rapid.T) { c.compact() },
-			"wait":                      func(t *rapid.T) { c.now += int64(rapid.IntRange(1, testAge).Draw(t, "milliseconds")) },
+			"wait":                      func(t *rapid.T) { c.now += int64(rapid.IntRange(1, testTombstoneAge).Draw(t, "milliseconds")) },
 			"read":                      func(*rapid.T) { c.read() },
-			"a producer goes": func(t *rapid.T) {
-				delete(c.last, int64(rapid.IntRange(1, 5).Draw(t, "producer")))
+			"expire a producer": func(t *rapid.T) {
+				delete(c.lastOffset, int64(rapid.IntRange(1, 5).Draw(t, "producer")))
 			},
 		})
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatMayBeCompacted(t *testing.T) {
+func TestPolicySelectsSegmentsToBeCompacted(t *testing.T) {
 	segments := []compactSegment{
 		{base: 0, end: 10, size: 100, maxTimestamp: 1000},
 		{base: 10, end: 20, size: 100, maxTimestamp: 3000},
@@ -21,22 +21,22 @@ func TestWhatMayBeCompacted(t *testing.T) {
 		upTo     Offset
 		want     int
 	}{
-		"no log":                                {nil, 0, 100, 0},
-		"never the active segment":              {segments[:1], 0, 100, 0},
-		"all the others":                        {segments, 0, 100, 3},
-		"one that ends where the bound is":      {segments, 0, 20, 2},
-		"none that goes beyond it":              {segments, 0, 19, 1},
-		"one that is as old as the lag":         {segments, 2000, 100, 3},
-		"none behind one that is younger":       {segments, 2001, 100, 1},
-		"a lag that is longer than time":        {segments, math.MaxInt64, 100, 0},
-		"without a lag a time to come is right": {[]compactSegment{{end: 1, maxTimestamp: 6000}, {}}, 0, 100, 1},
+		"no log":                                 {nil, 0, 100, 0},
+		"never the active segment":               {segments[:1], 0, 100, 0},
+		"all full segments":                      {segments, 0, 100, 3},
+		"a segment that ends at upTo":            {segments, 0, 20, 2},
+		"no segment that extends beyond upTo":    {segments, 0, 19, 1},
+		"a segment exactly as old as the lag":    {segments, 2000, 100, 3},
+		"no segment after one that is too young": {segments, 2001, 100, 1},
+		"maximum lag":                            {segments, math.MaxInt64, 100, 0},
+		"future timestamp without a lag":         {[]compactSegment{{end: 1, maxTimestamp: 6000}, {}}, 0, 100, 1},
 	} {
 		p := compactPolicy{minLag: c.lag}
 		require.Len(t, p.compactable(c.segments, c.upTo, 5000), c.want, name)
 	}
 }
 
-func TestWhetherAPassPays(t *testing.T) {
+func TestPolicyRequiresDirtyRatioOrExpiredTombstone(t *testing.T) {
 	segments := []compactSegment{{base: 0, end: 10, size: 100}, {base: 10, end: 20, size: 50}, {base: 20, end: 30, size: 50}}
 	for name, c := range map[string]struct {
 		segments []compactSegment
@@ -45,21 +45,21 @@ func TestWhetherAPassPays(t *testing.T) {
 		horizon  int64
 		want     bool
 	}{
-		"nothing there":                   {nil, 0, 0, 0, false},
-		"all of it is new":                {segments, 1, 0, noHorizon, true},
-		"half of it is":                   {segments, 0.5, 10, noHorizon, true},
-		"less than asked for":             {segments, 0.51, 10, noHorizon, false},
-		"a segment in part is as a whole": {segments, 0.5, 19, noHorizon, true},
-		"nothing new":                     {segments, 0, 30, noHorizon, false},
-		"nothing new, a tombstone due":    {segments, 0.5, 30, 5000, true},
-		"nothing new, none due yet":       {segments, 0.5, 30, 5001, false},
+		"no segments":                           {nil, 0, 0, 0, false},
+		"all dirty":                             {segments, 1, 0, noHorizon, true},
+		"half dirty":                            {segments, 0.5, 10, noHorizon, true},
+		"below the dirty ratio":                 {segments, 0.51, 10, noHorizon, false},
+		"a partly dirty segment counts in full": {segments, 0.5, 19, noHorizon, true},
+		"nothing dirty":                         {segments, 0, 30, noHorizon, false},
+		"nothing dirty, expired tombstone":      {segments, 0.5, 30, 5000, true},
+		"nothing dirty, unexpired tombstone":    {segments, 0.5, 30, 5001, false},
 	} {
 		p := compactPolicy{dirtyRatio: c.ratio}
 		require.Equal(t, c.want, p.worthwhile(c.segments, c.cleanTo, c.horizon, 5000), name)
 	}
 }
 
-func TestNeighboursAreMergedUpToASegment(t *testing.T) {
+func TestPolicyMergesAdjacentSegmentsUpToSegmentSize(t *testing.T) {
 	sized := func(sizes ...int64) []compactSegment {
 		var segments []compactSegment
 		for i, size := range sizes {
@@ -70,16 +70,16 @@ func TestNeighboursAreMergedUpToASegment(t *testing.T) {
 	for name, c := range map[string]struct {
 		segments []compactSegment
 		end      Offset
-		want     []int // how many are in each group
+		want     []int // number of segments in each group
 	}{
-		"none":                          {nil, 100, nil},
-		"one":                           {sized(5), 100, []int{1}},
-		"as many as fit":                {sized(40, 60, 1, 99, 1), 100, []int{2, 2, 1}},
-		"one that is too large":         {sized(10, 200, 10, 10), 100, []int{1, 1, 2}},
-		"none from the end of a map on": {sized(10, 10, 10), 20, []int{2}},
-		"one in which a map ends":       {sized(10, 10, 10), 21, []int{3}},
-		"an empty map":                  {sized(10), 0, nil},
-		"as far as an index reaches": {[]compactSegment{
+		"none":                                  {nil, 100, nil},
+		"one":                                   {sized(5), 100, []int{1}},
+		"as many as fit":                        {sized(40, 60, 1, 99, 1), 100, []int{2, 2, 1}},
+		"one that is too large":                 {sized(10, 200, 10, 10), 100, []int{1, 1, 2}},
+		"no segment beyond the key map":         {sized(10, 10, 10), 20, []int{2}},
+		"the segment in which the key map ends": {sized(10, 10, 10), 21, []int{3}},
+		"an empty map":                          {sized(10), 0, nil},
+		"limited by the offset range of an index": {[]compactSegment{
 			{base: 0, end: 1, size: 1}, {base: 1, end: math.MaxInt32 + 1, size: 1}, {base: math.MaxInt32 + 1, end: math.MaxInt32 + 2, size: 1},
 		}, math.MaxInt64, []int{2, 1}},
 	} {

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const testAge = 1000 // of tombstones, in milliseconds
+const testTombstoneAge = 1000 // in milliseconds
 
-// compactOnce runs a pass over a whole log at a time, all of it covered from
-// start on.
+// compactOnce runs one pass over all batches as a single group. Unless c.keys is set, the key map
+// covers everything from offset start on.
 func compactOnce(t require.TestingT, batches []Batch, start Offset, c compactParams) ([]Batch, compactStats) {
 	first, size := Offset(0), int64(0)
 	if len(batches) > 0 {
@@ -39,7 +39,7 @@ func compactOnce(t require.TestingT, batches []Batch, start Offset, c compactPar
 	for _, b := range batches {
 		size += int64(len(b))
 	}
-	c.tombstoneAge = testAge
+	c.tombstoneAge = testTombstoneAge
 	r := newRewriter(c, first, size)
 	var out []byte
 	var err error
@@ -52,10 +52,10 @@ func compactOnce(t require.TestingT, batches []Batch, start Offset, c compactPar
 	out = r.finish(out)
 	require.Equal(t, size, r.stats.bytesIn)
 	require.EqualValues(t, len(out), r.stats.bytesOut)
-	return splitAll(t, out), r.stats
+	return splitBatches(t, out), r.stats
 }
 
-func splitAll(t require.TestingT, data []byte) []Batch {
+func splitBatches(t require.TestingT, data []byte) []Batch {
 	var batches []Batch
 	for len(data) > 0 {
 		b, rest, err := SplitBatch(data)
@@ -66,9 +66,9 @@ func splitAll(t require.TestingT, data []byte) []Batch {
 	return batches
 }
 
-// show prints batches so that a table can say what it wants: first offset to
-// last, epoch, then the records as keyed takes them, with their offsets.
-func show(t require.TestingT, batches []Batch) []string {
+// formatBatches formats batches for comparison in table tests: the offset range, the epoch, and
+// then each record as its offset and the form that keyedBatch accepts.
+func formatBatches(t require.TestingT, batches []Batch) []string {
 	var out []string
 	for _, b := range batches {
 		s := fmt.Sprintf("%d-%d e%d:", b.First(), b.Last(), b.Epoch())
@@ -84,7 +84,7 @@ func show(t require.TestingT, batches []Batch) []string {
 	return out
 }
 
-func records(t require.TestingT, b Batch) []Record {
+func decodeRecords(t require.TestingT, b Batch) []Record {
 	var rs []Record
 	for r, err := range b.Records() {
 		require.NoError(t, err)
@@ -93,28 +93,28 @@ func records(t require.TestingT, b Batch) []Record {
 	return rs
 }
 
-// patched sets fields of a header.
-func patched(b Batch, change func(h Batch)) Batch {
+// patchBatch returns a copy of b that has been modified by change and has a valid checksum.
+func patchBatch(b Batch, change func(h Batch)) Batch {
 	b = append(Batch(nil), b...)
 	change(b)
-	return reseal(b)
+	return fixChecksum(b)
 }
 
-// rawBatch makes a batch of one record of the bytes given in hexadecimal.
+// rawBatch returns a batch of one record, whose encoding is given in hexadecimal.
 func rawBatch(first Offset, epoch Epoch, record string) Batch {
 	raw, err := hex.DecodeString(strings.ReplaceAll(record, " ", ""))
 	if err != nil {
 		panic(err)
 	}
 	b := append(fillerOf(first, first, epoch), raw...)
-	return patched(b, func(h Batch) {
+	return patchBatch(b, func(h Batch) {
 		binary.BigEndian.PutUint32(h[atLength:], uint32(len(h)-lengthEnd))
 		h[atCount+3] = 1
 	})
 }
 
 func withProducer(b Batch, id int64, epoch int16, sequence int32) Batch {
-	return patched(b, func(h Batch) {
+	return patchBatch(b, func(h Batch) {
 		binary.BigEndian.PutUint64(h[atProducer:], uint64(id))
 		binary.BigEndian.PutUint16(h[atProducerEpoch:], uint16(epoch))
 		binary.BigEndian.PutUint32(h[atSequence:], uint32(sequence))
@@ -122,62 +122,62 @@ func withProducer(b Batch, id int64, epoch int16, sequence int32) Batch {
 }
 
 func withAttrs(b Batch, attrs uint16) Batch {
-	return patched(b, func(h Batch) { binary.BigEndian.PutUint16(h[atAttrs:], attrs) })
+	return patchBatch(b, func(h Batch) { binary.BigEndian.PutUint16(h[atAttrs:], attrs) })
 }
 
-func TestCompactionKeepsTheLastOfEachKey(t *testing.T) {
+func TestRewriterKeepsLastRecordOfEachKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		in   []Batch
 		want []string
 	}{
 		"nothing": {},
-		"a key that comes again": {
-			[]Batch{keyed(0, 1, 5, "a=1", "b=1"), keyed(2, 1, 5, "a=2")},
+		"a repeated key": {
+			[]Batch{keyedBatch(0, 1, 5, "a=1", "b=1"), keyedBatch(2, 1, 5, "a=2")},
 			[]string{"0-1 e1: 1/b=1", "2-2 e1: 2/a=2"},
 		},
-		"a key that comes again in its batch": {
-			[]Batch{keyed(0, 1, 5, "a=1", "a=2", "a=3", "b=1")},
+		"a key repeated within a batch": {
+			[]Batch{keyedBatch(0, 1, 5, "a=1", "a=2", "a=3", "b=1")},
 			[]string{"0-3 e1: 2/a=3 3/b=1"},
 		},
 		"records without a key": {
-			[]Batch{keyed(0, 1, 5, "=1", "=1", "a=1"), keyed(3, 1, 5, "=1", "a=2")},
+			[]Batch{keyedBatch(0, 1, 5, "=1", "=1", "a=1"), keyedBatch(3, 1, 5, "=1", "a=2")},
 			[]string{"0-2 e1: 0/=1 1/=1", "3-4 e1: 3/=1 4/a=2"},
 		},
 		"a tombstone supersedes": {
-			[]Batch{keyed(0, 1, 5, "a=1", "b=1"), keyed(2, 1, 5, "a")},
+			[]Batch{keyedBatch(0, 1, 5, "a=1", "b=1"), keyedBatch(2, 1, 5, "a")},
 			[]string{"0-1 e1: 1/b=1", "2-2 e1: 2/a"},
 		},
 		"a tombstone is superseded": {
-			[]Batch{keyed(0, 1, 5, "a", "b=1"), keyed(2, 1, 5, "a=2")},
+			[]Batch{keyedBatch(0, 1, 5, "a", "b=1"), keyedBatch(2, 1, 5, "a=2")},
 			[]string{"0-1 e1: 1/b=1", "2-2 e1: 2/a=2"},
 		},
 		"empty batches become one filler": {
-			[]Batch{keyed(7, 1, 5, "a=1", "b=1"), keyed(9, 1, 5, "a=2"), keyed(10, 1, 5, "a=3", "b=2")},
+			[]Batch{keyedBatch(7, 1, 5, "a=1", "b=1"), keyedBatch(9, 1, 5, "a=2"), keyedBatch(10, 1, 5, "a=3", "b=2")},
 			[]string{"7-9 e1:", "10-11 e1: 10/a=3 11/b=2"},
 		},
 		"a filler at the end": {
-			[]Batch{keyed(0, 1, 5, "b=1"), keyed(1, 1, 5, "a=1"), fillerOf(2, 2, 1), keyed(3, 1, 5, "a=2"), fillerOf(4, 7, 1)},
+			[]Batch{keyedBatch(0, 1, 5, "b=1"), keyedBatch(1, 1, 5, "a=1"), fillerOf(2, 2, 1), keyedBatch(3, 1, 5, "a=2"), fillerOf(4, 7, 1)},
 			[]string{"0-0 e1: 0/b=1", "1-2 e1:", "3-3 e1: 3/a=2", "4-7 e1:"},
 		},
 		"fillers merge with those already there": {
-			[]Batch{fillerOf(0, 4, 1), keyed(5, 1, 5, "a=1"), fillerOf(6, 9, 1), fillerOf(10, 11, 1), keyed(12, 1, 5, "a=2")},
+			[]Batch{fillerOf(0, 4, 1), keyedBatch(5, 1, 5, "a=1"), fillerOf(6, 9, 1), fillerOf(10, 11, 1), keyedBatch(12, 1, 5, "a=2")},
 			[]string{"0-11 e1:", "12-12 e1: 12/a=2"},
 		},
 		"a filler ends with its epoch": {
-			[]Batch{keyed(0, 1, 5, "a=1"), keyed(1, 2, 5, "a=2"), fillerOf(2, 5, 2), keyed(6, 4, 5, "a=3")},
+			[]Batch{keyedBatch(0, 1, 5, "a=1"), keyedBatch(1, 2, 5, "a=2"), fillerOf(2, 5, 2), keyedBatch(6, 4, 5, "a=3")},
 			[]string{"0-0 e1:", "1-5 e2:", "6-6 e4: 6/a=3"},
 		},
-		"a filler reaches as far as a delta": {
-			[]Batch{fillerOf(0, math.MaxInt32-1, 1), keyed(math.MaxInt32, 1, 5, "a=1"), keyed(math.MaxInt32+1, 1, 5, "a=2"), keyed(math.MaxInt32+2, 1, 5, "a=3")},
+		"a filler is limited by the maximum offset delta": {
+			[]Batch{fillerOf(0, math.MaxInt32-1, 1), keyedBatch(math.MaxInt32, 1, 5, "a=1"), keyedBatch(math.MaxInt32+1, 1, 5, "a=2"), keyedBatch(math.MaxInt32+2, 1, 5, "a=3")},
 			[]string{"0-2147483647 e1:", "2147483648-2147483648 e1:", "2147483649-2147483649 e1: 2147483649/a=3"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out, stats := compactOnce(t, c.in, 0, compactParams{now: 5000})
-			require.Equal(t, c.want, show(t, out))
+			require.Equal(t, c.want, formatBatches(t, out))
 			require.True(t, stats.changed || len(c.in) == 0)
 			again, stats := compactOnce(t, out, 0, compactParams{now: 5000})
-			require.Equal(t, out, again, "the same pass changes nothing more")
+			require.Equal(t, out, again, "a second pass changes nothing")
 			require.False(t, stats.changed)
 		})
 	}
@@ -189,7 +189,7 @@ func fillerOf(first, last Offset, epoch Epoch) Batch {
 	return f.header[:]
 }
 
-// The bytes below are a promise to files already on users' disks.
+// The expected bytes must never change, because existing logs contain this format.
 func TestFillerGolden(t *testing.T) {
 	const want = "0000000000000007" + "00000031" + "00000003" + "02" + "7bbd84bc" +
 		"0000" + "00000002" + "ffffffffffffffff" + "ffffffffffffffff" +
@@ -197,8 +197,9 @@ func TestFillerGolden(t *testing.T) {
 	require.Equal(t, want, fmt.Sprintf("%x", []byte(fillerOf(7, 9, 3))))
 }
 
-// A log that ends within a filler of another needs the rest of it, and of nothing else.
-func TestTheRestOfAFiller(t *testing.T) {
+// A follower whose log ends inside one of the leader's fillers needs the remainder of that filler.
+// No other kind of batch can be split.
+func TestBatchRestSplitsOnlyFillers(t *testing.T) {
 	b := fillerOf(7, 11, 3)
 	rest, ok := b.Rest(9)
 	require.True(t, ok)
@@ -208,27 +209,27 @@ func TestTheRestOfAFiller(t *testing.T) {
 		b    Batch
 		from Offset
 	}{
-		"it begins there":    {b, 7},
-		"it begins behind":   {b, 6},
-		"it ends before":     {b, 12},
-		"it has records":     {keyed(7, 3, 10, "a=1", "b=2"), 8},
-		"a producer's is it": {withProducer(fillerOf(7, 11, 3), 4, 0, 9), 9},
-		"it is a control's":  {withAttrs(fillerOf(7, 11, 3), attrControl), 9},
+		"from is the first offset": {b, 7},
+		"from is before the batch": {b, 6},
+		"from is after the batch":  {b, 12},
+		"batch with records":       {keyedBatch(7, 3, 10, "a=1", "b=2"), 8},
+		"batch with a producer ID": {withProducer(fillerOf(7, 11, 3), 4, 0, 9), 9},
+		"control batch":            {withAttrs(fillerOf(7, 11, 3), attrControl), 9},
 	} {
 		_, ok := c.b.Rest(c.from)
 		require.False(t, ok, name)
 	}
 }
 
-func TestWhatNothingWasDroppedFromPassesAsItIs(t *testing.T) {
+func TestRewriterCopiesUnchangedBatchesVerbatim(t *testing.T) {
 	in := []Batch{
-		keyed(0, 1, 5, "a=1", "=1"),
-		withAttrs(keyed(2, 1, 5, "b=1", "c=1"), attrAppendTime),
-		withProducer(keyed(4, 1, 5, "d=1"), 8, 1, math.MaxInt32),
-		withAttrs(keyed(5, 1, 5, "f=0"), attrControl),
-		withAttrs(keyed(6, 2, 5, "a=2", "e"), attrTransactional),
-		patched(keyed(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[atMaxTimestamp:], 9_000) }),
-		patched(keyed(10, 2, 5, "h=1", "i=1"), func(h Batch) { h[BatchOverhead+1] = 0xff }), // attributes of a record
+		keyedBatch(0, 1, 5, "a=1", "=1"),
+		withAttrs(keyedBatch(2, 1, 5, "b=1", "c=1"), attrAppendTime),
+		withProducer(keyedBatch(4, 1, 5, "d=1"), 8, 1, math.MaxInt32),
+		withAttrs(keyedBatch(5, 1, 5, "f=0"), attrControl),
+		withAttrs(keyedBatch(6, 2, 5, "a=2", "e"), attrTransactional),
+		patchBatch(keyedBatch(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[atMaxTimestamp:], 9_000) }),
+		patchBatch(keyedBatch(10, 2, 5, "h=1", "i=1"), func(h Batch) { h[BatchOverhead+1] = 0xff }), // the first record's attributes
 	}
 	out, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 	require.Equal(t, in, out)
@@ -237,14 +238,14 @@ func TestWhatNothingWasDroppedFromPassesAsItIs(t *testing.T) {
 	require.Equal(t, noHorizon, stats.nextHorizon)
 }
 
-func TestWhatIsKeptOfABatchStaysAsItIs(t *testing.T) {
+func TestRewriterPreservesHeaderAndSurvivingRecords(t *testing.T) {
 	for _, attrs := range []uint16{0, attrAppendTime, attrTransactional} {
-		in := withProducer(keyed(10, 3, 500, "a=1", "b=1", "=1", "a=2", "c=1"), 77, 5, math.MaxInt32-1)
+		in := withProducer(keyedBatch(10, 3, 500, "a=1", "b=1", "=1", "a=2", "c=1"), 77, 5, math.MaxInt32-1)
 		in = withAttrs(in, attrs)
-		out, stats := compactOnce(t, []Batch{in, keyed(15, 3, 5, "c=2", "a=3")}, 0, compactParams{now: 5000})
+		out, stats := compactOnce(t, []Batch{in, keyedBatch(15, 3, 5, "c=2", "a=3")}, 0, compactParams{now: 5000})
 		require.Len(t, out, 2)
 		b := out[0]
-		want := patched(in, func(h Batch) {
+		want := patchBatch(in, func(h Batch) {
 			if attrs&attrAppendTime == 0 {
 				binary.BigEndian.PutUint64(h[atMaxTimestamp:], 502)
 			}
@@ -268,18 +269,18 @@ func TestWhatIsKeptOfABatchStaysAsItIs(t *testing.T) {
 	}
 }
 
-func TestTheLastBatchOfAnActiveProducerStays(t *testing.T) {
+func TestRewriterKeepsLastBatchOfActiveProducer(t *testing.T) {
 	for _, attrs := range []uint16{0, attrAppendTime, attrDeleteHorizon} {
-		old := withAttrs(withProducer(keyed(1, 1, 10, "a=1", "b=1"), 7, 2, 30), attrs)
-		in := []Batch{keyed(0, 1, 10, "a=0"), old, keyed(3, 1, 10, "a=2", "b=2"), withProducer(keyed(5, 1, 10, "a=3"), 8, 0, 0), keyed(6, 1, 10, "a=4")}
+		old := withAttrs(withProducer(keyedBatch(1, 1, 10, "a=1", "b=1"), 7, 2, 30), attrs)
+		in := []Batch{keyedBatch(0, 1, 10, "a=0"), old, keyedBatch(3, 1, 10, "a=2", "b=2"), withProducer(keyedBatch(5, 1, 10, "a=3"), 8, 0, 0), keyedBatch(6, 1, 10, "a=4")}
 		var asked []Offset
 		active := compactParams{now: 5000, isProducersLast: func(b Batch) bool {
 			asked = append(asked, b.First())
 			return b.ProducerID() == 7
 		}}
 		out, stats := compactOnce(t, in, 0, active)
-		require.Equal(t, []string{"0-0 e1:", "1-2 e1:", "3-4 e1: 4/b=2", "5-5 e1:", "6-6 e1: 6/a=4"}, show(t, out))
-		require.Equal(t, []Offset{1, 5}, asked, "asked of batches of producers alone")
+		require.Equal(t, []string{"0-0 e1:", "1-2 e1:", "3-4 e1: 4/b=2", "5-5 e1:", "6-6 e1: 6/a=4"}, formatBatches(t, out))
+		require.Equal(t, []Offset{1, 5}, asked, "the callback sees only batches with a producer ID")
 		b := out[1]
 		require.Equal(t, []int64{7, 2, 30}, []int64{b.ProducerID(), int64(b.ProducerEpoch()), int64(b.BaseSequence())})
 		require.Equal(t, attrs&attrAppendTime, b.Attributes())
@@ -292,13 +293,13 @@ func TestTheLastBatchOfAnActiveProducerStays(t *testing.T) {
 		require.Equal(t, out, again)
 		require.False(t, stats.changed)
 		later, stats := compactOnce(t, out, 0, compactParams{now: 5000})
-		require.Equal(t, []string{"0-2 e1:", "3-4 e1: 4/b=2", "5-5 e1:", "6-6 e1: 6/a=4"}, show(t, later))
+		require.Equal(t, []string{"0-2 e1:", "3-4 e1: 4/b=2", "5-5 e1:", "6-6 e1: 6/a=4"}, formatBatches(t, later))
 		require.True(t, stats.changed)
 	}
 }
 
-func TestABatchThatIsEmptiedIsAChange(t *testing.T) {
-	in := []Batch{withProducer(keyed(0, 1, 10, "a=1"), 7, 2, 30), keyed(1, 1, 10, "a=2")}
+func TestRewriterReportsEmptiedBatchAsChange(t *testing.T) {
+	in := []Batch{withProducer(keyedBatch(0, 1, 10, "a=1"), 7, 2, 30), keyedBatch(1, 1, 10, "a=2")}
 	_, stats := compactOnce(t, in, 0, compactParams{now: 5000, isProducersLast: func(Batch) bool { return true }})
 	require.True(t, stats.changed)
 }
@@ -306,42 +307,42 @@ func TestABatchThatIsEmptiedIsAChange(t *testing.T) {
 func TestCompactionKeepsTheCodec(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		rides(&b, 8<<10)
-		b.Append(1_700_000_000_000, []byte("zone-0"), ride(0), nil) // newer than the first record
+		buildRides(&b, 8<<10)
+		b.Append(1_700_000_000_000, []byte("zone-0"), rideJSON(0), nil) // supersedes the first record
 		batch := append(Batch(nil), b.Compress(codec)...)
 		out, stats := compactOnce(t, []Batch{batch}, 0, compactParams{now: 5000, isProducersLast: func(Batch) bool { return false }})
 		require.True(t, stats.changed)
 		require.Len(t, out, 1)
 		require.Equal(t, codec, out[0].Compression())
-		want := collect(t, batch)[1:]
-		require.Equal(t, want, collect(t, out[0]))
+		want := collectRecords(t, batch)[1:]
+		require.Equal(t, want, collectRecords(t, out[0]))
 	}
 }
 
-func TestARewriterRefusesWhatIsNotSound(t *testing.T) {
-	good := keyed(3, 2, 10, "a=1", "b=1")
+func TestRewriterRejectsInvalidBatches(t *testing.T) {
+	good := keyedBatch(3, 2, 10, "a=1", "b=1")
 	for name, c := range map[string]struct {
 		b    Batch
 		want error
 	}{
-		"a hole":                       {keyed(4, 2, 10, "a=1"), ErrCorrupt},
-		"an older epoch":               {keyed(3, 0, 10, "a=1"), ErrCorrupt},
-		"damage":                       {append(append(Batch(nil), good[:70]...), append([]byte{good[70] ^ 1}, good[71:]...)...), ErrCorrupt},
-		"a record that is too long":    {patched(good, func(h Batch) { h[BatchOverhead] = 0x7e }), ErrCorrupt},
-		"a record that is too short":   {patched(good, func(h Batch) { h[BatchOverhead] -= 2 }), ErrCorrupt},
-		"two records at one offset":    {patched(good, func(h Batch) { h[BatchOverhead+(len(good)-BatchOverhead)/2+3] = 0 }), ErrCorrupt},
-		"a record beyond the batch":    {patched(good, func(h Batch) { h[BatchOverhead+(len(good)-BatchOverhead)/2+3] = 4 }), ErrCorrupt},
-		"a header without a key":       {rawBatch(3, 2, "12 00 00 00 02 61 01 02 01 01"), ErrCorrupt},
-		"bytes behind the last record": {patched(good, func(h Batch) { h[atCount+3] = 1 }), ErrCorrupt},
-		"bytes behind no record":       {patched(good, func(h Batch) { h[atCount+3] = 0 }), ErrCorrupt},
-		"a codec that is not read":     {withAttrs(good, 5), ErrUnsupported},
-		"a codec that nobody knows":    {withAttrs(good, 7), ErrUnsupported},
+		"gap":                              {keyedBatch(4, 2, 10, "a=1"), ErrCorrupt},
+		"an older epoch":                   {keyedBatch(3, 0, 10, "a=1"), ErrCorrupt},
+		"damage":                           {append(append(Batch(nil), good[:70]...), append([]byte{good[70] ^ 1}, good[71:]...)...), ErrCorrupt},
+		"a record that is too long":        {patchBatch(good, func(h Batch) { h[BatchOverhead] = 0x7e }), ErrCorrupt},
+		"a record that is too short":       {patchBatch(good, func(h Batch) { h[BatchOverhead] -= 2 }), ErrCorrupt},
+		"two records at one offset":        {patchBatch(good, func(h Batch) { h[BatchOverhead+(len(good)-BatchOverhead)/2+3] = 0 }), ErrCorrupt},
+		"a record beyond the batch":        {patchBatch(good, func(h Batch) { h[BatchOverhead+(len(good)-BatchOverhead)/2+3] = 4 }), ErrCorrupt},
+		"a header without a key":           {rawBatch(3, 2, "12 00 00 00 02 61 01 02 01 01"), ErrCorrupt},
+		"bytes after the last record":      {patchBatch(good, func(h Batch) { h[atCount+3] = 1 }), ErrCorrupt},
+		"bytes in a batch without records": {patchBatch(good, func(h Batch) { h[atCount+3] = 0 }), ErrCorrupt},
+		"unknown codec 5":                  {withAttrs(good, 5), ErrUnsupported},
+		"unknown codec 7":                  {withAttrs(good, 7), ErrUnsupported},
 	} {
 		t.Run(name, func(t *testing.T) {
 			keys := newKeyMap(1<<10, 0, 10)
 			keys.end = 10
 			r := newRewriter(compactParams{keys: keys, limit: 1 << 20}, 0, 1000)
-			out, err := r.rewrite(nil, keyed(0, 1, 10, "c=1", "d=1", "e=1"))
+			out, err := r.rewrite(nil, keyedBatch(0, 1, 10, "c=1", "d=1", "e=1"))
 			require.NoError(t, err)
 			same, err := r.rewrite(out, c.b)
 			require.ErrorIs(t, err, c.want)
@@ -353,8 +354,8 @@ func TestARewriterRefusesWhatIsNotSound(t *testing.T) {
 	require.Equal(t, good, Batch(out))
 }
 
-// Whatever bytes pass for a batch, rewriting them panics never, invents nothing
-// and is done after one pass.
+// For any input that passes as a batch, rewriting must not panic or invent records, and a second
+// pass must change nothing.
 func FuzzCompact(f *testing.F) {
 	f.Add([]byte(goldenBatch()), int64(0))
 	f.Fuzz(func(t *testing.T, data []byte, now int64) {
@@ -362,7 +363,7 @@ func FuzzCompact(f *testing.F) {
 		if err != nil {
 			return
 		}
-		b, now = reseal(append(Batch(nil), b...)), now%(1<<50)
+		b, now = fixChecksum(append(Batch(nil), b...)), now%(1<<50)
 		limit := len(b) * 4
 		if b.Check() != nil || b.Next() < b.First() {
 			return
@@ -371,7 +372,7 @@ func FuzzCompact(f *testing.F) {
 		if _, err := keys.addBatch(b, limit); err != nil {
 			return
 		}
-		c := compactParams{keys: keys, now: now, tombstoneAge: testAge, limit: limit}
+		c := compactParams{keys: keys, now: now, tombstoneAge: testTombstoneAge, limit: limit}
 		r := newRewriter(c, b.First(), int64(len(b)))
 		out, err := r.rewrite(nil, b)
 		if err != nil {
@@ -380,17 +381,17 @@ func FuzzCompact(f *testing.F) {
 			return
 		}
 		out = r.finish(out)
-		got := splitAll(t, out)
+		got := splitBatches(t, out)
 		require.Len(t, got, 1)
 		require.Equal(t, []Offset{b.First(), b.Last()}, []Offset{got[0].First(), got[0].Last()})
 		require.Equal(t, b.Epoch(), got[0].Epoch())
 		require.Equal(t, !bytes.Equal(b, out), r.stats.changed)
 		if got[0].Count() > 0 && b.Attributes()&attrControl == 0 {
 			was := map[Offset]Record{}
-			for _, rec := range records(t, b) {
+			for _, rec := range decodeRecords(t, b) {
 				was[rec.Offset] = rec
 			}
-			for _, rec := range records(t, got[0]) {
+			for _, rec := range decodeRecords(t, got[0]) {
 				require.Equal(t, was[rec.Offset], rec)
 			}
 		}
@@ -401,7 +402,7 @@ func FuzzCompact(f *testing.F) {
 	})
 }
 
-func TestThePartsOfAPassAddUp(t *testing.T) {
+func TestCompactStatsAdd(t *testing.T) {
 	a := compactStats{recordsIn: 1, recordsOut: 2, bytesIn: 3, bytesOut: 4, changed: true, tombstones: 5, removedBelow: 6, nextHorizon: 7}
 	b := compactStats{recordsIn: 10, recordsOut: 20, bytesIn: 30, bytesOut: 40, tombstones: 50, removedBelow: 5, nextHorizon: 8}
 	want := compactStats{recordsIn: 11, recordsOut: 22, bytesIn: 33, bytesOut: 44, changed: true, tombstones: 55, removedBelow: 6, nextHorizon: 7}
@@ -412,42 +413,42 @@ func TestThePartsOfAPassAddUp(t *testing.T) {
 	}
 }
 
-func TestATombstoneStaysUntilItsHorizon(t *testing.T) {
-	in := []Batch{keyed(0, 1, 10, "a=1", "b=1"), withProducer(keyed(2, 1, 10, "a", "=1", "b=2"), 4, 0, 9)}
+func TestTombstoneIsKeptUntilDeleteHorizon(t *testing.T) {
+	in := []Batch{keyedBatch(0, 1, 10, "a=1", "b=1"), withProducer(keyedBatch(2, 1, 10, "a", "=1", "b=2"), 4, 0, 9)}
 	first, stats := compactOnce(t, in, 0, compactParams{now: 5000})
-	require.Equal(t, []string{"0-1 e1:", "2-4 e1: 2/a 3/=1 4/b=2"}, show(t, first))
+	require.Equal(t, []string{"0-1 e1:", "2-4 e1: 2/a 3/=1 4/b=2"}, formatBatches(t, first))
 	b := first[1]
 	require.EqualValues(t, attrDeleteHorizon, b.Attributes())
 	require.EqualValues(t, 6000, b.BaseTimestamp())
 	require.EqualValues(t, 12, b.MaxTimestamp())
 	require.Equal(t, []int64{4, 9}, []int64{b.ProducerID(), int64(b.BaseSequence())})
-	require.Equal(t, records(t, in[1]), records(t, b), "times and all the rest are as they were")
+	require.Equal(t, decodeRecords(t, in[1]), decodeRecords(t, b), "the records and their timestamps are unchanged")
 	require.EqualValues(t, 6000, stats.nextHorizon)
 	require.Zero(t, stats.removedBelow)
 
-	// A later pass neither moves the horizon nor removes the tombstone before it.
+	// A pass before the horizon neither moves the horizon nor removes the tombstone.
 	out, stats := compactOnce(t, first, 5, compactParams{now: 5999})
 	require.Equal(t, first, out)
 	require.EqualValues(t, 6000, stats.nextHorizon)
 
 	for name, start := range map[string]Offset{"compacted before": 5, "covered now": 0} {
 		out, stats = compactOnce(t, first, start, compactParams{now: 6000})
-		require.Equal(t, []string{"0-1 e1:", "2-4 e1: 3/=1 4/b=2"}, show(t, out), name)
+		require.Equal(t, []string{"0-1 e1:", "2-4 e1: 3/=1 4/b=2"}, formatBatches(t, out), name)
 		require.EqualValues(t, attrDeleteHorizon, out[1].Attributes())
-		require.Equal(t, records(t, in[1])[1:], records(t, out[1]))
+		require.Equal(t, decodeRecords(t, in[1])[1:], decodeRecords(t, out[1]))
 		require.EqualValues(t, 3, stats.removedBelow)
 		require.EqualValues(t, 1, stats.tombstones)
 		require.Equal(t, noHorizon, stats.nextHorizon)
 	}
 }
 
-func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
-	dead := func(b Batch) Batch { // its horizon has passed
+func TestTombstoneIsRemovedOnlyAfterEarlierRecords(t *testing.T) {
+	expired := func(b Batch) Batch { // gives b a delete horizon that has already passed
 		out, _ := compactOnce(t, []Batch{b}, b.First(), compactParams{now: 0})
 		return out[0]
 	}
-	t.Run("not behind the map", func(t *testing.T) {
-		in := []Batch{keyed(0, 1, 10, "a=1"), dead(keyed(1, 1, 10, "a")), keyed(2, 1, 10, "b")}
+	t.Run("kept beyond the key map", func(t *testing.T) {
+		in := []Batch{keyedBatch(0, 1, 10, "a=1"), expired(keyedBatch(1, 1, 10, "a")), keyedBatch(2, 1, 10, "b")}
 		c := compactParams{now: 5000, keys: newKeyMap(1<<10, 0, 10)}
 		_, err := c.keys.addBatch(in[0], 1<<20)
 		require.NoError(t, err)
@@ -455,40 +456,40 @@ func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
 		require.Equal(t, in, out)
 		require.Equal(t, noHorizon, stats.nextHorizon)
 	})
-	t.Run("not behind the end of a map within its batch", func(t *testing.T) {
-		in := []Batch{keyed(0, 1, 10, "a=1"), dead(keyed(1, 1, 10, "b", "a"))}
-		c := compactParams{now: 5000, keys: newKeyMap(3*keyEntrySize, 0, 10)} // room for two
+	t.Run("kept if the key map ends earlier in its batch", func(t *testing.T) {
+		in := []Batch{keyedBatch(0, 1, 10, "a=1"), expired(keyedBatch(1, 1, 10, "b", "a"))}
+		c := compactParams{now: 5000, keys: newKeyMap(3*keyEntrySize, 0, 10)} // holds two keys
 		for _, b := range in {
 			_, err := c.keys.addBatch(b, 1<<20)
 			require.NoError(t, err)
 		}
 		c.keys.end = 2
 		out, stats := compactOnce(t, in, 0, c)
-		require.Equal(t, []string{"0-0 e1:", "1-2 e1: 2/a"}, show(t, out))
-		require.Equal(t, noHorizon, stats.nextHorizon, "the next pass meets it anyway")
+		require.Equal(t, []string{"0-0 e1:", "1-2 e1: 2/a"}, formatBatches(t, out))
+		require.Equal(t, noHorizon, stats.nextHorizon, "the next pass covers the tombstone anyway")
 		require.EqualValues(t, 2, stats.removedBelow)
 	})
-	t.Run("not if it should be in the map and is not", func(t *testing.T) {
-		in := []Batch{dead(keyed(0, 1, 10, "a"))}
+	t.Run("kept if missing from the key map", func(t *testing.T) {
+		in := []Batch{expired(keyedBatch(0, 1, 10, "a"))}
 		c := compactParams{now: 5000, keys: newKeyMap(1<<10, 0, 10)}
 		c.keys.end = 1
 		out, _ := compactOnce(t, in, 0, c)
 		require.Equal(t, in, out)
 	})
-	t.Run("superseded it is none that a replica could miss", func(t *testing.T) {
-		in := []Batch{dead(keyed(0, 1, 10, "a", "b")), keyed(2, 1, 10, "a=1")}
+	t.Run("a superseded tombstone does not count as removed", func(t *testing.T) {
+		in := []Batch{expired(keyedBatch(0, 1, 10, "a", "b")), keyedBatch(2, 1, 10, "a=1")}
 		_, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 		require.Equal(t, []int64{1, 2}, []int64{stats.tombstones, int64(stats.removedBelow)})
 	})
-	t.Run("one of a transaction deletes nothing yet", func(t *testing.T) {
-		in := []Batch{keyed(0, 1, 10, "a=1"), withAttrs(keyed(1, 1, 10, "a"), attrTransactional)}
+	t.Run("a transactional tombstone deletes nothing", func(t *testing.T) {
+		in := []Batch{keyedBatch(0, 1, 10, "a=1"), withAttrs(keyedBatch(1, 1, 10, "a"), attrTransactional)}
 		out, _ := compactOnce(t, in, 0, compactParams{now: 5000})
 		require.Equal(t, in, out)
 		in[1] = withAttrs(in[1], attrTransactional|attrDeleteHorizon)
 		out, _ = compactOnce(t, in, 2, compactParams{now: 5000})
 		require.Equal(t, in, out)
 	})
-	t.Run("nor does one without a key", func(t *testing.T) {
+	t.Run("a null value without a key is not a tombstone", func(t *testing.T) {
 		var b Builder
 		b.Append(1, nil, nil, nil)
 		for _, attrs := range []uint16{0, attrDeleteHorizon} {
@@ -500,22 +501,22 @@ func TestATombstoneIsRemovedOnlyIfNothingItDeletesRemains(t *testing.T) {
 	})
 }
 
-func TestAHorizonWithoutTombstonesIsNotWaitedFor(t *testing.T) {
-	in := []Batch{withAttrs(keyed(0, 1, 9000, "a=1"), attrDeleteHorizon)}
+func TestDeleteHorizonWithoutTombstonesIsIgnored(t *testing.T) {
+	in := []Batch{withAttrs(keyedBatch(0, 1, 9000, "a=1"), attrDeleteHorizon)}
 	out, stats := compactOnce(t, in, 0, compactParams{now: 5000})
 	require.Equal(t, in, out)
 	require.Equal(t, noHorizon, stats.nextHorizon)
 }
 
-func TestAHorizonLeavesTheAttributesOfRecords(t *testing.T) {
+func TestDeleteHorizonPreservesRecordAttributes(t *testing.T) {
 	in := []Batch{rawBatch(0, 1, "0e 7f 00 00 02 61 01 00")}
 	out, _ := compactOnce(t, in, 0, compactParams{now: 5000})
 	require.EqualValues(t, attrDeleteHorizon, out[0].Attributes())
 	require.EqualValues(t, 0x7f, out[0][BatchOverhead+1])
 }
 
-func TestAHorizonMakesNoBatchTooLong(t *testing.T) {
-	in := []Batch{keyed(0, 1, 10, "a", "b"), keyed(2, 1, 10, "c=1")}
+func TestDeleteHorizonRespectsSizeLimits(t *testing.T) {
+	in := []Batch{keyedBatch(0, 1, 10, "a", "b"), keyedBatch(2, 1, 10, "c=1")}
 	grown, _ := compactOnce(t, in, 0, compactParams{now: 1 << 40})
 	n := len(grown[0]) - BatchOverhead
 	require.Greater(t, n, len(in[0])-BatchOverhead)
@@ -525,12 +526,12 @@ func TestAHorizonMakesNoBatchTooLong(t *testing.T) {
 	require.Equal(t, in, out)
 	require.Equal(t, noHorizon, stats.nextHorizon)
 
-	// Nor a file.
-	rewriteAll := func(room int64) int {
+	// A horizon must not push the segment over its size limit either.
+	rewriteAll := func(maxSize int64) int {
 		c := compactParams{now: 1 << 40, limit: 1 << 20, keys: newKeyMap(1<<10, 0, 10)}
 		r := newRewriter(c, 0, int64(len(in[0])+len(in[1])))
 		c.keys.end = 3
-		r.maxOutputSize = room
+		r.maxOutputSize = maxSize
 		var out []byte
 		for _, b := range in {
 			var err error
@@ -539,18 +540,18 @@ func TestAHorizonMakesNoBatchTooLong(t *testing.T) {
 		}
 		return len(r.finish(out))
 	}
-	most := int64(len(grown[0]) + len(grown[1]) + BatchOverhead) // with a filler that may be held
+	most := int64(len(grown[0]) + len(grown[1]) + BatchOverhead) // allows for a pending filler
 	require.Equal(t, len(grown[0])+len(grown[1]), rewriteAll(most))
 	require.Equal(t, len(in[0])+len(in[1]), rewriteAll(most-1))
 }
 
-func TestAHorizonBeyondTime(t *testing.T) {
-	b := keyed(0, 1, math.MinInt64/2, "a", "b=1")
+func TestDeleteHorizonSaturatesOnOverflow(t *testing.T) {
+	b := keyedBatch(0, 1, math.MinInt64/2, "a", "b=1")
 	c := compactParams{now: 5000, tombstoneAge: math.MaxInt64, limit: 1 << 20, keys: newKeyMap(1<<10, 0, 10)}
 	c.keys.end = 2
 	out, err := newRewriter(c, 0, int64(len(b))).rewrite(nil, b)
 	require.NoError(t, err)
 	require.Equal(t, noHorizon, Batch(out).BaseTimestamp())
 	require.EqualValues(t, int64(math.MinInt64/2+1), Batch(out).MaxTimestamp())
-	require.Equal(t, records(t, b), records(t, Batch(out)))
+	require.Equal(t, decodeRecords(t, b), decodeRecords(t, Batch(out)))
 }

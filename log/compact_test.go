@@ -16,29 +16,29 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-var compactSegments = log.Config{SegmentBytes: 700, IndexInterval: 150, Memory: log.NewMemory(300)}
+var compactTestConfig = log.Config{SegmentBytes: 700, IndexInterval: 150, Memory: log.NewMemory(300)}
 
-// A keyedLog is a log of keys and values, and all that was ever written to it.
+// A keyedLog wraps a log of keyed records, and remembers every record written to it.
 type keyedLog struct {
 	*log.Log
-	t     require.TestingT
-	rng   *rand.Rand
-	all   []log.Record // by offset
-	clock int64        // of the records
+	t       require.TestingT
+	rng     *rand.Rand
+	written []log.Record // indexed by offset
+	clock   int64        // timestamp of the latest record
 }
 
 func newKeyedLog(t require.TestingT, l *log.Log, seed int64) *keyedLog {
 	return &keyedLog{Log: l, t: t, rng: rand.New(rand.NewSource(seed)), clock: 1000}
 }
 
-// write appends n batches of keys that repeat; one record in eight is a tombstone.
+// write appends n batches with repeating keys. On average, one record in eight is a tombstone.
 func (k *keyedLog) write(n int) {
 	for range n {
 		var b log.Builder
 		for range 1 + k.rng.Intn(4) {
 			k.clock += int64(k.rng.Intn(10))
 			key := fmt.Appendf(nil, "key %d", k.rng.Intn(12))
-			value := fmt.Appendf(nil, "value %d", len(k.all))
+			value := fmt.Appendf(nil, "value %d", len(k.written))
 			switch k.rng.Intn(24) {
 			case 0:
 				key = nil
@@ -46,7 +46,7 @@ func (k *keyedLog) write(n int) {
 				value = nil
 			}
 			b.Append(k.clock, key, value, nil)
-			k.all = append(k.all, log.Record{Offset: log.Offset(len(k.all)), Timestamp: k.clock, Key: key, Value: value})
+			k.written = append(k.written, log.Record{Offset: log.Offset(len(k.written)), Timestamp: k.clock, Key: key, Value: value})
 		}
 		codec := []log.Compression{log.NoCompression, log.LZ4, log.Snappy}[k.rng.Intn(3)]
 		epoch := max(k.LastEpoch(), 0) + log.Epoch(k.rng.Intn(20)/19)
@@ -55,20 +55,20 @@ func (k *keyedLog) write(n int) {
 	}
 }
 
-// put appends one record; an empty value is a tombstone.
+// put appends one record. An empty value makes it a tombstone.
 func (k *keyedLog) put(key, value string) {
 	var b log.Builder
-	r := log.Record{Offset: log.Offset(len(k.all)), Timestamp: k.clock, Key: []byte(key)}
+	r := log.Record{Offset: log.Offset(len(k.written)), Timestamp: k.clock, Key: []byte(key)}
 	if value != "" {
 		r.Value = []byte(value)
 	}
 	b.Append(r.Timestamp, r.Key, r.Value, nil)
 	_, err := k.Append(max(k.LastEpoch(), 0), b.Build())
 	require.NoError(k.t, err)
-	k.all = append(k.all, r)
+	k.written = append(k.written, r)
 }
 
-// records reads the log from an offset on, and checks that it has no holes.
+// records reads the log from the given offset, and checks that the batches are contiguous.
 func (k *keyedLog) records(from log.Offset) (all []log.Record) {
 	for next := from; next < k.End(); {
 		data, err := k.Read(next, k.End(), 1+k.rng.Intn(800))
@@ -80,7 +80,7 @@ func (k *keyedLog) records(from log.Offset) (all []log.Record) {
 			require.NoError(k.t, err)
 			require.NoError(k.t, b.Check())
 			require.LessOrEqual(k.t, b.First(), next)
-			require.Equal(k.t, next, max(b.First(), next), "a hole")
+			require.Equal(k.t, next, max(b.First(), next), "gap")
 			next = b.Next()
 			for r, err := range b.Records() {
 				require.NoError(k.t, err)
@@ -93,23 +93,23 @@ func (k *keyedLog) records(from log.Offset) (all []log.Record) {
 	return all
 }
 
-// check compares what is read with what was written: nothing is invented, what is
-// the newest of its key is there, and so is what has no key. A tombstone that is not
-// there leaves nothing behind that it deleted.
-func (k *keyedLog) check() (left int) {
+// check compares the log with the records that were written, and returns how many remain. Every
+// record must be unchanged, and the newest record of each key and all records without a key must be
+// present. If a tombstone has been removed, so must the records that it deleted.
+func (k *keyedLog) check() (remaining int) {
 	got := k.records(k.Start())
 	newest := map[string]log.Record{}
-	for _, r := range k.all {
+	for _, r := range k.written {
 		if r.Key != nil {
 			newest[string(r.Key)] = r
 		}
 	}
 	seen := map[log.Offset]bool{}
 	for _, r := range got {
-		require.Equal(k.t, k.all[r.Offset], r)
+		require.Equal(k.t, k.written[r.Offset], r)
 		seen[r.Offset] = true
 	}
-	for _, r := range k.all[k.Start():] {
+	for _, r := range k.written[k.Start():] {
 		last := newest[string(r.Key)]
 		switch {
 		case r.Key == nil:
@@ -119,7 +119,7 @@ func (k *keyedLog) check() (left int) {
 		case !seen[last.Offset]:
 			require.Nil(k.t, last.Value)
 			require.Less(k.t, last.Offset, k.RemovedBelow())
-			require.False(k.t, seen[r.Offset], "record %d is back", r.Offset)
+			require.False(k.t, seen[r.Offset], "deleted record %d has reappeared", r.Offset)
 		}
 	}
 	return len(got)
@@ -130,21 +130,21 @@ func (k *keyedLog) compact(now int64, cfg log.CompactConfig) (log.Compaction, er
 	return k.Compact(context.Background(), time.UnixMilli(now), cfg)
 }
 
-func TestCompactLeavesTheNewestOfEachKey(t *testing.T) {
-	for _, how := range endings {
+func TestCompactKeepsNewestRecordOfEachKey(t *testing.T) {
+	for _, how := range shutdownModes {
 		t.Run(how, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
-			k := newKeyedLog(t, open(t, d, "d", compactSegments), 1)
+			k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 1)
 			k.put("gone", "x")
 			k.put("gone", "")
 			k.write(120)
-			before := len(files(t, d, ".log"))
+			before := len(listFiles(t, d, ".log"))
 			c, err := k.compact(10_000, log.CompactConfig{TombstoneAge: time.Second})
 			require.NoError(t, err)
 			require.True(t, c.Ran)
 			require.Less(t, c.RecordsOut, c.RecordsIn/4)
 			require.Less(t, c.BytesOut, c.BytesIn)
-			require.Zero(t, c.Tombstones, "they are young")
+			require.Zero(t, c.Tombstones, "no tombstone has expired yet")
 			require.Zero(t, k.RemovedBelow())
 			left := k.check()
 
@@ -155,12 +155,12 @@ func TestCompactLeavesTheNewestOfEachKey(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, later.Ran, "tombstones are due")
 			require.Positive(t, later.Tombstones)
-			require.Less(t, len(files(t, d, ".log")), before/2, "small segments are merged")
+			require.Less(t, len(listFiles(t, d, ".log")), before/2, "small segments are merged")
 			require.Positive(t, k.RemovedBelow())
 			require.Less(t, k.check(), left)
 
 			removed := k.RemovedBelow()
-			k.Log = reopened(t, d, k.Log, how, compactSegments)
+			k.Log = reopenAfter(t, d, k.Log, how, compactTestConfig)
 			require.Equal(t, removed, k.RemovedBelow())
 			k.check()
 			r, err := log.Verify(d, "d")
@@ -170,13 +170,13 @@ func TestCompactLeavesTheNewestOfEachKey(t *testing.T) {
 			_, err = k.compact(30_000, log.CompactConfig{TombstoneAge: time.Second})
 			require.NoError(t, err)
 			k.check()
-			v, _, err := log.View(d, "d", compactSegments)
+			v, _, err := log.View(d, "d", compactTestConfig)
 			require.NoError(t, err)
 			require.Equal(t, k.records(0), (&keyedLog{Log: v, t: t, rng: k.rng}).records(0))
 			require.NoError(t, v.Close())
 
-			// A follower takes it as it is.
-			f := open(t, log.NewMemFS(), "d", compactSegments)
+			// A follower can replicate the compacted log unchanged.
+			f := openLog(t, log.NewMemFS(), "d", compactTestConfig)
 			for f.End() < k.End() {
 				data, err := k.Read(f.End(), k.End(), 500)
 				require.NoError(t, err)
@@ -188,8 +188,8 @@ func TestCompactLeavesTheNewestOfEachKey(t *testing.T) {
 	}
 }
 
-func TestCompactLeavesAloneWhatItMust(t *testing.T) {
-	k := newKeyedLog(t, open(t, log.NewMemFS(), "d", compactSegments), 2)
+func TestCompactRespectsConfiguredLimits(t *testing.T) {
+	k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 2)
 	k.write(120)
 	run := func(cfg log.CompactConfig) log.Compaction {
 		c, err := k.Compact(t.Context(), time.UnixMilli(k.clock), cfg)
@@ -202,7 +202,7 @@ func TestCompactLeavesAloneWhatItMust(t *testing.T) {
 	c := run(log.CompactConfig{UpTo: half})
 	require.True(t, c.Ran)
 	require.LessOrEqual(t, c.CleanTo, half)
-	require.Equal(t, k.all[half:], k.records(half), "what may yet be cut is as it was")
+	require.Equal(t, k.written[half:], k.records(half), "records above UpTo are unchanged")
 	require.False(t, run(log.CompactConfig{UpTo: half, MinDirty: 0.1}).Ran, "nothing is dirty")
 
 	c = run(log.CompactConfig{UpTo: k.End(), Memory: 24 * 8})
@@ -212,13 +212,13 @@ func TestCompactLeavesAloneWhatItMust(t *testing.T) {
 			break
 		}
 	}
-	require.False(t, c.Ran, "it comes to an end")
+	require.False(t, c.Ran, "repeated passes finish")
 	k.check()
 }
 
-// A pass comes on by a key at least, however little it may remember.
-func TestCompactComesOnWithNextToNoMemory(t *testing.T) {
-	k := newKeyedLog(t, open(t, log.NewMemFS(), "d", compactSegments), 4)
+// A pass advances by at least one key, however small its memory limit is.
+func TestCompactMakesProgressWithMinimalMemory(t *testing.T) {
+	k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 4)
 	k.write(30)
 	cleaned := log.Offset(0)
 	for {
@@ -233,9 +233,9 @@ func TestCompactComesOnWithNextToNoMemory(t *testing.T) {
 	k.check()
 }
 
-func TestCompactIsThrottledAndStopped(t *testing.T) {
+func TestCompactStopsOnThrottleErrorOrCancellation(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	k := newKeyedLog(t, open(t, d, "d", compactSegments), 3)
+	k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 3)
 	k.write(120)
 	total := 0
 	stopped := errors.New("stopped")
@@ -249,7 +249,7 @@ func TestCompactIsThrottledAndStopped(t *testing.T) {
 			return nil
 		}})
 		k.check()
-		require.Empty(t, files(t, d, ".cleaned"))
+		require.Empty(t, listFiles(t, d, ".cleaned"))
 		if err == nil {
 			break
 		}
@@ -264,10 +264,10 @@ func TestCompactIsThrottledAndStopped(t *testing.T) {
 	k.check()
 }
 
-func TestCompactSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
+func TestCompactSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	cfg := log.CompactConfig{TombstoneAge: time.Second}
 	base := logtest.NewDisk(log.NewMemFS())
-	written := newKeyedLog(t, open(t, base, "d", compactSegments), 1)
+	written := newKeyedLog(t, openLog(t, base, "d", compactTestConfig), 1)
 	written.write(60)
 	_, err := written.compact(10_000, cfg)
 	require.NoError(t, err)
@@ -276,11 +276,11 @@ func TestCompactSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 	_ = written.Close()
 	base.Revive()
 	for _, mode := range crashModes {
-		for n := 1; ; n += 1 + 6/share(7) {
+		for n := 1; ; n += 1 + 6/sampleCount(7) {
 			d, err := base.Clone("d", log.NewMemFS())
 			require.NoError(t, err)
-			k := newKeyedLog(t, open(t, d, "d", compactSegments), int64(n))
-			k.all, k.clock = slices.Clone(written.all), written.clock
+			k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), int64(n))
+			k.written, k.clock = slices.Clone(written.written), written.clock
 			end := k.End()
 			d.Crash(n)
 			_, err = k.compact(20_000, cfg)
@@ -289,29 +289,29 @@ func TestCompactSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 			}
 			require.ErrorIs(t, err, logtest.ErrCrashed, "%s, change %d", mode, n)
 			_ = k.Close()
-			for range 2 { // the second time within the recovery of the first
-				revive(t, d, mode, int64(n))
+			for range 2 { // each iteration also crashes during a recovery
+				restartDisk(t, d, mode, int64(n))
 				d.Crash(1 + n%7)
-				if l, _, err := log.Open(d, "d", compactSegments); err == nil {
+				if l, _, err := log.Open(d, "d", compactTestConfig); err == nil {
 					d.Fail(logtest.ErrCrashed)
 					_ = l.Close()
 				}
-				revive(t, d, mode, int64(n))
-				l, rec, err := log.Open(d, "d", compactSegments)
+				restartDisk(t, d, mode, int64(n))
+				l, rec, err := log.Open(d, "d", compactTestConfig)
 				require.NoError(t, err, "%s, change %d", mode, n)
-				require.False(t, rec.Lost && mode == "killed", "what was not flushed may be lost with the power alone")
+				require.False(t, rec.Lost && mode == "killed", "only a power failure may lose unflushed data")
 				k.Log = l
 				require.LessOrEqual(t, k.End(), end)
-				k.all = k.all[:k.End()]
+				k.written = k.written[:k.End()]
 				k.check()
-				require.Empty(t, files(t, d, ".swap"))
-				require.Empty(t, files(t, d, ".cleaned"))
-				require.Empty(t, files(t, d, ".deleted"))
+				require.Empty(t, listFiles(t, d, ".swap"))
+				require.Empty(t, listFiles(t, d, ".cleaned"))
+				require.Empty(t, listFiles(t, d, ".deleted"))
 				d.Fail(logtest.ErrCrashed)
 				_ = l.Close()
 			}
-			revive(t, d, mode, int64(n))
-			k.Log = open(t, d, "d", compactSegments)
+			restartDisk(t, d, mode, int64(n))
+			k.Log = openLog(t, d, "d", compactTestConfig)
 			_, err = k.compact(30_000, cfg)
 			require.NoError(t, err)
 			k.check()
@@ -320,7 +320,9 @@ func TestCompactSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 	}
 }
 
-func revive(t *testing.T, d *logtest.Disk, mode string, seed int64) {
+// restartDisk makes a crashed disk usable again, losing unsynced data according to mode, which is
+// one of crashModes.
+func restartDisk(t *testing.T, d *logtest.Disk, mode string, seed int64) {
 	switch mode {
 	case "killed":
 		d.Revive()
@@ -331,11 +333,11 @@ func revive(t *testing.T, d *logtest.Disk, mode string, seed int64) {
 	}
 }
 
-func TestCompactWhoseDiskFailsLeavesALogThatIsWhole(t *testing.T) {
+func TestCompactLeavesLogIntactAfterDiskError(t *testing.T) {
 	broken := errors.New("input/output error")
-	for n := 1; ; n += 1 + 6/share(7) {
+	for n := 1; ; n += 1 + 6/sampleCount(7) {
 		d := logtest.NewDisk(log.NewMemFS())
-		k := newKeyedLog(t, open(t, d, "d", compactSegments), 4)
+		k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 4)
 		k.write(100)
 		d.FailNth(^logtest.Op(0), n, broken)
 		_, err := k.compact(10_000, log.CompactConfig{})
@@ -352,25 +354,25 @@ func TestCompactWhoseDiskFailsLeavesALogThatIsWhole(t *testing.T) {
 		_ = k.Close()
 		require.Empty(t, d.Handles(), "call %d: %v", n, err)
 		require.NoError(t, d.PowerFail(nil))
-		k.Log = open(t, d, "d", compactSegments)
-		k.all = k.all[:k.End()]
+		k.Log = openLog(t, d, "d", compactTestConfig)
+		k.written = k.written[:k.End()]
 		k.check()
 		require.NoError(t, k.Close())
 	}
 }
 
-func TestReadersAndTheWriterGoOnWhileALogIsCompacted(t *testing.T) {
-	l := open(t, log.OS(), t.TempDir(), log.Config{SegmentBytes: 2000, IndexInterval: 200, Memory: log.NewMemory(300)})
+func TestReadsSucceedWhileLogIsCompacted(t *testing.T) {
+	l := openLog(t, log.OS(), t.TempDir(), log.Config{SegmentBytes: 2000, IndexInterval: 200, Memory: log.NewMemory(300)})
 	k := newKeyedLog(t, l, 5)
-	var mu sync.Mutex // guards k.all, of which readers take copies
-	over := make(chan struct{})
+	var mu sync.Mutex // guards k.written, from which readers take snapshots
+	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range 3 {
 		wg.Go(func() {
 			rng := rand.New(rand.NewSource(int64(i)))
 			for {
 				select {
-				case <-over:
+				case <-stop:
 					return
 				default:
 				}
@@ -381,7 +383,7 @@ func TestReadersAndTheWriterGoOnWhileALogIsCompacted(t *testing.T) {
 					return
 				}
 				mu.Lock()
-				all := k.all
+				all := k.written
 				mu.Unlock()
 				for len(data) > 0 {
 					var b log.Batch
@@ -396,29 +398,29 @@ func TestReadersAndTheWriterGoOnWhileALogIsCompacted(t *testing.T) {
 			}
 		})
 	}
-	for i := range share(60) {
+	for i := range sampleCount(60) {
 		mu.Lock()
 		k.write(20)
 		mu.Unlock()
 		_, err := k.compact(int64(20_000+i*200), log.CompactConfig{TombstoneAge: time.Second, MinDirty: 0.01})
 		require.NoError(t, err)
 	}
-	close(over)
+	close(stop)
 	wg.Wait()
 	k.check()
 }
 
-// keyedBatch is a batch of one record; without a value it is a tombstone.
+// keyedBatch returns a batch of one record, which is a tombstone if value is nil.
 func keyedBatch(key string, value []byte) log.Batch {
 	var b log.Builder
 	b.Append(1000, []byte(key), value, nil)
 	return b.Build()
 }
 
-// A log that was cut below the end of the last compaction gets records that no pass
-// has seen. A tombstone among them must not go before what it deletes.
-func TestWhatIsWrittenBehindACutIsNotCompactedYet(t *testing.T) {
-	one := log.Config{SegmentBytes: 1} // a batch a segment
+// After a truncation below the end of the last pass, new records get offsets that once counted as
+// compacted. A tombstone among them must not be removed before the records that it deletes.
+func TestRecordsAfterTruncationDoNotCountAsCompacted(t *testing.T) {
+	one := log.Config{SegmentBytes: 1} // one batch per segment
 	for name, cut := range map[string]func(d *logtest.Disk, l *log.Log) *log.Log{
 		"truncated": func(_ *logtest.Disk, l *log.Log) *log.Log {
 			require.NoError(t, l.Truncate(2))
@@ -430,12 +432,12 @@ func TestWhatIsWrittenBehindACutIsNotCompactedYet(t *testing.T) {
 			r, err := log.Repair(d, "d", one)
 			require.NoError(t, err)
 			require.EqualValues(t, 2, r.End)
-			return open(t, d, "d", one)
+			return openLog(t, d, "d", one)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
-			l := open(t, d, "d", one)
+			l := openLog(t, d, "d", one)
 			add := func(key string, value []byte) {
 				_, err := l.Append(0, keyedBatch(key, value))
 				require.NoError(t, err)
@@ -460,7 +462,7 @@ func TestWhatIsWrittenBehindACutIsNotCompactedYet(t *testing.T) {
 				compact(now)
 				add("f", []byte("x"))
 			}
-			require.NotContains(t, values(t, l, 0), "secret", "what was deleted is back")
+			require.NotContains(t, readValues(t, l, 0), "secret", "the deleted record has reappeared")
 		})
 	}
 }

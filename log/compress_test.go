@@ -26,24 +26,24 @@ import (
 
 var codecs = []Compression{Gzip, Snappy, LZ4, Zstd}
 
-// ride returns a value as applications send it.
-func ride(n int) []byte {
+// rideJSON returns a JSON value that is typical of application data.
+func rideJSON(n int) []byte {
 	return fmt.Appendf(nil, `{"ride_id":"r-%08d","zone":"zone-%d","driver":"d-%d","fare":%d.%02d,"state":"requested"}`,
 		n*7919, n%263, n*31%5000, n%90, n%100)
 }
 
-// rides builds a batch of about that many bytes of records.
-func rides(b *Builder, size int) (records []Record) {
+// buildRides resets b and fills it with about size bytes of rideJSON records, which it returns.
+func buildRides(b *Builder, size int) (records []Record) {
 	b.Reset(nil)
 	for n := 0; b.Size() < size; n++ {
-		r := Record{Offset: Offset(n), Timestamp: 1_700_000_000_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%263), Value: ride(n)}
+		r := Record{Offset: Offset(n), Timestamp: 1_700_000_000_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%263), Value: rideJSON(n)}
 		b.Append(r.Timestamp, r.Key, r.Value, nil)
 		records = append(records, r)
 	}
 	return records
 }
 
-func TestCompressedBatchesComeBackWhole(t *testing.T) {
+func TestCompressedBatchRoundTrip(t *testing.T) {
 	for _, codec := range codecs {
 		for _, size := range []int{1 << 10, 64 << 10, 600 << 10, 5 << 20} {
 			if sample.Race && size > 1<<20 {
@@ -51,15 +51,15 @@ func TestCompressedBatchesComeBackWhole(t *testing.T) {
 			}
 			t.Run(fmt.Sprint(codec, size), func(t *testing.T) {
 				var b Builder
-				want := rides(&b, size)
+				want := buildRides(&b, size)
 				plain := append(Batch(nil), b.Build()...)
-				packed := b.Compress(codec)
-				require.Less(t, len(packed), len(plain)/2)
-				require.Equal(t, codec, packed.Compression())
-				require.NoError(t, packed.CheckRecords())
-				require.Equal(t, plain[atLastDelta:BatchOverhead], packed[atLastDelta:BatchOverhead], "the header is that of the plain batch")
+				compressed := b.Compress(codec)
+				require.Less(t, len(compressed), len(plain)/2)
+				require.Equal(t, codec, compressed.Compression())
+				require.NoError(t, compressed.CheckRecords())
+				require.Equal(t, plain[atLastDelta:BatchOverhead], compressed[atLastDelta:BatchOverhead], "the header is that of the plain batch")
 				var got []Record
-				for r, err := range packed.Records() {
+				for r, err := range compressed.Records() {
 					require.NoError(t, err)
 					got = append(got, r)
 				}
@@ -70,14 +70,13 @@ func TestCompressedBatchesComeBackWhole(t *testing.T) {
 	}
 }
 
-// What was inflated is kept by whoever keeps a record: no later batch may come
-// upon its memory.
-func TestInflatedRecordsMayBeKept(t *testing.T) {
+// Callers may keep decompressed records, so their memory must not be reused for later batches.
+func TestDecompressedRecordsMayBeRetained(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		want := rides(&b, 4<<10)
+		want := buildRides(&b, 4<<10)
 		batch := append(Batch(nil), b.Compress(codec)...)
-		kept := collect(t, batch)
+		kept := collectRecords(t, batch)
 		for i := range batch {
 			batch[i] = 0xee
 		}
@@ -85,12 +84,12 @@ func TestInflatedRecordsMayBeKept(t *testing.T) {
 		b.Append(1, nil, bytes.Repeat([]byte("x"), 64<<10), nil)
 		other := b.Compress(codec)
 		require.NoError(t, other.CheckRecords())
-		collect(t, other)
-		require.True(t, reflect.DeepEqual(want, kept), codec) // and not megabytes of difference
+		collectRecords(t, other)
+		require.True(t, reflect.DeepEqual(want, kept), codec) // require.Equal would print a huge diff
 	}
 }
 
-func collect(t *testing.T, b Batch) (records []Record) {
+func collectRecords(t *testing.T, b Batch) (records []Record) {
 	t.Helper()
 	for r, err := range b.Records() {
 		require.NoError(t, err)
@@ -99,7 +98,7 @@ func collect(t *testing.T, b Batch) (records []Record) {
 	return records
 }
 
-func TestWhatDoesNotGetSmallerIsLeftAlone(t *testing.T) {
+func TestIncompressibleBatchStaysUncompressed(t *testing.T) {
 	noise := make([]byte, 4<<10)
 	rand.New(rand.NewSource(1)).Read(noise)
 	for _, codec := range []Compression{NoCompression, Gzip, Snappy, LZ4, Zstd, 5, 200} {
@@ -109,15 +108,15 @@ func TestWhatDoesNotGetSmallerIsLeftAlone(t *testing.T) {
 		batch := b.Compress(codec)
 		require.Equal(t, NoCompression, batch.Compression(), codec)
 		require.NoError(t, batch.CheckRecords())
-		require.Equal(t, noise, collect(t, batch)[0].Value)
+		require.Equal(t, noise, collectRecords(t, batch)[0].Value)
 	}
 	var b Builder
 	b.Append(1, nil, []byte("after"), nil)
 	b.Append(1, nil, make([]byte, MaxInflatedBytes), nil)
-	require.Equal(t, NoCompression, b.Compress(Zstd).Compression(), "nobody could inflate it")
+	require.Equal(t, NoCompression, b.Compress(Zstd).Compression(), "a batch above the decompression limit stays uncompressed")
 }
 
-func TestCodecsHaveNames(t *testing.T) {
+func TestCompressionStringAndCheck(t *testing.T) {
 	for c, name := range []string{"none", "gzip", "snappy", "lz4", "zstd", "codec 5"} {
 		require.Equal(t, name, Compression(c).String())
 	}
@@ -130,18 +129,19 @@ func TestCodecsHaveNames(t *testing.T) {
 	}
 }
 
-// sealed returns a batch of that many records whose section is as given.
-func sealed(codec Compression, count int, section []byte) Batch {
+// batchWithPayload returns a batch with a valid header for count records, followed by payload in
+// place of the encoded records.
+func batchWithPayload(codec Compression, count int, payload []byte) Batch {
 	var b Builder
 	for range count {
 		b.Append(1, nil, nil, nil)
 	}
-	h := append(b.Build()[:BatchOverhead:BatchOverhead], section...)
+	h := append(b.Build()[:BatchOverhead:BatchOverhead], payload...)
 	return b.fillHeader(h, codec)
 }
 
-func TestAnUnknownCodecIsRefusedByName(t *testing.T) {
-	b := sealed(5, 1, []byte{4, 34, 77, 24})
+func TestUnknownCodecIsNamedInError(t *testing.T) {
+	b := batchWithPayload(5, 1, []byte{4, 34, 77, 24})
 	for _, err := range []error{b.Check(), b.CheckRecords(), recordsError(b)} {
 		require.ErrorIs(t, err, ErrUnsupported)
 		require.ErrorContains(t, err, "codec 5")
@@ -157,7 +157,8 @@ func recordsError(b Batch) error {
 	return nil
 }
 
-// emptyBatch is the batch without records that compaction leaves in place of some.
+// emptyBatch returns a batch without records, like those with which compaction replaces removed
+// batches.
 func emptyBatch(first, last Offset, epoch Epoch, attrs uint16) Batch {
 	b := make(Batch, BatchOverhead)
 	b.Place(first, epoch)
@@ -166,52 +167,52 @@ func emptyBatch(first, last Offset, epoch Epoch, attrs uint16) Batch {
 	binary.BigEndian.PutUint16(b[atAttrs:], attrs)
 	binary.BigEndian.PutUint32(b[atLastDelta:], uint32(last-first))
 	for i := atBaseTimestamp; i < atCount; i++ {
-		b[i] = 0xff // times, producer, sequence: -1
+		b[i] = 0xff // sets the timestamps, producer and sequence to -1
 	}
-	return reseal(b)
+	return fixChecksum(b)
 }
 
-func TestABatchWithoutRecordsHasNothingToInflate(t *testing.T) {
+func TestEmptyBatchIsValidWithAnyCodec(t *testing.T) {
 	for codec := range uint16(8) {
 		b := emptyBatch(40, 49, 2, codec)
 		require.NoError(t, b.Check(), codec)
-		require.Empty(t, collect(t, b))
+		require.Empty(t, collectRecords(t, b))
 		require.EqualValues(t, 50, b.Next())
-		require.ErrorIs(t, b.CheckRecords(), ErrCorrupt, "no client sends one")
+		require.ErrorIs(t, b.CheckRecords(), ErrCorrupt, "clients may not send empty batches")
 
-		more := reseal(append(emptyBatch(40, 49, 2, codec), 0))
+		more := fixChecksum(append(emptyBatch(40, 49, 2, codec), 0))
 		require.ErrorIs(t, recordsError(more), ErrCorrupt)
 	}
 }
 
-func TestDamagedDataIsCorrupt(t *testing.T) {
+func TestDamagedCompressedDataYieldsErrCorrupt(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		want := rides(&b, 8<<10)
+		want := buildRides(&b, 8<<10)
 		whole := append([]byte(nil), b.Compress(codec)[BatchOverhead:]...)
-		for n := 0; n < len(whole); n += 7 / sample.Of(7) { // cut off
-			err := sealed(codec, len(want), whole[:n]).CheckRecords()
+		for n := 0; n < len(whole); n += 7 / sample.Of(7) { // truncated data
+			err := batchWithPayload(codec, len(want), whole[:n]).CheckRecords()
 			require.ErrorIs(t, err, ErrCorrupt, "%v: %d bytes", codec, n)
-			require.ErrorIs(t, recordsError(sealed(codec, len(want), whole[:n])), ErrCorrupt)
+			require.ErrorIs(t, recordsError(batchWithPayload(codec, len(want), whole[:n])), ErrCorrupt)
 		}
-		require.ErrorIs(t, sealed(codec, len(want), append(whole[:len(whole):len(whole)], 0, 0, 0)).CheckRecords(), ErrCorrupt, codec)
-		require.ErrorIs(t, sealed(codec, len(want)+1, whole).CheckRecords(), ErrCorrupt, codec)
-		require.ErrorIs(t, sealed(codec, len(want)-1, whole).CheckRecords(), ErrCorrupt, codec)
+		require.ErrorIs(t, batchWithPayload(codec, len(want), append(whole[:len(whole):len(whole)], 0, 0, 0)).CheckRecords(), ErrCorrupt, codec)
+		require.ErrorIs(t, batchWithPayload(codec, len(want)+1, whole).CheckRecords(), ErrCorrupt, codec)
+		require.ErrorIs(t, batchWithPayload(codec, len(want)-1, whole).CheckRecords(), ErrCorrupt, codec)
 		for i := 0; i < len(whole); i += 7 / sample.Of(7) {
 			flipped := append([]byte(nil), whole...)
 			flipped[i] ^= 0x10
-			if err := sealed(codec, len(want), flipped).CheckRecords(); err != nil {
+			if err := batchWithPayload(codec, len(want), flipped).CheckRecords(); err != nil {
 				require.ErrorIs(t, err, ErrCorrupt, "%v: byte %d", codec, i)
 			}
 		}
 	}
 }
 
-func TestDeflateAppends(t *testing.T) {
+func TestDeflateAppendsToBuffer(t *testing.T) {
 	data := []byte(strings.Repeat("samsa", 10_000))
 	for _, codec := range codecs {
-		for _, room := range []int{0, 100, 200_000} {
-			front := append(make([]byte, 0, 4+room), "head"...)
+		for _, spare := range []int{0, 100, 200_000} {
+			front := append(make([]byte, 0, 4+spare), "head"...)
 			out, ok := deflate(codec, front, data)
 			require.True(t, ok)
 			require.Equal(t, "head", string(out[:4]))
@@ -228,18 +229,18 @@ func TestDeflateAppends(t *testing.T) {
 func useAllCodecs(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		want := rides(&b, 200<<10)
+		want := buildRides(&b, 200<<10)
 		batch := b.Compress(codec)
 		require.NoError(t, batch.CheckRecords())
-		require.Len(t, collect(t, batch), len(want))
+		require.Len(t, collectRecords(t, batch), len(want))
 	}
 }
 
-// Codecs are pooled. What a bubble leaves in a pool must be good for another, and
-// for whoever has none; and a bubble ends only when its goroutines have.
-func TestCodecsLeaveTheirBubble(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // a processor has a pool of its own,
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // and a collection empties it
+// Codecs are pooled. A codec that one synctest bubble returns to the pool must work in another
+// bubble and outside of any. It must also leave no goroutine behind, or the bubble could not end.
+func TestPooledCodecsWorkAcrossSynctestBubbles(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // sync.Pool keeps a cache per processor
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a garbage collection would empty the pool
 	for range 3 {
 		synctest.Test(t, useAllCodecs)
 		useAllCodecs(t)
@@ -255,7 +256,7 @@ func TestCodecsStartNoGoroutine(t *testing.T) {
 	}
 }
 
-func TestCodecsMayOverlap(t *testing.T) {
+func TestCodecsAreSafeForConcurrentUse(t *testing.T) {
 	var all sync.WaitGroup
 	for range 4 * runtime.GOMAXPROCS(0) {
 		all.Go(func() { useAllCodecs(t) })
@@ -263,20 +264,20 @@ func TestCodecsMayOverlap(t *testing.T) {
 	all.Wait()
 }
 
-func TestABuilderCompressesIntoTheSameMemory(t *testing.T) {
+func TestBuilderReusesCompressionBuffer(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		rides(&b, 64<<10)
+		buildRides(&b, 64<<10)
 		first := b.Compress(codec)
 		b.Reset(nil)
-		rides(&b, 32<<10)
+		buildRides(&b, 32<<10)
 		second := b.Compress(codec)
 		require.Same(t, &first[0], &second[0], codec)
 	}
 }
 
-// bomb returns size zeros, compressed as far as the codec can.
-func bomb(t *testing.T, codec Compression, size int) []byte {
+// compressionBomb returns size zero bytes, compressed with codec.
+func compressionBomb(t *testing.T, codec Compression, size int) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	piece := make([]byte, 64<<10)
@@ -288,7 +289,7 @@ func bomb(t *testing.T, codec Compression, size int) []byte {
 			require.NoError(t, err)
 		}
 		require.NoError(t, w.Close())
-	case Zstd: // without its size in front
+	case Zstd: // streamed, so the frame does not declare its size
 		w, err := zstd.NewWriter(&out)
 		require.NoError(t, err)
 		for range size / len(piece) {
@@ -315,28 +316,28 @@ func bomb(t *testing.T, codec Compression, size int) []byte {
 	return out.Bytes()
 }
 
-func TestABombIsRefusedAtTheLimit(t *testing.T) {
+func TestCompressionBombIsRejectedAtLimit(t *testing.T) {
 	const limit = 1 << 20
 	for _, codec := range codecs {
 		t.Run(codec.String(), func(t *testing.T) {
-			data := bomb(t, codec, 80<<20)
+			data := compressionBomb(t, codec, 80<<20)
 			var err error
-			used := allocated(func() { _, err = inflate(codec, data, limit) })
+			used := bytesAllocatedBy(func() { _, err = inflate(codec, data, limit) })
 			require.ErrorIs(t, err, ErrTooLarge)
 			require.NotErrorIs(t, err, ErrCorrupt)
 			require.ErrorContains(t, err, codec.String())
-			require.Less(t, used, uint64(5*limit), "memory is taken up to the limit, and for the decoder")
+			require.Less(t, used, uint64(5*limit), "allocation is bounded by the limit plus the decoder's state")
 
-			b := sealed(codec, 1, data)
+			b := batchWithPayload(codec, 1, data)
 			require.ErrorIs(t, b.CheckRecordsWithin(limit), ErrTooLarge)
-			require.ErrorIs(t, b.CheckRecordsWithin(1<<30), ErrTooLarge, "there is a limit for all")
+			require.ErrorIs(t, b.CheckRecordsWithin(1<<30), ErrTooLarge, "MaxInflatedBytes always applies")
 			require.ErrorIs(t, b.CheckRecords(), ErrTooLarge)
 			require.ErrorIs(t, recordsError(b), ErrTooLarge)
 		})
 	}
 }
 
-func allocated(f func()) uint64 {
+func bytesAllocatedBy(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -351,15 +352,15 @@ func gzipped(t *testing.T, data []byte) []byte {
 	return out
 }
 
-// unsized returns a frame of zstd that does not say what it inflates to.
-func unsized(t *testing.T, data []byte) []byte {
+// zstdWithoutSize returns a zstd frame that does not declare its decompressed size.
+func zstdWithoutSize(t *testing.T, data []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w, err := zstd.NewWriter(&out, zstd.WithZeroFrames(true))
 	require.NoError(t, err)
 	_, err = w.Write(data)
 	require.NoError(t, err)
-	require.NoError(t, w.Flush()) // before the size is known
+	require.NoError(t, w.Flush()) // forces out the header before the size is known
 	require.NoError(t, w.Close())
 	var h zstd.Header
 	require.NoError(t, h.Decode(out.Bytes()))
@@ -367,10 +368,10 @@ func unsized(t *testing.T, data []byte) []byte {
 	return out.Bytes()
 }
 
-func TestTheLimitIsExact(t *testing.T) {
+func TestDecompressionLimitIsExact(t *testing.T) {
 	data := bytes.Repeat([]byte("samsa"), 40_000)
 	small := bytes.Repeat([]byte("samsa"), 40)
-	frames := slices.Concat(unsized(t, data[:70_000]), unsized(t, nil), unsized(t, data[70_000:]))
+	frames := slices.Concat(zstdWithoutSize(t, data[:70_000]), zstdWithoutSize(t, nil), zstdWithoutSize(t, data[70_000:]))
 	two := append(gzipped(t, data[:9]), gzipped(t, data[9:])...)
 	own := func(c Compression) []byte {
 		out, ok := deflate(c, nil, data)
@@ -383,7 +384,7 @@ func TestTheLimitIsExact(t *testing.T) {
 	}{
 		"gzip": {Gzip, own(Gzip)}, "gzip, in two": {Gzip, two},
 		"snappy": {Snappy, own(Snappy)}, "snappy, one block": {Snappy, snappy.Encode(nil, data)},
-		"lz4": {LZ4, own(LZ4)}, "lz4, one block": {LZ4, framed(t, data)},
+		"lz4": {LZ4, own(LZ4)}, "lz4, one block": {LZ4, lz4Frame(t, data)},
 		"zstd": {Zstd, own(Zstd)}, "zstd, frames of unknown size": {Zstd, frames},
 	} {
 		for _, limit := range []int{len(data), len(data) + 1, 10 * len(data)} {
@@ -402,17 +403,17 @@ func TestTheLimitIsExact(t *testing.T) {
 			require.ErrorIs(t, err, ErrTooLarge, "%s: %d", name, limit)
 		}
 	}
-	out, err := inflate(Zstd, unsized(t, small), 1<<20)
+	out, err := inflate(Zstd, zstdWithoutSize(t, small), 1<<20)
 	require.NoError(t, err)
 	require.Equal(t, small, out)
-	require.LessOrEqual(t, cap(out), 2*len(out), "the room that a block may need is given back")
+	require.LessOrEqual(t, cap(out), 2*len(out), "excess capacity is released")
 	out, err = inflate(NoCompression, data, 1)
 	require.NoError(t, err)
 	require.Equal(t, data, out)
 }
 
-// framed compresses data with the frame writer of the library.
-func framed(t *testing.T, data []byte, options ...lz4.Option) []byte {
+// lz4Frame compresses data with the frame writer of the lz4 library.
+func lz4Frame(t *testing.T, data []byte, options ...lz4.Option) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w := lz4.NewWriter(&out)
@@ -423,12 +424,12 @@ func framed(t *testing.T, data []byte, options ...lz4.Option) []byte {
 	return out.Bytes()
 }
 
-// What compressing costs, on 64 KiB of records as applications send them: ratio is
-// how many times smaller a batch gets.
+// BenchmarkCompress measures each codec on 64 KiB of typical records. The ratio metric is the
+// uncompressed size divided by the compressed size.
 func BenchmarkCompress(b *testing.B) {
 	for _, codec := range append([]Compression{NoCompression}, codecs...) {
 		var builder Builder
-		records := rides(&builder, 64<<10)
+		records := buildRides(&builder, 64<<10)
 		plain := builder.Size()
 		b.Run(fmt.Sprint(codec, "/build"), func(b *testing.B) {
 			b.SetBytes(int64(plain))

@@ -20,62 +20,63 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A hooked disk calls a function, once, before a name is opened or after one is
-// listed: what overlaps a call of a log at that moment.
-type hooked struct {
+// A hookFS runs a hook once, in the middle of a call on the log: before a file is opened, after a
+// directory is listed, or when the free space is queried. This simulates a concurrent call at that
+// exact point.
+type hookFS struct {
 	log.FS
-	open   string // what the name ends with
-	list   bool
-	room   bool
-	during func()
+	onOpenSuffix string // run the hook when a file with this suffix is opened
+	onReadDir    bool
+	onSpaceQuery bool
+	hook         func()
 }
 
-func (h *hooked) call() {
-	if during := h.during; during != nil {
-		h.during = nil
-		during()
+func (h *hookFS) runHook() {
+	if hook := h.hook; hook != nil {
+		h.hook = nil
+		hook()
 	}
 }
 
-func (h *hooked) Open(name string) (log.File, error) {
-	if h.open != "" && strings.HasSuffix(name, h.open) {
-		h.call()
+func (h *hookFS) Open(name string) (log.File, error) {
+	if h.onOpenSuffix != "" && strings.HasSuffix(name, h.onOpenSuffix) {
+		h.runHook()
 	}
 	return h.FS.Open(name)
 }
 
-func (h *hooked) ReadDir(dir string) ([]string, error) {
+func (h *hookFS) ReadDir(dir string) ([]string, error) {
 	names, err := h.FS.ReadDir(dir)
-	if h.list {
-		h.call()
+	if h.onReadDir {
+		h.runHook()
 	}
 	return names, err
 }
 
-func (h *hooked) Room(string) (int64, error) {
-	if h.room {
-		h.call()
+func (h *hookFS) Room(string) (int64, error) {
+	if h.onSpaceQuery {
+		h.runHook()
 	}
 	return math.MaxInt64, nil
 }
 
-func TestACloseThatOverlapsTheFirstAppendIsNoPanic(t *testing.T) {
+func TestCloseDuringFirstAppendReturnsErrClosed(t *testing.T) {
 	for name, cfg := range map[string]log.Config{
-		"into a segment":    {},
-		"of a new one":      {SegmentBytes: 1},
-		"of the first file": {},
+		"existing segment": {},
+		"new segment":      {SegmentBytes: 1},
+		"first segment":    {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
-			if name != "of the first file" {
-				l := open(t, d, "d", cfg)
-				appendTo(t, l, 0, "a")
+			if name != "first segment" {
+				l := openLog(t, d, "d", cfg)
+				appendValues(t, l, 0, "a")
 				require.NoError(t, l.Close())
 			}
-			h := &hooked{FS: d, room: true}
+			h := &hookFS{FS: d, onSpaceQuery: true}
 			cfg.Space = log.NewSpace(h, "d", 0)
-			l := open(t, h, "d", cfg)
-			h.during = func() { require.NoError(t, l.Close()) }
+			l := openLog(t, h, "d", cfg)
+			h.hook = func() { require.NoError(t, l.Close()) }
 			_, err := l.Append(0, batchOf("b"))
 			require.ErrorIs(t, err, log.ErrClosed)
 			require.NotErrorIs(t, err, log.ErrFailed)
@@ -84,26 +85,26 @@ func TestACloseThatOverlapsTheFirstAppendIsNoPanic(t *testing.T) {
 	}
 }
 
-func TestACheckpointMayOverlapTheFirstAppend(t *testing.T) {
+func TestCheckpointConcurrentWithFirstAppend(t *testing.T) {
 	for range 50 {
-		l := open(t, log.NewMemFS(), "d", log.Config{})
+		l := openLog(t, log.NewMemFS(), "d", log.Config{})
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			for l.End() == 0 {
 				require.NoError(t, l.Checkpoint())
 			}
 		})
-		appendTo(t, l, 0, "a")
+		appendValues(t, l, 0, "a")
 		wg.Wait()
 	}
 }
 
-func TestALookAtSegmentsMayOverlapTheirRemoval(t *testing.T) {
+func TestSegmentQueriesTolerateConcurrentRemoval(t *testing.T) {
 	for name, remove := range map[string]func(l *log.Log) error{
 		"deleted":   func(l *log.Log) error { return l.DeleteBefore(3) },
 		"truncated": func(l *log.Log) error { return l.Truncate(1) },
 	} {
-		for look, ask := range map[string]func(l *log.Log) error{
+		for queryName, query := range map[string]func(l *log.Log) error{
 			"offset": func(l *log.Log) error {
 				off, ok, err := l.OffsetAt(0, l.End())
 				require.True(t, !ok || off >= l.Start() && off < l.End())
@@ -116,26 +117,26 @@ func TestALookAtSegmentsMayOverlapTheirRemoval(t *testing.T) {
 			},
 		} {
 			for _, at := range []string{"0.log", "1.log", "2.log", "0.sum", "1.sum", "2.sum", "0.index", "1.index", "2.index"} {
-				t.Run(filepath.Join(name, look, at), func(t *testing.T) {
+				t.Run(filepath.Join(name, queryName, at), func(t *testing.T) {
 					cfg := log.Config{SegmentBytes: 1, Memory: log.NewMemory(0)}
 					m := log.NewMemFS()
-					l := open(t, m, "d", cfg)
-					appendTo(t, l, 0, "a", "b", "c", "d")
+					l := openLog(t, m, "d", cfg)
+					appendValues(t, l, 0, "a", "b", "c", "d")
 					require.NoError(t, l.Close())
-					h := &hooked{FS: m}
-					l = open(t, h, "d", cfg)
-					h.open, h.during = at, func() { require.NoError(t, remove(l)) }
-					require.NoError(t, ask(l))
-					require.NoError(t, ask(l))
+					h := &hookFS{FS: m}
+					l = openLog(t, h, "d", cfg)
+					h.onOpenSuffix, h.hook = at, func() { require.NoError(t, remove(l)) }
+					require.NoError(t, query(l))
+					require.NoError(t, query(l))
 				})
 			}
 		}
 	}
 }
 
-func TestACompactionWhoseOriginalsStayIsReadAllTheSame(t *testing.T) {
+func TestLogIsReadableIfCompactCannotRemoveOriginals(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", log.Config{SegmentBytes: 1, Memory: log.NewMemory(0)})
+	l := openLog(t, d, "d", log.Config{SegmentBytes: 1, Memory: log.NewMemory(0)})
 	for range 4 {
 		_, err := l.Append(0, keyedBatch("k", []byte("v")))
 		require.NoError(t, err)
@@ -145,31 +146,31 @@ func TestACompactionWhoseOriginalsStayIsReadAllTheSame(t *testing.T) {
 	require.ErrorIs(t, err, syscall.EIO)
 	require.NotErrorIs(t, err, log.ErrFailed)
 	d.Revive()
-	require.Equal(t, []string{"v", "v", "v"}, values(t, l, 0))
+	require.Equal(t, []string{"v", "v", "v"}, readValues(t, l, 0))
 	require.NoError(t, l.Close())
 	require.Empty(t, d.Handles())
 }
 
-func TestAViewMayOverlapARoll(t *testing.T) {
+func TestViewToleratesConcurrentRoll(t *testing.T) {
 	m := log.NewMemFS()
 	cfg := log.Config{SegmentBytes: 100}
-	l := open(t, m, "d", cfg)
-	appendTo(t, l, 0, strings.Repeat("x", 500))
-	h := &hooked{FS: m, list: true, during: func() {
-		appendTo(t, l, 0, "b")
+	l := openLog(t, m, "d", cfg)
+	appendValues(t, l, 0, strings.Repeat("x", 500))
+	h := &hookFS{FS: m, onReadDir: true, hook: func() {
+		appendValues(t, l, 0, "b")
 		_, err := l.Flush()
 		require.NoError(t, err)
 	}}
 	v, _, err := log.View(h, "d", cfg)
 	require.NoError(t, err)
-	require.NotEmpty(t, values(t, v, 0))
+	require.NotEmpty(t, readValues(t, v, 0))
 	require.NoError(t, v.Close())
 }
 
-func TestAViewReportsNothing(t *testing.T) {
+func TestViewCannotClearLossMarker(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", log.Config{})
-	appendTo(t, l, 0, "a")
+	l := openLog(t, d, "d", log.Config{})
+	appendValues(t, l, 0, "a")
 	require.NoError(t, l.Close())
 	require.NoError(t, d.FlipBit("d/00000000000000000000.log", 30, 1))
 	_, err := log.Repair(d, "d", log.Config{})
@@ -183,11 +184,11 @@ func TestAViewReportsNothing(t *testing.T) {
 	require.True(t, r.Lost)
 }
 
-func TestWhatACutHasLeftUnsyncedDoesNotComeBackBehindARoll(t *testing.T) {
-	d := cutAndKilled(t, log.Config{})
-	l := open(t, d, "d", log.Config{})
+func TestUnsyncedTruncationIsDurableAfterRoll(t *testing.T) {
+	d := killedDuringTruncate(t, log.Config{})
+	l := openLog(t, d, "d", log.Config{})
 	require.NoError(t, l.Roll())
-	appendTo(t, l, 1, "C")
+	appendValues(t, l, 1, "C")
 	_, err := l.Flush()
 	require.NoError(t, err)
 	d.Fail(errDied)
@@ -196,31 +197,31 @@ func TestWhatACutHasLeftUnsyncedDoesNotComeBackBehindARoll(t *testing.T) {
 	r, err := log.Verify(d, "d")
 	require.NoError(t, err)
 	require.Empty(t, r.Damage)
-	require.Equal(t, []string{"a", "b", "C"}, values(t, open(t, d, "d", log.Config{}), 0))
+	require.Equal(t, []string{"a", "b", "C"}, readValues(t, openLog(t, d, "d", log.Config{}), 0))
 }
 
-// Readers, flushes, rolls and cuts run at once; a reader sees whole batches that
-// follow one another, and each says its own offset. What it was given stays so.
-func TestReadersBesideAWriterThatCuts(t *testing.T) {
+// Reads, flushes, rolls and truncations run concurrently. Readers must see intact, consecutive
+// batches whose values match their offsets, and data that was returned must never change.
+func TestReadsConcurrentWithAppendsAndTruncations(t *testing.T) {
 	for name, fsys := range map[string]log.FS{"memory": log.NewMemFS(), "os": log.OS()} {
 		t.Run(name, func(t *testing.T) {
-			l := open(t, fsys, t.TempDir()+"/d", log.Config{SegmentBytes: 4000, IndexInterval: 300, Memory: log.NewMemory(3000)})
-			var over atomic.Bool
+			l := openLog(t, fsys, t.TempDir()+"/d", log.Config{SegmentBytes: 4000, IndexInterval: 300, Memory: log.NewMemory(3000)})
+			var stop atomic.Bool
 			var wg sync.WaitGroup
 			for i := range 3 {
-				wg.Go(func() { readAll(t, l, rand.New(rand.NewSource(int64(i))), &over) })
+				wg.Go(func() { readUntilStopped(t, l, rand.New(rand.NewSource(int64(i))), &stop) })
 			}
 			wg.Go(func() {
-				for !over.Load() {
+				for !stop.Load() {
 					_, err := l.Flush()
 					require.NoError(t, err)
 				}
 			})
 			rng := rand.New(rand.NewSource(9))
-			for range share(10_000) {
+			for range sampleCount(10_000) {
 				size := rng.Intn(100)
 				if rng.Intn(30) == 0 {
-					size = 1600 // not kept in memory
+					size = 1600 // too large to be cached
 				}
 				value := binary.BigEndian.AppendUint64(make([]byte, size), uint64(l.End()))
 				_, err := l.Append(0, batchOf(string(value)))
@@ -229,21 +230,21 @@ func TestReadersBesideAWriterThatCuts(t *testing.T) {
 					require.NoError(t, l.Truncate(l.End()-log.Offset(rng.Intn(int(min(l.End(), 50))))))
 				}
 			}
-			over.Store(true)
+			stop.Store(true)
 			wg.Wait()
 		})
 	}
 }
 
-func readAll(t *testing.T, l *log.Log, rng *rand.Rand, over *atomic.Bool) {
+func readUntilStopped(t *testing.T, l *log.Log, rng *rand.Rand, stop *atomic.Bool) {
 	at := log.Offset(0)
 	var kept, copies [50][]byte
-	for i := 0; !over.Load(); i++ {
+	for i := 0; !stop.Load(); i++ {
 		if rng.Intn(20) == 0 {
 			at = log.Offset(rng.Int63n(int64(l.End()) + 1))
 		}
 		data, err := l.Read(at, l.End(), 1+rng.Intn(3000))
-		if errors.Is(err, log.ErrOutOfRange) { // cut meanwhile
+		if errors.Is(err, log.ErrOutOfRange) { // the log was truncated concurrently
 			at = 0
 			continue
 		}

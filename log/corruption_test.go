@@ -19,59 +19,59 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// What a flipped bit and a file cut short come to, by file. "Read" is what a read
-// of the batch says that the log was open for, and "held" means that all is served
-// as it was written: records, times, and verdicts on what producers send again.
+// The table gives the expected result of corrupting each file. "Intact" means that records,
+// timestamp lookups and duplicate detection are all unaffected. "Rejected" means that Open fails.
 //
-//	file                      a bit is flipped                    the file is cut short
-//	segment, below the start  held; or Read names file and        as what follows it
-//	                          place, if it stands in the way
-//	segment, below the        Open or Read names file and place   the same
-//	  flushed end
-//	segment, from there on    cut, and reported as a loss         cut; reported unless a
-//	                                                              batch ends there
-//	flushed                   held by the other slot; refused     refused, or held
-//	                          if neither is valid, or newer
-//	leader-epoch-checkpoint   refused                             refused
-//	bounds                    refused                             refused
-//	index, timeindex, sum     held: they are hints                held
-//	snapshot                  held: by the one before it, and     held
-//	                          the batches behind that
-//	lost                      held: its name is what counts       held
+//	file                      flipped bit                      truncated file
+//	segment, below the start  intact, or Read reports the      as for the batches after
+//	                          position if it must pass over    that point
+//	                          the batch
+//	segment, below the        Open or Read reports the file    the same
+//	  flushed end             and the position
+//	segment, at or above the  truncated, and the loss is       truncated; reported unless
+//	  flushed end             reported                         a batch ends there
+//	flushed                   intact through the other slot;   rejected or intact
+//	                          rejected if neither slot is
+//	                          valid, or the version is newer
+//	leader-epoch-checkpoint   rejected                         rejected
+//	bounds                    rejected                         rejected
+//	index, timeindex, sum     intact: they can be rebuilt      intact
+//	snapshot                  intact: rebuilt from an older    intact
+//	                          snapshot and the later batches
+//	lost                      intact: only its name matters    intact
 //
-// A compacted segment is one like others, and a filler in it a batch. Where a batch
-// is reported as bad, what is asked by time or of a producer is answered right, or
-// with an error.
+// Compacted segments and fillers behave like any other segment or batch. If a batch is corrupt,
+// timestamp lookups and producer checks return either the right result or an error.
 
-// A specimen is a small directory with one of each file that a log makes.
-type specimen struct {
+// A corruptionFixture is a small log directory that has every kind of file that a log creates.
+type corruptionFixture struct {
 	disk    *logtest.Disk
 	cfg     log.Config
-	batches []spot
+	batches []storedBatch
 	flushed log.Offset
 	start   log.Offset
 
-	clock   int64
-	sent    map[int64]int32
-	written []log.Record // by offset
-	left    []log.Record // those that a reader finds
+	clock        int64
+	nextSequence map[int64]int32
+	written      []log.Record // indexed by offset
+	live         []log.Record // records that are still readable
 }
 
-// A spot is a batch and where it lies.
-type spot struct {
+// A storedBatch is a batch and its position on disk.
+type storedBatch struct {
 	file string
-	at   int64
+	pos  int64
 	data log.Batch
 }
 
-const specimenDir = "d"
+const fixtureDir = "d"
 
-// newSpecimen makes one whose log was closed, or whose process was killed: then it
-// has batches that were not flushed, and an older recovery point.
-func newSpecimen(t *testing.T, killed bool) *specimen {
-	s := &specimen{disk: logtest.NewDisk(log.NewMemFS()), clock: 1000, sent: map[int64]int32{}}
-	s.cfg = log.Config{SegmentBytes: 550, IndexInterval: 100, Memory: log.NewMemory(1), Now: ticking(300 * time.Millisecond)}
-	l := open(t, s.disk, specimenDir, s.cfg)
+// newCorruptionFixture creates a log and either closes it or kills its process. A killed log has
+// unflushed batches and an older recovery point.
+func newCorruptionFixture(t *testing.T, killed bool) *corruptionFixture {
+	s := &corruptionFixture{disk: logtest.NewDisk(log.NewMemFS()), clock: 1000, nextSequence: map[int64]int32{}}
+	s.cfg = log.Config{SegmentBytes: 550, IndexInterval: 100, Memory: log.NewMemory(1), Now: tickingClock(300 * time.Millisecond)}
+	l := openLog(t, s.disk, fixtureDir, s.cfg)
 	s.add(t, l, 1, -1, "a")
 	s.add(t, l, 1, -1, "b", "k", "c")
 	s.add(t, l, 1, 5, "k")
@@ -85,7 +85,7 @@ func newSpecimen(t *testing.T, killed bool) *specimen {
 	s.start = l.Start()
 	require.NoError(t, l.Checkpoint())
 	for i := range 7 {
-		if i == 5 { // the recovery point stays here, unless the log is closed
+		if i == 5 { // the recovery point stays here unless the log is closed
 			_, err := l.Flush()
 			require.NoError(t, err)
 		}
@@ -105,18 +105,19 @@ func newSpecimen(t *testing.T, killed bool) *specimen {
 		s.disk.Revive()
 	} else {
 		require.NoError(t, l.Close())
-		require.NoError(t, log.WriteFile(s.disk, specimenDir+"/lost", 0x534C5354, 1, nil))
+		require.NoError(t, log.WriteFile(s.disk, fixtureDir+"/lost", 0x534C5354, 1, nil))
 	}
-	s.locate(t)
+	s.locateBatches(t)
 	return s
 }
 
-// add appends a batch, of an idempotent producer if there is one.
-func (s *specimen) add(t *testing.T, l *log.Log, epoch log.Epoch, producer int64, keys ...string) {
+// add appends a batch with the given keys. It comes from an idempotent producer unless producer is
+// negative.
+func (s *corruptionFixture) add(t *testing.T, l *log.Log, epoch log.Epoch, producer int64, keys ...string) {
 	var b log.Builder
 	if producer >= 0 {
-		b.Identify(producer, 0, s.sent[producer])
-		s.sent[producer] += int32(len(keys))
+		b.Identify(producer, 0, s.nextSequence[producer])
+		s.nextSequence[producer] += int32(len(keys))
 	}
 	for _, k := range keys {
 		s.clock += 10
@@ -128,8 +129,9 @@ func (s *specimen) add(t *testing.T, l *log.Log, epoch log.Epoch, producer int64
 	require.NoError(t, err)
 }
 
-// locate finds where each batch lies, and that it is of what was written.
-func (s *specimen) locate(t *testing.T) {
+// locateBatches records the position of each batch, and checks its records against those that were
+// written.
+func (s *corruptionFixture) locateBatches(t *testing.T) {
 	fillers := 0
 	for _, name := range s.files(t, ".log") {
 		at := int64(0)
@@ -144,20 +146,20 @@ func (s *specimen) locate(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, s.written[r.Offset], r)
 				if r.Offset >= s.start {
-					s.left = append(s.left, r)
+					s.live = append(s.live, r)
 				}
 			}
-			s.batches = append(s.batches, spot{name, at, b})
+			s.batches = append(s.batches, storedBatch{name, at, b})
 			at, data = at+int64(len(b)), rest
 		}
 	}
 	require.Equal(t, log.Offset(len(s.written)), s.batches[len(s.batches)-1].data.Next())
 	require.Positive(t, fillers)
-	require.Less(t, len(s.left), len(s.written))
+	require.Less(t, len(s.live), len(s.written))
 }
 
-func (s *specimen) files(t *testing.T, suffix string) (names []string) {
-	all, err := s.disk.ReadDir(specimenDir)
+func (s *corruptionFixture) files(t *testing.T, suffix string) (names []string) {
+	all, err := s.disk.ReadDir(fixtureDir)
 	require.NoError(t, err)
 	for _, name := range all {
 		if strings.HasSuffix(name, suffix) {
@@ -167,9 +169,9 @@ func (s *specimen) files(t *testing.T, suffix string) (names []string) {
 	return names
 }
 
-func (s *specimen) contents(t *testing.T, name string) []byte {
+func (s *corruptionFixture) contents(t *testing.T, name string) []byte {
 	t.Helper()
-	f, err := s.disk.Open(filepath.Join(specimenDir, name))
+	f, err := s.disk.Open(filepath.Join(fixtureDir, name))
 	require.NoError(t, err)
 	defer f.Close()
 	size, err := f.Size()
@@ -180,20 +182,20 @@ func (s *specimen) contents(t *testing.T, name string) []byte {
 	return b
 }
 
-// A verdict is what a log came to whose file was damaged.
-type verdict struct {
-	opened error
-	lost   bool
-	end    log.Offset
-	read   error // the first one of all batches that are there
-	missed spot  // of read
-	asked  error // the first one about a time or a producer
+// A probeResult records how a log behaved after one of its files was damaged.
+type probeResult struct {
+	openErr     error
+	lost        bool
+	end         log.Offset
+	readErr     error       // first error from reading the batches
+	failedBatch storedBatch // batch whose read failed with readErr
+	lookupErr   error       // first error from a timestamp lookup or a producer check
 }
 
-// judge damages a copy, opens it, and reads each batch by itself and with those
-// that follow. What is read is byte for byte what was written.
-func (s *specimen) judge(damage func(d *logtest.Disk) error) (v verdict, err error) {
-	d, err := s.disk.Clone(specimenDir, log.NewMemFS())
+// probe damages a copy of the log, opens it, and reads each batch both alone and together with the
+// following ones. It returns an error if the log returns wrong data.
+func (s *corruptionFixture) probe(damage func(d *logtest.Disk) error) (v probeResult, err error) {
+	d, err := s.disk.Clone(fixtureDir, log.NewMemFS())
 	if err != nil {
 		return v, err
 	}
@@ -201,10 +203,10 @@ func (s *specimen) judge(damage func(d *logtest.Disk) error) (v verdict, err err
 		return v, err
 	}
 	cfg := s.cfg
-	cfg.Now = ticking(300 * time.Millisecond)
-	l, rec, err := log.Open(d, specimenDir, cfg)
+	cfg.Now = tickingClock(300 * time.Millisecond)
+	l, rec, err := log.Open(d, fixtureDir, cfg)
 	if err != nil {
-		v.opened = err
+		v.openErr = err
 		return v, nil
 	}
 	defer l.Close()
@@ -212,17 +214,17 @@ func (s *specimen) judge(damage func(d *logtest.Disk) error) (v verdict, err err
 	if l.Start() != s.start {
 		return v, fmt.Errorf("the log starts at %d", l.Start())
 	}
-	if err := s.readAll(l, &v); err != nil {
+	if err := s.probeReads(l, &v); err != nil {
 		return v, err
 	}
-	if err := s.askTimes(l, &v); err != nil {
+	if err := s.probeTimestamps(l, &v); err != nil {
 		return v, err
 	}
-	err = s.askProducers(l, &v)
+	err = s.probeProducers(l, &v)
 	return v, err
 }
 
-func (s *specimen) readAll(l *log.Log, v *verdict) error {
+func (s *corruptionFixture) probeReads(l *log.Log, v *probeResult) error {
 	for i, b := range s.batches {
 		if b.data.Next() > v.end {
 			break
@@ -233,8 +235,8 @@ func (s *specimen) readAll(l *log.Log, v *verdict) error {
 		for _, limit := range []int{1, 1 << 20} {
 			data, err := l.Read(b.data.First(), v.end, limit)
 			if err != nil {
-				if v.read == nil {
-					v.read, v.missed = err, b
+				if v.readErr == nil {
+					v.readErr, v.failedBatch = err, b
 				}
 				continue
 			}
@@ -258,26 +260,26 @@ func (s *specimen) readAll(l *log.Log, v *verdict) error {
 	return nil
 }
 
-// askTimes looks for times of records, for one in between, and for one behind all.
-func (s *specimen) askTimes(l *log.Log, v *verdict) error {
-	n := len(s.left)
-	for _, at := range []int64{0, s.left[n/2].Timestamp - 1, s.left[n-1].Timestamp, s.clock + 1} {
+// probeTimestamps looks up timestamps before, between, at and after those of the records.
+func (s *corruptionFixture) probeTimestamps(l *log.Log, v *probeResult) error {
+	n := len(s.live)
+	for _, at := range []int64{0, s.live[n/2].Timestamp - 1, s.live[n-1].Timestamp, s.clock + 1} {
 		off, ok, err := l.OffsetAt(at, v.end)
 		if err != nil {
-			v.asked = cmp.Or(v.asked, err)
+			v.lookupErr = cmp.Or(v.lookupErr, err)
 			continue
 		}
-		i := slices.IndexFunc(s.left, func(r log.Record) bool { return r.Timestamp >= at && r.Offset < v.end })
-		if ok != (i >= 0) || ok && off != s.left[i].Offset {
+		i := slices.IndexFunc(s.live, func(r log.Record) bool { return r.Timestamp >= at && r.Offset < v.end })
+		if ok != (i >= 0) || ok && off != s.live[i].Offset {
 			return fmt.Errorf("time %d is at %d, %v", at, off, ok)
 		}
 	}
 	return nil
 }
 
-// askProducers sends again what is there, which the log must know, and what was cut,
-// which it must not.
-func (s *specimen) askProducers(l *log.Log, v *verdict) error {
+// probeProducers resends every producer batch. The log must detect a duplicate if it still has the
+// batch, and must not if the batch was truncated.
+func (s *corruptionFixture) probeProducers(l *log.Log, v *probeResult) error {
 	for _, b := range s.batches {
 		if b.data.ProducerID() < 0 {
 			continue
@@ -290,7 +292,7 @@ func (s *specimen) askProducers(l *log.Log, v *verdict) error {
 		first, duplicate, err := l.CheckProducer(again.Build())
 		switch {
 		case err != nil:
-			v.asked = cmp.Or(v.asked, err)
+			v.lookupErr = cmp.Or(v.lookupErr, err)
 		case duplicate != (b.data.Next() <= v.end) || duplicate && first != b.data.First():
 			return fmt.Errorf("producer %d: what is at %d is at %d, %v", b.data.ProducerID(), b.data.First(), first, duplicate)
 		}
@@ -298,121 +300,121 @@ func (s *specimen) askProducers(l *log.Log, v *verdict) error {
 	return nil
 }
 
-// held: all that was flushed is served.
-func (s *specimen) held(v verdict) bool {
-	return v.opened == nil && v.read == nil && v.asked == nil && v.end >= s.flushed
+// isIntact reports whether the log served all flushed data without an error.
+func (s *corruptionFixture) isIntact(v probeResult) bool {
+	return v.openErr == nil && v.readErr == nil && v.lookupErr == nil && v.end >= s.flushed
 }
 
-// blames tells whether an error names the file and the batch that was damaged.
-func blames(err error, b spot) bool {
+// identifiesBatch reports whether err is a CorruptError with the file, position and offset of b.
+func identifiesBatch(err error, b storedBatch) bool {
 	c, ok := errors.AsType[*log.CorruptError](err)
-	return ok && c.File == b.file && c.At == b.at && c.Offset == b.data.First()
+	return ok && c.File == b.file && c.At == b.pos && c.Offset == b.data.First()
 }
 
-// at returns the batch that holds a byte of a segment.
-func (s *specimen) at(file string, at int64) (spot, bool) {
+// batchAt returns the batch that contains the given byte of a segment file.
+func (s *corruptionFixture) batchAt(file string, at int64) (storedBatch, bool) {
 	for _, b := range s.batches {
-		if b.file == file && b.at <= at && at < b.at+int64(len(b.data)) {
+		if b.file == file && b.pos <= at && at < b.pos+int64(len(b.data)) {
 			return b, true
 		}
 	}
-	return spot{}, false
+	return storedBatch{}, false
 }
 
-// expect checks a verdict on damage to a byte of a file, or of all from it on, and
-// names what came of it.
-func (s *specimen) expect(file string, at int64, cut bool, v verdict) (string, error) {
+// classify checks v against the table at the top of this file, and returns a label for the outcome.
+// The file was damaged at byte at, or truncated there.
+func (s *corruptionFixture) classify(file string, at int64, truncated bool, v probeResult) (string, error) {
 	wrong := fmt.Errorf("%+v", v)
 	last := s.batches[len(s.batches)-1].data.Next()
-	switch b, ok := s.at(file, at); {
-	case ok && b.data.First() < s.start && v.opened == nil && v.end == last && blames(v.read, b):
-		return "reported by Read", nil // the way to what follows leads over its header
-	case ok && b.data.First() < s.start && !cut && s.held(v) && v.end == last:
-		return "held below the start", nil
-	case ok && b.data.First() < s.start && !cut:
+	switch b, ok := s.batchAt(file, at); {
+	case ok && b.data.First() < s.start && v.openErr == nil && v.end == last && identifiesBatch(v.readErr, b):
+		return "reported by Read", nil // a read of a later batch has to pass over the corrupt header
+	case ok && b.data.First() < s.start && !truncated && s.isIntact(v) && v.end == last:
+		return "intact below the start", nil
+	case ok && b.data.First() < s.start && !truncated:
 		return "", wrong
-	case ok && b.data.First() < s.flushed && blames(v.opened, b):
-		return "refused", nil
-	case ok && b.data.First() < s.flushed && cut && errors.Is(v.opened, log.ErrCorrupt):
-		return "refused", nil
-	case ok && b.data.First() < s.flushed && v.opened == nil && v.end == last && blames(v.read, v.missed) &&
-		(v.missed.data.First() == b.data.First() || cut && v.missed.data.First() >= b.data.First() && v.missed.file == file):
+	case ok && b.data.First() < s.flushed && identifiesBatch(v.openErr, b):
+		return "rejected", nil
+	case ok && b.data.First() < s.flushed && truncated && errors.Is(v.openErr, log.ErrCorrupt):
+		return "rejected", nil
+	case ok && b.data.First() < s.flushed && v.openErr == nil && v.end == last && identifiesBatch(v.readErr, v.failedBatch) &&
+		(v.failedBatch.data.First() == b.data.First() || truncated && v.failedBatch.data.First() >= b.data.First() && v.failedBatch.file == file):
 		return "reported by Read", nil
 	case ok && b.data.First() < s.flushed:
 		return "", wrong
-	case ok && s.held(v) && v.end == b.data.First() && (v.lost || cut && zeros(b.data[:at-b.at])):
-		return "cut", nil
+	case ok && s.isIntact(v) && v.end == b.data.First() && (v.lost || truncated && allZero(b.data[:at-b.pos])):
+		return "truncated", nil
 	case ok:
 		return "", wrong
 	}
 	needed := file == "leader-epoch-checkpoint" || file == "bounds"
 	switch {
-	case needed && (errors.Is(v.opened, log.ErrCorrupt) || errors.Is(v.opened, log.ErrNewer)):
-		return "refused", nil
-	case file == "flushed" && (errors.Is(v.opened, log.ErrCorrupt) || errors.Is(v.opened, log.ErrNewer)):
-		return "refused", nil
-	case !needed && s.held(v) && v.end == last:
-		return "held", nil
+	case needed && (errors.Is(v.openErr, log.ErrCorrupt) || errors.Is(v.openErr, log.ErrNewer)):
+		return "rejected", nil
+	case file == "flushed" && (errors.Is(v.openErr, log.ErrCorrupt) || errors.Is(v.openErr, log.ErrNewer)):
+		return "rejected", nil
+	case !needed && s.isIntact(v) && v.end == last:
+		return "intact", nil
 	}
 	return "", wrong
 }
 
-func zeros(b []byte) bool { return len(bytes.Trim(b, "\x00")) == 0 }
+func allZero(b []byte) bool { return len(bytes.Trim(b, "\x00")) == 0 }
 
-// A damage is one that a test does to a file.
-type damage struct {
-	file string
-	at   int64
-	bit  uint
-	cut  bool
+// A fileDamage flips one bit of a file, or truncates the file.
+type fileDamage struct {
+	file     string
+	pos      int64
+	bit      uint
+	truncate bool
 }
 
-func (x damage) do(d *logtest.Disk) error {
-	name := filepath.Join(specimenDir, x.file)
-	if !x.cut {
-		return d.FlipBit(name, x.at, x.bit)
+func (x fileDamage) apply(d *logtest.Disk) error {
+	name := filepath.Join(fixtureDir, x.file)
+	if !x.truncate {
+		return d.FlipBit(name, x.pos, x.bit)
 	}
 	f, err := d.Open(name)
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Truncate(x.at), f.Sync(), f.Close())
+	return errors.Join(f.Truncate(x.pos), f.Sync(), f.Close())
 }
 
-// all returns every flip of a bit, and every length below the whole.
-func (s *specimen) all(t *testing.T) (all []damage) {
+// allDamages returns every possible bit flip and truncation of every file.
+func (s *corruptionFixture) allDamages(t *testing.T) (all []fileDamage) {
 	for _, name := range s.files(t, "") {
 		for at := range int64(len(s.contents(t, name))) {
 			for bit := range uint(8) {
-				all = append(all, damage{name, at, bit, false})
+				all = append(all, fileDamage{name, at, bit, false})
 			}
-			all = append(all, damage{name, at, 0, true})
+			all = append(all, fileDamage{name, at, 0, true})
 		}
 	}
 	return all
 }
 
-func TestEveryFlippedBitAndEveryLengthOfEveryFile(t *testing.T) {
+func TestEveryBitFlipAndFileTruncationIsHandled(t *testing.T) {
 	for name, killed := range map[string]bool{"closed": false, "killed": true} {
 		t.Run(name, func(t *testing.T) {
-			s := newSpecimen(t, killed)
-			all := s.all(t)
+			s := newCorruptionFixture(t, killed)
+			all := s.allDamages(t)
 			var mu sync.Mutex // guards outcomes
 			outcomes := map[string]int{}
 			var wg sync.WaitGroup
 			workers := runtime.GOMAXPROCS(0)
-			step := len(all) / share(len(all))
+			step := len(all) / sampleCount(len(all))
 			for step%3 == 0 {
-				step++ // prime to the nine damages of a byte
+				step++ // must be coprime with 9, the number of damages per byte
 			}
 			for i := range workers {
 				wg.Go(func() {
 					for j := i * step; j < len(all); j += workers * step {
 						x := all[j]
-						v, err := s.judge(x.do)
+						v, err := s.probe(x.apply)
 						outcome := ""
 						if err == nil {
-							outcome, err = s.expect(x.file, x.at, x.cut, v)
+							outcome, err = s.classify(x.file, x.pos, x.truncate, v)
 						}
 						if err != nil {
 							t.Errorf("%+v: %v", x, err)
@@ -423,7 +425,7 @@ func TestEveryFlippedBitAndEveryLengthOfEveryFile(t *testing.T) {
 							kind = x.file
 						}
 						mu.Lock()
-						outcomes[fmt.Sprintf("%s %s, cut %v", kind, outcome, x.cut)]++
+						outcomes[fmt.Sprintf("%s %s, cut %v", kind, outcome, x.truncate)]++
 						mu.Unlock()
 					}
 				})

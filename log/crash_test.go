@@ -13,100 +13,101 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// recover brings the log back after a crash, and again, with the same result.
-func (w *world) recover(mode string) {
-	t := w.t
-	if w.log != nil {
-		_ = w.log.Close() // the dead process: its handles must do no harm
+// recoverRepeatedly reopens the log after a crash. It then crashes and reopens the log again, which
+// must give the same result.
+func (m *logModel) recoverRepeatedly(mode string) {
+	t := m.t
+	if m.log != nil {
+		_ = m.log.Close() // the crashed process's handles must be harmless
 	}
 	switch mode {
 	case "killed":
-		w.disk.Revive()
+		m.disk.Revive()
 	case "all unsynced lost":
-		require.NoError(t, w.disk.PowerFail(nil))
+		require.NoError(t, m.disk.PowerFail(nil))
 	default:
-		require.NoError(t, w.disk.PowerFail(w.rng))
+		require.NoError(t, m.disk.PowerFail(m.rng))
 	}
-	rec, err := w.open()
+	rec, err := m.open()
 	require.NoError(t, err)
 	if rec.Lost {
-		require.NoError(t, w.log.Reported())
+		require.NoError(t, m.log.Reported())
 	}
-	before := *w
-	w.check(crashed)
+	before := *m
+	m.check(afterCrash)
 
-	w.disk.Fail(logtest.ErrCrashed)
-	_ = w.log.Close()
+	m.disk.Fail(logtest.ErrCrashed)
+	_ = m.log.Close()
 	if mode == "killed" {
-		w.disk.Revive()
+		m.disk.Revive()
 	} else {
-		require.NoError(t, w.disk.PowerFail(nil)) // what recovery says is flushed, is
+		require.NoError(t, m.disk.PowerFail(nil)) // everything that recovery calls flushed must be durable
 	}
-	rec, err = w.open()
+	rec, err = m.open()
 	require.NoError(t, err)
 	require.False(t, rec.Lost)
-	w.check(done)
+	m.check(afterSuccess)
 
 	if mode == "killed" {
-		// A cut that was under way may come to nothing now; no more than that.
-		w.disk.Fail(logtest.ErrCrashed)
-		_ = w.log.Close()
-		require.NoError(t, w.disk.PowerFail(nil))
-		_, err := w.open()
+		// A power failure may still undo an interrupted truncation, but must change nothing else.
+		m.disk.Fail(logtest.ErrCrashed)
+		_ = m.log.Close()
+		require.NoError(t, m.disk.PowerFail(nil))
+		_, err := m.open()
 		require.NoError(t, err)
-		if before.cutTo >= 0 && w.start == before.start {
-			w.entries = before.entries
-			w.forget()
+		if before.pendingTruncate >= 0 && m.start == before.start {
+			m.batches = before.batches
+			m.clearPending()
 		}
-		w.check(crashed)
+		m.check(afterCrash)
 	}
-	w.forget()
-	w.epoch = max(w.epoch, w.log.LastEpoch(), 0)
+	m.clearPending()
+	m.epoch = max(m.epoch, m.log.LastEpoch(), 0)
 }
 
 var crashModes = []string{"killed", "all unsynced lost", "some unsynced lost"}
 
-// run makes steps until the disk crashes at its n-th change, recovers, and goes
-// on for a while. It tells whether the crash came.
-func (w *world) run(steps, n int, mode string) bool {
-	w.disk.Crash(n)
+// runUntilCrash runs up to the given number of steps, with a crash at the disk's n-th mutation. It
+// then recovers and runs some more steps. It reports whether the crash occurred.
+func (m *logModel) runUntilCrash(steps, n int, mode string) bool {
+	m.disk.Crash(n)
 	for i := 0; ; i++ {
 		if i == steps {
-			w.disk.Revive()
+			m.disk.Revive()
 			return false
 		}
-		if w.log == nil {
-			if _, err := w.open(); err != nil {
-				require.ErrorIs(w.t, err, logtest.ErrCrashed)
+		if m.log == nil {
+			if _, err := m.open(); err != nil {
+				require.ErrorIs(m.t, err, logtest.ErrCrashed)
 				break
 			}
 		}
-		if err := w.step(); err != nil {
-			require.ErrorIs(w.t, err, logtest.ErrCrashed)
+		if err := m.step(); err != nil {
+			require.ErrorIs(m.t, err, logtest.ErrCrashed)
 			break
 		}
 	}
-	w.recover(mode)
+	m.recoverRepeatedly(mode)
 	for range 30 {
-		require.NoError(w.t, w.step())
+		require.NoError(m.t, m.step())
 	}
-	w.check(done)
+	m.check(afterSuccess)
 	return true
 }
 
-func TestLogSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
+func TestLogSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	for _, mode := range crashModes {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			for seed := range int64(4) {
 				for n := 1; ; n++ {
-					w, steps := newWorldOfGrowth(t, seed), share(150)
+					m, steps := newAppendPreallocModel(t, seed), sampleCount(150)
 					if seed == 3 {
-						w, steps = newWorldOfZeros(t, seed), share(100)
+						m, steps = newFlushPreallocModel(t, seed), sampleCount(100)
 					}
 					ok := t.Run(fmt.Sprintf("seed %d, change %d", seed, n), func(t *testing.T) {
-						w.t = t
-						if !w.run(steps, n, mode) {
+						m.t = t
+						if !m.runUntilCrash(steps, n, mode) {
 							n = -1
 						}
 					})
@@ -120,47 +121,48 @@ func TestLogSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 }
 
 func TestLogSurvivesManyCrashesInARow(t *testing.T) {
-	eachSeed(t, share(300), func(t *testing.T, seed int64) {
+	forEachSeed(t, sampleCount(300), func(t *testing.T, seed int64) {
 		t.Parallel()
-		w := newWorldOfGrowth(t, seed)
+		m := newAppendPreallocModel(t, seed)
 		if seed%2 == 1 {
-			w = newWorldOfZeros(t, seed)
+			m = newFlushPreallocModel(t, seed)
 		}
 		for range 8 {
-			w.run(200, 1+w.rng.Intn(120), crashModes[w.rng.Intn(3)])
+			m.runUntilCrash(200, 1+m.rng.Intn(120), crashModes[m.rng.Intn(3)])
 		}
-		require.NoError(t, w.log.Close())
+		require.NoError(t, m.log.Close())
 	})
 }
 
-func TestOpenIsWholeAfterAFailedOne(t *testing.T) {
-	w := newWorldOfZeros(t, 1)
-	_, err := w.open()
+func TestOpenRecoversAfterCrashDuringOpen(t *testing.T) {
+	m := newFlushPreallocModel(t, 1)
+	_, err := m.open()
 	require.NoError(t, err)
 	for range 60 {
-		require.NoError(t, w.step())
+		require.NoError(t, m.step())
 	}
-	require.NoError(t, w.flush())
+	require.NoError(t, m.flush())
 	for n := 1; ; n++ {
-		w.disk.Fail(logtest.ErrCrashed)
-		_ = w.log.Close()
-		require.NoError(t, w.disk.PowerFail(w.rng))
-		w.disk.Crash(n)
-		if _, err := w.open(); err == nil {
-			w.disk.Revive()
+		m.disk.Fail(logtest.ErrCrashed)
+		_ = m.log.Close()
+		require.NoError(t, m.disk.PowerFail(m.rng))
+		m.disk.Crash(n)
+		if _, err := m.open(); err == nil {
+			m.disk.Revive()
 			break
 		} else if !errors.Is(err, logtest.ErrCrashed) || errors.Is(err, fs.ErrNotExist) {
 			require.NoError(t, err)
 		}
-		require.NoError(t, w.disk.PowerFail(w.rng))
-		_, err := w.open()
+		require.NoError(t, m.disk.PowerFail(m.rng))
+		_, err := m.open()
 		require.NoError(t, err)
-		w.check(crashed)
+		m.check(afterCrash)
 	}
 }
 
-// A process that dies within it leaves names that only it and the next one have seen.
-func TestADirectoryIsDurableOnceItIsLockedOrHasABatch(t *testing.T) {
+// A process that crashes while creating directories leaves unsynced entries. The next process finds
+// that the directories exist, and must still sync them.
+func TestDirectoryIsDurableAfterLockOrFirstFlush(t *testing.T) {
 	for name, use := range map[string]func(d *logtest.Disk) error{
 		"LockDir": func(d *logtest.Disk) error {
 			unlock, err := log.LockDir(d, "a/b/c")
@@ -201,143 +203,145 @@ func TestADirectoryIsDurableOnceItIsLockedOrHasABatch(t *testing.T) {
 	}
 }
 
-// A crash is what is left when a machine or a process stops.
-type crash struct {
+// A crashKind is one way in which a process or a machine can stop. run applies its data loss to a
+// disk.
+type crashKind struct {
 	name string
 	run  func(d *logtest.Disk, rng *rand.Rand) error
 }
 
-var crashes = []crash{
-	{"the process dies, and all that it wrote is there", func(d *logtest.Disk, _ *rand.Rand) error {
+var crashKinds = []crashKind{
+	{"process crash", func(d *logtest.Disk, _ *rand.Rand) error {
 		d.Fail(logtest.ErrCrashed)
 		d.Revive()
 		return nil
 	}},
-	{"the power fails, and nothing is left that was not synced", func(d *logtest.Disk, _ *rand.Rand) error {
+	{"power failure loses all unsynced data", func(d *logtest.Disk, _ *rand.Rand) error {
 		return d.PowerFail(nil)
 	}},
-	{"the power fails, and one half is left", func(d *logtest.Disk, rng *rand.Rand) error {
+	{"power failure loses half of the unsynced data", func(d *logtest.Disk, rng *rand.Rand) error {
 		return d.PowerFailKeeping(0.5, rng)
 	}},
-	{"the power fails, and all is left but parts of last blocks", func(d *logtest.Disk, rng *rand.Rand) error {
+	{"power failure only tears last sectors", func(d *logtest.Disk, rng *rand.Rand) error {
 		return d.PowerFailKeeping(1, rng)
 	}},
 }
 
-// A crashing is a script on a disk whose every mutating call is where the machine
-// stops, in one way of the crashes, on a copy of the disk: the script itself goes on,
-// so that n crashes take the time of n, not of all that leads to each.
-type crashing struct {
-	*world
-	way     int
-	seed    int64 // what befalls the copies is drawn from it
-	changes int   // mutating calls of the script so far
-	crashes int   // of all copies
-	again   int   // each so many mutating calls of a recovery it crashes too
-	calls   int   // mutating calls of recoveries
+// A crashTester runs a script and simulates a crash at every mutating call. Each crash happens on a
+// clone of the disk while the script continues, so the total time is linear rather than quadratic
+// in the length of the script.
+type crashTester struct {
+	*logModel
+	kindIndex         int   // index into crashKinds
+	seed              int64 // seeds the randomness of the clones
+	mutations         int   // mutating calls of the script so far
+	crashes           int   // crashes so far, over all clones
+	recrashInterval   int   // crash again at every n-th mutating call of a recovery
+	recoveryMutations int   // mutating calls of all recoveries so far
 }
 
-// until runs the script until it has made so many mutating calls.
-func (c *crashing) until(changes int) {
+// runScript runs the script until it has made the given number of mutating calls.
+func (c *crashTester) runScript(mutations int) {
 	c.disk.Before(func(op logtest.Op, _ string) {
 		if op&logtest.Mutate == 0 {
 			return
 		}
-		c.changes++
-		c.crash(c.world, crashes[c.way], nil)
+		c.mutations++
+		c.crashClone(c.logModel, crashKinds[c.kindIndex], nil)
 	})
-	_, err := c.world.open()
+	_, err := c.logModel.open()
 	require.NoError(c.t, err)
-	for c.changes < changes {
+	for c.mutations < mutations {
 		require.NoError(c.t, c.step())
 	}
 	c.disk.Before(nil)
-	c.check(done)
+	c.check(afterSuccess)
 	require.NoError(c.t, c.log.Close())
 	require.Empty(c.t, c.disk.Handles())
 }
 
-// crash stops a copy of a world, opens the log there, and compares. Within the
-// recovery it crashes again, in another way. It tells whether a loss was reported.
-func (c *crashing) crash(from *world, how crash, before []string) bool {
+// crashClone crashes a clone of the model's disk, recovers the log there and checks it. If earlier
+// is empty, it also crashes clones during that recovery, cycling through crashKinds. It reports
+// whether recovery reported a loss.
+func (c *crashTester) crashClone(from *logModel, how crashKind, earlier []string) bool {
 	c.crashes++
-	where := append(before, how.name)
+	history := append(earlier, how.name)
 	seed := c.seed + int64(c.crashes)
 	copied, err := from.disk.Clone(".", log.NewMemFS())
 	require.NoError(c.t, err)
-	w := from.on(copied, place{c.t, fmt.Sprintf("change %d, %q", c.changes, where)}, seed)
-	require.NoError(w.t, how.run(w.disk, w.rng))
-	var again []bool // losses that were reported after crashes of the recovery
-	if len(before) == 0 {
-		w.disk.Before(func(op logtest.Op, _ string) {
+	m := from.cloneOn(copied, labeledT{c.t, fmt.Sprintf("change %d, %q", c.mutations, history)}, seed)
+	require.NoError(m.t, how.run(m.disk, m.rng))
+	var nestedLosses []bool // whether each crash during the recovery led to a reported loss
+	if len(earlier) == 0 {
+		m.disk.Before(func(op logtest.Op, _ string) {
 			if op&logtest.Mutate == 0 {
 				return
 			}
-			if c.calls++; c.calls%c.again == 0 {
-				again = append(again, c.crash(w, crashes[(c.way+c.calls/c.again)%len(crashes)], where))
+			if c.recoveryMutations++; c.recoveryMutations%c.recrashInterval == 0 {
+				nestedLosses = append(nestedLosses, c.crashClone(m, crashKinds[(c.kindIndex+c.recoveryMutations/c.recrashInterval)%len(crashKinds)], history))
 			}
 		})
 	}
-	lost := w.recovered()
-	if c.way > 0 { // else bytes that are torn may be gone after one more crash
-		require.NotContains(w.t, again, !lost, "a loss is reported until somebody says that he knows")
+	lost := m.recoverAndVerify()
+	if c.kindIndex > 0 { // after a process crash, a power failure may erase the torn bytes
+		require.NotContains(m.t, nestedLosses, !lost, "a loss is reported until Reported is called")
 	}
 	return lost
 }
 
-// recovered opens the log after a crash, and again after one more, by which what
-// the first one has found must stand. It tells whether a loss was reported.
-func (w *world) recovered() bool {
-	rec, err := w.open()
-	require.NoError(w.t, err)
-	w.disk.Before(nil)
-	before := *w
-	w.check(crashed)
-	w.forget()
+// recoverAndVerify opens the log after a crash, uses it, and checks that the result survives
+// another power failure. It reports whether the first recovery reported a loss.
+func (m *logModel) recoverAndVerify() bool {
+	rec, err := m.open()
+	require.NoError(m.t, err)
+	m.disk.Before(nil)
+	before := *m
+	m.check(afterCrash)
+	m.clearPending()
 	if rec.Lost {
-		require.NoError(w.t, w.log.Reported())
+		require.NoError(m.t, m.log.Reported())
 	}
-	w.epoch = max(w.epoch, w.log.LastEpoch(), 0)
-	next := [][]func() error{{w.reopen}, {w.append}, {w.append, w.flush}, {w.reopen, w.append}}
-	n := w.rng.Intn(len(next))
+	m.epoch = max(m.epoch, m.log.LastEpoch(), 0)
+	next := [][]func() error{{m.reopen}, {m.append}, {m.append, m.flush}, {m.reopen, m.append}}
+	n := m.rng.Intn(len(next))
 	for _, call := range next[n] {
-		require.NoError(w.t, call())
+		require.NoError(m.t, call())
 	}
-	w.check(done)
-	w.forget()
-	if n == 0 && before.cutTo >= 0 && w.start == before.start {
-		w.entries = before.entries // nothing was written behind the cut, which may come to nothing now
+	m.check(afterSuccess)
+	m.clearPending()
+	if n == 0 && before.pendingTruncate >= 0 && m.start == before.start {
+		m.batches = before.batches // no write followed the interrupted truncation, so it may be undone
 	}
-	w.disk.Fail(logtest.ErrCrashed)
-	_ = w.log.Close()
-	require.NoError(w.t, w.disk.PowerFail(nil))
-	second, err := w.open()
-	require.NoError(w.t, err)
-	require.False(w.t, second.Lost)
-	w.check(crashed)
-	require.NoError(w.t, w.log.Close())
-	require.Empty(w.t, w.disk.Handles())
+	m.disk.Fail(logtest.ErrCrashed)
+	_ = m.log.Close()
+	require.NoError(m.t, m.disk.PowerFail(nil))
+	second, err := m.open()
+	require.NoError(m.t, err)
+	require.False(m.t, second.Lost)
+	m.check(afterCrash)
+	require.NoError(m.t, m.log.Close())
+	require.Empty(m.t, m.disk.Handles())
 	return rec.Lost
 }
 
-func TestLogSurvivesACrashAtEveryCallOfALongScript(t *testing.T) {
-	eachSeed(t, 1, func(t *testing.T, seed int64) {
-		for way, how := range crashes {
+func TestLogSurvivesCrashAtEveryCallOfLongScript(t *testing.T) {
+	forEachSeed(t, 1, func(t *testing.T, seed int64) {
+		for kindIndex, how := range crashKinds {
 			t.Run(how.name, func(t *testing.T) {
 				t.Parallel()
-				c := &crashing{world: newWorld(t, seed), way: way, seed: seed + int64(way)<<32, again: 8}
-				c.until(share(2000))
-				t.Logf("%d crashes at %d changes of the disk", c.crashes, c.changes)
+				c := &crashTester{logModel: newLogModel(t, seed), kindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recrashInterval: 8}
+				c.runScript(sampleCount(2000))
+				t.Logf("%d crashes at %d changes of the disk", c.crashes, c.mutations)
 			})
 		}
 	})
 }
 
-// One recovery dies, and the power fails during the next. The third must still report the cut.
-func TestRecoveryReportsALossAfterACrashAndAPowerCut(t *testing.T) {
+// One recovery crashes, and the power fails during the next. The third must still report the loss.
+func TestRecoveryReportsLossAfterCrashAndPowerFailure(t *testing.T) {
 	torn := logtest.NewDisk(log.NewMemFS())
-	l := open(t, torn, "d", log.Config{ZerosAhead: -1})
-	appendTo(t, l, 1, "kept")
+	l := openLog(t, torn, "d", log.Config{ZerosAhead: -1})
+	appendValues(t, l, 1, "kept")
 	require.NoError(t, l.Close())
 	f, err := torn.Open("d/00000000000000000000.log")
 	require.NoError(t, err)
@@ -347,7 +351,7 @@ func TestRecoveryReportsALossAfterACrashAndAPowerCut(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, f.Sync())
 
-	const calls = 15 // more than a recovery makes
+	const calls = 15 // more mutating calls than a recovery makes
 	for n := range calls * calls {
 		d, err := torn.Clone("d", log.NewMemFS())
 		require.NoError(t, err)

@@ -15,23 +15,23 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A faulty is a world whose disk fails now and then, with err.
-type faulty struct {
-	*world
-	err error
-	end func() // of its faults
+// A faultyModel is a logModel whose disk has injected faults that return err.
+type faultyModel struct {
+	*logModel
+	err       error
+	endFaults func() // ends the injected faults
 }
 
-// steps runs a script as long as the log takes writes, and tells whether it did to
-// the end.
-func (f faulty) steps(n int) bool {
-	if !f.opened() {
+// runSteps runs up to n steps, stopping if the log fails permanently. It reports whether the log
+// stayed writable.
+func (f faultyModel) runSteps(n int) bool {
+	if !f.openWithRetry() {
 		return false
 	}
 	for range n {
 		err := f.step()
 		if err != nil {
-			f.end()
+			f.endFaults()
 		}
 		closed := f.log == nil || errors.Is(f.log.Checkpoint(), log.ErrClosed)
 		switch {
@@ -39,28 +39,28 @@ func (f faulty) steps(n int) bool {
 			continue
 		case errors.Is(err, log.ErrFailed):
 			if !closed {
-				f.refusesAll()
+				f.checkRejectsWrites()
 			}
 			return false
 		}
 		require.ErrorIs(f.t, err, f.err)
 		switch {
 		case !closed:
-			f.check(failed)
-		case !f.opened():
+			f.check(afterError)
+		case !f.openWithRetry():
 			return false
 		default:
-			f.check(crashed)
+			f.check(afterCrash)
 		}
-		f.forget()
+		f.clearPending()
 	}
-	f.end()
-	f.check(done)
+	f.endFaults()
+	f.check(afterSuccess)
 	return true
 }
 
-// opened opens the log until that succeeds, or a sync within it has failed.
-func (f faulty) opened() bool {
+// openWithRetry retries Open until it succeeds. It returns false if a sync failed.
+func (f faultyModel) openWithRetry() bool {
 	for {
 		_, err := f.open()
 		switch {
@@ -73,12 +73,13 @@ func (f faulty) opened() bool {
 	}
 }
 
-// refusesAll: a log that has failed says so to each who writes, and still serves what it has.
-func (f faulty) refusesAll() {
+// checkRejectsWrites checks that a failed log rejects every write with ErrFailed, and still serves
+// reads.
+func (f faultyModel) checkRejectsWrites() {
 	l := f.log
 	start, end, flushed := l.Start(), l.End(), l.Flushed()
-	if f.cutTo < 0 {
-		f.synced = l.Flushed() // it may fail behind the sync that moved it
+	if f.pendingTruncate < 0 {
+		f.flushedEnd = l.Flushed() // the failing call may have advanced the flushed end first
 	}
 	b := batchOf("x")
 	_, appendErr := l.Append(f.epoch+1, b)
@@ -93,45 +94,46 @@ func (f faulty) refusesAll() {
 		require.ErrorIs(f.t, err, log.ErrFailed, call)
 	}
 	require.Equal(f.t, []log.Offset{start, end, flushed}, []log.Offset{l.Start(), l.End(), l.Flushed()})
-	seen := *f.world // what readers see says nothing of the disk
-	seen.check(failed)
+	seen := *f.logModel // check a copy, because readable data is not necessarily durable
+	seen.check(afterError)
 }
 
-// leftover closes the log: nothing of it is left open. Then the power fails, and
-// what was called flushed is there.
-func (f faulty) leftover() {
+// closeAndRecover closes the log and checks that no file is left open. It then simulates a power
+// failure, and checks that all flushed data survives and the log is usable.
+func (f faultyModel) closeAndRecover() {
 	if f.log != nil {
 		_ = f.log.Close()
-		require.NoError(f.t, f.log.Close(), "the second time")
+		require.NoError(f.t, f.log.Close(), "a second Close succeeds")
 	}
 	require.Empty(f.t, f.disk.Handles())
 	require.NoError(f.t, f.disk.PowerFail(nil))
 	rec, err := f.open()
 	require.NoError(f.t, err)
-	f.check(crashed)
+	f.check(afterCrash)
 	if rec.Lost {
 		require.NoError(f.t, f.log.Reported())
 	}
-	f.forget()
+	f.clearPending()
 	f.epoch = max(f.epoch, f.log.LastEpoch(), 0)
 	for range 10 {
 		require.NoError(f.t, f.step())
 	}
-	f.check(done)
+	f.check(afterSuccess)
 	require.NoError(f.t, f.log.Close())
 	require.Empty(f.t, f.disk.Handles())
 }
 
-// diskErrors are the faults that strike each call: of calls one behind another.
+// diskErrors lists the faults to inject at each call of a script. The faults of one entry affect
+// consecutive calls.
 var diskErrors = [][]logtest.Fault{
 	{{Err: syscall.EIO}},
 	{{Err: syscall.ENOSPC}},
 	{{Err: syscall.EIO, Short: true}},
-	{{Err: syscall.ENOSPC, Short: true}, {Err: syscall.ENOSPC}}, // so that no write is undone
+	{{Err: syscall.ENOSPC, Short: true}, {Err: syscall.ENOSPC}}, // the rollback of the write fails too
 }
 
-// inject makes the calls from the n-th on fail.
-func inject(d *logtest.Disk, faults []logtest.Fault, n int) (end func()) {
+// injectAt applies the faults to consecutive calls, starting with the n-th call from now.
+func injectAt(d *logtest.Disk, faults []logtest.Fault, n int) (end func()) {
 	var ends []func()
 	for i, f := range faults {
 		f.Nth = n + i
@@ -144,74 +146,76 @@ func inject(d *logtest.Disk, faults []logtest.Fault, n int) (end func()) {
 	}
 }
 
-// Every call of a script fails once, of every kind: Open, ReadAt and Close too. A
-// goroutine that is left over, or waits for ever, ends the bubble.
-func TestEveryCallOfADiskMayFail(t *testing.T) {
-	eachSeed(t, 1, func(t *testing.T, seed int64) {
-		var lasted, over atomic.Int64
+// Each call of a script fails in turn, including Open, ReadAt and Close. The synctest bubble fails
+// the test if a goroutine leaks or blocks forever.
+func TestLogHandlesDiskErrorAtEveryCall(t *testing.T) {
+	forEachSeed(t, 1, func(t *testing.T, seed int64) {
+		var survived, fatal atomic.Int64
 		if !t.Run("faults", func(t *testing.T) {
 			for i := range diskErrors {
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
 					t.Parallel()
-					synctest.Test(t, func(t *testing.T) { failEach(t, seed, i, func(*world) {}, &lasted, &over) })
+					synctest.Test(t, func(t *testing.T) { failEachCall(t, seed, i, func(*logModel) {}, &survived, &fatal) })
 				})
 			}
 		}) {
 			return
 		}
-		require.NotZero(t, lasted.Load())
-		require.NotZero(t, over.Load())
-		t.Logf("the log went on after %d faults, and not after %d", lasted.Load(), over.Load())
+		require.NotZero(t, survived.Load())
+		require.NotZero(t, fatal.Load())
+		t.Logf("the log survived %d faults and failed permanently after %d", survived.Load(), fatal.Load())
 	})
 }
 
-// failEach makes each call of a script fail, and counts what the log made of that. change is
-// given each world before its script begins.
-func failEach(t *testing.T, seed int64, kind int, change func(*world), lasted, over *atomic.Int64) {
+// failEachCall runs a script repeatedly, injecting diskErrors[kind] at a later call each time. It
+// counts the runs in which the log survived and those in which it failed permanently. configure is
+// applied to each model before its script starts.
+func failEachCall(t *testing.T, seed int64, kind int, configure func(*logModel), survived, fatal *atomic.Int64) {
 	faults := diskErrors[kind]
-	for n := 1; ; n += 100 / share(100) {
-		w := newWorld(place{t, fmt.Sprintf("call %d, faults %d", n, kind)}, seed)
-		change(w)
+	for n := 1; ; n += 100 / sampleCount(100) {
+		m := newLogModel(labeledT{t, fmt.Sprintf("call %d, faults %d", n, kind)}, seed)
+		configure(m)
 		calls := 0
-		w.disk.Before(func(logtest.Op, string) { calls++ })
-		f := faulty{w, faults[0].Err, inject(w.disk, faults, n)}
-		if f.steps(150) {
-			lasted.Add(1)
+		m.disk.Before(func(logtest.Op, string) { calls++ })
+		f := faultyModel{m, faults[0].Err, injectAt(m.disk, faults, n)}
+		if f.runSteps(150) {
+			survived.Add(1)
 		} else {
-			over.Add(1)
+			fatal.Add(1)
 		}
-		w.disk.Before(nil)
-		f.leftover()
+		m.disk.Before(nil)
+		f.closeAndRecover()
 		if calls < n {
 			return
 		}
 	}
 }
 
-// For one moment the process lacks descriptors or memory, at one call after another. Only a
-// sync of a file may end the log, because nobody knows what it has written.
-func TestAShortageEndsNoLog(t *testing.T) {
+// Each call in turn fails once for lack of file descriptors, memory or disk space, and the log must
+// survive. File syncs are excluded, because a failed sync leaves the data in an unknown state and
+// is always permanent.
+func TestLogSurvivesTransientResourceShortage(t *testing.T) {
 	for name, fault := range map[string]logtest.Fault{
 		"descriptors": {Op: logtest.Open | logtest.Create | logtest.SyncDir, Err: syscall.EMFILE},
 		"files":       {Op: logtest.Open | logtest.Create | logtest.SyncDir, Err: syscall.ENFILE},
 		"memory":      {Op: ^(logtest.Sync | logtest.Close), Err: syscall.ENOMEM},
-		"room":        {Op: logtest.Create | logtest.Rename | logtest.Remove | logtest.Mkdir | logtest.Write | logtest.Truncate, Err: syscall.ENOSPC},
+		"disk space":  {Op: logtest.Create | logtest.Rename | logtest.Remove | logtest.Mkdir | logtest.Write | logtest.Truncate, Err: syscall.ENOSPC},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				for n := 1; ; n += 100 / share(100) {
-					w := newWorld(place{t, fmt.Sprint("call ", n)}, 3)
+				for n := 1; ; n += 100 / sampleCount(100) {
+					m := newLogModel(labeledT{t, fmt.Sprint("call ", n)}, 3)
 					calls := 0
-					w.disk.Before(func(op logtest.Op, _ string) {
+					m.disk.Before(func(op logtest.Op, _ string) {
 						if op&fault.Op != 0 {
 							calls++
 						}
 					})
-					f := faulty{w, fault.Err, inject(w.disk, []logtest.Fault{fault}, n)}
-					require.True(t, f.steps(150), "call %d ended the log: %v", n, f.ended())
-					w.disk.Before(nil)
-					f.leftover()
+					f := faultyModel{m, fault.Err, injectAt(m.disk, []logtest.Fault{fault}, n)}
+					require.True(t, f.runSteps(150), "call %d failed the log permanently: %v", n, f.permanentError())
+					m.disk.Before(nil)
+					f.closeAndRecover()
 					if calls < n {
 						return
 					}
@@ -221,40 +225,40 @@ func TestAShortageEndsNoLog(t *testing.T) {
 	}
 }
 
-// ended returns why the log takes no more writes.
-func (f faulty) ended() error {
+// permanentError returns the error with which the log rejects writes, if any.
+func (f faultyModel) permanentError() error {
 	if f.log == nil {
 		return nil
 	}
 	return f.log.Checkpoint()
 }
 
-// One script gives one log, whatever disk it is on, and however it is cut into
-// segments, indexed and kept in memory.
-func TestAScriptGivesTheSameReadsOnEveryDiskAndWithEverySize(t *testing.T) {
+// The results of a script must not depend on the FS, the segment size, the index interval or the
+// cache size.
+func TestReadsAreIndependentOfFSAndConfig(t *testing.T) {
 	disks := map[string]func(t *testing.T) log.FS{
-		"OS":              func(t *testing.T) log.FS { return in{log.OS(), t.TempDir()} },
+		"OS":              func(t *testing.T) log.FS { return subdirFS{log.OS(), t.TempDir()} },
 		"MemFS":           func(*testing.T) log.FS { return log.NewMemFS() },
 		"Disk over MemFS": func(*testing.T) log.FS { return logtest.NewDisk(log.NewMemFS()) },
-		"Disk over OS":    func(t *testing.T) log.FS { return logtest.NewDisk(in{log.OS(), t.TempDir()}) },
+		"Disk over OS":    func(t *testing.T) log.FS { return logtest.NewDisk(subdirFS{log.OS(), t.TempDir()}) },
 	}
 	sizes := map[string]log.Config{
 		"small segments":           {SegmentBytes: 4 << 10},
 		"large segments":           {SegmentBytes: 64 << 20},
-		"a dense index, no tail":   {SegmentBytes: 4 << 10, IndexInterval: 1, Memory: log.NewMemory(1)},
+		"dense index, no cache":    {SegmentBytes: 4 << 10, IndexInterval: 1, Memory: log.NewMemory(1)},
 		"one segment, no index":    {SegmentBytes: 64 << 20, IndexInterval: 1 << 30, Memory: log.NewMemory(1)},
-		"one segment, all in tail": {SegmentBytes: 64 << 20, IndexInterval: 1, Memory: log.NewMemory(64 << 20)},
+		"one segment, all cached":  {SegmentBytes: 64 << 20, IndexInterval: 1, Memory: log.NewMemory(64 << 20)},
 		"a segment for each batch": {SegmentBytes: 1, IndexInterval: 100, Memory: log.NewMemory(300)},
 	}
-	eachSeed(t, 1, func(t *testing.T, seed int64) {
+	forEachSeed(t, 1, func(t *testing.T, seed int64) {
 		var first []string
 		for disk, fsys := range disks {
 			for size, cfg := range sizes {
 				t.Run(disk+", "+size, func(t *testing.T) {
-					w := newWorld(t, seed)
-					cfg.Now = w.cfg.Now
-					w.fsys, w.cfg = fsys(t), cfg
-					got := w.trace(share(400))
+					m := newLogModel(t, seed)
+					cfg.Now = m.cfg.Now
+					m.fsys, m.cfg = fsys(t), cfg
+					got := m.trace(sampleCount(400))
 					if first == nil {
 						first = got
 					}
@@ -265,97 +269,98 @@ func TestAScriptGivesTheSameReadsOnEveryDiskAndWithEverySize(t *testing.T) {
 	})
 }
 
-// trace runs a script and returns what reads of all offsets have given on the way.
-func (w *world) trace(steps int) (seen []string) {
-	_, err := w.open()
-	require.NoError(w.t, err)
+// trace runs a script and returns periodic dumps of the log.
+func (m *logModel) trace(steps int) (seen []string) {
+	_, err := m.open()
+	require.NoError(m.t, err)
 	for i := range steps {
-		require.NoError(w.t, w.step())
+		require.NoError(m.t, m.step())
 		if i%50 == 0 || i == steps-1 {
-			w.check(done)
+			m.check(afterSuccess)
 		}
 		if i%5 == 0 {
-			seen = append(seen, w.bytes())
+			seen = append(seen, m.dump())
 		}
 	}
-	require.NoError(w.t, w.log.Close())
-	_, err = w.open()
-	require.NoError(w.t, err)
-	seen = append(seen, w.bytes())
-	require.NoError(w.t, w.log.Close())
+	require.NoError(m.t, m.log.Close())
+	_, err = m.open()
+	require.NoError(m.t, err)
+	seen = append(seen, m.dump())
+	require.NoError(m.t, m.log.Close())
 	return seen
 }
 
-// bytes reads each batch, one behind another or each by some offset that it holds.
-func (w *world) bytes() string {
-	out := fmt.Sprint(w.log.Start(), w.log.End(), w.log.Flushed(), w.log.LastEpoch(), ":")
-	inside := w.eye.Intn(2)
-	for _, e := range w.entries {
-		from := e.first + log.Offset(inside*w.eye.Intn(int(e.next-e.first)))
-		data, err := w.log.Read(from, e.next, 1)
-		require.NoError(w.t, err)
+// dump returns the log's offsets, last epoch and batches as a string. It reads the batches either
+// at their first offsets or at random offsets within them.
+func (m *logModel) dump() string {
+	out := fmt.Sprint(m.log.Start(), m.log.End(), m.log.Flushed(), m.log.LastEpoch(), ":")
+	inside := m.checkRNG.Intn(2)
+	for _, e := range m.batches {
+		from := e.first + log.Offset(inside*m.checkRNG.Intn(int(e.next-e.first)))
+		data, err := m.log.Read(from, e.next, 1)
+		require.NoError(m.t, err)
 		out += string(data)
 	}
 	return out
 }
 
-// A disk that fills up refuses what does not fit, and takes it when there is room.
-// Nothing that was taken is lost, and nothing half written is seen.
-func TestALogOnADiskThatFillsUpGoesOnWhenThereIsRoom(t *testing.T) {
-	eachSeed(t, share(100), func(t *testing.T, seed int64) {
+// When the disk is full, the log rejects writes, and it accepts them again once there is space. No
+// accepted data is lost, and no partial write becomes visible.
+func TestLogResumesAfterDiskFillsUp(t *testing.T) {
+	forEachSeed(t, sampleCount(100), func(t *testing.T, seed int64) {
 		t.Parallel()
-		w := newWorld(t, seed)
-		_, err := w.open()
+		m := newLogModel(t, seed)
+		_, err := m.open()
 		require.NoError(t, err)
-		w.disk.LimitNames(w.rng.Intn(2) == 0)
+		m.disk.LimitNames(m.rng.Intn(2) == 0)
 		full := 0
 		for range 200 {
-			if w.rng.Intn(5) == 0 {
-				w.disk.Limit(w.disk.Used() + w.rng.Int63n(400))
+			if m.rng.Intn(5) == 0 {
+				m.disk.Limit(m.disk.Used() + m.rng.Int63n(400))
 			}
-			err := w.step()
+			err := m.step()
 			switch {
 			case err == nil:
 				continue
 			case errors.Is(err, log.ErrFailed):
-				// A cut, a reset or a slot that finds no room may end the log; what was
-				// flushed stands.
+				// Running out of space in a truncation, a reset or a checkpoint write may fail the
+				// log permanently, but flushed data must survive.
 				require.ErrorIs(t, err, syscall.ENOSPC)
-				w.disk.Limit(-1)
-				faulty{world: w}.leftover()
+				m.disk.Limit(-1)
+				faultyModel{logModel: m}.closeAndRecover()
 				return
 			}
 			require.ErrorIs(t, err, syscall.ENOSPC)
 			full++
-			w.disk.Limit(-1)
-			if w.log == nil {
-				_, err := w.open()
+			m.disk.Limit(-1)
+			if m.log == nil {
+				_, err := m.open()
 				require.NoError(t, err)
 			}
-			w.check(failed)
-			w.forget()
+			m.check(afterError)
+			m.clearPending()
 		}
-		w.disk.Limit(-1)
-		w.check(done)
+		m.disk.Limit(-1)
+		m.check(afterSuccess)
 		require.NotZero(t, full)
-		faulty{world: w}.leftover()
+		faultyModel{logModel: m}.closeAndRecover()
 	})
 }
 
-// All who wait for a flush that fails are told, and so is who comes later.
-func TestAFlushThatHangsAndFailsIsToldToAllWhoWait(t *testing.T) {
+// A failed flush returns its error to all waiting callers, and to later ones.
+func TestFailedFlushIsReportedToAllWaiters(t *testing.T) {
 	for name, end := range map[string]func(d *logtest.Disk, release func()){
-		"it fails":         func(_ *logtest.Disk, release func()) { release() },
+		"the sync fails":   func(_ *logtest.Disk, release func()) { release() },
 		"the disk is gone": func(d *logtest.Disk, _ func()) { d.Fail(syscall.EIO) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := logtest.NewDisk(log.NewMemFS())
-				l := open(t, d, "d", log.Config{})
-				appendTo(t, l, 0, "a")
+				l := openLog(t, d, "d", log.Config{})
+				appendValues(t, l, 0, "a")
 				_, err := l.Flush()
 				require.NoError(t, err)
-				appendTo(t, l, 0, "b")
+				appendValues(t, l, 0, "b")
 				release := d.Inject(logtest.Fault{Op: logtest.Sync, Name: "*.log", Err: syscall.EIO, Hold: true})
 				var wg sync.WaitGroup
 				flush := func() {
@@ -368,8 +373,8 @@ func TestAFlushThatHangsAndFailsIsToldToAllWhoWait(t *testing.T) {
 					wg.Go(flush)
 				}
 				synctest.Wait()
-				appendTo(t, l, 0, "c") // nobody who writes waits for the flush
-				require.Equal(t, []string{"a", "b", "c"}, values(t, l, 0))
+				appendValues(t, l, 0, "c") // appends do not wait for the flush
+				require.Equal(t, []string{"a", "b", "c"}, readValues(t, l, 0))
 				for range 3 {
 					wg.Go(flush)
 				}
@@ -381,7 +386,7 @@ func TestAFlushThatHangsAndFailsIsToldToAllWhoWait(t *testing.T) {
 				require.Empty(t, d.Handles())
 				require.EqualValues(t, 1, l.Flushed())
 				require.NoError(t, d.PowerFail(nil))
-				require.Equal(t, []string{"a"}, values(t, open(t, d, "d", log.Config{}), 0))
+				require.Equal(t, []string{"a"}, readValues(t, openLog(t, d, "d", log.Config{}), 0))
 			})
 		})
 	}

@@ -16,47 +16,47 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A forgetful disk is one below a system that tells of a failed sync once, and counts what
-// it could not write as written: readers see it, also those of the next process, until the
-// power fails. Names and sizes are durable at once.
-type forgetful struct {
+// A pageCacheFS models an operating system that reports a failed sync once and then marks the
+// unwritten pages as clean. Their data stays readable, even by the next process, until the power
+// fails. Names and file sizes are immediately durable.
+type pageCacheFS struct {
 	log.FS
-	mu    sync.Mutex
-	fail  string                    // the end of the names of files whose syncs fail; empty: none do
-	files map[string]map[int64]byte // what each byte is on the disk, where that is another
-	dirty map[string]map[int64]bool // bytes that the next sync writes
+	mu         sync.Mutex
+	failSuffix string                    // syncs of files with this suffix fail; empty for none
+	durable    map[string]map[int64]byte // durable value of each byte whose write has not reached the disk
+	dirty      map[string]map[int64]bool // positions that the next sync writes back
 }
 
-func newForgetful() *forgetful {
-	return &forgetful{FS: log.NewMemFS(), files: map[string]map[int64]byte{}, dirty: map[string]map[int64]bool{}}
+func newPageCacheFS() *pageCacheFS {
+	return &pageCacheFS{FS: log.NewMemFS(), durable: map[string]map[int64]byte{}, dirty: map[string]map[int64]bool{}}
 }
 
-func (f *forgetful) Open(name string) (log.File, error) {
+func (f *pageCacheFS) Open(name string) (log.File, error) {
 	file, err := f.FS.Open(name)
-	return &forgetfulFile{File: file, disk: f, name: name}, err
+	return &pageCacheFile{File: file, disk: f, name: name}, err
 }
 
-func (f *forgetful) Create(name string) (log.File, error) {
+func (f *pageCacheFS) Create(name string) (log.File, error) {
 	f.mu.Lock()
-	delete(f.files, name)
+	delete(f.durable, name)
 	delete(f.dirty, name)
 	f.mu.Unlock()
 	file, err := f.FS.Create(name)
-	return &forgetfulFile{File: file, disk: f, name: name}, err
+	return &pageCacheFile{File: file, disk: f, name: name}, err
 }
 
-func (f *forgetful) Rename(from, to string) error {
+func (f *pageCacheFS) Rename(from, to string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.files[to], f.dirty[to] = f.files[from], f.dirty[from]
-	delete(f.files, from)
+	f.durable[to], f.dirty[to] = f.durable[from], f.dirty[from]
+	delete(f.durable, from)
 	delete(f.dirty, from)
 	return f.FS.Rename(from, to)
 }
 
-// powerFail leaves what the disk has.
-func (f *forgetful) powerFail(t *testing.T) {
-	for name, bytes := range f.files {
+// powerFail reverts all files to their durable contents.
+func (f *pageCacheFS) powerFail(t *testing.T) {
+	for name, bytes := range f.durable {
 		file, err := f.FS.Open(name)
 		require.NoError(t, err)
 		for at, b := range bytes {
@@ -64,24 +64,24 @@ func (f *forgetful) powerFail(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	f.files, f.dirty = map[string]map[int64]byte{}, map[string]map[int64]bool{}
+	f.durable, f.dirty = map[string]map[int64]byte{}, map[string]map[int64]bool{}
 }
 
-type forgetfulFile struct {
+type pageCacheFile struct {
 	log.File
-	disk *forgetful
+	disk *pageCacheFS
 	name string
 }
 
-func (f *forgetfulFile) WriteAt(p []byte, off int64) (int, error) {
+func (f *pageCacheFile) WriteAt(p []byte, off int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	was := make([]byte, len(p))
-	_, _ = f.ReadAt(was, off) // zeros behind the end
-	old, dirty := f.disk.files[f.name], f.disk.dirty[f.name]
+	_, _ = f.ReadAt(was, off) // bytes beyond the end of the file stay zero
+	old, dirty := f.disk.durable[f.name], f.disk.dirty[f.name]
 	if old == nil {
 		old, dirty = map[int64]byte{}, map[int64]bool{}
-		f.disk.files[f.name], f.disk.dirty[f.name] = old, dirty
+		f.disk.durable[f.name], f.disk.dirty[f.name] = old, dirty
 	}
 	for i := range p {
 		at := off + int64(i)
@@ -93,14 +93,14 @@ func (f *forgetfulFile) WriteAt(p []byte, off int64) (int, error) {
 	return f.File.WriteAt(p, off)
 }
 
-func (f *forgetfulFile) Sync() error {
+func (f *pageCacheFile) Sync() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	dirty := f.disk.dirty[f.name]
-	failed := f.disk.fail != "" && strings.HasSuffix(f.name, f.disk.fail)
+	failed := f.disk.failSuffix != "" && strings.HasSuffix(f.name, f.disk.failSuffix)
 	for at := range dirty {
 		if !failed {
-			delete(f.disk.files[f.name], at)
+			delete(f.disk.durable[f.name], at)
 		}
 		delete(dirty, at)
 	}
@@ -110,23 +110,23 @@ func (f *forgetfulFile) Sync() error {
 	return nil
 }
 
-// A process whose sync has failed, and that is started again, may still read what never
-// came to the disk. What it calls flushed then is there when the power fails.
-func TestWhatAFailedSyncHasLeftInMemoryIsWrittenAgain(t *testing.T) {
+// After a failed sync, a restarted process may still read data that never reached the disk.
+// Everything that it reports as flushed must survive a power failure.
+func TestOpenRewritesBatchesAfterFailedSync(t *testing.T) {
 	for _, segment := range []int64{1 << 20, 800} {
 		cfg := log.Config{SegmentBytes: segment}
-		d := newForgetful()
+		d := newPageCacheFS()
 		l, _, err := log.Open(d, "d", cfg)
 		require.NoError(t, err)
-		appendTo(t, l, 1, "a", "b")
+		appendValues(t, l, 1, "a", "b")
 		_, err = l.Flush()
 		require.NoError(t, err)
 		want := []string{"a", "b"}
-		d.fail = ".log"
+		d.failSuffix = ".log"
 		for i := range 20 {
 			v := fmt.Sprint("unsynced ", i)
 			if _, err := l.Append(1, batchOf(v)); err != nil {
-				break // a new segment has files to sync
+				break // rolling to a new segment syncs, and therefore fails
 			}
 			want = append(want, v)
 		}
@@ -134,57 +134,57 @@ func TestWhatAFailedSyncHasLeftInMemoryIsWrittenAgain(t *testing.T) {
 		require.ErrorIs(t, err, log.ErrFailed)
 		_ = l.Close()
 
-		d.fail = "" // the process is started again
+		d.failSuffix = "" // the process restarts
 		l, rec, err := log.Open(d, "d", cfg)
 		require.NoError(t, err)
 		require.False(t, rec.Lost)
-		require.Equal(t, want, values(t, l, 0))
+		require.Equal(t, want, readValues(t, l, 0))
 		require.EqualValues(t, len(want), l.Flushed())
 		require.NoError(t, l.Checkpoint())
 		_ = l.Close()
 		d.powerFail(t)
 		l, _, err = log.Open(d, "d", cfg)
 		require.NoError(t, err)
-		require.Equal(t, want, values(t, l, 0))
+		require.Equal(t, want, readValues(t, l, 0))
 		require.NoError(t, l.Close())
 	}
 }
 
-// The record of the flushed end is no better.
-func TestWhatAFailedSyncHasLeftOfTheFlushedEndIsWrittenAgain(t *testing.T) {
-	d := newForgetful()
+// The flush checkpoint must also be rewritten after its sync has failed.
+func TestCheckpointIsRewrittenAfterFailedSync(t *testing.T) {
+	d := newPageCacheFS()
 	l, _, err := log.Open(d, "d", log.Config{})
 	require.NoError(t, err)
-	appendTo(t, l, 1, "a")
+	appendValues(t, l, 1, "a")
 	_, err = l.Flush()
 	require.NoError(t, err)
 	require.NoError(t, l.Checkpoint())
-	appendTo(t, l, 1, "b")
+	appendValues(t, l, 1, "b")
 	_, err = l.Flush()
 	require.NoError(t, err)
-	d.fail = "flushed"
+	d.failSuffix = "flushed"
 	require.ErrorIs(t, l.Checkpoint(), log.ErrFailed)
 	_ = l.Close()
 
-	d.fail = ""
+	d.failSuffix = ""
 	l, _, err = log.Open(d, "d", log.Config{})
 	require.NoError(t, err)
-	require.NoError(t, l.Checkpoint(), "from now on all is known to be flushed")
+	require.NoError(t, l.Checkpoint(), "the checkpoint covers all records")
 	d.powerFail(t)
 	f, err := d.Open("d/00000000000000000000.log")
 	require.NoError(t, err)
 	_, err = f.WriteAt([]byte("?"), int64(2*len(batchOf("a")))-1)
 	require.NoError(t, err)
 	_, _, err = log.Open(d, "d", log.Config{})
-	require.ErrorIs(t, err, log.ErrCorrupt, "it is no torn end of a write")
+	require.ErrorIs(t, err, log.ErrCorrupt, "corruption below the flushed end is not a torn tail")
 }
 
-// What no log is open for tells a failed sync from other errors too, a full disk's among
-// them: whoever tries again would take for durable what is not.
-func TestASyncThatFailsIsToldEverywhere(t *testing.T) {
+// Every operation that syncs must report a failed sync as ErrFailed, even if the cause is a full
+// disk. A caller that retried would wrongly consider the data durable.
+func TestFileOperationsReportFailedSyncAsErrFailed(t *testing.T) {
 	damaged := func(t *testing.T) *logtest.Disk {
 		d, _ := closedLog(t)
-		require.NoError(t, d.FlipBit("d/"+files(t, d, ".log")[1], 200, 3))
+		require.NoError(t, d.FlipBit("d/"+listFiles(t, d, ".log")[1], 200, 3))
 		return d
 	}
 	for name, call := range map[string]struct {
@@ -235,42 +235,42 @@ func TestASyncThatFailsIsToldEverywhere(t *testing.T) {
 	}
 }
 
-// lies are the files, by pattern, whose syncs do nothing.
-var lies = []string{"", "*.log", "flushed", "*.tmp", "orders-0"}
+// skippedSyncPatterns select the files and directories whose syncs do nothing.
+var skippedSyncPatterns = []string{"", "*.log", "flushed", "*.tmp", "orders-0"}
 
-// A disk that lies about its syncs may lose what it likes. Recovery says what it
-// can see of that; what it then serves is what was written there, or an error.
-func TestADiskThatLiesAboutItsSyncsIsNotBelievedInSilence(t *testing.T) {
-	for _, lie := range lies {
+// A disk that only pretends to sync may lose any data. Recovery must report the losses that it can
+// detect, and a read must return either the data that was written at that offset or an error.
+func TestLossIsDetectedWhenDiskLiesAboutSyncs(t *testing.T) {
+	for _, lie := range skippedSyncPatterns {
 		t.Run("syncs of "+lie, func(t *testing.T) {
 			seen := map[string]int{}
-			eachSeed(t, share(40), func(t *testing.T, seed int64) {
-				w := newWorld(t, seed)
-				w.ever = map[string]entry{}
-				w.disk.Lie(lie)
-				_, err := w.open()
+			forEachSeed(t, sampleCount(40), func(t *testing.T, seed int64) {
+				m := newLogModel(t, seed)
+				m.everWritten = map[string]modelBatch{}
+				m.disk.Lie(lie)
+				_, err := m.open()
 				require.NoError(t, err)
-				grows := w.rng.Intn(2) == 0
-				for range 20 + w.rng.Intn(100) {
-					if grows {
-						require.NoError(t, w.take(pick(w.rng, "append", "replicate", "flush", "reopen")))
+				appendOnly := m.rng.Intn(2) == 0
+				for range 20 + m.rng.Intn(100) {
+					if appendOnly {
+						require.NoError(t, m.runAction(pickAction(m.rng, "append", "replicate", "flush", "reopen")))
 						continue
 					}
-					require.NoError(t, w.step())
+					require.NoError(t, m.step())
 				}
-				require.NoError(t, w.flush())
-				require.NoError(t, w.log.Checkpoint())
-				w.disk.Fail(errDied)
-				_ = w.log.Close()
-				require.NoError(t, crashes[1+w.rng.Intn(3)].run(w.disk, w.rng))
+				require.NoError(t, m.flush())
+				require.NoError(t, m.log.Checkpoint())
+				m.disk.Fail(errDied)
+				_ = m.log.Close()
+				require.NoError(t, crashKinds[1+m.rng.Intn(3)].run(m.disk, m.rng))
 
-				rec, err := w.open()
+				rec, err := m.open()
 				if err != nil {
 					require.ErrorIs(t, err, log.ErrCorrupt)
 					seen["damage seen by Open"]++
 					return
 				}
-				missing, err := w.served()
+				missing, err := m.countMissing()
 				switch {
 				case err != nil:
 					seen["damage seen by Read"]++
@@ -279,10 +279,10 @@ func TestADiskThatLiesAboutItsSyncsIsNotBelievedInSilence(t *testing.T) {
 				case rec.Lost:
 					seen["loss reported"]++
 				default:
-					seen["loss in silence"]++
-					// The flushed end was synced, and says what must be there, unless old
-					// batches are there again that were cut.
-					require.False(t, grows && lie == "*.log", "%d batches of %d", missing, len(w.entries))
+					seen["loss not reported"]++
+					// If only segment syncs are skipped, the flush checkpoint is durable and
+					// reveals any loss, unless truncated batches have reappeared.
+					require.False(t, appendOnly && lie == "*.log", "%d batches of %d", missing, len(m.batches))
 				}
 			})
 			t.Log(seen)
@@ -290,39 +290,40 @@ func TestADiskThatLiesAboutItsSyncsIsNotBelievedInSilence(t *testing.T) {
 	}
 }
 
-// pick returns one of the actions that are named.
-func pick(rng *rand.Rand, names ...string) action {
+// pickAction returns one of the named actions at random.
+func pickAction(rng *rand.Rand, names ...string) action {
 	name := names[rng.Intn(len(names))]
 	all := actions()
 	return all[slices.IndexFunc(all, func(a action) bool { return a.name == name })]
 }
 
-// served reads all of the log, of which each batch is one that was written there,
-// and returns how many are not there that were flushed, or why it cannot tell.
-func (w *world) served() (missing int, err error) {
-	here := map[log.Offset]entry{}
-	for _, e := range w.entries {
-		if e.next <= w.synced {
-			here[e.first] = e
+// countMissing reads the whole log and checks that each batch was once written at its offset. It
+// returns the number of flushed batches that are missing, or the error of a read that found
+// corruption.
+func (m *logModel) countMissing() (missing int, err error) {
+	expected := map[log.Offset]modelBatch{}
+	for _, e := range m.batches {
+		if e.next <= m.flushedEnd {
+			expected[e.first] = e
 		}
 	}
-	for from := w.log.Start(); from < w.log.End(); {
-		data, err := w.log.Read(from, w.log.End(), 1+w.eye.Intn(1000))
+	for from := m.log.Start(); from < m.log.End(); {
+		data, err := m.log.Read(from, m.log.End(), 1+m.checkRNG.Intn(1000))
 		if err != nil {
-			require.ErrorIs(w.t, err, log.ErrCorrupt)
+			require.ErrorIs(m.t, err, log.ErrCorrupt)
 			return 0, err
 		}
-		got := w.decode(data)
-		require.NotEmpty(w.t, got)
+		got := m.decode(data)
+		require.NotEmpty(m.t, got)
 		for _, e := range got {
-			require.Equal(w.t, w.ever[e.value], e, "nobody wrote that there")
-			if here[e.first] == e {
-				delete(here, e.first)
+			require.Equal(m.t, m.everWritten[e.value], e, "this batch was never written at this offset")
+			if expected[e.first] == e {
+				delete(expected, e.first)
 			}
 			from = e.next
 		}
 	}
-	return len(here), nil
+	return len(expected), nil
 }
 
 var errDied = errors.New("died")

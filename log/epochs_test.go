@@ -20,31 +20,31 @@ func TestEpochCache(t *testing.T) {
 	e := epochCache{}.assign(1, 0).assign(3, 10).assign(3, 15).assign(5, 20)
 	require.Equal(t, epochCache{{1, 0}, {3, 10}, {5, 20}}, e)
 	for name, c := range map[string]struct{ got, want epochCache }{
-		"a newer epoch at the same place replaces":      {e.assign(6, 20), epochCache{{1, 0}, {3, 10}, {6, 20}}},
-		"an older epoch drops the newer":                {e.assign(4, 15), epochCache{{1, 0}, {3, 10}, {4, 15}}},
-		"the epoch before the marker goes on":           {e.assign(3, 20), epochCache{{1, 0}, {3, 10}}},
-		"an earlier start drops what begins later":      {e.assign(7, 5), epochCache{{1, 0}, {7, 5}}},
-		"truncateEnd drops what begins there":           {e.truncateEnd(10), epochCache{{1, 0}}},
-		"truncateEnd keeps what begins before":          {e.truncateEnd(11), epochCache{{1, 0}, {3, 10}}},
-		"truncateStart leaves the one that holds it":    {e.truncateStart(12), epochCache{{3, 10}, {5, 20}}},
-		"truncateStart leaves the one that ends there":  {e.truncateStart(20), epochCache{{3, 10}, {5, 20}}},
-		"truncateStart before all":                      {e.truncateStart(-1), e},
-		"truncateStart of one that begins later":        {epochCache{{1, 5}}.truncateStart(3), epochCache{{1, 5}}},
-		"of a log whose records were all removed":       {e.truncateEnd(50).truncateStart(50), epochCache{{5, 20}}},
-		"the first epoch is that of the first batch on": {epochCache(nil).assign(9, 100), epochCache{{9, 100}}},
+		"a newer epoch at the same offset replaces the last": {e.assign(6, 20), epochCache{{1, 0}, {3, 10}, {6, 20}}},
+		"an older epoch drops the newer":                     {e.assign(4, 15), epochCache{{1, 0}, {3, 10}, {4, 15}}},
+		"continuing the previous epoch drops the empty one":  {e.assign(3, 20), epochCache{{1, 0}, {3, 10}}},
+		"an earlier start drops what begins later":           {e.assign(7, 5), epochCache{{1, 0}, {7, 5}}},
+		"truncateEnd drops what begins there":                {e.truncateEnd(10), epochCache{{1, 0}}},
+		"truncateEnd keeps what begins before":               {e.truncateEnd(11), epochCache{{1, 0}, {3, 10}}},
+		"truncateStart keeps the epoch containing start":     {e.truncateStart(12), epochCache{{3, 10}, {5, 20}}},
+		"truncateStart keeps the epoch ending at start":      {e.truncateStart(20), epochCache{{3, 10}, {5, 20}}},
+		"truncateStart before all":                           {e.truncateStart(-1), e},
+		"truncateStart before the only epoch":                {epochCache{{1, 5}}.truncateStart(3), epochCache{{1, 5}}},
+		"all records removed":                                {e.truncateEnd(50).truncateStart(50), epochCache{{5, 20}}},
+		"the first epoch starts at the first batch":          {epochCache(nil).assign(9, 100), epochCache{{9, 100}}},
 	} {
 		require.Equal(t, c.want, c.got, name)
 	}
 	for _, c := range []struct {
-		ask, epoch Epoch
-		end        Offset
-		ok         bool
+		requested, epoch Epoch
+		end              Offset
+		ok               bool
 	}{
 		{5, 5, 99, true}, {6, NoEpoch, 0, false}, {4, 3, 20, true}, {3, 3, 20, true},
 		{2, 1, 10, true}, {1, 1, 10, true}, {0, 0, 0, true}, {NoEpoch, NoEpoch, 0, true}, {-2, NoEpoch, 0, false},
 	} {
-		epoch, end, ok := e.endOf(c.ask, 99)
-		require.Equal(t, []any{c.epoch, c.end, c.ok}, []any{epoch, end, ok}, "endOf(%d)", c.ask)
+		epoch, end, ok := e.endOf(c.requested, 99)
+		require.Equal(t, []any{c.epoch, c.end, c.ok}, []any{epoch, end, ok}, "endOf(%d)", c.requested)
 	}
 	epoch, end, ok := epochCache(nil).endOf(NoEpoch, 7)
 	require.Equal(t, []any{NoEpoch, Offset(7), true}, []any{epoch, end, ok})
@@ -52,11 +52,11 @@ func TestEpochCache(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestEpochValuesAreNotChangedInPlace(t *testing.T) {
+func TestEpochCacheIsNotModifiedInPlace(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
 	e := epochCache{}
 	for i := range 200 {
-		before, held := append(epochCache{}, e...), e
+		before, alias := append(epochCache{}, e...), e
 		switch rng.Intn(3) {
 		case 0:
 			e = e.truncateEnd(Offset(rng.Intn(i + 1)))
@@ -65,7 +65,7 @@ func TestEpochValuesAreNotChangedInPlace(t *testing.T) {
 		default:
 			e = e.assign(Epoch(rng.Intn(i+1)), Offset(rng.Intn(i+1)))
 		}
-		require.Equal(t, before, append(epochCache{}, held...))
+		require.Equal(t, before, append(epochCache{}, alias...))
 		for i := 1; i < len(e); i++ {
 			require.Less(t, e[i-1].epoch, e[i].epoch)
 			require.Less(t, e[i-1].start, e[i].start)

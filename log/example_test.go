@@ -8,8 +8,8 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A log by itself: append, make durable, read back, find by time, and let go of what
-// is old.
+// This example uses a log on its own. It appends and flushes records, reads them back, finds one by
+// timestamp, and applies retention.
 func Example() {
 	l, _, err := log.Open(log.NewMemFS(), "rides-0", log.Config{})
 	if err != nil {
@@ -24,7 +24,7 @@ func Example() {
 	}
 	first, err := l.Append(0, b.Build())
 	if err == nil {
-		_, err = l.Flush() // now a power cut cannot take it
+		_, err = l.Flush() // after this, the records survive a power failure
 	}
 	if err != nil {
 		fmt.Println(err)
@@ -41,7 +41,7 @@ func Example() {
 
 	now := time.UnixMilli(10_000)
 	start, roll, _ := l.Expired(now, log.Retention{Age: time.Second}, l.End())
-	if roll { // the newest segment is old too
+	if roll { // the active segment has expired too
 		_ = l.Roll()
 		start, _, _ = l.Expired(now, log.Retention{Age: time.Second}, l.End())
 	}

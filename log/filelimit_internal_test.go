@@ -7,9 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each script opens a file of a log (+a), uses the log (a), closes its file (-a), or takes the
-// log whose last use is the longest ago (?a: that is a; ?: there is none).
-func TestTheLogUsedLongestAgoIsFound(t *testing.T) {
+// Each script is a sequence of steps. "+a" opens a file of log a, "-a" closes one, and "a" uses the
+// log. "?a" takes the least recently used log and expects a, and "?" expects that there is none.
+func TestFileLimitFindsLeastRecentlyUsedLog(t *testing.T) {
 	for _, script := range []string{
 		"?",
 		"+a ?a ?",
@@ -46,8 +46,8 @@ func TestTheLogUsedLongestAgoIsFound(t *testing.T) {
 	}
 }
 
-// A log that cannot close anything is asked once, and then the next one is.
-func TestALimitAsksEachLogOnce(t *testing.T) {
+// If a log cannot close any file, the limit asks it only once and then moves on to the next log.
+func TestFileLimitTriesEachLogOncePerEviction(t *testing.T) {
 	f := NewFileLimit(2)
 	asked := ""
 	stubborn, willing := &fileUser{}, &fileUser{}
@@ -58,7 +58,7 @@ func TestALimitAsksEachLogOnce(t *testing.T) {
 	}
 	f.acquire(stubborn)
 	f.acquire(willing)
-	f.acquire(&fileUser{}) // it opens, so it closes nothing yet
+	f.acquire(&fileUser{}) // the log that is opening a file is not asked to close any
 	require.Equal(t, "sw", asked)
 	require.Equal(t, 2, f.Open())
 	f.acquire(&fileUser{})

@@ -17,12 +17,12 @@ import (
 func openMany(t *testing.T, fsys log.FS, n int, files *log.FileLimit) []*log.Log {
 	logs := make([]*log.Log, n)
 	for i := range logs {
-		logs[i] = open(t, fsys, fmt.Sprint("p", i), log.Config{Files: files, Memory: log.NewMemory(0), ZerosAhead: -1})
+		logs[i] = openLog(t, fsys, fmt.Sprint("p", i), log.Config{Files: files, Memory: log.NewMemory(0), ZerosAhead: -1})
 	}
 	return logs
 }
 
-func TestLogsKeepToTheirLimitOfFiles(t *testing.T) {
+func TestLogsStayWithinFileLimit(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	files := log.NewFileLimit(10)
 	logs := openMany(t, disk, 50, files)
@@ -40,7 +40,7 @@ func TestLogsKeepToTheirLimitOfFiles(t *testing.T) {
 	})
 	for round := range 3 {
 		for i, l := range logs {
-			appendTo(t, l, 0, fmt.Sprint(i, round))
+			appendValues(t, l, 0, fmt.Sprint(i, round))
 			if i%3 > 0 {
 				_, err := l.Flush()
 				require.NoError(t, err)
@@ -51,20 +51,20 @@ func TestLogsKeepToTheirLimitOfFiles(t *testing.T) {
 	require.LessOrEqual(t, most, 10)
 	require.Equal(t, files.Open(), len(disk.Handles()))
 	for i, l := range logs {
-		require.Equal(t, []string{fmt.Sprint(i, 0), fmt.Sprint(i, 1), fmt.Sprint(i, 2)}, values(t, l, 0))
+		require.Equal(t, []string{fmt.Sprint(i, 0), fmt.Sprint(i, 1), fmt.Sprint(i, 2)}, readValues(t, l, 0))
 	}
 	require.NoError(t, disk.PowerFail(nil))
 	synced := openMany(t, disk, 50, log.NewFileLimit(10))
 	for i, l := range synced {
-		require.GreaterOrEqual(t, len(values(t, l, 0)), 2, "log %d: what was written before its file was closed", i)
+		require.GreaterOrEqual(t, len(readValues(t, l, 0)), 2, "log %d: data is synced before its file is closed", i)
 	}
 }
 
-// The log that is in use keeps its files, whatever the others do.
-func TestALogInUseKeepsItsFiles(t *testing.T) {
+// A frequently used log keeps its files open while other logs compete for the limit.
+func TestFileLimitKeepsBusyLogOpen(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	logs := openMany(t, disk, 20, log.NewFileLimit(9))
-	appendTo(t, logs[0], 0, "x")
+	appendValues(t, logs[0], 0, "x")
 	opened := 0
 	disk.Before(func(op logtest.Op, name string) {
 		if op == logtest.Open && name == "p0/00000000000000000000.log" {
@@ -72,27 +72,27 @@ func TestALogInUseKeepsItsFiles(t *testing.T) {
 		}
 	})
 	for _, l := range logs[1:] {
-		appendTo(t, l, 0, "x")
-		appendTo(t, logs[0], 0, "x")
+		appendValues(t, l, 0, "x")
+		appendValues(t, logs[0], 0, "x")
 	}
 	require.Zero(t, opened)
 	require.True(t, logs[0].OnlyWrites(0, 100))
-	require.False(t, logs[1].OnlyWrites(0, 100), "it opens a file first")
-	appendTo(t, logs[1], 0, "x")
+	require.False(t, logs[1].OnlyWrites(0, 100), "the append must reopen a file")
+	appendValues(t, logs[1], 0, "x")
 	require.True(t, logs[1].OnlyWrites(0, 100))
 }
 
-// The record of the flushed end is not synced before its file is closed. So it is written again
-// before the next sync, in case the disk has lost it.
-func TestAnUnsyncedFlushedEndIsWrittenAgain(t *testing.T) {
+// The flush checkpoint is closed without a sync. It must be rewritten before the next sync, in case
+// its writeback failed in the meantime.
+func TestUnsyncedCheckpointIsRewrittenAfterEviction(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	logs := openMany(t, disk, 3, log.NewFileLimit(3))
 	l := logs[0]
-	appendTo(t, l, 0, "a")
+	appendValues(t, l, 0, "a")
 	_, err := l.Flush()
 	require.NoError(t, err)
-	appendTo(t, logs[1], 0, "x")
-	appendTo(t, logs[2], 0, "x")
+	appendValues(t, logs[1], 0, "x")
+	appendValues(t, logs[2], 0, "x")
 	calls := ""
 	disk.Before(func(op logtest.Op, name string) {
 		if name == "p0/flushed" {
@@ -103,24 +103,26 @@ func TestAnUnsyncedFlushedEndIsWrittenAgain(t *testing.T) {
 	require.Equal(t, "open write sync ", calls)
 }
 
-// Another part of the process has taken all descriptors. The logs give some of theirs.
-func TestLogsCloseFilesIfTheProcessHasNoDescriptorLeft(t *testing.T) {
+// If another part of the process has used up the file descriptors, the logs close some of their
+// files.
+func TestLogsCloseFilesWhenOutOfDescriptors(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	files := log.NewFileLimit(1000)
 	logs := openMany(t, disk, 40, files)
 	for _, l := range logs {
-		appendTo(t, l, 0, "x")
+		appendValues(t, l, 0, "x")
 	}
 	before := files.Open()
 	disk.Inject(logtest.Fault{Op: logtest.Create, Err: syscall.EMFILE})
 	require.NoError(t, logs[39].Roll())
 	require.Less(t, files.Open(), before-before/9)
-	appendTo(t, logs[0], 0, "y")
-	require.Equal(t, []string{"x", "y"}, values(t, logs[0], 0))
+	appendValues(t, logs[0], 0, "y")
+	require.Equal(t, []string{"x", "y"}, readValues(t, logs[0], 0))
 }
 
-// Logs are written, flushed, read and closed at one time, and take files from one another.
-func TestLogsShareFilesWhileAllAreInUse(t *testing.T) {
+// Logs are appended to, flushed, rolled and scrubbed concurrently, while they evict each other's
+// files.
+func TestFileLimitWithConcurrentLogs(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	files := log.NewFileLimit(5)
 	logs := openMany(t, disk, 12, files)
@@ -154,7 +156,7 @@ func TestLogsShareFilesWhileAllAreInUse(t *testing.T) {
 	}
 	all.Wait()
 	for i, l := range logs {
-		got := values(t, l, 0)
+		got := readValues(t, l, 0)
 		require.Len(t, got, 200)
 		require.Equal(t, fmt.Sprint(i, 199), got[199])
 		require.NoError(t, l.Close())
@@ -163,107 +165,109 @@ func TestLogsShareFilesWhileAllAreInUse(t *testing.T) {
 	require.Zero(t, files.Open())
 }
 
-// crowd gives the log a limit of one open file, and a rival on a disk of its own that shares
-// it. So the log's files are closed between any two calls, and within those that open another.
-func (w *world) crowd() {
-	w.cfg.Files = log.NewFileLimit(1)
-	rival, _, err := log.Open(log.NewMemFS(), crashDir, log.Config{Files: w.cfg.Files, Memory: log.NewMemory(0)})
-	require.NoError(w.t, err)
-	w.rival = rival
+// addRivalLog gives the log a limit of one open file, shared with a rival log on a separate FS. The
+// log's files can then be closed between any two calls, and during any call that opens another
+// file.
+func (m *logModel) addRivalLog() {
+	m.cfg.Files = log.NewFileLimit(1)
+	rival, _, err := log.Open(log.NewMemFS(), modelDir, log.Config{Files: m.cfg.Files, Memory: log.NewMemory(0)})
+	require.NoError(m.t, err)
+	m.rival = rival
 }
 
-// push has the rival use its files, half of the time.
-func (w *world) push() {
-	if w.eye.Intn(2) == 0 {
-		_, err := w.rival.Append(0, batchOf("x"))
-		require.NoError(w.t, err)
+// maybeUseRival appends to the rival log half of the time, which evicts the files of the log under
+// test.
+func (m *logModel) maybeUseRival() {
+	if m.checkRNG.Intn(2) == 0 {
+		_, err := m.rival.Append(0, batchOf("x"))
+		require.NoError(m.t, err)
 	}
 }
 
-func TestALogWithoutOpenFilesSurvivesACrashAtEveryCall(t *testing.T) {
-	eachSeed(t, 1, func(t *testing.T, seed int64) {
-		for way, how := range crashes {
+func TestLogAtFileLimitSurvivesCrashAtEveryCall(t *testing.T) {
+	forEachSeed(t, 1, func(t *testing.T, seed int64) {
+		for kindIndex, how := range crashKinds {
 			t.Run(how.name, func(t *testing.T) {
 				t.Parallel()
-				c := &crashing{world: newWorld(t, seed), way: way, seed: seed + int64(way)<<32, again: 8}
-				c.crowded = true
-				c.until(share(1000))
-				t.Logf("%d crashes at %d changes of the disk", c.crashes, c.changes)
+				c := &crashTester{logModel: newLogModel(t, seed), kindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recrashInterval: 8}
+				c.shareFileLimit = true
+				c.runScript(sampleCount(1000))
+				t.Logf("%d crashes at %d changes of the disk", c.crashes, c.mutations)
 			})
 		}
 	})
 }
 
-func TestALogWithoutOpenFilesSurvivesAnErrorAtEveryCall(t *testing.T) {
-	eachSeed(t, 1, func(t *testing.T, seed int64) {
-		var lasted, over atomic.Int64
+func TestLogAtFileLimitHandlesErrorAtEveryCall(t *testing.T) {
+	forEachSeed(t, 1, func(t *testing.T, seed int64) {
+		var survived, fatal atomic.Int64
 		if !t.Run("faults", func(t *testing.T) {
-			for i := 0; i < len(diskErrors); i += 3 / share(3) {
+			for i := 0; i < len(diskErrors); i += 3 / sampleCount(3) {
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
 					t.Parallel()
 					synctest.Test(t, func(t *testing.T) {
-						failEach(t, seed, i, func(w *world) { w.crowded = true }, &lasted, &over)
+						failEachCall(t, seed, i, func(m *logModel) { m.shareFileLimit = true }, &survived, &fatal)
 					})
 				})
 			}
 		}) {
 			return
 		}
-		require.NotZero(t, lasted.Load())
-		require.NotZero(t, over.Load())
+		require.NotZero(t, survived.Load())
+		require.NotZero(t, fatal.Load())
 	})
 }
 
-// A sync fails while a log closes its files for another one. No later sync would tell of that,
-// so the log must.
-func TestAFailedSyncOfAClosedFileIsRemembered(t *testing.T) {
-	w := newWorld(t, 1)
-	w.crowded = true
-	_, err := w.open()
+// A sync fails while the log is closing its files for another log. The log must remember the error,
+// because no later sync would report it.
+func TestFailedSyncDuringEvictionFailsLog(t *testing.T) {
+	m := newLogModel(t, 1)
+	m.shareFileLimit = true
+	_, err := m.open()
 	require.NoError(t, err)
-	require.NoError(t, w.append())
-	w.disk.Inject(logtest.Fault{Op: logtest.Sync, Err: syscall.EIO})
-	_, err = w.rival.Append(0, batchOf("x"))
-	require.NoError(t, err, "the rival's disk is well")
-	_, err = w.log.Flush()
+	require.NoError(t, m.append())
+	m.disk.Inject(logtest.Fault{Op: logtest.Sync, Err: syscall.EIO})
+	_, err = m.rival.Append(0, batchOf("x"))
+	require.NoError(t, err, "the rival's disk has no fault")
+	_, err = m.log.Flush()
 	require.ErrorIs(t, err, log.ErrFailed)
-	_, err = w.log.Append(w.epoch, batchOf("x"))
+	_, err = m.log.Append(m.epoch, batchOf("x"))
 	require.ErrorIs(t, err, log.ErrFailed)
-	require.Less(t, w.log.Flushed(), w.log.End())
+	require.Less(t, m.log.Flushed(), m.log.End())
 }
 
-// An append that comes while a log closes its files for another one finds its file open.
-func TestAFileInUseIsNotClosed(t *testing.T) {
+// An append that overlaps the eviction of the log's files must find its file open.
+func TestFileLimitDoesNotCloseFileInUse(t *testing.T) {
 	for name, slow := range map[string]logtest.Op{
-		"an append comes during the sync": logtest.Sync,
-		"an append is under way":          logtest.Write,
+		"append starts during the sync": logtest.Sync,
+		"append is already in progress": logtest.Write,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 1)
-				w.crowded = true
-				_, err := w.open()
+				m := newLogModel(t, 1)
+				m.shareFileLimit = true
+				_, err := m.open()
 				require.NoError(t, err)
-				require.NoError(t, w.append())
-				release := w.disk.Hold(slow, "*.log")
+				require.NoError(t, m.append())
+				release := m.disk.Hold(slow, "*.log")
 				var both sync.WaitGroup
 				rival := func() {
-					_, err := w.rival.Append(0, batchOf("x"))
+					_, err := m.rival.Append(0, batchOf("x"))
 					require.NoError(t, err)
 				}
-				own := func() { require.NoError(t, w.append()) }
+				own := func() { require.NoError(t, m.append()) }
 				for _, call := range map[logtest.Op][]func(){logtest.Sync: {rival, own}, logtest.Write: {own, rival}}[slow] {
 					both.Go(call)
 					synctest.Wait()
 				}
 				release()
 				both.Wait()
-				w.forget()
-				require.NoError(t, w.flush())
-				require.NoError(t, w.disk.PowerFail(nil))
-				_, err = w.open()
+				m.clearPending()
+				require.NoError(t, m.flush())
+				require.NoError(t, m.disk.PowerFail(nil))
+				_, err = m.open()
 				require.NoError(t, err)
-				w.check(crashed)
+				m.check(afterCrash)
 			})
 		})
 	}

@@ -12,28 +12,29 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// unsynced is a disk on which syncs do nothing, because thousands take minutes.
-type unsynced struct{ log.FS }
+// A noSyncFS skips all syncs, because thousands of real ones would take minutes.
+type noSyncFS struct{ log.FS }
 
-type unsyncedFile struct{ log.File }
+type noSyncFile struct{ log.File }
 
-func (unsynced) SyncDir(string) error { return nil }
-func (unsyncedFile) Sync() error      { return nil }
-func (u unsynced) file(f log.File, err error) (log.File, error) {
+func (noSyncFS) SyncDir(string) error { return nil }
+func (noSyncFile) Sync() error        { return nil }
+func (u noSyncFS) wrap(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return unsyncedFile{f}, nil
+	return noSyncFile{f}, nil
 }
-func (u unsynced) Open(name string) (log.File, error)   { return u.file(u.FS.Open(name)) }
-func (u unsynced) Create(name string) (log.File, error) { return u.file(u.FS.Create(name)) }
+func (u noSyncFS) Open(name string) (log.File, error)   { return u.wrap(u.FS.Open(name)) }
+func (u noSyncFS) Create(name string) (log.File, error) { return u.wrap(u.FS.Create(name)) }
 
-// The type of a limit differs among systems.
+// setLimit is generic because the type of Rlimit's fields depends on the operating system.
 func setLimit[T int64 | uint64](to *T, n int) { *to = T(n) }
 
-// 5,000 logs are in use in a process that may open 1,024 files, or a tenth of both.
-func TestManyLogsInAProcessWithFewFiles(t *testing.T) {
-	n := share(5000)
+// 5,000 logs are used in a process that may open 1,024 files. A sampled run scales down both
+// numbers.
+func TestManyLogsWorkWithLowDescriptorLimit(t *testing.T) {
+	n := sampleCount(5000)
 	few := 1024 * n / 5000
 	var before syscall.Rlimit
 	require.NoError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before))
@@ -44,14 +45,14 @@ func TestManyLogsInAProcessWithFewFiles(t *testing.T) {
 
 	files := log.NewFileLimit(0)
 	require.Equal(t, few/2, files.Limit())
-	logs := openMany(t, unsynced{in{log.OS(), t.TempDir()}}, n, files)
+	logs := openMany(t, noSyncFS{subdirFS{log.OS(), t.TempDir()}}, n, files)
 	for round := range 2 {
 		for i, l := range logs {
-			appendTo(t, l, 0, fmt.Sprint(i, round))
+			appendValues(t, l, 0, fmt.Sprint(i, round))
 		}
 	}
 	for i, l := range logs {
-		require.Equal(t, []string{fmt.Sprint(i, 0), fmt.Sprint(i, 1)}, values(t, l, 0))
+		require.Equal(t, []string{fmt.Sprint(i, 0), fmt.Sprint(i, 1)}, readValues(t, l, 0))
 		require.LessOrEqual(t, files.Open(), files.Limit())
 		require.NoError(t, l.Close())
 	}

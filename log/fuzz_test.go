@@ -11,15 +11,15 @@ import (
 	"github.com/samsalog/samsa/log/internal/compress"
 )
 
-// Most inputs of these targets are put behind a checksum that fits: what is hit by
-// chance stops at the checksum, and what is made on purpose does not.
+// Most of these targets give their input a valid checksum, or bypass the checksum. Random
+// corruption would fail that check, but deliberately crafted input would pass it.
 
-// fuzzLimit is small, so that inputs reach it.
+// fuzzLimit is a decompression limit small enough for fuzzed inputs to reach.
 const fuzzLimit = 1 << 16
 
 func FuzzInflate(f *testing.F) {
 	for _, codec := range codecs {
-		whole, _ := deflate(codec, nil, bytes.Repeat(ride(1), 20))
+		whole, _ := deflate(codec, nil, bytes.Repeat(rideJSON(1), 20))
 		f.Add(uint8(codec), whole)
 	}
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
@@ -41,8 +41,8 @@ func FuzzInflate(f *testing.F) {
 		again, err := inflateInto(make([]byte, 0, 100), c, data, len(out))
 		require.NoError(t, err, "the limit is exact")
 		require.True(t, bytes.Equal(out, again))
-		if packed, smaller := deflate(c, nil, out); smaller {
-			again, err = inflate(c, packed, len(out))
+		if compressed, smaller := deflate(c, nil, out); smaller {
+			again, err = inflate(c, compressed, len(out))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(out, again))
 		}
@@ -50,24 +50,24 @@ func FuzzInflate(f *testing.F) {
 }
 
 func FuzzDeflate(f *testing.F) {
-	f.Add(uint8(Zstd), bytes.Repeat(ride(1), 20), uint16(3))
+	f.Add(uint8(Zstd), bytes.Repeat(rideJSON(1), 20), uint16(3))
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte, times uint16) {
 		c := Compression(codec % 8)
 		data = bytes.Repeat(data, min(int(times), (1<<20)/max(len(data), 1)))
-		packed, smaller := deflate(c, []byte("head"), data)
+		compressed, smaller := deflate(c, []byte("head"), data)
 		if !smaller {
-			require.Equal(t, "head", string(packed))
+			require.Equal(t, "head", string(compressed))
 			return
 		}
-		require.Less(t, len(packed)-4, len(data))
-		out, err := inflate(c, packed[4:], len(data))
+		require.Less(t, len(compressed)-4, len(data))
+		out, err := inflate(c, compressed[4:], len(data))
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(data, out))
 	})
 }
 
-// FuzzCompressedBatch compresses a section of any bytes: Records and CheckRecords
-// must see in it what they see in the plain one.
+// FuzzCompressedBatch compresses arbitrary bytes as the records of a batch. Records and
+// CheckRecords must give the same results as for the uncompressed batch.
 func FuzzCompressedBatch(f *testing.F) {
 	g := goldenBatch()
 	f.Add(uint8(Gzip), uint16(3), []byte(g[BatchOverhead:]))
@@ -75,13 +75,13 @@ func FuzzCompressedBatch(f *testing.F) {
 	f.Add(uint8(Zstd), uint16(0), []byte{})
 	f.Fuzz(func(t *testing.T, codec uint8, count uint16, section []byte) {
 		c := codecs[int(codec)%len(codecs)]
-		packed, err := pack(c, section)
+		compressed, err := compressAlways(c, section)
 		require.NoError(t, err)
 		if count == 0 {
 			require.NoError(t, emptyBatch(5, 9, 1, uint16(codec%8)).Check())
 			return
 		}
-		plain, small := sealed(NoCompression, int(count), section), sealed(c, int(count), packed)
+		plain, small := batchWithPayload(NoCompression, int(count), section), batchWithPayload(c, int(count), compressed)
 		require.NoError(t, small.Check())
 		require.Equal(t, plain.CheckRecords(), small.CheckRecords())
 		var want []Record
@@ -103,8 +103,8 @@ func FuzzCompressedBatch(f *testing.F) {
 	})
 }
 
-// pack is deflate of what may not get smaller.
-func pack(c Compression, section []byte) ([]byte, error) {
+// compressAlways is like deflate, but compresses even if the result is not smaller.
+func compressAlways(c Compression, section []byte) ([]byte, error) {
 	switch c {
 	case Gzip:
 		return compress.EncodeGzip(nil, section)
@@ -123,9 +123,9 @@ func FuzzSmallFile(f *testing.F) {
 	whole, err := readWhole(fsys, "f", 1<<20)
 	require.NoError(f, err)
 	f.Add(whole, true)
-	f.Fuzz(func(t *testing.T, data []byte, fits bool) {
+	f.Fuzz(func(t *testing.T, data []byte, validChecksum bool) {
 		data = bytes.Clone(data)
-		if fits && len(data) >= fileHeaderSize {
+		if validChecksum && len(data) >= fileHeaderSize {
 			binary.BigEndian.PutUint32(data[atFileCRC:], fileChecksum(data))
 		}
 		fsys := NewMemFS()
@@ -172,7 +172,7 @@ func FuzzTimeIndex(f *testing.F) {
 			require.Greater(t, e.time, last.time)
 			require.Greater(t, e.offset, last.offset)
 			require.Less(t, int64(e.offset), below)
-			require.Equal(t, 100+Offset(last.offset), findTime(times, 100, e.time), "up to the entry before all are earlier")
+			require.Equal(t, 100+Offset(last.offset), findTime(times, 100, e.time), "the search starts at the previous entry")
 			last = e
 		}
 	})

@@ -9,13 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The files of testdata/golden are a promise to files on users' disks: if one of
-// these tests fails, the format has changed. Compressed ones are for reading alone,
-// as the bytes that a codec makes may change with its version: gzip.batch comes from
-// GNU gzip, zstd.batch and zstd-unsized.batch from the zstd command, which knew the
-// size of its input or did not, and snappy.batch has Kafka's framing, which
-// snappy-block.batch has not. lz4.batch comes from Kafka's Java client, and the others from
-// the lz4 command: lz4-sums.batch has all checksums, and lz4-size.batch the size.
+// The files in testdata/golden pin the formats that existing logs contain. If one of these tests
+// fails, the format has changed.
+//
+// The compressed batches are only read, because a codec's output may change between versions. They
+// were produced as follows:
+//
+//   - gzip.batch by GNU gzip.
+//   - zstd.batch and zstd-unsized.batch by the zstd command, with and without a known input size.
+//   - snappy.batch with Kafka's framing, and snappy-block.batch without it.
+//   - lz4.batch by Kafka's Java client.
+//   - lz4-sums.batch and lz4-size.batch by the lz4 command, the first with all checksums and the
+//     second with the content size.
 
 func goldenRecords() []Record {
 	records := []Record{
@@ -25,7 +30,7 @@ func goldenRecords() []Record {
 		{Timestamp: 1_700_000_000_300, Key: []byte("tombstone")},
 	}
 	for n := range 40 {
-		records = append(records, Record{Timestamp: 1_700_000_001_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%7), Value: ride(n)})
+		records = append(records, Record{Timestamp: 1_700_000_001_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%7), Value: rideJSON(n)})
 	}
 	for i := range records {
 		records[i].Offset = 70_000 + Offset(i)
@@ -40,7 +45,7 @@ func readGolden(t *testing.T, name string) []byte {
 	return b
 }
 
-// readGoldenHex returns the hex of a file in which what follows a # is a comment.
+// readGoldenHex returns the hex digits of a golden file, without whitespace and # comments.
 func readGoldenHex(t *testing.T, name string) string {
 	t.Helper()
 	var out strings.Builder
@@ -79,18 +84,18 @@ func TestGoldenBatchesAreRead(t *testing.T) {
 			require.Empty(t, rest)
 			require.NoError(t, b.CheckRecords())
 			require.Equal(t, codec, b.Compression())
-			require.Equal(t, goldenRecords(), collect(t, b))
+			require.Equal(t, goldenRecords(), collectRecords(t, b))
 
 			ours := buildGolden(codec)
 			require.Equal(t, b[:atLength], ours[:atLength])
 			require.Equal(t, b[lengthEnd:atCRC], ours[lengthEnd:atCRC])
 			require.Equal(t, b[atAttrs:BatchOverhead], ours[atAttrs:BatchOverhead])
-			require.Equal(t, goldenRecords(), collect(t, ours))
+			require.Equal(t, goldenRecords(), collectRecords(t, ours))
 		})
 	}
 	b := Batch(readGolden(t, "filler.batch"))
 	require.NoError(t, b.Check())
-	require.Empty(t, collect(t, b))
+	require.Empty(t, collectRecords(t, b))
 	require.EqualValues(t, 70_044, b.First())
 	require.EqualValues(t, 71_000, b.Next())
 	require.EqualValues(t, 3, b.Epoch())

@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The bytes of the small files, and of the indexes. If one of these tests fails,
-// bump the version of that file, and add one to testdata/golden; do not change one.
+// These tests pin the formats of the small files and the indexes. If one fails, bump the version of
+// that format and add a new file to testdata/golden. Never change an existing golden file.
 
-// goldenSlots are those of a log that had no producers when the older one was
-// written.
+// goldenSlots returns the checkpoint slots of a log that had no producers yet when the older slot
+// was written.
 func goldenSlots() (even, odd checkpointSlot) {
 	even = checkpointSlot{
 		sequence: 8, end: 1_000_000, recoveryPoint: 999_900, recoveryPos: 4_096, hasProducers: true,
@@ -23,7 +23,7 @@ func goldenSlots() (even, odd checkpointSlot) {
 	return even, odd
 }
 
-func TestGoldenFlushedEnd(t *testing.T) {
+func TestGoldenFlushCheckpoint(t *testing.T) {
 	even, odd := goldenSlots()
 	fsys := NewMemFS()
 	f, err := fsys.Create(checkpointFileName)
@@ -31,7 +31,7 @@ func TestGoldenFlushedEnd(t *testing.T) {
 	require.NoError(t, f.Truncate(2*slotStride))
 	w := checkpointFile{file: f, last: checkpointSlot{sequence: 6}, syncedSequence: 6}
 	for _, s := range []checkpointSlot{odd, even} {
-		s.sequence = 0 // write knows it
+		s.sequence = 0 // write assigns the sequence
 		require.NoError(t, w.write(s))
 		require.NoError(t, w.sync(w.syncedAt))
 	}
@@ -40,7 +40,7 @@ func TestGoldenFlushedEnd(t *testing.T) {
 
 	want, err := hex.DecodeString(readGoldenHex(t, "flushed-1"))
 	require.NoError(t, err)
-	require.Len(t, want, 2*slotSize, "the zeros behind each slot are left out")
+	require.Len(t, want, 2*slotSize, "the golden file omits the padding after each slot")
 	gap := make([]byte, slotStride-slotSize)
 	require.Equal(t, hex.EncodeToString(want[:slotSize])+hex.EncodeToString(gap)+
 		hex.EncodeToString(want[slotSize:])+hex.EncodeToString(gap), hex.EncodeToString(got))
@@ -50,9 +50,9 @@ func TestGoldenFlushedEnd(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, s, back)
 	}
-	counts, err := parseSlots(got)
+	newest, err := parseSlots(got)
 	require.NoError(t, err)
-	require.Equal(t, even, counts)
+	require.Equal(t, even, newest)
 }
 
 func TestGoldenSmallFiles(t *testing.T) {
@@ -64,7 +64,7 @@ func TestGoldenSmallFiles(t *testing.T) {
 	taken := bounds{start: 70_000, removedBelow: 70_500, compactedBelow: 71_000, nextHorizon: 1_700_000_000_000}
 	reset := bounds{start: 5, removedBelow: 70_500, nextHorizon: noHorizon, reset: true}
 	for _, c := range []struct {
-		name    string // of the golden file
+		name    string // name of the golden file
 		file    string
 		magic   uint32
 		version uint16
@@ -113,8 +113,8 @@ func TestGoldenIndexes(t *testing.T) {
 	require.Equal(t, times, parseTimes(b, 1<<31))
 }
 
-// A file is refused that is longer than any of its kind, whatever it says.
-func TestAFileThatIsTooLongIsRefused(t *testing.T) {
+// readWhole rejects a file that exceeds the size limit, whatever its contents.
+func TestReadWholeRejectsOversizedFile(t *testing.T) {
 	fsys := NewMemFS()
 	f, err := fsys.Create("f")
 	require.NoError(t, err)

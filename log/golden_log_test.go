@@ -16,21 +16,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testdata/golden/log-1 is a whole log, and log-1.txt what is in it. Every release
-// must read it. Where a release has a new format, or keeps its files another way, it
-// gets a log of its own beside this one: go test ./log -log.golden DIR writes it.
+// testdata/golden/log-1 is a complete log directory that every release must be able to read, and
+// log-1.txt describes its contents. A release that changes a format or the directory layout adds a
+// new golden log next to it. To write one, run: go test ./log -log.golden DIR
 var goldenFlag = flag.String("log.golden", "", "write the golden log, and what is in it, into this directory")
 
 const goldenLog = "log-1"
 
 var goldenConfig = Config{SegmentBytes: 1_500, IndexInterval: 200, ZerosAhead: -1, Memory: NewMemory(0)}
 
-// A goldenWriter makes the golden log.
+// A goldenWriter writes the golden log.
 type goldenWriter struct {
-	t     *testing.T
-	log   *Log
-	clock int64
-	sent  map[int64]int32
+	t            *testing.T
+	log          *Log
+	clock        int64
+	nextSequence map[int64]int32
 }
 
 func (g *goldenWriter) append(epoch Epoch, b Batch) {
@@ -38,13 +38,12 @@ func (g *goldenWriter) append(epoch Epoch, b Batch) {
 	require.NoError(g.t, err)
 }
 
-// add appends a batch with as many records as keys; a key with a - before it is a
-// tombstone's.
+// add appends a batch with one record per key. A key with the prefix "-" yields a tombstone.
 func (g *goldenWriter) add(epoch Epoch, producer int64, producerEpoch int16, keys ...string) {
 	var b Builder
 	if producer >= 0 {
-		b.Identify(producer, producerEpoch, g.sent[producer])
-		g.sent[producer] += int32(len(keys))
+		b.Identify(producer, producerEpoch, g.nextSequence[producer])
+		g.nextSequence[producer] += int32(len(keys))
 	}
 	for _, k := range keys {
 		g.clock += 10
@@ -65,17 +64,16 @@ func (g *goldenWriter) compact(now int64) Compaction {
 	return c
 }
 
-// writeGoldenLog makes a log that has what a log can have: segments that were
-// removed, compacted ones with fillers, and with a tombstone that has a horizon,
-// epochs, one of them without batches, a compressed batch, whose bytes are those of
-// the golden file, and producers.
+// writeGoldenLog writes a log that uses every feature: deleted segments, compacted segments with
+// fillers and a delete horizon, several epochs including one without batches, a compressed batch
+// taken from a golden file, and idempotent producers.
 func writeGoldenLog(t *testing.T, fsys FS, dir string) {
 	clock := time.UnixMilli(1_700_000_000_000)
 	cfg := goldenConfig
 	cfg.Now = func() time.Time { return clock }
 	l, _, err := Open(fsys, dir, cfg)
 	require.NoError(t, err)
-	g := &goldenWriter{t: t, log: l, clock: clock.UnixMilli(), sent: map[int64]int32{}}
+	g := &goldenWriter{t: t, log: l, clock: clock.UnixMilli(), nextSequence: map[int64]int32{}}
 	for i := range 8 {
 		g.add(0, -1, -1, fmt.Sprint("early-", i), "gone")
 	}
@@ -101,31 +99,31 @@ func writeGoldenLog(t *testing.T, fsys FS, dir string) {
 	require.NoError(t, l.Close())
 }
 
-// tellLog says what is in a log, in lines: all that a caller can learn of it.
-func tellLog(t *testing.T, l *Log) string {
+// describeLog returns a text description of everything that a caller can observe about a log.
+func describeLog(t *testing.T, l *Log) string {
 	var out strings.Builder
-	tell := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
-	tell("log from %d to %d, tombstones removed below %d", l.Start(), l.End(), l.RemovedBelow())
+	printLine := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
+	printLine("log from %d to %d, tombstones removed below %d", l.Start(), l.End(), l.RemovedBelow())
 	for e := NoEpoch; e <= l.LastEpoch()+1; e++ {
 		found, end, ok := l.EndOf(e)
-		tell("epoch %d: %d ends at %d, %v", e, found, end, ok)
+		printLine("epoch %d: %d ends at %d, %v", e, found, end, ok)
 	}
 	times := map[int64]bool{}
-	for _, b := range batchesOf(t, l) {
+	for _, b := range readAllBatches(t, l) {
 		epoch, ok := l.EpochAt(b.First())
 		require.True(t, ok)
 		require.Equal(t, b.Epoch(), epoch)
-		tell("batch %d to %d, epoch %d, %s, attributes %#x, times %d to %d, producer %d %d %d",
+		printLine("batch %d to %d, epoch %d, %s, attributes %#x, times %d to %d, producer %d %d %d",
 			b.First(), b.Last(), epoch, b.Compression(), b.Attributes(), b.BaseTimestamp(), b.MaxTimestamp(), b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
 		if b.ProducerID() >= 0 {
 			for _, next := range []int32{0, b.lastDelta() + 1} {
-				tell("  again, from %d on: %s", next, verdictOf(l, b, next))
+				printLine("  again, from %d on: %s", next, describeProducerCheck(l, b, next))
 			}
 		}
-		for _, r := range collect(t, b) {
-			tell("  record %d at %d: %q = %q %v", r.Offset, r.Timestamp, r.Key, r.Value, r.Value == nil)
+		for _, r := range collectRecords(t, b) {
+			printLine("  record %d at %d: %q = %q %v", r.Offset, r.Timestamp, r.Key, r.Value, r.Value == nil)
 			for _, h := range r.Headers {
-				tell("    %q = %q %v", h.Key, h.Value, h.Value == nil)
+				printLine("    %q = %q %v", h.Key, h.Value, h.Value == nil)
 			}
 			times[r.Timestamp], times[r.Timestamp+1] = true, true
 		}
@@ -133,15 +131,16 @@ func tellLog(t *testing.T, l *Log) string {
 	for _, at := range slices.Sorted(maps.Keys(times)) {
 		off, ok, err := l.OffsetAt(at, l.End())
 		require.NoError(t, err)
-		tell("time %d: %d %v", at, off, ok)
+		printLine("time %d: %d %v", at, off, ok)
 	}
 	return out.String()
 }
 
-// verdictOf judges a batch of b's length and producer, some sequences behind b.
-func verdictOf(l *Log, b Batch, later int32) string {
+// describeProducerCheck formats the result of CheckProducer for a batch with b's producer and
+// length, whose base sequence is that of b plus sequenceDelta.
+func describeProducerCheck(l *Log, b Batch, sequenceDelta int32) string {
 	var again Builder
-	again.Identify(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()+later)
+	again.Identify(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()+sequenceDelta)
 	for range b.lastDelta() + 1 {
 		again.Append(0, nil, nil, nil)
 	}
@@ -149,7 +148,7 @@ func verdictOf(l *Log, b Batch, later int32) string {
 	return fmt.Sprint(first, duplicate, err)
 }
 
-func batchesOf(t *testing.T, l *Log) (all []Batch) {
+func readAllBatches(t *testing.T, l *Log) (all []Batch) {
 	for from := l.Start(); from < l.End(); {
 		data, err := l.Read(from, l.End(), 500)
 		require.NoError(t, err)
@@ -164,7 +163,7 @@ func batchesOf(t *testing.T, l *Log) (all []Batch) {
 	return all
 }
 
-// goldenLogFiles returns the files of the golden log.
+// goldenLogFiles returns the contents of the golden log's files, by name.
 func goldenLogFiles(t *testing.T) map[string][]byte {
 	entries, err := os.ReadDir(filepath.Join("testdata", "golden", goldenLog))
 	require.NoError(t, err)
@@ -182,7 +181,7 @@ func putFiles(t *testing.T, fsys FS, dir string, files map[string][]byte) {
 	}
 }
 
-func filesOf(t *testing.T, fsys FS, dir string) map[string][]byte {
+func readDirFiles(t *testing.T, fsys FS, dir string) map[string][]byte {
 	names, err := fsys.ReadDir(dir)
 	require.NoError(t, err)
 	files := map[string][]byte{}
@@ -205,7 +204,7 @@ func TestGoldenLogIsRead(t *testing.T) {
 			require.NoError(t, err)
 			require.Empty(t, r.Damage)
 			require.Empty(t, r.Hints)
-			for range 2 { // as it was left, and as this release leaves it
+			for range 2 { // first as stored, then after this release has closed it
 				view, _, err := View(c.fsys, c.dir, goldenConfig)
 				require.NoError(t, err)
 				require.Equal(t, r.Start, view.Start())
@@ -215,25 +214,25 @@ func TestGoldenLogIsRead(t *testing.T) {
 				l, recovery, err := Open(c.fsys, c.dir, goldenConfig)
 				require.NoError(t, err)
 				require.Equal(t, Recovery{CutAt: -1}, recovery)
-				require.Equal(t, want, tellLog(t, l))
+				require.Equal(t, want, describeLog(t, l))
 				require.NoError(t, l.Close())
 			}
-			require.Equal(t, goldenLogFiles(t), filesOf(t, c.fsys, c.dir), "what was only read is as it was")
+			require.Equal(t, goldenLogFiles(t), readDirFiles(t, c.fsys, c.dir), "reading must not modify the files")
 		})
 	}
 }
 
-// A log that is made anew has the same files. The flushed end tells how often it was
-// written, which is no part of its format.
+// Writing the same log again must produce the same files. The exception is the sequence in the
+// flush checkpoint, which depends on the number of writes and not on the format.
 func TestGoldenLogIsWritten(t *testing.T) {
 	fsys := NewMemFS()
 	writeGoldenLog(t, fsys, "d")
-	files := filesOf(t, fsys, "d")
+	files := readDirFiles(t, fsys, "d")
 	if dir := *goldenFlag; dir != "" {
 		putFiles(t, OS(), filepath.Join(dir, goldenLog), files)
 		l, _, err := Open(fsys, "d", goldenConfig)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, goldenLog+".txt"), []byte(tellLog(t, l)), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, goldenLog+".txt"), []byte(describeLog(t, l)), 0o600))
 		return
 	}
 	want := goldenLogFiles(t)
@@ -252,13 +251,13 @@ func TestGoldenLogIsWritten(t *testing.T) {
 	}
 }
 
-// A file of a later version is left alone, and so is all beside it.
-func TestGoldenLogWithAFileOfALaterVersion(t *testing.T) {
+// If a file has a newer version, neither it nor any other file in the directory is modified.
+func TestGoldenLogWithNewerFileVersionIsRejected(t *testing.T) {
 	refused := 0
 	for name, b := range goldenLogFiles(t) {
-		later := laterVersion(name, b)
+		later := withNewerVersion(name, b)
 		if later == nil {
-			continue // the batches have theirs, and the indexes have none
+			continue // batches carry their own version, and indexes have none
 		}
 		t.Run(name, func(t *testing.T) {
 			files := goldenLogFiles(t)
@@ -268,26 +267,26 @@ func TestGoldenLogWithAFileOfALaterVersion(t *testing.T) {
 			_, err := Verify(fsys, "d")
 			require.ErrorIs(t, err, ErrNewer)
 			l, _, err := Open(fsys, "d", goldenConfig)
-			if err == nil { // it has not come to need that file
+			if err == nil { // Open did not need that file
 				_, _, err = l.OffsetAt(1<<62, l.End())
 				_ = l.Close()
 			}
 			if err == nil {
-				require.Equal(t, snapshotSuffix, filepath.Ext(name), "an older snapshot serves a cut alone")
+				require.Equal(t, snapshotSuffix, filepath.Ext(name), "only a truncation needs an older snapshot")
 				require.NotEqual(t, filepath.Base(snapshotPath("", l.End())), name)
 			} else {
 				require.ErrorIs(t, err, ErrNewer)
 				refused++
 			}
-			require.Equal(t, files, filesOf(t, fsys, "d"))
+			require.Equal(t, files, readDirFiles(t, fsys, "d"))
 		})
 	}
 	require.Greater(t, refused, 5)
 }
 
-// laterVersion returns a file as a later release may leave it; nil if that kind of
-// file has no version.
-func laterVersion(name string, b []byte) []byte {
+// withNewerVersion returns a copy of a file with a version that is too new for this release, or nil
+// if that kind of file has no version.
+func withNewerVersion(name string, b []byte) []byte {
 	b = slices.Clone(b)
 	switch filepath.Ext(name) {
 	case segmentSuffix, indexSuffix, timeIndexSuffix:
@@ -296,7 +295,7 @@ func laterVersion(name string, b []byte) []byte {
 	if name != checkpointFileName {
 		newest := binary.BigEndian.Uint16(b[4:])
 		if name == boundsFile {
-			newest = boundsVersion // the file is written in the oldest version that fits
+			newest = boundsVersion // the stored version is the oldest that fits, not the newest known
 		}
 		binary.BigEndian.PutUint16(b[4:], newest+1)
 		binary.BigEndian.PutUint32(b[atFileCRC:], fileChecksum(b))
@@ -310,7 +309,7 @@ func laterVersion(name string, b []byte) []byte {
 	return b
 }
 
-func TestVerifyOfASnapshotThatIsDamaged(t *testing.T) {
+func TestVerifyReportsCorruptSnapshotAsRebuildable(t *testing.T) {
 	for name, b := range goldenLogFiles(t) {
 		if filepath.Ext(name) != snapshotSuffix {
 			continue

@@ -7,23 +7,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A removing disk calls a function before it removes a seal.
-type removing struct {
+// A sealRemovalHookFS calls a hook before it removes a seal.
+type sealRemovalHookFS struct {
 	FS
-	before func()
+	hook func()
 }
 
-func (r *removing) Remove(name string) error {
-	if r.before != nil && strings.HasSuffix(name, sealSuffix) {
-		r.before()
+func (r *sealRemovalHookFS) Remove(name string) error {
+	if r.hook != nil && strings.HasSuffix(name, sealSuffix) {
+		r.hook()
 	}
 	return r.FS.Remove(name)
 }
 
-// A reader may have asked for the size of a segment before a cut began, and load its
-// index when the seal of before is still there.
-func TestAnIndexOfBeforeACutIsNotKept(t *testing.T) {
-	d := &removing{FS: NewMemFS()}
+// A reader may get a segment's size before a truncation begins, and load its index while the old
+// seal still exists. That stale index must not be kept.
+func TestIndexLoadedDuringTruncationIsDiscarded(t *testing.T) {
+	d := &sealRemovalHookFS{FS: NewMemFS()}
 	cfg := Config{SegmentBytes: 2000, IndexInterval: 100}
 	l, _, err := Open(d, "d", cfg)
 	require.NoError(t, err)
@@ -43,7 +43,7 @@ func TestAnIndexOfBeforeACutIsNotKept(t *testing.T) {
 	file, size, err := l.openPinned(s)
 	require.NoError(t, err)
 	called := false
-	d.before = func() {
+	d.hook = func() {
 		called = true
 		_, _, err := l.loadIndex(s, file, size)
 		require.NoError(t, err)

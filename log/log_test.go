@@ -26,7 +26,7 @@ func batchOf(values ...string) log.Batch {
 	return b.Build()
 }
 
-func open(t testing.TB, fsys log.FS, dir string, cfg log.Config) *log.Log {
+func openLog(t testing.TB, fsys log.FS, dir string, cfg log.Config) *log.Log {
 	t.Helper()
 	l, _, err := log.Open(fsys, dir, cfg)
 	require.NoError(t, err)
@@ -34,7 +34,7 @@ func open(t testing.TB, fsys log.FS, dir string, cfg log.Config) *log.Log {
 	return l
 }
 
-func appendTo(t testing.TB, l *log.Log, epoch log.Epoch, values ...string) {
+func appendValues(t testing.TB, l *log.Log, epoch log.Epoch, values ...string) {
 	t.Helper()
 	for _, v := range values {
 		_, err := l.Append(epoch, batchOf(v))
@@ -42,7 +42,8 @@ func appendTo(t testing.TB, l *log.Log, epoch log.Epoch, values ...string) {
 	}
 }
 
-func values(t testing.TB, l *log.Log, from log.Offset) []string {
+// readValues returns the values of all records from the given offset to the end of the log.
+func readValues(t testing.TB, l *log.Log, from log.Offset) []string {
 	t.Helper()
 	var out []string
 	for from < l.End() {
@@ -65,7 +66,7 @@ func values(t testing.TB, l *log.Log, from log.Offset) []string {
 	return out
 }
 
-func TestLogIsAsTheModelHasIt(t *testing.T) {
+func TestLogMatchesModel(t *testing.T) {
 	base := time.Now().UnixNano()
 	for name, fsys := range map[string]func(t *testing.T) (log.FS, string){
 		"memory":    func(*testing.T) (log.FS, string) { return log.NewMemFS(), "" },
@@ -75,76 +76,80 @@ func TestLogIsAsTheModelHasIt(t *testing.T) {
 			seed := base + i
 			t.Run(fmt.Sprintf("%s, seed %d", name, seed), func(t *testing.T) {
 				under, dir := fsys(t)
-				w := newWorld(t, seed)
-				w.disk = logtest.NewDisk(in{under, dir})
-				_, err := w.open()
+				m := newLogModel(t, seed)
+				m.disk = logtest.NewDisk(subdirFS{under, dir})
+				_, err := m.open()
 				require.NoError(t, err)
 				for range 300 {
-					require.NoError(t, w.step())
-					w.check(done)
+					require.NoError(t, m.step())
+					m.check(afterSuccess)
 				}
-				require.NoError(t, w.log.Close())
+				require.NoError(t, m.log.Close())
 			})
 		}
 	}
 }
 
-// in is a disk whose names are those of a directory on another.
-type in struct {
+// A subdirFS is an FS whose names are relative to a directory of another FS.
+type subdirFS struct {
 	log.FS
 	dir string
 }
 
-func (d in) Open(name string) (log.File, error)   { return d.FS.Open(filepath.Join(d.dir, name)) }
-func (d in) Create(name string) (log.File, error) { return d.FS.Create(filepath.Join(d.dir, name)) }
-func (d in) Remove(name string) error             { return d.FS.Remove(filepath.Join(d.dir, name)) }
-func (d in) MkdirAll(dir string) error            { return d.FS.MkdirAll(filepath.Join(d.dir, dir)) }
-func (d in) SyncDir(dir string) error             { return d.FS.SyncDir(filepath.Join(d.dir, dir)) }
-func (d in) ReadDir(dir string) ([]string, error) { return d.FS.ReadDir(filepath.Join(d.dir, dir)) }
-func (d in) Rename(from, to string) error {
+func (d subdirFS) Open(name string) (log.File, error) { return d.FS.Open(filepath.Join(d.dir, name)) }
+func (d subdirFS) Create(name string) (log.File, error) {
+	return d.FS.Create(filepath.Join(d.dir, name))
+}
+func (d subdirFS) Remove(name string) error  { return d.FS.Remove(filepath.Join(d.dir, name)) }
+func (d subdirFS) MkdirAll(dir string) error { return d.FS.MkdirAll(filepath.Join(d.dir, dir)) }
+func (d subdirFS) SyncDir(dir string) error  { return d.FS.SyncDir(filepath.Join(d.dir, dir)) }
+func (d subdirFS) ReadDir(dir string) ([]string, error) {
+	return d.FS.ReadDir(filepath.Join(d.dir, dir))
+}
+func (d subdirFS) Rename(from, to string) error {
 	return d.FS.Rename(filepath.Join(d.dir, from), filepath.Join(d.dir, to))
 }
 
-func TestAFlippedBitBelowTheFlushedEndIsReportedAndNothingIsCut(t *testing.T) {
+func TestCorruptionBelowFlushedEndIsReportedNotTruncated(t *testing.T) {
 	seed := time.Now().UnixNano()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewSource(seed))
 	for range 300 {
-		w := newWorld(t, rng.Int63())
-		_, err := w.open()
+		m := newLogModel(t, rng.Int63())
+		_, err := m.open()
 		require.NoError(t, err)
-		for len(w.entries) < 20 {
-			require.NoError(t, w.append())
+		for len(m.batches) < 20 {
+			require.NoError(t, m.append())
 		}
-		require.NoError(t, w.flush())
+		require.NoError(t, m.flush())
 		if rng.Intn(2) == 0 {
-			require.NoError(t, w.log.Close())
+			require.NoError(t, m.log.Close())
 		} else {
-			w.disk.Fail(errors.New("killed"))
-			_ = w.log.Close()
-			w.disk.Revive()
+			m.disk.Fail(errors.New("killed"))
+			_ = m.log.Close()
+			m.disk.Revive()
 		}
 		var segments []string
-		names, err := w.disk.ReadDir(crashDir)
+		names, err := m.disk.ReadDir(modelDir)
 		require.NoError(t, err)
 		for _, name := range names {
 			if filepath.Ext(name) == ".log" {
-				segments = append(segments, filepath.Join(crashDir, name))
+				segments = append(segments, filepath.Join(modelDir, name))
 			}
 		}
 		name := segments[rng.Intn(len(segments))]
-		f, err := w.disk.Open(name)
+		f, err := m.disk.Open(name)
 		require.NoError(t, err)
 		size, err := f.Size()
 		require.NoError(t, err)
 		at := rng.Int63n(size)
-		require.NoError(t, w.disk.FlipBit(name, at, uint(rng.Intn(8))))
+		require.NoError(t, m.disk.FlipBit(name, at, uint(rng.Intn(8))))
 
-		if _, err = w.open(); err == nil {
-			require.Equal(t, w.end(), w.log.End(), "byte %d of %s", at, name)
-			for from := w.log.Start(); from < w.log.End() && err == nil; {
+		if _, err = m.open(); err == nil {
+			require.Equal(t, m.end(), m.log.End(), "byte %d of %s", at, name)
+			for from := m.log.Start(); from < m.log.End() && err == nil; {
 				var data []byte
-				if data, err = w.log.Read(from, w.log.End(), 200); err == nil {
+				if data, err = m.log.Read(from, m.log.End(), 200); err == nil {
 					for len(data) > 0 {
 						b, rest, serr := log.SplitBatch(data)
 						require.NoError(t, serr)
@@ -157,8 +162,8 @@ func TestAFlippedBitBelowTheFlushedEndIsReportedAndNothingIsCut(t *testing.T) {
 	}
 }
 
-// newerSlots has both slots of the flushed end say that they are of version 2.
-func newerSlots(d *logtest.Disk) error {
+// bumpSlotVersions sets the version of both slots of the flush checkpoint to 2.
+func bumpSlotVersions(d *logtest.Disk) error {
 	f, err := d.Open("d/flushed")
 	if err != nil {
 		return err
@@ -177,46 +182,46 @@ func newerSlots(d *logtest.Disk) error {
 	return f.Close()
 }
 
-func TestDamageOfTheSmallFiles(t *testing.T) {
+func TestOpenDetectsDamagedMetadataFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		damage func(d *logtest.Disk) error
 		want   error
 	}{
-		"no checkpoint":    {func(d *logtest.Disk) error { return d.Remove("d/leader-epoch-checkpoint") }, log.ErrCorrupt},
-		"a bad checkpoint": {func(d *logtest.Disk) error { return d.FlipBit("d/leader-epoch-checkpoint", 20, 0) }, log.ErrCorrupt},
-		"a newer checkpoint": {func(d *logtest.Disk) error {
+		"missing epoch checkpoint": {func(d *logtest.Disk) error { return d.Remove("d/leader-epoch-checkpoint") }, log.ErrCorrupt},
+		"corrupt epoch checkpoint": {func(d *logtest.Disk) error { return d.FlipBit("d/leader-epoch-checkpoint", 20, 0) }, log.ErrCorrupt},
+		"newer epoch checkpoint": {func(d *logtest.Disk) error {
 			return log.WriteFile(d, "d/leader-epoch-checkpoint", 0x534C4543, 2, []byte("what a later version has there"))
 		}, log.ErrNewer},
-		"a bad version of the checkpoint": {func(d *logtest.Disk) error { return d.FlipBit("d/leader-epoch-checkpoint", 5, 1) }, log.ErrCorrupt},
-		"no flushed end":                  {func(d *logtest.Disk) error { return d.Remove("d/flushed") }, log.ErrCorrupt},
-		"a newer flushed end":             {newerSlots, log.ErrNewer},
-		"a bad version of the flushed end": {func(d *logtest.Disk) error {
+		"corrupt version in epoch checkpoint": {func(d *logtest.Disk) error { return d.FlipBit("d/leader-epoch-checkpoint", 5, 1) }, log.ErrCorrupt},
+		"missing flush checkpoint":            {func(d *logtest.Disk) error { return d.Remove("d/flushed") }, log.ErrCorrupt},
+		"newer flush checkpoint":              {bumpSlotVersions, log.ErrNewer},
+		"corrupt version in flush checkpoint": {func(d *logtest.Disk) error {
 			return errors.Join(d.FlipBit("d/flushed", 5, 1), d.FlipBit("d/flushed", 517, 1))
 		}, log.ErrCorrupt},
-		"bad slots": {func(d *logtest.Disk) error {
+		"both checkpoint slots corrupt": {func(d *logtest.Disk) error {
 			return errors.Join(d.FlipBit("d/flushed", 20, 1), d.FlipBit("d/flushed", 532, 1))
 		}, log.ErrCorrupt},
 		"no segment": {func(d *logtest.Disk) error { return d.Remove("d/00000000000000000000.log") }, log.ErrCorrupt},
-		"a bad index is no damage": {func(d *logtest.Disk) error {
+		"corrupt index is tolerated": {func(d *logtest.Disk) error {
 			return d.FlipBit("d/00000000000000000000.index", 3, 2)
 		}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
 			cfg := log.Config{IndexInterval: 100}
-			l := open(t, d, "d", cfg)
-			appendTo(t, l, 1, "a", "b", "c", "d", "e", "f", "g", "h")
+			l := openLog(t, d, "d", cfg)
+			appendValues(t, l, 1, "a", "b", "c", "d", "e", "f", "g", "h")
 			_, err := l.Flush()
 			require.NoError(t, err)
 			require.NoError(t, l.Checkpoint())
-			appendTo(t, l, 1, "i")
+			appendValues(t, l, 1, "i")
 			require.NoError(t, l.Close())
 			require.NoError(t, c.damage(d))
 			l, _, err = log.Open(d, "d", cfg)
 			if c.want == nil {
 				require.NoError(t, err)
 				for from := range log.Offset(9) {
-					require.Len(t, values(t, l, from), 9-int(from))
+					require.Len(t, readValues(t, l, from), 9-int(from))
 				}
 				return
 			}
@@ -225,8 +230,8 @@ func TestDamageOfTheSmallFiles(t *testing.T) {
 	}
 }
 
-// flipLast changes the last byte of the first segment of the log in "d".
-func flipLast(t *testing.T, d *logtest.Disk) {
+// flipLastByte corrupts the last byte of the first segment of the log in "d".
+func flipLastByte(t *testing.T, d *logtest.Disk) {
 	t.Helper()
 	const name = "d/00000000000000000000.log"
 	f, err := d.Open(name)
@@ -237,20 +242,20 @@ func flipLast(t *testing.T, d *logtest.Disk) {
 	require.NoError(t, d.FlipBit(name, size-1, 0))
 }
 
-// What was found to be damage by a record of the flushed end that a killed process had
-// not synced is none the less damage after a power cut.
-func TestDamageStaysDamage(t *testing.T) {
+// Open reports corruption based on a flush checkpoint that a killed process had not synced. It must
+// still do so after a subsequent power failure.
+func TestCorruptionIsStillReportedAfterPowerFailure(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", log.Config{})
-	appendTo(t, l, 1, "a", "b")
+	l := openLog(t, d, "d", log.Config{})
+	appendValues(t, l, 1, "a", "b")
 	_, err := l.Flush()
 	require.NoError(t, err)
-	appendTo(t, l, 1, "c", "d")
+	appendValues(t, l, 1, "c", "d")
 	_, err = l.Flush()
 	require.NoError(t, err)
 	d.Fail(errors.New("killed"))
 	d.Revive()
-	flipLast(t, d)
+	flipLastByte(t, d)
 	for range 2 {
 		_, _, err = log.Open(d, "d", log.Config{})
 		require.ErrorIs(t, err, log.ErrCorrupt)
@@ -260,24 +265,24 @@ func TestDamageStaysDamage(t *testing.T) {
 	}
 }
 
-func TestATornTailIsCutAndReported(t *testing.T) {
+func TestOpenTruncatesAndReportsTornTail(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", log.Config{})
-	appendTo(t, l, 1, "a", "b")
+	l := openLog(t, d, "d", log.Config{})
+	appendValues(t, l, 1, "a", "b")
 	_, err := l.Flush()
 	require.NoError(t, err)
-	appendTo(t, l, 1, "c", "d")
+	appendValues(t, l, 1, "c", "d")
 	d.Fail(errors.New("killed"))
 	d.Revive()
-	flipLast(t, d)
+	flipLastByte(t, d)
 	l, rec, err := log.Open(d, "d", log.Config{})
 	require.NoError(t, err)
 	require.True(t, rec.Lost)
 	require.EqualValues(t, 3, rec.CutAt)
-	require.Equal(t, []string{"a", "b", "c"}, values(t, l, 0))
+	require.Equal(t, []string{"a", "b", "c"}, readValues(t, l, 0))
 	require.EqualValues(t, 3, l.Flushed())
 
-	// The loss is told at every start until those who count on the log know.
+	// Every Open reports the loss until Reported has been called.
 	for _, reported := range []bool{false, true} {
 		d.Fail(errors.New("killed"))
 		require.NoError(t, d.PowerFail(nil))
@@ -297,7 +302,7 @@ func TestATornTailIsCutAndReported(t *testing.T) {
 	require.False(t, rec.Lost)
 }
 
-func TestReplicateTakesAllOrNothing(t *testing.T) {
+func TestReplicateAppendsAllBatchesOrNone(t *testing.T) {
 	at := func(first log.Offset, epoch log.Epoch, value string) log.Batch {
 		b := batchOf(value)
 		b.Place(first, epoch)
@@ -313,43 +318,43 @@ func TestReplicateTakesAllOrNothing(t *testing.T) {
 		data []byte
 		want error
 	}{
-		"a hole before the first":    {join(at(3, 5, "x")), log.ErrOutOfOrder},
-		"a batch that is here":       {join(at(1, 5, "x")), log.ErrOutOfOrder},
-		"a hole between two":         {join(at(2, 5, "x"), at(4, 5, "y")), log.ErrOutOfOrder},
-		"an epoch before the last":   {join(at(2, 4, "x")), log.ErrOutOfOrder},
-		"an epoch that falls":        {join(at(2, 6, "x"), at(3, 5, "y")), log.ErrOutOfOrder},
-		"a batch cut off":            {join(at(2, 5, "x"), at(3, 5, "y")[:60]), log.ErrShort},
-		"a second batch with a flip": {join(at(2, 5, "x"), flipped(at(3, 5, "y"))), log.ErrCorrupt},
+		"gap before the first batch": {join(at(3, 5, "x")), log.ErrOutOfOrder},
+		"overlap with the log":       {join(at(1, 5, "x")), log.ErrOutOfOrder},
+		"gap between batches":        {join(at(2, 5, "x"), at(4, 5, "y")), log.ErrOutOfOrder},
+		"epoch older than the log's": {join(at(2, 4, "x")), log.ErrOutOfOrder},
+		"decreasing epochs":          {join(at(2, 6, "x"), at(3, 5, "y")), log.ErrOutOfOrder},
+		"truncated batch":            {join(at(2, 5, "x"), at(3, 5, "y")[:60]), log.ErrShort},
+		"corrupt second batch":       {join(at(2, 5, "x"), withFlippedBit(at(3, 5, "y"))), log.ErrCorrupt},
 	} {
 		for how, replicate := range map[string]func(*log.Log, []byte) (log.Offset, error){
 			"": (*log.Log).Replicate, ", checked": (*log.Log).ReplicateChecked,
 		} {
 			if how != "" && errors.Is(c.want, log.ErrCorrupt) {
-				continue // that is what the caller has checked
+				continue // ReplicateChecked relies on the caller to verify checksums
 			}
 			t.Run(name+how, func(t *testing.T) {
-				l := open(t, log.NewMemFS(), "d", log.Config{})
-				appendTo(t, l, 5, "a", "b")
+				l := openLog(t, log.NewMemFS(), "d", log.Config{})
+				appendValues(t, l, 5, "a", "b")
 				end, err := replicate(l, c.data)
 				require.ErrorIs(t, err, c.want)
 				require.EqualValues(t, 2, end)
-				require.Equal(t, []string{"a", "b"}, values(t, l, 0))
+				require.Equal(t, []string{"a", "b"}, readValues(t, l, 0))
 				require.EqualValues(t, 5, l.LastEpoch())
 				_, err = replicate(l, join(at(2, 5, "c"), at(3, 7, "d")))
 				require.NoError(t, err)
-				require.Equal(t, []string{"a", "b", "c", "d"}, values(t, l, 0))
+				require.Equal(t, []string{"a", "b", "c", "d"}, readValues(t, l, 0))
 			})
 		}
 	}
 }
 
-func flipped(b log.Batch) log.Batch {
+func withFlippedBit(b log.Batch) log.Batch {
 	b[len(b)-1] ^= 1
 	return b
 }
 
-func TestReadKeepsItsBounds(t *testing.T) {
-	l := open(t, log.NewMemFS(), "d", log.Config{})
+func TestReadRespectsOffsetAndSizeLimits(t *testing.T) {
+	l := openLog(t, log.NewMemFS(), "d", log.Config{})
 	for range 5 {
 		_, err := l.Append(0, batchOf("a", "b", "c"))
 		require.NoError(t, err)
@@ -377,9 +382,9 @@ func TestReadKeepsItsBounds(t *testing.T) {
 	}
 }
 
-func TestAMarkerOfAnEpochWithoutBatchesGoesAwayByACutAtTheEnd(t *testing.T) {
-	l := open(t, log.NewMemFS(), "d", log.Config{})
-	appendTo(t, l, 1, "a")
+func TestTruncateAtEndRemovesEmptyEpoch(t *testing.T) {
+	l := openLog(t, log.NewMemFS(), "d", log.Config{})
+	appendValues(t, l, 1, "a")
 	require.NoError(t, l.BeginEpoch(3))
 	require.EqualValues(t, 3, l.LastEpoch())
 	e, end, ok := l.EndOf(2)
@@ -389,7 +394,7 @@ func TestAMarkerOfAnEpochWithoutBatchesGoesAwayByACutAtTheEnd(t *testing.T) {
 	require.ErrorIs(t, err, log.ErrOutOfOrder)
 	require.NoError(t, l.Truncate(9)) // KAFKA-10706
 	require.EqualValues(t, 1, l.LastEpoch())
-	appendTo(t, l, 2, "b")
+	appendValues(t, l, 2, "b")
 }
 
 func TestOverlappingFlushesShareTheNextSync(t *testing.T) {
@@ -397,7 +402,7 @@ func TestOverlappingFlushesShareTheNextSync(t *testing.T) {
 		d := logtest.NewDisk(log.NewMemFS())
 		l, _, err := log.Open(d, "d", log.Config{Flushes: log.NewFlushLimit(1)})
 		require.NoError(t, err)
-		appendTo(t, l, 0, "a")
+		appendValues(t, l, 0, "a")
 		d.Delay(10 * time.Millisecond)
 		began := time.Now()
 		var wg sync.WaitGroup
@@ -409,7 +414,7 @@ func TestOverlappingFlushesShareTheNextSync(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		appendTo(t, l, 0, "b", "c") // while the first sync runs
+		appendValues(t, l, 0, "b", "c") // while the first sync is in progress
 		for range 50 {
 			wg.Go(func() {
 				_, err := l.Flush()
@@ -423,13 +428,13 @@ func TestOverlappingFlushesShareTheNextSync(t *testing.T) {
 	})
 }
 
-func TestAFailedSyncIsFinal(t *testing.T) {
+func TestFailedSyncIsPermanent(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", log.Config{})
-	appendTo(t, l, 0, "a")
+	l := openLog(t, d, "d", log.Config{})
+	appendValues(t, l, 0, "a")
 	_, err := l.Flush()
 	require.NoError(t, err)
-	appendTo(t, l, 0, "b")
+	appendValues(t, l, 0, "b")
 	broken := errors.New("broken")
 	d.FailNth(logtest.Sync, 1, broken)
 	for range 2 {
@@ -441,16 +446,16 @@ func TestAFailedSyncIsFinal(t *testing.T) {
 	_, err = l.Append(0, batchOf("c"))
 	require.ErrorIs(t, err, log.ErrFailed)
 	require.ErrorIs(t, l.Truncate(0), log.ErrFailed)
-	require.Equal(t, []string{"a", "b"}, values(t, l, 0))
+	require.Equal(t, []string{"a", "b"}, readValues(t, l, 0))
 	require.ErrorIs(t, l.Close(), log.ErrFailed)
 }
 
-func TestAFullDiskRefusesAndGoesOnWhenThereIsRoom(t *testing.T) {
+func TestAppendSucceedsOnRetryAfterDiskFull(t *testing.T) {
 	full := errors.New("no space")
 	for _, op := range []logtest.Op{logtest.Write, logtest.Create, logtest.Rename} {
 		for n := 1; n < 4; n++ {
 			d := logtest.NewDisk(log.NewMemFS())
-			l := open(t, d, "d", log.Config{SegmentBytes: 100})
+			l := openLog(t, d, "d", log.Config{SegmentBytes: 100})
 			d.FailNth(op, n, full)
 			var want []string
 			for i := range 10 {
@@ -459,22 +464,22 @@ func TestAFullDiskRefusesAndGoesOnWhenThereIsRoom(t *testing.T) {
 				if err != nil {
 					require.ErrorIs(t, err, full)
 					require.NotErrorIs(t, err, log.ErrFailed)
-					appendTo(t, l, log.Epoch(i/4), v)
+					appendValues(t, l, log.Epoch(i/4), v)
 				}
 				want = append(want, v)
 			}
-			require.Equal(t, want, values(t, l, 0))
+			require.Equal(t, want, readValues(t, l, 0))
 			require.NoError(t, l.Close())
-			require.Equal(t, want, values(t, open(t, d, "d", log.Config{}), 0))
+			require.Equal(t, want, readValues(t, openLog(t, d, "d", log.Config{}), 0))
 		}
 	}
 }
 
-func TestANewLogTakesNothingButItsDirectory(t *testing.T) {
+func TestEmptyLogCreatesOnlyItsDirectory(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
 	require.NoError(t, log.MakeDir(d, "a"))
 	before := d.Mutations()
-	l := open(t, d, "a/b", log.Config{})
+	l := openLog(t, d, "a/b", log.Config{})
 	require.Equal(t, before+1, d.Mutations())
 	require.NoError(t, l.Close())
 	require.Equal(t, before+1, d.Mutations())
@@ -482,22 +487,23 @@ func TestANewLogTakesNothingButItsDirectory(t *testing.T) {
 	require.ErrorIs(t, err, log.ErrClosed)
 }
 
-// Bytes that a crash brings back may be whole batches; they are still not ours.
-func TestRecoveryTakesNoBatchThatDoesNotFollow(t *testing.T) {
+// A crash can resurrect intact batches that are no longer part of the log. Recovery must reject a
+// batch whose offset or epoch does not continue the log.
+func TestRecoveryRejectsBatchWithWrongOffsetOrEpoch(t *testing.T) {
 	for name, c := range map[string]struct {
 		first log.Offset
 		epoch log.Epoch
 		end   log.Offset
 	}{
-		"one that follows is kept":     {1, 1, 2},
-		"an epoch that was never here": {1, 9, 1},
-		"an epoch that is over":        {1, 0, 1},
-		"a hole in the offsets":        {5, 1, 1},
+		"the next batch is kept": {1, 1, 2},
+		"unknown epoch":          {1, 9, 1},
+		"older epoch":            {1, 0, 1},
+		"gap in the offsets":     {5, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := log.NewMemFS()
-			l := open(t, fsys, "d", log.Config{})
-			appendTo(t, l, 1, "a")
+			l := openLog(t, fsys, "d", log.Config{})
+			appendValues(t, l, 1, "a")
 			_, err := l.Flush()
 			require.NoError(t, err)
 			b := batchOf("b")
@@ -516,24 +522,23 @@ func TestRecoveryTakesNoBatchThatDoesNotFollow(t *testing.T) {
 	}
 }
 
-// produced is a batch of an idempotent producer.
-func produced(sequence int32) log.Batch {
+// idempotentBatch returns a one-record batch from an idempotent producer.
+func idempotentBatch(sequence int32) log.Batch {
 	var b log.Builder
 	b.Identify(7, 0, sequence)
 	b.Append(0, nil, []byte("v"), nil)
 	return b.Build()
 }
 
-// A broker has many partitions of which most are idle. Nothing of such a log is synced when it is
-// closed.
-func TestAnIdleLogClosesWithoutASync(t *testing.T) {
+// Most of a broker's many partitions are idle, so closing an idle log must not sync anything.
+func TestIdleLogClosesWithoutSync(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	l := open(t, disk, "d", log.Config{})
-	_, err := l.Append(0, produced(0))
+	l := openLog(t, disk, "d", log.Config{})
+	_, err := l.Append(0, idempotentBatch(0))
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 	for range 2 {
-		l = open(t, disk, "d", log.Config{})
+		l = openLog(t, disk, "d", log.Config{})
 		before := disk.Mutations()
 		require.NoError(t, l.Close())
 		require.Equal(t, before, disk.Mutations())
@@ -541,34 +546,34 @@ func TestAnIdleLogClosesWithoutASync(t *testing.T) {
 	require.Empty(t, disk.Handles())
 }
 
-// A process was killed, and what it wrote last was not synced. The next one opens the log and closes
-// it, and then the power fails. The log has its record still, and knows its producer.
-func TestAnIdleLogSurvivesAPowerCutAfterAKill(t *testing.T) {
+// A process is killed with unsynced writes. The next process opens and closes the log, and then the
+// power fails. The log must still have all of its records and its producer state.
+func TestIdleLogSurvivesPowerFailureAfterKill(t *testing.T) {
 	for seed := range int64(200) {
 		disk := logtest.NewDisk(log.NewMemFS())
-		l := open(t, disk, "d", log.Config{})
+		l := openLog(t, disk, "d", log.Config{})
 		for i := range int32(3) {
-			_, err := l.Append(0, produced(i))
+			_, err := l.Append(0, idempotentBatch(i))
 			require.NoError(t, err)
 			_, err = l.Flush()
 			require.NoError(t, err)
 		}
 		if seed%2 == 0 {
-			disk.Crash(1 + int(seed/2)%12) // within Close
+			disk.Crash(1 + int(seed/2)%12) // crash during Close
 		}
 		_ = l.Close()
 		disk.Fail(logtest.ErrCrashed)
 		disk.Revive()
-		require.NoError(t, open(t, disk, "d", log.Config{}).Close())
+		require.NoError(t, openLog(t, disk, "d", log.Config{}).Close())
 		require.NoError(t, disk.PowerFail(rand.New(rand.NewSource(seed))))
 		l, recovery, err := log.Open(disk, "d", log.Config{})
 		require.NoError(t, err, "seed %d", seed)
 		require.False(t, recovery.Lost)
 		require.EqualValues(t, 3, l.End())
-		_, again, err := l.CheckProducer(produced(2))
+		_, again, err := l.CheckProducer(idempotentBatch(2))
 		require.NoError(t, err, "seed %d", seed)
 		require.True(t, again)
-		_, again, err = l.CheckProducer(produced(3))
+		_, again, err = l.CheckProducer(idempotentBatch(3))
 		require.NoError(t, err, "seed %d", seed)
 		require.False(t, again)
 		require.NoError(t, l.Close())

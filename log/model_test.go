@@ -15,57 +15,58 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// An entry is a batch as a test remembers it: each has a value of its own.
-type entry struct {
+// A modelBatch is the model's record of one batch. Every batch has a unique value.
+type modelBatch struct {
 	first, next log.Offset
 	epoch       log.Epoch
-	time        int64 // of each record
+	timestamp   int64 // timestamp of all records in the batch
 	value       string
 }
 
-// A world is a log on a disk that fails, and what the log must hold. A script is
-// drawn from rng, and is the same whatever the log is made of.
-type world struct {
-	t    require.TestingT
-	disk *logtest.Disk
-	fsys log.FS     // what the log is on, if that is another than disk
-	rng  *rand.Rand // draws what is done
-	eye  *rand.Rand // draws how it is looked at
-	cfg  log.Config
-	log  *log.Log
+// A logModel pairs a log on a fault-injecting disk with a model of its expected contents. A script
+// is a random sequence of actions. It depends only on rng, not on the FS or the configuration.
+type logModel struct {
+	t        require.TestingT
+	disk     *logtest.Disk
+	fsys     log.FS     // if non-nil, the log uses this instead of disk
+	rng      *rand.Rand // chooses the actions and their arguments
+	checkRNG *rand.Rand // chooses how to verify, without affecting the script
+	cfg      log.Config
+	log      *log.Log
 
-	start   log.Offset
-	entries []entry
-	synced  log.Offset // all below was called flushed
-	epoch   log.Epoch
-	serial  int
-	flushes bool     // after each append
-	crowded bool     // another log takes the files that this one may have open
-	rival   *log.Log // that one
+	start           log.Offset
+	batches         []modelBatch
+	flushedEnd      log.Offset // the log has reported everything below this offset as flushed
+	epoch           log.Epoch
+	batchCount      int
+	flushEachAppend bool     // flush after every append
+	shareFileLimit  bool     // share a limit of one open file with rival
+	rival           *log.Log // see addRivalLog
 
-	checkpoints bool             // there is a checkpoint in the place of each flush
-	ever        map[string]entry // all that was written, by value; nil: nobody asks
-	// What the call under way may make of the log, if it does not return.
-	adding []entry      // these may follow
-	cutTo  log.Offset   // or it may end here already; -1: no cut is under way
-	reset  []log.Offset // or it may be empty, here
-	begin  log.Offset   // or it may start here already; -1: nothing is being deleted
+	checkpointOnly bool                  // replace the flush action with Checkpoint
+	everWritten    map[string]modelBatch // every batch ever written, by value; nil if not tracked
+	// These fields describe the effects that the call in progress may have had if it fails or
+	// crashes.
+	pendingBatches  []modelBatch // batches that may have been appended
+	pendingTruncate log.Offset   // the log may have been truncated here; -1 if not truncating
+	pendingReset    []log.Offset // the log may have been reset to this offset
+	pendingStart    log.Offset   // the start may have moved here; -1 if not deleting
 }
 
 const (
-	crashDir = "data/orders-0"
+	modelDir = "data/orders-0"
 )
 
-func newWorld(t require.TestingT, seed int64) *world {
-	w := &world{t: t, disk: logtest.NewDisk(log.NewMemFS()), cutTo: -1, begin: -1}
-	w.draw(rand.NewSource(seed), seed)
-	w.cfg = log.Config{SegmentBytes: 1200, IndexInterval: 200, MaxBatchBytes: 4000, Memory: log.NewMemory(2000), Now: ticking(300 * time.Millisecond)}
-	return w
+func newLogModel(t require.TestingT, seed int64) *logModel {
+	m := &logModel{t: t, disk: logtest.NewDisk(log.NewMemFS()), pendingTruncate: -1, pendingStart: -1}
+	m.seedRNGs(rand.NewSource(seed), seed)
+	m.cfg = log.Config{SegmentBytes: 1200, IndexInterval: 200, MaxBatchBytes: 4000, Memory: log.NewMemory(2000), Now: tickingClock(300 * time.Millisecond)}
+	return m
 }
 
-// ticking returns a clock that goes on by itself, so that what is done once a
-// second is done now and then.
-func ticking(step time.Duration) func() time.Time {
+// tickingClock returns a clock that advances by step on every call, so that work that is done once
+// a second happens during a test.
+func tickingClock(step time.Duration) func() time.Time {
 	clock := time.Unix(0, 0)
 	return func() time.Time {
 		clock = clock.Add(step)
@@ -73,456 +74,458 @@ func ticking(step time.Duration) func() time.Time {
 	}
 }
 
-func (w *world) draw(script rand.Source, eye int64) {
-	w.rng, w.eye = rand.New(script), rand.New(rand.NewSource(eye))
+func (m *logModel) seedRNGs(script rand.Source, checkSeed int64) {
+	m.rng, m.checkRNG = rand.New(script), rand.New(rand.NewSource(checkSeed))
 }
 
-// An action is one call of a script. run makes it, and when it succeeds does the
-// same to the model; before it says what the call may leave behind if it does not.
+// An action is one step of a script. run records the call's possible partial effects in the model,
+// makes the call, and updates the model if it succeeds.
 type action struct {
 	name   string
-	weight int // how often a script takes it, of the weights of all
-	run    func(w *world) error
+	weight int // relative frequency in a script
+	run    func(m *logModel) error
 }
 
 func actions() []action {
 	return []action{
-		{"append", 45, (*world).appendAndFlush},
-		{"replicate", 10, (*world).replicate},
-		{"flush", 20, (*world).flush},
-		{"truncate", 8, (*world).truncate},
-		{"begin an epoch", 5, (*world).beginEpoch},
-		{"checkpoint", 2, func(w *world) error { return w.log.Checkpoint() }},
-		{"reset", 3, (*world).resetTo},
-		{"reopen", 4, (*world).reopen},
-		{"read", 3, (*world).readSome},
-		{"delete before", 4, (*world).deleteBefore},
-		{"roll", 2, func(w *world) error { return w.log.Roll() }},
-		{"find a time", 2, (*world).findTime},
+		{"append", 45, (*logModel).appendAndFlush},
+		{"replicate", 10, (*logModel).replicate},
+		{"flush", 20, (*logModel).flush},
+		{"truncate", 8, (*logModel).truncate},
+		{"begin an epoch", 5, (*logModel).beginEpoch},
+		{"checkpoint", 2, func(m *logModel) error { return m.log.Checkpoint() }},
+		{"reset", 3, (*logModel).resetTo},
+		{"reopen", 4, (*logModel).reopen},
+		{"read", 3, (*logModel).readRandom},
+		{"delete before", 4, (*logModel).deleteBefore},
+		{"roll", 2, func(m *logModel) error { return m.log.Roll() }},
+		{"find a time", 2, (*logModel).lookUpTimestamp},
 	}
 }
 
-// step takes one action. An error means that the disk failed within it.
-func (w *world) step() error {
+// step runs a random action. An error means that the disk failed during it.
+func (m *logModel) step() error {
 	all := actions()
 	sum := 0
 	for _, a := range all {
 		sum += a.weight
 	}
-	n := w.rng.Intn(sum)
+	n := m.rng.Intn(sum)
 	for _, a := range all {
 		if n -= a.weight; n >= 0 {
 			continue
 		}
-		if w.checkpoints && a.name == "flush" {
-			a.run = func(w *world) error { return w.log.Checkpoint() }
+		if m.checkpointOnly && a.name == "flush" {
+			a.run = func(m *logModel) error { return m.log.Checkpoint() }
 		}
-		return w.take(a)
+		return m.runAction(a)
 	}
 	return nil
 }
 
-func (w *world) take(a action) error {
-	w.forget()
-	if w.crowded {
-		w.push()
+func (m *logModel) runAction(a action) error {
+	m.clearPending()
+	if m.shareFileLimit {
+		m.maybeUseRival()
 	}
-	err := a.run(w)
+	err := a.run(m)
 	if err == nil {
-		w.forget()
+		m.clearPending()
 	}
 	return err
 }
 
-// forget says that no call is under way.
-func (w *world) forget() { w.adding, w.cutTo, w.reset, w.begin = nil, -1, nil, -1 }
+// clearPending records that no call is in progress.
+func (m *logModel) clearPending() {
+	m.pendingBatches, m.pendingTruncate, m.pendingReset, m.pendingStart = nil, -1, nil, -1
+}
 
-func (w *world) open() (log.Recovery, error) {
-	fsys := w.fsys
+func (m *logModel) open() (log.Recovery, error) {
+	fsys := m.fsys
 	if fsys == nil {
-		fsys = w.disk
+		fsys = m.disk
 	}
-	if w.crowded {
-		w.crowd()
+	if m.shareFileLimit {
+		m.addRivalLog()
 	}
-	l, rec, err := log.Open(fsys, crashDir, w.cfg)
-	w.log = l
+	l, rec, err := log.Open(fsys, modelDir, m.cfg)
+	m.log = l
 	if err != nil {
-		require.Empty(w.t, w.disk.Handles(), "Open failed, and left files open: %v", err)
+		require.Empty(m.t, m.disk.Handles(), "Open failed, and left files open: %v", err)
 	}
 	return rec, err
 }
 
-func (w *world) end() log.Offset {
-	if n := len(w.entries); n > 0 {
-		return w.entries[n-1].next
+func (m *logModel) end() log.Offset {
+	if n := len(m.batches); n > 0 {
+		return m.batches[n-1].next
 	}
-	return w.start
+	return m.start
 }
 
-// batch returns a batch of its own value, and what a test remembers of it.
-func (w *world) batch(first log.Offset) (log.Batch, entry) {
+// newBatch returns a batch with a unique value, and the model's record of it.
+func (m *logModel) newBatch(first log.Offset) (log.Batch, modelBatch) {
 	var b log.Builder
-	w.serial++
-	value := fmt.Sprintf("%d-%0*d", w.serial, w.rng.Intn(3)*w.rng.Intn(200), 7)
-	at := int64(1000 + 5*w.serial + w.rng.Intn(40)) // they do not always rise
-	for range 1 + w.rng.Intn(4) {
+	m.batchCount++
+	value := fmt.Sprintf("%d-%0*d", m.batchCount, m.rng.Intn(3)*m.rng.Intn(200), 7)
+	at := int64(1000 + 5*m.batchCount + m.rng.Intn(40)) // timestamps are not monotonic
+	for range 1 + m.rng.Intn(4) {
 		b.Append(at, nil, []byte(value), nil)
 	}
 	built := b.Build()
-	return built, entry{first, first + log.Offset(built.Count()), w.epoch, at, value}
+	return built, modelBatch{first, first + log.Offset(built.Count()), m.epoch, at, value}
 }
 
-// add says that a call writes a batch.
-func (w *world) add(e entry) {
-	w.adding = append(w.adding, e)
-	if w.ever != nil {
-		w.ever[e.value] = e
+// addPending records that the call in progress writes a batch.
+func (m *logModel) addPending(e modelBatch) {
+	m.pendingBatches = append(m.pendingBatches, e)
+	if m.everWritten != nil {
+		m.everWritten[e.value] = e
 	}
 }
 
-func (w *world) append() error {
-	if w.rng.Intn(4) == 0 {
-		w.epoch++
+func (m *logModel) append() error {
+	if m.rng.Intn(4) == 0 {
+		m.epoch++
 	}
-	b, e := w.batch(w.end())
-	w.add(e)
-	first, err := w.log.Append(w.epoch, b)
+	b, e := m.newBatch(m.end())
+	m.addPending(e)
+	first, err := m.log.Append(m.epoch, b)
 	if err == nil {
-		require.Equal(w.t, e.first, first)
-		w.entries = append(w.entries, e)
+		require.Equal(m.t, e.first, first)
+		m.batches = append(m.batches, e)
 	}
 	return err
 }
 
-func (w *world) appendAndFlush() error {
-	err := w.append()
-	if err == nil && w.flushes {
-		w.forget()
-		err = w.flush()
+func (m *logModel) appendAndFlush() error {
+	err := m.append()
+	if err == nil && m.flushEachAppend {
+		m.clearPending()
+		err = m.flush()
 	}
 	return err
 }
 
-func (w *world) replicate() error {
+func (m *logModel) replicate() error {
 	var data []byte
-	end := w.end()
-	for range 1 + w.rng.Intn(6) {
-		if w.rng.Intn(4) == 0 {
-			w.epoch++
+	end := m.end()
+	for range 1 + m.rng.Intn(6) {
+		if m.rng.Intn(4) == 0 {
+			m.epoch++
 		}
-		b, e := w.batch(end)
-		b.Place(end, w.epoch)
-		w.add(e)
+		b, e := m.newBatch(end)
+		b.Place(end, m.epoch)
+		m.addPending(e)
 		end = b.Next()
 		data = append(data, b...)
 	}
-	got, err := w.log.Replicate(data)
+	got, err := m.log.Replicate(data)
 	if err == nil {
-		require.Equal(w.t, end, got)
-		w.entries = append(w.entries, w.adding...)
+		require.Equal(m.t, end, got)
+		m.batches = append(m.batches, m.pendingBatches...)
 	}
 	return err
 }
 
-func (w *world) truncate() error {
-	to := w.synced - 8 + log.Offset(w.rng.Intn(int(w.end()-w.synced)+10))
-	to = max(to, w.start)
-	n := len(w.entries)
-	for n > 0 && w.entries[n-1].next > to {
+func (m *logModel) truncate() error {
+	to := m.flushedEnd - 8 + log.Offset(m.rng.Intn(int(m.end()-m.flushedEnd)+10))
+	to = max(to, m.start)
+	n := len(m.batches)
+	for n > 0 && m.batches[n-1].next > to {
 		n--
 	}
-	cut := w.start
+	newEnd := m.start
 	if n > 0 {
-		cut = w.entries[n-1].next
+		newEnd = m.batches[n-1].next
 	}
-	w.cutTo = cut
-	err := w.log.Truncate(to)
+	m.pendingTruncate = newEnd
+	err := m.log.Truncate(to)
 	if err == nil {
-		w.entries, w.synced = w.entries[:n:n], min(w.synced, cut)
+		m.batches, m.flushedEnd = m.batches[:n:n], min(m.flushedEnd, newEnd)
 	}
 	return err
 }
 
-func (w *world) beginEpoch() error {
-	w.epoch++
-	return w.log.BeginEpoch(w.epoch)
+func (m *logModel) beginEpoch() error {
+	m.epoch++
+	return m.log.BeginEpoch(m.epoch)
 }
 
-func (w *world) resetTo() error {
-	to := log.Offset(w.rng.Intn(int(w.end()) + 100))
-	w.reset = []log.Offset{to}
-	err := w.log.Reset(to)
+func (m *logModel) resetTo() error {
+	to := log.Offset(m.rng.Intn(int(m.end()) + 100))
+	m.pendingReset = []log.Offset{to}
+	err := m.log.Reset(to)
 	if err == nil {
-		w.start, w.entries, w.synced = to, nil, to
+		m.start, m.batches, m.flushedEnd = to, nil, to
 	}
 	return err
 }
 
-// deleteBefore raises the start to some place, in the middle of a batch or not.
-func (w *world) deleteBefore() error {
-	to := w.start + log.Offset(w.rng.Intn(int(w.end()-w.start)/2+1))
-	n := w.firstAt(to)
-	w.begin = w.end()
-	if n < len(w.entries) {
-		w.begin = w.entries[n].first
+// deleteBefore advances the start of the log to a random offset, which may be inside a batch.
+func (m *logModel) deleteBefore() error {
+	to := m.start + log.Offset(m.rng.Intn(int(m.end()-m.start)/2+1))
+	n := m.batchIndex(to)
+	m.pendingStart = m.end()
+	if n < len(m.batches) {
+		m.pendingStart = m.batches[n].first
 	}
-	err := w.log.DeleteBefore(to)
+	err := m.log.DeleteBefore(to)
 	if err == nil {
-		require.Equal(w.t, w.begin, w.log.Start())
-		w.startAt(w.begin)
+		require.Equal(m.t, m.pendingStart, m.log.Start())
+		m.advanceStart(m.pendingStart)
 	}
 	return err
 }
 
-// firstAt returns the index of the batch that holds an offset.
-func (w *world) firstAt(off log.Offset) int {
-	return slices.IndexFunc(append(w.entries[:len(w.entries):len(w.entries)], entry{next: off + 1}), func(e entry) bool { return e.next > off })
+// batchIndex returns the index of the batch that contains off, or len(m.batches) if off is beyond
+// the last one.
+func (m *logModel) batchIndex(off log.Offset) int {
+	return slices.IndexFunc(append(m.batches[:len(m.batches):len(m.batches)], modelBatch{next: off + 1}), func(e modelBatch) bool { return e.next > off })
 }
 
-func (w *world) startAt(start log.Offset) {
-	w.entries = w.entries[w.firstAt(start):]
-	w.start, w.synced = start, max(w.synced, start)
+func (m *logModel) advanceStart(start log.Offset) {
+	m.batches = m.batches[m.batchIndex(start):]
+	m.start, m.flushedEnd = start, max(m.flushedEnd, start)
 }
 
-// findTime looks for a time, and compares with what a look at all finds.
-func (w *world) findTime() error {
-	t := int64(990 + w.rng.Intn(5*w.serial+60))
-	got, ok, err := w.log.OffsetAt(t, w.end())
+// lookUpTimestamp compares OffsetAt for a random timestamp with a linear search of the model.
+func (m *logModel) lookUpTimestamp() error {
+	t := int64(990 + m.rng.Intn(5*m.batchCount+60))
+	got, ok, err := m.log.OffsetAt(t, m.end())
 	if err != nil {
 		return err
 	}
-	n := slices.IndexFunc(w.entries, func(e entry) bool { return e.time >= t })
-	require.Equal(w.t, n >= 0, ok)
+	n := slices.IndexFunc(m.batches, func(e modelBatch) bool { return e.timestamp >= t })
+	require.Equal(m.t, n >= 0, ok)
 	if ok {
-		require.Equal(w.t, w.entries[n].first, got)
+		require.Equal(m.t, m.batches[n].first, got)
 	}
 	return nil
 }
 
-func (w *world) flush() error {
-	end, err := w.log.Flush()
+func (m *logModel) flush() error {
+	end, err := m.log.Flush()
 	if err == nil {
-		require.Equal(w.t, w.end(), end)
-		w.synced = end
+		require.Equal(m.t, m.end(), end)
+		m.flushedEnd = end
 	}
 	return err
 }
 
-func (w *world) reopen() error {
-	err := w.log.Close()
+func (m *logModel) reopen() error {
+	err := m.log.Close()
 	if err == nil {
-		w.synced = w.end()
+		m.flushedEnd = m.end()
 		var rec log.Recovery
-		if w.flushes {
-			w.checkNoZeros()
+		if m.flushEachAppend {
+			m.checkNoZeros()
 		}
-		if rec, err = w.open(); err == nil {
-			require.False(w.t, rec.Lost)
+		if rec, err = m.open(); err == nil {
+			require.False(m.t, rec.Lost)
 		}
 	}
 	return err
 }
 
-// readSome reads once, from anywhere, and compares.
-func (w *world) readSome() error {
-	n := w.rng.Intn(len(w.entries) + 1)
-	limit := w.rng.Intn(1500)
-	if n == len(w.entries) {
-		data, err := w.log.Read(w.end(), w.end()+1, limit)
-		require.Empty(w.t, data)
+// readRandom reads once from a random offset and compares the result with the model.
+func (m *logModel) readRandom() error {
+	n := m.rng.Intn(len(m.batches) + 1)
+	limit := m.rng.Intn(1500)
+	if n == len(m.batches) {
+		data, err := m.log.Read(m.end(), m.end()+1, limit)
+		require.Empty(m.t, data)
 		return err
 	}
-	e := w.entries[n]
-	from := e.first + log.Offset(w.rng.Intn(int(e.next-e.first)))
-	data, err := w.log.Read(from, w.end(), limit)
+	e := m.batches[n]
+	from := e.first + log.Offset(m.rng.Intn(int(e.next-e.first)))
+	data, err := m.log.Read(from, m.end(), limit)
 	if err != nil {
 		return err
 	}
-	got := w.decode(data)
-	require.NotEmpty(w.t, got)
-	require.Equal(w.t, w.entries[n:n+len(got)], got)
+	got := m.decode(data)
+	require.NotEmpty(m.t, got)
+	require.Equal(m.t, m.batches[n:n+len(got)], got)
 	return nil
 }
 
-// decode returns the batches of what was read.
-func (w *world) decode(data []byte) (got []entry) {
+// decode validates the batches in data and converts them to modelBatches.
+func (m *logModel) decode(data []byte) (got []modelBatch) {
 	for len(data) > 0 {
 		b, rest, err := log.SplitBatch(data)
-		require.NoError(w.t, err)
-		require.NoError(w.t, b.Check())
+		require.NoError(m.t, err)
+		require.NoError(m.t, b.Check())
 		var value string
 		for r, err := range b.Records() {
-			require.NoError(w.t, err)
+			require.NoError(m.t, err)
 			value = string(r.Value)
 		}
-		got = append(got, entry{b.First(), b.Next(), b.Epoch(), b.MaxTimestamp(), value})
+		got = append(got, modelBatch{b.First(), b.Next(), b.Epoch(), b.MaxTimestamp(), value})
 		data = rest
 	}
 	return got
 }
 
-// read returns the batches of the log, by the disk or by memory as it comes.
-func (w *world) read(from log.Offset) []entry {
-	var got []entry
-	for from < w.log.End() {
-		data, err := w.log.Read(from, w.log.End(), 1+w.eye.Intn(1000))
-		require.NoError(w.t, err)
-		require.NotEmpty(w.t, data, "nothing at %d of %d", from, w.log.End())
-		got = append(got, w.decode(data)...)
+// readFrom reads to the end of the log, using random size limits.
+func (m *logModel) readFrom(from log.Offset) []modelBatch {
+	var got []modelBatch
+	for from < m.log.End() {
+		data, err := m.log.Read(from, m.log.End(), 1+m.checkRNG.Intn(1000))
+		require.NoError(m.t, err)
+		require.NotEmpty(m.t, data, "nothing at %d of %d", from, m.log.End())
+		got = append(got, m.decode(data)...)
 		from = got[len(got)-1].next
 	}
 	return got
 }
 
-// What a call left the log as.
-type state int
+// A lastOutcome tells logModel.check how the last call ended.
+type lastOutcome int
 
 const (
-	done    state = iota // all calls returned nil
-	failed               // the last one returned an error
-	crashed              // the log was opened again after a crash
+	afterSuccess lastOutcome = iota // all calls returned nil
+	afterError                      // the last call returned an error
+	afterCrash                      // the log was reopened after a crash
 )
 
-// check compares the log with the model, and takes over what a failure left.
-func (w *world) check(s state) {
-	t, l := w.t, w.log
-	for _, at := range w.reset {
-		if s != done && l.Start() == at && l.End() == at {
-			w.start, w.entries, w.synced = at, nil, at
+// check compares the log with the model. After an error or a crash it accepts any permitted partial
+// effect, and updates the model to match.
+func (m *logModel) check(s lastOutcome) {
+	t, l := m.t, m.log
+	for _, at := range m.pendingReset {
+		if s != afterSuccess && l.Start() == at && l.End() == at {
+			m.start, m.batches, m.flushedEnd = at, nil, at
 			return
 		}
 	}
-	if s != done && w.begin >= 0 && l.Start() == w.begin {
-		w.startAt(w.begin)
+	if s != afterSuccess && m.pendingStart >= 0 && l.Start() == m.pendingStart {
+		m.advanceStart(m.pendingStart)
 	}
-	require.Equal(t, w.start, l.Start())
-	got := w.read(w.start)
-	want := w.entries
-	if s != done {
-		want = append(want[:len(want):len(want)], w.adding...)
-		must := w.synced
-		if s == failed {
-			must = w.end()
+	require.Equal(t, m.start, l.Start())
+	got := m.readFrom(m.start)
+	want := m.batches
+	if s != afterSuccess {
+		want = append(want[:len(want):len(want)], m.pendingBatches...)
+		minEnd := m.flushedEnd
+		if s == afterError {
+			minEnd = m.end()
 		}
-		if w.cutTo >= 0 {
-			must = min(must, w.cutTo)
+		if m.pendingTruncate >= 0 {
+			minEnd = min(minEnd, m.pendingTruncate)
 		}
-		require.GreaterOrEqual(t, l.End(), must, "what was flushed is gone")
-		require.LessOrEqual(t, len(got), len(want), "batches that nobody wrote")
+		require.GreaterOrEqual(t, l.End(), minEnd, "flushed data was lost")
+		require.LessOrEqual(t, len(got), len(want), "the log has batches that were never written")
 		want = want[:len(got)]
 	}
-	if s == done {
-		require.GreaterOrEqual(t, l.Flushed(), w.synced)
+	if s == afterSuccess {
+		require.GreaterOrEqual(t, l.Flushed(), m.flushedEnd)
 		require.LessOrEqual(t, l.Flushed(), l.End())
 	}
-	if s == crashed {
+	if s == afterCrash {
 		require.Equal(t, l.End(), l.Flushed())
 	}
-	require.Equal(t, append([]entry{}, want...), append([]entry{}, got...))
-	w.checkEpochs(got)
-	if s != done {
-		w.entries, w.synced = got, min(l.Flushed(), l.End())
+	require.Equal(t, append([]modelBatch{}, want...), append([]modelBatch{}, got...))
+	m.checkEpochs(got)
+	if s != afterSuccess {
+		m.batches, m.flushedEnd = got, min(l.Flushed(), l.End())
 	}
 }
 
-func (w *world) checkEpochs(got []entry) {
+func (m *logModel) checkEpochs(got []modelBatch) {
 	for _, e := range got {
-		epoch, ok := w.log.EpochAt(e.first)
-		require.True(w.t, ok)
-		require.Equal(w.t, e.epoch, epoch)
+		epoch, ok := m.log.EpochAt(e.first)
+		require.True(m.t, ok)
+		require.Equal(m.t, e.epoch, epoch)
 	}
 	if n := len(got); n > 0 {
-		last, end, ok := w.log.EndOf(got[n-1].epoch)
-		require.True(w.t, ok)
-		require.Equal(w.t, got[n-1].epoch, last)
-		require.Equal(w.t, w.log.End(), end)
+		last, end, ok := m.log.EndOf(got[n-1].epoch)
+		require.True(m.t, ok)
+		require.Equal(m.t, got[n-1].epoch, last)
+		require.Equal(m.t, m.log.End(), end)
 	}
 }
 
-// on returns what the world is at this moment, on a copy of its disk, where
-// nobody has the log open.
-func (w *world) on(copied *logtest.Disk, t require.TestingT, seed int64) *world {
-	c := *w
-	c.t, c.disk, c.log, c.cfg.Now = t, copied, nil, ticking(300*time.Millisecond)
-	c.draw(rand.NewSource(seed), seed)
+// cloneOn returns a copy of the model for a clone of its disk. The copy's log is not open.
+func (m *logModel) cloneOn(copied *logtest.Disk, t require.TestingT, seed int64) *logModel {
+	c := *m
+	c.t, c.disk, c.log, c.cfg.Now = t, copied, nil, tickingClock(300*time.Millisecond)
+	c.seedRNGs(rand.NewSource(seed), seed)
 	return &c
 }
 
-// A place says where a test had come to when it failed.
-type place struct {
+// A labeledT prefixes failure messages with a label that identifies the test case.
+type labeledT struct {
 	require.TestingT
-	where string
+	label string
 }
 
-func (p place) Errorf(format string, args ...any) {
-	p.TestingT.Errorf("%s: "+format, append([]any{p.where}, args...)...)
+func (p labeledT) Errorf(format string, args ...any) {
+	p.TestingT.Errorf("%s: "+format, append([]any{p.label}, args...)...)
 }
 
-// drawn lets rapid choose what a world draws, so that it can look for less that
-// fails, too.
-type drawn struct{ t *rapid.T }
+// A rapidSource is a rand.Source that draws from rapid, so that rapid can shrink a failing script.
+type rapidSource struct{ t *rapid.T }
 
-func (d drawn) Int63() int64 { // of which rand takes the upper half
+func (d rapidSource) Int63() int64 { // Rand.Intn uses only the upper bits
 	return int64(rapid.Int32Range(0, math.MaxInt32).Draw(d.t, "choice")) << 32
 }
 
-func (drawn) Seed(int64) {}
+func (rapidSource) Seed(int64) {}
 
-// TestLogIsWhatASliceIs takes actions in any order, crashes among them, and compares
-// with the model after each. A new call of the log is one more line in actions.
-func TestLogIsWhatASliceIs(t *testing.T) {
+// TestLogMatchesSliceOfBatches runs actions and crashes in random order, and compares the log with
+// the model after each. To cover a new method of Log, add it to actions.
+func TestLogMatchesSliceOfBatches(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t, 0)
-		w.draw(drawn{t}, rapid.Int64().Draw(t, "how to look"))
-		w.cfg.SegmentBytes = int64(rapid.IntRange(1, 3000).Draw(t, "segment"))
-		w.cfg.IndexInterval = rapid.IntRange(1, 600).Draw(t, "interval")
-		w.cfg.Memory = log.NewMemory(rapid.IntRange(1, 3000).Draw(t, "tail"))
-		_, err := w.open()
+		m := newLogModel(t, 0)
+		m.seedRNGs(rapidSource{t}, rapid.Int64().Draw(t, "verification seed"))
+		m.cfg.SegmentBytes = int64(rapid.IntRange(1, 3000).Draw(t, "segment"))
+		m.cfg.IndexInterval = rapid.IntRange(1, 600).Draw(t, "interval")
+		m.cfg.Memory = log.NewMemory(rapid.IntRange(1, 3000).Draw(t, "tail"))
+		_, err := m.open()
 		require.NoError(t, err)
 		steps := map[string]func(*rapid.T){"": func(t *rapid.T) {
-			w.t = t
-			w.check(done)
-			w.bounds()
+			m.t = t
+			m.check(afterSuccess)
+			m.checkOutOfRange()
 		}}
 		for _, a := range actions() {
 			steps[a.name] = func(t *rapid.T) {
-				w.t = t
-				require.NoError(t, w.take(a))
+				m.t = t
+				require.NoError(t, m.runAction(a))
 			}
 		}
-		for _, c := range crashes {
+		for _, c := range crashKinds {
 			steps[c.name] = func(t *rapid.T) {
-				w.t = t
-				w.crash(c)
+				m.t = t
+				m.crashAndReopen(c)
 			}
 		}
 		t.Repeat(steps)
-		require.NoError(t, w.log.Close())
-		require.Empty(t, w.disk.Handles())
+		require.NoError(t, m.log.Close())
+		require.Empty(t, m.disk.Handles())
 	})
 }
 
-// crash stops the machine between two calls, and opens the log again.
-func (w *world) crash(c crash) {
-	w.disk.Fail(errDied)
-	_ = w.log.Close()
-	require.NoError(w.t, c.run(w.disk, w.rng))
-	rec, err := w.open()
-	require.NoError(w.t, err)
+// crashAndReopen simulates a crash between two calls, and reopens the log.
+func (m *logModel) crashAndReopen(c crashKind) {
+	m.disk.Fail(errDied)
+	_ = m.log.Close()
+	require.NoError(m.t, c.run(m.disk, m.rng))
+	rec, err := m.open()
+	require.NoError(m.t, err)
 	if rec.Lost {
-		require.NoError(w.t, w.log.Reported())
+		require.NoError(m.t, m.log.Reported())
 	}
-	w.check(crashed)
-	w.epoch = max(w.epoch, w.log.LastEpoch(), 0)
+	m.check(afterCrash)
+	m.epoch = max(m.epoch, m.log.LastEpoch(), 0)
 }
 
-// bounds reads where there is nothing.
-func (w *world) bounds() {
-	for _, from := range []log.Offset{w.start - 1, w.end() + 1} {
-		_, err := w.log.Read(from, math.MaxInt64, 100)
-		require.Equal(w.t, &log.RangeError{Want: from, First: w.start, Next: w.end()}, err)
+// checkOutOfRange checks that offsets outside the log are rejected.
+func (m *logModel) checkOutOfRange() {
+	for _, from := range []log.Offset{m.start - 1, m.end() + 1} {
+		_, err := m.log.Read(from, math.MaxInt64, 100)
+		require.Equal(m.t, &log.RangeError{Want: from, First: m.start, Next: m.end()}, err)
 	}
-	_, ok := w.log.EpochAt(w.end())
-	require.False(w.t, ok)
+	_, ok := m.log.EpochAt(m.end())
+	require.False(m.t, ok)
 }

@@ -17,35 +17,36 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// newWorldOfZeros is newWorld for a log that is flushed often enough to write
-// zeros ahead: after each append, at shorter ticks of the clock.
-func newWorldOfZeros(t *testing.T, seed int64) *world {
-	w := newWorld(t, seed)
-	w.cfg.ZerosAhead, w.cfg.Now, w.flushes = 500, ticking(50*time.Millisecond), true
-	return w
+// newFlushPreallocModel returns a model whose log preallocates because it is flushed often: it
+// flushes after every append, and its clock advances in smaller steps.
+func newFlushPreallocModel(t *testing.T, seed int64) *logModel {
+	m := newLogModel(t, seed)
+	m.cfg.ZerosAhead, m.cfg.Now, m.flushEachAppend = 500, tickingClock(50*time.Millisecond), true
+	return m
 }
 
-// newWorldOfGrowth is newWorld for a log that writes zeros ahead between two flushes.
-func newWorldOfGrowth(t *testing.T, seed int64) *world {
-	w := newWorld(t, seed)
-	w.cfg.ZerosAhead = 400
-	return w
+// newAppendPreallocModel returns a model whose log preallocates for the appends between two
+// flushes.
+func newAppendPreallocModel(t *testing.T, seed int64) *logModel {
+	m := newLogModel(t, seed)
+	m.cfg.ZerosAhead = 400
+	return m
 }
 
-// checkNoZeros checks the files of a log that is closed.
-func (w *world) checkNoZeros() {
-	fsys := w.fsys
+// checkNoZeros checks that a closed log has no preallocated zeros left.
+func (m *logModel) checkNoZeros() {
+	fsys := m.fsys
 	if fsys == nil {
-		fsys = w.disk
+		fsys = m.disk
 	}
-	for name, zeros := range zerosBehind(w.t, fsys, crashDir) {
-		require.Zero(w.t, zeros, name)
+	for name, zeros := range trailingZeros(m.t, fsys, modelDir) {
+		require.Zero(m.t, zeros, name)
 	}
 }
 
-// zerosBehind returns how many zeros stand behind the batches of each segment
-// file, where nothing else does.
-func zerosBehind(t require.TestingT, fsys log.FS, dir string) map[string]int {
+// trailingZeros returns the number of zero bytes after the last batch of each segment file. It
+// fails the test if anything else follows the batches.
+func trailingZeros(t require.TestingT, fsys log.FS, dir string) map[string]int {
 	names, err := fsys.ReadDir(dir)
 	require.NoError(t, err)
 	zeros := map[string]int{}
@@ -63,7 +64,7 @@ func zerosBehind(t require.TestingT, fsys log.FS, dir string) map[string]int {
 			require.NoError(t, err)
 		}
 		require.NoError(t, f.Close())
-		for len(data) > 0 && bytes.ContainsAny(data[:min(len(data), log.BatchOverhead)], "\x02") { // the magic
+		for len(data) > 0 && bytes.ContainsAny(data[:min(len(data), log.BatchOverhead)], "\x02") { // the magic byte of a batch header
 			_, data, err = log.SplitBatch(data)
 			require.NoError(t, err, name)
 		}
@@ -74,23 +75,23 @@ func zerosBehind(t require.TestingT, fsys log.FS, dir string) map[string]int {
 }
 
 func lastSegment(t *testing.T, fsys log.FS, dir string) string {
-	names := slices.Sorted(maps.Keys(zerosBehind(t, fsys, dir)))
+	names := slices.Sorted(maps.Keys(trailingZeros(t, fsys, dir)))
 	return names[len(names)-1]
 }
 
 const firstSegment = "00000000000000000000.log"
 
-// flushed appends and flushes values one by one.
-func flushed(t *testing.T, l *log.Log, values ...string) {
+// appendAndFlushEach appends the values one at a time, and flushes after each.
+func appendAndFlushEach(t *testing.T, l *log.Log, values ...string) {
 	t.Helper()
 	for _, v := range values {
-		appendTo(t, l, 0, v)
+		appendValues(t, l, 0, v)
 		_, err := l.Flush()
 		require.NoError(t, err)
 	}
 }
 
-func TestZerosAreAheadOfALogThatIsFlushedOftenAndLittle(t *testing.T) {
+func TestPreallocationDependsOnWritePattern(t *testing.T) {
 	some := make([]string, 20)
 	for i := range some {
 		some[i] = strings.Repeat("x", i)
@@ -101,23 +102,23 @@ func TestZerosAreAheadOfALogThatIsFlushedOftenAndLittle(t *testing.T) {
 		do    func(t *testing.T, l *log.Log)
 		zeros bool
 	}{
-		{name: "little and often", zeros: true, do: func(t *testing.T, l *log.Log) { flushed(t, l, some...) }},
-		{name: "none wanted", cfg: log.Config{ZerosAhead: -1}, do: func(t *testing.T, l *log.Log) { flushed(t, l, some...) }},
-		{name: "once or twice", do: func(t *testing.T, l *log.Log) { flushed(t, l, "a", "b") }},
-		{name: "not flushed", do: func(t *testing.T, l *log.Log) { appendTo(t, l, 0, some...) }},
+		{name: "frequent small flushes", zeros: true, do: func(t *testing.T, l *log.Log) { appendAndFlushEach(t, l, some...) }},
+		{name: "disabled", cfg: log.Config{ZerosAhead: -1}, do: func(t *testing.T, l *log.Log) { appendAndFlushEach(t, l, some...) }},
+		{name: "too few flushes", do: func(t *testing.T, l *log.Log) { appendAndFlushEach(t, l, "a", "b") }},
+		{name: "not flushed", do: func(t *testing.T, l *log.Log) { appendValues(t, l, 0, some...) }},
 		{name: "many small batches between flushes", zeros: true, do: func(t *testing.T, l *log.Log) {
 			for range 70 {
-				appendTo(t, l, 0, strings.Repeat("x", 1000))
+				appendValues(t, l, 0, strings.Repeat("x", 1000))
 			}
 		}},
 		{name: "many large batches between flushes", do: func(t *testing.T, l *log.Log) {
 			for range 70 {
-				appendTo(t, l, 0, strings.Repeat("x", 40_000))
+				appendValues(t, l, 0, strings.Repeat("x", 40_000))
 			}
 		}},
 		{name: "few small batches between flushes", do: func(t *testing.T, l *log.Log) {
 			for i := range 150 {
-				appendTo(t, l, 0, strings.Repeat("x", 1000))
+				appendValues(t, l, 0, strings.Repeat("x", 1000))
 				if i%50 == 0 {
 					time.Sleep(2 * time.Second)
 					_, err := l.Flush()
@@ -125,19 +126,19 @@ func TestZerosAreAheadOfALogThatIsFlushedOftenAndLittle(t *testing.T) {
 				}
 			}
 		}},
-		{name: "much at once", do: func(t *testing.T, l *log.Log) {
+		{name: "large flushes", do: func(t *testing.T, l *log.Log) {
 			for range some {
-				flushed(t, l, strings.Repeat("x", 20_000))
+				appendAndFlushEach(t, l, strings.Repeat("x", 20_000))
 			}
 		}},
-		{name: "much between", do: func(t *testing.T, l *log.Log) {
+		{name: "alternating small and large flushes", do: func(t *testing.T, l *log.Log) {
 			for _, v := range some {
-				flushed(t, l, v, strings.Repeat("x", 20_000))
+				appendAndFlushEach(t, l, v, strings.Repeat("x", 20_000))
 			}
 		}},
-		{name: "seldom", do: func(t *testing.T, l *log.Log) {
+		{name: "infrequent flushes", do: func(t *testing.T, l *log.Log) {
 			for _, v := range some {
-				flushed(t, l, v)
+				appendAndFlushEach(t, l, v)
 				time.Sleep(2 * time.Second)
 			}
 		}},
@@ -145,29 +146,29 @@ func TestZerosAreAheadOfALogThatIsFlushedOftenAndLittle(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fsys := log.NewMemFS()
-				l := open(t, fsys, "d", c.cfg)
+				l := openLog(t, fsys, "d", c.cfg)
 				c.do(t, l)
-				zeros := zerosBehind(t, fsys, "d")[firstSegment]
+				zeros := trailingZeros(t, fsys, "d")[firstSegment]
 				require.Equal(t, c.zeros, zeros > 0, "%d zeros", zeros)
-				require.LessOrEqual(t, zeros, 64<<10) // the first step
+				require.LessOrEqual(t, zeros, 64<<10) // the size of the first preallocation step
 				require.NoError(t, l.Close())
-				require.Zero(t, zerosBehind(t, fsys, "d")[firstSegment])
+				require.Zero(t, trailingZeros(t, fsys, "d")[firstSegment])
 			})
 		})
 	}
 }
 
-func TestZerosAheadKeepWithinTheirBoundAndTheSegment(t *testing.T) {
+func TestPreallocationStaysWithinLimitAndSegment(t *testing.T) {
 	fsys := log.NewMemFS()
-	l := open(t, fsys, "d", log.Config{SegmentBytes: 300_000, ZerosAhead: 100_000})
+	l := openLog(t, fsys, "d", log.Config{SegmentBytes: 300_000, ZerosAhead: 100_000})
 	most := 0
 	for i := range 1000 {
-		flushed(t, l, strings.Repeat("x", 1000))
+		appendAndFlushEach(t, l, strings.Repeat("x", 1000))
 		if i%7 != 0 {
 			continue
 		}
 		active := 0
-		for _, zeros := range zerosBehind(t, fsys, "d") {
+		for _, zeros := range trailingZeros(t, fsys, "d") {
 			require.True(t, zeros == 0 || active == 0, "a sealed segment has zeros")
 			active = max(active, zeros)
 		}
@@ -182,10 +183,10 @@ func TestZerosAheadKeepWithinTheirBoundAndTheSegment(t *testing.T) {
 	require.Greater(t, most, 90_000, "the steps grow")
 }
 
-// To trim a segment that was never flushed would take long.
-func TestAFullSegmentOfSmallBatchesNeedsNoTrim(t *testing.T) {
+// Trimming would require a slow sync of the whole segment, which has never been flushed.
+func TestPreallocationForAppendsNeedsNoTrimAtRoll(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	l := open(t, disk, "d", log.Config{SegmentBytes: 1 << 20})
+	l := openLog(t, disk, "d", log.Config{SegmentBytes: 1 << 20})
 	trims := 0
 	disk.Before(func(op logtest.Op, _ string) {
 		if op == logtest.Truncate {
@@ -193,32 +194,33 @@ func TestAFullSegmentOfSmallBatchesNeedsNoTrim(t *testing.T) {
 		}
 	})
 	for range 3000 {
-		appendTo(t, l, 0, strings.Repeat("x", 1000))
+		appendValues(t, l, 0, strings.Repeat("x", 1000))
 	}
-	require.Greater(t, len(zerosBehind(t, disk, "d")), 2)
-	require.Positive(t, zerosBehind(t, disk, "d")[lastSegment(t, disk, "d")])
+	require.Greater(t, len(trailingZeros(t, disk, "d")), 2)
+	require.Positive(t, trailingZeros(t, disk, "d")[lastSegment(t, disk, "d")])
 	require.Zero(t, trims)
 }
 
-// Whoever comes upon zeros must not take them for batches, nor lose any for them.
-func TestALogWithZerosAheadIsReadCutAndOpened(t *testing.T) {
+// Reads, truncation and recovery must neither mistake preallocated zeros for batches nor lose
+// batches because of them.
+func TestPreallocatedLogSupportsReadTruncateAndRecovery(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	cfg := log.Config{Memory: log.NewMemory(0), IndexInterval: 100}
-	l := open(t, disk, "d", cfg)
+	l := openLog(t, disk, "d", cfg)
 	var want []string
 	for i := range 30 {
 		want = append(want, strings.Repeat("x", i))
-		flushed(t, l, want[i])
+		appendAndFlushEach(t, l, want[i])
 	}
-	require.Positive(t, zerosBehind(t, disk, "d")[firstSegment])
-	require.Equal(t, want, values(t, l, 0))
-	require.Equal(t, want[29:], values(t, l, 29))
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Equal(t, want, readValues(t, l, 0))
+	require.Equal(t, want[29:], readValues(t, l, 29))
 
 	require.NoError(t, l.Truncate(20))
-	require.Zero(t, zerosBehind(t, disk, "d")[firstSegment])
-	flushed(t, l, want[20:]...)
-	require.Positive(t, zerosBehind(t, disk, "d")[firstSegment])
-	require.Equal(t, want, values(t, l, 0))
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment])
+	appendAndFlushEach(t, l, want[20:]...)
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Equal(t, want, readValues(t, l, 0))
 
 	for _, power := range []bool{false, true} {
 		disk.Fail(logtest.ErrCrashed)
@@ -233,8 +235,8 @@ func TestALogWithZerosAheadIsReadCutAndOpened(t *testing.T) {
 		l, rec, err = log.Open(disk, "d", cfg)
 		require.NoError(t, err)
 		require.False(t, rec.Lost)
-		require.Equal(t, want, values(t, l, 0))
-		flushed(t, l, want...)
+		require.Equal(t, want, readValues(t, l, 0))
+		appendAndFlushEach(t, l, want...)
 		want = append(want, want...)
 	}
 	disk.Fail(logtest.ErrCrashed)
@@ -243,40 +245,40 @@ func TestALogWithZerosAheadIsReadCutAndOpened(t *testing.T) {
 	l, _, err := log.Open(disk, "d", cfg)
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
-	require.Zero(t, zerosBehind(t, disk, "d")[firstSegment])
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment])
 }
 
-// A disk without room for zeros has room for the batch all the same.
-func TestZerosThatCannotBeWrittenAreNoFailure(t *testing.T) {
+// An append succeeds if the disk has space for the batch but not for the preallocation.
+func TestFailedPreallocationDoesNotFailAppend(t *testing.T) {
 	errFull := errors.New("no space left on device")
 	disk := logtest.NewDisk(log.NewMemFS())
-	l := open(t, disk, "d", log.Config{})
-	flushed(t, l, "0", "1", "2", "3", "4", "5", "6", "7")
+	l := openLog(t, disk, "d", log.Config{})
+	appendAndFlushEach(t, l, "0", "1", "2", "3", "4", "5", "6", "7")
 	disk.FailNth(logtest.Write, 2, errFull)
-	flushed(t, l, "8")
-	require.Zero(t, zerosBehind(t, disk, "d")[firstSegment])
-	flushed(t, l, "9", "10", "11", "12", "13", "14", "15")
-	require.Zero(t, zerosBehind(t, disk, "d")[firstSegment], "not tried again at once")
-	flushed(t, l, "16")
-	require.Positive(t, zerosBehind(t, disk, "d")[firstSegment])
-	require.Len(t, values(t, l, 0), 17)
+	appendAndFlushEach(t, l, "8")
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment])
+	appendAndFlushEach(t, l, "9", "10", "11", "12", "13", "14", "15")
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment], "preallocation is not retried immediately")
+	appendAndFlushEach(t, l, "16")
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Len(t, readValues(t, l, 0), 17)
 
 	disk.FailNth(logtest.Write, 1, errFull)
 	_, err := l.Append(0, batchOf("17"))
 	require.ErrorIs(t, err, errFull)
-	require.Zero(t, zerosBehind(t, disk, "d")[firstSegment], "a write is taken back with what follows it")
-	flushed(t, l, "17", "18")
-	require.Positive(t, zerosBehind(t, disk, "d")[firstSegment])
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment], "rolling back a write also removes the zeros")
+	appendAndFlushEach(t, l, "17", "18")
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
 }
 
-// Where a part of the zeros cannot be cut off again, the batch goes with them, and
-// if that fails too, the log has failed.
-func TestZerosThatCannotBeCutOffAgain(t *testing.T) {
+// If a failed preallocation cannot be truncated away, the append is rolled back. If the rollback
+// fails too, the log fails permanently.
+func TestAppendFailsIfPreallocationCannotBeUndone(t *testing.T) {
 	errFull := errors.New("no space left on device")
 	for cuts := 1; cuts <= 2; cuts++ {
 		disk := logtest.NewDisk(log.NewMemFS())
-		l := open(t, disk, "d", log.Config{})
-		flushed(t, l, "0", "1", "2", "3", "4", "5", "6", "7")
+		l := openLog(t, disk, "d", log.Config{})
+		appendAndFlushEach(t, l, "0", "1", "2", "3", "4", "5", "6", "7")
 		disk.FailNth(logtest.Write, 2, errFull)
 		for n := range cuts {
 			disk.FailNth(logtest.Truncate, n+1, errFull)
@@ -284,14 +286,14 @@ func TestZerosThatCannotBeCutOffAgain(t *testing.T) {
 		_, err := l.Append(0, batchOf("8"))
 		require.ErrorIs(t, err, errFull)
 		require.Equal(t, cuts == 2, errors.Is(err, log.ErrFailed))
-		require.Len(t, values(t, l, 0), 8)
+		require.Len(t, readValues(t, l, 0), 8)
 	}
 }
 
 // A closingFS closes a log in the middle of a write.
 type closingFS struct {
 	log.FS
-	log *log.Log // nil: not yet
+	log *log.Log // log to close during the next write, or nil
 }
 
 type closingFile struct {
@@ -321,12 +323,13 @@ func (f closingFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Nobody may take the half of a batch that was cut off with the zeros for a loss.
-func TestCloseInTheMiddleOfAnAppendCutsNothing(t *testing.T) {
+// Close must not trim the zeros during an append. That would tear the batch, and recovery would
+// report a loss.
+func TestCloseDuringAppendDoesNotTearBatch(t *testing.T) {
 	fsys := &closingFS{FS: log.NewMemFS()}
-	l := open(t, fsys, "d", log.Config{})
-	flushed(t, l, make([]string, 10)...)
-	require.Positive(t, zerosBehind(t, fsys, "d")[firstSegment])
+	l := openLog(t, fsys, "d", log.Config{})
+	appendAndFlushEach(t, l, make([]string, 10)...)
+	require.Positive(t, trailingZeros(t, fsys, "d")[firstSegment])
 	fsys.log = l
 	_, err := l.Append(0, batchOf("last"))
 	require.ErrorIs(t, err, log.ErrClosed)
@@ -334,6 +337,6 @@ func TestCloseInTheMiddleOfAnAppendCutsNothing(t *testing.T) {
 	l, rec, err := log.Open(fsys, "d", log.Config{})
 	require.NoError(t, err)
 	require.False(t, rec.Lost)
-	require.Equal(t, []string{"last"}, values(t, l, 10))
+	require.Equal(t, []string{"last"}, readValues(t, l, 10))
 	require.NoError(t, l.Close())
 }

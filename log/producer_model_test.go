@@ -10,29 +10,28 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A modelled is a log of batches of producers, and what the table must say of
-// them by the rules, found by going through all of it.
-type modelled struct {
-	table      *producerTable
-	log        []Batch
-	appended   map[int64]int64 // of the producers not forgotten
-	forgotten  map[int64]int   // batches of the log that do not count any more
-	incomplete bool
-	now        int64
+// A producerModel is a reference implementation of a producerTable. It derives the expected results
+// by scanning all batches of the log.
+type producerModel struct {
+	table          *producerTable
+	log            []Batch
+	lastAppendTime map[int64]int64 // last append time of each producer that has not expired
+	ignoreBelow    map[int64]int   // per producer, the number of leading batches of log to ignore
+	incomplete     bool
+	now            int64
 }
 
-func (m *modelled) end() Offset {
+func (m *producerModel) end() Offset {
 	if len(m.log) == 0 {
 		return 0
 	}
 	return m.log[len(m.log)-1].Next()
 }
 
-// of returns the batches of a producer that are remembered: the last five of its
-// last epoch.
-func (m *modelled) of(id int64) []Batch {
+// window returns the batches that are remembered for a producer: the last five of its latest epoch.
+func (m *producerModel) window(id int64) []Batch {
 	var own []Batch
-	for _, b := range m.log[m.forgotten[id]:] {
+	for _, b := range m.log[m.ignoreBelow[id]:] {
 		if b.ProducerID() != id {
 			continue
 		}
@@ -44,8 +43,8 @@ func (m *modelled) of(id int64) []Batch {
 	return own[max(0, len(own)-5):]
 }
 
-func (m *modelled) judge(b Batch) (first Offset, duplicate bool, err error) {
-	own := m.of(b.ProducerID())
+func (m *producerModel) expectedCheck(b Batch) (first Offset, duplicate bool, err error) {
+	own := m.window(b.ProducerID())
 	begins := b.BaseSequence() == 0
 	switch {
 	case len(own) == 0 && !begins && m.incomplete:
@@ -64,7 +63,7 @@ func (m *modelled) judge(b Batch) (first Offset, duplicate bool, err error) {
 	case b.ProducerEpoch() > last.ProducerEpoch():
 		return 0, false, nil
 	}
-	for _, have := range slices.Backward(own) { // one that was forgotten may have begun anew
+	for _, have := range slices.Backward(own) { // newest first, because an expired producer may have restarted at 0
 		if have.BaseSequence() == b.BaseSequence() && have.Count() == b.Count() {
 			return have.First(), true, nil
 		}
@@ -75,12 +74,12 @@ func (m *modelled) judge(b Batch) (first Offset, duplicate bool, err error) {
 	return 0, false, nil
 }
 
-// draw makes a batch that is near to what may be sent.
-func (m *modelled) draw(t *rapid.T) Batch {
+// drawBatch generates a batch that is valid, a duplicate or slightly out of sequence.
+func (m *producerModel) drawBatch(t *rapid.T) Batch {
 	id := int64(rapid.IntRange(1, 4).Draw(t, "id"))
 	n := rapid.IntRange(1, 3).Draw(t, "records")
 	epoch, sequence := int16(0), int32(0)
-	if own := m.of(id); len(own) > 0 {
+	if own := m.window(id); len(own) > 0 {
 		last := own[len(own)-1]
 		epoch, sequence = last.ProducerEpoch(), addSequence(last.BaseSequence(), int32(last.Count()))
 		switch rapid.IntRange(0, 9).Draw(t, "kind") {
@@ -96,12 +95,12 @@ func (m *modelled) draw(t *rapid.T) Batch {
 	} else if rapid.IntRange(0, 3).Draw(t, "kind") == 0 {
 		sequence = int32(rapid.IntRange(0, 3).Draw(t, "sequence"))
 	}
-	return sent(id, max(epoch, 0), sequence, n)
+	return clientBatch(id, max(epoch, 0), sequence, n)
 }
 
-func (m *modelled) send(t *rapid.T) {
-	b := m.draw(t)
-	first, duplicate, err := m.judge(b)
+func (m *producerModel) send(t *rapid.T) {
+	b := m.drawBatch(t)
+	first, duplicate, err := m.expectedCheck(b)
 	gotFirst, gotDuplicate, gotErr := m.table.check(b)
 	require.ErrorIs(t, gotErr, err, "%v", gotErr)
 	require.Equal(t, duplicate, gotDuplicate)
@@ -113,23 +112,23 @@ func (m *modelled) send(t *rapid.T) {
 	}
 }
 
-// append takes a batch, unjudged.
-func (m *modelled) append(b Batch) {
+// append adds a batch to the model and the table without validating it.
+func (m *producerModel) append(b Batch) {
 	b.Place(m.end(), 1)
 	m.log = append(m.log, b)
-	m.appended[b.ProducerID()] = m.now
+	m.lastAppendTime[b.ProducerID()] = m.now
 	m.table.update(b, m.now)
 }
 
-func (m *modelled) truncate(t *rapid.T) {
+func (m *producerModel) truncate(t *rapid.T) {
 	n := rapid.IntRange(max(0, len(m.log)-4), len(m.log)).Draw(t, "batches kept")
 	end := m.end()
 	if n < len(m.log) {
 		end = m.log[n].First()
 	}
 	before := map[int64][]Batch{}
-	for id := range m.appended {
-		before[id] = m.of(id)
+	for id := range m.lastAppendTime {
+		before[id] = m.window(id)
 	}
 	gone := m.log[n:]
 	exact := true
@@ -138,43 +137,44 @@ func (m *modelled) truncate(t *rapid.T) {
 	}
 	require.Equal(t, exact, m.table.truncateEnd(end))
 	m.log = slices.Clone(m.log[:n])
-	for id := range m.forgotten {
-		m.forgotten[id] = min(m.forgotten[id], n)
+	for id := range m.ignoreBelow {
+		m.ignoreBelow[id] = min(m.ignoreBelow[id], n)
 	}
 	if exact {
-		// The window may be shorter than that of the log: cut the model down to it.
+		// The table's window may now be shorter than one derived from the log, so shorten the
+		// model's window to match.
 		for _, b := range gone {
 			id := b.ProducerID()
 			own := before[id]
 			for i, have := range m.log {
 				if len(own) > 0 && have.ProducerID() == id && have.First() >= own[0].First() {
-					m.forgotten[id] = max(m.forgotten[id], i)
+					m.ignoreBelow[id] = max(m.ignoreBelow[id], i)
 					break
 				}
 			}
 		}
 		return
 	}
-	// Made anew from the batches, as after a start without a snapshot.
+	// Rebuild the table from the batches, as recovery does without a snapshot.
 	m.table = newProducerTable()
-	for id := range m.appended {
-		delete(m.appended, id)
+	for id := range m.lastAppendTime {
+		delete(m.lastAppendTime, id)
 	}
-	m.forgotten = map[int64]int{}
+	m.ignoreBelow = map[int64]int{}
 	m.incomplete = false
 	for _, b := range m.log {
 		m.table.update(b, m.now)
-		m.appended[b.ProducerID()] = m.now
+		m.lastAppendTime[b.ProducerID()] = m.now
 	}
 }
 
-func (m *modelled) expire(t *rapid.T) {
+func (m *producerModel) expire(t *rapid.T) {
 	age := int64(rapid.IntRange(0, 500).Draw(t, "age"))
 	want := 0
-	for id, at := range m.appended {
+	for id, at := range m.lastAppendTime {
 		if at <= m.now-age {
-			delete(m.appended, id)
-			m.forgotten[id] = len(m.log)
+			delete(m.lastAppendTime, id)
+			m.ignoreBelow[id] = len(m.log)
 			m.incomplete = true
 			want++
 		}
@@ -182,53 +182,54 @@ func (m *modelled) expire(t *rapid.T) {
 	require.Equal(t, want, m.table.expire(m.now, age))
 }
 
-// restart goes on from a snapshot, which may be older than the log's end.
-func (m *modelled) restart(t *rapid.T) {
+// restart replaces the table with one decoded from its own snapshot.
+func (m *producerModel) restart(t *rapid.T) {
 	table, err := decodeProducers(m.table.encode(m.end()), m.end())
 	require.NoError(t, err)
 	require.Equal(t, m.table.encode(m.end()), table.encode(m.end()))
 	m.table = table
 }
 
-func TestProducersModel(t *testing.T) {
+func TestProducerTableMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &modelled{table: newProducerTable(), appended: map[int64]int64{}, forgotten: map[int64]int{}, now: 1000}
+		m := &producerModel{table: newProducerTable(), lastAppendTime: map[int64]int64{}, ignoreBelow: map[int64]int{}, now: 1000}
 		if rapid.Bool().Draw(t, "near the greatest sequence") {
 			for id := range int64(4) {
-				m.append(sent(id+1, 0, math.MaxInt32-int32(rapid.IntRange(0, 6).Draw(t, "below")), 1))
+				m.append(clientBatch(id+1, 0, math.MaxInt32-int32(rapid.IntRange(0, 6).Draw(t, "below")), 1))
 			}
 		}
 		t.Repeat(map[string]func(*rapid.T){
-			"":         func(t *rapid.T) { m.checkLinks(t) },
-			"send":     m.send,
-			"send on":  func(t *rapid.T) { m.send(t); m.send(t); m.send(t) },
-			"truncate": m.truncate,
-			"wait":     func(t *rapid.T) { m.now += int64(rapid.IntRange(1, 300).Draw(t, "milliseconds")) },
-			"expire":   m.expire,
-			"restart":  m.restart,
-			"compact":  m.checkLasts,
+			"":           func(t *rapid.T) { m.checkLRUList(t) },
+			"send":       m.send,
+			"send three": func(t *rapid.T) { m.send(t); m.send(t); m.send(t) },
+			"truncate":   m.truncate,
+			"wait":       func(t *rapid.T) { m.now += int64(rapid.IntRange(1, 300).Draw(t, "milliseconds")) },
+			"expire":     m.expire,
+			"restart":    m.restart,
+			"compact":    m.checkLastBatches,
 		})
 	})
 }
 
-// checkLasts asks for each batch of the log whether compaction must keep it.
-func (m *modelled) checkLasts(t *rapid.T) {
+// checkLastBatches checks isLastBatch, which tells compaction which batches to keep, for every
+// batch of the log.
+func (m *producerModel) checkLastBatches(t *rapid.T) {
 	for i, b := range m.log {
-		own := m.of(b.ProducerID())
+		own := m.window(b.ProducerID())
 		want := len(own) > 0 && own[len(own)-1].First() == b.First()
 		require.Equal(t, want, m.table.isLastBatch(b), "batch %d", i)
 	}
 }
 
-func (m *modelled) checkLinks(t *rapid.T) {
-	require.Equal(t, len(m.appended), m.table.count())
+func (m *producerModel) checkLRUList(t *rapid.T) {
+	require.Equal(t, len(m.lastAppendTime), m.table.count())
 	require.Equal(t, m.incomplete, m.table.incomplete)
 	n, before := 0, int32(-1)
 	for i := m.table.oldest; i >= 0; i = m.table.entries[i].newer {
 		p := m.table.entries[i]
 		require.Equal(t, before, p.older)
 		require.Equal(t, m.table.indexByID[p.id], i)
-		require.Equal(t, m.appended[p.id], p.lastAppendTime)
+		require.Equal(t, m.lastAppendTime[p.id], p.lastAppendTime)
 		n, before = n+1, i
 	}
 	require.Equal(t, before, m.table.latest)

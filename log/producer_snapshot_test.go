@@ -9,28 +9,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// goldenProducers have a window that is full and went around, one that is empty,
-// and a transaction under way.
+// goldenProducers returns three producers: one with a full window whose sequence has wrapped
+// around, one with an empty window, and one with an open transaction.
 func goldenProducers() *producerTable {
 	t := newProducerTable()
 	for i := range int32(6) {
-		t.update(sentAt(Offset(i)*10, 9, 1, addSequence(math.MaxInt32-4, 2*i), 2), 1_000+int64(i))
+		t.update(clientBatchAt(Offset(i)*10, 9, 1, addSequence(math.MaxInt32-4, 2*i), 2), 1_000+int64(i))
 	}
 	var end Builder
 	end.Append(50, []byte{0, 0, 0, 1}, []byte{0, 0, 0, 0, 0, 4}, nil)
 	marker := withAttrs(withProducer(end.Build(), 3, 8, -1), attrControl|attrTransactional)
 	marker.Place(70, 1)
 	t.update(marker, 2_000)
-	t.update(withAttrs(sentAt(80, 1<<40, 0, 0, 3), attrTransactional), 3_000)
+	t.update(withAttrs(clientBatchAt(80, 1<<40, 0, 0, 3), attrTransactional), 3_000)
 	t.setIncomplete()
 	return t
 }
 
 const goldenSnapshotAt = 90
 
-// The bytes in testdata are a promise to files already on users' disks. If this
-// test fails, bump snapshotVersion and add a file; do not change one.
-func TestSnapshotGolden(t *testing.T) {
+// The golden file pins the format that existing logs contain. If this test fails, bump
+// snapshotVersion and add a new file. Never change an existing one.
+func TestGoldenProducerSnapshot(t *testing.T) {
 	payload := goldenProducers().encode(goldenSnapshotAt)
 	fsys := NewMemFS()
 	name := snapshotPath("", goldenSnapshotAt)
@@ -47,23 +47,23 @@ func TestSnapshotGolden(t *testing.T) {
 	require.Equal(t, payload, table.encode(goldenSnapshotAt))
 	require.True(t, table.incomplete)
 	require.Equal(t, 3, table.count())
-	first, duplicate, err := table.check(sent(9, 1, math.MaxInt32-2, 2))
+	first, duplicate, err := table.check(clientBatch(9, 1, math.MaxInt32-2, 2))
 	require.NoError(t, err)
 	require.True(t, duplicate)
 	require.EqualValues(t, 10, first)
-	_, _, err = table.check(sent(9, 1, 7, 2))
+	_, _, err = table.check(clientBatch(9, 1, 7, 2))
 	require.NoError(t, err)
 }
 
-func TestASnapshotOfNobody(t *testing.T) {
+func TestEmptyProducerSnapshotRoundTrip(t *testing.T) {
 	table, err := decodeProducers(newProducerTable().encode(0), 0)
 	require.NoError(t, err)
 	require.Zero(t, table.count())
 	require.False(t, table.incomplete)
 }
 
-func TestSnapshotsKeepTheOrderOfUse(t *testing.T) {
-	table := newProducersOf(sentAt(0, 1, 0, 0, 1), sentAt(1, 2, 0, 0, 1), sentAt(2, 3, 0, 0, 1), sentAt(3, 1, 0, 1, 1))
+func TestProducerSnapshotPreservesLRUOrder(t *testing.T) {
+	table := tableWithBatches(clientBatchAt(0, 1, 0, 0, 1), clientBatchAt(1, 2, 0, 0, 1), clientBatchAt(2, 3, 0, 0, 1), clientBatchAt(3, 1, 0, 1, 1))
 	back, err := decodeProducers(table.encode(4), 4)
 	require.NoError(t, err)
 	var ids []int64
@@ -73,11 +73,11 @@ func TestSnapshotsKeepTheOrderOfUse(t *testing.T) {
 	require.Equal(t, []int64{2, 3, 1}, ids)
 }
 
-func TestASnapshotIsRefused(t *testing.T) {
+func TestInvalidProducerSnapshotIsRejected(t *testing.T) {
 	golden := goldenProducers().encode(goldenSnapshotAt)
-	const full = snapshotHeaderSize                                 // the producer whose window is full
-	const empty = full + snapshotProducerSize + 5*snapshotBatchSize // the one without batches
-	const open = empty + snapshotProducerSize                       // the one with a transaction
+	const full = snapshotHeaderSize                                 // position of the producer with a full window
+	const empty = full + snapshotProducerSize + 5*snapshotBatchSize // position of the producer without batches
+	const open = empty + snapshotProducerSize                       // position of the producer with a transaction
 	put8 := func(at int, v int64) func(b []byte) []byte {
 		return func(b []byte) []byte {
 			binary.BigEndian.PutUint64(b[at:], uint64(v))
@@ -88,26 +88,26 @@ func TestASnapshotIsRefused(t *testing.T) {
 		return func(b []byte) []byte { b[at] = v; return b }
 	}
 	for name, change := range map[string]func(b []byte) []byte{
-		"with another offset":                 put8(0, goldenSnapshotAt+1),
-		"with a flag that nobody knows":       put1(9, 2),
-		"with a flag of another byte":         put1(8, 1),
-		"with more producers than there are":  put1(13, 4),
-		"with a count beyond its length":      put1(10, 0xff),
-		"with fewer producers than there are": put1(13, 2),
-		"with bytes behind it":                func(b []byte) []byte { return append(b, 0) },
-		"with bytes missing":                  func(b []byte) []byte { return b[:len(b)-1] },
-		"with half a head":                    func(b []byte) []byte { return b[:snapshotHeaderSize-1] },
-		"with a negative id":                  put8(full, -1),
-		"with one id twice":                   put8(empty, 9),
-		"with six batches":                    put1(full+30, 6),
-		"with a transaction before all":       put8(open+14, -2),
-		"with a transaction beyond it":        put8(open+14, goldenSnapshotAt),
-		"with a negative sequence":            put8(full+snapshotProducerSize, -1<<32),                  // -1 to 0
-		"with a negative last sequence":       put8(full+snapshotProducerSize, math.MaxInt32<<32|1<<31), // 2^31-1 to what follows as an int32
-		"with a batch before all":             put8(full+snapshotProducerSize+8, -1),
-		"with a batch that begins before 0":   put8(full+snapshotProducerSize+8, 0),
-		"with batches out of order":           put8(full+snapshotProducerSize+8, 21),
-		"with a batch beyond it":              put8(full+snapshotProducerSize+4*snapshotBatchSize+8, goldenSnapshotAt),
+		"with another offset":                           put8(0, goldenSnapshotAt+1),
+		"with an unknown flag":                          put1(9, 2),
+		"with an unknown flag in the high byte":         put1(8, 1),
+		"with more producers than there are":            put1(13, 4),
+		"with a count beyond its length":                put1(10, 0xff),
+		"with fewer producers than there are":           put1(13, 2),
+		"with trailing bytes":                           func(b []byte) []byte { return append(b, 0) },
+		"with bytes missing":                            func(b []byte) []byte { return b[:len(b)-1] },
+		"with a truncated header":                       func(b []byte) []byte { return b[:snapshotHeaderSize-1] },
+		"with a negative id":                            put8(full, -1),
+		"with one id twice":                             put8(empty, 9),
+		"with six batches":                              put1(full+30, 6),
+		"with a negative transaction offset":            put8(open+14, -2),
+		"with a transaction beyond the snapshot offset": put8(open+14, goldenSnapshotAt),
+		"with a negative sequence":                      put8(full+snapshotProducerSize, -1<<32),                  // sequences -1 to 0
+		"with a negative last sequence":                 put8(full+snapshotProducerSize, math.MaxInt32<<32|1<<31), // sequences 2^31-1 to -2^31
+		"with a negative batch offset":                  put8(full+snapshotProducerSize+8, -1),
+		"with a batch that begins before 0":             put8(full+snapshotProducerSize+8, 0),
+		"with batches out of order":                     put8(full+snapshotProducerSize+8, 21),
+		"with a batch beyond the snapshot offset":       put8(full+snapshotProducerSize+4*snapshotBatchSize+8, goldenSnapshotAt),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := decodeProducers(change(append([]byte(nil), golden...)), goldenSnapshotAt)
@@ -121,13 +121,13 @@ func TestASnapshotIsRefused(t *testing.T) {
 	}
 }
 
-func TestASnapshotOfTooManyProducersKeepsTheLast(t *testing.T) {
+func TestOversizedSnapshotKeepsMostRecentProducers(t *testing.T) {
 	table := newProducerTable()
 	for id := range int64(maxProducers) {
-		table.update(sentAt(Offset(id), id, 0, 0, 1), 1000)
+		table.update(clientBatchAt(Offset(id), id, 0, 0, 1), 1000)
 	}
 	b := table.encode(maxProducers + 1)
-	one := newProducersOf(sentAt(maxProducers, maxProducers, 0, 0, 1)).encode(maxProducers + 1)
+	one := tableWithBatches(clientBatchAt(maxProducers, maxProducers, 0, 0, 1)).encode(maxProducers + 1)
 	b = append(b, one[snapshotHeaderSize:]...)
 	binary.BigEndian.PutUint32(b[10:], maxProducers+1)
 	back, err := decodeProducers(b, maxProducers+1)
@@ -157,7 +157,7 @@ func FuzzProducers(f *testing.F) {
 			require.Equal(t, b, table.encode(at))
 		}
 		for id := range table.indexByID {
-			_, _, _ = table.check(sent(id, 0, 0, 1))
+			_, _, _ = table.check(clientBatch(id, 0, 0, 1))
 		}
 		table.truncateEnd(at / 2)
 		table.expire(0, 0)

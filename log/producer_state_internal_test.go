@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sent makes a producer's batch of n records, as a client sends it.
-func sent(id int64, epoch int16, sequence int32, n int) Batch {
+// clientBatch returns a batch of n records from an idempotent producer, before it has an offset.
+func clientBatch(id int64, epoch int16, sequence int32, n int) Batch {
 	var b Builder
 	for i := range n {
 		b.Append(int64(100+i), nil, []byte("v"), nil)
@@ -16,14 +16,14 @@ func sent(id int64, epoch int16, sequence int32, n int) Batch {
 	return withProducer(b.Build(), id, epoch, sequence)
 }
 
-// sentAt is sent, placed.
-func sentAt(first Offset, id int64, epoch int16, sequence int32, n int) Batch {
-	b := sent(id, epoch, sequence, n)
+// clientBatchAt is like clientBatch, but places the batch at offset first.
+func clientBatchAt(first Offset, id int64, epoch int16, sequence int32, n int) Batch {
+	b := clientBatch(id, epoch, sequence, n)
 	b.Place(first, 1)
 	return b
 }
 
-func newProducersOf(batches ...Batch) *producerTable {
+func tableWithBatches(batches ...Batch) *producerTable {
 	t := newProducerTable()
 	for _, b := range batches {
 		t.update(b, 1000)
@@ -31,46 +31,46 @@ func newProducersOf(batches ...Batch) *producerTable {
 	return t
 }
 
-func TestWhatAProducerMaySend(t *testing.T) {
+func TestProducerTableChecksSequenceAndEpoch(t *testing.T) {
 	const most = math.MaxInt32
 	five := func() *producerTable {
-		return newProducersOf(
-			sentAt(0, 7, 3, 0, 1), sentAt(10, 7, 3, 1, 2), sentAt(12, 7, 3, 3, 1),
-			sentAt(20, 7, 3, 4, 3), sentAt(30, 7, 3, 7, 1), sentAt(40, 7, 3, 8, 2), // up to 9
+		return tableWithBatches(
+			clientBatchAt(0, 7, 3, 0, 1), clientBatchAt(10, 7, 3, 1, 2), clientBatchAt(12, 7, 3, 3, 1),
+			clientBatchAt(20, 7, 3, 4, 3), clientBatchAt(30, 7, 3, 7, 1), clientBatchAt(40, 7, 3, 8, 2), // the last sequence is 9
 		)
 	}
 	for name, c := range map[string]struct {
 		table     *producerTable
 		b         Batch
-		duplicate Offset // -1: none
+		duplicate Offset // offset of the original batch, or -1 if b is not a duplicate
 		err       error
 	}{
-		"no producer":                            {five(), keyed(0, 1, 0, "a=1"), -1, nil},
-		"a new producer":                         {five(), sent(8, 0, 0, 5), -1, nil},
-		"a new producer in a later epoch":        {five(), sent(8, 9, 0, 5), -1, nil},
-		"a new producer whose first is missing":  {five(), sent(8, 0, 5, 5), -1, ErrOutOfSequence},
-		"what follows":                           {five(), sent(7, 3, 10, 5), -1, nil},
-		"an older epoch":                         {five(), sent(7, 2, 10, 5), -1, ErrStaleProducer},
-		"an older epoch, as if it came again":    {five(), sent(7, 2, 8, 2), -1, ErrStaleProducer},
-		"a newer epoch":                          {five(), sent(7, 4, 0, 5), -1, nil},
-		"a newer epoch that does not begin at 0": {five(), sent(7, 4, 10, 5), -1, ErrOutOfSequence},
-		"a hole":                                 {five(), sent(7, 3, 11, 5), -1, ErrOutOfSequence},
-		"a step back":                            {five(), sent(7, 3, 9, 5), -1, ErrOutOfSequence},
-		"the last again":                         {five(), sent(7, 3, 8, 2), 40, nil},
-		"the one before again":                   {five(), sent(7, 3, 7, 1), 30, nil},
-		"the third last again":                   {five(), sent(7, 3, 4, 3), 20, nil},
-		"the fourth last again":                  {five(), sent(7, 3, 3, 1), 12, nil},
-		"the fifth last again":                   {five(), sent(7, 3, 1, 2), 10, nil},
-		"the sixth last again":                   {five(), sent(7, 3, 0, 1), -1, ErrOutOfSequence},
-		"a part of one again":                    {five(), sent(7, 3, 4, 2), -1, ErrOutOfSequence},
-		"two again as one":                       {five(), sent(7, 3, 7, 3), -1, ErrOutOfSequence},
-		"0 follows the greatest":                 {newProducersOf(sentAt(5, 7, 0, most, 1)), sent(7, 0, 0, 1), -1, nil},
-		"the greatest does not follow itself":    {newProducersOf(sentAt(5, 7, 0, most-1, 1)), sent(7, 0, 0, 1), -1, ErrOutOfSequence},
-		"across the greatest":                    {newProducersOf(sentAt(5, 7, 0, most-1, 4)), sent(7, 0, 2, 1), -1, nil},
-		"across the greatest, again":             {newProducersOf(sentAt(5, 7, 0, most-1, 4)), sent(7, 0, most-1, 4), 5, nil},
-		"a negative epoch":                       {five(), sent(7, -1, 10, 5), -1, ErrCorrupt},
-		"a negative sequence":                    {five(), sent(7, 3, -1, 5), -1, ErrCorrupt},
-		"a negative id":                          {five(), sent(-2, 3, 0, 5), -1, ErrCorrupt},
+		"no producer":                                 {five(), keyedBatch(0, 1, 0, "a=1"), -1, nil},
+		"a new producer":                              {five(), clientBatch(8, 0, 0, 5), -1, nil},
+		"a new producer in a later epoch":             {five(), clientBatch(8, 9, 0, 5), -1, nil},
+		"a new producer whose first batch is missing": {five(), clientBatch(8, 0, 5, 5), -1, ErrOutOfSequence},
+		"the next sequence":                           {five(), clientBatch(7, 3, 10, 5), -1, nil},
+		"an older epoch":                              {five(), clientBatch(7, 2, 10, 5), -1, ErrStaleProducer},
+		"an older epoch with a duplicate sequence":    {five(), clientBatch(7, 2, 8, 2), -1, ErrStaleProducer},
+		"a newer epoch":                               {five(), clientBatch(7, 4, 0, 5), -1, nil},
+		"a newer epoch that does not begin at 0":      {five(), clientBatch(7, 4, 10, 5), -1, ErrOutOfSequence},
+		"gap":                                         {five(), clientBatch(7, 3, 11, 5), -1, ErrOutOfSequence},
+		"an overlapping sequence":                     {five(), clientBatch(7, 3, 9, 5), -1, ErrOutOfSequence},
+		"duplicate of the last batch":                 {five(), clientBatch(7, 3, 8, 2), 40, nil},
+		"duplicate of the second last batch":          {five(), clientBatch(7, 3, 7, 1), 30, nil},
+		"duplicate of the third last batch":           {five(), clientBatch(7, 3, 4, 3), 20, nil},
+		"duplicate of the fourth last batch":          {five(), clientBatch(7, 3, 3, 1), 12, nil},
+		"duplicate of the fifth last batch":           {five(), clientBatch(7, 3, 1, 2), 10, nil},
+		"duplicate outside the window":                {five(), clientBatch(7, 3, 0, 1), -1, ErrOutOfSequence},
+		"partial duplicate":                           {five(), clientBatch(7, 3, 4, 2), -1, ErrOutOfSequence},
+		"two batches resent as one":                   {five(), clientBatch(7, 3, 7, 3), -1, ErrOutOfSequence},
+		"the sequence wraps to 0":                     {tableWithBatches(clientBatchAt(5, 7, 0, most, 1)), clientBatch(7, 0, 0, 1), -1, nil},
+		"the sequence wraps too early":                {tableWithBatches(clientBatchAt(5, 7, 0, most-1, 1)), clientBatch(7, 0, 0, 1), -1, ErrOutOfSequence},
+		"after a batch that wraps":                    {tableWithBatches(clientBatchAt(5, 7, 0, most-1, 4)), clientBatch(7, 0, 2, 1), -1, nil},
+		"duplicate of a batch that wraps":             {tableWithBatches(clientBatchAt(5, 7, 0, most-1, 4)), clientBatch(7, 0, most-1, 4), 5, nil},
+		"a negative epoch":                            {five(), clientBatch(7, -1, 10, 5), -1, ErrCorrupt},
+		"a negative sequence":                         {five(), clientBatch(7, 3, -1, 5), -1, ErrCorrupt},
+		"a negative id":                               {five(), clientBatch(-2, 3, 0, 5), -1, ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
 			first, duplicate, err := c.table.check(c.b)
@@ -81,13 +81,13 @@ func TestWhatAProducerMaySend(t *testing.T) {
 			}
 		})
 	}
-	_, _, err := five().check(sent(7, 3, 12, 1))
+	_, _, err := five().check(clientBatch(7, 3, 12, 1))
 	require.EqualError(t, err, "log: out of sequence: producer 7 epoch 3 at sequence 12 where 10 follows")
 }
 
-// KAFKA-15591: of a new producer's batches the second arrives first. To take it
-// would make the first one a step back, and lose it.
-func TestTheFirstBatchOfAProducerMayArriveLate(t *testing.T) {
+// KAFKA-15591: a new producer's second batch arrives before its first. Accepting it would put the
+// first batch out of sequence, and so lose it.
+func TestProducerTableRejectsSecondBatchBeforeFirst(t *testing.T) {
 	table := newProducerTable()
 	arrive := func(b Batch, at Offset) error {
 		_, duplicate, err := table.check(b)
@@ -97,49 +97,49 @@ func TestTheFirstBatchOfAProducerMayArriveLate(t *testing.T) {
 		}
 		return err
 	}
-	require.ErrorIs(t, arrive(sent(7, 0, 3, 2), 0), ErrOutOfSequence)
-	require.NoError(t, arrive(sent(7, 0, 0, 3), 0))
-	require.NoError(t, arrive(sent(7, 0, 3, 2), 3))
+	require.ErrorIs(t, arrive(clientBatch(7, 0, 3, 2), 0), ErrOutOfSequence)
+	require.NoError(t, arrive(clientBatch(7, 0, 0, 3), 0))
+	require.NoError(t, arrive(clientBatch(7, 0, 3, 2), 3))
 
-	// Where producers may have been forgotten, nobody can tell.
+	// An incomplete table cannot tell whether the first batch is missing or was forgotten.
 	table = newProducerTable()
 	table.setIncomplete()
-	require.ErrorIs(t, arrive(sent(7, 0, 3, 2), 0), ErrUnknownProducer)
-	require.NoError(t, arrive(sent(7, 0, 0, 3), 0))
-	require.ErrorIs(t, arrive(sent(7, 0, 4, 2), 0), ErrOutOfSequence)
+	require.ErrorIs(t, arrive(clientBatch(7, 0, 3, 2), 0), ErrUnknownProducer)
+	require.NoError(t, arrive(clientBatch(7, 0, 0, 3), 0))
+	require.ErrorIs(t, arrive(clientBatch(7, 0, 4, 2), 0), ErrOutOfSequence)
 }
 
-func TestProducersExpire(t *testing.T) {
+func TestProducerTableExpiresIdleProducers(t *testing.T) {
 	table := newProducerTable()
-	table.update(sentAt(0, 1, 0, 0, 1), 1000)
-	table.update(sentAt(1, 2, 0, 0, 1), 2000)
-	table.update(withAttrs(sentAt(2, 3, 0, 0, 1), attrTransactional), 1000)
-	table.update(sentAt(3, 4, 0, 0, 1), 500)
-	table.update(sentAt(4, 4, 0, 1, 1), 1001)
+	table.update(clientBatchAt(0, 1, 0, 0, 1), 1000)
+	table.update(clientBatchAt(1, 2, 0, 0, 1), 2000)
+	table.update(withAttrs(clientBatchAt(2, 3, 0, 0, 1), attrTransactional), 1000)
+	table.update(clientBatchAt(3, 4, 0, 0, 1), 500)
+	table.update(clientBatchAt(4, 4, 0, 1, 1), 1001)
 	require.Zero(t, table.expire(1999, 1000))
 	require.False(t, table.incomplete)
 	require.Equal(t, 1, table.expire(2000, 1000))
 	require.True(t, table.incomplete)
 	require.Equal(t, 3, table.count())
-	_, _, err := table.check(sent(1, 0, 1, 1))
+	_, _, err := table.check(clientBatch(1, 0, 1, 1))
 	require.ErrorIs(t, err, ErrUnknownProducer)
-	_, _, err = table.check(sent(4, 0, 2, 1))
+	_, _, err = table.check(clientBatch(4, 0, 2, 1))
 	require.NoError(t, err)
 	require.Equal(t, 2, table.expire(9000, 1000))
-	_, _, err = table.check(sent(3, 0, 1, 1))
-	require.NoError(t, err, "one with a transaction under way stays")
+	_, _, err = table.check(clientBatch(3, 0, 1, 1))
+	require.NoError(t, err, "a producer with an open transaction does not expire")
 }
 
-func TestTheProducerSilentTheLongestGoes(t *testing.T) {
+func TestProducerTableEvictsLeastRecentlyActive(t *testing.T) {
 	table := newProducerTable()
-	table.update(withAttrs(sentAt(0, 0, 0, 0, 1), attrTransactional), 1000)
+	table.update(withAttrs(clientBatchAt(0, 0, 0, 0, 1), attrTransactional), 1000)
 	for id := range int64(maxProducers) {
-		table.update(sentAt(Offset(id)+1, id, 0, int32(min(1, 1-min(id, 1))), 1), 1000)
+		table.update(clientBatchAt(Offset(id)+1, id, 0, int32(min(1, 1-min(id, 1))), 1), 1000)
 	}
 	require.Equal(t, maxProducers, table.count())
 	require.False(t, table.incomplete)
-	table.update(sentAt(20_000, 1, 0, 1, 1), 1000)
-	table.update(sentAt(20_001, maxProducers, 0, 0, 1), 1000)
+	table.update(clientBatchAt(20_000, 1, 0, 1, 1), 1000)
+	table.update(clientBatchAt(20_001, maxProducers, 0, 0, 1), 1000)
 	require.Equal(t, maxProducers, table.count())
 	require.True(t, table.incomplete)
 	for id, want := range map[int64]error{0: nil, 1: nil, 2: ErrUnknownProducer, 3: nil, maxProducers: nil} {
@@ -147,25 +147,25 @@ func TestTheProducerSilentTheLongestGoes(t *testing.T) {
 		if id < 2 {
 			sequence = 2
 		}
-		_, _, err := table.check(sent(id, 0, sequence, 1))
+		_, _, err := table.check(clientBatch(id, 0, sequence, 1))
 		require.ErrorIs(t, err, want, "producer %d", id)
 	}
-	table.update(withAttrs(sentAt(20_002, 0, 1, -1, 1), attrControl), 1000)
+	table.update(withAttrs(clientBatchAt(20_002, 0, 1, -1, 1), attrControl), 1000)
 	for id := range int64(maxProducers) {
-		table.update(sentAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000)
+		table.update(clientBatchAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000)
 	}
 	require.Equal(t, maxProducers, table.count())
 	_, known := table.indexByID[0]
 	require.False(t, known, "its transaction is over")
 }
 
-func TestATruncationThatIsNotExactSaysSo(t *testing.T) {
+func TestProducerTableReportsInexactTruncation(t *testing.T) {
 	full := func() *producerTable {
 		table := newProducerTable()
 		for i := range int32(7) {
-			table.update(sentAt(Offset(i)*10, 7, 1, i, 1), 1000)
+			table.update(clientBatchAt(Offset(i)*10, 7, 1, i, 1), 1000)
 		}
-		table.update(sentAt(25, 8, 0, 0, 1), 1000)
+		table.update(clientBatchAt(25, 8, 0, 0, 1), 1000)
 		return table
 	}
 	table := full()
@@ -173,80 +173,80 @@ func TestATruncationThatIsNotExactSaysSo(t *testing.T) {
 	require.Equal(t, full().encode(100), table.encode(100))
 	require.True(t, table.truncateEnd(60))
 	require.False(t, table.incomplete)
-	_, _, err := table.check(sent(7, 1, 6, 1))
+	_, _, err := table.check(clientBatch(7, 1, 6, 1))
 	require.NoError(t, err)
-	first, duplicate, err := table.check(sent(7, 1, 5, 1))
+	first, duplicate, err := table.check(clientBatch(7, 1, 5, 1))
 	require.NoError(t, err)
 	require.True(t, duplicate)
 	require.EqualValues(t, 50, first)
 
 	require.True(t, table.truncateEnd(26))
-	require.False(t, table.truncateEnd(25), "8 has nothing left")
+	require.False(t, table.truncateEnd(25), "producer 8 has no batches left")
 	require.True(t, table.incomplete)
 	require.Equal(t, 1, table.count())
 	table = full()
-	require.False(t, table.truncateEnd(20), "7 had two more, which nobody knows here")
+	require.False(t, table.truncateEnd(20), "producer 7 has two older batches outside the window")
 	require.Zero(t, table.count())
-	_, _, err = table.check(sent(7, 1, 2, 1))
+	_, _, err = table.check(clientBatch(7, 1, 2, 1))
 	require.ErrorIs(t, err, ErrUnknownProducer)
 
-	table = newProducersOf(withAttrs(sentAt(0, 7, 0, 0, 1), attrTransactional), sentAt(1, 7, 0, 1, 1))
+	table = tableWithBatches(withAttrs(clientBatchAt(0, 7, 0, 0, 1), attrTransactional), clientBatchAt(1, 7, 0, 1, 1))
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
-	table.update(withAttrs(sentAt(2, 7, 0, 2, 1), attrTransactional), 1)
+	table.update(withAttrs(clientBatchAt(2, 7, 0, 2, 1), attrTransactional), 1)
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
-	table = newProducersOf(sentAt(0, 7, 0, 0, 1), withAttrs(sentAt(1, 7, 0, 1, 1), attrTransactional))
+	table = tableWithBatches(clientBatchAt(0, 7, 0, 0, 1), withAttrs(clientBatchAt(1, 7, 0, 1, 1), attrTransactional))
 	require.EqualValues(t, 1, table.entries[0].txnFirstOffset)
 	require.True(t, table.truncateEnd(1))
 	require.EqualValues(t, -1, table.entries[0].txnFirstOffset)
 }
 
-func TestTheEndOfATransaction(t *testing.T) {
+func TestProducerTableAppliesTransactionMarker(t *testing.T) {
 	var b Builder
 	b.Append(1, []byte{0, 0, 0, 1}, []byte{0, 0, 0, 0, 0, 9}, nil) // commit, coordinator epoch 9
 	end := withAttrs(withProducer(b.Build(), 7, 2, -1), attrControl|attrTransactional)
 	end.Place(11, 1)
-	table := newProducersOf(withAttrs(sentAt(10, 7, 1, 0, 1), attrTransactional), end)
+	table := tableWithBatches(withAttrs(clientBatchAt(10, 7, 1, 0, 1), attrTransactional), end)
 	p := table.entries[0]
 	require.Equal(t, []int64{2, 0, 9, -1}, []int64{int64(p.epoch), int64(p.count), int64(p.coordinatorEpoch), int64(p.txnFirstOffset)})
-	_, _, err := table.check(sent(7, 2, 0, 1))
+	_, _, err := table.check(clientBatch(7, 2, 0, 1))
 	require.NoError(t, err)
-	_, _, err = table.check(sent(7, 2, 1, 1))
+	_, _, err = table.check(clientBatch(7, 2, 1, 1))
 	require.ErrorIs(t, err, ErrOutOfSequence)
-	_, _, err = table.check(sent(7, 1, 1, 1))
+	_, _, err = table.check(clientBatch(7, 1, 1, 1))
 	require.ErrorIs(t, err, ErrStaleProducer)
 	require.False(t, table.isLastBatch(end))
-	same := newProducersOf(sentAt(10, 7, 2, 0, 1), end)
-	_, _, err = same.check(sent(7, 2, 1, 1))
-	require.ErrorIs(t, err, ErrOutOfSequence, "sequences begin anew")
-	require.False(t, table.truncateEnd(11), "what the end has made void is not known")
+	same := tableWithBatches(clientBatchAt(10, 7, 2, 0, 1), end)
+	_, _, err = same.check(clientBatch(7, 2, 1, 1))
+	require.ErrorIs(t, err, ErrOutOfSequence, "sequences restart after a marker")
+	require.False(t, table.truncateEnd(11), "the batches before the marker are no longer in the table")
 }
 
-func TestABatchIsRememberedOnce(t *testing.T) {
-	b := sentAt(5, 7, 1, 0, 2)
-	require.Equal(t, newProducersOf(b).encode(9), newProducersOf(b, b).encode(9))
+func TestProducerTableIgnoresRepeatedUpdate(t *testing.T) {
+	b := clientBatchAt(5, 7, 1, 0, 2)
+	require.Equal(t, tableWithBatches(b).encode(9), tableWithBatches(b, b).encode(9))
 }
 
-func TestABatchWithoutASequenceIsNotRemembered(t *testing.T) {
-	table := newProducersOf(sentAt(0, 7, 1, -1, 1))
+func TestProducerTableIgnoresBatchWithoutSequence(t *testing.T) {
+	table := tableWithBatches(clientBatchAt(0, 7, 1, -1, 1))
 	require.Nil(t, table.entries[0].newest())
 	_, err := decodeProducers(table.encode(1), 1)
 	require.NoError(t, err)
 }
 
-func TestProducersKnowTheLastBatchOfEach(t *testing.T) {
-	old, last := sentAt(0, 7, 0, 0, 2), sentAt(2, 7, 0, 2, 2)
-	table := newProducersOf(old, last)
+func TestProducerTableIdentifiesLastBatch(t *testing.T) {
+	old, last := clientBatchAt(0, 7, 0, 0, 2), clientBatchAt(2, 7, 0, 2, 2)
+	table := tableWithBatches(old, last)
 	require.False(t, table.isLastBatch(old))
 	require.True(t, table.isLastBatch(last))
-	require.False(t, table.isLastBatch(sentAt(2, 8, 0, 2, 2)))
-	require.False(t, table.isLastBatch(keyed(2, 0, 0, "a", "b")))
+	require.False(t, table.isLastBatch(clientBatchAt(2, 8, 0, 2, 2)))
+	require.False(t, table.isLastBatch(keyedBatch(2, 0, 0, "a", "b")))
 	table.expire(5000, 1)
 	require.False(t, table.isLastBatch(last))
 }
 
-func TestAProducerThatIsKnownCostsNoMemory(t *testing.T) {
-	table := newProducersOf(sentAt(0, 7, 0, 0, 1), sentAt(1, 8, 0, 0, 1))
-	b, none := sentAt(2, 7, 0, 1, 1), keyed(0, 1, 0, "a")
+func TestProducerTableDoesNotAllocateForKnownProducer(t *testing.T) {
+	table := tableWithBatches(clientBatchAt(0, 7, 0, 0, 1), clientBatchAt(1, 8, 0, 0, 1))
+	b, none := clientBatchAt(2, 7, 0, 1, 1), keyedBatch(0, 1, 0, "a")
 	sequence := int32(1)
 	require.Zero(t, testing.AllocsPerRun(1000, func() {
 		b = withProducerInPlace(b, sequence)

@@ -13,24 +13,24 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A written is a batch of a producer, and where it went.
-type written struct {
+// A sentBatch records the sequence range of a producer's batch and its offset in the log.
+type sentBatch struct {
 	sequence int32
 	count    int
 	first    log.Offset
 }
 
-// senders are idempotent producers that write to one log, and what each has written.
-type senders struct {
+// testProducers simulates idempotent producers that write to one log, and remembers their batches.
+type testProducers struct {
 	t    require.TestingT
 	rng  *rand.Rand
-	sent map[int64][]written
-	// window is how many of the last batches of each are told from new ones: those
-	// that may have been under way when the last was sent, five at a time.
+	sent map[int64][]sentBatch
+	// window is how many of each producer's last batches the log must detect as duplicates. It is
+	// normally five, the number that a producer may have in flight.
 	window int
 }
 
-func (s *senders) batch(id int64, sequence int32, count int) log.Batch {
+func (s *testProducers) batch(id int64, sequence int32, count int) log.Batch {
 	var b log.Builder
 	b.Identify(id, 0, sequence)
 	for i := range count {
@@ -39,8 +39,8 @@ func (s *senders) batch(id int64, sequence int32, count int) log.Batch {
 	return b.Build()
 }
 
-// write appends n batches, of which some come twice.
-func (s *senders) write(l *log.Log, n int) {
+// write appends n batches from random producers.
+func (s *testProducers) write(l *log.Log, n int) {
 	for range n {
 		id := int64(s.rng.Intn(4))
 		next := int32(0)
@@ -55,13 +55,13 @@ func (s *senders) write(l *log.Log, n int) {
 		require.False(s.t, duplicate)
 		first, err := l.Append(max(l.LastEpoch(), 0), b)
 		require.NoError(s.t, err)
-		s.sent[id] = append(s.sent[id], written{next, count, first})
+		s.sent[id] = append(s.sent[id], sentBatch{next, count, first})
 	}
 }
 
-// cut forgets what a log does not hold any more. What was under way beside it may be
-// all that is left of the window.
-func (s *senders) cut(end log.Offset) {
+// truncate forgets the batches at or after end. The log may then remember as little as one batch
+// per producer.
+func (s *testProducers) truncate(end log.Offset) {
 	s.window = 1
 	for id, all := range s.sent {
 		n := len(all)
@@ -72,8 +72,9 @@ func (s *senders) cut(end log.Offset) {
 	}
 }
 
-// check asks the log about what comes again, what comes next, and what is missing.
-func (s *senders) check(l *log.Log) {
+// check verifies for each producer that the log detects duplicates, accepts the next sequence and
+// rejects a gap.
+func (s *testProducers) check(l *log.Log) {
 	for id, all := range s.sent {
 		if len(all) == 0 {
 			continue
@@ -94,15 +95,15 @@ func (s *senders) check(l *log.Log) {
 	}
 }
 
-func TestProducersAreRememberedWhateverHappens(t *testing.T) {
+func TestProducerStateSurvivesRandomOperationsAndRestarts(t *testing.T) {
 	seed := time.Now().UnixNano()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewSource(seed))
 	for i := range 150 {
-		s := &senders{t: t, rng: rng, sent: map[int64][]written{}, window: 5}
+		s := &testProducers{t: t, rng: rng, sent: map[int64][]sentBatch{}, window: 5}
 		d := logtest.NewDisk(log.NewMemFS())
-		l := open(t, d, "d", smallSegments)
-		floor := log.Offset(0) // what was compacted was committed, and is not cut
+		l := openLog(t, d, "d", smallSegments)
+		floor := log.Offset(0) // compacted records were committed, so they are never truncated
 		for range 6 {
 			switch rng.Intn(6) {
 			case 0:
@@ -111,7 +112,7 @@ func TestProducersAreRememberedWhateverHappens(t *testing.T) {
 			case 1:
 				to := l.End() - log.Offset(rng.Intn(int(l.End())/2+1))
 				require.NoError(t, l.Truncate(max(to, floor)))
-				s.cut(l.End())
+				s.truncate(l.End())
 			case 2:
 				require.NoError(t, l.Checkpoint())
 			case 3:
@@ -123,17 +124,17 @@ func TestProducersAreRememberedWhateverHappens(t *testing.T) {
 			}
 			s.check(l)
 		}
-		l = reopened(t, d, l, endings[i%3], smallSegments)
+		l = reopenAfter(t, d, l, shutdownModes[i%3], smallSegments)
 		if i%3 == 2 { // the power failed
-			s.cut(l.End())
+			s.truncate(l.End())
 		}
 		s.check(l)
 		s.write(l, 30)
 		s.check(l)
 		require.NoError(t, l.Close())
 
-		// A snapshot that is damaged or gone costs time, and no more.
-		for _, name := range files(t, d, ".snapshot") {
+		// A corrupt or missing snapshot only makes recovery slower.
+		for _, name := range listFiles(t, d, ".snapshot") {
 			switch rng.Intn(3) {
 			case 0:
 				require.NoError(t, d.Remove("d/"+name))
@@ -141,41 +142,41 @@ func TestProducersAreRememberedWhateverHappens(t *testing.T) {
 				require.NoError(t, d.FlipBit("d/"+name, 16+rng.Int63n(10), 3))
 			}
 		}
-		s.window = 1 // compaction leaves no more to learn from
-		l = open(t, d, "d", smallSegments)
+		s.window = 1 // compaction keeps only each producer's last batch
+		l = openLog(t, d, "d", smallSegments)
 		s.check(l)
 		require.NoError(t, l.Close())
 	}
 }
 
-func TestProducersOfRecordsThatWereRemovedAreRemembered(t *testing.T) {
-	for _, how := range endings {
-		s := &senders{t: t, rng: rand.New(rand.NewSource(1)), sent: map[int64][]written{}, window: 5}
+func TestProducerStateSurvivesRetention(t *testing.T) {
+	for _, how := range shutdownModes {
+		s := &testProducers{t: t, rng: rand.New(rand.NewSource(1)), sent: map[int64][]sentBatch{}, window: 5}
 		d := logtest.NewDisk(log.NewMemFS())
-		l := open(t, d, "d", smallSegments)
+		l := openLog(t, d, "d", smallSegments)
 		s.write(l, 60)
 		require.NoError(t, l.DeleteBefore(l.End()))
 		s.check(l)
-		l = reopened(t, d, l, how, smallSegments)
+		l = reopenAfter(t, d, l, how, smallSegments)
 		s.check(l)
 
-		// Where a log was begun anew in the middle, nobody knows who wrote before.
+		// After a reset to a later offset, the log cannot know which producers wrote before it.
 		require.NoError(t, l.Reset(1000))
 		_, _, err := l.CheckProducer(s.batch(1, 40, 1))
 		require.ErrorIs(t, err, log.ErrUnknownProducer)
-		l = reopened(t, d, l, how, smallSegments)
+		l = reopenAfter(t, d, l, how, smallSegments)
 		_, _, err = l.CheckProducer(s.batch(1, 40, 1))
 		require.ErrorIs(t, err, log.ErrUnknownProducer)
 		require.NoError(t, l.Close())
 	}
 }
 
-func TestProducersExpire(t *testing.T) {
+func TestExpireProducersDiscardsIdleProducers(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	cfg := smallSegments
 	cfg.Now = func() time.Time { return now }
-	l := open(t, log.NewMemFS(), "d", cfg)
-	s := &senders{t: t, rng: rand.New(rand.NewSource(1)), sent: map[int64][]written{}, window: 5}
+	l := openLog(t, log.NewMemFS(), "d", cfg)
+	s := &testProducers{t: t, rng: rand.New(rand.NewSource(1)), sent: map[int64][]sentBatch{}, window: 5}
 	s.write(l, 10)
 	now = now.Add(time.Hour)
 	require.Zero(t, l.ExpireProducers(now, 2*time.Hour))
@@ -187,18 +188,18 @@ func TestProducersExpire(t *testing.T) {
 	}
 }
 
-func TestALogWithoutProducersHasNoSnapshots(t *testing.T) {
+func TestLogWithoutProducersHasNoSnapshots(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 60)
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 60)
 	require.NoError(t, l.Close())
-	for _, name := range files(t, d, "") {
+	for _, name := range listFiles(t, d, "") {
 		require.False(t, strings.HasSuffix(name, ".snapshot"), name)
 	}
-	s := &senders{t: t, rng: rand.New(rand.NewSource(1)), sent: map[int64][]written{}, window: 5}
-	l = open(t, d, "d", smallSegments)
+	s := &testProducers{t: t, rng: rand.New(rand.NewSource(1)), sent: map[int64][]sentBatch{}, window: 5}
+	l = openLog(t, d, "d", smallSegments)
 	s.write(l, 300)
 	require.NoError(t, l.Close())
-	require.NotEmpty(t, files(t, d, ".snapshot"))
-	require.LessOrEqual(t, len(files(t, d, ".snapshot")), len(files(t, d, ".log"))+2)
+	require.NotEmpty(t, listFiles(t, d, ".snapshot"))
+	require.LessOrEqual(t, len(listFiles(t, d, ".snapshot")), len(listFiles(t, d, ".log"))+2)
 }

@@ -14,21 +14,21 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// closedLog returns a disk with a log of several segments that was closed, and what
-// it holds.
+// closedLog returns a disk with a cleanly closed log of several segments, and all values that were
+// written to it. The log starts at offset 22.
 func closedLog(t *testing.T) (*logtest.Disk, []string) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 50)
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 50)
 	_, err := l.Flush()
 	require.NoError(t, err)
-	want := values(t, l, 0)
+	want := readValues(t, l, 0)
 	require.NoError(t, l.DeleteBefore(22))
 	require.NoError(t, l.Close())
 	return d, want
 }
 
-func sizeOf(t *testing.T, d log.FS, name string) int64 {
+func fileSize(t *testing.T, d log.FS, name string) int64 {
 	f, err := d.Open("d/" + name)
 	require.NoError(t, err)
 	defer f.Close()
@@ -37,8 +37,8 @@ func sizeOf(t *testing.T, d log.FS, name string) int64 {
 	return size
 }
 
-func bytesOf(t *testing.T, d log.FS, name string) []byte {
-	b := make([]byte, sizeOf(t, d, name))
+func fileContents(t *testing.T, d log.FS, name string) []byte {
+	b := make([]byte, fileSize(t, d, name))
 	f, err := d.Open("d/" + name)
 	require.NoError(t, err)
 	defer f.Close()
@@ -49,7 +49,7 @@ func bytesOf(t *testing.T, d log.FS, name string) []byte {
 	return b
 }
 
-func TestVerifyOfASoundLog(t *testing.T) {
+func TestVerifyAndRepairLeaveIntactLogUnchanged(t *testing.T) {
 	d, want := closedLog(t)
 	before := d.Mutations()
 	r, err := log.Verify(d, "d")
@@ -66,17 +66,17 @@ func TestVerifyOfASoundLog(t *testing.T) {
 	require.Equal(t, before, d.Mutations())
 }
 
-// Whatever single byte of whatever file is damaged, Verify sees it, and Repair makes
-// a log that opens and holds a prefix of what was there.
-func TestVerifySeesAnyDamageAndRepairKeepsThePrefix(t *testing.T) {
+// For a random bit flip or truncation in any file, Verify detects the damage, and Repair yields a
+// log that opens and holds a prefix of the original records.
+func TestVerifyDetectsDamageAndRepairKeepsPrefix(t *testing.T) {
 	seed := time.Now().UnixNano()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewSource(seed))
 	for range 400 {
 		d, want := closedLog(t)
-		names := slices.DeleteFunc(files(t, d, ""), func(n string) bool { return sizeOf(t, d, n) == 0 })
+		names := slices.DeleteFunc(listFiles(t, d, ""), func(n string) bool { return fileSize(t, d, n) == 0 })
 		name := names[rng.Intn(len(names))]
-		at := rng.Int63n(sizeOf(t, d, name))
+		at := rng.Int63n(fileSize(t, d, name))
 		what := "bit"
 		if rng.Intn(4) == 0 {
 			what = "cut"
@@ -92,27 +92,27 @@ func TestVerifySeesAnyDamageAndRepairKeepsThePrefix(t *testing.T) {
 			continue
 		}
 		if name == "flushed" && len(r.Damage) == 0 {
-			continue // the other slot has it
+			continue // the other slot is still valid
 		}
-		active := files(t, d, ".log")[len(files(t, d, ".log"))-1]
+		active := listFiles(t, d, ".log")[len(listFiles(t, d, ".log"))-1]
 		if len(r.Damage) == 0 && (name == active[:20]+".index" || name == active[:20]+".timeindex") {
-			continue // those of the newest segment are the flushed end's to judge
+			continue // the active segment's indexes are validated by the flush checkpoint
 		}
 		require.NotEmpty(t, append(r.Damage, r.Hints...), "%s of %s at %d", what, name, at)
 
-		whole := bytesOf(t, d, name)
+		whole := fileContents(t, d, name)
 		repaired, err := log.Repair(d, "d", smallSegments)
 		require.NoError(t, err, "%s of %s at %d", what, name, at)
 		l, rec, err := log.Open(d, "d", smallSegments)
 		require.NoError(t, err, "%s of %s at %d", what, name, at)
 		require.Equal(t, len(r.Damage) > 0, rec.Lost)
 		require.Equal(t, repaired.End, l.End())
-		got := values(t, l, l.Start())
+		got := readValues(t, l, l.Start())
 		require.Equal(t, append([]string{}, want[l.Start():l.End()]...), append([]string{}, got...))
 		if len(repaired.Aside) > 0 && repaired.Aside[len(repaired.Aside)-1] == name+".damaged" {
-			require.Equal(t, whole, bytesOf(t, d, name+".damaged"), "nothing is thrown away")
+			require.Equal(t, whole, fileContents(t, d, name+".damaged"), "nothing is thrown away")
 		}
-		fill(t, l, 3)
+		appendBatches(t, l, 3)
 		require.NoError(t, l.Close())
 		r, err = log.Verify(d, "d")
 		require.NoError(t, err)
@@ -120,11 +120,11 @@ func TestVerifySeesAnyDamageAndRepairKeepsThePrefix(t *testing.T) {
 	}
 }
 
-func TestRepairSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
+func TestRepairSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	for _, mode := range crashModes {
 		for n := 1; ; n++ {
 			d, want := closedLog(t)
-			require.NoError(t, d.FlipBit("d/"+files(t, d, ".log")[2], 200, 3))
+			require.NoError(t, d.FlipBit("d/"+listFiles(t, d, ".log")[2], 200, 3))
 			require.NoError(t, d.FlipBit("d/leader-epoch-checkpoint", 20, 3))
 			_, _, err := log.Open(d, "d", smallSegments)
 			require.ErrorIs(t, err, log.ErrCorrupt)
@@ -142,7 +142,7 @@ func TestRepairSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 			l, _, err := log.Open(d, "d", smallSegments)
 			require.NoError(t, err, "%s, change %d", mode, n)
 			require.Equal(t, repaired.End, l.End())
-			got := values(t, l, l.Start())
+			got := readValues(t, l, l.Start())
 			require.Greater(t, len(got), 4)
 			require.Equal(t, append([]string{}, want[l.Start():l.End()]...), append([]string{}, got...))
 			require.NoError(t, l.Close())
@@ -150,12 +150,12 @@ func TestRepairSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 	}
 }
 
-// A compaction that a crash has cut short is completed before anything is set aside: what
-// it was made from is as good as gone.
-func TestARepairBesideAnUnfinishedCompaction(t *testing.T) {
+// Repair must complete an interrupted compaction swap before it quarantines anything, because some
+// of the original segments may already be gone.
+func TestRepairCompletesInterruptedCompaction(t *testing.T) {
 	for n := 1; ; n++ {
 		d := logtest.NewDisk(log.NewMemFS())
-		k := newKeyedLog(t, open(t, d, "d", compactSegments), 3)
+		k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 3)
 		k.write(80)
 		d.Inject(logtest.Fault{Op: logtest.Rename, Name: "*.log", Nth: n, Err: errDied})
 		_, err := k.compact(20_000, log.CompactConfig{UpTo: k.End()})
@@ -165,17 +165,17 @@ func TestARepairBesideAnUnfinishedCompaction(t *testing.T) {
 			require.Greater(t, n, 5)
 			break
 		}
-		first := files(t, d, ".log")[0]
-		swaps := files(t, d, ".swap")
+		first := listFiles(t, d, ".log")[0]
+		swaps := listFiles(t, d, ".swap")
 		require.Len(t, swaps, 1)
 		if swaps[0] < first {
-			first = swaps[0] // it stands for the oldest segments
+			first = swaps[0] // the swap file replaces the oldest segments
 		}
-		require.NoError(t, d.FlipBit("d/"+first, sizeOf(t, d, first)-1, 3))
+		require.NoError(t, d.FlipBit("d/"+first, fileSize(t, d, first)-1, 3))
 
-		r, err := log.Repair(d, "d", compactSegments)
+		r, err := log.Repair(d, "d", compactTestConfig)
 		require.NoError(t, err)
-		require.Empty(t, files(t, d, ".swap"))
+		require.Empty(t, listFiles(t, d, ".swap"))
 		require.NotEmpty(t, r.Aside)
 		for _, name := range r.Aside {
 			require.True(t, strings.HasSuffix(name, ".log.damaged"), name)
@@ -183,10 +183,10 @@ func TestARepairBesideAnUnfinishedCompaction(t *testing.T) {
 		found, err := log.Verify(d, "d")
 		require.NoError(t, err)
 		require.Empty(t, found.Damage, "rename %d", n)
-		k.Log = open(t, d, "d", compactSegments)
+		k.Log = openLog(t, d, "d", compactTestConfig)
 		require.Equal(t, r.End, k.End())
 		for _, rec := range k.records(k.Start()) {
-			require.Equal(t, k.all[rec.Offset], rec)
+			require.Equal(t, k.written[rec.Offset], rec)
 		}
 		require.NoError(t, k.Close())
 	}
@@ -195,7 +195,7 @@ func TestARepairBesideAnUnfinishedCompaction(t *testing.T) {
 // logWithoutSegments returns a log that ended at offset 100 before its segments were deleted.
 func logWithoutSegments(t *testing.T) *logtest.Disk {
 	d, _ := closedLog(t)
-	for _, name := range files(t, d, ".log") {
+	for _, name := range listFiles(t, d, ".log") {
 		require.NoError(t, d.Remove("d/"+name))
 	}
 	require.NoError(t, d.SyncDir("d"))
@@ -211,7 +211,7 @@ func requireRepairedEmptyAt100(t *testing.T, d *logtest.Disk) {
 	require.NoError(t, err)
 	require.True(t, recovery.Lost)
 	require.Equal(t, []log.Offset{100, 100}, []log.Offset{l.Start(), l.End()})
-	fill(t, l, 3)
+	appendBatches(t, l, 3)
 	require.NoError(t, l.Close())
 	report, err := log.Verify(d, "d")
 	require.NoError(t, err)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestOldestSegmentsAreChosenFirst(t *testing.T) {
-	at := func(times ...int64) (all []deletableSegment) { // segments of 10 bytes
+	at := func(times ...int64) (all []deletableSegment) { // each segment has 10 bytes
 		for _, time := range times {
 			all = append(all, deletableSegment{size: 10, maxTimestamp: time})
 		}
@@ -18,13 +18,13 @@ func TestOldestSegmentsAreChosenFirst(t *testing.T) {
 		bytes int64
 		want  []int
 	}{
-		"nothing to free":                        {[][]deletableSegment{at(1)}, 0, []int{0}},
-		"nothing to delete":                      {[][]deletableSegment{at(), at()}, 5, []int{0, 0}},
-		"one byte takes a segment":               {[][]deletableSegment{at(5, 6), at(3, 9)}, 1, []int{0, 1}},
-		"by time, across logs":                   {[][]deletableSegment{at(1, 4, 7), at(2, 3, 9)}, 40, []int{2, 2}},
-		"a segment waits for those before it":    {[][]deletableSegment{at(8, 1), at(5, 6)}, 20, []int{0, 2}},
-		"equally old: the larger log gives more": {[][]deletableSegment{at(1, 1), at(1, 1, 1, 1)}, 20, []int{0, 2}},
-		"more than there is":                     {[][]deletableSegment{at(1, 2), at(3)}, 1000, []int{2, 1}},
+		"nothing to free":                                  {[][]deletableSegment{at(1)}, 0, []int{0}},
+		"nothing to delete":                                {[][]deletableSegment{at(), at()}, 5, []int{0, 0}},
+		"one byte needs a whole segment":                   {[][]deletableSegment{at(5, 6), at(3, 9)}, 1, []int{0, 1}},
+		"by time, across logs":                             {[][]deletableSegment{at(1, 4, 7), at(2, 3, 9)}, 40, []int{2, 2}},
+		"a segment is not deleted before its predecessors": {[][]deletableSegment{at(8, 1), at(5, 6)}, 20, []int{0, 2}},
+		"ties go to the larger log":                        {[][]deletableSegment{at(1, 1), at(1, 1, 1, 1)}, 20, []int{0, 2}},
+		"more than there is":                               {[][]deletableSegment{at(1, 2), at(3)}, 1000, []int{2, 1}},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, selectOldest(tt.logs, tt.bytes)) })
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// smallSegments hold about eight of the batches that timed makes.
+// smallSegments configures segments that hold about eight of the batches that appendBatches writes.
 var smallSegments = log.Config{SegmentBytes: 800, IndexInterval: 150, Memory: log.NewMemory(300)}
 
-// timed makes a batch of records with these times and values that tell them.
-func timed(times ...int64) log.Batch {
+// batchWithTimes returns a batch with one record per timestamp. Each value contains its timestamp.
+func batchWithTimes(times ...int64) log.Batch {
 	var b log.Builder
 	for _, t := range times {
 		b.Append(t, nil, fmt.Appendf(nil, "at %d", t), nil)
@@ -27,21 +27,25 @@ func timed(times ...int64) log.Batch {
 	return b.Build()
 }
 
-func fill(t testing.TB, l *log.Log, batches int) {
+// appendBatches appends batches of two records, with timestamps that start at 1000 and a new epoch
+// every 20 batches.
+func appendBatches(t testing.TB, l *log.Log, batches int) {
 	for i := range batches {
-		_, err := l.Append(max(log.Epoch(i/20), l.LastEpoch()), timed(int64(1000+10*i), int64(1005+10*i)))
+		_, err := l.Append(max(log.Epoch(i/20), l.LastEpoch()), batchWithTimes(int64(1000+10*i), int64(1005+10*i)))
 		require.NoError(t, err)
 	}
 }
 
-func files(t testing.TB, fsys log.FS, suffix string) []string {
+// listFiles returns the names in directory "d" that have the given suffix.
+func listFiles(t testing.TB, fsys log.FS, suffix string) []string {
 	names, err := fsys.ReadDir("d")
 	require.NoError(t, err)
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, suffix) })
 }
 
-// reopened closes a log in one of the ways in which it can end, and opens it again.
-func reopened(t testing.TB, d *logtest.Disk, l *log.Log, how string, cfg log.Config) *log.Log {
+// reopenAfter stops a log in the way that how names, which is one of shutdownModes, and opens it
+// again.
+func reopenAfter(t testing.TB, d *logtest.Disk, l *log.Log, how string, cfg log.Config) *log.Log {
 	switch how {
 	case "closed":
 		require.NoError(t, l.Close())
@@ -56,18 +60,18 @@ func reopened(t testing.TB, d *logtest.Disk, l *log.Log, how string, cfg log.Con
 		_ = l.Close()
 		require.NoError(t, d.PowerFail(nil))
 	}
-	return open(t, d, "d", cfg)
+	return openLog(t, d, "d", cfg)
 }
 
-var endings = []string{"closed", "killed", "power failed"}
+var shutdownModes = []string{"closed", "killed", "power failed"}
 
-func TestDeleteBeforeMovesTheStartToTheBatchAndRemovesWholeSegments(t *testing.T) {
-	for _, how := range endings {
+func TestDeleteBeforeAlignsStartToBatchAndRemovesSegments(t *testing.T) {
+	for _, how := range shutdownModes {
 		t.Run(how, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
-			l := open(t, d, "d", smallSegments)
-			fill(t, l, 50)
-			before := files(t, d, ".log")
+			l := openLog(t, d, "d", smallSegments)
+			appendBatches(t, l, 50)
+			before := listFiles(t, d, ".log")
 			_, err := l.Flush()
 			require.NoError(t, err)
 
@@ -78,34 +82,34 @@ func TestDeleteBeforeMovesTheStartToTheBatchAndRemovesWholeSegments(t *testing.T
 			require.ErrorIs(t, l.DeleteBefore(101), log.ErrOutOfRange)
 			_, err = l.Read(59, 100, 100)
 			require.ErrorIs(t, err, log.ErrOutOfRange)
-			require.Less(t, len(files(t, d, ".log")), len(before))
-			require.Equal(t, "at 1300", values(t, l, 60)[0])
+			require.Less(t, len(listFiles(t, d, ".log")), len(before))
+			require.Equal(t, "at 1300", readValues(t, l, 60)[0])
 
-			l = reopened(t, d, l, how, smallSegments)
+			l = reopenAfter(t, d, l, how, smallSegments)
 			require.Equal(t, log.Offset(60), l.Start())
 			require.Equal(t, log.Offset(100), l.End())
-			require.Len(t, values(t, l, 60), 40)
+			require.Len(t, readValues(t, l, 60), 40)
 			for _, suffix := range []string{".index", ".timeindex", ".sum"} {
-				require.LessOrEqual(t, len(files(t, d, suffix)), len(files(t, d, ".log")), "orphans")
+				require.LessOrEqual(t, len(listFiles(t, d, suffix)), len(listFiles(t, d, ".log")), "orphans")
 			}
 
 			require.NoError(t, l.DeleteBefore(l.End()))
 			require.Equal(t, l.End(), l.Start())
-			require.Len(t, files(t, d, ".log"), 1, "the newest stays")
-			l = reopened(t, d, l, how, smallSegments)
+			require.Len(t, listFiles(t, d, ".log"), 1, "the active segment is kept")
+			l = reopenAfter(t, d, l, how, smallSegments)
 			require.Equal(t, log.Offset(100), l.Start())
-			fill(t, l, 1)
-			require.Len(t, values(t, l, 100), 2)
+			appendBatches(t, l, 1)
+			require.Len(t, readValues(t, l, 100), 2)
 		})
 	}
 }
 
-func TestDeleteBeforeSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
+func TestDeleteBeforeSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	for _, mode := range crashModes {
 		for n := 1; ; n++ {
 			d := logtest.NewDisk(log.NewMemFS())
-			l := open(t, d, "d", smallSegments)
-			fill(t, l, 60)
+			l := openLog(t, d, "d", smallSegments)
+			appendBatches(t, l, 60)
 			if n%2 == 0 {
 				_, err := l.Flush()
 				require.NoError(t, err)
@@ -129,31 +133,31 @@ func TestDeleteBeforeSurvivesACrashAtEveryChangeOfTheDisk(t *testing.T) {
 			require.NoError(t, err, "%s, change %d", mode, n)
 			require.Contains(t, []log.Offset{0, 90}, l.Start())
 			if end := l.End(); end > l.Start() {
-				require.Len(t, values(t, l, l.Start()), int(end-l.Start()))
+				require.Len(t, readValues(t, l, l.Start()), int(end-l.Start()))
 			}
-			fill(t, l, 1)
+			appendBatches(t, l, 1)
 			require.NoError(t, l.Close())
 		}
 	}
 }
 
-// The first thing that a follower notes of a log may be what others have removed.
-func TestNoteRemovedOfANewLogSurvivesAPowerFailure(t *testing.T) {
+// NoteRemoved may be the first write to a follower's new log.
+func TestNoteRemovedOnNewLogSurvivesPowerFailure(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "data/orders-0", smallSegments)
+	l := openLog(t, d, "data/orders-0", smallSegments)
 	require.NoError(t, l.NoteRemoved(7))
 	_ = l.Close()
 	require.NoError(t, d.PowerFail(nil))
-	l = open(t, d, "data/orders-0", smallSegments)
+	l = openLog(t, d, "data/orders-0", smallSegments)
 	require.Equal(t, log.Offset(7), l.RemovedBelow())
 }
 
-// A log that is led from its end on knows nothing of tombstones behind it, and that
-// outlives the power.
-func TestLowerRemovedEndsWithTheLog(t *testing.T) {
+// LowerRemoved never raises RemovedBelow or lowers it below the end of the log, and its result
+// survives a power failure.
+func TestLowerRemovedStopsAtLogEnd(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 5)
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 5)
 	_, err := l.Flush()
 	require.NoError(t, err)
 	end := l.End()
@@ -169,30 +173,30 @@ func TestLowerRemovedEndsWithTheLog(t *testing.T) {
 	require.Equal(t, end+3, l.RemovedBelow())
 	require.NoError(t, l.LowerRemoved(0))
 	require.Equal(t, end, l.RemovedBelow())
-	l = reopened(t, d, l, "power failed", smallSegments)
+	l = reopenAfter(t, d, l, "power failed", smallSegments)
 	require.Equal(t, end, l.RemovedBelow())
 }
 
-// A process that dies may leave the recovery point unsynced, so that whoever reads it
-// next must not remove what lies below it before it is synced.
-func TestDeleteBeforeMakesSureOfTheRecoveryPointThatOpenFound(t *testing.T) {
+// A killed process may leave the recovery point unsynced. The next process must sync it before
+// deleting the segments below it.
+func TestDeleteBeforeSyncsRecoveryPointAfterKill(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 50)
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 50)
 	_, err := l.Flush()
 	require.NoError(t, err)
 
-	l = reopened(t, d, l, "killed", smallSegments)
+	l = reopenAfter(t, d, l, "killed", smallSegments)
 	require.NoError(t, l.DeleteBefore(90))
-	l = reopened(t, d, l, "power failed", smallSegments)
+	l = reopenAfter(t, d, l, "power failed", smallSegments)
 	require.Equal(t, log.Offset(90), l.Start())
-	require.Len(t, values(t, l, 90), 10)
+	require.Len(t, readValues(t, l, 90), 10)
 }
 
 func TestExpiredByAgeAndBySize(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 60) // times 1000 to 1595
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 60) // timestamps 1000 to 1595
 	now := time.UnixMilli(2000)
 	expired := func(keep log.Retention, upTo log.Offset) log.Offset {
 		t.Helper()
@@ -205,9 +209,9 @@ func TestExpiredByAgeAndBySize(t *testing.T) {
 	require.Equal(t, log.Offset(0), expired(log.Retention{Age: time.Second}, everything))
 	require.Equal(t, log.Offset(0), expired(log.Retention{Bytes: 1 << 20}, everything))
 
-	start := expired(log.Retention{Age: 700 * time.Millisecond}, everything) // older than 1300
+	start := expired(log.Retention{Age: 700 * time.Millisecond}, everything) // expires timestamps below 1300
 	require.Greater(t, start, log.Offset(40))
-	require.LessOrEqual(t, start, log.Offset(60), "what is younger stays")
+	require.LessOrEqual(t, start, log.Offset(60), "younger records are kept")
 	require.Equal(t, start, expired(log.Retention{Age: 700 * time.Millisecond}, start))
 	require.Less(t, expired(log.Retention{Age: 700 * time.Millisecond}, start-1), start, "not beyond upTo")
 
@@ -217,17 +221,17 @@ func TestExpiredByAgeAndBySize(t *testing.T) {
 	require.NoError(t, l.DeleteBefore(start))
 	left, err := l.Size()
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, left, int64(2000), "at least")
+	require.GreaterOrEqual(t, left, int64(2000), "at least Retention.Bytes remain")
 	require.Less(t, left, min(total, int64(2000+800)))
 	require.Equal(t, start, expired(log.Retention{Bytes: 2000}, everything))
 }
 
-func TestAnIdleLogExpiresAsAWholeOnceItHasRolled(t *testing.T) {
-	for _, how := range endings {
+func TestIdleLogExpiresCompletelyAfterRoll(t *testing.T) {
+	for _, how := range shutdownModes {
 		d := logtest.NewDisk(log.NewMemFS())
-		l := open(t, d, "d", smallSegments)
-		fill(t, l, 20)
-		l = reopened(t, d, l, how, smallSegments)
+		l := openLog(t, d, "d", smallSegments)
+		appendBatches(t, l, 20)
+		l = reopenAfter(t, d, l, how, smallSegments)
 		keep, now := log.Retention{Age: time.Second}, time.UnixMilli(100_000)
 		start, roll, err := l.Expired(now, keep, 40)
 		require.NoError(t, err)
@@ -240,22 +244,22 @@ func TestAnIdleLogExpiresAsAWholeOnceItHasRolled(t *testing.T) {
 		require.False(t, roll)
 		require.Equal(t, log.Offset(40), start)
 		require.NoError(t, l.DeleteBefore(start))
-		l = reopened(t, d, l, how, smallSegments)
+		l = reopenAfter(t, d, l, how, smallSegments)
 		require.Equal(t, []log.Offset{40, 40}, []log.Offset{l.Start(), l.End()})
-		require.Len(t, files(t, d, ".log"), 1)
+		require.Len(t, listFiles(t, d, ".log"), 1)
 	}
 }
 
-func TestReadersGoOnWhileTheirSegmentIsRemoved(t *testing.T) {
-	l := open(t, log.OS(), filepath.Join(t.TempDir(), "d"), smallSegments)
-	fill(t, l, 200)
-	over := make(chan struct{})
+func TestReadsTolerateConcurrentSegmentRemoval(t *testing.T) {
+	l := openLog(t, log.OS(), filepath.Join(t.TempDir(), "d"), smallSegments)
+	appendBatches(t, l, 200)
+	stop := make(chan struct{})
 	done := make(chan error, 2)
 	for range 2 {
 		go func() {
 			for {
 				select {
-				case <-over:
+				case <-stop:
 					done <- nil
 					return
 				default:
@@ -275,21 +279,21 @@ func TestReadersGoOnWhileTheirSegmentIsRemoved(t *testing.T) {
 			}
 		}()
 	}
-	for at := log.Offset(2); at < 396; at += log.Offset(10 / share(5)) {
+	for at := log.Offset(2); at < 396; at += log.Offset(10 / sampleCount(5)) {
 		require.NoError(t, l.DeleteBefore(at))
 	}
-	close(over)
+	close(stop)
 	require.NoError(t, <-done)
 	require.NoError(t, <-done)
 }
 
-func TestOffsetAtIsWhatAScanFinds(t *testing.T) {
+func TestOffsetAtMatchesLinearScan(t *testing.T) {
 	seed := time.Now().UnixNano()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewSource(seed))
 	for i := range 60 {
 		d := logtest.NewDisk(log.NewMemFS())
-		l := open(t, d, "d", smallSegments)
+		l := openLog(t, d, "d", smallSegments)
 		var times []int64
 		base := int64(1000)
 		for range 40 + rng.Intn(40) {
@@ -298,7 +302,7 @@ func TestOffsetAtIsWhatAScanFinds(t *testing.T) {
 				base += int64(rng.Intn(5)) - 1
 				batch[j] = base + int64(rng.Intn(20))
 			}
-			_, err := l.Append(0, timed(batch...))
+			_, err := l.Append(0, batchWithTimes(batch...))
 			require.NoError(t, err)
 			times = append(times, batch...)
 			if rng.Intn(15) == 0 {
@@ -315,7 +319,7 @@ func TestOffsetAtIsWhatAScanFinds(t *testing.T) {
 				at, upTo := 990+rng.Int63n(base-950), log.Offset(rng.Intn(len(times)+2))
 				want, found := log.Offset(0), false
 				for o := l.Start(); o < min(upTo, l.End()); o++ {
-					// upTo bounds whole batches.
+					// A batch counts only if it lies entirely below upTo.
 					data, err := l.Read(o, upTo, 1)
 					require.NoError(t, err)
 					if len(data) > 0 && times[o] >= at {
@@ -334,56 +338,56 @@ func TestOffsetAtIsWhatAScanFinds(t *testing.T) {
 			require.NoError(t, l.DeleteBefore(l.End()/3))
 			check(l)
 		}
-		how := endings[i%len(endings)]
-		l = reopened(t, d, l, how, smallSegments)
+		how := shutdownModes[i%len(shutdownModes)]
+		l = reopenAfter(t, d, l, how, smallSegments)
 		check(l)
-		// Whatever becomes of the hints, the answer is the same.
+		// Missing or corrupt sidecar files must not change the results.
 		require.NoError(t, l.Close())
 		for _, suffix := range []string{".sum", ".index", ".timeindex"} {
-			for _, name := range files(t, d, suffix) {
+			for _, name := range listFiles(t, d, suffix) {
 				switch rng.Intn(4) {
 				case 0:
 					require.NoError(t, d.Remove("d/"+name))
 				case 1:
-					// Not in the version, which would say that another program wrote it; a short
-					// file has no such byte.
+					// Skip the version field, which could make the file look newer instead of
+					// corrupt. The error is ignored because a short file may not have this byte.
 					_ = d.FlipBit("d/"+name, 6+rng.Int63n(30), uint(rng.Intn(8)))
 				}
 			}
 		}
-		l = open(t, d, "d", smallSegments)
+		l = openLog(t, d, "d", smallSegments)
 		check(l)
 		require.NoError(t, l.Close())
-		l = open(t, d, "d", smallSegments)
+		l = openLog(t, d, "d", smallSegments)
 		check(l)
-		require.Len(t, files(t, d, ".sum"), len(files(t, d, ".log"))-1, "seals were made again")
+		require.Len(t, listFiles(t, d, ".sum"), len(listFiles(t, d, ".log"))-1, "the seals were rebuilt")
 	}
 }
 
-func TestASegmentThatIsMissingAtTheFrontIsDamage(t *testing.T) {
+func TestMissingFirstSegmentIsCorruption(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 60)
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 60)
 	require.NoError(t, l.Close())
 	require.NoError(t, d.Remove("d/00000000000000000000.log"))
 	_, _, err := log.Open(d, "d", smallSegments)
 	require.ErrorIs(t, err, log.ErrCorrupt)
 }
 
-func TestAViewOfALiveLogTouchesNothing(t *testing.T) {
+func TestViewOfLiveLogIsReadOnly(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := open(t, d, "d", smallSegments)
-	fill(t, l, 30)
+	l := openLog(t, d, "d", smallSegments)
+	appendBatches(t, l, 30)
 	_, err := l.Flush()
 	require.NoError(t, err)
-	fill(t, l, 1)
+	appendBatches(t, l, 1)
 	before := d.Mutations()
 
 	v, rec, err := log.View(d, "d", smallSegments)
 	require.NoError(t, err)
 	require.False(t, rec.Lost)
 	require.Equal(t, log.Offset(62), v.End())
-	require.Equal(t, values(t, l, 0), values(t, v, 0))
+	require.Equal(t, readValues(t, l, 0), readValues(t, v, 0))
 	off, ok, err := v.OffsetAt(1100, v.End())
 	require.NoError(t, err)
 	require.True(t, ok)
@@ -395,15 +399,15 @@ func TestAViewOfALiveLogTouchesNothing(t *testing.T) {
 	} {
 		require.ErrorIs(t, err, log.ErrReadOnly, call)
 	}
-	_, err = v.Append(9, timed(1))
+	_, err = v.Append(9, batchWithTimes(1))
 	require.ErrorIs(t, err, log.ErrReadOnly)
 	_, err = v.Flush()
 	require.ErrorIs(t, err, log.ErrReadOnly)
 	require.NoError(t, v.Close())
 	require.Equal(t, before, d.Mutations())
 
-	// A batch that is being written is not there yet.
-	f, err := d.Open("d/" + files(t, d, ".log")[len(files(t, d, ".log"))-1])
+	// A view ignores a partly written batch.
+	f, err := d.Open("d/" + listFiles(t, d, ".log")[len(listFiles(t, d, ".log"))-1])
 	require.NoError(t, err)
 	size, err := f.Size()
 	require.NoError(t, err)
@@ -418,10 +422,10 @@ func TestAViewOfALiveLogTouchesNothing(t *testing.T) {
 func TestDeleteRecordsBeforeIsExactAndDurable(t *testing.T) {
 	for _, how := range []string{"closed", "killed", "power failed"} {
 		d := logtest.NewDisk(log.NewMemFS())
-		l := open(t, d, "d", smallSegments)
-		fill(t, l, 10) // two records per batch
+		l := openLog(t, d, "d", smallSegments)
+		appendBatches(t, l, 10) // two records per batch
 		require.NoError(t, l.DeleteRecordsBefore(5))
-		l = reopened(t, d, l, how, smallSegments)
+		l = reopenAfter(t, d, l, how, smallSegments)
 		require.EqualValues(t, 4, l.Start(), how)
 		require.EqualValues(t, 5, l.FirstLive(), how)
 		found, _, err := l.OffsetAt(0, l.End())
@@ -436,8 +440,8 @@ func TestDeleteRecordsBeforeIsExactAndDurable(t *testing.T) {
 		require.ErrorIs(t, err, log.ErrNewer, "an earlier release must not serve the deleted record")
 
 		require.NoError(t, l.Truncate(4))
-		fill(t, l, 1)
-		l = reopened(t, d, l, how, smallSegments)
+		appendBatches(t, l, 1)
+		l = reopenAfter(t, d, l, how, smallSegments)
 		require.EqualValues(t, 4, l.FirstLive(), "%s: a new record at the deleted offset is live", how)
 		_, err = log.ReadFile(d, "d/bounds", boundsMagic, 1)
 		require.NoError(t, err)
@@ -446,14 +450,14 @@ func TestDeleteRecordsBeforeIsExactAndDurable(t *testing.T) {
 
 func TestCloseSegmentRollsAtTheNextAppend(t *testing.T) {
 	fsys := log.NewMemFS()
-	l := open(t, fsys, "d", log.Config{})
-	fill(t, l, 1)
+	l := openLog(t, fsys, "d", log.Config{})
+	appendBatches(t, l, 1)
 	l.CloseSegment(0)
-	require.Len(t, files(t, fsys, ".log"), 1, "an idle log gets no new file")
+	require.Len(t, listFiles(t, fsys, ".log"), 1, "an idle log gets no new file")
 	require.False(t, l.OnlyWrites(0, 1))
-	fill(t, l, 1)
+	appendBatches(t, l, 1)
 	l.CloseSegment(0) // no longer the active segment
-	fill(t, l, 1)
+	appendBatches(t, l, 1)
 	require.Len(t, l.Segments(), 2)
 	require.EqualValues(t, 2, l.ActiveBase())
 }

@@ -10,19 +10,19 @@ import (
 )
 
 var (
-	seedsFlag = flag.Int("log.seeds", 0, "run each random test with this many seeds, from log.first on; 0: its own number")
-	firstFlag = flag.Int64("log.first", 0, "the first seed of each random test, as it was printed by one that failed; 0: the time")
+	seedsFlag     = flag.Int("log.seeds", 0, "run each random test with this many seeds, from log.first on; 0: its own number")
+	firstSeedFlag = flag.Int64("log.first", 0, "the first seed of each random test, as it was printed by one that failed; 0: the time")
 )
 
-// eachSeed runs a random test for some seeds, which name the subtests. What fails
-// is run again with -log.first and the seed.
-func eachSeed(t *testing.T, usual int, run func(t *testing.T, seed int64)) {
-	first, n := *firstFlag, *seedsFlag
+// forEachSeed runs a randomized test as one subtest per seed. To reproduce a failure, pass the seed
+// in the subtest's name to -log.first.
+func forEachSeed(t *testing.T, defaultSeeds int, run func(t *testing.T, seed int64)) {
+	first, n := *firstSeedFlag, *seedsFlag
 	if first == 0 {
 		first = time.Now().UnixNano()
 	}
 	if n == 0 {
-		n = usual
+		n = defaultSeeds
 	}
 	for i := range int64(n) {
 		seed := first + i
@@ -30,8 +30,9 @@ func eachSeed(t *testing.T, usual int, run func(t *testing.T, seed int64)) {
 	}
 }
 
-// share returns how many of n repetitions this run plays: all with -log.seeds.
-func share(n int) int {
+// sampleCount returns how many of n repetitions to run. With -log.seeds that is all of them, and
+// otherwise sample.Of decides.
+func sampleCount(n int) int {
 	if *seedsFlag > 0 {
 		return n
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A small file in memory is replaced in one step, as on a disk: a reader of the old one goes on, and
-// the bytes of files without a name do not count.
-func TestAMemFSReplacesSmallFiles(t *testing.T) {
+// WriteFile replaces a file atomically on a MemFS, as on a real disk. An open handle still reads
+// the old contents, and unlinked files do not count as used space.
+func TestWriteFileReplacesAtomicallyOnMemFS(t *testing.T) {
 	m := NewMemFS()
 	require.NoError(t, m.MkdirAll("d"))
 	require.NoError(t, WriteFile(m, "d/f", 7, 1, []byte("old")))
@@ -40,7 +40,7 @@ func TestAMemFSReplacesSmallFiles(t *testing.T) {
 	require.Equal(t, []string{"dir"}, names)
 }
 
-func TestReadFileRefusesWhatWasNotWritten(t *testing.T) {
+func TestReadFileRejectsCorruptOrNewerFile(t *testing.T) {
 	fsys := NewMemFS()
 	_, err := ReadFile(fsys, "f", 1, 1)
 	require.ErrorIs(t, err, fs.ErrNotExist)

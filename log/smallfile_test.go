@@ -13,16 +13,16 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// inTurn calls do with 0 to n-1.
-func inTurn(n int, do func(i int)) {
+// runSequentially calls do with each of 0 to n-1 in order.
+func runSequentially(n int, do func(i int)) {
 	for i := range n {
 		do(i)
 	}
 }
 
-// The files are durable, all but the one that the disk has refused and the one that had an error.
+// All files become durable, except for one whose creation fails and one that already had an error.
 // Each directory is synced once.
-func TestWriteFilesWritesEachThatItCan(t *testing.T) {
+func TestWriteFilesContinuesAfterErrors(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	require.NoError(t, log.MakeDir(disk, "a"))
 	require.NoError(t, log.MakeDir(disk, "b"))
@@ -39,7 +39,7 @@ func TestWriteFilesWritesEachThatItCan(t *testing.T) {
 	})
 	disk.Inject(logtest.Fault{Op: logtest.Create, Name: "1.tmp", Err: syscall.ENOSPC})
 	before := errors.New("before")
-	errs := log.WriteFiles(disk, files, []error{5: before}, inTurn)
+	errs := log.WriteFiles(disk, files, []error{5: before}, runSequentially)
 	require.Equal(t, 2, syncs)
 	require.NoError(t, disk.PowerFail(nil))
 	for i, f := range files {
@@ -59,14 +59,14 @@ func TestWriteFilesWritesEachThatItCan(t *testing.T) {
 	}
 }
 
-// An error of a sync is final for the files that it covers, and for no others.
-func TestWriteFilesNamesTheFilesOfAFailedSync(t *testing.T) {
+// A failed sync yields ErrFailed only for the files that it covers.
+func TestWriteFilesReportsFailedSyncPerFile(t *testing.T) {
 	for _, op := range []logtest.Op{logtest.Sync, logtest.SyncDir} {
 		disk := logtest.NewDisk(log.NewMemFS())
 		require.NoError(t, log.MakeDir(disk, "a"))
 		require.NoError(t, log.MakeDir(disk, "b"))
 		disk.FailNth(op, 2, syscall.EIO)
-		errs := log.WriteFiles(disk, []log.SmallFile{{Name: "a/f"}, {Name: "b/f"}}, make([]error, 2), inTurn)
+		errs := log.WriteFiles(disk, []log.SmallFile{{Name: "a/f"}, {Name: "b/f"}}, make([]error, 2), runSequentially)
 		require.NoError(t, errs[0])
 		require.ErrorIs(t, errs[1], log.ErrFailed)
 	}

@@ -12,31 +12,31 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A roomy disk says how much room it has.
-type roomy struct {
+// A freeSpaceFS reports a configurable amount of free space, and counts the queries.
+type freeSpaceFS struct {
 	log.FS
-	room  int64
-	asked int
-	err   error
+	free    int64
+	queries int
+	err     error
 }
 
-func (r *roomy) Room(string) (int64, error) { r.asked++; return r.room, r.err }
+func (r *freeSpaceFS) Room(string) (int64, error) { r.queries++; return r.free, r.err }
 
-func TestAppendsAreRefusedBeforeTheReserveIsTouched(t *testing.T) {
-	d := &roomy{FS: log.NewMemFS(), room: 10_000}
+func TestSpaceRejectsAppendsThatWouldUseReserve(t *testing.T) {
+	d := &freeSpaceFS{FS: log.NewMemFS(), free: 10_000}
 	space := log.NewSpace(d, "d", 5_000)
-	l := open(t, d, "d", log.Config{Space: space})
-	other := open(t, d, "e", log.Config{Space: space})
+	l := openLog(t, d, "d", log.Config{Space: space})
+	other := openLog(t, d, "e", log.Config{Space: space})
 	b := batchOf("a value")
-	for range 30 { // of about 80 bytes: less than the 5,000 that may be used
+	for range 30 { // about 80 bytes each, well within the 5,000 available
 		_, err := l.Append(0, b)
 		require.NoError(t, err)
-		d.room -= int64(len(b))
+		d.free -= int64(len(b))
 	}
-	require.Less(t, d.asked, 8, "half of what is left is used without asking")
+	require.Less(t, d.queries, 8, "half of the available space is used without a query")
 
-	d.room = 5_050
-	for range 30 { // what it still thinks it has
+	d.free = 5_050
+	for range 30 { // use up the allowance from the last query
 		if _, err := other.Append(0, b); err != nil {
 			break
 		}
@@ -48,17 +48,17 @@ func TestAppendsAreRefusedBeforeTheReserveIsTouched(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, int64(5_050), full.Room)
 	end := l.End()
-	_, err = l.Replicate(placed(b, end, 0))
+	_, err = l.Replicate(copyAtOffset(b, end, 0))
 	require.ErrorIs(t, err, log.ErrFull)
 	require.Equal(t, end, l.End())
 	_, err = l.Flush()
-	require.NoError(t, err, "what is there can be made safe")
-	require.NoError(t, l.DeleteBefore(10), "and removed")
+	require.NoError(t, err, "a full log can still be flushed")
+	require.NoError(t, l.DeleteBefore(10), "records can still be deleted")
 
-	d.room = 20_000
-	appendTo(t, l, 0, "there is room again")
+	d.free = 20_000
+	appendValues(t, l, 0, "there is room again")
 	broken := errors.New("broken")
-	d.room, d.err = 0, broken
+	d.free, d.err = 0, broken
 	for range 1000 {
 		if _, err = l.Append(0, b); err != nil {
 			break
@@ -67,13 +67,13 @@ func TestAppendsAreRefusedBeforeTheReserveIsTouched(t *testing.T) {
 	require.ErrorIs(t, err, broken)
 }
 
-func placed(b log.Batch, first log.Offset, epoch log.Epoch) log.Batch {
+func copyAtOffset(b log.Batch, first log.Offset, epoch log.Epoch) log.Batch {
 	c := append(log.Batch(nil), b...)
 	c.Place(first, epoch)
 	return c
 }
 
-func TestTheRealDiskTellsItsRoom(t *testing.T) {
+func TestOSReportsFreeSpace(t *testing.T) {
 	r, ok := log.OS().(log.Roomer)
 	if !ok {
 		t.Skip("not on this system")
@@ -85,7 +85,7 @@ func TestTheRealDiskTellsItsRoom(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestNoRoomIsNoFailure(t *testing.T) {
+func TestNoRoomMatchesDiskFullButNotFailedSync(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	require.NoError(t, disk.MkdirAll("d"))
 	disk.FailNth(logtest.Sync, 1, syscall.ENOSPC)
@@ -98,7 +98,7 @@ func TestNoRoomIsNoFailure(t *testing.T) {
 		{log.WriteFile(disk, "d/f", 1, 1, nil), true},
 		{&log.FullError{}, true},
 		{fmt.Errorf("write: %w", syscall.EDQUOT), true},
-		{failed, false}, // who knows what a sync has written
+		{failed, false}, // a failed sync is permanent, whatever its cause
 		{syscall.EIO, false},
 		{nil, false},
 	} {
@@ -106,8 +106,8 @@ func TestNoRoomIsNoFailure(t *testing.T) {
 	}
 }
 
-// A shortage is known before records are refused, and asks for more than is just enough.
-func TestASpaceSaysHowMuchToDelete(t *testing.T) {
+// Shortage becomes positive before appends are rejected, and includes a safety margin.
+func TestSpaceShortageReportsBytesToDelete(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	space := log.NewSpace(disk, ".", 100)
 	require.Zero(t, space.Shortage())

@@ -12,12 +12,12 @@ import (
 
 func TestSaveTailKeepsRecordsThatAreTruncated(t *testing.T) {
 	d, _ := closedLog(t)
-	l := open(t, d, "d", smallSegments)
-	next, end, before := l.Start(), l.End(), files(t, d, "")
+	l := openLog(t, d, "d", smallSegments)
+	next, end, before := l.Start(), l.End(), listFiles(t, d, "")
 	d.FailNth(logtest.Write, 2, syscall.ENOSPC)
 	_, err := l.SaveTail(next)
 	require.True(t, log.NoRoom(err))
-	require.Equal(t, before, files(t, d, ""), "a failed attempt leaves no file")
+	require.Equal(t, before, listFiles(t, d, ""), "a failed attempt leaves no file")
 
 	_, err = l.SaveTail(next)
 	require.NoError(t, err)
@@ -27,7 +27,7 @@ func TestSaveTailKeepsRecordsThatAreTruncated(t *testing.T) {
 	_, err = log.DropAside(d, "d")
 	require.NoError(t, err)
 
-	for data := bytesOf(t, d, files(t, d, ".truncated")[0]); len(data) > 0; {
+	for data := fileContents(t, d, listFiles(t, d, ".truncated")[0]); len(data) > 0; {
 		var b log.Batch
 		b, data, err = log.SplitBatch(data)
 		require.NoError(t, err)

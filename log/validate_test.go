@@ -36,7 +36,7 @@ func TestHeaderLimitAppliesOnlyToNewBatches(t *testing.T) {
 		require.ErrorIs(t, err, ErrTooLarge)
 		require.ErrorContains(t, err, "65537 headers")
 
-		_, err = l.Append(0, stored) // as an earlier release did
+		_, err = l.Append(0, stored) // an earlier release accepted such batches
 		require.NoError(t, err)
 		_, found, err := l.OffsetAt(1000, 1)
 		require.NoError(t, err)
@@ -122,7 +122,7 @@ func TestDecompressionWaitsForBudget(t *testing.T) {
 func TestUnderstatedGzipSizeIsChargedInFull(t *testing.T) {
 	records := singleRecord(NoCompression, 2*maxSmallBatchBytes, 0)[BatchOverhead:]
 	last := len(records) - 1
-	b := sealed(Gzip, 1, append(gzipped(t, records[:last]), gzipped(t, records[last:])...))
+	b := batchWithPayload(Gzip, 1, append(gzipped(t, records[:last]), gzipped(t, records[last:])...))
 	require.Equal(t, 1, b.InflatedSize())
 	budget, calls := newInflateBudget(), 0
 	require.NoError(t, budget.withRecords(t.Context(), b, MaxInflatedBytes, func(got []byte) error {
@@ -134,14 +134,15 @@ func TestUnderstatedGzipSizeIsChargedInFull(t *testing.T) {
 	require.Equal(t, 1, calls)
 }
 
-// Decompression within the budget agrees with plain decompression, and the estimate is an upper bound.
+// Decompression within the budget agrees with plain decompression, and InflatedSize is an upper
+// bound for all codecs but gzip.
 func FuzzInflatedSize(f *testing.F) {
 	for _, codec := range codecs {
 		f.Add(uint8(codec), []byte(singleRecord(codec, 500, 3)[BatchOverhead:]))
 	}
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
 		const limit = 2 * maxSmallBatchBytes
-		b := sealed(Compression(codec%5), 1, data)
+		b := batchWithPayload(Compression(codec%5), 1, data)
 		want, wantErr := inflate(b.Compression(), data, limit)
 		err := newInflateBudget().withRecords(t.Context(), b, limit, func(got []byte) error {
 			require.True(t, bytes.Equal(want, got))
