@@ -2,10 +2,8 @@ package logtest
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"maps"
-	"path/filepath"
 
 	"github.com/samsalog/samsa/log"
 )
@@ -96,118 +94,3 @@ func (n *inode) durableState() (size int64, old map[int64][]byte) {
 	}
 	return n.layers[0].size, old
 }
-
-// A dirChange is the effect of one call on a directory: it removes the entry drop, adds the entry
-// add, or both.
-type dirChange struct {
-	drop, add string
-	inode     *inode // file that add refers to
-}
-
-func (c dirChange) apply(names map[string]*inode) {
-	if c.drop != "" {
-		delete(names, c.drop)
-	}
-	if c.add != "" {
-		names[c.add] = c.inode
-	}
-}
-
-// A dirState tracks the files of a directory: the durable entries, the unsynced changes, and the
-// current entries that result from both.
-type dirState struct {
-	durable      map[string]*inode
-	changes      []dirChange
-	current      map[string]*inode
-	syncFailedIn int // see inode.syncFailedIn
-}
-
-// record applies c to the current entries and adds it to the unsynced changes.
-func (dir *dirState) record(c dirChange) {
-	dir.changes = append(dir.changes, c)
-	c.apply(dir.current)
-	if c.inode != nil {
-		c.inode.refs++
-	}
-}
-
-// parentDir returns the directory that contains name, and the base name. d.mu must be held.
-func (d *Disk) parentDir(name string) (*dirState, string, error) {
-	path, base := filepath.Split(name)
-	if len(path) > 1 {
-		path = path[:len(path)-1]
-	}
-	if dir := d.dirs[path]; dir != nil { // fast path: the directory part is already clean
-		return dir, base, nil
-	}
-	path, base = filepath.Split(filepath.Clean(name))
-	dir, err := d.loadDir(path)
-	return dir, base, err
-}
-
-// loadDir returns the state of a directory, reading it from the underlying FS on first use. d.mu
-// must be held.
-func (d *Disk) loadDir(path string) (*dirState, error) {
-	if dir := d.dirs[path]; dir != nil {
-		return dir, nil
-	}
-	path = filepath.Clean(path)
-	if dir := d.dirs[path]; dir != nil {
-		return dir, nil
-	}
-	names, err := d.visibleNames(path)
-	if err != nil {
-		return nil, err
-	}
-	dir := &dirState{durable: map[string]*inode{}, current: map[string]*inode{}}
-	for _, name := range names {
-		full := filepath.Join(path, name)
-		if _, err := d.underlying.ReadDir(full); err == nil {
-			continue // subdirectories are tracked separately
-		}
-		size, err := d.fileSize(full)
-		if err != nil {
-			continue // ignore sockets, running executables and other users' files
-		}
-		n := &inode{path: full, name: full, size: size, refs: 1}
-		dir.durable[name], dir.current[name] = n, n
-	}
-	d.dirs[path] = dir
-	return dir, nil
-}
-
-func (d *Disk) fileSize(path string) (int64, error) {
-	f, err := d.underlying.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	size, err := f.Size()
-	return size, errors.Join(err, f.Close())
-}
-
-// commitChanges makes the first n changes of a directory durable. It deletes the files that thereby
-// lose their last reference, because no power failure can restore them.
-func (d *Disk) commitChanges(dir *dirState, n int) error {
-	var lost []*inode
-	for _, c := range dir.changes[:n] {
-		for _, name := range []string{c.drop, c.add} {
-			old := dir.durable[name]
-			if old == nil {
-				continue
-			}
-			if old.refs--; old.refs == 0 {
-				lost = append(lost, old)
-			}
-		}
-		c.apply(dir.durable)
-	}
-	dir.changes = dir.changes[n:]
-	for _, old := range lost {
-		if err := d.underlying.Remove(old.path); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func hiddenName(i int) string { return fmt.Sprintf("%s%06d", hiddenPrefix, i) }
