@@ -26,31 +26,33 @@ var allowedImports = map[string][]string{
 	"transport/wire":   {},
 	"internal":         {},
 	"internal/metrics": {},
+	"internal/topics":  {},
 
 	// rules, and the runtime around them
 	"partition": {"log", "transport/wire", "internal/metrics"},
-	"replica":   {"log", "partition", "transport/wire", "internal/metrics"},
+	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/topics"},
 	"offsets":   {"log", "partition", "transport/wire"},
 	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics"},
 
 	// assembly
-	"internal/protocol": {"log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire"},
+	"internal/protocol": {"log", "partition", "offsets", "group", "transport", "transport/wire"},
 	"internal/cluster": {
-		"internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
+		"internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
 	},
 	"internal/broker": {
-		"internal/protocol", "internal/cluster", "log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
+		"internal/protocol", "internal/cluster", "internal/topics",
+		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
 	// API
 	".": {
-		"internal/broker", "internal/cluster", "internal/protocol", "internal/metrics",
+		"internal/broker", "internal/cluster", "internal/protocol", "internal/metrics", "internal/topics",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
 	// adapters
 	"internal/kafka": {
-		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport",
+		".", "internal/cluster", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport",
 	},
 	"transport/kafka":           {".", "internal/kafka", "transport"},
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},

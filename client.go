@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition/produce"
 )
 
@@ -182,7 +182,7 @@ func (c *Client) Topics() []string {
 	c.router.SyncBestEffort()
 	var names []string
 	for _, t := range c.router.View.Topics() {
-		if !protocol.IsInternalTopic(t.Config.Name) {
+		if !topics.IsInternal(t.Config.Name) {
 			names = append(names, t.Config.Name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -50,9 +51,9 @@ func (s *Server) readSession(ctx context.Context, req partition.SessionRequest, 
 // the configuration that it sends for one is ignored.
 func (s *Server) createTopic(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
 	name := req.Config.Name
-	if protocol.IsInternalTopic(name) {
+	if topics.IsInternal(name) {
 		req.Config = partition.TopicConfig{Name: name}
-	} else if internal, collides := protocol.InternalTopicFold(name); collides {
+	} else if internal, collides := topics.InternalFold(name); collides {
 		// Topic names must differ by more than case, so this one would block the internal topic.
 		if _, exists := s.view.Topic(name); !exists {
 			text := fmt.Sprintf("name %q differs from topic %q by case alone", name, internal)

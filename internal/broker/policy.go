@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -143,7 +143,7 @@ func authorizeListGroups(_ context.Context, a *authorizer, _ group.ListRequest) 
 // authorizeCreateTopic lets any client create an internal topic, because such a topic is created
 // on first use: the offsets topic, for example, by the first consumer with a group.
 func authorizeCreateTopic(_ context.Context, a *authorizer, req partition.CreateTopicRequest) decision[partition.CreateTopicResponse] {
-	if protocol.IsInternalTopic(req.Config.Name) {
+	if topics.IsInternal(req.Config.Name) {
 		return decision[partition.CreateTopicResponse]{allowed: true}
 	}
 	code, reason := a.check(opCreate, req.Config.Name, "")

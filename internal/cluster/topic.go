@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -39,7 +39,7 @@ func (r *Router) FindUserTopic(ctx context.Context, op, name string) (partition.
 
 // CheckNotInternal returns an error if name is an internal topic, which applications may only read.
 func CheckNotInternal(name string) error {
-	if protocol.IsInternalTopic(name) {
+	if topics.IsInternal(name) {
 		return fmt.Errorf("%w: %q is Samsa's own", partition.InvalidTopic, name)
 	}
 	return nil

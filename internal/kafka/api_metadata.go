@@ -5,8 +5,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -81,7 +81,7 @@ func (l *Listener) topicMetadata(nodes []node, t partition.Topic) kmsg.MetadataR
 	if t.Config.Name != "" {
 		out.Topic = &t.Config.Name
 	}
-	out.TopicID, out.IsInternal = t.ID, t.Config.Name == control.OffsetsTopic
+	out.TopicID, out.IsInternal = t.ID, topics.IsInternal(t.Config.Name)
 	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i, st := range t.Partitions {
 		p := &out.Partitions[i]

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
 // OffsetsTopic is the internal topic of the consumer groups. The first use of a group creates it,
 // possibly before all brokers have registered, so it starts with one replica per active broker, up
 // to three, and gains more as brokers join.
-const OffsetsTopic = "__consumer_offsets"
+const OffsetsTopic = topics.Offsets
 
 const (
 	offsetsPartitions = 8

@@ -1,6 +1,9 @@
 package control
 
-import "github.com/samsalog/samsa/partition"
+import (
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+)
 
 // deleteTopic handles a request to delete a topic.
 type deleteTopic struct {
@@ -22,7 +25,7 @@ func (r *deleteTopic) evaluate(p *plan) any {
 		return r.errorResponse(partition.UnknownTopic)
 	case !ok: // the topic existed, so this request or a duplicate has deleted it
 		return r.success(t, "")
-	case topic.Config.Name == OffsetsTopic:
+	case topics.IsInternal(topic.Config.Name):
 		return r.reject(partition.InvalidTopic, internalTopicText)
 	case r.attempts >= maxAttempts:
 		return r.errorResponse(partition.NotAttempted)
@@ -66,7 +69,7 @@ func (r *addPartitions) evaluate(p *plan) any {
 	switch {
 	case r.req.Total == have:
 		return r.success(t, "")
-	case cfg.Name == OffsetsTopic:
+	case topics.IsInternal(cfg.Name):
 		return r.reject(partition.InvalidTopic, internalTopicText)
 	case r.req.Total < have:
 		return r.reject(partition.InvalidTopic, "it has %d partitions, and they cannot be taken away", have)
@@ -113,7 +116,7 @@ func (r *alterTopic) evaluate(p *plan) any {
 		return r.reject(partition.InvalidTopic, "%s", errorText(reason))
 	case cfg == topic.Config:
 		return r.success(t, "")
-	case cfg.Name == OffsetsTopic:
+	case topics.IsInternal(cfg.Name):
 		return r.reject(partition.InvalidTopic, internalTopicText)
 	case r.attempts >= maxAttempts:
 		return r.errorResponse(partition.NotAttempted)
@@ -150,7 +153,7 @@ func (r *alterTopic) evaluate(p *plan) any {
 // partitions the same new number of replicas (rule C17).
 func (p *plan) syncReplicationFactor(id partition.UUID) {
 	topic, ok := p.c.table.TopicByID(id)
-	if !ok || topic.Config.Name == OffsetsTopic || p.topicTouched(topic) {
+	if !ok || topics.IsInternal(topic.Config.Name) || p.topicTouched(topic) {
 		return
 	}
 	changed := topic.Config

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -63,7 +64,7 @@ func (r *createTopic) responseIfExists(t *partition.Table) any {
 	name := r.req.Config.Name
 	if topic, ok := t.Topic(name); ok {
 		resp := partition.CreateTopicResponse{Topic: topic.ID, Offset: t.Offset()}
-		if err := topic.Config.Mismatch(r.req.Config); err != nil && name != OffsetsTopic {
+		if err := topic.Config.Mismatch(r.req.Config); err != nil && !topics.IsInternal(name) {
 			resp.Code, resp.Text = partition.TopicExists, errorText(err)
 		}
 		return resp

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/local"
 )
 
@@ -85,10 +85,10 @@ func (n *Node) validateBatch(ctx context.Context, r *Replica, batch log.Batch, b
 }
 
 // writableReplica is [Node.leaderReplica] for a client that appends or deletes records. It rejects
-// the offsets topic, which only the group coordinators change, through [LeaderLog].
+// internal topics, which only the coordinators change, through [LeaderLog].
 func (n *Node) writableReplica(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
 	r, role, code := n.leaderReplica(ctx, id, epoch)
-	if code == partition.OK && r.Topic.Name == control.OffsetsTopic {
+	if code == partition.OK && topics.IsInternal(r.Topic.Name) {
 		return nil, nil, partition.InvalidTopic
 	}
 	return r, role, code

@@ -10,8 +10,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/control"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -137,7 +137,7 @@ func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) [
 		return all
 	}
 	for _, t := range mgr.router.View.Topics() {
-		if name := t.Config.Name; name != control.OffsetsTopic && pattern.MatchString(name) && !slices.Contains(names, name) {
+		if name := t.Config.Name; !topics.IsInternal(name) && pattern.MatchString(name) && !slices.Contains(names, name) {
 			all = append(all, name)
 		}
 	}
