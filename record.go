@@ -51,7 +51,7 @@ type (
 	//
 	//	SegmentAge         time.Duration // roll segments at least this often; by default, as often as retention and compaction require
 	//	MinCompactionLag   time.Duration // how long a record is safe from compaction; zero or -1 for no minimum
-	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is removed within this time; default a day; -1 for no limit
+	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is removed within this time; default MinCompactionLag plus a day; -1 for no limit
 	//	TombstoneRetention time.Duration // how long a tombstone outlives the values that it deletes; default a day; -1 for no limit
 	//	CompactAndDelete   bool          // compact, and also apply Retention and RetentionBytes
 	TopicConfig = partition.TopicConfig

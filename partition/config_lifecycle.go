@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -34,8 +35,9 @@ func (c TopicConfig) hasLifecycle() bool {
 // withLifecycleDefaults replaces zero lifecycle settings by their explicit equivalents.
 func (c TopicConfig) withLifecycleDefaults() TopicConfig {
 	c.SegmentAge = cmp.Or(c.SegmentAge, -1)
+	minLag := min(max(c.MinCompactionLag, 0), math.MaxInt64-DefaultMaxCompactionLag)
 	c.MinCompactionLag = cmp.Or(c.MinCompactionLag, -1)
-	c.MaxCompactionLag = cmp.Or(c.MaxCompactionLag, DefaultMaxCompactionLag)
+	c.MaxCompactionLag = cmp.Or(c.MaxCompactionLag, minLag+DefaultMaxCompactionLag)
 	c.TombstoneRetention = cmp.Or(c.TombstoneRetention, DefaultTombstoneRetention)
 	return c
 }

@@ -92,3 +92,9 @@ func TestLifecycleSettingsValidateMatchAndChange(t *testing.T) {
 		require.ErrorContains(t, changed.Validate(), want)
 	}
 }
+
+func TestDefaultMaxCompactionLagIsADayAboveTheMinimum(t *testing.T) {
+	have := TopicConfig{Name: "t", Compact: true, MinCompactionLag: time.Hour}
+	require.True(t, have.Matches(TopicConfig{Name: "t", MaxCompactionLag: 25 * time.Hour}))
+	require.False(t, have.Matches(TopicConfig{Name: "t", MaxCompactionLag: 24 * time.Hour}))
+}
