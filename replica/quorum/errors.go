@@ -64,8 +64,9 @@ func (e *CorruptError) Error() string {
 	if e.Err != nil {
 		reason = fmt.Sprintf("%s: %v", e.Reason, e.Err)
 	}
-	return fmt.Sprintf("the quorum's files are damaged: %s; if most of the other voters run, start this broker "+
-		"with an empty directory, and let it in by Client.AddVoter; keep the old directory, which may hold the only replica of a partition", reason)
+	return fmt.Sprintf("the quorum's files are damaged: %s; keep this directory, which may hold the only replica of a partition; "+
+		"if the other voters have a controller without this broker, start it with an empty directory and call Client.AddVoter; "+
+		"if it is the only voter, restore its directory from a backup", reason)
 }
 
 // Is reports whether target is [ErrCorrupt] or [log.ErrCorrupt].

@@ -169,7 +169,7 @@ func TestOpenRejectsStateOfAnotherDirectoryID(t *testing.T) {
 	_, err := openStorage(cfg)
 	require.ErrorIs(t, err, ErrIdentity)
 	require.ErrorContains(t, err, fmt.Sprint("directory ", testDirectoryID(1)))
-	require.ErrorContains(t, err, "or remove "+quorumPath)
+	require.ErrorContains(t, err, "move "+quorumPath+" aside")
 	require.NoError(t, logtest.RemoveTree(disk, quorumPath))
 	s, err := openStorage(cfg)
 	require.NoError(t, err)
