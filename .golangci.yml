@@ -36,7 +36,7 @@ linters:
         - (io.Closer).Close
         - (net.Conn).Close
         - (net.Listener).Close
-        - (github.com/samsalog/samsa/log.File).Close
+        - (github.com/samsalog/samsa/log/vfs.File).Close
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
@@ -49,8 +49,7 @@ linters:
           arguments: [disableStutteringCheck]
         - name: package-comments
     staticcheck:
-      # Comments here begin with an article or the thing itself, and error texts may
-      # begin with the name of a field.
+      # Doc comments may begin with an article, and error texts with the name of a field.
       checks: [all, -ST1000, -ST1005, -ST1020, -ST1021, -ST1022, -QF1001, -QF1008, -SA1004, -QF1002]
     forbidigo:
       analyze-types: true
@@ -58,11 +57,11 @@ linters:
         - pattern: ^fmt\.Print.*$
           msg: a library does not write to the terminal
         - pattern: ^os\.Exit$
-          msg: a library does not end its host
+          msg: a library does not exit the process
     depguard:
       rules:
         library:
-          files: [$all, "!$test", "!**/examples/**", "!**/*test/**"]
+          files: [$all, "!$test", "!**/examples/**", "!**/sqloffsets/billing/**", "!**/remote/rides/**", "!**/*test/**"]
           deny:
             - pkg: log$
               desc: log through the caller's *slog.Logger
@@ -75,22 +74,29 @@ linters:
             - pkg: github.com/stretchr/testify
               desc: test libraries stay out of users' binaries
         log:
-          files: ["**/log/*.go", "!$test"]
+          files: ["**/log/*.go", "**/log/vfs/*.go", "**/log/internal/**", "!$test"]
+          list-mode: lax
+          allow: [github.com/samsalog/samsa/log/vfs, github.com/samsalog/samsa/log/internal]
           deny:
             - pkg: github.com/samsalog/samsa
-              desc: package log is a leaf
-        transport:
-          files: ["**/transport/*.go", "**/transport/wire/*.go", "!$test"]
+              desc: package log depends only on its own subpackages
+        leaves:
+          files: ["**/transport/*.go", "**/transport/wire/*.go", "**/internal/metrics/*.go", "**/internal/topics/*.go", "!$test"]
           deny:
             - pkg: github.com/samsalog/samsa
-              desc: package transport is a leaf
+              desc: this package is a leaf
+        kmsg:
+          files: [$all, "!$test", "!**/internal/kafka/**", "!**/transport/kafka/**", "!**/examples/**"]
+          deny:
+            - pkg: github.com/twmb/franz-go
+              desc: only programs that use the Kafka adapters link franz-go
   exclusions:
     generated: lax
     rules:
-      # A comment says what the thing is, and may begin with "Name: " in a list.
+      # Doc comments in a list may begin with "Name:", and those of aliases with "Deprecated:".
       - linters: [revive]
         text: should be of the form
-      - path: examples/
+      - path: (examples|sqloffsets/billing|remote/rides)/
         linters: [forbidigo, revive]
       - path: (_test\.go|test/.*\.go)$
         linters: [errcheck, forbidigo, unconvert]

@@ -61,11 +61,11 @@ func serveKafka(ctx context.Context) error {
 var _ = func(broker *samsa.Broker, listener net.Listener) (*kafka.Listener, error) {
 	l, err := kafka.Listen(kafka.Config{
 		Client:    broker.Client(),
-		Listener:  listener,         // of net.Listen("tcp", ":9092")
+		Listener:  listener,         // from net.Listen("tcp", ":9092")
 		Advertise: "b.example:9092", // the address that clients dial
 		Peers:     map[samsa.BrokerID]string{1: "a.example:9092", 2: "b.example:9092", 3: "c.example:9092"},
 		TLS:       tlsConfig,
-		Secrets:   secrets, // what kafka.NewSecret has made of each user's password
+		Secrets:   secrets, // by user, from kafka.NewSecret
 	})
 	return l, err
 }
