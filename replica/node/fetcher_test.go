@@ -77,6 +77,7 @@ func (c *testCluster) interceptFetches(inspect func(from, to transport.Addr, req
 func TestIncrementalFetchOmitsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ids := newIdleCluster(t, 3, 30)
+		synctest.Wait() // the fetches that open the sessions may not have been sent yet
 		var fetches, named int
 		c.interceptFetches(func(_, _ transport.Addr, req replica.FetchRequest) bool {
 			fetches, named = fetches+1, named+len(req.Partitions)

@@ -295,6 +295,7 @@ func TestCloseFlushesCompletedResponses(t *testing.T) {
 		require.NoError(t, b.Close())
 		require.Less(t, time.Since(begun), closeGrace)
 		calls.Wait()
+		synctest.Wait() // the caller must see the connection close, or it would send the next request on it
 
 		b = joinAt(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 			return transport.Frame{Data: [][]byte{make([]byte, 8<<20)}}, nil
