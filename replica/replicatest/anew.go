@@ -10,72 +10,74 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// scrubPace is how often a process reads all that it holds.
-const scrubPace = 2 * time.Second
+// scrubInterval is the time between two scrubs of a process's replicas.
+const scrubInterval = 2 * time.Second
 
-// ail notes that the disk has lost some of what the log holds.
-func (c *copyOf) ail(err error) {
+// markDamaged records that part of the replica's log is corrupt, and schedules its repair.
+func (c *simReplica) markDamaged(err error) {
 	if c.Lost.Load() || !c.Health.MarkDamaged(err) {
 		return
 	}
-	c.p.w.note("damaged", c.p.id, int64(c.ID.Partition), 0)
-	c.p.w.tell("broker %d: %s: %v", c.p.id, c.mirror.part.name, err)
-	c.p.w.watch.ails(c, err)
-	c.p.lookAgain(c.ID)
+	c.p.w.trace("damaged", c.p.id, int64(c.ID.Partition), 0)
+	c.p.w.narrate("broker %d: %s: %v", c.p.id, c.model.partition.name, err)
+	c.p.w.observer.checkReportedDamage(c, err)
+	c.p.reconcileReplica(c.ID)
 }
 
-// report deals with an error of the disk that keeps records from being removed.
-func (c *copyOf) report(err error) {
+// handleCleanupError handles a disk error from retention or compaction.
+func (c *simReplica) handleCleanupError(err error) {
 	switch {
-	case errors.Is(err, log.ErrFailed), err != nil && c.p.down(err):
+	case errors.Is(err, log.ErrFailed), err != nil && c.p.isCrash(err):
 		c.p.Offline(err)
 	case errors.Is(err, log.ErrCorrupt):
-		c.ail(err)
+		c.markDamaged(err)
 	}
 }
 
-// scrub reads all that is flushed, past what is in memory.
+// scrub verifies the flushed records of all replicas on disk, bypassing the cache, and schedules
+// the next scrub.
 func (p *process) scrub() {
 	buf := make([]byte, 4<<10)
-	for _, c := range slices.Clone(p.copies) {
+	for _, c := range slices.Clone(p.replicas) {
 		if c.scrub(buf); p.dead {
 			return
 		}
 	}
-	p.w.at(scrubPace, p.b, disk, "scrub", p.scrub)
+	p.w.schedule(scrubInterval, p.b, needsDisk, "scrub", p.scrub)
 }
 
-func (c *copyOf) scrub(buf []byte) {
+func (c *simReplica) scrub(buf []byte) {
 	if c.Lost.Load() {
 		return
 	}
-	whole, sound, err := c.Scrub(buf, func() error { return nil })
-	if err != nil && c.p.down(err) {
+	whole, verified, err := c.Scrub(buf, func() error { return nil })
+	if err != nil && c.p.isCrash(err) {
 		c.p.Offline(err)
 	}
 	if whole {
-		c.p.w.watch.scrubbed(c)
+		c.p.w.observer.onScrubbed(c)
 	}
-	if sound {
-		c.p.lookAgain(c.ID)
+	if verified {
+		c.p.reconcileReplica(c.ID)
 	}
 }
 
-// Announce tells the controller that a copy must be rebuilt, unless it is being told already.
-func (p *process) Announce(id partition.ID, spoke log.Epoch) {
-	m, ok := p.life.Discard(id, spoke)
+// Announce notifies the controller that a replica must be rebuilt, unless such a request is already
+// in flight.
+func (p *process) Announce(id partition.ID, lastRoleEpoch log.Epoch) {
+	m, ok := p.member.Discard(id, lastRoleEpoch)
 	if !ok {
 		return
 	}
-	p.w.note("announce", p.id, int64(id.Partition), int64(spoke))
-	p.request("discard", 2*callTime, m, func(v any, err error) {
+	p.w.trace("announce", p.id, int64(id.Partition), int64(lastRoleEpoch))
+	p.sendToController("discard", 2*requestTimeout, m, func(v any, err error) {
 		got, ok := v.(replica.DiscardAnswer)
-		p.life.Discarded(id, err != nil || !ok || got.Code != partition.OK)
+		p.member.Discarded(id, err != nil || !ok || got.Code != partition.OK)
 	})
 }
 
-// lookAgain has the role of one copy looked at again.
-func (p *process) lookAgain(id partition.ID) {
-	p.agenda.Mark(id)
-	p.moved()
+// reconcileReplica schedules a role update for one replica.
+func (p *process) reconcileReplica(id partition.ID) {
+	p.dirty.Mark(id)
+	p.scheduleRoleUpdate()
 }

@@ -15,80 +15,80 @@ import (
 
 const dataDir = "data"
 
-// A broker is a machine: a disk, and the process that lives there now.
+// A broker is a simulated machine: a disk, and the process that currently runs on it.
 type broker struct {
-	w    *World
-	id   partition.BrokerID
-	disk *logtest.Disk
-	p    *process // nil: down
-	life int      // rises with each death
+	w           *World
+	id          partition.BrokerID
+	disk        *logtest.Disk
+	p           *process // nil while the broker is down
+	incarnation int      // incremented whenever a process exits or fails to start
 
-	directory partition.UUID // that the disk is known by; zero: no process has had it yet
-	torn      bool           // the power may have taken, since a process last came up, what was not synced
+	directory partition.UUID // ID of the data directory; zero until a process has opened the disk
+	lostPower bool           // unsynced data may have been lost since the last successful start
 
-	voter     bool          // its disk is the one with which the quorum was formed
-	refuses   bool          // while down: the machine is up, and refuses connections
-	paused    time.Duration // until then its process stands still
-	hung      time.Duration // until then its disk does not answer
-	syncTime  time.Duration // how long a flush takes, about
-	late      time.Duration // by how much roles follow the metadata, at most
-	news      time.Duration // by how much what the quorum says comes late, at most
-	usualNews time.Duration // the same, where nothing is wrong
-	skew      time.Duration // of its wall clock
-	rotten    bool          // a bit of what it keeps as a voter has been flipped, or its disk is an old copy
-	inbound   []*call       // being served
-	mirrors   map[partition.ID]*mirror
-	former    map[partition.ID][]*mirror // of the disks before this one
+	voter           bool          // the broker still has the disk with which it joined the quorum as a voter
+	refusesConns    bool          // the process is down but the machine is up, so connections are refused
+	pausedUntil     time.Duration // the process is paused until this time
+	diskHungUntil   time.Duration // the disk is unresponsive until this time
+	syncTime        time.Duration // typical duration of a flush
+	roleDelay       time.Duration // maximum extra delay between a metadata change and the role update
+	quorumDelay     time.Duration // maximum extra delay of quorum messages to this broker
+	baseQuorumDelay time.Duration // value of quorumDelay when no fault is active
+	clockSkew       time.Duration // offset of the broker's wall clock
+	diskTainted     bool          // a quorum file has a flipped bit, or the disk was rolled back
+	inboundCalls    []*call       // calls sent to this broker, including some that have finished
+	models          map[partition.ID]*replicaModel
+	retiredModels   map[partition.ID][]*replicaModel // models of earlier replicas that were lost or discarded
 }
 
 func newBroker(w *World, id partition.BrokerID) *broker {
-	b := &broker{w: w, id: id, voter: slices.Contains(w.setup.voters, id)}
-	if w.net.IntN(2) == 0 {
-		b.usualNews = span(w.net, 0, w.setup.news)
+	b := &broker{w: w, id: id, voter: slices.Contains(w.config.voters, id)}
+	if w.netRand.IntN(2) == 0 {
+		b.baseQuorumDelay = randomDuration(w.netRand, 0, w.config.maxQuorumDelay)
 	}
-	b.renew()
+	b.installEmptyDisk()
 	return b
 }
 
-// renew puts an empty disk in the place of the one that was there.
-func (b *broker) renew() {
+// installEmptyDisk replaces the broker's disk with an empty one.
+func (b *broker) installEmptyDisk() {
 	b.disk = logtest.NewDisk(log.NewMemFS())
-	if b.former == nil {
-		b.former = make(map[partition.ID][]*mirror)
+	if b.retiredModels == nil {
+		b.retiredModels = make(map[partition.ID][]*replicaModel)
 	}
-	for id, m := range b.mirrors {
-		b.retire(id, m)
+	for id, m := range b.models {
+		b.retireModel(id, m)
 	}
-	b.mirrors = make(map[partition.ID]*mirror)
-	b.rotten, b.directory = false, partition.UUID{}
-	b.calm()
+	b.models = make(map[partition.ID]*replicaModel)
+	b.diskTainted, b.directory = false, partition.UUID{}
+	b.clearFaults()
 }
 
-// calm ends what is wrong with the machine.
-func (b *broker) calm() {
-	b.syncTime = span(b.w.disks, 200*time.Microsecond, []time.Duration{2, 2, 20}[b.w.disks.IntN(3)]*time.Millisecond)
-	b.late, b.news, b.paused, b.hung = 0, b.usualNews, 0, 0
+// clearFaults ends the broker's pauses, hangs and delays, and removes its disk space limit.
+func (b *broker) clearFaults() {
+	b.syncTime = randomDuration(b.w.diskRand, 200*time.Microsecond, []time.Duration{2, 2, 20}[b.w.diskRand.IntN(3)]*time.Millisecond)
+	b.roleDelay, b.quorumDelay, b.pausedUntil, b.diskHungUntil = 0, b.baseQuorumDelay, 0, 0
 	b.disk.Limit(-1)
 }
 
-// unable returns until when the process cannot do what needs need.
-func (b *broker) unable(need need) time.Duration {
-	switch need {
-	case always:
+// blockedUntil returns the virtual time from which the broker meets a precondition.
+func (b *broker) blockedUntil(needs precondition) time.Duration {
+	switch needs {
+	case needsNothing:
 		return 0
-	case awake:
-		return b.paused
-	case disk:
-		return max(b.paused, b.hung)
+	case needsProcess:
+		return b.pausedUntil
+	case needsDisk:
+		return max(b.pausedUntil, b.diskHungUntil)
 	}
 	return 0
 }
 
-func (b *broker) remember(c *call) {
-	if len(b.inbound) > 64 {
-		b.inbound = slices.DeleteFunc(b.inbound, func(c *call) bool { return c.over })
+func (b *broker) trackInbound(c *call) {
+	if len(b.inboundCalls) > 64 {
+		b.inboundCalls = slices.DeleteFunc(b.inboundCalls, func(c *call) bool { return c.finished })
 	}
-	b.inbound = append(b.inbound, c)
+	b.inboundCalls = append(b.inboundCalls, c)
 }
 
 var (
@@ -96,46 +96,47 @@ var (
 	errDisk   = fmt.Errorf("replicatest: %w", syscall.EIO)
 )
 
-// boot starts a process, unless one is there.
+// boot starts a process unless one is running.
 func (b *broker) boot() {
 	if b.p != nil {
 		return
 	}
 	p, err := openProcess(b)
 	if err != nil {
-		b.w.watch.bootFailed(b, err)
-		b.w.note("boot failed", b.id, 0, 0)
-		b.w.tell("broker %d does not start: %v", b.id, err)
-		b.gone(errors.Is(err, logtest.ErrCrashed), false)
-		if b.rightlyRefused(err) {
-			b.w.replace(b)
+		b.w.observer.checkBootFailure(b, err)
+		b.w.trace("boot failed", b.id, 0, 0)
+		b.w.narrate("broker %d does not start: %v", b.id, err)
+		b.handleExit(errors.Is(err, logtest.ErrCrashed), false)
+		if b.isExpectedRejection(err) {
+			b.w.replaceRejectedDisk(b)
 		}
 		return
 	}
-	b.p, b.refuses, b.torn = p, false, false
-	b.w.note("up", b.id, int64(b.life), 0)
+	b.p, b.refusesConns, b.lostPower = p, false, false
+	b.w.trace("up", b.id, int64(b.incarnation), 0)
 	p.start()
 }
 
-// end ends the process at once, if there is one. Power takes what was not synced of its disk.
-func (b *broker) end(power bool, rng *rand.Rand) {
+// kill ends the broker's process immediately, if there is one. If powerLoss is set, the disk also
+// loses unsynced data, chosen by rng.
+func (b *broker) kill(powerLoss bool, rng *rand.Rand) {
 	if b.p == nil {
 		return
 	}
-	b.w.note("killed", b.id, int64(b.life), int64(b2i(power)))
-	b.w.watch.counts.Crashes++
-	forget := b.forgets()
-	if power {
+	b.w.trace("killed", b.id, int64(b.incarnation), int64(boolToInt(powerLoss)))
+	b.w.observer.counts.Crashes++
+	loseData := b.planDataLoss()
+	if powerLoss {
 		b.powerFail(rng)
 	}
-	b.gone(false, power)
-	forget()
+	b.handleExit(false, powerLoss)
+	loseData()
 }
 
-// has reports whether something holds for a copy on its disk.
-func (b *broker) has(so func(*mirror) bool) bool {
-	for _, m := range b.mirrors {
-		if so(m) {
+// anyReplica reports whether match is true for any replica on the broker's disk.
+func (b *broker) anyReplica(match func(*replicaModel) bool) bool {
+	for _, m := range b.models {
+		if match(m) {
 			return true
 		}
 	}
@@ -143,24 +144,25 @@ func (b *broker) has(so func(*mirror) bool) bool {
 }
 
 func (b *broker) powerFail(rng *rand.Rand) {
-	b.torn = true
+	b.lostPower = true
 	if err := b.disk.PowerFail(rng); err != nil {
 		b.w.fail("disk", "power failure of broker %d: %v", b.id, err)
 	}
 }
 
-// gone notes that no process lives here any more, and plans another one's start.
-// crashed: its disk has killed it in the middle of a call, and may take more.
-func (b *broker) gone(crashed, power bool) {
+// handleExit cleans up after a process has exited or failed to start, and schedules a restart.
+// crashed means that the process died in the middle of a disk operation, in which case the disk may
+// also lose power.
+func (b *broker) handleExit(crashed, powerLoss bool) {
 	w := b.w
 	if crashed {
-		w.watch.counts.Crashes++
-		switch w.disks.IntN(3) {
+		w.observer.counts.Crashes++
+		switch w.diskRand.IntN(3) {
 		case 0:
 		case 1:
 			b.powerFail(nil)
 		case 2:
-			b.powerFail(rand.New(rand.NewSource(w.disks.Int64())))
+			b.powerFail(rand.New(rand.NewSource(w.diskRand.Int64())))
 		}
 	}
 	b.disk.Fail(errKilled)
@@ -168,38 +170,38 @@ func (b *broker) gone(crashed, power bool) {
 	if b.p != nil {
 		b.p.dead = true
 	}
-	if !w.calm && w.net.IntN(2) > 0 {
-		w.holdAll(b) // what it has said last arrives late, some of it when its next life has begun
+	if !w.faultsEnded && w.netRand.IntN(2) > 0 {
+		w.stallOutgoing(b) // delay its last messages, possibly until its next incarnation is running
 	}
 	b.p = nil
-	b.life++
-	b.hung, b.paused = 0, 0
-	b.refuses = !power
-	for _, c := range b.inbound {
-		if b.refuses && !c.over && !w.lost(b.id, c.sender()) {
-			c.finishLater(w.delay(), errRefused)
+	b.incarnation++
+	b.diskHungUntil, b.pausedUntil = 0, 0
+	b.refusesConns = !powerLoss
+	for _, c := range b.inboundCalls {
+		if b.refusesConns && !c.finished && !w.dropsMessage(b.id, c.sender()) {
+			c.finishLater(w.messageDelay(), errConnRefused)
 		}
 	}
-	b.inbound = nil
-	if b.refuses {
+	b.inboundCalls = nil
+	if b.refusesConns {
 		for _, o := range w.brokers {
-			if o.controls() && !w.links.isCut(o.id, b.id) {
+			if o.isController() && !w.network.isBlocked(o.id, b.id) {
 				q := o.p
-				w.at(w.delay(), o, awake, "link broken", func() { q.probe(b.id) })
+				w.schedule(w.messageDelay(), o, needsProcess, "link broken", func() { q.probe(b.id) })
 			}
 		}
 	}
-	down := span(w.rng, time.Millisecond, []time.Duration{20, 200, 1500}[w.rng.IntN(3)]*time.Millisecond)
+	down := randomDuration(w.rng, time.Millisecond, []time.Duration{20, 200, 1500}[w.rng.IntN(3)]*time.Millisecond)
 	if !b.voter {
 		down /= 4
 	}
-	if w.calm {
+	if w.faultsEnded {
 		down = 50 * time.Millisecond
 	}
-	w.at(down, nil, always, "boot", b.boot)
+	w.schedule(down, nil, needsNothing, "boot", b.boot)
 }
 
-func b2i(v bool) int {
+func boolToInt(v bool) int {
 	if v {
 		return 1
 	}

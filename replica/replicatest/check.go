@@ -9,39 +9,40 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// look checks what the last event has changed.
-func (o *observer) look() {
-	for len(o.touched) > 0 && o.w.err == nil {
-		list := o.touched
-		o.touched = nil
+// checkChanges checks the replicas and partitions that the last event has changed.
+func (o *observer) checkChanges() {
+	for len(o.changedReplicas) > 0 && o.w.err == nil {
+		list := o.changedReplicas
+		o.changedReplicas = nil
 		for _, c := range list {
-			c.touched = false
-			o.lookAt(c)
+			c.checkPending = false
+			o.checkReplica(c)
 		}
 	}
-	for i, p := range o.order {
+	for i, p := range o.livePartitions {
 		if p.dirty && o.w.err == nil {
 			p.dirty = false
-			o.members(o.ids[i], p)
+			o.checkElectableReplicas(o.liveIDs[i], p)
 		}
 	}
 }
 
-// outdated reports whether a copy does not know yet that another history counts since an
-// unclean election: what it hears and tells is of the one before, and so is its high
-// watermark until it has heard of another.
-func (c *copyOf) outdated(p *part) bool {
-	return p.since > 0 && c.heard < p.since
+// hasStaleWatermark reports whether the replica's high watermark predates the partition's latest
+// lossy election. Such a replica may still be sending and receiving records of the abandoned
+// history.
+func (c *simReplica) hasStaleWatermark(p *partitionModel) bool {
+	return p.lossyEpoch > 0 && c.watermarkEpoch < p.lossyEpoch
 }
 
-// lookAt checks one copy (I1, I5, I8), and takes note of what it has committed.
-func (o *observer) lookAt(c *copyOf) {
-	m := c.mirror
-	if c.p.dead || m == nil || c.p.b.mirrors[c.ID] != m {
+// checkReplica checks the invariants of one replica (I1, I5, I8). For a leader, it also records
+// newly committed batches.
+func (o *observer) checkReplica(c *simReplica) {
+	m := c.model
+	if c.p.dead || m == nil || c.p.b.models[c.ID] != m {
 		return
 	}
-	p := m.part
-	p.dirty = !p.gone
+	p := m.partition
+	p.dirty = !p.deleted
 	start, end := c.Log.Start(), c.Log.End()
 	m.flushed = c.Log.Flushed()
 	if m.end() != end || m.start != start {
@@ -53,124 +54,129 @@ func (o *observer) lookAt(c *copyOf) {
 	}
 	switch {
 	case c.Leader != nil:
-		o.sound(c.Leader.Check())
+		o.reportSelfCheck(c.Leader.Check())
 	case c.Follower != nil:
-		o.sound(c.Follower.Check())
+		o.reportSelfCheck(c.Follower.Check())
 	}
-	if p.gone {
+	if p.deleted {
 		return
 	}
-	if m.lineage != p.lineage || c.outdated(p) {
-		return // it may be of a history that was given up, until it has been compared
+	if m.lineage != p.lineage || c.hasStaleWatermark(p) {
+		return // the replica may hold an abandoned history until the leader has compared its log
 	}
 	if c.Leader != nil {
-		o.lookAtLeader(c, p)
+		o.checkLeader(c, p)
 	}
-	if c.HighWatermark() > p.hw {
-		o.w.fail("I8", "broker %d takes %s for committed up to %d; it is up to %d", c.p.id, p.name, c.HighWatermark(), p.hw)
+	if c.HighWatermark() > p.highWatermark {
+		o.w.fail("I8", "broker %d takes %s for committed up to %d; it is up to %d", c.p.id, p.name, c.HighWatermark(), p.highWatermark)
 	}
-	if to := m.matchedTo(); to < c.HighWatermark() {
+	if to := m.matchedEnd(); to < c.HighWatermark() {
 		rule := "I5"
 		if c.Leader != nil {
 			rule = "I1"
 		}
-		o.w.fail(rule, "broker %d holds %s below its high watermark %d other than committed: %s", c.p.id, p.name, c.HighWatermark(), m.parts())
+		o.w.fail(rule, "broker %d holds %s below its high watermark %d other than committed: %s", c.p.id, p.name, c.HighWatermark(), m.describeDivergence())
 	}
 }
 
-// sound takes what a machine says of itself.
-func (o *observer) sound(err error) {
+// reportSelfCheck fails the run if a state machine's own invariant check returned an error.
+func (o *observer) reportSelfCheck(err error) {
 	if err != nil {
 		o.w.fail("R", "%v", err)
 	}
 }
 
-func (o *observer) lookAtLeader(c *copyOf, p *part) {
+// checkLeader checks a leader's high watermark and log start (I1, I8, I14), and extends the
+// committed history to its high watermark.
+func (o *observer) checkLeader(c *simReplica, p *partitionModel) {
 	high := c.Leader.HighWatermark()
-	if high < c.led || high != c.HighWatermark() {
-		o.w.fail("I8", "broker %d leads %s: its high watermark goes from %d to %d", c.p.id, p.name, c.led, high)
+	if high < c.leaderWatermark || high != c.HighWatermark() {
+		o.w.fail("I8", "broker %d leads %s: its high watermark goes from %d to %d", c.p.id, p.name, c.leaderWatermark, high)
 	}
-	c.led = high
-	if s := max(c.Log.Start(), min(c.Log.FirstLive(), high)); s > p.start {
+	c.leaderWatermark = high
+	if s := max(c.Log.Start(), min(c.Log.FirstLive(), high)); s > p.logStart {
 		if s > high {
 			o.w.fail("I14", "broker %d removes %s up to %d, above the high watermark %d", c.p.id, p.name, s, high)
 		}
-		p.start = s
+		p.logStart = s
 	}
-	if high <= p.hw {
+	if high <= p.highWatermark {
 		return
 	}
-	m := c.mirror
-	if m.start > p.hw {
-		o.w.fail("I14", "broker %d leads %s from %d on, and it was committed up to %d", c.p.id, p.name, m.start, p.hw)
+	m := c.model
+	if m.start > p.highWatermark {
+		o.w.fail("I14", "broker %d leads %s from %d on, and it was committed up to %d", c.p.id, p.name, m.start, p.highWatermark)
 		return
 	}
-	if to := m.matchedTo(); to < p.hw {
+	if to := m.matchedEnd(); to < p.highWatermark {
 		o.w.fail("I1", "broker %d leads %s in epoch %d and commits up to %d without all that was committed up to %d: %s",
-			c.p.id, p.name, c.Leader.Epoch(), high, p.hw, m.parts())
+			c.p.id, p.name, c.Leader.Epoch(), high, p.highWatermark, m.describeDivergence())
 		return
 	}
-	o.commit(p, m, high)
+	o.recordCommitted(p, m, high)
 }
 
-// commit notes what is committed from now on.
-func (o *observer) commit(p *part, m *mirror, high log.Offset) {
-	for i := m.matched; i < len(m.marks) && m.marks[i].next <= high; i++ {
-		k := m.marks[i]
-		if k.next <= p.hw {
+// recordCommitted adds the leader's batches below high to the partition's committed history.
+func (o *observer) recordCommitted(p *partitionModel, m *replicaModel, high log.Offset) {
+	for i := m.matched; i < len(m.batches) && m.batches[i].next <= high; i++ {
+		k := m.batches[i]
+		if k.next <= p.highWatermark {
 			continue
 		}
-		o.once(p, m, k)
-		p.sums[k.sum] = k.first
+		o.checkCommittedBatch(p, m, k)
+		p.committedOffsets[k.checksum] = k.first
 		p.committed = append(p.committed, k)
-		p.hw = k.next
-		if p.compacts {
-			p.supersede(k)
+		p.highWatermark = k.next
+		if p.compacted {
+			p.updateLatest(k)
 		}
 		o.counts.Committed++
 	}
-	if p.hw != high {
-		o.w.fail("I8", "high watermark %d of %s lies within a batch, behind %d", high, p.name, p.hw)
+	if p.highWatermark != high {
+		o.w.fail("I8", "high watermark %d of %s lies within a batch, behind %d", high, p.name, p.highWatermark)
 	}
 }
 
-// once holds a batch that is committed now against what was sent (I16, I17).
-func (o *observer) once(p *part, m *mirror, k batchMark) {
-	op := p.ops[k.sum]
-	if op == nil {
+// checkCommittedBatch checks a newly committed batch. A client must have sent it, it must not have
+// been rejected, and it must be neither a duplicate nor out of order (I16, I17).
+func (o *observer) checkCommittedBatch(p *partitionModel, m *replicaModel, k batchInfo) {
+	sent := p.sentBatches[k.checksum]
+	if sent == nil {
 		o.w.fail("I16", "nobody has sent the batch that is committed at %d of %s", k.first, p.name)
 		return
 	}
-	if op.outcome == refused {
-		o.w.fail("I16", "the batch committed at %d of %s was refused: %v", k.first, p.name, op.code)
+	if sent.outcome == outcomeRejected {
+		o.w.fail("I16", "the batch committed at %d of %s was refused: %v", k.first, p.name, sent.code)
 	}
-	for _, sum := range op.sums {
-		if at, twice := p.sums[sum]; twice && at >= m.began {
+	for _, sum := range sent.checksums {
+		if at, duplicate := p.committedOffsets[sum]; duplicate && at >= m.resetOffset {
 			o.w.fail("I17", "the batch at %d of %s is also committed at %d", at, p.name, k.first)
 		}
 	}
-	if last := p.serials[op.stream]; op.stream.c.repeats && op.serial < last {
-		o.w.fail("I17", "batch %d of a client is committed at %d of %s, behind its batch %d", op.serial, k.first, p.name, last)
+	if last := p.lastSerials[sent.stream]; sent.stream.c.idempotent && sent.serial < last {
+		o.w.fail("I17", "batch %d of a client is committed at %d of %s, behind its batch %d", sent.serial, k.first, p.name, last)
 	}
-	p.serials[op.stream] = op.serial
-	if op.committed == 0 {
-		op.committed = o.w.now
+	p.lastSerials[sent.stream] = sent.serial
+	if sent.committedAt == 0 {
+		sent.committedAt = o.w.now
 	}
 }
 
-// hears sees a leader hear of a follower, from a fetch that may come late. It must not take
-// the follower to hold more than it does (I9), if it has heard of its present life: what an
-// earlier one held, or a log that has been cut since, proves nothing by then.
-func (o *observer) hears(c *copyOf, from partition.BrokerID, n replica.FetchNumber) {
-	if !n.Before(c.newest[from]) {
-		c.newest[from] = n
+// onFollowerFetch is called after a leader has processed a fetch, which may be a delayed one. It
+// checks that the leader does not credit the follower with more records than the follower holds
+// (I9). The check applies once the leader has received a fetch from the follower's current
+// incarnation. From then on, acks from an earlier incarnation or from before a truncation must not
+// count.
+func (o *observer) onFollowerFetch(c *simReplica, from partition.BrokerID, n replica.FetchNumber) {
+	if !n.Before(c.latestFetch[from]) {
+		c.latestFetch[from] = n
 	}
 	if st, ok := o.table.Partition(c.ID); !ok || st.Epoch != c.Leader.Epoch() {
-		return // it leads no more, and others have been told so
+		return // the leader has been deposed, and its followers may already know that
 	}
-	b, p := o.w.broker(from), c.mirror.part
-	m := b.mirrors[c.ID]
-	if b.p == nil || b.p.life.Epoch() != c.newest[from].Broker || m == nil || m.damaged || m.lineage != p.lineage {
+	b, p := o.w.broker(from), c.model.partition
+	m := b.models[c.ID]
+	if b.p == nil || b.p.member.Epoch() != c.latestFetch[from].Broker || m == nil || m.openFailed || m.lineage != p.lineage {
 		return
 	}
 	held := m.end()
@@ -180,26 +186,26 @@ func (o *observer) hears(c *copyOf, from partition.BrokerID, n replica.FetchNumb
 	for _, f := range c.Leader.Followers() {
 		if f.ID == from && f.Ack > held {
 			o.w.fail("I9", "broker %d leads %s and takes broker %d to hold it up to %d, of which it has heard in its life %d: it holds up to %d, flushed %d",
-				c.p.id, p.name, from, f.Ack, b.p.life.Epoch(), m.end(), m.flushed)
+				c.p.id, p.name, from, f.Ack, b.p.member.Epoch(), m.end(), m.flushed)
 		}
 	}
 }
 
-// members checks the replicas that may be elected (I2, I3, I10), and that the leader counts on
-// all of them (I4).
-func (o *observer) members(id partition.ID, p *part) {
+// checkElectableReplicas checks that all members of the ISR and ELR hold every committed record
+// (I2, I3, I10), and that the leader's maximal ISR includes all of them (I4).
+func (o *observer) checkElectableReplicas(id partition.ID, p *partitionModel) {
 	st, ok := o.table.Partition(id)
 	if !ok {
 		return
 	}
 	electable := slices.Concat(st.ISR, st.ELR)
 	for _, b := range electable {
-		if why := o.incomplete(o.w.broker(b), id, p); why != "" {
+		if reason := o.incompleteReason(o.w.broker(b), id, p); reason != "" {
 			rule := "I3"
 			if b == st.Leader {
 				rule = "I2"
 			}
-			o.w.fail(rule, "broker %d may lead %s: %+v, which is committed up to %d: %s", b, p.name, *st, p.hw, why)
+			o.w.fail(rule, "broker %d may lead %s: %+v, which is committed up to %d: %s", b, p.name, *st, p.highWatermark, reason)
 			return
 		}
 	}
@@ -210,7 +216,7 @@ func (o *observer) members(id partition.ID, p *part) {
 	if q == nil {
 		return
 	}
-	c := q.copy(id)
+	c := q.findReplica(id)
 	if c == nil || c.Leader == nil || c.Leader.Epoch() != st.Epoch || len(c.Leader.ISR()) < o.table.MinISR(id) {
 		return
 	}
@@ -222,63 +228,65 @@ func (o *observer) members(id partition.ID, p *part) {
 	}
 }
 
-// incomplete says what a broker lacks of what is committed; "" is nothing that counts.
-func (o *observer) incomplete(b *broker, id partition.ID, p *part) string {
-	m := b.mirrors[id]
+// incompleteReason explains why a broker's replica lacks committed records. It returns "" if the
+// replica is complete, or if the controller cannot know of the loss yet.
+func (o *observer) incompleteReason(b *broker, id partition.ID, p *partitionModel) string {
+	m := b.models[id]
 	switch {
-	case m == nil && p.hw == 0:
+	case m == nil && p.highWatermark == 0:
 		return ""
 	case m == nil:
 		if at, _ := o.table.Broker(b.id); b.directory == (partition.UUID{}) || b.directory != at.Directory {
-			return "" // its disk was replaced; the others learn that when it registers
+			return "" // the disk was replaced, which the controller learns when the broker registers
 		}
 		return "it has no copy"
-	case o.w.rollback.isOld(b, p):
-		return "" // see checkOldElection
-	case m.lost:
-		return "" // likewise
-	case m.damaged:
+	case o.w.rollback.isStale(b, p):
+		return "" // checkElectionAfterRollback covers this case
+	case m.unreportedLoss:
+		return "" // the controller learns of the loss when the broker registers
+	case m.openFailed:
 		return "it is damaged, and that was said when it registered"
 	}
 	held := m.end()
 	if p.synced {
 		held = m.flushed
 	}
-	switch to := m.matchedTo(); {
-	case held < p.hw:
+	switch to := m.matchedEnd(); {
+	case held < p.highWatermark:
 		return fmt.Sprintf("it holds up to %d, flushed %d", m.end(), m.flushed)
-	case to < p.hw:
-		return m.parts()
+	case to < p.highWatermark:
+		return m.describeDivergence()
 	}
 	return ""
 }
 
-// acks sees an acks=all producer be told that all is well (I9).
-func (o *observer) acks(c *copyOf, first, end log.Offset) {
-	o.lookAt(c)
-	p := c.mirror.part
-	if o.w.err != nil || p.gone || c.Leader != nil && c.Leader.Epoch() < p.since {
+// checkAck is called when a leader acknowledges an acks=all batch. The batch must be committed, and
+// held by at least MinISR replicas (I9).
+func (o *observer) checkAck(c *simReplica, first, end log.Offset) {
+	o.checkReplica(c)
+	p := c.model.partition
+	if o.w.err != nil || p.deleted || c.Leader != nil && c.Leader.Epoch() < p.lossyEpoch {
 		return
 	}
-	if end > p.hw {
-		o.w.fail("I9", "broker %d acknowledges %s up to %d; it is committed up to %d", c.p.id, p.name, end, p.hw)
+	if end > p.highWatermark {
+		o.w.fail("I9", "broker %d acknowledges %s up to %d; it is committed up to %d", c.p.id, p.name, end, p.highWatermark)
 		return
 	}
 	st, _ := o.table.Partition(c.ID)
 	holders := 0
 	for _, b := range st.Replicas {
-		// A disk that was replaced, or broke, may have held it; so may a page cache that the
-		// power took before anybody could know.
+		// A replica that held the batch still counts if a disk replacement, corruption or power
+		// failure has destroyed it without the leader's knowledge.
 		at := o.w.broker(b)
-		holds := func(m *mirror) bool { return m.matchedTo() >= end && (!p.synced || m.flushed >= end) }
-		m := at.mirrors[c.ID]
-		holders += b2i(m != nil && holds(m) || slices.ContainsFunc(at.former[c.ID], func(m *mirror) bool { return m.counts(c) && holds(m) }))
+		holds := func(m *replicaModel) bool { return m.matchedEnd() >= end && (!p.synced || m.flushed >= end) }
+		m := at.models[c.ID]
+		holders += boolToInt(m != nil && holds(m) || slices.ContainsFunc(at.retiredModels[c.ID], func(m *replicaModel) bool { return m.stillCountsFor(c) && holds(m) }))
 	}
 	if holders < o.table.MinISR(c.ID) {
 		held := ""
 		for _, b := range st.Replicas {
-			if m := o.w.broker(b).mirrors[c.ID]; m != nil {
-				held += fmt.Sprintf("; broker %d to %d, flushed %d, alike to %d", b, m.end(), m.flushed, m.matchedTo())
+			if m := o.w.broker(b).models[c.ID]; m != nil {
+				held += fmt.Sprintf("; broker %d to %d, flushed %d, alike to %d", b, m.end(), m.flushed, m.matchedEnd())
 			}
 		}
 		o.w.fail("I9", "broker %d acknowledges %s from %d to %d; %d copies hold it%s", c.p.id, p.name, first, end, holders, held)

@@ -8,104 +8,105 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A coldSet waits for news of the partitions that a process keeps for one follower.
-type coldSet struct {
-	local.Kept
-	p        *process
-	follower partition.BrokerID
-	waiting  func(there bool) // the fetch under way
+// A fetchSession is the leader's side of one follower's incremental fetches.
+type fetchSession struct {
+	local.SessionState
+	p             *process
+	follower      partition.BrokerID
+	completeFetch func(exists bool) // completes the delayed fetch; nil if there is none
 }
 
-// nextCold returns the set that a cold fetch goes on with or begins; nil: it does not come
-// after the newest, and changes nothing.
-func (p *process) nextCold(req replica.FetchRequest) *coldSet {
-	k := p.cold[req.From]
-	var kept *local.SessionState
-	if k != nil {
-		kept = &k.Kept
+// sessionFor returns the session that an incremental fetch continues or creates. If the fetch does
+// not follow the session's latest one, sessionFor changes nothing and returns nil.
+func (p *process) sessionFor(req replica.FetchRequest) *fetchSession {
+	sess := p.fetchSessions[req.From]
+	var state *local.SessionState
+	if sess != nil {
+		state = &sess.SessionState
 	}
-	switch kept.Next(&req) {
+	switch state.Next(&req) {
 	case replica.SessionLost:
 		return nil
 	case replica.SessionContinue:
-		return k
+		return sess
 	case replica.SessionCreate:
 	}
-	if k != nil {
-		k.drop()
+	if sess != nil {
+		sess.close()
 	}
-	k = &coldSet{p: p, follower: req.From}
-	k.Init(req.From, replica.NewFetchSession[*local.Delayed](&req), k.wake)
-	p.cold[req.From] = k
-	return k
+	sess = &fetchSession{p: p, follower: req.From}
+	sess.Init(req.From, replica.NewFetchSession[*local.Delayed](&req), sess.wake)
+	p.fetchSessions[req.From] = sess
+	return sess
 }
 
-// serveCold answers a cold fetch. The roles of its partitions are known.
-func (p *process) serveCold(k *coldSet, req replica.FetchRequest, answer func(*fetchAnswer)) {
-	limit := time.Duration(req.MaxWaitMs) * time.Millisecond
-	s := p.serving(limit, replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)})
+// serveIncrementalFetch serves a fetch within a session. The caller has already waited for the
+// roles of its partitions.
+func (p *process) serveIncrementalFetch(sess *fetchSession, req replica.FetchRequest, respond func(*fetchResult)) {
+	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
+	s := p.newPendingFetch(timeout, replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)})
 	for _, part := range req.Partitions {
-		at := p.fetched(req, part)
-		k.Add(&s.Request, &at, &part)
+		at := p.handleFetchPartition(req, part)
+		sess.Add(&s.Request, &at, &part)
 	}
 	if len(s.Parts) > 0 {
-		limit = 0
+		timeout = 0
 	}
-	k.wait(limit, func(there bool) {
-		if !there {
-			if p.cold[k.follower] == k {
-				delete(p.cold, k.follower)
+	sess.wait(timeout, func(alive bool) {
+		if !alive {
+			if p.fetchSessions[sess.follower] == sess {
+				delete(p.fetchSessions, sess.follower)
 			}
-			k.drop()
-			answer(lostFetch())
+			sess.close()
+			respond(sessionLostResult())
 			return
 		}
-		k.Complete(p.w.clock, &s.Request)
-		answer(s.fetchAnswer())
+		sess.Complete(p.w.clock, &s.Request)
+		respond(s.result())
 	})
 }
 
-func lostFetch() *fetchAnswer { return &fetchAnswer{resp: replica.FetchResponse{Lost: true}} }
+func sessionLostResult() *fetchResult { return &fetchResult{resp: replica.FetchResponse{Lost: true}} }
 
-// wait calls done when there is something to tell, or the limit is over. there is false if
-// there is no follower to tell it to.
-func (k *coldSet) wait(limit time.Duration, done func(there bool)) {
-	if k.Dropped() || k.HasReady() || limit <= 0 {
-		done(!k.Dropped())
+// wait calls done when a partition is ready, the timeout expires or the session is dropped. alive
+// is false if the session was dropped.
+func (sess *fetchSession) wait(timeout time.Duration, done func(alive bool)) {
+	if sess.Dropped() || sess.HasReady() || timeout <= 0 {
+		done(!sess.Dropped())
 		return
 	}
-	over := false
-	k.waiting = func(there bool) {
-		if !over {
-			over, k.waiting = true, nil
-			done(there)
+	completed := false
+	sess.completeFetch = func(alive bool) {
+		if !completed {
+			completed, sess.completeFetch = true, nil
+			done(alive)
 		}
 	}
-	end := k.waiting
-	k.p.w.atUnless(&over, limit, k.p.b, disk, "wait over", func() { end(!k.Dropped()) })
+	end := sess.completeFetch
+	sess.p.w.scheduleUnless(&completed, timeout, sess.p.b, needsDisk, "wait over", func() { end(!sess.Dropped()) })
 }
 
-func (k *coldSet) wake() {
-	if end := k.waiting; end != nil {
-		k.p.w.at(0, k.p.b, disk, "woken", func() { end(!k.Dropped()) })
+func (sess *fetchSession) wake() {
+	if end := sess.completeFetch; end != nil {
+		sess.p.w.schedule(0, sess.p.b, needsDisk, "woken", func() { end(!sess.Dropped()) })
 	}
 }
 
-// drop takes all entries out.
-func (k *coldSet) drop() {
-	k.Drop()
-	if end := k.waiting; end != nil {
+// close drops the session with all its wait list entries, and fails the delayed fetch, if any.
+func (sess *fetchSession) close() {
+	sess.Drop()
+	if end := sess.completeFetch; end != nil {
 		end(false)
 	}
 }
 
-// expireCold forgets the sets of followers that have asked for nothing for a session.
-func (p *process) expireCold() {
-	then := p.w.clock().Add(-session)
+// expireSessions closes the fetch sessions that have been idle for sessionTimeout.
+func (p *process) expireSessions() {
+	cutoff := p.w.clock().Add(-sessionTimeout)
 	for _, b := range p.w.brokers {
-		if k := p.cold[b.id]; k != nil && k.IdleSince(then) {
-			delete(p.cold, b.id)
-			k.drop()
+		if sess := p.fetchSessions[b.id]; sess != nil && sess.IdleSince(cutoff) {
+			delete(p.fetchSessions, b.id)
+			sess.close()
 		}
 	}
 }

@@ -12,96 +12,100 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A copy that is compacted lacks records that others hold. So that it can be held against
-// them, its mirror keeps each batch as it was written; what is left of it is looked at
-// whenever it is read (I33). Below the high watermark alone is anything taken out.
+// Replicas of a compacted topic hold different subsets of the records, because each compacts on its
+// own. To keep them comparable, a replica's model stores every batch as it was originally written,
+// and the surviving records are checked whenever they are read (I33). Compaction removes records
+// only below the high watermark.
 
-// A recordMark is what the observer keeps of a record of a compacted topic.
-type recordMark struct {
+// A recordInfo is the observer's summary of one record of a compacted topic. Its field names appear
+// in violation messages.
+type recordInfo struct {
 	key     string
-	sum     uint64
-	removes bool // it is a tombstone
-	at      log.Offset
+	sum     uint64     // hash of the value
+	removes bool       // the record is a tombstone
+	at      log.Offset // the record's offset
 }
 
-// tombstoneAge is how long a tombstone stays. It is so short that a replica that was away comes
-// too late.
+// tombstoneAge is how long tombstones are retained. It is short enough that a replica can miss a
+// tombstone entirely during a brief outage.
 const tombstoneAge = 300 * time.Millisecond
 
-// recordsIn returns what is to be known of the records of a batch, in order.
-func recordsIn(b log.Batch) (list []recordMark, err error) {
+// recordsIn returns the summaries of a batch's records, in order.
+func recordsIn(b log.Batch) (list []recordInfo, err error) {
 	for r, err := range b.Records() {
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, recordMark{string(r.Key), xxhash.Sum64(r.Value), r.Value == nil, r.Offset})
+		list = append(list, recordInfo{string(r.Key), xxhash.Sum64(r.Value), r.Value == nil, r.Offset})
 	}
 	return list, nil
 }
 
-// supersede notes the records of a batch that is committed now. If it is of before the last
-// election that may have given records up, it is what a compaction had left of it that came
-// back: its keys stay doubtful.
-func (p *part) supersede(k batchMark) {
-	if p.latest == nil {
-		p.latest = make(map[string]log.Offset)
+// updateLatest makes the records of a newly committed batch the latest for their keys. A batch from
+// before the last lossy election has been restored from a log that may have been compacted, so its
+// keys stay uncertain.
+func (p *partitionModel) updateLatest(k batchInfo) {
+	if p.latestOffsets == nil {
+		p.latestOffsets = make(map[string]log.Offset)
 	}
 	for _, r := range p.recordsOf(k) {
-		p.latest[r.key] = r.at
-		if k.epoch >= p.since {
-			delete(p.doubtful, r.key)
+		p.latestOffsets[r.key] = r.at
+		if k.epoch >= p.lossyEpoch {
+			delete(p.uncertainKeys, r.key)
 		}
 	}
 }
 
-// settles sees a copy begin to lead, which all others go by: of the doubtful keys those
-// that it has are sure to be, and of the rest what it has counts until it is superseded,
-// also if batches come back of which there is no more than a compaction has left.
-func (o *observer) settles(c *copyOf) {
-	p := c.mirror.part
-	if len(p.doubtful) == 0 || c.mirror.lineage != p.lineage || c.mirror.flipped {
+// resolveUncertainKeys is called when a replica becomes leader, which makes its log authoritative.
+// An uncertain key whose latest committed record is in that log becomes certain again. For the
+// other uncertain keys, the leader's record is the expected one until it is superseded, even if
+// compacted remnants of old batches are committed again.
+func (o *observer) resolveUncertainKeys(c *simReplica) {
+	p := c.model.partition
+	if len(p.uncertainKeys) == 0 || c.model.lineage != p.lineage || c.model.segmentCorrupt {
 		return
 	}
-	state, ok := o.contents(c, c.Log.End())
+	state, ok := o.readLatestRecords(c, c.Log.End())
 	if !ok {
 		return
 	}
-	if p.settled == nil {
-		p.settled = make(map[string]recordMark)
-		for key := range p.doubtful {
-			p.settled[key] = state[key]
+	if p.resolvedRecords == nil {
+		p.resolvedRecords = make(map[string]recordInfo)
+		for key := range p.uncertainKeys {
+			p.resolvedRecords[key] = state[key]
 		}
 	}
 	for _, k := range p.committed {
 		for _, r := range p.recordsOf(k) {
-			if p.latest[r.key] == r.at && state[r.key] == r {
-				delete(p.doubtful, r.key)
+			if p.latestOffsets[r.key] == r.at && state[r.key] == r {
+				delete(p.uncertainKeys, r.key)
 			}
 		}
 	}
 }
 
-// doubt looks in the copy of an elected replica for records that an earlier such election had
-// given up. These records come back. Compaction there may have removed the earlier record of
-// the same key because of them.
-func (p *part) doubt(m *mirror) {
-	for _, k := range m.marks {
-		again := func(was []batchMark) bool {
-			return slices.ContainsFunc(was, func(w batchMark) bool { return w.first == k.first && w.epoch == k.epoch })
+// markRestoredKeysUncertain finds the records in a newly elected replica that an earlier lossy
+// election had abandoned, and marks their keys uncertain. Those records are about to be restored,
+// and they may have caused compaction on that replica to remove the previous record of the same
+// key.
+func (p *partitionModel) markRestoredKeysUncertain(m *replicaModel) {
+	for _, k := range m.batches {
+		containsBatch := func(history []batchInfo) bool {
+			return slices.ContainsFunc(history, func(w batchInfo) bool { return w.first == k.first && w.epoch == k.epoch })
 		}
-		if k.next <= p.hw || !slices.ContainsFunc(p.former, again) {
+		if k.next <= p.highWatermark || !slices.ContainsFunc(p.pastHistories, containsBatch) {
 			continue
 		}
 		for _, r := range p.recordsOf(k) {
-			p.doubtful[r.key] = true
+			p.uncertainKeys[r.key] = true
 		}
 	}
 }
 
-// recordsOf returns the records of a batch as it was sent.
-func (p *part) recordsOf(k batchMark) (list []recordMark) {
-	if op := p.ops[k.sum]; op != nil {
-		for _, r := range op.records {
+// recordsOf returns the records of a batch as the client sent it, with absolute offsets.
+func (p *partitionModel) recordsOf(k batchInfo) (list []recordInfo) {
+	if sent := p.sentBatches[k.checksum]; sent != nil {
+		for _, r := range sent.records {
 			r.at += k.first
 			list = append(list, r)
 		}
@@ -109,32 +113,32 @@ func (p *part) recordsOf(k batchMark) (list []recordMark) {
 	return list
 }
 
-// rebuild finds the newest record of each key again, after the records from an offset on were
-// given up. If the newest record of a key was given up, the elected replica may lack the one
-// before it. A compaction may have removed that one because of the newest, there or where the
-// copy comes from. What the elected replica holds once it leads counts from then on.
-func (p *part) rebuild(from log.Offset) {
-	doubtful := p.doubtful
-	if doubtful == nil {
-		doubtful = make(map[string]bool)
+// rebuildLatest recomputes the latest record of each key after the records at offset from and above
+// were abandoned. A key whose latest record was abandoned becomes uncertain: compaction may have
+// removed its previous record, either on the elected replica or on the leader from which it copied
+// its log. The elected replica's contents decide; see resolveUncertainKeys.
+func (p *partitionModel) rebuildLatest(from log.Offset) {
+	uncertain := p.uncertainKeys
+	if uncertain == nil {
+		uncertain = make(map[string]bool)
 	}
-	for key, at := range p.latest {
+	for key, at := range p.latestOffsets {
 		if at >= from {
-			doubtful[key] = true
+			uncertain[key] = true
 		}
 	}
-	p.latest, p.doubtful, p.settled = nil, nil, nil
+	p.latestOffsets, p.uncertainKeys, p.resolvedRecords = nil, nil, nil
 	for _, k := range p.committed {
-		p.supersede(k)
+		p.updateLatest(k)
 	}
-	p.doubtful = doubtful
+	p.uncertainKeys = uncertain
 }
 
-// whole returns the committed batches that a batch may be what is left of, and whether
-// that is so: each record that is there is the one that was written, and each that is not
-// has been superseded, or was a tombstone that had been there for long enough.
-func (p *part) whole(b log.Batch) ([]batchMark, error) {
-	from := p.find(b.First())
+// originalBatches returns the committed batches of which b is the compacted remnant. It returns an
+// error unless every record in b is unchanged, and every missing record has been superseded, has an
+// uncertain key, or is an expired tombstone.
+func (p *partitionModel) originalBatches(b log.Batch) ([]batchInfo, error) {
+	from := p.findCommitted(b.First())
 	if from < 0 {
 		return nil, fmt.Errorf("no batch of offset %d is committed", b.First())
 	}
@@ -149,52 +153,52 @@ func (p *part) whole(b log.Batch) ([]batchMark, error) {
 	if err != nil {
 		return nil, err
 	}
-	left := make(map[log.Offset]recordMark)
+	surviving := make(map[log.Offset]recordInfo)
 	for _, r := range records {
-		left[r.at] = r
+		surviving[r.at] = r
 	}
 	list := p.committed[from : to+1]
 	for _, k := range list {
 		for _, r := range p.recordsOf(k) {
-			is, there := left[r.at]
+			actual, exists := surviving[r.at]
 			switch {
-			case there && is != r:
+			case exists && actual != r:
 				return nil, fmt.Errorf("offset %d is another record than is committed", r.at)
-			case there || p.latest[r.key] > r.at || p.doubtful[r.key]:
+			case exists || p.latestOffsets[r.key] > r.at || p.uncertainKeys[r.key]:
 			case !r.removes:
 				return nil, fmt.Errorf("offset %d, the newest of key %s, is missing", r.at, r.key)
-			case p.w.now < p.ops[k.sum].committed+tombstoneAge-time.Millisecond: // what it is counted in
-				return nil, fmt.Errorf("offset %d, the tombstone of key %s, was committed at %v and is missing", r.at, r.key, p.ops[k.sum].committed)
+			case p.w.now < p.sentBatches[k.checksum].committedAt+tombstoneAge-time.Millisecond: // timestamps have millisecond resolution
+				return nil, fmt.Errorf("offset %d, the tombstone of key %s, was committed at %v and is missing", r.at, r.key, p.sentBatches[k.checksum].committedAt)
 			}
-			delete(left, r.at)
+			delete(surviving, r.at)
 		}
 	}
-	if len(left) > 0 {
-		return nil, fmt.Errorf("there are records that are not committed: %v", left)
+	if len(surviving) > 0 {
+		return nil, fmt.Errorf("there are records that are not committed: %v", surviving)
 	}
 	return list, nil
 }
 
-// is reports whether a committed batch is this one, as it was written.
-func (k *batchMark) is(b log.Batch) bool {
-	return k.first == b.First() && k.next == b.Next() && k.epoch == b.Epoch() && k.sum == sumOf(b)
+// matches reports whether b is exactly the batch that k describes, unchanged by compaction.
+func (k *batchInfo) matches(b log.Batch) bool {
+	return k.first == b.First() && k.next == b.Next() && k.epoch == b.Epoch() && k.checksum == batchChecksum(b)
 }
 
-// add takes a batch that the log has got: of a compacted topic it may be what is left of
-// several.
-func (m *mirror) add(b log.Batch) {
-	p := m.part
-	if !p.compacts || p.ops[sumOf(b)] != nil {
-		m.addWhole(b)
+// addBatch adds a batch that was appended to the log. In a compacted topic it may be the remnant of
+// several original batches.
+func (m *replicaModel) addBatch(b log.Batch) {
+	p := m.partition
+	if !p.compacted || p.sentBatches[batchChecksum(b)] != nil {
+		m.addOriginalBatch(b)
 		return
 	}
-	list, err := p.whole(b)
-	if err != nil && (b.Next() > p.hw || m.lineage != p.lineage) && len(p.givenUp(b)) > 0 {
-		list, err = p.givenUp(b), nil
+	list, err := p.originalBatches(b)
+	if err != nil && (b.Next() > p.highWatermark || m.lineage != p.lineage) && len(p.abandonedOriginals(b)) > 0 {
+		list, err = p.abandonedOriginals(b), nil
 	}
-	switch front := len(m.marks) == 0 && b.First() < m.start && m.start < b.Next(); {
-	case err != nil && (m.lineage != p.lineage || p.gone):
-		m.marks = append(m.marks, p.remains(b)) // what it was is given up, or deleted, and so will it be
+	switch front := len(m.batches) == 0 && b.First() < m.start && m.start < b.Next(); {
+	case err != nil && (m.lineage != p.lineage || p.deleted):
+		m.batches = append(m.batches, p.remnantInfo(b)) // the originals were abandoned or deleted, and this remnant will be too
 	case err != nil:
 		p.w.fail("I33", "broker %d: %s has [%d, %d): %v", m.b.id, p.name, b.First(), b.Next(), err)
 	case b.First() != m.end() && !front:
@@ -202,70 +206,71 @@ func (m *mirror) add(b log.Batch) {
 	default:
 		for _, k := range list {
 			if k.next > m.start {
-				m.marks = append(m.marks, k)
+				m.batches = append(m.batches, k)
 			}
 		}
 	}
 }
 
-// givenUp returns the batches that a batch is what is left of, if they were committed
-// before an unclean election gave them up. Another such election may bring them back.
-func (p *part) givenUp(b log.Batch) []batchMark {
-	for _, was := range p.former {
-		from := slices.IndexFunc(was, func(k batchMark) bool { return k.first == b.First() })
-		to := slices.IndexFunc(was, func(k batchMark) bool { return k.next == b.Next() && k.epoch == b.Epoch() })
+// abandonedOriginals returns the batches of which b is the compacted remnant, if they were
+// committed until a lossy election abandoned them. Another lossy election may restore them.
+func (p *partitionModel) abandonedOriginals(b log.Batch) []batchInfo {
+	for _, history := range p.pastHistories {
+		from := slices.IndexFunc(history, func(k batchInfo) bool { return k.first == b.First() })
+		to := slices.IndexFunc(history, func(k batchInfo) bool { return k.next == b.Next() && k.epoch == b.Epoch() })
 		if from >= 0 && to >= from {
-			return was[from : to+1]
+			return history[from : to+1]
 		}
 	}
 	return nil
 }
 
-// remains is the mark of what is left of batches that are not known any more but for
-// where they ended.
-func (p *part) remains(b log.Batch) batchMark {
-	k := batchMark{first: b.First(), next: b.Next(), epoch: b.Epoch(), sum: sumOf(b)}
-	for _, seen := range p.chains {
+// remnantInfo returns a summary for a compacted batch whose originals are unknown. It takes the
+// chain hash from a known batch with the same end offset and epoch, if there is one.
+func (p *partitionModel) remnantInfo(b log.Batch) batchInfo {
+	k := batchInfo{first: b.First(), next: b.Next(), epoch: b.Epoch(), checksum: batchChecksum(b)}
+	for _, seen := range p.seenBatches {
 		if seen.next == k.next && seen.epoch == k.epoch {
-			k.chain = seen.chain
+			k.chainHash = seen.chainHash
 		}
 	}
 	return k
 }
 
-// compact leaves of each key of a copy the newest record.
-func (c *copyOf) compact() {
+// compact compacts the replica's log up to its high watermark and checks the result.
+func (c *simReplica) compact() {
 	cfg := log.CompactConfig{
 		UpTo: c.HighWatermark(), TombstoneAge: tombstoneAge, MinDirty: 0.1,
 		Throttle: func(context.Context, int) error { return nil },
 	}
 	done, err := c.Log.Compact(context.Background(), c.now(), cfg)
-	if c.report(err); c.p.dead {
+	if c.handleCleanupError(err); c.p.dead {
 		return
 	}
 	if done.Ran {
-		c.p.w.note("compacted", c.p.id, done.RecordsIn, done.RecordsOut)
-		c.p.w.watch.counts.Compacted += int(done.RecordsIn - done.RecordsOut)
+		c.p.w.trace("compacted", c.p.id, done.RecordsIn, done.RecordsOut)
+		c.p.w.observer.counts.Compacted += int(done.RecordsIn - done.RecordsOut)
 		c.NotifyRemoved(0)
-		c.p.w.watch.compacted(c)
-		c.settle()
+		c.p.w.observer.checkCompactedLog(c)
+		c.completeRequests()
 	}
 }
 
-// compacted reads a copy whole: of each key the newest committed record below its high
-// watermark is there, or its absence (I33).
-func (o *observer) compacted(c *copyOf) {
-	o.lookAt(c) // what it has committed since the last event counts
-	m := c.mirror
-	p := m.part
-	if o.w.err != nil || m.flipped || p.gone || m.lineage != p.lineage || !p.compacts {
+// checkCompactedLog reads a replica's entire log and checks that it holds the latest committed
+// record of each key below its high watermark. If that record is a tombstone, the key may be absent
+// (I33).
+func (o *observer) checkCompactedLog(c *simReplica) {
+	o.checkReplica(c) // first record anything that the replica has committed during this event
+	m := c.model
+	p := m.partition
+	if o.w.err != nil || m.segmentCorrupt || p.deleted || m.lineage != p.lineage || !p.compacted {
 		return
 	}
-	state, ok := o.contents(c, c.HighWatermark())
+	state, ok := o.readLatestRecords(c, c.HighWatermark())
 	if !ok {
 		return
 	}
-	want := make(map[string]recordMark)
+	want := make(map[string]recordInfo)
 	for _, k := range p.committed {
 		if k.next <= c.HighWatermark() && k.first >= c.Log.Start() {
 			for _, r := range p.recordsOf(k) {
@@ -276,34 +281,35 @@ func (o *observer) compacted(c *copyOf) {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(want)), maps.Keys(state))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		should := want[key]
-		if p.doubtful[key] {
-			if p.settled == nil || c.Leader == nil && c.Label().Since < p.since {
-				continue // the copy is an older one, and not rebuilt yet
+		expected := want[key]
+		if p.uncertainKeys[key] {
+			if p.resolvedRecords == nil || c.Leader == nil && c.Label().Since < p.lossyEpoch {
+				continue // no leader has resolved the key yet, or this replica predates the election and awaits its rebuild
 			}
-			if should = p.settled[key]; should.at >= c.HighWatermark() || should.key != "" && should.at < c.Log.Start() {
-				continue // it is not there yet, or not any more
+			if expected = p.resolvedRecords[key]; expected.at >= c.HighWatermark() || expected.key != "" && expected.at < c.Log.Start() {
+				continue // the expected record is outside this replica's committed range
 			}
 			o.counts.Settled++
 		}
-		if p.latest[key] >= c.HighWatermark() {
-			continue // it has been superseded by what the copy does not hold yet
+		if p.latestOffsets[key] >= c.HighWatermark() {
+			continue // the key's latest record is not below this replica's high watermark yet
 		}
-		if is := state[key]; is != should && !(should.removes && is == recordMark{}) {
-			o.w.fail("I33", "broker %d: %s up to %d has key %s as %+v; committed is %+v", c.p.id, p.name, c.HighWatermark(), key, is, should)
+		if actual := state[key]; actual != expected && !(expected.removes && actual == recordInfo{}) {
+			o.w.fail("I33", "broker %d: %s up to %d has key %s as %+v; committed is %+v", c.p.id, p.name, c.HighWatermark(), key, actual, expected)
 			return
 		}
 	}
 }
 
-// contents reads of each key the newest record in the batches of a copy that end below an
-// offset. It is false if not all can be read, which is reported if it is a fault.
-func (o *observer) contents(c *copyOf, below log.Offset) (map[string]recordMark, bool) {
-	state := make(map[string]recordMark)
-	for b, err := range batches(c.Log, c.Log.Start()) {
+// readLatestRecords returns the latest record of each key in the replica's batches that lie
+// entirely below an offset. It returns false if the log cannot be read, and also fails the run
+// unless an injected fault is the cause.
+func (o *observer) readLatestRecords(c *simReplica, below log.Offset) (map[string]recordInfo, bool) {
+	state := make(map[string]recordInfo)
+	for b, err := range readBatches(c.Log, c.Log.Start()) {
 		if err != nil {
-			if !injected(err) {
-				o.w.fail("I33", "broker %d: %s cannot be read: %v", c.p.id, c.mirror.part.name, err)
+			if !isInjectedError(err) {
+				o.w.fail("I33", "broker %d: %s cannot be read: %v", c.p.id, c.model.partition.name, err)
 			}
 			return nil, false
 		}

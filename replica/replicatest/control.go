@@ -12,45 +12,49 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// watchQuorum begins or ends the controller's term as the quorum has it.
-func (p *process) watchQuorum() {
+// syncControllerTerm starts or ends the controller's term to match the quorum's leadership, and
+// releases all held requests.
+func (p *process) syncControllerTerm() {
 	st := p.engine.Status()
-	p.carry(p.control.End(p.w.clock(), st.Leading, st.Term))
-	if st.Leading && !p.control.Leading() {
-		p.w.note("controller", p.id, int64(st.Term), 0)
-		p.command(control.Lead{Self: p.id, Term: st.Term})
-		p.watchTime(st.Term)
+	p.applyControllerOutput(p.controller.End(p.w.clock(), st.Leading, st.Term))
+	if st.Leading && !p.controller.Leading() {
+		p.w.trace("controller", p.id, int64(st.Term), 0)
+		p.stepController(control.Lead{Self: p.id, Term: st.Term})
+		p.scheduleControllerTicks(st.Term)
 	}
-	p.votes.term = st.Term
-	kept := p.kept
-	p.kept = nil
-	for _, h := range kept {
-		h.goOn()
+	p.quorum.term = st.Term
+	held := p.heldRequests
+	p.heldRequests = nil
+	for _, h := range held {
+		h.resume()
 	}
 }
 
-// watchTime lets the controller look at the time while its term lasts.
-func (p *process) watchTime(term log.Epoch) {
-	p.w.at(session/12, p.b, awake, "control", func() {
-		if p.control.Leading() && p.control.Term() == term {
-			p.command(control.Tick{})
-			p.watchTime(term)
+// scheduleControllerTicks ticks the controller periodically until its term ends.
+func (p *process) scheduleControllerTicks(term log.Epoch) {
+	p.w.schedule(sessionTimeout/12, p.b, needsProcess, "control", func() {
+		if p.controller.Leading() && p.controller.Term() == term {
+			p.stepController(control.Tick{})
+			p.scheduleControllerTicks(term)
 		}
 	})
 }
 
-// command hands the controller an input.
-func (p *process) command(in control.Input) { p.carry(p.control.Step(p.w.clock(), in)) }
+// stepController passes an input to the controller and applies its output.
+func (p *process) stepController(in control.Input) {
+	p.applyControllerOutput(p.controller.Step(p.w.clock(), in))
+}
 
-// ask hands the controller a request; its answer goes to reply.
-func (p *process) ask(request any, reply func(any)) {
-	if !p.control.Leading() && p.engine.Status().Leader == p.id {
-		// It has been elected and does not act yet.
-		p.kept = append(p.kept, &held{func() { p.ask(request, reply) }})
+// serveControllerRequest passes a request to this process's controller, which responds through
+// reply.
+func (p *process) serveControllerRequest(request any, reply func(any)) {
+	if !p.controller.Leading() && p.engine.Status().Leader == p.id {
+		// This process has won the quorum election, but its controller has not started yet.
+		p.heldRequests = append(p.heldRequests, &heldRequest{func() { p.serveControllerRequest(request, reply) }})
 		return
 	}
 	answered := false
-	p.command(control.Asked{Request: request, Answer: func(v any) {
+	p.stepController(control.Asked{Request: request, Answer: func(v any) {
 		if answered {
 			p.w.fail("I34", "the controller of broker %d answers a request twice", p.id)
 		}
@@ -59,7 +63,7 @@ func (p *process) ask(request any, reply func(any)) {
 	}})
 }
 
-func (p *process) carry(o control.Output) {
+func (p *process) applyControllerOutput(o control.Output) {
 	if !p.dead {
 		o.Carry(p)
 	}
@@ -67,70 +71,71 @@ func (p *process) carry(o control.Output) {
 
 // Report implements [control.Host].
 func (p *process) Report(e control.Event) {
-	p.w.note("event", e.Broker, int64(e.Kind), int64(e.Epoch))
+	p.w.trace("event", e.Broker, int64(e.Kind), int64(e.Epoch))
 	if e.Kind == control.ReplicaIncomplete {
-		p.w.watch.reportedIncomplete(e.Broker, e.Partition)
+		p.w.observer.checkReportedIncomplete(e.Broker, e.Partition)
 	}
 }
 
 // Probe implements [control.Host].
 func (p *process) Probe(b partition.Broker) { p.probe(b.ID) }
 
-// probe asks whether a broker is still there. Only a refusal counts: the session bounds a silence.
+// probe pings a broker and notifies the controller if the connection is refused. A timeout is
+// ignored, because the session timeout covers unresponsive brokers.
 func (p *process) probe(id partition.BrokerID) {
 	b, ok := p.table.Broker(id)
 	if !ok {
 		return
 	}
-	p.w.call(p.b, id, "ping", awake, callTime, func(_ *process, answer func(any)) { answer(true) }, func(_ any, err error) {
-		if errors.Is(err, errRefused) {
-			p.command(control.Broken{Broker: b.ID, Epoch: b.Epoch})
+	p.w.call(p.b, id, "ping", needsProcess, requestTimeout, func(_ *process, respond func(any)) { respond(true) }, func(_ any, err error) {
+		if errors.Is(err, errConnRefused) {
+			p.stepController(control.Broken{Broker: b.ID, Epoch: b.Epoch})
 		}
 	})
 }
 
 // AskLogEnds implements [control.Host].
 func (p *process) AskLogEnds(req control.LogEndsRequest) {
-	p.w.call(p.b, req.Broker, "log ends", awake, callTime, func(q *process, answer func(any)) {
-		answer(req.Answer(q.id, q.life.Epoch(), q.logEnd))
+	p.w.call(p.b, req.Broker, "log ends", needsProcess, requestTimeout, func(q *process, respond func(any)) {
+		respond(req.Answer(q.id, q.member.Epoch(), q.logEnd))
 	}, func(v any, _ error) {
 		if resp, ok := v.(control.LogEndsResponse); ok && resp.Broker == req.Broker {
-			p.command(control.LogEnds{LogEndsResponse: resp})
+			p.stepController(control.LogEnds{LogEndsResponse: resp})
 		}
 	})
 }
 
-// logEnd says how complete this broker's copy of a partition is.
+// logEnd returns the log end that this broker reports to the controller for an election.
 func (p *process) logEnd(id partition.ID) (control.LogEnd, bool) {
 	t, _ := p.table.TopicByID(id.Topic)
 	return roles.LogEnd(p.dir, p.Copy(id), id, t.Config.Durability)
 }
 
-// alter asks the controller for a change of a partition's ISR.
-func (p *process) alter(c *copyOf, alter replica.AlterISR) {
+// proposeISR sends a leader's ISR change to the controller and passes the result to the replica.
+func (p *process) proposeISR(c *simReplica, alter replica.AlterISR) {
 	alter.ISR = slices.Clone(alter.ISR)
 	for _, m := range alter.ISR {
 		if !slices.Contains(c.State.ISR, m.ID) {
-			p.w.faults.happens(joining, m.ID, p.id)
+			p.w.faults.fireTrigger(triggerISRJoin, m.ID, p.id)
 		}
 	}
 	sent := p.w.now
-	p.askController("alter", 2*callTime, func(q *process, answer func(any)) {
-		if q.w.now-sent >= lag {
-			return // what a shell must keep: it reaches the controller within the lag, or never
+	p.callController("alter", 2*requestTimeout, func(q *process, respond func(any)) {
+		if q.w.now-sent >= maxReplicaLag {
+			return // package replica requires that a proposal arrives within the lag limit or never
 		}
-		q.ask(alter, answer)
+		q.serveControllerRequest(alter, respond)
 	}, func(v any, err error) {
-		p.w.at(0, p.b, disk, "altered", func() {
+		p.w.schedule(0, p.b, needsDisk, "altered", func() {
 			resp, ok := v.(replica.AlterISRAnswer)
 			c.step(alter.Input(resp, err == nil && ok))
 		})
 	})
 }
 
-// clock is the process's one timer for its copies.
-func (p *process) clock() {
-	for _, c := range p.copies {
+// periodicTasks runs the timer-driven work of the process and its replicas, and reschedules itself.
+func (p *process) periodicTasks() {
+	for _, c := range p.replicas {
 		if c.Leader != nil && c.Leader.NeedsTick() {
 			c.step(replica.Tick{})
 		}
@@ -139,41 +144,43 @@ func (p *process) clock() {
 			return
 		}
 	}
-	if err := p.dir.SaveWatermarks(); err != nil && (!log.Transient(err) || p.down(err)) {
+	if err := p.dir.SaveWatermarks(); err != nil && (!log.Transient(err) || p.isCrash(err)) {
 		p.Offline(err)
 		return
 	}
 	now := p.w.clock()
-	if p.life.CooledDown(now) && p.space.Ample() && p.life.ClearFull(now) {
-		p.hurry()
+	if p.member.CooledDown(now) && p.space.Ample() && p.member.ClearFull(now) {
+		p.heartbeatNow()
 	}
-	for _, id := range p.life.TakeDiscardRetries() {
-		p.lookAgain(id)
+	for _, id := range p.member.TakeDiscardRetries() {
+		p.reconcileReplica(id)
 	}
-	p.expireCold()
-	if p.agenda.Resume() {
-		p.moved()
+	p.expireSessions()
+	if p.dirty.Resume() {
+		p.scheduleRoleUpdate()
 	}
-	p.w.at(lag/2, p.b, disk, "clock", p.clock)
+	p.w.schedule(maxReplicaLag/2, p.b, needsDisk, "clock", p.periodicTasks)
 }
 
-// cleanPace is how often retention is looked at.
-const cleanPace = 400 * time.Millisecond
+// cleanupInterval is the time between two runs of retention and compaction.
+const cleanupInterval = 400 * time.Millisecond
 
-func (p *process) clean() {
-	for _, c := range p.copies {
-		c.TrackArrivals(c.now().Add(p.b.skew))
+// runCleanup compacts the replicas of compacted topics, applies retention on the leaders of the
+// others, and reschedules itself.
+func (p *process) runCleanup() {
+	for _, c := range p.replicas {
+		c.TrackArrivals(c.now().Add(p.b.clockSkew))
 		topic, ok := p.table.TopicByID(c.ID.Topic)
 		switch {
 		case !ok || c.Lost.Load():
 		case topic.Config.Compact:
 			c.compact()
 		case c.Role().Leads:
-			c.Retain(c.now().Add(p.b.skew), topic.Config)
+			c.Retain(c.now().Add(p.b.clockSkew), topic.Config)
 		}
 		if p.dead {
 			return
 		}
 	}
-	p.w.at(cleanPace, p.b, disk, "clean", p.clean)
+	p.w.schedule(cleanupInterval, p.b, needsDisk, "clean", p.runCleanup)
 }

@@ -10,55 +10,57 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A copyOf is a process's copy of one partition. It is to the machines what a
-// node.Replica is.
-type copyOf struct {
-	local.Copy
-	p      *process
-	mirror *mirror
+// A simReplica is a process's local replica of one partition, the simulator's counterpart of
+// node.Replica.
+type simReplica struct {
+	local.Replica
+	p     *process
+	model *replicaModel
 
-	fetcher  *fetcher
-	followed *replica.ScheduledReplica[*copyOf]
+	fetcher     *fetcher
+	fetchHandle *replica.ScheduledReplica[*simReplica]
 
-	trimming bool
-	resets   bool // its log is about to begin again
+	trimming  bool
+	resetting bool // a reset of the log is in progress
 
-	heard   log.Epoch                                  // the one in which it learned its high watermark; NoEpoch: none
-	led     log.Offset                                 // the highest high watermark of the present leader epoch
-	newest  map[partition.BrokerID]replica.FetchNumber // of the fetches that it has been told of, likewise
-	peers   []replica.Peer                             // of the newest metadata that its role has been told of
-	touched bool                                       // to be looked at by the observer
+	watermarkEpoch  log.Epoch                                  // leader epoch in which the high watermark was learned, or NoEpoch
+	leaderWatermark log.Offset                                 // largest high watermark seen while leading the current epoch
+	latestFetch     map[partition.BrokerID]replica.FetchNumber // latest fetch from each follower while leading the current epoch
+	peers           []replica.Peer                             // peers in the latest assignment passed to the role
+	checkPending    bool                                       // queued for a check by the observer
 }
 
-func newCopy(p *process, f datadir.Found) *copyOf {
-	c := &copyOf{p: p, mirror: p.b.mirrors[f.ID], heard: log.NoEpoch}
-	c.Init(local.Config{Self: p.id, Lag: lag, Unfetched: lag / 3, Dir: p.dir, Eager: p.b.volatile()}, host{c}, f)
+func newSimReplica(p *process, f datadir.Found) *simReplica {
+	c := &simReplica{p: p, model: p.b.models[f.ID], watermarkEpoch: log.NoEpoch}
+	c.Init(local.Config{Self: p.id, Lag: maxReplicaLag, Unfetched: maxReplicaLag / 3, Dir: p.dir, Eager: p.b.isMemoryOnly()}, replicaHost{c}, f)
 	return c
 }
 
-func (c *copyOf) now() time.Time { return c.p.w.clock() }
+func (c *simReplica) now() time.Time { return c.p.w.clock() }
 
-// step hands the machine of the present role one input, carries out its orders, and answers the
-// callers that have what they wait for.
-func (c *copyOf) step(in replica.Input) {
+// step passes one input to the state machine of the current role, applies its output, and completes
+// the requests that have become ready.
+func (c *simReplica) step(in replica.Input) {
 	if !c.p.dead && !c.Lost.Load() {
-		c.p.w.watch.touch(c)
-		c.learns(in, c.Step(c.now(), in))
+		c.p.w.observer.markChanged(c)
+		c.trackWatermarkEpoch(in, c.Step(c.now(), in))
 	}
-	c.settle()
+	c.completeRequests()
 }
 
-// learns notes in which epoch the copy has learned its high watermark: that of a follower
-// is of another's before also when it has been lowered with a cut.
-func (c *copyOf) learns(in replica.Input, out replica.Output) {
+// trackWatermarkEpoch records the leader epoch in which the replica learned its high watermark. A
+// follower learns it only from a successful, non-diverging fetch response. A high watermark that
+// was merely lowered by a truncation still dates from the earlier epoch.
+func (c *simReplica) trackWatermarkEpoch(in replica.Input, out replica.Output) {
 	a, answered := in.(replica.Answered)
 	if out.Moved && (c.Leader != nil || answered && a.Answer.Code == partition.OK && !a.Answer.Diverging) {
-		c.heard = c.State.Epoch
+		c.watermarkEpoch = c.State.Epoch
 	}
 }
 
-// settle answers the callers that have what they wait for. It follows each op.
-func (c *copyOf) settle() {
+// completeRequests completes the produce and fetch requests that are ready. It must be called after
+// every operation on the replica.
+func (c *simReplica) completeRequests() {
 	if c.p.dead {
 		return
 	}

@@ -8,22 +8,24 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// In half of the seeds, brokers can be in one process. Then a follower takes what it waits for at the
-// moment at which the leader has it, and its next fetch arrives at that moment too. In package node a
-// producer does this.
+// In package node, brokers that share an OS process can replicate without the network: the
+// producer's goroutine passes new records to a waiting follower and delivers its next fetch. The
+// functions below simulate that path in half of the seeds.
 
-// direct reports whether nothing is in the way between two brokers.
-func (w *World) direct(a, b *broker) bool {
-	l := &w.links
-	return w.opt.Seed%2 == 1 && l.loss == 0 && l.slow == 0 && a.p != nil && b.p != nil &&
-		a.unable(disk) <= w.now && b.unable(disk) <= w.now &&
-		!l.isCut(a.id, b.id) && !l.isCut(b.id, a.id) && l.stallOf(a.id, b.id) == nil && l.stallOf(b.id, a.id) == nil
+// canBypassNetwork reports whether two brokers can exchange fetches directly. The seed must be odd,
+// and no fault may affect the brokers or the links between them.
+func (w *World) canBypassNetwork(a, b *broker) bool {
+	l := &w.network
+	return w.opt.Seed%2 == 1 && l.lossRate == 0 && l.delayRate == 0 && a.p != nil && b.p != nil &&
+		a.blockedUntil(needsDisk) <= w.now && b.blockedUntil(needsDisk) <= w.now &&
+		!l.isBlocked(a.id, b.id) && !l.isBlocked(b.id, a.id) && l.activeStall(a.id, b.id) == nil && l.activeStall(b.id, a.id) == nil
 }
 
-// goOn hands a fetch's answer to its follower, and has the follower's next fetch arrive. It is false if
-// the answer must travel.
-func (s *serving) goOn() bool {
-	if s.Follower == partition.NoBroker || !s.p.w.direct(s.p.b, s.p.w.broker(s.Follower)) {
+// deliverDirectly passes the response straight to the follower and, if possible, delivers the
+// follower's next fetch in the same event. It returns false if the response must go through the
+// network.
+func (s *pendingFetch) deliverDirectly() bool {
+	if s.Follower == partition.NoBroker || !s.p.w.canBypassNetwork(s.p.b, s.p.w.broker(s.Follower)) {
 		return false
 	}
 	q := s.p.w.broker(s.Follower).p
@@ -32,37 +34,37 @@ func (s *serving) goOn() bool {
 		return false
 	}
 	f := q.fetchers[i]
-	t := &f.turns[replica.Full]
-	if t.out == nil || t.round.Request.Number() != s.Number {
-		return false // it has given this one up
+	loop := &f.loops[replica.Full]
+	if loop.inFlight == nil || loop.round.Request.Number() != s.Number {
+		return false // the follower has abandoned this fetch
 	}
-	t.out.drop()
-	t.out = nil
-	s.over = true
+	loop.inFlight.cancel()
+	loop.inFlight = nil
+	s.completed = true
 	s.StopWaiting()
-	r := t.round
-	f.answered(r, s.fetchAnswer())
+	r := loop.round
+	f.handleResponse(r, s.result())
 	if q.dead {
 		return true
 	}
-	wait, do := f.lanes.EndRound(s.p.w.clock(), r, false)
-	f.plan(r.Lane, wait)
-	f.obey(do)
-	if wait == 0 && s.p.w.direct(s.p.b, q.b) {
-		t.due++ // the turn that was planned is this one
-		f.direct = true
-		f.turn(r.Lane)
-		f.direct = false
+	wait, actions := f.scheduler.EndRound(s.p.w.clock(), r, false)
+	f.scheduleRound(r.Lane, wait)
+	f.runActions(actions)
+	if wait == 0 && s.p.w.canBypassNetwork(s.p.b, q.b) {
+		loop.scheduleSeq++ // cancel the round that was just scheduled, and run it here instead
+		f.bypassNetwork = true
+		f.runRound(r.Lane)
+		f.bypassNetwork = false
 	}
 	return true
 }
 
-// pass is World.call for a request that arrives at once.
-func (f *fetcher) pass(limit time.Duration, serve func(*process, func(any)), done func(any, error)) *call {
+// callDirectly is like World.call, but delivers the request immediately.
+func (f *fetcher) callDirectly(timeout time.Duration, serve func(*process, func(any)), done func(any, error)) *call {
 	w, to := f.p.w, f.p.w.broker(f.leader)
-	c := &call{w: w, from: f.p.b, life: f.p.b.life, to: to, what: "serve", done: done}
-	w.atUnless(&c.over, limit, c.from, awake, "timeout", func() { c.finish(nil, errTimeout) })
-	to.remember(c)
-	serve(to.p, func(v any) { c.answer(v) })
+	c := &call{w: w, from: f.p.b, fromIncarnation: f.p.b.incarnation, to: to, label: "serve", done: done}
+	w.scheduleUnless(&c.finished, timeout, c.from, needsProcess, "timeout", func() { c.finish(nil, errTimeout) })
+	to.trackInbound(c)
+	serve(to.p, func(v any) { c.respond(v) })
 	return c
 }

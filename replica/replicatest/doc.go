@@ -1,122 +1,196 @@
-// Package replicatest simulates whole clusters. Applications should not import this package,
-// because only what package samsa names from it is stable.
+// Package replicatest is a deterministic simulator of whole Samsa clusters. Applications should not
+// import this package, because only the names that package samsa re-exports are stable.
 //
-// A simulated cluster has three to five brokers. Each runs the real machines of packages
-// replica, control and partition, the real quorum and the real log. Its disk loses and damages
-// data. Everything runs in one goroutine and in virtual time.
+// A simulated cluster has three to five brokers. Each runs the production state machines of
+// packages replica, control and partition, the production metadata quorum and the production log,
+// on an in-memory disk that can lose and corrupt data. Clients produce and consume while faults are
+// injected, and an observer checks the protocol's invariants after every event.
 //
-// [Run] plays one seed. Everything that happens is an event in one queue. The seed decides
-// every choice: the delays and losses of messages, what clients do, and which fault strikes
-// which broker at which time. So a seed can be replayed exactly, and the hash of its trace
-// proves it. Only raft takes its random numbers from crypto/rand. A test seeds those with
-// [testing/cryptotest.SetGlobalRandom].
+// # How a run works
 //
-// # What is real
+// [Run] simulates one seed. The cluster runs in one goroutine and in virtual time, driven by a
+// single event queue. The seed determines every choice: the size and topics of the cluster, message
+// delays and losses, client behaviour, and which fault hits which broker when. A seed can therefore
+// be replayed exactly, which the hash of its trace verifies. Only raft takes its random numbers from
+// crypto/rand, so a test must seed that too, with [testing/cryptotest.SetGlobalRandom].
 //
-// A process in the simulator takes the place of a node.Node with its goroutines. It hands each
-// machine its inputs, and carries out the outputs in the order of the protocol: disk, high
-// watermark, messages, waiting callers. It makes none of the product's decisions. Those come
-// from the machines, from package replica, and from functions that it shares with node.
+// A run has two phases. The first creates the topics, and then runs the clients and injects faults
+// for [Options.Events] events. In the second, all faults end and the cluster must recover. The
+// simulator then writes to every partition once more, reads every log in full, and shuts the
+// brokers down.
 //
-// Events replace goroutines, sockets and timers. A flush takes time, and covers everything that
-// was written when it ends. A broker that is not a voter, or whose disk was replaced, follows
-// the voters as it would with the real quorum. Fetches use the two lanes of replica.Lanes.
-// Leaders answer them with replica.Serving, and keep the partitions of the cold lane in
-// replica.ColdSet. Only the order of the goroutines inside one broker is not simulated.
+// # What is simulated
 //
-// # What is checked
+// A simulated process takes the place of a node.Node and its goroutines. It passes inputs to the
+// state machines, and applies their outputs in the order that the protocol requires: disk, high
+// watermark, messages, waiting callers. It makes no protocol decisions of its own. Those come from
+// the state machines and from the code that it shares with package node.
 //
-// An observer outside the cluster sees every log, every committed metadata entry, every high
-// watermark and every answer to a client. After each event it checks what has changed against
-// the invariants of the protocol:
+// Events replace goroutines, sockets and timers. A flush takes virtual time, and covers everything
+// written by the time it ends. A broker that is not a voter, or whose disk was replaced, follows the
+// voters as it does in production. Followers schedule full and incremental fetches with
+// [replica.FetchScheduler], and leaders serve them with [replica.Serving] and
+// [replica.FetchSession]. Only the interleaving of goroutines within one broker is not simulated.
 //
-//	I1  A committed record is the same in every later leader, for ever.
-//	I2  Every elected leader has everything that is committed.
-//	I3  So has every member of ISR and ELR.
-//	I4  A leader that can commit counts on every replica that may be elected.
-//	I5  If two logs have the same epoch at an offset, they are identical up to there.
-//	I6  Epochs do not fall within a log. The log's epoch history equals that of a scan.
-//	I7  An epoch has one leader.
-//	I8  log start <= high watermark <= log end. A leader's high watermark never falls.
-//	I9  An acknowledged record is committed, and durable in MinISR copies. A leader never
-//	    assumes that a follower holds more than it does, once the leader has heard of the
-//	    follower's current process.
-//	I10 A replica that has lost something is in neither ISR nor ELR.
-//	I11 Broker epochs are unique and only rise.
-//	I12 What a broker knows of a partition never gets older.
-//	I13 A reassignment leaves as many complete copies as are needed. A copy is removed only
-//	    because of a committed record.
-//	I14 The start of a log only rises, and never above the high watermark. If an operator was
-//	    told that records are deleted, no later leader has them.
-//	I15 When the faults end, everything recovers by itself, and the logs become identical.
-//	I16 An acknowledged record has one offset of its own. A refused one has none.
-//	I17 No record is there twice, however often it was sent. Those of a producer are in order.
-//	I18 A record that was read never changes. Readers do not go back.
-//	I19 Readers skip nothing.
-//	I20 If a record was acknowledged before a write began, it has the lower offset.
-//	I30 In the quorum a term has one leader, and an index has the same entry on all voters.
-//	I31 The metadata is the result of its entries, starting from any image.
-//	I32 A recovery yields what was flushed, or reports damage. A second recovery yields the
-//	    same as the first.
-//	I33 For each key of a compacted topic, every copy and every reader has the newest
-//	    committed record. If that is a tombstone, the key may be missing instead.
-//	I34 No request stays unanswered, and no file stays open.
-//	I35 A replica from an old directory is not elected ahead of a complete member of the ELR,
-//	    unless the controller has waited a session for that member.
-//	I36 Only a replica from an old directory is reported to lack committed records.
+// # Terms
 //
-// # What operators do
+// The ISR is a partition's set of in-sync replicas. The ELR (eligible leader replicas, KIP-966)
+// holds replicas that have left the ISR but still have all committed records. Members of either set
+// are electable. A replica is complete if it holds all committed records.
 //
-// Operators reassign partitions and change their minds, and move leaders. They add partitions,
-// delete topics, and create others with the same name. They change MinISR and delete records.
+// An incarnation is one run of a broker's process. A broker is rolled back if it restarts from an
+// earlier snapshot of its disk.
 //
-// They also elect replicas that may have lost records. After such an election, records that
-// only other replicas held no longer count as committed. A replica may still hold them until
-// the new leader has compared their logs. In a compacted topic older records of a key may be
-// missing as well. They were removed because of a newer record, and the election gave that one
-// up. What the elected replica holds once it leads must then be everywhere. An unclean election
-// excuses nothing else. An operator must have asked for it, while no complete replica could
-// lead.
+// A lossy election is one that may abandon committed records, as described below. Each starts a new
+// lineage of the partition, that is, a new version of its committed history.
 //
-// If a topic is not Synced, a balanced election may give up what a power failure took from all
-// replicas. It must have asked every replica that was among the last complete ones. None of
-// them may hold more than the winner.
+// # Invariants
 //
-// # What goes wrong
+// The observer sees every log, every committed metadata entry, every high watermark and every
+// response to a client. It keeps its own model of each replica and of each partition's committed
+// history. After each event it checks whatever has changed against the following invariants. The
+// first violation ends the run, and [Violation.Rule] holds its number.
 //
-// The simulator flips a bit, or removes the directory of a copy. It does so on one broker at a
-// time, and only if other brokers have everything that counts. A read or a scrub must find the
-// damage, and the copy must be rebuilt: see anew.go. The observer remembers what the copy held
-// before, because an acknowledgement may depend on it.
+// Replication:
 //
-// Copies of a compacted topic are compared by the records that are left: see compacted.go.
-// Tombstones are removed soon, so a replica that was away for a moment must be rebuilt.
+//	I1  A committed record never changes, and every later leader has it.
+//	I2  Every elected leader holds all committed records.
+//	I3  Every member of the ISR and the ELR holds all committed records.
+//	I4  A leader that can commit records waits for every electable replica: its maximal ISR
+//	    includes the ISR and the ELR.
+//	I5  If two logs have the same leader epoch at an offset, they are identical up to that
+//	    offset.
+//	I6  Leader epochs never decrease within a log, and the log's epoch history matches the
+//	    epochs of its batches.
+//	I7  A leader epoch has at most one leader, which is one incarnation of one broker.
+//	I8  log start <= high watermark <= log end. A leader's high watermark never decreases.
+//	I9  A record acknowledged with acks=all is committed and held by MinISR replicas, which
+//	    have flushed it if the topic is Synced. Once a leader has received a fetch from a
+//	    follower's current incarnation, it never credits that follower with more records
+//	    than the follower holds.
+//	I10 A replica that has lost records is in neither the ISR nor the ELR once its broker
+//	    has registered. A violation is reported as I2 or I3.
 //
-// Connections stall. A message may arrive after its sender has died, returned with an empty
-// disk, and been heard again: see stall.go. Some clusters have brokers that keep data in
-// memory, or lose copies with each process. Some brokers always receive the quorum's entries
-// late.
+// Metadata, administration and liveness:
 //
-// A broker may come back from an earlier snapshot of its disk: see olddir.go. No other broker may
-// stop with ErrOldDirectory.
+//	I11 Broker epochs are unique and only increase. A delayed registration from a broker's
+//	    current disk never displaces its running process.
+//	I12 A partition's state never moves backward: every change increases the partition
+//	    epoch, and the leader epoch never decreases.
+//	I13 A reassignment leaves at least MinISR complete replicas, or as many as there were
+//	    before. A broker removes a replica only because of a committed metadata record.
+//	I14 The log start offset only increases, and never beyond the high watermark. Once a
+//	    deletion of records has been confirmed to an operator, no later leader has them.
+//	I15 After the faults end, the cluster recovers by itself and the logs of each partition
+//	    become identical. Only a partition without a known complete replica may need an
+//	    operator.
 //
-// Sometimes a partition is left to a replica that lacks the newest records, and an operator
-// decides about it: see forsake.go.
+// Producers and consumers:
 //
-// Faults strike at random times, or wait for a moment in the middle of a step. Examples are a
-// follower that is about to join the ISR, and a log that is about to be truncated. A seed may
-// prefer one of these moments, so that several faults meet there. See moment.go.
+//	I16 An acknowledged record is committed at the offset reported to its producer. A
+//	    rejected record is never committed.
+//	I17 No record is committed twice, however often it was sent. The records of an
+//	    idempotent producer are committed in order.
+//	I18 Consumers read only committed records, which never change, and never have to move
+//	    backward.
+//	I19 Consumers skip no records, except those that have been deleted.
+//	I20 A record that was acknowledged before another write began has the lower offset.
 //
-// # If a seed fails
+// The quorum, storage and resources:
 //
-// The report has the end of the trace, and the faults that are needed. [Shrink] finds them by
-// replaying the seed without some of its faults. What a seed does changes with every change of
-// the simulator. So each mistake that was found gets a test of its own, beside the code that
-// was fixed.
+//	I30 A term of the metadata quorum has at most one leader, and all brokers apply the same
+//	    entry at each index.
+//	I31 The metadata depends only on the committed entries, whichever snapshot or image it
+//	    was restored from.
+//	I32 Recovering a log yields everything that was flushed, or reports damage. Recovering
+//	    it a second time gives the same result.
+//	I33 For each key of a compacted topic, every replica and every consumer has the latest
+//	    committed record. If that is a tombstone, the key may be absent instead.
+//	I34 No request is answered twice or left waiting forever, and no file stays open after
+//	    shutdown.
 //
-// # Known mistakes
+// Rolled-back brokers:
 //
-// TestMistakes (go test -run Mistakes -mistakes) builds the simulator with one known mistake
-// after another. It counts the seeds until an invariant breaks. See testdata/mistakes.txt. The
-// build lays each mistake over a source file, so the product has no trace of it.
+//	I35 A rolled-back replica is not elected ahead of a complete member of the ELR, unless
+//	    the controller has waited a session timeout for that member.
+//	I36 Only a rolled-back replica is ever reported to lack committed records.
+//
+// I21 to I29 are not checked here. The simulation in package group uses I26 to I29.
+//
+// A [Violation] may also have one of these rules:
+//
+//	R       A state machine failed its own invariant check; see package replica.
+//	mirror  The bounds of a log differ from the observer's model of it.
+//	disk    A broker went offline without an injected cause, or a disk fault could not be
+//	        injected.
+//	setup   One of the initial topics could not be created.
+//
+// # Lossy elections
+//
+// Two kinds of election are allowed to lose committed records.
+//
+// An unclean election chooses a replica that may be incomplete. An operator must have requested it
+// while no complete replica was able to lead. Records that only other replicas held then stop
+// counting as committed, although a replica may keep them until the new leader has compared their
+// logs. In a compacted topic, an older record of a key may be missing too, if compaction removed it
+// in favour of a newer record that the election abandoned. Whatever the elected replica holds when
+// it starts to lead must then reach all replicas. An unclean election excuses no other violation.
+//
+// A balanced election is the controller's own recovery when both the ISR and the ELR are empty. If
+// the topic is not Synced, it may abandon records that a power failure removed from all replicas.
+// The controller must have queried every replica that was last known to be complete, and none of
+// them may hold more committed records than the winner.
+//
+// # Faults
+//
+// Each seed enables a random subset of the fault kinds in faults.go and operator.go.
+//
+// Processes crash, pause, shut down and lose power, and their clocks jump. Disks become slow, hang,
+// fill up and fail to sync. In some clusters, brokers keep their data only in memory, or lose
+// replicas whenever their process is killed.
+//
+// The network drops, delays, duplicates and reorders messages, and isolates brokers. Connections
+// also stall, so a message may arrive after its sender has died, restarted with an empty disk and
+// sent newer messages (network_stall.go). Some brokers always receive the quorum's entries late.
+//
+// Stored data is destroyed by flipping a bit, deleting a replica's directory or replacing a disk
+// (faults_disk.go). This affects one broker at a time, and only while other brokers hold all
+// committed records. A read or a scrub must detect the damage, and the replica must be rebuilt
+// (rebuild.go). The observer remembers the replica's previous contents, because an acknowledgement
+// may still depend on them.
+//
+// A broker may be rolled back (faults_rollback.go). No other broker may stop with
+// [replica.ErrOldDirectory].
+//
+// Operators reassign partitions, cancel reassignments and move leadership. They add partitions,
+// delete topics and recreate them under the same name, change MinISR, delete records and request
+// unclean elections. One fault provokes such an election by leaving a partition with a single
+// reachable replica that lacks the newest records.
+//
+// Tombstones expire quickly, so a replica of a compacted topic has to be rebuilt after even a brief
+// outage. Such replicas are compared by their surviving records (check_compaction.go).
+//
+// A fault is injected either at a random time or at a trigger, which is a point in the middle of a
+// protocol step. Examples are a follower about to join the ISR and a log about to be truncated. A
+// seed may prefer one trigger, so that several faults coincide there.
+//
+// # When a seed fails
+//
+// The test reports the end of the trace and the faults that the failure depends on. [Shrink] finds
+// those by rerunning the seed with some faults skipped. To print every event of a seed, run
+//
+//	go test ./replica/replicatest -run Sim -seed=46 -story
+//
+// Any change to the simulator can change what a seed does, so every bug that it finds also gets a
+// dedicated test next to the fix.
+//
+// # Injected bugs
+//
+// TestMistakes tests the simulator itself. It builds the simulator with each of a list of known
+// bugs in turn, and runs seeds until one violates an invariant:
+//
+//	go test ./replica/replicatest -run Mistakes -mistakes
+//
+// The seed and the invariant for each bug are recorded in testdata/mistakes.txt. The bugs are
+// applied as build overlays, so the production source contains no hooks for them.
 package replicatest

@@ -12,138 +12,147 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// A Fault is one thing that goes wrong, or that an operator asks for.
+// A Fault is one injected failure or one operator action.
 type Fault struct {
-	N      int // its number in the seed, from 1
-	At     time.Duration
-	Kind   string
-	Broker partition.BrokerID
-	Other  partition.BrokerID // of a link: its other end
-	For    time.Duration      // how long it lasts, of one that lasts
-	When   moment             // what it waits for
-	Spared bool               // it was left out
+	N      int                // sequence number within the run, starting at 1
+	At     time.Duration      // virtual time at which the fault was generated
+	Kind   string             // name of the fault kind, such as "crash"
+	Broker partition.BrokerID // the affected broker, unless a trigger or the kind selects another
+	Other  partition.BrokerID // the other end of the link, for a network fault
+	For    time.Duration      // duration, for a fault that has one
+	When   moment             // the protocol step that triggers the fault, if any
+	Spared bool               // the fault was skipped; see [Options.Spare]
 
 	seed int64
-	size float64 // from 0 to 1
+	size float64 // random value in [0, 1), interpreted by each kind
 }
 
 func (f Fault) String() string {
 	return fmt.Sprintf("%3d %12v %-13s broker %d, other %d, %v, %.2f %s", f.N, f.At, f.Kind, f.Broker, f.Other, f.For, f.size, f.When)
 }
 
-// A kind of fault, and how often it comes among those that a seed has.
-type kind struct {
+// A faultKind is one type of fault. weight is its relative frequency in the seeds that enable it.
+type faultKind struct {
 	name   string
 	weight int
-	strike func(w *World, f Fault, b *broker)
+	inject func(w *World, f Fault, b *broker)
 }
 
-// kinds are all faults.
-var kinds = slices.Concat(breakages, wishes)
+// faultKinds lists all kinds of fault. Changing its order or weights changes the run of every seed.
+var faultKinds = slices.Concat(failureKinds, operatorActions)
 
-// breakages are what goes wrong.
-var breakages = []kind{
-	{"crash", 4, func(_ *World, _ Fault, b *broker) { b.end(false, nil) }},
-	{"power", 5, func(_ *World, f Fault, b *broker) { b.end(true, f.losses()) }},
+// failureKinds lists the failures of processes, disks and the network.
+var failureKinds = []faultKind{
+	{"crash", 4, func(_ *World, _ Fault, b *broker) { b.kill(false, nil) }},
+	{"power", 5, func(_ *World, f Fault, b *broker) { b.kill(true, f.powerLossRand()) }},
+	// Crash in the middle of an upcoming disk operation.
 	{"midway", 4, func(_ *World, f Fault, b *broker) { b.disk.Crash(1 + int(f.size*f.size*40)) }},
-	{"all crash", 1, func(w *World, f Fault, _ *broker) { w.all(false, f) }},
-	{"all power", 3, func(w *World, f Fault, _ *broker) { w.all(true, f) }},
+	{"all crash", 1, func(w *World, f Fault, _ *broker) { w.killAll(false, f) }},
+	{"all power", 3, func(w *World, f Fault, _ *broker) { w.killAll(true, f) }},
+	// Replace the disk with an empty one.
 	{"wipe", 5, func(w *World, f Fault, b *broker) {
-		if f.When == anyMoment {
-			b = w.straggler(f, b)
+		if f.When == noTrigger {
+			b = w.preferLaggingBroker(f, b)
 		}
-		w.wipe(b, f.dice().IntN(3) == 0)
+		w.wipeDisk(b, f.newRand().IntN(3) == 0)
 	}},
-	{"flip", 5, func(w *World, f Fault, b *broker) { w.flip(b, f) }},
-	{"mislay", 5, func(w *World, f Fault, b *broker) { w.mislayOne(b, f) }},
-	{"rot", 2, func(w *World, f Fault, b *broker) { w.rot(b, f) }},
-	{"old directory", 4, (*World).oldDirectory},
+	{"flip", 5, func(w *World, f Fault, b *broker) { w.flipReplicaBit(b, f) }},
+	{"mislay", 5, func(w *World, f Fault, b *broker) { w.loseRandomReplica(b, f) }},
+	{"rot", 2, func(w *World, f Fault, b *broker) { w.flipQuorumBit(b, f) }},
+	{"old directory", 4, (*World).snapshotThenRollBack},
 	{"fail sync", 2, func(_ *World, f Fault, b *broker) {
 		b.disk.Inject(logtest.Fault{Op: logtest.Sync | logtest.SyncDir, Nth: 1 + int(f.size*6), Err: errDisk})
 	}},
 	{"full", 2, fillDisk},
-	{"hang", 2, func(w *World, f Fault, b *broker) { b.hung = w.now + f.For }},
-	{"pause", 4, func(w *World, f Fault, b *broker) { b.paused = w.now + f.For }},
+	{"hang", 2, func(w *World, f Fault, b *broker) { b.diskHungUntil = w.now + f.For }},
+	{"pause", 4, func(w *World, f Fault, b *broker) { b.pausedUntil = w.now + f.For }},
+	// Shift the wall clock by up to three hours in either direction.
 	{"clock", 1, func(w *World, f Fault, b *broker) {
-		b.skew = time.Duration((f.size - 0.5) * float64(6*time.Hour))
-		w.faults.skew = b.skew / 2
+		b.clockSkew = time.Duration((f.size - 0.5) * float64(6*time.Hour))
+		w.faults.clientClockSkew = b.clockSkew / 2
 	}},
-	{"late", 6, func(w *World, f Fault, b *broker) { w.late(f, b) }},
+	{"late", 6, func(w *World, f Fault, b *broker) { w.delayMetadata(f, b) }},
 	{"slow disk", 3, func(w *World, f Fault, b *broker) {
 		usual := b.syncTime
 		b.syncTime = time.Duration(f.size * float64(500*time.Millisecond))
-		w.at(f.For, nil, always, "fast disk", func() { b.syncTime = usual })
+		w.schedule(f.For, nil, needsNothing, "fast disk", func() { b.syncTime = usual })
 	}},
+	// Kill the current controller.
 	{"controller", 3, func(w *World, f Fault, _ *broker) {
 		for _, b := range w.brokers {
-			if b.controls() {
-				b.end(f.size < 0.5, f.losses())
+			if b.isController() {
+				b.kill(f.size < 0.5, f.powerLossRand())
 				return
 			}
 		}
 	}},
+	// Make the controller take leadership away from a broker that keeps running.
 	{"step aside", 6, func(w *World, f Fault, b *broker) {
-		if f.When == anyMoment {
-			b = w.leader(f, b)
+		if f.When == noTrigger {
+			b = w.preferLeader(f, b)
 		}
 		if f.size < 0.3 {
-			b.stall(f.For / 16)
+			b.reportDiskStall(f.For / 16)
 		} else {
-			b.refuse(w.now+f.For/16, f.For/64)
+			b.fakeRefusedConnections(w.now+f.For/16, f.For/64)
 		}
 	}},
 	{"stop", 3, func(_ *World, f Fault, b *broker) {
-		if b.p != nil && b.p.stopped == nil {
-			b.p.handOver(f.For)
+		if b.p != nil && b.p.stopIfReady == nil {
+			b.p.controlledShutdown(f.For)
 		}
 	}},
+	// Block one link, in one or both directions.
 	{"cut", 4, func(w *World, f Fault, b *broker) {
-		w.links.set(b.id, f.Other, true)
+		w.network.setBlocked(b.id, f.Other, true)
 		if f.size < 0.5 {
-			w.links.set(f.Other, b.id, true)
+			w.network.setBlocked(f.Other, b.id, true)
 		}
-		w.at(f.For, nil, always, "joined", func() {
-			w.links.set(b.id, f.Other, false)
-			w.links.set(f.Other, b.id, false)
+		w.schedule(f.For, nil, needsNothing, "joined", func() {
+			w.network.setBlocked(b.id, f.Other, false)
+			w.network.setBlocked(f.Other, b.id, false)
 		})
 	}},
 	{"isolate", 3, func(w *World, f Fault, b *broker) {
-		w.cutOff(b.id, true, f.size)
-		w.at(f.For, nil, always, "joined", func() { w.cutOff(b.id, false, f.size) })
+		w.setIsolated(b.id, true, f.size)
+		w.schedule(f.For, nil, needsNothing, "joined", func() { w.setIsolated(b.id, false, f.size) })
 	}},
-	{"forsake", 4, func(w *World, f Fault, _ *broker) { w.forsake(f) }},
+	{"forsake", 4, func(w *World, f Fault, _ *broker) { w.leaveOnlyStaleReplica(f) }},
 	{"loss", 2, func(w *World, f Fault, _ *broker) {
-		w.links.loss = f.size * 0.3
-		w.at(f.For, nil, always, "no loss", func() { w.links.loss = 0 })
+		w.network.lossRate = f.size * 0.3
+		w.schedule(f.For, nil, needsNothing, "no loss", func() { w.network.lossRate = 0 })
 	}},
+	// Duplicate requests.
 	{"repeat", 2, func(w *World, f Fault, _ *broker) {
-		w.links.dup = f.size * 0.5
-		w.at(f.For, nil, always, "no repeat", func() { w.links.dup = 0 })
+		w.network.duplicateRate = f.size * 0.5
+		w.schedule(f.For, nil, needsNothing, "no repeat", func() { w.network.duplicateRate = 0 })
 	}},
-	{"fade", 6, func(w *World, f Fault, b *broker) { w.fade(f, b) }},
-	{"stall", 6, func(w *World, f Fault, b *broker) { w.stallOne(f, b) }},
+	{"fade", 6, func(w *World, f Fault, b *broker) { w.stallThenKill(f, b) }},
+	{"stall", 6, func(w *World, f Fault, b *broker) { w.stallRandomLinks(f, b) }},
+	// Delay some messages, which reorders them.
 	{"disorder", 5, func(w *World, f Fault, _ *broker) {
-		w.links.slow, w.links.late = f.size*0.5, f.For/2
-		w.at(4*f.For, nil, always, "order", func() { w.links.slow = 0 })
+		w.network.delayRate, w.network.maxExtraDelay = f.size*0.5, f.For/2
+		w.schedule(4*f.For, nil, needsNothing, "order", func() { w.network.delayRate = 0 })
 	}},
 }
 
-// faults is what goes wrong in a seed: some of the kinds, at some pace.
-type faults struct {
-	w       *World
-	rng     *rand.Rand
-	kinds   []kind
-	weights []int
-	pace    time.Duration
-	struck  []Fault
-	waiting []Fault       // for their moment
-	skew    time.Duration // of the clients' clocks
+// A faultInjector generates the faults of one seed, from a random subset of the kinds and at a
+// random rate.
+type faultInjector struct {
+	w               *World
+	rng             *rand.Rand
+	kinds           []faultKind
+	weights         []int
+	meanInterval    time.Duration
+	generated       []Fault
+	awaitingTrigger []Fault       // faults whose trigger has not fired yet
+	clientClockSkew time.Duration // offset of the clients' clocks
 
-	favourite moment // that most of the faults wait for, so that several meet in it; or none
+	preferredTrigger moment // trigger of most faults, so that several coincide; may be noTrigger
 }
 
-func newFaults(w *World, rng *rand.Rand) *faults {
-	f := &faults{w: w, rng: rng, kinds: kinds}
+func newFaultInjector(w *World, rng *rand.Rand) *faultInjector {
+	f := &faultInjector{w: w, rng: rng, kinds: faultKinds}
 	some := false
 	for _, k := range f.kinds {
 		weight := 0
@@ -155,79 +164,81 @@ func newFaults(w *World, rng *rand.Rand) *faults {
 	if !some {
 		f.weights[0] = 1
 	}
-	f.favourite = moments[pick(rng, 6, 3, 2, 1, 1, 2)]
-	f.pace = []time.Duration{60, 150, 400, 1000}[rng.IntN(4)] * time.Millisecond
+	f.preferredTrigger = moments[pickWeighted(rng, 6, 3, 2, 1, 1, 2)]
+	f.meanInterval = []time.Duration{60, 150, 400, 1000}[rng.IntN(4)] * time.Millisecond
 	return f
 }
 
-// next draws and plans a fault, all of it before anything is known of the moment at which it
-// strikes, so that others that are left out do not change it.
-func (f *faults) next() {
+// scheduleNext generates and schedules the next fault. All its parameters are chosen up front,
+// independently of the cluster's state, so that skipping other faults does not change it.
+func (f *faultInjector) scheduleNext() {
 	w, rng := f.w, f.rng
 	n := len(w.brokers)
-	wait := time.Duration(rng.ExpFloat64() * float64(f.pace))
-	one := Fault{
-		N: len(f.struck) + 1, Kind: f.kinds[pick(rng, f.weights...)].name,
+	wait := time.Duration(rng.ExpFloat64() * float64(f.meanInterval))
+	fault := Fault{
+		N: len(f.generated) + 1, Kind: f.kinds[pickWeighted(rng, f.weights...)].name,
 		Broker: partition.BrokerID(1 + rng.IntN(n)), seed: rng.Int64(), size: rng.Float64(),
 	}
-	one.Other = partition.BrokerID(1 + (int(one.Broker)+rng.IntN(n-1))%n)
-	one.For = time.Duration(rng.Float64() * float64([]time.Duration{100, 1000, 4000}[rng.IntN(3)]*time.Millisecond))
-	one.When = f.drawMoment()
-	w.at(wait, nil, always, "fault", func() {
-		if w.calm {
+	fault.Other = partition.BrokerID(1 + (int(fault.Broker)+rng.IntN(n-1))%n)
+	fault.For = time.Duration(rng.Float64() * float64([]time.Duration{100, 1000, 4000}[rng.IntN(3)]*time.Millisecond))
+	fault.When = f.randomTrigger()
+	w.schedule(wait, nil, needsNothing, "fault", func() {
+		if w.faultsEnded {
 			return
 		}
-		one.At, one.Spared = w.now, w.opt.Spare[one.N]
-		f.struck = append(f.struck, one)
-		f.next()
-		if !one.Spared {
-			f.await(one)
+		fault.At, fault.Spared = w.now, w.opt.Spare[fault.N]
+		f.generated = append(f.generated, fault)
+		f.scheduleNext()
+		if !fault.Spared {
+			f.injectOnTrigger(fault)
 		}
 	})
 }
 
-// strike lets a fault happen.
-func (f *faults) strike(one Fault) {
+// inject applies a fault, unless fault injection has ended.
+func (f *faultInjector) inject(fault Fault) {
 	w := f.w
-	if w.calm {
+	if w.faultsEnded {
 		return
 	}
 	for _, k := range f.kinds {
-		if k.name == one.Kind {
-			w.note(k.name, one.Broker, int64(one.N), int64(one.For))
-			k.strike(w, one, w.broker(one.Broker))
+		if k.name == fault.Kind {
+			w.trace(k.name, fault.Broker, int64(fault.N), int64(fault.For))
+			k.inject(w, fault, w.broker(fault.Broker))
 		}
 	}
 }
 
-// losses draws what a power failure takes; nil is all that was not synced.
-func (f Fault) losses() *oldrand.Rand {
+// powerLossRand returns the generator that chooses which unsynced data a power failure loses. Nil
+// means all of it.
+func (f Fault) powerLossRand() *oldrand.Rand {
 	if f.size < 0.3 {
 		return nil
 	}
 	return oldrand.New(oldrand.NewSource(f.seed))
 }
 
-func (w *World) all(power bool, f Fault) {
+func (w *World) killAll(powerLoss bool, f Fault) {
 	for _, b := range w.brokers {
-		b.end(power, f.losses())
+		b.kill(powerLoss, f.powerLossRand())
 	}
 }
 
-// leader is a broker that leads the partition that a fault draws, mostly; else b.
-func (w *World) leader(f Fault, b *broker) *broker {
-	if n := len(w.watch.ids); n > 0 && f.size < 0.8 {
-		if st, ok := w.watch.table.Partition(w.watch.ids[int(f.size*100)%n]); ok && st.Leader != partition.NoBroker {
+// preferLeader usually returns the leader of a partition that the fault selects, and otherwise b.
+func (w *World) preferLeader(f Fault, b *broker) *broker {
+	if n := len(w.observer.liveIDs); n > 0 && f.size < 0.8 {
+		if st, ok := w.observer.table.Partition(w.observer.liveIDs[int(f.size*100)%n]); ok && st.Leader != partition.NoBroker {
 			return w.broker(st.Leader)
 		}
 	}
 	return b
 }
 
-// straggler is, half of the time, a broker that is out of an ISR; else b.
-func (w *World) straggler(f Fault, b *broker) *broker {
-	for _, id := range w.watch.ids {
-		st, ok := w.watch.table.Partition(id)
+// preferLaggingBroker usually returns a broker with a replica outside both ISR and ELR, if there is
+// one, and otherwise b.
+func (w *World) preferLaggingBroker(f Fault, b *broker) *broker {
+	for _, id := range w.observer.liveIDs {
+		st, ok := w.observer.table.Partition(id)
 		if !ok {
 			continue
 		}
@@ -240,52 +251,53 @@ func (w *World) straggler(f Fault, b *broker) *broker {
 	return b
 }
 
-// late has the metadata reach a broker late, or its roles follow the metadata late.
-func (w *World) late(f Fault, b *broker) {
-	dice := f.dice()
-	if dice.IntN(2) == 0 {
+// delayMetadata temporarily delays either the quorum messages to a broker or its role updates.
+func (w *World) delayMetadata(f Fault, b *broker) {
+	rng := f.newRand()
+	if rng.IntN(2) == 0 {
 		b = w.broker(f.Other)
 	}
-	late, lasts := &b.late, 2*f.For
-	if dice.IntN(2) == 0 {
-		late, lasts = &b.news, f.For
+	delay, duration := &b.roleDelay, 2*f.For
+	if rng.IntN(2) == 0 {
+		delay, duration = &b.quorumDelay, f.For
 	}
-	usual := b.usualNews
-	if late == &b.late {
+	usual := b.baseQuorumDelay
+	if delay == &b.roleDelay {
 		usual = 0
 	}
-	*late = max(usual, f.For/time.Duration(1+dice.IntN(8)))
-	w.at(lasts, nil, always, "in time", func() { *late = usual })
+	*delay = max(usual, f.For/time.Duration(1+rng.IntN(8)))
+	w.schedule(duration, nil, needsNothing, "in time", func() { *delay = usual })
 }
 
-// stall has a broker say, for a while, that its disk does not answer.
-func (b *broker) stall(lasts time.Duration) {
+// reportDiskStall makes the broker's heartbeats report an unresponsive disk for the given duration.
+func (b *broker) reportDiskStall(duration time.Duration) {
 	p := b.p
 	if p == nil {
 		return
 	}
-	p.life.Stall(true)
-	p.hurry()
-	b.w.at(lasts, b, awake, "disk answers", func() {
-		p.life.Stall(false)
-		p.hurry()
+	p.member.Stall(true)
+	p.heartbeatNow()
+	b.w.schedule(duration, b, needsProcess, "disk answers", func() {
+		p.member.Stall(false)
+		p.heartbeatNow()
 	})
 }
 
-// refuse has the controller find, again and again for a while, that no broker answers at the address of a
-// broker that runs. So the broker is fenced while its followers and leaders go on.
-func (b *broker) refuse(until, pace time.Duration) {
+// fakeRefusedConnections repeatedly tells the controller, until the given time, that this running
+// broker refuses connections. The broker is thus fenced while its leaders and followers keep
+// replicating.
+func (b *broker) fakeRefusedConnections(until, interval time.Duration) {
 	for _, c := range b.w.brokers {
-		if b.p != nil && c.controls() {
-			c.p.command(control.Broken{Broker: b.id, Epoch: b.p.life.Epoch()})
+		if b.p != nil && c.isController() {
+			c.p.stepController(control.Broken{Broker: b.id, Epoch: b.p.member.Epoch()})
 		}
 	}
 	if b.w.now < until {
-		b.w.at(pace, nil, always, "refused", func() { b.refuse(until, pace) })
+		b.w.schedule(interval, nil, needsNothing, "refused", func() { b.fakeRefusedConnections(until, interval) })
 	}
 }
 
 func fillDisk(w *World, f Fault, b *broker) {
-	b.disk.Limit(b.disk.Used() + reserve + int64(f.size*8192))
-	w.at(f.For, nil, always, "room", func() { b.disk.Limit(-1) })
+	b.disk.Limit(b.disk.Used() + reservedDiskBytes + int64(f.size*8192))
+	w.schedule(f.For, nil, needsNothing, "room", func() { b.disk.Limit(-1) })
 }

@@ -10,73 +10,76 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// wipe puts an empty disk in the place of a broker's, if others have all that counts. The
-// machine may stay up: then others hear at once that the process has gone.
-func (w *World) wipe(b *broker, power bool) bool {
-	if !w.spareable(b) || b.voter && !w.votersSuffice() {
+// wipeDisk kills a broker and replaces its disk with an empty one, provided that the cluster can
+// tolerate the loss. It reports whether it did so. Without powerLoss the machine stays up, so other
+// brokers notice immediately that the process is gone.
+func (w *World) wipeDisk(b *broker, powerLoss bool) bool {
+	if !w.canLoseDisk(b) || b.voter && !w.canLoseVoter() {
 		return false
 	}
-	b.end(power, nil)
-	b.renew()
+	b.kill(powerLoss, nil)
+	b.installEmptyDisk()
 	b.voter = false
 	return true
 }
 
-// spareable reports whether a broker's disk may be lost: every copy on it.
-func (w *World) spareable(b *broker) bool {
-	for i, id := range w.watch.ids {
-		if !w.spare(b, id, w.watch.order[i]) {
+// canLoseDisk reports whether canLoseReplica holds for every replica of a broker.
+func (w *World) canLoseDisk(b *broker) bool {
+	for i, id := range w.observer.liveIDs {
+		if !w.canLoseReplica(b, id, w.observer.livePartitions[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// spare reports whether another broker that may be elected has all committed records of a
-// partition. Then the loss of this broker's copy must lose nothing.
-func (w *World) spare(b *broker, id partition.ID, p *part) bool {
-	st, ok := w.watch.table.Partition(id)
-	if !ok || p.hw == 0 || b.mirrors[id] == nil {
+// canLoseReplica reports whether another electable replica holds all committed records of a
+// partition. If so, the protocol must survive the loss of b's replica without losing records.
+func (w *World) canLoseReplica(b *broker, id partition.ID, p *partitionModel) bool {
+	st, ok := w.observer.table.Partition(id)
+	if !ok || p.highWatermark == 0 || b.models[id] == nil {
 		return true
 	}
-	if w.watch.table.MinISR(id) < 2 || w.watch.lowered[id.Topic] {
-		return false // it may soon be the only one that counts
+	if w.observer.table.MinISR(id) < 2 || w.observer.minISRLowered[id.Topic] {
+		return false // with MinISR 1, this replica may soon be the only complete one
 	}
 	for _, other := range slices.Concat(st.ISR, st.ELR) {
 		o := w.broker(other)
-		m := o.mirrors[id]
-		if o != b && m != nil && !w.rollback.isOld(o, p) && !m.lost && !m.harmed() && (p.synced || o.p != nil) && w.watch.incomplete(o, id, p) == "" {
+		m := o.models[id]
+		if o != b && m != nil && !w.rollback.isStale(o, p) && !m.unreportedLoss && !m.isDamaged() && (p.synced || o.p != nil) && w.observer.incompleteReason(o, id, p) == "" {
 			return true
 		}
 	}
 	return false
 }
 
-// mayHarm reports whether a copy of a broker may be harmed: on one broker at a time, and
-// where others have all that counts, so that what is lost can be had from them again.
-func (w *World) mayHarm(b *broker) bool {
+// canCorrupt reports whether a broker's files may be corrupted. Only one broker at a time may be
+// affected, and the others must hold all committed records so that its replicas can be rebuilt.
+func (w *World) canCorrupt(b *broker) bool {
 	for _, o := range w.brokers {
-		// A copy that has lost something counts until a controller has been told so.
-		if o != b && (o.rotten || o.has(func(m *mirror) bool { return m.harmed() || m.lost })) {
+		// A replica that has lost data blocks further corruption until the controller knows of the
+		// loss.
+		if o != b && (o.diskTainted || o.anyReplica(func(m *replicaModel) bool { return m.isDamaged() || m.unreportedLoss })) {
 			return false
 		}
 	}
-	for _, id := range w.watch.ids {
-		if b.mirrors[id] != nil && w.watch.table.MinISR(id) < 2 {
-			return false // it may soon be the only one that counts, before the harm is seen
+	for _, id := range w.observer.liveIDs {
+		if b.models[id] != nil && w.observer.table.MinISR(id) < 2 {
+			return false // this replica may become the only complete one before the damage is detected
 		}
 	}
-	return w.spareable(b) && (!b.voter || w.votersSuffice()) && len(w.watch.ids) > 0
+	return w.canLoseDisk(b) && (!b.voter || w.canLoseVoter()) && len(w.observer.liveIDs) > 0
 }
 
-// flip changes a bit of a segment, mostly, or of what stands beside them.
-func (w *World) flip(b *broker, f Fault) {
-	if !w.mayHarm(b) {
+// flipReplicaBit flips one bit in a random replica of a broker, usually in a segment and otherwise
+// in one of the log's auxiliary files.
+func (w *World) flipReplicaBit(b *broker, f Fault) {
+	if !w.canCorrupt(b) {
 		return
 	}
 	rng := oldrand.New(oldrand.NewSource(f.seed))
-	m := b.mirrors[w.watch.ids[rng.Intn(len(w.watch.ids))]]
-	if m == nil || len(m.marks) == 0 {
+	m := b.models[w.observer.liveIDs[rng.Intn(len(w.observer.liveIDs))]]
+	if m == nil || len(m.batches) == 0 {
 		return
 	}
 	names, err := b.disk.ReadDir(m.dir)
@@ -90,56 +93,57 @@ func (w *World) flip(b *broker, f Fault) {
 	}
 	file, within := names[rng.Intn(len(names))], 1024
 	if !segment {
-		within = 1 << (4 + rng.Intn(7)) // they are short
+		within = 1 << (4 + rng.Intn(7)) // auxiliary files are short
 	}
 	if b.disk.FlipBit(filepath.Join(m.dir, file), int64(rng.Intn(within)), uint(rng.Intn(8))) == nil {
-		w.tell("a bit of %s of broker %d is another", filepath.Join(m.dir, file), b.id)
-		m.flipped, m.spoilt = m.flipped || segment, m.spoilt || !segment
+		w.narrate("a bit of %s of broker %d is another", filepath.Join(m.dir, file), b.id)
+		m.segmentCorrupt, m.auxFileCorrupt = m.segmentCorrupt || segment, m.auxFileCorrupt || !segment
 	}
 }
 
-// isSegment reports whether a file of a log holds records, or will: what a compaction has
-// left takes the place of segments when the log is opened, at the latest.
+// isSegment reports whether a file in a log directory holds records. That includes the swap file of
+// a compaction, which replaces segments no later than the next time the log is opened.
 func isSegment(name string) bool {
 	return strings.HasSuffix(name, ".log") || strings.HasSuffix(name, ".swap")
 }
 
-// mislayOne takes the directory of a copy away, and the process that had it open.
-func (w *World) mislayOne(b *broker, f Fault) {
-	n := len(w.watch.ids)
+// loseRandomReplica kills a broker's process and deletes the directory of one of its replicas.
+func (w *World) loseRandomReplica(b *broker, f Fault) {
+	n := len(w.observer.liveIDs)
 	if n == 0 || b.p == nil {
 		return
 	}
-	id := w.watch.ids[f.dice().IntN(n)]
-	if m := b.mirrors[id]; w.mayMislay(b, id) {
-		b.end(false, nil)
-		b.mislay(id, m)
+	id := w.observer.liveIDs[f.newRand().IntN(n)]
+	if m := b.models[id]; w.canDeleteReplicaDir(b, id) {
+		b.kill(false, nil)
+		b.deleteReplicaDir(id, m)
 	}
 }
 
-// mayMislay reports whether a copy of a broker can be lost, and may: others have all that
-// counts, and it is not the one that another has lost.
-func (w *World) mayMislay(b *broker, id partition.ID) bool {
-	m := b.mirrors[id]
-	if m == nil || len(m.marks) == 0 || m.removes || w.watch.table.MinISR(id) < 2 {
-		return false // MinISR below 2: it may soon be the only one that counts
+// canDeleteReplicaDir reports whether a replica's directory may be deleted. The replica must hold
+// records, another broker must have all committed records, and no other replica of the partition
+// may be damaged or lost.
+func (w *World) canDeleteReplicaDir(b *broker, id partition.ID) bool {
+	m := b.models[id]
+	if m == nil || len(m.batches) == 0 || m.removing || w.observer.table.MinISR(id) < 2 {
+		return false // with MinISR 1, this replica may soon be the only complete one
 	}
 	for _, o := range w.brokers {
-		if other := o.mirrors[id]; o != b && (o.rotten || other != nil && (other.harmed() || other.lost)) {
+		if other := o.models[id]; o != b && (o.diskTainted || other != nil && (other.isDamaged() || other.unreportedLoss)) {
 			return false
 		}
 	}
-	return w.spare(b, id, w.watch.parts[id])
+	return w.canLoseReplica(b, id, w.observer.partitions[id])
 }
 
-// mislay takes the directory of a copy away from a broker that is down.
-func (b *broker) mislay(id partition.ID, m *mirror) {
-	if b.mirrors[id] != m {
-		return // the whole disk has gone
+// deleteReplicaDir deletes a replica's directory from a broker that is down.
+func (b *broker) deleteReplicaDir(id partition.ID, m *replicaModel) {
+	if b.models[id] != m {
+		return // the whole disk has been replaced
 	}
 	names, err := b.disk.ReadDir(m.dir)
 	if err != nil {
-		return // it is gone already
+		return // the directory is already gone
 	}
 	for _, name := range names {
 		err = errors.Join(err, b.disk.Remove(filepath.Join(m.dir, name)))
@@ -147,34 +151,36 @@ func (b *broker) mislay(id partition.ID, m *mirror) {
 	if err := errors.Join(err, b.disk.Remove(m.dir), b.disk.SyncDir(filepath.Dir(m.dir))); err != nil {
 		b.w.fail("disk", "broker %d: %s cannot be removed: %v", b.id, m.dir, err)
 	}
-	m.flipped = true
+	m.segmentCorrupt = true
 }
 
-// volatile reports whether a broker keeps all that it has in memory.
-func (b *broker) volatile() bool {
-	return b.w.setup.volatile && !slices.Contains(b.w.setup.voters, b.id)
+// isMemoryOnly reports whether the broker keeps all its data in memory.
+func (b *broker) isMemoryOnly() bool {
+	return b.w.config.memoryOnlyNonVoters && !slices.Contains(b.w.config.voters, b.id)
 }
 
-// forgets returns what becomes of a broker's disk when its process ends, if it keeps what
-// it has in memory: all is lost, or copies of partitions are, and only what others have.
-func (b *broker) forgets() func() {
+// planDataLoss decides which data the broker loses when its process is killed, and returns a
+// function that destroys that data. A memory-only broker loses its whole disk, and with
+// loseReplicasOnKill a broker may lose individual replicas. Data is lost only if other brokers also
+// have it.
+func (b *broker) planDataLoss() func() {
 	w := b.w
 	switch {
-	case w.calm:
-	case b.volatile():
-		if w.spareable(b) {
-			return b.renew
+	case w.faultsEnded:
+	case b.isMemoryOnly():
+		if w.canLoseDisk(b) {
+			return b.installEmptyDisk
 		}
-	case w.setup.forgetful && w.disks.IntN(2) == 0:
+	case w.config.loseReplicasOnKill && w.diskRand.IntN(2) == 0:
 		var lost []partition.ID
-		for _, id := range w.watch.ids {
-			if w.mayMislay(b, id) {
+		for _, id := range w.observer.liveIDs {
+			if w.canDeleteReplicaDir(b, id) {
 				lost = append(lost, id)
 			}
 		}
 		return func() {
 			for _, id := range lost {
-				b.mislay(id, b.mirrors[id])
+				b.deleteReplicaDir(id, b.models[id])
 			}
 		}
 	}

@@ -8,21 +8,21 @@ import (
 	"testing"
 )
 
-var hashes = flag.String("hashes", "", "write the trace hash of each seed to this file")
+var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")
 
-// TestTraceHashes writes a line for each seed: its number of events, the hash of its trace,
-// and the invariant that it broke. A refactoring changes no line.
+// TestTraceHashes writes one line per seed, with its event count, trace hash and violation. A
+// refactoring must leave every line unchanged.
 func TestTraceHashes(t *testing.T) {
-	if *hashes == "" {
+	if *hashFileFlag == "" {
 		t.Skip("-hashes names no file")
 	}
-	file, err := os.Create(*hashes)
+	file, err := os.Create(*hashFileFlag)
 	if err != nil {
 		t.Fatal(err)
 	}
 	out := bufio.NewWriter(file)
-	for seed := *firstSeed; seed < *firstSeed+*manySeeds; seed++ {
-		r := play(t, Options{Seed: seed, Events: *events})
+	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
+		r := runSeed(t, Options{Seed: seed, Events: *eventsFlag})
 		fmt.Fprintf(out, "%d %d %x %v\n", r.Seed, r.Events, r.Hash, r.Err)
 	}
 	if err := out.Flush(); err != nil {

@@ -2,49 +2,49 @@ package replicatest
 
 import "time"
 
-// A need says what a process must be able to do for an event of its to happen. One
-// that cannot now is put off until it can.
-type need uint8
+// A precondition is the state that a broker must be in for one of its events to run. The event is
+// postponed until the precondition holds.
+type precondition uint8
 
 const (
-	always need = iota // nothing: it is the world's, or of a dead process
-	awake              // its process runs
-	disk               // and its disk answers
+	needsNothing precondition = iota // the event can always run
+	needsProcess                     // the process is not paused
+	needsDisk                        // the process is not paused and its disk is not hung
 )
 
-// An event is something that happens at a time.
+// An event is a function scheduled to run at a virtual time.
 type event struct {
-	at   time.Duration
-	seq  uint64 // among those of one time
-	who  *broker
-	life int // of the broker, in which it was planned
-	need need
-	what string
-	do   func()
-	over *bool // true: it is void, and does not count
+	at          time.Duration
+	seq         uint64 // orders events that have the same time
+	broker      *broker
+	incarnation int // the broker's incarnation when the event was scheduled
+	needs       precondition
+	label       string
+	run         func()
+	canceled    *bool // if this points to true, the event is dropped and not counted
 }
 
-// A heap holds events by time, then in the order in which they were planned. What is
-// sorted are keys without pointers: to move them costs little.
-type heap struct {
-	keys   []key
+// An eventQueue is a min-heap of events, ordered by time and then by scheduling order. The heap
+// holds small pointer-free keys instead of the events, because those are cheaper to move.
+type eventQueue struct {
+	keys   []eventKey
 	events []event
-	free   []int32 // of events
+	free   []int32 // unused indexes in events
 }
 
-type key struct {
+type eventKey struct {
 	at    time.Duration
 	seq   uint64
-	event int32
+	index int32
 }
 
-func (k *key) before(o *key) bool { return k.at < o.at || k.at == o.at && k.seq < o.seq }
+func (k *eventKey) before(o *eventKey) bool { return k.at < o.at || k.at == o.at && k.seq < o.seq }
 
-func (h *heap) push(e event) {
-	k := key{e.at, e.seq, int32(len(h.events))}
+func (h *eventQueue) push(e event) {
+	k := eventKey{e.at, e.seq, int32(len(h.events))}
 	if n := len(h.free); n > 0 {
-		k.event, h.free = h.free[n-1], h.free[:n-1]
-		h.events[k.event] = e
+		k.index, h.free = h.free[n-1], h.free[:n-1]
+		h.events[k.index] = e
 	} else {
 		h.events = append(h.events, e)
 	}
@@ -60,9 +60,9 @@ func (h *heap) push(e event) {
 	}
 }
 
-func (h *heap) pop() event {
+func (h *eventQueue) pop() event {
 	s := h.keys
-	first := s[0].event
+	first := s[0].index
 	e := h.events[first]
 	h.events[first] = event{}
 	h.free = append(h.free, first)
@@ -86,49 +86,52 @@ func (h *heap) pop() event {
 	}
 }
 
-// at plans an event of a broker's present life. A nil broker stands for the world.
-func (w *World) at(after time.Duration, who *broker, need need, what string, do func()) {
-	w.atUnless(nil, after, who, need, what, do)
+// schedule runs do after a delay. If b is not nil, the event belongs to that broker's current
+// incarnation, and is dropped if the incarnation ends first.
+func (w *World) schedule(after time.Duration, b *broker, needs precondition, label string, do func()) {
+	w.scheduleUnless(nil, after, b, needs, label, do)
 }
 
-// atUnless is at for what is void once over is true.
-func (w *World) atUnless(over *bool, after time.Duration, who *broker, need need, what string, do func()) {
-	e := event{at: w.now + max(after, 0), who: who, need: need, what: what, do: do, over: over}
-	if who != nil {
-		e.life = who.life
+// scheduleUnless is like schedule, but drops the event if *canceled is true when it is due.
+func (w *World) scheduleUnless(canceled *bool, after time.Duration, b *broker, needs precondition, label string, do func()) {
+	e := event{at: w.now + max(after, 0), broker: b, needs: needs, label: label, run: do, canceled: canceled}
+	if b != nil {
+		e.incarnation = b.incarnation
 	}
-	w.serial++
-	e.seq = w.serial
-	w.events.push(e)
+	w.lastSeq++
+	e.seq = w.lastSeq
+	w.queue.push(e)
 }
 
-// step lets the next event happen. It is false if there is none, or an invariant broke.
+// step takes the next event from the queue and runs, postpones or drops it. After running an event
+// it checks the invariants. It returns false if the queue is empty or an invariant has been
+// violated.
 func (w *World) step() bool {
-	if w.err != nil || len(w.events.keys) == 0 {
+	if w.err != nil || len(w.queue.keys) == 0 {
 		return false
 	}
-	e := w.events.pop()
-	if e.over != nil && *e.over {
+	e := w.queue.pop()
+	if e.canceled != nil && *e.canceled {
 		return true
 	}
-	if b := e.who; b != nil {
-		if b.life != e.life {
+	if b := e.broker; b != nil {
+		if b.incarnation != e.incarnation {
 			return true
 		}
-		if until := b.unable(e.need); until > e.at {
-			e.at = until // its turn among those that wait is kept by seq
-			w.events.push(e)
+		if until := b.blockedUntil(e.needs); until > e.at {
+			e.at = until // seq is unchanged, so postponed events keep their scheduling order
+			w.queue.push(e)
 			return true
 		}
 	}
 	w.now = e.at
-	w.popped++
-	var id, life int64
-	if e.who != nil {
-		id, life = int64(e.who.id), int64(e.life)
+	w.eventsRun++
+	var id, incarnation int64
+	if e.broker != nil {
+		id, incarnation = int64(e.broker.id), int64(e.incarnation)
 	}
-	w.note(e.what, 0, id, life)
-	e.do()
-	w.watch.look()
+	w.trace(e.label, 0, id, incarnation)
+	e.run()
+	w.observer.checkChanges()
 	return w.err == nil
 }

@@ -6,113 +6,115 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// A laneTurn is where a lane's turns are.
-type laneTurn struct {
-	round *replica.FetchRound[*copyOf]
-	out   *call // under way
-	due   int   // counts the turns that were planned; a later one makes those before void
+// A fetchLoop is the state of a fetcher's loop for one [replica.FetchKind].
+type fetchLoop struct {
+	round       *replica.FetchRound[*simReplica]
+	inFlight    *call // nil if no request is in flight
+	scheduleSeq int   // incremented whenever a round is scheduled, which cancels earlier scheduled rounds
 }
 
-// obey does what the lanes say.
-func (f *fetcher) obey(do replica.FetchActions) {
-	for lane, end := range do.End {
+// runActions interrupts and starts the fetch loops as the scheduler requests, and then checks the
+// scheduler's invariants.
+func (f *fetcher) runActions(actions replica.FetchActions) {
+	for kind, end := range actions.End {
 		if end {
-			f.end(replica.FetchKind(lane))
+			f.interrupt(replica.FetchKind(kind))
 		}
 	}
-	for lane, start := range do.Start {
+	for kind, start := range actions.Start {
 		if start {
-			f.plan(replica.FetchKind(lane), 0)
+			f.scheduleRound(replica.FetchKind(kind), 0)
 		}
 	}
-	f.p.w.watch.sound(f.lanes.Check())
+	f.p.w.observer.reportSelfCheck(f.scheduler.Check())
 }
 
-// end ends a lane's call, or the wait after it.
-func (f *fetcher) end(lane replica.FetchKind) {
-	t := &f.turns[lane]
+// interrupt cancels a loop's in-flight request, or cuts short its wait for the next round.
+func (f *fetcher) interrupt(kind replica.FetchKind) {
+	loop := &f.loops[kind]
 	switch {
-	case t.out != nil:
-		t.out.drop()
-		t.out = nil
-		f.ended(t.round, true)
-	case t.round == nil:
-		f.plan(lane, 0)
-	default: // its answer is there
+	case loop.inFlight != nil:
+		loop.inFlight.cancel()
+		loop.inFlight = nil
+		f.endRound(loop.round, true)
+	case loop.round == nil:
+		f.scheduleRound(kind, 0)
+	default: // the response has arrived and is about to be processed
 	}
 }
 
-// plan plans a lane's next turn.
-func (f *fetcher) plan(lane replica.FetchKind, after time.Duration) {
-	t := &f.turns[lane]
-	t.round = nil
-	t.due++
-	due := t.due
-	f.p.w.at(after, f.p.b, disk, "fetch", func() {
-		if t.due == due {
-			f.turn(lane)
+// scheduleRound schedules the next round of a loop, replacing any round that was already scheduled.
+func (f *fetcher) scheduleRound(kind replica.FetchKind, after time.Duration) {
+	loop := &f.loops[kind]
+	loop.round = nil
+	loop.scheduleSeq++
+	seq := loop.scheduleSeq
+	f.p.w.schedule(after, f.p.b, needsDisk, "fetch", func() {
+		if loop.scheduleSeq == seq {
+			f.runRound(kind)
 		}
 	})
 }
 
-// turn sends a lane's next request.
-func (f *fetcher) turn(lane replica.FetchKind) {
-	// What is sent is not copied: a round's memory serves once.
-	r := &replica.FetchRound[*copyOf]{Lane: lane}
-	if !f.lanes.Begin(f.p.w.clock(), r) {
+// runRound builds and sends a loop's next request.
+func (f *fetcher) runRound(kind replica.FetchKind) {
+	// The simulated network does not copy requests, so each round needs its own memory.
+	r := &replica.FetchRound[*simReplica]{Lane: kind}
+	if !f.scheduler.Begin(f.p.w.clock(), r) {
 		return
 	}
 	for i := range r.Asks {
 		a := &r.Asks[i]
 		a.Part, a.Wants, a.Cools = a.Copy.NextFetch(a.Copy.now(), f.leader, a.Sequence, r.MaxBytes, a.Start)
 	}
-	t := &f.turns[lane]
-	t.round = r
-	f.obey(f.lanes.BuildRequest(r, f.p.life.Epoch()))
+	loop := &f.loops[kind]
+	loop.round = r
+	f.runActions(f.scheduler.BuildRequest(r, f.p.member.Epoch()))
 	if r.Idle {
-		f.ended(r, true)
+		f.endRound(r, true)
 		return
 	}
-	limit := callTime
-	if lane != replica.Ack {
-		limit += fetchWait
+	timeout := requestTimeout
+	if kind != replica.Ack {
+		timeout += fetchMaxWait
 	}
-	t.out = f.send(r.Request, limit, func(got *fetchAnswer) {
-		t.out = nil
-		f.p.w.at(0, f.p.b, disk, "fetched", func() {
+	loop.inFlight = f.send(r.Request, timeout, func(got *fetchResult) {
+		loop.inFlight = nil
+		f.p.w.schedule(0, f.p.b, needsDisk, "fetched", func() {
 			if got != nil {
-				f.answered(r, got)
+				f.handleResponse(r, got)
 			}
 			if !f.p.dead {
-				f.ended(r, got == nil)
+				f.endRound(r, got == nil)
 			}
 		})
 	})
 }
 
-// answered hands an answer to the copies for which it has news.
-func (f *fetcher) answered(r *replica.FetchRound[*copyOf], got *fetchAnswer) {
+// handleResponse passes a response to the scheduler and then to the replicas for which it has
+// updates.
+func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchResult) {
 	now := f.p.w.clock()
-	do := f.lanes.HandleResponse(now, r, &got.resp)
+	actions := f.scheduler.HandleResponse(now, r, &got.resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]
 		a.News = got.resp.Partitions[a.At].HasUpdate(got.dataOf(a.At), a.Copy.HighWatermark(), a.Part.Start)
 	}
-	f.lanes.RecordUpdates(now, r)
-	f.obey(do)
+	f.scheduler.RecordUpdates(now, r)
+	f.runActions(actions)
 	if r.Lane == replica.Incremental {
-		f.p.w.watch.counts.Cold++
+		f.p.w.observer.counts.Cold++
 	}
 	for i := range r.Asks {
 		if a := &r.Asks[i]; a.News {
-			a.Copy.hand(a, got.resp.Partitions[a.At], got.dataOf(a.At))
+			a.Copy.handleFetchResponse(a, got.resp.Partitions[a.At], got.dataOf(a.At))
 		}
 	}
 }
 
-// ended plans the lane's next turn by what the last brought.
-func (f *fetcher) ended(r *replica.FetchRound[*copyOf], failed bool) {
-	wait, do := f.lanes.EndRound(f.p.w.clock(), r, failed)
-	f.plan(r.Lane, wait)
-	f.obey(do)
+// endRound reports the end of a round to the scheduler and schedules the loop's next round.
+func (f *fetcher) endRound(r *replica.FetchRound[*simReplica], failed bool) {
+	wait, actions := f.scheduler.EndRound(f.p.w.clock(), r, failed)
+	f.scheduleRound(r.Lane, wait)
+	f.runActions(actions)
 }

@@ -11,150 +11,154 @@ import (
 	"github.com/samsalog/samsa/replica/node"
 )
 
-// member keeps the broker registered, and known to be alive.
-func (p *process) member() {
-	p.turn++
-	if p.life.Epoch() == 0 {
+// membershipStep registers the broker or, if it is registered, sends a heartbeat.
+func (p *process) membershipStep() {
+	p.membershipSeq++
+	if p.member.Epoch() == 0 {
 		p.register()
 		return
 	}
 	p.heartbeat()
 }
 
-// again is member after a pause, unless something else has called it meanwhile.
-func (p *process) again(after time.Duration) {
-	turn := p.turn
-	p.w.at(after, p.b, awake, "member", func() {
-		if turn == p.turn {
-			p.member()
+// scheduleMembershipStep schedules membershipStep after a delay. It is skipped if another step runs
+// first.
+func (p *process) scheduleMembershipStep(after time.Duration) {
+	seq := p.membershipSeq
+	p.w.schedule(after, p.b, needsProcess, "member", func() {
+		if seq == p.membershipSeq {
+			p.membershipStep()
 		}
 	})
 }
 
-// askController sends one request to the controller, which may be this very process.
-func (p *process) askController(what string, limit time.Duration, serve func(q *process, answer func(any)), done func(any, error)) *call {
+// callController sends one request to the current controller, which may be this process. It returns
+// nil if no controller is known, in which case done receives errConnRefused.
+func (p *process) callController(label string, timeout time.Duration, serve func(q *process, respond func(any)), done func(any, error)) *call {
 	to := p.engine.Status().Leader
 	if to == partition.NoBroker {
-		p.w.at(0, p.b, awake, what, func() { done(nil, errRefused) })
+		p.w.schedule(0, p.b, needsProcess, label, func() { done(nil, errConnRefused) })
 		return nil
 	}
-	return p.w.call(p.b, to, what, awake, limit, serve, func(v any, err error) {
-		if err == errRefused && to != p.id {
-			p.w.at(0, p.b, disk, "gone", func() { p.drive(func() { p.engine.Gone(to) }) })
+	return p.w.call(p.b, to, label, needsProcess, timeout, serve, func(v any, err error) {
+		if err == errConnRefused && to != p.id {
+			p.w.schedule(0, p.b, needsDisk, "gone", func() { p.driveQuorum(func() { p.engine.Gone(to) }) })
 		}
 		done(v, err)
 	})
 }
 
-// request sends the controller a request; see [control.Asked].
-func (p *process) request(what string, limit time.Duration, req any, done func(any, error)) *call {
-	return p.askController(what, limit, func(q *process, answer func(any)) { q.ask(req, answer) }, done)
+// sendToController sends a request to the controller's state machine; see [control.Asked].
+func (p *process) sendToController(label string, timeout time.Duration, req any, done func(any, error)) *call {
+	return p.callController(label, timeout, func(q *process, respond func(any)) { q.serveControllerRequest(req, respond) }, done)
 }
 
 func (p *process) register() {
 	req := control.RegisterRequest{
 		Broker: partition.Broker{
-			ID: p.id, Addr: addr(p.id), Directory: p.dir.ID(), Incarnation: p.incarnation,
+			ID: p.id, Addr: addr(p.id), Directory: p.dir.ID(), Incarnation: p.incarnationID,
 		},
 		PrevEpoch: p.dir.CleanEpoch(), Suspect: p.dir.Suspects(),
 	}
-	p.beat = p.request("register", callTime, req, func(v any, err error) {
+	p.membershipCall = p.sendToController("register", requestTimeout, req, func(v any, err error) {
 		resp, ok := v.(control.RegisterResponse)
 		if resp.Code == partition.StaleBroker {
-			p.w.at(0, p.b, disk, "stale", p.staleRegistration)
+			p.w.schedule(0, p.b, needsDisk, "stale", p.handleStaleRegistration)
 		}
 		if err != nil || !ok || resp.Code != partition.OK {
-			p.again(member.Pause)
+			p.scheduleMembershipStep(member.Pause)
 			return
 		}
-		p.w.at(0, p.b, disk, "registered", func() { p.registered(resp.Epoch) })
+		p.w.schedule(0, p.b, needsDisk, "registered", func() { p.onRegistered(resp.Epoch) })
 	})
 }
 
-func (p *process) registered(epoch partition.BrokerEpoch) {
+func (p *process) onRegistered(epoch partition.BrokerEpoch) {
 	if err := p.dir.Reported(); err != nil {
-		if log.Transient(err) && !p.down(err) {
-			p.again(member.Pause)
+		if log.Transient(err) && !p.isCrash(err) {
+			p.scheduleMembershipStep(member.Pause)
 		} else {
 			p.Offline(err)
 		}
 		return
 	}
-	p.life.Register(epoch)
-	p.w.note("registered", p.id, int64(epoch), int64(len(p.dir.Suspects())))
-	p.w.faults.happens(registered, p.id, partition.NoBroker)
-	p.touch()
-	p.await(callTime, func(last bool) bool {
+	p.member.Register(epoch)
+	p.w.trace("registered", p.id, int64(epoch), int64(len(p.dir.Suspects())))
+	p.w.faults.fireTrigger(triggerRegister, p.id, partition.NoBroker)
+	p.reconcileAll()
+	p.awaitMetadata(requestTimeout, func(last bool) bool {
 		if p.table.Offset() < log.Offset(epoch) && !last {
 			return false
 		}
-		p.again(0)
+		p.scheduleMembershipStep(0)
 		return true
 	})
 }
 
 func (p *process) heartbeat() {
-	req := p.life.Heartbeat(p.table.Offset())
-	p.beat = p.askController("heartbeat", heartbeatPace+callTime, func(q *process, answer func(any)) {
-		q.ask(req, func(v any) {
+	req := p.member.Heartbeat(p.table.Offset())
+	p.membershipCall = p.callController("heartbeat", heartbeatInterval+requestTimeout, func(q *process, respond func(any)) {
+		q.serveControllerRequest(req, func(v any) {
 			if resp, ok := v.(control.HeartbeatResponse); ok && resp.Code == partition.OK && !resp.Fenced {
-				q.keep(p.id, func() { answer(v) })
+				q.holdHeartbeat(p.id, func() { respond(v) })
 				return
 			}
-			answer(v)
+			respond(v)
 		})
 	}, func(v any, err error) {
 		resp, ok := v.(control.HeartbeatResponse)
 		if err != nil || !ok {
-			p.again(member.Pause)
+			p.scheduleMembershipStep(member.Pause)
 			return
 		}
-		switch p.life.Answered(resp) {
+		switch p.member.Answered(resp) {
 		case member.Superseded:
-			p.superseded()
+			p.handleSuperseded()
 		case member.Later:
-			p.again(member.Pause)
+			p.scheduleMembershipStep(member.Pause)
 		case member.OnMetadataChange:
-			applied, turn := p.table.Offset(), p.turn
-			p.await(member.Pause, func(last bool) bool {
-				news := last || p.table.Offset() > applied
-				if news && turn == p.turn {
-					p.again(0)
+			applied, seq := p.table.Offset(), p.membershipSeq
+			p.awaitMetadata(member.Pause, func(last bool) bool {
+				advanced := last || p.table.Offset() > applied
+				if advanced && seq == p.membershipSeq {
+					p.scheduleMembershipStep(0)
 				}
-				return news
+				return advanced
 			})
 		case member.AtOnce:
-			p.again(0)
+			p.scheduleMembershipStep(0)
 		}
 	})
 }
 
-// superseded ends a process that is told that another has taken its id. The reason may be a
-// late registration of the disk that was there before this one. It cannot be told from a newer
-// one, even if a late registration of this disk came after it. Late registrations of this disk
-// alone are never the reason (I11), unless the disk is an old copy.
-func (p *process) superseded() {
-	if at := p.w.watch.disks[p.id]; at.directory == p.dir.ID() && at.epoch <= p.life.Epoch() && p.w.rollback.broker != p.b {
-		p.w.fail("I11", "broker %d lives as incarnation %d, and is told that another has taken its id", p.id, p.life.Epoch())
+// handleSuperseded takes the process offline after the controller has reported that another process
+// holds its broker ID. A legitimate cause is a delayed registration from the broker's previous
+// disk, which the controller cannot distinguish from a new one, even if a delayed registration from
+// the current disk followed it. Delayed registrations from the current disk alone must never be the
+// cause (I11), unless that disk was rolled back.
+func (p *process) handleSuperseded() {
+	if at := p.w.observer.registrations[p.id]; at.directory == p.dir.ID() && at.epoch <= p.member.Epoch() && p.w.rollback.broker != p.b {
+		p.w.fail("I11", "broker %d lives as incarnation %d, and is told that another has taken its id", p.id, p.member.Epoch())
 	}
 	p.Offline(node.ErrSuperseded)
 }
 
-// A held request goes on when the controller is another, or when its time is over.
-type held struct{ goOn func() }
+// A heldRequest is a request that the controller's process has put on hold. It resumes when the
+// quorum's leadership changes or, for a heartbeat, when the heartbeat interval has passed.
+type heldRequest struct{ resume func() }
 
-// keep holds a broker's heartbeat for its interval. If the next one does not follow at once, it probes
-// the broker.
-func (p *process) keep(from partition.BrokerID, answer func()) {
-	h := &held{answer}
-	p.kept = append(p.kept, h)
-	p.w.at(heartbeatPace, p.b, awake, "keep", func() {
-		if i := slices.Index(p.kept, h); i >= 0 {
-			p.kept = slices.Delete(p.kept, i, i+1)
-			h.goOn()
-			seen := p.control.Heard(from)
-			p.w.at(callTime, p.b, awake, "expect", func() {
-				if p.control.Heard(from).Equal(seen) {
+// holdHeartbeat delays the response to a heartbeat for one heartbeat interval. If the broker's next
+// heartbeat does not follow promptly, it probes the broker.
+func (p *process) holdHeartbeat(from partition.BrokerID, respond func()) {
+	h := &heldRequest{respond}
+	p.heldRequests = append(p.heldRequests, h)
+	p.w.schedule(heartbeatInterval, p.b, needsProcess, "keep", func() {
+		if i := slices.Index(p.heldRequests, h); i >= 0 {
+			p.heldRequests = slices.Delete(p.heldRequests, i, i+1)
+			h.resume()
+			seen := p.controller.Heard(from)
+			p.w.schedule(requestTimeout, p.b, needsProcess, "expect", func() {
+				if p.controller.Heard(from).Equal(seen) {
 					p.probe(from)
 				}
 			})
@@ -162,37 +166,38 @@ func (p *process) keep(from partition.BrokerID, answer func()) {
 	})
 }
 
-// noteFull notes that there was no room for a record, or for a new copy.
-func (p *process) noteFull() {
-	if p.life.MarkFull(p.w.clock()) {
-		p.hurry()
+// markDiskFull records that the disk had no space for a record or a new replica.
+func (p *process) markDiskFull() {
+	if p.member.MarkFull(p.w.clock()) {
+		p.heartbeatNow()
 	}
 }
 
-// hurry has the next heartbeat sent at once, for there is news that it tells.
-func (p *process) hurry() {
-	if p.life.Epoch() == 0 {
+// heartbeatNow cancels the heartbeat in flight and sends a new one immediately, so that the
+// controller learns of a state change without delay.
+func (p *process) heartbeatNow() {
+	if p.member.Epoch() == 0 {
 		return
 	}
-	if p.beat != nil {
-		p.beat.drop()
+	if p.membershipCall != nil {
+		p.membershipCall.cancel()
 	}
-	p.again(0)
+	p.scheduleMembershipStep(0)
 }
 
-// handOver has others lead in this broker's place, and stops it when it is fenced, or when
-// the time is over.
-func (p *process) handOver(limit time.Duration) {
-	if p.life.Epoch() == 0 || member.Alone(p.table, p.id) {
+// controlledShutdown asks the controller to move leadership away from this broker. The process
+// stops when the controller has done so, or when the timeout expires.
+func (p *process) controlledShutdown(timeout time.Duration) {
+	if p.member.Epoch() == 0 || member.Alone(p.table, p.id) {
 		p.stop()
 		return
 	}
-	p.life.Stop()
-	p.hurry()
-	p.stopped = func() {
+	p.member.Stop()
+	p.heartbeatNow()
+	p.stopIfReady = func() {
 		if member.CanShutDown(p.table, p.id) {
 			p.stop()
 		}
 	}
-	p.w.at(limit, p.b, disk, "stop", p.stop)
+	p.w.schedule(timeout, p.b, needsDisk, "stop", p.stop)
 }

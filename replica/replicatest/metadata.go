@@ -11,11 +11,10 @@ import (
 	"github.com/samsalog/samsa/replica/member"
 )
 
-// newsPatience is how long a request waits for metadata that its sender has and the
-// process has not.
-const newsPatience = 100 * time.Millisecond
+// metadataWait is how long a request waits for the process to catch up with its sender's metadata.
+const metadataWait = 100 * time.Millisecond
 
-// Apply implements [quorum.Host]. It folds one committed entry into the table.
+// Apply implements [quorum.Host]. It applies one committed entry to the metadata table.
 func (p *process) Apply(index log.Offset, data []byte) {
 	if p.dead {
 		return
@@ -24,7 +23,7 @@ func (p *process) Apply(index log.Offset, data []byte) {
 		p.w.fail("I30", "broker %d applies entry %d after %d", p.id, index, p.applied)
 	}
 	p.applied = index
-	p.w.watch.committedEntry(p, index, data)
+	p.w.observer.onEntryCommitted(p, index, data)
 	if len(data) == 0 {
 		return
 	}
@@ -34,14 +33,14 @@ func (p *process) Apply(index log.Offset, data []byte) {
 		return
 	}
 	changes := p.table.Apply(index, records)
-	p.w.watch.applied(p)
-	orders := p.control.Step(p.w.clock(), control.Applied{Offset: index, Changes: changes})
-	p.agenda.Applied(changes)
+	p.w.observer.checkTableHash(p)
+	out := p.controller.Step(p.w.clock(), control.Applied{Offset: index, Changes: changes})
+	p.dirty.Applied(changes)
 	if member.ShutdownPending(p.table) {
-		p.hurry()
+		p.heartbeatNow()
 	}
-	p.moved()
-	p.carry(orders)
+	p.scheduleRoleUpdate()
+	p.applyControllerOutput(out)
 }
 
 // Snapshot implements [quorum.Host].
@@ -52,7 +51,7 @@ func (p *process) Snapshot() ([]byte, error) {
 	return p.table.Snapshot(), nil
 }
 
-// Restore implements [quorum.Host]. It puts a snapshot in the place of what has been applied.
+// Restore implements [quorum.Host]. It replaces the metadata table with a snapshot.
 func (p *process) Restore(index log.Offset, state []byte) error {
 	if p.dead {
 		return nil
@@ -64,94 +63,96 @@ func (p *process) Restore(index log.Offset, state []byte) error {
 	if index < p.applied {
 		p.w.fail("I30", "broker %d goes back from entry %d to a snapshot of entry %d", p.id, p.applied, index)
 	}
-	p.w.watch.restored(p, index, table)
-	*p.table = *table // the controller has the pointer
+	p.w.observer.checkRestoredSnapshot(p, index, table)
+	*p.table = *table // update in place, because the controller shares the pointer
 	p.applied = index
 	copies := p.dir.IDs()
-	for _, c := range p.copies {
+	for _, c := range p.replicas {
 		copies = append(copies, c.ID)
 	}
-	p.agenda.Restored(copies)
-	p.moved()
+	p.dirty.Restored(copies)
+	p.scheduleRoleUpdate()
 	return nil
 }
 
-// touch has the roles of all copies looked at again.
-func (p *process) touch() {
-	p.agenda.MarkAll()
-	p.moved()
+// reconcileAll schedules a role update for all replicas.
+func (p *process) reconcileAll() {
+	p.dirty.MarkAll()
+	p.scheduleRoleUpdate()
 }
 
-// moved lets the roles follow the table, by and by, and wakes the callers that wait for it.
-func (p *process) moved() {
-	if !p.rolesDue {
-		p.rolesDue = true
-		p.w.at(span(p.w.rng, 0, 300*time.Microsecond+p.b.late), p.b, disk, "roles", p.assignRoles)
+// scheduleRoleUpdate schedules updateRoles after a random delay, unless it is already scheduled,
+// and wakes the metadata waiters.
+func (p *process) scheduleRoleUpdate() {
+	if !p.roleUpdateScheduled {
+		p.roleUpdateScheduled = true
+		p.w.schedule(randomDuration(p.w.rng, 0, 300*time.Microsecond+p.b.roleDelay), p.b, needsDisk, "roles", p.updateRoles)
 	}
-	p.wake()
+	p.wakeMetadataWaiters()
 }
 
-// assignRoles gives each copy the role that the newest metadata has for it.
-func (p *process) assignRoles() {
-	p.rolesDue = false
-	if p.roles.Update(p.agenda.Take()); p.dead {
+// updateRoles reconciles the replicas in the dirty set with the latest metadata.
+func (p *process) updateRoles() {
+	p.roleUpdateScheduled = false
+	if p.roles.Update(p.dirty.Take()); p.dead {
 		return
 	}
-	p.wake()
-	if p.stopped != nil {
-		p.stopped()
+	p.wakeMetadataWaiters()
+	if p.stopIfReady != nil {
+		p.stopIfReady()
 	}
 }
 
-func (p *process) copy(id partition.ID) *copyOf {
-	i, ok := slices.BinarySearchFunc(p.copies, id, func(c *copyOf, id partition.ID) int { return c.ID.Compare(id) })
+func (p *process) findReplica(id partition.ID) *simReplica {
+	i, ok := slices.BinarySearchFunc(p.replicas, id, func(c *simReplica, id partition.ID) int { return c.ID.Compare(id) })
 	if !ok {
 		return nil
 	}
-	return p.copies[i]
+	return p.replicas[i]
 }
 
-// A sight is a request that waits for metadata, or for the roles to follow it.
-type sight struct{ try func(last bool) bool }
+// A metadataWaiter is a request that is waiting for a metadata change or a role update.
+type metadataWaiter struct{ try func(last bool) bool }
 
-// await calls try now and at each news until it returns true; last says that it is
-// asked for the last time.
-func (p *process) await(limit time.Duration, try func(last bool) bool) {
+// awaitMetadata calls try immediately, and again after each metadata change or role update, until
+// it returns true. If the timeout expires first, try is called a final time with last set.
+func (p *process) awaitMetadata(timeout time.Duration, try func(last bool) bool) {
 	if try(false) {
 		return
 	}
-	s := &sight{try}
-	p.sights = append(p.sights, s)
-	p.w.at(limit, p.b, awake, "patience", func() {
-		if i := slices.Index(p.sights, s); i >= 0 {
-			p.sights = slices.Delete(p.sights, i, i+1)
+	s := &metadataWaiter{try}
+	p.metadataWaiters = append(p.metadataWaiters, s)
+	p.w.schedule(timeout, p.b, needsProcess, "patience", func() {
+		if i := slices.Index(p.metadataWaiters, s); i >= 0 {
+			p.metadataWaiters = slices.Delete(p.metadataWaiters, i, i+1)
 			s.try(true)
 		}
 	})
 }
 
-func (p *process) wake() {
-	if len(p.sights) == 0 || p.dead {
+func (p *process) wakeMetadataWaiters() {
+	if len(p.metadataWaiters) == 0 || p.dead {
 		return
 	}
-	waiting := p.sights
-	p.sights = nil
-	waiting = slices.DeleteFunc(waiting, func(s *sight) bool { return s.try(false) })
-	p.sights = append(waiting, p.sights...)
+	waiting := p.metadataWaiters
+	p.metadataWaiters = nil
+	waiting = slices.DeleteFunc(waiting, func(s *metadataWaiter) bool { return s.try(false) })
+	p.metadataWaiters = append(waiting, p.metadataWaiters...)
 }
 
-// leading finds the copy of a partition that this process leads, and its role, as a
-// node does.
-func (p *process) leading(id partition.ID, epoch log.Epoch, then func(c *copyOf, role *local.Role, code partition.Code)) {
-	p.await(newsPatience, func(last bool) bool {
+// withLeader calls then with the local replica and role of a partition, and with a code that is OK
+// if this process leads the partition in the given epoch. Like node.Node, it first waits briefly if
+// pending metadata could change the result.
+func (p *process) withLeader(id partition.ID, epoch log.Epoch, then func(c *simReplica, role *local.Role, code partition.Code)) {
+	p.awaitMetadata(metadataWait, func(last bool) bool {
 		st, _ := p.table.Partition(id)
-		c := p.copy(id)
+		c := p.findReplica(id)
 		var role *local.Role
 		if c != nil {
 			role = c.Role()
 		}
 		code := local.Admit(st, role, epoch)
-		waits := code == partition.UnknownPartition || code == partition.UnknownEpoch || code == partition.NotLeader && !p.agenda.IsEmpty()
+		waits := code == partition.UnknownPartition || code == partition.UnknownEpoch || code == partition.NotLeader && !p.dirty.IsEmpty()
 		if waits && !last {
 			return false
 		}

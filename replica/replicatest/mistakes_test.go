@@ -1,26 +1,29 @@
 package replicatest
 
-// A mistake is one that others have made, or that this design invites. It is a list of edits
-// of source files, which `go build -overlay` applies: the files themselves know nothing of it.
-type mistake struct {
-	// name is the number under which others know it, or a word of our own.
+// An injectedBug is a bug that another system has had, or that this design could easily have. It is
+// a list of source edits that `go build -overlay` applies, so the files on disk stay unchanged.
+type injectedBug struct {
+	// name is the upstream issue or KIP number, or a short description. It is the bug's key in
+	// testdata/mistakes.txt.
 	name  string
 	edits []edit
-	// test is a test of this package that fails with the mistake.
+	// test, if set, names a test of this package that must fail with the bug, without the "Test"
+	// prefix.
 	test string
-	// rare says that seeds are not sure to find the mistake, because something else keeps it
-	// from doing harm, or because what it takes seldom meets. It has a test then.
+	// rare means that random seeds may miss the bug, because another mechanism masks it or its
+	// preconditions seldom coincide. A rare bug must have a test.
 	rare bool
 }
 
-// An edit replaces a text that stands in a file exactly once.
+// An edit replaces text that occurs exactly once in a file. It should match code rather than
+// comments.
 type edit struct{ file, old, new string }
 
-// withoutSelfChecks keeps the simulator from asking the machines' own invariants: those know
-// too much. A mistake must show by what comes of it.
+// withoutSelfChecks disables the state machines' own invariant checks, which would detect a bug
+// from internal state. An injected bug must be detected by its observable effects.
 var withoutSelfChecks = edit{"replica/replicatest/check.go", "	if err != nil {\n		o.w.fail(\"R\"", "	if false {\n		o.w.fail(\"R\""}
 
-var mistakes = []mistake{
+var injectedBugs = []injectedBug{
 	{name: "KIP-101", edits: []edit{{"replica/answered.go",
 		"	switch in.Answer.Code {\n	case partition.OK:\n",
 		"	if f.lastEpoch < f.state.Epoch && f.high < f.end {\n		return f.truncate(now, f.high, in.Answer)\n	}\n	switch in.Answer.Code {\n	case partition.OK:\n"}}},
@@ -51,10 +54,10 @@ var mistakes = []mistake{
 	{name: "KIP-903", edits: append([]edit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"},
 		{"replica/control/request.go", "return b.Epoch == m.Epoch || ", "return true || "},
-	}, blindToIncarnations...)},
+	}, ignoreFollowerIncarnations...)},
 	{name: "KAFKA-15221", edits: append([]edit{
 		{"replica/progress.go", "partition.Member{ID: p.id, Epoch: p.broker}", "partition.Member{ID: p.id, Epoch: p.known}"},
-	}, blindToIncarnations...)},
+	}, ignoreFollowerIncarnations...)},
 	{name: "KIP-966", edits: []edit{{"replica/leader.go",
 		"return len(l.state.ISR) >= l.least() && ", "return true || "}}},
 	{name: "KAFKA-16540", test: "ELRIsClearedWithMinISR", edits: []edit{{"partition/elect.go",
@@ -140,8 +143,9 @@ var mistakes = []mistake{
 	}},
 }
 
-// blindToIncarnations brings back the time before a fetch told the incarnation of its sender.
-var blindToIncarnations = []edit{
+// ignoreFollowerIncarnations makes the leader ignore the broker epoch in fetch requests, as Kafka
+// did before KIP-903.
+var ignoreFollowerIncarnations = []edit{
 	{"replica/progress.go", "return !p.heard || broker > p.broker", "return true || broker > p.broker"},
 	{"replica/progress.go", "if p.heard && broker != p.broker {", "if false {"},
 	{"replica/progress.go", "p.ack != unknown && p.broker == p.known", "p.ack != unknown"},

@@ -8,84 +8,84 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Some faults wait for something to happen, and strike the broker to which it happens. A fault
-// alone seldom breaks a protocol. A fault in the middle of a step does so more often.
-
-// A moment is something that a fault may wait for.
+// A moment is a protocol step that can trigger a fault. A fault at a random time rarely breaks a
+// protocol, whereas a fault in the middle of such a step does so much more often.
 type moment string
 
 const (
-	anyMoment  moment = ""           // it waits for nothing
-	joining    moment = "joining"    // a follower is proposed for the ISR
-	leading    moment = "leading"    // a broker begins to lead
-	cutting    moment = "cutting"    // a follower cuts its log
-	registered moment = "registered" // a broker has a new incarnation
-	acking     moment = "acking"     // a follower tells what it has flushed
+	noTrigger           moment = ""           // the fault is injected immediately
+	triggerISRJoin      moment = "joining"    // a follower is proposed for the ISR
+	triggerBecomeLeader moment = "leading"    // a replica becomes leader
+	triggerTruncate     moment = "cutting"    // a follower is about to truncate its log
+	triggerRegister     moment = "registered" // a broker has registered a new incarnation
+	triggerAck          moment = "acking"     // a follower reports its flushed offset
 )
 
-// patience is how long a fault waits for its moment before it strikes without.
-const patience = 2 * time.Second
+// triggerTimeout is how long a fault waits for its trigger before it is injected anyway.
+const triggerTimeout = 2 * time.Second
 
-// moments are all that a fault can wait for.
-var moments = []moment{anyMoment, joining, leading, cutting, registered, acking}
+// moments lists all triggers, in the order of the weights that select them.
+var moments = []moment{noTrigger, triggerISRJoin, triggerBecomeLeader, triggerTruncate, triggerRegister, triggerAck}
 
-// drawMoment draws none mostly, if there is no favourite.
-func (f *faults) drawMoment() moment {
-	if f.favourite != anyMoment && f.rng.IntN(3) > 0 {
-		return f.favourite
+// randomTrigger chooses the trigger of a fault. It usually returns the seed's preferred trigger, if
+// there is one. Otherwise noTrigger is the most likely result.
+func (f *faultInjector) randomTrigger() moment {
+	if f.preferredTrigger != noTrigger && f.rng.IntN(3) > 0 {
+		return f.preferredTrigger
 	}
-	return moments[pick(f.rng, 8, 5, 2, 2, 1, 1)]
+	return moments[pickWeighted(f.rng, 8, 5, 2, 2, 1, 1)]
 }
 
-// await has a fault wait for its moment, or strike now.
-func (f *faults) await(one Fault) {
-	if one.When == anyMoment {
-		f.strike(one)
+// injectOnTrigger injects a fault when its trigger fires, or immediately if it has none.
+func (f *faultInjector) injectOnTrigger(fault Fault) {
+	if fault.When == noTrigger {
+		f.inject(fault)
 		return
 	}
-	f.waiting = append(f.waiting, one)
-	f.w.at(patience, nil, always, "waited", func() {
-		if i := slices.IndexFunc(f.waiting, func(o Fault) bool { return o.N == one.N }); i >= 0 {
-			f.waiting = slices.Delete(f.waiting, i, i+1)
-			f.strike(one)
+	f.awaitingTrigger = append(f.awaitingTrigger, fault)
+	f.w.schedule(triggerTimeout, nil, needsNothing, "waited", func() {
+		if i := slices.IndexFunc(f.awaitingTrigger, func(o Fault) bool { return o.N == fault.N }); i >= 0 {
+			f.awaitingTrigger = slices.Delete(f.awaitingTrigger, i, i+1)
+			f.inject(fault)
 		}
 	})
 }
 
-// delay is how long after its moment a fault strikes, some before a message that is sent
-// then can have arrived; and whether it strikes the other end.
-func (f Fault) delay() (after time.Duration, other bool) {
-	dice := rand.New(rand.NewPCG(uint64(f.seed), 2))
-	if dice.IntN(3) > 0 {
-		late := dice.Float64()
-		after = time.Duration(late * late * float64(40*time.Millisecond))
+// triggerDelay returns the time between a fault's trigger and its injection, and whether the fault
+// hits the peer instead of the triggering broker. The delay is often zero, so that the fault
+// precedes the arrival of any message sent in the triggering step.
+func (f Fault) triggerDelay() (after time.Duration, hitsPeer bool) {
+	rng := rand.New(rand.NewPCG(uint64(f.seed), 2))
+	if rng.IntN(3) > 0 {
+		x := rng.Float64()
+		after = time.Duration(x * x * float64(40*time.Millisecond))
 	}
-	return after, dice.IntN(4) == 0
+	return after, rng.IntN(4) == 0
 }
 
-// happens lets the faults strike that wait for what happens now, each after a moment. Mostly
-// they strike the broker to which it happens. If the fault is of a link, the link's other end
-// is other.
-func (f *faults) happens(what moment, who, other partition.BrokerID) {
-	f.w.links.happensTo(f.w.broker(who), what)
-	if len(f.waiting) == 0 || f.w.calm {
+// fireTrigger reports that a broker has reached a protocol step, and schedules the faults that wait
+// for that step. Most of them hit that broker. peer is the other broker involved in the step, if
+// any, and becomes the other end of a link fault.
+func (f *faultInjector) fireTrigger(trigger moment, id, peer partition.BrokerID) {
+	f.w.network.releaseStalls(f.w.broker(id), trigger)
+	if len(f.awaitingTrigger) == 0 || f.w.faultsEnded {
 		return
 	}
-	f.waiting = slices.DeleteFunc(f.waiting, func(one Fault) bool {
-		if one.When != what {
+	f.awaitingTrigger = slices.DeleteFunc(f.awaitingTrigger, func(fault Fault) bool {
+		if fault.When != trigger {
 			return false
 		}
-		one.Broker = who
-		if other != who && other != partition.NoBroker {
-			one.Other = other
-		} else if one.Other == who {
-			one.Other = partition.BrokerID(1 + int(who)%len(f.w.brokers))
+		fault.Broker = id
+		if peer != id && peer != partition.NoBroker {
+			fault.Other = peer
+		} else if fault.Other == id {
+			fault.Other = partition.BrokerID(1 + int(id)%len(f.w.brokers))
 		}
-		after, other := one.delay()
-		if other {
-			one.Broker, one.Other = one.Other, one.Broker
+		after, hitsPeer := fault.triggerDelay()
+		if hitsPeer {
+			fault.Broker, fault.Other = fault.Other, fault.Broker
 		}
-		f.w.at(after, nil, always, "strike", func() { f.strike(one) })
+		f.w.schedule(after, nil, needsNothing, "strike", func() { f.inject(fault) })
 		return true
 	})
 }

@@ -14,57 +14,59 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Tests of rules whose violation seeds do not find for certain; see mistakes_test.go.
+// This file has deterministic tests for rules whose violation random seeds may not detect. See the
+// test field of injectedBug.
 
-// ledByOne is a partition whose leader, broker 1, is in epoch 2.
-func ledByOne() partition.State {
+// stateWithLeader1 returns a partition with two in-sync replicas that broker 1 leads in epoch 2.
+func stateWithLeader1() partition.State {
 	ids := []partition.BrokerID{1, 2}
 	return partition.State{Replicas: ids, ISR: ids, Leader: 1, Epoch: 2}
 }
 
-// leaderOf10 leads a log of ten records.
-func leaderOf10() *replica.Leader {
-	return replica.NewLeader(begin, replica.LeaderConfig{
-		Self: 1, SelfEpoch: 1, MinISR: 2, Synced: true, Lag: time.Second, State: ledByOne(),
+// leaderWith10Records returns the leader of stateWithLeader1, with ten flushed records.
+func leaderWith10Records() *replica.Leader {
+	return replica.NewLeader(startTime, replica.LeaderConfig{
+		Self: 1, SelfEpoch: 1, MinISR: 2, Synced: true, Lag: time.Second, State: stateWithLeader1(),
 		Peers: []replica.Peer{{ID: 2, Epoch: 1, Active: true}}, End: 10, Flushed: 10,
 	})
 }
 
-func fetchOf(epoch log.Epoch, sequence int64, ack log.Offset) replica.Fetched {
+func followerFetch(epoch log.Epoch, sequence int64, ack log.Offset) replica.Fetched {
 	return replica.Fetched{
 		From: 2, BrokerEpoch: 1, Sequence: sequence, LogEpoch: 1, LogEnd: 10, Known: true,
 		Partition: replica.FetchPartition{Epoch: epoch, Fetch: ack, LastEpoch: 1, Ack: ack, MaxBytes: 1},
 	}
 }
 
-// An ack counts only if it was sent in the leader's own epoch.
-func TestAcksOfOldEpochsAreIgnored(t *testing.T) {
-	l := leaderOf10()
-	l.Step(begin, fetchOf(1, 1, 10))
+// An ack counts only if it was sent in the leader's current epoch.
+func TestLeaderIgnoresAcksFromOldEpochs(t *testing.T) {
+	l := leaderWith10Records()
+	l.Step(startTime, followerFetch(1, 1, 10))
 	require.Zero(t, l.HighWatermark())
 }
 
-// Of several acks the newest counts, in whatever order they arrive.
-func TestStaleAcksAreIgnored(t *testing.T) {
-	l := leaderOf10()
-	l.Step(begin, fetchOf(2, 2, 4))
-	l.Step(begin, fetchOf(2, 1, 10))
+// Only the ack with the highest sequence number counts, whatever the order of arrival.
+func TestLeaderIgnoresReorderedAcks(t *testing.T) {
+	l := leaderWith10Records()
+	l.Step(startTime, followerFetch(2, 2, 4))
+	l.Step(startTime, followerFetch(2, 1, 10))
 	require.Equal(t, log.Offset(4), l.HighWatermark())
 }
 
-// A follower ignores the answer to a request that it sent in an earlier epoch.
-func TestLateAnswersAreIgnored(t *testing.T) {
-	f := replica.NewFollower(replica.FollowerConfig{Self: 2, State: ledByOne(), End: 10, Flushed: 10, LastEpoch: 1})
-	f.Request(begin, 1, 1)
-	out := f.Step(begin, replica.Answered{
+// A follower ignores the response to a request that it sent in an earlier epoch.
+func TestFollowerIgnoresResponsesFromOldEpochs(t *testing.T) {
+	f := replica.NewFollower(replica.FollowerConfig{Self: 2, State: stateWithLeader1(), End: 10, Flushed: 10, LastEpoch: 1})
+	f.Request(startTime, 1, 1)
+	out := f.Step(startTime, replica.Answered{
 		Sequence: 1, Request: replica.FetchPartition{Epoch: 1, Fetch: 10, LastEpoch: 1},
 		Answer: replica.FetchAnswer{Diverging: true, DivergingEpoch: 1, DivergingEnd: 3}, OwnEpoch: 1, OwnEnd: 10, OwnKnown: true,
 	})
 	require.Nil(t, out.Truncate)
 }
 
-// tableOf registers brokers 1 to n and returns each as a member of a change.
-func tableOf(n int) (table *partition.Table, ids []partition.BrokerID, members []partition.Member) {
+// tableWithBrokers returns a metadata table in which brokers 1 to n are registered and unfenced,
+// with their IDs and broker epochs.
+func tableWithBrokers(n int) (table *partition.Table, ids []partition.BrokerID, members []partition.Member) {
 	table = partition.NewTable()
 	for i := range n {
 		id, epoch := partition.BrokerID(i+1), partition.BrokerEpoch(2*i+1)
@@ -75,11 +77,11 @@ func tableOf(n int) (table *partition.Table, ids []partition.BrokerID, members [
 	return table, ids, members
 }
 
-func anyone(partition.BrokerID) bool { return true }
+func alwaysActive(partition.BrokerID) bool { return true }
 
-// A replica that was complete under one MinISR need not be complete under another.
-func TestELRIsClearedWithMinISR(t *testing.T) {
-	table, ids, members := tableOf(3)
+// A replica that was complete under one MinISR is not necessarily complete under another.
+func TestChangingMinISRClearsELR(t *testing.T) {
+	table, ids, members := tableWithBrokers(3)
 	id := partition.ID{Topic: partition.UUID{1}}
 	table.Apply(20, []partition.Record{partition.CreateTopic{
 		Topic: partition.Topic{ID: id.Topic, Config: partition.TopicConfig{Name: "rides", MinISR: 2, Replicas: 3, Partitions: 1},
@@ -88,8 +90,8 @@ func TestELRIsClearedWithMinISR(t *testing.T) {
 	}})
 	st, ok := table.Partition(id)
 	require.True(t, ok)
-	for n := 2; n > 0; n-- { // the ISR shrinks to one
-		next, added := st.Change(partition.Change{ISR: ids[:n], MinISR: 2, Active: anyone})
+	for n := 2; n > 0; n-- { // shrink the ISR to one member
+		next, added := st.Change(partition.Change{ISR: ids[:n], MinISR: 2, Active: alwaysActive})
 		table.Apply(log.Offset(23-n), []partition.Record{partition.ChangePartition{ID: id, State: next, Members: members[:len(added)]}})
 		st, _ = table.Partition(id)
 	}
@@ -102,9 +104,10 @@ func TestELRIsClearedWithMinISR(t *testing.T) {
 	require.Empty(t, st.ELR)
 }
 
-// A change does not hold if one of its members has registered again since it was computed.
-func TestChangesWithOldMembersAreRefused(t *testing.T) {
-	table, ids, members := tableOf(2)
+// A partition change is not applied if one of its members has registered again since the change was
+// computed.
+func TestTableRejectsChangeWithStaleBrokerEpoch(t *testing.T) {
+	table, ids, members := tableWithBrokers(2)
 	id := partition.ID{Topic: partition.UUID{1}}
 	table.Apply(10, []partition.Record{partition.CreateTopic{
 		Topic: partition.Topic{ID: id.Topic, Config: partition.TopicConfig{Name: "rides", MinISR: 1, Replicas: 2, Partitions: 1},
@@ -113,7 +116,7 @@ func TestChangesWithOldMembersAreRefused(t *testing.T) {
 	}})
 	st, ok := table.Partition(id)
 	require.True(t, ok)
-	next, _ := st.Change(partition.Change{ISR: ids, MinISR: 1, Active: anyone})
+	next, _ := st.Change(partition.Change{ISR: ids, MinISR: 1, Active: alwaysActive})
 	table.Apply(11, []partition.Record{partition.RegisterBroker{Broker: partition.Broker{ID: 2}}})
 	table.Apply(12, []partition.Record{partition.ChangeBroker{ID: 2, Epoch: 11}})
 	table.Apply(13, []partition.Record{partition.ChangePartition{ID: id, State: next, Members: members[1:]}})
@@ -121,9 +124,9 @@ func TestChangesWithOldMembersAreRefused(t *testing.T) {
 	require.Len(t, st.ISR, 1)
 }
 
-// A copy that was made anew does not count where logs are compared, until it has been in
-// the ISR.
-func TestNewCopiesKeepQuiet(t *testing.T) {
+// A newly created replica reports itself as damaged when the controller compares logs, until it has
+// been in the ISR.
+func TestNewReplicaReportsLogEndAsDamaged(t *testing.T) {
 	id := partition.ID{Topic: partition.UUID{1}}
 	fsys := log.NewMemFS()
 	require.NoError(t, log.MakeDir(fsys, "data/copy"))
@@ -139,10 +142,10 @@ func TestNewCopiesKeepQuiet(t *testing.T) {
 	require.NoError(t, dir.CloseLogs())
 }
 
-// A copy that was discarded does not count where logs are compared either: what it had
-// acknowledged is gone. Without this rule a ballot would elect a leader that lacks committed
-// records, once the only other copy has lost them too.
-func TestDiscardedCopiesKeepQuiet(t *testing.T) {
+// A discarded replica also reports itself as damaged, because the records that it acknowledged are
+// gone. Otherwise a balanced election could choose a leader that lacks committed records, once the
+// only other replica has lost them too.
+func TestDiscardedReplicaReportsLogEndAsDamaged(t *testing.T) {
 	id, topic := partition.ID{Topic: partition.UUID{1}}, partition.TopicConfig{Name: "rides"}
 	fsys := log.NewMemFS()
 	dir, err := datadir.Open(datadir.Config{
@@ -150,12 +153,12 @@ func TestDiscardedCopiesKeepQuiet(t *testing.T) {
 		Log: func(partition.TopicConfig) log.Config { return log.Config{} },
 	})
 	require.NoError(t, err)
-	st := ledByOne()
+	st := stateWithLeader1()
 	a := replica.Assignment{State: &st, Registered: true, Self: 1}
 	found, ok, err := dir.Use(&a, id, topic)
 	require.NoError(t, err)
 	require.True(t, ok)
-	require.False(t, found.Behind, "the controller counts on it")
+	require.False(t, found.Behind, "a replica in the ISR is not behind")
 	dir.Vacate(found.Label, found.Path, found.Log, log.ErrCorrupt)
 	require.NoError(t, dir.Discard(&a, id, topic, log.ErrCorrupt))
 	end, ok := roles.LogEnd(dir, nil, id, partition.Synced)
@@ -164,39 +167,40 @@ func TestDiscardedCopiesKeepQuiet(t *testing.T) {
 	require.NoError(t, dir.CloseLogs())
 }
 
-// A leader notes its epoch before the first batch. So its log tells a follower of an earlier leader
-// where that one's epoch has ended.
-func TestNewLeadersNoteTheirEpoch(t *testing.T) {
+// A new leader records its epoch in the log before appending any batch, so that it can tell a
+// follower where the previous epoch ended.
+func TestNewLeaderRecordsEpochInLog(t *testing.T) {
 	id, topic := partition.ID{Topic: partition.UUID{1}}, partition.TopicConfig{Name: "rides"}
 	dir, err := datadir.Open(datadir.Config{
 		FS: log.NewMemFS(), Path: "data", Self: 1, Tell: func(datadir.Event) {},
 		Log: func(partition.TopicConfig) log.Config { return log.Config{} },
 	})
 	require.NoError(t, err)
-	st := ledByOne()
+	st := stateWithLeader1()
 	a := replica.Assignment{State: &st, Registered: true, Self: 1, Peers: []replica.Peer{{ID: 2, Epoch: 1, Active: true}}}
 	found, _, err := dir.Use(&a, id, topic)
 	require.NoError(t, err)
 	var c local.Replica
-	c.Init(local.Config{Self: 1, Lag: time.Second, Dir: dir}, idle{}, found)
-	require.True(t, c.Assign(begin, &a))
+	c.Init(local.Config{Self: 1, Lag: time.Second, Dir: dir}, noopHost{}, found)
+	require.True(t, c.Assign(startTime, &a))
 	require.Equal(t, st.Epoch, c.Log.LastEpoch())
 	require.NoError(t, c.Log.Close())
 }
 
-// An idle host does nothing for its copy. Only calls that a new leader makes are possible.
-type idle struct{ local.Host }
+// noopHost is a [local.Host] that does nothing. It implements only the methods that a new leader
+// calls.
+type noopHost struct{ local.Host }
 
-func (idle) Unfollow()    {}
-func (idle) Begins(error) {}
-func (idle) Leads()       {}
-func (idle) Down() bool   { return false }
+func (noopHost) Unfollow()    {}
+func (noopHost) Begins(error) {}
+func (noopHost) Leads()       {}
+func (noopHost) Down() bool   { return false }
 
-// The mistake "flushed end unknown" calls this method.
-var _ = (*process).forgetFlushed
+// Only the injected bug "flushed end unknown" calls this method.
+var _ = (*process).resetFlushedCheckpoints
 
-// forgetFlushed makes each log's record of its flushed end that of a new log.
-func (p *process) forgetFlushed() {
+// resetFlushedCheckpoints overwrites each log's flushed-offset checkpoint with that of a new log.
+func (p *process) resetFlushedCheckpoints() {
 	scratch := log.NewMemFS()
 	l, _, _ := log.Open(scratch, "new", log.Config{})
 	var b log.Builder

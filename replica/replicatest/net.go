@@ -7,52 +7,59 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// links is the network between brokers and clients. All clients have number 0.
-type links struct {
-	n    int
-	cut  []bool // from*n + to: nothing gets through
-	loss float64
-	dup  float64
-	slow float64       // share of messages that are late
-	late time.Duration // by up to so much
+// A network holds the state of the directed links between brokers and clients. All clients share
+// node ID 0.
+type network struct {
+	nodes         int
+	blocked       []bool // true if the link drops all messages; indexed by linkIndex
+	lossRate      float64
+	duplicateRate float64
+	delayRate     float64       // fraction of messages that get an extra delay
+	maxExtraDelay time.Duration // upper bound on that delay
 
-	stalls []*stall // by from and to, as cut
+	stalls []*stall // indexed by linkIndex
 }
 
-func newLinks(n int) links { return links{n: n, cut: make([]bool, n*n), stalls: make([]*stall, n*n)} }
+func newNetwork(n int) network {
+	return network{nodes: n, blocked: make([]bool, n*n), stalls: make([]*stall, n*n)}
+}
 
-// at is the place of the way from one to another.
-func (l *links) at(from, to partition.BrokerID) int { return int(from)*l.n + int(to) }
+// linkIndex returns the index of the link from one node to another.
+func (l *network) linkIndex(from, to partition.BrokerID) int { return int(from)*l.nodes + int(to) }
 
-func (l *links) isCut(from, to partition.BrokerID) bool { return l.cut[l.at(from, to)] }
+func (l *network) isBlocked(from, to partition.BrokerID) bool {
+	return l.blocked[l.linkIndex(from, to)]
+}
 
-func (l *links) set(from, to partition.BrokerID, cut bool) { l.cut[l.at(from, to)] = cut }
+func (l *network) setBlocked(from, to partition.BrokerID, blocked bool) {
+	l.blocked[l.linkIndex(from, to)] = blocked
+}
 
-func (l *links) heal() {
-	clear(l.cut)
+func (l *network) heal() {
+	clear(l.blocked)
 	for _, s := range l.stalls {
 		if s != nil {
 			s.end()
 		}
 	}
-	l.loss, l.dup, l.slow, l.late = 0, 0, 0, 0
+	l.lossRate, l.duplicateRate, l.delayRate, l.maxExtraDelay = 0, 0, 0, 0
 }
 
 var (
-	errTimeout = errors.New("replicatest: timed out")
-	errRefused = errors.New("replicatest: nobody answers at the address") // as node.ErrUnreachable
+	errTimeout     = errors.New("replicatest: timed out")
+	errConnRefused = errors.New("replicatest: nobody answers at the address") // corresponds to node.ErrUnreachable
 )
 
-// A call is one request on its way, its answer, or what became of it.
+// A call is one request together with its response or failure.
 type call struct {
-	w    *World
-	from *broker // nil: a client
-	life int
-	to   *broker
-	what string
-	once bool // a client's: the transport repeats nothing by itself
-	done func(answer any, err error)
-	over bool
+	w               *World
+	from            *broker // nil for a client
+	fromIncarnation int
+	to              *broker
+	label           string
+	neverDuplicated bool // set for clients, whose transport never resends a request by itself
+	done            func(response any, err error)
+	finished        bool
 }
 
 func (c *call) sender() partition.BrokerID {
@@ -62,101 +69,102 @@ func (c *call) sender() partition.BrokerID {
 	return c.from.id
 }
 
-// call sends a request to a broker. serve runs at the receiver, in its present life, and
-// may keep answer to call it later. done is called exactly once, unless the sender dies
-// before. Requests may be lost, late, out of order, and served twice.
-func (w *World) call(from *broker, to partition.BrokerID, what string, need need, limit time.Duration, serve func(p *process, answer func(any)), done func(any, error)) *call {
-	c := &call{w: w, from: from, to: w.broker(to), what: what, once: from == nil, done: done}
+// call sends a request to a broker. serve runs in the receiver's current incarnation, and may keep
+// respond to call it later. done is called exactly once, unless the sender dies or cancels the call
+// first. Requests may be lost, delayed, reordered or delivered twice.
+func (w *World) call(from *broker, to partition.BrokerID, label string, needs precondition, timeout time.Duration, serve func(p *process, respond func(any)), done func(any, error)) *call {
+	c := &call{w: w, from: from, to: w.broker(to), label: label, neverDuplicated: from == nil, done: done}
 	if from != nil {
-		c.life = from.life
+		c.fromIncarnation = from.incarnation
 	}
 	times := 1
-	if !c.once && w.links.dup > 0 && w.net.Float64() < w.links.dup {
+	if !c.neverDuplicated && w.network.duplicateRate > 0 && w.netRand.Float64() < w.network.duplicateRate {
 		times = 2
 	}
 	for range times {
-		c.send(need, serve)
+		c.send(needs, serve)
 	}
-	w.atUnless(&c.over, limit, from, c.waits(), "timeout", func() { c.finish(nil, errTimeout) })
+	w.scheduleUnless(&c.finished, timeout, from, c.senderPrecondition(), "timeout", func() { c.finish(nil, errTimeout) })
 	return c
 }
 
-// news is how much longer a message of the quorum takes to a broker that hears of it late.
-func (c *call) news(to *broker) time.Duration {
-	if c.what != "quorum" || to.news == 0 {
+// quorumDelay returns the extra delay of a quorum message to a broker that receives metadata late.
+// It is zero for other messages.
+func (c *call) quorumDelay(to *broker) time.Duration {
+	if c.label != "quorum" || to.quorumDelay == 0 {
 		return 0
 	}
-	return span(c.w.net, 0, to.news)
+	return randomDuration(c.w.netRand, 0, to.quorumDelay)
 }
 
-func (c *call) waits() need {
+func (c *call) senderPrecondition() precondition {
 	if c.from == nil {
-		return always
+		return needsNothing
 	}
-	return awake
+	return needsProcess
 }
 
-func (c *call) send(need need, serve func(p *process, answer func(any))) {
+func (c *call) send(needs precondition, serve func(p *process, respond func(any))) {
 	w, to := c.w, c.to
-	if w.lost(c.sender(), to.id) {
+	if w.dropsMessage(c.sender(), to.id) {
 		return
 	}
-	delay := w.delay() + c.news(to)
+	delay := w.messageDelay() + c.quorumDelay(to)
 	if to.p == nil {
-		if to.refuses {
-			c.finishLater(delay, errRefused)
+		if to.refusesConns {
+			c.finishLater(delay, errConnRefused)
 		}
 		return
 	}
-	w.arrive(passage{c.from, c.life, to}, delay, need, c.what, func() {
+	w.deliver(route{c.from, c.fromIncarnation, to}, delay, needs, c.label, func() {
 		p := to.p
-		serve(p, func(v any) { c.answer(v) })
+		serve(p, func(v any) { c.respond(v) })
 	})
-	to.remember(c)
+	to.trackInbound(c)
 }
 
-func (c *call) answer(v any) {
+func (c *call) respond(v any) {
 	w := c.w
-	if c.over || w.lost(c.to.id, c.sender()) {
+	if c.finished || w.dropsMessage(c.to.id, c.sender()) {
 		return
 	}
-	if c.from != nil && c.from.life != c.life {
+	if c.from != nil && c.from.incarnation != c.fromIncarnation {
 		return
 	}
-	w.arrive(passage{c.to, c.to.life, c.from}, w.delay()+c.news(c.from), c.waits(), "answer", func() { c.finish(v, nil) })
+	w.deliver(route{c.to, c.to.incarnation, c.from}, w.messageDelay()+c.quorumDelay(c.from), c.senderPrecondition(), "answer", func() { c.finish(v, nil) })
 }
 
 func (c *call) finishLater(delay time.Duration, err error) {
-	if c.from != nil && c.from.life != c.life {
+	if c.from != nil && c.from.incarnation != c.fromIncarnation {
 		return
 	}
-	c.w.at(delay, c.from, c.waits(), "refused", func() { c.finish(nil, err) })
+	c.w.schedule(delay, c.from, c.senderPrecondition(), "refused", func() { c.finish(nil, err) })
 }
 
 func (c *call) finish(v any, err error) {
-	if !c.over {
-		c.over = true
+	if !c.finished {
+		c.finished = true
 		c.done(v, err)
 	}
 }
 
-// drop gives a call up; done is not called any more.
-func (c *call) drop() { c.over = true }
+// cancel abandons the call, so that done is never called.
+func (c *call) cancel() { c.finished = true }
 
-func (w *World) lost(from, to partition.BrokerID) bool {
+func (w *World) dropsMessage(from, to partition.BrokerID) bool {
 	if from == to {
 		return false
 	}
-	return w.links.isCut(from, to) || w.links.loss > 0 && w.net.Float64() < w.links.loss
+	return w.network.isBlocked(from, to) || w.network.lossRate > 0 && w.netRand.Float64() < w.network.lossRate
 }
 
-func (w *World) delay() time.Duration {
-	d := span(w.net, 100*time.Microsecond, w.setup.latency)
-	if w.links.slow > 0 && w.net.Float64() < w.links.slow {
-		d += span(w.net, 0, w.links.late)
+func (w *World) messageDelay() time.Duration {
+	d := randomDuration(w.netRand, 100*time.Microsecond, w.config.maxLatency)
+	if w.network.delayRate > 0 && w.netRand.Float64() < w.network.delayRate {
+		d += randomDuration(w.netRand, 0, w.network.maxExtraDelay)
 	}
-	if w.setup.strays > 0 && !w.calm && w.net.Float64() < w.setup.strays {
-		d += span(w.net, 0, time.Second)
+	if w.config.slowMessageRate > 0 && !w.faultsEnded && w.netRand.Float64() < w.config.slowMessageRate {
+		d += randomDuration(w.netRand, 0, time.Second)
 	}
 	return d
 }

@@ -2,5 +2,5 @@
 
 package replicatest
 
-// quickSeeds is how many seeds a plain test run plays.
-const quickSeeds = 20
+// defaultSeeds is the number of seeds in a plain test run.
+const defaultSeeds = 20

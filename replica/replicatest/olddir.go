@@ -14,34 +14,36 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// The fault "old directory" takes a snapshot of a running broker's disk. Later all brokers crash, and
-// that one starts from the snapshot. It may stay in the ELR without some committed records, and the
-// controller must then elect another member (I35).
+// The "old directory" fault takes a snapshot of a running broker's disk. Later all brokers crash,
+// and that broker restarts from the snapshot. Its replicas may remain in the ELR although they lack
+// committed records, so the controller must elect another member (I35).
 //
-// The protocol promises nothing if an old voter has forgotten a vote that still matters, so the fault
-// avoids that. Nor does it if all better replicas stay away, so the seed ends there.
+// The protocol guarantees nothing if a rolled-back voter has forgotten a vote that still matters,
+// so the fault avoids that case. It also guarantees nothing if all more complete replicas stay
+// unavailable, so the run ends early in that case.
 
-// errNoGuarantee ends a seed whose faults exceed what the protocol tolerates.
+// errNoGuarantee ends a run whose faults exceed what the protocol tolerates. It is not a failure.
 var errNoGuarantee = errors.New("an old replica was elected, and no better one was available")
 
-// A snapshot is a broker's disk at an earlier time, with the observer's knowledge of it.
-type snapshot struct {
-	disk    *logtest.Disk
-	source  *logtest.Disk
-	term    log.Epoch
-	mirrors map[partition.ID]*mirror // those of the running broker
-	states  map[partition.ID]mirror  // their values at that time
+// A diskSnapshot is a broker's disk at an earlier time, with the observer's models of its replicas.
+type diskSnapshot struct {
+	disk        *logtest.Disk
+	source      *logtest.Disk
+	term        log.Epoch
+	liveModels  map[partition.ID]*replicaModel // the broker's models, which keep changing after the snapshot
+	savedModels map[partition.ID]replicaModel  // copies of those models at the time of the snapshot
 }
 
-// A rollback is the return of an old directory. A seed has at most one.
+// A rollback records that a broker was restored from a disk snapshot. A run has at most one.
 type rollback struct {
-	broker     *broker
-	registered time.Duration  // when it first registered afterwards; 0: not yet
-	stale      map[*part]bool // the partitions in which the controller may still count on the old replica
+	broker       *broker
+	registeredAt time.Duration            // time of the first registration after the rollback; 0 if none yet
+	stale        map[*partitionModel]bool // partitions in which the controller may still trust the old replica
 }
 
-func (w *World) oldDirectory(f Fault, b *broker) {
-	if w.rollback.broker != nil || b.p == nil || b.rotten || b.has(unsettled) {
+// snapshotThenRollBack injects the "old directory" fault.
+func (w *World) snapshotThenRollBack(f Fault, b *broker) {
+	if w.rollback.broker != nil || b.p == nil || b.diskTainted || b.anyReplica(isUnstable) {
 		return
 	}
 	disk, err := b.disk.Clone(dataDir, log.NewMemFS())
@@ -52,112 +54,120 @@ func (w *World) oldDirectory(f Fault, b *broker) {
 		w.fail("disk", "snapshot of broker %d: %v", b.id, err)
 		return
 	}
-	s := &snapshot{disk: disk, source: b.disk, term: b.p.engine.Status().Term, mirrors: maps.Clone(b.mirrors), states: make(map[partition.ID]mirror)}
-	for id, m := range b.mirrors {
+	s := &diskSnapshot{disk: disk, source: b.disk, term: b.p.engine.Status().Term, liveModels: maps.Clone(b.models), savedModels: make(map[partition.ID]replicaModel)}
+	for id, m := range b.models {
 		state := *m
-		state.marks = slices.Clone(m.marks)
-		s.states[id] = state
+		state.batches = slices.Clone(m.batches)
+		s.savedModels[id] = state
 	}
-	w.at(f.For, nil, always, "restore", func() {
-		if w.calm || !w.mayRestore(b, s) || !w.quorumSurvives(b, s) {
+	w.schedule(f.For, nil, needsNothing, "restore", func() {
+		if w.faultsEnded || !w.canRestore(b, s) || !w.quorumSurvivesRollback(b, s) {
 			return
 		}
-		w.all(false, f)
-		if w.mayRestore(b, s) { // some brokers lose data with their process
-			w.restore(b, s)
+		w.killAll(false, f)
+		if w.canRestore(b, s) { // check again, because killing a broker may have destroyed data
+			w.restoreDisk(b, s)
 		}
 	})
 }
 
-// unsettled reports whether a copy is affected by another fault, or is in the middle of a change.
-func unsettled(m *mirror) bool {
-	return m.harmed() || m.lost || m.removes || m.discards || m.resets || m.cutting != nil || m.lineage != m.part.lineage
+// isUnstable reports whether a replica is affected by another fault, or is in the middle of a
+// change.
+func isUnstable(m *replicaModel) bool {
+	return m.isDamaged() || m.unreportedLoss || m.removing || m.discarding || m.resetting || m.truncatingTo != nil || m.lineage != m.partition.lineage
 }
 
-// mayRestore reports whether the snapshot would be the only harm to any disk.
-func (w *World) mayRestore(b *broker, s *snapshot) bool {
-	if w.rollback.broker != nil || b.disk != s.source || !maps.Equal(b.mirrors, s.mirrors) {
+// canRestore reports whether restoring the snapshot would be the only damage to any disk.
+func (w *World) canRestore(b *broker, s *diskSnapshot) bool {
+	if w.rollback.broker != nil || b.disk != s.source || !maps.Equal(b.models, s.liveModels) {
 		return false
 	}
-	for _, m := range s.states {
-		if m.lineage != m.part.lineage {
+	for _, m := range s.savedModels {
+		if m.lineage != m.partition.lineage {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(w.brokers, func(o *broker) bool { return o.rotten || o.has(unsettled) })
+	return !slices.ContainsFunc(w.brokers, func(o *broker) bool { return o.diskTainted || o.anyReplica(isUnstable) })
 }
 
-// quorumSurvives reports whether the metadata is safe if b forgets its promises since the snapshot: no
-// election has begun, and all voters have all committed entries.
-func (w *World) quorumSurvives(b *broker, s *snapshot) bool {
-	return !b.voter || w.votersSuffice() && !slices.ContainsFunc(w.brokers, func(o *broker) bool {
+// quorumSurvivesRollback reports whether the metadata stays safe if b forgets all raft state
+// written since the snapshot. For a voter, this requires that no election has started since, and
+// that all voters have applied all committed entries.
+func (w *World) quorumSurvivesRollback(b *broker, s *diskSnapshot) bool {
+	return !b.voter || w.canLoseVoter() && !slices.ContainsFunc(w.brokers, func(o *broker) bool {
 		if !o.voter || o.p == nil {
 			return o.voter
 		}
 		st := o.p.engine.Status()
-		return st.Term != s.term || int(st.Applied) != len(w.watch.entries)
+		return st.Term != s.term || int(st.Applied) != len(w.observer.quorumEntries)
 	})
 }
 
-func (w *World) restore(b *broker, s *snapshot) {
-	w.note("restored", b.id, 0, 0)
-	w.watch.counts.Restored++
-	w.rollback = rollback{broker: b, stale: make(map[*part]bool)}
-	b.disk, b.rotten = s.disk, true // an operator replaces the disk if the broker refuses it
-	for id, m := range s.states {
-		b.retire(id, b.mirrors[id])
-		b.mirrors[id] = &m
-		w.rollback.stale[m.part] = true
+func (w *World) restoreDisk(b *broker, s *diskSnapshot) {
+	w.trace("restored", b.id, 0, 0)
+	w.observer.counts.Restored++
+	w.rollback = rollback{broker: b, stale: make(map[*partitionModel]bool)}
+	b.disk, b.diskTainted = s.disk, true // an operator replaces the disk if the broker rejects it
+	for id, m := range s.savedModels {
+		b.retireModel(id, b.models[id])
+		b.models[id] = &m
+		w.rollback.stale[m.partition] = true
 	}
 }
 
-// isOld reports whether b's replica of p is from the snapshot, and the controller may not know.
-func (r *rollback) isOld(b *broker, p *part) bool { return r.broker == b && r.stale[p] }
+// isStale reports whether b's replica of p comes from the snapshot, and the controller may not know
+// that yet.
+func (r *rollback) isStale(b *broker, p *partitionModel) bool { return r.broker == b && r.stale[p] }
 
-// rightlyRefused reports whether err is a broker's refusal of a disk that was damaged or restored.
-func (b *broker) rightlyRefused(err error) bool {
-	return b.rotten && (errors.Is(err, quorum.ErrCorrupt) || b.w.rollback.broker == b && errors.Is(err, replica.ErrOldDirectory))
+// isExpectedRejection reports whether err is the broker's justified rejection of a disk that was
+// corrupted or rolled back.
+func (b *broker) isExpectedRejection(err error) bool {
+	return b.diskTainted && (errors.Is(err, quorum.ErrCorrupt) || b.w.rollback.broker == b && errors.Is(err, replica.ErrOldDirectory))
 }
 
-// isRegistered reports whether the metadata names the running process of a broker.
+// isRegistered reports whether the metadata holds the registration of the broker's running process.
 func (o *observer) isRegistered(b *broker) bool {
 	at, _ := o.table.Broker(b.id)
-	return b.p != nil && b.p.incarnation == at.Incarnation
+	return b.p != nil && b.p.incarnationID == at.Incarnation
 }
 
-// checkOldReplica checks a change of a partition that has an old replica.
-func (o *observer) checkOldReplica(id partition.ID, p *part, old, st *partition.State) {
+// checkChangeAfterRollback checks a state change of a partition that has a rolled-back replica. The
+// replica stops being stale once its broker has registered and it has either rejoined the ISR or
+// lost its eligibility.
+func (o *observer) checkChangeAfterRollback(id partition.ID, p *partitionModel, old, st *partition.State) {
 	r := &o.w.rollback
 	if !r.stale[p] {
 		return
 	}
 	elected := st.Leader != old.Leader && st.Leader != partition.NoBroker
 	if elected && !slices.Contains(old.ISR, st.Leader) {
-		o.checkOldElection(id, p, st)
+		o.checkElectionAfterRollback(id, p, st)
 	}
 	joined := slices.Contains(st.ISR, r.broker.id) && !slices.Contains(old.ISR, r.broker.id)
-	counts := slices.Contains(slices.Concat(st.ISR, st.ELR, st.LastKnownELR), r.broker.id)
-	if o.isRegistered(r.broker) && (joined || !counts) {
+	eligible := slices.Contains(slices.Concat(st.ISR, st.ELR, st.LastKnownELR), r.broker.id)
+	if o.isRegistered(r.broker) && (joined || !eligible) {
 		delete(r.stale, p)
 	}
 }
 
-// checkOldElection checks an election from outside the ISR (I35). Within a session of the old broker's
-// registration no ballot can have expired, so every member of the ELR must have been compared.
-func (o *observer) checkOldElection(id partition.ID, p *part, st *partition.State) {
+// checkElectionAfterRollback checks an election from outside the ISR (I35). Within a session
+// timeout of the rolled-back broker's registration, the controller cannot have given up waiting for
+// log ends, so it must have compared every member of the ELR. Any other election of an incomplete
+// replica ends the run with errNoGuarantee.
+func (o *observer) checkElectionAfterRollback(id partition.ID, p *partitionModel, st *partition.State) {
 	w, r := o.w, &o.w.rollback
 	leader := w.broker(st.Leader)
-	m := leader.mirrors[id]
-	if m != nil && m.matchedTo() >= p.hw && m.start >= p.deleted && (!p.synced || m.flushed >= p.hw) {
+	m := leader.models[id]
+	if m != nil && m.matchedEnd() >= p.highWatermark && m.start >= p.deletedBelow && (!p.synced || m.flushed >= p.highWatermark) {
 		return
 	}
-	prefix := m != nil && m.matchedTo() == m.end() && m.end() < p.hw
-	unharmed := !slices.ContainsFunc(w.brokers, func(b *broker) bool { return b.has(unsettled) })
-	if leader == r.broker && o.isRegistered(leader) && w.now < r.registered+session && prefix && unharmed {
+	prefix := m != nil && m.matchedEnd() == m.end() && m.end() < p.highWatermark
+	stable := !slices.ContainsFunc(w.brokers, func(b *broker) bool { return b.anyReplica(isUnstable) })
+	if leader == r.broker && o.isRegistered(leader) && w.now < r.registeredAt+sessionTimeout && prefix && stable {
 		for _, other := range st.ELR {
-			if better := w.broker(other).mirrors[id]; better != nil && better.matchedTo() >= p.hw {
+			if better := w.broker(other).models[id]; better != nil && better.matchedEnd() >= p.highWatermark {
 				w.fail("I35", "broker %d is elected for %s with an old log that ends at %d; broker %d has all committed records, up to %d",
-					leader.id, p.name, m.end(), other, p.hw)
+					leader.id, p.name, m.end(), other, p.highWatermark)
 			}
 		}
 	}
@@ -167,26 +177,28 @@ func (o *observer) checkOldElection(id partition.ID, p *part, st *partition.Stat
 	}
 }
 
-// reportedIncomplete checks that only an old replica is said to lack committed records (I36).
-func (o *observer) reportedIncomplete(b partition.BrokerID, id partition.ID) {
+// checkReportedIncomplete checks that the controller reports only rolled-back replicas as lacking
+// committed records (I36).
+func (o *observer) checkReportedIncomplete(b partition.BrokerID, id partition.ID) {
 	o.counts.Incomplete++
-	if p := o.parts[id]; o.w.rollback.broker != o.w.broker(b) && p.lineage == 0 && !p.gone {
+	if p := o.partitions[id]; o.w.rollback.broker != o.w.broker(b) && p.lineage == 0 && !p.deleted {
 		o.w.fail("I36", "broker %d is said to lack committed records of %s, and its directory is not old", b, p.name)
 	}
 }
 
-// savedTail checks that no follower reports the loss of committed records (I36). A seed ends before a
-// real one.
-func (o *observer) savedTail(b *broker, id partition.ID, file string) {
-	if p := o.parts[id]; !p.gone {
+// onTailSaved fails the run when a follower saves committed records that its leader lacks (I36).
+// Such a report is always wrong, because a run ends before a real loss of that kind can occur.
+func (o *observer) onTailSaved(b *broker, id partition.ID, file string) {
+	if p := o.partitions[id]; !p.deleted {
 		o.w.fail("I36", "broker %d reports that the leader of %s lacks committed records, and saves them in %s", b.id, p.name, file)
 	}
 }
 
-// staleRegistration stops a process whose directory has registered with a later life.
-func (p *process) staleRegistration() {
+// handleStaleRegistration takes the process offline if its data directory has already registered
+// with a higher start count.
+func (p *process) handleStaleRegistration() {
 	registered, _ := p.table.Broker(p.id)
-	if err := p.dir.StaleRegistration(registered, slices.Equal(p.w.setup.voters, []partition.BrokerID{p.id})); err != nil {
+	if err := p.dir.StaleRegistration(registered, slices.Equal(p.w.config.voters, []partition.BrokerID{p.id})); err != nil {
 		p.Offline(err)
 	}
 }

@@ -11,256 +11,267 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// wishes are what operators ask for, drawn as faults are, and told with them.
-var wishes = []kind{
+// operatorActions lists the administrative actions. They are generated and reported like faults.
+var operatorActions = []faultKind{
 	{"reassign", 4, func(w *World, f Fault, _ *broker) { w.reassign(f) }},
+	// Cancel a reassignment.
 	{"cancel", 2, func(w *World, f Fault, _ *broker) {
-		if id, st := w.drawn(f, func(st *partition.State) bool { return st.Target != nil }); st != nil {
-			w.wish(reassigning(id))
+		if id, st := w.pickPartition(f, func(st *partition.State) bool { return st.Target != nil }); st != nil {
+			w.submitAdmin(reassignRequest(id))
 		}
 	}},
+	// Move a partition's leadership.
 	{"transfer", 4, func(w *World, f Fault, _ *broker) {
-		if id, st := w.drawn(f, nil); st != nil {
-			to := st.Replicas[f.dice().IntN(len(st.Replicas))]
-			w.wish(func(seen log.Offset) any { return partition.TransferRequest{Seen: seen, ID: id, To: to} })
+		if id, st := w.pickPartition(f, nil); st != nil {
+			to := st.Replicas[f.newRand().IntN(len(st.Replicas))]
+			w.submitAdmin(func(seen log.Offset) any { return partition.TransferRequest{Seen: seen, ID: id, To: to} })
 		}
 	}},
+	// Add a partition to a topic.
 	{"grow", 1, func(w *World, f Fault, _ *broker) {
-		if topic, ok := w.topic(f); ok && topic.Config.Partitions < mostPartitions {
-			w.wish(func(seen log.Offset) any {
+		if topic, ok := w.pickTopic(f); ok && topic.Config.Partitions < maxPartitions {
+			w.submitAdmin(func(seen log.Offset) any {
 				return partition.AddPartitionsRequest{Seen: seen, Topic: topic.ID, Total: topic.Config.Partitions + 1}
 			})
 		}
 	}},
 	{"delete", 1, func(w *World, f Fault, _ *broker) {
-		if topic, ok := w.topic(f); ok {
-			w.recreate(topic, f)
+		if topic, ok := w.pickTopic(f); ok {
+			w.recreateTopic(topic, f)
 		}
 	}},
 	{"alter", 4, func(w *World, f Fault, _ *broker) {
-		if topic, ok := w.topic(f); ok {
-			w.alter(topic, 1+f.dice().IntN(topic.Config.Replicas))
+		if topic, ok := w.pickTopic(f); ok {
+			w.alterMinISR(topic, 1+f.newRand().IntN(topic.Config.Replicas))
 		}
 	}},
 	{"delete before", 2, func(w *World, f Fault, _ *broker) {
-		if id, st := w.drawn(f, nil); st != nil && st.Leader != partition.NoBroker {
-			w.deleteBefore(id, st.Leader, f.size)
+		if id, st := w.pickPartition(f, nil); st != nil && st.Leader != partition.NoBroker {
+			w.deleteRecords(id, st.Leader, f.size)
 		}
 	}},
-	{"elect", 5, func(w *World, f Fault, _ *broker) { w.watchful(f, looks) }},
+	{"elect", 5, func(w *World, f Fault, _ *broker) { w.watchForLeaderless(f, operatorPolls) }},
 }
 
-// mostPartitions is where a topic grows no further.
-const mostPartitions = 3
+// maxPartitions is the largest number of partitions to which a topic is grown.
+const maxPartitions = 3
 
-// dice are a fault's own.
-func (f Fault) dice() *rand.Rand { return rand.New(rand.NewPCG(uint64(f.seed), 1)) }
+// newRand returns a new random number generator that depends only on the fault's seed.
+func (f Fault) newRand() *rand.Rand { return rand.New(rand.NewPCG(uint64(f.seed), 1)) }
 
-// drawn is a partition that a fault draws: one of which it is so, if there is any.
-func (w *World) drawn(f Fault, so func(*partition.State) bool) (partition.ID, *partition.State) {
-	n := len(w.watch.ids)
+// pickPartition returns a partition selected by the fault, preferring one for which prefer is true.
+// The state is nil if there are no partitions.
+func (w *World) pickPartition(f Fault, prefer func(*partition.State) bool) (partition.ID, *partition.State) {
+	n := len(w.observer.liveIDs)
 	if n == 0 {
 		return partition.ID{}, nil
 	}
 	at := int(f.size * float64(n))
-	for i := range w.watch.ids {
-		id := w.watch.ids[(at+i)%n]
-		if st, ok := w.watch.table.Partition(id); ok && so != nil && so(st) {
+	for i := range w.observer.liveIDs {
+		id := w.observer.liveIDs[(at+i)%n]
+		if st, ok := w.observer.table.Partition(id); ok && prefer != nil && prefer(st) {
 			return id, st
 		}
 	}
-	st, _ := w.watch.table.Partition(w.watch.ids[at])
-	return w.watch.ids[at], st
+	st, _ := w.observer.table.Partition(w.observer.liveIDs[at])
+	return w.observer.liveIDs[at], st
 }
 
-// topic is the topic of a drawn partition, but for the product's own.
-func (w *World) topic(f Fault) (partition.Topic, bool) {
-	id, _ := w.drawn(f, nil)
-	topic, ok := w.watch.table.TopicByID(id.Topic)
+// pickTopic returns the topic of a partition selected by the fault. It returns false if there is
+// none or it is the offsets topic.
+func (w *World) pickTopic(f Fault) (partition.Topic, bool) {
+	id, _ := w.pickPartition(f, nil)
+	topic, ok := w.observer.table.TopicByID(id.Topic)
 	return topic, ok && topic.Config.Name != control.OffsetsTopic
 }
 
-// reassign moves a partition to as many replicas as it has, mostly.
+// reassign moves a partition to a random set of brokers, usually without changing the number of
+// replicas.
 func (w *World) reassign(f Fault) {
-	id, st := w.drawn(f, nil)
+	id, st := w.pickPartition(f, nil)
 	if st == nil {
 		return
 	}
-	dice := f.dice()
+	rng := f.newRand()
 	count := len(st.Replicas)
 	if st.Origin != nil {
 		count = len(st.Origin)
 	}
-	count = min(max(count+pick(dice, 1, 6, 1)-1, 1), len(w.brokers))
+	count = min(max(count+pickWeighted(rng, 1, 6, 1)-1, 1), len(w.brokers))
 	var target []partition.BrokerID
-	for _, i := range dice.Perm(len(w.brokers))[:count] {
+	for _, i := range rng.Perm(len(w.brokers))[:count] {
 		target = append(target, partition.BrokerID(i+1))
 	}
-	w.wish(reassigning(id, target...))
-	if dice.IntN(4) == 0 { // and thinks better of it
-		w.at(f.For/4, nil, always, "regret", func() {
-			w.wish(reassigning(id))
+	w.submitAdmin(reassignRequest(id, target...))
+	if rng.IntN(4) == 0 { // sometimes cancel the reassignment soon afterwards
+		w.schedule(f.For/4, nil, needsNothing, "regret", func() {
+			w.submitAdmin(reassignRequest(id))
 		})
 	}
 }
 
-// reassigning asks for other replicas of a partition, or for none: then it stays as it is.
-func reassigning(id partition.ID, to ...partition.BrokerID) wish {
+// reassignRequest builds a request to move a partition to the given brokers. With no brokers, it
+// cancels the reassignment in progress.
+func reassignRequest(id partition.ID, to ...partition.BrokerID) adminRequest {
 	return func(seen log.Offset) any { return partition.ReassignRequest{Seen: seen, ID: id, Replicas: to} }
 }
 
-// recreate deletes a topic, and mostly makes another of its name at once.
-func (w *World) recreate(topic partition.Topic, f Fault) {
-	again := f.size < 0.7
-	w.ask(func(seen log.Offset) any { return partition.DeleteTopicRequest{Seen: seen, Topic: topic.ID} }, tries, func(done bool) {
-		if done && again && !w.calm {
-			// Each sending has an id of its own, as a broker draws it.
-			w.wish(func(log.Offset) any { return control.CreateTopic{Config: topic.Config, Topic: uuid(w.rng)} })
+// recreateTopic deletes a topic, and usually creates a new one with the same name right away.
+func (w *World) recreateTopic(topic partition.Topic, f Fault) {
+	recreate := f.size < 0.7
+	w.sendAdmin(func(seen log.Offset) any { return partition.DeleteTopicRequest{Seen: seen, Topic: topic.ID} }, adminAttempts, func(done bool) {
+		if done && recreate && !w.faultsEnded {
+			// Each attempt uses a new topic ID, as a real broker's would.
+			w.submitAdmin(func(log.Offset) any { return control.CreateTopic{Config: topic.Config, Topic: randomUUID(w.rng)} })
 		}
 	})
 }
 
-// alter gives a topic another MinISR; 1 only if no disk has broken that may soon be the
-// only one that counts.
-func (w *World) alter(topic partition.Topic, least int) {
-	if least < 2 {
+// alterMinISR changes a topic's MinISR. It lowers it to 1 only if all replicas are intact, because
+// a damaged replica could otherwise become the only complete one.
+func (w *World) alterMinISR(topic partition.Topic, minISR int) {
+	if minISR < 2 {
 		for n := range topic.Partitions {
-			if !w.sound(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}) {
+			if !w.replicasIntact(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}) {
 				return
 			}
 		}
-		w.watch.lowered[topic.ID] = true
+		w.observer.minISRLowered[topic.ID] = true
 	}
-	change := partition.TopicConfig{MinISR: least}
-	w.wish(func(seen log.Offset) any {
+	change := partition.TopicConfig{MinISR: minISR}
+	w.submitAdmin(func(seen log.Offset) any {
 		return partition.AlterTopicRequest{Seen: seen, Topic: topic.ID, Config: change}
 	})
 }
 
-// sound reports whether nothing has happened to the disks of a partition's replicas that
-// is not mended.
-func (w *World) sound(id partition.ID) bool {
-	st, ok := w.watch.table.Partition(id)
+// replicasIntact reports whether all replicas of a partition are free of unrepaired damage and on
+// running, registered brokers.
+func (w *World) replicasIntact(id partition.ID) bool {
+	st, ok := w.observer.table.Partition(id)
 	if !ok {
 		return true
 	}
 	for _, r := range st.Replicas {
 		b := w.broker(r)
-		m := b.mirrors[id]
-		at, _ := w.watch.table.Broker(r)
-		if m == nil || m.lost || m.harmed() || b.rotten || b.p == nil || at.Epoch != b.p.life.Epoch() {
+		m := b.models[id]
+		at, _ := w.observer.table.Broker(r)
+		if m == nil || m.unreportedLoss || m.isDamaged() || b.diskTainted || b.p == nil || at.Epoch != b.p.member.Epoch() {
 			return false
 		}
 	}
 	return true
 }
 
-// looks is how often an operator looks whether a partition has no leader.
-const looks = 8
+// operatorPolls is the number of times that an operator checks for a leaderless partition during
+// one fault.
+const operatorPolls = 8
 
-// watchful has an operator stand by for as long as a fault lasts. The operator gives records up
-// as soon as a partition has no leader.
-func (w *World) watchful(f Fault, left int) {
-	id, st := w.drawn(f, func(st *partition.State) bool { return st.Leader == partition.NoBroker })
+// watchForLeaderless has an operator poll for the duration of a fault, and request an unclean
+// election for the first partition that has no leader.
+func (w *World) watchForLeaderless(f Fault, left int) {
+	id, st := w.pickPartition(f, func(st *partition.State) bool { return st.Leader == partition.NoBroker })
 	switch {
-	case w.calm || st == nil || left == 0:
+	case w.faultsEnded || st == nil || left == 0:
 	case st.Leader == partition.NoBroker:
-		w.elect(id, st, f.size)
+		w.requestUncleanElection(id, st, f.size)
 	default:
-		w.at(f.For/looks, nil, always, "look", func() { w.watchful(f, left-1) })
+		w.schedule(f.For/operatorPolls, nil, needsNothing, "look", func() { w.watchForLeaderless(f, left-1) })
 	}
 }
 
-// elect has a replica elected that may have lost what was acknowledged. No operator asks for it while a
-// disk has harmed one of the copies: that copy may then be the only one that counts.
-func (w *World) elect(id partition.ID, st *partition.State, draw float64) {
+// requestUncleanElection requests the election of a replica that may lack acknowledged records. It
+// does nothing while any replica is corrupt, because that replica could become the only complete
+// one.
+func (w *World) requestUncleanElection(id partition.ID, st *partition.State, size float64) {
 	if slices.ContainsFunc(st.Replicas, func(r partition.BrokerID) bool {
-		m := w.broker(r).mirrors[id]
-		return w.broker(r).rotten || m != nil && m.harmed()
+		m := w.broker(r).models[id]
+		return w.broker(r).diskTainted || m != nil && m.isDamaged()
 	}) {
 		return
 	}
-	to := partition.NoBroker // the most complete of those that are there
-	if draw < 0.3 {
-		to = st.Replicas[int(draw*100)%len(st.Replicas)]
+	to := partition.NoBroker // let the controller choose the most complete available replica
+	if size < 0.3 {
+		to = st.Replicas[int(size*100)%len(st.Replicas)]
 	}
-	w.wish(electing(id, to))
+	w.submitAdmin(electRequest(id, to))
 }
 
-// electing asks for the election of a replica that may be incomplete, or of the best one.
-func electing(id partition.ID, to partition.BrokerID) wish {
+// electRequest builds a request for the unclean election of a replica. NoBroker lets the controller
+// choose.
+func electRequest(id partition.ID, to partition.BrokerID) adminRequest {
 	return func(seen log.Offset) any { return partition.ElectRequest{Seen: seen, ID: id, To: to} }
 }
 
-// deleteBefore has a leader remove a share of what is committed.
-func (w *World) deleteBefore(id partition.ID, leader partition.BrokerID, share float64) {
-	p := w.watch.parts[id]
-	before := p.start + log.Offset(share*float64(p.hw-p.start))
-	w.call(nil, leader, "wish", disk, callTime, func(q *process, answer func(any)) {
-		q.leading(id, log.NoEpoch, func(c *copyOf, r *local.Role, code partition.Code) {
+// deleteRecords asks a leader to delete the given fraction of a partition's committed records.
+func (w *World) deleteRecords(id partition.ID, leader partition.BrokerID, fraction float64) {
+	p := w.observer.partitions[id]
+	before := p.logStart + log.Offset(fraction*float64(p.highWatermark-p.logStart))
+	w.call(nil, leader, "wish", needsDisk, requestTimeout, func(q *process, respond func(any)) {
+		q.withLeader(id, log.NoEpoch, func(c *simReplica, r *local.Role, code partition.Code) {
 			if code != partition.OK || r.Begin > c.HighWatermark() || before > c.HighWatermark() {
-				answer(code)
+				respond(code)
 				return
 			}
 			_ = c.Trim(before)
-			c.settle()
-			c.removedByAll(c.Log.FirstLive(), deletePatience, answer)
+			c.completeRequests()
+			c.awaitDeletion(c.Log.FirstLive(), deletionPolls, respond)
 		})
 	}, func(any, error) {})
 }
 
-// deletePatience is how often a leader looks whether all replicas that may lead have removed
-// the records that an operator wants deleted.
-const deletePatience = 30
+// deletionPolls limits how often a leader checks whether all electable replicas have deleted the
+// records that an operator asked to delete.
+const deletionPolls = 30
 
-// removedByAll answers when no replica that may lead has records below start, or when the
-// leader has looked often enough.
-func (c *copyOf) removedByAll(start log.Offset, left int, answer func(any)) {
+// awaitDeletion responds when no electable replica has records below start, or when no polls are
+// left.
+func (c *simReplica) awaitDeletion(start log.Offset, left int, respond func(any)) {
 	code := partition.NotLeader
 	if c.Leader != nil && !c.p.dead {
 		code = c.Leader.RemovedCode(start)
 	}
 	if code == partition.NotAvailable && left > 0 {
-		c.p.w.at(10*time.Millisecond, c.p.b, disk, "removed", func() { c.removedByAll(start, left-1, answer) })
+		c.p.w.schedule(10*time.Millisecond, c.p.b, needsDisk, "removed", func() { c.awaitDeletion(start, left-1, respond) })
 		return
 	}
 	if code == partition.OK {
-		c.p.w.watch.deletes(c, start)
+		c.p.w.observer.onDeletionConfirmed(c, start)
 	}
-	answer(code)
+	respond(code)
 }
 
-// tries is how often an operator asks the same before giving up.
-const tries = 6
+// adminAttempts is the number of times that an operator tries a request before giving up.
+const adminAttempts = 6
 
-// A wish is what an operator asks of the controller. It makes the request for an operator that has
-// seen the metadata up to an offset.
-type wish func(seen log.Offset) any
+// An adminRequest builds an operator's request to the controller. seen is the metadata offset that
+// the operator has seen.
+type adminRequest func(seen log.Offset) any
 
-// wish has an operator ask the controller for something. It may come to nothing.
-func (w *World) wish(of wish) { w.ask(of, tries, func(bool) {}) }
+// submitAdmin sends an operator's request to the controller and ignores the result.
+func (w *World) submitAdmin(build adminRequest) { w.sendAdmin(build, adminAttempts, func(bool) {}) }
 
-// ask asks the controller until it has answered; done is told whether it is so. An answer
-// may be lost, so that it is asked for what it has done already.
-func (w *World) ask(of wish, left int, done func(bool)) {
-	again := func() {
-		w.at(span(w.rng, 20*time.Millisecond, 200*time.Millisecond), nil, always, "ask", func() { w.ask(of, left-1, done) })
+// sendAdmin sends a request until the controller responds or no attempts are left, and then calls
+// done with whether it succeeded. Responses may be lost, so the controller may receive a request
+// that it has already executed.
+func (w *World) sendAdmin(build adminRequest, left int, done func(bool)) {
+	retry := func() {
+		w.schedule(randomDuration(w.rng, 20*time.Millisecond, 200*time.Millisecond), nil, needsNothing, "ask", func() { w.sendAdmin(build, left-1, done) })
 	}
-	to := w.controller()
+	to := w.findController()
 	switch {
 	case left == 0:
 		done(false)
 		return
 	case to == nil:
-		again()
+		retry()
 		return
 	}
-	req := of(to.p.table.Offset())
-	w.call(nil, to.id, "wish", awake, 5*callTime, func(q *process, answer func(any)) {
+	req := build(to.p.table.Offset())
+	w.call(nil, to.id, "wish", needsProcess, 5*requestTimeout, func(q *process, respond func(any)) {
 		if e, ok := req.(partition.ElectRequest); ok {
-			answer = w.watch.asks(e.ID, answer)
+			respond = w.observer.trackElectionRequest(e.ID, respond)
 		}
-		q.ask(req, answer)
+		q.serveControllerRequest(req, respond)
 	}, func(v any, err error) {
 		var code partition.Code
 		switch v := v.(type) {
@@ -273,25 +284,25 @@ func (w *World) ask(of wish, left int, done func(bool)) {
 		}
 		switch {
 		case err != nil, code == partition.NotController, code == partition.NotAttempted:
-			again()
+			retry()
 		default:
-			w.watch.counts.Wishes += b2i(code == partition.OK)
-			w.tell("%T is answered: %v", req, v)
+			w.observer.counts.Wishes += boolToInt(code == partition.OK)
+			w.narrate("%T is answered: %v", req, v)
 			done(code == partition.OK)
 		}
 	})
 }
 
-// controller is a broker that takes itself for the controller, or nil.
-func (w *World) controller() *broker {
+// findController returns a random broker that considers itself the controller, or nil.
+func (w *World) findController() *broker {
 	from := w.rng.IntN(len(w.brokers))
 	for _, b := range slices.Concat(w.brokers[from:], w.brokers[:from]) {
-		if b.controls() {
+		if b.isController() {
 			return b
 		}
 	}
 	return nil
 }
 
-// controls reports whether a broker takes itself for the controller.
-func (b *broker) controls() bool { return b.p != nil && b.p.control.Leading() }
+// isController reports whether the broker considers itself the controller.
+func (b *broker) isController() bool { return b.p != nil && b.p.controller.Leading() }

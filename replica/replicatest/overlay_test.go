@@ -17,115 +17,118 @@ import (
 )
 
 var (
-	tryMistakes  = flag.Bool("mistakes", false, "build the simulator with each known mistake, and find it")
-	mistakeName  = flag.String("mistake", "", "with -mistakes, this mistake alone")
-	mistakeEach  = flag.Uint64("mistake.each", 1, "with -mistakes, let in one of so many, the next ones for each -first")
-	mistakeSeeds = flag.Uint64("mistake.seeds", 2000, "how many seeds a mistake may need to be found")
-	untilBroken  = flag.Bool("until.broken", false, "play seeds until one breaks an invariant, and fail with its number")
+	injectBugsFlag     = flag.Bool("mistakes", false, "build the simulator with each known mistake, and find it")
+	bugNameFlag        = flag.String("mistake", "", "with -mistakes, this mistake alone")
+	bugStrideFlag      = flag.Uint64("mistake.each", 1, "with -mistakes, let in one of so many, the next ones for each -first")
+	seedsPerBugFlag    = flag.Uint64("mistake.seeds", 2000, "how many seeds a mistake may need to be found")
+	untilViolationFlag = flag.Bool("until.broken", false, "play seeds until one breaks an invariant, and fail with its number")
 )
 
-// mistakeEvents is how long a seed is: most mistakes show after a few failovers, some only
-// where three rare things meet.
-const mistakeEvents = 15_000
+// eventsPerBugSeed is the length of each run in the search for a bug. Most bugs show after a few
+// failovers, but some need three rare conditions to coincide.
+const eventsPerBugSeed = 15_000
 
-var brokenSeed = regexp.MustCompile(`seed (\d+) breaks (\w+)`)
+var violationPattern = regexp.MustCompile(`seed (\d+) breaks (\w+)`)
 
-// TestMistakes lets in one known mistake after another and plays seeds until one of them
-// breaks an invariant. The seed and the invariant go into testdata/mistakes.txt. The next run
-// begins with the seed that stands there.
+// TestMistakes builds the simulator with each injected bug in turn, and runs seeds until one
+// violates an invariant. It writes the seed and the invariant to testdata/mistakes.txt, and the
+// next run tries that seed first.
 func TestMistakes(t *testing.T) {
-	if !*tryMistakes {
+	if !*injectBugsFlag {
 		t.Skip("-mistakes is not set")
 	}
-	results := make([]finding, len(mistakes))
+	results := make([]detection, len(injectedBugs))
 	t.Run("found", func(t *testing.T) {
-		for i, m := range mistakes {
-			if uint64(i)%*mistakeEach == *firstSeed%*mistakeEach && (*mistakeName == "" || m.name == *mistakeName) {
-				t.Run(m.name, func(t *testing.T) {
+		for i, bug := range injectedBugs {
+			if uint64(i)%*bugStrideFlag == *firstSeedFlag%*bugStrideFlag && (*bugNameFlag == "" || bug.name == *bugNameFlag) {
+				t.Run(bug.name, func(t *testing.T) {
 					t.Parallel()
-					results[i] = m.find(t)
+					results[i] = bug.detect(t)
 				})
 			}
 		}
 	})
 	var table strings.Builder
 	found := 0
-	for i, m := range mistakes {
+	for i, bug := range injectedBugs {
 		r := results[i]
-		if r.seed == 0 && m.test == "" {
-			continue // not let in
+		if r.seed == 0 && bug.test == "" {
+			continue // not selected for this run
 		}
 		if r.seed == 0 {
-			fmt.Fprintf(&table, "%-28s      -  by a test of its own\n", m.name)
+			fmt.Fprintf(&table, "%-28s      -  by a test of its own\n", bug.name)
 			continue
 		}
 		found++
-		fmt.Fprintf(&table, "%-28s %6d  %s\n", m.name, r.seed, r.rule)
-		// It must be the mistake that breaks it.
-		if sound := play(t, Options{Seed: r.seed, Events: mistakeEvents}); sound.Err != nil {
-			t.Errorf("%s: seed %d of %d events breaks %v without it", m.name, r.seed, mistakeEvents, sound.Err)
+		fmt.Fprintf(&table, "%-28s %6d  %s\n", bug.name, r.seed, r.rule)
+		// The seed must pass without the bug, or the violation has another cause.
+		if baseline := runSeed(t, Options{Seed: r.seed, Events: eventsPerBugSeed}); baseline.Err != nil {
+			t.Errorf("%s: seed %d of %d events breaks %v without the injected bug", bug.name, r.seed, eventsPerBugSeed, baseline.Err)
 		}
 	}
-	if *mistakeName != "" || *mistakeEach > 1 || t.Failed() {
+	if *bugNameFlag != "" || *bugStrideFlag > 1 || t.Failed() {
 		return
 	}
-	if 4*found < 3*len(mistakes) {
-		t.Errorf("seeds find %d of %d mistakes", found, len(mistakes))
+	if 4*found < 3*len(injectedBugs) {
+		t.Errorf("seeds find %d of %d mistakes", found, len(injectedBugs))
 	}
 	if err := os.WriteFile("testdata/mistakes.txt", []byte(table.String()), 0o644); err != nil {
 		t.Error(err)
 	}
 }
 
-// A finding is the first seed that a mistake breaks, and the invariant; 0: none.
-type finding struct {
+// A detection is a seed that exposes a bug, and the invariant that it violates. The seed is 0 if
+// none was found.
+type detection struct {
 	seed uint64
 	rule string
 }
 
-func (m mistake) find(t *testing.T) finding {
-	begun := time.Now()
+// detect builds the simulator with the bug, checks that the bug's dedicated test fails, if it has
+// one, and searches for a seed that exposes the bug.
+func (m injectedBug) detect(t *testing.T) detection {
+	started := time.Now()
 	bin := m.build(t)
 	built := time.Now()
 	defer func() {
-		t.Logf("built in %v, played for %v", built.Sub(begun).Round(time.Millisecond), time.Since(built).Round(time.Millisecond))
+		t.Logf("built in %v, played for %v", built.Sub(started).Round(time.Millisecond), time.Since(built).Round(time.Millisecond))
 	}()
 	if m.test != "" {
 		out, err := exec.Command(bin, "-test.run=^Test"+m.test+"$").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "--- FAIL") {
-			t.Errorf("Test%s does not find it: %v\n%s", m.test, err, out)
+			t.Errorf("Test%s does not detect the bug: %v\n%s", m.test, err, out)
 		}
 	}
-	seeds := *mistakeSeeds
+	seeds := *seedsPerBugFlag
 	if m.rare {
 		seeds /= 20
 	}
-	play := func(first, seeds uint64) ([]byte, []string, error) {
-		out, err := exec.Command(bin, "-test.run=^TestUntilBroken$", "-until.broken", fmt.Sprint("-first=", first),
-			fmt.Sprint("-seeds=", seeds), fmt.Sprint("-events=", mistakeEvents)).CombinedOutput()
-		return out, brokenSeed.FindStringSubmatch(string(out)), err
+	search := func(first, seeds uint64) ([]byte, []string, error) {
+		out, err := exec.Command(bin, "-test.run=^TestSeedsUntilViolation$", "-until.broken", fmt.Sprint("-first=", first),
+			fmt.Sprint("-seeds=", seeds), fmt.Sprint("-events=", eventsPerBugSeed)).CombinedOutput()
+		return out, violationPattern.FindStringSubmatch(string(out)), err
 	}
-	out, said, err := play(max(m.lastSeed(t), 1), 1)
-	if said == nil && err == nil {
-		out, said, err = play(1, seeds)
+	out, match, err := search(max(m.recordedSeed(t), 1), 1)
+	if match == nil && err == nil {
+		out, match, err = search(1, seeds)
 	}
 	switch {
-	case said == nil && err != nil:
+	case match == nil && err != nil:
 		t.Errorf("%v\n%s", err, out)
-	case said == nil && !m.rare:
+	case match == nil && !m.rare:
 		t.Errorf("not found in %d seeds", seeds)
-	case said != nil:
-		seed, err := strconv.ParseUint(said[1], 10, 64)
+	case match != nil:
+		seed, err := strconv.ParseUint(match[1], 10, 64)
 		if err != nil {
 			t.Error(err)
 		}
-		return finding{seed, said[2]}
+		return detection{seed, match[2]}
 	}
-	return finding{}
+	return detection{}
 }
 
-// lastSeed returns the seed that found the mistake when its table was written, or 0.
-func (m mistake) lastSeed(t *testing.T) uint64 {
+// recordedSeed returns the bug's seed from testdata/mistakes.txt, or 0 if there is none.
+func (m injectedBug) recordedSeed(t *testing.T) uint64 {
 	t.Helper()
 	table, err := os.ReadFile("testdata/mistakes.txt")
 	if err != nil {
@@ -133,24 +136,24 @@ func (m mistake) lastSeed(t *testing.T) uint64 {
 	}
 	for line := range strings.Lines(string(table)) {
 		if rest, ok := strings.CutPrefix(line, m.name+"  "); ok {
-			seed, _ := strconv.ParseUint(strings.Fields(rest)[0], 10, 64) // "-" is no seed
+			seed, _ := strconv.ParseUint(strings.Fields(rest)[0], 10, 64) // "-" yields 0
 			return seed
 		}
 	}
 	return 0
 }
 
-// TestMistakesFitTheSource finds the place of each mistake without building anything.
-func TestMistakesFitTheSource(t *testing.T) {
-	for _, m := range mistakes {
-		if _, err := overlay.Texts("../..", m.all()); err != nil {
+// TestMistakesMatchSource checks that every edit still applies, without building anything.
+func TestMistakesMatchSource(t *testing.T) {
+	for _, m := range injectedBugs {
+		if _, err := overlay.Texts("../..", m.overlayEdits()); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
 	}
 }
 
-// all returns the edits of a simulator with the mistake.
-func (m mistake) all() []overlay.Edit {
+// overlayEdits returns the bug's edits, followed by withoutSelfChecks.
+func (m injectedBug) overlayEdits() []overlay.Edit {
 	var all []overlay.Edit
 	for _, e := range append(slices.Clone(m.edits), withoutSelfChecks) {
 		all = append(all, overlay.Edit{File: e.file, Old: e.old, New: e.new})
@@ -158,15 +161,15 @@ func (m mistake) all() []overlay.Edit {
 	return all
 }
 
-// build returns a test binary of this package with the mistake in it.
-func (m mistake) build(t *testing.T) string {
+// build compiles this package's test binary with the bug injected, and returns its path.
+func (m injectedBug) build(t *testing.T) string {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	list, err := overlay.Write(dir, root, m.all())
+	list, err := overlay.Write(dir, root, m.overlayEdits())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,14 +180,15 @@ func (m mistake) build(t *testing.T) string {
 	return bin
 }
 
-// TestUntilBroken is what TestMistakes runs in a simulator with a mistake.
-func TestUntilBroken(t *testing.T) {
-	if !*untilBroken {
+// TestSeedsUntilViolation runs seeds until one violates an invariant. TestMistakes runs it in each
+// binary with an injected bug.
+func TestSeedsUntilViolation(t *testing.T) {
+	if !*untilViolationFlag {
 		t.Skip("-until.broken is not set")
 	}
-	for seed := *firstSeed; seed < *firstSeed+*manySeeds; seed++ {
-		if r := play(t, Options{Seed: seed, Events: *events}); r.Err != nil {
-			t.Fatalf("seed %d breaks %s: %v", seed, ruleOf(r.Err), r.Err)
+	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
+		if r := runSeed(t, Options{Seed: seed, Events: *eventsFlag}); r.Err != nil {
+			t.Fatalf("seed %d breaks %s: %v", seed, violatedRule(r.Err), r.Err)
 		}
 	}
 }

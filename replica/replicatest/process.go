@@ -14,7 +14,8 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// A process is one life of a broker. It is to the machines what a node.Node is.
+// A process is one incarnation of a broker. It drives the state machines as node.Node does in
+// production.
 type process struct {
 	w    *World
 	b    *broker
@@ -22,78 +23,78 @@ type process struct {
 	fs   *logtest.Disk
 	dead bool
 
-	dir         *datadir.Dir
-	incarnation partition.UUID
-	space       *log.Space
-	memory      *log.Memory
-	life        *member.Member
-	stopped     func() // once it is fenced and leads nothing
+	dir           *datadir.Dir
+	incarnationID partition.UUID
+	space         *log.Space
+	memory        *log.Memory
+	member        *member.Member
+	stopIfReady   func() // during controlled shutdown, stops the process if that is safe; otherwise nil
 
 	engine *quorum.Engine
-	votes  votes
+	quorum quorumState
 
-	table   *partition.Table
-	applied log.Offset // of the quorum's entries
-	control *control.Controller
-	kept    []*held // requests to the controller
+	table        *partition.Table
+	applied      log.Offset // index of the last applied quorum entry
+	controller   *control.Controller
+	heldRequests []*heldRequest // requests that this process is holding as the controller
 
-	copies   []*copyOf // by id
-	agenda   roles.DirtySet
-	roles    *roles.Roles
-	fetchers []*fetcher
-	cold     map[partition.BrokerID]*coldSet // of its followers
-	rolesDue bool
-	sights   []*sight
-	beat     *call
-	turn     int // of membership
+	replicas            []*simReplica // sorted by partition ID
+	dirty               roles.DirtySet
+	roles               *roles.Roles
+	fetchers            []*fetcher
+	fetchSessions       map[partition.BrokerID]*fetchSession // fetch sessions, by follower
+	roleUpdateScheduled bool
+	metadataWaiters     []*metadataWaiter
+	membershipCall      *call
+	membershipSeq       int // incremented by each membership step, which invalidates older scheduled steps
 }
 
-// openProcess reads the disk as node.Open and quorum.Open do.
+// openProcess creates a process and loads its state from disk, as node.Open and quorum.Open do.
 func openProcess(b *broker) (*process, error) {
 	w := b.w
 	p := &process{
 		w: w, b: b, id: b.id, fs: b.disk,
-		incarnation: uuid(w.rng), table: partition.NewTable(),
-		cold: make(map[partition.BrokerID]*coldSet), life: member.New(b.id, lag),
-		votes: votes{waiting: make(map[quorum.Token]func(error))},
+		incarnationID: randomUUID(w.rng), table: partition.NewTable(),
+		fetchSessions: make(map[partition.BrokerID]*fetchSession), member: member.New(b.id, maxReplicaLag),
+		quorum: quorumState{callbacks: make(map[quorum.Token]func(error))},
 	}
 	p.memory = log.NewMemory(32 << 10)
-	p.space = log.NewSpace(p.fs, dataDir, reserve)
-	p.control = control.New(control.Config{Session: session, Voters: len(w.setup.voters)}, p.table)
+	p.space = log.NewSpace(p.fs, dataDir, reservedDiskBytes)
+	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters)}, p.table)
 	var err error
 	p.dir, err = datadir.Open(datadir.Config{
-		FS: p.fs, Path: dataDir, Self: p.id, Fresh: uuid(w.rng), Log: p.logConfig, Tell: p.noteCopy,
+		FS: p.fs, Path: dataDir, Self: p.id, Fresh: randomUUID(w.rng), Log: p.logConfig, Tell: p.onDirEvent,
 	})
 	if err != nil {
 		return nil, err
 	}
-	p.agenda, p.roles = roles.NewDirtySet(p.id, p.table, p.dir.Has), roles.New(p.id, p.dir, p)
+	p.dirty, p.roles = roles.NewDirtySet(p.id, p.table, p.dir.Has), roles.New(p.id, p.dir, p)
 	b.directory = p.dir.ID()
-	p.incarnation = p.incarnation.WithStartCount(p.dir.Life())
-	w.watch.openedAll(p)
+	p.incarnationID = p.incarnationID.WithStartCount(p.dir.Life())
+	w.observer.checkReplicasPresent(p)
 	p.engine, err = quorum.OpenEngine(quorum.Config{
 		Self: p.id, Addr: addr(p.id), Directory: p.dir.ID(), Dir: quorumDir, FS: p.fs, Voters: w.voters(),
-		Tick: tick, ElectionTicks: electionTicks, SnapshotBytes: w.setup.snapshots, KeepEntries: keepEntries,
+		Tick: tickInterval, ElectionTicks: electionTicks, SnapshotBytes: w.config.snapshotBytes, KeepEntries: keepEntries,
 	}, p)
 	return p, err
 }
 
-// quorumDir is where a voter keeps what it promises.
+// quorumDir is the directory of a voter's durable raft state.
 var quorumDir = filepath.Join(dataDir, "quorum")
 
-// reserve is what is left free on a full disk.
-const reserve = 32 << 10
+// reservedDiskBytes is the disk space that the logs must leave free.
+const reservedDiskBytes = 32 << 10
 
-// keepEntries is how many of the quorum's entries stay behind a snapshot. They are so few that
-// a broker that was away for a while needs the snapshot.
+// keepEntries is the number of quorum entries retained before a snapshot. It is small so that a
+// broker that was down for a while has to catch up from the snapshot.
 const keepEntries = 8
 
-// zerosAhead is little, as segments are.
-const zerosAhead = 1 << 10
+// preallocBytes limits log preallocation. It is small because simulated segments are small.
+const preallocBytes = 1 << 10
 
 func (w *World) voters() []quorum.Voter {
 	var list []quorum.Voter
-	for _, id := range w.setup.voters {
+	for _, id := range w.config.voters {
 		list = append(list, quorum.Voter{ID: id, Addr: addr(id)})
 	}
 	return list
@@ -104,41 +105,41 @@ func addr(id partition.BrokerID) string { return string(rune('a' + id)) }
 func (p *process) logConfig(t partition.TopicConfig) log.Config {
 	return log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch, Memory: p.memory, IndexInterval: 256,
-		ZerosAhead: zerosAhead, Space: p.space, Now: p.w.clock,
+		ZerosAhead: preallocBytes, Space: p.space, Now: p.w.clock,
 	}
 }
 
-// noteCopy shows the observer what has happened to a copy on the disk.
-func (p *process) noteCopy(e datadir.Event) {
+// onDirEvent forwards an event of the data directory to the observer.
+func (p *process) onDirEvent(e datadir.Event) {
 	switch e.Kind {
 	case datadir.Opened, datadir.Unlabelled:
-		p.w.watch.opened(p.b, e.ID, e.Path, e.Log, e.Err, e.Recovery)
+		p.w.observer.onLogOpened(p.b, e.ID, e.Path, e.Log, e.Err, e.Recovery)
 		if p.dir == nil && e.Log != nil {
-			p.openAgain(e)
+			p.checkRecoveryRepeats(e)
 		}
 	case datadir.Missing:
-		p.w.watch.missing(p.b, e.ID)
+		p.w.observer.onReplicaMissing(p.b, e.ID)
 	case datadir.Discarding:
-		p.w.note("discard", p.id, int64(e.ID.Partition), 0)
-		p.w.watch.discards(p.b, e.ID)
+		p.w.trace("discard", p.id, int64(e.ID.Partition), 0)
+		p.w.observer.onDiscarding(p.b, e.ID)
 	case datadir.Discarded:
-		p.w.watch.discarded(p.b, e.ID)
+		p.w.observer.onDiscarded(p.b, e.ID)
 	case datadir.Removing:
-		p.w.watch.removes(p, e.ID)
+		p.w.observer.onReplicaRemoving(p, e.ID)
 	case datadir.Removed:
-		p.w.watch.removed(p, e.ID)
+		p.w.observer.onReplicaRemoved(p, e.ID)
 	case datadir.CloseFailed:
-		p.w.tell("broker %d: close of a removed copy: %v", p.id, e.Err)
+		p.w.narrate("broker %d: close of a removed copy: %v", p.id, e.Err)
 	case datadir.TailSaved:
-		p.w.watch.savedTail(p.b, e.ID, e.Path)
+		p.w.observer.onTailSaved(p.b, e.ID, e.Path)
 	case datadir.Repaired, datadir.ListUnreadable:
 	}
 }
 
-// openAgain opens, sometimes, a copy of what the recovery of a log has left: recovery gives
-// the same again (I32).
-func (p *process) openAgain(e datadir.Event) {
-	if p.w.disks.IntN(4) > 0 {
+// checkRecoveryRepeats occasionally clones a log that was just recovered, and checks that
+// recovering the clone gives the same result (I32).
+func (p *process) checkRecoveryRepeats(e datadir.Event) {
+	if p.w.diskRand.IntN(4) > 0 {
 		return
 	}
 	l, r := e.Log, e.Recovery
@@ -147,56 +148,57 @@ func (p *process) openAgain(e datadir.Event) {
 		p.w.fail("I32", "broker %d: clone of %s: %v", p.id, e.Path, err)
 		return
 	}
-	again, r2, err := log.Open(other, e.Path, p.logConfig(partition.TopicConfig{}))
-	if err != nil || again.Start() != l.Start() || again.End() != l.End() || again.LastEpoch() != l.LastEpoch() || r2.Lost != r.Lost {
+	reopened, r2, err := log.Open(other, e.Path, p.logConfig(partition.TopicConfig{}))
+	if err != nil || reopened.Start() != l.Start() || reopened.End() != l.End() || reopened.LastEpoch() != l.LastEpoch() || r2.Lost != r.Lost {
 		p.w.fail("I32", "broker %d: %s recovers to [%d, %d) lost %t, and then to %+v, %v", p.id, e.Path, l.Start(), l.End(), r.Lost, r2, err)
 	}
 }
 
-// start begins what a node's Run does.
+// start schedules the background tasks that node.Node.Run would start.
 func (p *process) start() {
 	w, b := p.w, p.b
-	p.drive(p.engine.Begin)
-	p.ticks()
-	w.at(w.delay(), b, awake, "member", p.member)
-	w.at(span(w.rng, 0, lag/2), b, disk, "clock", p.clock)
-	w.at(span(w.rng, 0, cleanPace), b, disk, "clean", p.clean)
-	w.at(span(w.rng, 0, scrubPace), b, disk, "scrub", p.scrub)
+	p.driveQuorum(p.engine.Begin)
+	p.scheduleQuorumTicks()
+	w.schedule(w.messageDelay(), b, needsProcess, "member", p.membershipStep)
+	w.schedule(randomDuration(w.rng, 0, maxReplicaLag/2), b, needsDisk, "clock", p.periodicTasks)
+	w.schedule(randomDuration(w.rng, 0, cleanupInterval), b, needsDisk, "clean", p.runCleanup)
+	w.schedule(randomDuration(w.rng, 0, scrubInterval), b, needsDisk, "scrub", p.scrub)
 }
 
-// Offline deals with an error of the disk: the process is dead, or goes offline.
+// Offline ends the process because of a fatal error. A simulated crash ends it on the spot. After
+// any other error, the process notifies the controller and closes its files first.
 func (p *process) Offline(err error) {
 	if p.dead {
 		return
 	}
-	p.w.tell("broker %d goes offline: %v", p.id, err)
+	p.w.narrate("broker %d goes offline: %v", p.id, err)
 	if errors.Is(err, logtest.ErrCrashed) {
-		p.w.note("crashed", p.id, 0, 0)
-		p.b.gone(true, false)
+		p.w.trace("crashed", p.id, 0, 0)
+		p.b.handleExit(true, false)
 		return
 	}
-	p.w.note("offline", p.id, 0, 0)
-	p.w.watch.failed(p.b, err)
-	if p.life.Epoch() != 0 { // others are to lead at once
-		p.request("leave", callTime, p.life.Leave(p.table.Offset()), func(any, error) {})
+	p.w.trace("offline", p.id, 0, 0)
+	p.w.observer.checkOfflineCause(p.b, err)
+	if p.member.Epoch() != 0 { // let the controller move leadership immediately
+		p.sendToController("leave", requestTimeout, p.member.Leave(p.table.Offset()), func(any, error) {})
 	}
 	p.close(false)
-	if p.w.disks.IntN(2) == 0 {
+	if p.w.diskRand.IntN(2) == 0 {
 		p.b.powerFail(nil)
 	}
-	p.b.gone(false, false)
+	p.b.handleExit(false, false)
 }
 
-// close ends all roles and closes the files, as the end of a node's Run and its Close
-// do. It reports whether the stop was clean.
+// close ends all roles and closes all files, as a node.Node does at shutdown. If clean is set, it
+// also records a clean shutdown on disk, and reports whether that succeeded.
 func (p *process) close(clean bool) bool {
-	for _, c := range p.copies {
+	for _, c := range p.replicas {
 		c.EndRole(partition.Resigned)
 		c.Retire()
 		c.WakeDelayed()
 	}
 	errs := []error{p.engine.Close()}
-	for _, c := range p.copies {
+	for _, c := range p.replicas {
 		errs = append(errs, c.Log.Close())
 	}
 	errs = append(errs, p.dir.CloseLogs())
@@ -205,19 +207,19 @@ func (p *process) close(clean bool) bool {
 	if left := p.b.disk.Handles(); err == nil && len(left) > 0 {
 		p.w.fail("I34", "broker %d has files open after its end: %v", p.id, left)
 	}
-	return err == nil && clean && p.dir.SaveWatermarks() == nil && p.dir.MarkClean(p.life.Epoch()) == nil
+	return err == nil && clean && p.dir.SaveWatermarks() == nil && p.dir.MarkClean(p.member.Epoch()) == nil
 }
 
-// stop is a clean stop, after the leadership has been handed over.
+// stop shuts the process down cleanly. The caller should have handed over leadership first.
 func (p *process) stop() {
 	if p.dead {
 		return
 	}
 	clean := p.close(true)
-	p.w.note("stopped", p.id, int64(b2i(clean)), 0)
-	p.b.gone(false, false)
+	p.w.trace("stopped", p.id, int64(boolToInt(clean)), 0)
+	p.b.handleExit(false, false)
 }
 
-// down reports whether an error says that the process is dead, which its own code may
-// take for one that passes.
-func (p *process) down(err error) bool { return errors.Is(err, logtest.ErrCrashed) }
+// isCrash reports whether err means that the disk has simulated a crash of the process. Production
+// code may mistake that error for a transient one.
+func (p *process) isCrash(err error) bool { return errors.Is(err, logtest.ErrCrashed) }

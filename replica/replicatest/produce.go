@@ -9,44 +9,44 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// produce appends one batch to a partition that this process leads, and answers when
-// it is as safe as its sender asked.
-func (p *process) produce(req partition.ProduceRequest, batch log.Batch, answer func(partition.ProduceResponse)) {
-	p.leading(req.ID, req.Epoch, func(c *copyOf, _ *local.Role, code partition.Code) {
+// produce appends one batch to a partition that this process leads, and responds when the requested
+// acks level has been reached or the request has failed.
+func (p *process) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
+	p.withLeader(req.ID, req.Epoch, func(c *simReplica, _ *local.Role, code partition.Code) {
 		if code == partition.OK {
-			code = c.CheckBatch(batch, 0, p.w.clock().Add(p.b.skew))
+			code = c.CheckBatch(batch, 0, p.w.clock().Add(p.b.clockSkew))
 		}
 		if code != partition.OK {
-			answer(partition.ProduceResponse{Code: code})
+			respond(partition.ProduceResponse{Code: code})
 			return
 		}
-		p.w.at(0, p.b, disk, "append", func() { c.produce(req, batch, answer) })
+		p.w.schedule(0, p.b, needsDisk, "append", func() { c.produce(req, batch, respond) })
 	})
 }
 
-func (c *copyOf) produce(req partition.ProduceRequest, batch log.Batch, answer func(partition.ProduceResponse)) {
-	over := false
+func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
+	responded := false
 	w := &local.Producer{Epoch: req.Epoch, Acks: req.Acks, Batch: batch}
 	w.Done = func(code partition.Code) {
-		if over {
+		if responded {
 			c.p.w.fail("I34", "broker %d answers a producer twice", c.p.id)
 		}
-		over = true
+		responded = true
 		switch {
 		case w.Early && code == partition.OK:
-			c.p.w.at(0, c.p.b, disk, "append", func() { c.produce(req, batch, answer) })
+			c.p.w.schedule(0, c.p.b, needsDisk, "append", func() { c.produce(req, batch, respond) })
 			return
 		case code == partition.OK && req.Acks == partition.AcksAll:
-			c.p.w.watch.acks(c, w.First, w.End)
+			c.p.w.observer.checkAck(c, w.First, w.End)
 		}
-		answer(partition.ProduceResponse{Code: code, First: w.First, Epoch: w.Epoch, Leader: c.p.id})
+		respond(partition.ProduceResponse{Code: code, First: w.First, Epoch: w.Epoch, Leader: c.p.id})
 	}
-	c.p.w.watch.touch(c)
+	c.p.w.observer.markChanged(c)
 	code := c.Produce(c.now(), w)
-	limit := time.Duration(req.TimeoutMs) * time.Millisecond
+	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
 	switch {
 	case w.Early:
-		limit = replica.ReorderTimeout
+		timeout = replica.ReorderTimeout
 	case code != partition.OK:
 		w.Done(code)
 		return
@@ -57,25 +57,25 @@ func (c *copyOf) produce(req partition.ProduceRequest, batch log.Batch, answer f
 		}
 		code = partition.TimedOut
 	}
-	c.p.w.atUnless(&over, limit, c.p.b, disk, "withdraw", func() {
+	c.p.w.scheduleUnless(&responded, timeout, c.p.b, needsDisk, "withdraw", func() {
 		c.Withdraw(w)
 		w.Done(code)
 	})
-	c.settle()
+	c.completeRequests()
 }
 
-// read answers a reader of committed records of one partition.
-func (p *process) read(req partition.ReadPartition, answer func(partition.ReadAnswer, []byte)) {
-	p.leading(req.ID, req.Epoch, func(c *copyOf, r *local.Role, code partition.Code) {
+// read serves a consumer's request for the committed records of one partition.
+func (p *process) read(req partition.ReadPartition, respond func(partition.ReadAnswer, []byte)) {
+	p.withLeader(req.ID, req.Epoch, func(c *simReplica, r *local.Role, code partition.Code) {
 		if code != partition.OK {
-			answer(partition.ReadAnswer{Code: code}, nil)
+			respond(partition.ReadAnswer{Code: code}, nil)
 			return
 		}
-		s := p.serving(fetchWait, replica.Serving{Budget: partitionBytes})
-		s.Parts = []local.Part{{Served: replica.ServeRead(&req, c.View(r), r.Begin), Copy: &c.Copy, Role: r}}
-		s.answer = func() {
+		s := p.newPendingFetch(fetchMaxWait, replica.Serving{Budget: maxPartitionBytes})
+		s.Parts = []local.Part{{Served: replica.ServeRead(&req, c.View(r), r.Begin), Copy: &c.Replica, Role: r}}
+		s.respond = func() {
 			a := s.Parts[0].Answer
-			answer(partition.ReadAnswer{Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: r.Epoch}, s.Data[0])
+			respond(partition.ReadAnswer{Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: r.Epoch}, s.Data[0])
 		}
 		s.begin()
 	})

@@ -2,6 +2,6 @@
 
 package replicatest
 
-// quickSeeds is how many seeds a plain test run plays. The race detector finds nothing
-// in one goroutine, and takes its time.
-const quickSeeds = 20
+// defaultSeeds is the number of seeds in a plain test run. It is small because the race detector is
+// slow and has nothing to find in a single goroutine.
+const defaultSeeds = 20

@@ -7,66 +7,66 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// assigned notes which brokers keep the copies from an entry on.
-func (p *part) assigned(index log.Offset, replicas []partition.BrokerID) {
-	if n := len(p.replicas); n > 0 && slices.Equal(p.replicas[n-1].replicas, replicas) {
+// recordAssignment records the partition's replica set as of a quorum entry.
+func (p *partitionModel) recordAssignment(index log.Offset, replicas []partition.BrokerID) {
+	if n := len(p.assignments); n > 0 && slices.Equal(p.assignments[n-1].replicas, replicas) {
 		return
 	}
-	p.replicas = append(p.replicas, assignment{index, replicas})
+	p.assignments = append(p.assignments, assignment{index, replicas})
 }
 
-// assignedTo reports whether a broker is to keep a copy, by the newest entry.
-func (p *part) assignedTo(b partition.BrokerID) bool {
-	n := len(p.replicas)
-	return n > 0 && slices.Contains(p.replicas[n-1].replicas, b)
+// assignedTo reports whether the latest metadata assigns the partition to broker b.
+func (p *partitionModel) assignedTo(b partition.BrokerID) bool {
+	n := len(p.assignments)
+	return n > 0 && slices.Contains(p.assignments[n-1].replicas, b)
 }
 
-// reassigned holds a change of replicas against what it may take away: no reassignment
-// leaves fewer complete copies than MinISR, or than there were (I13). An unclean election
-// may end one with it: what is lost then is what that gives up.
-func (o *observer) reassigned(id partition.ID, p *part, old, st *partition.State) {
-	if slices.Equal(old.Replicas, st.Replicas) || o.unclean(id, old, st) {
+// checkReassignment checks that a change of the replica set leaves at least MinISR complete
+// replicas, or as many as there were before (I13). An unclean election that ends a reassignment is
+// exempt, because checkElection accounts for its losses.
+func (o *observer) checkReassignment(id partition.ID, p *partitionModel, old, st *partition.State) {
+	if slices.Equal(old.Replicas, st.Replicas) || o.isUncleanElection(id, old, st) {
 		return
 	}
-	before, after := o.complete(old.Replicas, id, p), o.complete(st.Replicas, id, p)
+	before, after := o.countComplete(old.Replicas, id, p), o.countComplete(st.Replicas, id, p)
 	if least := min(o.table.MinISR(id), len(st.Replicas)); after < min(before, least) {
 		o.w.fail("I13", "%s goes from %v to %v: of %d complete copies %d stay, of which %d are needed", p.name, old.Replicas, st.Replicas, before, after, least)
 	}
 }
 
-// complete counts the copies that have all committed records. A copy still counts after its
-// disk was replaced or lost it, until its broker registers again, because no other broker can
-// know before.
-func (o *observer) complete(replicas []partition.BrokerID, id partition.ID, p *part) (n int) {
+// countComplete counts the replicas that hold all committed records. A replica that was lost or
+// whose disk was replaced counts until its broker registers again, because no other broker can know
+// of the loss before then.
+func (o *observer) countComplete(replicas []partition.BrokerID, id partition.ID, p *partitionModel) (n int) {
 	for _, b := range replicas {
-		n += b2i(o.incomplete(o.w.broker(b), id, p) == "")
+		n += boolToInt(o.incompleteReason(o.w.broker(b), id, p) == "")
 	}
 	return n
 }
 
-// removes sees a process begin to remove a copy: a committed entry that it has applied
-// must have taken the copy away (I13).
-func (o *observer) removes(p *process, id partition.ID) {
-	m := p.b.mirrors[id]
+// onReplicaRemoving checks that a process starts to remove a replica only after applying a
+// committed entry that takes the replica away from its broker (I13).
+func (o *observer) onReplicaRemoving(p *process, id partition.ID) {
+	m := p.b.models[id]
 	if m == nil {
 		return
 	}
-	m.removes = true
+	m.removing = true
 	at := p.table.Offset()
-	i := len(m.part.replicas) - 1
-	for i >= 0 && m.part.replicas[i].from > at {
+	i := len(m.partition.assignments) - 1
+	for i >= 0 && m.partition.assignments[i].from > at {
 		i--
 	}
-	if i < 0 || slices.Contains(m.part.replicas[i].replicas, p.id) {
-		o.w.fail("I13", "broker %d removes its copy of %s by the metadata of entry %d, which leaves it there", p.id, m.part.name, at)
+	if i < 0 || slices.Contains(m.partition.assignments[i].replicas, p.id) {
+		o.w.fail("I13", "broker %d removes its copy of %s by the metadata of entry %d, which leaves it there", p.id, m.partition.name, at)
 	}
 }
 
-// removed sees that a copy has been removed.
-func (o *observer) removed(p *process, id partition.ID) {
-	if p.b.mirrors[id] != nil {
-		delete(p.b.mirrors, id)
-		o.w.note("removed", p.id, int64(id.Partition), int64(p.table.Offset()))
+// onReplicaRemoved drops the model of a replica that has been removed.
+func (o *observer) onReplicaRemoved(p *process, id partition.ID) {
+	if p.b.models[id] != nil {
+		delete(p.b.models, id)
+		o.w.trace("removed", p.id, int64(id.Partition), int64(p.table.Offset()))
 		o.counts.Removed++
 	}
 }

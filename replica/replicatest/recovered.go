@@ -12,82 +12,85 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// opened holds what a log's recovery found against what its disk had been given (I32),
-// and takes it for what is there.
-func (o *observer) opened(b *broker, id partition.ID, dir string, l *log.Log, damage error, r log.Recovery) {
-	m := b.mirrors[id]
+// onLogOpened checks a recovered log against the model of what was written to it (I32), and then
+// updates the model to match the log.
+func (o *observer) onLogOpened(b *broker, id partition.ID, dir string, l *log.Log, damage error, r log.Recovery) {
+	m := b.models[id]
 	if m == nil {
-		p := o.part(id)
-		m = &mirror{b: b, part: p, lineage: p.lineage, silent: spoken}
-		b.mirrors[id] = m
+		p := o.partitionModel(id)
+		m = &replicaModel{b: b, partition: p, lineage: p.lineage, discardedAt: notDiscarded}
+		b.models[id] = m
 	}
-	if m.discards && damage == nil && l.End() == 0 {
-		m = o.discarded(b, id) // that was finished, and the process died before it could be seen
+	if m.discarding && damage == nil && l.End() == 0 {
+		m = o.onDiscarded(b, id) // the discard completed, but the process died before reporting it
 	}
-	m.dir, m.removes, m.discards = dir, false, false
-	m.part.dirty = true
+	m.dir, m.removing, m.discarding = dir, false, false
+	m.partition.dirty = true
 	if damage != nil {
-		if !m.flipped && !m.spoilt {
-			o.w.fail("I32", "broker %d: %s is damaged: %v", b.id, m.part.name, damage)
+		if !m.segmentCorrupt && !m.auxFileCorrupt {
+			o.w.fail("I32", "broker %d: %s is damaged: %v", b.id, m.partition.name, damage)
 		}
-		m.damaged, m.lost = true, true
+		m.openFailed, m.unreportedLoss = true, true
 		return
 	}
 	old := *m
-	needed := old.kept()
-	if old.cutting != nil {
-		needed = min(needed, *old.cutting)
+	needed := old.guaranteedEnd()
+	if old.truncatingTo != nil {
+		needed = min(needed, *old.truncatingTo)
 	}
-	if l.End() < needed && !(old.resets && l.Start() == l.End()) && (!old.flipped || !r.Lost) {
-		o.w.fail("I32", "broker %d: %s ends at %d after recovery; it reached %d, flushed %d (lost: %t)", b.id, m.part.name, l.End(), needed, old.flushed, r.Lost)
+	if l.End() < needed && !(old.resetting && l.Start() == l.End()) && (!old.segmentCorrupt || !r.Lost) {
+		o.w.fail("I32", "broker %d: %s ends at %d after recovery; it reached %d, flushed %d (lost: %t)", b.id, m.partition.name, l.End(), needed, old.flushed, r.Lost)
 		return
 	}
-	if l.End() < old.end() && (!m.part.synced || old.flipped) {
-		m.lost = true
-		b.retire(id, &old) // it has held it, whatever was said of that is true
+	if l.End() < old.end() && (!m.partition.synced || old.segmentCorrupt) {
+		m.unreportedLoss = true
+		b.retireModel(id, &old) // acks that the replica sent before the loss were truthful
 	}
-	m.marks, m.matched, m.start, m.damaged = nil, 0, l.Start(), false
-	// If a damaged slot has made a recovery cut the log, a power cut may still restore that slot, even
-	// after further restarts. The log then rightly counts as damaged.
-	m.spoilt = old.spoilt && (l.End() < old.end() || r.Lost)
+	m.batches, m.matched, m.start, m.openFailed = nil, 0, l.Start(), false
+	// If a corrupt checkpoint slot has made recovery truncate the log, a power failure may still
+	// bring that slot back, even after further restarts. The log is then correctly reported as
+	// damaged.
+	m.auxFileCorrupt = old.auxFileCorrupt && (l.End() < old.end() || r.Lost)
 	if at, err := o.readBack(m, &old, l, l.Start()); err != nil {
-		if !old.flipped {
-			o.w.fail("I32", "broker %d: %s cannot be read at %d after recovery: %v", b.id, m.part.name, at, err)
+		if !old.segmentCorrupt {
+			o.w.fail("I32", "broker %d: %s cannot be read at %d after recovery: %v", b.id, m.partition.name, at, err)
 		}
-		lost := m.lost
-		*m = old // the flipped bit hides the rest, which is there
-		m.lost = lost
+		lost := m.unreportedLoss
+		*m = old // the flipped bit hides batches that are still on disk, so keep the old model
+		m.unreportedLoss = lost
 		m.truncate(l.End())
 		m.trim(l.Start())
-		if at, err = o.readBack(m, &old, l, m.end()); err != nil { // what was on its way
-			o.w.fail("I32", "broker %d: %s cannot be read at %d, behind a flipped bit, after recovery: %v", b.id, m.part.name, at, err)
+		if at, err = o.readBack(m, &old, l, m.end()); err != nil { // add the batches that were being written at the crash
+			o.w.fail("I32", "broker %d: %s cannot be read at %d, behind a flipped bit, after recovery: %v", b.id, m.partition.name, at, err)
 		}
 		return
 	}
-	o.epochsFit(b, m, l)
+	o.checkEpochHistory(b, m, l)
 	m.flushed = l.Flushed()
-	m.cutting, m.resets = nil, false
-	// All of it can be read: the bit was where nothing is, or is cut. Or it lies in front
-	// of the log's start, in a segment that holds that too, and shows when that is cut.
-	m.flipped = old.flipped && m.begins() < m.start
+	m.truncatingTo, m.resetting = nil, false
+	// The whole log is readable, so the flipped bit was in unused space or has been truncated away.
+	// The exception is a bit below the log start in the first segment, which may still surface when
+	// that segment is truncated.
+	m.segmentCorrupt = old.segmentCorrupt && m.firstSegmentBase() < m.start
 }
 
-// readBack takes what a log has from an offset on for what is in its mirror. It returns
-// where it ended.
-func (o *observer) readBack(m, old *mirror, l *log.Log, at log.Offset) (log.Offset, error) {
-	for batch, err := range batches(l, at) {
+// readBack adds the log's batches from offset at onward to the model m, checking each against the
+// old model. It returns the offset that it reached.
+func (o *observer) readBack(m, old *replicaModel, l *log.Log, at log.Offset) (log.Offset, error) {
+	for batch, err := range readBatches(l, at) {
 		if err != nil {
 			return at, err
 		}
-		o.returns(m.b, old, batch)
-		m.add(batch)
+		o.checkRecoveredBatch(m.b, old, batch)
+		m.addBatch(batch)
 		at = batch.Next()
 	}
 	return at, nil
 }
 
-// batches reads a log from an offset to its end. An error is the last that it yields.
-func batches(l *log.Log, at log.Offset) iter.Seq2[log.Batch, error] {
+// readBatches iterates over a log from an offset to its end. The iteration stops after yielding an
+// error.
+func readBatches(l *log.Log, at log.Offset) iter.Seq2[log.Batch, error] {
 	return func(yield func(log.Batch, error) bool) {
 		for at < l.End() {
 			data, err := l.Read(at, l.End(), 64<<10)
@@ -111,67 +114,69 @@ func batches(l *log.Log, at log.Offset) iter.Seq2[log.Batch, error] {
 	}
 }
 
-// discards sees that a copy is about to be discarded. No broker may count on it (I2, I3).
-func (o *observer) discards(b *broker, id partition.ID) {
-	if m := b.mirrors[id]; m != nil {
-		m.discards = true
+// onDiscarding records that a replica is about to be discarded. The controller must no longer
+// consider it complete (I2, I3).
+func (o *observer) onDiscarding(b *broker, id partition.ID) {
+	if m := b.models[id]; m != nil {
+		m.discarding = true
 		if st, ok := b.p.table.Partition(id); ok {
-			m.silent = st.PartitionEpoch
+			m.discardedAt = st.PartitionEpoch
 		}
 	}
 }
 
-// discarded sees that it has been: from now on this broker holds nothing.
-func (o *observer) discarded(b *broker, id partition.ID) *mirror {
-	b.retire(id, b.mirrors[id])
-	p := o.part(id)
-	m := &mirror{b: b, part: p, lineage: p.lineage, silent: spoken}
-	b.mirrors[id] = m
+// onDiscarded retires the model of a discarded replica and returns its empty replacement.
+func (o *observer) onDiscarded(b *broker, id partition.ID) *replicaModel {
+	b.retireModel(id, b.models[id])
+	p := o.partitionModel(id)
+	m := &replicaModel{b: b, partition: p, lineage: p.lineage, discardedAt: notDiscarded}
+	b.models[id] = m
 	o.counts.Anew++
 	return m
 }
 
-// deletes sees an operator be told that all below start is gone for good.
-func (o *observer) deletes(c *copyOf, start log.Offset) {
-	if p := c.mirror.part; c.mirror.lineage == p.lineage && !c.outdated(p) {
-		if start > p.deleted {
-			p.deleted, p.deletedIn = start, c.Leader.Epoch()
+// onDeletionConfirmed records that an operator was told that all records below start are
+// permanently deleted.
+func (o *observer) onDeletionConfirmed(c *simReplica, start log.Offset) {
+	if p := c.model.partition; c.model.lineage == p.lineage && !c.hasStaleWatermark(p) {
+		if start > p.deletedBelow {
+			p.deletedBelow, p.deletionEpoch = start, c.Leader.Epoch()
 		}
 		o.counts.Deleted++
 	}
 }
 
-// begins checks where the log of a new leader starts. It must not start with deleted records
-// (I14), except, below metadata level 4, for those in one batch with records that stay.
-// A broker may learn late that it
-// was elected, and not know yet of the leaders after it. Then it may have missed the deletion.
-func (o *observer) begins(c *copyOf) {
-	p := c.mirror.part
-	if c.Log.FirstLive() >= p.deleted || c.Leader.Epoch() < p.deletedIn || c.mirror.lineage != p.lineage || c.mirror.flipped || p.gone {
+// checkLeaderLogStart checks that a new leader's log does not start with deleted records (I14). For
+// a partition created below metadata level 4, deleted records may remain in a batch that also holds
+// live ones. A leader from before the deletion is exempt, because it may learn of its election
+// late, without knowing of its successors.
+func (o *observer) checkLeaderLogStart(c *simReplica) {
+	p := c.model.partition
+	if c.Log.FirstLive() >= p.deletedBelow || c.Leader.Epoch() < p.deletionEpoch || c.model.lineage != p.lineage || c.model.segmentCorrupt || p.deleted {
 		return
 	}
-	for b, err := range batches(c.Log, c.Log.Start()) {
-		if err == nil && (b.Next() <= p.deleted || !c.p.table.PredatesLifecycle(c.ID)) {
-			o.w.fail("I14", "broker %d leads %s from %d on, and it was deleted below %d", c.p.id, p.name, c.Log.Start(), p.deleted)
+	for b, err := range readBatches(c.Log, c.Log.Start()) {
+		if err == nil && (b.Next() <= p.deletedBelow || !c.p.table.PredatesLifecycle(c.ID)) {
+			o.w.fail("I14", "broker %d leads %s from %d on, and it was deleted below %d", c.p.id, p.name, c.Log.Start(), p.deletedBelow)
 		}
-		return // the first one tells
+		return // only the first batch matters
 	}
 }
 
-// retire keeps what a mirror was before its copy lost some of it: an acknowledgement may be
-// on its way that rests on it.
-func (b *broker) retire(id partition.ID, m *mirror) {
+// retireModel keeps the model of a replica that has lost data, because an acknowledgement that
+// relies on that data may still be in flight.
+func (b *broker) retireModel(id partition.ID, m *replicaModel) {
 	if m != nil {
-		m.life = b.w.watch.epochs[b.id]
-		b.former[id] = append(b.former[id], m)
+		m.retiredInEpoch = b.w.observer.brokerEpochs[b.id]
+		b.retiredModels[id] = append(b.retiredModels[id], m)
 	}
 }
 
-// counts reports whether a leader may count on what a copy held that is not there any more:
-// it knows of no later life of the broker than the copy's last, and of no metadata with which
-// the copy could be discarded. A disk that hangs keeps the leader from hearing of newer metadata,
-// even if its broker has them.
-func (m *mirror) counts(c *copyOf) bool {
+// stillCountsFor reports whether the leader c may still rely on this retired replica. It may until
+// it has seen either a later incarnation of the replica's broker or the metadata that allowed the
+// replica to be discarded. A hung disk can keep the leader from seeing metadata that its broker
+// already has, so the leader's own view is used.
+func (m *replicaModel) stillCountsFor(c *simReplica) bool {
 	at, _ := c.p.table.Broker(m.b.id)
 	known := at.Epoch
 	for _, p := range c.peers {
@@ -179,48 +184,50 @@ func (m *mirror) counts(c *copyOf) bool {
 			known = p.Epoch
 		}
 	}
-	return known < m.life || known == m.life && (m.silent == spoken || c.State.PartitionEpoch < m.silent)
+	return known < m.retiredInEpoch || known == m.retiredInEpoch && (m.discardedAt == notDiscarded || c.State.PartitionEpoch < m.discardedAt)
 }
 
-// kept is up to where a copy must be there when a process comes up: the death of the one
-// before takes nothing that was written, and the power nothing that was flushed.
-func (m *mirror) kept() log.Offset {
-	if m.b.torn {
+// guaranteedEnd returns the offset up to which the replica must survive a restart. A process crash
+// loses nothing that was written, and a power failure loses nothing that was flushed.
+func (m *replicaModel) guaranteedEnd() log.Offset {
+	if m.b.lostPower {
 		return m.flushed
 	}
 	return m.end()
 }
 
-// missing sees a process miss the directory of a copy. One that was never flushed may
-// have gone with the power.
-func (o *observer) missing(b *broker, id partition.ID) {
-	switch m := b.mirrors[id]; {
-	case m == nil, m.removes:
-	case !m.flipped && m.kept() > m.start:
-		o.w.fail("I32", "broker %d has no copy of %s any more", b.id, m.part.name)
+// onReplicaMissing is called when a starting process finds that a replica's directory is gone. That
+// is legitimate only if a fault deleted it or none of its records had to survive (I32).
+func (o *observer) onReplicaMissing(b *broker, id partition.ID) {
+	switch m := b.models[id]; {
+	case m == nil, m.removing:
+	case !m.segmentCorrupt && m.guaranteedEnd() > m.start:
+		o.w.fail("I32", "broker %d has no copy of %s any more", b.id, m.partition.name)
 	default:
-		m.damaged, m.lost = true, true
+		m.openFailed, m.unreportedLoss = true, true
 	}
 }
 
-// ails sees a process take a copy for damaged: it may only for what was done to its disk.
-func (o *observer) ails(c *copyOf, err error) {
-	if m := c.mirror; !m.flipped && !m.damaged {
-		o.w.fail("I32", "broker %d takes %s for damaged, and it is not: %v", c.p.id, m.part.name, err)
+// checkReportedDamage checks that a process marks a replica as damaged only if a fault has damaged
+// it (I32).
+func (o *observer) checkReportedDamage(c *simReplica, err error) {
+	if m := c.model; !m.segmentCorrupt && !m.openFailed {
+		o.w.fail("I32", "broker %d takes %s for damaged, and it is not: %v", c.p.id, m.partition.name, err)
 	}
 }
 
-// scrubbed sees that all that a copy has flushed was read, and is sound.
-func (o *observer) scrubbed(c *copyOf) {
-	if m := c.mirror; m.flipped && c.Log.Flushed() == c.Log.End() {
-		m.flipped = m.begins() < m.start
+// onScrubbed is called when a scrub has read all flushed records of a replica without error.
+func (o *observer) onScrubbed(c *simReplica) {
+	if m := c.model; m.segmentCorrupt && c.Log.Flushed() == c.Log.End() {
+		m.segmentCorrupt = m.firstSegmentBase() < m.start
 	}
 }
 
-// begins is the offset at which the files of the mirror's log begin.
-func (m *mirror) begins() log.Offset {
+// firstSegmentBase returns the base offset of the replica's oldest segment file, which may be below
+// the log start.
+func (m *replicaModel) firstSegmentBase() log.Offset {
 	names, _ := m.b.disk.ReadDir(m.dir)
-	for _, name := range names { // in order
+	for _, name := range names { // sorted by name
 		if base, ok := strings.CutSuffix(name, ".log"); ok {
 			at, _ := strconv.ParseInt(base, 10, 64)
 			return log.Offset(at)
@@ -229,47 +236,49 @@ func (m *mirror) begins() log.Offset {
 	return m.start
 }
 
-// openedAll holds the copies that a directory has against those that it was given.
-func (o *observer) openedAll(p *process) {
-	for _, id := range slices.SortedFunc(maps.Keys(p.b.mirrors), partition.ID.Compare) {
-		m := p.b.mirrors[id]
+// checkReplicasPresent checks that a newly opened data directory has every replica whose records
+// had to survive (I32).
+func (o *observer) checkReplicasPresent(p *process) {
+	for _, id := range slices.SortedFunc(maps.Keys(p.b.models), partition.ID.Compare) {
+		m := p.b.models[id]
 		switch {
 		case p.dir.Has(id):
-		case m.removes:
-			delete(p.b.mirrors, id)
-		case m.kept() > m.start:
-			o.w.fail("I32", "broker %d has no copy of %s any more, which reached %d, flushed %d", p.id, m.part.name, m.end(), m.flushed)
+		case m.removing:
+			delete(p.b.models, id)
+		case m.guaranteedEnd() > m.start:
+			o.w.fail("I32", "broker %d has no copy of %s any more, which reached %d, flushed %d", p.id, m.partition.name, m.end(), m.flushed)
 		}
 	}
 }
 
-// returns checks that a batch found by recovery is what was last written there. What
-// was on its way when the process died may be there, behind the rest.
-func (o *observer) returns(b *broker, old *mirror, batch log.Batch) {
+// checkRecoveredBatch checks that a recovered batch is the one last written at its offset (I32).
+// Batches beyond the model's end are accepted, because they were being written when the process
+// died.
+func (o *observer) checkRecoveredBatch(b *broker, old *replicaModel, batch log.Batch) {
 	if batch.First() >= old.end() {
 		return
 	}
-	for i := len(old.marks) - 1; i >= 0; i-- {
-		k := &old.marks[i]
+	for i := len(old.batches) - 1; i >= 0; i-- {
+		k := &old.batches[i]
 		if k.first > batch.First() {
 			continue
 		}
-		if old.part.compacts && k.first == batch.First() && !k.is(batch) {
-			return // it may be what compaction has left
+		if old.partition.compacted && k.first == batch.First() && !k.matches(batch) {
+			return // the batch may be a compacted remnant
 		}
-		if !k.is(batch) {
-			o.w.fail("I32", "broker %d: recovery of %s finds at %d another batch than was written last", b.id, old.part.name, batch.First())
+		if !k.matches(batch) {
+			o.w.fail("I32", "broker %d: recovery of %s finds at %d another batch than was written last", b.id, old.partition.name, batch.First())
 		}
 		return
 	}
 }
 
-// epochsFit holds a log's history of epochs against its batches (I6).
-func (o *observer) epochsFit(b *broker, m *mirror, l *log.Log) {
-	for i := range m.marks {
-		k := &m.marks[i]
+// checkEpochHistory checks a log's leader epoch history against the epochs of its batches (I6).
+func (o *observer) checkEpochHistory(b *broker, m *replicaModel, l *log.Log) {
+	for i := range m.batches {
+		k := &m.batches[i]
 		if e, ok := l.EpochAt(max(k.first, m.start)); !ok || e != k.epoch {
-			o.w.fail("I6", "broker %d: offset %d of %s is of epoch %d, and its history says %d", b.id, k.first, m.part.name, k.epoch, e)
+			o.w.fail("I6", "broker %d: offset %d of %s is of epoch %d, and its history says %d", b.id, k.first, m.partition.name, k.epoch, e)
 			return
 		}
 	}

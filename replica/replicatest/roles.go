@@ -11,46 +11,51 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// The methods of this file implement [roles.Host], with Announce and Offline.
+// The following methods, together with Announce and Offline, implement [roles.Host].
 
+// Agenda calls do with the dirty set and the broker epoch.
 func (p *process) Agenda(do func(*roles.DirtySet, partition.BrokerEpoch)) {
-	do(&p.agenda, p.life.Epoch())
+	do(&p.dirty, p.member.Epoch())
 }
 
+// Copy returns the running replica of a partition, or nil.
 func (p *process) Copy(id partition.ID) *local.Replica {
-	if c := p.copy(id); c != nil {
-		return &c.Copy
+	if c := p.findReplica(id); c != nil {
+		return &c.Replica
 	}
 	return nil
 }
 
 func (p *process) Start(f datadir.Found) *local.Replica {
-	c := newCopy(p, f)
-	i, _ := slices.BinarySearchFunc(p.copies, f.ID, func(c *copyOf, id partition.ID) int { return c.ID.Compare(id) })
-	p.copies = slices.Insert(p.copies, i, c)
-	return &c.Copy
+	c := newSimReplica(p, f)
+	i, _ := slices.BinarySearchFunc(p.replicas, f.ID, func(c *simReplica, id partition.ID) int { return c.ID.Compare(id) })
+	p.replicas = slices.Insert(p.replicas, i, c)
+	return &c.Replica
 }
 
+// Give passes a new assignment to a replica.
 func (p *process) Give(c *local.Replica, a *replica.Assignment) {
-	mine := p.copy(c.ID)
-	p.w.watch.touch(mine)
-	c.Assign(mine.now(), a)
-	mine.peers = a.Peers
-	mine.settle()
+	r := p.findReplica(c.ID)
+	p.w.observer.markChanged(r)
+	c.Assign(r.now(), a)
+	r.peers = a.Peers
+	r.completeRequests()
 }
 
+// Quit stops a replica permanently, and leaves its log open.
 func (p *process) Quit(c *local.Replica) {
-	mine := p.copy(c.ID)
+	r := p.findReplica(c.ID)
 	c.EndRole(partition.Resigned)
 	c.Lost.Store(true)
 	c.Retire()
 	c.WakeDelayed()
-	p.copies = slices.DeleteFunc(p.copies, func(o *copyOf) bool { return o == mine })
+	p.replicas = slices.DeleteFunc(p.replicas, func(o *simReplica) bool { return o == r })
 }
 
+// Refused handles a failure to open or create a replica.
 func (p *process) Refused(_ partition.ID, _ partition.TopicConfig, err error) {
 	if log.NoRoom(err) {
-		p.noteFull()
+		p.markDiskFull()
 	}
 }
 

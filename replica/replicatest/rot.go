@@ -5,16 +5,16 @@ import (
 	"path/filepath"
 )
 
-// rot changes a bit of what a voter keeps for the quorum, if the others can do without
-// that voter: one that sees damage below what it has synced must not vote again. Its disk
-// is replaced in the end, and it comes back as a stranger.
-func (w *World) rot(b *broker, f Fault) {
+// flipQuorumBit flips one bit in a voter's quorum files, provided that the cluster can do without
+// that voter. A voter that finds corruption in synced state must never vote again. Its disk is
+// eventually replaced, and the broker rejoins as a non-voter.
+func (w *World) flipQuorumBit(b *broker, f Fault) {
 	for _, o := range w.brokers {
-		if o.rotten || o.has((*mirror).harmed) {
+		if o.diskTainted || o.anyReplica((*replicaModel).isDamaged) {
 			return
 		}
 	}
-	if !b.voter || !w.spareable(b) || !w.votersSuffice() {
+	if !b.voter || !w.canLoseDisk(b) || !w.canLoseVoter() {
 		return
 	}
 	rng := oldrand.New(oldrand.NewSource(f.seed))
@@ -35,26 +35,28 @@ func (w *World) rot(b *broker, f Fault) {
 	}
 	file := files[rng.Intn(len(files))]
 	if b.disk.FlipBit(file, int64(rng.Intn(1<<uint(4+rng.Intn(8)))), uint(rng.Intn(8))) == nil {
-		b.rotten = true
-		w.tell("a bit of %s of broker %d is another", file, b.id)
+		b.diskTainted = true
+		w.narrate("a bit of %s of broker %d is another", file, b.id)
 	}
 }
 
-// votersSuffice reports whether a majority of voters is left when one more is not.
-func (w *World) votersSuffice() bool {
+// canLoseVoter reports whether a majority of the voters would remain intact after the loss of one
+// more.
+func (w *World) canLoseVoter() bool {
 	left := 0
-	for _, id := range w.setup.voters {
+	for _, id := range w.config.voters {
 		b := w.broker(id)
-		left += b2i(b.voter && !b.rotten)
+		left += boolToInt(b.voter && !b.diskTainted)
 	}
-	return left-1 > len(w.setup.voters)/2
+	return left-1 > len(w.config.voters)/2
 }
 
-// replace puts an empty disk in the place of one that keeps its voter from coming back.
-func (w *World) replace(b *broker) {
-	if b.rotten && w.spareable(b) {
-		b.renew()
+// replaceRejectedDisk gives a broker that refuses to start from its disk an empty one, if the
+// cluster can tolerate the loss.
+func (w *World) replaceRejectedDisk(b *broker) {
+	if b.diskTainted && w.canLoseDisk(b) {
+		b.installEmptyDisk()
 		b.voter = false
-		w.note("replaced", b.id, 0, 0)
+		w.trace("replaced", b.id, 0, 0)
 	}
 }

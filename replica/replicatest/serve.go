@@ -8,159 +8,163 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// serveFetch answers a follower's fetch.
-func (p *process) serveFetch(req replica.FetchRequest, answer func(*fetchAnswer)) {
+// serveFetch handles a follower's fetch request.
+func (p *process) serveFetch(req replica.FetchRequest, respond func(*fetchResult)) {
 	if b, ok := p.table.Broker(req.From); ok && req.BrokerEpoch < b.Epoch {
-		answer(&fetchAnswer{resp: replica.FetchResponse{Code: partition.StaleBroker}})
+		respond(&fetchResult{resp: replica.FetchResponse{Code: partition.StaleBroker}})
 		return
 	}
-	var k *coldSet
+	var session *fetchSession
 	if req.Cold {
-		if k = p.nextCold(req); k == nil {
-			answer(lostFetch())
+		if session = p.sessionFor(req); session == nil {
+			respond(sessionLostResult())
 			return
 		}
 	}
-	// It waits, for a moment, for the roles that the follower has heard of before.
-	p.await(newsPatience, func(last bool) bool {
+	// The follower may have newer metadata, so wait briefly for the local replicas to reach the
+	// leader epochs in the request.
+	p.awaitMetadata(metadataWait, func(last bool) bool {
 		for _, part := range req.Partitions {
-			if c := p.copy(part.ID); (c == nil || c.Role().Epoch < part.Epoch) && !last {
+			if c := p.findReplica(part.ID); (c == nil || c.Role().Epoch < part.Epoch) && !last {
 				return false
 			}
 		}
-		p.w.at(0, p.b, disk, "fetches", func() {
-			if k != nil {
-				p.serveCold(k, req, answer)
+		p.w.schedule(0, p.b, needsDisk, "fetches", func() {
+			if session != nil {
+				p.serveIncrementalFetch(session, req, respond)
 				return
 			}
-			p.fetches(req, answer)
+			p.serveFullFetch(req, respond)
 		})
 		return true
 	})
 }
 
-func (p *process) fetches(req replica.FetchRequest, answer func(*fetchAnswer)) {
-	s := p.serving(time.Duration(req.MaxWaitMs)*time.Millisecond, replica.Serving{
+// serveFullFetch serves a fetch outside a session. An ack-only request is completed immediately.
+func (p *process) serveFullFetch(req replica.FetchRequest, respond func(*fetchResult)) {
+	s := p.newPendingFetch(time.Duration(req.MaxWaitMs)*time.Millisecond, replica.Serving{
 		Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes),
 	})
-	s.answer = func() { answer(s.fetchAnswer()) }
+	s.respond = func() { respond(s.result()) }
 	ackOnly := true
 	for _, part := range req.Partitions {
-		s.Parts = append(s.Parts, p.fetched(req, part))
+		s.Parts = append(s.Parts, p.handleFetchPartition(req, part))
 		ackOnly = ackOnly && part.MaxBytes == 0
 	}
 	if ackOnly {
-		s.end()
+		s.complete()
 		return
 	}
 	s.begin()
 }
 
-// fetched hands one partition's part of a fetch to its leader machine.
-func (p *process) fetched(req replica.FetchRequest, part replica.FetchPartition) local.Part {
+// handleFetchPartition passes one partition of a fetch request to the local replica's leader state
+// machine.
+func (p *process) handleFetchPartition(req replica.FetchRequest, part replica.FetchPartition) local.Part {
 	s := local.Part{Served: replica.ServeFetch(&part, partition.UnknownPartition)}
-	c := p.copy(part.ID)
+	c := p.findReplica(part.ID)
 	if c == nil {
 		return s
 	}
-	p.w.watch.touch(c)
+	p.w.observer.markChanged(c)
 	high := c.HighWatermark()
 	role, v := c.HandleFetch(c.now(), req.From, req.Number(), &part, &s.Served)
-	s.Copy, s.Role = &c.Copy, role
+	s.Copy, s.Role = &c.Replica, role
 	if v == nil {
 		return s
 	}
 	if c.HighWatermark() != high {
-		c.heard = c.State.Epoch
+		c.watermarkEpoch = c.State.Epoch
 	}
 	switch v.Code {
 	case partition.FencedEpoch, partition.UnknownEpoch, partition.StaleBroker:
 	default:
-		p.w.watch.hears(c, req.From, req.Number())
+		p.w.observer.onFollowerFetch(c, req.From, req.Number())
 	}
 	if v.Code == partition.OK && !v.Diverging && !v.Stale {
-		p.w.watch.compared(c, req.From)
+		p.w.observer.onLogsMatched(c, req.From)
 	}
-	c.settle()
+	c.completeRequests()
 	return s
 }
 
-// A serving is one request of a follower, or of a reader, under way. It is the [local.Bell] of its
-// entries.
-type serving struct {
+// A pendingFetch is a follower's or consumer's fetch request that the leader is serving. It is the
+// [local.Waker] of its wait list entries.
+type pendingFetch struct {
 	local.Request
-	p       *process
-	limit   time.Duration
-	ringing bool
-	hurry   bool // the wait ends within a lull
-	over    bool
-	answer  func()
+	p             *process
+	maxWait       time.Duration
+	wakeScheduled bool
+	shortened     bool // the timeout has been shortened to replica.HighWatermarkDelay
+	completed     bool
+	respond       func()
 }
 
-func (p *process) serving(limit time.Duration, s replica.Serving) *serving {
-	return &serving{p: p, limit: limit, Request: local.Request{Serving: s}}
+func (p *process) newPendingFetch(timeout time.Duration, s replica.Serving) *pendingFetch {
+	return &pendingFetch{p: p, maxWait: timeout, Request: local.Request{Serving: s}}
 }
 
-// begin gathers what there is, and parks while that is not enough.
-func (s *serving) begin() {
-	if s.Gather(false) || s.limit <= 0 {
-		s.end()
+// begin collects the available records, and delays the request if they are not enough.
+func (s *pendingFetch) begin() {
+	if s.Gather(false) || s.maxWait <= 0 {
+		s.complete()
 		return
 	}
-	s.until(s.limit)
+	s.expireAfter(s.maxWait)
 	if s.HasUpdate() {
 		s.Soon()
 	}
 	s.StartWaiting(s)
 }
 
-// until has the wait end.
-func (s *serving) until(limit time.Duration) {
-	s.p.w.atUnless(&s.over, limit, s.p.b, disk, "wait over", func() {
+// expireAfter completes the request after a timeout, unless it has completed by then.
+func (s *pendingFetch) expireAfter(timeout time.Duration) {
+	s.p.w.scheduleUnless(&s.completed, timeout, s.p.b, needsDisk, "wait over", func() {
 		s.Gather(true)
-		s.end()
+		s.complete()
 	})
 }
 
-func (s *serving) Left(*local.Delayed) {}
+// Left does nothing, so a request that a newer one has displaced waits for its timeout.
+func (s *pendingFetch) Left(*local.Delayed) {}
 
-// Soon has the wait end within a lull.
-func (s *serving) Soon() {
-	if !s.hurry {
-		s.hurry = true
-		s.until(replica.HighWatermarkDelay)
+// Soon makes the request complete within [replica.HighWatermarkDelay].
+func (s *pendingFetch) Soon() {
+	if !s.shortened {
+		s.shortened = true
+		s.expireAfter(replica.HighWatermarkDelay)
 	}
 }
 
-// Ring wakes the request, once for all that has come.
-func (s *serving) Ring(*local.Delayed) {
-	if s.ringing || s.over {
+// Ring schedules a wake-up of the request. Further calls before the wake-up have no effect.
+func (s *pendingFetch) Ring(*local.Delayed) {
+	if s.wakeScheduled || s.completed {
 		return
 	}
-	s.ringing = true
-	s.p.w.at(0, s.p.b, disk, "woken", func() {
-		s.ringing = false
+	s.wakeScheduled = true
+	s.p.w.schedule(0, s.p.b, needsDisk, "woken", func() {
+		s.wakeScheduled = false
 		switch {
-		case s.over:
+		case s.completed:
 		case !s.Gather(true):
 			s.StartWaiting(s)
-		case !s.goOn():
-			s.end()
+		case !s.deliverDirectly():
+			s.complete()
 		}
 	})
 }
 
-func (s *serving) end() {
-	if s.over {
+func (s *pendingFetch) complete() {
+	if s.completed {
 		return
 	}
-	s.over = true
+	s.completed = true
 	s.StopWaiting()
-	s.answer()
+	s.respond()
 }
 
-func (s *serving) fetchAnswer() *fetchAnswer {
-	a := &fetchAnswer{data: s.Data}
+func (s *pendingFetch) result() *fetchResult {
+	a := &fetchResult{data: s.Data}
 	s.FillResponse(&a.resp)
 	return a
 }

@@ -10,83 +10,87 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// settleTime is how long a cluster may take to come back once all faults have ended.
-const settleTime = 30 * time.Second
+// convergenceTimeout is the virtual time that the cluster may take for each stage of its recovery
+// after faults have ended.
+const convergenceTimeout = 30 * time.Second
 
-// settleEvents bounds what may happen meanwhile: a loop that takes no time is none.
-const settleEvents = 300_000
+// maxConvergenceEvents limits the events of each stage, to catch loops in which no virtual time
+// passes.
+const maxConvergenceEvents = 300_000
 
-// settle ends all faults, and demands that everything comes back by itself (I15). Then
-// it looks at everything once, and stops the brokers in order.
-func (w *World) settle() {
-	w.note("calm", 0, 0, 0)
-	w.calm = true
-	w.links.heal()
+// runFinalPhase ends all faults and requires the cluster to recover by itself (I15). It then
+// verifies all logs and metadata, and shuts the brokers down cleanly.
+func (w *World) runFinalPhase() {
+	w.trace("calm", 0, 0, 0)
+	w.faultsEnded = true
+	w.network.heal()
 	for _, b := range w.brokers {
-		b.calm()
-		b.skew = 0
+		b.clearFaults()
+		b.clockSkew = 0
 		b.disk.Revive()
 	}
-	w.faults.skew = 0
-	if !w.until(w.converged) {
+	w.faults.clientClockSkew = 0
+	if !w.runUntil(w.convergenceProblem) {
 		return
 	}
-	w.rescue()
-	if w.until(w.finished) {
-		w.verify()
+	w.electLeaderlessPartitions()
+	if w.runUntil(w.finalWriteProblem) {
+		w.verifyFinalState()
 		w.stopAll()
 	}
 }
 
-// rescue has an operator elect a replica for each partition that has no leader because no copy
-// is complete for certain. One copy that can be opened is enough.
-func (w *World) rescue() {
+// electLeaderlessPartitions has an operator request an unclean election for each partition that has
+// no leader because no replica is known to be complete. The election must succeed if any replica
+// can be opened.
+func (w *World) electLeaderlessPartitions() {
 	waiting := 0
-	for _, id := range w.watch.ids {
-		st, _ := w.watch.table.Partition(id)
+	for _, id := range w.observer.liveIDs {
+		st, _ := w.observer.table.Partition(id)
 		if st.Leader != partition.NoBroker {
 			continue
 		}
 		waiting++
-		// The controller may be just being replaced: an operator does not give up for that.
-		w.ask(electing(id, partition.NoBroker), 10*tries, func(done bool) {
+		// Allow extra attempts, because a controller failover may be in progress.
+		w.sendAdmin(electRequest(id, partition.NoBroker), 10*adminAttempts, func(done bool) {
 			waiting--
-			if !done && !w.watch.parts[id].gone && slices.ContainsFunc(st.Replicas, func(b partition.BrokerID) bool { return w.opens(b, id) }) {
-				w.fail("I15", "nobody is elected for %s, which an operator has asked for: %+v", w.watch.parts[id].name, *st)
+			if !done && !w.observer.partitions[id].deleted && slices.ContainsFunc(st.Replicas, func(b partition.BrokerID) bool { return w.hasOpenLog(b, id) }) {
+				w.fail("I15", "nobody is elected for %s, which an operator has asked for: %+v", w.observer.partitions[id].name, *st)
 			}
 		})
 	}
-	w.rescued = true
-	w.until(func() string {
+	w.finalElectionsRequested = true
+	w.runUntil(func() string {
 		if waiting > 0 {
 			return "an operator waits for an election"
 		}
-		return w.converged()
+		return w.convergenceProblem()
 	})
 }
 
-// opens reports whether a broker has a copy of a partition that can be opened.
-func (w *World) opens(b partition.BrokerID, id partition.ID) bool {
+// hasOpenLog reports whether a running broker has been able to open its replica of a partition.
+func (w *World) hasOpenLog(b partition.BrokerID, id partition.ID) bool {
 	p := w.broker(b).p
 	if p == nil {
 		return false
 	}
 	f, _ := p.dir.Found(id)
-	return p.copy(id) != nil || f.Log != nil
+	return p.findReplica(id) != nil || f.Log != nil
 }
 
-// wedged reports whether a voter cannot start from its damaged disk, while the cluster cannot
-// do without its copies by now. People could not get out of that either.
-func (w *World) wedged() bool {
-	return slices.ContainsFunc(w.brokers, func(b *broker) bool { return b.rotten && b.p == nil && !w.spareable(b) })
+// isUnrecoverable reports whether a broker cannot start from its damaged disk while the cluster
+// needs the replicas on that disk. An operator could not resolve that either, so it does not
+// violate I15.
+func (w *World) isUnrecoverable() bool {
+	return slices.ContainsFunc(w.brokers, func(b *broker) bool { return b.diskTainted && b.p == nil && !w.canLoseDisk(b) })
 }
 
-// until runs until lacks has nothing to say. It is false if that takes too long, or an invariant
-// broke.
-func (w *World) until(lacks func() string) bool {
-	end, most := w.now+settleTime, w.popped+settleEvents
-	for w.err == nil && w.now < end && w.popped < most {
-		if lacks() == "" {
+// runUntil runs events until unmet returns "". It returns false if an invariant is violated or the
+// limits are reached first. Reaching the limits violates I15, unless the cluster is unrecoverable.
+func (w *World) runUntil(unmet func() string) bool {
+	end, maxEvents := w.now+convergenceTimeout, w.eventsRun+maxConvergenceEvents
+	for w.err == nil && w.now < end && w.eventsRun < maxEvents {
+		if unmet() == "" {
 			return true
 		}
 		for range 50 {
@@ -95,62 +99,64 @@ func (w *World) until(lacks func() string) bool {
 			}
 		}
 	}
-	if w.err == nil && !w.wedged() {
-		w.fail("I15", "%s", lacks())
+	if w.err == nil && !w.isUnrecoverable() {
+		w.fail("I15", "%s", unmet())
 	}
 	return false
 }
 
-// converged says what is not yet as it should be.
-func (w *World) converged() string {
+// convergenceProblem describes one way in which the cluster has not recovered yet, or returns "" if
+// it has.
+func (w *World) convergenceProblem() string {
 	for _, b := range w.brokers {
-		if b.p == nil || b.p.life.Epoch() == 0 {
+		if b.p == nil || b.p.member.Epoch() == 0 {
 			return fmt.Sprintf("broker %d is not registered", b.id)
 		}
-		if at, ok := w.watch.table.Broker(b.id); !ok || at.Fenced || at.Epoch != b.p.life.Epoch() {
+		if at, ok := w.observer.table.Broker(b.id); !ok || at.Fenced || at.Epoch != b.p.member.Epoch() {
 			return fmt.Sprintf("broker %d is fenced", b.id)
 		}
 	}
-	for i, id := range w.watch.ids {
-		if why := w.partConverged(id, w.watch.order[i]); why != "" {
-			return why
+	for i, id := range w.observer.liveIDs {
+		if reason := w.partitionConvergenceProblem(id, w.observer.livePartitions[i]); reason != "" {
+			return reason
 		}
 	}
 	for _, b := range w.brokers {
-		for _, id := range slices.SortedFunc(maps.Keys(b.mirrors), partition.ID.Compare) {
-			// One that was never flushed may have gone with the power.
-			if m := b.mirrors[id]; b.p.dir.Has(id) && !m.damaged && !m.flipped && !m.part.assignedTo(b.id) {
-				return fmt.Sprintf("broker %d keeps a copy of %s, which is not its any more", b.id, m.part.name)
+		for _, id := range slices.SortedFunc(maps.Keys(b.models), partition.ID.Compare) {
+			// Check the directory too, because a power failure may have removed a replica that was
+			// never flushed.
+			if m := b.models[id]; b.p.dir.Has(id) && !m.openFailed && !m.segmentCorrupt && !m.partition.assignedTo(b.id) {
+				return fmt.Sprintf("broker %d keeps a copy of %s, which is not its any more", b.id, m.partition.name)
 			}
 		}
 	}
 	for _, c := range w.clients {
-		for _, r := range c.readers {
-			if !r.part.gone && r.pos < r.part.hw && !w.stuck(r.id) {
-				return fmt.Sprintf("a reader of %s stands at %d of %d", r.part.name, r.pos, r.part.hw)
+		for _, r := range c.consumers {
+			if !r.partition.deleted && r.pos < r.partition.highWatermark && !w.needsOperator(r.id) {
+				return fmt.Sprintf("a reader of %s stands at %d of %d", r.partition.name, r.pos, r.partition.highWatermark)
 			}
 		}
 	}
 	return ""
 }
 
-func (w *World) partConverged(id partition.ID, p *part) string {
-	st, _ := w.watch.table.Partition(id)
-	if w.stuck(id) {
+func (w *World) partitionConvergenceProblem(id partition.ID, p *partitionModel) string {
+	st, _ := w.observer.table.Partition(id)
+	if w.needsOperator(id) {
 		return ""
 	}
 	if st.Leader == partition.NoBroker {
 		return fmt.Sprintf("%s has no leader: %+v", p.name, *st)
 	}
-	led := w.broker(st.Leader).mirrors[id]
-	if led == nil {
+	leaderModel := w.broker(st.Leader).models[id]
+	if leaderModel == nil {
 		return fmt.Sprintf("broker %d leads %s and has no copy of it", st.Leader, p.name)
 	}
-	end := led.end()
+	end := leaderModel.end()
 	for _, r := range st.Replicas {
-		m := w.broker(r).mirrors[id]
+		m := w.broker(r).models[id]
 		switch {
-		case m != nil && (m.damaged || m.flipped && m.begins() >= m.start):
+		case m != nil && (m.openFailed || m.segmentCorrupt && m.firstSegmentBase() >= m.start):
 			return fmt.Sprintf("broker %d has a copy of %s that is damaged, and does not begin anew", r, p.name)
 		case !slices.Contains(st.ISR, r):
 			return fmt.Sprintf("broker %d is not in the ISR of %s: %+v", r, p.name, *st)
@@ -161,25 +167,26 @@ func (w *World) partConverged(id partition.ID, p *part) string {
 	if st.Target != nil {
 		return fmt.Sprintf("%s is on its way to %v: %+v", p.name, st.Target, *st)
 	}
-	if p.hw != end {
-		return fmt.Sprintf("%s is committed up to %d of %d", p.name, p.hw, end)
+	if p.highWatermark != end {
+		return fmt.Sprintf("%s is committed up to %d of %d", p.name, p.highWatermark, end)
 	}
 	return ""
 }
 
-// stuck reports whether a partition waits for its operator, as it should. Either all replicas
-// that may lead are damaged. Or no replica is complete for certain, one of the last complete
-// ones has lost its copy, and no operator has looked yet.
-func (w *World) stuck(id partition.ID) bool {
-	st, _ := w.watch.table.Partition(id)
-	if may := slices.Concat(st.ISR, st.ELR); len(may) > 0 {
-		return !slices.ContainsFunc(may, func(r partition.BrokerID) bool {
-			m := w.broker(r).mirrors[id]
-			return m == nil || !m.harmed()
+// needsOperator reports whether a partition is legitimately unavailable until an operator
+// intervenes. That is so if all electable replicas are damaged. It is also so if no replica is
+// known to be complete, a member of LastKnownELR is damaged, and the operator has not yet had the
+// chance to elect a replica.
+func (w *World) needsOperator(id partition.ID) bool {
+	st, _ := w.observer.table.Partition(id)
+	if electable := slices.Concat(st.ISR, st.ELR); len(electable) > 0 {
+		return !slices.ContainsFunc(electable, func(r partition.BrokerID) bool {
+			m := w.broker(r).models[id]
+			return m == nil || !m.isDamaged()
 		})
 	}
-	opens := func(b partition.BrokerID) bool { return w.opens(b, id) }
-	if st.Leader != partition.NoBroker || w.rescued && slices.ContainsFunc(st.Replicas, opens) {
+	opens := func(b partition.BrokerID) bool { return w.hasOpenLog(b, id) }
+	if st.Leader != partition.NoBroker || w.finalElectionsRequested && slices.ContainsFunc(st.Replicas, opens) {
 		return false
 	}
 	for _, r := range st.LastKnownELR {
@@ -194,57 +201,59 @@ func (w *World) stuck(id partition.ID) bool {
 	return false
 }
 
-// finish sends a last batch to a partition, until one is acknowledged, and reports whether
-// that is so.
-func (c *client) finish(id partition.ID) bool {
-	last := c.last[id]
-	if last != nil && last.outcome == acked && last.acks == partition.AcksAll {
+// sendFinalBatch reports whether the client's final acks=all batch for a partition has been
+// acknowledged. If not, it sends another unless one is in flight.
+func (c *client) sendFinalBatch(id partition.ID) bool {
+	last := c.finalBatches[id]
+	if last != nil && last.outcome == outcomeAcked && last.acks == partition.AcksAll {
 		return true
 	}
-	if s := c.stream(id); len(s.flights) == 0 {
-		c.last[id] = c.send(s)
+	if s := c.stream(id); len(s.inFlight) == 0 {
+		c.finalBatches[id] = c.send(s)
 	}
 	return false
 }
 
-// finished has each partition take one more batch, and says which does not yet.
-func (w *World) finished() string {
-	for i, id := range w.watch.ids {
-		p := w.watch.order[i]
+// finalWriteProblem drives one final write to each partition. It describes an unfinished write or a
+// convergence problem, or returns "" if there is none.
+func (w *World) finalWriteProblem() string {
+	for i, id := range w.observer.liveIDs {
+		p := w.observer.livePartitions[i]
 		for _, c := range w.clients {
-			if len(c.stream(id).flights) > 0 {
+			if len(c.stream(id).inFlight) > 0 {
 				return p.name + " has a producer that waits"
 			}
 		}
-		if len(w.clients) > 0 && !w.stuck(id) && !w.clients[0].finish(id) {
+		if len(w.clients) > 0 && !w.needsOperator(id) && !w.clients[0].sendFinalBatch(id) {
 			return p.name + " takes no batch"
 		}
 	}
-	return w.converged()
+	return w.convergenceProblem()
 }
 
-// verify reads every log whole, and applies every entry again (I31).
-func (w *World) verify() {
+// verifyFinalState reads every log in full and compares it with its model (I5, I6, I33). It also
+// replays all metadata entries, passing through an image at random points (I31).
+func (w *World) verifyFinalState() {
 	for _, b := range w.brokers {
-		for _, c := range b.p.copies {
-			w.watch.epochsFit(b, c.mirror, c.Log)
+		for _, c := range b.p.replicas {
+			w.observer.checkEpochHistory(b, c.model, c.Log)
 			switch {
-			case c.mirror.flipped:
-			case c.mirror.part.compacts:
-				w.watch.compacted(c)
+			case c.model.segmentCorrupt:
+			case c.model.partition.compacted:
+				w.observer.checkCompactedLog(c)
 			default:
 				w.verifyLog(c)
 			}
 		}
 	}
 	table := partition.NewTable()
-	for i, data := range w.watch.entries {
+	for i, data := range w.observer.quorumEntries {
 		if len(data) == 0 {
 			continue
 		}
 		records, _ := partition.DecodeRecords(data)
 		table.Apply(log.Offset(i+1), records)
-		if w.rng.IntN(len(w.watch.entries)) == 0 {
+		if w.rng.IntN(len(w.observer.quorumEntries)) == 0 {
 			var err error
 			if table, err = partition.Restore(table.Image(partition.UUID{}, 0, nil)); err != nil {
 				w.fail("I31", "an image at entry %d does not restore: %v", i+1, err)
@@ -252,28 +261,29 @@ func (w *World) verify() {
 			}
 		}
 	}
-	if table.Hash() != w.watch.table.Hash() {
+	if table.Hash() != w.observer.table.Hash() {
 		w.fail("I31", "the table depends on how its entries are applied")
 	}
 }
 
-func (w *World) verifyLog(c *copyOf) {
-	m := c.mirror
+func (w *World) verifyLog(c *simReplica) {
+	m := c.model
 	i := 0
-	for b, err := range batches(c.Log, c.Log.Start()) {
+	for b, err := range readBatches(c.Log, c.Log.Start()) {
 		switch {
 		case err != nil:
-			w.fail("I5", "broker %d: %s cannot be read: %v", c.p.id, m.part.name, err)
+			w.fail("I5", "broker %d: %s cannot be read: %v", c.p.id, m.partition.name, err)
 			return
-		case !m.marks[i].is(b):
-			w.fail("I5", "broker %d: %s has at %d another batch than was written", c.p.id, m.part.name, b.First())
+		case !m.batches[i].matches(b):
+			w.fail("I5", "broker %d: %s has at %d another batch than was written", c.p.id, m.partition.name, b.First())
 			return
 		}
 		i++
 	}
 }
 
-// stopAll stops the brokers in order, and looks for what they leave (I34).
+// stopAll shuts down all brokers cleanly, and checks that they leave no open files or delayed
+// requests (I34).
 func (w *World) stopAll() {
 	for _, b := range w.brokers {
 		if p := b.p; p != nil && w.err == nil {
@@ -281,17 +291,17 @@ func (w *World) stopAll() {
 			if !clean && w.err == nil {
 				w.fail("I34", "broker %d does not stop cleanly", b.id)
 			}
-			for _, c := range p.copies {
-				// If a request is being woken, the event that would do it comes no more. Only a
-				// request that no event would wake is a fault.
+			for _, c := range p.replicas {
+				// A request with a scheduled wake-up is fine, although that event will never run.
+				// Only a request that nothing would wake is a violation.
 				for _, e := range c.Waiting() {
-					if s, ok := e.Bell.(*serving); ok && !s.ringing {
+					if s, ok := e.Bell.(*pendingFetch); ok && !s.wakeScheduled {
 						w.fail("I34", "broker %d leaves a request parked", b.id)
 					}
 				}
 			}
 			b.p = nil
-			b.life++
+			b.incarnation++
 		}
 	}
 }

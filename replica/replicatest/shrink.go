@@ -2,22 +2,24 @@ package replicatest
 
 import "errors"
 
-// Shrink looks for fewer faults with which a failed seed breaks the same invariant: it
-// plays the seed again without some of them (delta debugging). play is [Run], with raft's
-// dice thrown from the seed too; it is called tries times at most. What is returned failed
-// in the same way as r, and its Faults that are not Spared are those that it takes.
+// Shrink searches for a smaller set of faults with which a failed seed violates the same invariant.
+// It reruns the seed with some faults skipped (delta debugging). play must call [Run] after seeding
+// raft's randomness from the same seed, and is called at most tries times.
+//
+// The returned result violates the same rule as r. Its faults that are not marked Spared are
+// sufficient to reproduce the violation.
 func Shrink(opt Options, r Result, tries int, play func(Options) Result) Result {
-	rule := ruleOf(r.Err)
-	needed := struckBy(r)
+	rule := violatedRule(r.Err)
+	needed := injectedFaults(r)
 	for step := max(len(needed)/2, 1); len(needed) > 0 && tries > 0; {
 		shorter := false
 		for at := 0; at < len(needed) && tries > 0; {
 			without := opt
-			without.Spare = sparing(len(r.Faults), needed, at, min(at+step, len(needed)))
+			without.Spare = skipSet(len(r.Faults), needed, at, min(at+step, len(needed)))
 			tries--
-			if got := play(without); got.Err != nil && ruleOf(got.Err) == rule {
+			if got := play(without); got.Err != nil && violatedRule(got.Err) == rule {
 				r, shorter = got, true
-				needed = struckBy(got)
+				needed = injectedFaults(got)
 				continue
 			}
 			at += step
@@ -30,8 +32,8 @@ func Shrink(opt Options, r Result, tries int, play func(Options) Result) Result 
 	return r
 }
 
-// struckBy lists the numbers of the faults that have struck.
-func struckBy(r Result) (list []int) {
+// injectedFaults returns the numbers of the faults that were not skipped.
+func injectedFaults(r Result) (list []int) {
 	for _, f := range r.Faults {
 		if !f.Spared {
 			list = append(list, f.N)
@@ -40,22 +42,22 @@ func struckBy(r Result) (list []int) {
 	return list
 }
 
-// sparing leaves out all faults up to a number but those that are needed, and of these
-// the ones from one index to another. What would come after the number is left out too.
-func sparing(last int, needed []int, from, to int) map[int]bool {
-	spare := make(map[int]bool)
+// skipSet returns an [Options.Spare] value that skips every fault except those in needed[:from] and
+// needed[to:]. It also skips the 100 faults after last, which a longer run would generate.
+func skipSet(last int, needed []int, from, to int) map[int]bool {
+	skip := make(map[int]bool)
 	for n := 1; n <= last+100; n++ {
-		spare[n] = true
+		skip[n] = true
 	}
 	for i, n := range needed {
 		if i < from || i >= to {
-			delete(spare, n)
+			delete(skip, n)
 		}
 	}
-	return spare
+	return skip
 }
 
-func ruleOf(err error) string {
+func violatedRule(err error) string {
 	if v, ok := errors.AsType[*Violation](err); ok {
 		return v.Rule
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What fails for two faults of forty is told with those two, and what fails in another
-// way meanwhile does not lead astray.
-func TestShrinkKeepsWhatItTakes(t *testing.T) {
+// A failure that depends on two of forty faults shrinks to exactly those two. A different violation
+// that appears along the way must not mislead the search.
+func TestShrinkKeepsOnlyNecessaryFaults(t *testing.T) {
 	tries := 0
 	play := func(opt Options) Result {
 		tries++
@@ -25,8 +25,8 @@ func TestShrinkKeepsWhatItTakes(t *testing.T) {
 		return r
 	}
 	got := Shrink(Options{}, play(Options{}), 200, play)
-	require.Equal(t, []int{7, 31}, struckBy(got))
-	require.Equal(t, "I1", ruleOf(got.Err))
+	require.Equal(t, []int{7, 31}, injectedFaults(got))
+	require.Equal(t, "I1", violatedRule(got.Err))
 	require.Less(t, tries, 100)
 
 	tries = 0

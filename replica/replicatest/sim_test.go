@@ -10,153 +10,154 @@ import (
 )
 
 var (
-	oneSeed   = flag.Uint64("seed", 0, "play this seed alone")
-	story     = flag.Bool("story", false, "with -seed, print every event")
-	firstSeed = flag.Uint64("first", 1, "the first of many seeds")
-	manySeeds = flag.Uint64("seeds", quickSeeds, "how many seeds to play")
-	events    = flag.Int("events", 5000, "events of a seed before its faults end")
-	limit     = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
+	seedFlag      = flag.Uint64("seed", 0, "play this seed alone")
+	storyFlag     = flag.Bool("story", false, "with -seed, print every event")
+	firstSeedFlag = flag.Uint64("first", 1, "the first of many seeds")
+	numSeedsFlag  = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
+	eventsFlag    = flag.Int("events", 5000, "events of a seed before its faults end")
+	timeLimitFlag = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
 )
 
-// onceFailed are seeds that have found something, in the product or in an excuse of the
-// observer's, and are played first. What a seed does changes with the simulator, so
-// each fault has a test of its own where it was mended.
-var onceFailed = []struct {
-	seed   uint64
-	events int
-	found  string
+// regressionSeeds once exposed a bug in the product or in the observer's checks, and run before the
+// other seeds. Any change to the simulator can change what a seed does, so each bug also has a
+// dedicated test next to its fix.
+var regressionSeeds = []struct {
+	seed     uint64
+	events   int
+	scenario string
 }{
-	{46, 5000, "a flipped bit below the recovery point, which recovery does not see"},
-	{378, 5000, "MinISR 1, where a broken disk may be the only one that counts"},
-	{568, 5000, "a Replicated topic that has given up what two power cuts took"},
-	{692, 5000, "a late registration from the disk before this one"},
-	{931, 5000, "a late registration of a dead process, which ended the living one"},
-	{1429, 5000, "the same"},
-	{2415, 5000, "a quorum-state whose name was never synced, and the power that took it"},
-	{2765, 5000, "the same"},
-	{116, 15000, "a copy that was acknowledged from the page cache, and lost with the power"},
-	{1601, 15000, "a MinISR that needs a copy which is damaged for good"},
-	{1906, 15000, "a disk that was replaced twice after it had held what was acknowledged"},
-	{18, 5000, "a flipped bit in front of a log's start, in a segment that holds that too"},
-	{43, 15000, "an unclean election that ended a reassignment, to the one who was elected"},
-	{116, 5000, "what is left of several batches, in the middle of which a log starts"},
-	{147, 5000, "a reassignment to a disk that had been replaced, before anybody could know"},
-	{197, 5000, "a follower that ended within a filler of its leader"},
-	{237, 15000, "a copy that has not got yet what has superseded its records elsewhere"},
-	{278, 5000, "a voter whose record of what is flushed had never reached the disk, and a flipped bit"},
-	{1330, 5000, "a MinISR of 1, asked for when a disk had broken that was then the only one"},
-	{1583, 5000, "a voter whose disk has rotted, and whose copies nobody can do without by now"},
-	{21004689, 5000, "a flipped bit by which one entry of a voter's log covers another"},
-	{21002453, 5000, "entries that the power left, and the record of their being synced did not outlive"},
-	{7001070, 5000, "entries of the last second before a power cut, and a flipped bit in them"},
-	{9000759, 5000, "a voter that meets the damage of its log when it drops entries"},
-	{11002152, 5000, "a leader of before an unclean election, heard by who has won it and does not know"},
-	{2495406201, 5000, "what a compaction had left of records that an unclean election gave up"},
-	{2652307761, 5000, "an operator who gave up while the controller was being replaced"},
-	{6, 5000, "two operators who have two replicas elected: both were asked for ever"},
-	{201524, 20000, "a replica behind the log's start whose metadata says that it is complete"},
-	{5644, 5000, "a bit flipped before anything was committed, in what was soon the only copy"},
-	{3601, 15000, "a leader whose log starts where nothing is committed any more, within a batch"},
-	{815330, 5000, "a record that was committed while its leader looked at a compaction"},
-	{711191, 20000, "a key whose newest record was given up, and the one before compacted away"},
-	{911144, 15000, "a controller's proposal of an earlier reign, held up by a disk that hung, in the next one"},
-	{1256, 15000, "a leader whose log begins where that of the others still has more before"},
-	{407, 15000, "what a compaction had left of records that one unclean election gave up and another brought back"},
-	{219, 15000, "a late registration of a former disk, and then a late one of the present disk"},
-	{2793, 20000, "a copy in the making that was elected, and had been told of tombstones behind its end"},
-	{3027942801, 5000, "a copy that began anew from one leader, and went on from another that had removed fewer tombstones"},
-	{3027938145, 5000, "what a compaction had left of records that were given up, and came back"},
-	{3027944129, 5000, "a topic that was asked for twice"},
-	{3605520120, 5000, "a topic that was being deleted while an operator had a leader elected"},
-	{772384, 5000, "what a compaction had left of records that were given up, between the ends of those that came after"},
-	{88213565, 5000, "what was on its way to a disk at a power cut, behind a bit that is another"},
-	{83000671, 5000, "what a copy said in its last life, heard when it had been discarded in this one"},
-	{77000397, 5000, "a ballot, while who had been elected uncleanly before had not said that it leads"},
-	{292, 15000, "a ballot in the entry in which the last of those who were asked may lead again"},
-	{77000024, 5000, "messages that were on their way when all faults had ended"},
-	{86000020, 5000, "records that were deleted, and came back with the next leader"},
-	{86000100, 5000, "the same"},
-	{86000861, 5000, "the same"},
-	{2667458392, 5000, "a ballot that did not hear that a damaged copy was sound again"},
-	{1138806068, 5000, "a copy that kept records of another history below its leader's log start"},
-	{2822551358, 5000, "a leader whose broker knew of a newer life of a follower, and could not tell it"},
-	{92003978, 5000, "a high watermark of before an unclean election, lowered with the first of two cuts"},
-	{92003979, 5000, "a log that starts within what a compaction had left, and the power that took its tail"},
-	{91005015, 5000, "a bit of what a compaction had left, before it took the place of the segments"},
-	{92502254, 5000, "a bit of the newest slot, until the power brought back what it had been"},
-	{92507554, 5000, "a copy of a deleted topic, compacted by who had not heard"},
-	{3459700842, 5000, "a bit of the synced slot, and then the power took the other"},
-	{95002809, 5000, "a bit of a copy, while another's lacked records and had not said so"},
-	{83005840, 5000, "records that one unclean election gave up and another brought back, and what had been compacted for them"},
-	{3117354849, 5000, "what a compaction had left for the sake of records that were given up, read again, and elected"},
-	{84002240, 20000, "a leader who was away since it was elected, and with it all that was deleted meanwhile"},
-	{84001061, 20000, "the same"},
-	{95010019, 5000, "a bit of the newest slot, where the other was of before a compaction"},
-	{3408113641, 5000, "a batch that is sent again just after its other copies were discarded"},
-	{1644831705, 5000, "an unclean election of a copy with a flipped bit"},
-	{701031, 5000, "a log that was cut, and then found a flipped bit"},
-	{599143588, 5000, "a flipped slot that a power cut restores two restarts later"},
-	{2885777751, 5000, "a delayed crash that struck after all faults had ended"},
+	{46, 5000, "a flipped bit below the recovery point, which recovery does not detect"},
+	{378, 5000, "with MinISR 1, a damaged disk may hold the only complete replica"},
+	{568, 5000, "a Replicated topic abandoned records lost in two power failures"},
+	{692, 5000, "a delayed registration from the broker's previous disk"},
+	{931, 5000, "a delayed registration of a dead process stopped the running one"},
+	{1429, 5000, "same as the previous seed"},
+	{2415, 5000, "a power failure lost a quorum-state file whose directory entry was never synced"},
+	{2765, 5000, "same as the previous seed"},
+	{116, 15000, "a replica acknowledged records from the page cache and lost them in a power failure"},
+	{1601, 15000, "MinISR requires a replica that is permanently damaged"},
+	{1906, 15000, "a disk was replaced twice after it had held acknowledged records"},
+	{18, 5000, "a flipped bit below the log start, in the segment that contains the log start"},
+	{43, 15000, "an unclean election ended a reassignment to the elected replica"},
+	{116, 5000, "a log starts in the middle of the compacted remnant of several batches"},
+	{147, 5000, "a reassignment to a broker whose disk replacement was not known yet"},
+	{197, 5000, "a follower's log ended inside one of its leader's filler batches"},
+	{237, 15000, "a replica has not yet received the records that superseded its own on other replicas"},
+	{278, 5000, "a flipped bit on a voter whose flushed-offset checkpoint had never reached the disk"},
+	{1330, 5000, "MinISR was lowered to 1 while a damaged disk held what became the only complete replica"},
+	{1583, 5000, "a voter with a corrupt disk holds replicas that the cluster has come to depend on"},
+	{21004689, 5000, "a flipped bit made one entry of a voter's log overlap another"},
+	{21002453, 5000, "entries survived a power failure, but the record that they were synced did not"},
+	{7001070, 5000, "a flipped bit in entries written during the last second before a power failure"},
+	{9000759, 5000, "a voter finds the corruption in its log while dropping entries"},
+	{11002152, 5000, "the winner of an unclean election, unaware that it has won, hears from the previous leader"},
+	{2495406201, 5000, "compacted remnants of records that an unclean election abandoned"},
+	{2652307761, 5000, "an operator gave up during a controller failover"},
+	{6, 5000, "two operators requested the election of different replicas, and both requests repeated forever"},
+	{201524, 20000, "a replica is behind the leader's log start while its metadata says that it is complete"},
+	{5644, 5000, "a bit was flipped before anything was committed, in what soon became the only replica"},
+	{3601, 15000, "a leader's log starts inside a batch, at an offset that is no longer committed"},
+	{815330, 5000, "a record was committed while its leader's compaction was being checked"},
+	{711191, 20000, "a key's latest record was abandoned after compaction had removed the previous one"},
+	{911144, 15000, "a hung disk delayed a controller's proposal from an earlier term into the next one"},
+	{1256, 15000, "a leader's log starts above the log start of the other replicas"},
+	{407, 15000, "compacted remnants of records that one unclean election abandoned and another restored"},
+	{219, 15000, "a delayed registration from a previous disk, followed by one from the current disk"},
+	{2793, 20000, "a replica was elected during its rebuild, having been told of tombstones beyond its log end"},
+	{3027942801, 5000, "a replica started its rebuild from one leader, and continued from another that had removed fewer tombstones"},
+	{3027938145, 5000, "compacted remnants of records that were abandoned and later restored"},
+	{3027944129, 5000, "the creation of a topic was requested twice"},
+	{3605520120, 5000, "a topic was being deleted while an operator requested an election"},
+	{772384, 5000, "compacted remnants of abandoned records, between the end offsets of the batches that replaced them"},
+	{88213565, 5000, "a write was in flight during a power failure, after a flipped bit in the same log"},
+	{83000671, 5000, "a message from a replica's previous incarnation arrived after the replica had been discarded"},
+	{77000397, 5000, "a balanced election while the winner of an unclean election had not yet reported that it leads"},
+	{292, 15000, "a balanced election in the same entry that activates the last queried replica"},
+	{77000024, 5000, "messages were still in flight when all faults had ended"},
+	{86000020, 5000, "deleted records reappeared with the next leader"},
+	{86000100, 5000, "same as the previous seed"},
+	{86000861, 5000, "same as the previous seed"},
+	{2667458392, 5000, "a balanced election did not learn that a damaged replica was intact again"},
+	{1138806068, 5000, "a replica kept records of an abandoned history below its leader's log start"},
+	{2822551358, 5000, "a broker knew of a follower's newer incarnation, but could not pass that on to its leader replica"},
+	{92003978, 5000, "a high watermark from before an unclean election was lowered by the first of two truncations"},
+	{92003979, 5000, "a log starts inside a compacted remnant, and a power failure removed its tail"},
+	{91005015, 5000, "a flipped bit in a compaction's output before it replaced the segments"},
+	{92502254, 5000, "a flipped bit in the newest checkpoint slot, until a power failure restored its earlier contents"},
+	{92507554, 5000, "a broker compacted a replica of a deleted topic before learning of the deletion"},
+	{3459700842, 5000, "a flipped bit in the synced checkpoint slot, after which a power failure lost the other slot"},
+	{95002809, 5000, "a flipped bit in one replica while another had lost records and not yet reported that"},
+	{83005840, 5000, "one unclean election abandoned records and another restored them, after they had caused compaction"},
+	{3117354849, 5000, "a log compacted because of records that were later abandoned was read again and elected"},
+	{84002240, 20000, "a leader was unavailable from its election onward, and missed the deletions in the meantime"},
+	{84001061, 20000, "same as the previous seed"},
+	{95010019, 5000, "a flipped bit in the newest checkpoint slot, while the other slot predated a compaction"},
+	{3408113641, 5000, "a batch was resent just after its other replicas were discarded"},
+	{1644831705, 5000, "an unclean election of a replica with a flipped bit"},
+	{701031, 5000, "a log was truncated and then found a flipped bit"},
+	{599143588, 5000, "a power failure restores a corrupt checkpoint slot two restarts later"},
+	{2885777751, 5000, "a delayed crash happened after all faults had ended"},
 }
 
-// play plays a seed, with raft's own dice from it too. So no test here is parallel.
-func play(t *testing.T, opt Options) Result {
+// runSeed runs one seed, and also seeds the global randomness that raft uses. Tests that call it
+// therefore cannot be parallel.
+func runSeed(t *testing.T, opt Options) Result {
 	t.Helper()
 	cryptotest.SetGlobalRandom(t, opt.Seed)
 	return Run(opt)
 }
 
-// Seeds are played, and after every event of theirs no invariant is broken; one in
-// twenty is played twice, and must come out the same.
+// TestSim runs the regression seeds and a range of other seeds, none of which may violate an
+// invariant. Every twentieth seed of the range runs twice and must produce the same trace.
 func TestSim(t *testing.T) {
-	if *oneSeed != 0 {
-		opt := Options{Seed: *oneSeed, Events: *events}
-		if *story {
+	if *seedFlag != 0 {
+		opt := Options{Seed: *seedFlag, Events: *eventsFlag}
+		if *storyFlag {
 			opt.Story = func(line string) { fmt.Println(line) }
 		}
-		r := play(t, opt)
+		r := runSeed(t, opt)
 		t.Logf("seed %d: %d events in %v of the cluster's time, %d faults, %+v, hash %x", r.Seed, r.Events, r.Virtual, len(r.Faults), r.Counts, r.Hash)
 		if r.Err != nil {
-			report(t, opt, r)
+			reportFailure(t, opt, r)
 		}
 		return
 	}
-	for _, s := range onceFailed {
+	for _, s := range regressionSeeds {
 		opt := Options{Seed: s.seed, Events: s.events}
-		if r := play(t, opt); r.Err != nil {
-			report(t, opt, r)
+		if r := runSeed(t, opt); r.Err != nil {
+			reportFailure(t, opt, r)
 		}
 	}
-	n := *manySeeds
+	n := *numSeedsFlag
 	if testing.Short() {
 		n = min(n, 20)
 	}
-	playMany(t, n)
+	runSeedRange(t, n)
 }
 
-func playMany(t *testing.T, n uint64) {
-	begun := time.Now()
+func runSeedRange(t *testing.T, n uint64) {
+	started := time.Now()
 	var total Counts
 	played, sum := 0, 0
-	for seed := *firstSeed; seed < *firstSeed+n && (*limit == 0 || time.Since(begun) < *limit); seed++ {
-		opt := Options{Seed: seed, Events: *events}
-		r := play(t, opt)
+	for seed := *firstSeedFlag; seed < *firstSeedFlag+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
+		opt := Options{Seed: seed, Events: *eventsFlag}
+		r := runSeed(t, opt)
 		if r.Err != nil {
-			report(t, opt, r)
+			reportFailure(t, opt, r)
 			continue
 		}
 		if seed%20 == 0 {
-			if again := play(t, opt); again.Hash != r.Hash {
-				t.Errorf("seed %d: its trace is another when it is played again", seed)
+			if rerun := runSeed(t, opt); rerun.Hash != r.Hash {
+				t.Errorf("seed %d: a second run produced a different trace", seed)
 			}
 		}
 		played++
 		sum += r.Events
 		total.add(r.Counts)
 	}
-	t.Logf("%d seeds, %d events, %.0f a second: %+v", played, sum, float64(sum)/time.Since(begun).Seconds(), total)
+	t.Logf("%d seeds, %d events, %.0f a second: %+v", played, sum, float64(sum)/time.Since(started).Seconds(), total)
 	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.Unguaranteed > played) {
-		t.Errorf("there is too little to see: %+v", total)
+		t.Errorf("the seeds exercised too little: %+v", total)
 	}
 }
 
@@ -182,17 +183,17 @@ func (c *Counts) add(o Counts) {
 	c.Unguaranteed += o.Unguaranteed
 }
 
-// report tells how a seed failed: which faults it took, and the end of its trace.
-func report(t *testing.T, opt Options, r Result) {
+// reportFailure shrinks a failed seed, and reports the remaining faults and the end of the trace.
+func reportFailure(t *testing.T, opt Options, r Result) {
 	t.Helper()
 	first := r.Err
-	r = Shrink(opt, r, 200, func(o Options) Result { return play(t, o) })
+	r = Shrink(opt, r, 200, func(o Options) Result { return runSeed(t, o) })
 	var b strings.Builder
 	for _, f := range r.Faults {
 		if !f.Spared {
 			fmt.Fprintf(&b, "  %v\n", f)
 		}
 	}
-	t.Errorf("seed %d breaks %v\nwith these faults alone it breaks %v\n%sthe end of its trace then:\n%s\nplay it again: go test ./replica/replicatest -run Sim -seed=%d -events=%d -story",
-		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, *events)
+	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -story",
+		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, *eventsFlag)
 }

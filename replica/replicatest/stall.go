@@ -7,141 +7,146 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A stall is a connection on which nothing moves for a while. A message that is on its way
-// then, or is sent into the stall, arrives when the stall is over, if its receiver still lives.
-// By then its sender may be dead, and have been heard on another connection in a later life.
+// A stall is a period in which a connection delivers nothing. Messages that are in flight or sent
+// during the stall arrive after it ends, if the receiving process is still alive. By then the
+// sender may have died, and its next incarnation may have been heard on a new connection.
 type stall struct {
-	w    *World
-	life int    // of the sender; in a later one it has another connection
-	ends moment // at which it is over, at the latest when its time is
-	over bool
-	held []func()
+	w            *World
+	incarnation  int    // of the sender; later incarnations use a new connection
+	endTrigger   moment // trigger that ends the stall before its timeout, if any
+	ended        bool
+	heldMessages []func()
 }
 
-// A passage is the way of one message.
-type passage struct {
-	from *broker // nil: a client
-	life int     // of from, in which it was sent
-	to   *broker // nil: a client
+// A route identifies the sender and receiver of one message.
+type route struct {
+	from            *broker // nil for a client
+	fromIncarnation int     // the sender's incarnation when it sent the message
+	to              *broker // nil for a client
 }
 
-// arrive plans the arrival of a message, which waits while its connection stalls.
-func (w *World) arrive(by passage, delay time.Duration, need need, what string, do func()) {
-	if by.from == nil || by.to == nil || by.from == by.to {
-		w.at(delay, by.to, need, what, do)
+// deliver schedules the arrival of a message. If the connection is stalled at that time, the
+// message is held until the stall ends.
+func (w *World) deliver(r route, delay time.Duration, needs precondition, label string, do func()) {
+	if r.from == nil || r.to == nil || r.from == r.to {
+		w.schedule(delay, r.to, needs, label, do)
 		return
 	}
-	w.at(delay, by.to, need, what, func() {
-		s := w.links.stallOf(by.from.id, by.to.id)
-		if s == nil || by.life > s.life {
+	w.schedule(delay, r.to, needs, label, func() {
+		s := w.network.activeStall(r.from.id, r.to.id)
+		if s == nil || r.fromIncarnation > s.incarnation {
 			do()
 			return
 		}
-		life := by.to.life
-		s.held = append(s.held, func() {
-			if by.to.life == life {
-				w.arrive(by, w.delay(), need, what, do)
+		incarnation := r.to.incarnation
+		s.heldMessages = append(s.heldMessages, func() {
+			if r.to.incarnation == incarnation {
+				w.deliver(r, w.messageDelay(), needs, label, do)
 			}
 		})
 	})
 }
 
-// stall holds back, for a time or until a moment of its sender's, what a broker has to say
-// to another in its present life.
-func (w *World) stall(from, to *broker, lasts time.Duration, ends moment) {
-	s := &stall{w: w, life: from.life, ends: ends}
-	w.links.stalls[w.links.at(from.id, to.id)] = s
-	w.at(lasts, nil, always, "moves", s.end)
+// stallLink holds back the messages from a broker's current incarnation to another broker. The
+// stall ends after the given duration, or when a later incarnation of the sender reaches
+// endTrigger.
+func (w *World) stallLink(from, to *broker, duration time.Duration, endTrigger moment) {
+	s := &stall{w: w, incarnation: from.incarnation, endTrigger: endTrigger}
+	w.network.stalls[w.network.linkIndex(from.id, to.id)] = s
+	w.schedule(duration, nil, needsNothing, "moves", s.end)
 }
 
-// end lets go what was held back.
+// end ends the stall and releases the held messages.
 func (s *stall) end() {
-	if s.over {
+	if s.ended {
 		return
 	}
-	s.over = true
-	for _, move := range s.held {
-		move()
+	s.ended = true
+	for _, release := range s.heldMessages {
+		release()
 	}
-	s.held = nil
+	s.heldMessages = nil
 }
 
-// stallOf is the stall of the way between two, or nil.
-func (l *links) stallOf(from, to partition.BrokerID) *stall {
-	if s := l.stalls[l.at(from, to)]; s != nil && !s.over {
+// activeStall returns the stall of a link, or nil if the link is not stalled.
+func (l *network) activeStall(from, to partition.BrokerID) *stall {
+	if s := l.stalls[l.linkIndex(from, to)]; s != nil && !s.ended {
 		return s
 	}
 	return nil
 }
 
-// happensTo ends the stalls that wait for a moment of their sender's, soon after it.
-func (l *links) happensTo(who *broker, what moment) {
-	for to := range partition.BrokerID(l.n) {
-		if s := l.stallOf(who.id, to); s != nil && s.ends == what && s.life < who.life {
-			late := who.w.net.Float64()
-			who.w.at(time.Duration(late*late*float64(20*time.Millisecond)), nil, always, "moves", s.end)
+// releaseStalls is called when a broker reaches a trigger. Shortly afterwards, it ends the stalls
+// of that broker's earlier incarnations that wait for this trigger.
+func (l *network) releaseStalls(b *broker, trigger moment) {
+	for to := range partition.BrokerID(l.nodes) {
+		if s := l.activeStall(b.id, to); s != nil && s.endTrigger == trigger && s.incarnation < b.incarnation {
+			x := b.w.netRand.Float64()
+			b.w.schedule(time.Duration(x*x*float64(20*time.Millisecond)), nil, needsNothing, "moves", s.end)
 		}
 	}
 }
 
-// holdAll stalls all that a broker says, for a time or until it is registered again.
-func (w *World) holdAll(b *broker) {
-	ends := []moment{anyMoment, registered}[w.net.IntN(2)]
-	lasts := time.Duration(math.Exp(w.net.Float64()*math.Log(2000)) * float64(time.Millisecond))
-	if ends != anyMoment {
-		lasts = 2 * time.Second
+// stallOutgoing stalls a broker's links to all other brokers, either for a random time or until the
+// broker has registered again.
+func (w *World) stallOutgoing(b *broker) {
+	endTrigger := []moment{noTrigger, triggerRegister}[w.netRand.IntN(2)]
+	duration := time.Duration(math.Exp(w.netRand.Float64()*math.Log(2000)) * float64(time.Millisecond))
+	if endTrigger != noTrigger {
+		duration = 2 * time.Second
 	}
 	for _, o := range w.brokers {
 		if o != b {
-			w.stall(b, o, lasts, ends)
+			w.stallLink(b, o, duration, endTrigger)
 		}
 	}
 }
 
-// fade has nothing arrive any more of what a broker says, and then ends it.
-func (w *World) fade(f Fault, b *broker) {
+// stallThenKill stalls a broker's outgoing messages, and kills the broker shortly afterwards.
+func (w *World) stallThenKill(f Fault, b *broker) {
 	if b.p == nil {
 		return
 	}
-	w.holdAll(b)
-	dice := f.dice()
-	w.at(span(dice, 0, 200*time.Millisecond), b, always, "faded", func() {
-		if w.calm { // a later crash could undo the operator's only rescue
+	w.stallOutgoing(b)
+	rng := f.newRand()
+	w.schedule(randomDuration(rng, 0, 200*time.Millisecond), b, needsNothing, "faded", func() {
+		if w.faultsEnded { // a later crash could undo the operator's final elections
 			return
 		}
-		switch dice.IntN(3) {
+		switch rng.IntN(3) {
 		case 0:
-			b.end(false, nil)
+			b.kill(false, nil)
 		case 1:
-			b.end(true, f.losses())
+			b.kill(true, f.powerLossRand())
 		case 2:
-			w.wipe(b, false)
+			w.wipeDisk(b, false)
 		}
 	})
 }
 
-// stallOne stalls what goes from a broker to another, to the controller, or to anybody.
-func (w *World) stallOne(f Fault, b *broker) {
-	dice := f.dice()
+// stallRandomLinks stalls a link between two brokers, a link to or from the controller, or all
+// outgoing links of one broker.
+func (w *World) stallRandomLinks(f Fault, b *broker) {
+	rng := f.newRand()
 	from, to := b, w.broker(f.Other)
-	if dice.IntN(2) == 0 {
+	if rng.IntN(2) == 0 {
 		from, to = to, from
 	}
-	all, way := dice.IntN(2) == 0, dice.IntN(3)
+	all, direction := rng.IntN(2) == 0, rng.IntN(3)
 	for _, o := range w.brokers {
 		switch {
 		case o == from:
 		case all:
-			w.stall(from, o, f.For, anyMoment)
-		case way > 0 && o.controls():
+			w.stallLink(from, o, f.For, noTrigger)
+		case direction > 0 && o.isController():
 			to = o
 		}
 	}
 	switch {
 	case all:
-	case way == 1:
-		w.stall(to, from, f.For, anyMoment)
+	case direction == 1:
+		w.stallLink(to, from, f.For, noTrigger)
 	default:
-		w.stall(from, to, f.For, anyMoment)
+		w.stallLink(from, to, f.For, noTrigger)
 	}
 }

@@ -10,121 +10,123 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// A stream is what a client sends to one partition. It runs the machine that producers run.
-type stream struct {
-	c       *client
-	id      partition.ID
-	part    *part
-	window  window.Window
-	flights []*flight // on their way, the oldest first
-	sent    int       // batches
+// A producerStream is the sequence of batches that one client sends to one partition. It runs the
+// same [window.Window] state machine as the real producer.
+type producerStream struct {
+	c         *client
+	id        partition.ID
+	partition *partitionModel
+	window    window.Window
+	inFlight  []*inFlightBatch // batches without a final outcome, oldest first
+	submitted int              // number of batches submitted so far
 }
 
-// A flight is one batch on its way.
-type flight struct {
+// An inFlightBatch is a batch that has no final outcome yet.
+type inFlightBatch struct {
 	window.Flight
-	op      *op
-	builder *log.Builder
-	until   time.Duration // when it is given up
-	out     bool          // an attempt is under way, or about to begin
+	batch          *sentBatch
+	builder        *log.Builder
+	retryDeadline  time.Duration // no retry is scheduled after this time
+	attemptPending bool          // an attempt is in flight or scheduled
 
-	verdict window.Verdict // of the last attempt
-	resp    partition.ProduceResponse
-	sum     uint64 // of what it sent
+	verdict  window.Verdict // result of the latest attempt
+	resp     partition.ProduceResponse
+	checksum uint64 // checksum of the batch in the latest attempt
 }
 
-// stream returns the client's stream to a partition.
-func (c *client) stream(id partition.ID) *stream {
+// stream returns the client's stream for a partition, creating it if necessary.
+func (c *client) stream(id partition.ID) *producerStream {
 	s := c.streams[id]
 	if s == nil {
-		s = &stream{c: c, id: id, part: c.w.watch.parts[id]}
-		draw := func() int64 { return 1 + c.rng.Int64N(math.MaxInt64) }
-		if !c.repeats {
-			draw = nil
+		s = &producerStream{c: c, id: id, partition: c.w.observer.partitions[id]}
+		newProducerID := func() int64 { return 1 + c.rng.Int64N(math.MaxInt64) }
+		if !c.idempotent {
+			newProducerID = nil
 		}
-		s.window = window.New(draw)
+		s.window = window.New(newProducerID)
 		c.streams[id] = s
 	}
 	return s
 }
 
-// leave sends a batch beside those that are on their way.
-func (s *stream) leave(o *op, b *log.Builder) {
+// submit adds a batch to the window and sends it without waiting for earlier batches.
+func (s *producerStream) submit(sent *sentBatch, b *log.Builder) {
 	w := s.c.w
-	s.sent++
-	o.stream, o.serial = s, s.sent
-	f := &flight{op: o, builder: b, until: w.now}
-	if s.c.repeats {
-		f.until += span(s.c.rng, time.Second, 8*time.Second)
+	s.submitted++
+	sent.stream, sent.serial = s, s.submitted
+	f := &inFlightBatch{batch: sent, builder: b, retryDeadline: w.now}
+	if s.c.idempotent {
+		f.retryDeadline += randomDuration(s.c.rng, time.Second, 8*time.Second)
 	}
 	s.window.Add(w.clock(), &f.Flight, b.Count())
-	s.flights = append(s.flights, f)
+	s.inFlight = append(s.inFlight, f)
 	s.attempt(f)
 }
 
-// attempt sends a batch once, to the leader that some broker knows of.
-func (s *stream) attempt(f *flight) {
+// attempt sends a batch once, to the leader according to a random broker's metadata.
+func (s *producerStream) attempt(f *inFlightBatch) {
 	w := s.c.w
-	f.out = true
+	f.attemptPending = true
 	if m := s.window.Begin(&f.Flight); m.ID != 0 {
 		f.builder.Identify(m.ID, m.Epoch, m.First)
 	}
 	batch := slices.Clone(f.builder.Build())
-	f.sum = sumOf(batch)
-	if !slices.Contains(f.op.sums, f.sum) {
-		f.op.sums = append(f.op.sums, f.sum)
-		s.part.ops[f.sum] = f.op
+	f.checksum = batchChecksum(batch)
+	if !slices.Contains(f.batch.checksums, f.checksum) {
+		f.batch.checksums = append(f.batch.checksums, f.checksum)
+		s.partition.sentBatches[f.checksum] = f.batch
 	}
-	to, epoch := s.c.leader(s.id)
+	to, epoch := s.c.lookupLeader(s.id)
 	if to == partition.NoBroker {
-		f.verdict, f.out = s.window.NotSent(), false
-		s.settle()
+		f.verdict, f.attemptPending = s.window.NotSent(), false
+		s.advance()
 		return
 	}
-	req := partition.ProduceRequest{ID: s.id, Epoch: epoch, Acks: f.op.acks, TimeoutMs: 500}
-	w.call(nil, to, "produce", awake, 700*time.Millisecond, func(q *process, answer func(any)) {
-		q.produce(req, batch, func(r partition.ProduceResponse) { answer(r) })
+	req := partition.ProduceRequest{ID: s.id, Epoch: epoch, Acks: f.batch.acks, TimeoutMs: 500}
+	w.call(nil, to, "produce", needsProcess, 700*time.Millisecond, func(q *process, respond func(any)) {
+		q.produce(req, batch, func(r partition.ProduceResponse) { respond(r) })
 	}, func(v any, err error) {
-		f.out = false
+		f.attemptPending = false
 		if r, ok := v.(partition.ProduceResponse); err == nil && ok {
 			f.resp, f.verdict = r, s.window.Answered(&f.Flight, r.Code)
 		} else {
 			f.verdict = s.window.Lost(&f.Flight)
 		}
-		s.settle()
+		s.advance()
 	})
 }
 
-// settle ends the batches that have a result, in order, and sends the oldest of the others again.
-func (s *stream) settle() {
+// advance completes the batches that have a final outcome, in order. If the oldest remaining batch
+// has failed, it schedules a retry.
+func (s *producerStream) advance() {
 	w := s.c.w
-	for len(s.flights) > 0 && !s.flights[0].out {
-		f := s.flights[0]
-		if f.verdict == window.Retry && w.now < f.until {
-			f.out = true
-			w.at(span(s.c.rng, time.Millisecond, 100*time.Millisecond), nil, always, "client", func() { s.attempt(f) })
+	for len(s.inFlight) > 0 && !s.inFlight[0].attemptPending {
+		f := s.inFlight[0]
+		if f.verdict == window.Retry && w.now < f.retryDeadline {
+			f.attemptPending = true
+			w.schedule(randomDuration(s.c.rng, time.Millisecond, 100*time.Millisecond), nil, needsNothing, "client", func() { s.attempt(f) })
 			return
 		}
-		f.end(s.part)
-		s.flights = s.flights[1:]
+		f.complete(s.partition)
+		s.inFlight = s.inFlight[1:]
 		s.window.RemoveOldest(f.verdict == window.Written)
 	}
 }
 
-// end tells the observer what the sender of a batch was told.
-func (f *flight) end(p *part) {
-	o := f.op
+// complete records the batch's final outcome and reports it to the observer.
+func (f *inFlightBatch) complete(p *partitionModel) {
+	sent := f.batch
 	switch {
 	case f.verdict == window.Written:
-		o.outcome, o.first = acked, f.resp.First
-		if f.resp.Epoch >= p.since {
-			p.w.watch.ackedTo(p, o, f.sum)
+		sent.outcome, sent.first = outcomeAcked, f.resp.First
+		if f.resp.Epoch >= p.lossyEpoch {
+			p.w.observer.onProduceAcked(p, sent, f.checksum)
 		}
 	case f.InDoubt():
-		o.outcome = unknown
-		p.w.watch.counts.Unknown++
+		sent.outcome = outcomeUnknown
+		p.w.observer.counts.Unknown++
 	default:
-		o.outcome, o.code = refused, f.resp.Code
-		p.w.watch.refusedTo(p, o)
+		sent.outcome, sent.code = outcomeRejected, f.resp.Code
+		p.w.observer.onProduceRejected(p, sent)
 	}
 }

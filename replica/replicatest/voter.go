@@ -9,21 +9,22 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// votes is what a process keeps for its engine.
-type votes struct {
-	alarm   int // the newest; older ones do not ring
-	waiting map[quorum.Token]func(error)
-	decided []decided
-	term    log.Epoch // that the controller was last looked at in
+// quorumState is the state that a process keeps as the host of its quorum engine.
+type quorumState struct {
+	timerSeq  int // incremented by each Wake call, which cancels earlier timers
+	callbacks map[quorum.Token]func(error)
+	results   []proposalResult
+	term      log.Epoch // the term that syncControllerTerm last saw
 }
 
-type decided struct {
+type proposalResult struct {
 	token quorum.Token
 	err   error
 }
 
-// drive hands the engine an input, and lets it work until it rests.
-func (p *process) drive(input func()) {
+// driveQuorum calls input, which passes an input to the quorum engine, and then runs the engine
+// until it has no more work.
+func (p *process) driveQuorum(input func()) {
 	if p.dead {
 		return
 	}
@@ -31,7 +32,7 @@ func (p *process) drive(input func()) {
 	for {
 		worked, err := p.engine.Work()
 		if err != nil {
-			p.w.watch.voted(p)
+			p.w.observer.checkQuorumLeader(p)
 			if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
 				err = p.dir.MarkOld(proof.Unwrap())
 			}
@@ -42,26 +43,26 @@ func (p *process) drive(input func()) {
 			break
 		}
 	}
-	p.w.watch.voted(p)
-	list := p.votes.decided
-	p.votes.decided = nil
+	p.w.observer.checkQuorumLeader(p)
+	list := p.quorum.results
+	p.quorum.results = nil
 	for _, d := range list {
-		if done := p.votes.waiting[d.token]; done != nil {
-			delete(p.votes.waiting, d.token)
+		if done := p.quorum.callbacks[d.token]; done != nil {
+			delete(p.quorum.callbacks, d.token)
 			done(d.err)
 		}
 	}
-	if st := p.engine.Status(); st.Leading != p.control.Leading() || st.Term != p.votes.term {
-		p.w.at(span(p.w.rng, 0, 300*time.Microsecond), p.b, awake, "elected", p.watchQuorum)
+	if st := p.engine.Status(); st.Leading != p.controller.Leading() || st.Term != p.quorum.term {
+		p.w.schedule(randomDuration(p.w.rng, 0, 300*time.Microsecond), p.b, needsProcess, "elected", p.syncControllerTerm)
 	}
 }
 
-func (p *process) ticks() {
-	p.w.at(tick, p.b, disk, "tick", func() {
+func (p *process) scheduleQuorumTicks() {
+	p.w.schedule(tickInterval, p.b, needsDisk, "tick", func() {
 		if p.engine.NeedsTicks() {
-			p.drive(p.engine.Tick)
+			p.driveQuorum(p.engine.Tick)
 		}
-		p.ticks()
+		p.scheduleQuorumTicks()
 	})
 }
 
@@ -71,19 +72,19 @@ func (p *process) Send(m quorum.Message) bool {
 		return false
 	}
 	data := m.Bytes()
-	p.w.call(p.b, m.To, "quorum", disk, callTime, func(q *process, answer func(any)) {
-		q.drive(func() {
+	p.w.call(p.b, m.To, "quorum", needsDisk, requestTimeout, func(q *process, respond func(any)) {
+		q.driveQuorum(func() {
 			if b, err := q.engine.Step(data); err == nil {
-				answer(b)
+				respond(b)
 			}
 		})
 	}, func(v any, err error) {
 		b, _ := v.([]byte)
 		if err == nil && len(b) == 3 && b[2] == 0 {
-			return // a post was taken: the engine has no interest in that
+			return // a plain "accepted" ack, which the engine does not need
 		}
-		p.w.at(0, p.b, disk, "answered", func() {
-			p.drive(func() { p.engine.Answered(m, b, err) })
+		p.w.schedule(0, p.b, needsDisk, "answered", func() {
+			p.driveQuorum(func() { p.engine.Answered(m, b, err) })
 		})
 	})
 	return true
@@ -91,34 +92,34 @@ func (p *process) Send(m quorum.Message) bool {
 
 // Decided implements [quorum.Host].
 func (p *process) Decided(token quorum.Token, _ log.Offset, err error) {
-	p.votes.decided = append(p.votes.decided, decided{token, err})
+	p.quorum.results = append(p.quorum.results, proposalResult{token, err})
 }
 
 // Wake implements [quorum.Host].
 func (p *process) Wake(after time.Duration) {
-	p.votes.alarm++
-	alarm := p.votes.alarm
+	p.quorum.timerSeq++
+	seq := p.quorum.timerSeq
 	if after < 0 {
 		return
 	}
-	p.w.at(after, p.b, disk, "wake", func() {
-		if alarm == p.votes.alarm {
-			p.drive(p.engine.Wake)
+	p.w.schedule(after, p.b, needsDisk, "wake", func() {
+		if seq == p.quorum.timerSeq {
+			p.driveQuorum(p.engine.Wake)
 		}
 	})
 }
 
 // Propose implements [control.Host].
 func (p *process) Propose(term log.Epoch, data []byte) {
-	dropped := func() { p.command(control.Dropped{Term: term}) }
-	p.w.at(span(p.w.rng, 0, 200*time.Microsecond), p.b, disk, "propose", func() {
-		p.drive(func() {
+	dropped := func() { p.stepController(control.Dropped{Term: term}) }
+	p.w.schedule(randomDuration(p.w.rng, 0, 200*time.Microsecond), p.b, needsDisk, "propose", func() {
+		p.driveQuorum(func() {
 			token, err := p.engine.Propose(term, data)
 			if err != nil {
-				p.w.at(0, p.b, awake, "dropped", dropped)
+				p.w.schedule(0, p.b, needsProcess, "dropped", dropped)
 				return
 			}
-			p.votes.waiting[token] = func(err error) {
+			p.quorum.callbacks[token] = func(err error) {
 				if err != nil && !errors.Is(err, quorum.ErrOutcomeUnknown) {
 					dropped()
 				}

@@ -11,111 +11,128 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// Options says what to run.
+// Options configures a simulation run.
 type Options struct {
 	Seed   uint64
-	Events int // before faults end; zero means 5,000
+	Events int // number of events before fault injection ends; 0 means 5,000
 
-	// Spare leaves faults out, by their number in [Result.Faults] of the seed's first
-	// run: what fails without them needs them not.
+	// Spare holds the numbers ([Fault.N]) of the faults to skip. [Shrink] uses it to find out which
+	// faults a failure depends on.
 	Spare map[int]bool
 
-	// Story is told of each event, for people; nil for none.
+	// Story, if not nil, is called with every trace line and with extra diagnostics for human
+	// readers.
 	Story func(line string)
 }
 
-// A Result is what became of a seed.
+// A Result is the outcome of running one seed.
 type Result struct {
 	Seed    uint64
 	Events  int
-	Virtual time.Duration // that passed in the cluster
-	Hash    uint64        // of the trace
-	Err     error         // the first invariant that broke, or nil
-	Faults  []Fault       // that struck, or would have, in order
-	Trace   []string      // the end of it
+	Virtual time.Duration // virtual time that elapsed
+	Hash    uint64        // hash of the entire trace
+	Err     error         // the first invariant violation, or nil
+	Faults  []Fault       // all generated faults in order, including skipped ones
+	Trace   []string      // the last lines of the trace
 	Counts  Counts
 }
 
-// Counts says how much there was to see.
+// Counts measures how much activity a run had, so that tests can detect a simulation that exercises
+// too little.
 type Counts struct {
-	Acked, Refused, Unknown, Read, Epochs, Crashes, Committed, Wishes, Removed, Unclean, Balanced, Settled, Deleted, Cold, Compacted, Anew int
+	Acked     int // acks=all batches acknowledged to a producer
+	Refused   int // batches that were definitely rejected
+	Unknown   int // batches whose outcome the producer never learned
+	Read      int // records read by consumers
+	Epochs    int // elections that changed a partition's leader
+	Crashes   int // processes that were killed or crashed
+	Committed int // batches committed
+	Wishes    int // successful admin requests to the controller
+	Removed   int // replicas removed from a broker
+	Unclean   int // unclean elections
+	Balanced  int // balanced elections that lost committed records
+	Settled   int // checks of a compacted key against the winner of a lossy election
+	Deleted   int // record deletions confirmed to an operator
+	Cold      int // responses to incremental fetches
+	Compacted int // records removed by compaction
+	Anew      int // replicas discarded in order to be rebuilt
 
-	Restored     int // old directories that came back
+	Restored     int // disks rolled back to an earlier snapshot
 	Incomplete   int // replicas that the controller found to lack committed records
-	Unguaranteed int // seeds that ended early, because no complete replica was available after that
+	Unguaranteed int // runs that ended early because no complete replica was available after a rollback
 }
 
-// A World is one cluster, with its clients, its faults and its observer.
+// A World is one simulated cluster, with its clients, its fault injector and its observer.
 type World struct {
-	opt     Options
-	now     time.Duration
-	events  heap
-	serial  uint64
-	popped  int
-	brokers []*broker
-	setup   setup
-	calm    bool // faults have ended
-	rescued bool // and an operator has looked at what is left
+	opt                     Options
+	now                     time.Duration
+	queue                   eventQueue
+	lastSeq                 uint64
+	eventsRun               int
+	brokers                 []*broker
+	config                  clusterConfig
+	faultsEnded             bool // the run is in its final phase, without new faults
+	finalElectionsRequested bool // the operator has requested the final unclean elections
 
-	// Each concern draws from a stream of its own, so that leaving out a fault changes
-	// little of the rest.
-	rng, net, disks *rand.Rand
+	// The network, the disks and everything else use separate random number generators, so that
+	// skipping one fault changes the rest of the run as little as possible.
+	rng, netRand, diskRand *rand.Rand
 
 	rollback rollback
 
-	links   links
-	faults  *faults
-	clients []*client
-	watch   *observer
+	network  network
+	faults   *faultInjector
+	clients  []*client
+	observer *observer
 
-	hash uint64
-	ring [512]mark
-	n    int // marks so far
-	err  error
+	traceHash uint64
+	traceRing [512]traceEntry
+	traceLen  int // total number of trace entries so far
+	err       error
 }
 
-// A setup is what a seed's cluster is like.
-type setup struct {
+// A clusterConfig holds the randomly chosen properties of one seed's cluster.
+type clusterConfig struct {
 	voters []partition.BrokerID
 	topics []partition.TopicConfig
 
-	volatile  bool          // brokers that are no voters keep all in memory
-	forgetful bool          // brokers lose copies of partitions with their process
-	lulls     bool          // partitions rest now and then
-	news      time.Duration // by how much some brokers hear from the quorum late, at most
-	latency   time.Duration // of a message, at most
-	share     int32         // bytes of a partition that a follower fetches at a time
-	strays    float64       // share of messages that take a long way
-	snapshots int64         // bytes of the quorum's entries from one snapshot to the next; 0: there is none
+	memoryOnlyNonVoters bool          // non-voters keep all their data in memory
+	loseReplicasOnKill  bool          // brokers may lose replicas when their process is killed
+	idlePeriods         bool          // clients stop writing to a partition from time to time
+	maxQuorumDelay      time.Duration // upper bound on the extra delay of quorum messages to some brokers
+	maxLatency          time.Duration // upper bound on the normal latency of a message
+	partitionFetchBytes int32         // size limit per partition of a follower's fetch
+	slowMessageRate     float64       // fraction of messages that are delayed by up to a second
+	snapshotBytes       int64         // bytes of quorum entries between snapshots; 0 means the default, which no run reaches
 }
 
-var begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Periods of the cluster. They are shorter than the defaults, so that a few thousand
-// events see many failovers.
+// The cluster's timeouts and intervals are shorter than the production defaults, so that a few
+// thousand events cover many failovers.
 const (
-	heartbeatPace = 250 * time.Millisecond
-	session       = 1200 * time.Millisecond
-	lag           = 1500 * time.Millisecond
-	fetchWait     = 300 * time.Millisecond
-	callTime      = 400 * time.Millisecond
-	tick          = 100 * time.Millisecond
-	electionTicks = 5
+	heartbeatInterval = 250 * time.Millisecond
+	sessionTimeout    = 1200 * time.Millisecond
+	maxReplicaLag     = 1500 * time.Millisecond
+	fetchMaxWait      = 300 * time.Millisecond
+	requestTimeout    = 400 * time.Millisecond
+	tickInterval      = 100 * time.Millisecond
+	electionTicks     = 5
 )
 
-// A mark is one line of the trace.
-type mark struct {
-	at   time.Duration
-	what string
-	who  partition.BrokerID
-	a, b int64
+// A traceEntry is one line of the trace. The meaning of a and b depends on the label.
+type traceEntry struct {
+	at     time.Duration
+	label  string
+	broker partition.BrokerID
+	a, b   int64
 }
 
-func (m mark) String() string {
-	return fmt.Sprintf("%12v  broker %d  %-18s %d %d", m.at, m.who, m.what, m.a, m.b)
+func (m traceEntry) String() string {
+	return fmt.Sprintf("%12v  broker %d  %-18s %d %d", m.at, m.broker, m.label, m.a, m.b)
 }
 
-// Run plays one seed to its end, or to the first broken invariant.
+// Run simulates one seed to its end, or to the first invariant violation.
 func Run(opt Options) Result {
 	if opt.Events == 0 {
 		opt.Events = 5000
@@ -127,20 +144,20 @@ func Run(opt Options) Result {
 
 func newWorld(opt Options) *World {
 	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(opt.Seed, n)) }
-	w := &World{opt: opt, rng: stream(1), net: stream(2), disks: stream(3), hash: 14695981039346656037}
-	n := 3 + pick(w.rng, 5, 3, 2) // brokers
-	w.setup = drawSetup(w.rng, n)
-	w.watch = newObserver(w)
+	w := &World{opt: opt, rng: stream(1), netRand: stream(2), diskRand: stream(3), traceHash: 14695981039346656037}
+	n := 3 + pickWeighted(w.rng, 5, 3, 2) // number of brokers
+	w.config = randomClusterConfig(w.rng, n)
+	w.observer = newObserver(w)
 	for id := 1; id <= n; id++ {
 		w.brokers = append(w.brokers, newBroker(w, partition.BrokerID(id)))
 	}
-	w.faults = newFaults(w, stream(4))
-	w.links = newLinks(n + 1)
+	w.faults = newFaultInjector(w, stream(4))
+	w.network = newNetwork(n + 1)
 	return w
 }
 
-// pick draws an index by weight.
-func pick(rng *rand.Rand, weights ...int) int {
+// pickWeighted returns a random index into weights, with a probability proportional to its weight.
+func pickWeighted(rng *rand.Rand, weights ...int) int {
 	sum := 0
 	for _, w := range weights {
 		sum += w
@@ -154,8 +171,8 @@ func pick(rng *rand.Rand, weights ...int) int {
 	return len(weights) - 1
 }
 
-func drawSetup(rng *rand.Rand, n int) setup {
-	var s setup
+func randomClusterConfig(rng *rand.Rand, n int) clusterConfig {
+	var s clusterConfig
 	voters := 3
 	switch {
 	case rng.IntN(4) == 0:
@@ -178,7 +195,8 @@ func drawSetup(rng *rand.Rand, n int) setup {
 		first.Durability = partition.Replicated
 	}
 	if rng.IntN(6) == 0 {
-		// It is made with the brokers that are there, and gets more as they come.
+		// The offsets topic is created on the brokers that are already active, and gains replicas
+		// as more join.
 		s.topics = append(s.topics, partition.TopicConfig{Name: control.OffsetsTopic, Partitions: 1, SegmentBytes: 2 << 10})
 	}
 	s.topics = append(s.topics, first)
@@ -199,95 +217,96 @@ func drawSetup(rng *rand.Rand, n int) setup {
 		}
 		s.topics = append(s.topics, second)
 	}
-	s.forgetful = rng.IntN(4) == 0
-	s.volatile = n > voters && rng.IntN(3) == 0
-	s.latency = []time.Duration{900, 900, 5000, 20000}[rng.IntN(4)] * time.Microsecond
-	s.share = []int32{partitionBytes, 256, 256}[rng.IntN(3)]
-	s.strays = []float64{0, 0, 0.02}[rng.IntN(3)]
-	s.news = []time.Duration{0, 20, 100}[rng.IntN(3)] * time.Millisecond
-	s.lulls = rng.IntN(2) == 0
+	s.loseReplicasOnKill = rng.IntN(4) == 0
+	s.memoryOnlyNonVoters = n > voters && rng.IntN(3) == 0
+	s.maxLatency = []time.Duration{900, 900, 5000, 20000}[rng.IntN(4)] * time.Microsecond
+	s.partitionFetchBytes = []int32{maxPartitionBytes, 256, 256}[rng.IntN(3)]
+	s.slowMessageRate = []float64{0, 0, 0.02}[rng.IntN(3)]
+	s.maxQuorumDelay = []time.Duration{0, 20, 100}[rng.IntN(3)] * time.Millisecond
+	s.idlePeriods = rng.IntN(2) == 0
 	if rng.IntN(2) == 0 {
-		s.snapshots = int64(1 << (10 + rng.IntN(4)))
+		s.snapshotBytes = int64(1 << (10 + rng.IntN(4)))
 	}
 	return s
 }
 
 func (w *World) run() {
 	for _, b := range w.brokers {
-		w.at(time.Duration(w.rng.IntN(20))*time.Millisecond, nil, always, "boot", b.boot)
+		w.schedule(time.Duration(w.rng.IntN(20))*time.Millisecond, nil, needsNothing, "boot", b.boot)
 	}
-	w.at(0, nil, always, "setup", w.create)
-	for w.popped < w.opt.Events && w.step() {
+	w.schedule(0, nil, needsNothing, "setup", w.startWorkload)
+	for w.eventsRun < w.opt.Events && w.step() {
 	}
 	if w.err == nil {
-		w.settle()
+		w.runFinalPhase()
 	}
 }
 
-// fail keeps the first broken invariant.
+// fail records an invariant violation, which ends the run. Only the first one is kept.
 func (w *World) fail(rule, format string, args ...any) {
 	if w.err == nil {
 		w.err = &Violation{Rule: rule, Text: fmt.Sprintf(format, args...)}
-		w.note("violation", 0, 0, 0)
+		w.trace("violation", 0, 0, 0)
 	}
 }
 
-// A Violation is a broken invariant.
+// A Violation is the error for a broken invariant.
 type Violation struct {
-	Rule string // I1 to I36
+	Rule string // "I1" to "I36", or another rule listed in the package comment
 	Text string
 }
 
 func (v *Violation) Error() string { return v.Rule + ": " + v.Text }
 
-// note puts a line into the trace.
-func (w *World) note(what string, who partition.BrokerID, a, b int64) {
+// trace appends an entry to the trace and updates the trace hash. The hash covers the length and
+// first byte of label, so rewording a label changes it.
+func (w *World) trace(label string, id partition.BrokerID, a, b int64) {
 	const prime = 1099511628211
-	h := w.hash
-	for _, v := range [...]uint64{uint64(w.now), uint64(len(what)), uint64(what[0]), uint64(who), uint64(a), uint64(b)} {
+	h := w.traceHash
+	for _, v := range [...]uint64{uint64(w.now), uint64(len(label)), uint64(label[0]), uint64(id), uint64(a), uint64(b)} {
 		h = (h ^ v) * prime
 		h ^= h >> 29
 	}
-	w.hash = h
-	m := mark{w.now, what, who, a, b}
-	w.ring[w.n%len(w.ring)] = m
-	w.n++
+	w.traceHash = h
+	m := traceEntry{w.now, label, id, a, b}
+	w.traceRing[w.traceLen%len(w.traceRing)] = m
+	w.traceLen++
 	if w.opt.Story != nil {
 		w.opt.Story(m.String())
 	}
 }
 
-// tell adds to the story what is only for people.
-func (w *World) tell(format string, args ...any) {
+// narrate sends a diagnostic to [Options.Story]. Diagnostics are not part of the trace or its hash.
+func (w *World) narrate(format string, args ...any) {
 	if w.opt.Story != nil {
 		w.opt.Story(fmt.Sprintf("%12v  ", w.now) + fmt.Sprintf(format, args...))
 	}
 }
 
-func (w *World) clock() time.Time { return begin.Add(w.now) }
+func (w *World) clock() time.Time { return startTime.Add(w.now) }
 
 func (w *World) result() Result {
 	r := Result{
-		Seed: w.opt.Seed, Events: w.popped, Virtual: w.now, Hash: w.hash, Err: w.err,
-		Faults: w.faults.struck, Counts: w.watch.counts,
+		Seed: w.opt.Seed, Events: w.eventsRun, Virtual: w.now, Hash: w.traceHash, Err: w.err,
+		Faults: w.faults.generated, Counts: w.observer.counts,
 	}
 	if errors.Is(r.Err, errNoGuarantee) {
 		r.Err = nil
 	}
-	for i := max(0, w.n-len(w.ring)); i < w.n; i++ {
-		r.Trace = append(r.Trace, w.ring[i%len(w.ring)].String())
+	for i := max(0, w.traceLen-len(w.traceRing)); i < w.traceLen; i++ {
+		r.Trace = append(r.Trace, w.traceRing[i%len(w.traceRing)].String())
 	}
 	return r
 }
 
 func (w *World) broker(id partition.BrokerID) *broker { return w.brokers[id-1] }
 
-// span draws a time between two.
-func span(rng *rand.Rand, low, high time.Duration) time.Duration {
+// randomDuration returns a uniformly distributed duration between low and high, inclusive.
+func randomDuration(rng *rand.Rand, low, high time.Duration) time.Duration {
 	return low + time.Duration(rng.Int64N(int64(high-low)+1))
 }
 
-func uuid(rng *rand.Rand) (id partition.UUID) {
+func randomUUID(rng *rand.Rand) (id partition.UUID) {
 	for i := 0; i < len(id); i += 8 {
 		binary.LittleEndian.PutUint64(id[i:], rng.Uint64())
 	}
