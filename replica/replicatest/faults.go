@@ -301,3 +301,154 @@ func fillDisk(w *World, f Fault, b *broker) {
 	b.disk.Limit(b.disk.Used() + reservedDiskBytes + int64(f.size*8192))
 	w.schedule(f.For, nil, needsNothing, "room", func() { b.disk.Limit(-1) })
 }
+
+// A moment is a protocol step that can trigger a fault. A fault at a random time rarely breaks a
+// protocol, whereas a fault in the middle of such a step does so much more often.
+type moment string
+
+const (
+	noTrigger           moment = ""           // the fault is injected immediately
+	triggerISRJoin      moment = "joining"    // a follower is proposed for the ISR
+	triggerBecomeLeader moment = "leading"    // a replica becomes leader
+	triggerTruncate     moment = "cutting"    // a follower is about to truncate its log
+	triggerRegister     moment = "registered" // a broker has registered a new incarnation
+	triggerAck          moment = "acking"     // a follower reports its flushed offset
+)
+
+// triggerTimeout is how long a fault waits for its trigger before it is injected anyway.
+const triggerTimeout = 2 * time.Second
+
+// moments lists all triggers, in the order of the weights that select them.
+var moments = []moment{noTrigger, triggerISRJoin, triggerBecomeLeader, triggerTruncate, triggerRegister, triggerAck}
+
+// randomTrigger chooses the trigger of a fault. It usually returns the seed's preferred trigger, if
+// there is one. Otherwise noTrigger is the most likely result.
+func (f *faultInjector) randomTrigger() moment {
+	if f.preferredTrigger != noTrigger && f.rng.IntN(3) > 0 {
+		return f.preferredTrigger
+	}
+	return moments[pickWeighted(f.rng, 8, 5, 2, 2, 1, 1)]
+}
+
+// injectOnTrigger injects a fault when its trigger fires, or immediately if it has none.
+func (f *faultInjector) injectOnTrigger(fault Fault) {
+	if fault.When == noTrigger {
+		f.inject(fault)
+		return
+	}
+	f.awaitingTrigger = append(f.awaitingTrigger, fault)
+	f.w.schedule(triggerTimeout, nil, needsNothing, "waited", func() {
+		if i := slices.IndexFunc(f.awaitingTrigger, func(o Fault) bool { return o.N == fault.N }); i >= 0 {
+			f.awaitingTrigger = slices.Delete(f.awaitingTrigger, i, i+1)
+			f.inject(fault)
+		}
+	})
+}
+
+// triggerDelay returns the time between a fault's trigger and its injection, and whether the fault
+// hits the peer instead of the triggering broker. The delay is often zero, so that the fault
+// precedes the arrival of any message sent in the triggering step.
+func (f Fault) triggerDelay() (after time.Duration, hitsPeer bool) {
+	rng := rand.New(rand.NewPCG(uint64(f.seed), 2))
+	if rng.IntN(3) > 0 {
+		x := rng.Float64()
+		after = time.Duration(x * x * float64(40*time.Millisecond))
+	}
+	return after, rng.IntN(4) == 0
+}
+
+// fireTrigger reports that a broker has reached a protocol step, and schedules the faults that wait
+// for that step. Most of them hit that broker. peer is the other broker involved in the step, if
+// any, and becomes the other end of a link fault.
+func (f *faultInjector) fireTrigger(trigger moment, id, peer partition.BrokerID) {
+	f.w.network.releaseStalls(f.w.broker(id), trigger)
+	if len(f.awaitingTrigger) == 0 || f.w.faultsEnded {
+		return
+	}
+	f.awaitingTrigger = slices.DeleteFunc(f.awaitingTrigger, func(fault Fault) bool {
+		if fault.When != trigger {
+			return false
+		}
+		fault.Broker = id
+		if peer != id && peer != partition.NoBroker {
+			fault.Other = peer
+		} else if fault.Other == id {
+			fault.Other = partition.BrokerID(1 + int(id)%len(f.w.brokers))
+		}
+		after, hitsPeer := fault.triggerDelay()
+		if hitsPeer {
+			fault.Broker, fault.Other = fault.Other, fault.Broker
+		}
+		f.w.schedule(after, nil, needsNothing, "strike", func() { f.inject(fault) })
+		return true
+	})
+}
+
+// leaveOnlyStaleReplica leaves a partition with only one reachable replica, which lacks the newest
+// records. It isolates that replica long enough to drop out of the ISR, and then isolates all the
+// others instead. An operator requests an unclean election unless the others return first.
+func (w *World) leaveOnlyStaleReplica(f Fault) {
+	id, st := w.pickPartition(f, func(st *partition.State) bool { return len(st.ISR) > 1 })
+	if st == nil || st.Leader == partition.NoBroker {
+		return
+	}
+	others := slices.Clone(st.Replicas)
+	stale := others[f.newRand().IntN(len(others))]
+	if stale == st.Leader {
+		stale = others[(slices.Index(others, stale)+1)%len(others)]
+	}
+	others = slices.DeleteFunc(others, func(r partition.BrokerID) bool { return r == stale })
+	if !w.hasQuorumWithout(others) {
+		return
+	}
+	w.setIsolated(stale, true, 0)
+	w.schedule(sessionTimeout+f.For/8, nil, needsNothing, "joined", func() {
+		w.setIsolated(stale, false, 0)
+		if w.faultsEnded {
+			return
+		}
+		for _, r := range others {
+			w.setIsolated(r, true, 0)
+		}
+		duration := 2*sessionTimeout + f.For/4
+		w.schedule(duration, nil, needsNothing, "joined", func() {
+			for _, r := range others {
+				w.setIsolated(r, false, 0)
+			}
+		})
+		w.electWhenLeaderless(id, f.size, duration)
+	})
+}
+
+// electWhenLeaderless has an operator poll a partition for the given duration, and request an
+// unclean election whenever it has no leader.
+func (w *World) electWhenLeaderless(id partition.ID, size float64, duration time.Duration) {
+	for i := range operatorPolls {
+		w.schedule(duration*time.Duration(i+1)/operatorPolls, nil, needsNothing, "look", func() {
+			if st, ok := w.observer.table.Partition(id); ok && !w.faultsEnded && st.Leader == partition.NoBroker {
+				w.requestUncleanElection(id, st, size)
+			}
+		})
+	}
+}
+
+// hasQuorumWithout reports whether a majority of the voters remains without the given brokers.
+func (w *World) hasQuorumWithout(gone []partition.BrokerID) bool {
+	left := 0
+	for _, v := range w.config.voters {
+		left += boolToInt(!slices.Contains(gone, v))
+	}
+	return left > len(w.config.voters)/2
+}
+
+// setIsolated disconnects a broker from the network or reconnects it. If size is at least 0.3,
+// clients can still reach the broker. If it is at least 0.8, the broker's outgoing messages are
+// still delivered too.
+func (w *World) setIsolated(b partition.BrokerID, isolated bool, size float64) {
+	for other := range partition.BrokerID(len(w.brokers) + 1) {
+		if other != b && (other != 0 || size < 0.3) {
+			w.network.setBlocked(b, other, isolated && size < 0.8)
+			w.network.setBlocked(other, b, isolated)
+		}
+	}
+}

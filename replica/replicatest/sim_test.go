@@ -1,8 +1,10 @@
 package replicatest
 
 import (
+	"bufio"
 	"flag"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"testing/cryptotest"
@@ -196,4 +198,29 @@ func reportFailure(t *testing.T, opt Options, r Result) {
 	}
 	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -story",
 		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, *eventsFlag)
+}
+
+var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")
+
+// TestTraceHashes writes one line per seed, with its event count, trace hash and violation. A
+// refactoring must leave every line unchanged.
+func TestTraceHashes(t *testing.T) {
+	if *hashFileFlag == "" {
+		t.Skip("-hashes names no file")
+	}
+	file, err := os.Create(*hashFileFlag)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := bufio.NewWriter(file)
+	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
+		r := runSeed(t, Options{Seed: seed, Events: *eventsFlag})
+		fmt.Fprintf(out, "%d %d %x %v\n", r.Seed, r.Events, r.Hash, r.Err)
+	}
+	if err := out.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if err := file.Close(); err != nil {
+		t.Fatal(err)
+	}
 }
