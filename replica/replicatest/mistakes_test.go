@@ -21,134 +21,181 @@ type edit struct{ file, old, new string }
 
 // withoutSelfChecks disables the state machines' own invariant checks, which would detect a bug
 // from internal state. An injected bug must be detected by its observable effects.
-var withoutSelfChecks = edit{"replica/replicatest/check.go", "	if err != nil {\n		o.w.fail(\"R\"", "	if false {\n		o.w.fail(\"R\""}
+var withoutSelfChecks = edit{"replica/replicatest/check_replication.go", "	if err != nil {\n		o.w.fail(\"R\"", "	if false {\n		o.w.fail(\"R\""}
 
 var injectedBugs = []injectedBug{
-	{name: "KIP-101", edits: []edit{{"replica/answered.go",
+	// A follower in a new epoch truncates to its own high watermark instead of comparing epochs.
+	{name: "KIP-101", edits: []edit{{"replica/follower_fetch.go",
 		"	switch in.Answer.Code {\n	case partition.OK:\n",
-		"	if f.lastEpoch < f.state.Epoch && f.high < f.end {\n		return f.truncate(now, f.high, in.Answer)\n	}\n	switch in.Answer.Code {\n	case partition.OK:\n"}}},
-	{name: "KIP-279", edits: []edit{{"replica/fetched.go",
+		"	if f.lastEpoch < f.state.Epoch && f.highWatermark < f.end {\n		return f.truncate(now, f.highWatermark, in.Answer)\n	}\n	switch in.Answer.Code {\n	case partition.OK:\n"}}},
+	// The leader compares only offsets, and misses a follower whose last epoch it does not have.
+	{name: "KIP-279", edits: []edit{{"replica/leader_fetch.go",
 		"case in.LogEpoch < last || in.LogEnd < fetch:", "case in.LogEnd < fetch:"}}},
-	{name: "KIP-320", test: "LateAnswersAreIgnored", rare: true, edits: []edit{{"replica/answered.go",
+	// A follower accepts a response to a fetch from another leader epoch.
+	{name: "KIP-320", test: "FollowerIgnoresResponsesFromOldEpochs", rare: true, edits: []edit{{"replica/follower_fetch.go",
 		"in.Request.Epoch != f.state.Epoch || ", ""}}},
-	{name: "KIP-320 acks", test: "AcksOfOldEpochsAreIgnored", rare: true, edits: []edit{{"replica/fetched.go",
+	// The leader accepts a fetch from an earlier leader epoch.
+	{name: "KIP-320 acks", test: "LeaderIgnoresAcksFromOldEpochs", rare: true, edits: []edit{{"replica/leader_fetch.go",
 		"case in.Partition.Epoch < l.state.Epoch:", "case false:"}}},
+	// A follower joins the ISR as soon as it reaches the high watermark, which may be below the
+	// start of the epoch.
 	{name: "KAFKA-7128", edits: []edit{{"replica/isr.go",
-		" && l.fresh(p, now) && p.ack >= max(l.high, l.begin) && p.start >= l.firstLive()", " && p.ack >= l.high"}}},
-	{name: "KAFKA-7415", test: "NewLeadersNoteTheirEpoch", rare: true, edits: []edit{{"replica/local/copy.go",
+		" && l.recentlyCaughtUp(p, now) && p.ack >= max(l.highWatermark, l.epochStart) && p.logStart >= l.firstLive()", " && p.ack >= l.highWatermark"}}},
+	// A new leader does not record its epoch in the log until it appends a batch.
+	{name: "KAFKA-7415", test: "NewLeaderRecordsEpochInLog", rare: true, edits: []edit{{"replica/local/replica.go",
 		"err := c.Log.BeginEpoch(a.State.Epoch)", "err := error(nil)"}}},
-	{name: "KAFKA-10706", edits: []edit{{"replica/answered.go",
-		"	out := Output{Truncate: &cut, ", "	if cut == f.end {\n		return Output{Delay: f.wait(now)}\n	}\n	out := Output{Truncate: &cut, "}}},
-	{name: "KAFKA-13141", edits: []edit{{"replica/fetched.go",
+	// A follower skips a truncation to its own log end, and so keeps an epoch that has no records.
+	{name: "KAFKA-10706", edits: []edit{{"replica/follower_fetch.go",
+		"	out := Output{Truncate: &offset, ", "	if offset == f.end {\n		return Output{Delay: f.backOff(now)}\n	}\n	out := Output{Truncate: &offset, "}}},
+	// The leader counts the offset of a diverging fetch as an ack.
+	{name: "KAFKA-13141", edits: []edit{{"replica/leader_fetch.go",
 		"		return v\n	}\n	v.Read = ",
-		"		if v.Diverging {\n			p.hold(now, min(in.Partition.Fetch, in.Partition.Ack, l.end), l.end)\n		}\n		return v\n	}\n	v.Read = "}}},
-	{name: "KAFKA-14704", edits: []edit{{"replica/answered.go",
+		"		if v.Diverging {\n			p.recordAck(now, min(in.Partition.Fetch, in.Partition.Ack, l.end), l.end)\n		}\n		return v\n	}\n	v.Read = "}}},
+	// A follower takes the high watermark from a diverging response before it has truncated.
+	{name: "KAFKA-14704", edits: []edit{{"replica/follower_fetch.go",
 		"	if in.Answer.Diverging {\n",
-		"	if high := min(in.Answer.HighWatermark, f.end); in.Answer.Diverging && high > f.high {\n		f.high = high\n		return Output{Delay: f.wait(now)}\n	}\n	if in.Answer.Diverging {\n"}}},
+		"	if high := min(in.Answer.HighWatermark, f.end); in.Answer.Diverging && high > f.highWatermark {\n		f.highWatermark = high\n		return Output{Delay: f.backOff(now)}\n	}\n	if in.Answer.Diverging {\n"}}},
+	// A follower that resets its log leaves its high watermark below the new log start.
 	{name: "KAFKA-9491", edits: []edit{
-		{"replica/answered.go", "	f.high = start\n", ""},
-		{"replica/follower.go", "	f.high = min(max(f.high, f.start), f.end)\n	return out\n", "	return out\n"},
+		{"replica/follower_fetch.go", "	f.highWatermark = start\n", ""},
+		{"replica/follower.go", "	f.highWatermark = min(max(f.highWatermark, f.start), f.end)\n	return out\n", "	return out\n"},
 	}},
+	// The high watermark does not wait for a follower that is only proposed for the ISR.
 	{name: "KIP-497", edits: []edit{{"replica/progress.go",
 		"return p.inISR || p.proposed", "return p.inISR"}}},
+	// Neither the leader nor the controller checks the broker epoch of a new ISR member.
 	{name: "KIP-903", edits: append([]edit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"},
-		{"replica/control/request.go", "return b.Epoch == m.Epoch || ", "return true || "},
+		{"replica/control/alter_partition.go", "return b.Epoch == m.Epoch || ", "return true || "},
 	}, ignoreFollowerIncarnations...)},
+	// The leader proposes a follower with the broker epoch from the metadata instead of the one
+	// from its fetch.
 	{name: "KAFKA-15221", edits: append([]edit{
-		{"replica/progress.go", "partition.Member{ID: p.id, Epoch: p.broker}", "partition.Member{ID: p.id, Epoch: p.known}"},
+		{"replica/progress.go", "partition.Member{ID: p.id, Epoch: p.brokerEpoch}", "partition.Member{ID: p.id, Epoch: p.metadataEpoch}"},
 	}, ignoreFollowerIncarnations...)},
+	// The high watermark advances although the ISR is smaller than MinISR.
 	{name: "KIP-966", edits: []edit{{"replica/leader.go",
-		"return len(l.state.ISR) >= l.least() && ", "return true || "}}},
-	{name: "KAFKA-16540", test: "ELRIsClearedWithMinISR", edits: []edit{{"partition/elect.go",
-		"	next.ELR = nil\n	if len(s.ISR) >= s.effective(minISR) {", "	if len(s.ISR) >= s.effective(minISR) {"}}},
+		"return len(l.state.ISR) >= l.effectiveMinISR() && ", "return true || "}}},
+	// A change of MinISR does not clear the ELR.
+	{name: "KAFKA-16540", test: "ChangingMinISRClearsELR", edits: []edit{{"partition/elect.go",
+		"	next.ELR = nil\n	if len(s.ISR) >= s.effectiveMinISR(minISR) {", "	if len(s.ISR) >= s.effectiveMinISR(minISR) {"}}},
+	// A fenced broker can be elected.
 	{name: "KAFKA-19522", edits: []edit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case !ok || b.Epoch != m.Epoch:"},
 		{"partition/elect.go", "slices.Contains(candidates, id) && active(id)", "slices.Contains(candidates, id)"},
 	}},
+	// The leader epoch checkpoint is never synced.
 	{name: "KAFKA-16541", edits: []edit{{"replica/replicatest/broker.go",
 		"	p, err := openProcess(b)\n", "	b.disk.Lie(\"leader-epoch*\")\n	p, err := openProcess(b)\n"}}},
-	{name: "Redpanda 2026-06", edits: []edit{{"replica/assign.go",
+	// A follower continues its log although the leader has removed tombstones that it has not seen.
+	{name: "Redpanda 2026-06", edits: []edit{{"replica/assignment.go",
 		"return from < removed && seen < removed", "return false"}}},
-	{name: "stale ack", test: "StaleAcksAreIgnored", edits: []edit{{"replica/progress.go",
-		"return !p.heard || broker > p.broker", "return true || broker > p.broker"}}},
-	{name: "fence races ISR", test: "ChangesWithOldMembersAreRefused", edits: []edit{
+	// The leader accepts a fetch that a newer one has overtaken.
+	{name: "stale ack", test: "LeaderIgnoresReorderedAcks", edits: []edit{{"replica/progress.go",
+		"return !p.hasFetched || broker > p.brokerEpoch", "return true || broker > p.brokerEpoch"}}},
+	// An ISR change is applied although a new member has since been fenced or has registered again.
+	{name: "fence races ISR", test: "TableRejectsChangeWithStaleBrokerEpoch", edits: []edit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"},
-		{"replica/control/request.go", "return b.Epoch == m.Epoch || ", "return true || "},
+		{"replica/control/alter_partition.go", "return b.Epoch == m.Epoch || ", "return true || "},
 	}},
+	// A truncation is not synced, so a power failure can undo it.
 	{name: "cut comes back", edits: []edit{
-		{"replica/replicatest/host.go", "type host struct{ c *copyOf }", "type host struct{ c *copyOf }\n\nvar honest = map[*copyOf]func(){}"},
-		{"replica/replicatest/host.go", "	c.mirror.cutting = &to\n", "	c.mirror.cutting = &to\n	honest[c] = c.p.b.disk.Lie(\"\")\n"},
-		{"replica/replicatest/host.go", "	c.resets = false\n", "	c.resets = false\n	if end := honest[c]; end != nil {\n		end()\n		delete(honest, c)\n	}\n"},
+		{"replica/replicatest/replica_host.go", "type replicaHost struct{ c *simReplica }", "type replicaHost struct{ c *simReplica }\n\nvar stopLying = map[*simReplica]func(){}"},
+		{"replica/replicatest/replica_host.go", "	c.model.truncatingTo = &to\n", "	c.model.truncatingTo = &to\n	stopLying[c] = c.p.b.disk.Lie(\"\")\n"},
+		{"replica/replicatest/replica_host.go", "	c.resetting = false\n", "	c.resetting = false\n	if end := stopLying[c]; end != nil {\n		end()\n		delete(stopLying, c)\n	}\n"},
 	}},
+	// A restarted broker does not detect or report the loss of flushed records.
 	{name: "flushed end unknown", edits: []edit{
-		{"replica/assign.go", "return lost || !clean", "return !clean"},
-		{"replica/replicatest/process.go", "	var err error\n	p.dir, err = datadir.Open", "	p.forgetFlushed()\n	var err error\n	p.dir, err = datadir.Open"},
+		{"replica/assignment.go", "return lost || !clean", "return !clean"},
+		{"replica/replicatest/process.go", "	var err error\n	p.dir, err = datadir.Open", "	p.resetFlushedCheckpoints()\n	var err error\n	p.dir, err = datadir.Open"},
 	}},
+	// Every unclean shutdown makes replicas suspect, and the controller never elects among suspect
+	// replicas.
 	{name: "all stop at once", edits: []edit{
-		{"replica/control/ballot.go", "	damaged := slices.ContainsFunc(b.votes", "	if true {\n		return partition.NoBroker, false\n	}\n	damaged := slices.ContainsFunc(b.votes"},
-		{"replica/control/request.go", "!clean && topic.Config.Durability != partition.Synced", "!clean"},
-		{"replica/control/request.go", "topic, _ := p.c.table.TopicByID(id.Topic)\n		if wiped", "if wiped"},
+		{"replica/control/unclean_recovery.go", "	damaged := slices.ContainsFunc(rec.candidates", "	if true {\n		return partition.NoBroker, false\n	}\n	damaged := slices.ContainsFunc(rec.candidates"},
+		{"replica/control/broker.go", "!clean && topic.Config.Durability != partition.Synced", "!clean"},
+		{"replica/control/broker.go", "topic, _ := p.c.table.TopicByID(id.Topic)\n		if wiped", "if wiped"},
 	}},
-	{name: "no rescan", edits: []edit{{"replica/control/settle.go",
-		"isr := p.fit(id, s)", "isr := s.ISR"}}},
+	// The controller does not remove inactive brokers from the ISR when it reconciles a partition.
+	{name: "no rescan", edits: []edit{{"replica/control/partition.go",
+		"isr := p.retainedISR(id, s)", "isr := s.ISR"}}},
+	// The controller sends every response to the sender of the first pending request.
 	{name: "answers go to one caller", edits: []edit{{"replica/control/plan.go",
-		"Reply{r.to, answer}", "Reply{p.c.waiting[0].to, answer}"}}},
+		"Reply{r.respond, resp}", "Reply{p.c.pending[0].respond, resp}"}}},
+	// A delayed request does not notice that the leader's role has ended.
 	{name: "request outlives its role", edits: []edit{
 		{"replica/local/role.go", "Leads: c.Role() == in,", "Leads: true,"},
-		{"replica/local/serve.go", "return p.Copy.Role() == p.Role", "return true"},
+		{"replica/local/fetch_response.go", "return p.Copy.Role() == p.Role", "return true"},
 	}},
+	// A broker uses a broker epoch below the one that its registration returned.
 	{name: "heartbeats of an earlier epoch", edits: []edit{{"replica/member/member.go",
-		"m.warned = epoch,", "m.warned = epoch - 1,"}}},
-	{name: "new copy speaks", test: "NewCopiesKeepQuiet", edits: []edit{
-		{"replica/roles/logend.go", "f.Behind || f.Damage != nil", "f.Damage != nil"},
-		{"replica/roles/logend.go", "c.Behind.Load() || c.Health.Damage() != nil", "c.Health.Damage() != nil"},
+		"m.duplicateReported = epoch,", "m.duplicateReported = epoch - 1,"}}},
+	// A replica that is still catching up reports its log end as trustworthy.
+	{name: "new copy speaks", test: "NewReplicaReportsLogEndAsDamaged", edits: []edit{
+		{"replica/roles/log_end.go", "f.Behind || f.Damage != nil", "f.Damage != nil"},
+		{"replica/roles/log_end.go", "c.Behind.Load() || c.Health.Damage() != nil", "c.Health.Damage() != nil"},
 	}},
-	{name: "new copy counts as complete", edits: []edit{{"replica/datadir/copy.go",
-		"Behind: !d.lacksNothing(a.State)", "Behind: false"}}},
-	{name: "discarded copy speaks", test: "DiscardedCopiesKeepQuiet", rare: true, edits: []edit{{"replica/datadir/copy.go",
+	// A newly created replica is never labelled as behind.
+	{name: "new copy counts as complete", edits: []edit{{"replica/datadir/replica.go",
+		"Behind: !d.newReplicaIsComplete(a.State)", "Behind: false"}}},
+	// The replacement of a discarded replica is not labelled as behind.
+	{name: "discarded copy speaks", test: "DiscardedReplicaReportsLogEndAsDamaged", rare: true, edits: []edit{{"replica/datadir/replica.go",
 		"f.Label = Label{ID: id, Topic: topic, Behind: true, Since: f.Since}", "f.Label = Label{ID: id, Topic: topic, Since: f.Since}"}}},
+	// A replica whose directory has disappeared is not reported as suspect.
 	{name: "missing copy is not suspect", edits: []edit{{"replica/datadir/dir.go",
 		"Suspect: true, Missing: true", "Missing: true"}}},
+	// A damaged replica is discarded before it has left the ISR and the ELR.
 	{name: "discard first", edits: []edit{{"replica/discard.go",
-		"st, counted := a.State, a.Counts(self)", "st, counted := a.State, false\n	spoke = log.NoEpoch"}}},
+		"st, complete := a.State, a.InISROrELR(self)", "st, complete := a.State, false\n	lastRoleEpoch = log.NoEpoch"}}},
+	// A damaged replica is discarded without waiting for a new leader epoch.
 	{name: "discard within the epoch", edits: []edit{
-		{"replica/discard.go", "st, counted := a.State, a.Counts(self)", "st, counted := a.State, a.Counts(self)\n	spoke = log.NoEpoch"},
-		{"replica/control/discard.go", "case s.Epoch > r.in.Epoch && ", "case "},
+		{"replica/discard.go", "st, complete := a.State, a.InISROrELR(self)", "st, complete := a.State, a.InISROrELR(self)\n	lastRoleEpoch = log.NoEpoch"},
+		{"replica/control/discard.go", "case s.Epoch > r.req.Epoch && ", "case "},
 		{"partition/elect.go", "discards := len(c.Discard) > 0", "discards := false"},
 	}},
+	// A replica of a compacted topic is not rebuilt after a lossy election.
 	{name: "old copies stay", edits: []edit{{"replica/discard.go",
-		"return a.Registered && since < a.State.LossyEpoch && !a.Counts(self)", "return false"}}},
+		"return a.Registered && since < a.State.LossyEpoch && !a.InISROrELR(self)", "return false"}}},
+	// The controller elects from the ELR without comparing log ends.
 	{name: "old directory leads", edits: []edit{{"replica/control/elr.go",
 		"return fromELR && ", "return false && fromELR && "}}},
-	{name: "watermark outlives a loss", edits: []edit{{"replica/local/committed.go",
+	// A follower treats records as committed although a lossy election has abandoned them.
+	{name: "watermark outlives a loss", edits: []edit{{"replica/local/high_watermark.go",
 		"epoch < c.State.LossyEpoch", "epoch < 0"}}},
+	// A voter's raft state file is never synced.
 	{name: "vote is not durable", edits: []edit{{"replica/replicatest/broker.go",
 		"	p, err := openProcess(b)\n", "	b.disk.Lie(\"quorum-state*\")\n	p, err := openProcess(b)\n"}}},
+	// The leader does not recognize a retried batch as a duplicate.
 	{name: "no producer is known", edits: []edit{{"replica/local/append.go",
 		"	if known {\n", "	if known = false; known {\n"}}},
-	{name: "KAFKA-15591", edits: []edit{{"log/producers.go",
+	// The log accepts any first sequence number from an unknown producer.
+	{name: "KAFKA-15591", edits: []edit{{"log/producer_state.go",
 		"	case b.BaseSequence() == 0:\n", "	case true:\n"}}},
+	// A retried batch is acknowledged before the original is committed.
 	{name: "repetition acknowledged too early", edits: []edit{{"replica/local/append.go",
 		"End: first + log.Offset(b.Count()), Known: true", "End: 0, Known: true"}}},
-	{name: "snapshot without the last batches", edits: []edit{{"log/snapshot.go",
-		"	return decodeProducers(b, at)\n}\n", "	t, err := decodeProducers(b, at)\n	if err == nil {\n		for i := range t.all {\n			t.all[i].count = min(t.all[i].count, 1)\n		}\n	}\n	return t, err\n}\n"}}},
+	// Only one recent batch per producer is restored from a producer snapshot.
+	{name: "snapshot without the last batches", edits: []edit{{"log/producer_snapshot.go",
+		"	return decodeProducers(b, at)\n}\n", "	t, err := decodeProducers(b, at)\n	if err == nil {\n		for i := range t.entries {\n			t.entries[i].count = min(t.entries[i].count, 1)\n		}\n	}\n	return t, err\n}\n"}}},
+	// A producer resends a batch under a new identity although an earlier attempt may have been
+	// written.
 	{name: "librdkafka#4953", edits: []edit{{"partition/window/window.go",
-		"		case f.doubt:\n			return Refused\n", "		case false:\n"}}},
+		"		case f.inDoubt:\n			return Refused\n", "		case false:\n"}}},
+	// A voter with a replaced disk keeps its raft identity.
 	{name: "wiped voter keeps its name", edits: []edit{
-		{"replica/quorum/roster.go", "return m.ID == other.ID && m.Directory == other.Directory", "return m.ID == other.ID"},
+		{"replica/quorum/membership.go", "return m.ID == other.ID && m.Directory == other.Directory", "return m.ID == other.ID"},
 		{"replica/quorum/state.go", "	copy(b[4:], directory[:])\n", ""},
-		{"replica/replicatest/harm.go", "	b.voter = false\n", ""},
-		{"replica/replicatest/rot.go", "		b.voter = false\n", ""},
+		{"replica/replicatest/faults_disk.go", "	b.voter = false\n	return true\n", "	return true\n"},
+		{"replica/replicatest/faults_disk.go", "		b.voter = false\n", ""},
 	}},
 }
 
 // ignoreFollowerIncarnations makes the leader ignore the broker epoch in fetch requests, as Kafka
 // did before KIP-903.
 var ignoreFollowerIncarnations = []edit{
-	{"replica/progress.go", "return !p.heard || broker > p.broker", "return true || broker > p.broker"},
-	{"replica/progress.go", "if p.heard && broker != p.broker {", "if false {"},
-	{"replica/progress.go", "p.ack != unknown && p.broker == p.known", "p.ack != unknown"},
-	{"replica/fetched.go", "case in.BrokerEpoch < p.known:", "case false:"},
-	{"replica/isr.go", "if p.heard && p.broker < p.known {", "if false {"},
+	{"replica/progress.go", "return !p.hasFetched || broker > p.brokerEpoch", "return true || broker > p.brokerEpoch"},
+	{"replica/progress.go", "if p.hasFetched && broker != p.brokerEpoch {", "if false {"},
+	{"replica/progress.go", "p.ack != unknownOffset && p.brokerEpoch == p.metadataEpoch", "p.ack != unknownOffset"},
+	{"replica/leader_fetch.go", "case in.BrokerEpoch < p.metadataEpoch:", "case false:"},
+	{"replica/isr.go", "if p.hasFetched && p.brokerEpoch < p.metadataEpoch {", "if false {"},
 }
