@@ -16,7 +16,7 @@ import (
 // releases all held requests.
 func (p *process) syncControllerTerm() {
 	st := p.engine.Status()
-	p.applyControllerOutput(p.controller.End(p.w.clock(), st.Leading, st.Term))
+	p.applyControllerOutput(p.controller.ResignIfDeposed(p.w.clock(), st.Leading, st.Term))
 	if st.Leading && !p.controller.Leading() {
 		p.w.trace("controller", p.id, int64(st.Term), 0)
 		p.stepController(control.Lead{Self: p.id, Term: st.Term})
@@ -54,7 +54,7 @@ func (p *process) serveControllerRequest(request any, reply func(any)) {
 		return
 	}
 	answered := false
-	p.stepController(control.Asked{Request: request, Answer: func(v any) {
+	p.stepController(control.IncomingRequest{Request: request, Answer: func(v any) {
 		if answered {
 			p.w.fail("I34", "the controller of broker %d answers a request twice", p.id)
 		}
@@ -65,7 +65,7 @@ func (p *process) serveControllerRequest(request any, reply func(any)) {
 
 func (p *process) applyControllerOutput(o control.Output) {
 	if !p.dead {
-		o.Carry(p)
+		o.Execute(p)
 	}
 }
 
@@ -89,7 +89,7 @@ func (p *process) probe(id partition.BrokerID) {
 	}
 	p.w.call(p.b, id, "ping", needsProcess, requestTimeout, func(_ *process, respond func(any)) { respond(true) }, func(_ any, err error) {
 		if errors.Is(err, errConnRefused) {
-			p.stepController(control.Broken{Broker: b.ID, Epoch: b.Epoch})
+			p.stepController(control.LinkBroken{Broker: b.ID, Epoch: b.Epoch})
 		}
 	})
 }

@@ -289,7 +289,7 @@ func (b *broker) reportDiskStall(duration time.Duration) {
 func (b *broker) fakeRefusedConnections(until, interval time.Duration) {
 	for _, c := range b.w.brokers {
 		if b.p != nil && c.isController() {
-			c.p.stepController(control.Broken{Broker: b.id, Epoch: b.p.member.Epoch()})
+			c.p.stepController(control.LinkBroken{Broker: b.id, Epoch: b.p.member.Epoch()})
 		}
 	}
 	if b.w.now < until {

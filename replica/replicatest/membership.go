@@ -48,7 +48,7 @@ func (p *process) callController(label string, timeout time.Duration, serve func
 	})
 }
 
-// sendToController sends a request to the controller's state machine; see [control.Asked].
+// sendToController sends a request to the controller's state machine; see [control.IncomingRequest].
 func (p *process) sendToController(label string, timeout time.Duration, req any, done func(any, error)) *call {
 	return p.callController(label, timeout, func(q *process, respond func(any)) { q.serveControllerRequest(req, respond) }, done)
 }
@@ -156,9 +156,9 @@ func (p *process) holdHeartbeat(from partition.BrokerID, respond func()) {
 		if i := slices.Index(p.heldRequests, h); i >= 0 {
 			p.heldRequests = slices.Delete(p.heldRequests, i, i+1)
 			h.resume()
-			seen := p.controller.Heard(from)
+			seen := p.controller.LastHeartbeat(from)
 			p.w.schedule(requestTimeout, p.b, needsProcess, "expect", func() {
-				if p.controller.Heard(from).Equal(seen) {
+				if p.controller.LastHeartbeat(from).Equal(seen) {
 					p.probe(from)
 				}
 			})
