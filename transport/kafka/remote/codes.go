@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// codes maps Kafka's errors to those of Samsa. An error that is not here counts as
-// [partition.Internal]: the outcome of a write is unknown, and clients try again.
-var codes = map[*kerr.Error]partition.Code{
+// samsaCodes maps Kafka errors to Samsa error codes. Any other error becomes [partition.Internal],
+// which means that the outcome of a write is unknown and that clients retry.
+var samsaCodes = map[*kerr.Error]partition.Code{
 	kerr.OffsetOutOfRange:             partition.OutOfRange,
 	kerr.CorruptMessage:               partition.CorruptBatch,
 	kerr.UnknownTopicOrPartition:      partition.UnknownTopic,
@@ -33,7 +33,7 @@ var codes = map[*kerr.Error]partition.Code{
 	kerr.InvalidRecord:              partition.MissingKey,
 	kerr.UnsupportedCompressionType: partition.Unsupported,
 	kerr.OutOfOrderSequenceNumber:   partition.OutOfSequence,
-	kerr.DuplicateSequenceNumber:    partition.TimedOut, // it is written, and Kafka has forgotten where
+	kerr.DuplicateSequenceNumber:    partition.TimedOut, // written, but Kafka does not report the offset
 	kerr.UnknownProducerID:          partition.UnknownProducer,
 	kerr.InvalidProducerEpoch:       partition.StaleProducer,
 	kerr.ProducerFenced:             partition.StaleProducer,
@@ -47,10 +47,10 @@ var codes = map[*kerr.Error]partition.Code{
 	kerr.UnreleasedInstanceID:      partition.UnreleasedInstance,
 	kerr.UnsupportedAssignor:       partition.Unsupported,
 	kerr.IllegalGeneration:         partition.StaleMember,
-	// A heartbeat has given the member a new epoch, which the sender of the commit did not know
-	// yet. It must try again with that one.
+	// A heartbeat gave the member a new epoch after the commit was sent. A retriable code makes the
+	// member commit again with the new epoch.
 	kerr.StaleMemberEpoch:       partition.CoordinatorLoading,
-	kerr.UnstableOffsetCommit:   partition.CoordinatorLoading, // of a transaction under way
+	kerr.UnstableOffsetCommit:   partition.CoordinatorLoading, // committed by a transaction that is still open
 	kerr.GroupIDNotFound:        partition.UnknownGroup,
 	kerr.InvalidGroupID:         partition.UnknownGroup,
 	kerr.NonEmptyGroup:          partition.GroupNotEmpty,
@@ -72,29 +72,30 @@ var codes = map[*kerr.Error]partition.Code{
 	kerr.ClusterAuthorizationFailed: partition.Denied,
 }
 
-// code returns Samsa's code of an error number of Kafka.
-func code(number int16) partition.Code {
-	if number == 0 {
+// samsaCode converts a Kafka error code to a Samsa error code.
+func samsaCode(errorCode int16) partition.Code {
+	if errorCode == 0 {
 		return partition.OK
 	}
-	if c, ok := codes[kerr.TypedErrorForCode(number)]; ok {
+	if c, ok := samsaCodes[kerr.TypedErrorForCode(errorCode)]; ok {
 		return c
 	}
 	return partition.Internal
 }
 
-// refuses reports whether an answer with c is a refusal, and none of the exceptions.
-func refuses(c partition.Code, except ...partition.Code) bool {
+// isFailure reports whether c is an error other than those in except.
+func isFailure(c partition.Code, except ...partition.Code) bool {
 	return c != partition.OK && !slices.Contains(except, c)
 }
 
-// text returns what Kafka says of an error, for people.
-func text(number int16, message *string) string {
-	if number == 0 {
+// errorText returns a human-readable description of a Kafka error, preferring the broker's own
+// message. It returns "" for error code 0.
+func errorText(errorCode int16, message *string) string {
+	if errorCode == 0 {
 		return ""
 	}
 	if message != nil && *message != "" {
 		return "Kafka: " + *message
 	}
-	return "Kafka: " + kerr.TypedErrorForCode(number).Message
+	return "Kafka: " + kerr.TypedErrorForCode(errorCode).Message
 }

@@ -11,12 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// How a loop is left decides what is delivered again.
-func loops(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testLoopExit checks which records are redelivered after a Records loop ends by break, by panic,
+// or after an explicit commit.
+func testLoopExit(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "loops"}))
-	send(ctx, t, client, "loops", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
-	// loop reads n records in a consumer of its own, and leaves by the last.
-	loop := func(n int, leave func(c *samsa.Consumer, rec samsa.Record)) (got string) {
+	sendValues(ctx, t, client, "loops", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
+	// loop reads n records with a new consumer, calls atLast with the last one, and breaks.
+	loop := func(n int, atLast func(c *samsa.Consumer, rec samsa.Record)) (got string) {
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "loops", Topics: []string{"loops"}})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, consumer.Close()) }()
@@ -24,7 +25,7 @@ func loops(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) 
 		for rec, err := range consumer.Records(ctx) {
 			require.NoError(t, err)
 			if got += string(rec.Value); len(got) == n {
-				leave(consumer, rec)
+				atLast(consumer, rec)
 				break
 			}
 		}
@@ -32,19 +33,20 @@ func loops(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) 
 	}
 	nothing := func(*samsa.Consumer, samsa.Record) {}
 	require.Equal(t, "012", loop(3, nothing))
-	require.Equal(t, "23", loop(2, nothing), "break: the last one was not processed")
+	require.Equal(t, "23", loop(2, nothing), "after a break, the last record is redelivered")
 	loop(2, func(*samsa.Consumer, samsa.Record) { panic("at record 4") })
 	require.Equal(t, "45", loop(2, func(c *samsa.Consumer, rec samsa.Record) {
 		require.NoError(t, c.Commit(ctx, rec))
-	}), "a panic is no better")
-	require.Equal(t, "6", loop(1, nothing), "Commit said otherwise")
+	}), "after a panic, the last record is redelivered")
+	require.Equal(t, "6", loop(1, nothing), "an explicitly committed record is not redelivered")
 }
 
-// A member leaves a note with its position. The next member finds it when it gets the partition.
-func notes(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testCommitMetadata checks that metadata committed by one member is visible to the partition's
+// next owner.
+func testCommitMetadata(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "notes"}))
-	send(ctx, t, client, "notes", "0", "1", "2", "3", "4")
-	place := samsa.TopicPartition{Topic: "notes"}
+	sendValues(ctx, t, client, "notes", "0", "1", "2", "3", "4")
+	tp := samsa.TopicPartition{Topic: "notes"}
 	read := func(want samsa.Position) samsa.Record {
 		var consumer *samsa.Consumer
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{
@@ -59,22 +61,23 @@ func notes(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) 
 		defer func() { require.NoError(t, consumer.Close()) }()
 		records, err := consumer.Poll(ctx, 1)
 		require.NoError(t, err)
-		require.NoError(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: place, Offset: 3, Epoch: records[0].Epoch, Metadata: "note"}))
+		require.NoError(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: tp, Offset: 3, Epoch: records[0].Epoch, Metadata: "note"}))
 		require.ErrorIs(t, consumer.CommitAt(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "cars"}}), samsa.ErrNotAssigned)
 		return records[0]
 	}
-	first := read(samsa.Position{TopicPartition: place, Offset: -1, Epoch: -1})
+	first := read(samsa.Position{TopicPartition: tp, Offset: -1, Epoch: -1})
 	require.Zero(t, first.Offset)
-	require.EqualValues(t, 3, read(samsa.Position{TopicPartition: place, Offset: 3, Epoch: first.Epoch, Metadata: "note"}).Offset)
+	require.EqualValues(t, 3, read(samsa.Position{TopicPartition: tp, Offset: 3, Epoch: first.Epoch, Metadata: "note"}).Offset)
 	info, err := client.Group("notes").Info(ctx)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, info.Partitions[0].Lag)
 }
 
-// A range ends where it should, and never without an error before that.
-func ranges(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRangeBounds checks that Range stops exactly at its end offset, and never stops earlier
+// without an error.
+func testRangeBounds(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "ranges"}))
-	send(ctx, t, client, "ranges", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
+	sendValues(ctx, t, client, "ranges", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
 	read := func(ctx context.Context, p *samsa.Partition, from, to samsa.Offset) (got string, err error) {
 		for rec, err := range p.Range(ctx, from, to) {
 			if err != nil {
@@ -104,19 +107,19 @@ func ranges(ctx context.Context, t *testing.T, _ []string, client *samsa.Client)
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func misuse(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+func testConsumerMisuse(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "misuse"}))
-	send(ctx, t, client, "misuse", "a", "b")
-	here, other := samsa.TopicPartition{Topic: "misuse"}, samsa.TopicPartition{Topic: "u"}
-	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{here}})
+	sendValues(ctx, t, client, "misuse", "a", "b")
+	assigned, other := samsa.TopicPartition{Topic: "misuse"}, samsa.TopicPartition{Topic: "u"}
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{assigned}})
 	require.NoError(t, err)
 	records, err := consumer.Poll(ctx, 1)
 	require.NoError(t, err)
 	require.Equal(t, "a", string(records[0].Value))
-	require.NoError(t, consumer.Seek(here, 0))
+	require.NoError(t, consumer.Seek(assigned, 0))
 	records, err = consumer.Poll(ctx, 1)
 	require.NoError(t, err)
-	require.Equal(t, "a", string(records[0].Value), "again")
+	require.Equal(t, "a", string(records[0].Value), "Seek rewinds the consumer")
 	require.ErrorIs(t, consumer.Commit(ctx), samsa.ErrUnsupported, "there is no group")
 	require.ErrorIs(t, consumer.Seek(other, 0), samsa.ErrNotAssigned)
 	require.ErrorIs(t, consumer.Pause(other), samsa.ErrNotAssigned)
@@ -127,8 +130,9 @@ func misuse(ctx context.Context, t *testing.T, _ []string, client *samsa.Client)
 	require.ErrorContains(t, err, "without Topics")
 }
 
-// A consumer without a group reads all partitions of a topic, also one that is added later.
-func allPartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testAllPartitions checks that a consumer without a group reads all partitions of a topic,
+// including one that is added later.
+func testAllPartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "all", Partitions: 2}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -154,8 +158,8 @@ func allPartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.
 	require.NoError(t, reader.Close())
 }
 
-// A group is moved while it has no members.
-func resets(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testOffsetReset resets, commits and deletes the offsets of a group without members.
+func testOffsetReset(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "resets", Partitions: 2}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -195,8 +199,9 @@ func resets(ctx context.Context, t *testing.T, _ []string, client *samsa.Client)
 
 type ride struct{ Zone int }
 
-// Values with a type are the same over Kafka, and a record that does not fit is named.
-func typed(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testTypedRecords checks that typed values round-trip through Kafka, and that a decoding error
+// identifies the record.
+func testTypedRecords(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "typed"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -218,8 +223,9 @@ func typed(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) 
 	require.Equal(t, []string{"ann3", "bad"}, got)
 }
 
-// A group waits for a topic. It gets the first record of it, and of the topic that follows it under the same name.
-func lateTopic(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testTopicCreatedLater subscribes a group to a topic that does not exist yet. The group must
+// receive the topic's first record, and again after the topic is deleted and recreated.
+func testTopicCreatedLater(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "late", Topics: []string{"late"}, CommitInterval: 10 * time.Millisecond})
 	require.NoError(t, err)
 	got := make(chan string)
@@ -238,7 +244,7 @@ func lateTopic(ctx context.Context, t *testing.T, _ []string, client *samsa.Clie
 	}()
 	for _, value := range []string{"old", "new"} {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "late"}))
-		send(ctx, t, client, "late", value)
+		sendValues(ctx, t, client, "late", value)
 		select {
 		case rec := <-got:
 			require.Equal(t, value, rec)
@@ -256,12 +262,12 @@ func lateTopic(ctx context.Context, t *testing.T, _ []string, client *samsa.Clie
 	require.NoError(t, consumer.Close())
 }
 
-// A group can have Kafka's own ways to share out partitions, and lose a member that hangs. A way that Kafka does not
-// have is refused by name.
-func assignors(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testAssignors checks that a group can use one of Kafka's server-side assignors and that a member
+// can be evicted. An assignor that Kafka lacks must be rejected with an error that names it.
+func testAssignors(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	for _, name := range []string{"left", "right"} {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 2}))
-		send(ctx, t, client, name, "a")
+		sendValues(ctx, t, client, name, "a")
 	}
 	group := samsa.ConsumerConfig{Group: "sides", Topics: []string{"left", "right"}, Assignor: "range", Manual: true}
 	consumer, err := client.NewConsumer(group)
@@ -276,7 +282,7 @@ func assignors(ctx context.Context, t *testing.T, _ []string, client *samsa.Clie
 	require.Len(t, info.Members[0].Assigned, 4)
 	require.NoError(t, client.Group("sides").Evict(ctx, info.Members[0].ID))
 	_, err = client.Group("sides").Info(ctx)
-	require.ErrorIs(t, err, samsa.ErrUnknownGroup, "it had this member alone, and has committed nothing")
+	require.ErrorIs(t, err, samsa.ErrUnknownGroup, "a group without members or commits no longer exists")
 	require.NoError(t, consumer.Close())
 
 	group.Group, group.Assignor = "turns", "roundrobin"
@@ -290,10 +296,10 @@ func assignors(ctx context.Context, t *testing.T, _ []string, client *samsa.Clie
 	require.NoError(t, consumer.Close())
 }
 
-// Records that were deleted before a group has read them are no lag.
-func lag(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testLag checks that deleted records do not count towards a group's lag.
+func testLag(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "lag"}))
-	send(ctx, t, client, "lag", "0", "1", "2", "3", "4", "5")
+	sendValues(ctx, t, client, "lag", "0", "1", "2", "3", "4", "5")
 	group := client.Group("lag")
 	require.NoError(t, group.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "lag"}, Offset: 1, Epoch: -1}))
 	for _, at := range []struct{ before, lag samsa.Offset }{{1, 5}, {4, 2}, {6, 0}} {

@@ -10,15 +10,16 @@ import (
 )
 
 // Copy copies the records of a topic from one cluster to another, for example from Samsa to Kafka.
-// Each record keeps its partition, key, value, headers and time. The named groups then go on in the
-// other cluster at the same record.
+// Each record keeps its partition, key, value, headers and timestamp. The committed offsets of the
+// named groups are translated, so that each group resumes at the same record in the target cluster.
 //
-// Before that, stop the producers and the groups, and create the topic in the other cluster with as
-// many partitions. If Copy fails, delete that topic and begin again: Copy refuses a topic with
-// records. In Kafka, [Kafka.XXHash64] must name a topic that has the key hash of Samsa, and the
-// topic's Retention must cover the oldest timestamp.
+// Before calling Copy, stop the producers and the groups, and create the topic in the target
+// cluster with the same number of partitions. Copy rejects a target topic that contains records, so
+// after a failure, delete and recreate that topic before retrying. If the target is Kafka, list the
+// topic in [Kafka.XXHash64] if it uses that key hash, and make sure that its Retention covers the
+// oldest timestamp.
 func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...string) error {
-	old, err := from.Topic(topic).Info(ctx)
+	source, err := from.Topic(topic).Info(ctx)
 	if err != nil {
 		return err
 	}
@@ -26,16 +27,16 @@ func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...s
 	if err != nil {
 		return err
 	}
-	if len(target.Partitions) != len(old.Partitions) {
+	if len(target.Partitions) != len(source.Partitions) {
 		return fmt.Errorf("remote: topic %q has %d partitions in the other cluster; create it with %d",
-			topic, len(target.Partitions), len(old.Partitions))
+			topic, len(target.Partitions), len(source.Partitions))
 	}
 	for _, p := range target.Partitions {
 		if p.End > p.Start {
 			return fmt.Errorf("remote: topic %q has records in the other cluster; delete it, and create it again", topic)
 		}
 	}
-	places, err := placesOf(ctx, from, topic, groups)
+	positions, err := committedPositions(ctx, from, topic, groups)
 	if err != nil {
 		return err
 	}
@@ -43,14 +44,14 @@ func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...s
 	if err != nil {
 		return err
 	}
-	defer func() { _ = producer.Close() }() // all results are known by then
-	for i, p := range old.Partitions {
-		open := places.within(p.ID)
-		if err := copyPartition(ctx, from.Topic(topic).Partition(p.ID), p.Start, producer, target.Partitions[i].End, open); err != nil {
+	defer func() { _ = producer.Close() }() // every send has completed by then
+	for i, p := range source.Partitions {
+		pending := positions.inPartition(p.ID)
+		if err := copyPartition(ctx, from.Topic(topic).Partition(p.ID), p.Start, producer, target.Partitions[i].End, pending); err != nil {
 			return err
 		}
 	}
-	for group, ps := range places {
+	for group, ps := range positions {
 		if err := to.Group(group).Commit(ctx, ps...); err != nil {
 			return err
 		}
@@ -58,11 +59,13 @@ func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...s
 	return nil
 }
 
-// places are where groups go on in a topic, by the name of the group.
-type places map[string][]samsa.Position
+// groupPositions holds the committed positions in one topic, by group name.
+type groupPositions map[string][]samsa.Position
 
-func placesOf(ctx context.Context, from *samsa.Client, topic string, groups []string) (places, error) {
-	all := make(places)
+// committedPositions returns the positions that the groups have committed in a topic. It fails if
+// one of the groups has none.
+func committedPositions(ctx context.Context, from *samsa.Client, topic string, groups []string) (groupPositions, error) {
+	all := make(groupPositions)
 	for _, group := range groups {
 		info, err := from.Group(group).Info(ctx)
 		if err != nil {
@@ -80,10 +83,11 @@ func placesOf(ctx context.Context, from *samsa.Client, topic string, groups []st
 	return all, nil
 }
 
-// within returns the places in one partition by rising offset. The caller may change them.
-func (all places) within(id samsa.PartitionID) []*samsa.Position {
+// inPartition returns pointers to the positions in one partition, sorted by offset. The caller may
+// modify the positions through them.
+func (gp groupPositions) inPartition(id samsa.PartitionID) []*samsa.Position {
 	var found []*samsa.Position
-	for _, ps := range all {
+	for _, ps := range gp {
 		for i := range ps {
 			if ps[i].Partition == id {
 				found = append(found, &ps[i])
@@ -94,41 +98,43 @@ func (all places) within(id samsa.PartitionID) []*samsa.Position {
 	return found
 }
 
-// copyPartition copies a partition from its start to one that ends at end. It gives the places in
-// it the offsets that their next records have in the copy.
+// copyPartition copies the records from offset start onwards to a target partition whose end offset
+// is end. It translates the pending positions in place, which must be sorted by offset: each gets
+// the target offset of the first record at or after it, or the new end offset if there is no such
+// record.
 func copyPartition(
-	ctx context.Context, from *samsa.Partition, start samsa.Offset, to *samsa.Producer, end samsa.Offset, open []*samsa.Position,
+	ctx context.Context, from *samsa.Partition, start samsa.Offset, to *samsa.Producer, end samsa.Offset, pending []*samsa.Position,
 ) error {
 	var (
-		sent   sync.WaitGroup
-		failed error // the calls of done are in order, because there is one partition
+		inFlight sync.WaitGroup
+		sendErr  error // needs no lock: the callbacks for one partition run in order
 	)
 	for rec, err := range from.Range(ctx, start, -1) {
 		if err != nil {
-			sent.Wait()
+			inFlight.Wait()
 			return err
 		}
-		var here []*samsa.Position
-		for len(open) > 0 && open[0].Offset <= rec.Offset {
-			here, open = append(here, open[0]), open[1:]
+		var reached []*samsa.Position
+		for len(pending) > 0 && pending[0].Offset <= rec.Offset {
+			reached, pending = append(reached, pending[0]), pending[1:]
 		}
 		rec.Epoch = 0
-		sent.Add(1)
+		inFlight.Add(1)
 		to.SendAsync(ctx, rec, func(copied samsa.Record, err error) {
-			defer sent.Done()
+			defer inFlight.Done()
 			if err != nil {
-				failed = err
+				sendErr = err
 				return
 			}
 			end = copied.Offset + 1
-			for _, p := range here {
+			for _, p := range reached {
 				p.Offset = copied.Offset
 			}
 		})
 	}
-	sent.Wait()
-	for _, p := range open {
+	inFlight.Wait()
+	for _, p := range pending {
 		p.Offset = end
 	}
-	return failed
+	return sendErr
 }

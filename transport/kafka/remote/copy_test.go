@@ -11,16 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// An application moves from Samsa to Kafka. In its log the first records are deleted already, so
-// that offsets differ. Its group goes on where it was.
-func TestATopicMovesToKafkaWithItsGroup(t *testing.T) {
-	ctx := bounded(t)
-	here := samsatest.Start(t, 1).Client()
-	_, addrs := fake(t, kfake.NumBrokers(1))
-	there := dial(ctx, t, addrs)
+// TestCopyPreservesRecordsAndGroupPositions copies a topic from Samsa to Kafka. The first records
+// of one source partition have been deleted, so its offsets change. The group must still resume at
+// the same record.
+func TestCopyPreservesRecordsAndGroupPositions(t *testing.T) {
+	ctx := testContext(t)
+	source := samsatest.Start(t, 1).Client()
+	_, addrs := startFake(t, kfake.NumBrokers(1))
+	target := dial(ctx, t, addrs)
 
-	require.NoError(t, here.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 2, KeyHash: samsa.Murmur2}))
-	producer, err := here.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(t, source.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 2, KeyHash: samsa.Murmur2}))
+	producer, err := source.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
 	first := time.Now().Add(-time.Hour).Truncate(time.Millisecond)
 	for i := range 100 {
@@ -30,22 +31,22 @@ func TestATopicMovesToKafkaWithItsGroup(t *testing.T) {
 		})
 		require.NoError(t, err)
 	}
-	_, err = here.Topic("rides").Partition(0).DeleteBefore(ctx, 10)
+	_, err = source.Topic("rides").Partition(0).DeleteBefore(ctx, 10)
 	require.NoError(t, err)
 	at := func(n samsa.PartitionID, offset samsa.Offset) samsa.Position {
 		return samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "rides", Partition: n}, Offset: offset, Epoch: -1}
 	}
-	require.NoError(t, here.Group("pay").Commit(ctx, at(0, 30), at(1, 50)))
+	require.NoError(t, source.Group("pay").Commit(ctx, at(0, 30), at(1, 50)))
 
-	require.ErrorIs(t, Copy(ctx, here, there, "rides"), samsa.ErrUnknownTopic)
-	require.NoError(t, there.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 2}))
-	require.ErrorIs(t, Copy(ctx, here, there, "rides", "other"), samsa.ErrUnknownGroup)
-	require.NoError(t, Copy(ctx, here, there, "rides", "pay"))
-	require.ErrorContains(t, Copy(ctx, here, there, "rides"), "has records in the other cluster")
+	require.ErrorIs(t, Copy(ctx, source, target, "rides"), samsa.ErrUnknownTopic)
+	require.NoError(t, target.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 2}))
+	require.ErrorIs(t, Copy(ctx, source, target, "rides", "other"), samsa.ErrUnknownGroup)
+	require.NoError(t, Copy(ctx, source, target, "rides", "pay"))
+	require.ErrorContains(t, Copy(ctx, source, target, "rides"), "has records in the other cluster")
 
 	for n, start := range map[samsa.PartitionID]int{0: 20, 1: 1} {
 		i := start
-		for rec, err := range there.Topic("rides").Partition(n).Range(ctx, 0, -1) {
+		for rec, err := range target.Topic("rides").Partition(n).Range(ctx, 0, -1) {
 			require.NoError(t, err)
 			require.Equal(t, fmt.Sprint("ride ", i), string(rec.Value))
 			require.Equal(t, fmt.Sprint(i), string(rec.Key))
@@ -55,7 +56,7 @@ func TestATopicMovesToKafkaWithItsGroup(t *testing.T) {
 		}
 		require.Equal(t, 100+int(n), i)
 	}
-	info, err := there.Group("pay").Info(ctx)
+	info, err := target.Group("pay").Info(ctx)
 	require.NoError(t, err)
 	require.Len(t, info.Partitions, 2)
 	for _, p := range info.Partitions {

@@ -1,37 +1,39 @@
-// Package remote runs an unchanged Samsa application on a cluster of Kafka.
+// Package remote runs an unchanged Samsa application on a Kafka cluster.
 //
 //	client, err := samsa.Dial(ctx, samsa.DialConfig{
 //		Addrs:     []string{"kafka1:9092", "kafka2:9092"},
 //		Transport: &remote.Kafka{AcceptWeaker: true},
 //	})
 //
-// The client has the same topics, producers, consumers, groups, commits and errors as with brokers
-// of Samsa. It needs Kafka 4.0 or later, because its groups follow KIP-848.
+// Topics, producers, consumers, groups, commits and errors work as they do with Samsa brokers.
+// Kafka 4.0 or later is required, because consumer groups use the KIP-848 protocol.
 //
-// # What Kafka promises less
+// # Weaker guarantees
 //
-// The application must agree to these with [Kafka.AcceptWeaker]:
+// The application must accept the following by setting [Kafka.AcceptWeaker]:
 //
-//   - An acknowledged record is in the page cache of every in-sync replica. It need not be on a disk
-//     yet, so [samsa.Synced] does not hold.
-//   - Commits of a group without members expire after Kafka's offsets.retention.minutes, which is
-//     7 days by default.
-//   - A group that begins with [samsa.StartLatest] begins with the newest record in a partition
-//     that is added later, too. Records that came before the group saw the partition are skipped.
-//   - Kafka's configuration decides when a silent member has lost its partitions, and not
-//     ConsumerConfig.SessionTimeout.
-//   - If one [samsa.Group.Commit] sets some offsets and deletes others, a member that joins meanwhile may see
-//     only the first part.
+//   - An acknowledged record is in the page cache of every in-sync replica, but not necessarily on
+//     disk, so [samsa.Synced] does not hold.
+//   - The committed offsets of a group without members expire after Kafka's
+//     offsets.retention.minutes, which is 7 days by default.
+//   - [samsa.StartLatest] also applies to partitions that are added after the group has started.
+//     The group skips records that were written to such a partition before the group discovered it.
+//   - Kafka's configuration determines the session timeout of group members.
+//     ConsumerConfig.SessionTimeout is ignored.
+//   - A [samsa.Group.Commit] that sets some offsets and deletes others is not atomic. A member that
+//     joins during the call may see the new offsets without the deletions.
 //
-// # What is different
+// # Other differences
 //
-//   - Keys are hashed as by Kafka's clients: [samsa.Murmur2]. See [Kafka.XXHash64].
-//   - Kafka counts retention from a record's timestamp alone. A batch whose records are all older than the
-//     topic's Retention would be deleted at once, so it fails with [samsa.ErrInvalidTimestamp].
-//   - If SegmentAge, the compaction lags or TombstoneRetention are zero, Kafka's defaults apply. Set
-//     MaxCompactionLag if overwritten values must be removed within a certain time.
-//   - Records of aborted transactions are not delivered, and those of open ones only after their end.
-//   - If the names of topics differ by case alone, the client sees the first of them.
-//   - Calls that have no counterpart fail with an error that matches [samsa.ErrUnsupported]: Reassign,
-//     TransferLeader, ElectUnclean, and changes of voters.
+//   - Keys are hashed with [samsa.Murmur2], as in Kafka's clients. See [Kafka.XXHash64].
+//   - Kafka bases retention on record timestamps alone. A batch whose records are all older than
+//     the topic's Retention would be deleted immediately, so it fails with
+//     [samsa.ErrInvalidTimestamp].
+//   - If SegmentAge, the compaction lags or TombstoneRetention are zero, Kafka's defaults apply.
+//     Set MaxCompactionLag if overwritten values must be removed within a certain time.
+//   - Consumers use read-committed isolation. Records of aborted transactions are never delivered,
+//     and records of open transactions are delivered only after the commit.
+//   - If topic names differ only in case, the client sees only the one that sorts first.
+//   - Reassign, TransferLeader, ElectUnclean and voter changes are not translated. They fail with
+//     an error that matches [samsa.ErrUnsupported].
 package remote

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// once requires that each value from 0 to n is in a partition once, in order.
-func once(ctx context.Context, t *testing.T, client *samsa.Client, topic string, n int) {
+// requireSequence checks that partition 0 contains exactly the values 0 to n-1, in order.
+func requireSequence(ctx context.Context, t *testing.T, client *samsa.Client, topic string, n int) {
 	t.Helper()
 	i := 0
 	for rec, err := range client.Topic(topic).Partition(0).Range(ctx, 0, -1) {
@@ -26,11 +26,12 @@ func once(ctx context.Context, t *testing.T, client *samsa.Client, topic string,
 	require.Equal(t, n, i)
 }
 
-// Kafka answers that a write took too long, and has carried it out. The batch is sent again, with
-// the same numbers.
-func TestALostAnswerStoresNothingTwice(t *testing.T) {
-	ctx := bounded(t)
-	c, addrs := fake(t, kfake.NumBrokers(1))
+// TestProduceTimeoutCreatesNoDuplicates makes Kafka report a timeout for writes that it has
+// applied. The producer must retry with the same sequence numbers, so that Kafka deduplicates the
+// batch.
+func TestProduceTimeoutCreatesNoDuplicates(t *testing.T) {
+	ctx := testContext(t)
+	c, addrs := startFake(t, kfake.NumBrokers(1))
 	client := dial(ctx, t, addrs)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut, Count: 5})
@@ -40,14 +41,14 @@ func TestALostAnswerStoresNothingTwice(t *testing.T) {
 		_, err := p.Send(ctx, samsa.Record{Topic: "rides", Value: fmt.Append(nil, i)})
 		require.NoError(t, err)
 	}
-	once(ctx, t, client, "rides", 20)
+	requireSequence(ctx, t, client, "rides", 20)
 }
 
-// An answer of a broker that no longer leads makes the client ask for new metadata. It would wait 5
-// s for them otherwise.
-func TestTheClientFollowsLeaders(t *testing.T) {
-	ctx := bounded(t)
-	c, addrs := fake(t, kfake.NumBrokers(3))
+// TestNotLeaderTriggersMetadataRefresh checks that the client follows leader changes without
+// waiting for the periodic refresh.
+func TestNotLeaderTriggersMetadataRefresh(t *testing.T) {
+	ctx := testContext(t)
+	c, addrs := startFake(t, kfake.NumBrokers(3))
 	client := dial(ctx, t, addrs)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	p, err := client.NewProducer(samsa.ProducerConfig{})
@@ -59,22 +60,23 @@ func TestTheClientFollowsLeaders(t *testing.T) {
 		_, err := p.Send(ctx, samsa.Record{Topic: "rides", Value: fmt.Append(nil, i)})
 		require.NoError(t, err)
 	}
-	require.Less(t, time.Since(began), moves*refreshEvery/3)
-	once(ctx, t, client, "rides", moves)
+	require.Less(t, time.Since(began), moves*refreshInterval/3)
+	requireSequence(ctx, t, client, "rides", moves)
 }
 
-func TestAnOldKafkaIsRefused(t *testing.T) {
+func TestDialRejectsKafkaBeforeVersion4(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	_, addrs := fake(t, kfake.NumBrokers(1), kfake.MaxVersions(kversion.V3_6_0()))
+	_, addrs := startFake(t, kfake.NumBrokers(1), kfake.MaxVersions(kversion.V3_6_0()))
 	_, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: &Kafka{AcceptWeaker: true}})
 	require.ErrorContains(t, err, "needs Kafka 4.0 or later")
 }
 
-// Two clients with one Kafka share its connections, and the last one to close ends them.
-func TestClientsShareAKafka(t *testing.T) {
-	ctx := bounded(t)
-	_, addrs := fake(t, kfake.NumBrokers(1))
+// TestClientsShareConnections checks that two clients with the same Kafka value share its
+// connections, and that closing the last client closes them.
+func TestClientsShareConnections(t *testing.T) {
+	ctx := testContext(t)
+	_, addrs := startFake(t, kfake.NumBrokers(1))
 	k := &Kafka{AcceptWeaker: true}
 	var clients []*samsa.Client
 	for range 2 {
@@ -82,19 +84,20 @@ func TestClientsShareAKafka(t *testing.T) {
 		require.NoError(t, err)
 		clients = append(clients, client)
 	}
-	shared := k.shared
+	shared := k.link
 	require.NoError(t, clients[0].CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	require.NoError(t, clients[0].Close())
 	require.Equal(t, []string{"rides"}, clients[1].Topics())
 	require.NoError(t, clients[1].Close())
-	require.Nil(t, k.shared)
-	require.Error(t, shared.client.Ping(ctx), "closed")
+	require.Nil(t, k.link)
+	require.Error(t, shared.client.Ping(ctx), "the shared client must be closed")
 }
 
-// A topic that was copied from Samsa keeps the places of its keys.
-func TestTopicsWithXXHash64(t *testing.T) {
-	ctx := bounded(t)
-	_, addrs := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(6, "moved", "new"))
+// TestXXHash64SelectsKeyHash checks that the keys of a topic copied from Samsa stay in their
+// partitions, while other topics use murmur2.
+func TestXXHash64SelectsKeyHash(t *testing.T) {
+	ctx := testContext(t)
+	_, addrs := startFake(t, kfake.NumBrokers(1), kfake.SeedTopics(6, "moved", "new"))
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: &Kafka{AcceptWeaker: true, XXHash64: []string{"moved"}}})
 	require.NoError(t, err)
 	defer client.Close()

@@ -14,78 +14,82 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupKinds are the messages of serveGroup.
+// groupKinds lists the request kinds that serveGroup handles.
 var groupKinds = []transport.Kind{
 	protocol.GroupHeartbeat.Kind, protocol.Commit.Kind, protocol.FetchOffsets.Kind, protocol.DescribeGroup.Kind, protocol.ListGroups.Kind,
 }
 
-func (l *link) serveGroup(ctx context.Context, f transport.Frame) (transport.Frame, error) {
+func (l *kafkaLink) serveGroup(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
 	case protocol.GroupHeartbeat.Kind:
-		return answer(ctx, f, protocol.GroupHeartbeat, l.heartbeat)
+		return serveMethod(ctx, f, protocol.GroupHeartbeat, l.heartbeat)
 	case protocol.Commit.Kind:
-		return answer(ctx, f, protocol.Commit, l.commit)
+		return serveMethod(ctx, f, protocol.Commit, l.commit)
 	case protocol.FetchOffsets.Kind:
-		return answer(ctx, f, protocol.FetchOffsets, l.committed)
+		return serveMethod(ctx, f, protocol.FetchOffsets, l.fetchOffsets)
 	case protocol.DescribeGroup.Kind:
-		return answer(ctx, f, protocol.DescribeGroup, l.describe)
+		return serveMethod(ctx, f, protocol.DescribeGroup, l.describeGroup)
 	default:
-		return answer(ctx, f, protocol.ListGroups, l.list)
+		return serveMethod(ctx, f, protocol.ListGroups, l.listGroups)
 	}
 }
 
-// ofGroup are the codes that concern all partitions of a commit.
-var ofGroup = []partition.Code{
+// groupLevelCodes lists the errors that apply to a whole commit, although Kafka reports them per
+// partition.
+var groupLevelCodes = []partition.Code{
 	partition.CoordinatorLoading, partition.NotCoordinator, partition.UnknownMember, partition.FencedMember, partition.UnknownGroup, partition.GroupNotEmpty, partition.Denied,
 }
 
-// commit sets commits of a group, and deletes those with the offset -1. Kafka has a request for each.
-func (l *link) commit(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
+// commit stores a group's offsets. In a commit from outside the group, offset -1 deletes the
+// partition's committed offset. Kafka needs a separate request for deletions, which is sent second.
+func (l *kafkaLink) commit(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	if r.MemberEpoch != offsets.NoMember {
-		return l.set(ctx, r)
+		return l.commitOffsets(ctx, r)
 	}
 	all := offsets.CommitResponse{Partitions: make([]partition.Code, len(r.Partitions))}
 	for _, remove := range []bool{false, true} {
-		var places []int
+		var indexes []int
 		part := r
 		part.Partitions = nil
 		for i, p := range r.Partitions {
 			if p.Offset < 0 == remove {
-				places, part.Partitions = append(places, i), append(part.Partitions, p)
+				indexes, part.Partitions = append(indexes, i), append(part.Partitions, p)
 			}
 		}
-		if len(places) == 0 {
+		if len(indexes) == 0 {
 			continue
 		}
-		send := l.set
+		send := l.commitOffsets
 		if remove {
-			send = l.uncommit
+			send = l.deleteOffsets
 		}
 		got, err := send(ctx, part)
-		if err != nil || refuses(got.Code) {
+		if err != nil || isFailure(got.Code) {
 			return got, err
 		}
-		for i, place := range places {
-			all.Partitions[place] = got.Partitions[i]
+		for i, index := range indexes {
+			all.Partitions[index] = got.Partitions[i]
 		}
 	}
 	return all, nil
 }
 
-func (l *link) set(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
+// commitOffsets sends an OffsetCommit request. A partition that is missing from the response gets
+// [partition.Internal].
+func (l *kafkaLink) commitOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.MemberID, req.Generation = r.Group, r.Member, int32(r.MemberEpoch)
 	if r.MemberEpoch == offsets.NoMember {
 		req.MemberID, req.Generation = "", -1
 	}
 	topics := make(map[partition.UUID]int)
-	places := make(map[partition.ID]int)
+	indexes := make(map[partition.ID]int)
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		at, known := topics[p.ID.Topic]
 		if !known {
 			t := kmsg.NewOffsetCommitRequestTopic()
-			t.Topic, t.TopicID = l.view.name(p.ID.Topic), p.ID.Topic
+			t.Topic, t.TopicID = l.metadata.topicName(p.ID.Topic), p.ID.Topic
 			at = len(req.Topics)
 			topics[p.ID.Topic] = at
 			req.Topics = append(req.Topics, t)
@@ -93,40 +97,41 @@ func (l *link) set(ctx context.Context, r offsets.CommitRequest) (offsets.Commit
 		q := kmsg.NewOffsetCommitRequestTopicPartition()
 		q.Partition, q.Offset, q.LeaderEpoch, q.Metadata = int32(p.ID.Partition), int64(p.Offset), int32(p.Epoch), &p.Metadata
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, q)
-		places[p.ID] = i
+		indexes[p.ID] = i
 	}
 	resp, err := req.RequestWith(ctx, l.client)
 	if err != nil {
 		return offsets.CommitResponse{}, err
 	}
-	a := offsets.CommitResponse{Partitions: make([]partition.Code, len(r.Partitions))}
-	for i := range a.Partitions {
-		a.Partitions[i] = partition.Internal
+	result := offsets.CommitResponse{Partitions: make([]partition.Code, len(r.Partitions))}
+	for i := range result.Partitions {
+		result.Partitions[i] = partition.Internal
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			c := code(p.ErrorCode)
+			c := samsaCode(p.ErrorCode)
 			if c == partition.UnknownMember && r.MemberEpoch == offsets.NoMember {
-				c = partition.GroupNotEmpty // only its members may commit now
+				c = partition.GroupNotEmpty // only members may commit while the group has any
 			}
-			if slices.Contains(ofGroup, c) {
+			if slices.Contains(groupLevelCodes, c) {
 				return offsets.CommitResponse{Code: c}, nil
 			}
-			if i, asked := places[partition.ID{Topic: l.id(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}]; asked {
-				a.Partitions[i] = c
+			if i, requested := indexes[partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}]; requested {
+				result.Partitions[i] = c
 			}
 		}
 	}
-	return a, nil
+	return result, nil
 }
 
-// id returns the id of a topic in an answer, which has an id or a name by its version.
-func (l *link) id(id partition.UUID, name string) partition.UUID {
+// resolveTopicID returns the ID of a topic in a response, which carries either the ID or the name,
+// depending on its version.
+func (l *kafkaLink) resolveTopicID(id partition.UUID, name string) partition.UUID {
 	if id != (partition.UUID{}) {
 		return id
 	}
-	known, _ := l.view.now()
-	for _, t := range known.Topics {
+	image, _ := l.metadata.current()
+	for _, t := range image.Topics {
 		if t.Config.Name == name {
 			return t.ID
 		}
@@ -134,17 +139,18 @@ func (l *link) id(id partition.UUID, name string) partition.UUID {
 	return id
 }
 
-// uncommit deletes commits of a group without members.
-func (l *link) uncommit(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
+// deleteOffsets deletes committed offsets of a group without members. If none remain, it also
+// deletes the group.
+func (l *kafkaLink) deleteOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	req := kmsg.NewPtrOffsetDeleteRequest()
 	req.Group = r.Group
 	var ids []partition.ID
 	for _, p := range r.Partitions {
 		ids = append(ids, p.ID)
 	}
-	for id, partitions := range byTopic(ids) {
+	for id, partitions := range partitionsByTopic(ids) {
 		t := kmsg.NewOffsetDeleteRequestTopic()
-		t.Topic = l.view.name(id)
+		t.Topic = l.metadata.topicName(id)
 		for _, n := range partitions {
 			p := kmsg.NewOffsetDeleteRequestTopicPartition()
 			p.Partition = n
@@ -156,63 +162,65 @@ func (l *link) uncommit(ctx context.Context, r offsets.CommitRequest) (offsets.C
 	if err != nil {
 		return offsets.CommitResponse{}, err
 	}
-	a := offsets.CommitResponse{Code: code(resp.ErrorCode), Partitions: make([]partition.Code, len(r.Partitions))}
+	result := offsets.CommitResponse{Code: samsaCode(resp.ErrorCode), Partitions: make([]partition.Code, len(r.Partitions))}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if c := code(p.ErrorCode); c != partition.OK {
-				a.Code = c
+			if c := samsaCode(p.ErrorCode); c != partition.OK {
+				result.Code = c
 			}
 		}
 	}
-	if refuses(a.Code) {
-		return a, nil
+	if isFailure(result.Code) {
+		return result, nil
 	}
-	left, err := l.committed(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
-	if err == nil && left.Code == partition.OK && len(left.Partitions) == 0 {
-		// Samsa's groups end with their last commit. Kafka would keep the name for a while.
-		end := kmsg.NewPtrDeleteGroupsRequest()
-		end.Groups = []string{r.Group}
-		_, _ = end.RequestWith(ctx, l.client)
+	remaining, err := l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
+	if err == nil && remaining.Code == partition.OK && len(remaining.Partitions) == 0 {
+		// A Samsa group disappears with its last committed offset, whereas Kafka would keep listing
+		// it for a while.
+		deleteGroup := kmsg.NewPtrDeleteGroupsRequest()
+		deleteGroup.Groups = []string{r.Group}
+		_, _ = deleteGroup.RequestWith(ctx, l.client)
 	}
-	return a, nil
+	return result, nil
 }
 
-func (l *link) committed(ctx context.Context, r offsets.FetchRequest) (offsets.FetchResponse, error) {
+// fetchOffsets returns a group's committed offsets for r.Partitions, or all of them if that is nil.
+func (l *kafkaLink) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (offsets.FetchResponse, error) {
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = r.Group
 	if r.Partitions != nil {
 		g.Topics = []kmsg.OffsetFetchRequestGroupTopic{}
 	}
-	for id, partitions := range byTopic(r.Partitions) {
+	for id, partitions := range partitionsByTopic(r.Partitions) {
 		t := kmsg.NewOffsetFetchRequestGroupTopic()
-		t.Topic, t.TopicID, t.Partitions = l.view.name(id), id, partitions
+		t.Topic, t.TopicID, t.Partitions = l.metadata.topicName(id), id, partitions
 		g.Topics = append(g.Topics, t)
 	}
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.RequireStable = true // not those of transactions under way
+	req.RequireStable = true // never return offsets that an open transaction may replace
 	req.Groups = append(req.Groups, g)
 	resp, err := req.RequestWith(ctx, l.client)
 	if err != nil {
 		return offsets.FetchResponse{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return offsets.FetchResponse{}, errMisfit
+		return offsets.FetchResponse{}, errMismatchedResponse
 	}
-	a := offsets.FetchResponse{Code: code(resp.Groups[0].ErrorCode)}
+	result := offsets.FetchResponse{Code: samsaCode(resp.Groups[0].ErrorCode)}
 	found := make(map[partition.ID]offsets.Commit)
 	for _, t := range resp.Groups[0].Topics {
 		for _, p := range t.Partitions {
-			if c := code(p.ErrorCode); c != partition.OK {
-				a.Code = c
+			if c := samsaCode(p.ErrorCode); c != partition.OK {
+				result.Code = c
 			}
 			if p.Offset >= 0 {
-				id := partition.ID{Topic: l.id(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}
-				found[id] = offsets.Commit{Offset: log.Offset(p.Offset), Epoch: log.Epoch(p.LeaderEpoch), Metadata: or(p.Metadata)}
+				id := partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}
+				found[id] = offsets.Commit{Offset: log.Offset(p.Offset), Epoch: log.Epoch(p.LeaderEpoch), Metadata: stringOrEmpty(p.Metadata)}
 			}
 		}
 	}
-	if refuses(a.Code) {
-		return offsets.FetchResponse{Code: a.Code}, nil
+	if isFailure(result.Code) {
+		return offsets.FetchResponse{Code: result.Code}, nil
 	}
 	ids := r.Partitions
 	if ids == nil {
@@ -223,14 +231,14 @@ func (l *link) committed(ctx context.Context, r offsets.FetchRequest) (offsets.F
 	}
 	for _, id := range ids {
 		c, ok := found[id]
-		a.Partitions = append(a.Partitions, offsets.FetchAnswer{ID: id, Found: ok, Commit: c})
+		result.Partitions = append(result.Partitions, offsets.FetchAnswer{ID: id, Found: ok, Commit: c})
 	}
-	return a, nil
+	return result, nil
 }
 
-// describe returns the members and commits of a group. A group with commits alone has no members
-// that Kafka could describe.
-func (l *link) describe(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
+// describeGroup returns the members and committed offsets of a group. Kafka may report a group that
+// only has committed offsets as unknown, so the offsets are fetched in that case too.
+func (l *kafkaLink) describeGroup(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{r.Group}
 	resp, err := req.RequestWith(ctx, l.client)
@@ -238,37 +246,39 @@ func (l *link) describe(ctx context.Context, r group.DescribeRequest) (group.Des
 		return group.DescribeResponse{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return group.DescribeResponse{}, errMisfit
+		return group.DescribeResponse{}, errMismatchedResponse
 	}
 	g := &resp.Groups[0]
-	a := group.DescribeResponse{Code: code(g.ErrorCode), Info: group.Info{Group: r.Group}}
-	if refuses(a.Code, partition.UnknownGroup) {
-		return a, nil
+	result := group.DescribeResponse{Code: samsaCode(g.ErrorCode), Info: group.Info{Group: r.Group}}
+	if isFailure(result.Code, partition.UnknownGroup) {
+		return result, nil
 	}
-	commits, err := l.committed(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
+	commits, err := l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
 	switch {
 	case err != nil:
-		return a, err
-	case refuses(commits.Code):
+		return result, err
+	case isFailure(commits.Code):
 		return group.DescribeResponse{Code: commits.Code}, nil
 	case len(g.Members) == 0 && len(commits.Partitions) == 0:
 		return group.DescribeResponse{Code: partition.UnknownGroup}, nil
 	}
-	a.Code, a.Info.Commits = partition.OK, commits.Partitions
-	a.Info.Epoch, a.Info.AssignmentEpoch = group.GroupEpoch(g.Epoch), group.GroupEpoch(g.AssignmentEpoch)
-	a.Info.Status = statuses[g.State]
+	result.Code, result.Info.Commits = partition.OK, commits.Partitions
+	result.Info.Epoch, result.Info.AssignmentEpoch = group.GroupEpoch(g.Epoch), group.GroupEpoch(g.AssignmentEpoch)
+	result.Info.Status = groupStatuses[g.State]
 	for i := range g.Members {
-		a.Info.Members = append(a.Info.Members, memberOf(&g.Members[i], a.Info.AssignmentEpoch))
+		result.Info.Members = append(result.Info.Members, convertMember(&g.Members[i], result.Info.AssignmentEpoch))
 	}
-	slices.SortFunc(a.Info.Members, func(x, y group.MemberInfo) int { return strings.Compare(x.ID, y.ID) })
-	return a, nil
+	slices.SortFunc(result.Info.Members, func(x, y group.MemberInfo) int { return strings.Compare(x.ID, y.ID) })
+	return result, nil
 }
 
-var statuses = map[string]group.Status{
+var groupStatuses = map[string]group.Status{
 	"Assigning": group.Assigning, "Reconciling": group.Reconciling, "Stable": group.Settled,
 }
 
-func memberOf(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group.GroupEpoch) group.MemberInfo {
+// convertMember converts the description of a member. Kafka does not report the member's
+// reconciliation state, so it is derived from the assignments and the group's assignment epoch.
+func convertMember(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group.GroupEpoch) group.MemberInfo {
 	ids := func(a kmsg.Assignment) (all []partition.ID) {
 		for _, t := range a.TopicPartitions {
 			for _, p := range t.Partitions {
@@ -278,28 +288,28 @@ func memberOf(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group.Grou
 		slices.SortFunc(all, offsets.CompareID)
 		return all
 	}
-	in := group.MemberInfo{
-		ID: m.MemberID, Client: m.ClientID, Rack: or(m.RackID), Epoch: group.MemberEpoch(m.MemberEpoch),
+	info := group.MemberInfo{
+		ID: m.MemberID, Client: m.ClientID, Rack: stringOrEmpty(m.RackID), Epoch: group.MemberEpoch(m.MemberEpoch),
 		Topics: m.SubscribedTopics, Assigned: ids(m.Assignment), Target: ids(m.TargetAssignment),
 	}
-	owes := slices.ContainsFunc(in.Assigned, func(id partition.ID) bool { return !slices.Contains(in.Target, id) })
-	if owes {
-		in.State = group.Unrevoked
-	} else if group.GroupEpoch(in.Epoch) != epoch || len(in.Assigned) < len(in.Target) {
-		in.State = group.Unreleased
+	mustRevoke := slices.ContainsFunc(info.Assigned, func(id partition.ID) bool { return !slices.Contains(info.Target, id) })
+	if mustRevoke {
+		info.State = group.Unrevoked
+	} else if group.GroupEpoch(info.Epoch) != epoch || len(info.Assigned) < len(info.Target) {
+		info.State = group.Unreleased
 	}
-	return in
+	return info
 }
 
-func (l *link) list(ctx context.Context, _ group.ListRequest) (group.ListResponse, error) {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.client) // of all brokers
+func (l *kafkaLink) listGroups(ctx context.Context, _ group.ListRequest) (group.ListResponse, error) {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.client) // franz-go queries all brokers
 	if err != nil {
 		return group.ListResponse{}, err
 	}
-	a := group.ListResponse{Code: code(resp.ErrorCode)}
+	result := group.ListResponse{Code: samsaCode(resp.ErrorCode)}
 	for _, g := range resp.Groups {
-		a.Groups = append(a.Groups, g.Group)
+		result.Groups = append(result.Groups, g.Group)
 	}
-	slices.Sort(a.Groups)
-	return a, nil
+	slices.Sort(result.Groups)
+	return result, nil
 }

@@ -17,46 +17,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A server is one broker of a real Kafka, in a process of its own. It listens on loopback.
-type server struct {
-	t       *testing.T
-	java    string
-	classes string
-	config  string // file
-	addr    string
-	secure  string // another address, with TLS and a login
-	process *exec.Cmd
-	output  bytes.Buffer  // read it only after the process has ended
-	ended   chan struct{} // closed when the process has ended
+// kafkaProcess is a real Kafka broker that runs in a child process and listens on loopback.
+type kafkaProcess struct {
+	t          *testing.T
+	java       string
+	classpath  string
+	configPath string // path of the properties file
+	addr       string
+	secureAddr string // address of the listener with TLS and SASL
+	process    *exec.Cmd
+	output     bytes.Buffer  // safe to read only after the process has exited
+	exited     chan struct{} // closed when the process exits
 }
 
-// startKafka starts brokers of Kafka, and deletes their data after the test. It skips the test where Kafka cannot run. The file
-// certificate has the key and the certificate of the secure addresses.
-func startKafka(ctx context.Context, t *testing.T, brokers int, certificate []byte) []*server {
+// startKafka starts a Kafka cluster, and deletes its data after the test. It skips the test if Java
+// or Maven is missing. keyAndCert holds the PEM-encoded key and certificate for the secure
+// listeners.
+func startKafka(ctx context.Context, t *testing.T, brokers int, keyAndCert []byte) []*kafkaProcess {
 	java, err := exec.LookPath("java")
 	if err != nil {
-		t.Skip("a real Kafka needs Java 17 or later: there is no java here")
+		t.Skip("a real Kafka needs Java 17 or later, but java is not on PATH")
 	}
 	maven, err := exec.LookPath("mvn")
 	if err != nil {
-		t.Skip("a real Kafka needs Maven for its classes: there is no mvn here")
+		t.Skip("downloading Kafka needs Maven, but mvn is not on PATH")
 	}
 	dir := t.TempDir()
 	classes, keys := filepath.Join(dir, "classpath"), filepath.Join(dir, "keys.pem")
-	require.NoError(t, os.WriteFile(keys, certificate, 0o600))
-	run(ctx, t, maven, "--quiet", "--batch-mode", "--file", "testdata/pom.xml", "dependency:build-classpath", "-Dmdep.outputFile="+classes)
+	require.NoError(t, os.WriteFile(keys, keyAndCert, 0o600))
+	runCommand(ctx, t, maven, "--quiet", "--batch-mode", "--file", "testdata/pom.xml", "dependency:build-classpath", "-Dmdep.outputFile="+classes)
 	list, err := os.ReadFile(classes)
 	require.NoError(t, err)
-	var all []*server
+	var all []*kafkaProcess
 	var controllers, voters []string
 	for id := range brokers {
-		controllers = append(controllers, free(t))
+		controllers = append(controllers, freeAddr(t))
 		voters = append(voters, fmt.Sprint(id, "@", controllers[id]))
 	}
 	for id := range brokers {
-		s := &server{t: t, java: java, config: filepath.Join(dir, fmt.Sprint(id, ".properties")), addr: free(t), secure: free(t)}
-		s.classes = strings.TrimSpace(string(list))
-		require.NoError(t, os.WriteFile(s.config, fmt.Appendf(nil, `
+		s := &kafkaProcess{t: t, java: java, configPath: filepath.Join(dir, fmt.Sprint(id, ".properties")), addr: freeAddr(t), secureAddr: freeAddr(t)}
+		s.classpath = strings.TrimSpace(string(list))
+		require.NoError(t, os.WriteFile(s.configPath, fmt.Appendf(nil, `
 process.roles=broker,controller
 node.id=%[1]d
 controller.quorum.voters=%[2]s
@@ -77,89 +78,89 @@ offsets.topic.num.partitions=2
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 transaction.state.log.num.partitions=2
-`, id, strings.Join(voters, ","), s.addr, s.secure, controllers[id], filepath.ToSlash(keys), password,
+`, id, strings.Join(voters, ","), s.addr, s.secureAddr, controllers[id], filepath.ToSlash(keys), password,
 			filepath.ToSlash(filepath.Join(dir, fmt.Sprint("data", id))), brokers), 0o600))
-		run(ctx, t, java, "-cp", s.classes, "kafka.tools.StorageTool", "format", "--cluster-id", "c2Ftc2Etb24ta2Fma2EtMQ", "--config", s.config,
+		runCommand(ctx, t, java, "-cp", s.classpath, "kafka.tools.StorageTool", "format", "--cluster-id", "c2Ftc2Etb24ta2Fma2EtMQ", "--config", s.configPath,
 			"--add-scram", `SCRAM-SHA-256=[name=ann,password="`+password+`"]`, "--add-scram", `SCRAM-SHA-512=[name=ann,password="`+password+`"]`)
 		s.launch()
-		t.Cleanup(s.stop)
+		t.Cleanup(s.kill)
 		all = append(all, s)
 	}
 	for _, s := range all {
-		s.await(ctx)
+		s.awaitReady(ctx)
 	}
 	return all
 }
 
-// free returns an address on loopback at which nothing listens.
-func free(t *testing.T) string {
+// freeAddr returns an unused loopback address.
+func freeAddr(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()
 	return l.Addr().String()
 }
 
-func run(ctx context.Context, t *testing.T, name string, args ...string) {
+func runCommand(ctx context.Context, t *testing.T, name string, args ...string) {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	require.NoError(t, err, "%s: %s", name, out)
 }
 
-func (s *server) launch() {
+func (s *kafkaProcess) launch() {
 	s.output.Reset()
-	process := exec.Command(s.java, "-Xmx512m", "-cp", s.classes, "kafka.Kafka", s.config)
+	process := exec.Command(s.java, "-Xmx512m", "-cp", s.classpath, "kafka.Kafka", s.configPath)
 	process.Stdout, process.Stderr = &s.output, &s.output
 	require.NoError(s.t, process.Start())
-	ended := make(chan struct{})
-	s.process, s.ended = process, ended
+	exited := make(chan struct{})
+	s.process, s.exited = process, exited
 	go func() {
-		defer close(ended)
+		defer close(exited)
 		_ = process.Wait()
 	}()
 }
 
-// await returns when the broker answers.
-func (s *server) await(ctx context.Context) {
+// awaitReady waits until the broker responds to requests.
+func (s *kafkaProcess) awaitReady(ctx context.Context) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.addr))
 	require.NoError(s.t, err)
 	defer client.Close()
 	for client.Ping(ctx) != nil {
 		select {
-		case <-s.ended:
-			require.Fail(s.t, "Kafka ended at its start", "%s", &s.output)
+		case <-s.exited:
+			require.Fail(s.t, "Kafka exited during startup", "%s", &s.output)
 		case <-ctx.Done():
-			s.stop()
-			require.Fail(s.t, "Kafka does not answer", "%s", &s.output)
+			s.kill()
+			require.Fail(s.t, "Kafka does not respond", "%s", &s.output)
 		default:
 		}
 	}
 }
 
-// stop ends the process as kill -9 does.
-func (s *server) stop() {
+// kill kills the process, like kill -9, and waits for it to exit.
+func (s *kafkaProcess) kill() {
 	_ = s.process.Process.Kill()
-	<-s.ended
+	<-s.exited
 }
 
-func TestOnKafka(t *testing.T) {
+func TestSuiteOnKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	text, trusted := certificate(t)
-	s := startKafka(ctx, t, 1, text)[0]
-	suite(ctx, t, []string{s.addr})
+	keyAndCert, trusted := selfSignedCert(t)
+	s := startKafka(ctx, t, 1, keyAndCert)[0]
+	runSuite(ctx, t, []string{s.addr})
 	t.Run("secure", func(t *testing.T) {
-		secure(ctx, t, []string{s.secure}, trusted, "SASL_AUTHENTICATION_FAILED")
+		testTLSAndSASL(ctx, t, []string{s.secureAddr}, trusted, "SASL_AUTHENTICATION_FAILED")
 	})
-	t.Run("rides", func(t *testing.T) { run(ctx, t, "go", "run", "./rides", "-brokers", s.addr) })
-	t.Run("restart", func(t *testing.T) { restart(ctx, t, s) })
+	t.Run("rides", func(t *testing.T) { runCommand(ctx, t, "go", "run", "./rides", "-brokers", s.addr) })
+	t.Run("restart", func(t *testing.T) { testBrokerRestart(ctx, t, s) })
 }
 
-// One of three brokers dies, which leads the partition and coordinates the group. The application goes on: each record
-// is stored once, and the group reads all.
-func TestALeaderDiesOnKafka(t *testing.T) {
+// TestLeaderFailoverOnKafka kills the partition leader in a cluster of three brokers. The
+// application must continue: every record is stored exactly once, and the group reads all of them.
+func TestLeaderFailoverOnKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	text, _ := certificate(t)
-	servers := startKafka(ctx, t, 3, text)
+	keyAndCert, _ := selfSignedCert(t)
+	servers := startKafka(ctx, t, 3, keyAndCert)
 	client := dial(ctx, t, []string{servers[0].addr, servers[1].addr, servers[2].addr})
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2, Durability: samsa.Replicated}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: 3 * time.Minute})
@@ -167,7 +168,7 @@ func TestALeaderDiesOnKafka(t *testing.T) {
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "matching", Topics: []string{"rides"}})
 	require.NoError(t, err)
 	next := 0
-	pass := func(n int) {
+	produceAndConsume := func(n int) {
 		for i := range n {
 			producer.SendAsync(ctx, samsa.Record{Topic: "rides", Value: fmt.Append(nil, next+i)}, nil)
 		}
@@ -176,29 +177,29 @@ func TestALeaderDiesOnKafka(t *testing.T) {
 			records, err := consumer.Poll(ctx, 1000)
 			require.NoError(t, err)
 			for _, rec := range records {
-				require.LessOrEqual(t, int(rec.Offset), next, "none is skipped")
+				require.LessOrEqual(t, int(rec.Offset), next, "a record was skipped")
 				next = max(next, int(rec.Offset)+1)
 			}
 		}
 	}
-	pass(5000)
+	produceAndConsume(5000)
 	info, err := client.Topic("rides").Info(ctx)
 	require.NoError(t, err)
 	leader := info.Partitions[0].Leader
-	servers[leader-1].stop()
+	servers[leader-1].kill()
 	began := time.Now()
-	pass(5000)
-	t.Logf("the application went on after %v", time.Since(began))
+	produceAndConsume(5000)
+	t.Logf("the application recovered after %v", time.Since(began))
 	info, err = client.Topic("rides").Info(ctx)
 	require.NoError(t, err)
 	require.NotEqual(t, leader, info.Partitions[0].Leader)
-	once(ctx, t, client, "rides", 10_000)
+	requireSequence(ctx, t, client, "rides", 10_000)
 	require.NoError(t, consumer.Close())
 }
 
-// Kafka dies while a producer sends, and comes back. Each record is stored once and in order, and a
-// consumer goes on by itself.
-func restart(ctx context.Context, t *testing.T, s *server) {
+// testBrokerRestart kills and restarts Kafka while a producer is sending. Every record must be
+// stored exactly once and in order, and the consumer must recover by itself.
+func testBrokerRestart(ctx context.Context, t *testing.T, s *kafkaProcess) {
 	client := dial(ctx, t, []string{s.addr})
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "restart"}))
 	p, err := client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: 3 * time.Minute})
@@ -217,7 +218,7 @@ func restart(ctx context.Context, t *testing.T, s *server) {
 				return
 			}
 			for _, rec := range records {
-				if int(rec.Offset) >= next { // the group may have lost its last commit
+				if int(rec.Offset) >= next { // records may repeat if the last commit was lost
 					next = int(rec.Offset) + 1
 				}
 			}
@@ -233,13 +234,13 @@ func restart(ctx context.Context, t *testing.T, s *server) {
 		p.SendAsync(ctx, samsa.Record{Topic: "restart", Value: fmt.Append(nil, i)}, nil)
 		if i == n/2 {
 			<-started
-			s.stop()
+			s.kill()
 			s.launch()
-			s.await(ctx)
+			s.awaitReady(ctx)
 		}
 	}
 	require.NoError(t, p.Flush(ctx))
-	once(ctx, t, client, "restart", n)
+	requireSequence(ctx, t, client, "restart", n)
 	require.NoError(t, <-read)
 	require.NoError(t, c.Close())
 }

@@ -10,32 +10,34 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// unlimitedMillis stands for "no limit". Unlike the largest number, it does not overflow if a broker
-// adds the current time.
+// unlimitedMillis represents "no limit" in a Kafka config. Unlike math.MaxInt64, it does not
+// overflow when a broker adds the current time to it.
 const unlimitedMillis = math.MaxInt64 / 2
 
-// lifecycleFields returns the lifecycle durations of c by Kafka's names.
+// lifecycleFields returns pointers to the segment and compaction durations of c, by Kafka config
+// name.
 func lifecycleFields(c *partition.TopicConfig) map[string]*time.Duration {
 	return map[string]*time.Duration{
-		segmentAge: &c.SegmentAge, minCompactionLag: &c.MinCompactionLag,
-		maxCompactionLag: &c.MaxCompactionLag, tombstoneRetention: &c.TombstoneRetention,
+		configSegmentMs: &c.SegmentAge, configMinCompactionLag: &c.MinCompactionLag,
+		configMaxCompactionLag: &c.MaxCompactionLag, configDeleteRetention: &c.TombstoneRetention,
 	}
 }
 
-// writeLifecycle adds the lifecycle settings of c to a configuration. Zero leaves Kafka's default.
+// writeLifecycle adds the lifecycle settings of c to a map of Kafka configs. It omits zero
+// durations, so that Kafka's defaults apply.
 func writeLifecycle(kafka map[string]string, c partition.TopicConfig) {
 	for name, d := range lifecycleFields(&c) {
 		switch {
 		case *d > 0:
 			kafka[name] = strconv.FormatInt(d.Milliseconds(), 10)
-		case *d < 0 && name == minCompactionLag:
+		case *d < 0 && name == configMinCompactionLag:
 			kafka[name] = "0"
 		case *d < 0:
 			kafka[name] = strconv.FormatInt(unlimitedMillis, 10)
 		}
 	}
 	if c.CompactAndDelete {
-		kafka[cleanupPolicy] = "compact,delete"
+		kafka[configCleanupPolicy] = "compact,delete"
 	}
 }
 
@@ -44,28 +46,30 @@ func readLifecycle(c *partition.TopicConfig, kafka map[string]string) {
 	const longest = math.MaxInt64 / int64(time.Millisecond)
 	for name, d := range lifecycleFields(c) {
 		switch ms, err := strconv.ParseInt(kafka[name], 10, 64); {
-		case err != nil, ms == 0 && name == minCompactionLag:
-		case ms > longest && name != minCompactionLag:
+		case err != nil, ms == 0 && name == configMinCompactionLag:
+		case ms > longest && name != configMinCompactionLag:
 			*d = -1
 		default:
 			*d = time.Duration(min(max(ms, 1), longest)) * time.Millisecond
 		}
 	}
-	c.CompactAndDelete = c.Compact && strings.Contains(kafka[cleanupPolicy], "delete")
+	c.CompactAndDelete = c.Compact && strings.Contains(kafka[configCleanupPolicy], "delete")
 }
 
-// validLifecycle validates only the lifecycle settings of c, because Kafka's other limits are wider than Samsa's.
-func validLifecycle(c partition.TopicConfig) error {
+// validateLifecycle validates only the lifecycle settings of c, because Kafka's other limits are
+// wider than Samsa's.
+func validateLifecycle(c partition.TopicConfig) error {
 	return partition.TopicConfig{
 		Name: "any", SegmentAge: c.SegmentAge, MinCompactionLag: c.MinCompactionLag,
 		MaxCompactionLag: c.MaxCompactionLag, TombstoneRetention: c.TombstoneRetention,
 	}.WithDefaults(1, false).Validate()
 }
 
-// inMillis truncates the durations of c as Kafka stores them, so that they match when they are read back.
-func inMillis(c partition.TopicConfig) partition.TopicConfig {
+// truncateToMillis truncates the durations of c to Kafka's millisecond precision, so that they
+// match when they are read back.
+func truncateToMillis(c partition.TopicConfig) partition.TopicConfig {
 	fields := lifecycleFields(&c)
-	fields[retentionTime] = &c.Retention
+	fields[configRetentionMs] = &c.Retention
 	for _, d := range fields {
 		if *d > time.Millisecond {
 			*d = d.Truncate(time.Millisecond)
@@ -74,23 +78,25 @@ func inMillis(c partition.TopicConfig) partition.TopicConfig {
 	return c
 }
 
-// expiries returns the retention of the topics that Kafka is known to delete by their producers' timestamps.
-func expiries(configs map[string]map[string]string) map[string]time.Duration {
+// timestampRetentions returns the retention, by topic name, of the topics from which Kafka is known
+// to delete records based on producer timestamps.
+func timestampRetentions(configs map[string]map[string]string) map[string]time.Duration {
 	all := make(map[string]time.Duration)
 	for name, kafka := range configs {
-		c := configOf(kafka)
-		if kafka[retentionTime] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && kafka[timestampType] != "LogAppendTime" {
+		c := samsaConfig(kafka)
+		if kafka[configRetentionMs] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && kafka[configTimestampType] != "LogAppendTime" {
 			all[name] = c.Retention
 		}
 	}
 	return all
 }
 
-// expired reports whether Kafka may delete a batch as soon as it has acknowledged it. Kafka deletes
-// a segment by its latest timestamp, and by its file's time only if no record has a timestamp.
-func (v *view) expired(topic string, b log.Batch, now time.Time) bool {
-	v.mu.Lock()
-	keep, expires := v.expiries[topic]
-	v.mu.Unlock()
-	return expires && len(b) >= log.BatchOverhead && b.MaxTimestamp() >= 0 && b.MaxTimestamp() < now.Add(-keep).UnixMilli()
+// isBatchExpired reports whether Kafka could delete a batch immediately after acknowledging it.
+// Kafka expires a segment by its largest timestamp, and uses the file's modification time only if
+// no record has a timestamp.
+func (mc *metadataCache) isBatchExpired(topic string, b log.Batch, now time.Time) bool {
+	mc.mu.Lock()
+	retention, expires := mc.timestampRetention[topic]
+	mc.mu.Unlock()
+	return expires && len(b) >= log.BatchOverhead && b.MaxTimestamp() >= 0 && b.MaxTimestamp() < now.Add(-retention).UnixMilli()
 }

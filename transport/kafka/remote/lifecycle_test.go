@@ -9,32 +9,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLifecycleSettingsTranslate(t *testing.T) {
+func TestLifecycleSettingsRoundTrip(t *testing.T) {
 	for _, cfg := range []samsa.TopicConfig{
 		{},
 		{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6, CompactAndDelete: true},
 		{SegmentAge: -1, MinCompactionLag: -1, MaxCompactionLag: -1, TombstoneRetention: -1},
 	} {
-		require.NoError(t, configOf(kafkaConfig(cfg)).Mismatch(cfg))
+		require.NoError(t, samsaConfig(kafkaConfig(cfg)).Mismatch(cfg))
 	}
 	require.Subset(t, kafkaConfig(samsa.TopicConfig{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6}),
 		map[string]string{"segment.ms": "1", "min.compaction.lag.ms": "2", "max.compaction.lag.ms": "3", "delete.retention.ms": "4"})
-	require.NotContains(t, kafkaConfig(samsa.TopicConfig{}), segmentAge)
+	require.NotContains(t, kafkaConfig(samsa.TopicConfig{}), configSegmentMs)
 }
 
-func TestOnlyTopicsThatDeleteByTimestampExpire(t *testing.T) {
-	require.Equal(t, map[string]time.Duration{"delete": time.Second, "both": time.Second}, expiries(map[string]map[string]string{
-		"delete":  {retentionTime: "1000", cleanupPolicy: "delete"},
-		"both":    {retentionTime: "1000", cleanupPolicy: "compact,delete"},
-		"compact": {retentionTime: "1000", cleanupPolicy: "compact"},
-		"stamped": {retentionTime: "1000", timestampType: "LogAppendTime"},
-		"forever": {retentionTime: "-1"},
+func TestTimestampRetentionsListsOnlyExpiringTopics(t *testing.T) {
+	require.Equal(t, map[string]time.Duration{"delete": time.Second, "both": time.Second}, timestampRetentions(map[string]map[string]string{
+		"delete":  {configRetentionMs: "1000", configCleanupPolicy: "delete"},
+		"both":    {configRetentionMs: "1000", configCleanupPolicy: "compact,delete"},
+		"compact": {configRetentionMs: "1000", configCleanupPolicy: "compact"},
+		"stamped": {configRetentionMs: "1000", configTimestampType: "LogAppendTime"},
+		"forever": {configRetentionMs: "-1"},
 		"unknown": {},
 	}))
 }
 
-// lifecycle is a part of the suite.
-func lifecycle(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testLifecycleSettings checks that retention and compaction settings can be set and altered, and
+// that records older than the retention are rejected. It is part of runSuite.
+func testLifecycleSettings(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	cfg := samsa.TopicConfig{Name: "windows", Retention: time.Hour, CompactAndDelete: true, TombstoneRetention: time.Minute + 1}
 	for range 2 {
 		require.NoError(t, client.CreateTopic(ctx, cfg))

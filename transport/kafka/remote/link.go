@@ -15,217 +15,222 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// refreshEvery is how often a link asks Kafka for its metadata. It asks at once after an answer
-// that shows the metadata to be old, but leaves Kafka the time of restAfter between two requests.
+// Metadata is refreshed every refreshInterval, and immediately when a response shows that it is
+// stale. Background refreshes are at least minRefreshGap apart.
 const (
-	refreshEvery = 5 * time.Second
-	restAfter    = 50 * time.Millisecond
+	refreshInterval = 5 * time.Second
+	minRefreshGap   = 50 * time.Millisecond
 )
 
-// A link is the connections to one Kafka cluster, and what is known of it.
-type link struct {
-	client  *kgo.Client
-	view    view
-	trouble trouble
+// kafkaLink holds the connections to one Kafka cluster and the cached state of that cluster. Its
+// methods translate Samsa requests into Kafka requests.
+type kafkaLink struct {
+	client        *kgo.Client
+	metadata      metadataCache
+	connectErrors connectErrorHook
 
-	mu      sync.Mutex // guards all below
-	members map[string]*member
-	leases  map[string]lease // by group
+	mu              sync.Mutex // guards the fields below
+	members         map[string]*memberState
+	sessionTimeouts map[string]cachedTimeout // by group name
 }
 
-func newLink(options []kgo.Opt, xxhash64 []string) (*link, error) {
-	l := &link{members: make(map[string]*member), leases: make(map[string]lease)}
+func newLink(options []kgo.Opt, xxhash64 []string) (*kafkaLink, error) {
+	l := &kafkaLink{members: make(map[string]*memberState), sessionTimeouts: make(map[string]cachedTimeout)}
 	var err error
-	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.trouble))...) // it connects at the first request
+	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.connectErrors))...) // connects on the first request
 	if err != nil {
 		return nil, err
 	}
-	l.view.begin(l.client, slices.Clone(xxhash64))
+	l.metadata.start(l.client, slices.Clone(xxhash64))
 	return l, nil
 }
 
-// A trouble is why the newest connection failed, such as a wrong password. Requests do not say it, because
-// franz-go tries again until their time is over.
-type trouble struct {
+// connectErrorHook records why the latest connection attempt failed, for example because of a wrong
+// password. Requests do not return that error, because franz-go retries until their deadline.
+type connectErrorHook struct {
 	mu  sync.Mutex
-	err error // nil if the newest connection works
+	err error // nil if the latest attempt succeeded
 }
 
-var _ kgo.HookBrokerConnect = (*trouble)(nil)
+var _ kgo.HookBrokerConnect = (*connectErrorHook)(nil)
 
 // OnBrokerConnect implements [kgo.HookBrokerConnect].
-func (t *trouble) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+func (h *connectErrorHook) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if errors.Is(err, context.Canceled) {
-		return // the request was given up, and not the connection
+		return // the request was canceled; the connection did not fail
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.err == nil || !errors.Is(err, context.DeadlineExceeded) { // which says less than the one before
-		t.err = err
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.err == nil || !errors.Is(err, context.DeadlineExceeded) { // a timeout must not hide a more specific error
+		h.err = err
 	}
 }
 
-// explain returns why a request ran out of time.
-func (t *trouble) explain(cause error) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.err == nil || !errors.Is(cause, context.DeadlineExceeded) {
+// annotate adds the latest connection error, if any, to cause if cause is an expired deadline.
+func (h *connectErrorHook) annotate(cause error) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.err == nil || !errors.Is(cause, context.DeadlineExceeded) {
 		return cause
 	}
-	return fmt.Errorf("%w; the newest connection to Kafka failed: %w", cause, t.err)
+	return fmt.Errorf("%w; the newest connection to Kafka failed: %w", cause, h.err)
 }
 
-func (l *link) close() {
-	l.view.end()
+func (l *kafkaLink) close() {
+	l.metadata.close()
 	l.client.Close()
 }
 
-// A view is the newest image of the metadata. All clients of a [Kafka] share it.
-type view struct {
+// metadataCache holds the latest metadata image and refreshes it in the background. All clients of
+// one [Kafka] share it.
+type metadataCache struct {
 	client   *kgo.Client
 	xxhash64 []string
-	stop     context.CancelFunc
-	kick     chan struct{} // the metadata are old
-	ended    sync.WaitGroup
+	cancel   context.CancelFunc
+	stale    chan struct{} // requests an early refresh
+	wg       sync.WaitGroup
 
-	asking  chan struct{} // a lock whose wait can be cancelled; held by the one request for metadata
-	checked bool          // Kafka is new enough; guarded by asking, as is refused
-	refused refusal
+	refreshLock    chan struct{} // cancelable mutex that serializes refreshes
+	versionOK      bool          // Kafka supports KIP-848; guarded by refreshLock, like versionFailure
+	versionFailure versionFailure
 
-	mu       sync.Mutex // guards all below
-	seeds    []string
-	image    partition.Image // its Topics never change
-	nodes    map[transport.Addr]int32
-	names    map[partition.UUID]string
-	expiries map[string]time.Duration // by topic; see expired
-	changed  chan struct{}            // closed at the next image
-	err      error                    // of the newest request for metadata
+	mu                 sync.Mutex // guards the fields below
+	seeds              []string
+	image              partition.Image // replaced as a whole; its Topics are never modified
+	nodeIDs            map[transport.Addr]int32
+	topicNames         map[partition.UUID]string
+	timestampRetention map[string]time.Duration // by topic name; see isBatchExpired
+	changed            chan struct{}            // closed when the image is replaced
+	err                error                    // result of the latest refresh
 }
 
-// A refusal says that Kafka is too old. It holds for refreshEvery, so that the calls of a client
-// that tries again end at once, and show the reason.
-type refusal struct {
-	err error
-	at  time.Time
+// versionFailure records that Kafka was found to be too old. It is cached for refreshInterval, so
+// that a client's retries fail immediately and report the reason.
+type versionFailure struct {
+	err       error
+	checkedAt time.Time
 }
 
-func (v *view) begin(client *kgo.Client, xxhash64 []string) {
-	v.client, v.xxhash64 = client, xxhash64
-	v.changed, v.kick, v.asking = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
+func (mc *metadataCache) start(client *kgo.Client, xxhash64 []string) {
+	mc.client, mc.xxhash64 = client, xxhash64
+	mc.changed, mc.stale, mc.refreshLock = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
 	ctx, cancel := context.WithCancel(context.Background())
-	v.stop = cancel
-	v.ended.Go(func() { v.follow(ctx) })
+	mc.cancel = cancel
+	mc.wg.Go(func() { mc.refreshLoop(ctx) })
 }
 
-func (v *view) end() {
-	v.stop()
-	v.ended.Wait()
+func (mc *metadataCache) close() {
+	mc.cancel()
+	mc.wg.Wait()
 }
 
-// follow keeps the image new until ctx ends. It asks nothing before a client has.
-func (v *view) follow(ctx context.Context) {
-	timer := time.NewTicker(refreshEvery)
-	defer timer.Stop()
-	rest := time.NewTimer(0)
-	defer rest.Stop()
+// refreshLoop refreshes the image until ctx ends. It sends no requests until a client has loaded
+// the first image.
+func (mc *metadataCache) refreshLoop(ctx context.Context) {
+	ticker := time.NewTicker(refreshInterval)
+	defer ticker.Stop()
+	gap := time.NewTimer(0)
+	defer gap.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.kick:
-		case <-timer.C:
+		case <-mc.stale:
+		case <-ticker.C:
 		}
-		if known, _ := v.now(); known.Offset == 0 {
+		if image, _ := mc.current(); image.Offset == 0 {
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, 2*refreshEvery)
-		_ = v.refresh(asking) // clients get the error with their next request
+		refreshCtx, cancel := context.WithTimeout(ctx, 2*refreshInterval)
+		_ = mc.refresh(refreshCtx) // clients see the error on their next metadata request
 		cancel()
-		rest.Reset(restAfter)
+		gap.Reset(minRefreshGap)
 		select {
-		case <-rest.C:
+		case <-gap.C:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// old says that an answer has shown the metadata to be old.
-func (v *view) old() {
+// markStale requests an early refresh without waiting for it.
+func (mc *metadataCache) markStale() {
 	select {
-	case v.kick <- struct{}{}:
+	case mc.stale <- struct{}{}:
 	default:
 	}
 }
 
-// now returns the newest image, and a channel that is closed at the next one.
-func (v *view) now() (partition.Image, <-chan struct{}) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.image, v.changed
+// current returns the latest image and a channel that is closed when the image is replaced.
+func (mc *metadataCache) current() (partition.Image, <-chan struct{}) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	return mc.image, mc.changed
 }
 
-// refresh asks Kafka for its metadata.
-func (v *view) refresh(ctx context.Context) error {
+// refresh loads the metadata from Kafka. If anything has changed, it publishes a new image with the
+// next offset.
+func (mc *metadataCache) refresh(ctx context.Context) error {
 	select {
-	case v.asking <- struct{}{}:
-		defer func() { <-v.asking }()
+	case mc.refreshLock <- struct{}{}:
+		defer func() { <-mc.refreshLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	image, err := v.fetch(ctx)
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.err = err; err != nil {
+	image, err := mc.fetchImage(ctx)
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	if mc.err = err; err != nil {
 		return err
 	}
-	if image.Offset = v.image.Offset; image.Offset > 0 && same(&image, &v.image) {
+	if image.Offset = mc.image.Offset; image.Offset > 0 && equalImages(&image, &mc.image) {
 		return nil
 	}
 	image.Offset++
-	v.image = image
-	v.nodes, v.names = make(map[transport.Addr]int32), make(map[partition.UUID]string)
+	mc.image = image
+	mc.nodeIDs, mc.topicNames = make(map[transport.Addr]int32), make(map[partition.UUID]string)
 	for _, b := range image.Brokers {
-		v.nodes[transport.Addr(b.Addr)] = int32(b.ID) - 1
+		mc.nodeIDs[transport.Addr(b.Addr)] = int32(b.ID) - 1
 	}
 	for _, t := range image.Topics {
-		v.names[t.ID] = t.Config.Name
+		mc.topicNames[t.ID] = t.Config.Name
 	}
-	close(v.changed)
-	v.changed = make(chan struct{})
+	close(mc.changed)
+	mc.changed = make(chan struct{})
 	return nil
 }
 
-// fetch gets an image from Kafka. The caller holds asking.
-func (v *view) fetch(ctx context.Context) (partition.Image, error) {
-	if v.refused.err != nil && time.Since(v.refused.at) < refreshEvery {
-		return partition.Image{}, v.refused.err
+// fetchImage builds an image from Kafka's current metadata, and updates timestampRetention. The
+// caller must hold refreshLock.
+func (mc *metadataCache) fetchImage(ctx context.Context) (partition.Image, error) {
+	if mc.versionFailure.err != nil && time.Since(mc.versionFailure.checkedAt) < refreshInterval {
+		return partition.Image{}, mc.versionFailure.err
 	}
-	if !v.checked {
-		if err := v.check(ctx); err != nil {
+	if !mc.versionOK {
+		if err := mc.checkVersion(ctx); err != nil {
 			if errors.Is(err, partition.Unsupported) {
-				v.refused = refusal{err, time.Now()}
+				mc.versionFailure = versionFailure{err, time.Now()}
 			}
 			return partition.Image{}, err
 		}
-		v.checked = true
+		mc.versionOK = true
 	}
-	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, v.client) // all topics
+	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, mc.client) // requests all topics
 	if err != nil {
 		return partition.Image{}, err
 	}
-	configs, err := v.configs(ctx, meta)
+	configs, err := mc.fetchConfigs(ctx, meta)
 	if err != nil {
 		return partition.Image{}, err
 	}
-	v.mu.Lock()
-	v.expiries = expiries(configs)
-	v.mu.Unlock()
-	return imageOf(meta, configs, v.xxhash64), nil
+	mc.mu.Lock()
+	mc.timestampRetention = timestampRetentions(configs)
+	mc.mu.Unlock()
+	return buildImage(meta, configs, mc.xxhash64), nil
 }
 
-// check returns an error if Kafka is too old.
-func (v *view) check(ctx context.Context) error {
-	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, v.client)
+// checkVersion returns an error that matches [partition.Unsupported] if Kafka lacks KIP-848 groups.
+func (mc *metadataCache) checkVersion(ctx context.Context) error {
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, mc.client)
 	if err != nil {
 		return err
 	}
@@ -237,77 +242,79 @@ func (v *view) check(ctx context.Context) error {
 	return nil
 }
 
-// ask answers a client that follows the metadata.
-func (v *view) ask(ctx context.Context, to transport.Addr, r partition.MetadataRequest) (partition.Image, error) {
-	if err := v.seed(to); err != nil {
+// serveMetadata handles a client's long poll for metadata. If the client already has the latest
+// image, it waits up to r.MaxWaitMs for a newer one.
+func (mc *metadataCache) serveMetadata(ctx context.Context, to transport.Addr, r partition.MetadataRequest) (partition.Image, error) {
+	if err := mc.addSeed(to); err != nil {
 		return partition.Image{}, err
 	}
-	known, changed := v.now()
-	if known.Offset == 0 {
-		if err := v.refresh(ctx); err != nil {
-			return known, err
+	image, changed := mc.current()
+	if image.Offset == 0 {
+		if err := mc.refresh(ctx); err != nil {
+			return image, err
 		}
-		known, changed = v.now()
+		image, changed = mc.current()
 	}
-	if r.After >= known.Offset && known.Cluster == r.Cluster {
+	if r.After >= image.Offset && image.Cluster == r.Cluster {
 		timer := time.NewTimer(time.Duration(r.MaxWaitMs) * time.Millisecond)
 		defer timer.Stop()
 		select {
 		case <-changed:
 		case <-timer.C:
 		case <-ctx.Done():
-			return known, ctx.Err()
+			return image, ctx.Err()
 		}
-		known, _ = v.now()
+		image, _ = mc.current()
 	}
-	v.mu.Lock()
-	failed := v.err != nil
-	v.mu.Unlock()
-	if failed { // Kafka may be back
-		if err := v.refresh(ctx); err != nil {
-			return known, err
+	mc.mu.Lock()
+	failed := mc.err != nil
+	mc.mu.Unlock()
+	if failed { // retry now, because Kafka may have recovered
+		if err := mc.refresh(ctx); err != nil {
+			return image, err
 		}
-		known, _ = v.now()
+		image, _ = mc.current()
 	}
-	if r.After == known.Offset && r.Cluster == known.Cluster {
-		known.Brokers, known.Topics = nil, nil // nothing new
+	if r.After == image.Offset && r.Cluster == image.Cluster {
+		image.Brokers, image.Topics = nil, nil // the client is up to date
 	}
-	return known, nil
+	return image, nil
 }
 
-// seed notes an address at which the cluster may be found.
-func (v *view) seed(addr transport.Addr) error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if _, known := v.nodes[addr]; known || slices.Contains(v.seeds, string(addr)) {
+// addSeed adds addr to franz-go's seed brokers, unless it is already a seed or a known broker.
+func (mc *metadataCache) addSeed(addr transport.Addr) error {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	if _, known := mc.nodeIDs[addr]; known || slices.Contains(mc.seeds, string(addr)) {
 		return nil
 	}
-	seeds := append(slices.Clone(v.seeds), string(addr))
-	if err := v.client.UpdateSeedBrokers(seeds...); err != nil {
+	seeds := append(slices.Clone(mc.seeds), string(addr))
+	if err := mc.client.UpdateSeedBrokers(seeds...); err != nil {
 		return fmt.Errorf("%w: address %q: %w", transport.ErrRefused, addr, err)
 	}
-	v.seeds = seeds
+	mc.seeds = seeds
 	return nil
 }
 
-// offset returns the answer to a client that has changed something: the change is in the image
-// that the view has now.
-func (v *view) offset(err error) (partition.ChangeResponse, error) {
-	known, _ := v.now()
-	return partition.ChangeResponse{Offset: known.Offset, Controller: known.Controller}, err
+// changeResponse returns the response to a successful admin request, and passes err through. The
+// current image must already contain the change, because the client waits for that image's offset.
+func (mc *metadataCache) changeResponse(err error) (partition.ChangeResponse, error) {
+	image, _ := mc.current()
+	return partition.ChangeResponse{Offset: image.Offset, Controller: image.Controller}, err
 }
 
-// name returns the name of a topic. Requests of some versions need it.
-func (v *view) name(id partition.UUID) string {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.names[id]
+// topicName returns the name of a topic, or "" if it is unknown. Some request versions identify
+// topics by name instead of ID.
+func (mc *metadataCache) topicName(id partition.UUID) string {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	return mc.topicNames[id]
 }
 
-// state returns the state of a partition.
-func (v *view) state(id partition.ID) partition.State {
-	known, _ := v.now()
-	for _, t := range known.Topics {
+// partitionState returns the state of a partition, or the zero State if it is unknown.
+func (mc *metadataCache) partitionState(id partition.ID) partition.State {
+	image, _ := mc.current()
+	for _, t := range image.Topics {
 		if t.ID == id.Topic && int(id.Partition) < len(t.Partitions) {
 			return *t.Partitions[id.Partition]
 		}
@@ -315,23 +322,23 @@ func (v *view) state(id partition.ID) partition.State {
 	return partition.State{}
 }
 
-// at returns the broker with an address.
-func (l *link) at(addr transport.Addr) (*kgo.Broker, error) {
-	l.view.mu.Lock()
-	defer l.view.mu.Unlock()
-	id, known := l.view.nodes[addr]
+// brokerAt returns the broker with the given address.
+func (l *kafkaLink) brokerAt(addr transport.Addr) (*kgo.Broker, error) {
+	l.metadata.mu.Lock()
+	defer l.metadata.mu.Unlock()
+	id, known := l.metadata.nodeIDs[addr]
 	if !known {
 		return nil, fmt.Errorf("%w: Kafka has no broker at %s now", transport.ErrRefused, addr)
 	}
 	return l.client.Broker(int(id)), nil
 }
 
-// request sends a request to one broker.
-func request[R kmsg.Response](ctx context.Context, b *kgo.Broker, req kmsg.Request) (R, error) {
+// sendRequest sends a request to one broker and returns the typed response.
+func sendRequest[R kmsg.Response](ctx context.Context, b *kgo.Broker, req kmsg.Request) (R, error) {
 	resp, err := b.Request(ctx, req)
 	if err != nil {
-		var none R
-		return none, err
+		var zero R
+		return zero, err
 	}
 	return resp.(R), nil
 }

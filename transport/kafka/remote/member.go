@@ -14,46 +14,50 @@ import (
 )
 
 const (
-	rebalanceMs = 60_000 // for a member that names no time
-	// A session is taken for so long if this client may not read how long it is.
-	guessedSession = 30 * time.Second
-	sessionTimeout = "consumer.session.timeout.ms"
-	leaseAge       = 5 * time.Second // after which the session timeout is read again
+	defaultRebalanceMs = 60_000 // used if a member specifies no rebalance timeout
+	// fallbackSessionTimeout is assumed if this client cannot read the group's session timeout.
+	fallbackSessionTimeout = 30 * time.Second
+	configSessionTimeout   = "consumer.session.timeout.ms"
+	sessionTimeoutTTL      = 5 * time.Second // how long a group's session timeout is cached
 )
 
-// A member is what the link keeps of a member of a group. Kafka answers each heartbeat at once, and
-// does not number its assignments. Samsa's members need the numbers, so the link counts.
-type member struct {
-	turn chan struct{} // held by the one heartbeat under way
+// memberState is the state that the link keeps for one group member. Kafka responds to every
+// heartbeat immediately and does not version its assignments. Samsa's members need assignment
+// versions, so the link generates them.
+type memberState struct {
+	heartbeatLock chan struct{} // cancelable mutex; held while a heartbeat is in flight
 
-	sequence  int64 // of the newest heartbeat
-	version   group.Version
-	epoch     group.MemberEpoch
-	assigned  []partition.ID // in the order of offsets.CompareID
-	rebalance int32          // as Kafka was told
-	instance  string         // of a static member; empty: none
+	sequence    int64 // sequence number of the latest heartbeat
+	version     group.Version
+	epoch       group.MemberEpoch
+	assigned    []partition.ID // sorted by offsets.CompareID
+	rebalanceMs int32          // rebalance timeout last sent to Kafka
+	instanceID  string         // instance ID; empty unless the member is static
 }
 
-func (l *link) member(name string) *member {
+// memberFor returns the state stored under key, creating it if necessary.
+func (l *kafkaLink) memberFor(key string) *memberState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m := l.members[name]
+	m := l.members[key]
 	if m == nil {
-		m = &member{turn: make(chan struct{}, 1)}
-		l.members[name] = m
+		m = &memberState{heartbeatLock: make(chan struct{}, 1)}
+		l.members[key] = m
 	}
 	return m
 }
 
-func (l *link) heartbeat(ctx context.Context, r group.HeartbeatRequest) (group.HeartbeatResponse, error) {
-	session, err := l.session(ctx, r.Group)
+// heartbeat forwards a member's heartbeat to Kafka. It sends one heartbeat per member at a time,
+// and rejects any that a newer one has overtaken.
+func (l *kafkaLink) heartbeat(ctx context.Context, r group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	session, err := l.sessionTimeout(ctx, r.Group)
 	if err != nil {
 		return group.HeartbeatResponse{}, err
 	}
-	m := l.member(r.Group + "\x00" + r.Member)
+	m := l.memberFor(r.Group + "\x00" + r.Member)
 	select {
-	case m.turn <- struct{}{}:
-		defer func() { <-m.turn }()
+	case m.heartbeatLock <- struct{}{}:
+		defer func() { <-m.heartbeatLock }()
 	case <-ctx.Done():
 		return group.HeartbeatResponse{}, ctx.Err()
 	}
@@ -62,14 +66,14 @@ func (l *link) heartbeat(ctx context.Context, r group.HeartbeatRequest) (group.H
 	}
 	m.sequence = r.Sequence
 	if r.Epoch == group.Join {
-		m.instance = r.Instance
+		m.instanceID = r.Instance
 	}
 	if r.Topics != nil {
-		if m.rebalance = r.RebalanceMs; m.rebalance <= 0 {
-			m.rebalance = rebalanceMs
+		if m.rebalanceMs = r.RebalanceMs; m.rebalanceMs <= 0 {
+			m.rebalanceMs = defaultRebalanceMs
 		}
 	}
-	resp, err := m.request(r).RequestWith(ctx, l.client)
+	resp, err := m.buildRequest(r).RequestWith(ctx, l.client)
 	if r.Epoch < group.Join {
 		l.mu.Lock()
 		delete(l.members, r.Group+"\x00"+r.Member)
@@ -78,22 +82,22 @@ func (l *link) heartbeat(ctx context.Context, r group.HeartbeatRequest) (group.H
 	if err != nil {
 		return group.HeartbeatResponse{}, err
 	}
-	a := m.answered(r, resp)
-	a.SessionMs = int32(session.Milliseconds())
-	return a, nil
+	result := m.handleResponse(r, resp)
+	result.SessionMs = int32(session.Milliseconds())
+	return result, nil
 }
 
-// request translates a heartbeat. Kafka takes a request with all fields for a new beginning, and
-// answers it with the whole assignment.
-func (m *member) request(r group.HeartbeatRequest) *kmsg.ConsumerGroupHeartbeatRequest {
+// buildRequest converts a heartbeat to a Kafka request. Kafka treats a request that sets all fields
+// as a full heartbeat, and responds with the complete assignment.
+func (m *memberState) buildRequest(r group.HeartbeatRequest) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch = r.Group, r.Member, int32(r.Epoch)
-	req.RebalanceTimeoutMillis = -1 // as before
-	if m.instance != "" {
-		req.InstanceID = &m.instance
+	req.RebalanceTimeoutMillis = -1 // unchanged
+	if m.instanceID != "" {
+		req.InstanceID = &m.instanceID
 	}
 	if r.Topics != nil {
-		req.SubscribedTopicNames, req.RebalanceTimeoutMillis = r.Topics, m.rebalance
+		req.SubscribedTopicNames, req.RebalanceTimeoutMillis = r.Topics, m.rebalanceMs
 		if r.Rack != "" {
 			req.RackID = &r.Rack
 		}
@@ -105,7 +109,7 @@ func (m *member) request(r group.HeartbeatRequest) *kmsg.ConsumerGroupHeartbeatR
 		return req
 	}
 	req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	for id, partitions := range byTopic(r.Owned) {
+	for id, partitions := range partitionsByTopic(r.Owned) {
 		t := kmsg.NewConsumerGroupHeartbeatRequestTopic()
 		t.TopicID, t.Partitions = id, partitions
 		req.Topics = append(req.Topics, t)
@@ -113,11 +117,13 @@ func (m *member) request(r group.HeartbeatRequest) *kmsg.ConsumerGroupHeartbeatR
 	return req
 }
 
-// answered takes in an answer, and returns it as the member knows it.
-func (m *member) answered(r group.HeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) group.HeartbeatResponse {
-	a := group.HeartbeatResponse{Code: code(resp.ErrorCode), Epoch: group.MemberEpoch(resp.MemberEpoch), IntervalMs: resp.HeartbeatIntervalMillis}
-	if a.Code != partition.OK || r.Epoch < group.Join {
-		return a
+// handleResponse updates the member's state from Kafka's response, and converts the response for
+// the Samsa client. The result includes the assignment unless the client already has its current
+// version.
+func (m *memberState) handleResponse(r group.HeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) group.HeartbeatResponse {
+	result := group.HeartbeatResponse{Code: samsaCode(resp.ErrorCode), Epoch: group.MemberEpoch(resp.MemberEpoch), IntervalMs: resp.HeartbeatIntervalMillis}
+	if result.Code != partition.OK || r.Epoch < group.Join {
+		return result
 	}
 	assigned := m.assigned
 	if r.Epoch == group.Join {
@@ -132,21 +138,21 @@ func (m *member) answered(r group.HeartbeatRequest, resp *kmsg.ConsumerGroupHear
 		}
 		slices.SortFunc(assigned, offsets.CompareID)
 	}
-	if r.Epoch == group.Join || a.Epoch != m.epoch || !slices.Equal(assigned, m.assigned) {
-		m.version++ // a new epoch is news too
+	if r.Epoch == group.Join || result.Epoch != m.epoch || !slices.Equal(assigned, m.assigned) {
+		m.version++ // a new epoch also counts as a new assignment
 	}
-	m.epoch, m.assigned = a.Epoch, assigned
+	m.epoch, m.assigned = result.Epoch, assigned
 	if m.version != r.Version {
-		a.Assignment = &group.Assignment{Version: m.version, Partitions: assigned}
+		result.Assignment = &group.Assignment{Version: m.version, Partitions: assigned}
 	}
 	if slices.ContainsFunc(r.Owned, func(id partition.ID) bool { return !slices.Contains(assigned, id) }) {
-		a.RebalanceMs = m.rebalance // Kafka waits until these are given up
+		result.RebalanceMs = m.rebalanceMs // Kafka waits this long for the revocation
 	}
-	return a
+	return result
 }
 
-// byTopic returns the partitions of each topic.
-func byTopic(ids []partition.ID) map[partition.UUID][]int32 {
+// partitionsByTopic groups partition numbers by topic ID.
+func partitionsByTopic(ids []partition.ID) map[partition.UUID][]int32 {
 	all := make(map[partition.UUID][]int32)
 	for _, id := range ids {
 		all[id.Topic] = append(all[id.Topic], int32(id.Partition))
@@ -154,38 +160,39 @@ func byTopic(ids []partition.ID) map[partition.UUID][]int32 {
 	return all
 }
 
-// A lease is after how long a silence Kafka takes a member of a group for dead.
-type lease struct {
-	session time.Duration
-	read    time.Time
+// cachedTimeout is a group's session timeout and the time at which it was requested from Kafka.
+type cachedTimeout struct {
+	timeout   time.Duration
+	fetchedAt time.Time
 }
 
-// session returns after how long a silence Kafka takes a member for dead. Its heartbeats do not say
-// so. A member that trusted a longer time would share its partitions with the next one.
-func (l *link) session(ctx context.Context, name string) (time.Duration, error) {
+// configSessionTimeout returns a group's session timeout. It reads the group's config, because heartbeat
+// responses do not include the timeout. A member that assumed a longer timeout could keep consuming
+// partitions that Kafka had already reassigned.
+func (l *kafkaLink) sessionTimeout(ctx context.Context, groupName string) (time.Duration, error) {
 	l.mu.Lock()
-	known := l.leases[name]
+	cached := l.sessionTimeouts[groupName]
 	l.mu.Unlock()
-	if known.session > 0 && time.Since(known.read) < leaseAge {
-		return known.session, nil
+	if cached.timeout > 0 && time.Since(cached.fetchedAt) < sessionTimeoutTTL {
+		return cached.timeout, nil
 	}
-	read := time.Now()
+	fetchedAt := time.Now()
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeGroupConfig, name, []string{sessionTimeout}
+	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeGroupConfig, groupName, []string{configSessionTimeout}
 	req.Resources = append(req.Resources, r)
 	resp, err := req.RequestWith(ctx, l.client)
 	if err != nil {
 		return 0, err
 	}
-	found := guessedSession
+	timeout := fallbackSessionTimeout
 	if len(resp.Resources) == 1 {
-		if ms, err := strconv.Atoi(values(resp.Resources[0])[sessionTimeout]); err == nil && ms > 0 {
-			found = time.Duration(ms) * time.Millisecond
+		if ms, err := strconv.Atoi(configValues(resp.Resources[0])[configSessionTimeout]); err == nil && ms > 0 {
+			timeout = time.Duration(ms) * time.Millisecond
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.leases[name] = lease{found, read}
-	return found, nil
+	l.sessionTimeouts[groupName] = cachedTimeout{timeout, fetchedAt}
+	return timeout, nil
 }

@@ -12,105 +12,110 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The times that mean an end of the log.
+// Special ListOffsets timestamps that select the end and the start of the log.
 const (
-	latest   = -1
-	earliest = -2
+	latestTimestamp   = -1
+	earliestTimestamp = -2
 )
 
-// leader returns the broker that leads a partition.
-func (l *link) leader(id partition.ID) (*kgo.Broker, partition.State, error) {
-	s := l.view.state(id)
+// leaderOf returns the leader and the state of a partition, according to the cached metadata.
+func (l *kafkaLink) leaderOf(id partition.ID) (*kgo.Broker, partition.State, error) {
+	s := l.metadata.partitionState(id)
 	if s.Leader == partition.NoBroker {
-		l.view.old()
+		l.metadata.markStale()
 		return nil, s, fmt.Errorf("%w: the partition has no leader now", transport.ErrRefused)
 	}
 	return l.client.Broker(int(s.Leader) - 1), s, nil
 }
 
-// offsetAt returns the first offset with a time or later. It is -1 if there is none.
-func (l *link) offsetAt(ctx context.Context, id partition.ID, time int64) (log.Offset, partition.Code, error) {
-	b, _, err := l.leader(id)
+// listOffset returns the offset of the first record whose timestamp is at least the given one, or
+// -1 if there is none. It also accepts latestTimestamp and earliestTimestamp.
+func (l *kafkaLink) listOffset(ctx context.Context, id partition.ID, timestamp int64) (log.Offset, partition.Code, error) {
+	b, _, err := l.leaderOf(id)
 	if err != nil {
 		return -1, partition.Internal, err
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	t, p := kmsg.NewListOffsetsRequestTopic(), kmsg.NewListOffsetsRequestTopicPartition()
-	t.Topic, p.Partition, p.Timestamp = l.view.name(id.Topic), int32(id.Partition), time
+	t.Topic, p.Partition, p.Timestamp = l.metadata.topicName(id.Topic), int32(id.Partition), timestamp
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	req.IsolationLevel = committedOnly
-	resp, err := request[*kmsg.ListOffsetsResponse](ctx, b, req)
+	req.IsolationLevel = readCommitted
+	resp, err := sendRequest[*kmsg.ListOffsetsResponse](ctx, b, req)
 	if err != nil {
 		return -1, partition.Internal, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return -1, partition.Internal, errMisfit
+		return -1, partition.Internal, errMismatchedResponse
 	}
 	got := resp.Topics[0].Partitions[0]
-	c := code(got.ErrorCode)
-	l.stale(c)
+	c := samsaCode(got.ErrorCode)
+	l.refreshIfStale(c)
 	return log.Offset(got.Offset), c, nil
 }
 
-// bounds returns the first offset of a partition, and the end of what may be read.
-func (l *link) bounds(ctx context.Context, id partition.ID) (start, end log.Offset, c partition.Code, err error) {
-	start, c, err = l.offsetAt(ctx, id, earliest)
+// offsetRange returns the start offset and the last stable offset of a partition.
+func (l *kafkaLink) offsetRange(ctx context.Context, id partition.ID) (start, end log.Offset, c partition.Code, err error) {
+	start, c, err = l.listOffset(ctx, id, earliestTimestamp)
 	if err == nil && c == partition.OK {
-		end, c, err = l.offsetAt(ctx, id, latest)
+		end, c, err = l.listOffset(ctx, id, latestTimestamp)
 	}
 	return start, end, c, err
 }
 
-func (l *link) info(ctx context.Context, r partition.InfoRequest) (partition.InfoResponse, error) {
-	s := l.view.state(r.ID)
-	a := partition.InfoResponse{Epoch: s.Epoch, Leader: s.Leader}
+// partitionInfo describes a partition. It does not know the followers' positions, so it reports
+// in-sync followers at the high watermark and all others at -1.
+func (l *kafkaLink) partitionInfo(ctx context.Context, r partition.InfoRequest) (partition.InfoResponse, error) {
+	s := l.metadata.partitionState(r.ID)
+	result := partition.InfoResponse{Epoch: s.Epoch, Leader: s.Leader}
 	var err error
-	a.Start, a.HighWatermark, a.Code, err = l.bounds(ctx, r.ID)
-	a.End = a.HighWatermark
+	result.Start, result.HighWatermark, result.Code, err = l.offsetRange(ctx, r.ID)
+	result.End = result.HighWatermark
 	for _, id := range slices.Sorted(slices.Values(s.Replicas)) {
 		if f := (partition.FollowerAnswer{ID: id, Held: -1}); id != s.Leader {
 			if slices.Contains(s.ISR, id) {
-				f.Held = a.HighWatermark
+				f.Held = result.HighWatermark
 			}
-			a.Followers = append(a.Followers, f)
+			result.Followers = append(result.Followers, f)
 		}
 	}
-	return a, err
+	return result, err
 }
 
-func (l *link) findTime(ctx context.Context, r partition.FindTimeRequest) (partition.FindTimeResponse, error) {
-	a := partition.FindTimeResponse{Epoch: l.view.state(r.ID).Epoch}
+// findTime returns the offset of the first record at or after r.Time, or the end offset if there is
+// none.
+func (l *kafkaLink) findTime(ctx context.Context, r partition.FindTimeRequest) (partition.FindTimeResponse, error) {
+	result := partition.FindTimeResponse{Epoch: l.metadata.partitionState(r.ID).Epoch}
 	var err error
-	// Times before 1970 mean other things in Kafka.
-	if a.Offset, a.Code, err = l.offsetAt(ctx, r.ID, max(r.Time, 0)); err != nil || a.Code != partition.OK {
-		return a, err
+	// Negative timestamps have special meanings in Kafka, so times before 1970 are clamped.
+	if result.Offset, result.Code, err = l.listOffset(ctx, r.ID, max(r.Time, 0)); err != nil || result.Code != partition.OK {
+		return result, err
 	}
-	if a.Found = a.Offset >= 0; !a.Found {
-		a.Offset, a.Code, err = l.offsetAt(ctx, r.ID, latest)
+	if result.Found = result.Offset >= 0; !result.Found {
+		result.Offset, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp)
 	}
-	return a, err
+	return result, err
 }
 
-func (l *link) deleteBefore(ctx context.Context, r partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
-	b, s, err := l.leader(r.ID)
+func (l *kafkaLink) deleteBefore(ctx context.Context, r partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
+	b, s, err := l.leaderOf(r.ID)
 	if err != nil {
 		return partition.DeleteBeforeResponse{}, err
 	}
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	t, p := kmsg.NewDeleteRecordsRequestTopic(), kmsg.NewDeleteRecordsRequestTopicPartition()
-	t.Topic, p.Partition, p.Offset = l.view.name(r.ID.Topic), int32(r.ID.Partition), int64(r.Before)
+	t.Topic, p.Partition, p.Offset = l.metadata.topicName(r.ID.Topic), int32(r.ID.Partition), int64(r.Before)
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	resp, err := request[*kmsg.DeleteRecordsResponse](ctx, b, req)
+	resp, err := sendRequest[*kmsg.DeleteRecordsResponse](ctx, b, req)
 	if err != nil {
 		return partition.DeleteBeforeResponse{}, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return partition.DeleteBeforeResponse{}, errMisfit
+		return partition.DeleteBeforeResponse{}, errMismatchedResponse
 	}
 	got := resp.Topics[0].Partitions[0]
-	a := partition.DeleteBeforeResponse{Code: code(got.ErrorCode), Epoch: s.Epoch, Start: log.Offset(got.LowWatermark)}
-	l.stale(a.Code)
-	return a, nil
+	result := partition.DeleteBeforeResponse{Code: samsaCode(got.ErrorCode), Epoch: s.Epoch, Start: log.Offset(got.LowWatermark)}
+	l.refreshIfStale(result.Code)
+	return result, nil
 }

@@ -10,48 +10,49 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// produce sends a batch as it is, because Samsa's batches have Kafka's format. They have the
-// numbers by which Kafka, too, recognizes a batch that it has already.
-func (l *link) produce(ctx context.Context, to transport.Addr, r partition.ProduceRequest, batch []byte) (partition.ProduceResponse, error) {
-	b, err := l.at(to)
+// produce forwards a batch unchanged, because Samsa uses Kafka's batch format. That includes the
+// producer ID and sequence numbers, so Kafka deduplicates retries.
+func (l *kafkaLink) produce(ctx context.Context, to transport.Addr, r partition.ProduceRequest, batch []byte) (partition.ProduceResponse, error) {
+	b, err := l.brokerAt(to)
 	if err != nil {
 		return partition.ProduceResponse{}, err
 	}
 	req := kmsg.NewPtrProduceRequest()
 	req.TimeoutMillis = r.TimeoutMs
-	// Kafka answers nothing to a request without acks. So AcksNone waits for the leader too.
+	// Kafka sends no response for acks=0, so AcksNone is mapped to acks=1. Note that franz-go
+	// overwrites this field with the RequiredAcks option of its client.
 	if req.Acks = 1; r.Acks == partition.AcksAll {
 		req.Acks = -1
 	}
 	t, p := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
-	t.Topic, t.TopicID = l.view.name(r.ID.Topic), r.ID.Topic
-	if l.view.expired(t.Topic, batch, time.Now()) {
-		l.view.old() // another program may have raised the retention
+	t.Topic, t.TopicID = l.metadata.topicName(r.ID.Topic), r.ID.Topic
+	if l.metadata.isBatchExpired(t.Topic, batch, time.Now()) {
+		l.metadata.markStale() // another client may have increased the retention
 		return partition.ProduceResponse{Code: partition.TimestampTooOld, Epoch: r.Epoch}, nil
 	}
 	p.Partition, p.Records = int32(r.ID.Partition), batch
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	resp, err := request[*kmsg.ProduceResponse](ctx, b, req)
+	resp, err := sendRequest[*kmsg.ProduceResponse](ctx, b, req)
 	if err != nil {
 		return partition.ProduceResponse{}, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return partition.ProduceResponse{}, errMisfit
+		return partition.ProduceResponse{}, errMismatchedResponse
 	}
 	got := resp.Topics[0].Partitions[0]
-	a := partition.ProduceResponse{Code: code(got.ErrorCode), First: log.Offset(got.BaseOffset), Epoch: r.Epoch}
-	if l.stale(a.Code) {
-		a.Epoch = r.Epoch + 1 // the client waits a moment for metadata that are newer than its own
+	result := partition.ProduceResponse{Code: samsaCode(got.ErrorCode), First: log.Offset(got.BaseOffset), Epoch: r.Epoch}
+	if l.refreshIfStale(result.Code) {
+		result.Epoch = r.Epoch + 1 // makes the client wait briefly for newer metadata
 	}
-	return a, nil
+	return result, nil
 }
 
-// stale asks for new metadata if an answer shows that the client's are old.
-func (l *link) stale(c partition.Code) bool {
+// refreshIfStale reports whether c indicates stale metadata, and if so requests a refresh.
+func (l *kafkaLink) refreshIfStale(c partition.Code) bool {
 	switch c {
 	case partition.NotLeader, partition.FencedEpoch, partition.UnknownTopic:
-		l.view.old()
+		l.metadata.markStale()
 		return true
 	default:
 		return false

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The tests of this file and of consumers_test.go do over Kafka what internal/scenario does with Samsa's own brokers.
-
-func wholeRecords(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRecordFields checks that keys, values, headers and timestamps round-trip, including the
+// difference between nil and empty.
+func testRecordFields(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "whole"}))
 	at := time.UnixMilli(1_700_000_000_123)
 	in := []samsa.Record{
@@ -38,8 +38,8 @@ func wholeRecords(ctx context.Context, t *testing.T, _ []string, client *samsa.C
 	require.Equal(t, len(in), i)
 }
 
-// Readers get records as they were sent, whatever the codec.
-func codecs(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testCodecs checks that records round-trip with every compression codec.
+func testCodecs(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	for _, codec := range []samsa.Compression{samsa.NoCompression, samsa.Gzip, samsa.Snappy, samsa.LZ4, samsa.Zstd} {
 		topic := "codec-" + codec.String()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: topic}))
@@ -62,7 +62,7 @@ func codecs(ctx context.Context, t *testing.T, _ []string, client *samsa.Client)
 	}
 }
 
-func sendErrors(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+func testSendErrors(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "narrow", MaxBatchBytes: 1000}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -70,7 +70,7 @@ func sendErrors(ctx context.Context, t *testing.T, _ []string, client *samsa.Cli
 	require.ErrorIs(t, err, samsa.ErrTooLarge)
 	require.NotErrorIs(t, err, samsa.ErrOutcomeUnknown)
 
-	short, cancel := context.WithTimeout(ctx, time.Second) // Kafka must say that there is none
+	short, cancel := context.WithTimeout(ctx, time.Second) // long enough for Kafka to report that the topic is unknown
 	defer cancel()
 	_, err = producer.Send(short, samsa.Record{Topic: "nowhere", Value: []byte("v")})
 	require.ErrorIs(t, err, samsa.ErrUnknownTopic)
@@ -96,9 +96,9 @@ func sendErrors(ctx context.Context, t *testing.T, _ []string, client *samsa.Cli
 	require.ErrorIs(t, err, samsa.ErrClosed)
 }
 
-// Each run of a command sends one record without a key through a producer of its own. The records are spread over
-// all partitions.
-func shortLived(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testShortLivedProducers sends each keyless record through a new producer, as a command-line tool
+// would. The records must be spread over all partitions.
+func testShortLivedProducers(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "runs", Partitions: 4}))
 	sent := make([]int, 4)
 	for range 200 {
@@ -110,12 +110,13 @@ func shortLived(ctx context.Context, t *testing.T, _ []string, client *samsa.Cli
 		sent[rec.Partition]++
 	}
 	for n, records := range sent {
-		require.Greater(t, records, 15, "partition %d of %v", n, sent) // fewer come once in 10^9 runs
+		require.Greater(t, records, 15, "partition %d of %v", n, sent) // fails by chance once in 10^9 runs
 	}
 }
 
-// Each of the ways to send stores a record once.
-func acks(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testProducerModes checks that each record is stored exactly once, with various acks and
+// idempotence settings.
+func testProducerModes(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "acks"}))
 	n := 0
 	for _, cfg := range []samsa.ProducerConfig{{}, {Idempotent: true}, {AllowDuplicates: true}, {Acks: samsa.AcksLeader}} {
@@ -128,11 +129,12 @@ func acks(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 		}
 		require.NoError(t, producer.Close())
 	}
-	once(ctx, t, client, "acks", n)
+	requireSequence(ctx, t, client, "acks", n)
 }
 
-// A producer goes on in a topic that was deleted and created again.
-func madeAgain(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRecreatedTopic checks that a producer and a consumer keep working after their topic is
+// deleted and recreated.
+func testRecreatedTopic(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	reader, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "again"}}})
@@ -140,7 +142,7 @@ func madeAgain(ctx context.Context, t *testing.T, _ []string, client *samsa.Clie
 	for _, value := range []string{"old", "new"} {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "again"}))
 		sent, err := producer.Send(ctx, samsa.Record{Topic: "again", Value: []byte(value)})
-		if errors.Is(err, samsa.ErrUnknownTopic) { // it may have been for the old topic
+		if errors.Is(err, samsa.ErrUnknownTopic) { // the send may have addressed the deleted topic
 			sent, err = producer.Send(ctx, samsa.Record{Topic: "again", Value: []byte(value)})
 		}
 		require.NoError(t, err)

@@ -10,29 +10,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errMisfit stands for an answer that does not fit its request.
-var errMisfit = errors.New("the answer of Kafka does not fit the request")
+// errMismatchedResponse is returned if a response does not list the requested topics, partitions or
+// groups.
+var errMismatchedResponse = errors.New("the answer of Kafka does not fit the request")
 
-// committedOnly is the isolation level that shows no open transactions.
-const committedOnly = 1
+// readCommitted is Kafka's READ_COMMITTED isolation level.
+const readCommitted = 1
 
-// read fetches records, up to the first transaction that is still open.
-func (l *link) read(ctx context.Context, to transport.Addr, r partition.ReadRequest) (partition.ReadResponse, [][]byte, error) {
+// read fetches records up to the last stable offset, that is, up to the first open transaction.
+func (l *kafkaLink) read(ctx context.Context, to transport.Addr, r partition.ReadRequest) (partition.ReadResponse, [][]byte, error) {
 	none := partition.ReadResponse{}
-	b, err := l.at(to)
+	b, err := l.brokerAt(to)
 	if err != nil {
 		return none, nil, err
 	}
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = r.MaxWaitMs, max(r.MinBytes, 1), r.MaxBytes
-	req.SessionEpoch, req.IsolationLevel = -1, committedOnly // no fetch session
+	req.SessionEpoch, req.IsolationLevel = -1, readCommitted // no fetch session
 	topics := make(map[partition.UUID]int)
-	places := make(map[partition.ID]int)
+	indexes := make(map[partition.ID]int)
 	for i, p := range r.Partitions {
 		at, known := topics[p.ID.Topic]
 		if !known {
 			t := kmsg.NewFetchRequestTopic()
-			t.Topic, t.TopicID = l.view.name(p.ID.Topic), p.ID.Topic
+			t.Topic, t.TopicID = l.metadata.topicName(p.ID.Topic), p.ID.Topic
 			at = len(req.Topics)
 			topics[p.ID.Topic] = at
 			req.Topics = append(req.Topics, t)
@@ -41,55 +42,56 @@ func (l *link) read(ctx context.Context, to transport.Addr, r partition.ReadRequ
 		q.Partition, q.FetchOffset, q.PartitionMaxBytes = int32(p.ID.Partition), int64(p.From), p.MaxBytes
 		q.CurrentLeaderEpoch = int32(p.Epoch)
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, q)
-		places[p.ID] = i
+		indexes[p.ID] = i
 	}
-	resp, err := request[*kmsg.FetchResponse](ctx, b, req)
+	resp, err := sendRequest[*kmsg.FetchResponse](ctx, b, req)
 	if err != nil {
 		return none, nil, err
 	}
-	a := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(r.Partitions))}
+	result := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(r.Partitions))}
 	data := make([][]byte, len(r.Partitions))
-	for i, p := range r.Partitions { // Kafka may leave out a partition that has nothing new
-		a.Partitions[i] = partition.ReadAnswer{Code: code(resp.ErrorCode), Epoch: p.Epoch, HighWatermark: p.From}
+	for i, p := range r.Partitions { // Kafka may omit partitions without new data
+		result.Partitions[i] = partition.ReadAnswer{Code: samsaCode(resp.ErrorCode), Epoch: p.Epoch, HighWatermark: p.From}
 	}
 	for _, t := range resp.Topics {
 		topic := partition.UUID(t.TopicID)
-		if topic == (partition.UUID{}) { // an answer in a version with names
+		if topic == (partition.UUID{}) { // older versions identify topics by name
 			for id := range topics {
-				if l.view.name(id) == t.Topic {
+				if l.metadata.topicName(id) == t.Topic {
 					topic = id
 				}
 			}
 		}
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			i, asked := places[partition.ID{Topic: topic, Partition: partition.PartitionID(p.Partition)}]
-			if !asked {
-				return none, nil, errMisfit
+			i, requested := indexes[partition.ID{Topic: topic, Partition: partition.PartitionID(p.Partition)}]
+			if !requested {
+				return none, nil, errMismatchedResponse
 			}
-			if a.Partitions[i], err = l.taken(ctx, r.Partitions[i], p); err != nil {
+			if result.Partitions[i], err = l.convertFetchPartition(ctx, r.Partitions[i], p); err != nil {
 				return none, nil, err
 			}
-			data[i] = settled(p.RecordBatches, p.AbortedTransactions)
+			data[i] = filterBatches(p.RecordBatches, p.AbortedTransactions)
 		}
 	}
-	return a, data, nil
+	return result, data, nil
 }
 
-// taken returns the answer about one partition.
-func (l *link) taken(ctx context.Context, r partition.ReadPartition, p *kmsg.FetchResponseTopicPartition) (partition.ReadAnswer, error) {
-	a := partition.ReadAnswer{
-		Code: code(p.ErrorCode), Epoch: r.Epoch,
+// convertFetchPartition converts the status of one partition in a fetch response. The last stable
+// offset serves as the high watermark.
+func (l *kafkaLink) convertFetchPartition(ctx context.Context, r partition.ReadPartition, p *kmsg.FetchResponseTopicPartition) (partition.ReadAnswer, error) {
+	result := partition.ReadAnswer{
+		Code: samsaCode(p.ErrorCode), Epoch: r.Epoch,
 		HighWatermark: log.Offset(p.LastStableOffset), Start: log.Offset(p.LogStartOffset),
 	}
-	l.stale(a.Code)
+	l.refreshIfStale(result.Code)
 	var err error
-	if a.Code == partition.OutOfRange { // Kafka does not say which offsets there are
+	if result.Code == partition.OutOfRange { // this error does not include the valid range
 		var c partition.Code
-		a.Start, a.HighWatermark, c, err = l.bounds(ctx, r.ID)
-		if refuses(c) {
-			a.Code = c
+		result.Start, result.HighWatermark, c, err = l.offsetRange(ctx, r.ID)
+		if isFailure(c) {
+			result.Code = c
 		}
 	}
-	return a, err
+	return result, err
 }

@@ -26,8 +26,9 @@ import (
 
 const password = "a secret"
 
-// certificate returns a certificate of loopback and its key as PEM, and the authorities that clients trust.
-func certificate(t *testing.T) (text []byte, trusted *x509.CertPool) {
+// selfSignedCert returns a PEM-encoded key and certificate for the loopback address, and a pool
+// that trusts the certificate.
+func selfSignedCert(t *testing.T) (keyAndCert []byte, trusted *x509.CertPool) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
 	cert := &x509.Certificate{
@@ -38,24 +39,25 @@ func certificate(t *testing.T) (text []byte, trusted *x509.CertPool) {
 	require.NoError(t, err)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	require.NoError(t, err)
-	text = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})
-	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})...)
+	keyAndCert = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})
+	keyAndCert = append(keyAndCert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})...)
 	trusted = x509.NewCertPool()
-	require.True(t, trusted.AppendCertsFromPEM(text))
-	return text, trusted
+	require.True(t, trusted.AppendCertsFromPEM(keyAndCert))
+	return keyAndCert, trusted
 }
 
-func TestSecureOnKfake(t *testing.T) {
-	text, trusted := certificate(t)
-	pair, err := tls.X509KeyPair(text, text)
+func TestTLSAndSASLOnKfake(t *testing.T) {
+	keyAndCert, trusted := selfSignedCert(t)
+	pair, err := tls.X509KeyPair(keyAndCert, keyAndCert)
 	require.NoError(t, err)
-	_, addrs := fake(t, kfake.NumBrokers(1), kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}}), kfake.EnableSASL(),
+	_, addrs := startFake(t, kfake.NumBrokers(1), kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}}), kfake.EnableSASL(),
 		kfake.Superuser("PLAIN", "ann", password), kfake.Superuser("SCRAM-SHA-256", "ann", password), kfake.Superuser("SCRAM-SHA-512", "ann", password))
-	secure(bounded(t), t, addrs, trusted, "EOF") // kfake says no more
+	testTLSAndSASL(testContext(t), t, addrs, trusted, "EOF") // kfake just closes the connection
 }
 
-// An application logs in with each mechanism over TLS. It has all from Kafka.Options.
-func secure(ctx context.Context, t *testing.T, addrs []string, trusted *x509.CertPool, wrongPassword string) {
+// testTLSAndSASL authenticates with each SASL mechanism over TLS, configured only through
+// Kafka.Options. wrongPassword is the error text expected for a wrong password.
+func testTLSAndSASL(ctx context.Context, t *testing.T, addrs []string, trusted *x509.CertPool, wrongPassword string) {
 	encrypted := kgo.DialTLSConfig(&tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12})
 	mechanisms := func(pass string) map[string]sasl.Mechanism {
 		return map[string]sasl.Mechanism{
@@ -70,7 +72,7 @@ func secure(ctx context.Context, t *testing.T, addrs []string, trusted *x509.Cer
 		})
 		require.NoError(t, err, name)
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: name}))
-		send(ctx, t, client, name, "a")
+		sendValues(ctx, t, client, name, "a")
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: name, Topics: []string{name}})
 		require.NoError(t, err)
 		records, err := consumer.Poll(ctx, 1)
@@ -79,22 +81,23 @@ func secure(ctx context.Context, t *testing.T, addrs []string, trusted *x509.Cer
 		require.NoError(t, consumer.Close())
 		require.NoError(t, client.Close())
 	}
-	// A mistake in the options is in the error of Dial, if there was time to connect.
-	refused := func(says string, options ...kgo.Opt) {
-		for patience := time.Second; ; patience *= 2 {
-			short, cancel := context.WithTimeout(ctx, patience)
+	// Dial must report why a misconfigured connection failed. It can do so only if an attempt
+	// completes before the deadline, so retry with longer timeouts.
+	requireDialError := func(want string, options ...kgo.Opt) {
+		for timeout := time.Second; ; timeout *= 2 {
+			short, cancel := context.WithTimeout(ctx, timeout)
 			_, err := samsa.Dial(short, samsa.DialConfig{Addrs: addrs, Transport: &Kafka{AcceptWeaker: true, Options: options}})
 			cancel()
 			require.Error(t, err)
-			if strings.Contains(err.Error(), says) {
+			if strings.Contains(err.Error(), want) {
 				return
 			}
-			require.Less(t, patience, 10*time.Second, "no error says %q, but: %v", says, err)
+			require.Less(t, timeout, 10*time.Second, "want an error containing %q, got: %v", want, err)
 		}
 	}
 	for _, mechanism := range mechanisms("wrong") {
-		refused(wrongPassword, encrypted, kgo.SASL(mechanism))
+		requireDialError(wrongPassword, encrypted, kgo.SASL(mechanism))
 	}
-	refused("certificate signed by unknown authority", kgo.DialTLSConfig(&tls.Config{MinVersion: tls.VersionTLS12}))
-	refused("plaintext")
+	requireDialError("certificate signed by unknown authority", kgo.DialTLSConfig(&tls.Config{MinVersion: tls.VersionTLS12}))
+	requireDialError("plaintext")
 }

@@ -15,20 +15,40 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// What follows runs on kfake and on a real Kafka.
-func suite(ctx context.Context, t *testing.T, addrs []string) {
+// runSuite runs the tests that must pass both on kfake and on a real Kafka. They cover, over Kafka,
+// the client behavior that internal/scenario tests with Samsa brokers.
+func runSuite(ctx context.Context, t *testing.T, addrs []string) {
 	for name, test := range map[string]func(context.Context, *testing.T, []string, *samsa.Client){
-		"application": application, "topics": topics, "transactions": transactions, "members": members, "instances": instances, "offsets": offsetsOf,
-		"whole records": wholeRecords, "codecs": codecs, "send errors": sendErrors, "short-lived producers": shortLived, "acks": acks, "topic made again": madeAgain,
-		"loops": loops, "notes": notes, "ranges": ranges, "misuse": misuse, "all partitions": allPartitions, "resets": resets, "typed": typed, "late topic": lateTopic, "assignors": assignors, "lag": lag,
-		"lifecycle": lifecycle,
+		"application":                testApplication,
+		"topic admin":                testTopicAdmin,
+		"transactions":               testTransactions,
+		"rebalance":                  testRebalance,
+		"static members":             testStaticMembers,
+		"offset lookup and deletion": testOffsetLookupAndDeletion,
+		"record fields":              testRecordFields,
+		"codecs":                     testCodecs,
+		"send errors":                testSendErrors,
+		"short-lived producers":      testShortLivedProducers,
+		"producer modes":             testProducerModes,
+		"recreated topic":            testRecreatedTopic,
+		"loop exit":                  testLoopExit,
+		"commit metadata":            testCommitMetadata,
+		"range bounds":               testRangeBounds,
+		"consumer misuse":            testConsumerMisuse,
+		"all partitions":             testAllPartitions,
+		"offset reset":               testOffsetReset,
+		"typed records":              testTypedRecords,
+		"topic created later":        testTopicCreatedLater,
+		"assignors":                  testAssignors,
+		"lag":                        testLag,
+		"lifecycle settings":         testLifecycleSettings,
 	} {
 		t.Run(name, func(t *testing.T) { test(ctx, t, addrs, dial(ctx, t, addrs)) })
 	}
 }
 
-// send sends values to a partition.
-func send(ctx context.Context, t *testing.T, client *samsa.Client, topic string, values ...string) []samsa.Record {
+// sendValues produces one record per value to partition 0 of a topic. Each key equals its value.
+func sendValues(ctx context.Context, t *testing.T, client *samsa.Client, topic string, values ...string) []samsa.Record {
 	t.Helper()
 	p, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -42,9 +62,9 @@ func send(ctx context.Context, t *testing.T, client *samsa.Client, topic string,
 	return sent
 }
 
-// An application is the same as on Samsa: topics, producer, group, commit, and a second member that
-// goes on where the first has stopped.
-func application(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testApplication runs a typical application: it creates a topic, produces, and consumes in a
+// group. A second member must resume at the offsets that the first one committed.
+func testApplication(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6}))
 	p, err := client.NewProducer(samsa.ProducerConfig{Compression: samsa.LZ4})
 	require.NoError(t, err)
@@ -56,7 +76,7 @@ func application(ctx context.Context, t *testing.T, _ []string, client *samsa.Cl
 	}
 	sent, err := p.SendAll(ctx, records)
 	require.NoError(t, err)
-	require.EqualValues(t, 4, sent[1].Partition, "order-1 lies where Kafka's clients look for it")
+	require.EqualValues(t, 4, sent[1].Partition, "order-1 must hash to the same partition as in Kafka's clients")
 
 	seen := make(map[string]bool)
 	for _, limit := range []int{600, 1000} {
@@ -93,10 +113,10 @@ func application(ctx context.Context, t *testing.T, _ []string, client *samsa.Cl
 	require.NotContains(t, groups, "matching")
 }
 
-func topics(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+func testTopicAdmin(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	cfg := samsa.TopicConfig{Name: "fares", Partitions: 2, Retention: time.Hour, KeyHash: samsa.Murmur2}
 	require.NoError(t, client.CreateTopic(ctx, cfg))
-	require.NoError(t, client.CreateTopic(ctx, cfg), "the same again")
+	require.NoError(t, client.CreateTopic(ctx, cfg), "creating the same topic again succeeds")
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "fares"}), "zero fields match anything")
 	err := client.CreateTopic(ctx, samsa.TopicConfig{Name: "fares", Partitions: 3})
 	require.ErrorIs(t, err, samsa.ErrTopicExists)
@@ -128,8 +148,9 @@ func topics(ctx context.Context, t *testing.T, _ []string, client *samsa.Client)
 	require.ErrorIs(t, client.DeleteTopic(ctx, "fares"), samsa.ErrUnknownTopic)
 }
 
-// Records of aborted transactions and the markers of all are skipped, also if nothing else follows.
-func transactions(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
+// testTransactions checks that readers skip aborted records and transaction markers, even at the
+// end of the log.
+func testTransactions(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "transactions"}))
 	k, err := kgo.NewClient(kgo.SeedBrokers(addrs...), kgo.TransactionalID("t"), kgo.DefaultProduceTopic("transactions"))
 	require.NoError(t, err)
@@ -146,7 +167,7 @@ func transactions(ctx context.Context, t *testing.T, addrs []string, client *sam
 	write("c", kgo.TryCommit)
 	write("d", kgo.TryAbort)
 	part := client.Topic("transactions").Partition(0)
-	for end := samsa.Offset(0); end < 16; { // Kafka writes the last marker when it has answered
+	for end := samsa.Offset(0); end < 16; { // Kafka writes the last marker after it has responded
 		info, err := part.Info(ctx)
 		require.NoError(t, err)
 		end = info.HighWatermark
@@ -161,9 +182,9 @@ func transactions(ctx context.Context, t *testing.T, addrs []string, client *sam
 	}
 	require.Equal(t, "a0 a1 a2 c8 c9 c10", read(0))
 	require.Equal(t, "c9 c10", read(9), "from the middle of a transaction")
-	require.Empty(t, read(13), "from the middle of one that was aborted")
+	require.Empty(t, read(13), "from the middle of an aborted transaction")
 
-	sent := send(ctx, t, client, "transactions", "e")
+	sent := sendValues(ctx, t, client, "transactions", "e")
 	require.EqualValues(t, 16, sent[0].Offset)
 	for rec, err := range part.Records(ctx, 11) {
 		require.NoError(t, err)
@@ -172,8 +193,9 @@ func transactions(ctx context.Context, t *testing.T, addrs []string, client *sam
 	}
 }
 
-// Two members share the partitions, and no record is delivered to both.
-func members(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRebalance checks that two members split the partitions, and that the remaining member takes
+// over all of them when the other leaves.
+func testRebalance(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	const parts = 4
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "members", Partitions: parts}))
 	owners := make(chan samsa.PartitionID, 100)
@@ -204,7 +226,7 @@ func members(ctx context.Context, t *testing.T, _ []string, client *samsa.Client
 	require.Len(t, info.Members, 2)
 	require.ErrorIs(t, client.Group("shared").Reset(ctx, samsa.StartEarliest), samsa.ErrGroupNotEmpty)
 	require.NoError(t, first.Close())
-	for range 2 { // the second gets the others
+	for range 2 { // the second member gets the remaining partitions
 		p := <-owners
 		require.False(t, slices.Contains(moved, p))
 	}
@@ -212,44 +234,45 @@ func members(ctx context.Context, t *testing.T, _ []string, client *samsa.Client
 	<-ended
 }
 
-// The partitions of a static member wait for its instance.
-func instances(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
+// testStaticMembers checks that a static member's partitions stay reserved for its instance ID
+// while it is away.
+func testStaticMembers(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "instances", Partitions: 2}))
 	k := &Kafka{AcceptWeaker: true}
 	other, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: k})
 	require.NoError(t, err)
 	defer other.Close()
 	sequence := int64(0)
-	say := func(r group.HeartbeatRequest) group.HeartbeatResponse {
+	heartbeat := func(r group.HeartbeatRequest) group.HeartbeatResponse {
 		sequence++
 		r.Group, r.Sequence, r.Owned = "static", sequence, []partition.ID{}
 		for {
-			resp, err := k.shared.heartbeat(ctx, r)
+			resp, err := k.link.heartbeat(ctx, r)
 			require.NoError(t, ctx.Err())
 			if err == nil && resp.Code != partition.NotCoordinator && resp.Code != partition.CoordinatorLoading {
-				return resp // a new Kafka has no coordinator at first
+				return resp // otherwise retry: a new cluster has no coordinator at first
 			}
 		}
 	}
 	join := func(member string) group.HeartbeatResponse {
-		return say(group.HeartbeatRequest{Member: member, Instance: "pod-0", Topics: []string{"instances"}})
+		return heartbeat(group.HeartbeatRequest{Member: member, Instance: "pod-0", Topics: []string{"instances"}})
 	}
 	joined := join("first")
 	require.Equal(t, partition.OK, joined.Code)
-	for held := joined.Assignment.Partitions; len(held) < 2; { // Kafka may compute the assignment later
+	for held := joined.Assignment.Partitions; len(held) < 2; { // Kafka may compute the assignment asynchronously
 		require.Equal(t, partition.OK, joined.Code)
-		joined = say(group.HeartbeatRequest{Member: "first", Epoch: joined.Epoch})
+		joined = heartbeat(group.HeartbeatRequest{Member: "first", Epoch: joined.Epoch})
 		held = joined.Assignment.Partitions
 	}
 	require.Equal(t, partition.UnreleasedInstance, join("rival").Code)
-	require.Equal(t, partition.OK, say(group.HeartbeatRequest{Member: "first", Epoch: -2}).Code)
+	require.Equal(t, partition.OK, heartbeat(group.HeartbeatRequest{Member: "first", Epoch: group.LeaveForNow}).Code)
 	again := join("second")
 	require.Equal(t, partition.OK, again.Code)
-	require.Len(t, again.Assignment.Partitions, 2, "at once")
-	require.Equal(t, partition.OK, say(group.HeartbeatRequest{Member: "second", Epoch: -2}).Code)
+	require.Len(t, again.Assignment.Partitions, 2, "the instance gets its partitions back immediately")
+	require.Equal(t, partition.OK, heartbeat(group.HeartbeatRequest{Member: "second", Epoch: group.LeaveForNow}).Code)
 
-	// A consumer does the same with its InstanceID. Kafka still knows it after Close.
-	send(ctx, t, client, "instances", "a")
+	// A consumer with an InstanceID behaves the same way: it remains a member after Close.
+	sendValues(ctx, t, client, "instances", "a")
 	for range 2 {
 		c, err := client.NewConsumer(samsa.ConsumerConfig{Group: "pods", Topics: []string{"instances"}, InstanceID: "pod-1", Manual: true})
 		require.NoError(t, err)
@@ -263,17 +286,17 @@ func instances(ctx context.Context, t *testing.T, addrs []string, client *samsa.
 	}
 }
 
-func offsetsOf(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+func testOffsetLookupAndDeletion(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "offsets"}))
 	part := client.Topic("offsets").Partition(0)
-	send(ctx, t, client, "offsets", "a")
-	sent := send(ctx, t, client, "offsets", "b")
+	sendValues(ctx, t, client, "offsets", "a")
+	sent := sendValues(ctx, t, client, "offsets", "b")
 	at, err := part.OffsetAt(ctx, sent[0].Time)
 	require.NoError(t, err)
 	require.LessOrEqual(t, at, samsa.Offset(1))
 	at, err = part.OffsetAt(ctx, sent[0].Time.Add(time.Hour))
 	require.NoError(t, err)
-	require.EqualValues(t, 2, at, "behind the newest record")
+	require.EqualValues(t, 2, at, "a time after the newest record yields the end offset")
 
 	start, err := part.DeleteBefore(ctx, 1)
 	require.NoError(t, err)
@@ -285,7 +308,8 @@ func offsetsOf(ctx context.Context, t *testing.T, _ []string, client *samsa.Clie
 		require.ErrorContains(t, err, "from 1 up to, not including, 2")
 		break
 	}
-	// A group whose commit points at deleted records goes on with the oldest one.
+	// A group whose committed offset points to deleted records resumes at the oldest remaining
+	// record.
 	group := client.Group("behind")
 	require.NoError(t, group.Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "offsets"}, Offset: 0}))
 	c, err := client.NewConsumer(samsa.ConsumerConfig{Group: "behind", Topics: []string{"offsets"}})

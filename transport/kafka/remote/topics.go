@@ -14,17 +14,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// administer serves what changes topics. Samsa's other changes have no counterpart in Kafka.
-func (l *link) administer(ctx context.Context, f transport.Frame) (transport.Frame, error) {
+// serveAdmin handles topic admin requests and pings. It rejects Samsa's other admin requests as
+// unsupported.
+func (l *kafkaLink) serveAdmin(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
 	case protocol.CreateTopic.Kind, protocol.CreateHashed.Kind, protocol.CreateExtended.Kind:
-		return answer(ctx, f, protocol.CreateTopic, l.create)
+		return serveMethod(ctx, f, protocol.CreateTopic, l.createTopic)
 	case protocol.DeleteTopic.Kind:
-		return answer(ctx, f, protocol.DeleteTopic, l.delete)
+		return serveMethod(ctx, f, protocol.DeleteTopic, l.deleteTopic)
 	case protocol.AddPartitions.Kind:
-		return answer(ctx, f, protocol.AddPartitions, l.addPartitions)
+		return serveMethod(ctx, f, protocol.AddPartitions, l.addPartitions)
 	case protocol.AlterTopic.Kind, protocol.AlterExtended.Kind:
-		return answer(ctx, f, protocol.AlterTopic, l.alter)
+		return serveMethod(ctx, f, protocol.AlterTopic, l.alterTopic)
 	case protocol.Reassign.Kind, protocol.Transfer.Kind, protocol.Elect.Kind, protocol.Voter.Kind:
 		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}
 		return protocol.Reassign.ResponseFrame(resp, nil), nil
@@ -35,29 +36,31 @@ func (l *link) administer(ctx context.Context, f transport.Frame) (transport.Fra
 	}
 }
 
-func (l *link) create(ctx context.Context, r partition.CreateTopicRequest) (partition.CreateTopicResponse, error) {
-	r.Config = inMillis(r.Config)
-	if a, found := l.exists(r.Config); found {
-		return a, nil
+// createTopic creates a topic and waits until it appears in the metadata. It also succeeds if the
+// topic already exists with a matching configuration.
+func (l *kafkaLink) createTopic(ctx context.Context, r partition.CreateTopicRequest) (partition.CreateTopicResponse, error) {
+	r.Config = truncateToMillis(r.Config)
+	if result, found := l.checkExistingTopic(r.Config); found {
+		return result, nil
 	}
-	known, _ := l.view.now()
-	cfg := r.Config.WithDefaults(len(known.Brokers), false)
+	image, _ := l.metadata.current()
+	cfg := r.Config.WithDefaults(len(image.Brokers), false)
 	if err := cfg.Validate(); err != nil {
-		return refused(err), nil
+		return invalidTopicResponse(err), nil
 	}
-	if cfg.KeyHash == partition.Murmur2 && slices.Contains(l.view.xxhash64, cfg.Name) {
-		return refused(&partition.Error{Code: partition.InvalidTopic, Text: "KeyHash is murmur2, and Kafka.XXHash64 names the topic"}), nil
+	if cfg.KeyHash == partition.Murmur2 && slices.Contains(l.metadata.xxhash64, cfg.Name) {
+		return invalidTopicResponse(&partition.Error{Code: partition.InvalidTopic, Text: "KeyHash is murmur2, and Kafka.XXHash64 names the topic"}), nil
 	}
-	if cfg.Replicas > len(known.Brokers) {
-		l.view.old() // the client asks again, and others may have joined
-		text := fmt.Sprintf("%d replicas wanted, and Kafka has %d brokers now", cfg.Replicas, len(known.Brokers))
+	if cfg.Replicas > len(image.Brokers) {
+		l.metadata.markStale() // more brokers may have joined by the time the client retries
+		text := fmt.Sprintf("%d replicas wanted, and Kafka has %d brokers now", cfg.Replicas, len(image.Brokers))
 		return partition.CreateTopicResponse{Code: partition.InvalidReplicas, Text: text}, nil
 	}
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = cfg.Name, int32(cfg.Partitions), int16(cfg.Replicas)
 	for name, value := range kafkaConfig(cfg) {
-		if name == segmentSize && r.Config.SegmentBytes == 0 || name == batchSize && r.Config.MaxBatchBytes == 0 {
-			continue // Kafka's own defaults do
+		if name == configSegmentBytes && r.Config.SegmentBytes == 0 || name == configMaxMessageBytes && r.Config.MaxBatchBytes == 0 {
+			continue // use Kafka's default
 		}
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
 		c.Name, c.Value = name, &value
@@ -70,53 +73,57 @@ func (l *link) create(ctx context.Context, r partition.CreateTopicRequest) (part
 		return partition.CreateTopicResponse{}, err
 	}
 	if len(resp.Topics) != 1 {
-		return partition.CreateTopicResponse{}, errMisfit
+		return partition.CreateTopicResponse{}, errMismatchedResponse
 	}
 	got := resp.Topics[0]
-	if c := code(got.ErrorCode); refuses(c, partition.TopicExists) {
-		return partition.CreateTopicResponse{Code: c, Text: text(got.ErrorCode, got.ErrorMessage)}, nil
+	if c := samsaCode(got.ErrorCode); isFailure(c, partition.TopicExists) {
+		return partition.CreateTopicResponse{Code: c, Text: errorText(got.ErrorCode, got.ErrorMessage)}, nil
 	}
-	// Another client may have created it with another configuration.
-	var a partition.CreateTopicResponse
-	err = l.until(ctx, func() (found bool) {
-		a, found = l.exists(r.Config)
+	// Check the configuration again, because another client may have created the topic first.
+	var result partition.CreateTopicResponse
+	err = l.refreshUntil(ctx, func() (found bool) {
+		result, found = l.checkExistingTopic(r.Config)
 		return found
 	})
-	return a, err
+	return result, err
 }
 
-func refused(err error) partition.CreateTopicResponse {
-	a := partition.CreateTopicResponse{Code: partition.InvalidTopic, Text: err.Error()}
+// invalidTopicResponse converts a validation error to a response. The code is InvalidTopic unless
+// err carries its own.
+func invalidTopicResponse(err error) partition.CreateTopicResponse {
+	result := partition.CreateTopicResponse{Code: partition.InvalidTopic, Text: err.Error()}
 	if e, ok := errors.AsType[*partition.Error](err); ok {
-		a.Code, a.Text = e.Code, e.Text
+		result.Code, result.Text = e.Code, e.Text
 	}
-	return a
+	return result
 }
 
-// exists answers if the topic exists.
-func (l *link) exists(want partition.TopicConfig) (partition.CreateTopicResponse, bool) {
-	known, _ := l.view.now()
-	for _, t := range known.Topics {
+// checkExistingTopic reports whether the cached metadata contains the topic. If so, it returns the
+// response to a create request: success if the configuration matches want, and TopicExists
+// otherwise.
+func (l *kafkaLink) checkExistingTopic(want partition.TopicConfig) (partition.CreateTopicResponse, bool) {
+	image, _ := l.metadata.current()
+	for _, t := range image.Topics {
 		if t.Config.Name != want.Name {
 			continue
 		}
-		a := partition.CreateTopicResponse{Topic: t.ID, Offset: known.Offset}
+		result := partition.CreateTopicResponse{Topic: t.ID, Offset: image.Offset}
 		if want.Durability == partition.Unsynced {
-			want.Durability = t.Config.Durability // which is no weaker
+			want.Durability = t.Config.Durability // every durability level satisfies Unsynced
 		}
 		if err := t.Config.Mismatch(want); err != nil {
-			a.Code, a.Text = partition.TopicExists, refused(err).Text
+			result.Code, result.Text = partition.TopicExists, invalidTopicResponse(err).Text
 		}
-		return a, true
+		return result, true
 	}
 	return partition.CreateTopicResponse{}, false
 }
 
-// until asks for new metadata until done returns true. Kafka's brokers learn of a change one after
-// another.
-func (l *link) until(ctx context.Context, done func() bool) error {
+// refreshUntil refreshes the metadata until done returns true. Polling is necessary because changes
+// reach Kafka's brokers asynchronously.
+func (l *kafkaLink) refreshUntil(ctx context.Context, done func() bool) error {
 	for {
-		if err := l.view.refresh(ctx); err != nil {
+		if err := l.metadata.refresh(ctx); err != nil {
 			return err
 		}
 		if done() {
@@ -132,10 +139,10 @@ func (l *link) until(ctx context.Context, done func() bool) error {
 	}
 }
 
-// topic returns a topic as the newest image has it.
-func (v *view) topic(id partition.UUID) (partition.Topic, bool) {
-	known, _ := v.now()
-	for _, t := range known.Topics {
+// topicByID looks up a topic in the latest image.
+func (mc *metadataCache) topicByID(id partition.UUID) (partition.Topic, bool) {
+	image, _ := mc.current()
+	for _, t := range image.Topics {
 		if t.ID == id {
 			return t, true
 		}
@@ -143,18 +150,19 @@ func (v *view) topic(id partition.UUID) (partition.Topic, bool) {
 	return partition.Topic{}, false
 }
 
-// changed answers once the view shows a change that Kafka has accepted.
-func (l *link) changed(ctx context.Context, number int16, message *string, done func() bool) (partition.ChangeResponse, error) {
-	if c := code(number); c != partition.OK {
-		l.stale(c)
-		return partition.ChangeResponse{Code: c, Text: text(number, message)}, nil
+// awaitChange builds the response to an admin request from Kafka's error code and message. If Kafka
+// accepted the request, it first waits until done reports that the metadata reflects the change.
+func (l *kafkaLink) awaitChange(ctx context.Context, errorCode int16, message *string, done func() bool) (partition.ChangeResponse, error) {
+	if c := samsaCode(errorCode); c != partition.OK {
+		l.refreshIfStale(c)
+		return partition.ChangeResponse{Code: c, Text: errorText(errorCode, message)}, nil
 	}
-	return l.view.offset(l.until(ctx, done))
+	return l.metadata.changeResponse(l.refreshUntil(ctx, done))
 }
 
-func (l *link) delete(ctx context.Context, r partition.DeleteTopicRequest) (partition.ChangeResponse, error) {
-	if _, found := l.view.topic(r.Topic); !found {
-		return l.view.offset(nil) // an earlier sending of this request has deleted it
+func (l *kafkaLink) deleteTopic(ctx context.Context, r partition.DeleteTopicRequest) (partition.ChangeResponse, error) {
+	if _, found := l.metadata.topicByID(r.Topic); !found {
+		return l.metadata.changeResponse(nil) // already deleted, for example by an earlier attempt
 	}
 	t := kmsg.NewDeleteTopicsRequestTopic()
 	t.TopicID = r.Topic
@@ -165,25 +173,25 @@ func (l *link) delete(ctx context.Context, r partition.DeleteTopicRequest) (part
 		return partition.ChangeResponse{}, err
 	}
 	if len(resp.Topics) != 1 {
-		return partition.ChangeResponse{}, errMisfit
+		return partition.ChangeResponse{}, errMismatchedResponse
 	}
-	number := resp.Topics[0].ErrorCode
-	if code(number) == partition.UnknownTopic {
-		number = 0
+	errorCode := resp.Topics[0].ErrorCode
+	if samsaCode(errorCode) == partition.UnknownTopic {
+		errorCode = 0
 	}
-	return l.changed(ctx, number, resp.Topics[0].ErrorMessage, func() bool {
-		_, there := l.view.topic(r.Topic)
-		return !there
+	return l.awaitChange(ctx, errorCode, resp.Topics[0].ErrorMessage, func() bool {
+		_, exists := l.metadata.topicByID(r.Topic)
+		return !exists
 	})
 }
 
-func (l *link) addPartitions(ctx context.Context, r partition.AddPartitionsRequest) (partition.ChangeResponse, error) {
-	topic, found := l.view.topic(r.Topic)
+func (l *kafkaLink) addPartitions(ctx context.Context, r partition.AddPartitionsRequest) (partition.ChangeResponse, error) {
+	topic, found := l.metadata.topicByID(r.Topic)
 	switch {
 	case !found:
 		return partition.ChangeResponse{Code: partition.TopicDeleted}, nil
 	case r.Total == len(topic.Partitions):
-		return l.view.offset(nil)
+		return l.metadata.changeResponse(nil)
 	case r.Total < len(topic.Partitions):
 		return partition.ChangeResponse{Code: partition.InvalidTopic, Text: fmt.Sprintf("it has %d partitions, and they cannot be taken away", len(topic.Partitions))}, nil
 	}
@@ -196,33 +204,35 @@ func (l *link) addPartitions(ctx context.Context, r partition.AddPartitionsReque
 		return partition.ChangeResponse{}, err
 	}
 	if len(resp.Topics) != 1 {
-		return partition.ChangeResponse{}, errMisfit
+		return partition.ChangeResponse{}, errMismatchedResponse
 	}
-	return l.changed(ctx, resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage, func() bool {
-		t, there := l.view.topic(r.Topic)
-		return !there || len(t.Partitions) >= r.Total
+	return l.awaitChange(ctx, resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage, func() bool {
+		t, exists := l.metadata.topicByID(r.Topic)
+		return !exists || len(t.Partitions) >= r.Total
 	})
 }
 
-func (l *link) alter(ctx context.Context, r partition.AlterTopicRequest) (partition.ChangeResponse, error) {
-	topic, found := l.view.topic(r.Topic)
+// alterTopic sends Kafka the configs that differ from the topic's current ones, and waits until the
+// metadata reflects them.
+func (l *kafkaLink) alterTopic(ctx context.Context, r partition.AlterTopicRequest) (partition.ChangeResponse, error) {
+	topic, found := l.metadata.topicByID(r.Topic)
 	if !found {
 		return partition.ChangeResponse{Code: partition.TopicDeleted}, nil
 	}
-	r.Config = inMillis(r.Config)
+	r.Config = truncateToMillis(r.Config)
 	next, err := topic.Config.With(r.Config)
 	if err == nil {
-		err = validLifecycle(r.Config)
+		err = validateLifecycle(r.Config)
 	}
 	if err != nil {
-		a := refused(err)
-		return partition.ChangeResponse{Code: a.Code, Text: a.Text}, nil
+		result := invalidTopicResponse(err)
+		return partition.ChangeResponse{Code: result.Code, Text: result.Text}, nil
 	}
-	now := kafkaConfig(topic.Config)
+	current := kafkaConfig(topic.Config)
 	res := kmsg.NewIncrementalAlterConfigsRequestResource()
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic.Config.Name
 	for name, value := range kafkaConfig(next) {
-		if now[name] == value {
+		if current[name] == value {
 			continue
 		}
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
@@ -230,7 +240,7 @@ func (l *link) alter(ctx context.Context, r partition.AlterTopicRequest) (partit
 		res.Configs = append(res.Configs, c)
 	}
 	if len(res.Configs) == 0 {
-		return l.view.offset(nil)
+		return l.metadata.changeResponse(nil)
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = append(req.Resources, res)
@@ -239,30 +249,30 @@ func (l *link) alter(ctx context.Context, r partition.AlterTopicRequest) (partit
 		return partition.ChangeResponse{}, err
 	}
 	if len(resp.Resources) != 1 {
-		return partition.ChangeResponse{}, errMisfit
+		return partition.ChangeResponse{}, errMismatchedResponse
 	}
-	return l.changed(ctx, resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage, func() bool {
-		t, there := l.view.topic(r.Topic)
-		return !there || t.Config.Matches(r.Config)
+	return l.awaitChange(ctx, resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage, func() bool {
+		t, exists := l.metadata.topicByID(r.Topic)
+		return !exists || t.Config.Matches(r.Config)
 	})
 }
 
-// kafkaConfig translates a complete configuration of Samsa.
+// kafkaConfig converts a complete Samsa topic configuration to Kafka topic configs.
 func kafkaConfig(c partition.TopicConfig) map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	all := map[string]string{
-		cleanupPolicy: "delete",
-		retentionTime: "-1",
-		retentionSize: number(c.RetentionBytes),
-		segmentSize:   number(c.SegmentBytes),
-		batchSize:     strconv.Itoa(c.MaxBatchBytes),
-		minISR:        strconv.Itoa(c.MinISR),
+		configCleanupPolicy:   "delete",
+		configRetentionMs:     "-1",
+		configRetentionBytes:  number(c.RetentionBytes),
+		configSegmentBytes:    number(c.SegmentBytes),
+		configMaxMessageBytes: strconv.Itoa(c.MaxBatchBytes),
+		configMinISR:          strconv.Itoa(c.MinISR),
 	}
 	if c.Compact {
-		all[cleanupPolicy] = "compact"
+		all[configCleanupPolicy] = "compact"
 	}
 	if c.Retention >= 0 {
-		all[retentionTime] = number(c.Retention.Milliseconds())
+		all[configRetentionMs] = number(c.Retention.Milliseconds())
 	}
 	writeLifecycle(all, c)
 	return all

@@ -1,13 +1,12 @@
-// Rides runs a small ride-hailing company on a cluster of Kafka, with the same client as on Samsa.
+// Rides simulates a small ride-hailing company on a Kafka cluster, using the ordinary Samsa client.
 //
-// Passengers request rides. Each request is a record of the topic ride_requested, and its key is
-// the zone of the pickup. Three services read the topic, each as a consumer group of its own:
+// Passengers request rides. Each request is a record in the topic ride_requested, keyed by the
+// pickup zone. Three services read the topic, each in a separate consumer group:
 //
-//   - matching finds a driver and writes the answer to the topic ride_matched
-//   - payment adds up the money
-//   - notification informs the passengers
+//   - matching finds a driver and writes the result to the topic ride_matched
+//   - payment and notification are placeholders that only consume the requests
 //
-// The exit code is 1 if a service has missed a ride, or if anything failed.
+// The exit code is 1 if a service misses a ride or anything else fails.
 //
 //	go run ./rides -brokers localhost:9092
 package main
@@ -28,9 +27,9 @@ import (
 )
 
 const (
-	requested = "ride_requested"
-	matched   = "ride_matched"
-	zones     = 20
+	requestedTopic = "ride_requested"
+	matchedTopic   = "ride_matched"
+	zones          = 20
 )
 
 func main() {
@@ -50,7 +49,7 @@ func main() {
 }
 
 func run(ctx context.Context, brokers []string, rides int) (err error) {
-	// These lines are all that differs from a program on Samsa.
+	// The transport is the only difference from a program that runs on Samsa.
 	kafka := &remote.Kafka{AcceptWeaker: true}
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: brokers, Transport: kafka})
 	if err != nil {
@@ -58,38 +57,38 @@ func run(ctx context.Context, brokers []string, rides int) (err error) {
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 
-	for _, topic := range []string{requested, matched} {
+	for _, topic := range []string{requestedTopic, matchedTopic} {
 		if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 6, Retention: -1}); err != nil {
 			return err
 		}
 	}
-	answers, err := client.NewProducer(samsa.ProducerConfig{})
+	matchProducer, err := client.NewProducer(samsa.ProducerConfig{})
 	if err != nil {
 		return err
 	}
-	// Each run of the program has groups of its own, because it counts its own rides.
+	// Each run uses new groups, because it counts only its own rides.
 	began := time.Now()
-	life := strconv.FormatInt(began.UnixNano(), 36)
+	runID := strconv.FormatInt(began.UnixNano(), 36)
 	work, ctx := errgroup.WithContext(ctx)
-	for name, do := range map[string]func([]samsa.Record) error{
-		"matching":     func(rides []samsa.Record) error { return match(ctx, answers, rides) },
+	for name, process := range map[string]func([]samsa.Record) error{
+		"matching":     func(rides []samsa.Record) error { return matchDrivers(ctx, matchProducer, rides) },
 		"payment":      func([]samsa.Record) error { return nil },
 		"notification": func([]samsa.Record) error { return nil },
 	} {
 		work.Go(func() error {
-			if err := serve(ctx, client, name+"-"+life, life, rides, do); err != nil {
+			if err := runService(ctx, client, name+"-"+runID, runID, rides, process); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			fmt.Printf("%5.1f s  %s has handled %d rides\n", time.Since(began).Seconds(), name, rides)
 			return nil
 		})
 	}
-	work.Go(func() error { return request(ctx, client, life, rides) })
+	work.Go(func() error { return requestRides(ctx, client, runID, rides) })
 	return work.Wait()
 }
 
-// request sends the rides of all passengers.
-func request(ctx context.Context, client *samsa.Client, life string, rides int) error {
+// requestRides produces all ride requests, with the run ID in a header.
+func requestRides(ctx context.Context, client *samsa.Client, runID string, rides int) error {
 	p, err := client.NewProducer(samsa.ProducerConfig{Compression: samsa.Zstd})
 	if err != nil {
 		return err
@@ -97,61 +96,61 @@ func request(ctx context.Context, client *samsa.Client, life string, rides int) 
 	records := make([]samsa.Record, rides)
 	for i := range records {
 		records[i] = samsa.Record{
-			Topic: requested, Key: fmt.Append(nil, "zone-", i%zones), Value: strconv.AppendInt(nil, int64(i), 10),
-			Headers: []samsa.Header{{Key: "run", Value: []byte(life)}},
+			Topic: requestedTopic, Key: fmt.Append(nil, "zone-", i%zones), Value: strconv.AppendInt(nil, int64(i), 10),
+			Headers: []samsa.Header{{Key: "run", Value: []byte(runID)}},
 		}
 	}
 	_, err = p.SendAll(ctx, records)
 	return err
 }
 
-// serve handles all rides of this run as a member of a group. It requires that the rides of a zone
-// come in order.
-func serve(ctx context.Context, client *samsa.Client, group, life string, rides int, do func([]samsa.Record) error) (err error) {
-	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{requested}})
+// runService joins a group and passes all rides of this run to process. It fails if the rides of a
+// zone arrive out of order.
+func runService(ctx context.Context, client *samsa.Client, group, runID string, rides int, process func([]samsa.Record) error) (err error) {
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{requestedTopic}})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, consumer.Close()) }()
-	newest := make(map[string]int)
+	lastRide := make(map[string]int)
 	for seen := 0; seen < rides; {
 		records, err := consumer.Poll(ctx, 1000)
 		if err != nil {
 			return err
 		}
-		var fresh []samsa.Record
+		var current []samsa.Record
 		for _, rec := range records {
-			if string(rec.Headers[0].Value) != life {
-				continue // of an earlier run
+			if string(rec.Headers[0].Value) != runID {
+				continue // left over from an earlier run
 			}
 			n, err := strconv.Atoi(string(rec.Value))
 			if err != nil {
 				return err
 			}
 			zone := string(rec.Key)
-			if last, known := newest[zone]; known && n != last+zones {
+			if last, known := lastRide[zone]; known && n != last+zones {
 				return fmt.Errorf("%s: ride %d came after ride %d", zone, n, last)
 			}
-			newest[zone] = n
-			fresh = append(fresh, rec)
+			lastRide[zone] = n
+			current = append(current, rec)
 		}
-		if err := do(fresh); err != nil {
+		if err := process(current); err != nil {
 			return err
 		}
 		if err := consumer.Commit(ctx, records...); err != nil {
 			return err
 		}
-		seen += len(fresh)
+		seen += len(current)
 	}
 	return nil
 }
 
-// match finds a driver for each ride.
-func match(ctx context.Context, p *samsa.Producer, rides []samsa.Record) error {
-	answers := make([]samsa.Record, len(rides))
+// matchDrivers assigns a driver to each ride and produces the results.
+func matchDrivers(ctx context.Context, p *samsa.Producer, rides []samsa.Record) error {
+	matches := make([]samsa.Record, len(rides))
 	for i, ride := range rides {
-		answers[i] = samsa.Record{Topic: matched, Key: ride.Key, Value: append([]byte("driver of ride "), ride.Value...)}
+		matches[i] = samsa.Record{Topic: matchedTopic, Key: ride.Key, Value: append([]byte("driver of ride "), ride.Value...)}
 	}
-	_, err := p.SendAll(ctx, answers)
+	_, err := p.SendAll(ctx, matches)
 	return err
 }
