@@ -24,16 +24,17 @@ import (
 
 var codecs = []log.Compression{log.NoCompression, log.Gzip, log.Snappy, log.LZ4, log.Zstd}
 
-// An entry is a record with the epoch of its batch.
-type entry struct {
+// epochRecord is a record together with the leader epoch of its batch.
+type epochRecord struct {
 	epoch log.Epoch
 	log.Record
 }
 
-// record returns the n-th record of a test: with and without key, value, headers.
-func record(n int) log.Record {
+// testRecord returns the n-th test record. Keys and values are variously set, nil or empty, and
+// some records have no headers.
+func testRecord(n int) log.Record {
 	r := log.Record{
-		Timestamp: 1_700_000_000_000 + int64(n*n%1000) - 500, // it goes back, too
+		Timestamp: 1_700_000_000_000 + int64(n*n%1000) - 500, // not monotonic
 		Key:       fmt.Appendf(nil, "zone-%d", n%263),
 		Value:     fmt.Appendf(nil, `{"ride":%d,"state":"requested","fare":%d}`, n, n%90),
 		Headers:   []log.Header{{Key: "n", Value: fmt.Append(nil, n)}, {Key: "n"}, {Key: "", Value: []byte{}}},
@@ -49,16 +50,18 @@ func record(n int) log.Record {
 	return r
 }
 
-func TestOthersReadWhatWeWrite(t *testing.T) {
+// TestFranzGoDecodesSamsaSegments writes a log with each codec, and decodes its segment and index
+// files without using package log.
+func TestFranzGoDecodesSamsaSegments(t *testing.T) {
 	for _, codec := range codecs {
 		t.Run(codec.String(), func(t *testing.T) {
 			dir := t.TempDir()
-			want := write(t, dir, codec)
+			want := writeLog(t, dir, codec)
 			segments, err := filepath.Glob(filepath.Join(dir, "*.log"))
 			require.NoError(t, err)
 			require.Greater(t, len(segments), 3)
 			slices.Sort(segments)
-			var got []entry
+			var got []epochRecord
 			next, entries := int64(0), 0
 			for _, name := range segments {
 				base, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(name), ".log"), 10, 64)
@@ -81,8 +84,8 @@ func TestOthersReadWhatWeWrite(t *testing.T) {
 	}
 }
 
-// write makes a log of several segments and epochs, and returns its records.
-func write(t *testing.T, dir string, codec log.Compression) (want []entry) {
+// writeLog writes a log with several segments and leader epochs, and returns its records.
+func writeLog(t *testing.T, dir string, codec log.Compression) (want []epochRecord) {
 	l, _, err := log.Open(log.OS(), dir, log.Config{SegmentBytes: 16 << 10, IndexInterval: 1 << 10})
 	require.NoError(t, err)
 	var b log.Builder
@@ -90,10 +93,10 @@ func write(t *testing.T, dir string, codec log.Compression) (want []entry) {
 		b.Reset(nil)
 		epoch := log.Epoch(n / 1000 * 3)
 		for range 1 + n%37 {
-			r := record(n)
+			r := testRecord(n)
 			b.Append(r.Timestamp, r.Key, r.Value, r.Headers)
 			r.Offset = log.Offset(n)
-			want = append(want, entry{epoch, r})
+			want = append(want, epochRecord{epoch, r})
 			n++
 		}
 		first, err := l.Append(epoch, b.Compress(codec))
@@ -106,13 +109,13 @@ func write(t *testing.T, dir string, codec log.Compression) (want []entry) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// decodeSegment returns the batches of a segment by where they lie.
+// decodeSegment validates the batches of a segment and returns them by byte position.
 func decodeSegment(t *testing.T, data []byte, codec log.Compression) map[int]kmsg.RecordBatch {
 	batches := make(map[int]kmsg.RecordBatch)
-	packed := 0
+	compressed := 0
 	for at := 0; at < len(data); {
 		if strings.Trim(string(data[at:]), "\x00") == "" {
-			break // zeros follow the last batch
+			break // only zero padding remains
 		}
 		var b kmsg.RecordBatch
 		size := 12 + int(binary.BigEndian.Uint32(data[at+8:]))
@@ -124,20 +127,20 @@ func decodeSegment(t *testing.T, data []byte, codec log.Compression) map[int]kms
 		require.EqualValues(t, -1, b.FirstSequence)
 		require.Contains(t, []log.Compression{codec, log.NoCompression}, log.Compression(b.Attributes))
 		if b.Attributes != 0 {
-			packed++
+			compressed++
 		}
 		batches[at] = b
 		at += size
 	}
 	if codec != log.NoCompression {
-		require.Greater(t, packed, len(batches)*3/4)
+		require.Greater(t, compressed, len(batches)*3/4)
 	}
 	return batches
 }
 
-// decodeRecords inflates and decodes the records of a batch.
-func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []entry) {
-	rest, err := inflate(b.Records, b.Attributes&7)
+// decodeRecords decompresses and decodes the records of a batch.
+func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []epochRecord) {
+	rest, err := decompress(b.Records, b.Attributes&7)
 	require.NoError(t, err)
 	latest := b.FirstTimestamp
 	for range b.NumRecords {
@@ -145,7 +148,7 @@ func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []entry) {
 		length, n := binary.Varint(rest)
 		require.NoError(t, r.ReadFrom(rest[:n+int(length)]))
 		rest = rest[n+int(length):]
-		e := entry{log.Epoch(b.PartitionLeaderEpoch), log.Record{
+		e := epochRecord{log.Epoch(b.PartitionLeaderEpoch), log.Record{
 			Offset:    log.Offset(b.FirstOffset + int64(r.OffsetDelta)),
 			Timestamp: b.FirstTimestamp + r.TimestampDelta64,
 			Key:       r.Key, Value: r.Value,
@@ -161,8 +164,8 @@ func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []entry) {
 	return entries
 }
 
-// inflate leaves gzip to the standard library, and the rest to franz-go.
-func inflate(data []byte, codec int16) ([]byte, error) {
+// decompress uses the standard library for gzip, and franz-go for the other codecs.
+func decompress(data []byte, codec int16) ([]byte, error) {
 	if codec != int16(log.Gzip) {
 		return kgo.DefaultDecompressor().Decompress(data, kgo.CompressionCodecType(codec))
 	}
@@ -173,8 +176,8 @@ func inflate(data []byte, codec int16) ([]byte, error) {
 	return io.ReadAll(r)
 }
 
-// checkIndex checks that the entries of a segment's index rise and point at
-// batches, and returns how many there are.
+// checkIndex checks that the entries of a segment's offset index increase and point to batches. It
+// returns the number of entries.
 func checkIndex(t *testing.T, name string, base int64, batches map[int]kmsg.RecordBatch) int {
 	data, err := os.ReadFile(name)
 	if os.IsNotExist(err) {

@@ -14,14 +14,15 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A writer is one way in which others compress.
-type writer struct {
+// encoder encodes batches with a compressor that is independent of Samsa. Its compress function
+// returns the compressed records and the codec's attribute bits.
+type encoder struct {
 	name     string
 	compress func(t *testing.T, records []byte) ([]byte, int16)
 }
 
-func franz(name string, codec kgo.CompressionCodec) writer {
-	return writer{name, func(t *testing.T, records []byte) ([]byte, int16) {
+func franzEncoder(name string, codec kgo.CompressionCodec) encoder {
+	return encoder{name, func(t *testing.T, records []byte) ([]byte, int16) {
 		c, err := kgo.DefaultCompressor(codec)
 		require.NoError(t, err)
 		out, used := c.Compress(new(bytes.Buffer), records)
@@ -29,13 +30,13 @@ func franz(name string, codec kgo.CompressionCodec) writer {
 	}}
 }
 
-var writers = []writer{
+var encoders = []encoder{
 	{"plain", func(_ *testing.T, records []byte) ([]byte, int16) { return records, 0 }},
-	franz("gzip", kgo.GzipCompression()),
-	franz("snappy", kgo.SnappyCompression()), // one block without a frame
-	franz("lz4", kgo.Lz4Compression()),       // blocks of 4 MiB, and a checksum of the content
-	franz("zstd", kgo.ZstdCompression()),
-	{"gzip of the standard library", func(t *testing.T, records []byte) ([]byte, int16) {
+	franzEncoder("gzip", kgo.GzipCompression()),
+	franzEncoder("snappy", kgo.SnappyCompression()), // a single unframed block
+	franzEncoder("lz4", kgo.Lz4Compression()),       // 4 MiB blocks with a content checksum
+	franzEncoder("zstd", kgo.ZstdCompression()),
+	{"standard library gzip", func(t *testing.T, records []byte) ([]byte, int16) {
 		var out bytes.Buffer
 		w, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
 		require.NoError(t, err)
@@ -46,8 +47,9 @@ var writers = []writer{
 	}},
 }
 
-// encode makes a batch of records whose offsets begin at first and rise, up to last.
-func (w writer) encode(t *testing.T, first, last log.Offset, epoch log.Epoch, records []log.Record) []byte {
+// encode returns a batch that spans the offsets first to last. The records must have increasing
+// offsets in that range.
+func (e encoder) encode(t *testing.T, first, last log.Offset, epoch log.Epoch, records []log.Record) []byte {
 	b := kmsg.RecordBatch{
 		FirstOffset: int64(first), PartitionLeaderEpoch: int32(epoch), Magic: 2,
 		LastOffsetDelta: int32(last - first), NumRecords: int32(len(records)),
@@ -63,7 +65,7 @@ func (w writer) encode(t *testing.T, first, last log.Offset, epoch log.Epoch, re
 		section = appendRecord(section, r, r.Timestamp-b.FirstTimestamp, int32(r.Offset-first))
 	}
 	if len(records) > 0 {
-		b.Records, b.Attributes = w.compress(t, section)
+		b.Records, b.Attributes = e.compress(t, section)
 	}
 	b.Length = int32(49 + len(b.Records))
 	out := b.AppendTo(nil)
@@ -71,27 +73,27 @@ func (w writer) encode(t *testing.T, first, last log.Offset, epoch log.Epoch, re
 	return out
 }
 
-func appendRecord(dst []byte, r log.Record, time int64, offset int32) []byte {
-	k := kmsg.Record{TimestampDelta: int32(time), TimestampDelta64: time, OffsetDelta: offset, Key: r.Key, Value: r.Value}
+func appendRecord(dst []byte, r log.Record, timestampDelta int64, offset int32) []byte {
+	k := kmsg.Record{TimestampDelta: int32(timestampDelta), TimestampDelta64: timestampDelta, OffsetDelta: offset, Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
 		k.Headers = append(k.Headers, kmsg.Header{Key: h.Key, Value: h.Value})
 	}
-	k.Length = int32(len(k.AppendTo(nil)) - 1) // that of zero takes one byte
+	k.Length = int32(len(k.AppendTo(nil)) - 1) // subtracts the length field, which takes one byte while zero
 	return k.AppendTo(dst)
 }
 
-// records returns n records from an offset on, skip of them left out after each.
-func records(first log.Offset, n, skip int) (all []log.Record) {
+// testRecords returns n records that start at offset first, with a gap of skip offsets after each.
+func testRecords(first log.Offset, n, skip int) (all []log.Record) {
 	for i := range n {
-		r := record(int(first) + i)
+		r := testRecord(int(first) + i)
 		r.Offset = first + log.Offset(i*(1+skip))
 		all = append(all, r)
 	}
 	return all
 }
 
-// read returns all records of a log.
-func read(t *testing.T, l *log.Log) (got []entry) {
+// readAll returns all records of a log.
+func readAll(t *testing.T, l *log.Log) (got []epochRecord) {
 	for at := l.Start(); at < l.End(); {
 		data, err := l.Read(at, l.End(), 1<<20)
 		require.NoError(t, err)
@@ -102,7 +104,7 @@ func read(t *testing.T, l *log.Log) (got []entry) {
 			require.NoError(t, b.Check())
 			for r, err := range b.Records() {
 				require.NoError(t, err)
-				got = append(got, entry{b.Epoch(), r})
+				got = append(got, epochRecord{b.Epoch(), r})
 			}
 			at = b.Next()
 		}
@@ -110,65 +112,68 @@ func read(t *testing.T, l *log.Log) (got []entry) {
 	return got
 }
 
-func TestWeReadWhatAClientOfOthersSends(t *testing.T) {
-	for _, w := range writers {
-		t.Run(w.name, func(t *testing.T) {
+// TestLogAppendsFranzGoBatches appends batches as a Kafka producer would encode them, and reads
+// them back before and after reopening the log.
+func TestLogAppendsFranzGoBatches(t *testing.T) {
+	for _, e := range encoders {
+		t.Run(e.name, func(t *testing.T) {
 			dir := t.TempDir()
 			l, _, err := log.Open(log.OS(), dir, log.Config{SegmentBytes: 32 << 10})
 			require.NoError(t, err)
-			var want []entry
+			var want []epochRecord
 			for n := range 50 {
-				recs := records(0, 1+n*7%90, 0)
-				b := log.Batch(w.encode(t, 0, log.Offset(len(recs)-1), log.NoEpoch, recs))
+				recs := testRecords(0, 1+n*7%90, 0)
+				b := log.Batch(e.encode(t, 0, log.Offset(len(recs)-1), log.NoEpoch, recs))
 				require.NoError(t, b.CheckRecords())
 				first, err := l.Append(log.Epoch(n/20), b)
 				require.NoError(t, err)
 				for _, r := range recs {
 					r.Offset += first
-					want = append(want, entry{log.Epoch(n / 20), r})
+					want = append(want, epochRecord{log.Epoch(n / 20), r})
 				}
 			}
-			require.Equal(t, want, read(t, l))
+			require.Equal(t, want, readAll(t, l))
 			require.NoError(t, l.Close())
-			l, recovery, err := log.Open(log.OS(), dir, log.Config{}) // from the disk
+			l, recovery, err := log.Open(log.OS(), dir, log.Config{}) // read again from disk
 			require.NoError(t, err)
 			require.False(t, recovery.Lost)
-			require.Equal(t, want, read(t, l))
+			require.Equal(t, want, readAll(t, l))
 			require.NoError(t, l.Close())
 		})
 	}
 }
 
-// A leader of others may have compacted: offsets are missing within a batch and at
-// its end, and whole batches have no record left.
-func TestWeReadWhatALeaderOfOthersHas(t *testing.T) {
-	for _, w := range writers {
-		t.Run(w.name, func(t *testing.T) {
+// TestLogReplicatesCompactedFranzGoBatches replicates batches as a Kafka leader might hold them
+// after compaction: offsets are missing inside a batch and at its end, and some batches have no
+// records.
+func TestLogReplicatesCompactedFranzGoBatches(t *testing.T) {
+	for _, e := range encoders {
+		t.Run(e.name, func(t *testing.T) {
 			l, _, err := log.Open(log.OS(), t.TempDir(), log.Config{})
 			require.NoError(t, err)
-			var want []entry
+			var want []epochRecord
 			var data []byte
 			next := log.Offset(0)
 			add := func(epoch log.Epoch, span log.Offset, recs []log.Record) {
 				for _, r := range recs {
-					want = append(want, entry{epoch, r})
+					want = append(want, epochRecord{epoch, r})
 				}
-				data = append(data, w.encode(t, next, next+span-1, epoch, recs)...)
+				data = append(data, e.encode(t, next, next+span-1, epoch, recs)...)
 				next += span
 			}
 			for epoch := range log.Epoch(3) {
-				add(epoch, 100, records(next, 100, 0))
+				add(epoch, 100, testRecords(next, 100, 0))
 				add(epoch, 1000, nil)
-				add(epoch, 250, records(next, 80, 2))
-				add(epoch, 1, records(next, 1, 0))
+				add(epoch, 250, testRecords(next, 80, 2))
+				add(epoch, 1, testRecords(next, 1, 0))
 			}
 			end, err := l.Replicate(data)
 			require.NoError(t, err)
 			require.Equal(t, next, end)
-			require.Equal(t, want, read(t, l))
-			kept, err := l.Read(0, end, len(data))
+			require.Equal(t, want, readAll(t, l))
+			stored, err := l.Read(0, end, len(data))
 			require.NoError(t, err)
-			require.Equal(t, data, kept, "bytes are kept as they came")
+			require.Equal(t, data, stored, "replicated bytes are stored unchanged")
 			require.NoError(t, l.Close())
 		})
 	}

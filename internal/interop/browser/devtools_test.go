@@ -19,22 +19,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// patience is how long the test waits for one change of a page.
-const patience = 30 * time.Second
+// waitTimeout limits how long the test waits for one change to the page.
+const waitTimeout = 30 * time.Second
 
-// A tab is a browser with one page, which the test controls by the DevTools protocol.
+// tab is a browser with a single page, controlled through the DevTools protocol.
 type tab struct {
 	*testing.T
-	to      *os.File
+	pipe    *os.File
 	session string
 
-	mu      sync.Mutex // guards all below
-	last    int        // the number of the last call
-	answers map[int]chan message
-	faults  []string // that the browser has reported
+	mu          sync.Mutex // guards the fields below
+	lastID      int        // ID of the latest call
+	pending     map[int]chan message
+	errorEvents []string // exceptions, log entries and dialogs reported by the browser
 }
 
-// A message is a call, an answer or an event. A zero byte ends each one.
+// message is a DevTools request, response or event. On the pipe, each message ends with a zero
+// byte.
 type message struct {
 	ID      int             `json:"id,omitempty"`
 	Session string          `json:"sessionId,omitempty"`
@@ -48,52 +49,53 @@ type message struct {
 
 type params = map[string]any
 
-// find returns the path of Chromium. Without one the test is skipped, and fails in CI.
-func find(t *testing.T) string {
+// findChromium returns the path of Chromium. If there is none, it skips the test, or fails it in
+// CI.
+func findChromium(t *testing.T) string {
 	t.Helper()
 	names := []string{"chromium", "chromium-browser", "google-chrome", "chrome"}
-	if own := os.Getenv("SAMSA_CHROMIUM"); own != "" {
-		names = []string{own}
+	if override := os.Getenv("SAMSA_CHROMIUM"); override != "" {
+		names = []string{override}
 	}
 	for _, name := range names {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
 	}
-	why := fmt.Sprintf("there is no %s on PATH; install Chromium, or set SAMSA_CHROMIUM", strings.Join(names, " or "))
+	reason := fmt.Sprintf("there is no %s on PATH; install Chromium, or set SAMSA_CHROMIUM", strings.Join(names, " or "))
 	if os.Getenv("CI") == "true" {
-		t.Fatal(why)
+		t.Fatal(reason)
 	}
-	t.Skip(why)
+	t.Skip(reason)
 	return ""
 }
 
-// open starts a browser of its own, which ends with the test.
-func open(t *testing.T) *tab {
+// openTab starts a new browser process, which is closed when the test ends.
+func openTab(t *testing.T) *tab {
 	t.Helper()
 	args := []string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--user-data-dir=" + t.TempDir(), "--remote-debugging-pipe",
 	}
 	if os.Geteuid() == 0 {
-		args = append(args, "--no-sandbox") // Chromium does not start as root with it
+		args = append(args, "--no-sandbox") // Chromium refuses to run its sandbox as root
 	}
-	cmd := exec.Command(find(t), args...) // it ends by Browser.close, so that it leaves its directory alone
-	read, toUs, err := os.Pipe()
+	cmd := exec.Command(findChromium(t), args...) // stopped by Browser.close, so that it stops writing to its directory
+	read, browserOut, err := os.Pipe()
 	require.NoError(t, err)
-	fromUs, write, err := os.Pipe()
+	browserIn, write, err := os.Pipe()
 	require.NoError(t, err)
-	cmd.ExtraFiles = []*os.File{fromUs, toUs} // descriptors 3 and 4
+	cmd.ExtraFiles = []*os.File{browserIn, browserOut} // file descriptors 3 and 4
 	require.NoError(t, cmd.Start())
-	fromUs.Close()
-	toUs.Close()
-	b := &tab{T: t, to: write, answers: make(map[int]chan message)}
-	go b.listen(read)
+	browserIn.Close()
+	browserOut.Close()
+	b := &tab{T: t, pipe: write, pending: make(map[int]chan message)}
+	go b.readLoop(read)
 	t.Cleanup(func() {
 		b.session = ""
-		_ = b.try("Browser.close", params{}, nil)
-		late := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-		defer late.Stop()
+		_ = b.tryCall("Browser.close", params{}, nil)
+		killTimer := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
+		defer killTimer.Stop()
 		_ = cmd.Wait()
 		write.Close()
 	})
@@ -108,8 +110,8 @@ func open(t *testing.T) *tab {
 	return b
 }
 
-// listen takes in what the browser says, until it ends.
-func (b *tab) listen(from *os.File) {
+// readLoop dispatches responses and records error events until the browser exits.
+func (b *tab) readLoop(from *os.File) {
 	defer from.Close()
 	for in := bufio.NewReader(from); ; {
 		text, err := in.ReadBytes(0)
@@ -122,33 +124,33 @@ func (b *tab) listen(from *os.File) {
 		}
 		b.mu.Lock()
 		switch m.Method {
-		case "": // an answer
-			b.answers[m.ID] <- m
-			delete(b.answers, m.ID)
+		case "": // a response
+			b.pending[m.ID] <- m
+			delete(b.pending, m.ID)
 		case "Runtime.exceptionThrown", "Log.entryAdded", "Page.javascriptDialogOpening":
-			b.faults = append(b.faults, string(text[:len(text)-1]))
+			b.errorEvents = append(b.errorEvents, string(text[:len(text)-1]))
 		}
 		b.mu.Unlock()
 	}
 }
 
-// try makes one call, and fills in result with its answer.
-func (b *tab) try(method string, p params, result any) error {
-	answer := make(chan message, 1)
+// tryCall calls a DevTools method and, unless result is nil, decodes the response into it.
+func (b *tab) tryCall(method string, p params, result any) error {
+	response := make(chan message, 1)
 	b.mu.Lock()
-	b.last++
-	call := message{ID: b.last, Session: b.session, Method: method, Params: p}
-	b.answers[call.ID] = answer
+	b.lastID++
+	call := message{ID: b.lastID, Session: b.session, Method: method, Params: p}
+	b.pending[call.ID] = response
 	b.mu.Unlock()
 	text, err := json.Marshal(call)
 	if err != nil {
 		return err
 	}
-	if _, err := b.to.Write(append(text, 0)); err != nil {
-		return fmt.Errorf("%s: the browser has ended: %w", method, err)
+	if _, err := b.pipe.Write(append(text, 0)); err != nil {
+		return fmt.Errorf("%s: the browser has exited: %w", method, err)
 	}
 	select {
-	case m := <-answer:
+	case m := <-response:
 		if m.Error != nil {
 			return fmt.Errorf("%s: %s", method, m.Error.Message)
 		}
@@ -156,63 +158,66 @@ func (b *tab) try(method string, p params, result any) error {
 			return nil
 		}
 		return json.Unmarshal(m.Result, result)
-	case <-time.After(patience + 10*time.Second):
-		return fmt.Errorf("%s: no answer", method)
+	case <-time.After(waitTimeout + 10*time.Second):
+		return fmt.Errorf("%s: no response", method)
 	}
 }
 
+// call is like tryCall, but fails the test on error.
 func (b *tab) call(method string, p params, result any) {
 	b.Helper()
-	require.NoError(b, b.try(method, p, result))
+	require.NoError(b, b.tryCall(method, p, result))
 }
 
-// value returns what an expression has come to in the page. A promise is waited for.
-func (b *tab) value(expression string) (any, error) {
+// evaluate returns the value of a JavaScript expression in the page. If the value is a promise,
+// evaluate awaits it.
+func (b *tab) evaluate(expression string) (any, error) {
 	var got struct {
 		Result    struct{ Value any }
 		Exception *struct {
 			Exception struct{ Description string }
 		} `json:"exceptionDetails"`
 	}
-	err := b.try("Runtime.evaluate", params{"expression": expression, "awaitPromise": true, "returnByValue": true}, &got)
+	err := b.tryCall("Runtime.evaluate", params{"expression": expression, "awaitPromise": true, "returnByValue": true}, &got)
 	if err == nil && got.Exception != nil {
 		err = fmt.Errorf("%s: %s", expression, got.Exception.Exception.Description)
 	}
 	return got.Result.Value, err
 }
 
-// await waits until an expression is true. The page may change meanwhile.
-func (b *tab) await(condition string) {
+// waitFor waits until a JavaScript expression is true, even across page navigations.
+func (b *tab) waitFor(condition string) {
 	b.Helper()
 	wait := fmt.Sprintf(`new Promise(done => {
 		const begun = Date.now();
-		const look = () => (%s) ? done(true) : Date.now() - begun > %d ? done(false) : setTimeout(look, 20);
-		look();
-	})`, condition, patience.Milliseconds())
+		const poll = () => (%s) ? done(true) : Date.now() - begun > %d ? done(false) : setTimeout(poll, 20);
+		poll();
+	})`, condition, waitTimeout.Milliseconds())
 	for begun := time.Now(); ; {
-		ok, err := b.value(wait)
+		ok, err := b.evaluate(wait)
 		if ok == true {
 			return
 		}
-		if time.Since(begun) > patience { // before that, another page has come
-			text, _ := b.value("document.body.innerText")
-			require.Fail(b, "the page does not change", "%s is not true, %v:\n%v", condition, err, text)
+		if time.Since(begun) > waitTimeout { // otherwise retry: a navigation interrupted the script
+			text, _ := b.evaluate("document.body.innerText")
+			require.Fail(b, "timed out waiting for the page", "%s is not true, %v:\n%v", condition, err, text)
 		}
 	}
 }
 
-// text waits until the page has a text.
-func (b *tab) text(want string) {
+// waitForText waits until the page contains the given text.
+func (b *tab) waitForText(want string) {
 	b.Helper()
-	b.await(fmt.Sprintf("document.body?.innerText.includes(%q)", want))
+	b.waitFor(fmt.Sprintf("document.body?.innerText.includes(%q)", want))
 }
 
-// click clicks on the first element that a selector finds and that has a text; "<img…" is the beginning
-// of one. Nothing may cover it. All of that is one step, because the page may be replaced at any time.
+// click waits for the first element that matches selector and has the given text, and clicks it. A
+// text that ends in "…" matches as a prefix. The element must not be covered by another one. A
+// single script finds and clicks the element, because the page may be replaced at any time.
 func (b *tab) click(selector, text string) {
 	b.Helper()
-	start, part := strings.CutSuffix(text, "…")
-	b.await(fmt.Sprintf(`(() => {
+	label, isPrefix := strings.CutSuffix(text, "…")
+	b.waitFor(fmt.Sprintf(`(() => {
 		const e = [...document.querySelectorAll(%q)].find(e => e.innerText.trim() == %[2]q || %t && e.innerText.trim().startsWith(%[2]q));
 		if (!e) return false;
 		e.scrollIntoView({block: "center"});
@@ -221,20 +226,21 @@ func (b *tab) click(selector, text string) {
 		if (!hit || !e.contains(hit)) return false;
 		hit.click();
 		return true;
-	})()`, selector, start, part))
+	})()`, selector, label, isPrefix))
 }
 
-// fill types a text into the field of a form.
-func (b *tab) fill(name, text string) {
+// fillField types text into the form field with the given name.
+func (b *tab) fillField(name, text string) {
 	b.Helper()
-	b.await(fmt.Sprintf("document.querySelector('[name=%s]')", name))
-	_, err := b.value(fmt.Sprintf("document.querySelector('[name=%s]').focus()", name))
+	b.waitFor(fmt.Sprintf("document.querySelector('[name=%s]')", name))
+	_, err := b.evaluate(fmt.Sprintf("document.querySelector('[name=%s]').focus()", name))
 	require.NoError(b, err)
 	b.call("Input.insertText", params{"text": text}, nil)
 }
 
-// picture returns the page as it looks in a window of that size, as a small PNG.
-func (b *tab) picture(width, height int) []byte {
+// screenshot renders the page at the given window size. It returns a PNG reduced to 256 colors, to
+// keep the file small.
+func (b *tab) screenshot(width, height int) []byte {
 	b.Helper()
 	b.call("Emulation.setDeviceMetricsOverride", params{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 	var got struct{ Data string }
@@ -243,22 +249,22 @@ func (b *tab) picture(width, height int) []byte {
 	require.NoError(b, err)
 	full, err := png.Decode(bytes.NewReader(large))
 	require.NoError(b, err)
-	few := image.NewPaletted(full.Bounds(), nil)
+	paletted := image.NewPaletted(full.Bounds(), nil)
 	seen := make(map[color.Color]uint8)
 	for y := range height {
 		for x := range width {
 			r, g, b, _ := full.At(x, y).RGBA()
 			c := color.RGBA{uint8(r >> 11 * 255 / 31), uint8(g >> 11 * 255 / 31), uint8(b >> 11 * 255 / 31), 255}
 			if _, ok := seen[c]; !ok {
-				if len(few.Palette) < 256 {
-					few.Palette = append(few.Palette, c)
+				if len(paletted.Palette) < 256 {
+					paletted.Palette = append(paletted.Palette, c)
 				}
-				seen[c] = uint8(few.Palette.Index(c))
+				seen[c] = uint8(paletted.Palette.Index(c))
 			}
-			few.SetColorIndex(x, y, seen[c])
+			paletted.SetColorIndex(x, y, seen[c])
 		}
 	}
 	var small bytes.Buffer
-	require.NoError(b, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&small, few))
+	require.NoError(b, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&small, paletted))
 	return small.Bytes()
 }

@@ -1,8 +1,8 @@
-// Package browser tests the page of package service/ops/page in Chromium.
+// Package browser tests the web UI of package service/ops/page in Chromium. In this directory, run:
 //
-//	go test .                                      # skips without Chromium; fails if CI is set
-//	SAMSA_CHROMIUM=/opt/chrome/chrome go test .    # if it is not on PATH
-//	go test . -screenshots /tmp                    # also writes a picture of each view
+//	go test .                                      # skips without Chromium, or fails if CI=true
+//	SAMSA_CHROMIUM=/opt/chrome/chrome go test .    # if Chromium is not on PATH
+//	go test . -screenshots /tmp                    # also saves screenshots of each view
 //
-// The test speaks the DevTools protocol over a pipe, so it needs no driver library.
+// The test uses the DevTools protocol over a pipe, so it needs no driver library.
 package browser

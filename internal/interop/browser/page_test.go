@@ -23,19 +23,20 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-var screenshots = flag.String("screenshots", "", "write a picture of each view to this `directory`")
+var screenshots = flag.String("screenshots", "", "save screenshots of each view to this `directory`")
 
-// evil would run as a script if a template wrote it as it is.
-const evil = `<img src=x onerror="document.title='hacked'"></pre></textarea><script>document.title='hacked'</script>`
+// xssPayload would run as a script if a template failed to escape it.
+const xssPayload = `<img src=x onerror="document.title='hacked'"></pre></textarea><script>document.title='hacked'</script>`
 
 var (
-	people = []string{"ann", "bob", "cyd", "dan", "eve", "fay", "gus", "hal", "ivy"}
-	things = []string{"a lamp", "a chair", "two cups", "a desk"}
+	customers = []string{"ann", "bob", "cyd", "dan", "eve", "fay", "gus", "hal", "ivy"}
+	items     = []string{"a lamp", "a chair", "two cups", "a desk"}
 )
 
-// shop runs three brokers with orders, and the handlers of group mail. One customer has no mailbox until
-// it is repaired.
-func shop(t *testing.T, repaired *atomic.Bool) (*samsatest.Cluster, http.Handler) {
+// startShop starts three brokers, a producer of orders, and handlers in the group "mail". It
+// returns the cluster and an HTTP handler that serves the web UI. Orders keyed with xssPayload
+// become dead letters until repaired is set.
+func startShop(t *testing.T, repaired *atomic.Bool) (*samsatest.Cluster, http.Handler) {
 	t.Helper()
 	cluster, err := samsatest.New(t.Context(), samsatest.Config{Dir: t.TempDir()})
 	require.NoError(t, err)
@@ -51,19 +52,19 @@ func shop(t *testing.T, repaired *atomic.Bool) (*samsatest.Cluster, http.Handler
 		pace := time.NewTicker(5 * time.Millisecond)
 		defer pace.Stop()
 		for i := 0; ctx.Err() == nil; i++ {
-			rec := samsa.Record{Topic: "orders", Key: []byte(people[i%len(people)]), Value: fmt.Appendf(nil, `{"id":"o%d","item":"%s","cents":%d}`, i, things[i%len(things)], 100+i%7*250)}
+			rec := samsa.Record{Topic: "orders", Key: []byte(customers[i%len(customers)]), Value: fmt.Appendf(nil, `{"id":"o%d","item":"%s","cents":%d}`, i, items[i%len(items)], 100+i%7*250)}
 			if i%500 == 20 {
-				rec.Key, rec.Value = []byte(evil), []byte(evil)
+				rec.Key, rec.Value = []byte(xssPayload), []byte(xssPayload)
 			}
-			_, _ = producer.Send(ctx, rec) // a broker dies
+			_, _ = producer.Send(ctx, rec) // may fail when the test kills a broker
 			<-pace.C
 		}
 	})
 	var stats handle.Stats
 	working.Go(func() {
 		_ = handle.Run(ctx, client, handle.Config{Group: "mail", Topics: []string{"orders"}, Stats: &stats}, func(_ context.Context, rec samsa.Record) error {
-			if string(rec.Key) == evil && !repaired.Load() {
-				return handle.Permanent(errors.New("no mailbox: " + evil))
+			if string(rec.Key) == xssPayload && !repaired.Load() {
+				return handle.Permanent(errors.New("no mailbox: " + xssPayload))
 			}
 			return nil
 		})
@@ -75,11 +76,13 @@ func shop(t *testing.T, repaired *atomic.Bool) (*samsatest.Cluster, http.Handler
 	return cluster, mux
 }
 
-// A person clicks through all views while the cluster works, and then a broker dies.
-func TestAPersonLooksAtTheCluster(t *testing.T) {
-	b := open(t)
+// TestPageShowsAllViewsAndBrokerFailure clicks through all views while the cluster is under load,
+// and then kills a broker. It also checks that record contents are escaped and that the browser
+// reports no errors.
+func TestPageShowsAllViewsAndBrokerFailure(t *testing.T) {
+	b := openTab(t)
 	var repaired atomic.Bool
-	cluster, handler := shop(t, &repaired)
+	cluster, handler := startShop(t, &repaired)
 	server := httptest.NewServer(handler)
 	defer server.Close()
 	save := func(name string) {
@@ -87,55 +90,55 @@ func TestAPersonLooksAtTheCluster(t *testing.T) {
 			return
 		}
 		for kind, width := range map[string]int{"wide": 1000, "narrow": 400} {
-			require.NoError(t, os.WriteFile(filepath.Join(*screenshots, name+"-"+kind+".png"), b.picture(width, 480), 0o644))
+			require.NoError(t, os.WriteFile(filepath.Join(*screenshots, name+"-"+kind+".png"), b.screenshot(width, 480), 0o644))
 		}
 	}
 
 	b.call("Page.navigate", params{"url": server.URL + "/samsa"}, nil)
-	b.text("no problems")
+	b.waitForText("no problems")
 	save("cluster")
 	b.click("a", "orders")
-	b.text("6 partitions · 3 replicas")
+	b.waitForText("6 partitions · 3 replicas")
 	save("topic")
 
 	b.click("a", "Records")
-	b.text("Newest first.")
-	b.text(`"item":"a chair"`)
+	b.waitForText("Newest first.")
+	b.waitForText(`"item":"a chair"`)
 	save("newest")
-	b.fill("text", "<img src=x")
+	b.fillField("text", "<img src=x")
 	b.click("button", "Search")
-	b.await(`new URLSearchParams(location.search).get("text")`)
+	b.waitFor(`new URLSearchParams(location.search).get("text")`)
 	b.click("summary", "<img…")
-	b.text("Download the value")
-	b.await("[...document.querySelectorAll('pre')].some(e => e.textContent == " + fmt.Sprintf("%q", evil) + ")")
+	b.waitForText("Download the value")
+	b.waitFor("[...document.querySelectorAll('pre')].some(e => e.textContent == " + fmt.Sprintf("%q", xssPayload) + ")")
 	save("records")
 
 	b.click("header a", "Samsa")
 	b.click("a", "mail")
-	b.text("1 member")
-	b.text("Handlers of this program")
+	b.waitForText("1 member")
+	b.waitForText("Handlers of this program")
 	save("group")
 
 	b.click("a", "Dead letters")
-	b.text("no mailbox: <img")
+	b.waitForText("no mailbox: <img")
 	save("letters")
 	repaired.Store(true)
 	b.click("th input[type=checkbox]", "")
 	b.click("button", "Send back")
-	b.text("\n0 dead letters")
+	b.waitForText("\n0 dead letters")
 
 	b.click("header a", "Samsa")
-	b.text("no problems")
+	b.waitForText("no problems")
 	require.NoError(t, cluster.Kill(3))
-	b.text("A replica is not in sync") // the page changes by itself
-	b.await(`[...document.querySelectorAll("td")].some(e => e.innerText == "away")`)
+	b.waitForText("A replica is not in sync") // the page refreshes itself
+	b.waitFor(`[...document.querySelectorAll("td")].some(e => e.innerText == "away")`)
 	save("problem")
 
-	b.await("!document.querySelector('main img, main script')")
-	title, err := b.value("document.title")
+	b.waitFor("!document.querySelector('main img, main script')")
+	title, err := b.evaluate("document.title")
 	require.NoError(t, err)
 	require.Equal(t, "Cluster - Samsa", title)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	require.Empty(t, strings.Join(b.faults, "\n"))
+	require.Empty(t, strings.Join(b.errorEvents, "\n"))
 }

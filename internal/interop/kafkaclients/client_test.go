@@ -9,27 +9,32 @@ import (
 	"time"
 )
 
-// A client is one library under test.
+// client adapts one Kafka client library to the tests.
 type client struct {
 	name string
-	// missing returns why the library is not on this machine. Nil: it is part of the test.
+	// missing returns the reason why the library is unavailable, or "" if it is available. It is
+	// nil for Go libraries, which are compiled into the test.
 	missing  func() string
-	optional bool // skipped in CI too if it is missing
-	// codecs are those that the library can write.
+	optional bool // if the library is missing, skip the test even in CI
+	// codecs lists the compression codecs that the library can produce.
 	codecs []string
-	// produce sends the records of numbers from up to, but not including, to, and waits for the answers.
+	// produce sends the records numbered from up to but not including to, and waits for their
+	// acknowledgments.
 	produce func(t *testing.T, addr, topic, codec string, from, to int)
-	// produceAll sends equal parts of the first records with each codec, in one process. Nil: call produce for each.
+	// produceAll sends the given number of records from a single process, divided evenly among the
+	// codecs. If it is nil, the test calls produce once per codec.
 	produceAll func(t *testing.T, addr, topic string, codecs []string, records int)
-	// consume reads as a member of a group, which commits, until ctx ends. It begins at the oldest record.
-	consume func(ctx context.Context, t *testing.T, addr, topic, group string, got func(record))
-	// offsetAt returns the first offset of partition 0 with that time or a later one.
+	// consume joins a group and passes each record to onRecord until ctx ends. It starts at the
+	// oldest record and commits its offsets.
+	consume func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record))
+	// offsetAt returns the offset of the first record in partition 0 with a timestamp at or after
+	// at.
 	offsetAt func(t *testing.T, addr, topic string, at time.Time) int64
 }
 
-var all = []string{"none", "gzip", "snappy", "lz4", "zstd"}
+var allCodecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// A record is what a client has read. A nil key or value is null.
+// record is a record as a client reports it. A nil Key or Value represents null.
 type record struct {
 	Partition int
 	Offset    int64
@@ -38,8 +43,9 @@ type record struct {
 	Headers   [][2]string
 }
 
-// numbered returns the record of a number. Some have no key, and some are tombstones.
-func numbered(n int) record {
+// numberedRecord returns test record n, whose first header holds n. Some records have no key, and
+// some are tombstones.
+func numberedRecord(n int) record {
 	r := record{Headers: [][2]string{{"n", strconv.Itoa(n)}, {"empty", ""}}}
 	if n%7 != 0 {
 		key := fmt.Sprint("key ", n)
@@ -52,15 +58,16 @@ func numbered(n int) record {
 	return r
 }
 
-// content returns nil for null.
-func content(s *string) []byte {
+// nullableBytes converts a nullable string to bytes, preserving nil.
+func nullableBytes(s *string) []byte {
 	if s == nil {
 		return nil
 	}
 	return []byte(*s)
 }
 
-func text(b []byte) *string {
+// nullableString is the inverse of nullableBytes.
+func nullableString(b []byte) *string {
 	if b == nil {
 		return nil
 	}
@@ -68,13 +75,14 @@ func text(b []byte) *string {
 	return &s
 }
 
-// part returns the numbers of the records for one of the codecs.
-func part(i, codecs, records int) (from, to int) {
+// codecRange returns the half-open range of record numbers for the i-th codec.
+func codecRange(i, codecs, records int) (from, to int) {
 	return records * i / codecs, records * (i + 1) / codecs
 }
 
-// need skips a test if the client is not on this machine. In CI, it must be there unless it is optional.
-func (c client) need(t *testing.T) {
+// skipIfMissing skips the test if the client is unavailable. In CI it fails the test instead,
+// unless the client is optional.
+func (c client) skipIfMissing(t *testing.T) {
 	t.Helper()
 	if c.missing == nil {
 		return

@@ -15,111 +15,114 @@ import (
 )
 
 const (
-	heartbeat = 500 * time.Millisecond
-	session   = 6 * time.Second
-	patience  = 45 * time.Second
+	heartbeatInterval = 500 * time.Millisecond
+	sessionTimeout    = 6 * time.Second
+	waitTimeout       = 45 * time.Second
 )
 
-var clients = []client{franz, ibm, segmentio, librdkafka, kafkaPython, kafkaJS, java}
+var clients = []client{franzClient, saramaClient, segmentioClient, librdkafkaClient, kafkaPythonClient, kafkaJSClient, javaClient}
 
-// A ledger has the records that the members of a group have read, by number.
-type ledger struct {
-	mu    sync.Mutex
-	read  map[int][]record
-	alien []record // without a number
-	news  chan struct{}
+// collector collects the records that the members of a group have read, by record number.
+type collector struct {
+	mu         sync.Mutex
+	byNumber   map[int][]record
+	unnumbered []record // records without a number header
+	added      chan struct{}
 }
 
-func newLedger() *ledger { return &ledger{read: make(map[int][]record), news: make(chan struct{}, 1)} }
+func newCollector() *collector {
+	return &collector{byNumber: make(map[int][]record), added: make(chan struct{}, 1)}
+}
 
-func (l *ledger) got(r record) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (c *collector) add(r record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if len(r.Headers) == 0 {
-		l.alien = append(l.alien, r)
+		c.unnumbered = append(c.unnumbered, r)
 		return
 	}
 	n, err := strconv.Atoi(r.Headers[0][1])
 	if err != nil {
-		l.alien = append(l.alien, r)
+		c.unnumbered = append(c.unnumbered, r)
 		return
 	}
-	l.read[n] = append(l.read[n], r)
+	c.byNumber[n] = append(c.byNumber[n], r)
 	select {
-	case l.news <- struct{}{}:
+	case c.added <- struct{}{}:
 	default:
 	}
 }
 
-// await waits until as many different records have been read.
-func (l *ledger) await(t *testing.T, n int) {
+// await waits until n distinct records have been read.
+func (c *collector) await(t *testing.T, n int) {
 	t.Helper()
-	late := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
-		l.mu.Lock()
-		have := len(l.read)
-		l.mu.Unlock()
+		c.mu.Lock()
+		have := len(c.byNumber)
+		c.mu.Unlock()
 		if have >= n {
 			return
 		}
 		select {
-		case <-l.news:
-		case <-late:
+		case <-c.added:
+		case <-deadline:
 			t.Fatalf("%d of %d records read", have, n)
 		}
 	}
 }
 
-// repeats returns how many records were read more than once.
-func (l *ledger) repeats() (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, all := range l.read {
+// duplicates returns the number of redeliveries.
+func (c *collector) duplicates() (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, all := range c.byNumber {
 		n += len(all) - 1
 	}
 	return n
 }
 
-func create(t *testing.T, cluster *kafkatest.Cluster, topic string, partitions int) {
+func createTopic(t *testing.T, cluster *kafkatest.Cluster, topic string, partitions int) {
 	t.Helper()
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: partitions}))
 }
 
-// Each client reads what it has written, with each codec. One member reads the records of all codecs, because some
-// clients take long to start.
-func TestRoundTrip(t *testing.T) {
-	records := 5000 // of all codecs together
+// TestClientsRoundTripAllCodecs checks that each client reads back the records that it produced
+// with each of its codecs. A single consumer reads the records of all codecs, because some clients
+// are slow to start.
+func TestClientsRoundTripAllCodecs(t *testing.T) {
+	records := 5000 // total over all codecs
 	if os.Getenv("SAMSA_TESTS") == "full" {
 		records = 50_000
 	}
 	cluster := kafkatest.Start(t, 3)
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
-			c.need(t)
+			c.skipIfMissing(t)
 			t.Parallel()
 			topic := c.name
-			create(t, cluster, topic, 3)
+			createTopic(t, cluster, topic, 3)
 			if c.produceAll != nil {
 				c.produceAll(t, cluster.Addr(), topic, c.codecs, records)
 			} else {
 				for i, codec := range c.codecs {
-					from, to := part(i, len(c.codecs), records)
+					from, to := codecRange(i, len(c.codecs), records)
 					c.produce(t, cluster.Addr(), topic, codec, from, to)
 				}
 			}
-			book := newLedger()
+			consumed := newCollector()
 			ctx, stop := context.WithCancel(t.Context())
 			var reading sync.WaitGroup
-			reading.Go(func() { c.consume(ctx, t, cluster.Addr(), topic, "g-"+c.name, book.got) })
+			reading.Go(func() { c.consume(ctx, t, cluster.Addr(), topic, "g-"+c.name, consumed.add) })
 			defer reading.Wait()
 			defer stop()
-			book.await(t, records)
+			consumed.await(t, records)
 			stop()
 			reading.Wait()
-			require.Empty(t, book.alien)
-			for n, all := range book.read {
+			require.Empty(t, consumed.unnumbered)
+			for n, all := range consumed.byNumber {
 				require.Len(t, all, 1, "record %d", n)
-				want := numbered(n)
+				want := numberedRecord(n)
 				want.Partition, want.Offset = all[0].Partition, all[0].Offset
 				require.Equal(t, want, all[0])
 			}
@@ -127,18 +130,20 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// Members come and go, and the leader of a partition dies. Each record is read, and the group's commits
-// hold for the next member. The client's own producer sends while the leader is dead; the quickest one does the rest.
-func TestGroupAndFailover(t *testing.T) {
+// TestGroupSurvivesRebalanceAndFailover has a member join and leave, and kills a partition leader
+// in between. Every record must be read, and a new owner must resume at the committed offsets. The
+// client under test produces during the failover. franz-go produces the other records, because it
+// is the fastest.
+func TestGroupSurvivesRebalanceAndFailover(t *testing.T) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
-			c.need(t)
+			c.skipIfMissing(t)
 			t.Parallel()
 			cluster, err := kafkatest.New(t.Context(), samsatest.Config{})
 			require.NoError(t, err)
 			defer cluster.Close()
-			create(t, cluster, "a", 4)
-			book := newLedger()
+			createTopic(t, cluster, "a", 4)
+			consumed := newCollector()
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			var reading sync.WaitGroup
@@ -146,33 +151,33 @@ func TestGroupAndFailover(t *testing.T) {
 			defer stop()
 			join := func() context.CancelFunc {
 				ctx, leave := context.WithCancel(ctx)
-				reading.Go(func() { c.consume(ctx, t, cluster.Addr(), "a", "g", book.got) })
+				reading.Go(func() { c.consume(ctx, t, cluster.Addr(), "a", "g", consumed.add) })
 				return leave
 			}
 			join()
-			franz.produce(t, cluster.Addr(), "a", "none", 0, 1000)
-			book.await(t, 1000)
+			franzClient.produce(t, cluster.Addr(), "a", "none", 0, 1000)
+			consumed.await(t, 1000)
 			leave := join()
-			wait, cancel := context.WithTimeout(ctx, patience)
+			wait, cancel := context.WithTimeout(ctx, waitTimeout)
 			defer cancel()
 			require.NoError(t, cluster.WaitAssigned(wait, "g", 2))
 			leader, err := cluster.Leader(ctx, "a", 0)
 			require.NoError(t, err)
 			require.NoError(t, cluster.Kill(leader))
 			c.produce(t, cluster.Addr(), "a", "none", 1000, 2000)
-			book.await(t, 2000)
+			consumed.await(t, 2000)
 			leave()
-			franz.produce(t, cluster.Addr(), "a", "none", 2000, 3000)
-			book.await(t, 3000)
-			t.Log("read again:", book.repeats())
-			require.Less(t, book.repeats(), 1000, "the commits count")
+			franzClient.produce(t, cluster.Addr(), "a", "none", 2000, 3000)
+			consumed.await(t, 3000)
+			t.Log("redelivered:", consumed.duplicates())
+			require.Less(t, consumed.duplicates(), 1000, "new owners must resume at the committed offsets")
 		})
 	}
 }
 
-func TestOffsetsByTime(t *testing.T) {
+func TestClientsFindOffsetByTimestamp(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	create(t, cluster, "a", 1)
+	createTopic(t, cluster, "a", 1)
 	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	at := time.Now().Add(-time.Hour).Truncate(time.Millisecond)
@@ -182,7 +187,7 @@ func TestOffsetsByTime(t *testing.T) {
 	}
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
-			c.need(t)
+			c.skipIfMissing(t)
 			require.EqualValues(t, 4, c.offsetAt(t, cluster.Addr(), "a", at.Add(3*time.Minute+time.Second)))
 		})
 	}

@@ -22,23 +22,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// jars fetches Kafka's own tools, once. It returns their folder, or why there is none.
-var jars = sync.OnceValues(func() (dir, problem string) {
+// downloadJars downloads Kafka's tools on the first call. It returns their directory, or the reason
+// why they are unavailable.
+var downloadJars = sync.OnceValues(func() (dir, problem string) {
 	dir, err := os.MkdirTemp("", "samsa-interop")
 	if err != nil {
 		return "", err.Error()
 	}
-	removeLater = append(removeLater, dir)
+	tempDirs = append(tempDirs, dir)
 	fetch := exec.Command("mvn", "-q", "-f", "testdata/pom.xml", "dependency:copy-dependencies", "-DoutputDirectory="+dir)
-	fetch.Env = append(os.Environ(), "MAVEN_OPTS="+strings.Join(quick, " "))
+	fetch.Env = append(os.Environ(), "MAVEN_OPTS="+strings.Join(fastStartFlags, " "))
 	if out, err := fetch.CombinedOutput(); err != nil {
 		return "", fetch.String() + ": " + err.Error() + "\n" + string(out)
 	}
-	return dir, archive(dir)
+	return dir, createClassArchive(dir)
 })
 
-// archive lets a tool note its classes. With them, all tools start in half the time. It returns what is wrong.
-func archive(dir string) string {
+// createClassArchive runs one tool to create a JVM class data sharing archive, which halves the
+// startup time of all tools. It returns a description of the failure, or "" on success.
+func createClassArchive(dir string) string {
 	cluster, err := kafkatest.New(context.Background(), samsatest.Config{Brokers: 1})
 	if err != nil {
 		return err.Error()
@@ -47,7 +49,7 @@ func archive(dir string) string {
 	if err := cluster.Client().CreateTopic(context.Background(), samsa.TopicConfig{Name: "a"}); err != nil {
 		return err.Error()
 	}
-	first := exec.Command("java", slices.Concat(quick, []string{"-XX:ArchiveClassesAtExit=" + classes(dir), "-cp", filepath.Join(dir, "*"),
+	first := exec.Command("java", slices.Concat(fastStartFlags, []string{"-XX:ArchiveClassesAtExit=" + classArchivePath(dir), "-cp", filepath.Join(dir, "*"),
 		"org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", cluster.Addr(), "--topic", "a"})...)
 	first.Stdin = strings.NewReader("x\n")
 	if out, err := first.CombinedOutput(); err != nil {
@@ -56,26 +58,27 @@ func archive(dir string) string {
 	return ""
 }
 
-// quick are options of a Java that runs for a moment.
-var quick = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
+// fastStartFlags tune the JVM for short-lived processes.
+var fastStartFlags = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
 
-func classes(dir string) string { return filepath.Join(dir, "classes.jsa") }
+func classArchivePath(dir string) string { return filepath.Join(dir, "classes.jsa") }
 
-// tool returns the command of one of Kafka's tools.
-func tool(ctx context.Context, class, addr string, args ...string) *exec.Cmd {
-	dir, _ := jars()
-	args = slices.Concat(quick, []string{"-XX:SharedArchiveFile=" + classes(dir), "-Xlog:cds=off", "-Xlog:cds+dynamic=off", "-cp", filepath.Join(dir, "*"), "org.apache.kafka.tools." + class, "--bootstrap-server", addr}, args)
+// toolCommand returns a command that runs one of Kafka's command-line tools against addr.
+func toolCommand(ctx context.Context, class, addr string, args ...string) *exec.Cmd {
+	dir, _ := downloadJars()
+	args = slices.Concat(fastStartFlags, []string{"-XX:SharedArchiveFile=" + classArchivePath(dir), "-Xlog:cds=off", "-Xlog:cds+dynamic=off", "-cp", filepath.Join(dir, "*"), "org.apache.kafka.tools." + class, "--bootstrap-server", addr}, args)
 	return exec.CommandContext(ctx, "java", args...)
 }
 
-// java is the Java client, in Kafka's console tools. They show null as NULL.
-var java = client{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
+// javaClient drives the Java client through Kafka's console tools, which are configured to write
+// null as NULL.
+var javaClient = client{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
 	missing: func() string {
-		_, problem := jars()
+		_, problem := downloadJars()
 		return problem
 	},
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
-		var lines, problems bytes.Buffer
+		var lines, stderr bytes.Buffer
 		show := func(s *string) string {
 			if s == nil {
 				return "NULL"
@@ -83,17 +86,17 @@ var java = client{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
 			return *s
 		}
 		for n := from; n < to; n++ {
-			r := numbered(n)
+			r := numberedRecord(n)
 			fmt.Fprintf(&lines, "%s:%s,%s:\t%s\t%s\n", r.Headers[0][0], r.Headers[0][1], r.Headers[1][0], show(r.Key), show(r.Value))
 		}
-		c := tool(t.Context(), "ConsoleProducer", addr, "--topic", topic, "--compression-codec", codec, "--request-required-acks", "all",
+		c := toolCommand(t.Context(), "ConsoleProducer", addr, "--topic", topic, "--compression-codec", codec, "--request-required-acks", "all",
 			"--reader-property", "parse.headers=true", "--reader-property", "parse.key=true", "--reader-property", "null.marker=NULL")
-		c.Stdin, c.Stderr = &lines, &problems
-		require.NoError(t, c.Run(), "%s", &problems)
-		require.NotContains(t, problems.String(), "ERROR")
+		c.Stdin, c.Stderr = &lines, &stderr
+		require.NoError(t, c.Run(), "%s", &stderr)
+		require.NotContains(t, stderr.String(), "ERROR")
 	},
-	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, got func(record)) {
-		c := tool(context.WithoutCancel(ctx), "consumer.ConsoleConsumer", addr, "--topic", topic, "--group", group, "--from-beginning",
+	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record)) {
+		c := toolCommand(context.WithoutCancel(ctx), "consumer.ConsoleConsumer", addr, "--topic", topic, "--group", group, "--from-beginning",
 			"--command-property", "heartbeat.interval.ms=500", "--command-property", "session.timeout.ms=6000", "--command-property", "auto.commit.interval.ms=100",
 			"--formatter-property", "print.partition=true", "--formatter-property", "print.offset=true", "--formatter-property", "print.headers=true",
 			"--formatter-property", "print.key=true", "--formatter-property", "null.literal=NULL")
@@ -102,14 +105,14 @@ var java = client{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
 		require.NoError(t, c.Start())
 		defer context.AfterFunc(ctx, func() { _ = c.Process.Signal(syscall.SIGTERM) })()
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			if r, ok := shown(lines.Text()); ok {
-				got(r)
+			if r, ok := parseConsoleLine(lines.Text()); ok {
+				onRecord(r)
 			}
 		}
-		_ = c.Wait() // its status is that of the signal
+		_ = c.Wait() // the exit status only reflects the signal
 	},
 	offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {
-		out, err := tool(t.Context(), "GetOffsetShell", addr, "--topic", topic, "--time", strconv.FormatInt(at.UnixMilli(), 10)).Output()
+		out, err := toolCommand(t.Context(), "GetOffsetShell", addr, "--topic", topic, "--time", strconv.FormatInt(at.UnixMilli(), 10)).Output()
 		require.NoError(t, err)
 		fields := strings.Split(strings.TrimSpace(string(out)), ":") // topic:partition:offset
 		require.Len(t, fields, 3)
@@ -119,8 +122,9 @@ var java = client{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
 	},
 }
 
-// shown reads a line of the console consumer.
-func shown(line string) (r record, ok bool) {
+// parseConsoleLine parses a line of console consumer output. It returns false if the line is not a
+// record.
+func parseConsoleLine(line string) (r record, ok bool) {
 	fields := strings.Split(line, "\t")
 	if len(fields) != 5 {
 		return r, false

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-var franz = client{name: "franz-go", codecs: all,
+var franzClient = client{name: "franz-go", codecs: allCodecs,
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 		codecs := map[string]kgo.CompressionCodec{
 			"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
@@ -20,8 +20,8 @@ var franz = client{name: "franz-go", codecs: all,
 		defer cl.Close()
 		var recs []*kgo.Record
 		for n := from; n < to; n++ {
-			r := numbered(n)
-			rec := &kgo.Record{Key: content(r.Key), Value: content(r.Value)}
+			r := numberedRecord(n)
+			rec := &kgo.Record{Key: nullableBytes(r.Key), Value: nullableBytes(r.Value)}
 			for _, h := range r.Headers {
 				rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 			}
@@ -29,8 +29,8 @@ var franz = client{name: "franz-go", codecs: all,
 		}
 		require.NoError(t, cl.ProduceSync(t.Context(), recs...).FirstErr())
 	},
-	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, got func(record)) {
-		cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.HeartbeatInterval(heartbeat), kgo.SessionTimeout(session))
+	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record)) {
+		cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.HeartbeatInterval(heartbeatInterval), kgo.SessionTimeout(sessionTimeout))
 		if err != nil {
 			t.Error(err)
 			return
@@ -38,11 +38,11 @@ var franz = client{name: "franz-go", codecs: all,
 		defer cl.Close()
 		for ctx.Err() == nil {
 			cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-				rec := record{Partition: int(r.Partition), Offset: r.Offset, Key: text(r.Key), Value: text(r.Value)}
+				rec := record{Partition: int(r.Partition), Offset: r.Offset, Key: nullableString(r.Key), Value: nullableString(r.Value)}
 				for _, h := range r.Headers {
 					rec.Headers = append(rec.Headers, [2]string{h.Key, string(h.Value)})
 				}
-				got(rec)
+				onRecord(rec)
 			})
 		}
 	},

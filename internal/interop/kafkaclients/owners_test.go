@@ -14,120 +14,124 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Owners notes which member reads and commits each partition, in the order in which that happens.
-type owners struct {
-	mu         sync.Mutex
-	read       map[int]bool
-	again      int // records that were read before
-	now        map[int32]holding
-	former     map[int32]map[holding]bool
-	holdings   int
-	last       map[int32]time.Time
-	pause      time.Duration // the longest one between two records of a partition
-	problems   []string
-	progressed chan struct{}
+// ownerTracker observes which member reads or commits each partition, and detects overlapping
+// ownership.
+type ownerTracker struct {
+	mu           sync.Mutex
+	seen         map[int]bool
+	duplicates   int // number of redelivered records
+	current      map[int32]ownership
+	superseded   map[int32]map[ownership]bool
+	ownerships   int
+	lastReadAt   map[int32]time.Time
+	longestPause time.Duration // longest gap between two records of one partition
+	violations   []string
+	progressed   chan struct{}
 }
 
-// A holding lasts from the moment when a member gets a partition until the member has given it up.
-type holding struct {
-	member string
-	turn   int
+// ownership identifies one period in which a member owns a partition, from assignment to
+// revocation.
+type ownership struct {
+	member     string
+	assignment int
 }
 
-func newOwners() *owners {
-	return &owners{read: make(map[int]bool), now: make(map[int32]holding), former: make(map[int32]map[holding]bool), last: make(map[int32]time.Time), progressed: make(chan struct{}, 1)}
+func newOwnerTracker() *ownerTracker {
+	return &ownerTracker{seen: make(map[int]bool), current: make(map[int32]ownership), superseded: make(map[int32]map[ownership]bool), lastReadAt: make(map[int32]time.Time), progressed: make(chan struct{}, 1)}
 }
 
-// acts notes that a member reads or commits a partition. The member must not give the partition up before acts
-// returns. If another member has begun there since, the partition has two owners.
-func (o *owners) acts(partition int32, h holding, what string) {
+// recordAccess records that a member reads or commits a partition. The member must not release the
+// partition before recordAccess returns. An access under an ownership that another one has
+// superseded is a violation, because it means that the partition had two owners.
+func (o *ownerTracker) recordAccess(partition int32, owner ownership, action string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now, begun := o.now[partition]
-	if begun && now == h {
+	current, owned := o.current[partition]
+	if owned && current == owner {
 		return
 	}
-	if o.former[partition][h] {
-		o.problems = append(o.problems, fmt.Sprintf("partition %d: %v %s after %v has begun", partition, h, what, now))
+	if o.superseded[partition][owner] {
+		o.violations = append(o.violations, fmt.Sprintf("partition %d: %v %s after %v took over", partition, owner, action, current))
 		return
 	}
-	if o.former[partition] == nil {
-		o.former[partition] = make(map[holding]bool)
+	if o.superseded[partition] == nil {
+		o.superseded[partition] = make(map[ownership]bool)
 	}
-	o.former[partition][now] = true
-	o.now[partition] = h
-	o.holdings++
+	o.superseded[partition][current] = true
+	o.current[partition] = owner
+	o.ownerships++
 }
 
-func (o *owners) reads(partition int32, h holding, value []byte) {
-	o.acts(partition, h, "reads "+string(value))
+func (o *ownerTracker) recordRead(partition int32, owner ownership, value []byte) {
+	o.recordAccess(partition, owner, "reads "+string(value))
 	n, err := strconv.Atoi(string(value))
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err != nil {
-		o.problems = append(o.problems, err.Error())
+		o.violations = append(o.violations, err.Error())
 	}
-	if o.read[n] {
-		o.again++
+	if o.seen[n] {
+		o.duplicates++
 	}
-	o.read[n] = true
+	o.seen[n] = true
 	now := time.Now()
-	if last, ok := o.last[partition]; ok {
-		o.pause = max(o.pause, now.Sub(last))
+	if last, ok := o.lastReadAt[partition]; ok {
+		o.longestPause = max(o.longestPause, now.Sub(last))
 	}
-	o.last[partition] = now
+	o.lastReadAt[partition] = now
 	select {
 	case o.progressed <- struct{}{}:
 	default:
 	}
 }
 
-// await waits until the first n records have been read.
-func (o *owners) await(t *testing.T, n int, group *samsa.Group) {
+// await waits until n distinct records have been read.
+func (o *ownerTracker) await(t *testing.T, n int, group *samsa.Group) {
 	t.Helper()
-	late := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		o.mu.Lock()
-		have := len(o.read)
+		have := len(o.seen)
 		o.mu.Unlock()
 		if have >= n {
 			return
 		}
 		select {
 		case <-o.progressed:
-		case <-late:
+		case <-deadline:
 			info, err := group.Info(t.Context())
-			t.Fatalf("%d of %d records read; last readers %v; group %+v %v", have, n, o.now, info, err)
+			t.Fatalf("%d of %d records read; last readers %v; group %+v %v", have, n, o.current, info, err)
 		}
 	}
 }
 
-// Turns counts how often a member has got each partition.
-type turns struct {
-	mu   sync.Mutex
-	name string
-	n    map[int32]int
+// assignmentCounter counts how often each partition has been assigned to one member.
+type assignmentCounter struct {
+	mu     sync.Mutex
+	member string
+	counts map[int32]int
 }
 
-func (t *turns) begin(partition int32) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.n == nil {
-		t.n = make(map[int32]int)
+func (a *assignmentCounter) recordAssigned(partition int32) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.counts == nil {
+		a.counts = make(map[int32]int)
 	}
-	t.n[partition]++
+	a.counts[partition]++
 }
 
-func (t *turns) now(partition int32) holding {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return holding{t.name, t.n[partition]}
+func (a *assignmentCounter) current(partition int32) ownership {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return ownership{a.member, a.counts[partition]}
 }
 
-// mixedKinds are the members of the group. Each joins, reads until ctx ends, and leaves.
-var mixedKinds = []struct {
+// memberKinds lists the kinds of members in the mixed group. Each consume function joins the group,
+// reads until ctx ends, and leaves.
+var memberKinds = []struct {
 	name    string
-	consume func(ctx context.Context, t *testing.T, brokers *houses, name string, book *owners)
+	consume func(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker)
 }{
 	{"eager", franzMember(kgo.Balancers(kgo.RangeBalancer()), kgo.DisableAutoCommit())},
 	{"cooperative", franzMember(kgo.Balancers(kgo.CooperativeStickyBalancer()), kgo.AutoCommitInterval(100*time.Millisecond))},
@@ -136,13 +140,13 @@ var mixedKinds = []struct {
 	{"samsa", samsaMember},
 }
 
-func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *houses, string, *owners) {
-	return func(ctx context.Context, t *testing.T, brokers *houses, name string, book *owners) {
-		turn := &turns{name: name}
-		cl, err := kgo.NewClient(protocol, commits, kgo.SeedBrokers(brokers.addrs()...), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), kgo.HeartbeatInterval(heartbeat),
+func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *listenerCluster, string, *ownerTracker) {
+	return func(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker) {
+		assignments := &assignmentCounter{member: name}
+		cl, err := kgo.NewClient(protocol, commits, kgo.SeedBrokers(brokers.addrs()...), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), kgo.HeartbeatInterval(heartbeatInterval),
 			kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
 				for _, p := range got["a"] {
-					turn.begin(p)
+					assignments.recordAssigned(p)
 				}
 			}))
 		if err != nil {
@@ -153,13 +157,13 @@ func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *h
 		for ctx.Err() == nil {
 			recs := cl.PollRecords(ctx, 200).Records()
 			for _, r := range recs {
-				book.reads(r.Partition, turn.now(r.Partition), r.Value)
+				tracker.recordRead(r.Partition, assignments.current(r.Partition), r.Value)
 			}
 			if len(recs) > 0 && cl.OptValue(kgo.DisableAutoCommit) == true {
 				commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 				if cl.CommitRecords(commit, recs...) == nil {
 					for _, r := range recs {
-						book.acts(r.Partition, turn.now(r.Partition), "commits "+string(r.Value))
+						tracker.recordAccess(r.Partition, assignments.current(r.Partition), "commits "+string(r.Value))
 					}
 				}
 				cancel()
@@ -169,37 +173,37 @@ func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *h
 	}
 }
 
-func saramaMember(ctx context.Context, t *testing.T, brokers *houses, name string, book *owners) {
+func saramaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker) {
 	g, err := sarama.NewConsumerGroup(brokers.addrs(), "g", saramaConfig())
 	if err != nil {
 		t.Log("sarama:", err)
 		return
 	}
 	defer g.Close()
-	turn := &turns{name: name}
+	assignments := &assignmentCounter{member: name}
 	for ctx.Err() == nil {
-		if err := g.Consume(ctx, []string{"a"}, claims{turn, book}); err != nil && !errors.Is(err, sarama.ErrClosedConsumerGroup) {
+		if err := g.Consume(ctx, []string{"a"}, trackingHandler{assignments, tracker}); err != nil && !errors.Is(err, sarama.ErrClosedConsumerGroup) {
 			t.Log("sarama:", err)
 		}
 	}
 }
 
-type claims struct {
-	turn *turns
-	book *owners
+type trackingHandler struct {
+	assignments *assignmentCounter
+	tracker     *ownerTracker
 }
 
-func (claims) Setup(sarama.ConsumerGroupSession) error   { return nil }
-func (claims) Cleanup(sarama.ConsumerGroupSession) error { return nil }
-func (c claims) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
-	c.turn.begin(claim.Partition())
+func (trackingHandler) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (trackingHandler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+func (c trackingHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	c.assignments.recordAssigned(claim.Partition())
 	for {
 		select {
 		case m, ok := <-claim.Messages():
 			if !ok {
 				return nil
 			}
-			c.book.reads(m.Partition, c.turn.now(m.Partition), m.Value)
+			c.tracker.recordRead(m.Partition, c.assignments.current(m.Partition), m.Value)
 			s.MarkMessage(m, "")
 		case <-s.Context().Done():
 			return nil
@@ -207,12 +211,12 @@ func (c claims) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.Consume
 	}
 }
 
-func samsaMember(ctx context.Context, t *testing.T, brokers *houses, name string, book *owners) {
-	turn := &turns{name: name}
+func samsaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker) {
+	assignments := &assignmentCounter{member: name}
 	c, err := brokers.Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"a"}, CommitInterval: 100 * time.Millisecond,
 		OnAssigned: func(got []samsa.TopicPartition) {
 			for _, p := range got {
-				turn.begin(int32(p.Partition))
+				assignments.recordAssigned(int32(p.Partition))
 			}
 		}})
 	if err != nil {
@@ -227,6 +231,6 @@ func samsaMember(ctx context.Context, t *testing.T, brokers *houses, name string
 			}
 			return
 		}
-		book.reads(int32(r.Partition), turn.now(int32(r.Partition)), r.Value)
+		tracker.recordRead(int32(r.Partition), assignments.current(int32(r.Partition)), r.Value)
 	}
 }

@@ -17,16 +17,16 @@ func saramaConfig() *sarama.Config {
 	cfg.Producer.Partitioner = sarama.NewMurmur2Partitioner
 	cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
 	cfg.Consumer.Offsets.AutoCommit.Interval = 100 * time.Millisecond
-	cfg.Consumer.Group.Heartbeat.Interval = heartbeat
-	cfg.Consumer.Group.Session.Timeout = session
+	cfg.Consumer.Group.Heartbeat.Interval = heartbeatInterval
+	cfg.Consumer.Group.Session.Timeout = sessionTimeout
 	return cfg
 }
 
-var ibm = client{name: "sarama", codecs: all,
+var saramaClient = client{name: "sarama", codecs: allCodecs,
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 		cfg := saramaConfig()
 		require.NoError(t, cfg.Producer.Compression.UnmarshalText([]byte(codec)))
-		if codec == "zstd" { // sarama asks for Produce 7 then
+		if codec == "zstd" { // zstd needs Produce v7 or later
 			cfg.Version = sarama.V2_8_0_0
 		}
 		p, err := sarama.NewSyncProducer([]string{addr}, cfg)
@@ -34,7 +34,7 @@ var ibm = client{name: "sarama", codecs: all,
 		defer p.Close()
 		var msgs []*sarama.ProducerMessage
 		for n := from; n < to; n++ {
-			r := numbered(n)
+			r := numberedRecord(n)
 			m := &sarama.ProducerMessage{Topic: topic}
 			if r.Key != nil {
 				m.Key = sarama.StringEncoder(*r.Key)
@@ -49,7 +49,7 @@ var ibm = client{name: "sarama", codecs: all,
 		}
 		require.NoError(t, p.SendMessages(msgs))
 	},
-	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, got func(record)) {
+	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record)) {
 		g, err := sarama.NewConsumerGroup([]string{addr}, group, saramaConfig())
 		if err != nil {
 			t.Error(err)
@@ -57,7 +57,7 @@ var ibm = client{name: "sarama", codecs: all,
 		}
 		defer g.Close()
 		for ctx.Err() == nil {
-			if err := g.Consume(ctx, []string{topic}, saramaHandler(got)); err != nil && !errors.Is(err, sarama.ErrClosedConsumerGroup) {
+			if err := g.Consume(ctx, []string{topic}, saramaHandler(onRecord)); err != nil && !errors.Is(err, sarama.ErrClosedConsumerGroup) {
 				t.Log("sarama: ", err)
 			}
 		}
@@ -76,18 +76,18 @@ type saramaHandler func(record)
 
 func (saramaHandler) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (saramaHandler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
-func (got saramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+func (onRecord saramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for {
 		select {
 		case m, ok := <-claim.Messages():
 			if !ok {
 				return nil
 			}
-			rec := record{Partition: int(m.Partition), Offset: m.Offset, Key: text(m.Key), Value: text(m.Value)}
+			rec := record{Partition: int(m.Partition), Offset: m.Offset, Key: nullableString(m.Key), Value: nullableString(m.Value)}
 			for _, h := range m.Headers {
 				rec.Headers = append(rec.Headers, [2]string{string(h.Key), string(h.Value)})
 			}
-			got(rec)
+			onRecord(rec)
 			s.MarkMessage(m, "")
 		case <-s.Context().Done():
 			return nil

@@ -17,75 +17,77 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The clients for Python and Node are scripts in testdata.
+// The Python and Node.js clients are scripts in testdata.
 var (
-	librdkafka  = script("librdkafka", all, "python3", "librdkafka.py", "PYTHONPATH", &python)
-	kafkaPython = script("kafka-python", all, "python3", "kafkapython.py", "PYTHONPATH", &python)
-	kafkaJS     = script("kafkajs", []string{"none", "gzip"}, "node", "kafkajs.js", "NODE_PATH", &node)
+	librdkafkaClient  = scriptClient("librdkafka", allCodecs, "python3", "librdkafka.py", "PYTHONPATH", &pythonDeps)
+	kafkaPythonClient = scriptClient("kafka-python", allCodecs, "python3", "kafkapython.py", "PYTHONPATH", &pythonDeps)
+	kafkaJSClient     = scriptClient("kafkajs", []string{"none", "gzip"}, "node", "kafkajs.js", "NODE_PATH", &nodeDeps)
 )
 
 var (
-	python = libraries{command: []string{"python3", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile", "-r", "testdata/requirements.txt", "--target"}}
-	node   = libraries{command: []string{"npm", "install", "--silent", "--no-audit", "--no-fund", "kafkajs@2.2.4", "--prefix"}, inside: "node_modules", optional: true}
+	pythonDeps = scriptDeps{command: []string{"python3", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile", "-r", "testdata/requirements.txt", "--target"}}
+	nodeDeps   = scriptDeps{command: []string{"npm", "install", "--silent", "--no-audit", "--no-fund", "kafkajs@2.2.4", "--prefix"}, subdir: "node_modules", optional: true}
 )
 
-// Libraries are the pinned packages of a language. They are installed once, at the first use.
-type libraries struct {
-	command  []string // the folder is its last argument
-	inside   string   // where in the folder they are then
-	optional bool     // in CI
+// scriptDeps describes the pinned packages for one scripting language. They are installed on first
+// use.
+type scriptDeps struct {
+	command  []string // install command; the target directory is appended
+	subdir   string   // subdirectory of the target that receives the packages
+	optional bool     // if the installation fails, skip the tests even in CI
 
 	once    sync.Once
 	dir     string
-	problem string // why they are not there
+	problem string // why the installation failed; empty on success
 }
 
-func (l *libraries) install() {
-	l.once.Do(func() {
+func (d *scriptDeps) install() {
+	d.once.Do(func() {
 		dir, err := os.MkdirTemp("", "samsa-interop")
 		if err != nil {
-			l.problem = err.Error()
+			d.problem = err.Error()
 			return
 		}
-		removeLater = append(removeLater, dir)
-		l.dir = filepath.Join(dir, l.inside)
-		c := exec.Command(l.command[0], append(l.command[1:], dir)...)
+		tempDirs = append(tempDirs, dir)
+		d.dir = filepath.Join(dir, d.subdir)
+		c := exec.Command(d.command[0], append(d.command[1:], dir)...)
 		if out, err := c.CombinedOutput(); err != nil {
-			l.problem = c.String() + ": " + err.Error() + "\n" + string(out)
+			d.problem = c.String() + ": " + err.Error() + "\n" + string(out)
 		}
 	})
 }
 
-var removeLater []string
+var tempDirs []string
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	for _, dir := range removeLater {
+	for _, dir := range tempDirs {
 		_ = os.RemoveAll(dir)
 	}
 	os.Exit(code)
 }
 
-// script returns a client that is a script in testdata.
-func script(name string, codecs []string, interpreter, file, path string, libs *libraries) client {
+// scriptClient returns a client that runs a script in testdata. pathVar names the environment
+// variable through which the interpreter finds the installed packages.
+func scriptClient(name string, codecs []string, interpreter, file, pathVar string, deps *scriptDeps) client {
 	command := func(ctx context.Context, args ...string) *exec.Cmd {
-		libs.install()
+		deps.install()
 		c := exec.CommandContext(ctx, interpreter, append([]string{filepath.Join("testdata", file)}, args...)...)
-		c.Env = append(os.Environ(), path+"="+libs.dir, "PYTHONPYCACHEPREFIX="+filepath.Join(libs.dir, "cache"))
+		c.Env = append(os.Environ(), pathVar+"="+deps.dir, "PYTHONPYCACHEPREFIX="+filepath.Join(deps.dir, "cache"))
 		return c
 	}
 	run := func(t *testing.T, args ...string) string {
 		t.Helper()
-		var out, problems bytes.Buffer
+		var out, stderr bytes.Buffer
 		c := command(t.Context(), args...)
-		c.Stdout, c.Stderr = &out, &problems
-		require.NoError(t, c.Run(), "%s", &problems)
+		c.Stdout, c.Stderr = &out, &stderr
+		require.NoError(t, c.Run(), "%s", &stderr)
 		return strings.TrimSpace(out.String())
 	}
-	return client{name: name, codecs: codecs, optional: libs.optional,
+	return client{name: name, codecs: codecs, optional: deps.optional,
 		missing: func() string {
-			libs.install()
-			return libs.problem
+			deps.install()
+			return deps.problem
 		},
 		produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 			run(t, "produce", addr, topic, codec, strconv.Itoa(from), strconv.Itoa(to))
@@ -93,15 +95,15 @@ func script(name string, codecs []string, interpreter, file, path string, libs *
 		produceAll: func(t *testing.T, addr, topic string, codecs []string, records int) {
 			args := []string{"produce", addr, topic}
 			for i, codec := range codecs {
-				from, to := part(i, len(codecs), records)
+				from, to := codecRange(i, len(codecs), records)
 				args = append(args, codec, strconv.Itoa(from), strconv.Itoa(to))
 			}
 			run(t, args...)
 		},
-		consume: func(ctx context.Context, t *testing.T, addr, topic, group string, got func(record)) {
+		consume: func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record)) {
 			c := command(context.WithoutCancel(ctx), "consume", addr, topic, group)
-			var problems bytes.Buffer
-			c.Stderr = &problems
+			var stderr bytes.Buffer
+			c.Stderr = &stderr
 			in, err := c.StdinPipe()
 			require.NoError(t, err)
 			out, err := c.StdoutPipe()
@@ -113,10 +115,10 @@ func script(name string, codecs []string, interpreter, file, path string, libs *
 				if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
 					t.Errorf("%s: %v", lines.Bytes(), err)
 				}
-				got(r)
+				onRecord(r)
 			}
 			if err := c.Wait(); err != nil {
-				t.Errorf("%v: %s", err, &problems)
+				t.Errorf("%v: %s", err, &stderr)
 			}
 		},
 		offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {

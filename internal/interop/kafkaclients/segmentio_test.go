@@ -9,18 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var segmentio = client{name: "kafka-go", codecs: all,
+var segmentioClient = client{name: "kafka-go", codecs: allCodecs,
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 		w := &kafka.Writer{Addr: kafka.TCP(addr), Topic: topic, Balancer: kafka.Murmur2Balancer{}, RequiredAcks: kafka.RequireAll, BatchSize: 1000, BatchTimeout: 10 * time.Millisecond}
 		w.Compression = map[string]kafka.Compression{"gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd}[codec]
-		transport := new(kafka.Transport) // the default one knows old topics alone, for 6 s
+		transport := new(kafka.Transport) // the shared default caches metadata for 6 s and misses new topics
 		defer transport.CloseIdleConnections()
 		w.Transport = transport
 		defer w.Close()
 		var msgs []kafka.Message
 		for n := from; n < to; n++ {
-			r := numbered(n)
-			m := kafka.Message{Key: content(r.Key), Value: content(r.Value)}
+			r := numberedRecord(n)
+			m := kafka.Message{Key: nullableBytes(r.Key), Value: nullableBytes(r.Value)}
 			for _, h := range r.Headers {
 				m.Headers = append(m.Headers, kafka.Header{Key: h[0], Value: []byte(h[1])})
 			}
@@ -28,10 +28,10 @@ var segmentio = client{name: "kafka-go", codecs: all,
 		}
 		require.NoError(t, w.WriteMessages(t.Context(), msgs...))
 	},
-	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, got func(record)) {
+	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record)) {
 		r := kafka.NewReader(kafka.ReaderConfig{
 			Brokers: []string{addr}, Topic: topic, GroupID: group, StartOffset: kafka.FirstOffset, MaxWait: 200 * time.Millisecond,
-			CommitInterval: 100 * time.Millisecond, HeartbeatInterval: heartbeat, SessionTimeout: session,
+			CommitInterval: 100 * time.Millisecond, HeartbeatInterval: heartbeatInterval, SessionTimeout: sessionTimeout,
 		})
 		defer r.Close()
 		for {
@@ -42,11 +42,11 @@ var segmentio = client{name: "kafka-go", codecs: all,
 				t.Log("kafka-go:", err)
 				continue
 			}
-			rec := record{Partition: m.Partition, Offset: m.Offset, Key: text(m.Key), Value: text(m.Value)}
+			rec := record{Partition: m.Partition, Offset: m.Offset, Key: nullableString(m.Key), Value: nullableString(m.Value)}
 			for _, h := range m.Headers {
 				rec.Headers = append(rec.Headers, [2]string{h.Key, string(h.Value)})
 			}
-			got(rec)
+			onRecord(rec)
 		}
 	},
 	offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {

@@ -16,19 +16,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Two processes of a program with Kafka Streams share the work. In its group, one of them decides who does what, and each needs
-// a topic that keeps its state. The program goes on if one process ends, and then the broker at which the group was.
-func TestStreams(t *testing.T) {
-	java.need(t)
+// TestStreamsWordCountSurvivesFailures runs a Kafka Streams application in two processes. Streams
+// relies on client-side assignment by the group leader, and on internal topics for its state. The
+// application must keep counting after one process exits, and after the group coordinator is
+// killed.
+func TestStreamsWordCountSurvivesFailures(t *testing.T) {
+	javaClient.skipIfMissing(t)
 	begun := time.Now()
-	brokers := startHouses(t, 3)
+	brokers := startListenerCluster(t, 3)
 	for topic, partitions := range map[string]int{"lines": 4, "words": 1} {
 		require.NoError(t, brokers.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: partitions, Replicas: 3, KeyHash: samsa.Murmur2}))
 	}
-	all := brokers.peers[1] + "," + brokers.peers[2] + "," + brokers.peers[3]
+	bootstrap := brokers.peers[1] + "," + brokers.peers[2] + "," + brokers.peers[3]
 	start := func() io.Closer {
-		dir, _ := jars()
-		c := exec.CommandContext(t.Context(), "java", slices.Concat(quick, []string{"-cp", filepath.Join(dir, "*"), "testdata/Streams.java", all, t.TempDir()})...)
+		dir, _ := downloadJars()
+		c := exec.CommandContext(t.Context(), "java", slices.Concat(fastStartFlags, []string{"-cp", filepath.Join(dir, "*"), "testdata/Streams.java", bootstrap, t.TempDir()})...)
 		in, err := c.StdinPipe()
 		require.NoError(t, err)
 		out, err := c.StdoutPipe()
@@ -56,19 +58,19 @@ func TestStreams(t *testing.T) {
 			cl.Produce(t.Context(), &kgo.Record{Topic: "lines", Key: []byte(strconv.Itoa(i)), Value: []byte("to be or not to be")}, nil)
 		}
 		require.NoError(t, cl.Flush(t.Context()))
-		late := time.Now().Add(patience)
+		deadline := time.Now().Add(waitTimeout)
 		for counts["to"] < 2*want || counts["be"] < 2*want || counts["or"] < want || counts["not"] < want {
-			require.False(t, time.Now().After(late), "%v", counts)
+			require.False(t, time.Now().After(deadline), "%v", counts)
 			cl.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { counts[string(r.Key)], _ = strconv.Atoi(string(r.Value)) })
 		}
 	}
-	t.Log("both run after", time.Since(begun))
+	t.Log("both processes running after", time.Since(begun))
 	count(500, 500)
 	require.Equal(t, map[string]int{"to": 1000, "be": 1000, "or": 500, "not": 500}, counts)
 	t.Log("counted after", time.Since(begun))
 	require.NoError(t, first.Close())
 	count(500, 1000)
-	t.Log("one process ended, and counted after", time.Since(begun))
+	t.Log("one process exited, and counted after", time.Since(begun))
 	require.Equal(t, map[string]int{"to": 2000, "be": 2000, "or": 1000, "not": 1000}, counts)
 
 	at := kadm.NewClient(cl).FindGroupCoordinators(t.Context(), "counter")

@@ -15,31 +15,32 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Kafka's tools work. They ask with the newest requests that are offered.
-func TestTools(t *testing.T) {
-	java.need(t)
+// TestCommandLineTools runs Kafka's command-line tools, which use the newest request versions that
+// the listener advertises.
+func TestCommandLineTools(t *testing.T) {
+	javaClient.skipIfMissing(t)
 	cluster := kafkatest.Start(t, 3)
-	below := filepath.Join(t.TempDir(), "below.json")
-	require.NoError(t, os.WriteFile(below, []byte(`{"version": 1, "partitions": [{"topic": "c", "partition": 0, "offset": 10}]}`), 0o600))
-	create(t, cluster, "a", 2)
-	create(t, cluster, "b", 1)
-	create(t, cluster, "c", 1)
-	fill(t, cluster.Cluster, "a", 100)
-	fill(t, cluster.Cluster, "c", 20)
+	offsetsFile := filepath.Join(t.TempDir(), "below.json")
+	require.NoError(t, os.WriteFile(offsetsFile, []byte(`{"version": 1, "partitions": [{"topic": "c", "partition": 0, "offset": 10}]}`), 0o600))
+	createTopic(t, cluster, "a", 2)
+	createTopic(t, cluster, "b", 1)
+	createTopic(t, cluster, "c", 1)
+	fillTopic(t, cluster.Cluster, "a", 100)
+	fillTopic(t, cluster.Cluster, "c", 20)
 	require.NoError(t, cluster.Client().Group("g").Reset(t.Context(), samsa.Start{}, "a"))
 	t.Run("all", func(t *testing.T) {
 		for line, want := range map[string]string{
-			"TopicCommand --describe --topic a":                                                             "Elr:", // DescribeTopicPartitions alone has it
+			"TopicCommand --describe --topic a":                                                             "Elr:", // only DescribeTopicPartitions reports this
 			"consumer.group.ConsumerGroupCommand --describe --all-groups --state":                           "Empty",
 			"consumer.group.ConsumerGroupCommand --reset-offsets --group h --topic a --to-latest --execute": "100",
 			"ProducerPerformance --topic b --num-records 1000 --record-size 100 --throughput -1":            "1000 records sent",
 			"ConsumerPerformance --topic a --num-records 100":                                               ", 100, ",
-			"DeleteRecordsCommand --offset-json-file " + below:                                              "low_watermark: 10",
+			"DeleteRecordsCommand --offset-json-file " + offsetsFile:                                        "low_watermark: 10",
 		} {
 			t.Run(strings.Fields(line)[0], func(t *testing.T) {
 				t.Parallel()
 				args := strings.Fields(line)
-				out, err := tool(t.Context(), args[0], cluster.Addr(), args[1:]...).CombinedOutput()
+				out, err := toolCommand(t.Context(), args[0], cluster.Addr(), args[1:]...).CombinedOutput()
 				require.NoError(t, err, "%s", out)
 				require.Contains(t, string(out), want)
 			})
@@ -50,11 +51,11 @@ func TestTools(t *testing.T) {
 	require.EqualValues(t, 100, info.Partitions[0].Committed)
 }
 
-// Kafka's tools elect leaders and move partitions. They need a listener at each broker, because they look for the brokers
-// that a partition shall move to.
-func TestToolsOfOperators(t *testing.T) {
-	java.need(t)
-	brokers := startHouses(t, 3)
+// TestElectionAndReassignmentTools elects a leader and reassigns a partition with Kafka's tools.
+// Every broker needs a listener, because the tools look up the target brokers of a reassignment.
+func TestElectionAndReassignmentTools(t *testing.T) {
+	javaClient.skipIfMissing(t)
+	brokers := startListenerCluster(t, 3)
 	client := brokers.Client()
 	for _, topic := range []string{"elect", "move"} {
 		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Replicas: 2}))
@@ -65,12 +66,12 @@ func TestToolsOfOperators(t *testing.T) {
 	require.NoError(t, client.TransferLeader(t.Context(), "elect", 0, info.Replicas[1]))
 	at, err := client.Topic("move").Partition(0).Info(t.Context())
 	require.NoError(t, err)
-	target := []samsa.BrokerID{6 - at.Replicas[0] - at.Replicas[1], at.Replicas[0]} // the third broker, and one that has a copy
+	target := []samsa.BrokerID{6 - at.Replicas[0] - at.Replicas[1], at.Replicas[0]} // the broker without a replica, and one with a replica
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	require.NoError(t, os.WriteFile(plan, fmt.Appendf(nil, `{"version": 1, "partitions": [{"topic": "move", "partition": 0, "replicas": [%d, %d], "log_dirs": ["broker-%[1]d", "any"]}]}`, target[0], target[1]), 0o600))
 	run := func(t *testing.T, line, want string) {
 		args := strings.Fields(line)
-		out, err := tool(t.Context(), args[0], brokers.peers[1], args[1:]...).CombinedOutput()
+		out, err := toolCommand(t.Context(), args[0], brokers.peers[1], args[1:]...).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.Contains(t, string(out), want)
 	}
@@ -94,8 +95,8 @@ func TestToolsOfOperators(t *testing.T) {
 	})
 }
 
-// fill sends records with keys to partition 0 of a topic, each in a batch of its own.
-func fill(t *testing.T, cluster *samsatest.Cluster, topic string, records int) {
+// fillTopic produces keyed records to partition 0 of a topic, one per batch.
+func fillTopic(t *testing.T, cluster *samsatest.Cluster, topic string, records int) {
 	t.Helper()
 	p, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -106,19 +107,20 @@ func fill(t *testing.T, cluster *samsatest.Cluster, topic string, records int) {
 	require.NoError(t, p.Close())
 }
 
-// Kafka's tool for segment files reads those of a broker that has been closed. While the broker runs, its newest segment
-// ends in zeros. The tool then shows all records, and ends with an error.
-func TestDumpLogSegments(t *testing.T) {
-	java.need(t)
+// TestDumpLogSegmentsReadsSamsaSegments checks that Kafka's DumpLogSegments tool reads the segments
+// of a closed broker. While the broker is running, its active segment ends in zero padding, so the
+// tool prints all records and then fails.
+func TestDumpLogSegmentsReadsSamsaSegments(t *testing.T) {
+	javaClient.skipIfMissing(t)
 	dir := t.TempDir()
 	cluster, err := samsatest.New(t.Context(), samsatest.Config{Brokers: 1, Dir: dir})
 	require.NoError(t, err)
 	defer cluster.Close()
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	fill(t, cluster, "a", 10)
+	fillTopic(t, cluster, "a", 10)
 	dump := func(file string) (string, error) {
-		jars, _ := jars()
-		c := exec.CommandContext(context.Background(), "java", append(quick, "-cp", filepath.Join(jars, "*"), "org.apache.kafka.tools.DumpLogSegments", "--print-data-log", "--files", filepath.Join(dir, "1", "a-0", file))...)
+		jars, _ := downloadJars()
+		c := exec.CommandContext(context.Background(), "java", append(fastStartFlags, "-cp", filepath.Join(jars, "*"), "org.apache.kafka.tools.DumpLogSegments", "--print-data-log", "--files", filepath.Join(dir, "1", "a-0", file))...)
 		out, err := c.CombinedOutput()
 		return string(out), err
 	}

@@ -21,82 +21,85 @@ import (
 )
 
 var (
-	seeds = flag.Int("linear.seeds", 10, "how many histories to look at")
-	first = flag.Uint64("linear.first", 1, "the seed of the first")
+	seedCount = flag.Int("linear.seeds", 10, "number of histories to check")
+	firstSeed = flag.Uint64("linear.first", 1, "seed of the first history")
 )
 
-// Histories are short, for to look at them takes time that grows fast with what is
-// under way at once.
+// Histories are kept short, because the time to check one grows quickly with the number of
+// concurrent operations.
 const (
-	topic      = "t"
-	partitions = 2
-	clients    = 4
-	appends    = 25 // of each client
+	topic            = "t"
+	partitions       = 2
+	clients          = 4
+	appendsPerClient = 25 // per client
 )
 
-// A recorder keeps the operations of a run. Its clock ticks at each beginning and each
-// end, for in a bubble many things happen in one moment.
+// recorder records the operations of one run. It uses a logical clock that ticks at every call and
+// return, because many events share the same fake time in a synctest bubble.
 type recorder struct {
-	mu      sync.Mutex // guards all below
-	clock   int64
-	history []porcupine.Operation
-	ends    [partitions]int // behind what has been acknowledged
-	values  int             // so far: each is another
+	mu        sync.Mutex // guards the fields below
+	clock     int64
+	history   []porcupine.Operation
+	ackedEnds [partitions]int // offset after the highest acknowledged record
+	lastValue int             // latest value handed out; values are unique
 }
 
-func (r *recorder) now() int64 {
+func (r *recorder) tick() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.clock++
 	return r.clock
 }
 
-func (r *recorder) note(client int, call int64, in operation, out result, open bool) {
-	end := r.now()
-	if open {
-		end = never
+// record adds an operation that returns now to the history. If pending is set, the operation never
+// returns, so it may take effect at any later time.
+func (r *recorder) record(client int, call int64, in operation, out result, pending bool) {
+	end := r.tick()
+	if pending {
+		end = neverReturns
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.history = append(r.history, porcupine.Operation{ClientId: client, Input: in, Call: call, Output: out, Return: end})
-	if !in.read && out.outcome == ok {
-		r.ends[in.partition] = max(r.ends[in.partition], out.offset+1)
+	if !in.read && out.outcome == outcomeAcked {
+		r.ackedEnds[in.partition] = max(r.ackedEnds[in.partition], out.offset+1)
 	}
 }
 
-func (r *recorder) value() int {
+func (r *recorder) nextValue() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.values++
-	return r.values
+	r.lastValue++
+	return r.lastValue
 }
 
-func (r *recorder) end(partition int) int {
+func (r *recorder) ackedEnd(partition int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ends[partition]
+	return r.ackedEnds[partition]
 }
 
-// append sends one value.
+// append produces one value and records the outcome.
 func (r *recorder) append(ctx context.Context, client int, p *samsa.Producer, in operation) {
-	call := r.now()
+	call := r.tick()
 	rec, err := p.Send(ctx, samsa.Record{Topic: topic, Partition: samsa.PartitionID(in.partition), Value: strconv.AppendInt(nil, int64(in.value), 10)})
 	switch {
 	case err == nil:
-		r.note(client, call, in, result{offset: int(rec.Offset)}, false)
+		r.record(client, call, in, result{offset: int(rec.Offset)}, false)
 	case errors.Is(err, samsa.ErrOutcomeUnknown):
-		r.note(client, call, in, result{outcome: unknown}, true)
+		r.record(client, call, in, result{outcome: outcomeUnknown}, true)
 	default:
-		r.note(client, call, in, result{outcome: failed}, false)
+		r.record(client, call, in, result{outcome: outcomeFailed}, false)
 	}
 }
 
-// read reads one record, if there is one before ctx ends.
+// read reads the record at offset and records the result. It records nothing if no record is
+// available before ctx ends.
 func (r *recorder) read(ctx context.Context, client int, c *samsa.Client, partition, offset int) error {
-	call := r.now()
+	call := r.tick()
 	for rec, err := range c.Topic(topic).Partition(samsa.PartitionID(partition)).Records(ctx, samsa.Offset(offset)) {
 		if errors.Is(err, samsa.ErrOutOfRange) {
-			return nil // it is not written yet
+			return nil // not written yet
 		}
 		if err != nil {
 			return err
@@ -105,14 +108,15 @@ func (r *recorder) read(ctx context.Context, client int, c *samsa.Client, partit
 		if err != nil || int(rec.Offset) != offset {
 			return fmt.Errorf("read %q at %d, asked for %d: %w", rec.Value, rec.Offset, offset, err)
 		}
-		r.note(client, call, operation{partition: partition, read: true, offset: offset}, result{value: value}, false)
+		r.record(client, call, operation{partition: partition, read: true, offset: offset}, result{value: value}, false)
 		return nil
 	}
 	return nil
 }
 
-// load has clients append and read, each one thing after another.
-func (r *recorder) load(t *testing.T, cluster *samsatest.Cluster, seed uint64) *sync.WaitGroup {
+// startLoad starts the clients, each of which alternates between appends and reads. The returned
+// WaitGroup waits for them to finish.
+func (r *recorder) startLoad(t *testing.T, cluster *samsatest.Cluster, seed uint64) *sync.WaitGroup {
 	var running sync.WaitGroup
 	for n := range clients {
 		client, err := cluster.Dial(t.Context())
@@ -121,12 +125,12 @@ func (r *recorder) load(t *testing.T, cluster *samsatest.Cluster, seed uint64) *
 		require.NoError(t, err)
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		running.Go(func() {
-			for range appends {
+			for range appendsPerClient {
 				time.Sleep(time.Duration(rng.IntN(400)) * time.Millisecond)
-				r.append(t.Context(), n, producer, operation{partition: rng.IntN(partitions), value: r.value()})
+				r.append(t.Context(), n, producer, operation{partition: rng.IntN(partitions), value: r.nextValue()})
 				p := rng.IntN(partitions)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				if err := r.read(ctx, n, client, p, rng.IntN(r.end(p)+1)); err != nil {
+				if err := r.read(ctx, n, client, p, rng.IntN(r.ackedEnd(p)+1)); err != nil {
 					t.Errorf("client %d: %v", n, err)
 				}
 				cancel()
@@ -139,35 +143,35 @@ func (r *recorder) load(t *testing.T, cluster *samsatest.Cluster, seed uint64) *
 	return &running
 }
 
-// final reads all that stands in the end, and lets each value that stands again, as
-// one may that was tried more than once, have been appended as often: its sender
-// does not know how often that was.
-func (r *recorder) final(t *testing.T, client *samsa.Client) {
-	tried := make(map[int]porcupine.Operation)
-	counted := make(map[int]int)
+// readFinalLog adds a read of every committed record to the history. A retried append may have been
+// stored more than once without its sender knowing, so each duplicate is recorded as an additional
+// append with an unknown outcome.
+func (r *recorder) readFinalLog(t *testing.T, client *samsa.Client) {
+	appendOps := make(map[int]porcupine.Operation)
+	recorded := make(map[int]int)
 	for _, op := range r.history {
 		if in := op.Input.(operation); !in.read {
-			tried[in.value], counted[in.value] = op, 1
+			appendOps[in.value], recorded[in.value] = op, 1
 		}
 	}
-	stands := make(map[int]int)
+	stored := make(map[int]int)
 	for p := range partitions {
 		info, err := client.Topic(topic).Partition(samsa.PartitionID(p)).Info(t.Context())
 		require.NoError(t, err)
 		for offset := range int(info.HighWatermark) {
 			require.NoError(t, r.read(t.Context(), clients, client, p, offset))
 			value := r.history[len(r.history)-1].Output.(result).value
-			if stands[value]++; stands[value] > counted[value] {
-				op := tried[value]
-				r.note(clients+1, op.Call, op.Input.(operation), result{outcome: unknown}, true)
-				counted[value]++
+			if stored[value]++; stored[value] > recorded[value] {
+				op := appendOps[value]
+				r.record(clients+1, op.Call, op.Input.(operation), result{outcome: outcomeUnknown}, true)
+				recorded[value]++
 			}
 		}
 	}
 }
 
-// disturb breaks the cluster in one way after another while the load runs.
-func disturb(t *testing.T, cluster *samsatest.Cluster, rng *rand.Rand) {
+// injectFaults applies four random faults or leader transfers, one after another.
+func injectFaults(t *testing.T, cluster *samsatest.Cluster, rng *rand.Rand) {
 	for range 4 {
 		time.Sleep(time.Duration(rng.IntN(1500)) * time.Millisecond)
 		id := samsa.BrokerID(1 + rng.IntN(3))
@@ -192,13 +196,13 @@ func disturb(t *testing.T, cluster *samsatest.Cluster, rng *rand.Rand) {
 			cluster.Resume(id)
 		case 4:
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			_ = cluster.Client().TransferLeader(ctx, topic, samsa.PartitionID(rng.IntN(partitions)), id) // it may be fenced
+			_ = cluster.Client().TransferLeader(ctx, topic, samsa.PartitionID(rng.IntN(partitions)), id) // may fail if the broker is fenced
 			cancel()
 		}
 	}
 }
 
-func start(t *testing.T) *samsatest.Cluster {
+func startCluster(t *testing.T) *samsatest.Cluster {
 	cluster := samsatest.Start(t, 3)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: partitions, Replicas: 3, MinISR: 2}))
 	for _, id := range cluster.Brokers() {
@@ -207,25 +211,25 @@ func start(t *testing.T) *samsatest.Cluster {
 	return cluster
 }
 
-// run records one history.
-func run(t *testing.T, seed uint64) []porcupine.Operation {
-	cluster := start(t)
+// recordHistory runs the load under random faults and returns the history.
+func recordHistory(t *testing.T, seed uint64) []porcupine.Operation {
+	cluster := startCluster(t)
 	r := new(recorder)
-	load := r.load(t, cluster, seed)
-	disturb(t, cluster, rand.New(rand.NewPCG(seed, 1000)))
+	load := r.startLoad(t, cluster, seed)
+	injectFaults(t, cluster, rand.New(rand.NewPCG(seed, 1000)))
 	load.Wait()
 	require.NoError(t, cluster.WaitISR(t.Context(), topic, 3))
-	r.final(t, cluster.Client())
+	r.readFinalLog(t, cluster.Client())
 	return r.history
 }
 
-// A partition is one log to all its clients (I20).
+// TestPartitionIsLinearizable checks that all clients see a partition as a single log (I20).
 func TestPartitionIsLinearizable(t *testing.T) {
-	for i := range *seeds {
-		seed := *first + uint64(i)
+	for i := range *seedCount {
+		seed := *firstSeed + uint64(i)
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			var history []porcupine.Operation
-			synctest.Test(t, func(t *testing.T) { history = run(t, seed) })
+			synctest.Test(t, func(t *testing.T) { history = recordHistory(t, seed) })
 			count := make(map[outcome]int)
 			for _, op := range history {
 				if !op.Input.(operation).read {
@@ -233,19 +237,19 @@ func TestPartitionIsLinearizable(t *testing.T) {
 				}
 			}
 			began := time.Now()
-			got := check(history)
-			t.Logf("%d operations; appends: %d ok, %d failed, %d unknown; %v after %v", len(history), count[ok], count[failed], count[unknown], got, time.Since(began))
+			got := checkHistory(history)
+			t.Logf("%d operations; appends: %d ok, %d failed, %d unknown; %v after %v", len(history), count[outcomeAcked], count[outcomeFailed], count[outcomeUnknown], got, time.Since(began))
 			if got == porcupine.Illegal {
-				t.Errorf("seed %d (go test -run Linearizable -linear.seeds=1 -linear.first=%d; it may take some runs) is in %s", seed, seed, draw(t, history))
+				t.Errorf("seed %d is not linearizable (reproduce in this directory with go test -run Linearizable -linear.seeds=1 -linear.first=%d, which may take several runs); see %s", seed, seed, visualize(t, history))
 			}
 		})
 	}
 }
 
-// draw leaves a picture of a history that is wrong.
-func draw(t *testing.T, history []porcupine.Operation) string {
+// visualize writes an HTML visualization of a non-linearizable history and returns its path.
+func visualize(t *testing.T, history []porcupine.Operation) string {
 	name := filepath.Join(os.TempDir(), "samsa-linear.html")
-	_, info := porcupine.CheckOperationsVerbose(model.ToModel(), history, patience)
+	_, info := porcupine.CheckOperationsVerbose(model.ToModel(), history, checkTimeout)
 	if err := porcupine.VisualizePath(model.ToModel(), info, name); err != nil {
 		t.Error(err)
 	}

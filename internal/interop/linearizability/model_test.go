@@ -10,46 +10,47 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An operation asks for one thing of one partition: to append a value, or to read the
-// record at an offset.
+// operation is the input of a call on one partition: either an append of a value or a read at an
+// offset.
 type operation struct {
 	partition int
 	read      bool
-	value     int // to append; values differ
-	offset    int // to read at
+	value     int // value to append; unique per append
+	offset    int // offset to read
 }
 
+// outcome is the result of an append, as the producer reported it.
 type outcome int
 
 const (
-	ok outcome = iota
-	failed
-	unknown
+	outcomeAcked outcome = iota
+	outcomeFailed
+	outcomeUnknown
 )
 
-// A result is what an operation has answered. A read that had no answer is not part of
-// a history: there need not have been a record.
+// result is the output of an operation. Reads that return no record are left out of the history,
+// because the record may not have existed yet.
 type result struct {
-	outcome outcome // of an append; unknown: it takes effect at any later time, or never
-	offset  int     // of an append that is ok
-	value   int     // of a read
+	outcome outcome // appends only; an unknown append takes effect at any later time, or never
+	offset  int     // offset of an acknowledged append
+	value   int     // value returned by a read
 }
 
 func (o operation) describe(r result) string {
 	switch {
 	case o.read:
 		return fmt.Sprintf("read %d@%d: %d", o.partition, o.offset, r.value)
-	case r.outcome == ok:
+	case r.outcome == outcomeAcked:
 		return fmt.Sprintf("append %d to %d: at %d", o.value, o.partition, r.offset)
-	case r.outcome == failed:
+	case r.outcome == outcomeFailed:
 		return fmt.Sprintf("append %d to %d: failed", o.value, o.partition)
 	}
 	return fmt.Sprintf("append %d to %d: unknown", o.value, o.partition)
 }
 
-// A partition is a list of values. An append puts its value at the end, which is
-// the offset that it answers; what is there never changes. Appends take effect
-// when they are committed, so that a reader sees them from then on.
+// model specifies a partition as an append-only list of values. An append adds its value at the end
+// and returns that offset. It takes effect when it is committed, and is visible to readers from
+// then on.
 var model = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		var all [][]porcupine.Operation
@@ -71,9 +72,9 @@ var model = porcupine.NondeterministicModel{
 			return []any{s}
 		case in.read:
 			return nil
-		case out.outcome == failed:
+		case out.outcome == outcomeFailed:
 			return []any{s}
-		case out.outcome == unknown:
+		case out.outcome == outcomeUnknown:
 			return []any{s, appended()}
 		case out.offset == len(s):
 			return []any{appended()}
@@ -86,69 +87,69 @@ var model = porcupine.NondeterministicModel{
 	},
 }
 
-// patience bounds the search. A history that takes longer is not called wrong.
-const patience = 30 * time.Second
+// checkTimeout limits the search. A history whose check times out is not reported as a violation.
+const checkTimeout = 30 * time.Second
 
-func check(history []porcupine.Operation) porcupine.CheckResult {
-	return porcupine.CheckOperationsTimeout(model.ToModel(), history, patience)
+func checkHistory(history []porcupine.Operation) porcupine.CheckResult {
+	return porcupine.CheckOperationsTimeout(model.ToModel(), history, checkTimeout)
 }
 
-// A span is an operation and when it was under way.
-type span struct {
+// timedOp is an operation with its result and its call and return times.
+type timedOp struct {
 	operation
 	result
 	from, to int64
 }
 
-func app(value int, r result, from, to int64) span {
-	return span{operation{value: value}, r, from, to}
+func appendOp(value int, r result, from, to int64) timedOp {
+	return timedOp{operation{value: value}, r, from, to}
 }
 
-func read(offset, value int, from, to int64) span {
-	return span{operation{read: true, offset: offset}, result{value: value}, from, to}
+func readOp(offset, value int, from, to int64) timedOp {
+	return timedOp{operation{read: true, offset: offset}, result{value: value}, from, to}
 }
 
-func at(offset int) result { return result{offset: offset} }
+func ackedAt(offset int) result { return result{offset: offset} }
 
-const never = int64(1) << 60
+const neverReturns = int64(1) << 60
 
-var histories = []struct {
-	name string
-	ok   bool
-	ops  []span
+var modelCases = []struct {
+	name         string
+	linearizable bool
+	ops          []timedOp
 }{
-	{"appended and read", true, []span{app(1, at(0), 0, 1), read(0, 1, 2, 3)}},
-	{"read before it is acknowledged", true, []span{app(1, at(0), 0, 9), read(0, 1, 2, 3)}},
-	{"together, in the order of their offsets", true, []span{app(1, at(1), 0, 9), app(2, at(0), 0, 9)}},
-	{"an unknown append takes effect late", true, []span{app(1, result{outcome: unknown}, 0, never), app(2, at(0), 2, 3), read(1, 1, 4, 5)}},
-	{"an unknown append never takes effect", true, []span{app(1, result{outcome: unknown}, 0, never), app(2, at(0), 2, 3), app(3, at(1), 4, 5)}},
-	{"two partitions", true, []span{app(1, at(0), 0, 1), {operation{partition: 1, value: 2}, at(0), 2, 3}}},
+	{"appended and read", true, []timedOp{appendOp(1, ackedAt(0), 0, 1), readOp(0, 1, 2, 3)}},
+	{"read before it is acknowledged", true, []timedOp{appendOp(1, ackedAt(0), 0, 9), readOp(0, 1, 2, 3)}},
+	{"concurrent appends take effect in offset order", true, []timedOp{appendOp(1, ackedAt(1), 0, 9), appendOp(2, ackedAt(0), 0, 9)}},
+	{"an unknown append takes effect late", true, []timedOp{appendOp(1, result{outcome: outcomeUnknown}, 0, neverReturns), appendOp(2, ackedAt(0), 2, 3), readOp(1, 1, 4, 5)}},
+	{"an unknown append never takes effect", true, []timedOp{appendOp(1, result{outcome: outcomeUnknown}, 0, neverReturns), appendOp(2, ackedAt(0), 2, 3), appendOp(3, ackedAt(1), 4, 5)}},
+	{"two partitions", true, []timedOp{appendOp(1, ackedAt(0), 0, 1), {operation{partition: 1, value: 2}, ackedAt(0), 2, 3}}},
 
-	{"read before it is appended", false, []span{read(0, 1, 0, 1), app(1, at(0), 2, 3)}},
-	{"read another value", false, []span{app(1, at(0), 0, 1), app(2, at(1), 2, 3), read(0, 2, 4, 5)}},
-	{"one after the other, in another order", false, []span{app(1, at(1), 0, 1), app(2, at(0), 2, 3)}},
-	{"two at one offset", false, []span{app(1, at(0), 0, 1), app(2, at(0), 2, 3)}},
-	{"a gap", false, []span{app(1, at(1), 0, 1)}},
-	{"a failed append is read", false, []span{app(1, result{outcome: failed}, 0, 1), read(0, 1, 2, 3)}},
-	{"an unknown append takes effect before it is sent", false, []span{read(0, 1, 0, 1), app(1, result{outcome: unknown}, 2, never)}},
-	{"an unknown append stands twice", false, []span{app(1, result{outcome: unknown}, 0, never), read(0, 1, 2, 3), read(1, 1, 2, 3)}},
-	{"what was acknowledged is overwritten", false, []span{
-		app(1, at(0), 0, 1), app(2, result{outcome: unknown}, 0, never), read(0, 2, 2, 3),
+	{"read before it is appended", false, []timedOp{readOp(0, 1, 0, 1), appendOp(1, ackedAt(0), 2, 3)}},
+	{"a read returns the wrong value", false, []timedOp{appendOp(1, ackedAt(0), 0, 1), appendOp(2, ackedAt(1), 2, 3), readOp(0, 2, 4, 5)}},
+	{"sequential appends have reversed offsets", false, []timedOp{appendOp(1, ackedAt(1), 0, 1), appendOp(2, ackedAt(0), 2, 3)}},
+	{"two appends share an offset", false, []timedOp{appendOp(1, ackedAt(0), 0, 1), appendOp(2, ackedAt(0), 2, 3)}},
+	{"an offset is skipped", false, []timedOp{appendOp(1, ackedAt(1), 0, 1)}},
+	{"a failed append is read", false, []timedOp{appendOp(1, result{outcome: outcomeFailed}, 0, 1), readOp(0, 1, 2, 3)}},
+	{"an unknown append takes effect before it is sent", false, []timedOp{readOp(0, 1, 0, 1), appendOp(1, result{outcome: outcomeUnknown}, 2, neverReturns)}},
+	{"an unknown append is stored twice", false, []timedOp{appendOp(1, result{outcome: outcomeUnknown}, 0, neverReturns), readOp(0, 1, 2, 3), readOp(1, 1, 2, 3)}},
+	{"an acknowledged append is overwritten", false, []timedOp{
+		appendOp(1, ackedAt(0), 0, 1), appendOp(2, result{outcome: outcomeUnknown}, 0, neverReturns), readOp(0, 2, 2, 3),
 	}},
 }
 
-func TestModel(t *testing.T) {
-	for _, h := range histories {
+func TestModelClassifiesHistories(t *testing.T) {
+	for _, h := range modelCases {
 		t.Run(h.name, func(t *testing.T) {
 			var ops []porcupine.Operation
 			for i, s := range h.ops {
 				ops = append(ops, porcupine.Operation{ClientId: i, Input: s.operation, Call: s.from, Output: s.result, Return: s.to})
 			}
 			want := porcupine.Illegal
-			if h.ok {
+			if h.linearizable {
 				want = porcupine.Ok
 			}
-			require.Equal(t, want, check(ops))
+			require.Equal(t, want, checkHistory(ops))
 		})
 	}
 }

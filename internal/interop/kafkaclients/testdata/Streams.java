@@ -6,7 +6,7 @@ import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.state.Stores;
 
-/** Counts the words of a topic, until its input ends. */
+/** Counts the words in topic "lines" and writes the totals to topic "words", until standard input is closed. */
 class Streams {
 	public static void main(String[] args) throws Exception {
 		var builder = new StreamsBuilder();

@@ -1,8 +1,8 @@
-"""What both Python clients share: the records, and the command line.
+"""Test records and command-line handling shared by the Python clients.
 
-produce ADDR TOPIC CODEC FROM TO ...   sends numbered records, with each codec those of its numbers
-consume ADDR TOPIC GROUP               prints records as JSON until standard input ends
-offset  ADDR TOPIC MS                  prints the first offset of partition 0 with that time or a later one
+produce ADDR TOPIC CODEC FROM TO ...   for each CODEC FROM TO triple, sends the records numbered FROM to TO-1
+consume ADDR TOPIC GROUP               prints records as JSON until standard input is closed
+offset  ADDR TOPIC MS                  prints the first offset in partition 0 with a timestamp at or after MS
 """
 
 import json
@@ -11,7 +11,7 @@ import threading
 
 
 def numbered(n):
-    """Returns key, value and headers, as numbered in client_test.go does."""
+    """Returns the key, value and headers of record n. Must match numberedRecord in client_test.go."""
     key = None if n % 7 == 0 else f"key {n}".encode()
     value = None if n % 11 == 0 and key else f"a value that compresses well, well, well, and has the number {n}".encode()
     return key, value, [("n", str(n).encode()), ("empty", b"")]
@@ -28,7 +28,7 @@ def show(partition, offset, key, value, headers):
 
 
 def until_stdin_ends():
-    """Returns an event that is set when standard input ends."""
+    """Returns an event that is set when standard input is closed."""
     ended = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
     return ended

@@ -1,4 +1,4 @@
-// The client kafkajs. The command line is that of common.py.
+// Test client that uses kafkajs. It takes the commands described in common.py.
 
 const { Kafka, CompressionTypes, logLevel } = require("kafkajs")
 

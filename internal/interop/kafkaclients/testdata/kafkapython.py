@@ -1,4 +1,4 @@
-"""The client kafka-python. See common.py."""
+"""Test client that uses kafka-python. It takes the commands described in common.py."""
 
 import sys
 

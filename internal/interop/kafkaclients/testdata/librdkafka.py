@@ -1,4 +1,4 @@
-"""The client of librdkafka (confluent-kafka). See common.py."""
+"""Test client that uses librdkafka (confluent-kafka). It takes the commands described in common.py."""
 
 import sys
 
