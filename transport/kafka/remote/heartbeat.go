@@ -32,7 +32,7 @@ type memberState struct {
 	epoch       group.MemberEpoch
 	assigned    []partition.ID // sorted by offsets.CompareID
 	rebalanceMs int32          // rebalance timeout last sent to Kafka
-	instanceID  string         // instance ID; empty unless the member is static
+	instanceID  string         // empty unless the member is static
 }
 
 // memberFor returns the state stored under key, creating it if necessary.
@@ -166,7 +166,7 @@ type cachedTimeout struct {
 	fetchedAt time.Time
 }
 
-// configSessionTimeout returns a group's session timeout. It reads the group's config, because heartbeat
+// sessionTimeout returns a group's session timeout. It reads the group's config, because heartbeat
 // responses do not include the timeout. A member that assumed a longer timeout could keep consuming
 // partitions that Kafka had already reassigned.
 func (l *kafkaLink) sessionTimeout(ctx context.Context, groupName string) (time.Duration, error) {

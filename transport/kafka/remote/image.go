@@ -2,14 +2,11 @@ package remote
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
-	"math"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -22,22 +19,6 @@ import (
 // locate a group's coordinator. franz-go locates the real coordinator itself, so the placeholder
 // needs only one partition, on any broker.
 var offsetsTopicID = partition.UUID{15: 1}
-
-// Names of Kafka topic configs.
-const (
-	configCleanupPolicy   = "cleanup.policy"
-	configRetentionMs     = "retention.ms"
-	configRetentionBytes  = "retention.bytes"
-	configSegmentBytes    = "segment.bytes"
-	configMaxMessageBytes = "max.message.bytes"
-	configMinISR          = "min.insync.replicas"
-	configTimestampType   = "message.timestamp.type"
-
-	configSegmentMs        = "segment.ms"
-	configMinCompactionLag = "min.compaction.lag.ms"
-	configMaxCompactionLag = "max.compaction.lag.ms"
-	configDeleteRetention  = "delete.retention.ms"
-)
 
 // brokerID converts a Kafka node ID to a Samsa broker ID. Kafka counts from 0 and Samsa from 1.
 func brokerID(node int32) partition.BrokerID { return partition.BrokerID(node + 1) }
@@ -118,74 +99,6 @@ func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash
 		topic.Config.KeyHash = partition.XXHash64
 	}
 	return topic, true
-}
-
-// samsaConfig converts Kafka topic configs to a Samsa topic configuration. Missing entries are
-// assumed to have Kafka's defaults.
-func samsaConfig(kafka map[string]string) partition.TopicConfig {
-	number := func(name string, fallback int64) int64 {
-		if n, err := strconv.ParseInt(kafka[name], 10, 64); err == nil {
-			return n
-		}
-		return fallback
-	}
-	c := partition.TopicConfig{
-		MinISR:         int(number(configMinISR, 1)),
-		Retention:      -1,
-		RetentionBytes: number(configRetentionBytes, -1),
-		SegmentBytes:   number(configSegmentBytes, 1<<30),
-		MaxBatchBytes:  int(number(configMaxMessageBytes, 1<<20)),
-		Compact:        strings.Contains(kafka[configCleanupPolicy], "compact"),
-		Durability:     partition.Unsynced,
-		KeyHash:        partition.Murmur2,
-	}
-	if ms := number(configRetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
-		c.Retention = time.Duration(ms) * time.Millisecond
-	}
-	readLifecycle(&c, kafka)
-	return c
-}
-
-// fetchConfigs returns the configs of all topics, by topic name. It omits topics whose configs this
-// client is not authorized to read.
-func (mc *metadataCache) fetchConfigs(ctx context.Context, meta *kmsg.MetadataResponse) (map[string]map[string]string, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, t := range meta.Topics {
-		if t.ErrorCode != 0 || t.IsInternal {
-			continue
-		}
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, stringOrEmpty(t.Topic)
-		r.ConfigNames = []string{
-			configCleanupPolicy, configRetentionMs, configRetentionBytes, configSegmentBytes, configMaxMessageBytes, configMinISR, configTimestampType,
-			configSegmentMs, configMinCompactionLag, configMaxCompactionLag, configDeleteRetention,
-		}
-		req.Resources = append(req.Resources, r)
-	}
-	all := make(map[string]map[string]string)
-	if len(req.Resources) == 0 {
-		return all, nil
-	}
-	resp, err := req.RequestWith(ctx, mc.client)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		if r.ErrorCode == 0 {
-			all[r.ResourceName] = configValues(r)
-		}
-	}
-	return all, nil
-}
-
-func configValues(r kmsg.DescribeConfigsResponseResource) map[string]string {
-	byName := make(map[string]string)
-	for _, c := range r.Configs {
-		if c.Value != nil {
-			byName[c.Name] = *c.Value
-		}
-	}
-	return byName
 }
 
 // equalImages reports whether two images have the same encoding, including their offsets.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -21,65 +20,6 @@ const (
 	refreshInterval = 5 * time.Second
 	minRefreshGap   = 50 * time.Millisecond
 )
-
-// kafkaLink holds the connections to one Kafka cluster and the cached state of that cluster. Its
-// methods translate Samsa requests into Kafka requests.
-type kafkaLink struct {
-	client        *kgo.Client
-	metadata      metadataCache
-	connectErrors connectErrorHook
-
-	mu              sync.Mutex // guards the fields below
-	members         map[string]*memberState
-	sessionTimeouts map[string]cachedTimeout // by group name
-}
-
-func newLink(options []kgo.Opt, xxhash64 []string) (*kafkaLink, error) {
-	l := &kafkaLink{members: make(map[string]*memberState), sessionTimeouts: make(map[string]cachedTimeout)}
-	var err error
-	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.connectErrors))...) // connects on the first request
-	if err != nil {
-		return nil, err
-	}
-	l.metadata.start(l.client, slices.Clone(xxhash64))
-	return l, nil
-}
-
-// connectErrorHook records why the latest connection attempt failed, for example because of a wrong
-// password. Requests do not return that error, because franz-go retries until their deadline.
-type connectErrorHook struct {
-	mu  sync.Mutex
-	err error // nil if the latest attempt succeeded
-}
-
-var _ kgo.HookBrokerConnect = (*connectErrorHook)(nil)
-
-// OnBrokerConnect implements [kgo.HookBrokerConnect].
-func (h *connectErrorHook) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	if errors.Is(err, context.Canceled) {
-		return // the request was canceled; the connection did not fail
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.err == nil || !errors.Is(err, context.DeadlineExceeded) { // a timeout must not hide a more specific error
-		h.err = err
-	}
-}
-
-// annotate adds the latest connection error, if any, to cause if cause is an expired deadline.
-func (h *connectErrorHook) annotate(cause error) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.err == nil || !errors.Is(cause, context.DeadlineExceeded) {
-		return cause
-	}
-	return fmt.Errorf("%w; the newest connection to Kafka failed: %w", cause, h.err)
-}
-
-func (l *kafkaLink) close() {
-	l.metadata.close()
-	l.client.Close()
-}
 
 // metadataCache holds the latest metadata image and refreshes it in the background. All clients of
 // one [Kafka] share it.
@@ -322,23 +262,55 @@ func (mc *metadataCache) partitionState(id partition.ID) partition.State {
 	return partition.State{}
 }
 
-// brokerAt returns the broker with the given address.
-func (l *kafkaLink) brokerAt(addr transport.Addr) (*kgo.Broker, error) {
-	l.metadata.mu.Lock()
-	defer l.metadata.mu.Unlock()
-	id, known := l.metadata.nodeIDs[addr]
-	if !known {
-		return nil, fmt.Errorf("%w: Kafka has no broker at %s now", transport.ErrRefused, addr)
+// topicByID looks up a topic in the latest image.
+func (mc *metadataCache) topicByID(id partition.UUID) (partition.Topic, bool) {
+	image, _ := mc.current()
+	for _, t := range image.Topics {
+		if t.ID == id {
+			return t, true
+		}
 	}
-	return l.client.Broker(int(id)), nil
+	return partition.Topic{}, false
 }
 
-// sendRequest sends a request to one broker and returns the typed response.
-func sendRequest[R kmsg.Response](ctx context.Context, b *kgo.Broker, req kmsg.Request) (R, error) {
-	resp, err := b.Request(ctx, req)
-	if err != nil {
-		var zero R
-		return zero, err
+// fetchConfigs returns the configs of all topics, by topic name. It omits topics whose configs this
+// client is not authorized to read.
+func (mc *metadataCache) fetchConfigs(ctx context.Context, meta *kmsg.MetadataResponse) (map[string]map[string]string, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, t := range meta.Topics {
+		if t.ErrorCode != 0 || t.IsInternal {
+			continue
+		}
+		r := kmsg.NewDescribeConfigsRequestResource()
+		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, stringOrEmpty(t.Topic)
+		r.ConfigNames = []string{
+			configCleanupPolicy, configRetentionMs, configRetentionBytes, configSegmentBytes, configMaxMessageBytes, configMinISR, configTimestampType,
+			configSegmentMs, configMinCompactionLag, configMaxCompactionLag, configDeleteRetention,
+		}
+		req.Resources = append(req.Resources, r)
 	}
-	return resp.(R), nil
+	all := make(map[string]map[string]string)
+	if len(req.Resources) == 0 {
+		return all, nil
+	}
+	resp, err := req.RequestWith(ctx, mc.client)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		if r.ErrorCode == 0 {
+			all[r.ResourceName] = configValues(r)
+		}
+	}
+	return all, nil
+}
+
+func configValues(r kmsg.DescribeConfigsResponseResource) map[string]string {
+	byName := make(map[string]string)
+	for _, c := range r.Configs {
+		if c.Value != nil {
+			byName[c.Name] = *c.Value
+		}
+	}
+	return byName
 }

@@ -10,9 +10,72 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
+// Names of Kafka topic configs.
+const (
+	configCleanupPolicy   = "cleanup.policy"
+	configRetentionMs     = "retention.ms"
+	configRetentionBytes  = "retention.bytes"
+	configSegmentBytes    = "segment.bytes"
+	configMaxMessageBytes = "max.message.bytes"
+	configMinISR          = "min.insync.replicas"
+	configTimestampType   = "message.timestamp.type"
+
+	configSegmentMs        = "segment.ms"
+	configMinCompactionLag = "min.compaction.lag.ms"
+	configMaxCompactionLag = "max.compaction.lag.ms"
+	configDeleteRetention  = "delete.retention.ms"
+)
+
 // unlimitedMillis represents "no limit" in a Kafka config. Unlike math.MaxInt64, it does not
 // overflow when a broker adds the current time to it.
 const unlimitedMillis = math.MaxInt64 / 2
+
+// kafkaConfig converts a complete Samsa topic configuration to Kafka topic configs.
+func kafkaConfig(c partition.TopicConfig) map[string]string {
+	number := func(n int64) string { return strconv.FormatInt(n, 10) }
+	all := map[string]string{
+		configCleanupPolicy:   "delete",
+		configRetentionMs:     "-1",
+		configRetentionBytes:  number(c.RetentionBytes),
+		configSegmentBytes:    number(c.SegmentBytes),
+		configMaxMessageBytes: strconv.Itoa(c.MaxBatchBytes),
+		configMinISR:          strconv.Itoa(c.MinISR),
+	}
+	if c.Compact {
+		all[configCleanupPolicy] = "compact"
+	}
+	if c.Retention >= 0 {
+		all[configRetentionMs] = number(c.Retention.Milliseconds())
+	}
+	writeLifecycle(all, c)
+	return all
+}
+
+// samsaConfig converts Kafka topic configs to a Samsa topic configuration. Missing entries are
+// assumed to have Kafka's defaults.
+func samsaConfig(kafka map[string]string) partition.TopicConfig {
+	number := func(name string, fallback int64) int64 {
+		if n, err := strconv.ParseInt(kafka[name], 10, 64); err == nil {
+			return n
+		}
+		return fallback
+	}
+	c := partition.TopicConfig{
+		MinISR:         int(number(configMinISR, 1)),
+		Retention:      -1,
+		RetentionBytes: number(configRetentionBytes, -1),
+		SegmentBytes:   number(configSegmentBytes, 1<<30),
+		MaxBatchBytes:  int(number(configMaxMessageBytes, 1<<20)),
+		Compact:        strings.Contains(kafka[configCleanupPolicy], "compact"),
+		Durability:     partition.Unsynced,
+		KeyHash:        partition.Murmur2,
+	}
+	if ms := number(configRetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
+		c.Retention = time.Duration(ms) * time.Millisecond
+	}
+	readLifecycle(&c, kafka)
+	return c
+}
 
 // lifecycleFields returns pointers to the segment and compaction durations of c, by Kafka config
 // name.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/samsalog/samsa/internal/protocol"
@@ -139,17 +138,6 @@ func (l *kafkaLink) refreshUntil(ctx context.Context, done func() bool) error {
 	}
 }
 
-// topicByID looks up a topic in the latest image.
-func (mc *metadataCache) topicByID(id partition.UUID) (partition.Topic, bool) {
-	image, _ := mc.current()
-	for _, t := range image.Topics {
-		if t.ID == id {
-			return t, true
-		}
-	}
-	return partition.Topic{}, false
-}
-
 // awaitChange builds the response to an admin request from Kafka's error code and message. If Kafka
 // accepted the request, it first waits until done reports that the metadata reflects the change.
 func (l *kafkaLink) awaitChange(ctx context.Context, errorCode int16, message *string, done func() bool) (partition.ChangeResponse, error) {
@@ -255,25 +243,4 @@ func (l *kafkaLink) alterTopic(ctx context.Context, r partition.AlterTopicReques
 		t, exists := l.metadata.topicByID(r.Topic)
 		return !exists || t.Config.Matches(r.Config)
 	})
-}
-
-// kafkaConfig converts a complete Samsa topic configuration to Kafka topic configs.
-func kafkaConfig(c partition.TopicConfig) map[string]string {
-	number := func(n int64) string { return strconv.FormatInt(n, 10) }
-	all := map[string]string{
-		configCleanupPolicy:   "delete",
-		configRetentionMs:     "-1",
-		configRetentionBytes:  number(c.RetentionBytes),
-		configSegmentBytes:    number(c.SegmentBytes),
-		configMaxMessageBytes: strconv.Itoa(c.MaxBatchBytes),
-		configMinISR:          strconv.Itoa(c.MinISR),
-	}
-	if c.Compact {
-		all[configCleanupPolicy] = "compact"
-	}
-	if c.Retention >= 0 {
-		all[configRetentionMs] = number(c.Retention.Milliseconds())
-	}
-	writeLifecycle(all, c)
-	return all
 }

@@ -1,0 +1,95 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/transport"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// kafkaLink holds the connections to one Kafka cluster and the cached state of that cluster. Its
+// methods translate Samsa requests into Kafka requests.
+type kafkaLink struct {
+	client        *kgo.Client
+	metadata      metadataCache
+	connectErrors connectErrorHook
+
+	mu              sync.Mutex // guards the fields below
+	members         map[string]*memberState
+	sessionTimeouts map[string]cachedTimeout // by group name
+}
+
+func newLink(options []kgo.Opt, xxhash64 []string) (*kafkaLink, error) {
+	l := &kafkaLink{members: make(map[string]*memberState), sessionTimeouts: make(map[string]cachedTimeout)}
+	var err error
+	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.connectErrors))...) // connects on the first request
+	if err != nil {
+		return nil, err
+	}
+	l.metadata.start(l.client, slices.Clone(xxhash64))
+	return l, nil
+}
+
+func (l *kafkaLink) close() {
+	l.metadata.close()
+	l.client.Close()
+}
+
+// brokerAt returns the broker with the given address.
+func (l *kafkaLink) brokerAt(addr transport.Addr) (*kgo.Broker, error) {
+	l.metadata.mu.Lock()
+	defer l.metadata.mu.Unlock()
+	id, known := l.metadata.nodeIDs[addr]
+	if !known {
+		return nil, fmt.Errorf("%w: Kafka has no broker at %s now", transport.ErrRefused, addr)
+	}
+	return l.client.Broker(int(id)), nil
+}
+
+// sendRequest sends a request to one broker and returns the typed response.
+func sendRequest[R kmsg.Response](ctx context.Context, b *kgo.Broker, req kmsg.Request) (R, error) {
+	resp, err := b.Request(ctx, req)
+	if err != nil {
+		var zero R
+		return zero, err
+	}
+	return resp.(R), nil
+}
+
+// connectErrorHook records why the latest connection attempt failed, for example because of a wrong
+// password. Requests do not return that error, because franz-go retries until their deadline.
+type connectErrorHook struct {
+	mu  sync.Mutex
+	err error // nil if the latest attempt succeeded
+}
+
+var _ kgo.HookBrokerConnect = (*connectErrorHook)(nil)
+
+// OnBrokerConnect implements [kgo.HookBrokerConnect].
+func (h *connectErrorHook) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if errors.Is(err, context.Canceled) {
+		return // the request was canceled; the connection did not fail
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.err == nil || !errors.Is(err, context.DeadlineExceeded) { // a timeout must not hide a more specific error
+		h.err = err
+	}
+}
+
+// annotate adds the latest connection error, if any, to cause if cause is an expired deadline.
+func (h *connectErrorHook) annotate(cause error) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.err == nil || !errors.Is(cause, context.DeadlineExceeded) {
+		return cause
+	}
+	return fmt.Errorf("%w; the newest connection to Kafka failed: %w", cause, h.err)
+}

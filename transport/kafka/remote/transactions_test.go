@@ -1,0 +1,55 @@
+package remote
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"testing"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// newBatch returns a batch of two records with leader epoch 3.
+func newBatch(first log.Offset, producer int64, attributes uint16) log.Batch {
+	var b log.Builder
+	b.Append(1, []byte("k"), []byte("v"), nil)
+	b.Append(2, []byte("k"), []byte("w"), nil)
+	b.Identify(producer, 0, 0)
+	batch := b.Build()
+	batch.Place(first, 3)
+	binary.BigEndian.PutUint16(batch[21:], attributes)
+	binary.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], castagnoli))
+	return append(log.Batch(nil), batch...)
+}
+
+func TestFilterBatchesDropsAbortedAndPartialBatches(t *testing.T) {
+	join := func(batches ...log.Batch) (all []byte) {
+		for _, b := range batches {
+			all = append(all, b...)
+		}
+		return all
+	}
+	plain, committed, aborted := newBatch(0, 1, 0), newBatch(2, 7, attrTransactional), newBatch(4, 8, attrTransactional)
+	marker, other := newBatch(6, 8, attrTransactional|attrControl), newBatch(8, 8, attrTransactional)
+	abortedTxns := []kmsg.FetchResponseTopicPartitionAbortedTransaction{{ProducerID: 8, FirstOffset: 4}}
+
+	require.Equal(t, join(plain, committed), filterBatches(join(plain, committed), nil))
+	got := filterBatches(join(plain, committed, aborted, marker, other), abortedTxns)
+	require.Equal(t, join(plain, committed, emptyBatch(aborted), emptyBatch(marker), other), got, "the next transaction of the producer was committed")
+	for _, b := range []log.Batch{emptyBatch(aborted), emptyBatch(marker)} {
+		require.NoError(t, b.Check())
+		require.Zero(t, b.Count())
+		require.EqualValues(t, 3, b.Epoch())
+	}
+	require.EqualValues(t, 6, emptyBatch(aborted).Next())
+
+	whole := join(plain, committed)
+	for cut := 1; cut < len(committed); cut += 7 {
+		require.Equal(t, []byte(plain), filterBatches(whole[:len(whole)-cut], nil), "an incomplete last batch is dropped")
+	}
+	require.Empty(t, filterBatches(plain[:40], nil))
+	damaged := join(plain, committed)
+	damaged[len(plain)+16] = 1
+	require.Equal(t, damaged, filterBatches(damaged, nil), "corrupt batches are left for the consumer to report")
+}
