@@ -12,55 +12,57 @@ import (
 	"sync/atomic"
 )
 
-// The limit is no broker. It does only what no log can avoid: it copies records into a batch with a
-// checksum, writes the batch to a file for each copy, reads it back, and checks it again. It has no
-// protocol and no index, it cannot fail over, and it forgets everything when its process ends.
-type limit struct {
-	dir    string
-	copies int
-	topics map[string]*limitTopic
+// A baseline estimates the highest throughput that a log could reach on this machine, and appears
+// as "limit" in the tables. It does only the work that no log can avoid: it copies records into a
+// checksummed batch, writes the batch to one file per replica, reads it back and verifies it. It
+// has no protocol, index, failover or recovery.
+type baseline struct {
+	dir      string
+	replicas int
+	topics   map[string]*baselineTopic
 }
 
-type limitTopic struct {
-	files   [][]*os.File // by partition and copy
-	ends    []int64      // of the files, by partition
-	written chan limitSpan
+type baselineTopic struct {
+	files   [][]*os.File // indexed by partition, then by replica
+	sizes   []int64      // file size, per partition
+	written chan batchLocation
 }
 
-// A limitSpan is where a batch lies that all copies have.
-type limitSpan struct {
+// A batchLocation locates a batch that every replica has written.
+type batchLocation struct {
 	partition int
 	pos       int64
 	bytes     int
 }
 
-// A limitBatch is a checksum, and for each record its length and its value.
-type limitBatch struct {
-	limitSpan
-	buf  []byte
-	left atomic.Int32 // copies that are not written yet
+// A baselineBatch is a batch being built or written. Its buffer holds a checksum followed by
+// length-prefixed record values.
+type baselineBatch struct {
+	batchLocation
+	buf           []byte
+	pendingWrites atomic.Int32 // number of replicas that have yet to write the batch
 }
 
 const (
-	limitBytes   = 64 << 10 // of a batch: larger ones are slower, because they leave the processor's cache
-	limitBatches = 16       // on their way at the same time
+	baselineBatchBytes  = 64 << 10 // larger batches are slower, because they do not fit in the CPU cache
+	baselineMaxInFlight = 16       // batches that may be in flight at once
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func newLimit(dir string, copies int) contestant {
-	return &limit{dir: dir, copies: copies, topics: make(map[string]*limitTopic)}
+func newBaseline(dir string, replicas int) contestant {
+	return &baseline{dir: dir, replicas: replicas, topics: make(map[string]*baselineTopic)}
 }
 
-func (l *limit) start(context.Context) error { return nil }
+func (b *baseline) start(context.Context) error { return nil }
 
-func (l *limit) create(_ context.Context, j *job) error {
-	t := &limitTopic{ends: make([]int64, j.Partitions), written: make(chan limitSpan, 1<<16)}
-	l.topics[j.topic] = t
+func (b *baseline) createTopic(_ context.Context, j *job) error {
+	t := &baselineTopic{sizes: make([]int64, j.Partitions), written: make(chan batchLocation, 1<<16)}
+	b.topics[j.topic] = t
 	for p := range j.Partitions {
 		t.files = append(t.files, nil)
-		for c := range l.copies {
-			f, err := os.Create(filepath.Join(l.dir, fmt.Sprintf("%s-%d-%d", j.topic, p, c)))
+		for replica := range b.replicas {
+			f, err := os.Create(filepath.Join(b.dir, fmt.Sprintf("%s-%d-%d", j.topic, p, replica)))
 			if err != nil {
 				return err
 			}
@@ -70,72 +72,72 @@ func (l *limit) create(_ context.Context, j *job) error {
 	return nil
 }
 
-// produce writes the first copy itself. Each other copy has a writer of its own, which checks the
-// batch first, as a follower does.
-func (l *limit) produce(ctx context.Context, j *job) error {
+// produce writes the first replica on the calling goroutine. Every other replica has its own writer
+// goroutine, which verifies the checksum first, as a follower does.
+func (b *baseline) produce(ctx context.Context, j *job) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	t := l.topics[j.topic]
-	flights := limitBatches
-	if j.Waits {
-		flights = 1
+	t := b.topics[j.topic]
+	maxInFlight := baselineMaxInFlight
+	if j.Synchronous {
+		maxInFlight = 1
 	}
-	free := make(chan *limitBatch, flights) // those that all copies have
-	for range flights {
-		free <- new(limitBatch)
+	free := make(chan *baselineBatch, maxInFlight) // batches that are not in flight and can be reused
+	for range maxInFlight {
+		free <- new(baselineBatch)
 	}
-	write := func(c int, b *limitBatch) {
-		if c > 0 && binary.BigEndian.Uint32(b.buf) != crc32.Checksum(b.buf[4:], castagnoli) {
+	write := func(replica int, batch *baselineBatch) {
+		if replica > 0 && binary.BigEndian.Uint32(batch.buf) != crc32.Checksum(batch.buf[4:], castagnoli) {
 			fail(errors.New("a batch was damaged on its way"))
 		}
-		if _, err := t.files[b.partition][c].WriteAt(b.buf, b.pos); err != nil {
+		if _, err := t.files[batch.partition][replica].WriteAt(batch.buf, batch.pos); err != nil {
 			fail(err)
 		}
-		if b.left.Add(-1) > 0 {
+		if batch.pendingWrites.Add(-1) > 0 {
 			return
 		}
 		select {
-		case t.written <- b.limitSpan:
+		case t.written <- batch.batchLocation:
 		case <-ctx.Done():
 		}
-		free <- b
+		free <- batch
 	}
 	var writers sync.WaitGroup
-	queues := make([]chan *limitBatch, l.copies)
-	for c := 1; c < l.copies; c++ {
-		queues[c] = make(chan *limitBatch, flights)
+	queues := make([]chan *baselineBatch, b.replicas)
+	for replica := 1; replica < b.replicas; replica++ {
+		queues[replica] = make(chan *baselineBatch, maxInFlight)
 		writers.Go(func() {
-			for b := range queues[c] {
-				write(c, b)
+			for batch := range queues[replica] {
+				write(replica, batch)
 			}
 		})
 	}
-	send := func(b *limitBatch) {
-		b.pos, b.bytes = t.ends[b.partition], len(b.buf)
-		t.ends[b.partition] += int64(b.bytes)
-		binary.BigEndian.PutUint32(b.buf, crc32.Checksum(b.buf[4:], castagnoli))
-		b.left.Store(int32(l.copies))
+	send := func(batch *baselineBatch) {
+		batch.pos, batch.bytes = t.sizes[batch.partition], len(batch.buf)
+		t.sizes[batch.partition] += int64(batch.bytes)
+		binary.BigEndian.PutUint32(batch.buf, crc32.Checksum(batch.buf[4:], castagnoli))
+		batch.pendingWrites.Store(int32(b.replicas))
 		for _, queue := range queues[1:] {
-			queue <- b
+			queue <- batch
 		}
-		write(0, b)
+		write(0, batch)
 	}
 
-	var open *limitBatch
+	var current *baselineBatch
 	for p, value := range j.records() {
-		if open != nil && (j.Waits || p != open.partition || len(open.buf)+len(value) > limitBytes) {
-			send(open)
-			open = nil
+		if current != nil && (j.Synchronous || p != current.partition || len(current.buf)+len(value) > baselineBatchBytes) {
+			send(current)
+			current = nil
 		}
-		if open == nil {
-			open = <-free // with Waits: the one before it is acknowledged
-			open.partition, open.buf = p, append(open.buf[:0], 0, 0, 0, 0)
+		if current == nil {
+			current = <-free // In a synchronous job, this waits until the previous batch is written.
+			current.partition, current.buf = p, append(current.buf[:0], 0, 0, 0, 0)
 		}
-		open.buf = binary.BigEndian.AppendUint32(open.buf, uint32(len(value)))
-		open.buf = append(open.buf, value...)
+		current.buf = binary.BigEndian.AppendUint32(current.buf, uint32(len(value)))
+		current.buf = append(current.buf, value...)
 	}
-	send(open)
-	for range flights {
+	send(current)
+	for range maxInFlight {
 		<-free
 	}
 	for _, queue := range queues[1:] {
@@ -145,26 +147,26 @@ func (l *limit) produce(ctx context.Context, j *job) error {
 	return context.Cause(ctx)
 }
 
-func (l *limit) consume(ctx context.Context, j *job) error {
-	t := l.topics[j.topic]
-	buf := make([]byte, limitBytes+8+j.Bytes)
+func (b *baseline) consume(ctx context.Context, j *job) error {
+	t := b.topics[j.topic]
+	buf := make([]byte, baselineBatchBytes+8+j.ValueBytes)
 	for {
-		var s limitSpan
+		var loc batchLocation
 		select {
-		case s = <-t.written:
+		case loc = <-t.written:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		batch := buf[:s.bytes]
-		if _, err := t.files[s.partition][0].ReadAt(batch, s.pos); err != nil {
+		batch := buf[:loc.bytes]
+		if _, err := t.files[loc.partition][0].ReadAt(batch, loc.pos); err != nil {
 			return err
 		}
 		if binary.BigEndian.Uint32(batch) != crc32.Checksum(batch[4:], castagnoli) {
-			return fmt.Errorf("partition %d: the batch at byte %d is damaged", s.partition, s.pos)
+			return fmt.Errorf("partition %d: the batch at byte %d is damaged", loc.partition, loc.pos)
 		}
 		for rest := batch[4:]; len(rest) > 0; {
 			end := 4 + binary.BigEndian.Uint32(rest)
-			if done, err := j.got(s.partition, rest[4:end]); done || err != nil {
+			if done, err := j.verify(loc.partition, rest[4:end]); done || err != nil {
 				return err
 			}
 			rest = rest[end:]
@@ -172,21 +174,21 @@ func (l *limit) consume(ctx context.Context, j *job) error {
 	}
 }
 
-func (l *limit) drop(_ context.Context, topic string) error {
+func (b *baseline) deleteTopic(_ context.Context, topic string) error {
 	var errs []error
-	for _, copies := range l.topics[topic].files {
-		for _, f := range copies {
+	for _, files := range b.topics[topic].files {
+		for _, f := range files {
 			errs = append(errs, f.Close(), os.Remove(f.Name()))
 		}
 	}
-	delete(l.topics, topic)
+	delete(b.topics, topic)
 	return errors.Join(errs...)
 }
 
-func (l *limit) stop() error {
-	for _, t := range l.topics {
-		for _, copies := range t.files {
-			for _, f := range copies {
+func (b *baseline) stop() error {
+	for _, t := range b.topics {
+		for _, files := range t.files {
+			for _, f := range files {
 				f.Close()
 			}
 		}

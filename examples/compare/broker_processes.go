@@ -12,48 +12,49 @@ import (
 	"time"
 )
 
-// servers are the brokers of a contestant that speaks Kafka's protocol. Each broker is a process of its
-// own on the loopback interface, so that its memory and processor time can be told from those of the client.
-type servers struct {
-	franz
-	ports []int // one for clients of each broker, and then one for the other brokers
-	all   []*process
+// brokerProcesses manages the brokers of a contestant that speaks the Kafka protocol. Each broker
+// runs as a separate process on the loopback interface, so that its memory and CPU time can be
+// measured separately from the client's.
+type brokerProcesses struct {
+	kafkaClient
+	ports     []int // the client ports of all brokers, followed by their inter-broker ports
+	processes []*brokerProcess
 }
 
-// A process is one broker.
-type process struct {
+// A brokerProcess is the child process of one broker.
+type brokerProcess struct {
 	cmd    *exec.Cmd
-	output bytes.Buffer // read it only after the process has ended
-	ended  chan struct{}
+	output bytes.Buffer // safe to read only after the process has exited
+	exited chan struct{}
 }
 
-func newServers(copies int) (*servers, error) {
-	ports, err := freePorts(2 * copies)
+func newBrokerProcesses(replicas int) (*brokerProcesses, error) {
+	ports, err := freePorts(2 * replicas)
 	if err != nil {
 		return nil, err
 	}
-	s := &servers{ports: ports}
-	for _, port := range ports[:copies] {
+	s := &brokerProcesses{ports: ports}
+	for _, port := range ports[:replicas] {
 		s.addrs = append(s.addrs, fmt.Sprint("127.0.0.1:", port))
 	}
 	return s, nil
 }
 
-// launch starts the processes, and waits until all of them accept connections.
-func (s *servers) launch(ctx context.Context, cmds []*exec.Cmd) error {
+// launch starts the processes and waits until all of them accept connections.
+func (s *brokerProcesses) launch(ctx context.Context, cmds []*exec.Cmd) error {
 	for _, cmd := range cmds {
-		p := &process{cmd: cmd, ended: make(chan struct{})}
+		p := &brokerProcess{cmd: cmd, exited: make(chan struct{})}
 		cmd.Stdout, cmd.Stderr = &p.output, &p.output
 		if err := cmd.Start(); err != nil {
 			return err
 		}
-		s.all = append(s.all, p)
+		s.processes = append(s.processes, p)
 		go func() {
-			defer close(p.ended)
+			defer close(p.exited)
 			_ = cmd.Wait()
 		}()
 	}
-	for i, p := range s.all {
+	for i, p := range s.processes {
 		for {
 			conn, err := net.Dial("tcp", s.addrs[i])
 			if err == nil {
@@ -62,7 +63,7 @@ func (s *servers) launch(ctx context.Context, cmds []*exec.Cmd) error {
 			}
 			select {
 			case <-time.After(5 * time.Millisecond):
-			case <-p.ended:
+			case <-p.exited:
 				return fmt.Errorf("broker %d ended at its start:\n%s", i+1, &p.output)
 			case <-ctx.Done():
 				return ctx.Err()
@@ -72,42 +73,43 @@ func (s *servers) launch(ctx context.Context, cmds []*exec.Cmd) error {
 	return nil
 }
 
-// pids returns the process ids of the brokers. The harness measures the memory and processor time of these processes.
-func (s *servers) pids() []int {
-	ids := make([]int, len(s.all))
-	for i, p := range s.all {
+// pids returns the process IDs of the brokers, whose memory and CPU time the harness measures.
+func (s *brokerProcesses) pids() []int {
+	ids := make([]int, len(s.processes))
+	for i, p := range s.processes {
 		ids[i] = p.cmd.Process.Pid
 	}
 	return ids
 }
 
-// stop does not wait for an orderly end, because the data is deleted afterwards. A broker with a profile
-// needs the time to write it.
-func (s *servers) stop() error {
+// stop kills the brokers without a graceful shutdown, because their data is deleted afterwards.
+// With -cpuprofile, it first interrupts each broker and gives it time to write its profile.
+func (s *brokerProcesses) stop() error {
 	var errs []error
-	for _, p := range s.all {
+	for _, p := range s.processes {
 		if *cpuProfile != "" {
 			_ = p.cmd.Process.Signal(os.Interrupt)
 			select {
-			case <-p.ended:
+			case <-p.exited:
 			case <-time.After(10 * time.Second):
 			}
 		}
 		if err := p.cmd.Process.Kill(); !errors.Is(err, os.ErrProcessDone) {
 			errs = append(errs, err)
 		}
-		<-p.ended
+		<-p.exited
 	}
 	return errors.Join(errs...)
 }
 
-// again returns the command that starts this program for broker number id, from 1 on. See serve.
-func (s *servers) again(dir string, id int) (*exec.Cmd, error) {
+// brokerCommand returns a command that runs this program as the broker with the given ID, starting
+// at 1. See serveBroker.
+func (s *brokerProcesses) brokerCommand(dir string, id int) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"-contestant", *only, "-serve", strconv.Itoa(id), "-dir", dir}
+	args := []string{"-contestant", *contestantName, "-serve", strconv.Itoa(id), "-dir", dir}
 	if *cpuProfile != "" {
 		args = append(args, "-cpuprofile", fmt.Sprint(*cpuProfile, ".broker", id))
 	}

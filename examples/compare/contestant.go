@@ -12,117 +12,123 @@ import (
 	"time"
 )
 
-// A contestant stores records and reads them back. All contestants get the same jobs. The harness
-// calls start once, and then create, and produce beside consume, for each job.
+// A contestant is a system under test. All contestants run the same jobs. The harness calls start
+// once. For each job, it then calls createTopic, followed by produce and consume, usually
+// concurrently.
 type contestant interface {
 	// start starts the brokers in an empty directory.
 	start(ctx context.Context) error
-	// create makes the job's topic.
-	create(ctx context.Context, j *job) error
-	// produce sends each of the job's records, and returns when all are acknowledged.
+	// createTopic creates the job's topic.
+	createTopic(ctx context.Context, j *job) error
+	// produce sends the job's records and returns once all are acknowledged.
 	produce(ctx context.Context, j *job) error
-	// consume reads the topic from its start, and passes each record to the job's got method.
+	// consume reads the topic from the beginning and passes each record to j.verify.
 	consume(ctx context.Context, j *job) error
-	// stop ends all that start has started.
+	// stop stops the brokers and releases their resources.
 	stop() error
 }
 
-// All contestants that have such settings get these. NATS has neither.
+// Producer settings for every contestant that supports them. NATS supports neither.
 const (
-	batchBytes  = 512 << 10 // of the largest batch
-	bufferBytes = 32 << 20  // of records that wait for their acknowledgement
+	batchBytes  = 512 << 10 // maximum size of a batch
+	bufferBytes = 32 << 20  // maximum total size of unacknowledged records
 )
 
-// A row is one line of the table: how many records of which size, and how they are sent.
-type row struct {
-	Name       string
-	Records    int
-	Bytes      int // of a record's value; there are no keys
-	Partitions int
-	Copies     int
-	Waits      bool // the producer waits for each acknowledgement before it sends the next record
-	Apart      bool // the consumer begins when all records are acknowledged, and there is a figure for each of the two
+// A workload specifies how many records of what size are sent, and how. It corresponds to a row of
+// the results table.
+type workload struct {
+	Name           string
+	Records        int
+	ValueBytes     int // size of each value; records have no keys
+	Partitions     int
+	Replicas       int
+	Synchronous    bool // the producer waits for each acknowledgement before it sends the next record
+	SeparatePhases bool // the consumer starts after the producer has finished, and each is timed separately
 }
 
-// A job is a row that a contestant works on.
+// A job is one run of a workload on one contestant.
 type job struct {
-	row
-	topic  string
-	values [][]byte
-	opens  bool            // only the first record of each partition is sent
-	sent   []int           // for each partition
-	next   []int           // for each partition, the place of the next record to read
-	left   atomic.Int64    // records that are still to be read
-	waits  []time.Duration // for each acknowledgement, if the producer waits for it
+	workload
+	topic        string
+	values       [][]byte
+	priming      bool            // if set, records yields only one record per partition
+	sent         []int           // number of records sent, per partition
+	nextToRead   []int           // index of the next expected record, per partition
+	unread       atomic.Int64    // number of records still to be read
+	ackLatencies []time.Duration // latency of each send, if the workload is synchronous
 }
 
-// distinct is the number of different values in a job.
-const distinct = 1021
+// distinctValues is the number of different record values in a job.
+const distinctValues = 1021
 
-func newJob(r row, topic string) *job {
-	j := &job{row: r, topic: topic, sent: make([]int, r.Partitions), next: make([]int, r.Partitions), values: make([][]byte, distinct)}
-	j.left.Store(int64(r.Records))
-	dice := rand.NewChaCha8([32]byte{})
+func newJob(w workload, topic string) *job {
+	j := &job{workload: w, topic: topic, sent: make([]int, w.Partitions), nextToRead: make([]int, w.Partitions), values: make([][]byte, distinctValues)}
+	j.unread.Store(int64(w.Records))
+	random := rand.NewChaCha8([32]byte{})
 	for i := range j.values {
-		j.values[i] = make([]byte, r.Bytes)
-		_, _ = dice.Read(j.values[i])
+		j.values[i] = make([]byte, w.ValueBytes)
+		_, _ = random.Read(j.values[i])
 		binary.BigEndian.PutUint32(j.values[i], uint32(i))
 	}
 	return j
 }
 
-// value returns the value of a partition's record number n.
+// value returns the value of the n-th record of a partition.
 func (j *job) value(partition, n int) []byte {
-	return j.values[(partition*7+n)%distinct]
+	return j.values[(partition*7+n)%distinctValues]
 }
 
-// records returns each record's partition and value, in the order in which they are sent.
-// A partition gets 64 KiB of records, then the next partition gets as many.
+// records yields the partition and value of each record, in send order. It moves on to the next
+// partition after every 64 KiB.
 func (j *job) records() iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
-		sent, records, run := j.sent, j.Records, max(1, 64<<10/j.Bytes)
-		if j.opens {
-			records, run = j.Partitions, 1
+		sent, records, runLength := j.sent, j.Records, max(1, 64<<10/j.ValueBytes)
+		if j.priming {
+			records, runLength = j.Partitions, 1
 		}
 		for i := range records {
-			p := i / run % j.Partitions
+			p := i / runLength % j.Partitions
 			var began time.Time
-			if j.Waits { // otherwise the clock would take a tenth of the time
+			// Time only synchronous sends: reading the clock would take a tenth of an
+			// asynchronous run.
+			if j.Synchronous {
 				began = time.Now()
 			}
 			if !yield(p, j.value(p, sent[p])) {
 				return
 			}
-			if j.Waits {
-				j.waits = append(j.waits, time.Since(began))
+			if j.Synchronous {
+				j.ackLatencies = append(j.ackLatencies, time.Since(began))
 			}
 			sent[p]++
 		}
 	}
 }
 
-// open sends one record to each partition, because the first one may have to create files.
-func (j *job) open(ctx context.Context, c contestant) error {
-	j.opens = true
+// primePartitions sends one record to each partition before timing starts, because the first write
+// may have to create files.
+func (j *job) primePartitions(ctx context.Context, c contestant) error {
+	j.priming = true
 	err := c.produce(ctx, j)
-	j.opens, j.waits = false, nil
-	j.left.Add(int64(j.Partitions))
+	j.priming, j.ackLatencies = false, nil
+	j.unread.Add(int64(j.Partitions))
 	return err
 }
 
-// slow returns the 99th percentile of the time until an acknowledgement, in ms.
-func (j *job) slow() float64 {
-	slices.Sort(j.waits)
-	return float64(j.waits[len(j.waits)*99/100]) / float64(time.Millisecond)
+// p99AckMillis returns the 99th percentile of the acknowledgement latency, in milliseconds.
+func (j *job) p99AckMillis() float64 {
+	slices.Sort(j.ackLatencies)
+	return float64(j.ackLatencies[len(j.ackLatencies)*99/100]) / float64(time.Millisecond)
 }
 
-// got checks that a record is the next one of its partition, byte for byte. It returns true when
-// the job is complete. Calls for different partitions may overlap.
-func (j *job) got(partition int, value []byte) (done bool, err error) {
-	n := j.next[partition]
+// verify checks that value is exactly the next expected record of the partition, and reports
+// whether all of the job's records have been read. It may be called concurrently for different
+// partitions.
+func (j *job) verify(partition int, value []byte) (done bool, err error) {
+	n := j.nextToRead[partition]
 	if !bytes.Equal(value, j.value(partition, n)) {
 		return false, fmt.Errorf("partition %d: record %d is missing, out of order or damaged", partition, n)
 	}
-	j.next[partition]++
-	return j.left.Add(-1) == 0, nil
+	j.nextToRead[partition]++
+	return j.unread.Add(-1) == 0, nil
 }

@@ -8,16 +8,17 @@ import (
 	"time"
 )
 
-// A usage is processor time: that of this program, and that of the brokers in processes of their own.
-type usage struct {
+// A cpuUsage holds the CPU time consumed by this process and by separate broker processes.
+type cpuUsage struct {
 	self, brokers time.Duration
 }
 
-// usageOf adds up the processor time so far. It returns false if this system does not tell that of the brokers.
-func usageOf(pids []int) (u usage, ok bool) {
-	u.self = processorTime()
+// readCPUUsage returns the CPU time consumed so far by this process and by the brokers with the
+// given process IDs. It returns false if any of these times is unavailable.
+func readCPUUsage(pids []int) (u cpuUsage, ok bool) {
+	u.self = cpuTime()
 	for _, pid := range pids {
-		t := processorTimeOf(pid)
+		t := processCPUTime(pid)
 		if t == 0 {
 			return u, false
 		}
@@ -26,10 +27,12 @@ func usageOf(pids []int) (u usage, ok bool) {
 	return u, u.self > 0
 }
 
-// processorTimeOf returns the processor time of another process, in steps of 10 ms; 0: not known on this system.
-func processorTimeOf(pid int) time.Duration {
+// processCPUTime returns the CPU time of another process, at a resolution of 10 ms, or 0 if it is
+// unavailable.
+func processCPUTime(pid int) time.Duration {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])) // the name may have spaces
+	// Skip the command name, which may contain spaces.
+	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	if len(fields) < 13 {
 		return 0
 	}

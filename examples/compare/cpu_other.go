@@ -4,5 +4,6 @@ package main
 
 import "time"
 
-// processorTime returns 0, because this system has no getrusage. The growth table is then empty.
-func processorTime() time.Duration { return 0 }
+// cpuTime returns 0, because this platform has no getrusage. The tables then show no CPU
+// measurements.
+func cpuTime() time.Duration { return 0 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// processorTime returns the time that this process has had of all processors.
-func processorTime() time.Duration {
+// cpuTime returns the user and system CPU time that this process has consumed.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
 		return 0

@@ -16,37 +16,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// A goServers runs Samsa's listener or kfake. Each broker is a process of this program, with the flag -serve.
-type goServers struct {
-	*servers
+// goBrokers is the contestant for Samsa's Kafka listener and for kfake. Each broker is a child
+// process that runs this program with -serve.
+type goBrokers struct {
+	*brokerProcesses
 	dir string
 }
 
-func newGoServers(_ context.Context, dir string, copies int) (contestant, error) {
-	s, err := newServers(copies)
+func newGoBrokers(_ context.Context, dir string, replicas int) (contestant, error) {
+	s, err := newBrokerProcesses(replicas)
 	if err != nil {
 		return nil, err
 	}
-	if *only == "listener" {
-		s.config = map[string]*string{"samsa.durability": new("unsynced")} // because no other contestant waits for an fsync
+	if *contestantName == "listener" {
+		// Acknowledge without fsync, like the other contestants.
+		s.topicConfig = map[string]*string{"samsa.durability": new("unsynced")}
 	}
-	return &goServers{s, dir}, nil
+	return &goBrokers{s, dir}, nil
 }
 
-func (g *goServers) start(ctx context.Context) error {
+func (g *goBrokers) start(ctx context.Context) error {
 	cmds := make([]*exec.Cmd, len(g.addrs))
 	for i := range cmds {
 		var err error
-		if cmds[i], err = g.again(g.dir, i+1); err != nil {
+		if cmds[i], err = g.brokerCommand(g.dir, i+1); err != nil {
 			return err
 		}
 	}
 	return g.launch(ctx, cmds)
 }
 
-// serve runs one broker until ctx ends. The arguments are the ports of all brokers: those for clients, and then
-// those for one another.
-func serve(ctx context.Context, id int, args []string) error {
+// serveBroker runs one broker until ctx is done. The args list the client ports of all brokers,
+// followed by their inter-broker ports.
+func serveBroker(ctx context.Context, id int, args []string) error {
 	var ports []int
 	for _, arg := range args {
 		port, err := strconv.Atoi(arg)
@@ -55,14 +57,14 @@ func serve(ctx context.Context, id int, args []string) error {
 		}
 		ports = append(ports, port)
 	}
-	copies := len(ports) / 2
-	if id > copies {
+	replicas := len(ports) / 2
+	if id > replicas {
 		return fmt.Errorf("-serve %d needs %d ports", id, 2*id)
 	}
-	dir := filepath.Join(*directory, fmt.Sprint("broker", id))
+	dir := filepath.Join(*baseDir, fmt.Sprint("broker", id))
 	stop, err := map[string]func(context.Context, string, int, []int, []int) (func() error, error){
-		"listener": serveSamsa, "kfake": serveFake,
-	}[*only](ctx, dir, id, ports[:copies], ports[copies:])
+		"listener": serveSamsa, "kfake": serveKfake,
+	}[*contestantName](ctx, dir, id, ports[:replicas], ports[replicas:])
 	if err != nil {
 		return err
 	}
@@ -70,13 +72,13 @@ func serve(ctx context.Context, id int, args []string) error {
 	return stop()
 }
 
-// serveSamsa runs a broker of Samsa, and its listener for Kafka's clients.
-func serveSamsa(ctx context.Context, dir string, id int, clients, brokers []int) (stop func() error, err error) {
+// serveSamsa starts a Samsa broker and its Kafka listener.
+func serveSamsa(ctx context.Context, dir string, id int, clientPorts, brokerPorts []int) (stop func() error, err error) {
 	var voters []samsa.Voter
 	peers := make(map[samsa.BrokerID]string)
-	for i, port := range brokers {
+	for i, port := range brokerPorts {
 		voters = append(voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: fmt.Sprint("127.0.0.1:", port)})
-		peers[samsa.BrokerID(i+1)] = fmt.Sprint("127.0.0.1:", clients[i])
+		peers[samsa.BrokerID(i+1)] = fmt.Sprint("127.0.0.1:", clientPorts[i])
 	}
 	network, err := tcp.New(tcp.Config{})
 	if err != nil {
@@ -98,12 +100,12 @@ func serveSamsa(ctx context.Context, dir string, id int, clients, brokers []int)
 	return func() error { return errors.Join(listener.Close(), broker.Close()) }, nil
 }
 
-// serveFake runs franz-go's fake Kafka: one broker, with its data on disk.
-func serveFake(_ context.Context, dir string, _ int, clients, _ []int) (stop func() error, err error) {
+// serveKfake starts franz-go's fake Kafka as a single broker that stores its data on disk.
+func serveKfake(_ context.Context, dir string, _ int, clientPorts, _ []int) (stop func() error, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(clients...), kfake.DataDir(dir))
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(clientPorts...), kfake.DataDir(dir))
 	if err != nil {
 		return nil, err
 	}

@@ -13,30 +13,32 @@ import (
 
 const growthName = "growth"
 
-// sizes are the columns of the growth table.
-var sizes = []int{1, 10, 100, 1000}
+// growthSizes are the columns of the growth table.
+var growthSizes = []int{1, 10, 100, 1000}
 
-// A grower prepares a broker for one size. It returns a function that sends one record and reads it, and
-// how many deliveries that is.
-type grower func(ctx context.Context, client *samsa.Client, n int) (one func(context.Context) error, deliveries int, err error)
+// A growthSetup prepares a broker for size n. It returns a function that sends and consumes one
+// record, and the number of consumers to which each such record is delivered.
+type growthSetup func(ctx context.Context, client *samsa.Client, n int) (roundTrip func(context.Context) error, deliveries int, err error)
 
-// growths are the rows of the growth table. The processor time of a delivery should stay the same in each
-// row. If it grows, something in Samsa takes more time than its work.
-var growths = []struct {
+// growthCases are the rows of the growth table, which shows how Samsa scales. The CPU time per
+// delivery should be constant within a row. If it is not, some operation's cost depends on that
+// row's size parameter.
+var growthCases = []struct {
 	name   string
-	onDisk bool // otherwise in memory, because new files cost more than all that is measured here
-	grow   grower
+	onDisk bool // if false, use memory, because creating files would dominate the measurement
+	setUp  growthSetup
 }{
-	{"partitions of one consumer", false, growPartitions},
-	{"groups that read each record", false, growGroups},
-	{"producers that take turns", false, growProducers},
-	{"thousands of older records", true, growHistory},
+	{"partitions of one consumer", false, setUpPartitions},
+	{"groups that read each record", false, setUpGroups},
+	{"producers that take turns", false, setUpProducers},
+	{"thousands of older records", true, setUpHistory},
 }
 
-// growth measures the processor time of producer, broker and consumer together, one record at a time.
-func growth(ctx context.Context, dir string, report func(line string, value float64)) error {
-	for _, g := range growths {
-		for _, n := range sizes {
+// measureGrowth measures the combined CPU time of producer, broker and consumer for every case and
+// size, sending one record at a time.
+func measureGrowth(ctx context.Context, dir string, report func(label string, value float64)) error {
+	for _, g := range growthCases {
+		for _, n := range growthSizes {
 			if *short && n > 10 {
 				break
 			}
@@ -44,27 +46,29 @@ func growth(ctx context.Context, dir string, report func(line string, value floa
 			if g.onDisk {
 				cfg.Dir = filepath.Join(dir, fmt.Sprint(n))
 			}
-			micros, err := processorPerRecord(ctx, cfg, g.grow, n)
+			micros, err := cpuPerDelivery(ctx, cfg, g.setUp, n)
 			if err != nil {
 				return fmt.Errorf("%d %s: %w", n, g.name, err)
 			}
-			report(growthLine(g.name, n), micros)
+			report(growthLabel(g.name, n), micros)
 		}
 	}
 	return nil
 }
 
-func growthLine(name string, n int) string { return fmt.Sprintf("%d %s", n, name) }
+func growthLabel(name string, n int) string { return fmt.Sprintf("%d %s", n, name) }
 
-func processorPerRecord(ctx context.Context, cfg samsa.Config, grow grower, n int) (micros float64, err error) {
+// cpuPerDelivery runs one case at size n on a new broker, and returns the CPU time per delivery in
+// microseconds.
+func cpuPerDelivery(ctx context.Context, cfg samsa.Config, setUp growthSetup, n int) (micros float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	broker, err := samsa.Open(ctx, cfg)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = broker.Close() }() // and the producers and consumers of its client
-	one, deliveries, err := grow(ctx, broker.Client(), n)
+	defer func() { _ = broker.Close() }() // This also closes the producers and consumers.
+	roundTrip, deliveries, err := setUp(ctx, broker.Client(), n)
 	if err != nil {
 		return 0, err
 	}
@@ -72,43 +76,44 @@ func processorPerRecord(ctx context.Context, cfg samsa.Config, grow grower, n in
 	if *short {
 		records = 10
 	}
-	began := processorTime()
+	began := cpuTime()
 	for range records {
-		if err := one(ctx); err != nil {
+		if err := roundTrip(ctx); err != nil {
 			return 0, err
 		}
 	}
-	return float64((processorTime() - began).Nanoseconds()) / 1e3 / float64(records*deliveries), nil
+	return float64((cpuTime() - began).Nanoseconds()) / 1e3 / float64(records*deliveries), nil
 }
 
-// A way is a producer and the consumers that get its records.
-type way struct {
+// A pipeline holds the producers and consumers of one topic.
+type pipeline struct {
 	producers []*samsa.Producer
 	consumers []*samsa.Consumer
 }
 
-// openWay makes a topic, with a consumer of all partitions if groups is 0.
-func openWay(ctx context.Context, client *samsa.Client, partitions, groups, producers int) (*way, error) {
+// newPipeline creates a topic, its producers, and one consumer per group. If groups is 0, it
+// creates a single groupless consumer of all partitions.
+func newPipeline(ctx context.Context, client *samsa.Client, partitions, groups, producers int) (*pipeline, error) {
 	err := client.CreateTopic(ctx, samsa.TopicConfig{
 		Name: "t", Partitions: partitions, Durability: samsa.Unsynced, SegmentBytes: 1 << 20,
 	})
 	if err != nil {
 		return nil, err
 	}
-	w := &way{}
+	pipe := &pipeline{}
 	for range producers {
 		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 		if err != nil {
 			return nil, err
 		}
-		w.producers = append(w.producers, producer)
+		pipe.producers = append(pipe.producers, producer)
 	}
 	configs := []samsa.ConsumerConfig{{Partitions: partitionsOf("t", partitions)}}
 	if groups > 0 {
 		configs = nil
 	}
 	for i := range groups {
-		// Manual, because commits come once a second, and not with each record.
+		// Disable automatic commits, whose cost is per second rather than per record.
 		configs = append(configs, samsa.ConsumerConfig{Group: fmt.Sprint("group", i), Topics: []string{"t"}, Manual: true})
 	}
 	for _, cfg := range configs {
@@ -116,22 +121,22 @@ func openWay(ctx context.Context, client *samsa.Client, partitions, groups, prod
 		if err != nil {
 			return nil, err
 		}
-		w.consumers = append(w.consumers, consumer)
+		pipe.consumers = append(pipe.consumers, consumer)
 	}
-	return w, nil
+	return pipe, nil
 }
 
 var hundredBytes = make([]byte, 100)
 
-// pass sends a record, and reads it with each consumer.
-func (w *way) pass(ctx context.Context, producer, partition int) error {
-	sent, err := w.producers[producer].Send(ctx, samsa.Record{
+// roundTrip sends one record and reads it with every consumer.
+func (pipe *pipeline) roundTrip(ctx context.Context, producer, partition int) error {
+	sent, err := pipe.producers[producer].Send(ctx, samsa.Record{
 		Topic: "t", Partition: samsa.PartitionID(partition), Value: hundredBytes,
 	})
 	if err != nil {
 		return err
 	}
-	for _, consumer := range w.consumers {
+	for _, consumer := range pipe.consumers {
 		got, err := consumer.Poll(ctx, 1)
 		if err != nil {
 			return err
@@ -144,71 +149,73 @@ func (w *way) pass(ctx context.Context, producer, partition int) error {
 	return nil
 }
 
-func growPartitions(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	w, err := openWay(ctx, client, n, 0, 1)
+func setUpPartitions(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
+	pipe, err := newPipeline(ctx, client, n, 0, 1)
 	for p := 0; p < n && err == nil; p++ {
-		err = w.pass(ctx, 0, p) // the first record of a partition costs more
+		err = pipe.roundTrip(ctx, 0, p) // A partition's first record costs more, so send it before measuring.
 	}
-	return func(ctx context.Context) error { return w.pass(ctx, 0, rand.IntN(n)) }, 1, err
+	return func(ctx context.Context) error { return pipe.roundTrip(ctx, 0, rand.IntN(n)) }, 1, err
 }
 
-func growGroups(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	w, err := openWay(ctx, client, 1, n, 1)
+func setUpGroups(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
+	pipe, err := newPipeline(ctx, client, 1, n, 1)
 	if err == nil {
-		err = w.pass(ctx, 0, 0) // all groups have their partition now
+		err = pipe.roundTrip(ctx, 0, 0) // Wait until every group has been assigned the partition.
 	}
-	return func(ctx context.Context) error { return w.pass(ctx, 0, 0) }, n, err
+	return func(ctx context.Context) error { return pipe.roundTrip(ctx, 0, 0) }, n, err
 }
 
-func growProducers(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	w, err := openWay(ctx, client, 1, 0, n)
+func setUpProducers(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
+	pipe, err := newPipeline(ctx, client, 1, 0, n)
 	for i := 0; i < n && err == nil; i++ {
-		err = w.pass(ctx, i, 0)
+		err = pipe.roundTrip(ctx, i, 0)
 	}
 	turn := 0
 	return func(ctx context.Context) error {
 		turn++
-		return w.pass(ctx, turn%n, 0)
+		return pipe.roundTrip(ctx, turn%n, 0)
 	}, 1, err
 }
 
-// growHistory reads the old records first, so that the consumer stands at the end.
-func growHistory(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	w, err := openWay(ctx, client, 1, 0, 1)
+// setUpHistory writes n thousand records and consumes them, so that the consumer is at the end of
+// the log when the measurement starts.
+func setUpHistory(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
+	pipe, err := newPipeline(ctx, client, 1, 0, 1)
 	if err != nil {
 		return nil, 0, err
 	}
 	for range n * 1000 {
-		w.producers[0].SendAsync(ctx, samsa.Record{Topic: "t", Value: hundredBytes}, nil)
+		pipe.producers[0].SendAsync(ctx, samsa.Record{Topic: "t", Value: hundredBytes}, nil)
 	}
-	if err := w.producers[0].Flush(ctx); err != nil {
+	if err := pipe.producers[0].Flush(ctx); err != nil {
 		return nil, 0, err
 	}
 	for left := n * 1000; left > 0; {
-		got, err := w.consumers[0].Poll(ctx, left)
+		got, err := pipe.consumers[0].Poll(ctx, left)
 		if err != nil {
 			return nil, 0, err
 		}
 		left -= len(got)
 	}
-	return func(ctx context.Context) error { return w.pass(ctx, 0, 0) }, 1, nil
+	return func(ctx context.Context) error { return pipe.roundTrip(ctx, 0, 0) }, 1, nil
 }
 
-// growthTable returns the medians, and how many times as much a delivery takes at the end of its row.
-func (f figures) growthTable() string {
+// growthTable formats the growth measurements as a Markdown table. Each row has the median for each
+// size, and the ratio of the last median to the first.
+func (rs resultSet) growthTable() string {
 	var b strings.Builder
 	b.WriteString("Processor time of Samsa for one record, sent and read one at a time, in µs. " +
 		"It should stay the same within a row.\n\n| |")
-	for _, n := range sizes {
+	for _, n := range growthSizes {
 		fmt.Fprintf(&b, " %d |", n)
 	}
-	fmt.Fprintf(&b, " last / first |\n|---|%s---|\n", strings.Repeat("---|", len(sizes)))
-	for _, g := range growths {
+	fmt.Fprintf(&b, " last / first |\n|---|%s---|\n", strings.Repeat("---|", len(growthSizes)))
+	for _, g := range growthCases {
 		fmt.Fprintf(&b, "| %s |", g.name)
 		var first, last float64
-		for _, n := range sizes {
-			value := f.median(growthLine(g.name, n), growthName)
-			fmt.Fprintf(&b, " %s |", digits3(value))
+		for _, n := range growthSizes {
+			value := rs.median(growthLabel(g.name, n), growthName)
+			fmt.Fprintf(&b, " %s |", formatNumber(value))
 			if value > 0 {
 				last = value
 			}
@@ -216,7 +223,7 @@ func (f figures) growthTable() string {
 				first = value
 			}
 		}
-		fmt.Fprintf(&b, " %s |\n", ratio(last, first))
+		fmt.Fprintf(&b, " %s |\n", formatRatio(last, first))
 	}
 	return b.String()
 }

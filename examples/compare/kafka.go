@@ -14,16 +14,18 @@ import (
 
 const kafkaVersion = "4.4.0"
 
-// A realKafka is one or three brokers, each of which is a controller too.
-type realKafka struct {
-	*servers
-	classPath string
-	configs   []string // files
+// An apacheKafka is an Apache Kafka cluster of one or three brokers, each of which is also a
+// controller.
+type apacheKafka struct {
+	*brokerProcesses
+	classPath   string
+	configFiles []string // path of each broker's configuration file
 }
 
-// newKafka formats the directory of each broker, as an administrator does once, before the first start.
-func newKafka(ctx context.Context, dir string, copies int) (contestant, error) {
-	k := &realKafka{classPath: *classPath}
+// newKafka writes each broker's configuration and formats its storage directory, as an
+// administrator does before the first start.
+func newKafka(ctx context.Context, dir string, replicas int) (contestant, error) {
+	k := &apacheKafka{classPath: *classPath}
 	if k.classPath == "" {
 		var err error
 		if k.classPath, err = findKafka(ctx, *kafkaDir); err != nil {
@@ -31,11 +33,11 @@ func newKafka(ctx context.Context, dir string, copies int) (contestant, error) {
 		}
 	}
 	var err error
-	if k.servers, err = newServers(copies); err != nil {
+	if k.brokerProcesses, err = newBrokerProcesses(replicas); err != nil {
 		return nil, err
 	}
 	var voters []string
-	for i, port := range k.ports[copies:] {
+	for i, port := range k.ports[replicas:] {
 		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i+1, port))
 	}
 	formats, ctx := errgroup.WithContext(ctx)
@@ -47,12 +49,12 @@ listeners=PLAINTEXT://%[3]s,CONTROLLER://127.0.0.1:%[4]d
 controller.listener.names=CONTROLLER
 offsets.topic.replication.factor=%[5]d
 log.dirs=%[6]s
-`, i+1, strings.Join(voters, ","), addr, k.ports[copies+i], copies, filepath.ToSlash(filepath.Join(dir, fmt.Sprint("data", i+1))))
+`, i+1, strings.Join(voters, ","), addr, k.ports[replicas+i], replicas, filepath.ToSlash(filepath.Join(dir, fmt.Sprint("data", i+1))))
 		file := filepath.Join(dir, fmt.Sprintf("server%d.properties", i+1))
 		if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 			return nil, err
 		}
-		k.configs = append(k.configs, file)
+		k.configFiles = append(k.configFiles, file)
 		formats.Go(func() error {
 			format := exec.CommandContext(ctx, "java", "-cp", k.classPath, "kafka.tools.StorageTool",
 				"format", "--cluster-id", "Y29tcGFyZS1zYW1zYS0wMQ", "--config", file)
@@ -65,10 +67,10 @@ log.dirs=%[6]s
 	return k, formats.Wait()
 }
 
-// start uses the flags of Kafka's own start script.
-func (k *realKafka) start(ctx context.Context) error {
+// start launches the brokers with the JVM flags of Kafka's own start script.
+func (k *apacheKafka) start(ctx context.Context) error {
 	var cmds []*exec.Cmd
-	for _, config := range k.configs {
+	for _, config := range k.configFiles {
 		cmds = append(cmds, exec.Command("java", "-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
 			"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent",
 			"-cp", k.classPath, "kafka.Kafka", config))
@@ -76,8 +78,9 @@ func (k *realKafka) start(ctx context.Context) error {
 	return k.launch(ctx, cmds)
 }
 
-// findKafka returns the class path of a Kafka broker. If there is none, the error says why. Without a
-// directory Maven finds it, and downloads it the first time.
+// findKafka returns the class path of the Kafka installation in dir. If dir is empty, it resolves
+// the class path with Maven, which downloads Kafka on first use. The error explains why Kafka is
+// unavailable.
 func findKafka(ctx context.Context, dir string) (string, error) {
 	if _, err := exec.LookPath("java"); err != nil {
 		return "", errors.New("java is not installed")

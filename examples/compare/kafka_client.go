@@ -10,23 +10,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A franz is franz-go's client. Samsa's listener, kfake and Kafka are used through it, over the loopback interface.
-type franz struct {
-	addrs  []string
-	config map[string]*string // of each topic
+// A kafkaClient runs jobs with the franz-go client over the loopback interface. It drives Samsa's
+// Kafka listener, kfake and Apache Kafka.
+type kafkaClient struct {
+	addrs       []string
+	topicConfig map[string]*string // applied to every topic
 }
 
-func (f *franz) client(opts ...kgo.Opt) (*kgo.Client, error) {
+func (f *kafkaClient) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(opts,
 		kgo.SeedBrokers(f.addrs...),
-		kgo.MetadataMinAge(10*time.Millisecond), // so that a new topic is found quickly
+		kgo.MetadataMinAge(10*time.Millisecond), // discover new topics quickly
 	)...)
 }
 
-// create returns when all partitions answer. Kafka answers earlier, and then refuses some of them for a moment.
-// If the client meets that, it waits for seconds, and a row would show this pause alone.
-func (f *franz) create(ctx context.Context, j *job) error {
-	client, err := f.client()
+// createTopic creates the topic and waits until every partition serves requests. Kafka confirms the
+// creation earlier, and then briefly rejects requests for some partitions. A client that hits such
+// an error backs off for seconds, which would dominate the measurement.
+func (f *kafkaClient) createTopic(ctx context.Context, j *job) error {
+	client, err := f.newClient()
 	if err != nil {
 		return err
 	}
@@ -34,8 +36,9 @@ func (f *franz) create(ctx context.Context, j *job) error {
 	admin := kadm.NewClient(client)
 	for created := false; ; {
 		if !created {
-			_, err = admin.CreateTopic(ctx, int32(j.Partitions), int16(j.Copies), f.config, j.topic)
-			if created = err == nil; !created && !errors.Is(err, kerr.InvalidReplicationFactor) { // a new cluster has too few brokers at first
+			_, err = admin.CreateTopic(ctx, int32(j.Partitions), int16(j.Replicas), f.topicConfig, j.topic)
+			// A new cluster has too few brokers at first.
+			if created = err == nil; !created && !errors.Is(err, kerr.InvalidReplicationFactor) {
 				return err
 			}
 		}
@@ -53,15 +56,16 @@ func (f *franz) create(ctx context.Context, j *job) error {
 	}
 }
 
-// produce sends as Samsa's producer does by default: acks=all, idempotent, no linger, no compression.
-func (f *franz) produce(ctx context.Context, j *job) error {
-	client, err := f.client(
+// produce uses the defaults of Samsa's producer: acks=all, idempotence, no linger and no
+// compression.
+func (f *kafkaClient) produce(ctx context.Context, j *job) error {
+	client, err := f.newClient(
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(batchBytes),
 		kgo.MaxBufferedBytes(bufferBytes),
-		kgo.MaxBufferedRecords(bufferBytes), // bytes are the limit, not records
+		kgo.MaxBufferedRecords(bufferBytes), // high enough that only the byte limit applies
 	)
 	if err != nil {
 		return err
@@ -70,22 +74,22 @@ func (f *franz) produce(ctx context.Context, j *job) error {
 	var failed kgo.FirstErrPromise
 	for p, value := range j.records() {
 		rec := &kgo.Record{Topic: j.topic, Partition: int32(p), Value: value}
-		if !j.Waits {
+		if !j.Synchronous {
 			client.Produce(ctx, rec, failed.Promise())
 		} else if err := client.ProduceSync(ctx, rec).FirstErr(); err != nil {
 			return err
 		}
 	}
-	return failed.Err() // waits for all acknowledgements
+	return failed.Err() // Err waits for all acknowledgements.
 }
 
-func (f *franz) consume(ctx context.Context, j *job) error {
+func (f *kafkaClient) consume(ctx context.Context, j *job) error {
 	offsets := make(map[int32]kgo.Offset)
 	for p := range int32(j.Partitions) {
 		offsets[p] = kgo.NewOffset().AtStart()
 	}
-	client, err := f.client(
-		kgo.FetchMaxWait(500*time.Millisecond), // the default of Kafka's own client; here it would be 5 s
+	client, err := f.newClient(
+		kgo.FetchMaxWait(500*time.Millisecond), // the Java client's default; franz-go's is 5 s
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{j.topic: offsets}),
 	)
 	if err != nil {
@@ -98,7 +102,7 @@ func (f *franz) consume(ctx context.Context, j *job) error {
 			return err
 		}
 		for rec := range fetches.RecordsAll() {
-			if done, err := j.got(int(rec.Partition), rec.Value); done || err != nil {
+			if done, err := j.verify(int(rec.Partition), rec.Value); done || err != nil {
 				return err
 			}
 		}

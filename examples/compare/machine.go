@@ -10,16 +10,17 @@ import (
 	"strings"
 )
 
-// machine describes the hardware, the system, the disk of a directory, and the releases in use.
-func machine(dir string) string {
+// describeMachine describes the hardware, the operating system, the file system that holds dir, and
+// the versions of Go and of the compared libraries.
+func describeMachine(dir string) string {
 	parts := []string{fmt.Sprintf("%d processors", runtime.NumCPU())}
-	if model := field("/proc/cpuinfo", "model name"); model != "" {
+	if model := procField("/proc/cpuinfo", "model name"); model != "" {
 		parts[0] += " (" + model + ")"
 	}
-	if kib, err := strconv.Atoi(strings.TrimSuffix(field("/proc/meminfo", "MemTotal"), " kB")); err == nil {
+	if kib, err := strconv.Atoi(strings.TrimSuffix(procField("/proc/meminfo", "MemTotal"), " kB")); err == nil {
 		parts = append(parts, fmt.Sprintf("%.0f GiB of memory", float64(kib)/(1<<20)))
 	}
-	if kind := fileSystem(dir); kind != "" {
+	if kind := fileSystemType(dir); kind != "" {
 		parts = append(parts, kind)
 	}
 	system := runtime.GOOS + "/" + runtime.GOARCH
@@ -38,9 +39,9 @@ func machine(dir string) string {
 	return "Measured on: " + strings.Join(parts, ", ") + "."
 }
 
-// field returns the first value of that name in a file of /proc. It is empty if there is none, as on other
-// systems than Linux.
-func field(file, name string) string {
+// procField returns the first value with the given name in a /proc file. It returns "" if there is
+// none, as on systems other than Linux.
+func procField(file, name string) string {
 	text, _ := os.ReadFile(file)
 	for line := range strings.Lines(string(text)) {
 		if key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) == name {
@@ -50,8 +51,9 @@ func field(file, name string) string {
 	return ""
 }
 
-// fileSystem returns the kind of file system that a directory is on, such as ext4.
-func fileSystem(dir string) (kind string) {
+// fileSystemType returns the type of the file system that holds dir, such as ext4, or "" if it is
+// unknown.
+func fileSystemType(dir string) (kind string) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return ""
@@ -67,10 +69,10 @@ func fileSystem(dir string) (kind string) {
 	return kind
 }
 
-// peakMemory returns the most bytes of memory that a process has had; 0: not known on this system. The
-// field ru_maxrss would not do, because a new process begins with that of its parent.
+// peakMemory returns the peak resident set size of a process in bytes, or 0 if it is unavailable.
+// It does not use ru_maxrss, because a child process inherits that value from its parent.
 func peakMemory(pid int) float64 {
-	kib, err := strconv.Atoi(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), "VmHWM"), " kB"))
+	kib, err := strconv.Atoi(strings.TrimSuffix(procField(fmt.Sprintf("/proc/%d/status", pid), "VmHWM"), " kB"))
 	if err != nil {
 		return 0
 	}

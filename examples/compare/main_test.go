@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestMain lets the test binary be the program, because the program starts itself again.
+// TestMain runs main instead of the tests if COMPARE_AS_PROGRAM is set, because the program starts
+// itself as a child process.
 func TestMain(m *testing.M) {
 	if os.Getenv("COMPARE_AS_PROGRAM") != "" {
 		main()
@@ -16,7 +17,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestShortRunFillsTheTables(t *testing.T) {
+func TestShortRunFillsTables(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-dir", t.TempDir())
 	cmd.Stderr = t.Output()
@@ -24,22 +25,22 @@ func TestShortRunFillsTheTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	missing := map[string]int{ // cells without a figure
-		"| 1 KiB, 12 partitions |":                                 2, // Kafka, and the listener beside it
+	missing := map[string]int{ // expected number of empty cells, keyed by row prefix
+		"| 1 KiB, 12 partitions |":                                 2, // Kafka and the listener/Kafka ratio
 		"| 1 KiB, 12 partitions, one after the other: only read |": 2,
-		"| 1 KiB, 3 partitions, 3 copies |":                        3, // kfake too
+		"| 1 KiB, 3 partitions, 3 copies |":                        3, // also kfake, which does not replicate
 		"| start to the first acknowledged record, ms |":           2,
-		"| " + lineSlow(1) + " |":                                  2,
-		"| " + lineSlow(3) + " |":                                  3,
+		"| " + latencyLabel(1) + " |":                              2,
+		"| " + latencyLabel(3) + " |":                              3,
 		"| start to the first acknowledged record, ms, 3 copies |": 3,
-		"| " + growths[0].name + " |":                              2, // 100 and 1,000
-		"| " + growths[len(growths)-1].name + " |":                 2,
+		"| " + growthCases[0].name + " |":                          2, // -short skips the sizes 100 and 1,000
+		"| " + growthCases[len(growthCases)-1].name + " |":         2,
 	}
 	for line := range strings.Lines(string(out)) {
 		for start, want := range missing {
 			if strings.HasPrefix(line, start) {
 				if got := strings.Count(line, "–"); got != want {
-					t.Errorf("%d cells without a figure, want %d: %s", got, want, line)
+					t.Errorf("%d empty cells, want %d: %s", got, want, line)
 				}
 				delete(missing, start)
 			}
@@ -50,7 +51,7 @@ func TestShortRunFillsTheTables(t *testing.T) {
 	}
 }
 
-func TestPairsFillTheirTable(t *testing.T) {
+func TestPairsRunFillsTable(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-pairs", "1", "-row", "12 partitions", "-dir", t.TempDir())
 	cmd.Stderr = t.Output()
@@ -60,14 +61,14 @@ func TestPairsFillTheirTable(t *testing.T) {
 	}
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	if len(lines) != 4 || !strings.HasPrefix(lines[2], "| 1 KiB, 12 partitions |") || !strings.HasPrefix(lines[3], "| 100 B, 12 partitions |") {
-		t.Errorf("want a head and two rows:\n%s", out)
+		t.Errorf("want a header and two rows:\n%s", out)
 	}
 	if strings.Contains(string(out), "–") {
-		t.Errorf("a figure is missing:\n%s", out)
+		t.Errorf("a cell is empty:\n%s", out)
 	}
 }
 
-func TestUnknownContestant(t *testing.T) {
+func TestUnknownContestantIsRejected(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	out, err := exec.CommandContext(t.Context(), os.Args[0], "-short", "-only", "kfake,kafak").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), `no contestant "kafak"`) {
@@ -75,27 +76,27 @@ func TestUnknownContestant(t *testing.T) {
 	}
 }
 
-func TestJobFindsLostAndSwappedRecords(t *testing.T) {
-	r := row{Records: 3000, Bytes: 100, Partitions: 2}
+func TestJobDetectsLostAndReorderedRecords(t *testing.T) {
+	w := workload{Records: 3000, ValueBytes: 100, Partitions: 2}
 	type sent struct {
 		partition int
 		value     []byte
 	}
 	read := func(change func([]sent) []sent) (done bool, err error) {
-		j := newJob(r, "t")
+		j := newJob(w, "t")
 		var all []sent
 		for p, value := range j.records() {
 			all = append(all, sent{p, value})
 		}
 		for _, rec := range change(all) {
-			if done, err = j.got(rec.partition, rec.value); err != nil {
+			if done, err = j.verify(rec.partition, rec.value); err != nil {
 				return done, err
 			}
 		}
 		return done, nil
 	}
 	if done, err := read(func(all []sent) []sent { return all }); !done || err != nil {
-		t.Errorf("all records in order: done is %v, and the error %v", done, err)
+		t.Errorf("all records in order: done = %v, err = %v", done, err)
 	}
 	if done, _ := read(func(all []sent) []sent { return all[:2999] }); done {
 		t.Error("the job is done without its last record")
@@ -107,16 +108,16 @@ func TestJobFindsLostAndSwappedRecords(t *testing.T) {
 		"moved":    func(all []sent) []sent { all[7].partition = 1; return all },
 	} {
 		if _, err := read(change); err == nil {
-			t.Errorf("a %s record is not noticed", name)
+			t.Errorf("a %s record was not detected", name)
 		}
 	}
 }
 
-func TestNumbersHaveThreeDigits(t *testing.T) {
+func TestFormatNumberKeepsThreeSignificantDigits(t *testing.T) {
 	for value, want := range map[float64]string{
 		0: "–", 0.0123: "0.01", 0.456: "0.46", 1: "1.00", 12.34: "12.3", 999.6: "1,000", 1234: "1,230", 1234567: "1,230,000",
 	} {
-		if got := digits3(value); got != want {
+		if got := formatNumber(value); got != want {
 			t.Errorf("digits3(%v) = %q, want %q", value, got, want)
 		}
 	}

@@ -14,41 +14,42 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// child runs one contestant, and prints each figure as a line of JSON.
-func child(ctx context.Context) (err error) {
-	dir, err := os.MkdirTemp(*directory, "compare-")
+// runContestant is the entry point of a child process. It measures the contestant that -contestant
+// names and prints each measurement as a line of JSON. With -serve, it runs one broker instead.
+func runContestant(ctx context.Context) (err error) {
+	dir, err := os.MkdirTemp(*baseDir, "compare-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	stop, err := profile()
+	stop, err := startCPUProfile()
 	if err != nil {
 		return err
 	}
 	defer stop()
 	out := json.NewEncoder(os.Stdout)
-	if *served > 0 {
-		return serve(ctx, *served, flag.Args())
+	if *serveID > 0 {
+		return serveBroker(ctx, *serveID, flag.Args())
 	}
-	report := func(line string, value float64) { _ = out.Encode(figure{line, *only, value}) }
-	if *only == growthName {
-		return growth(ctx, dir, report)
+	report := func(label string, value float64) { _ = out.Encode(measurement{label, *contestantName, value}) }
+	if *contestantName == growthName {
+		return measureGrowth(ctx, dir, report)
 	}
 	for _, c := range contestants {
-		if c.name == *only && *copies <= c.maxCopies {
-			contestant, err := c.open(ctx, dir, *copies)
+		if c.name == *contestantName && *replicaCount <= c.maxReplicas {
+			contestant, err := c.open(ctx, dir, *replicaCount)
 			if err != nil {
 				return err
 			}
-			err = measure(ctx, contestant, c.warmUp, report)
+			err = measure(ctx, contestant, c.warmUpRecords, report)
 			return errors.Join(err, contestant.stop())
 		}
 	}
-	return fmt.Errorf("there is no contestant %q with %d copies", *only, *copies)
+	return fmt.Errorf("there is no contestant %q with %d copies", *contestantName, *replicaCount)
 }
 
-// profile begins the profile that -cpuprofile asks for. The function that it returns ends it.
-func profile() (stop func(), err error) {
+// startCPUProfile starts profiling if -cpuprofile is set, and returns a function that stops it.
+func startCPUProfile() (stop func(), err error) {
 	if *cpuProfile == "" {
 		return func() {}, nil
 	}
@@ -65,11 +66,12 @@ func profile() (stop func(), err error) {
 	}, nil
 }
 
-// measure starts a contestant, warms it up, and gives it all jobs for its number of copies.
-func measure(ctx context.Context, c contestant, warmUp int, report func(line string, value float64)) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // a contestant that hangs must not stop the others
+// measure starts a contestant, warms it up, and runs every workload whose replica count matches
+// -copies.
+func measure(ctx context.Context, c contestant, warmUp int, report func(label string, value float64)) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // A hung contestant must not block the others.
 	defer cancel()
-	var pids []int // of the brokers, if they are not in this process
+	var pids []int // broker processes; nil if the brokers run in this process
 	began := time.Now()
 	if err := c.start(ctx); err != nil {
 		return fmt.Errorf("start: %w", err)
@@ -77,64 +79,64 @@ func measure(ctx context.Context, c contestant, warmUp int, report func(line str
 	if s, ok := c.(interface{ pids() []int }); ok {
 		pids = s.pids()
 	}
-	first := newJob(row{Records: 1, Bytes: 1 << 10, Partitions: 1, Copies: *copies, Waits: true}, "first")
-	if err := c.create(ctx, first); err != nil {
+	first := newJob(workload{Records: 1, ValueBytes: 1 << 10, Partitions: 1, Replicas: *replicaCount, Synchronous: true}, "first")
+	if err := c.createTopic(ctx, first); err != nil {
 		return fmt.Errorf("create the first topic: %w", err)
 	}
 	if err := c.produce(ctx, first); err != nil {
 		return fmt.Errorf("send the first record: %w", err)
 	}
-	report(lineStart(*copies), float64(time.Since(began))/float64(time.Millisecond))
+	report(startupLabel(*replicaCount), float64(time.Since(began))/float64(time.Millisecond))
 	if err := c.consume(ctx, first); err != nil {
 		return fmt.Errorf("read the first record: %w", err)
 	}
 
-	if *copies > 1 {
+	if *replicaCount > 1 {
 		warmUp /= 2
 	}
 	if *short {
 		warmUp /= 100
 	}
-	const part = 50_000
-	for i := 0; i < warmUp; i += part {
-		r := row{Records: min(part, warmUp), Bytes: 1 << 10, Partitions: 12, Copies: *copies}
-		if _, err := race(ctx, c, newJob(r, fmt.Sprint("warm-up", i))); err != nil {
+	const warmUpJobRecords = 50_000
+	for i := 0; i < warmUp; i += warmUpJobRecords {
+		w := workload{Records: min(warmUpJobRecords, warmUp), ValueBytes: 1 << 10, Partitions: 12, Replicas: *replicaCount}
+		if _, err := runJob(ctx, c, newJob(w, fmt.Sprint("warm-up", i))); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}
 	}
-	for i, r := range rows {
-		if r.Copies != *copies {
+	for i, w := range workloads {
+		if w.Replicas != *replicaCount {
 			continue
 		}
-		warm := r
-		warm.Records = max(r.Records/10, 100)
-		if _, err := race(ctx, c, newJob(warm, fmt.Sprint("warm", i))); err != nil {
-			return fmt.Errorf("%s, first part: %w", r.Name, err)
+		warm := w
+		warm.Records = max(w.Records/10, 100)
+		if _, err := runJob(ctx, c, newJob(warm, fmt.Sprint("warm", i))); err != nil {
+			return fmt.Errorf("%s, first part: %w", w.Name, err)
 		}
 		if *short {
-			r = warm
+			w = warm
 		}
-		j := newJob(r, fmt.Sprint("row", i))
-		before, _ := usageOf(pids)
-		took, err := race(ctx, c, j)
+		j := newJob(w, fmt.Sprint("row", i))
+		before, _ := readCPUUsage(pids)
+		elapsed, err := runJob(ctx, c, j)
 		if err != nil {
-			return fmt.Errorf("%s: %w", r.Name, err)
+			return fmt.Errorf("%s: %w", w.Name, err)
 		}
-		if r.Apart {
-			report(lineSent(r), float64(r.Records)/took.sent.Seconds())
-			report(lineRead(r), float64(r.Records)/(took.all-took.sent).Seconds())
+		if w.SeparatePhases {
+			report(produceLabel(w), float64(w.Records)/elapsed.produce.Seconds())
+			report(consumeLabel(w), float64(w.Records)/(elapsed.total-elapsed.produce).Seconds())
 			continue
 		}
-		report(r.Name, float64(r.Records)/took.all.Seconds())
-		if after, ok := usageOf(pids); ok {
+		report(w.Name, float64(w.Records)/elapsed.total.Seconds())
+		if after, ok := readCPUUsage(pids); ok {
 			brokers := after.brokers - before.brokers
-			report(lineProcessor(r), float64(r.Records)/(after.self-before.self+brokers).Seconds())
+			report(totalCPULabel(w), float64(w.Records)/(after.self-before.self+brokers).Seconds())
 			if brokers > 0 {
-				report(lineBrokers(r), float64(r.Records)/brokers.Seconds())
+				report(brokerCPULabel(w), float64(w.Records)/brokers.Seconds())
 			}
 		}
-		if r.Waits {
-			report(lineSlow(*copies), j.slow())
+		if w.Synchronous {
+			report(latencyLabel(*replicaCount), j.p99AckMillis())
 		}
 	}
 
@@ -146,49 +148,51 @@ func measure(ctx context.Context, c contestant, warmUp int, report func(line str
 		total += peakMemory(pid)
 	}
 	if total > 0 {
-		report(lineMemory(*copies), total/(1<<20))
+		report(memoryLabel(*replicaCount), total/(1<<20))
 	}
 	return nil
 }
 
-// times are how long a job took from the first send on: until the producer had all acknowledgements, and until the
-// consumer had checked the last record too.
-type times struct {
-	sent, all time.Duration
+// jobTimes holds the time from a job's first send until the last acknowledgement (produce), and
+// until the consumer has also verified the last record (total).
+type jobTimes struct {
+	produce, total time.Duration
 }
 
-func race(ctx context.Context, c contestant, j *job) (took times, err error) {
+// runJob creates the job's topic and times its producer and consumer, which run concurrently unless
+// j.SeparatePhases is set.
+func runJob(ctx context.Context, c contestant, j *job) (elapsed jobTimes, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	if err := c.create(ctx, j); err != nil {
-		return took, err
+	if err := c.createTopic(ctx, j); err != nil {
+		return elapsed, err
 	}
-	if err := j.open(ctx, c); err != nil {
-		return took, fmt.Errorf("first record of each partition: %w", err)
+	if err := j.primePartitions(ctx, c); err != nil {
+		return elapsed, fmt.Errorf("first record of each partition: %w", err)
 	}
-	runtime.GC() // so that no job pays for another's garbage
+	runtime.GC() // Do not charge this job for the previous job's garbage.
 	began := time.Now()
-	both, ctx := errgroup.WithContext(ctx)
+	group, ctx := errgroup.WithContext(ctx)
 	sent := make(chan struct{})
-	both.Go(func() error {
+	group.Go(func() error {
 		defer close(sent)
 		err := c.produce(ctx, j)
-		took.sent = time.Since(began)
+		elapsed.produce = time.Since(began)
 		if err != nil {
 			return fmt.Errorf("produce: %w", err)
 		}
 		return nil
 	})
-	both.Go(func() error {
-		if j.Apart {
+	group.Go(func() error {
+		if j.SeparatePhases {
 			<-sent
 		}
 		if err := c.consume(ctx, j); err != nil {
-			return fmt.Errorf("consume, with %d of %d records to read: %w", j.left.Load(), j.Records, err)
+			return fmt.Errorf("consume, with %d of %d records to read: %w", j.unread.Load(), j.Records, err)
 		}
 		return nil
 	})
-	err = both.Wait()
-	took.all = time.Since(began)
-	return took, err
+	err = group.Wait()
+	elapsed.total = time.Since(began)
+	return elapsed, err
 }

@@ -17,20 +17,21 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// natsServers are one or three JetStream servers in this process. The client reaches the first one
-// without a socket. The servers reach one another over the loopback interface. A partition is a stream.
-type natsServers struct {
-	dir     string
-	copies  int
-	servers []*server.Server
-	conn    *nats.Conn
-	js      jetstream.JetStream
+// A natsCluster is one or three JetStream servers in this process. The client connects to the first
+// server in-process, and the servers connect to each other over the loopback interface. Each
+// partition is modeled as a stream.
+type natsCluster struct {
+	dir      string
+	replicas int
+	servers  []*server.Server
+	conn     *nats.Conn
+	js       jetstream.JetStream
 }
 
-func newNATS(dir string, copies int) contestant { return &natsServers{dir: dir, copies: copies} }
+func newNATS(dir string, replicas int) contestant { return &natsCluster{dir: dir, replicas: replicas} }
 
-func (n *natsServers) start(ctx context.Context) error {
-	ports, err := freePorts(n.copies)
+func (n *natsCluster) start(ctx context.Context) error {
+	ports, err := freePorts(n.replicas)
 	if err != nil {
 		return err
 	}
@@ -44,8 +45,8 @@ func (n *natsServers) start(ctx context.Context) error {
 			ServerName: name, DontListen: true, NoLog: true, NoSigs: true,
 			JetStream: true, StoreDir: filepath.Join(n.dir, name),
 		}
-		if n.copies > 1 {
-			opts.DontListen, opts.Host, opts.Port = false, "127.0.0.1", server.RANDOM_PORT // a cluster needs it
+		if n.replicas > 1 {
+			opts.DontListen, opts.Host, opts.Port = false, "127.0.0.1", server.RANDOM_PORT // Clustering requires a listener.
 			opts.Cluster = server.ClusterOpts{Name: "compare", Host: "127.0.0.1", Port: port}
 			opts.Routes = routes
 		}
@@ -61,8 +62,8 @@ func (n *natsServers) start(ctx context.Context) error {
 			return errors.New("a server was not ready within 20 s")
 		}
 	}
-	// A cluster leaves requests unanswered until it has a leader.
-	for n.copies > 1 && !slices.ContainsFunc(n.servers, (*server.Server).JetStreamIsLeader) {
+	// A cluster does not respond to requests until it has elected a leader.
+	for n.replicas > 1 && !slices.ContainsFunc(n.servers, (*server.Server).JetStreamIsLeader) {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-ctx.Done():
@@ -76,34 +77,34 @@ func (n *natsServers) start(ctx context.Context) error {
 	return err
 }
 
-// freePorts returns ports of the loopback interface that nothing uses now.
+// freePorts returns n distinct loopback ports that are currently unused.
 func freePorts(n int) (ports []int, err error) {
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // after the last one was chosen
+		defer l.Close() // Hold each port until all are chosen, so that they differ.
 		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
 	}
 	return ports, nil
 }
 
-func stream(topic string, partition int) string { return fmt.Sprintf("%s-%d", topic, partition) }
+func streamName(topic string, partition int) string { return fmt.Sprintf("%s-%d", topic, partition) }
 
-func (n *natsServers) create(ctx context.Context, j *job) error {
+func (n *natsCluster) createTopic(ctx context.Context, j *job) error {
 	for p := range j.Partitions {
-		name := stream(j.topic, p)
+		name := streamName(j.topic, p)
 		for {
 			attempt, cancel := context.WithTimeout(ctx, time.Second)
 			_, err := n.js.CreateStream(attempt, jetstream.StreamConfig{
-				Name: name, Subjects: []string{name}, Replicas: j.Copies, AllowBatchPublish: true,
+				Name: name, Subjects: []string{name}, Replicas: j.Replicas, AllowBatchPublish: true,
 			})
 			cancel()
 			if err == nil {
 				break
 			}
-			// A new cluster refuses streams until its servers know one another.
+			// A new cluster rejects streams until its servers have discovered each other.
 			select {
 			case <-time.After(10 * time.Millisecond):
 			case <-ctx.Done():
@@ -114,12 +115,12 @@ func (n *natsServers) create(ctx context.Context, j *job) error {
 	return nil
 }
 
-// produce uses the publisher that NATS has for large amounts: one for each stream, with an
-// acknowledgement for many records.
-func (n *natsServers) produce(ctx context.Context, j *job) error {
-	if j.Waits {
+// produce uses one NATS fast publisher per stream, which is designed for bulk loads and
+// acknowledges many records at once. Synchronous jobs use Publish instead.
+func (n *natsCluster) produce(ctx context.Context, j *job) error {
+	if j.Synchronous {
 		for p, value := range j.records() {
-			if _, err := n.js.Publish(ctx, stream(j.topic, p), value); err != nil {
+			if _, err := n.js.Publish(ctx, streamName(j.topic, p), value); err != nil {
 				return err
 			}
 		}
@@ -132,7 +133,7 @@ func (n *natsServers) produce(ctx context.Context, j *job) error {
 		if publishers[p], err = jetstreamext.NewFastPublisher(n.js); err != nil {
 			return err
 		}
-		subjects[p] = stream(j.topic, p)
+		subjects[p] = streamName(j.topic, p)
 	}
 	for p, value := range j.records() {
 		if _, err := publishers[p].Add(subjects[p], value); err != nil {
@@ -147,20 +148,20 @@ func (n *natsServers) produce(ctx context.Context, j *job) error {
 	return nil
 }
 
-func (n *natsServers) consume(ctx context.Context, j *job) error {
+func (n *natsCluster) consume(ctx context.Context, j *job) error {
 	all, ctx := errgroup.WithContext(ctx)
-	complete := errors.New("complete")
+	errComplete := errors.New("complete")
 	for p := range j.Partitions {
 		all.Go(func() error {
-			consumer, err := n.js.OrderedConsumer(ctx, stream(j.topic, p), jetstream.OrderedConsumerConfig{})
+			consumer, err := n.js.OrderedConsumer(ctx, streamName(j.topic, p), jetstream.OrderedConsumerConfig{})
 			if err != nil {
 				return err
 			}
 			result := make(chan error, 1)
 			reading, err := consumer.Consume(func(msg jetstream.Msg) {
-				done, err := j.got(p, msg.Data())
+				done, err := j.verify(p, msg.Data())
 				if done {
-					err = complete
+					err = errComplete
 				}
 				if err != nil {
 					select {
@@ -175,19 +176,19 @@ func (n *natsServers) consume(ctx context.Context, j *job) error {
 			defer reading.Stop()
 			select {
 			case err := <-result:
-				return err // also ends the other partitions
+				return err // The error also cancels the other partitions' consumers.
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		})
 	}
-	if err := all.Wait(); !errors.Is(err, complete) {
+	if err := all.Wait(); !errors.Is(err, errComplete) {
 		return err
 	}
 	return nil
 }
 
-func (n *natsServers) stop() error {
+func (n *natsCluster) stop() error {
 	if n.conn != nil {
 		n.conn.Close()
 	}

@@ -11,46 +11,49 @@ import (
 	"time"
 )
 
-// A dropper deletes a topic. Otherwise the system would write it to the disk while the next job runs.
-type dropper interface {
+// A topicDeleter is a contestant that can delete a job's topic. Without the deletion, the operating
+// system would write the topic's data to disk during the next job.
+type topicDeleter interface {
 	contestant
-	drop(ctx context.Context, topic string) error
+	deleteTopic(ctx context.Context, topic string) error
 }
 
-// A pair is what the limit and Samsa did with the same job, one right after the other.
-type pair [2]struct{ took, processor time.Duration }
+// A pair holds the times of two back-to-back runs of one workload: index 0 for the baseline and
+// index 1 for Samsa.
+type pair [2]struct{ elapsed, cpu time.Duration }
 
-// comparePairs measures Samsa beside the limit in short turns within one process. Other programs and machines that
-// share the hardware disturb both alike, so the ratio of a pair changes less than either speed. It prints
-// medians of all pairs, and the quartiles of the ratio.
+// comparePairs alternates short runs of Samsa and the baseline in one process. Other load on the
+// hardware affects both runs of a pair about equally, so their ratio varies less than either
+// throughput. It prints the medians over all pairs and the quartiles of the ratio.
 func comparePairs(ctx context.Context) error {
-	dir, err := os.MkdirTemp(*directory, "compare-")
+	dir, err := os.MkdirTemp(*baseDir, "compare-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	stop, err := profile()
+	stop, err := startCPUProfile()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	fmt.Printf("| pairs: %d | limit | Samsa | Samsa / limit | half of the pairs | by processor time |\n|---|---|---|---|---|---|\n", *pairs)
-	for _, copies := range []int{1, 3} {
-		if err := pairsOf(ctx, filepath.Join(dir, fmt.Sprint(copies)), copies); err != nil {
+	fmt.Printf("| pairs: %d | limit | Samsa | Samsa / limit | half of the pairs | by processor time |\n|---|---|---|---|---|---|\n", *pairCount)
+	for _, replicas := range []int{1, 3} {
+		if err := measurePairs(ctx, filepath.Join(dir, fmt.Sprint(replicas)), replicas); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pairsOf measures all rows with so many copies.
-func pairsOf(ctx context.Context, dir string, copies int) error {
+// measurePairs measures the workloads that have the given replica count, and prints a table row for
+// each.
+func measurePairs(ctx context.Context, dir string, replicas int) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	sides := []dropper{newLimit(dir, copies).(dropper), newSamsa(dir, copies).(dropper)}
-	if *inBatches {
-		sides[1] = newSamsaInBatches(dir, copies).(dropper)
+	sides := []topicDeleter{newBaseline(dir, replicas).(topicDeleter), newSamsa(dir, replicas).(topicDeleter)}
+	if *useBatches {
+		sides[1] = newBatchedSamsa(dir, replicas).(topicDeleter)
 	}
 	names := []string{"limit", "Samsa"}
 	for i, c := range sides {
@@ -61,61 +64,62 @@ func pairsOf(ctx context.Context, dir string, copies int) error {
 		}
 		defer func() { _ = c.stop() }()
 	}
-	for i, r := range rows {
-		if r.Copies != copies || r.Apart || !strings.Contains(r.Name, *onlyRow) {
+	for i, w := range workloads {
+		if w.Replicas != replicas || w.SeparatePhases || !strings.Contains(w.Name, *rowFilter) {
 			continue
 		}
 		switch {
 		case *short:
-			r.Records = max(r.Records/10, 100)
-		case !r.Waits:
-			r.Records *= 3 // so that the start of producers and consumers hardly counts
+			w.Records = max(w.Records/10, 100)
+		case !w.Synchronous:
+			w.Records *= 3 // Make the startup cost of producers and consumers negligible.
 		}
-		all := make([]pair, *pairs+1)
-		for n := range all {
+		pairs := make([]pair, *pairCount+1)
+		for n := range pairs {
 			for k := range sides {
-				side := (k + n) % 2 // each comes first in every other pair
-				j := newJob(r, fmt.Sprintf("row%d-%d", i, n))
+				side := (k + n) % 2 // Alternate which side runs first.
+				j := newJob(w, fmt.Sprintf("row%d-%d", i, n))
 				var err error
 				pprof.Do(ctx, pprof.Labels("contestant", names[side]), func(ctx context.Context) {
-					all[n][side].took, all[n][side].processor, err = turn(ctx, sides[side], j)
+					pairs[n][side].elapsed, pairs[n][side].cpu, err = runAndDelete(ctx, sides[side], j)
 				})
 				if err != nil {
-					return fmt.Errorf("%s: %s: %w", names[side], r.Name, err)
+					return fmt.Errorf("%s: %s: %w", names[side], w.Name, err)
 				}
 			}
 		}
-		fmt.Println(pairLine(r, all[1:])) // the first pair warms up
+		fmt.Println(formatPairRow(w, pairs[1:])) // The first pair is a warm-up.
 	}
 	return nil
 }
 
-func turn(ctx context.Context, c dropper, j *job) (took, processor time.Duration, err error) {
-	before := processorTime()
-	t, err := race(ctx, c, j)
+// runAndDelete runs a job, deletes its topic, and returns the job's elapsed time and CPU time.
+func runAndDelete(ctx context.Context, c topicDeleter, j *job) (elapsed, cpu time.Duration, err error) {
+	before := cpuTime()
+	t, err := runJob(ctx, c, j)
 	if err != nil {
 		return 0, 0, err
 	}
-	return t.all, processorTime() - before, c.drop(ctx, j.topic)
+	return t.total, cpuTime() - before, c.deleteTopic(ctx, j.topic)
 }
 
-// pairLine returns a row of the table.
-func pairLine(r row, all []pair) string {
-	of := func(value func(p pair) float64) []float64 {
+// formatPairRow formats the results of one workload as a Markdown table row.
+func formatPairRow(w workload, pairs []pair) string {
+	sorted := func(value func(p pair) float64) []float64 {
 		var v []float64
-		for _, p := range all {
+		for _, p := range pairs {
 			v = append(v, value(p))
 		}
 		slices.Sort(v)
 		return v
 	}
 	perSecond := func(side int) string {
-		v := of(func(p pair) float64 { return float64(r.Records) / p[side].took.Seconds() })
-		return digits3(v[len(v)/2])
+		v := sorted(func(p pair) float64 { return float64(w.Records) / p[side].elapsed.Seconds() })
+		return formatNumber(v[len(v)/2])
 	}
-	share := of(func(p pair) float64 { return float64(p[0].took) / float64(p[1].took) })
-	work := of(func(p pair) float64 { return float64(p[0].processor) / float64(p[1].processor) })
-	n := len(all)
-	return fmt.Sprintf("| %s | %s | %s | %s | %s to %s | %s |", r.Name, perSecond(0), perSecond(1),
-		digits3(share[n/2]), digits3(share[n/4]), digits3(share[n*3/4]), digits3(work[n/2]))
+	speedRatios := sorted(func(p pair) float64 { return float64(p[0].elapsed) / float64(p[1].elapsed) })
+	cpuRatios := sorted(func(p pair) float64 { return float64(p[0].cpu) / float64(p[1].cpu) })
+	n := len(pairs)
+	return fmt.Sprintf("| %s | %s | %s | %s | %s to %s | %s |", w.Name, perSecond(0), perSecond(1),
+		formatNumber(speedRatios[n/2]), formatNumber(speedRatios[n/4]), formatNumber(speedRatios[n*3/4]), formatNumber(cpuRatios[n/2]))
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// samsaBrokers are one or three brokers in this process, each with a directory of its own.
-type samsaBrokers struct {
-	dir     string
-	copies  int
-	brokers []*samsa.Broker
-	client  *samsa.Client
+// A samsaCluster is one or three brokers in this process, each with its own directory.
+type samsaCluster struct {
+	dir      string
+	replicas int
+	brokers  []*samsa.Broker
+	client   *samsa.Client
 }
 
-func newSamsa(dir string, copies int) contestant {
-	return &samsaBrokers{dir: dir, copies: copies}
+func newSamsa(dir string, replicas int) contestant {
+	return &samsaCluster{dir: dir, replicas: replicas}
 }
 
-func (s *samsaBrokers) start(ctx context.Context) error {
+func (s *samsaCluster) start(ctx context.Context) error {
 	var voters []samsa.Voter
-	for id := 1; id <= s.copies; id++ {
+	for id := 1; id <= s.replicas; id++ {
 		voters = append(voters, samsa.Voter{ID: samsa.BrokerID(id), Addr: fmt.Sprint("broker", id)})
 	}
 	network := transport.NewNetwork()
@@ -43,11 +43,11 @@ func (s *samsaBrokers) start(ctx context.Context) error {
 	return nil
 }
 
-// create makes a topic without fsync before the acknowledgement, because no other contestant has it. It returns when all
-// partitions answer, as for the others.
-func (s *samsaBrokers) create(ctx context.Context, j *job) error {
+// createTopic creates a topic that acknowledges records without fsync, like the other contestants.
+// It waits until every partition serves requests, as the Kafka client does.
+func (s *samsaCluster) createTopic(ctx context.Context, j *job) error {
 	err := s.client.CreateTopic(ctx, samsa.TopicConfig{
-		Name: j.topic, Partitions: j.Partitions, Replicas: s.copies, Durability: samsa.Unsynced,
+		Name: j.topic, Partitions: j.Partitions, Replicas: s.replicas, Durability: samsa.Unsynced,
 	})
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s *samsaBrokers) create(ctx context.Context, j *job) error {
 	return err
 }
 
-func (s *samsaBrokers) produce(ctx context.Context, j *job) error {
+func (s *samsaCluster) produce(ctx context.Context, j *job) error {
 	producer, err := s.client.NewProducer(samsa.ProducerConfig{
 		Partitioner: samsa.Manual, BatchBytes: batchBytes, BufferBytes: bufferBytes,
 	})
@@ -72,19 +72,19 @@ func (s *samsaBrokers) produce(ctx context.Context, j *job) error {
 	}
 	for p, value := range j.records() {
 		rec := samsa.Record{Topic: j.topic, Partition: samsa.PartitionID(p), Value: value}
-		if !j.Waits {
+		if !j.Synchronous {
 			producer.SendAsync(ctx, rec, done)
 		} else if _, err := producer.Send(ctx, rec); err != nil {
 			return err
 		}
 	}
-	if err := producer.Close(); err != nil { // waits for all acknowledgements
+	if err := producer.Close(); err != nil { // Close waits for all acknowledgements.
 		return err
 	}
 	return failed
 }
 
-func (s *samsaBrokers) consume(ctx context.Context, j *job) error {
+func (s *samsaCluster) consume(ctx context.Context, j *job) error {
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Partitions: partitionsOf(j.topic, j.Partitions)})
 	if err != nil {
 		return err
@@ -94,15 +94,16 @@ func (s *samsaBrokers) consume(ctx context.Context, j *job) error {
 		if err != nil {
 			return err
 		}
-		if done, err := j.got(int(rec.Partition), rec.Value); done || err != nil {
+		if done, err := j.verify(int(rec.Partition), rec.Value); done || err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// drop returns when the files are gone, because brokers delete them in the background.
-func (s *samsaBrokers) drop(ctx context.Context, topic string) error {
+// deleteTopic deletes the topic and waits until the brokers have removed its files, which they do
+// in the background.
+func (s *samsaCluster) deleteTopic(ctx context.Context, topic string) error {
 	if err := s.client.DeleteTopic(ctx, topic); err != nil {
 		return err
 	}
@@ -127,7 +128,7 @@ func partitionsOf(topic string, n int) []samsa.TopicPartition {
 	return all
 }
 
-func (s *samsaBrokers) stop() error {
+func (s *samsaCluster) stop() error {
 	var errs []error
 	for _, broker := range s.brokers {
 		errs = append(errs, broker.Close())

@@ -7,22 +7,22 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// samsaInBatches is Samsa for programs that have many records at a time: they are sent with SendAll and read
-// with Poll.
-type samsaInBatches struct{ samsaBrokers }
+// batchedSamsa uses Samsa as an application that handles records in bulk would: it sends with
+// SendAll and reads with Poll.
+type batchedSamsa struct{ samsaCluster }
 
 const (
-	batchSenders = 4   // goroutines that call SendAll, each for some of the partitions
-	batchRecords = 655 // 64 KiB of the small ones
+	batchSenders = 4   // goroutines that call SendAll, each for a subset of the partitions
+	batchRecords = 655 // 64 KiB of 100-byte records
 )
 
-func newSamsaInBatches(dir string, copies int) contestant {
-	return &samsaInBatches{samsaBrokers{dir: dir, copies: copies}}
+func newBatchedSamsa(dir string, replicas int) contestant {
+	return &batchedSamsa{samsaCluster{dir: dir, replicas: replicas}}
 }
 
-func (s *samsaInBatches) produce(ctx context.Context, j *job) error {
-	if j.Waits {
-		return s.samsaBrokers.produce(ctx, j)
+func (s *batchedSamsa) produce(ctx context.Context, j *job) error {
+	if j.Synchronous {
+		return s.samsaCluster.produce(ctx, j)
 	}
 	producer, err := s.client.NewProducer(samsa.ProducerConfig{
 		Partitioner: samsa.Manual, BatchBytes: batchBytes, BufferBytes: bufferBytes,
@@ -34,11 +34,11 @@ func (s *samsaInBatches) produce(ctx context.Context, j *job) error {
 	for range cap(free) {
 		free <- make([]samsa.Record, 0, batchRecords)
 	}
-	calls, ctx := errgroup.WithContext(ctx)
+	senders, ctx := errgroup.WithContext(ctx)
 	var queues [batchSenders]chan []samsa.Record
 	for i := range queues {
 		queues[i] = make(chan []samsa.Record, cap(free))
-		calls.Go(func() error {
+		senders.Go(func() error {
 			for recs := range queues[i] {
 				if _, err := producer.SendAll(ctx, recs); err != nil {
 					return err
@@ -49,29 +49,29 @@ func (s *samsaInBatches) produce(ctx context.Context, j *job) error {
 		})
 	}
 	send := func(recs []samsa.Record) { queues[recs[0].Partition%batchSenders] <- recs }
-	open := <-free
+	current := <-free
 	for p, value := range j.records() {
-		if len(open) == batchRecords || len(open) > 0 && int(open[0].Partition) != p {
-			send(open)
+		if len(current) == batchRecords || len(current) > 0 && int(current[0].Partition) != p {
+			send(current)
 			select {
-			case open = <-free:
+			case current = <-free:
 			case <-ctx.Done():
-				return calls.Wait()
+				return senders.Wait()
 			}
 		}
-		open = append(open, samsa.Record{Topic: j.topic, Partition: samsa.PartitionID(p), Value: value})
+		current = append(current, samsa.Record{Topic: j.topic, Partition: samsa.PartitionID(p), Value: value})
 	}
-	send(open)
+	send(current)
 	for _, queue := range queues {
 		close(queue)
 	}
-	if err := calls.Wait(); err != nil {
+	if err := senders.Wait(); err != nil {
 		return err
 	}
 	return producer.Close()
 }
 
-func (s *samsaInBatches) consume(ctx context.Context, j *job) error {
+func (s *batchedSamsa) consume(ctx context.Context, j *job) error {
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Partitions: partitionsOf(j.topic, j.Partitions)})
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (s *samsaInBatches) consume(ctx context.Context, j *job) error {
 			return err
 		}
 		for i := range recs {
-			if done, err := j.got(int(recs[i].Partition), recs[i].Value); done || err != nil {
+			if done, err := j.verify(int(recs[i].Partition), recs[i].Value); done || err != nil {
 				return err
 			}
 		}

@@ -7,41 +7,46 @@ import (
 	"strings"
 )
 
-// A figure is what one contestant did in one round, for one line of a table.
-type figure struct {
+// A measurement is one contestant's result for one table row in one round. Child processes report
+// measurements as JSON.
+type measurement struct {
 	Line       string
 	Contestant string
 	Value      float64
 }
 
-// figures has those of all rounds, by line.
-type figures map[string][]figure
+// resultSet holds the measurements of all rounds, keyed by row label.
+type resultSet map[string][]measurement
 
-func lineStart(copies int) string {
-	return copiesLine("start to the first acknowledged record, ms", copies)
+// The label functions return the row labels under which measurements are reported.
+
+func startupLabel(replicas int) string {
+	return labelWithReplicas("start to the first acknowledged record, ms", replicas)
 }
-func lineSlow(copies int) string {
-	return copiesLine("99 % of records, one at a time, are acknowledged within, ms", copies)
+func latencyLabel(replicas int) string {
+	return labelWithReplicas("99 % of records, one at a time, are acknowledged within, ms", replicas)
 }
 
-func lineSent(r row) string      { return r.Name + ": only sent" }
-func lineRead(r row) string      { return r.Name + ": only read" }
-func lineProcessor(r row) string { return r.Name + ", for each second of processor time" }
-func lineBrokers(r row) string   { return r.Name + ", for each second of the brokers' processor time" }
+func produceLabel(w workload) string  { return w.Name + ": only sent" }
+func consumeLabel(w workload) string  { return w.Name + ": only read" }
+func totalCPULabel(w workload) string { return w.Name + ", for each second of processor time" }
+func brokerCPULabel(w workload) string {
+	return w.Name + ", for each second of the brokers' processor time"
+}
 
-func lineMemory(copies int) string { return copiesLine("peak memory, MiB", copies) }
+func memoryLabel(replicas int) string { return labelWithReplicas("peak memory, MiB", replicas) }
 
-func copiesLine(name string, copies int) string {
-	if copies > 1 {
-		return fmt.Sprintf("%s, %d copies", name, copies)
+func labelWithReplicas(name string, replicas int) string {
+	if replicas > 1 {
+		return fmt.Sprintf("%s, %d copies", name, replicas)
 	}
 	return name
 }
 
-// median returns 0 if the contestant has no figure.
-func (f figures) median(line, contestant string) float64 {
+// median returns the median of a contestant's measurements for a row, or 0 if there are none.
+func (rs resultSet) median(label, contestant string) float64 {
 	var values []float64
-	for _, v := range f[line] {
+	for _, v := range rs[label] {
 		if v.Contestant == contestant {
 			values = append(values, v.Value)
 		}
@@ -53,75 +58,75 @@ func (f figures) median(line, contestant string) float64 {
 	return (values[len(values)/2] + values[(len(values)-1)/2]) / 2
 }
 
-// tables returns the results in Markdown.
-func (f figures) tables() string {
+// tables formats the results as Markdown tables.
+func (rs resultSet) tables() string {
 	var b strings.Builder
 	names := []string{""}
 	for _, c := range contestants {
 		names = append(names, c.name)
 	}
-	head := func(cells ...string) {
+	writeHeader := func(cells ...string) {
 		fmt.Fprintf(&b, "| %s |\n|%s\n", strings.Join(cells, " | "), strings.Repeat("---|", len(cells)))
 	}
-	// line writes the figures of a key under a name.
-	line := func(name, key string, best func(peers []float64) float64, besideLimit bool) {
+	// writeRow writes the measurements stored under key as a row with the given name.
+	writeRow := func(name, key string, best func(peers []float64) float64, withBaselineRatio bool) {
 		cells, peers := []string{name}, []float64(nil)
 		for _, c := range contestants {
-			value := f.median(key, c.name)
-			cells = append(cells, digits3(value))
+			value := rs.median(key, c.name)
+			cells = append(cells, formatNumber(value))
 			if value > 0 && c.name != "limit" && c.name != "Samsa" && c.name != "listener" {
 				peers = append(peers, value)
 			}
 		}
-		samsa := f.median(key, "Samsa")
-		if besideLimit {
-			cells = append(cells, ratio(samsa, f.median(key, "limit")))
+		samsa := rs.median(key, "Samsa")
+		if withBaselineRatio {
+			cells = append(cells, formatRatio(samsa, rs.median(key, "limit")))
 		}
-		cells = append(cells, ratio(samsa, best(peers)), ratio(f.median(key, "listener"), f.median(key, "Kafka")))
+		cells = append(cells, formatRatio(samsa, best(peers)), formatRatio(rs.median(key, "listener"), rs.median(key, "Kafka")))
 		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 	}
 
 	fmt.Fprintf(&b, "Records a second, sent, read and checked. All figures are medians, rounds: %d.\n\n", *rounds)
-	head(append(slices.Clone(names), "Samsa / limit", "Samsa / best other", "listener / Kafka")...)
-	for _, r := range rows {
-		if r.Apart {
-			line(lineSent(r), lineSent(r), largest, true)
-			line(lineRead(r), lineRead(r), largest, true)
+	writeHeader(append(slices.Clone(names), "Samsa / limit", "Samsa / best other", "listener / Kafka")...)
+	for _, w := range workloads {
+		if w.SeparatePhases {
+			writeRow(produceLabel(w), produceLabel(w), largest, true)
+			writeRow(consumeLabel(w), consumeLabel(w), largest, true)
 			continue
 		}
-		line(r.Name, r.Name, largest, true)
+		writeRow(w.Name, w.Name, largest, true)
 	}
 	for _, table := range []struct {
-		key  func(row) string
-		says string
+		key     func(workload) string
+		caption string
 	}{
-		{lineProcessor, "Records for each second of processor time, of brokers, client and this program together."},
-		{lineBrokers, "The same for the brokers alone, where they have processes of their own."},
+		{totalCPULabel, "Records for each second of processor time, of brokers, client and this program together."},
+		{brokerCPULabel, "The same for the brokers alone, where they have processes of their own."},
 	} {
-		fmt.Fprintf(&b, "\n%s\n\n", table.says)
-		head(append(slices.Clone(names), "Samsa / best other", "listener / Kafka")...)
-		for _, r := range rows {
-			if !r.Apart {
-				line(r.Name, table.key(r), largest, false)
+		fmt.Fprintf(&b, "\n%s\n\n", table.caption)
+		writeHeader(append(slices.Clone(names), "Samsa / best other", "listener / Kafka")...)
+		for _, w := range workloads {
+			if !w.SeparatePhases {
+				writeRow(w.Name, table.key(w), largest, false)
 			}
 		}
 	}
 	b.WriteString("\nHere less is better. Peak memory covers all rows above. For listener, kfake and Kafka it is that of the brokers " +
 		"alone. For the others it is that of the brokers, the client and this program.\n\n")
-	head(append(slices.Clone(names), "Samsa / best other", "listener / Kafka")...)
-	for _, copies := range []int{1, 3} {
-		for _, key := range []string{lineStart(copies), lineSlow(copies), lineMemory(copies)} {
-			line(key, key, smallest, false)
+	writeHeader(append(slices.Clone(names), "Samsa / best other", "listener / Kafka")...)
+	for _, replicas := range []int{1, 3} {
+		for _, key := range []string{startupLabel(replicas), latencyLabel(replicas), memoryLabel(replicas)} {
+			writeRow(key, key, smallest, false)
 		}
 	}
 
 	b.WriteString("\nNone waits for an fsync.\n\n")
-	head("", "runs in", "a record counts as sent when")
+	writeHeader("", "runs in", "a record counts as sent when")
 	for _, c := range contestants {
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", c.name, c.where, c.promise)
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", c.name, c.deployment, c.ackCondition)
 	}
-	if *listed == "" {
-		b.WriteString("\n" + f.growthTable())
+	if *contestantFilter == "" {
+		b.WriteString("\n" + rs.growthTable())
 	}
 	return b.String()
 }
@@ -140,15 +145,17 @@ func smallest(values []float64) float64 {
 	return slices.Min(values)
 }
 
-func ratio(a, b float64) string {
+// formatRatio formats a/b, or returns a dash if either value is missing.
+func formatRatio(a, b float64) string {
 	if a == 0 || b == 0 {
 		return "–"
 	}
-	return digits3(a / b)
+	return formatNumber(a / b)
 }
 
-// digits3 writes a number with three digits that count; 0 is a missing one.
-func digits3(v float64) string {
+// formatNumber formats v with three significant digits, at most two decimals, and thousands
+// separators. Zero means that the value is missing, and is formatted as a dash.
+func formatNumber(v float64) string {
 	if v == 0 {
 		return "–"
 	}
