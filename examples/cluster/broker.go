@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// runBroker runs one broker until ctx ends.
+// runBroker runs one broker until ctx is done.
 func runBroker(ctx context.Context) {
 	var voters []samsa.Voter
 	for i, addr := range strings.Split(*brokers, ",") {
@@ -21,14 +21,14 @@ func runBroker(ctx context.Context) {
 	if *id < 1 || *id > len(voters) {
 		check(fmt.Errorf("-id is %d, and -brokers has %d addresses", *id, len(voters)))
 	}
-	own := voters[*id-1]
+	self := voters[*id-1]
 	if *listen == "" {
-		*listen = own.Addr
+		*listen = self.Addr
 	}
 	listener, err := net.Listen("tcp", *listen)
 	check(err)
 	broker, err := samsa.Open(ctx, samsa.Config{
-		ID: own.ID, Addr: own.Addr, Voters: voters, Transport: connect(listener), Dir: *data, Logger: slog.Default(),
+		ID: self.ID, Addr: self.Addr, Voters: voters, Transport: newTransport(listener), Dir: *data, Logger: slog.Default(),
 	})
 	check(err)
 	if *health != "" {
@@ -43,11 +43,11 @@ func runBroker(ctx context.Context) {
 	}
 	select {
 	case <-ctx.Done():
-	case <-broker.Done(): // It has stopped by itself, because its disk failed, for example.
+	case <-broker.Done(): // The broker stopped by itself, for example after a disk failure.
 		check(broker.Err())
 	}
-	// Other brokers take over before this one stops, so clients notice nothing.
-	last, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	// Shutdown hands leadership to other brokers first, so clients are not interrupted.
+	shutdownCtx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	check(broker.Shutdown(last))
+	check(broker.Shutdown(shutdownCtx))
 }

@@ -1,20 +1,21 @@
-// Cluster runs brokers in processes of their own, connected by TCP and TLS.
+// Cluster runs brokers as separate processes that communicate over TCP with mutual TLS.
 //
-// Without arguments it starts three brokers and a service on this machine. While the service sends
-// rides, one broker is ended by kill -9. The table at the end shows what each group received. The
-// exit code is 1 if a ride was lost or came out of order, or if anything failed.
+// Without arguments, it starts three brokers and a service on this machine, and kills one broker
+// with kill -9 while the service is sending rides. It then prints a table of the rides that each
+// consumer group received. The exit code is 1 if a ride was lost, duplicated or reordered, or if
+// any step failed.
 //
 //	go run ./examples/cluster
 //
-// The same program runs on three machines. Make the certificates once, and copy them. Start a
-// broker with its own -id on each machine, and the service anywhere:
+// The same program can run on three machines. Generate the certificates once and copy them to each
+// machine. Then start one broker per machine, each with its own -id, and run the service anywhere:
 //
 //	cluster certificates
 //	cluster broker -id 1 -brokers a:7070,b:7070,c:7070 -certs certs/broker
 //	cluster service -brokers a:7070,b:7070,c:7070 -certs certs/service
 //	samsa status -addr a:7070,b:7070 -tls certs/operator -broker-name broker.rides.internal
 //
-// Each flag can also be an environment variable, such as SAMSA_BROKERS.
+// Every flag can also be set with an environment variable, such as SAMSA_BROKERS for -brokers.
 package main
 
 import (
@@ -39,7 +40,7 @@ var (
 	certs   = flag.String("certs", "certs", "`directory` with tls.crt, tls.key and ca.crt")
 	rides   = flag.Int("rides", 50_000, "`number` of rides to send")
 
-	// Only brokers need these.
+	// The remaining flags apply only to brokers.
 	id     = flag.Int("id", 1, "`number` of this broker: its place in -brokers, from 1")
 	data   = flag.String("data", "data", "`directory` for the broker's data")
 	listen = flag.String("listen", "", "listen at `address`, such as :7070 in a container (default: the broker's own)")
@@ -50,7 +51,7 @@ const usage = "usage: cluster [certificates | broker | service] [flags]"
 
 func main() {
 	flag.VisitAll(func(f *flag.Flag) {
-		if value, given := os.LookupEnv("SAMSA_" + strings.ToUpper(f.Name)); given {
+		if value, ok := os.LookupEnv("SAMSA_" + strings.ToUpper(f.Name)); ok {
 			check(f.Value.Set(value))
 		}
 	})
@@ -66,7 +67,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	run := map[string]func(context.Context){
-		"story": tellStory, "certificates": makeCertificates, "broker": runBroker, "service": runService,
+		"story": runDemo, "certificates": makeCertificates, "broker": runBroker, "service": runService,
 	}[role]
 	if run == nil || flag.NArg() > 0 || *rides < 1 {
 		check(errors.New(usage + "; -help lists the flags"))
@@ -74,8 +75,9 @@ func main() {
 	run(ctx)
 }
 
-// connect returns the transport of this process. Only brokers have a listener.
-func connect(listener net.Listener) *tcp.TCP {
+// newTransport returns a TCP transport that uses the certificates in -certs. Clients, which accept
+// no connections, pass a nil listener.
+func newTransport(listener net.Listener) *tcp.TCP {
 	file := func(name string) string { return filepath.Join(*certs, name) }
 	transport, err := tcp.New(tcp.Config{
 		Listener: listener, TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt")), BrokerName: brokerName, Logger: slog.Default(),
@@ -84,12 +86,12 @@ func connect(listener net.Listener) *tcp.TCP {
 	return transport
 }
 
-// say prints an event with its time.
-func say(format string, args ...any) {
+// logEvent prints a message prefixed with the time of day.
+func logEvent(format string, args ...any) {
 	fmt.Println(time.Now().Format("15:04:05.0"), "", fmt.Sprintf(format, args...))
 }
 
-// check ends the program if err is not nil.
+// check exits the program if err is not nil.
 func check(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cluster:", err)

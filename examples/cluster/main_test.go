@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test binary is also the program, so that it can start itself as a broker and as the service.
+// TestMain runs main instead of the tests if CLUSTER=run, so that the test binary can start itself
+// as a broker or as the service.
 func TestMain(m *testing.M) {
 	if os.Getenv("CLUSTER") == "run" {
 		main()
@@ -22,23 +23,25 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func cluster(t *testing.T, args ...string) *exec.Cmd {
+// clusterCommand returns a command that runs the example with the given arguments.
+func clusterCommand(t *testing.T, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
 	cmd.Env = append(os.Environ(), "CLUSTER=run")
-	// An interrupt lets the program end the processes that it has started.
+	// Interrupt the program instead of killing it, so that it can stop its child processes.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	return cmd
 }
 
-// addresses returns three that are hardly ever in use.
-func addresses() string {
+// randomAddrs returns three comma-separated loopback addresses whose ports are unlikely to be in
+// use.
+func randomAddrs() string {
 	port := 10_000 + rand.N(20_000)
 	return fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", port, port+1, port+2)
 }
 
-func TestNoRideIsLostWhenABrokerIsKilled(t *testing.T) {
+func TestDemoLosesNoRidesWhenBrokerIsKilled(t *testing.T) {
 	t.Parallel()
-	output, err := cluster(t, "-rides", "5000", "-brokers", addresses()).CombinedOutput()
+	output, err := clusterCommand(t, "-rides", "5000", "-brokers", randomAddrs()).CombinedOutput()
 	require.NoError(t, err, string(output))
 	require.Contains(t, string(output), "broker 2 was ended by kill -9")
 	for _, group := range []string{"matching", "payment", "analytics"} {
@@ -46,37 +49,37 @@ func TestNoRideIsLostWhenABrokerIsKilled(t *testing.T) {
 	}
 }
 
-func TestRolesRunOnTheirOwn(t *testing.T) {
+func TestRolesRunAsSeparateCommands(t *testing.T) {
 	t.Parallel()
-	dir, brokers := t.TempDir(), addresses()
+	dir, brokers := t.TempDir(), randomAddrs()
 	certs := filepath.Join(dir, "certs")
-	output, err := cluster(t, "certificates", "-certs", certs).CombinedOutput()
+	output, err := clusterCommand(t, "certificates", "-certs", certs).CombinedOutput()
 	require.NoError(t, err, string(output))
 	var running []*exec.Cmd
 	for id := 1; id <= 3; id++ {
-		broker := cluster(t, "broker")
+		broker := clusterCommand(t, "broker")
 		broker.Env = append(broker.Env, "SAMSA_BROKERS="+brokers, fmt.Sprint("SAMSA_ID=", id),
 			"SAMSA_CERTS="+filepath.Join(certs, "broker"), "SAMSA_DATA="+filepath.Join(dir, fmt.Sprint(id)))
 		require.NoError(t, broker.Start())
-		t.Cleanup(func() { _ = broker.Wait() }) // t's context has ended: the directory can go after the process
+		t.Cleanup(func() { _ = broker.Wait() }) // The process must exit before its directory is removed.
 		running = append(running, broker)
 	}
-	for _, own := range []string{"service", "operator"} { // The second time, the groups go on where they were.
-		output, err = cluster(t, "service", "-brokers", brokers, "-certs", filepath.Join(certs, own), "-rides", "100").CombinedOutput()
+	for _, role := range []string{"service", "operator"} { // The second run resumes from the committed offsets.
+		output, err = clusterCommand(t, "service", "-brokers", brokers, "-certs", filepath.Join(certs, role), "-rides", "100").CombinedOutput()
 		require.NoError(t, err, string(output))
 		require.Regexp(t, `(?m)^payment +100 +0 +0 +0$`, string(output))
 	}
 	require.NoError(t, running[0].Process.Signal(syscall.SIGTERM))
-	require.NoError(t, running[0].Wait(), "a broker that is asked to stop hands over and ends without an error")
+	require.NoError(t, running[0].Wait(), "a broker must shut down cleanly on SIGTERM")
 }
 
-func TestMistakesAreOneLineAndExitCode1(t *testing.T) {
+func TestUsageErrorsPrintOneLineAndExit1(t *testing.T) {
 	for want, args := range map[string][]string{
 		"usage: cluster":                         {"brokr"},
 		"-id is 4, and -brokers has 3 addresses": {"broker", "-id", "4"},
-		"ca.crt: no such file":                   {"broker", "-brokers", addresses(), "-certs", t.TempDir(), "-data", t.TempDir()},
+		"ca.crt: no such file":                   {"broker", "-brokers", randomAddrs(), "-certs", t.TempDir(), "-data", t.TempDir()},
 	} {
-		output, err := cluster(t, args...).CombinedOutput()
+		output, err := clusterCommand(t, args...).CombinedOutput()
 		require.ErrorContains(t, err, "exit status 1")
 		require.Contains(t, string(output), want)
 		require.Equal(t, 1, strings.Count(string(output), "\n"), string(output))

@@ -14,27 +14,28 @@ import (
 
 const topic = "ride_requested"
 
-// runService sends rides, and receives them as three consumer groups. It only dials the brokers.
+// runService connects to the brokers as a client, sends rides and consumes them in three consumer
+// groups. It exits the program if a ride is lost, duplicated or reordered.
 func runService(ctx context.Context) {
-	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	client, err := samsa.Dial(starting, samsa.DialConfig{Addrs: strings.Split(*brokers, ","), Transport: connect(nil)})
+	client, err := samsa.Dial(startCtx, samsa.DialConfig{Addrs: strings.Split(*brokers, ","), Transport: newTransport(nil)})
 	check(err)
-	// EnsureTopic waits for three brokers.
-	check(client.EnsureTopic(starting, samsa.TopicConfig{Name: topic, Partitions: 6, Replicas: 3}))
-	say("3 brokers are up")
+	// EnsureTopic blocks until three brokers are up.
+	check(client.EnsureTopic(startCtx, samsa.TopicConfig{Name: topic, Partitions: 6, Replicas: 3}))
+	logEvent("3 brokers are up")
 
 	groups := []*group{{name: "matching"}, {name: "payment"}, {name: "analytics"}}
-	var receiving sync.WaitGroup
+	var consumers sync.WaitGroup
 	for _, g := range groups {
-		receiving.Go(func() { g.receive(ctx, client) })
+		consumers.Go(func() { g.receive(ctx, client) })
 	}
-	send(ctx, client)
-	receiving.Wait()
+	sendRides(ctx, client)
+	consumers.Wait()
 	for len(client.Cluster().UnderReplicated) > 0 && ctx.Err() == nil {
 		time.Sleep(50 * time.Millisecond)
 	}
-	say("every group has read everything; all replicas are in sync")
+	logEvent("every group has read everything; all replicas are in sync")
 	check(client.Close())
 
 	fmt.Printf("\n%-12s%10s%8s%10s%14s\n", "group", "received", "lost", "repeated", "out of order")
@@ -47,8 +48,9 @@ func runService(ctx context.Context) {
 	check(err)
 }
 
-// send sends the rides in small batches, and says when each quarter of them is acknowledged.
-func send(ctx context.Context, client *samsa.Client) {
+// sendRides sends the rides in small batches, and logs a line after each quarter of them is
+// acknowledged.
+func sendRides(ctx context.Context, client *samsa.Client) {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)
 	ride := 0
@@ -57,7 +59,7 @@ func send(ctx context.Context, client *samsa.Client) {
 		for end := *rides * quarter / 4; ride < end; {
 			batch := make([]samsa.Record, min(50, end-ride))
 			for i := range batch {
-				zone := fmt.Append(nil, "zone ", ride%50) // The rides of one zone stay in order.
+				zone := fmt.Append(nil, "zone ", ride%50) // Keying by zone keeps each zone's rides in order.
 				batch[i] = samsa.Record{Topic: topic, Key: zone, Value: fmt.Append(nil, ride)}
 				ride++
 			}
@@ -66,26 +68,27 @@ func send(ctx context.Context, client *samsa.Client) {
 			check(err)
 			slowest = max(slowest, time.Since(begin))
 		}
-		say("%d rides are acknowledged; the slowest answer took %v", ride, slowest.Round(time.Millisecond))
+		logEvent("%d rides are acknowledged; the slowest answer took %v", ride, slowest.Round(time.Millisecond))
 	}
 }
 
-// A group is a consumer group, and counts what it receives.
+// A group counts the rides that one consumer group receives.
 type group struct {
 	name                           string
 	received, repeated, outOfOrder int
 }
 
-// receive returns when the group has received every ride, or none for 30 s.
+// receive consumes until the group has received every ride, or until no record has arrived for 30
+// s.
 func (g *group) receive(ctx context.Context, client *samsa.Client) {
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: g.name, Topics: []string{topic}})
 	check(err)
 	ctx, stop := context.WithCancel(ctx)
-	patience := time.AfterFunc(30*time.Second, stop)
-	seen, newest := make(map[int]bool), make(map[string]int) // newest is the latest ride of each zone.
+	idleTimer := time.AfterFunc(30*time.Second, stop)
+	seen, newest := make(map[int]bool), make(map[string]int) // newest holds the highest ride number per zone.
 	for record, err := range consumer.Records(ctx) {
 		check(err)
-		patience.Reset(30 * time.Second)
+		idleTimer.Reset(30 * time.Second)
 		ride, err := strconv.Atoi(string(record.Value))
 		check(err)
 		zone := string(record.Key)
@@ -97,7 +100,7 @@ func (g *group) receive(ctx context.Context, client *samsa.Client) {
 		}
 		seen[ride], newest[zone] = true, max(newest[zone], ride)
 		if g.received = len(seen); g.received == *rides {
-			stop() // The loop commits what it has received, and ends.
+			stop() // The iterator commits the processed records and stops.
 		}
 	}
 	check(consumer.Close())

@@ -1,5 +1,5 @@
-// Money books transfers between accounts in a SQL database. Each transfer is booked once, although
-// the worker fails again and again in the middle of one.
+// Money records transfers between accounts in a SQL database. Each transfer is applied exactly
+// once, even though the worker repeatedly fails in the middle of a transaction.
 //
 //	cd examples/money && go run .
 package main
@@ -18,15 +18,15 @@ import (
 	"github.com/samsalog/samsa/offsets/sqloffsets"
 )
 
-// A Transfer is the value of a record.
+// A Transfer moves money between two accounts. It is stored as a record's JSON value.
 type Transfer struct {
 	From, To string
 	Cents    int
 }
 
 var (
-	transfers = samsa.JSON[Transfer]("transfers")
-	errPower  = errors.New("the power has failed")
+	transfers         = samsa.JSON[Transfer]("transfers")
+	errSimulatedCrash = errors.New("the power has failed")
 )
 
 func main() {
@@ -36,7 +36,7 @@ func main() {
 	_, err = db.ExecContext(ctx, "CREATE TABLE entries (account text, cents bigint)")
 	check(err)
 	check(sqloffsets.New(db, "books").CreateTable(ctx))
-	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; Config{Dir: "data"} keeps it
+	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
 	check(err)
 	client := broker.Client()
 	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: transfers.Name, Partitions: 4}))
@@ -49,7 +49,7 @@ func main() {
 	}
 
 	failures := 0
-	for ; errors.Is(work(ctx, client, db, 100), errPower); failures++ {
+	for ; errors.Is(runWorker(ctx, client, db, 100), errSimulatedCrash); failures++ {
 	}
 	fmt.Println("failures of the worker:", failures)
 	rows, err := db.QueryContext(ctx, "SELECT account, count(*), sum(cents) FROM entries GROUP BY account ORDER BY account")
@@ -63,23 +63,24 @@ func main() {
 	check(errors.Join(rows.Err(), broker.Close()))
 }
 
-// work books transfers until so many are booked. A service does it until ctx ends.
-func work(ctx context.Context, client *samsa.Client, db *sql.DB, until int) error {
+// runWorker applies transfers to the database until it holds total of them. To simulate a crash,
+// one transaction in ten fails with errSimulatedCrash. A real service would run until ctx is done.
+func runWorker(ctx context.Context, client *samsa.Client, db *sql.DB, total int) error {
 	offsets := sqloffsets.New(db, "books")
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "books", Topics: []string{transfers.Name}, ExternalOffsets: offsets})
 	check(err)
 	defer func() { check(consumer.Close()) }()
 	for t, err := range transfers.Read(consumer.Records(ctx)) {
 		check(err)
-		booked := 0
-		err := offsets.Do(ctx, t.Record, func(tx *sql.Tx) error { // the entries and the offset in one transaction
+		applied := 0
+		err := offsets.Do(ctx, t.Record, func(tx *sql.Tx) error { // Do commits the entries and the offset atomically.
 			_, err := tx.ExecContext(ctx, "INSERT INTO entries VALUES ($1, $2), ($3, $4)", t.Value.From, -t.Value.Cents, t.Value.To, t.Value.Cents)
 			if rand.N(10) == 0 {
-				return errPower
+				return errSimulatedCrash
 			}
-			return errors.Join(err, tx.QueryRowContext(ctx, "SELECT count(*) / 2 FROM entries").Scan(&booked))
+			return errors.Join(err, tx.QueryRowContext(ctx, "SELECT count(*) / 2 FROM entries").Scan(&applied))
 		})
-		if err != nil || booked == until {
+		if err != nil || applied == total {
 			return err
 		}
 	}

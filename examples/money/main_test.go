@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test binary is also the program, so that the test sees its output.
+// TestMain runs main instead of the tests if MONEY=run, so that a test can run the example as a
+// child process and check its output.
 func TestMain(m *testing.M) {
 	if os.Getenv("MONEY") == "run" {
 		main()
@@ -17,8 +18,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// The cents from 0 to 99 go round between three accounts.
-func TestEachTransferIsBookedOnce(t *testing.T) {
+// The example makes 100 transfers of 0 to 99 cents, rotating among three accounts.
+func TestEachTransferIsAppliedExactlyOnce(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), "MONEY=run")
 	out, err := cmd.CombinedOutput()

@@ -7,35 +7,38 @@ import (
 )
 
 var (
-	errFull      = errors.New("the mailbox is full")
-	errNoMailbox = errors.New("there is no such mailbox")
+	errMailboxFull = errors.New("the mailbox is full")
+	errNoMailbox   = errors.New("there is no such mailbox")
 )
 
-// A postOffice stands for any service that handlers call.
-type postOffice struct {
-	full    map[string]int  // how many more mails a mailbox refuses
+// A fakeMailer stands in for an external service that a handler calls.
+type fakeMailer struct {
+	full    map[string]int  // number of further attempts that each mailbox rejects
 	missing map[string]bool // mailboxes that do not exist
 
-	mu   sync.Mutex // guards full and all below
-	left int        // mails that have no result yet
-	done func()
+	mu      sync.Mutex // guards full and the fields below
+	pending int        // mails still to be delivered or to fail permanently
+	done    func()
 }
 
-// expect has done called after so many results.
-func (p *postOffice) expect(results int, done func()) { p.left, p.done = results, done }
+// notifyAfter arranges for done to be called once count mails have been delivered or have failed
+// permanently.
+func (m *fakeMailer) notifyAfter(count int, done func()) { m.pending, m.done = count, done }
 
-func (p *postOffice) send(to, text string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.full[to] > 0 {
-		p.full[to]--
-		fmt.Printf("to %s: %v\n", to, errFull)
-		return errFull
+// send delivers a mail by printing it. It fails with errMailboxFull, which is transient, or with
+// errNoMailbox, which is permanent.
+func (m *fakeMailer) send(to, text string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.full[to] > 0 {
+		m.full[to]--
+		fmt.Printf("to %s: %v\n", to, errMailboxFull)
+		return errMailboxFull
 	}
-	if p.left--; p.left == 0 {
-		defer p.done()
+	if m.pending--; m.pending == 0 {
+		defer m.done()
 	}
-	if p.missing[to] {
+	if m.missing[to] {
 		return errNoMailbox
 	}
 	fmt.Printf("to %s: %s\n", to, text)

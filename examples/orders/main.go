@@ -1,5 +1,6 @@
-// Orders thanks customers by mail for their orders. One mailbox is full for a while, and another one
-// does not exist.
+// Orders demonstrates retries and dead letters by mailing a thank-you note for each order. One
+// mailbox is temporarily full, so its mail is retried. Another does not exist, so its order becomes
+// a dead letter.
 package main
 
 import (
@@ -12,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// An Order is the value of a record. The key is the customer.
+// An Order is stored as a record's JSON value. The record's key is the customer.
 type Order struct {
 	Customer string
 	Item     string
@@ -22,7 +23,7 @@ var orders = samsa.JSON[Order]("orders")
 
 func main() {
 	ctx := context.Background()
-	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; Config{Dir: "data"} keeps it
+	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
 	check(err)
 	defer func() { check(broker.Close()) }()
 	client := broker.Client()
@@ -35,32 +36,33 @@ func main() {
 		check(err)
 	}
 
-	post := &postOffice{full: map[string]int{"bob": 2}, missing: map[string]bool{"cyd": true}}
-	thank(ctx, client, post, 4)
+	mailer := &fakeMailer{full: map[string]int{"bob": 2}, missing: map[string]bool{"cyd": true}}
+	thankCustomers(ctx, client, mailer, 4)
 
-	// A person looks at the dead letters, and repairs what is wrong.
-	var letters []handle.Letter
+	// An operator inspects the dead letters, fixes the cause and requeues them.
+	var deadLetters []handle.Letter
 	for l, err := range handle.Letters(ctx, client, "mail") {
 		check(err)
 		fmt.Printf("dead letter: %s after %d attempt: %s\n", l.Record.Value, l.Attempts, l.Error)
-		letters = append(letters, l)
+		deadLetters = append(deadLetters, l)
 	}
-	post.missing["cyd"] = false
-	check(handle.SendBack(ctx, client, "mail", letters...))
-	thank(ctx, client, post, len(letters))
+	mailer.missing["cyd"] = false
+	check(handle.SendBack(ctx, client, "mail", deadLetters...))
+	thankCustomers(ctx, client, mailer, len(deadLetters))
 }
 
-// thank runs the handler until so many orders have a result. A service runs it until it stops.
-func thank(ctx context.Context, client *samsa.Client, post *postOffice, results int) {
+// thankCustomers runs the handler until count mails have been delivered or have failed permanently.
+// A real service would run it until shutdown.
+func thankCustomers(ctx context.Context, client *samsa.Client, mailer *fakeMailer, count int) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	post.expect(results, stop)
+	mailer.notifyAfter(count, stop)
 	check(handle.RunTyped(ctx, client, handle.Config{Group: "mail"}, orders, func(ctx context.Context, o Order) error {
-		err := post.send(o.Customer, "thank you for "+o.Item)
+		err := mailer.send(o.Customer, "thank you for "+o.Item)
 		if errors.Is(err, errNoMailbox) {
-			return handle.Permanent(err) // a dead letter at once
+			return handle.Permanent(err) // Do not retry: the order becomes a dead letter immediately.
 		}
-		return err // nil: handled; any other error: another attempt, later
+		return err // Any other error causes a retry after a delay.
 	}))
 }
 

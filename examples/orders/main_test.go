@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test binary is also the program, so that the test sees its output.
+// TestMain runs main instead of the tests if ORDERS=run, so that a test can run the example as a
+// child process and check its output.
 func TestMain(m *testing.M) {
 	if os.Getenv("ORDERS") == "run" {
 		main()
@@ -18,14 +19,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestEachCustomerIsThanked(t *testing.T) {
+func TestMailIsRetriedAndDeadLetterIsRequeued(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), "ORDERS=run")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	text := string(out)
 	require.Contains(t, text, "to ann: thank you for a lamp\n")
-	others := strings.Replace(text, "to ann: thank you for a lamp\n", "", 1) // comes at any time
+	others := strings.Replace(text, "to ann: thank you for a lamp\n", "", 1) // This line can appear at any position.
 	require.Equal(t, `to bob: the mailbox is full
 to bob: the mailbox is full
 to bob: thank you for a chair

@@ -1,5 +1,5 @@
-// Replay sends the records of a topic once more, to another topic. So a new version of a service can
-// work on the orders of yesterday, as fast as they came, or faster.
+// Replay copies the recent records of one topic to another, at their original rate or faster. Use
+// it, for example, to test a new version of a service against yesterday's orders.
 //
 //	go run ./examples/replay -addr 127.0.0.1:7071 -from orders -to orders-test -since 24h -speed 60
 package main
@@ -19,6 +19,7 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
+// A replay holds the settings of one run, as given by the flags.
 type replay struct {
 	from, to string
 	since    time.Duration
@@ -38,21 +39,22 @@ func main() {
 	}
 	transport, err := tcp.New(tcp.Config{})
 	check(err)
-	dialing, cancel := context.WithTimeout(context.Background(), 15*time.Second)
+	dialCtx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
 	defer cancel()
-	client, err := samsa.Dial(dialing, samsa.DialConfig{Addrs: strings.Split(*addr, ","), Transport: transport})
+	client, err := samsa.Dial(dialCtx, samsa.DialConfig{Addrs: strings.Split(*addr, ","), Transport: transport})
 	check(err)
 	sent, err := r.run(context.Background(), client)
 	check(err)
 	fmt.Println("records sent:", sent)
 }
 
-// run returns how many records it has sent. After an error, the other topic has some of them.
+// run copies the records and returns how many it sent. If it fails, some records may already have
+// been written to the destination topic.
 func (r replay) run(ctx context.Context, client *samsa.Client) (int64, error) {
 	if _, err := client.Topic(r.to).Info(ctx); err != nil {
 		return 0, err
 	}
-	places, err := client.Group("replay").Positions(ctx, samsa.StartAt(time.Now().Add(-r.since)), r.from)
+	positions, err := client.Group("replay").Positions(ctx, samsa.StartAt(time.Now().Add(-r.since)), r.from)
 	if err != nil {
 		return 0, err
 	}
@@ -68,11 +70,12 @@ func (r replay) run(ctx context.Context, client *samsa.Client) (int64, error) {
 			fail(err)
 		}
 	}
-	oldest, begin := r.oldest(ctx, client, places), time.Now()
-	var reading sync.WaitGroup
-	for _, at := range places { // each partition has its own order
-		reading.Go(func() {
-			for rec, err := range client.Topic(r.from).Partition(at.Partition).Range(ctx, at.Offset, -1) {
+	oldest, begin := r.oldestTime(ctx, client, positions), time.Now()
+	var readers sync.WaitGroup
+	// Each partition has its own order, so replay the partitions concurrently.
+	for _, pos := range positions {
+		readers.Go(func() {
+			for rec, err := range client.Topic(r.from).Partition(pos.Partition).Range(ctx, pos.Offset, -1) {
 				if err != nil {
 					fail(err)
 					return
@@ -80,7 +83,7 @@ func (r replay) run(ctx context.Context, client *samsa.Client) (int64, error) {
 				if r.speed > 0 {
 					select {
 					case <-time.After(time.Duration(float64(rec.Time.Sub(oldest))/r.speed) - time.Since(begin)):
-					case <-ctx.Done(): // Range ends
+					case <-ctx.Done(): // Range stops at the next iteration.
 						continue
 					}
 				}
@@ -88,15 +91,16 @@ func (r replay) run(ctx context.Context, client *samsa.Client) (int64, error) {
 			}
 		})
 	}
-	reading.Wait()
+	readers.Wait()
 	err = producer.Flush(ctx)
 	return sent.Load(), cmp.Or(context.Cause(ctx), err)
 }
 
-// oldest returns the time of the oldest record at some places.
-func (r replay) oldest(ctx context.Context, client *samsa.Client, places []samsa.Position) (oldest time.Time) {
-	for _, at := range places {
-		for rec, err := range client.Topic(r.from).Partition(at.Partition).Range(ctx, at.Offset, -1) {
+// oldestTime returns the earliest timestamp among the records at the given positions, or the zero
+// time if there are none.
+func (r replay) oldestTime(ctx context.Context, client *samsa.Client, positions []samsa.Position) (oldest time.Time) {
+	for _, pos := range positions {
+		for rec, err := range client.Topic(r.from).Partition(pos.Partition).Range(ctx, pos.Offset, -1) {
 			if err == nil && (oldest.IsZero() || rec.Time.Before(oldest)) {
 				oldest = rec.Time
 			}

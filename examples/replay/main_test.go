@@ -14,7 +14,8 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// The test binary is also the program, so that the test sees its output.
+// TestMain runs main instead of the tests if REPLAY=run, so that a test can run the example as a
+// child process and check its output.
 func TestMain(m *testing.M) {
 	if os.Getenv("REPLAY") == "run" {
 		main()
@@ -23,7 +24,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestWrongFlagsAreRefused(t *testing.T) {
+func TestInvalidFlagsAreRejected(t *testing.T) {
 	for _, flags := range [][]string{
 		{"-from", "orders"}, {"-from", "orders", "-to", "orders"}, {"-from", "orders", "-to", "other", "-speed", "-2"}, {"-from", "orders", "-to", "other", "more"},
 	} {
@@ -35,8 +36,9 @@ func TestWrongFlagsAreRefused(t *testing.T) {
 	}
 }
 
-// Orders come every second for three minutes. Those of the last two minutes are sent again, 60 times as fast.
-func TestRecordsComeAgainAtTheirSpeed(t *testing.T) {
+// One order is produced per second for three minutes. Replaying the last two minutes at 60 times
+// the original rate must take two seconds and preserve the order of each key.
+func TestReplayCopiesRecordsAtRequestedSpeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
 		for _, name := range []string{"orders", "orders-test"} {
@@ -55,7 +57,7 @@ func TestRecordsComeAgainAtTheirSpeed(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, int64(120), sent)
 		require.InDelta(t, 2*time.Second, time.Since(begin), float64(100*time.Millisecond))
-		var seen [7]int // the last order of each key
+		var seen [7]int // the last order number seen for each key
 		for _, p := range client.Topic("orders-test").Partitions() {
 			for rec, err := range p.Range(ctx, 0, -1) {
 				require.NoError(t, err)
@@ -68,7 +70,7 @@ func TestRecordsComeAgainAtTheirSpeed(t *testing.T) {
 		}
 		require.Equal(t, [7]int{175, 176, 177, 178, 179, 173, 174}, seen)
 
-		// The first record comes at once, although the time before it is much longer.
+		// The first record is sent immediately, even if the requested period starts long before it.
 		begin = time.Now()
 		sent, err = replay{from: "orders", to: "orders-test", since: 24 * time.Hour, speed: 60}.run(ctx, client)
 		require.NoError(t, err)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDateOrderReadsTwoDigitYears(t *testing.T) {
+func TestDateOrderParsesTwoDigitYears(t *testing.T) {
 	const ambiguous = "does not show the order of day, month and year"
 	for _, tt := range []struct{ date, other, want, err string }{
 		{date: "3/23/19 8:21 PM", want: "2019-03-23 20:21:00"},
@@ -37,4 +37,12 @@ func TestDateOrderReadsTwoDigitYears(t *testing.T) {
 		require.NoError(t, err, tt.date)
 		require.Equal(t, tt.want, got.Format(time.DateTime), tt.date)
 	}
+}
+
+func TestDateOrderStaysAmbiguousAfterConflictingDates(t *testing.T) {
+	var order dateOrder
+	order.observe("23/03/2019 10:00")
+	order.observe("03/23/2019 10:00")
+	_, err := order.parse("04/03/2019 10:00")
+	require.ErrorContains(t, err, "may have the day or the month first")
 }

@@ -1,17 +1,17 @@
-// Rides runs a ride-hailing company on Samsa and kills a broker while it works.
+// Rides simulates a ride-hailing company on Samsa and kills a broker under load.
 //
-// Passengers request rides. Each request is a record of the topic ride_requested.
-// Its key is the zone of the pickup, so the rides of one zone stay in order.
-// Four services read the topic, each as a consumer group of its own:
+// Passengers request rides. Each request is a record in the topic ride_requested, keyed by pickup
+// zone so that the rides of a zone stay in order. Four services consume the topic, each in its own
+// consumer group:
 //
-//   - matching finds a driver and writes the answer to the topic ride_matched
-//   - payment adds up the money
+//   - matching assigns a driver and writes the result to the topic ride_matched
+//   - payment adds up the fares
 //   - analytics finds the busiest hour
-//   - notification informs the passengers; it starts late
+//   - notification notifies the passengers; it starts late and catches up
 //
-// The table at the end compares the requests with the rides that each group received.
-// With -json, the story goes to standard error and one JSON object to standard output.
-// The exit code is 1 if a ride was lost or came out of order, or if anything failed.
+// The final table compares the requested rides with those that each group received. With -json, the
+// progress messages and the table go to standard error, and a JSON summary goes to standard output.
+// The exit code is 1 if a ride was lost, duplicated or reordered, or if any step failed.
 //
 //	go run ./examples/rides
 //	go run ./examples/rides -trips trips.csv -repeat 20 -dir data -json
@@ -33,8 +33,8 @@ import (
 )
 
 const (
-	requested = "ride_requested"
-	matched   = "ride_matched"
+	requestedTopic = "ride_requested"
+	matchedTopic   = "ride_matched"
 )
 
 func main() {
@@ -49,16 +49,16 @@ func main() {
 	if entries, _ := os.ReadDir(*dir); len(entries) > 0 {
 		check(fmt.Errorf("directory %s is not empty; delete it or choose another -dir", *dir))
 	}
-	trips := inventTrips(50_000)
+	trips := generateTrips(50_000)
 	if *file != "" {
 		var err error
 		trips, err = readTrips(*file)
 		check(err)
 	}
 	if *asJSON {
-		story = os.Stderr
+		progressOutput = os.Stderr
 	}
-	result := play(trips, *repeat*len(trips), *dir)
+	result := runDemo(trips, *repeat*len(trips), *dir)
 	if *asJSON {
 		out := json.NewEncoder(os.Stdout)
 		out.SetIndent("", "  ")
@@ -69,97 +69,98 @@ func main() {
 	}
 }
 
-// play is the story. It sends total rides and ends the program if it cannot go on.
-func play(trips []Ride, total int, dir string) summary {
+// runDemo sends total rides, cycling through trips, and kills and restarts a broker along the way.
+// It exits the program if a step fails.
+func runDemo(trips []Ride, total int, dir string) summary {
 	result := summary{Sent: total, Brokers: 3, Partitions: 6}
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 
-	// Three brokers start. They run in this process, so that samsatest can kill one.
+	// Start three brokers. They run in this process, so that samsatest can kill one.
 	cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: result.Brokers, Dir: dir})
 	check(err)
-	for _, topic := range []string{requested, matched} {
+	for _, topic := range []string{requestedTopic, matchedTopic} {
 		check(cluster.Client().EnsureTopic(ctx, samsa.TopicConfig{
 			Name: topic, Partitions: result.Partitions, Replicas: 3,
 			Retention: -1, RetentionBytes: -1, // Keep every ride for services that start late.
 		}))
 	}
-	say("3 brokers are up; %s has 6 partitions with 3 replicas each", requested)
+	logEvent("3 brokers are up; %s has 6 partitions with 3 replicas each", requestedTopic)
 
-	// Three services start. They share nothing except the topic.
-	working, stop := context.WithCancel(ctx)
+	// Start three of the services. They share nothing but the topic.
+	servicesCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	var services []*service
 	var running sync.WaitGroup
-	start := func(name string, job job) {
+	start := func(name string, handler rideHandler) {
 		client, err := cluster.Dial(ctx)
 		check(err)
-		s := newService(name, job)
+		s := newService(name, handler)
 		services = append(services, s)
-		running.Go(func() { check(s.run(working, client)) })
+		running.Go(func() { check(s.run(servicesCtx, client)) })
 		check(cluster.WaitAssigned(ctx, name, 1))
 	}
-	answers, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
+	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
 	check(err)
-	start("matching", &matching{producer: answers})
+	start("matching", &matching{producer: producer})
 	start("payment", &payment{})
 	start("analytics", &analytics{})
-	say("matching, payment and analytics work; notification is down")
+	logEvent("matching, payment and analytics work; notification is down")
 
-	// Passengers request the first third of the rides. Then the leader of partition 0
-	// dies without a word, while requests are on their way.
+	// Request the first third of the rides, then crash the leader of partition 0 while requests are
+	// still in flight.
 	passengers := newPassengers(cluster.Client(), trips)
 	passengers.request(ctx, 0, total/6)
-	passengers.wait(ctx) // The failover is timed from an earlier acknowledgement.
+	passengers.wait(ctx) // Timing the failover requires an acknowledgement before the crash.
 	passengers.request(ctx, total/6, total/3)
-	watched := cluster.Client().Topic(requested).Partition(0)
-	before, err := watched.Info(ctx)
+	partition0 := cluster.Client().Topic(requestedTopic).Partition(0)
+	before, err := partition0.Info(ctx)
 	check(err)
 	leader := before.Leader
-	passengers.leaderDies(before.Epoch)
-	say("broker %d, the leader of partition 0, dies; %d requests have no answer yet", leader, total/3-passengers.answered())
+	passengers.startFailoverTimer(before.Epoch)
+	logEvent("broker %d, the leader of partition 0, dies; %d requests have no answer yet", leader, total/3-passengers.ackedCount())
 	check(cluster.Kill(leader))
 
-	// The requests go on. Producers and consumers find the new leader by themselves.
+	// Keep sending requests. Producers and consumers discover the new leader automatically.
 	passengers.request(ctx, total/3, total*2/3)
-	say("notification starts; %d rides wait for it in the log", passengers.answered())
+	logEvent("notification starts; %d rides wait for it in the log", passengers.ackedCount())
 	start("notification", &notification{})
 	check(cluster.Restart(ctx, leader))
-	say("broker %d is back and copies what it missed", leader)
+	logEvent("broker %d is back and copies what it missed", leader)
 	passengers.request(ctx, total*2/3, total)
 	slowest := passengers.wait(ctx)
-	say("all %d requests are acknowledged; the slowest answer took %v", passengers.answered(), slowest.Round(time.Millisecond))
+	logEvent("all %d requests are acknowledged; the slowest answer took %v", passengers.ackedCount(), slowest.Round(time.Millisecond))
 
-	// In the end, every group has committed every ride, and every replica is complete.
+	// Wait until every group has committed every ride and all replicas are in sync.
 	for _, s := range services {
 		check(cluster.WaitLagZero(ctx, s.name))
 	}
-	check(cluster.WaitISR(ctx, requested, 3))
-	say("every group has read everything; all replicas are in sync again")
+	check(cluster.WaitISR(ctx, requestedTopic, 3))
+	logEvent("every group has read everything; all replicas are in sync again")
 	stop()
 	running.Wait()
-	after, err := watched.Info(ctx)
+	after, err := partition0.Info(ctx)
 	check(err)
 	result.KilledBroker, result.EpochBefore, result.EpochAfter = leader, before.Epoch, after.Epoch
 	passengers.summarize(&result)
 	check(result.addGroups(ctx, cluster.Client(), services, passengers.failures))
 	check(cluster.Close())
-	result.problem(report(services, total))
-	result.TotalSeconds = time.Since(began).Seconds()
+	result.addProblem(printReport(services, total))
+	result.TotalSeconds = time.Since(startTime).Seconds()
 	return result
 }
 
 var (
-	began = time.Now()
-	story = os.Stdout // receives the text for people
+	startTime      = time.Now()
+	progressOutput = os.Stdout // destination of the progress messages and the table
 )
 
-// say prints an event with its time.
-func say(format string, args ...any) {
-	fmt.Fprintf(story, "%5.1f s  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
+// logEvent prints a message prefixed with the elapsed time.
+func logEvent(format string, args ...any) {
+	fmt.Fprintf(progressOutput, "%5.1f s  %s\n", time.Since(startTime).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// check ends the program if err is not nil.
+// check exits the program if err is not nil.
 func check(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "rides:", err)

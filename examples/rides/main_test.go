@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test binary is also the program, so that the tests see its output and exit code.
+// TestMain runs main instead of the tests if RIDES=run, so that a test can run the example as a
+// child process and check its output and exit code.
 func TestMain(m *testing.M) {
 	if os.Getenv("RIDES") == "run" {
 		main()
@@ -22,7 +23,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func rides(t *testing.T, args ...string) (stdout, stderr string, exitCode int) {
+// runRides runs the example with the given arguments and waits for it to exit.
+func runRides(t *testing.T, args ...string) (stdout, stderr string, exitCode int) {
 	t.Helper()
 	var out, errs strings.Builder
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
@@ -34,11 +36,11 @@ func rides(t *testing.T, args ...string) (stdout, stderr string, exitCode int) {
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
-func TestEveryGroupReceivesEveryRide(t *testing.T) {
+func TestDemoDeliversEveryRideToEveryGroup(t *testing.T) {
 	file, dir := filepath.Join(t.TempDir(), "trips.csv"), filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, []byte(twoTrips), 0o600))
 
-	stdout, stderr, exitCode := rides(t, "-trips", file, "-repeat", "1000", "-dir", dir)
+	stdout, stderr, exitCode := runRides(t, "-trips", file, "-repeat", "1000", "-dir", dir)
 	require.Zero(t, exitCode, stderr)
 	require.Contains(t, stdout, "the leader of partition 0, dies")
 	for group, result := range map[string]string{
@@ -48,16 +50,17 @@ func TestEveryGroupReceivesEveryRide(t *testing.T) {
 		require.Regexp(t, `(?m)^`+group+` +2000 +0 +\d+ +0 +`+strings.ReplaceAll(result, "$", `\$`)+`$`, stdout)
 	}
 
-	_, stderr, exitCode = rides(t, "-trips", file, "-dir", dir)
+	_, stderr, exitCode = runRides(t, "-trips", file, "-dir", dir)
 	require.Equal(t, 1, exitCode)
 	require.Equal(t, "rides: directory "+dir+" is not empty; delete it or choose another -dir\n", stderr)
 }
 
-// Scripts read this object, so its fields, their order and the order of the groups stay.
-func TestJSONKeepsItsReleasedFields(t *testing.T) {
+// Scripts parse the JSON output, so the field names, the field order and the group order must not
+// change.
+func TestJSONOutputKeepsReleasedFields(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "trips.csv")
 	require.NoError(t, os.WriteFile(file, []byte(twoTrips), 0o600))
-	stdout, stderr, exitCode := rides(t, "-trips", file, "-repeat", "100", "-json")
+	stdout, stderr, exitCode := runRides(t, "-trips", file, "-repeat", "100", "-json")
 	require.Zero(t, exitCode, stderr)
 	require.True(t, json.Valid([]byte(stdout)), stdout)
 	var groups []string
@@ -70,30 +73,30 @@ func TestJSONKeepsItsReleasedFields(t *testing.T) {
 		strings.Join(strings.Fields(stdout), ""))
 }
 
-func TestFailoverIsTheLongestGapUntilTheNextLeader(t *testing.T) {
-	var f failover
-	f.acked(time.Unix(1, 0), 0)
-	f.acked(time.Unix(20, 0), 0)
+func TestFailoverTimerMeasuresLongestAckGap(t *testing.T) {
+	var f failoverTimer
+	f.recordAck(time.Unix(1, 0), 0)
+	f.recordAck(time.Unix(20, 0), 0)
 	f.killed = true
-	f.acked(time.Unix(23, 0), 0) // The new leader acknowledges a record that the old one wrote.
-	f.acked(time.Unix(24, 0), 1)
-	f.acked(time.Unix(50, 0), 1)
-	require.True(t, f.over)
-	require.Equal(t, 3*time.Second, f.gap)
+	f.recordAck(time.Unix(23, 0), 0) // The new leader acknowledges a record that the old leader wrote.
+	f.recordAck(time.Unix(24, 0), 1)
+	f.recordAck(time.Unix(50, 0), 1)
+	require.True(t, f.finished)
+	require.Equal(t, 3*time.Second, f.maxGap)
 }
 
-func TestABadFileIsOneLineAndExitCode1(t *testing.T) {
+func TestInvalidTripsFilePrintsOneLineAndExits1(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "trips.csv")
 	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(twoTrips, "12.95", "much", 1)), 0o600))
-	stdout, stderr, exitCode := rides(t, "-trips", file)
+	stdout, stderr, exitCode := runRides(t, "-trips", file)
 	require.Equal(t, 1, exitCode)
 	require.Equal(t, "rides: "+file+`: line 2, column "total": "much" is not an amount such as 12.95`+"\n", stderr)
 	require.Empty(t, stdout)
 }
 
-func TestReportFindsLostRepeatedAndDisorderedRides(t *testing.T) {
+func TestReportDetectsLostDuplicatedAndReorderedRides(t *testing.T) {
 	tests := map[string]struct {
-		ids  []int // as the group received them; odd and even IDs are of two zones
+		ids  []int // in order of receipt; odd and even IDs belong to different zones
 		want string
 	}{
 		"in order in each zone": {[]int{1, 3, 0, 2}, ""},
@@ -107,10 +110,10 @@ func TestReportFindsLostRepeatedAndDisorderedRides(t *testing.T) {
 			for _, id := range tt.ids {
 				value, err := json.Marshal(Ride{ID: id, Zone: []string{"SoHo", "Chelsea"}[id%2]})
 				require.NoError(t, err)
-				_, err = s.received.add([]samsa.Record{{Value: value}})
+				_, err = s.tracker.add([]samsa.Record{{Value: value}})
 				require.NoError(t, err)
 			}
-			err := report([]*service{s}, 4)
+			err := printReport([]*service{s}, 4)
 			if tt.want == "" {
 				require.NoError(t, err)
 			} else {

@@ -11,29 +11,29 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Passengers request rides and note the answers.
+// passengers produces the ride requests and tracks their acknowledgements.
 type passengers struct {
 	producer *samsa.Producer
 	trips    []Ride
 
-	mu          sync.Mutex    // guards all below
-	answers     int           // how many requests are acknowledged
-	slowest     time.Duration // the longest time between a request and its answer
-	first, last time.Time     // of the first request, and of the latest acknowledgement
-	failures    map[int]error // by ride ID
+	mu          sync.Mutex    // guards the fields below
+	acked       int           // number of acknowledged requests
+	maxLatency  time.Duration // longest time from a request to its acknowledgement
+	first, last time.Time     // times of the first request and the latest acknowledgement
+	failures    map[int]error // send errors, keyed by ride ID
 
-	watch failover
+	failover failoverTimer
 }
 
 func newPassengers(client *samsa.Client, trips []Ride) *passengers {
-	// While the buffer is full, SendAsync waits. A small buffer limits how far the
-	// requests run ahead of their answers.
+	// SendAsync blocks while the buffer is full, so a small buffer limits the number of
+	// unacknowledged requests.
 	producer, err := client.NewProducer(samsa.ProducerConfig{BufferBytes: 1 << 20})
 	check(err)
 	return &passengers{producer: producer, trips: trips, first: time.Now(), failures: make(map[int]error)}
 }
 
-// request sends the rides from ID first to ID end-1. It does not wait for their answers.
+// request sends the rides with IDs in [first, end), without waiting for acknowledgements.
 func (p *passengers) request(ctx context.Context, first, end int) {
 	for id := first; id < end; id++ {
 		ride := p.trips[id%len(p.trips)]
@@ -41,7 +41,7 @@ func (p *passengers) request(ctx context.Context, first, end int) {
 		value, err := json.Marshal(ride)
 		check(err)
 		begin := time.Now()
-		record := samsa.Record{Topic: requested, Key: []byte(ride.Zone), Value: value}
+		record := samsa.Record{Topic: requestedTopic, Key: []byte(ride.Zone), Value: value}
 		p.producer.SendAsync(ctx, record, func(stored samsa.Record, err error) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -49,45 +49,47 @@ func (p *passengers) request(ctx context.Context, first, end int) {
 				p.failures[id] = err
 				return
 			}
-			p.answers++
+			p.acked++
 			p.last = time.Now()
-			p.slowest = max(p.slowest, p.last.Sub(begin))
+			p.maxLatency = max(p.maxLatency, p.last.Sub(begin))
 			if stored.Partition == 0 {
-				p.watch.acked(p.last, stored.Epoch)
+				p.failover.recordAck(p.last, stored.Epoch)
 			}
 		})
 	}
 }
 
-// answered returns how many requests are acknowledged.
-func (p *passengers) answered() int {
+// ackedCount returns the number of acknowledged requests.
+func (p *passengers) ackedCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.answers
+	return p.acked
 }
 
-// wait waits for all answers and returns the time that the slowest one took.
+// wait blocks until every request has been acknowledged or has failed, and returns the highest
+// acknowledgement latency.
 func (p *passengers) wait(ctx context.Context) time.Duration {
-	_ = p.producer.Flush(ctx) // The callbacks have recorded each failure.
+	_ = p.producer.Flush(ctx) // The callbacks have already recorded any failures.
 	check(ctx.Err())
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.slowest
+	return p.maxLatency
 }
 
-// leaderDies starts to time the failover of partition 0 from the leader of an epoch.
-func (p *passengers) leaderDies(epoch samsa.Epoch) {
+// startFailoverTimer starts timing the failover of partition 0. The epoch is that of the leader
+// that is about to be killed.
+func (p *passengers) startFailoverTimer(epoch samsa.Epoch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.watch.killed, p.watch.epoch = true, epoch
+	p.failover.killed, p.failover.epoch = true, epoch
 }
 
-// summarize adds the producer's figures to s. All requests must have completed.
+// summarize adds the producer's statistics to s. All requests must have completed.
 func (p *passengers) summarize(s *summary) {
-	s.Acked = p.answers
+	s.Acked = p.acked
 	for id, err := range p.failures {
 		if s.Failed+s.Unknown == 0 {
-			s.problem(fmt.Errorf("%d requests failed, such as ride %d: %w", len(p.failures), id, err))
+			s.addProblem(fmt.Errorf("%d requests failed, such as ride %d: %w", len(p.failures), id, err))
 		}
 		if errors.Is(err, samsa.ErrOutcomeUnknown) {
 			s.Unknown++
@@ -99,27 +101,28 @@ func (p *passengers) summarize(s *summary) {
 		s.Seconds = p.last.Sub(p.first).Seconds()
 		s.RecordsPerSecond = float64(s.Acked) / s.Seconds
 	}
-	if p.watch.over && p.watch.gap > 0 {
-		ms := float64(p.watch.gap.Microseconds()) / 1000
+	if p.failover.finished && p.failover.maxGap > 0 {
+		ms := float64(p.failover.maxGap.Microseconds()) / 1000
 		s.FailoverMS = &ms
 	}
 }
 
-// A failover measures the longest gap between two acknowledgements of a partition, from the
-// death of its leader to the first record of the next one.
-type failover struct {
-	killed, over bool
-	epoch        samsa.Epoch // of the killed leader
-	last         time.Time
-	gap          time.Duration
+// A failoverTimer measures the longest gap between two acknowledgements from a partition, in the
+// period from the crash of its leader to the first record that the next leader writes.
+type failoverTimer struct {
+	killed, finished bool
+	epoch            samsa.Epoch // epoch of the killed leader
+	lastAck          time.Time
+	maxGap           time.Duration
 }
 
-func (f *failover) acked(now time.Time, epoch samsa.Epoch) {
-	if f.killed && !f.over {
-		if !f.last.IsZero() {
-			f.gap = max(f.gap, now.Sub(f.last))
+// recordAck records that a record with the given leader epoch was acknowledged at time now.
+func (f *failoverTimer) recordAck(now time.Time, epoch samsa.Epoch) {
+	if f.killed && !f.finished {
+		if !f.lastAck.IsZero() {
+			f.maxGap = max(f.maxGap, now.Sub(f.lastAck))
 		}
-		f.over = epoch > f.epoch
+		f.finished = epoch > f.epoch
 	}
-	f.last = now
+	f.lastAck = now
 }

@@ -8,32 +8,33 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Received notes which rides a group received, by their IDs.
-type received struct {
-	rides      map[int]bool
-	newest     map[string]int // the highest ID of each zone
+// A rideTracker tracks which rides a consumer group has received, to detect losses, duplicates and
+// reordering.
+type rideTracker struct {
+	seen       map[int]bool
+	newest     map[string]int // highest ride ID received for each zone
 	unsent     int            // rides that are missing because their requests failed
-	repeated   int            // rides that came again
-	outOfOrder int            // rides that came after a newer one of their zone
+	repeated   int            // duplicate deliveries
+	outOfOrder int            // rides that arrived after a later ride of the same zone
 }
 
-func newReceived() received {
-	return received{rides: make(map[int]bool), newest: make(map[string]int)}
+func newRideTracker() rideTracker {
+	return rideTracker{seen: make(map[int]bool), newest: make(map[string]int)}
 }
 
-// add returns the rides of records that the group has not received before.
-func (r *received) add(records []samsa.Record) ([]Ride, error) {
+// add decodes and tracks records. It returns the rides that the group has not received before.
+func (r *rideTracker) add(records []samsa.Record) ([]Ride, error) {
 	var rides []Ride
 	for _, record := range records {
 		var ride Ride
 		if err := json.Unmarshal(record.Value, &ride); err != nil {
 			return nil, fmt.Errorf("%s/%d, offset %d: %w", record.Topic, record.Partition, record.Offset, err)
 		}
-		if r.rides[ride.ID] {
+		if r.seen[ride.ID] {
 			r.repeated++
 			continue
 		}
-		r.rides[ride.ID] = true
+		r.seen[ride.ID] = true
 		if ride.ID < r.newest[ride.Zone] {
 			r.outOfOrder++
 		}
@@ -43,17 +44,18 @@ func (r *received) add(records []samsa.Record) ([]Ride, error) {
 	return rides, nil
 }
 
-// lost returns how many acknowledged rides are missing.
-func (r *received) lost(total int) int { return total - len(r.rides) - r.unsent }
+// lost returns the number of acknowledged rides that the group has not received.
+func (r *rideTracker) lost(total int) int { return total - len(r.seen) - r.unsent }
 
-// report prints the table. It returns an error if a ride was lost, repeated or out of order.
-func report(services []*service, total int) error {
+// printReport prints a table with one row per service. It returns an error if a ride was lost,
+// duplicated or reordered.
+func printReport(services []*service, total int) error {
 	var errs []error
-	fmt.Fprintf(story, "\n%-14s%10s%8s%10s%14s   %s\n", "group", "received", "lost", "repeated", "out of order", "result")
+	fmt.Fprintf(progressOutput, "\n%-14s%10s%8s%10s%14s   %s\n", "group", "received", "lost", "repeated", "out of order", "result")
 	for _, s := range services {
-		r := s.received
+		r := s.tracker
 		lost := r.lost(total)
-		fmt.Fprintf(story, "%-14s%10d%8d%10d%14d   %s\n", s.name, len(r.rides), lost, r.repeated, r.outOfOrder, s.job.result())
+		fmt.Fprintf(progressOutput, "%-14s%10d%8d%10d%14d   %s\n", s.name, len(r.seen), lost, r.repeated, r.outOfOrder, s.handler.result())
 		if lost > 0 || r.repeated > 0 || r.outOfOrder > 0 {
 			errs = append(errs, fmt.Errorf("group %s lost %d rides, and received %d again and %d out of order", s.name, lost, r.repeated, r.outOfOrder))
 		}

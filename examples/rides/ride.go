@@ -5,18 +5,19 @@ import (
 	"time"
 )
 
-// A Ride is a trip that a passenger requests. As JSON it is the value of a record.
+// A Ride is a trip that a passenger requests. It is stored as a record's JSON value.
 type Ride struct {
-	ID         int       `json:"id"` // its place among all requests, from 0
+	ID         int       `json:"id"` // sequence number of the request, starting at 0
 	Pickup     time.Time `json:"pickup"`
-	Zone       string    `json:"zone"` // of the pickup; empty if unknown
-	To         string    `json:"to"`   // the zone of the dropoff; empty if unknown
+	Zone       string    `json:"zone"` // pickup zone; empty if unknown
+	To         string    `json:"to"`   // dropoff zone; empty if unknown
 	Passengers int       `json:"passengers"`
-	Cents      int       `json:"cents"` // the price
+	Cents      int       `json:"cents"` // total fare
 }
 
-// inventTrips returns n trips, the same at each call. Most begin around 18:00.
-func inventTrips(n int) []Ride {
+// generateTrips returns n pseudo-random trips, the same on every call. Their pickup times cluster
+// around 18:00.
+func generateTrips(n int) []Ride {
 	zones := []string{"Astoria", "Bushwick", "Chelsea", "Flushing", "Harlem", "JFK Airport", "SoHo", "TriBeCa", "Yorkville"}
 	random := rand.New(rand.NewPCG(1, 2))
 	evening := time.Date(2019, time.March, 1, 18, 0, 0, 0, time.UTC)

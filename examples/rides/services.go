@@ -8,34 +8,35 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A service is one program of the company. It reads the requests as a consumer group.
+// A service is one of the company's applications. It consumes the ride requests in its own consumer
+// group.
 type service struct {
-	name     string
-	job      job
-	received received
+	name    string
+	handler rideHandler
+	tracker rideTracker
 }
 
-// A job is what a service does with the rides.
-type job interface {
-	// do handles rides that the service has not seen before.
-	do(ctx context.Context, rides []Ride) error
-	// result is what the table says about the job.
+// A rideHandler is the business logic of a service.
+type rideHandler interface {
+	// handle processes rides that the service has not seen before.
+	handle(ctx context.Context, rides []Ride) error
+	// result summarizes the work done, for the final table.
 	result() string
 }
 
-func newService(name string, job job) *service {
-	return &service{name: name, job: job, received: newReceived()}
+func newService(name string, handler rideHandler) *service {
+	return &service{name: name, handler: handler, tracker: newRideTracker()}
 }
 
-// run works until ctx ends.
+// run consumes and handles rides until ctx is done.
 func (s *service) run(ctx context.Context, client *samsa.Client) error {
-	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: s.name, Topics: []string{requested}})
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: s.name, Topics: []string{requestedTopic}})
 	if err != nil {
 		return err
 	}
 	for {
-		// Poll also tells the consumer that the last records are done and can be
-		// committed. A service that dies before the commit receives them again.
+		// Calling Poll also marks the previous records as processed, so that they can be committed.
+		// A service that crashes before the commit receives them again.
 		records, err := consumer.Poll(ctx, 1000)
 		if ctx.Err() != nil {
 			return consumer.Close()
@@ -43,39 +44,39 @@ func (s *service) run(ctx context.Context, client *samsa.Client) error {
 		if err != nil {
 			return err
 		}
-		rides, err := s.received.add(records)
+		rides, err := s.tracker.add(records)
 		if err != nil {
 			return err
 		}
-		if err := s.job.do(ctx, rides); err != nil {
+		if err := s.handler.handle(ctx, rides); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
 }
 
-// Matching finds a driver for each ride.
+// matching assigns a driver to each ride.
 type matching struct {
 	producer *samsa.Producer
 	drivers  int
 }
 
-func (m *matching) do(ctx context.Context, rides []Ride) error {
-	answers := make([]samsa.Record, len(rides))
+func (m *matching) handle(ctx context.Context, rides []Ride) error {
+	matches := make([]samsa.Record, len(rides))
 	for i, ride := range rides {
 		driver := fmt.Appendf(nil, `{"ride":%d,"driver":%d}`, ride.ID, ride.ID%1000)
-		answers[i] = samsa.Record{Topic: matched, Key: []byte(ride.Zone), Value: driver}
+		matches[i] = samsa.Record{Topic: matchedTopic, Key: []byte(ride.Zone), Value: driver}
 	}
 	m.drivers += len(rides)
-	_, err := m.producer.SendAll(ctx, answers) // It returns when the answers are safe.
+	_, err := m.producer.SendAll(ctx, matches) // SendAll blocks until the records are committed.
 	return err
 }
 
 func (m *matching) result() string { return fmt.Sprintf("%d drivers found", m.drivers) }
 
-// Payment adds up the money.
+// payment adds up the fares.
 type payment struct{ cents int }
 
-func (p *payment) do(_ context.Context, rides []Ride) error {
+func (p *payment) handle(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
 		p.cents += ride.Cents
 	}
@@ -84,13 +85,13 @@ func (p *payment) do(_ context.Context, rides []Ride) error {
 
 func (p *payment) result() string { return fmt.Sprintf("$%.2f taken", float64(p.cents)/100) }
 
-// Analytics counts the rides of each hour of the day, and the revenue.
+// analytics counts the rides in each hour of the day and adds up the revenue.
 type analytics struct {
 	hours [24]int
 	cents int
 }
 
-func (a *analytics) do(_ context.Context, rides []Ride) error {
+func (a *analytics) handle(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
 		a.hours[ride.Pickup.Hour()]++
 		a.cents += ride.Cents
@@ -103,10 +104,10 @@ func (a *analytics) result() string {
 	return fmt.Sprintf("busiest hour from %d:00, %d rides", slices.Index(a.hours[:], most), most)
 }
 
-// Notification informs the passengers.
+// notification counts the passengers that a real service would notify.
 type notification struct{ passengers int }
 
-func (n *notification) do(_ context.Context, rides []Ride) error {
+func (n *notification) handle(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
 		n.passengers += ride.Passengers
 	}

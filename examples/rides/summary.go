@@ -8,13 +8,13 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A summary is the object that -json prints.
+// A summary is the JSON object that -json prints.
 type summary struct {
 	Sent             int            `json:"sent"`
 	Acked            int            `json:"acked"`
-	Failed           int            `json:"failed"`  // certainly not in the log
-	Unknown          int            `json:"unknown"` // possibly in the log
-	Seconds          float64        `json:"seconds"` // from the first request to the last acknowledgement
+	Failed           int            `json:"failed"`  // failed requests that are certainly not in the log
+	Unknown          int            `json:"unknown"` // failed requests that may be in the log
+	Seconds          float64        `json:"seconds"` // time from the first request to the last acknowledgement
 	RecordsPerSecond float64        `json:"records_per_second"`
 	TotalSeconds     float64        `json:"total_seconds"`
 	FailoverMS       *float64       `json:"failover_ms"` // null if partition 0 was not in use
@@ -25,33 +25,35 @@ type summary struct {
 	Partitions       int            `json:"partitions"`
 	Groups           [4]groupResult `json:"groups"`
 	Matched          int            `json:"matched"`
-	PaidCents        int            `json:"paid_cents"`    // counted by payment
-	RevenueCents     int            `json:"revenue_cents"` // counted by analytics
+	PaidCents        int            `json:"paid_cents"`    // total according to the payment service
+	RevenueCents     int            `json:"revenue_cents"` // total according to the analytics service
 	Problems         []string       `json:"problems,omitempty"`
 }
 
+// A groupResult holds the statistics of one consumer group.
 type groupResult struct {
 	Group      string `json:"group"`
-	Consumed   int    `json:"consumed"` // includes repeated rides
+	Consumed   int    `json:"consumed"` // includes duplicates
 	Lost       int    `json:"lost"`
 	Repeated   int    `json:"repeated"`
 	OutOfOrder int    `json:"out_of_order"`
-	Lag        int64  `json:"lag"` // records not committed at the end
+	Lag        int64  `json:"lag"` // records left uncommitted at the end
 }
 
-// problem records err, unless it is nil.
-func (s *summary) problem(err error) {
+// addProblem appends each line of err to s.Problems. It ignores a nil error.
+func (s *summary) addProblem(err error) {
 	if err != nil {
 		s.Problems = append(s.Problems, strings.Split(err.Error(), "\n")...)
 	}
 }
 
-// addGroups adds the figures of the stopped services. A ride whose request failed is not lost.
+// addGroups adds the statistics of the services, which must have stopped. A ride whose request
+// failed does not count as lost.
 func (s *summary) addGroups(ctx context.Context, client *samsa.Client, services []*service, failed map[int]error) error {
 	for _, service := range services {
-		r := &service.received
+		r := &service.tracker
 		for id := range failed {
-			if !r.rides[id] {
+			if !r.seen[id] {
 				r.unsent++
 			}
 		}
@@ -59,18 +61,18 @@ func (s *summary) addGroups(ctx context.Context, client *samsa.Client, services 
 		if err != nil {
 			return err
 		}
-		g := groupResult{Group: service.name, Consumed: len(r.rides) + r.repeated, Lost: r.lost(s.Sent), Repeated: r.repeated, OutOfOrder: r.outOfOrder}
+		g := groupResult{Group: service.name, Consumed: len(r.seen) + r.repeated, Lost: r.lost(s.Sent), Repeated: r.repeated, OutOfOrder: r.outOfOrder}
 		for _, p := range info.Partitions {
 			g.Lag += int64(p.Lag)
 		}
 		s.Groups[slices.Index([]string{"matching", "payment", "notification", "analytics"}, g.Group)] = g
-		switch job := service.job.(type) {
+		switch handler := service.handler.(type) {
 		case *matching:
-			s.Matched = job.drivers
+			s.Matched = handler.drivers
 		case *payment:
-			s.PaidCents = job.cents
+			s.PaidCents = handler.cents
 		case *analytics:
-			s.RevenueCents = job.cents
+			s.RevenueCents = handler.cents
 		}
 	}
 	return nil

@@ -15,8 +15,8 @@ import (
 	"unicode/utf16"
 )
 
-// readTrips reads a CSV file as editors and spreadsheets save it. An error names the
-// file, the line, the column and the cause.
+// readTrips reads trips from a CSV file, accepting the variants that editors and spreadsheets
+// write. An error for an invalid value names the file, line, column and cause.
 func readTrips(file string) ([]Ride, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -29,8 +29,8 @@ func readTrips(file string) ([]Ride, error) {
 	return trips, nil
 }
 
-// decodeText returns UTF-8 text with plain line ends. A byte-order mark tells UTF-16
-// from UTF-8.
+// decodeText converts data to UTF-8 with "\n" line endings. It recognizes UTF-16 by its byte-order
+// mark.
 func decodeText(data []byte) string {
 	text := string(data)
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
@@ -44,8 +44,10 @@ func decodeText(data []byte) string {
 	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
 }
 
-var columns = []string{"pickup", "pickup_zone", "dropoff_zone", "passengers", "total"}
+var requiredColumns = []string{"pickup", "pickup_zone", "dropoff_zone", "passengers", "total"}
 
+// parseTrips parses CSV text in two passes. The first infers the order of day and month in the
+// dates, and the second parses the rows.
 func parseTrips(text string) ([]Ride, error) {
 	r := findTable(text)
 	if r.err != nil {
@@ -53,35 +55,37 @@ func parseTrips(text string) ([]Ride, error) {
 	}
 	var dates dateOrder
 	for scan := findTable(text); scan.next(); {
-		dates.observe(strings.TrimSpace(scan.row[scan.place["pickup"]]))
+		dates.observe(strings.TrimSpace(scan.row[scan.columnIndex["pickup"]]))
 	}
 	var trips []Ride
 	for r.next() {
 		trips = append(trips, Ride{
-			Pickup:     value(r, "pickup", dates.parse),
-			Zone:       value(r, "pickup_zone", parseZone),
-			To:         value(r, "dropoff_zone", parseZone),
-			Passengers: value(r, "passengers", parseCount),
-			Cents:      value(r, "total", r.parseCents),
+			Pickup:     parseField(r, "pickup", dates.parse),
+			Zone:       parseField(r, "pickup_zone", parseZone),
+			To:         parseField(r, "dropoff_zone", parseZone),
+			Passengers: parseField(r, "passengers", parseCount),
+			Cents:      parseField(r, "total", r.parseCents),
 		})
 	}
 	if r.err == nil && len(trips) == 0 {
-		r.err = fmt.Errorf("line %d: there are no trips", r.header+1)
+		r.err = fmt.Errorf("line %d: there are no trips", r.headerLine+1)
 	}
 	return trips, r.err
 }
 
-// A tripReader reads a file row by row, until the first error.
+// A tripReader reads CSV rows and stops at the first error.
 type tripReader struct {
-	csv    *csv.Reader
-	place  map[string]int // of each column that a Ride needs
-	header int            // line number
-	row    []string
-	err    error
+	csv         *csv.Reader
+	columnIndex map[string]int // index of each required column
+	headerLine  int            // line number of the header
+	row         []string
+	err         error
 }
 
-// findTable returns a reader at the first row after the header. The header is the line, among
-// the first 100, that names the most columns; titles and Excel's "sep=" line come before it.
+// findTable returns a reader positioned after the header, which is the first line that names all
+// required columns. It searches the first 100 lines, because titles or Excel's "sep=" line may
+// precede the header. If no line qualifies, the reader holds the error for the line that names the
+// most columns.
 func findTable(text string) (best *tripReader) {
 	separators := ",;\t|"
 	if rest, ok := strings.CutPrefix(strings.TrimPrefix(text, `"`), "sep="); ok && rest != "" {
@@ -89,14 +93,15 @@ func findTable(text string) (best *tripReader) {
 	}
 	for skipped := range 100 {
 		for _, separator := range separators {
-			// Blank lines replace the skipped ones, so that errors have the file's line numbers.
+			// Replace the skipped lines with blank ones, so that errors report the original line
+			// numbers.
 			in := io.MultiReader(strings.NewReader(strings.Repeat("\n", skipped)), strings.NewReader(text))
-			r := &tripReader{csv: csv.NewReader(in), place: make(map[string]int), header: 1}
+			r := &tripReader{csv: csv.NewReader(in), columnIndex: make(map[string]int), headerLine: 1}
 			r.csv.Comma, r.csv.TrimLeadingSpace = separator, separator > ' '
 			if r.err = r.readHeader(); r.err == nil {
 				return r
 			}
-			if best == nil || len(r.place) > len(best.place) {
+			if best == nil || len(r.columnIndex) > len(best.columnIndex) {
 				best = r
 			}
 		}
@@ -107,32 +112,34 @@ func findTable(text string) (best *tripReader) {
 	return best
 }
 
+// readHeader reads the header row and locates the required columns. It ignores case and treats
+// spaces as underscores.
 func (r *tripReader) readHeader() (problem error) {
 	names, err := r.csv.Read()
 	if err == nil {
-		r.header, _ = r.csv.FieldPos(0)
+		r.headerLine, _ = r.csv.FieldPos(0)
 	} else if !errors.Is(err, io.EOF) {
 		return err
 	}
 	for i, name := range names {
 		names[i] = strings.Join(strings.Fields(strings.ToLower(name)), "_")
 	}
-	for _, name := range slices.Backward(columns) { // The first column's problem is reported.
-		at := slices.Index(names, name)
-		if at < 0 {
-			problem = fmt.Errorf("line %d: the header has no column %q", r.header, name)
+	for _, name := range slices.Backward(requiredColumns) { // Iterate backward, so that the first column's error wins.
+		index := slices.Index(names, name)
+		if index < 0 {
+			problem = fmt.Errorf("line %d: the header has no column %q", r.headerLine, name)
 			continue
 		}
-		if slices.Contains(names[at+1:], name) {
-			problem = fmt.Errorf("line %d: the header has the column %q twice", r.header, name)
+		if slices.Contains(names[index+1:], name) {
+			problem = fmt.Errorf("line %d: the header has the column %q twice", r.headerLine, name)
 		}
-		r.place[name] = at
+		r.columnIndex[name] = index
 	}
 	return problem
 }
 
-// next reads the next row that is not empty. It returns false at the end of the file
-// and after an error.
+// next advances to the next non-empty row. It returns false at the end of the file or after an
+// error.
 func (r *tripReader) next() bool {
 	for r.err == nil {
 		r.row, r.err = r.csv.Read()
@@ -150,27 +157,28 @@ func (r *tripReader) next() bool {
 	return false
 }
 
-// value parses one field of the current row.
-func value[T any](r *tripReader, column string, parse func(string) (T, error)) T {
-	at := r.place[column]
-	text := strings.TrimSpace(r.row[at])
+// parseField parses the named column of the current row. It stores the first error in r.err.
+func parseField[T any](r *tripReader, column string, parse func(string) (T, error)) T {
+	index := r.columnIndex[column]
+	text := strings.TrimSpace(r.row[index])
 	v, err := parse(text)
 	if err != nil && r.err == nil {
-		line, _ := r.csv.FieldPos(at)
+		line, _ := r.csv.FieldPos(index)
 		r.err = fmt.Errorf("line %d, column %q: %.40q %w", line, column, text, err)
 	}
 	return v
 }
 
-// parseZone treats all kinds of space alike, because the zone is the key of a record.
+// parseZone normalizes white space, because the zone is used as a record key.
 func parseZone(text string) (string, error) {
-	if strings.ContainsRune(text, '\uFFFD') { // It also finds bytes that are not UTF-8.
+	if strings.ContainsRune(text, '\uFFFD') { // This also matches invalid UTF-8.
 		return "", errors.New("is not UTF-8 text; save the file as UTF-8")
 	}
 	return strings.Join(strings.Fields(text), " "), nil
 }
 
-// parseCount also takes 1.0, because spreadsheets write whole numbers like that.
+// parseCount parses a number of passengers. It accepts 1.0, because spreadsheets write integers
+// that way.
 func parseCount(text string) (int, error) {
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil || n != math.Trunc(n) || n < 0 || n > 1000 {
@@ -179,13 +187,15 @@ func parseCount(text string) (int, error) {
 	return int(n), nil
 }
 
-// grouped matches an amount with thousands separators. The decimals make it unambiguous.
-var grouped = regexp.MustCompile(`^-?\d{1,3}(([,\pZ]\d{3})+\.|([.\pZ]\d{3})+,)\d\d?$`)
+// groupedAmount matches an amount with thousands separators. It requires decimals, without which
+// the separator would be ambiguous.
+var groupedAmount = regexp.MustCompile(`^-?\d{1,3}(([,\pZ]\d{3})+\.|([.\pZ]\d{3})+,)\d\d?$`)
 
-// parseCents also takes 12,95 if semicolons separate the columns, because spreadsheets use both together.
+// parseCents parses an amount and returns it in cents. In a semicolon-separated file it also
+// accepts a decimal comma, as in 12,95, because spreadsheets use the two conventions together.
 func (r *tripReader) parseCents(text string) (int, error) {
 	text = strings.Replace(text, "\u2212", "-", 1)
-	if grouped.MatchString(text) {
+	if groupedAmount.MatchString(text) {
 		point := strings.LastIndexAny(text, ".,")
 		text = strings.Join(strings.FieldsFunc(text[:point], func(r rune) bool { return r != '-' && (r < '0' || r > '9') }), "") + "." + text[point+1:]
 	} else if r.csv.Comma == ';' {

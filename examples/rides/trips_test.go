@@ -15,7 +15,7 @@ const twoTrips = `pickup,passengers,total,color,pickup_zone,dropoff_zone
 2019-03-04 16:11:55,2,9.3,green,,
 `
 
-func TestReadsTripsAsPeopleSaveThem(t *testing.T) {
+func TestParseTripsAcceptsCommonCSVVariants(t *testing.T) {
 	want := []Ride{
 		{Pickup: time.Date(2019, 3, 23, 20, 21, 9, 0, time.UTC), Passengers: 1, Cents: 1295, Zone: "Lenox Hill West", To: "Café, SoHo"},
 		{Pickup: time.Date(2019, 3, 4, 16, 11, 55, 0, time.UTC), Passengers: 2, Cents: 930},
@@ -31,12 +31,12 @@ func TestReadsTripsAsPeopleSaveThem(t *testing.T) {
 	for name, text := range map[string]string{
 		"plain":                     twoTrips,
 		"byte-order mark":           "\ufeff" + twoTrips,
-		"UTF-16, little end first":  inUTF16(binary.LittleEndian),
-		"UTF-16, big end first":     inUTF16(binary.BigEndian),
+		"UTF-16, little-endian":     inUTF16(binary.LittleEndian),
+		"UTF-16, big-endian":        inUTF16(binary.BigEndian),
 		"CRLF":                      replace("\n", "\r\n"),
 		"CR":                        replace("\n", "\r"),
-		"no last line end":          strings.TrimSpace(twoTrips),
-		"empty last lines":          twoTrips + "\n  \n,,,,,\n",
+		"no final newline":          strings.TrimSpace(twoTrips),
+		"trailing empty lines":      twoTrips + "\n  \n,,,,,\n",
 		"empty line in the middle":  replace("SoHo\"\n", "SoHo\"\n\n"),
 		"semicolons":                replace(`"Café, SoHo"`, "Café, SoHo", ",", ";"),
 		"tabs":                      replace(`"Café, SoHo"`, "Café, SoHo", ",", "\t"),
@@ -62,20 +62,20 @@ func TestReadsTripsAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestNamesLineColumnAndCause(t *testing.T) {
+func TestParseTripsErrorsNameLineColumnAndCause(t *testing.T) {
 	tests := map[string]struct{ old, new, want string }{
 		"empty file":           {twoTrips, "", `line 1: the header has no column "pickup"`},
 		"column missing":       {"total", "sum", `line 1: the header has no column "total"`},
 		"column twice":         {"color", "Total", `line 1: the header has the column "total" twice`},
 		"no trips":             {twoTrips[strings.Index(twoTrips, "\n"):], "\n", `line 2: there are no trips`},
-		"day first":            {"2019-03-04", "04/03/2019", `line 3, column "pickup": "04/03/2019 16:11:55" may have the day or the month first; write the year first, as in 2019-03-23 20:21:09`},
+		"ambiguous date":       {"2019-03-04", "04/03/2019", `line 3, column "pickup": "04/03/2019 16:11:55" may have the day or the month first; write the year first, as in 2019-03-23 20:21:09`},
 		"no such date":         {"2019-03-04", "2019-02-30", `line 3, column "pickup": "2019-02-30 16:11:55" is not a time such as 2019-03-23 20:21:09`},
 		"header after a title": {"pickup,", "Trips\n\nstart,", `line 3: the header has no column "pickup"`},
 		"row after a title":    {twoTrips, "sep=,\nTrips\n" + twoTrips + "x", `record on line 6: wrong number of fields`},
 		"half a passenger":     {",2,", ",2.5,", `line 3, column "passengers": "2.5" is not a number of passengers`},
 		"no amount":            {"9.3", "NaN", `line 3, column "total": "NaN" is not an amount such as 12.95`},
 		"comma in an amount":   {"9.3", `"9,300"`, `line 3, column "total": "9,300" is not an amount such as 12.95`},
-		"the first of two":     {"2,9.3", "x,y", `line 3, column "passengers": "x" is not a number of passengers`},
+		"first of two errors":  {"2,9.3", "x,y", `line 3, column "passengers": "x" is not a number of passengers`},
 		"Windows-1252":         {"Café", "Caf\xe9", `line 2, column "dropoff_zone": "Caf\xe9, SoHo" is not UTF-8 text; save the file as UTF-8`},
 		"field missing":        {"green,", "", `record on line 3: wrong number of fields`},
 		"quote in the field":   {"green", `gr"een`, `parse error on line 3, column 29: bare " in non-quoted-field`},
@@ -88,15 +88,7 @@ func TestNamesLineColumnAndCause(t *testing.T) {
 	}
 }
 
-func TestConflictingDateOrdersDecideNothing(t *testing.T) {
-	var order dateOrder
-	order.observe("23/03/2019 10:00")
-	order.observe("03/23/2019 10:00")
-	_, err := order.parse("04/03/2019 10:00")
-	require.ErrorContains(t, err, "may have the day or the month first")
-}
-
-func TestReadsFormattedAmounts(t *testing.T) {
+func TestParseTripsAcceptsFormattedAmounts(t *testing.T) {
 	for text, want := range map[string]int{"1,209.5": 120950, "-1.209,50": -120950, "1\u00a0209,5": 120950, "\u22129.5": -950} {
 		trips, err := parseTrips(strings.Replace(twoTrips, "12.95", `"`+text+`"`, 1))
 		require.NoError(t, err)

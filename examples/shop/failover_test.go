@@ -13,12 +13,12 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// The leader of a partition dies while orders come in. The shop accepts each order, and takes the
-// money for each one once.
-func TestTheShopSurvivesTheDeathOfALeader(t *testing.T) {
+// A partition leader is killed while orders are arriving. The shop must accept every order and
+// count each payment exactly once.
+func TestShopSurvivesLeaderCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 3)
-		s := open(t.Context(), cluster.Client())
+		s := newShop(t.Context(), cluster.Client())
 		s.mail = func(context.Context, Order) error { return nil }
 		ctx, stop := context.WithCancel(t.Context())
 		stopped := make(chan error)
@@ -30,11 +30,11 @@ func TestTheShopSurvivesTheDeathOfALeader(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, cluster.Kill(leader))
 			}
-			code, answer := s.ask(http.MethodPost, "/orders", fmt.Sprintf(`{"Customer":"c%d","Item":"lamp","Cents":1}`, i))
-			require.Equal(t, http.StatusOK, code, answer)
+			code, response := s.request(http.MethodPost, "/orders", fmt.Sprintf(`{"Customer":"c%d","Item":"lamp","Cents":1}`, i))
+			require.Equal(t, http.StatusOK, code, response)
 		}
 		s.awaitSales(t, "lamp 100\n")
-		time.Sleep(time.Minute) // an order that is paid twice would come by now
+		time.Sleep(time.Minute) // Give a duplicate payment time to appear.
 		s.awaitSales(t, "lamp 100\n")
 		stop()
 		require.NoError(t, <-stopped)

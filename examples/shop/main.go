@@ -1,4 +1,5 @@
-// Shop takes orders over HTTP. Payment, mail and statistics work on them, each at its own pace.
+// Shop accepts orders over HTTP. Its payment, mail and statistics services process them
+// independently, each at its own pace.
 //
 //	go run ./examples/shop
 //	curl -d '{"Customer":"ann","Item":"lamp","Cents":4200}' localhost:8080/orders
@@ -22,7 +23,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// An Order is the value of the records in both topics. Their key is the customer.
+// An Order is the JSON value of the records in both topics. The record key is the customer.
 type Order struct {
 	Customer, Item string
 	Cents          int
@@ -30,13 +31,13 @@ type Order struct {
 
 var orders, paid = samsa.JSON[Order]("orders"), samsa.JSON[Order]("paid")
 
-// A shop has what its services share.
+// A shop holds the state that the HTTP handlers and the services share.
 type shop struct {
 	client   *samsa.Client
 	producer *samsa.Producer
-	charge   func(id string, o Order) error // charges an id only once
+	charge   func(id string, o Order) error // must be idempotent for each id
 	mail     func(ctx context.Context, o Order) error
-	sales    sync.Map // cents by item
+	sales    sync.Map // total cents per item
 }
 
 func main() {
@@ -44,7 +45,7 @@ func main() {
 	defer stop()
 	broker, err := samsa.Open(ctx, samsa.Config{Dir: "data"})
 	check(err)
-	s := open(ctx, broker.Client())
+	s := newShop(ctx, broker.Client())
 	server := &http.Server{Addr: "localhost:8080", Handler: s.routes()}
 	context.AfterFunc(ctx, func() { _ = server.Shutdown(context.Background()) })
 	go func() {
@@ -52,18 +53,20 @@ func main() {
 			check(err)
 		}
 	}()
-	check(s.run(ctx)) // until the program is asked to stop
+	check(s.run(ctx)) // blocks until SIGINT or SIGTERM
 	check(broker.Close())
 }
 
-func open(ctx context.Context, client *samsa.Client) *shop {
+// newShop creates the topics if necessary and returns a shop that uses them.
+func newShop(ctx context.Context, client *samsa.Client) *shop {
 	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: orders.Name, Partitions: 6}))
-	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: paid.Name, Partitions: 6, Retention: -1})) // for ever, for the statistics
+	// Keep paid orders forever, because the sales totals are rebuilt from them.
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: paid.Name, Partitions: 6, Retention: -1}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)
 	return &shop{
 		client: client, producer: producer,
-		charge: func(string, Order) error { return nil }, // a real shop calls its bank
+		charge: func(string, Order) error { return nil }, // A real shop would call its payment provider.
 		mail:   func(_ context.Context, o Order) error { _, err := fmt.Println("thanked", o.Customer); return err },
 	}
 }
@@ -76,7 +79,7 @@ func (s *shop) routes() http.Handler {
 			http.Error(w, "send an order with a Customer, as JSON", http.StatusBadRequest)
 		} else if _, err := orders.Send(r.Context(), s.producer, []byte(o.Customer), o); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		} // else the order is safe
+		} // Otherwise the order is committed, and the response is 200 OK.
 	})
 	mux.HandleFunc("GET /sales", func(w http.ResponseWriter, _ *http.Request) {
 		s.sales.Range(func(item, cents any) bool { _, err := fmt.Fprintln(w, item, cents); return err == nil })
@@ -84,34 +87,38 @@ func (s *shop) routes() http.Handler {
 	return mux
 }
 
-// run runs the services until ctx ends, or until one of them fails for good.
+// run runs the services until ctx is done or one of them fails permanently.
 func (s *shop) run(ctx context.Context) error {
-	all, ctx := errgroup.WithContext(ctx)
-	all.Go(func() error { return handle.RunTyped(ctx, s.client, handle.Config{Group: "payment"}, orders, s.pay) })
-	all.Go(func() error { return handle.RunTyped(ctx, s.client, handle.Config{Group: "mail"}, paid, s.mail) })
-	all.Go(func() error { return s.count(ctx) })
-	return all.Wait()
+	services, ctx := errgroup.WithContext(ctx)
+	services.Go(func() error { return handle.RunTyped(ctx, s.client, handle.Config{Group: "payment"}, orders, s.pay) })
+	services.Go(func() error { return handle.RunTyped(ctx, s.client, handle.Config{Group: "mail"}, paid, s.mail) })
+	services.Go(func() error { return s.countSales(ctx) })
+	return services.Wait()
 }
 
-// pay gets an order again after a crash. Then the order has the same place, and so the same id.
+// pay charges for an order and publishes it to the paid topic. An order may be redelivered after a
+// crash, so its partition and offset, which do not change, serve as the idempotency key of the
+// charge.
 func (s *shop) pay(ctx context.Context, o Order) error {
 	rec, _ := handle.Current(ctx)
 	if err := s.charge(fmt.Sprintf("%d-%d", rec.Partition, rec.Offset), o); err != nil {
-		return err // the order comes again
+		return err // The order will be retried.
 	}
 	_, err := paid.Send(ctx, s.producer, []byte(o.Customer), o)
 	return err
 }
 
-// count has the sales in memory. So it has no group, and begins with the first records after each start.
-func (s *shop) count(ctx context.Context) error {
-	all, err := s.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{paid.Name}, AllPartitions: true})
+// countSales maintains the sales totals. They are held only in memory, so the consumer has no group
+// and rereads the topic from the beginning on every start.
+func (s *shop) countSales(ctx context.Context) error {
+	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{paid.Name}, AllPartitions: true})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = all.Close() }() // it has nothing to commit
-	for sale, err := range paid.Read(all.Records(ctx)) {
-		if _, bad := errors.AsType[*samsa.DecodeError](err); bad { // it would end each next start too
+	defer func() { _ = consumer.Close() }() // There are no offsets to commit.
+	for sale, err := range paid.Read(consumer.Records(ctx)) {
+		// Skip a malformed record, or every restart would fail on it.
+		if _, malformed := errors.AsType[*samsa.DecodeError](err); malformed {
 			log.Println("left out:", err)
 			continue
 		}

@@ -16,27 +16,29 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-func (s *shop) ask(method, path, body string) (code int, answer string) {
+// request passes an HTTP request to the shop's handler and returns the response.
+func (s *shop) request(method, path, body string) (code int, response string) {
 	w := httptest.NewRecorder()
 	s.routes().ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))
 	return w.Code, w.Body.String()
 }
 
+// awaitSales waits until GET /sales returns want.
 func (s *shop) awaitSales(t *testing.T, want string) {
 	t.Helper()
-	require.Eventually(t, func() bool { _, sales := s.ask(http.MethodGet, "/sales", ""); return sales == want }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { _, sales := s.request(http.MethodGet, "/sales", ""); return sales == want }, time.Minute, time.Millisecond)
 }
 
-// The bank refuses the first attempt, and the shop starts again between two orders.
-func TestEachOrderIsPaidAndCounted(t *testing.T) {
+// The first attempt at each charge fails, and the shop restarts between the two orders.
+func TestShopChargesAndCountsEachOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broker, err := samsa.Open(t.Context(), samsa.Config{})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, broker.Close()) }()
 		mails := make(chan string, 10)
-		attempts := make(map[string]int) // by the id of the charge
+		attempts := make(map[string]int) // keyed by charge ID
 		for _, want := range []string{"lamp 4200\n", "lamp 8400\n"} {
-			s := open(t.Context(), broker.Client())
+			s := newShop(t.Context(), broker.Client())
 			s.mail = func(_ context.Context, o Order) error { mails <- o.Customer + ": " + o.Item; return nil }
 			s.charge = func(id string, _ Order) error {
 				if attempts[id]++; attempts[id] == 1 {
@@ -48,7 +50,7 @@ func TestEachOrderIsPaidAndCounted(t *testing.T) {
 			stopped := make(chan error)
 			go func() { stopped <- s.run(ctx) }()
 
-			code, _ := s.ask(http.MethodPost, "/orders", `{"Customer":"ann","Item":"lamp","Cents":4200}`)
+			code, _ := s.request(http.MethodPost, "/orders", `{"Customer":"ann","Item":"lamp","Cents":4200}`)
 			require.Equal(t, http.StatusOK, code)
 			require.Equal(t, "ann: lamp", <-mails)
 			s.awaitSales(t, want)
@@ -60,9 +62,10 @@ func TestEachOrderIsPaidAndCounted(t *testing.T) {
 	})
 }
 
-// A person has sent a record by hand that is no order. The shop must not end at it at each start.
-func TestARecordThatIsNoOrderIsLeftOut(t *testing.T) {
-	s := open(t.Context(), samsatest.Start(t, 1).Client())
+// A record that is not a valid order, such as one sent by hand, must not stop the shop, because the
+// shop reads it again on every start.
+func TestShopSkipsMalformedRecord(t *testing.T) {
+	s := newShop(t.Context(), samsatest.Start(t, 1).Client())
 	_, err := s.producer.Send(t.Context(), samsa.Record{Topic: paid.Name, Value: []byte("a lamp")})
 	require.NoError(t, err)
 	_, err = paid.Send(t.Context(), s.producer, nil, Order{Customer: "ann", Item: "lamp", Cents: 4200})
@@ -75,11 +78,11 @@ func TestARecordThatIsNoOrderIsLeftOut(t *testing.T) {
 	require.NoError(t, <-stopped)
 }
 
-func TestABadOrderIsRefused(t *testing.T) {
-	s := open(t.Context(), samsatest.Start(t, 1).Client())
+func TestShopRejectsInvalidOrder(t *testing.T) {
+	s := newShop(t.Context(), samsatest.Start(t, 1).Client())
 	for _, body := range []string{"", "{}", "[1]"} {
-		code, answer := s.ask(http.MethodPost, "/orders", body)
+		code, response := s.request(http.MethodPost, "/orders", body)
 		require.Equal(t, http.StatusBadRequest, code)
-		require.Contains(t, answer, "with a Customer")
+		require.Contains(t, response, "with a Customer")
 	}
 }

@@ -1,5 +1,6 @@
-// Three is a service in three processes. Each runs a broker too, so there is no server to install.
-// End one of them with kill -9: the others take over its work. See the example "cluster" for TLS.
+// Three is a service that runs as three processes. Each process embeds a broker, so there is no
+// separate server to install. If you kill one with kill -9, the others take over its work. See
+// examples/cluster for TLS.
 //
 //	go build ./examples/three
 //	./three -id 1 & ./three -id 2 & ./three -id 3
@@ -36,15 +37,15 @@ func main() {
 	if *id < 1 || *id > len(voters) {
 		log.Fatalf("-id is %d; give 1 to %d", *id, len(voters))
 	}
-	own := voters[*id-1]
-	listener, err := net.Listen("tcp", own.Addr)
+	self := voters[*id-1]
+	listener, err := net.Listen("tcp", self.Addr)
 	check(err)
 	transport, err := tcp.New(tcp.Config{Listener: listener})
 	check(err)
-	broker, err := samsa.Open(ctx, samsa.Config{ID: own.ID, Addr: own.Addr, Voters: voters, Transport: transport, Dir: fmt.Sprint("data/", *id)})
+	broker, err := samsa.Open(ctx, samsa.Config{ID: self.ID, Addr: self.Addr, Voters: voters, Transport: transport, Dir: fmt.Sprint("data/", *id)})
 	check(err)
 	client := broker.Client()
-	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6, Replicas: 3})) // waits for three brokers
+	check(client.EnsureTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6, Replicas: 3})) // blocks until three brokers are up
 
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	check(err)
@@ -59,9 +60,9 @@ func main() {
 		fmt.Printf("process %d matches the ride of %s\n", *id, rec.Value)
 		return nil
 	})
-	last, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	shutdownCtx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	check(errors.Join(err, broker.Shutdown(last))) // the others take over first
+	check(errors.Join(err, broker.Shutdown(shutdownCtx))) // Shutdown hands leadership to the other brokers first.
 }
 
 func check(err error) {

@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test binary is also the program, so that it can start itself.
+// TestMain runs main instead of the tests if THREE=run, so that the test binary can start itself as
+// the example.
 func TestMain(m *testing.M) {
 	if os.Getenv("THREE") == "run" {
 		main()
@@ -22,11 +23,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// All three work. When one is asked to stop, the other two go on.
-func TestTwoProcessesGoOnWithoutTheThird(t *testing.T) {
+// All three processes handle rides. After one receives SIGTERM, the other two continue.
+func TestTwoProcessesContinueAfterThirdStops(t *testing.T) {
 	port, dir := 10_000+rand.N(20_000), t.TempDir()
 	addrs := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", port, port+1, port+2)
-	matched := make(chan string, 1000) // the first words of each line
+	matched := make(chan string, 1000) // the "process N matches" prefix of each output line
 	processes := make([]*exec.Cmd, 3)
 	for i := range processes {
 		p := exec.CommandContext(t.Context(), os.Args[0], "-id", fmt.Sprint(i+1), "-addrs", addrs)
@@ -34,12 +35,12 @@ func TestTwoProcessesGoOnWithoutTheThird(t *testing.T) {
 		out, err := p.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, p.Start())
-		t.Cleanup(func() { _ = p.Wait() }) // t's context has ended: the directory can go after the process
+		t.Cleanup(func() { _ = p.Wait() }) // The process must exit before its directory is removed.
 		processes[i] = p
 		go func() {
 			for lines := bufio.NewScanner(out); lines.Scan(); {
-				who, _, _ := strings.Cut(lines.Text(), " the ride")
-				matched <- who
+				prefix, _, _ := strings.Cut(lines.Text(), " the ride")
+				matched <- prefix
 			}
 		}()
 	}

@@ -15,8 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// segment builds batches of so many records each, one behind the other.
-func segment(first log.Offset, epoch log.Epoch, counts ...int) []byte {
+// buildSegment returns a segment of consecutive batches. Each element of counts is the number of
+// records in one batch.
+func buildSegment(first log.Offset, epoch log.Epoch, counts ...int) []byte {
 	var data []byte
 	for _, count := range counts {
 		var b log.Builder
@@ -35,32 +36,31 @@ func segment(first log.Offset, epoch log.Epoch, counts ...int) []byte {
 	return data
 }
 
-// A batch that was put together by hand: the decoder and package log may not be
-// wrong in the same way.
-func TestDecodesAHandMadeBatch(t *testing.T) {
+// The batch is encoded by hand, so the test fails even if the decoder and package log share a bug.
+func TestDecodeAcceptsHandEncodedBatch(t *testing.T) {
 	data, err := hex.DecodeString("0000000000000005" + // base offset
-		"0000003e" + // length: 49 of the header, 13 of the record
+		"0000003e" + // length: 49 bytes of header and 13 of record
 		"00000003" + "02" + "f681f100" + // epoch, magic, checksum
 		"0000" + "00000000" + // attributes, last offset delta
-		"0000000000000010" + "0000000000000010" + // times
-		"ffffffffffffffff" + "ffff" + "ffffffff" + // producer
-		"00000001" + // records
-		"18" + "000000" + "026b" + "047677" + "02" + "0268" + "01") // key k, value vw, header h without a value
+		"0000000000000010" + "0000000000000010" + // base and maximum timestamp
+		"ffffffffffffffff" + "ffff" + "ffffffff" + // producer ID, producer epoch, base sequence
+		"00000001" + // record count
+		"18" + "000000" + "026b" + "047677" + "02" + "0268" + "01") // key "k", value "vw", header "h" with a null value
 	require.NoError(t, err)
 	sum, err := decode(data, 5)
 	require.NoError(t, err)
 	require.Equal(t, summary{batches: 1, records: 1, first: 5, next: 6, bytes: len(data)}, sum)
 }
 
-func TestDecodesWhatTheLogWrites(t *testing.T) {
-	data := segment(40, 2, 1, 100, 3)
+func TestDecodeAcceptsBatchesFromPackageLog(t *testing.T) {
+	data := buildSegment(40, 2, 1, 100, 3)
 	sum, err := decode(slices.Concat(data, make([]byte, 5000)), 40)
 	require.NoError(t, err)
-	require.Equal(t, summary{batches: 3, records: 104, first: 40, next: 144, bytes: len(data), zeros: 5000}, sum)
+	require.Equal(t, summary{batches: 3, records: 104, first: 40, next: 144, bytes: len(data), padding: 5000}, sum)
 	require.Equal(t, fmt.Sprintf("3 batches, 104 records, offsets 40 to 143, %d bytes, 5000 zeros", len(data)), sum.String())
 }
 
-func TestDecodesAnEmptySegment(t *testing.T) {
+func TestDecodeAcceptsEmptySegment(t *testing.T) {
 	for _, data := range [][]byte{nil, make([]byte, 100)} {
 		sum, err := decode(data, 7)
 		require.NoError(t, err)
@@ -68,11 +68,11 @@ func TestDecodesAnEmptySegment(t *testing.T) {
 	}
 }
 
-// Whatever single byte is changed, it is seen: all but the leader epoch, which may
-// be any that does not fall, has one right value or is covered by the checksum.
-func TestSeesEveryChangedByte(t *testing.T) {
-	data := append(segment(40, 2, 2, 4), make([]byte, 64)...)
-	second := len(segment(40, 2, 2))
+// Every byte either has only one valid value or is covered by the checksum. The exception is the
+// leader epoch, which may have any value as long as it does not decrease.
+func TestDecodeDetectsEveryCorruptedByte(t *testing.T) {
+	data := append(buildSegment(40, 2, 2, 4), make([]byte, 64)...)
+	second := len(buildSegment(40, 2, 2))
 	for at := range data {
 		if at/4 == leaderEpoch/4 || at >= second+leaderEpoch && at < second+leaderEpoch+4 {
 			continue
@@ -84,42 +84,42 @@ func TestSeesEveryChangedByte(t *testing.T) {
 	}
 }
 
-func TestSeesEveryCut(t *testing.T) {
-	data := segment(40, 2, 2, 4)
-	second := len(segment(40, 2, 2))
+func TestDecodeDetectsEveryTruncation(t *testing.T) {
+	data := buildSegment(40, 2, 2, 4)
+	second := len(buildSegment(40, 2, 2))
 	for size := range data {
 		if size < 8 || size >= second && size < second+8 {
-			continue // no more than the zeros that the offset 40 begins with
+			continue // The leading zeros of a base offset are valid as padding.
 		}
 		_, err := decode(data[:size], 40)
 		require.Error(t, err, "%d bytes", size)
 	}
 }
 
-// sealed gives a changed batch its right checksum.
-func sealed(change func(b []byte)) []byte {
-	b := segment(0, 0, 3)
+// modifiedBatch builds a batch, applies change to it and recomputes its checksum.
+func modifiedBatch(change func(b []byte)) []byte {
+	b := buildSegment(0, 0, 3)
 	change(b)
 	binary.BigEndian.PutUint32(b[checksum:], crc32.Checksum(b[attributes:], castagnoli))
 	return b
 }
 
-func TestSeesFaultsUnderARightChecksum(t *testing.T) {
+func TestDecodeRejectsInvalidBatchesWithValidChecksums(t *testing.T) {
 	tests := map[string][]byte{
-		"a hole between batches":      slices.Concat(segment(0, 0, 2), segment(3, 0, 2)),
-		"a batch twice":               slices.Concat(segment(0, 0, 2), segment(0, 0, 2)),
-		"an epoch that falls":         slices.Concat(segment(0, 4, 2), segment(2, 3, 2)),
-		"a segment of another name":   segment(9, 0, 2),
-		"a batch behind zeros":        slices.Concat(segment(0, 0, 2), make([]byte, 61), segment(2, 0, 2)),
-		"compression":                 sealed(func(b []byte) { b[attributes+1] = 4 }),
-		"a count too high":            sealed(func(b []byte) { b[recordsCount+3] = 4; b[lastOffsetDelta+3] = 3 }),
-		"a count too low":             sealed(func(b []byte) { b[recordsCount+3] = 2; b[lastOffsetDelta+3] = 1 }),
-		"no records":                  sealed(func(b []byte) { b[recordsCount+3] = 0 }),
-		"a last offset that is wrong": sealed(func(b []byte) { b[lastOffsetDelta+3] = 9 }),
-		"attributes of a record":      sealed(func(b []byte) { b[headerSize+1] = 1 }),
-		"an offset of a record":       sealed(func(b []byte) { b[headerSize+3] = 2 }),
-		"a key that is cut off":       sealed(func(b []byte) { b[headerSize+4] = 0x7e }),
-		"a latest time that is wrong": sealed(func(b []byte) { b[maxTimestamp+7]++ }),
+		"offset gap between batches": slices.Concat(buildSegment(0, 0, 2), buildSegment(3, 0, 2)),
+		"duplicate batch":            slices.Concat(buildSegment(0, 0, 2), buildSegment(0, 0, 2)),
+		"decreasing leader epoch":    slices.Concat(buildSegment(0, 4, 2), buildSegment(2, 3, 2)),
+		"wrong base offset":          buildSegment(9, 0, 2),
+		"batch after zero padding":   slices.Concat(buildSegment(0, 0, 2), make([]byte, 61), buildSegment(2, 0, 2)),
+		"compression":                modifiedBatch(func(b []byte) { b[attributes+1] = 4 }),
+		"record count too high":      modifiedBatch(func(b []byte) { b[recordsCount+3] = 4; b[lastOffsetDelta+3] = 3 }),
+		"record count too low":       modifiedBatch(func(b []byte) { b[recordsCount+3] = 2; b[lastOffsetDelta+3] = 1 }),
+		"no records":                 modifiedBatch(func(b []byte) { b[recordsCount+3] = 0 }),
+		"wrong last offset delta":    modifiedBatch(func(b []byte) { b[lastOffsetDelta+3] = 9 }),
+		"nonzero record attributes":  modifiedBatch(func(b []byte) { b[headerSize+1] = 1 }),
+		"wrong record offset delta":  modifiedBatch(func(b []byte) { b[headerSize+3] = 2 }),
+		"truncated key":              modifiedBatch(func(b []byte) { b[headerSize+4] = 0x7e }),
+		"wrong maximum timestamp":    modifiedBatch(func(b []byte) { b[maxTimestamp+7]++ }),
 	}
 	for name, data := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -129,16 +129,16 @@ func TestSeesFaultsUnderARightChecksum(t *testing.T) {
 	}
 }
 
-func TestReadsFiles(t *testing.T) {
+func TestRunPrintsSummariesAndReturnsExitCode(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, data []byte) string {
 		path := filepath.Join(dir, name)
 		require.NoError(t, os.WriteFile(path, data, 0o600))
 		return path
 	}
-	good := write("00000000000000000040.log", segment(40, 0, 5))
-	named := write("00000000000000000041.log", segment(40, 0, 5))
-	other := write("any", segment(7, 0, 5))
+	good := write("00000000000000000040.log", buildSegment(40, 0, 5))
+	misnamed := write("00000000000000000041.log", buildSegment(40, 0, 5))
+	other := write("any", buildSegment(7, 0, 5))
 
 	var stdout, stderr bytes.Buffer
 	require.Equal(t, 0, run([]string{good, other}, &stdout, &stderr))
@@ -146,20 +146,20 @@ func TestReadsFiles(t *testing.T) {
 	require.Contains(t, stdout.String(), other+": 1 batches, 5 records, offsets 7 to 11,")
 	require.Empty(t, stderr.String())
 
-	require.Equal(t, 1, run([]string{named, good}, &stdout, &stderr))
-	require.Equal(t, "decode: "+named+": byte 0: offset 40, want 41\n", stderr.String())
+	require.Equal(t, 1, run([]string{misnamed, good}, &stdout, &stderr))
+	require.Equal(t, "decode: "+misnamed+": byte 0: offset 40, want 41\n", stderr.String())
 	require.Equal(t, 1, run([]string{filepath.Join(dir, "none")}, &stdout, &stderr))
 	require.Equal(t, 2, run(nil, &stdout, &stderr))
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(segment(0, 0, 3, 4))
-	f.Add(append(segment(0, 0, 1), make([]byte, 70)...))
-	f.Add(sealed(func(b []byte) { b[headerSize+4] = 0x7e }))
+	f.Add(buildSegment(0, 0, 3, 4))
+	f.Add(append(buildSegment(0, 0, 1), make([]byte, 70)...))
+	f.Add(modifiedBatch(func(b []byte) { b[headerSize+4] = 0x7e }))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		sum, err := decode(data, -1)
-		if err == nil && sum.bytes+sum.zeros != len(data) {
-			t.Errorf("%d bytes and %d zeros of %d", sum.bytes, sum.zeros, len(data))
+		if err == nil && sum.bytes+sum.padding != len(data) {
+			t.Errorf("%d bytes and %d zeros of %d", sum.bytes, sum.padding, len(data))
 		}
 	})
 }

@@ -1,15 +1,15 @@
-// Decode checks segment files byte by byte, and shares no code with Samsa.
+// Decode validates segment files byte by byte, without using any of Samsa's code.
 //
-// Its decoder follows only the description of Kafka's RecordBatch, version 2. So a
-// file that passes has Kafka's format, and not only one that Samsa can read.
+// The decoder is written only from the specification of Kafka's RecordBatch format, version 2. A
+// file that passes is therefore in Kafka's format, and not merely readable by Samsa.
 //
 //	go run ./examples/rides -dir data
 //	go run ./examples/rides/decode data/1/ride_requested-0/*.log
 //
-// For each file it prints the number of batches and records, and their offsets. A file
-// holds whole batches with right checksums, well-formed records and offsets without a
-// gap. Only zeros may follow. The exit code is 1 if a file breaks one of these rules,
-// and 2 if no file is given.
+// For each file, it prints the number of batches and records and the range of offsets. A valid file
+// consists of complete batches with correct checksums, well-formed records and contiguous offsets,
+// optionally followed by zero padding. The exit code is 1 if a file is invalid or unreadable, and 2
+// if no file is given.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run checks the files and returns the exit code.
+// run validates the files and returns the exit code.
 func run(files []string, stdout, stderr io.Writer) int {
 	if len(files) == 0 {
 		fmt.Fprintln(stderr, "usage: decode segment.log ...")
@@ -31,7 +31,7 @@ func run(files []string, stdout, stderr io.Writer) int {
 	}
 	status := 0
 	for _, name := range files {
-		sum, err := readFile(name)
+		sum, err := decodeFile(name)
 		if err != nil {
 			fmt.Fprintf(stderr, "decode: %s: %v\n", name, err)
 			status = 1
@@ -42,7 +42,7 @@ func run(files []string, stdout, stderr io.Writer) int {
 	return status
 }
 
-func readFile(name string) (summary, error) {
+func decodeFile(name string) (summary, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
 		return summary{}, err
@@ -50,8 +50,8 @@ func readFile(name string) (summary, error) {
 	return decode(data, firstOffset(name))
 }
 
-// firstOffset returns the first offset of a segment according to its file name, or -1
-// if the name is not that of a segment.
+// firstOffset returns the base offset encoded in a segment's file name, or -1 if name is not a
+// segment file name.
 func firstOffset(name string) int64 {
 	digits, ok := strings.CutSuffix(filepath.Base(name), ".log")
 	if !ok || len(digits) != 20 {
