@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var ourPackage = regexp.MustCompile(`\b(log|partition|quorum)\.`)
+var packageQualifier = regexp.MustCompile(`\b(log|partition|quorum)\.`)
 
-// go doc shows no field of a type that is an alias, so the alias's comment lists them: each
-// line begins with name and type.
-func TestAliasesListTheirFields(t *testing.T) {
+// go doc does not show the fields of an aliased struct, so the alias's doc comment must list them,
+// one per line, starting with the name and type.
+func TestAliasCommentsListStructFields(t *testing.T) {
 	comments := aliasComments(t)
 	structs := map[string]reflect.Type{
 		"Header": reflect.TypeFor[samsa.Header](), "TopicConfig": reflect.TypeFor[samsa.TopicConfig](),
@@ -31,22 +31,22 @@ func TestAliasesListTheirFields(t *testing.T) {
 		}
 	}
 	for name, typ := range structs {
-		var listed, has []string
+		var listed, actual []string
 		for _, m := range regexp.MustCompile(`(?m)^\t(\w+) +(\S+)`).FindAllStringSubmatch(comments[name], -1) {
 			listed = append(listed, m[1]+" "+m[2])
 		}
 		for field := range typ.Fields() {
-			of := strings.ReplaceAll(field.Type.String(), "uint8", "byte")
+			typeName := strings.ReplaceAll(field.Type.String(), "uint8", "byte")
 			if field.Type.Kind() == reflect.Array {
-				of = "[16]byte" // a partition.UUID, which the root does not name
+				typeName = "[16]byte" // partition.UUID has no alias in the root package
 			}
-			has = append(has, field.Name+" "+ourPackage.ReplaceAllString(of, ""))
+			actual = append(actual, field.Name+" "+packageQualifier.ReplaceAllString(typeName, ""))
 		}
-		require.Equal(t, has, listed, name)
+		require.Equal(t, actual, listed, name)
 	}
 }
 
-// aliasComments returns the comment of each alias of the root package.
+// aliasComments returns the doc comment of each type alias in the root package, by name.
 func aliasComments(t *testing.T) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(root, "*.go"))

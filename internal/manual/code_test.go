@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// packages are what the code of the pages may use, by the name in the code.
-var packages = map[string]string{
+// importPaths maps each package name that documentation snippets may use to its import path.
+var importPaths = map[string]string{
 	"context": "context", "sql": "database/sql", "errors": "errors", "fmt": "fmt", "http": "net/http", "os": "os", "signal": "os/signal",
 	"slog": "log/slog", "syscall": "syscall", "testing": "testing", "time": "time",
 	"samsa": "github.com/samsalog/samsa", "samsatest": "github.com/samsalog/samsa/samsatest",
@@ -30,11 +30,11 @@ var packages = map[string]string{
 	"transport": "github.com/samsalog/samsa/transport", "require": "github.com/stretchr/testify/require",
 }
 
-// sqlOffsets is a module of its own, and is checked from its source.
+// sqlOffsets is in a separate module, so it is type-checked from source.
 const sqlOffsets = "github.com/samsalog/samsa/offsets/sqloffsets"
 
-// given are the names that a fragment may use without declaring them.
-const given = `
+// predeclared holds the declarations that a snippet may use without declaring them itself.
+const predeclared = `
 var (
 	ctx    context.Context
 	db     *sql.DB
@@ -53,34 +53,34 @@ func isOperator(*http.Request) bool
 type Order struct{ Customer, Item string }
 `
 
-var goBlock = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
+var goBlockPattern = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
 
-// Every Go block of the pages has the right names and types. A block is a program, a list of
-// declarations, or a fragment of a function.
-func TestCodeCompiles(t *testing.T) {
+// Every Go code block in the documentation must type-check. A block may be a whole file, a list of
+// declarations, or part of a function body.
+func TestGoBlocksTypeCheck(t *testing.T) {
 	fset := token.NewFileSet()
-	load := exports(t, fset)
+	imports := newImporter(t, fset)
 	blocks := 0
-	for file, text := range pages(t) {
-		for i, m := range goBlock.FindAllStringSubmatch(text, -1) {
+	for file, text := range readPages(t) {
+		for i, m := range goBlockPattern.FindAllStringSubmatch(text, -1) {
 			blocks++
 			name := fmt.Sprintf("%s, Go block %d", file, i+1)
-			f, err := parser.ParseFile(fset, name, program(m[1]), parser.SkipObjectResolution)
+			f, err := parser.ParseFile(fset, name, completeFile(m[1]), parser.SkipObjectResolution)
 			require.NoError(t, err)
-			config := types.Config{Importer: load, Error: func(err error) {
-				var at types.Error
-				if !errors.As(err, &at) || !at.Soft { // soft: declared and not used
+			config := types.Config{Importer: imports, Error: func(err error) {
+				var typeErr types.Error
+				if !errors.As(err, &typeErr) || !typeErr.Soft { // soft errors, such as unused variables, are allowed
 					t.Errorf("%v\n%s", err, m[1])
 				}
 			}}
-			_, _ = config.Check("page", fset, []*ast.File{f}, nil) // Error has reported it
+			_, _ = config.Check("page", fset, []*ast.File{f}, nil) // config.Error has reported any error
 		}
 	}
 	require.Greater(t, blocks, 5)
 }
 
-// program completes a block to a file.
-func program(block string) string {
+// completeFile turns a code block into a complete Go source file.
+func completeFile(block string) string {
 	if strings.HasPrefix(block, "package ") || strings.HasPrefix(block, "// ") && strings.Contains(block, "\npackage ") {
 		return block
 	}
@@ -88,10 +88,10 @@ func program(block string) string {
 	if !regexp.MustCompile(`(?m)^func `).MatchString(block) {
 		body = "func _() error {\n" + block + "\nreturn nil\n}"
 	}
-	body += given
+	body += predeclared
 	var head strings.Builder
 	head.WriteString("package page\n")
-	for name, path := range packages {
+	for name, path := range importPaths {
 		if regexp.MustCompile(`\b` + name + `\.`).MatchString(body) {
 			fmt.Fprintf(&head, "import %s %q\n", name, path)
 		}
@@ -99,11 +99,12 @@ func program(block string) string {
 	return head.String() + body
 }
 
-// exports returns an importer that reads what the Go command has compiled.
-func exports(t *testing.T, fset *token.FileSet) types.Importer {
+// newImporter returns an importer for the packages in importPaths. It reads the export data that
+// the go command has compiled, except for sqlOffsets.
+func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 	t.Helper()
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "log"}
-	for _, path := range packages {
+	for _, path := range importPaths {
 		if path != sqlOffsets {
 			args = append(args, path)
 		}
@@ -128,17 +129,17 @@ func exports(t *testing.T, fset *token.FileSet) types.Importer {
 	}
 	checked, err := (&types.Config{Importer: compiled}).Check(sqlOffsets, fset, source, nil)
 	require.NoError(t, err)
-	return withSource{compiled, checked}
+	return sourceImporter{compiled, checked}
 }
 
-// withSource is an importer that also has one package from its source.
-type withSource struct {
+// sourceImporter adds one package that was type-checked from source to another importer.
+type sourceImporter struct {
 	types.Importer
 	source *types.Package
 }
 
 // Import implements [types.Importer].
-func (w withSource) Import(path string) (*types.Package, error) {
+func (w sourceImporter) Import(path string) (*types.Package, error) {
 	if path == w.source.Path() {
 		return w.source, nil
 	}

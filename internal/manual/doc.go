@@ -1,3 +1,3 @@
-// Package manual tests the README and the pages under docs: their links, their commands and
-// their Go code. It has no code of its own.
+// Package manual checks the README, the changelog and the pages under docs against the source:
+// their links, paths, commands, Go code and reference tables. It contains only tests.
 package manual

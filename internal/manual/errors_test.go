@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A person finds an error in the page by its name in the program, or by its text in a log.
-func TestErrorsStandInOperations(t *testing.T) {
+// docs/operations.md must list every exported error of the root package with its name and its text,
+// so that readers can search for either.
+func TestExportedErrorsAreDocumented(t *testing.T) {
 	all := map[string]error{
 		"ErrBrokerInUse": samsa.ErrBrokerInUse, "ErrClosed": samsa.ErrClosed, "ErrCorrupt": samsa.ErrCorrupt, "ErrDenied": samsa.ErrDenied, "ErrGroupNotEmpty": samsa.ErrGroupNotEmpty,
 		"ErrInUse": samsa.ErrInUse, "ErrIneligible": samsa.ErrIneligible, "ErrInstanceInUse": samsa.ErrInstanceInUse,
@@ -23,7 +24,7 @@ func TestErrorsStandInOperations(t *testing.T) {
 		"ErrTopicExists": samsa.ErrTopicExists, "ErrUnknownGroup": samsa.ErrUnknownGroup, "ErrUnknownMember": samsa.ErrUnknownMember,
 		"ErrUnknownPartition": samsa.ErrUnknownPartition, "ErrUnknownTopic": samsa.ErrUnknownTopic, "ErrUnsupported": samsa.ErrUnsupported,
 	}
-	page := pages(t)[filepath.Join(root, "docs", "operations.md")]
+	page := readPages(t)[filepath.Join(root, "docs", "operations.md")]
 	for name, err := range all {
 		text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "samsa: "), "log: ")
 		require.True(t, strings.Contains(page, "| `"+name+"` | "+text+" |"), "docs/operations.md lacks this row: | `%s` | %s |", name, text)

@@ -13,11 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var fileName = regexp.MustCompile(`(?m)^(?:const)?\s*\w+(?:File|Suffix)\s*= "([^"]+)"`)
+// fileNameConstant matches the declaration of a constant that holds a file name or suffix.
+var fileNameConstant = regexp.MustCompile(`(?m)^(?:const)?\s*\w+(?:File|Suffix)\s*= "([^"]+)"`)
 
-// An operator who finds a file in a broker's directory looks for it in this page.
-func TestFilesStandInFormats(t *testing.T) {
-	page := pages(t)[filepath.Join(root, "docs", "formats.md")]
+// docs/formats.md must describe every file that an operator can find in a broker's data directory.
+func TestDataFilesAreDocumented(t *testing.T) {
+	page := readPages(t)[filepath.Join(root, "docs", "formats.md")]
 	found := 0
 	for _, folder := range []string{"log", "replica/datadir"} {
 		files, err := filepath.Glob(filepath.Join(root, folder, "*.go"))
@@ -25,7 +26,7 @@ func TestFilesStandInFormats(t *testing.T) {
 		for _, file := range files {
 			code, err := os.ReadFile(file)
 			require.NoError(t, err)
-			for _, m := range fileName.FindAllSubmatch(code, -1) {
+			for _, m := range fileNameConstant.FindAllSubmatch(code, -1) {
 				found++
 				require.True(t, strings.Contains(page, string(m[1])), "docs/formats.md does not name %s, which %s writes", m[1], file)
 			}
@@ -34,22 +35,23 @@ func TestFilesStandInFormats(t *testing.T) {
 	require.Greater(t, found, 12)
 }
 
-func TestFormatsListsEveryLevel(t *testing.T) {
-	_, levels, _ := strings.Cut(pages(t)[filepath.Join(root, "docs", "formats.md")], "## Metadata levels")
+func TestMetadataLevelsAreDocumented(t *testing.T) {
+	_, levels, _ := strings.Cut(readPages(t)[filepath.Join(root, "docs", "formats.md")], "## Metadata levels")
 	for level := 1; level <= partition.NewestLevel; level++ {
 		require.Regexp(t, fmt.Sprintf(`(?m)^\| %d \| [0-9a-f]{7,40} \|`, level), levels)
 	}
 }
 
-// A commit that was rebased away may still exist in this clone, so each must be an ancestor.
-func TestFormatsNamesCommitsOfThisHistory(t *testing.T) {
+// Each commit must be an ancestor of HEAD. Checking that it exists is not enough, because a commit
+// that was rebased away may remain in the clone.
+func TestDocumentedCommitsAreAncestorsOfHEAD(t *testing.T) {
 	inHistory := func(commit string) bool {
 		return exec.CommandContext(t.Context(), "git", "-C", root, "merge-base", "--is-ancestor", commit, "HEAD").Run() == nil
 	}
 	if !inHistory("e22ecae") {
 		t.Skip("the git history back to the first release is not available")
 	}
-	commits := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`).FindAllString(pages(t)[filepath.Join(root, "docs", "formats.md")], -1)
+	commits := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`).FindAllString(readPages(t)[filepath.Join(root, "docs", "formats.md")], -1)
 	require.NotEmpty(t, commits)
 	for _, commit := range commits {
 		if !inHistory(commit) {

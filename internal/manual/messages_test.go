@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An operator finds every message of level WARN and ERROR in docs/operations.md.
-func TestWarningsStandInOperations(t *testing.T) {
+// Every log message of level WARN or ERROR must be documented for operators: those of the Kafka
+// listener in docs/kafka.md, and all others in docs/operations.md.
+func TestLogMessagesAreDocumented(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs/operations.md"))
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, root+"/...").Output()

@@ -12,8 +12,8 @@ import (
 
 const root = "../.."
 
-// pages returns the text of the README, the changelog and every page under docs, by path.
-func pages(t *testing.T) map[string]string {
+// readPages returns the text of the README, the changelog and every page under docs, keyed by path.
+func readPages(t *testing.T) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	require.NoError(t, err)
@@ -28,7 +28,7 @@ func pages(t *testing.T) map[string]string {
 }
 
 func TestREADMELinksToEveryPage(t *testing.T) {
-	all := pages(t)
+	all := readPages(t)
 	readme := all[filepath.Join(root, "README.md")]
 	for file := range all {
 		if dir, name := filepath.Split(file); filepath.Base(dir) == "docs" {
@@ -38,25 +38,25 @@ func TestREADMELinksToEveryPage(t *testing.T) {
 }
 
 var (
-	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	fence   = regexp.MustCompile("(?ms)^```.*?^```$")
-	mark    = regexp.MustCompile(`[^a-z0-9 _-]`)
+	linkPattern      = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	headingPattern   = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	codeBlockPattern = regexp.MustCompile("(?ms)^```.*?^```$")
+	nonAnchorChars   = regexp.MustCompile(`[^a-z0-9 _-]`)
 )
 
-// anchors returns the names that a page's headings have in links.
+// anchors returns the link anchors that a page's headings define.
 func anchors(page string) map[string]bool {
 	names := make(map[string]bool)
-	for _, m := range heading.FindAllStringSubmatch(fence.ReplaceAllString(page, ""), -1) {
-		names[strings.ReplaceAll(mark.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
+	for _, m := range headingPattern.FindAllStringSubmatch(codeBlockPattern.ReplaceAllString(page, ""), -1) {
+		names[strings.ReplaceAll(nonAnchorChars.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
 	}
 	return names
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
-	all := pages(t)
+func TestRelativeLinksResolve(t *testing.T) {
+	all := readPages(t)
 	for file, text := range all {
-		for _, m := range link.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
+		for _, m := range linkPattern.FindAllStringSubmatch(codeBlockPattern.ReplaceAllString(text, ""), -1) {
 			to, anchor, _ := strings.Cut(m[1], "#")
 			if strings.Contains(to, "://") {
 				continue
@@ -74,11 +74,11 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// Paths in backticks, such as `replica/doc.go`, name files and folders that exist.
+// Paths in backticks, such as `replica/doc.go`, must name existing files or directories.
 func TestNamedFilesExist(t *testing.T) {
 	path := regexp.MustCompile("`([a-z][a-z_]*(?:/[a-z_]+)*/[a-z_]+(?:\\.go)?|[a-z_]+\\.go)`")
 	folders := regexp.MustCompile(`^(log|partition|replica|group|offsets|transport|samsatest|internal|examples|docs)(/|$)`)
-	for file, text := range pages(t) {
+	for file, text := range readPages(t) {
 		for _, m := range path.FindAllStringSubmatch(text, -1) {
 			if strings.HasSuffix(m[1], ".go") && m[1] != "main.go" || folders.MatchString(m[1]) {
 				_, err := os.Stat(filepath.Join(root, m[1]))
@@ -88,10 +88,10 @@ func TestNamedFilesExist(t *testing.T) {
 	}
 }
 
-// Commands that the pages show name tests, packages and flags that exist.
-func TestCommandsNameTests(t *testing.T) {
+// Each documented command of the form "go test PACKAGE -run NAME" must select at least one test.
+func TestDocumentedCommandsSelectTests(t *testing.T) {
 	command := regexp.MustCompile(`go test (\./[a-z/]+) -run ([A-Za-z]+)`)
-	for file, text := range pages(t) {
+	for file, text := range readPages(t) {
 		for _, m := range command.FindAllStringSubmatch(text, -1) {
 			tests, err := filepath.Glob(filepath.Join(root, m[1], "*_test.go"))
 			require.NoError(t, err)

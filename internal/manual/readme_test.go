@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The README's Go blocks are copies of files in examples/hello, which are compiled and run.
+// The README's Go blocks must be copies of code in examples/hello, which is compiled and run.
 func TestREADMECodeMatchesTheExample(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile(root + "/" + name)
 		require.NoError(t, err)
 		return string(text)
 	}
-	blocks := goBlock.FindAllStringSubmatch(read("README.md"), -1)
+	blocks := goBlockPattern.FindAllStringSubmatch(read("README.md"), -1)
 	require.Len(t, blocks, 2)
 	test := read("examples/hello/failover_test.go")
 	require.Equal(t, test[strings.Index(test, "func Test"):], blocks[0][1])

@@ -1,5 +1,6 @@
-// Package overlay builds programs from this module with a few edits of its source, which stays as
-// it is. Tests use it to build what must not stand in the product: mistakes, and later releases.
+// Package overlay applies textual edits to source files for `go build -overlay`, without modifying
+// the files on disk. Tests use it to build variants that must not exist in production code, such as
+// injected bugs and simulated future releases.
 package overlay
 
 import (
@@ -12,10 +13,12 @@ import (
 	"strings"
 )
 
-// An Edit replaces Old, which stands in File exactly once. File is relative to the module.
+// An Edit replaces the text Old with New in File. Old must occur exactly once, and File is relative
+// to the module root.
 type Edit struct{ File, Old, New string }
 
-// Texts returns the texts of the edited files.
+// Texts applies edits in order to the files of the module in the given directory, and returns the
+// edited contents, keyed by [Edit.File].
 func Texts(module string, edits []Edit) (map[string]string, error) {
 	texts := make(map[string]string)
 	for _, e := range edits {
@@ -35,8 +38,9 @@ func Texts(module string, edits []Edit) (map[string]string, error) {
 	return texts, nil
 }
 
-// Write writes the edited files into a directory, and returns the file for go build -overlay.
-func Write(dir, module string, edits []Edit) (list string, err error) {
+// Write writes the edited files to dir, and returns the path of the JSON file to pass to `go build
+// -overlay`.
+func Write(dir, module string, edits []Edit) (overlayFile string, err error) {
 	texts, err := Texts(module, edits)
 	if err != nil {
 		return "", err
@@ -53,6 +57,6 @@ func Write(dir, module string, edits []Edit) (list string, err error) {
 	if err != nil {
 		return "", err
 	}
-	list = filepath.Join(dir, "overlay.json")
-	return list, os.WriteFile(list, b, 0o600)
+	overlayFile = filepath.Join(dir, "overlay.json")
+	return overlayFile, os.WriteFile(overlayFile, b, 0o600)
 }

@@ -16,22 +16,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A cluster is three brokers, each in a process of its own, and a client in this one.
+// A cluster is a set of broker processes, with a client that runs in the test process.
 type cluster struct {
 	*testing.T
-	dir     string
-	addrs   []string // at which others find the brokers
-	listen  []string // where the brokers listen, if that differs
-	client  *samsa.Client
-	running map[int]*exec.Cmd
-	heard   func(line string) // what a broker logs
+	dir         string
+	addrs       []string // advertised addresses, indexed by broker ID - 1
+	listenAddrs []string // listen addresses; nil if they equal addrs
+	client      *samsa.Client
+	running     map[int]*exec.Cmd
+	onLogLine   func(line string) // called with each line that a broker logs
 
-	prepared func(id int, cmd *exec.Cmd) // may change how a broker is started; nil: does not
+	beforeStart func(id int, cmd *exec.Cmd) // if not nil, adjusts a broker's command before it starts
 }
 
-// prepare returns a cluster without addresses. All its processes end with the test.
-func prepare(t *testing.T, heard func(string)) *cluster {
-	c := &cluster{T: t, dir: t.TempDir(), running: make(map[int]*exec.Cmd), heard: heard}
+// newCluster returns a cluster with no brokers or addresses yet. Broker processes that are still
+// running when the test ends are killed.
+func newCluster(t *testing.T, onLogLine func(string)) *cluster {
+	c := &cluster{T: t, dir: t.TempDir(), running: make(map[int]*exec.Cmd), onLogLine: onLogLine}
 	t.Cleanup(func() {
 		for _, cmd := range c.running {
 			_ = cmd.Process.Kill()
@@ -41,7 +42,7 @@ func prepare(t *testing.T, heard func(string)) *cluster {
 	return c
 }
 
-// build builds examples/cluster, and returns the program.
+// build compiles examples/cluster with the given build flags and returns the path of the binary.
 func (c *cluster) build(name string, args ...string) string {
 	program := filepath.Join(c.dir, name)
 	args = append(append([]string{"build", "-o", program}, args...), "../../examples/cluster")
@@ -50,10 +51,11 @@ func (c *cluster) build(name string, args ...string) string {
 	return program
 }
 
-// startAll makes certificates, and starts three brokers of a program and a client.
+// startAll generates TLS certificates, starts three brokers that run program, and connects the
+// client.
 func (c *cluster) startAll(ctx context.Context, program string) {
 	if c.addrs == nil {
-		c.addrs = freePorts(c.T, 3)
+		c.addrs = freeAddrs(c.T, 3)
 	}
 	out, err := exec.CommandContext(ctx, program, "certificates", "-certs", filepath.Join(c.dir, "certs")).CombinedOutput()
 	require.NoError(c, err, string(out))
@@ -68,36 +70,37 @@ func (c *cluster) startAll(ctx context.Context, program string) {
 	c.Cleanup(func() { _ = c.client.Close() })
 }
 
-// broker returns the arguments with which a broker is started.
-func (c *cluster) broker(id int) []string {
+// brokerArgs returns the command-line arguments for a broker.
+func (c *cluster) brokerArgs(id int) []string {
 	args := []string{
 		"broker", "-id", fmt.Sprint(id), "-brokers", strings.Join(c.addrs, ","),
 		"-certs", filepath.Join(c.dir, "certs", "broker"), "-data", filepath.Join(c.dir, fmt.Sprint("data", id)),
 	}
-	if c.listen != nil {
-		args = append(args, "-listen", c.listen[id-1])
+	if c.listenAddrs != nil {
+		args = append(args, "-listen", c.listenAddrs[id-1])
 	}
 	return args
 }
 
 func (c *cluster) start(id int, program string) {
-	cmd := exec.Command(program, c.broker(id)...)
-	if c.prepared != nil {
-		c.prepared(id, cmd)
+	cmd := exec.Command(program, c.brokerArgs(id)...)
+	if c.beforeStart != nil {
+		c.beforeStart(id, cmd)
 	}
-	said, err := cmd.StderrPipe()
+	stderr, err := cmd.StderrPipe()
 	require.NoError(c, err)
 	require.NoError(c, cmd.Start())
 	go func() {
-		for lines := bufio.NewScanner(said); lines.Scan(); {
-			c.heard(lines.Text())
+		for lines := bufio.NewScanner(stderr); lines.Scan(); {
+			c.onLogLine(lines.Text())
 		}
 	}()
 	c.running[id] = cmd
 }
 
-// life returns a number that is higher in each process of a broker, and 0 while it is down.
-func (c *cluster) life(id int) int64 {
+// brokerEpoch returns a broker's epoch, which increases with each restart, or 0 if the broker is
+// fenced or unknown.
+func (c *cluster) brokerEpoch(id int) int64 {
 	for _, b := range c.client.Cluster().Brokers {
 		if b.ID == samsa.BrokerID(id) && !b.Fenced {
 			return b.Epoch
@@ -106,21 +109,23 @@ func (c *cluster) life(id int) int64 {
 	return 0
 }
 
-// back waits until a broker's next process serves, and all replicas are in sync.
-func (c *cluster) back(id int, before int64) {
-	c.await(fmt.Sprint("the next process of broker ", id), func() bool {
-		return c.life(id) > before && len(c.client.Cluster().UnderReplicated) == 0
+// awaitRejoin waits until a broker is unfenced with an epoch above oldEpoch and all replicas in the
+// cluster are in sync.
+func (c *cluster) awaitRejoin(id int, oldEpoch int64) {
+	c.await(fmt.Sprint("broker ", id, " to rejoin"), func() bool {
+		return c.brokerEpoch(id) > oldEpoch && len(c.client.Cluster().UnderReplicated) == 0
 	})
 }
 
+// await polls ready until it returns true, and fails the test after a minute.
 func (c *cluster) await(what string, ready func() bool) {
 	for began := time.Now(); !ready(); <-time.After(5 * time.Millisecond) {
 		require.Less(c, time.Since(began), time.Minute, "waiting for %s", what)
 	}
 }
 
-// freePorts returns addresses at which nothing listens now.
-func freePorts(t *testing.T, n int) []string {
+// freeAddrs returns n loopback addresses that are currently unused.
+func freeAddrs(t *testing.T, n int) []string {
 	var all []string
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -22,11 +22,12 @@ var (
 	seed  = flag.Uint64("seed", 1, "which brokers are killed, and when")
 )
 
-const senders = 4
+const numSenders = 4
 
-// Brokers are ended by kill -9 and stopped for seconds by SIGSTOP, while producers and a group are
-// at work. No acknowledged record is lost, and the group receives each of them, in order.
-func TestKilledBrokersLoseNothing(t *testing.T) {
+// Brokers are killed with SIGKILL or suspended for seconds with SIGSTOP while producers and a
+// consumer group are running. No acknowledged record may be lost, and the group must receive all of
+// them in order.
+func TestKilledBrokersLoseNoRecords(t *testing.T) {
 	if *kills == 0 && sample.Of(2) == 2 {
 		*kills = 20
 	}
@@ -35,92 +36,94 @@ func TestKilledBrokersLoseNothing(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c := prepare(t, func(string) {})
+	c := newCluster(t, func(string) {})
 	program := c.build("cluster")
 	c.startAll(ctx, program)
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 
-	w := &work{cluster: c, stop: make(chan struct{})}
-	w.begin(ctx)
+	w := &workload{cluster: c, stop: make(chan struct{})}
+	w.startClients(ctx)
 	rng := rand.New(rand.NewPCG(*seed, 0))
-	var silences []time.Duration
+	var ackGaps []time.Duration
 	for n := range *kills {
 		id := 1 + rng.IntN(3)
-		before := c.life(id)
-		w.silence.Store(0)
-		if n%20 == 19 { // It lives on, and finds out that others have taken over.
+		before := c.brokerEpoch(id)
+		w.maxAckGap.Store(0)
+		if n%20 == 19 { // The broker resumes and must discover that others have taken over.
 			pause := time.Second + rand.N(14*time.Second)
 			require.NoError(t, c.running[id].Process.Signal(syscall.SIGSTOP))
 			<-time.After(pause)
 			require.NoError(t, c.running[id].Process.Signal(syscall.SIGCONT))
-			w.progress()
-			c.back(id, before-1)
+			w.awaitProgress()
+			c.awaitRejoin(id, before-1)
 			continue
 		}
 		require.NoError(t, c.running[id].Process.Kill())
 		_ = c.running[id].Wait()
-		w.progress()
-		silences = append(silences, time.Duration(w.silence.Load()))
+		w.awaitProgress()
+		ackGaps = append(ackGaps, time.Duration(w.maxAckGap.Load()))
 		c.start(id, program)
-		c.back(id, before)
+		c.awaitRejoin(id, before)
 	}
 	w.finish(cancel)
-	slices.Sort(silences)
+	slices.Sort(ackGaps)
 	t.Logf("%d kills, %d records acknowledged, 0 lost or stored twice, %d delivered again; time without an acknowledgement: p50 %v, p99 %v, longest %v",
-		len(silences), w.acked.Load(), w.repeated, silences[len(silences)/2], silences[len(silences)*99/100], silences[len(silences)-1])
+		len(ackGaps), w.acked.Load(), w.redelivered, ackGaps[len(ackGaps)/2], ackGaps[len(ackGaps)*99/100], ackGaps[len(ackGaps)-1])
 }
 
-// progress waits until more records are acknowledged.
-func (w *work) progress() {
+// awaitProgress waits until more than 100 further records have been acknowledged.
+func (w *workload) awaitProgress() {
 	before := w.acked.Load()
 	w.await("records", func() bool { return w.acked.Load() > before+100 })
 }
 
-// Work is producers that wait for each record, and a group that receives all.
-type work struct {
+// A workload runs several senders, each of which produces numbered records synchronously to topic
+// "t", and a consumer group that verifies them.
+type workload struct {
 	*cluster
-	stop             chan struct{}
-	padding          []byte // of each record
-	sending, reading sync.WaitGroup
-	acked            atomic.Int64
-	silence, last    atomic.Int64 // the longest time without an acknowledgement, and when the last one came
+	stop               chan struct{}
+	padding            []byte // appended to each record's value
+	senders, consumer  sync.WaitGroup
+	acked              atomic.Int64
+	maxAckGap, lastAck atomic.Int64 // in nanoseconds: longest time between acknowledgements; time of the latest one
 
-	mu       sync.Mutex
-	sent     [senders]int            // records of each sender that are acknowledged
-	received [senders][]samsa.Offset // of the records of each sender that the group has received
-	repeated int                     // records that the group has received again
+	mu            sync.Mutex
+	ackedBySender [numSenders]int            // number of acknowledged records per sender
+	received      [numSenders][]samsa.Offset // offsets of the consumed records, by sender and sequence number
+	redelivered   int                        // number of records that the group received more than once
 }
 
-func (w *work) begin(ctx context.Context) {
-	w.last.Store(time.Now().UnixNano())
+func (w *workload) startClients(ctx context.Context) {
+	w.lastAck.Store(time.Now().UnixNano())
 	producer, err := w.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(w, err)
-	for s := range senders {
-		w.sending.Go(func() { w.send(ctx, producer, s) })
+	for s := range numSenders {
+		w.senders.Go(func() { w.runSender(ctx, producer, s) })
 	}
 	consumer, err := w.client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
 	require.NoError(w, err)
-	w.reading.Go(func() {
+	w.consumer.Go(func() {
 		for rec, err := range consumer.Records(ctx) {
 			if err != nil {
 				w.Errorf("consumer: %v", err)
 				return
 			}
-			w.receive(int(rec.Value[0]), int(binary.BigEndian.Uint32(rec.Value[1:])), rec.Offset)
+			w.checkReceived(int(rec.Value[0]), int(binary.BigEndian.Uint32(rec.Value[1:])), rec.Offset)
 		}
 	})
 }
 
-// finish waits until the group has received all that was acknowledged.
-func (w *work) finish(cancel func()) {
+// finish stops the senders, waits until the group has received every acknowledged record, and then
+// calls cancel to stop the consumer.
+func (w *workload) finish(cancel func()) {
 	close(w.stop)
-	w.sending.Wait()
-	w.await("the group", w.complete)
+	w.senders.Wait()
+	w.await("the group", w.allReceived)
 	cancel()
-	w.reading.Wait()
+	w.consumer.Wait()
 }
 
-func (w *work) send(ctx context.Context, producer *samsa.Producer, sender int) {
+func (w *workload) runSender(ctx context.Context, producer *samsa.Producer, sender int) {
 	for n := 0; ; n++ {
 		select {
 		case <-w.stop:
@@ -133,38 +136,39 @@ func (w *work) send(ctx context.Context, producer *samsa.Producer, sender int) {
 			return
 		}
 		now := time.Now().UnixNano()
-		gap := now - w.last.Swap(now)
-		for longest := w.silence.Load(); gap > longest && !w.silence.CompareAndSwap(longest, gap); longest = w.silence.Load() {
+		gap := now - w.lastAck.Swap(now)
+		for longest := w.maxAckGap.Load(); gap > longest && !w.maxAckGap.CompareAndSwap(longest, gap); longest = w.maxAckGap.Load() {
 		}
 		w.acked.Add(1)
 		w.mu.Lock()
-		w.sent[sender] = n + 1
+		w.ackedBySender[sender] = n + 1
 		w.mu.Unlock()
 	}
 }
 
-// receive takes a record of the group, which is in the log once. The group may receive it again, if
-// its coordinator was away for too long.
-func (w *work) receive(sender, n int, at samsa.Offset) {
+// checkReceived verifies that a sender's nth record arrived in order and is stored at only one
+// offset. Redelivery is allowed, because it can happen when the group's coordinator is unavailable
+// for too long.
+func (w *workload) checkReceived(sender, n int, offset samsa.Offset) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch all := w.received[sender]; {
 	case n > len(all):
-		w.Errorf("sender %d: record %d came, and record %d did not", sender, n, len(all))
+		w.Errorf("sender %d: received record %d before record %d", sender, n, len(all))
 	case n == len(all):
-		w.received[sender] = append(all, at)
-	case all[n] == at:
-		w.repeated++
+		w.received[sender] = append(all, offset)
+	case all[n] == offset:
+		w.redelivered++
 	default:
-		w.Errorf("sender %d: record %d is stored at the offsets %d and %d", sender, n, all[n], at)
+		w.Errorf("sender %d: record %d is stored at both offsets %d and %d", sender, n, all[n], offset)
 	}
 }
 
-// complete reports whether the group has received all that was acknowledged.
-func (w *work) complete() bool {
+// allReceived reports whether the group has received every acknowledged record.
+func (w *workload) allReceived() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for s, sent := range w.sent {
+	for s, sent := range w.ackedBySender {
 		if len(w.received[s]) < sent {
 			return false
 		}

@@ -17,119 +17,128 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests run a real build of the previous release, made from the git history.
+// TestPreviousRelease checks compatibility with a real build of the previous release, which is made
+// from the git history.
 func TestPreviousRelease(t *testing.T) {
 	p := buildProbes(t)
-	t.Run("SharesADirectoryUntilTheLevelRises", p.shareDirectory)
-	t.Run("RefusesANewCluster", p.refuseNewCluster)
-	t.Run("HoldsBackANewController", p.holdBackController)
-	t.Run("ReplicatesInAMixedCluster", p.replicateMixed)
+	t.Run("SharesDirectoryUntilLevelRises", p.testSharedDirectory)
+	t.Run("CannotJoinNewCluster", p.testCannotJoinNewCluster)
+	t.Run("BlocksLevelRaise", p.testBlocksLevelRaise)
+	t.Run("ReplicatesInMixedCluster", p.testMixedClusterReplication)
 }
 
-// A user may upgrade the root module and keep the released versions of the others.
+// A user may upgrade the root module while keeping the released versions of the nested modules.
 func TestPreviousNestedModulesCompile(t *testing.T) {
 	previous, current := checkOutPrevious(t)
 	for _, module := range []string{"offsets/sqloffsets", "service/otel", "service/watermill", "transport/kafka", "transport/kafka/remote"} {
 		dir := filepath.Join(previous, module)
-		output(t, dir, "go", "mod", "edit", "-replace", "github.com/samsalog/samsa="+current)
-		// Programs cannot be imported, and would pull in database drivers.
-		libraries := output(t, dir, "go", "list", "-mod=mod", "-find", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")
-		output(t, dir, "go", append([]string{"build", "-mod=mod"}, strings.Fields(string(libraries))...)...)
+		mustRun(t, dir, "go", "mod", "edit", "-replace", "github.com/samsalog/samsa="+current)
+		// Skip main packages, which cannot be imported and would pull in database drivers.
+		libraries := mustRun(t, dir, "go", "list", "-mod=mod", "-find", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")
+		mustRun(t, dir, "go", append([]string{"build", "-mod=mod"}, strings.Fields(string(libraries))...)...)
 	}
 }
 
-var levelRaised = fmt.Sprint("level=", partition.LevelOfLifecycle)
+// levelRaisedLog is part of the line that the controller logs when it raises the metadata level.
+var levelRaisedLog = fmt.Sprint("level=", partition.LevelOfLifecycle)
 
-func (p probes) shareDirectory(t *testing.T) {
-	c := startProbes(t, 1, []string{p.old})
-	c.run(p.old, p.new)
-	c.refusesNewSettings("the controller runs an earlier release")
-	trimmed := c.newTrimmed(1)
+// A single broker can switch between the two releases on the same data directory until a new topic
+// setting raises the metadata level. After that, the previous release refuses to start.
+func (p probeBinaries) testSharedDirectory(t *testing.T) {
+	c := startProbeCluster(t, 1, []string{p.old})
+	c.runApplication(p.old, p.new)
+	c.requireNewSettingsRejected("the controller runs an earlier release")
+	trimmed := c.newTrimmedTopic(1)
 	for _, stop := range []func(int){c.shutdown, c.kill} {
 		c.restart(1, p.new, stop)
-		c.run(p.old, p.new)
+		c.runApplication(p.old, p.new)
 		trimmed.appendAndDelete()
 		c.restart(1, p.old, stop)
-		c.run(p.old)
+		c.runApplication(p.old)
 		trimmed.check()
 	}
-	require.Empty(t, c.logs(levelRaised))
+	require.Empty(t, c.logsContaining(levelRaisedLog))
 
 	c.restart(1, p.new, c.shutdown)
 	require.NoError(t, c.client.AlterTopic(c.ctx, samsa.TopicConfig{Name: "events", SegmentAge: time.Hour}))
-	trimmed.exact = true
+	trimmed.exactStart = true
 	for _, stop := range []func(int){c.kill, c.shutdown} {
 		trimmed.appendAndDelete()
-		c.restart(1, p.new, func(id int) { stop(id); c.refusesUnchanged(id, p.old) })
-		c.run(p.old, p.new)
+		c.restart(1, p.new, func(id int) { stop(id); c.requireStartFailsUnmodified(id, p.old) })
+		c.runApplication(p.old, p.new)
 		trimmed.check()
 	}
 	info, err := c.client.Topic("events").Info(c.ctx)
 	require.NoError(t, err)
 	require.Equal(t, time.Hour, info.Config.SegmentAge, "an old client's AlterTopic keeps the settings that it does not know")
-	require.Empty(t, c.logs(" ERROR "))
+	require.Empty(t, c.logsContaining(" ERROR "))
 }
 
-func (p probes) refuseNewCluster(t *testing.T) {
-	c := startProbes(t, 3, []string{p.new, p.new, p.new})
-	c.awaitLevel()
-	c.run(p.old, p.new)
-	c.restart(3, p.new, func(id int) { c.shutdown(id); c.refusesUnchanged(id, p.old) })
-	c.refuses(4, p.old) // with an empty directory
-	c.run(p.old)
+// A cluster that starts on the current release raises the metadata level without delay, so a broker
+// of the previous release cannot join it.
+func (p probeBinaries) testCannotJoinNewCluster(t *testing.T) {
+	c := startProbeCluster(t, 3, []string{p.new, p.new, p.new})
+	c.awaitLevelRaised()
+	c.runApplication(p.old, p.new)
+	c.restart(3, p.new, func(id int) { c.shutdown(id); c.requireStartFailsUnmodified(id, p.old) })
+	c.requireStartFails(4, p.old) // broker 4 has an empty data directory
+	c.runApplication(p.old)
 }
 
-// Broker 1 is the only voter, so the controller is certain to be of this release.
-func (p probes) holdBackController(t *testing.T) {
-	c := startProbes(t, 1, []string{p.old, p.old}, raiseAtOnce)
+// The metadata level must not rise while a broker runs the previous release. Broker 1 is the only
+// voter, so upgrading it guarantees that the controller runs the current release.
+func (p probeBinaries) testBlocksLevelRaise(t *testing.T) {
+	c := startProbeCluster(t, 1, []string{p.old, p.old}, raiseLevelEnv)
 	c.restart(1, p.new, c.shutdown)
-	c.run(p.new, p.old)
-	c.refusesNewSettings("broker 2 runs an earlier release")
-	require.Empty(t, c.logs(levelRaised))
+	c.runApplication(p.new, p.old)
+	c.requireNewSettingsRejected("broker 2 runs an earlier release")
+	require.Empty(t, c.logsContaining(levelRaisedLog))
 	c.restart(2, p.new, c.shutdown)
-	c.awaitLevel()
-	c.run(p.new)
-	c.restart(2, p.new, func(id int) { c.shutdown(id); c.refusesUnchanged(id, p.old) })
-	c.run(p.old)
+	c.awaitLevelRaised()
+	c.runApplication(p.new)
+	c.restart(2, p.new, func(id int) { c.shutdown(id); c.requireStartFailsUnmodified(id, p.old) })
+	c.runApplication(p.old)
 }
 
-func (p probes) replicateMixed(t *testing.T) {
+// Each release must be able to lead and to follow the other, without losing acknowledged records.
+func (p probeBinaries) testMixedClusterReplication(t *testing.T) {
 	programs := []string{p.new, p.old, p.new}
-	c := startProbes(t, 3, programs)
+	c := startProbeCluster(t, 3, programs)
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 	ctx, cancel := context.WithCancel(c.ctx)
-	w := &work{cluster: c.cluster, stop: make(chan struct{})}
-	defer func() { cancel(); w.sending.Wait(); w.reading.Wait() }()
-	w.begin(ctx)
-	trimmed := c.newTrimmed(3)
+	w := &workload{cluster: c.cluster, stop: make(chan struct{})}
+	defer func() { cancel(); w.senders.Wait(); w.consumer.Wait() }()
+	w.startClients(ctx)
+	trimmed := c.newTrimmedTopic(3)
 	for leader := 1; leader <= 2; leader++ {
-		other := 3 - leader // runs the other release
-		c.lead(leader)
-		w.progress()
-		c.run(p.old, p.new)
-		c.refusesNewSettings("runs an earlier release")
+		other := 3 - leader // the broker that runs the other release
+		c.transferAllLeaders(leader)
+		w.awaitProgress()
+		c.runApplication(p.old, p.new)
+		c.requireNewSettingsRejected("runs an earlier release")
 
-		// The other release learns of a deletion as a follower, and then leads.
+		// The other broker replicates a deletion as a follower, and then becomes the leader.
 		trimmed.appendAndDelete()
-		c.lead(other)
+		c.transferAllLeaders(other)
 		trimmed.check()
 
-		// It dies as the leader, and returns with a log that ends before the new start.
+		// The other broker is killed while it is the leader. It restarts with a log that ends
+		// before the new log start offset.
 		c.restart(other, programs[other-1], func(id int) {
 			c.kill(id)
-			w.progress()
-			c.lead(leader)
+			w.awaitProgress()
+			c.transferAllLeaders(leader)
 			trimmed.appendAndDelete()
 			trimmed.appendAndDelete()
 		})
-		c.lead(other)
+		c.transferAllLeaders(other)
 		trimmed.check()
-		w.progress()
+		w.awaitProgress()
 	}
-	c.run(p.old, p.new)
+	c.runApplication(p.old, p.new)
 	w.finish(cancel)
-	for id := 1; id <= 2; id++ { // Both releases have stored every acknowledged record.
-		c.lead(id)
+	for id := 1; id <= 2; id++ { // Brokers of both releases must have every acknowledged record.
+		c.transferAllLeaders(id)
 		var stored int64
 		for _, part := range c.client.Topic("t").Partitions() {
 			for _, err := range part.Range(c.ctx, 0, -1) {
@@ -139,46 +148,49 @@ func (p probes) replicateMixed(t *testing.T) {
 		}
 		require.Equal(t, w.acked.Load(), stored, "broker %d", id)
 	}
-	require.Empty(t, c.logs(levelRaised))
-	require.Empty(t, c.logs("damage"))
+	require.Empty(t, c.logsContaining(levelRaisedLog))
+	require.Empty(t, c.logsContaining("damage"))
 	t.Logf("%d records acknowledged, 0 lost", w.acked.Load())
 }
 
-// lead makes a broker the leader of every partition, and so the coordinator of every group.
-func (c *probeCluster) lead(id int) {
+// transferAllLeaders makes a broker the leader of every partition, and therefore the coordinator of
+// every group.
+func (c *probeCluster) transferAllLeaders(id int) {
 	for _, topic := range append(c.client.Topics(), "__consumer_offsets") {
 		for _, p := range c.client.Topic(topic).Partitions() {
 			c.await(fmt.Sprintf("broker %d to lead %s/%d", id, topic, p.ID()), func() bool {
-				return c.client.TransferLeader(c.ctx, topic, p.ID(), samsa.BrokerID(id)) == nil // It may have to catch up first.
+				return c.client.TransferLeader(c.ctx, topic, p.ID(), samsa.BrokerID(id)) == nil // fails until the broker has caught up
 			})
 		}
 	}
 }
 
-func (c *probeCluster) awaitLevel() {
-	c.await("the level to rise", func() bool { return len(c.logs(levelRaised)) > 0 })
+func (c *probeCluster) awaitLevelRaised() {
+	c.await("the level to rise", func() bool { return len(c.logsContaining(levelRaisedLog)) > 0 })
 }
 
-// refusesNewSettings checks that no new setting is accepted, or dropped from a request.
-func (c *probeCluster) refusesNewSettings(why string) {
+// requireNewSettingsRejected checks that every topic setting unknown to the previous release is
+// rejected with an error containing wantErr, instead of being applied or silently dropped.
+func (c *probeCluster) requireNewSettingsRejected(wantErr string) {
 	for _, cfg := range []samsa.TopicConfig{
 		{SegmentAge: time.Hour}, {MinCompactionLag: time.Hour}, {MaxCompactionLag: time.Hour}, {TombstoneRetention: time.Hour}, {CompactAndDelete: true},
 	} {
 		cfg.Name, cfg.Compact = "refused", true
-		require.ErrorContains(c, c.client.CreateTopic(c.ctx, cfg), why)
-		require.ErrorContains(c, c.client.EnsureTopic(c.ctx, cfg), why)
+		require.ErrorContains(c, c.client.CreateTopic(c.ctx, cfg), wantErr)
+		require.ErrorContains(c, c.client.EnsureTopic(c.ctx, cfg), wantErr)
 		cfg.Name = "table"
-		require.ErrorContains(c, c.client.AlterTopic(c.ctx, cfg), why)
+		require.ErrorContains(c, c.client.AlterTopic(c.ctx, cfg), wantErr)
 	}
 	require.NotContains(c, c.client.Topics(), "refused")
 }
 
-// refuses checks that a broker exits by itself, with an error that gives the remedy.
-func (c *probeCluster) refuses(id int, program string) {
+// requireStartFails checks that program exits on its own when started as the given broker, with an
+// error that tells the operator to run a newer release.
+func (c *probeCluster) requireStartFails(id int, program string) {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, c.broker(id)...)
-	c.prepared(id, cmd)
+	cmd := exec.CommandContext(ctx, program, c.brokerArgs(id)...)
+	c.beforeStart(id, cmd)
 	began := time.Now()
 	out, _ := cmd.CombinedOutput()
 	require.Equal(c, 1, cmd.ProcessState.ExitCode(), "%s", out)
@@ -187,8 +199,9 @@ func (c *probeCluster) refuses(id int, program string) {
 	c.Logf("broker %d refused after %v: %s", id, time.Since(began).Round(time.Millisecond), lines[len(lines)-1])
 }
 
-// refusesUnchanged also checks that the attempt leaves the partitions' files as they were.
-func (c *probeCluster) refusesUnchanged(id int, program string) {
+// requireStartFailsUnmodified is like requireStartFails, and also checks that the attempt does not
+// modify any partition's files.
+func (c *probeCluster) requireStartFailsUnmodified(id int, program string) {
 	checksums := func() map[string]uint32 {
 		dir := os.DirFS(filepath.Join(c.dir, fmt.Sprint("data", id)))
 		names, err := fs.Glob(dir, "*-[0-9]*/*")
@@ -203,26 +216,27 @@ func (c *probeCluster) refusesUnchanged(id int, program string) {
 		return sums
 	}
 	before := checksums()
-	c.refuses(id, program)
+	c.requireStartFails(id, program)
 	require.Equal(c, before, checksums())
 }
 
-// A trimmedTopic has one partition whose start is moved into the middle of a batch.
+// A trimmedTopic is a single-partition topic whose log start offset the test moves into the middle
+// of a batch.
 type trimmedTopic struct {
 	*probeCluster
-	producer *samsa.Producer
-	end      samsa.Offset
-	exact    bool // the level has risen
+	producer   *samsa.Producer
+	end        samsa.Offset
+	exactStart bool // the metadata level has risen, so deletion must not round down to a batch
 }
 
-func (c *probeCluster) newTrimmed(replicas int) *trimmedTopic {
+func (c *probeCluster) newTrimmedTopic(replicas int) *trimmedTopic {
 	require.NoError(c, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "trimmed", Replicas: replicas}))
 	producer, err := c.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(c, err)
 	return &trimmedTopic{probeCluster: c, producer: producer}
 }
 
-// appendAndDelete appends a batch of 10 records, and deletes all but the last 5.
+// appendAndDelete appends a batch of 10 records, and then deletes all records except the last 5.
 func (t *trimmedTopic) appendAndDelete() {
 	batch := make([]samsa.Record, 10)
 	for i := range batch {
@@ -236,14 +250,14 @@ func (t *trimmedTopic) appendAndDelete() {
 	t.check()
 }
 
-// check reads the partition. The previous release deletes whole batches, so the start may be at
-// the beginning of the last batch.
+// check verifies the partition's start offset and contents. The previous release deletes only whole
+// batches, so unless exactStart is set, the log may start at the beginning of the last batch.
 func (t *trimmedTopic) check() {
 	p := t.client.Topic("trimmed").Partition(0)
 	info, err := p.Info(t.ctx)
 	require.NoError(t, err)
 	require.Contains(t, []samsa.Offset{t.end - 10, t.end - 5}, info.Start)
-	if t.exact {
+	if t.exactStart {
 		require.Equal(t, t.end-5, info.Start)
 	}
 	require.Empty(t, info.Damage)

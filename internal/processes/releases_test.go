@@ -24,11 +24,12 @@ import (
 // previousRelease is the commit that this release must interoperate with.
 const previousRelease = "c2f5cd0"
 
-// raiseAtOnce, in a broker's environment, skips the 10 minutes before the metadata level rises.
-// The broker must be built with raiseOnRequest.
-const raiseAtOnce = "RAISE_LEVEL_AT_ONCE=1"
+// raiseLevelEnv is an environment setting that makes a broker skip the 10-minute delay before it
+// raises the metadata level. The broker must be built with raiseLevelEdits.
+const raiseLevelEnv = "RAISE_LEVEL_AT_ONCE=1"
 
-var raiseOnRequest = []overlay.Edit{
+// raiseLevelEdits patches the controller to honor raiseLevelEnv.
+var raiseLevelEdits = []overlay.Edit{
 	{File: "replica/control/level.go", Old: "import (", New: "import (\n\"os\""},
 	{
 		File: "replica/control/level.go", Old: "const raiseAfter = ",
@@ -36,8 +37,9 @@ var raiseOnRequest = []overlay.Edit{
 	},
 }
 
-// output runs a program that must succeed in a directory.
-func output(t *testing.T, dir, program string, args ...string) []byte {
+// mustRun runs a program in dir and returns its standard output. It fails the test if the program
+// fails.
+func mustRun(t *testing.T, dir, program string, args ...string) []byte {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -47,7 +49,9 @@ func output(t *testing.T, dir, program string, args ...string) []byte {
 	return out
 }
 
-// checkOutPrevious returns the source directories of the previous release and of this one.
+// checkOutPrevious extracts the previous release from the git history, and returns its source
+// directory and that of the working tree. It skips the test in a short run or if the history is
+// missing.
 func checkOutPrevious(t *testing.T) (previous, current string) {
 	if sample.Of(2) < 2 {
 		t.Skip("it builds the previous release: set SAMSA_TESTS=full")
@@ -57,7 +61,7 @@ func checkOutPrevious(t *testing.T) (previous, current string) {
 	}
 	current, err := filepath.Abs("../..")
 	require.NoError(t, err)
-	archive := output(t, current, "git", "archive", "--format=zip", "-0", previousRelease)
+	archive := mustRun(t, current, "git", "archive", "--format=zip", "-0", previousRelease)
 	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	require.NoError(t, err)
 	previous = t.TempDir()
@@ -65,48 +69,51 @@ func checkOutPrevious(t *testing.T) (previous, current string) {
 	return previous, current
 }
 
-// probes are the builds of testdata/probe with the two releases.
-type probes struct{ old, new string }
+// probeBinaries holds the paths of testdata/probe as built against the previous release (old) and
+// the working tree (new).
+type probeBinaries struct{ old, new string }
 
-func buildProbes(t *testing.T) probes {
+func buildProbes(t *testing.T) probeBinaries {
 	previous, current := checkOutPrevious(t)
 	dir := t.TempDir()
-	p := probes{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
+	p := probeBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
 	require.NoError(t, os.CopyFS(filepath.Join(previous, "probe"), os.DirFS("testdata/probe")))
-	output(t, previous, "go", "build", "-buildvcs=false", "-o", p.old, "./probe")
-	edits, err := overlay.Write(dir, current, raiseOnRequest)
+	mustRun(t, previous, "go", "build", "-buildvcs=false", "-o", p.old, "./probe")
+	edits, err := overlay.Write(dir, current, raiseLevelEdits)
 	require.NoError(t, err)
-	output(t, ".", "go", "build", "-overlay", edits, "-o", p.new, "./testdata/probe")
+	mustRun(t, ".", "go", "build", "-overlay", edits, "-o", p.new, "./testdata/probe")
 	return p
 }
 
-// A probeCluster is a cluster whose brokers are probes. Its client is of this release.
+// A probeCluster is a cluster whose brokers run testdata/probe. Its client always uses the current
+// release.
 type probeCluster struct {
 	*cluster
 	ctx    context.Context
 	rounds int
 
-	mu     sync.Mutex
-	logged []string
+	mu       sync.Mutex
+	logLines []string
 }
 
-// startProbes starts one broker for each program. The first ones are voters. One more address is
-// reserved for a broker that joins later.
-func startProbes(t *testing.T, voters int, programs []string, env ...string) *probeCluster {
+// startProbeCluster starts one broker for each program, with env added to its environment. Brokers
+// 1 to voters form the metadata quorum. One extra address is reserved for a broker that joins
+// later.
+func startProbeCluster(t *testing.T, voters int, programs []string, env ...string) *probeCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	c := &probeCluster{ctx: ctx}
-	c.cluster = prepare(t, func(line string) {
+	c.cluster = newCluster(t, func(line string) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.logged = append(c.logged, line)
+		c.logLines = append(c.logLines, line)
 	})
 	t.Cleanup(func() {
 		if cancel(); t.Failed() {
-			t.Logf("the brokers logged:\n%s", strings.Join(c.logs(""), "\n"))
+			t.Logf("the brokers logged:\n%s", strings.Join(c.logsContaining(""), "\n"))
 		}
 	})
-	c.addrs = freePorts(t, len(programs)+1)
-	c.prepared = func(_ int, cmd *exec.Cmd) {
+	c.addrs = freeAddrs(t, len(programs)+1)
+	c.beforeStart = func(_ int, cmd *exec.Cmd) {
 		cmd.Args = append(cmd.Args, "-voters", fmt.Sprint(voters))
 		cmd.Env = append(os.Environ(), env...)
 	}
@@ -119,34 +126,36 @@ func startProbes(t *testing.T, voters int, programs []string, env ...string) *pr
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.client.Close() })
 	for i := range programs {
-		c.back(i+1, 0)
+		c.awaitRejoin(i+1, 0)
 	}
 	return c
 }
 
-// logs returns the brokers' log lines that contain text.
-func (c *probeCluster) logs(text string) []string {
+// logsContaining returns the brokers' log lines that contain text.
+func (c *probeCluster) logsContaining(text string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.logged), func(line string) bool { return !strings.Contains(line, text) })
+	return slices.DeleteFunc(slices.Clone(c.logLines), func(line string) bool { return !strings.Contains(line, text) })
 }
 
-// run runs one round of the probe's application with each program.
-func (c *probeCluster) run(programs ...string) {
+// runApplication runs one round of the probe's client application with each program in turn. A
+// round verifies the data of all earlier rounds and adds its own.
+func (c *probeCluster) runApplication(programs ...string) {
 	c.Helper()
 	for _, program := range programs {
-		output(c.T, ".", program, "application", "-brokers", strings.Join(c.addrs[:len(c.addrs)-1], ","), "-round", fmt.Sprint(c.rounds))
+		mustRun(c.T, ".", program, "application", "-brokers", strings.Join(c.addrs[:len(c.addrs)-1], ","), "-round", fmt.Sprint(c.rounds))
 		c.rounds++
 	}
 }
 
-// restart stops a broker with stop, starts program on its directory and waits until it is in sync.
+// restart stops a broker by calling stop, starts program on the same data directory, and waits
+// until all replicas are in sync.
 func (c *probeCluster) restart(id int, program string, stop func(id int)) {
 	var before int64
-	c.await(fmt.Sprint("broker ", id), func() bool { before = c.life(id); return before > 0 })
+	c.await(fmt.Sprint("broker ", id), func() bool { before = c.brokerEpoch(id); return before > 0 })
 	stop(id)
 	c.start(id, program)
-	c.back(id, before)
+	c.awaitRejoin(id, before)
 }
 
 func (c *probeCluster) kill(id int) {

@@ -19,9 +19,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// nextRelease adds a field to every message between processes: requests and answers, of clients,
-// brokers and voters. It also has a higher metadata level.
-var nextRelease = []overlay.Edit{
+// nextReleaseEdits turns the working tree into a simulated future release. That release has a
+// higher metadata level, and adds an unknown field to every request and response that clients,
+// brokers and voters send over the network.
+var nextReleaseEdits = []overlay.Edit{
 	{File: "partition/level.go", Old: "const NewestLevel = 4", New: "const NewestLevel = 5"},
 	{File: "transport/wire/encode.go", Old: "// NewWriter returns", New: `// Later returns a message as the next release sends it.
 func Later(b []byte) []byte {
@@ -52,9 +53,10 @@ func Later(b []byte) []byte {
 `},
 }
 
-// Brokers of this release and of the next work in one cluster, and clients of each with both. All
-// brokers are upgraded one after another while rides are sent, go back, and are upgraded for good.
-func TestARollingUpgrade(t *testing.T) {
+// Brokers of the current and the next release must work in one cluster, and serve clients of both.
+// Under load, the test performs a rolling upgrade, a rolling rollback, and a final upgrade that
+// raises the metadata level.
+func TestRollingUpgradeAndRollback(t *testing.T) {
 	if sample.Of(2) < 2 {
 		t.Skip("it builds two programs, and runs them for a minute: set SAMSA_TESTS=full")
 	}
@@ -63,21 +65,21 @@ func TestARollingUpgrade(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	require.NoError(t, err)
 	raised := make(chan struct{}, 3)
-	c := prepare(t, func(line string) {
+	c := newCluster(t, func(line string) {
 		if strings.Contains(line, "metadata level raised") && strings.Contains(line, fmt.Sprint("level=", partition.NewestLevel+1)) {
 			raised <- struct{}{}
 		}
 	})
-	list, err := overlay.Write(c.dir, root, slices.Concat(nextRelease, raiseOnRequest))
+	overlayFile, err := overlay.Write(c.dir, root, slices.Concat(nextReleaseEdits, raiseLevelEdits))
 	require.NoError(t, err)
-	this, next := c.build("this"), c.build("next", "-overlay", list)
-	c.startAll(ctx, this)
+	current, next := c.build("this"), c.build("next", "-overlay", overlayFile)
+	c.startAll(ctx, current)
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "ride_requested", Partitions: 6, Replicas: 3}))
 	stop, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- c.serve(ctx, []string{this, next}, stop) }()
+	go func() { ended <- c.runServices(ctx, []string{current, next}, stop) }()
 
-	// sent waits until the services have sent more to the first partition.
-	sent := func() {
+	// awaitTraffic waits until the services have written more records to partition 0.
+	awaitTraffic := func() {
 		end := func() samsa.Offset {
 			info, err := c.client.Topic("ride_requested").Partition(0).Info(ctx)
 			require.NoError(t, err)
@@ -86,37 +88,37 @@ func TestARollingUpgrade(t *testing.T) {
 		before := end()
 		c.await("rides", func() bool { return end() > before+1000 })
 	}
-	for pass, program := range []string{next, this, next} {
+	for pass, program := range []string{next, current, next} {
 		if pass == 2 {
-			c.prepared = func(_ int, cmd *exec.Cmd) { cmd.Env = append(os.Environ(), raiseAtOnce) }
+			c.beforeStart = func(_ int, cmd *exec.Cmd) { cmd.Env = append(os.Environ(), raiseLevelEnv) }
 		}
 		for id := 1; id <= 3; id++ {
-			sent()
-			before := c.life(id)
+			awaitTraffic()
+			before := c.brokerEpoch(id)
 			c.shutdown(id)
 			c.start(id, program)
-			c.back(id, before)
+			c.awaitRejoin(id, before)
 		}
 	}
 	select {
 	case <-raised:
 	case <-ctx.Done():
-		require.Fail(t, "the metadata has its old level")
+		require.Fail(t, "the metadata level was not raised")
 	}
-	sent()
+	awaitTraffic()
 	close(stop)
 	require.NoError(t, <-ended)
 
-	// There is no way back now, and the broker says so.
+	// After the level has risen, a rollback must fail with an error that gives the remedy.
 	c.shutdown(3)
-	out, err := exec.CommandContext(ctx, this, c.broker(3)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, current, c.brokerArgs(3)...).CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "start a newer release of Samsa")
 }
 
-// serve runs services of one program after another until stop is closed. Each sends 20,000 rides,
-// and fails if one is lost.
-func (c *cluster) serve(ctx context.Context, programs []string, stop <-chan struct{}) error {
+// runServices runs the example's client service repeatedly, alternating between programs, until
+// stop is closed. Each run sends 20,000 ride records and fails if any is lost.
+func (c *cluster) runServices(ctx context.Context, programs []string, stop <-chan struct{}) error {
 	for n := 0; ; n++ {
 		service := exec.CommandContext(ctx, programs[n%len(programs)], "service", "-brokers", strings.Join(c.addrs, ","), "-certs", filepath.Join(c.dir, "certs", "service"), "-rides", "20000")
 		out, err := service.CombinedOutput()
@@ -125,14 +127,14 @@ func (c *cluster) serve(ctx context.Context, programs []string, stop <-chan stru
 		}
 		select {
 		case <-stop:
-			c.Logf("%d services have run; the last said:\n%s", n+1, out)
+			c.Logf("%d services have run; output of the last one:\n%s", n+1, out)
 			return nil
 		default:
 		}
 	}
 }
 
-// shutdown ends a broker in good order.
+// shutdown stops a broker gracefully with SIGTERM and waits for it to exit.
 func (c *cluster) shutdown(id int) {
 	require.NoError(c, c.running[id].Process.Signal(syscall.SIGTERM))
 	require.NoError(c, c.running[id].Wait(), "broker %d", id)

@@ -2,5 +2,5 @@
 
 package sample
 
-// Race reports whether the race detector is on. It makes a test ten times as slow.
+// Race reports whether the race detector is enabled, which makes tests about ten times slower.
 const Race = false

@@ -1,7 +1,7 @@
-// Package sample says how much of a long test a run plays. A plain `go test ./...` plays a
-// twentieth, so that it ends within a minute. With SAMSA_TESTS=full in the environment, as in
-// .ci/run, each test plays all. Under the race detector, which finds nothing more in a
-// repetition, a test always plays a twentieth.
+// Package sample scales down the iteration counts of long tests. A plain `go test ./...` runs one
+// twentieth of the iterations, so that it finishes within a minute. With SAMSA_TESTS=full in the
+// environment, as in .ci/run, tests run all of them. Under the race detector, which gains nothing
+// from repetition, tests always run one twentieth.
 package sample
 
 import (
@@ -10,17 +10,18 @@ import (
 	"sync"
 )
 
-// Tests have small heaps. At the usual setting, the collector takes a fifth of their time.
-var collectSeldom = sync.OnceFunc(func() {
+// relaxGC makes garbage collection less frequent unless GOGC is set. Tests have small heaps, so
+// with the default setting the collector takes a fifth of their time.
+var relaxGC = sync.OnceFunc(func() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
 })
 
-// Of returns how many of n repetitions a test plays, at least one. A process that plays long
-// tests also collects its garbage less often.
+// Of returns how many of n iterations a test should run. A reduced count is at least one. As a side
+// effect, Of makes garbage collection less frequent for the whole process.
 func Of(n int) int {
-	collectSeldom()
+	relaxGC()
 	if !Race && os.Getenv("SAMSA_TESTS") == "full" {
 		return n
 	}

@@ -1,16 +1,19 @@
-// Package servicelife is a seeded model test of the life of a service that embeds Samsa. It uses
-// only the public API and the files on fake disks, and runs for weeks of virtual time.
+// Package servicelife is a seeded, model-based test of a long-running service that embeds Samsa. It
+// simulates weeks of virtual time, and observes the cluster only through the public API and the
+// files on its fake disks.
 //
-// A life is a random sequence of operations: traffic, idle periods, restarts and the work of an
-// operator. Each operation acts on the cluster and updates a model of the records. The test then
-// takes a snapshot of the cluster, and checks the invariants against the model.
+// Each simulation, called a life in flags and output, is a random sequence of operations: traffic,
+// idle periods, restarts and administrative changes. An operation acts on the cluster and updates a
+// model of the records. The test then takes a snapshot of the cluster and checks the invariants
+// against the model.
 //
-//	go test ./internal/servicelife                                 # a short life of each profile
-//	go test ./internal/servicelife -run Life -first=100 -seeds=12  # full lives
-//	go test ./internal/servicelife -run Reverts -reverts           # each reverted fix is detected
+//	go test ./internal/servicelife                                 # one short simulation per profile
+//	go test ./internal/servicelife -run Life -first=100 -seeds=12  # full-length simulations
+//	go test ./internal/servicelife -run Reverts -reverts           # check that each reverted fix is detected
 //
-// A seed fixes the operations but not the goroutine schedule, so a replay may need -count.
+// A seed determines the operations but not the goroutine schedule, so reproducing a failure may
+// need -count.
 //
-// To cover a new feature, add a row to operations, to invariants, or to both. Then add a row to
-// reverts that shows that the test fails when the feature is broken.
+// To cover a new feature, add an entry to operations, to invariants, or to both. Then add an entry
+// to reverts to show that the test fails when the feature is broken.
 package servicelife

@@ -12,37 +12,39 @@ import (
 )
 
 // invariants are checked after each operation and during waits, with the model locked. The rules
-// "routing", "integrity" and "availability" are checked where records and errors arrive, and
-// "resources" at the end of a life.
+// "routing", "integrity" and "availability" are instead checked wherever records and errors are
+// received, and "resources" is checked at the end of a simulation.
 var invariants = []struct {
 	name  string
 	check func(*model, *snapshot) error
 }{
-	{"durability", nothingIsDeletedEarly},
-	{"expiry", nothingOutlivesItsLimit},
-	{"letters", lettersStayUntilRemoved},
-	{"progress", dueRecordsAreFinished},
-	{"lag", lagReachesZero},
-	{"files", filesAreBounded},
+	{"durability", checkNoEarlyDeletion},
+	{"expiry", checkExpiredRecordsDeleted},
+	{"letters", checkDeadLettersRetained},
+	{"progress", checkDueRecordsFinished},
+	{"lag", checkLagReachesZero},
+	{"files", checkFileCounts},
 }
 
-func (l *life) check() *snapshot {
-	s := l.snapshot()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.learn(s)
+// checkInvariants takes a snapshot, ends the simulation if any rule has been violated, and returns
+// the snapshot.
+func (sim *simulation) checkInvariants() *snapshot {
+	s := sim.takeSnapshot()
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.applySnapshot(s)
 	for _, invariant := range invariants {
-		if err := invariant.check(l.model, s); err != nil {
-			l.violate(invariant.name, "%v", err)
+		if err := invariant.check(sim.model, s); err != nil {
+			sim.violate(invariant.name, "%v", err)
 		}
 	}
-	if l.violation != "" {
-		l.t.FailNow()
+	if sim.violation != "" {
+		sim.t.FailNow()
 	}
 	return s
 }
 
-func nothingIsDeletedEarly(m *model, s *snapshot) error {
+func checkNoEarlyDeletion(m *model, s *snapshot) error {
 	onDisk := make(map[*record]bool)
 	for _, f := range s.files {
 		for _, r := range f.records {
@@ -50,13 +52,14 @@ func nothingIsDeletedEarly(m *model, s *snapshot) error {
 		}
 	}
 	for _, r := range m.records {
-		if r.outcome != accepted || r.mayBeGone(s.ended) {
+		if r.outcome != sendAccepted || r.mayBeDeleted(s.endedAt) {
 			continue
 		}
 		if !s.readable[r] {
-			return fmt.Errorf("%v of %s is gone", r, m.clock(r.bornMin))
+			return fmt.Errorf("%v of %s is gone", r, m.formatTime(r.arrivalMin))
 		}
-		// This proves that the search of the files works. A compaction may rename files during it.
+		// This proves that the file search finds records. Compacted topics are exempt, because a
+		// compaction may rename files during the search.
 		if !onDisk[r] && !r.topic.Compact {
 			return fmt.Errorf("%v is in no file", r)
 		}
@@ -64,83 +67,85 @@ func nothingIsDeletedEarly(m *model, s *snapshot) error {
 	return nil
 }
 
-func nothingOutlivesItsLimit(m *model, s *snapshot) error {
+func checkExpiredRecordsDeleted(m *model, s *snapshot) error {
 	for r := range s.readable {
-		if r.truncated || !r.topic.deleted.IsZero() {
+		if r.truncated || !r.topic.deletedAt.IsZero() {
 			return fmt.Errorf("%v is readable after its deletion", r)
 		}
-		if limit := r.exceeded(s.began); limit != "" && s.cleaned {
-			return fmt.Errorf("%v of %s outlives %s", r, m.clock(r.bornMax), limit)
+		if limit := r.exceededLimit(s.startedAt); limit != "" && s.cleanupDone {
+			return fmt.Errorf("%v of %s outlives %s", r, m.formatTime(r.arrivalMax), limit)
 		}
 	}
 	for _, f := range s.files {
 		for _, r := range f.records {
 			limit := ""
 			switch {
-			case strings.HasPrefix(f.dir, handlerGroup+".again"): // see retire
+			case strings.HasPrefix(f.dir, handlerGroup+".again"): // requeue topics are checked by finish
 			case !strings.HasPrefix(f.dir, handlerGroup+".dead"):
-				limit = r.exceeded(s.began)
-			case !r.letterRemoved.IsZero() && s.began.Sub(r.letterRemoved) > day:
+				limit = r.exceededLimit(s.startedAt)
+			case !r.deadLetterRemovedAt.IsZero() && s.startedAt.Sub(r.deadLetterRemovedAt) > day:
 				limit = "the removal of its letter"
 			}
-			if limit != "" && s.cleaned {
-				return fmt.Errorf("%v of %s outlives %s in %s of broker %d", r, m.clock(r.bornMax), limit, f.path, f.broker)
+			if limit != "" && s.cleanupDone {
+				return fmt.Errorf("%v of %s outlives %s in %s of broker %d", r, m.formatTime(r.arrivalMax), limit, f.path, f.broker)
 			}
 		}
 	}
 	return nil
 }
 
-func lettersStayUntilRemoved(m *model, s *snapshot) error {
+func checkDeadLettersRetained(m *model, s *snapshot) error {
 	for _, r := range m.records {
 		switch {
-		case r.hasLetter && len(s.letters[r]) == 0:
+		case r.hasDeadLetter && len(s.deadLetters[r]) == 0:
 			return fmt.Errorf("the letter of %v is gone", r)
-		case r.hasLetter && r.failed.IsZero():
+		case r.hasDeadLetter && r.failedAt.IsZero():
 			return fmt.Errorf("%v has a letter but never failed", r)
 		}
 	}
 	return nil
 }
 
-// overdue reports whether the workers have had enough time for work that was due at the given times.
+// overdue reports whether the workers have had enough time to finish work that became due at the
+// latest of the given times.
 func (m *model) overdue(s *snapshot, due ...time.Time) bool {
-	return !m.working.IsZero() && s.began.Sub(latest(m.working, m.upSince, latest(due...))) > progressLimit
+	return !m.workersSince.IsZero() && s.startedAt.Sub(latest(m.workersSince, m.upSince, latest(due...))) > progressLimit
 }
 
-// awaited reports whether the record has yet to be handled, become a dead letter or be reported. A
-// reader of a compacted topic needs only the records that the topic must keep.
-func (r *record) awaited(now time.Time) bool {
-	return r.outcome == accepted && r.fate == open && !(r.topic.Compact && r.mayBeGone(now))
+// awaitsDelivery reports whether the record has yet to be handled, become a dead letter or be
+// reported as lost. The consumer of a compacted topic needs only the records that the topic must
+// retain.
+func (r *record) awaitsDelivery(now time.Time) bool {
+	return r.outcome == sendAccepted && r.delivery == pending && !(r.topic.Compact && r.mayBeDeleted(now))
 }
 
-func dueRecordsAreFinished(m *model, s *snapshot) error {
+func checkDueRecordsFinished(m *model, s *snapshot) error {
 	for _, r := range m.records {
 		switch {
-		case !r.awaited(s.ended):
-		case !r.sentBack && !r.missingSince.IsZero():
+		case !r.awaitsDelivery(s.endedAt):
+		case !r.requeued && !r.missingSince.IsZero():
 			if m.overdue(s, r.missingSince, r.topic.blockedUntil) {
 				return fmt.Errorf("%v was deleted before it was handled, and no log message reports it", r)
 			}
 		case m.overdue(s, r.due, r.topic.blockedUntil):
-			return fmt.Errorf("%v has been due since %s (sent back: %t)", r, m.clock(r.due), r.sentBack)
+			return fmt.Errorf("%v has been due since %s (sent back: %t)", r, m.formatTime(r.due), r.requeued)
 		}
 	}
 	return nil
 }
 
-func lagReachesZero(m *model, s *snapshot) error {
+func checkLagReachesZero(m *model, s *snapshot) error {
 	for _, lag := range s.lags {
-		if t := m.topics[lag.Topic]; t != nil && lag.Records != 0 && m.overdue(s, t.busyUntil, t.blockedUntil) {
+		if t := m.topics[lag.Topic]; t != nil && lag.Records != 0 && m.overdue(s, t.lastDue, t.blockedUntil) {
 			return fmt.Errorf("%s has no work left, but a lag of %d", lag.Topic, lag.Records)
 		}
 	}
 	return nil
 }
 
-// filesAreBounded allows each directory a fixed number of files, plus those of the segments that
-// hold records of the service. The limits of the records bound the latter.
-func filesAreBounded(m *model, s *snapshot) error {
+// checkFileCounts allows each directory a fixed number of files, plus a few for each segment that
+// holds the service's records. The expiry rule bounds the number of such segments.
+func checkFileCounts(m *model, s *snapshot) error {
 	const fixed, perSegment = 25, 5
 	type directory struct {
 		broker samsa.BrokerID
@@ -155,49 +160,50 @@ func filesAreBounded(m *model, s *snapshot) error {
 	// With CompactAndDelete, a segment that compaction has emptied may stay until it expires.
 	emptied := make(map[string]int)
 	for _, r := range m.records {
-		if t := r.topic; t.CompactAndDelete && !s.readable[r] && s.began.Sub(r.bornMax) <= t.retention()+t.slack() {
+		if t := r.topic; t.CompactAndDelete && !s.readable[r] && s.startedAt.Sub(r.arrivalMax) <= t.retention()+t.retentionSlack() {
 			emptied[fmt.Sprint(t.Name, "-", r.partition)]++
 		}
 	}
 	for dir, names := range files {
 		partition, _, _ := strings.Cut(dir.name, "~") // the directory of a recreated topic may have a suffix
-		if limit := fixed + perSegment*(segments[dir]+emptied[partition]); len(names) > limit && s.cleaned {
+		if limit := fixed + perSegment*(segments[dir]+emptied[partition]); len(names) > limit && s.cleanupDone {
 			return fmt.Errorf("%q of broker %d has more than %d files: %v", dir.name, dir.broker, limit, names)
 		}
 	}
 	return nil
 }
 
-// usage is the resource consumption of the test process.
-type usage struct{ heap, goroutines, openFiles int }
+// resourceUsage is the resource consumption of the test process.
+type resourceUsage struct{ heap, goroutines, openFiles int }
 
-func (l *life) measure() (u usage) {
+func (sim *simulation) measureResources() (u resourceUsage) {
 	synctest.Wait()
 	runtime.GC()
-	runtime.GC() // the second one empties sync.Pools
+	runtime.GC() // the second collection empties sync.Pools
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	u.heap, u.goroutines = int(stats.HeapAlloc), runtime.NumGoroutine()
-	for _, id := range l.cluster.Brokers() {
-		u.openFiles += len(l.cluster.Disk(id).Handles())
+	for _, id := range sim.cluster.Brokers() {
+		u.openFiles += len(sim.cluster.Disk(id).Handles())
 	}
 	return u
 }
 
-// checkResources compares the running service with a restarted one on the same data. The model and
-// the fake disks count on both sides, so the difference is the growth that is due to age alone.
-func (l *life) checkResources() {
-	aged := l.measure()
-	l.shutDown()
-	l.start()
-	l.startWorkers()
-	l.sleep(cleanupLimit)
-	l.check()
-	fresh := l.measure()
-	l.say("resources: %+v before the restart, %+v after it", aged, fresh)
-	// The allowances cover bounded caches, and the brokers having other roles after the restart.
-	flat := aged.heap-fresh.heap <= 1300<<10 &&
-		aged.goroutines-fresh.goroutines <= 15*l.brokers &&
-		aged.openFiles-fresh.openFiles <= 20*l.brokers
-	l.require(flat, "resources", "the service uses %+v, but only %+v after a restart", aged, fresh)
+// checkResources compares the resource usage of the long-running service with that of a restarted
+// one on the same data. Both measurements include the model and the fake disks, so the difference
+// is the growth caused by uptime alone.
+func (sim *simulation) checkResources() {
+	aged := sim.measureResources()
+	sim.shutDown()
+	sim.startService()
+	sim.startWorkers()
+	sim.sleep(cleanupLimit)
+	sim.checkInvariants()
+	fresh := sim.measureResources()
+	sim.logEvent("resources: %+v before the restart, %+v after it", aged, fresh)
+	// The allowances cover bounded caches and brokers that have different roles after the restart.
+	withinAllowance := aged.heap-fresh.heap <= 1300<<10 &&
+		aged.goroutines-fresh.goroutines <= 15*sim.brokers &&
+		aged.openFiles-fresh.openFiles <= 20*sim.brokers
+	sim.require(withinAllowance, "resources", "the service uses %+v, but only %+v after a restart", aged, fresh)
 }

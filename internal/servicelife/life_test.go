@@ -16,53 +16,55 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("first", 0, "the first seed")
-	seedCount = flag.Uint64("seeds", 0, "the number of full lives; 0 runs a short life of each profile")
-	showStory = flag.Bool("story", false, "print the story of lives that pass too")
+	firstSeed   = flag.Uint64("first", 0, "the first seed")
+	seedCount   = flag.Uint64("seeds", 0, "the number of full-length simulations; 0 runs a short one for each profile")
+	showHistory = flag.Bool("story", false, "print the event history even if a simulation passes")
 )
 
 const day = 24 * time.Hour
 
-// A profile is a kind of deployment. Heartbeats and polls make virtual time expensive: a day takes
-// about 2 s of CPU time for one broker, 6 s for each consumer, and 70 s for three brokers. So the
-// profiles with default timeouts spend most of their weeks switched off, and the one that stays up
-// has slow heartbeats and stops its workers during long idle periods.
+// A profile describes a kind of deployment. Heartbeats and polls make virtual time expensive: one
+// day costs about 2 s of CPU time for one broker, 6 s for each consumer, and 70 s for three
+// brokers. The profiles with default timeouts therefore spend most of their time shut down, and the
+// profile that stays up uses slow heartbeats and stops its workers during long idle periods.
 type profile struct {
-	name     string
-	brokers  int
-	config   samsa.Config
-	restarts bool
-	steps    int           // operations in a full life
-	span     time.Duration // minimum length of a full life
-	shift    time.Duration // longest wait with running workers
-	idle     time.Duration // longest wait without them
+	name          string
+	brokers       int
+	config        samsa.Config
+	restarts      bool
+	steps         int           // number of operations in a full-length simulation
+	minDuration   time.Duration // minimum virtual time of a full-length simulation
+	maxActiveWait time.Duration // longest wait while the workers are running
+	maxIdleWait   time.Duration // longest wait while the workers are stopped
 }
 
-// A seed has the profile at its remainder.
+// A seed uses profiles[seed%len(profiles)].
 var profiles = []profile{
-	{name: "one broker", brokers: 1, restarts: true, steps: 200, span: 28 * day, shift: 8 * time.Minute, idle: 90 * time.Minute},
-	{name: "three brokers", brokers: 3, restarts: true, steps: 80, span: 28 * day, shift: 3 * time.Minute, idle: 3 * time.Minute},
-	{name: "always up", brokers: 1, steps: 150, span: 14 * day, shift: 8 * time.Minute, idle: 2 * day,
+	{name: "one broker", brokers: 1, restarts: true, steps: 200, minDuration: 28 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 90 * time.Minute},
+	{name: "three brokers", brokers: 3, restarts: true, steps: 80, minDuration: 28 * day, maxActiveWait: 3 * time.Minute, maxIdleWait: 3 * time.Minute},
+	{name: "always up", brokers: 1, steps: 150, minDuration: 14 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 2 * day,
 		config: samsa.Config{SessionTimeout: time.Hour, ElectionTimeout: 30 * time.Minute}},
 }
 
-// A life is one run of a seed. Only the test's goroutine uses it; others share the model.
-type life struct {
+// A simulation is the run of one seed. Only the test goroutine uses it; other goroutines share only
+// the embedded model.
+type simulation struct {
 	*model
 	profile
-	t         *testing.T
-	ctx       context.Context // of the current operation
-	rng       *rand.Rand      // of the current operation
-	cluster   *samsatest.Cluster
-	home      samsa.BrokerID // the broker that the service embeds
-	client    *samsa.Client
-	producer  *samsa.Producer
-	workers   *workers  // nil while they are stopped
-	crashedAt time.Time // zero unless a broker is down after a crash
-	jobs      int       // temporary topics so far
+	t          *testing.T
+	ctx        context.Context // context of the current operation
+	rng        *rand.Rand      // random source of the current operation
+	cluster    *samsatest.Cluster
+	embeddedID samsa.BrokerID // the broker that the service embeds
+	client     *samsa.Client
+	producer   *samsa.Producer
+	workers    *workers  // nil while the workers are stopped
+	crashedAt  time.Time // zero unless a broker is down after a crash
+	tempTopics int       // number of temporary topics created so far
 }
 
-// Lives run one after another, because they measure the heap and goroutines of the process.
+// The simulations run sequentially, because each measures the heap and goroutines of the whole
+// process.
 func TestLife(t *testing.T) {
 	count, divisor := *seedCount, 1
 	if count == 0 {
@@ -74,91 +76,98 @@ func TestLife(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			p := profiles[seed%uint64(len(profiles))]
-			p.steps, p.span = p.steps/divisor, p.span/time.Duration(divisor)
-			p.idle = min(p.idle, p.span/2)
-			synctest.Test(t, func(t *testing.T) { live(t, p, seed) })
+			p.steps, p.minDuration = p.steps/divisor, p.minDuration/time.Duration(divisor)
+			p.maxIdleWait = min(p.maxIdleWait, p.minDuration/2)
+			synctest.Test(t, func(t *testing.T) { runSimulation(t, p, seed) })
 		})
 	}
 }
 
-func live(t *testing.T, p profile, seed uint64) {
-	l := &life{model: newModel(), profile: p, t: t}
-	defer l.close()
-	defer l.report(seed)
+func runSimulation(t *testing.T, p profile, seed uint64) {
+	sim := &simulation{model: newModel(), profile: p, t: t}
+	defer sim.close()
+	defer sim.report(seed)
 	step := uint64(0)
-	run := func(do func(*life)) {
-		// Each operation has its own generator, so that scheduling cannot change later choices.
+	run := func(do func(*simulation)) {
+		// Each operation gets its own random source, so that goroutine scheduling cannot affect the
+		// choices of later operations.
 		step++
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		l.ctx, l.rng = ctx, rand.New(rand.NewPCG(seed, step))
-		do(l)
-		l.check()
+		sim.ctx, sim.rng = ctx, rand.New(rand.NewPCG(seed, step))
+		do(sim)
+		sim.checkInvariants()
 	}
-	run((*life).deploy)
+	run((*simulation).deploy)
 	for range p.steps {
-		run(func(l *life) { l.chooseOperation().run(l) })
+		run(func(sim *simulation) { sim.chooseOperation().run(sim) })
 	}
-	run((*life).retire)
+	run((*simulation).finish)
 }
 
-// report prints the story of a life that has failed, and a summary of any other.
-func (l *life) report(seed uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.t.Failed() || *showStory {
-		l.t.Log("story:\n" + strings.Join(l.story, "\n"))
+// report logs the event history and the replay command if the simulation failed, and a one-line
+// summary otherwise.
+func (sim *simulation) report(seed uint64) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if sim.t.Failed() || *showHistory {
+		sim.t.Log("event history:\n" + strings.Join(sim.history, "\n"))
 	}
-	if !l.t.Failed() {
-		l.t.Logf("%s: %.0f days, %d records", l.name, time.Since(l.began).Hours()/24, len(l.records))
+	if !sim.t.Failed() {
+		sim.t.Logf("%s: %.0f days, %d records", sim.name, time.Since(sim.startedAt).Hours()/24, len(sim.records))
 		return
 	}
 	race := ""
 	if sample.Race {
 		race = " -race"
 	}
-	l.t.Logf("seed %d (%s) violates %s\nreplay: go test%s ./internal/servicelife -run 'Life/^%[1]d$' -first=%[1]d -seeds=%[5]d",
-		seed, l.name, l.violation, race, min(*seedCount, 1))
+	sim.t.Logf("seed %d (%s) violates %s\nreplay: go test%s ./internal/servicelife -run 'Life/^%[1]d$' -first=%[1]d -seeds=%[5]d",
+		seed, sim.name, sim.violation, race, min(*seedCount, 1))
 }
 
-// require ends the life with a violation of the named rule unless ok is true.
-func (l *life) require(ok bool, rule, format string, args ...any) {
+// require ends the simulation with a violation of the named rule unless ok is true.
+func (sim *simulation) require(ok bool, rule, format string, args ...any) {
 	if !ok {
-		l.update(func() { l.violate(rule, format, args...) })
-		l.t.FailNow()
+		sim.withLock(func() { sim.violate(rule, format, args...) })
+		sim.t.FailNow()
 	}
 }
 
-// must ends the life if a call on a healthy cluster has failed.
-func (l *life) must(err error) { l.require(err == nil, "availability", "%v", err) }
+// must ends the simulation with an availability violation if err is not nil. It is for calls that
+// must succeed on a healthy cluster.
+func (sim *simulation) must(err error) { sim.require(err == nil, "availability", "%v", err) }
 
-// sleep lets time pass, and renews the timeout that turns a call that hangs into a violation.
-func (l *life) sleep(d time.Duration) {
+// sleep advances virtual time, and then renews the operation's timeout, which turns a hung call
+// into a violation.
+func (sim *simulation) sleep(d time.Duration) {
 	time.Sleep(d)
-	ctx, cancel := context.WithTimeout(l.t.Context(), time.Hour)
-	l.t.Cleanup(cancel)
-	l.ctx = ctx
+	ctx, cancel := context.WithTimeout(sim.t.Context(), time.Hour)
+	sim.t.Cleanup(cancel)
+	sim.ctx = ctx
 }
 
-// eventually polls try until it succeeds, for at most progressLimit.
-func (l *life) eventually(try func() error) {
+// eventually calls try until it succeeds. It ends the simulation if that takes longer than
+// progressLimit.
+func (sim *simulation) eventually(try func() error) {
 	deadline := time.Now().Add(progressLimit)
 	for err := try(); err != nil; err = try() {
 		if time.Now().After(deadline) {
-			l.must(err)
+			sim.must(err)
 		}
 		time.Sleep(250 * time.Millisecond)
 	}
 }
 
-// say adds a line to the story.
-func (l *life) say(format string, args ...any) { l.update(func() { l.note(format, args...) }) }
-
-func (l *life) oneIn(n int) bool { return l.rng.IntN(n) == 0 }
-
-// upTo returns a positive random duration in whole milliseconds.
-func (l *life) upTo(d time.Duration) time.Duration {
-	return time.Duration(1+l.rng.Int64N(d.Milliseconds())) * time.Millisecond
+// logEvent adds a line to the event history. The caller must not hold mu.
+func (sim *simulation) logEvent(format string, args ...any) {
+	sim.withLock(func() { sim.logEventLocked(format, args...) })
 }
 
-func pick[T any](l *life, from ...T) T { return from[l.rng.IntN(len(from))] }
+func (sim *simulation) oneIn(n int) bool { return sim.rng.IntN(n) == 0 }
+
+// randomDuration returns a positive random duration of at most d, in whole milliseconds.
+func (sim *simulation) randomDuration(d time.Duration) time.Duration {
+	return time.Duration(1+sim.rng.Int64N(d.Milliseconds())) * time.Millisecond
+}
+
+func pick[T any](sim *simulation, from ...T) T { return from[sim.rng.IntN(len(from))] }

@@ -11,55 +11,59 @@ import (
 )
 
 const (
-	// cleanupLimit is the uptime after which overdue deletions must be done. Cleanup runs every 10 s.
+	// cleanupLimit is the uptime after which overdue deletions must have happened. Cleanup runs
+	// every 10 s.
 	cleanupLimit = 30 * time.Second
-	// progressLimit is how long due work may wait. The session of a crashed member lasts 30 s.
+	// progressLimit is how long work may stay unfinished after it is due. It exceeds the 30 s
+	// session timeout of a crashed group member.
 	progressLimit = time.Minute
-	// crashWindow is how long before a crash arrival times may be lost: an hour and one checkpoint.
+	// crashWindow is the period before a crash for which a broker may lose the arrival times of
+	// records: one hour plus one checkpoint interval.
 	crashWindow = time.Hour + 30*time.Second
 )
 
-// A model holds the service's knowledge of its records. Its methods need mu; see update.
+// A model tracks the expected state of every record that the service has sent. Its methods, except
+// withLock, require the caller to hold mu.
 type model struct {
-	mu        sync.Mutex
-	began     time.Time
-	topics    map[string]*topic // the current topic of each name
-	records   []*record         // by ID
-	upSince   time.Time         // the last start or stop of a broker
-	working   time.Time         // when the workers started; zero while they are stopped
-	story     []string
-	violation string // the first one
+	mu           sync.Mutex
+	startedAt    time.Time
+	topics       map[string]*topic // the current topic with each name
+	records      []*record         // indexed by record ID
+	upSince      time.Time         // time of the latest broker start or stop
+	workersSince time.Time         // when the workers started; zero while they are stopped
+	history      []string
+	violation    string // the first violation; empty if there is none
 }
 
-// A topic lasts from its creation to its deletion. A recreated topic is another one.
+// A topic models one topic from its creation to its deletion. Recreating a name yields a new topic.
 type topic struct {
-	samsa.TopicConfig // as requested: zero means the default
+	samsa.TopicConfig // as requested, so zero fields mean the default
 	records           []*record
-	recreated         time.Time // zero for the first topic of its name
-	deleted           time.Time
-	outageUntil       time.Time // its handler fails until then
-	blockedUntil      time.Time // its healthy records may wait behind the retries of an outage
-	busyUntil         time.Time // the latest due time of its records
+	recreatedAt       time.Time // zero for the first topic with its name
+	deletedAt         time.Time
+	outageUntil       time.Time // the topic's handler fails until this time
+	blockedUntil      time.Time // until this time, healthy records may wait behind an outage's retries
+	lastDue           time.Time // the latest due time of any of the topic's records
 }
 
-// An outcome is the result of a send.
-type outcome string
+// A sendOutcome is the result of sending a record.
+type sendOutcome string
 
 const (
-	unknown  outcome = "unknown"
-	accepted outcome = "accepted"
-	refused  outcome = "refused"
+	sendUnknown  sendOutcome = "unknown"
+	sendAccepted sendOutcome = "accepted"
+	sendRejected sendOutcome = "refused"
 )
 
-// A fate is the state of a record's delivery.
-type fate string
+// A deliveryState is a record's progress on the consumer side.
+type deliveryState string
 
 const (
-	open     fate = "open"
-	handled  fate = "handled"
-	dead     fate = "a dead letter"
-	reported fate = "reported as lost"
-	skipped  fate = "skipped by the operator"
+	pending      deliveryState = "open"
+	handled      deliveryState = "handled"
+	deadLettered deliveryState = "a dead letter"
+	reportedLost deliveryState = "reported as lost"
+	skipped      deliveryState = "skipped by the operator"
 )
 
 type record struct {
@@ -68,102 +72,108 @@ type record struct {
 	key       string
 	tombstone bool
 	behavior  behavior
-	outcome   outcome
+	outcome   sendOutcome
 	partition samsa.PartitionID
-	offset    samsa.Offset // -1 until it is known
+	offset    samsa.Offset // -1 until the offset is known
 
-	// The record's age counts from a time between bornMin and bornMax.
-	bornMin, bornMax time.Time
-	successor        *record   // the next record of its key in a compacted partition
-	expired          bool      // under an earlier configuration of its topic
-	truncated        bool      // by DeleteBefore
-	compactedBy      time.Time // a compaction must have covered it by then
-	missingSince     time.Time // the first snapshot without it
+	// The broker measures the record's age from an arrival time between arrivalMin and arrivalMax.
+	arrivalMin, arrivalMax time.Time
+	successor              *record   // the next record with the same key in a compacted partition
+	expired                bool      // deletion was already allowed under an earlier topic configuration
+	truncated              bool      // deleted by DeleteBefore
+	compactionDeadline     time.Time // a compaction must have covered the record by this time
+	missingSince           time.Time // time of the first snapshot that lacked the record
 
-	fate          fate
-	due           time.Time // of its next attempt
-	sentBack      bool      // it waits in a requeue topic, where nothing excuses its loss
-	hasLetter     bool
-	failed        time.Time // its last failed attempt
-	letterRemoved time.Time // by Drop or SendBack; zero if it may have a letter
+	delivery            deliveryState
+	due                 time.Time // when the next handler attempt is due
+	requeued            bool      // the record waits in a requeue topic, where it must never be lost
+	hasDeadLetter       bool
+	failedAt            time.Time // time of the latest failed attempt
+	deadLetterRemovedAt time.Time // when Drop or SendBack removed the dead letter; zero if one may exist
 }
 
 func (r *record) String() string {
-	return fmt.Sprintf("record %d (%s/%d@%d, key %s, %s, %s, %s)", r.id, r.topic.Name, r.partition, r.offset, r.key, r.behavior, r.outcome, r.fate)
+	return fmt.Sprintf("record %d (%s/%d@%d, key %s, %s, %s, %s)", r.id, r.topic.Name, r.partition, r.offset, r.key, r.behavior, r.outcome, r.delivery)
 }
 
-func newModel() *model { return &model{began: time.Now(), topics: make(map[string]*topic)} }
+func newModel() *model { return &model{startedAt: time.Now(), topics: make(map[string]*topic)} }
 
-// update calls change with the model locked. change must not wait.
-func (m *model) update(change func()) {
+// withLock calls change while holding mu. change must not block.
+func (m *model) withLock(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
 }
 
-func (m *model) clock(t time.Time) string {
-	return fmt.Sprintf("day %d %s", t.Sub(m.began)/day, t.UTC().Format("15:04:05.000"))
+func (m *model) formatTime(t time.Time) string {
+	return fmt.Sprintf("day %d %s", t.Sub(m.startedAt)/day, t.UTC().Format("15:04:05.000"))
 }
 
-func (m *model) note(format string, args ...any) {
-	m.story = append(m.story, m.clock(time.Now())+"  "+fmt.Sprintf(format, args...))
+// logEventLocked adds a line to the event history.
+func (m *model) logEventLocked(format string, args ...any) {
+	m.history = append(m.history, m.formatTime(time.Now())+"  "+fmt.Sprintf(format, args...))
 }
 
+// violate records a violation of the named rule, unless an earlier violation has been recorded.
 func (m *model) violate(rule, format string, args ...any) {
 	if m.violation == "" {
 		m.violation = rule + ": " + fmt.Sprintf(format, args...)
-		m.note("VIOLATION of %s", m.violation)
+		m.logEventLocked("VIOLATION of %s", m.violation)
 	}
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
-// The limits below restate the documentation of TopicConfig.
+// The following methods restate the limits that the documentation of TopicConfig promises.
 
-func (t *topic) expires() bool            { return t.Retention >= 0 && (!t.Compact || t.CompactAndDelete) }
-func (t *topic) retention() time.Duration { return cmp.Or(t.Retention, 7*day) }
-func (t *topic) slack() time.Duration     { return max(t.retention()/10, time.Minute) }
-func (t *topic) maxLag() time.Duration    { return cmp.Or(t.MaxCompactionLag, t.MinCompactionLag+day) }
-func (t *topic) tombstones() time.Duration {
+func (t *topic) expires() bool                 { return t.Retention >= 0 && (!t.Compact || t.CompactAndDelete) }
+func (t *topic) retention() time.Duration      { return cmp.Or(t.Retention, 7*day) }
+func (t *topic) retentionSlack() time.Duration { return max(t.retention()/10, time.Minute) }
+func (t *topic) maxCompactionLag() time.Duration {
+	return cmp.Or(t.MaxCompactionLag, t.MinCompactionLag+day)
+}
+func (t *topic) tombstoneRetention() time.Duration {
 	return cmp.Or(t.TombstoneRetention, day)
 }
 
-// mayBeGone reports whether the cluster is allowed to have deleted the record.
-func (r *record) mayBeGone(now time.Time) bool {
-	t, age := r.topic, now.Sub(r.bornMin)
-	return r.expired || r.truncated || !t.deleted.IsZero() ||
+// mayBeDeleted reports whether the cluster is allowed to have deleted the record.
+func (r *record) mayBeDeleted(now time.Time) bool {
+	t, age := r.topic, now.Sub(r.arrivalMin)
+	return r.expired || r.truncated || !t.deletedAt.IsZero() ||
 		t.expires() && age >= t.retention() ||
 		r.successor != nil && age >= t.MinCompactionLag ||
-		r.tombstone && age >= t.MinCompactionLag+t.tombstones()
+		r.tombstone && age >= t.MinCompactionLag+t.tombstoneRetention()
 }
 
-// exceeded names the limit by which the record must be gone from API and disk, if there is one.
-func (r *record) exceeded(now time.Time) (limit string) {
+// exceededLimit describes the limit that requires the record to be gone from both the API and the
+// disk by now. It returns "" if the record may still exist.
+func (r *record) exceededLimit(now time.Time) (limit string) {
 	switch t := r.topic; {
-	case !t.deleted.IsZero():
-		if now.Sub(t.deleted) > cleanupLimit {
+	case !t.deletedAt.IsZero():
+		if now.Sub(t.deletedAt) > cleanupLimit {
 			return "its topic"
 		}
-	case t.expires() && now.Sub(r.bornMax) > t.retention()+t.slack():
+	case t.expires() && now.Sub(r.arrivalMax) > t.retention()+t.retentionSlack():
 		return fmt.Sprint("Retention ", t.retention())
-	case r.successor != nil && now.Sub(r.successor.bornMax) > t.maxLag():
-		return fmt.Sprint("MaxCompactionLag ", t.maxLag())
-	case r.tombstone && !r.compactedBy.IsZero() && now.Sub(r.compactedBy) > t.tombstones()+cleanupLimit:
-		return fmt.Sprint("TombstoneRetention ", t.tombstones())
+	case r.successor != nil && now.Sub(r.successor.arrivalMax) > t.maxCompactionLag():
+		return fmt.Sprint("MaxCompactionLag ", t.maxCompactionLag())
+	case r.tombstone && !r.compactionDeadline.IsZero() && now.Sub(r.compactionDeadline) > t.tombstoneRetention()+cleanupLimit:
+		return fmt.Sprint("TombstoneRetention ", t.tombstoneRetention())
 	}
 	return ""
 }
 
-// schedule sets when the record's next attempt is due. After a reset, the record and its sent-back
-// letter may both be open, so the later time counts.
+// schedule sets when the record's next attempt is due. After a group reset, both the record and its
+// requeued dead letter may be pending, so the later time applies.
 func (r *record) schedule(due time.Time) {
-	r.due, r.topic.busyUntil = latest(r.due, due), latest(r.topic.busyUntil, due)
+	r.due, r.topic.lastDue = latest(r.due, due), latest(r.topic.lastDue, due)
 }
 
-// stored notes the record's position, from an acknowledgement or from the log.
-func (r *record) stored(at samsa.Record) {
-	r.outcome, r.partition, r.offset = accepted, at.Partition, at.Offset
-	r.bornMax = latest(r.bornMax, time.Now())
+// markStored records the partition and offset, as learned from an acknowledgement or from reading
+// the log. In a compacted topic, the record also supersedes older records with its key.
+func (r *record) markStored(at samsa.Record) {
+	r.outcome, r.partition, r.offset = sendAccepted, at.Partition, at.Offset
+	r.arrivalMax = latest(r.arrivalMax, time.Now())
 	if !r.topic.Compact {
 		return
 	}
@@ -174,40 +184,41 @@ func (r *record) stored(at samsa.Record) {
 	}
 }
 
-// excuse ends the wait for a record that can no longer be read from its topic.
-func (r *record) excuse(f fate) {
-	if r.fate == open && !r.sentBack {
-		r.fate = f
+// waiveDelivery stops expecting the delivery of a record that can no longer be read from its topic.
+// It has no effect on a finished or requeued record.
+func (r *record) waiveDelivery(state deliveryState) {
+	if r.delivery == pending && !r.requeued {
+		r.delivery = state
 	}
 }
 
-// setRetention applies a new Retention. Existing segments were sized for the old one, so after a
-// reduction their records may take one new Retention.
+// setRetention applies a new Retention. Existing segments were sized for the old value, so after a
+// reduction their records may stay for up to one new Retention period from now.
 func (t *topic) setRetention(d time.Duration) {
 	now := time.Now()
 	for _, r := range t.records {
-		r.expired = r.mayBeGone(now)
+		r.expired = r.mayBeDeleted(now)
 		if d < t.retention() {
-			r.bornMax = latest(r.bornMax, now)
+			r.arrivalMax = latest(r.arrivalMax, now)
 		}
 	}
 	t.Retention = d
 }
 
-// recovered notes the restart after a crash. Recent records may count from now, and older ones that
-// share a segment with them are deleted with them.
-func (m *model) recovered(crash time.Time) {
+// applyCrashRecovery updates the model for the restart after a crash. The age of recent records may
+// restart from now, and older records in the same segment are deleted only together with them.
+func (m *model) applyCrashRecovery(crash time.Time) {
 	now := time.Now()
 	for _, r := range m.records {
 		window := crashWindow
 		if r.topic.expires() {
-			window += r.topic.slack()
+			window += r.topic.retentionSlack()
 		}
-		if crash.Sub(r.bornMax) <= window {
-			r.bornMax = latest(r.bornMax, now)
+		if crash.Sub(r.arrivalMax) <= window {
+			r.arrivalMax = latest(r.arrivalMax, now)
 		}
-		if crash.Sub(r.letterRemoved) <= crashWindow {
-			r.letterRemoved = now
+		if crash.Sub(r.deadLetterRemovedAt) <= crashWindow {
+			r.deadLetterRemovedAt = now
 		}
 	}
 }

@@ -12,197 +12,202 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// deploy begins a life.
-func (l *life) deploy() {
+// deploy is the first operation of a simulation. It creates the cluster and starts the service.
+func (sim *simulation) deploy() {
 	var err error
-	l.cluster, err = samsatest.New(l.ctx, samsatest.Config{Brokers: l.brokers, Broker: l.config, Logger: l.logger()})
-	l.must(err)
-	l.must(l.cluster.Client().Close()) // unused, and its polls are expensive
+	sim.cluster, err = samsatest.New(sim.ctx, samsatest.Config{Brokers: sim.brokers, Broker: sim.config, Logger: sim.logger()})
+	sim.must(err)
+	sim.must(sim.cluster.Client().Close()) // this client is unused, and its polls are expensive
 	for _, cfg := range topicConfigs {
-		l.update(func() { l.topics[cfg.Name] = &topic{TopicConfig: cfg} })
+		sim.withLock(func() { sim.topics[cfg.Name] = &topic{TopicConfig: cfg} })
 	}
-	l.update(func() { l.topics[bookmarks] = &topic{TopicConfig: samsa.TopicConfig{Name: bookmarks, Compact: true}} })
-	l.start()
-	l.must(l.client.CreateTopic(l.ctx, samsa.TopicConfig{Name: bookmarks}))
-	l.commitBookmark()
-	l.startWorkers()
-	l.sleep(10 * time.Second)
+	sim.withLock(func() { sim.topics[bookmarks] = &topic{TopicConfig: samsa.TopicConfig{Name: bookmarks, Compact: true}} })
+	sim.startService()
+	sim.must(sim.client.CreateTopic(sim.ctx, samsa.TopicConfig{Name: bookmarks}))
+	sim.commitBookmark()
+	sim.startWorkers()
+	sim.sleep(10 * time.Second)
 }
 
-// retire ends a life: all open work must finish, and leave nothing behind.
-func (l *life) retire() {
-	l.say("fix the handlers, and finish all work")
-	l.update(func() {
-		for _, r := range l.records {
+// finish is the last operation of a simulation. It makes every record healthy, and then requires
+// all pending work to complete without leaving records, files or memory behind.
+func (sim *simulation) finish() {
+	sim.logEvent("fix the handlers, and finish all work")
+	sim.withLock(func() {
+		for _, r := range sim.records {
 			r.behavior = healthy
 		}
 	})
-	l.stopWorkers()
-	l.removeLetters(1, false)
-	if rest := max(l.span-time.Since(l.began), postponement); l.restarts {
-		l.shutDown()
-		l.sleep(rest)
-		l.start()
+	sim.stopWorkers()
+	sim.removeDeadLetters(1, false)
+	if remaining := max(sim.minDuration-time.Since(sim.startedAt), postponeDelay); sim.restarts {
+		sim.shutDown()
+		sim.sleep(remaining)
+		sim.startService()
 	} else {
-		l.wait(rest)
+		sim.wait(remaining)
 	}
-	l.startWorkers()
-	l.sleep(progressLimit + time.Second)
-	for _, f := range l.check().files {
-		l.require(!strings.HasPrefix(f.dir, handlerGroup+".again") || len(f.records) == 0, "expiry", "%s keeps handled letters", f.path)
-		l.require(!strings.HasPrefix(f.dir, jobPrefix), "files", "%s outlives its topic", f.path)
+	sim.startWorkers()
+	sim.sleep(progressLimit + time.Second)
+	for _, f := range sim.checkInvariants().files {
+		sim.require(!strings.HasPrefix(f.dir, handlerGroup+".again") || len(f.records) == 0, "expiry", "%s keeps handled letters", f.path)
+		sim.require(!strings.HasPrefix(f.dir, tempTopicPrefix), "files", "%s outlives its topic", f.path)
 	}
-	l.update(func() {
-		for _, r := range l.records {
-			if r.awaited(time.Now()) && r.missingSince.IsZero() {
-				l.violate("progress", "%v is never finished", r)
+	sim.withLock(func() {
+		for _, r := range sim.records {
+			if r.awaitsDelivery(time.Now()) && r.missingSince.IsZero() {
+				sim.violate("progress", "%v is never finished", r)
 			}
 		}
 	})
-	l.checkResources()
+	sim.checkResources()
 }
 
-// close frees the cluster. The bubble fails the test if any goroutine is left afterwards.
-func (l *life) close() {
-	l.stopWorkers()
-	if l.cluster != nil {
-		if err := l.cluster.Close(); err != nil {
-			l.t.Error(err)
+// close stops the workers and the cluster. synctest fails the test if any goroutine remains
+// afterwards.
+func (sim *simulation) close() {
+	sim.stopWorkers()
+	if sim.cluster != nil {
+		if err := sim.cluster.Close(); err != nil {
+			sim.t.Error(err)
 		}
 	}
 }
 
 // startBrokers starts the brokers that are down, and waits until all replicas are in sync.
-func (l *life) startBrokers() {
-	for _, id := range l.cluster.Brokers() {
-		if l.cluster.Broker(id) == nil {
-			l.must(l.cluster.Restart(l.ctx, id))
+func (sim *simulation) startBrokers() {
+	for _, id := range sim.cluster.Brokers() {
+		if sim.cluster.Broker(id) == nil {
+			sim.must(sim.cluster.Restart(sim.ctx, id))
 		}
 	}
-	for _, id := range l.cluster.Brokers() {
-		l.must(l.cluster.Broker(id).Ready(l.ctx))
+	for _, id := range sim.cluster.Brokers() {
+		sim.must(sim.cluster.Broker(id).Ready(sim.ctx))
 	}
-	l.eventually(func() error {
-		if info := l.cluster.Broker(l.home).Client().Cluster(); len(info.UnderReplicated)+len(info.Offline) > 0 {
+	sim.eventually(func() error {
+		if info := sim.cluster.Broker(sim.embeddedID).Client().Cluster(); len(info.UnderReplicated)+len(info.Offline) > 0 {
 			return fmt.Errorf("the cluster does not recover: %+v", info)
 		}
 		return nil
 	})
-	l.update(func() {
-		l.upSince = time.Now()
-		if !l.crashedAt.IsZero() {
-			l.recovered(l.crashedAt)
+	sim.withLock(func() {
+		sim.upSince = time.Now()
+		if !sim.crashedAt.IsZero() {
+			sim.applyCrashRecovery(sim.crashedAt)
 		}
 	})
-	l.crashedAt = time.Time{}
+	sim.crashedAt = time.Time{}
 }
 
-// start runs the start-up code of the service, which knows nothing of an operator's changes.
-func (l *life) start() {
-	l.home = pick(l, l.cluster.Brokers()...)
-	l.say("start the service on broker %d", l.home)
-	l.startBrokers()
-	l.client = l.cluster.Broker(l.home).Client()
+// startService runs the service's startup code, which is unaware of any changes that an operator
+// has made to the topics.
+func (sim *simulation) startService() {
+	sim.embeddedID = pick(sim, sim.cluster.Brokers()...)
+	sim.logEvent("start the service on broker %d", sim.embeddedID)
+	sim.startBrokers()
+	sim.client = sim.cluster.Broker(sim.embeddedID).Client()
 	for _, cfg := range topicConfigs {
-		l.must(l.client.EnsureTopic(l.ctx, cfg))
+		sim.must(sim.client.EnsureTopic(sim.ctx, cfg))
 	}
 	var err error
-	l.producer, err = l.client.NewProducer(samsa.ProducerConfig{})
-	l.must(err)
+	sim.producer, err = sim.client.NewProducer(samsa.ProducerConfig{})
+	sim.must(err)
 }
 
-// restart returns an operation that stops all brokers and starts them again, perhaps days later.
-func restart(stop func(*life)) func(*life) {
-	return func(l *life) {
-		stop(l)
-		l.sleep(l.upTo(pick(l, time.Second, 10*time.Minute, 2*day, 9*day)))
-		l.start()
-		if !l.oneIn(4) {
-			l.startWorkers()
+// restartAfter returns an operation that stops all brokers by calling stop, and starts them again
+// up to several days later.
+func restartAfter(stop func(*simulation)) func(*simulation) {
+	return func(sim *simulation) {
+		stop(sim)
+		sim.sleep(sim.randomDuration(pick(sim, time.Second, 10*time.Minute, 2*day, 9*day)))
+		sim.startService()
+		if !sim.oneIn(4) {
+			sim.startWorkers()
 		}
-		if !l.oneIn(4) {
-			l.check()
-			l.sleep(cleanupLimit + time.Second)
+		if !sim.oneIn(4) {
+			sim.checkInvariants()
+			sim.sleep(cleanupLimit + time.Second)
 		}
 	}
 }
 
-// shutDown stops the service gracefully, which must deliver the records in flight.
-func (l *life) shutDown() {
-	l.stopWorkers()
-	records := l.sendAndForget()
-	l.say("Shutdown")
-	l.must(l.cluster.Broker(l.home).Shutdown(l.ctx))
-	l.assumeStored(records)
-	l.closeBrokers()
+// shutDown stops the service gracefully, which must deliver all records in flight.
+func (sim *simulation) shutDown() {
+	sim.stopWorkers()
+	records := sim.sendWithoutCallback()
+	sim.logEvent("Shutdown")
+	sim.must(sim.cluster.Broker(sim.embeddedID).Shutdown(sim.ctx))
+	sim.assumeStored(records)
+	sim.closeBrokers()
 }
 
 var droppedPattern = regexp.MustCompile(`dropped (\d+) records`)
 
-// closeAbruptly stops the service with Close, which must count the records that it drops.
-func (l *life) closeAbruptly() {
-	l.stopWorkers()
-	l.sendAsync()
-	records := l.sendAndForget()
-	err := l.cluster.Broker(l.home).Close()
-	l.say("Close: %v", err)
+// closeAbruptly stops the service with Close, which must report how many records it dropped.
+func (sim *simulation) closeAbruptly() {
+	sim.stopWorkers()
+	sim.sendAsync()
+	records := sim.sendWithoutCallback()
+	err := sim.cluster.Broker(sim.embeddedID).Close()
+	sim.logEvent("Close: %v", err)
 	dropped := 0
 	if match := droppedPattern.FindStringSubmatch(fmt.Sprint(err)); match != nil {
 		dropped, err = strconv.Atoi(match[1])
 	}
-	l.must(err)
-	l.assumeStored(records[:max(len(records)-dropped, 0)]) // they have one key, so the last ones are dropped
-	l.closeBrokers()
+	sim.must(err)
+	sim.assumeStored(records[:max(len(records)-dropped, 0)]) // the records share one key, so the dropped ones are the last
+	sim.closeBrokers()
 }
 
-func (l *life) assumeStored(records []*record) {
-	l.update(func() {
+func (sim *simulation) assumeStored(records []*record) {
+	sim.withLock(func() {
 		for _, r := range records {
-			r.outcome = accepted
+			r.outcome = sendAccepted
 		}
 	})
 }
 
-func (l *life) closeBrokers() {
-	for _, id := range l.cluster.Brokers() {
-		l.must(l.cluster.Broker(id).Close())
+func (sim *simulation) closeBrokers() {
+	for _, id := range sim.cluster.Brokers() {
+		sim.must(sim.cluster.Broker(id).Close())
 	}
-	l.must(l.cluster.KillAll()) // marks them as down
+	sim.must(sim.cluster.KillAll()) // marks the closed brokers as down
 }
 
-func (l *life) crash() {
-	l.sendAsync()
-	if l.oneIn(2) {
-		l.sleep(l.upTo(2 * time.Second))
+func (sim *simulation) crash() {
+	sim.sendAsync()
+	if sim.oneIn(2) {
+		sim.sleep(sim.randomDuration(2 * time.Second))
 	}
-	if l.workers != nil {
-		l.workers.crashed.Store(true)
+	if sim.workers != nil {
+		sim.workers.crashed.Store(true)
 	}
-	l.crashedAt = time.Now()
-	if l.oneIn(2) {
-		l.say("crash")
-		l.must(l.cluster.KillAll())
+	sim.crashedAt = time.Now()
+	if sim.oneIn(2) {
+		sim.logEvent("crash")
+		sim.must(sim.cluster.KillAll())
 	} else {
-		l.say("power cut")
-		l.must(l.cluster.PowerFailAll())
+		sim.logEvent("power cut")
+		sim.must(sim.cluster.PowerFailAll())
 	}
-	l.stopWorkers()
+	sim.stopWorkers()
 }
 
-// restartPeer takes another broker away for a while. The service goes on.
-func (l *life) restartPeer() {
-	id := pick(l, slices.DeleteFunc(l.cluster.Brokers(), func(id samsa.BrokerID) bool { return id == l.home })...)
-	if l.oneIn(2) {
-		l.say("shut down broker %d", id)
-		l.must(l.cluster.Broker(id).Shutdown(l.ctx))
+// restartPeer takes down a broker other than the embedded one for a while. The service keeps
+// running.
+func (sim *simulation) restartPeer() {
+	id := pick(sim, slices.DeleteFunc(sim.cluster.Brokers(), func(id samsa.BrokerID) bool { return id == sim.embeddedID })...)
+	if sim.oneIn(2) {
+		sim.logEvent("shut down broker %d", id)
+		sim.must(sim.cluster.Broker(id).Shutdown(sim.ctx))
 	} else {
-		l.say("cut the power of broker %d", id)
-		l.crashedAt = time.Now()
+		sim.logEvent("cut the power of broker %d", id)
+		sim.crashedAt = time.Now()
 	}
-	l.must(l.cluster.PowerFail(id))
-	l.update(func() { l.upSince = time.Now() })
-	l.traffic()
-	l.wait(l.upTo(l.shift))
-	l.say("start broker %d", id)
-	l.startBrokers()
+	sim.must(sim.cluster.PowerFail(id))
+	sim.withLock(func() { sim.upSince = time.Now() })
+	sim.sendTraffic()
+	sim.wait(sim.randomDuration(sim.maxActiveWait))
+	sim.logEvent("start broker %d", id)
+	sim.startBrokers()
 }

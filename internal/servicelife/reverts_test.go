@@ -17,12 +17,12 @@ import (
 
 var tryReverts = flag.Bool("reverts", false, "build the test with each fix reverted, and require a violation")
 
-// A revert brings back a fault by an edit that `go build -overlay` applies.
+// A revert reintroduces a fixed bug through source edits that `go build -overlay` applies.
 type revert struct {
-	name  string
-	rules string // one of them must be violated
-	seed  uint64 // where the search begins; it only saves time
-	edits []overlay.Edit
+	name      string
+	rules     string // space-separated rule names, one of which must be violated
+	firstSeed uint64 // first seed to try, chosen only to save time
+	edits     []overlay.Edit
 }
 
 func edit(file, old, replacement string) []overlay.Edit {
@@ -59,12 +59,12 @@ var reverts = []revert{
 		edit("group/consume/answer.go", "to > 0 && !p.sought", "false")},
 	{"overtaken retries are not reported", "progress", 0,
 		edit("service/handle/audit.go", "n := len(overtaken); n > 0", "n := len(overtaken); false")},
-	{"letters reach the handler of another topic", "routing", 0,
+	{"dead letters reach the handler of another topic", "routing", 0,
 		edit("service/handle/attempt.go", "if r.isForeign(s, it) {", "if false {")},
-	{"a reset skips letters that were sent back", "progress", 0, slices.Concat(
+	{"a reset skips requeued dead letters", "progress", 0, slices.Concat(
 		edit("group.go", "return group.IsRequeueTopic(g.name, name)", "return false"),
 		edit("service/handle/share.go", "r.skipsLetters(pos):", "false:"))},
-	{"a recreated topic overwrites letters", "letters progress", 3,
+	{"a recreated topic overwrites dead letters", "letters progress", 3,
 		edit("service/handle/ids.go", "!ok || holder == own", "true || !ok || holder == own")},
 }
 
@@ -88,14 +88,14 @@ func TestRevertsAreDetected(t *testing.T) {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			list, err := overlay.Write(dir, root, r.edits)
+			overlayFile, err := overlay.Write(dir, root, r.edits)
 			require.NoError(t, err)
 			binary := filepath.Join(dir, "life.test")
-			out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", list, "-o", binary, ".").CombinedOutput()
+			out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", binary, ".").CombinedOutput()
 			require.NoError(t, err, "%s", out)
 
 			out, err = exec.Command(binary, "-test.run=^TestLife$", "-test.failfast", "-test.cpu=1", "-test.timeout=10m",
-				fmt.Sprint("-first=", r.seed), "-seeds=30").CombinedOutput()
+				fmt.Sprint("-first=", r.firstSeed), "-seeds=30").CombinedOutput()
 			require.Error(t, err, "no seed detects the fault")
 			found := violationPattern.FindStringSubmatch(string(out))
 			require.NotNil(t, found, "%s", out)

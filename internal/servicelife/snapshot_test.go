@@ -17,13 +17,14 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// Each record carries its ID in a header, so that even a tombstone can be found in any file.
+// markerPattern matches the header value that carries a record's ID. The marker makes it possible
+// to find any record, even a tombstone, in any file.
 var markerPattern = regexp.MustCompile(`<record (\d+)>`)
 
 func (r *record) marker() string { return fmt.Sprintf("<record %d>", r.id) }
 
-// message returns the record as it is sent.
-func (r *record) message() samsa.Record {
+// toSamsaRecord returns the record in the form that is sent to the cluster.
+func (r *record) toSamsaRecord() samsa.Record {
 	marker := samsa.Header{Key: "id", Value: []byte(r.marker())}
 	rec := samsa.Record{Topic: r.topic.Name, Key: []byte(r.key), Headers: []samsa.Header{marker}}
 	if !r.tombstone {
@@ -32,8 +33,8 @@ func (r *record) message() samsa.Record {
 	return rec
 }
 
-// marked returns the records whose markers occur in data.
-func (m *model) marked(data []byte) (found []*record) {
+// findMarkers returns the records whose markers occur in data.
+func (m *model) findMarkers(data []byte) (found []*record) {
 	for _, match := range markerPattern.FindAllSubmatch(data, -1) {
 		if id, err := strconv.Atoi(string(match[1])); err == nil && id < len(m.records) {
 			found = append(found, m.records[id])
@@ -42,13 +43,14 @@ func (m *model) marked(data []byte) (found []*record) {
 	return found
 }
 
-// identify returns the model of a received record, and verifies its content and position.
+// identify returns the model's entry for a received record, and verifies the record's content and
+// position.
 func (m *model) identify(got samsa.Record) *record {
 	for _, header := range got.Headers {
-		if found := m.marked(header.Value); len(found) == 1 {
-			r, want := found[0], found[0].message()
+		if found := m.findMarkers(header.Value); len(found) == 1 {
+			r, want := found[0], found[0].toSamsaRecord()
 			moved := r.offset >= 0 && (got.Partition != r.partition || got.Offset != r.offset)
-			if moved || r.outcome == refused || got.Topic != want.Topic || !bytes.Equal(got.Key, want.Key) || !bytes.Equal(got.Value, want.Value) {
+			if moved || r.outcome == sendRejected || got.Topic != want.Topic || !bytes.Equal(got.Key, want.Key) || !bytes.Equal(got.Value, want.Value) {
 				m.violate("integrity", "%v was received as %+v", r, got)
 			}
 			return r
@@ -58,122 +60,124 @@ func (m *model) identify(got samsa.Record) *record {
 	return &record{topic: &topic{}}
 }
 
-// A snapshot is the state of the cluster as its API and its disks show it. The cluster keeps
-// running while it is taken.
+// A snapshot is the state of the cluster as seen through its API and on its disks. It is not
+// atomic, because the cluster keeps running while it is taken.
 type snapshot struct {
-	began, ended time.Time
-	cleaned      bool // the running brokers have had time for overdue deletions
-	degraded     bool // a broker is down
-	readable     map[*record]bool
-	letters      map[*record][]handle.Letter
-	lags         []handle.Lag
-	files        []file
+	startedAt, endedAt time.Time
+	cleanupDone        bool // the running brokers have had time to perform overdue deletions
+	degraded           bool // a broker is down
+	readable           map[*record]bool
+	deadLetters        map[*record][]handle.Letter
+	lags               []handle.Lag
+	files              []diskFile
 }
 
-type file struct {
+// A diskFile is a file on a broker's fake disk, with the records that were found in it.
+type diskFile struct {
 	broker  samsa.BrokerID
-	dir     string // directly below the broker's directory; empty for a file there
+	dir     string // top-level subdirectory of the data directory; empty for a top-level file
 	path    string
 	size    int
 	records []*record
 }
 
-func (l *life) snapshot() *snapshot {
-	s := &snapshot{began: time.Now(), cleaned: time.Since(l.upSince) > cleanupLimit, readable: make(map[*record]bool)}
+func (sim *simulation) takeSnapshot() *snapshot {
+	s := &snapshot{startedAt: time.Now(), cleanupDone: time.Since(sim.upSince) > cleanupLimit, readable: make(map[*record]bool)}
 	for _, name := range allTopics {
-		for p := range samsa.PartitionID(l.topics[name].Partitions) {
-			l.eventually(func() error { return l.readPartition(s, l.client.Topic(name).Partition(p)) })
+		for p := range samsa.PartitionID(sim.topics[name].Partitions) {
+			sim.eventually(func() error { return sim.readPartition(s, sim.client.Topic(name).Partition(p)) })
 		}
 	}
-	l.readBookmark(s)
-	s.letters = l.readLetters()
-	s.lags = append(l.readLag(handlerGroup), l.readLag(cacheGroup)...)
-	for _, id := range l.cluster.Brokers() {
-		if l.cluster.Broker(id) == nil {
+	sim.readBookmark(s)
+	s.deadLetters = sim.readDeadLetters()
+	s.lags = append(sim.readLag(handlerGroup), sim.readLag(cacheGroup)...)
+	for _, id := range sim.cluster.Brokers() {
+		if sim.cluster.Broker(id) == nil {
 			s.degraded = true
 			continue
 		}
-		l.readFiles(s, file{broker: id, path: "samsa"})
+		sim.readFiles(s, diskFile{broker: id, path: "samsa"})
 	}
-	s.ended = time.Now()
+	s.endedAt = time.Now()
 	return s
 }
 
-// readPartition fails during an election, and if retention overtakes it.
-func (l *life) readPartition(s *snapshot, p *samsa.Partition) error {
-	info, err := p.Info(l.ctx)
+// readPartition adds a partition's readable records to s. It fails during a leader election, or if
+// retention deletes records that it has yet to read.
+func (sim *simulation) readPartition(s *snapshot, p *samsa.Partition) error {
+	info, err := p.Info(sim.ctx)
 	if err != nil || info.HighWatermark < 0 {
 		return errors.Join(err, fmt.Errorf("no high watermark: %+v", info))
 	}
-	for rec, err := range p.Range(l.ctx, info.Start, info.HighWatermark) {
+	for rec, err := range p.Range(sim.ctx, info.Start, info.HighWatermark) {
 		if err != nil {
 			return err
 		}
-		l.update(func() {
-			r := l.identify(rec)
+		sim.withLock(func() {
+			r := sim.identify(rec)
 			s.readable[r] = true
 			if r.offset < 0 {
-				r.stored(rec)
+				r.markStored(rec)
 			}
 		})
 	}
 	return nil
 }
 
-func (l *life) readBookmark(s *snapshot) {
-	info, err := l.client.Group(bookmarks).Info(l.ctx)
-	l.must(err)
+func (sim *simulation) readBookmark(s *snapshot) {
+	info, err := sim.client.Group(bookmarks).Info(sim.ctx)
+	sim.must(err)
 	for _, p := range info.Partitions {
-		for _, r := range l.marked([]byte(p.Metadata)) {
+		for _, r := range sim.findMarkers([]byte(p.Metadata)) {
 			s.readable[r] = true
 		}
 	}
 }
 
-func (l *life) readLetters() map[*record][]handle.Letter {
+func (sim *simulation) readDeadLetters() map[*record][]handle.Letter {
 	letters := make(map[*record][]handle.Letter)
-	for letter, err := range handle.Letters(l.ctx, l.client, handlerGroup) {
-		l.must(err)
-		l.update(func() {
-			r := l.identify(letter.Record)
+	for letter, err := range handle.Letters(sim.ctx, sim.client, handlerGroup) {
+		sim.must(err)
+		sim.withLock(func() {
+			r := sim.identify(letter.Record)
 			letters[r] = append(letters[r], letter)
 		})
 	}
 	return letters
 }
 
-func (l *life) readLag(group string) []handle.Lag {
-	ctx, cancel := context.WithTimeout(l.ctx, progressLimit)
+func (sim *simulation) readLag(group string) []handle.Lag {
+	ctx, cancel := context.WithTimeout(sim.ctx, progressLimit)
 	defer cancel()
-	info, err := l.client.Group(group).Info(ctx)
-	if errors.Is(err, samsa.ErrUnknownGroup) { // it has neither members nor commits
+	info, err := sim.client.Group(group).Info(ctx)
+	if errors.Is(err, samsa.ErrUnknownGroup) { // the group has neither members nor commits
 		return nil
 	}
-	l.must(err)
-	lags, err := handle.LagOf(ctx, l.client, info)
-	l.require(err == nil, "lag", "LagOf %s: %v", group, err)
+	sim.must(err)
+	lags, err := handle.LagOf(ctx, sim.client, info)
+	sim.require(err == nil, "lag", "LagOf %s: %v", group, err)
 	return lags
 }
 
-// readFiles adds the file at f.path, or all files below it.
-func (l *life) readFiles(s *snapshot, f file) {
-	disk := l.cluster.Disk(f.broker)
+// readFiles adds the file at f.path to s or, if that is a directory, all files below it.
+func (sim *simulation) readFiles(s *snapshot, f diskFile) {
+	disk := sim.cluster.Disk(f.broker)
 	if names, err := disk.ReadDir(f.path); err == nil {
 		if filepath.Dir(f.path) == "samsa" {
 			f.dir = filepath.Base(f.path)
 		}
 		for _, name := range names {
-			l.readFiles(s, file{broker: f.broker, dir: f.dir, path: filepath.Join(f.path, name)})
+			sim.readFiles(s, diskFile{broker: f.broker, dir: f.dir, path: filepath.Join(f.path, name)})
 		}
 		return
 	}
 	data, err := readFile(disk, f.path)
-	if errors.Is(err, fs.ErrNotExist) { // deleted meanwhile
+	if errors.Is(err, fs.ErrNotExist) { // deleted concurrently
 		return
 	}
-	l.must(err)
+	sim.must(err)
 	f.size = len(data)
-	l.update(func() { f.records = l.marked(data) })
+	sim.withLock(func() { f.records = sim.findMarkers(data) })
 	s.files = append(s.files, f)
 }
 
@@ -189,24 +193,24 @@ func readFile(disk log.FS, path string) ([]byte, error) {
 	}
 	data := make([]byte, size)
 	n, err := f.ReadAt(data, 0)
-	if errors.Is(err, io.EOF) { // truncated meanwhile
+	if errors.Is(err, io.EOF) { // truncated concurrently
 		err = nil
 	}
 	return data[:n], err
 }
 
-// learn updates the model with the facts that only a snapshot reveals.
-func (m *model) learn(s *snapshot) {
+// applySnapshot updates the model with the facts that only a snapshot reveals.
+func (m *model) applySnapshot(s *snapshot) {
 	for _, r := range m.records {
-		if len(s.letters[r]) > 0 {
-			r.hasLetter, r.letterRemoved = true, time.Time{}
-			r.fate, r.sentBack = dead, false
+		if len(s.deadLetters[r]) > 0 {
+			r.hasDeadLetter, r.deadLetterRemovedAt = true, time.Time{}
+			r.delivery, r.requeued = deadLettered, false
 		}
-		if r.outcome == accepted && !s.readable[r] && r.missingSince.IsZero() {
-			r.missingSince = s.ended
+		if r.outcome == sendAccepted && !s.readable[r] && r.missingSince.IsZero() {
+			r.missingSince = s.endedAt
 		}
-		if s.cleaned && !s.degraded && r.compactedBy.IsZero() && s.began.Sub(r.bornMax) > r.topic.maxLag() {
-			r.compactedBy = s.ended
+		if s.cleanupDone && !s.degraded && r.compactionDeadline.IsZero() && s.startedAt.Sub(r.arrivalMax) > r.topic.maxCompactionLag() {
+			r.compactionDeadline = s.endedAt
 		}
 	}
 }

@@ -9,203 +9,208 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// newRecord adds a record to the model. One that is not healthy gets its own key, so that it is no
-// reason for another record to wait.
-func (l *life) newRecord(name string, b behavior) *record {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	t, now := l.topics[name], time.Now()
+// newRecord adds a record to the model. A record that is not healthy gets a unique key, so that its
+// retries do not block other records.
+func (sim *simulation) newRecord(name string, b behavior) *record {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	t, now := sim.topics[name], time.Now()
 	r := &record{
-		id: len(l.records), topic: t, key: fmt.Sprint("user-", l.rng.IntN(6)), behavior: healthy,
-		outcome: unknown, offset: -1, bornMin: now.Truncate(time.Millisecond), bornMax: now, fate: open,
+		id: len(sim.records), topic: t, key: fmt.Sprint("user-", sim.rng.IntN(6)), behavior: healthy,
+		outcome: sendUnknown, offset: -1, arrivalMin: now.Truncate(time.Millisecond), arrivalMax: now, delivery: pending,
 	}
 	if t.Compact {
-		r.tombstone = l.oneIn(3)
+		r.tombstone = sim.oneIn(3)
 	} else if b != healthy {
 		r.behavior, r.key = b, fmt.Sprint("single-", r.id)
 	}
 	r.schedule(now)
-	l.records, t.records = append(l.records, r), append(t.records, r)
+	sim.records, t.records = append(sim.records, r), append(t.records, r)
 	return r
 }
 
-// acknowledged notes the result of a successful send.
-func (m *model) acknowledged(r *record, at samsa.Record) {
-	r.stored(at)
+// markAcknowledged records the result of a successful send, and verifies that the record went to
+// its key's partition.
+func (m *model) markAcknowledged(r *record, at samsa.Record) {
+	r.markStored(at)
 	if want, _ := samsa.XXHash64.Partition([]byte(r.key), r.topic.Partitions); at.Partition != want {
 		m.violate("routing", "%v belongs in partition %d of %d", r, want, r.topic.Partitions)
 	}
 }
 
-// send sends records and waits for them. Sometimes they are a backfill with old timestamps, which
-// must not shorten their lives.
-func (l *life) send(records ...*record) {
+// send sends records and waits for the results. Some sends are backfills with old timestamps, which
+// must not make the records expire earlier.
+func (sim *simulation) send(records ...*record) {
 	var timestamp time.Time
-	if l.oneIn(5) {
-		timestamp = time.Now().Add(-l.upTo(pick(l, time.Hour, 400*day)))
+	if sim.oneIn(5) {
+		timestamp = time.Now().Add(-sim.randomDuration(pick(sim, time.Hour, 400*day)))
 	}
 	messages := make([]samsa.Record, len(records))
 	for i, r := range records {
-		messages[i] = r.message()
+		messages[i] = r.toSamsaRecord()
 		messages[i].Time = timestamp
 	}
-	results, err := l.producer.SendAll(l.ctx, messages)
+	results, err := sim.producer.SendAll(sim.ctx, messages)
 	errs := make([]error, len(records))
 	if batch, ok := errors.AsType[*samsa.BatchError](err); ok {
 		errs, err = batch.Errs, nil
 	}
-	l.must(err)
-	l.update(func() {
+	sim.must(err)
+	sim.withLock(func() {
 		for i, r := range records {
 			if errs[i] != nil {
-				// A producer that was writing to a topic is notified of its deletion by an error.
-				if r.outcome = refused; !errors.Is(errs[i], samsa.ErrUnknownTopic) || time.Since(r.topic.recreated) > 10*time.Second {
-					l.violate("availability", "send %v: %v", r, errs[i])
+				// A producer that was writing to a topic learns of the topic's deletion through an
+				// error.
+				if r.outcome = sendRejected; !errors.Is(errs[i], samsa.ErrUnknownTopic) || time.Since(r.topic.recreatedAt) > 10*time.Second {
+					sim.violate("availability", "send %v: %v", r, errs[i])
 				}
 				continue
 			}
-			l.acknowledged(r, results[i])
-			l.note("  sent %d to %s/%d@%d: %s, %s, tombstone %t, backfill %t",
+			sim.markAcknowledged(r, results[i])
+			sim.logEventLocked("  sent %d to %s/%d@%d: %s, %s, tombstone %t, backfill %t",
 				r.id, r.topic.Name, r.partition, r.offset, r.key, r.behavior, r.tombstone, !timestamp.IsZero())
 		}
 	})
 }
 
-func (l *life) anyBehavior() behavior {
-	if l.oneIn(3) {
-		return pick(l, slow, flaky, panicking, postponed, broken, invalid, invalid)
+func (sim *simulation) randomBehavior() behavior {
+	if sim.oneIn(3) {
+		return pick(sim, slow, flaky, panicking, postponed, broken, invalid, invalid)
 	}
 	return healthy
 }
 
-func (l *life) traffic() {
-	name := pick(l, allTopics...)
-	records := make([]*record, 1+l.rng.IntN(8))
+func (sim *simulation) sendTraffic() {
+	name := pick(sim, allTopics...)
+	records := make([]*record, 1+sim.rng.IntN(8))
 	for i := range records {
-		records[i] = l.newRecord(name, l.anyBehavior())
+		records[i] = sim.newRecord(name, sim.randomBehavior())
 	}
-	l.send(records...)
-	l.sleep(pick(l, 0, l.upTo(5*time.Second)))
+	sim.send(records...)
+	sim.sleep(pick(sim, 0, sim.randomDuration(5*time.Second)))
 }
 
-// sendAsync leaves records in flight whose callbacks report the outcome.
-func (l *life) sendAsync() {
-	for range l.rng.IntN(6) {
-		r := l.newRecord(pick(l, handledTopics...), l.anyBehavior())
-		l.producer.SendAsync(l.t.Context(), r.message(), func(at samsa.Record, err error) {
-			l.update(func() {
+// sendAsync starts asynchronous sends without waiting for them. Their callbacks update the model.
+func (sim *simulation) sendAsync() {
+	for range sim.rng.IntN(6) {
+		r := sim.newRecord(pick(sim, handledTopics...), sim.randomBehavior())
+		sim.producer.SendAsync(sim.t.Context(), r.toSamsaRecord(), func(at samsa.Record, err error) {
+			sim.withLock(func() {
 				if err == nil {
-					l.acknowledged(r, at)
+					sim.markAcknowledged(r, at)
 				} else if !errors.Is(err, samsa.ErrOutcomeUnknown) {
-					r.outcome = refused
+					r.outcome = sendRejected
 				}
-				l.note("  SendAsync of %v: %v", r, err)
+				sim.logEventLocked("  SendAsync of %v: %v", r, err)
 			})
 		})
 	}
 }
 
-// sendAndForget leaves records of one key in flight without a callback. They go to the topic that
-// never expires, because the model learns their offsets only from the next snapshot.
-func (l *life) sendAndForget() []*record {
-	producer, err := l.client.NewProducer(samsa.ProducerConfig{Linger: pick(l, 0, time.Second)})
-	l.must(err)
-	records := make([]*record, l.rng.IntN(5))
+// sendWithoutCallback starts asynchronous sends with a single key and no callback. It uses the
+// topic that never expires, because the model learns the offsets only from the next snapshot.
+func (sim *simulation) sendWithoutCallback() []*record {
+	producer, err := sim.client.NewProducer(samsa.ProducerConfig{Linger: pick(sim, 0, time.Second)})
+	sim.must(err)
+	records := make([]*record, sim.rng.IntN(5))
 	for i := range records {
-		r := l.newRecord(ledger, healthy)
-		l.update(func() { r.key, records[i] = "audit", r })
-		l.say("  SendAsync of record %d without a callback", r.id)
-		producer.SendAsync(l.t.Context(), r.message(), nil)
+		r := sim.newRecord(permanentTopic, healthy)
+		sim.withLock(func() { r.key, records[i] = "audit", r })
+		sim.logEvent("  SendAsync of record %d without a callback", r.id)
+		producer.SendAsync(sim.t.Context(), r.toSamsaRecord(), nil)
 	}
 	return records
 }
 
-// outage fails all mails for a while, with enough of them that the handlers pause the partition.
-// The other topics must not notice.
-func (l *life) outage() {
+// handlerOutage makes the handler fail every record of the topic "mails" for a while, and sends
+// enough records that it pauses the partition. The other topics must not be affected.
+func (sim *simulation) handlerOutage() {
 	const length = 70 * time.Second
-	l.startWorkers()
-	l.say("the mail server is down for %v", length)
-	l.update(func() {
-		t := l.topics["mails"]
+	sim.startWorkers()
+	sim.logEvent("the mail server is down for %v", length)
+	sim.withLock(func() {
+		t := sim.topics["mails"]
 		t.outageUntil = time.Now().Add(length)
 		t.blockedUntil = t.outageUntil.Add(10 * time.Minute) // the longest backoff
 	})
 	records := make([]*record, 160)
 	for i := range records {
-		records[i] = l.newRecord("mails", healthy)
+		records[i] = sim.newRecord("mails", healthy)
 	}
-	l.send(records...)
-	l.sleep(time.Second)
-	l.send(l.newRecord("orders", healthy))
-	l.sleep(length)
+	sim.send(records...)
+	sim.sleep(time.Second)
+	sim.send(sim.newRecord("orders", healthy))
+	sim.sleep(length)
 }
 
-// bookmarks names a group without members and its empty topic. The model treats the commits of the
-// group as the values of one key in a compacted topic: the newest stays, and the others leave the disk.
+// bookmarks is the name of a group without members and of its empty topic. The model treats the
+// group's commits as the values of one key in a compacted topic: the newest must be retained, and
+// the others must eventually be removed from disk.
 const bookmarks = "bookmarks"
 
-func (l *life) commitBookmark() {
-	r := l.newRecord(bookmarks, healthy)
-	l.say("commit record %d as the metadata of an offset", r.id)
+func (sim *simulation) commitBookmark() {
+	r := sim.newRecord(bookmarks, healthy)
+	sim.logEvent("commit record %d as the metadata of an offset", r.id)
 	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: bookmarks}, Metadata: r.marker()}
-	l.must(l.client.Group(bookmarks).Commit(l.ctx, position))
-	l.update(func() {
-		r.key, r.tombstone, r.fate = bookmarks, false, handled
-		r.stored(samsa.Record{})
+	sim.must(sim.client.Group(bookmarks).Commit(sim.ctx, position))
+	sim.withLock(func() {
+		r.key, r.tombstone, r.delivery = bookmarks, false, handled
+		r.markStored(samsa.Record{})
 	})
 }
 
-// Temporary topics last for one operation, and their records are not in the model.
-const jobPrefix = "job-"
+// tempTopicPrefix starts the name of each temporary topic. Such a topic exists for only one
+// operation, and its records are not in the model.
+const tempTopicPrefix = "job-"
 
-func (l *life) createJobTopic(partitions int) string {
-	l.jobs++
-	name := fmt.Sprint(jobPrefix, l.jobs)
-	l.must(l.client.CreateTopic(l.ctx, samsa.TopicConfig{Name: name, Partitions: partitions, Replicas: 1}))
+func (sim *simulation) createTempTopic(partitions int) string {
+	sim.tempTopics++
+	name := fmt.Sprint(tempTopicPrefix, sim.tempTopics)
+	sim.must(sim.client.CreateTopic(sim.ctx, samsa.TopicConfig{Name: name, Partitions: partitions, Replicas: 1}))
 	return name
 }
 
-// runJobs uses temporary topics, which must leave neither memory nor files behind.
-func (l *life) runJobs() {
+// churnTempTopics creates, uses and deletes temporary topics, which must leak neither memory nor
+// files.
+func (sim *simulation) churnTempTopics() {
 	count := 1
-	if !l.restarts {
-		count = 20 // here a leak can add up
+	if !sim.restarts {
+		count = 20 // without restarts, a leak accumulates until it is measurable
 	}
-	l.say("create, use and delete %d topics", count)
+	sim.logEvent("create, use and delete %d topics", count)
 	for range count {
-		name := l.createJobTopic(16)
+		name := sim.createTempTopic(16)
 		var messages []samsa.Record
 		for key := range 32 {
 			messages = append(messages, samsa.Record{Topic: name, Key: fmt.Append(nil, key), Value: []byte("task")})
 		}
-		_, err := l.producer.SendAll(l.ctx, messages)
-		l.must(err)
-		l.must(l.client.DeleteTopic(l.ctx, name))
+		_, err := sim.producer.SendAll(sim.ctx, messages)
+		sim.must(err)
+		sim.must(sim.client.DeleteTopic(sim.ctx, name))
 	}
 }
 
 // pauseBacklog pauses partitions whose backlog exceeds a consumer's buffer. The remaining partition
-// must flow, and the backlog must arrive after Resume.
-func (l *life) pauseBacklog() {
+// must keep delivering records, and the backlog must arrive after Resume.
+func (sim *simulation) pauseBacklog() {
 	const backlog, size = 14, 900 << 10
-	name := l.createJobTopic(backlog + 1)
-	l.say("pause %d full partitions of %s", backlog, name)
-	producer, err := l.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
-	l.must(err)
+	name := sim.createTempTopic(backlog + 1)
+	sim.logEvent("pause %d full partitions of %s", backlog, name)
+	producer, err := sim.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	sim.must(err)
 	defer producer.Close()
-	consumer, err := l.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{name}, AllPartitions: true})
-	l.must(err)
+	consumer, err := sim.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{name}, AllPartitions: true})
+	sim.must(err)
 	defer consumer.Close()
 	send := func(p samsa.PartitionID, size int) {
-		_, err := producer.Send(l.ctx, samsa.Record{Topic: name, Partition: p, Value: make([]byte, size)})
-		l.must(err)
+		_, err := producer.Send(sim.ctx, samsa.Record{Topic: name, Partition: p, Value: make([]byte, size)})
+		sim.must(err)
 	}
 	poll := func() samsa.PartitionID {
-		ctx, cancel := context.WithTimeout(l.ctx, progressLimit)
+		ctx, cancel := context.WithTimeout(sim.ctx, progressLimit)
 		defer cancel()
 		recs, err := consumer.Poll(ctx, 1)
-		l.require(err == nil, "progress", "a partition of %s that is not paused delivers nothing: %v", name, err)
+		sim.require(err == nil, "progress", "a partition of %s that is not paused delivers nothing: %v", name, err)
 		return recs[0].Partition
 	}
 
@@ -215,18 +220,18 @@ func (l *life) pauseBacklog() {
 		paused = append(paused, samsa.TopicPartition{Topic: name, Partition: p})
 	}
 	received := map[samsa.PartitionID]bool{poll(): true}
-	l.sleep(time.Second) // the buffer fills
-	l.must(consumer.Pause(paused...))
+	sim.sleep(time.Second) // the buffer fills
+	sim.must(consumer.Pause(paused...))
 	for range 2 {
-		l.sleep(time.Second)
+		sim.sleep(time.Second)
 		send(backlog, 1)
-		l.require(poll() == backlog, "integrity", "a paused partition of %s delivered a record", name)
+		sim.require(poll() == backlog, "integrity", "a paused partition of %s delivered a record", name)
 	}
-	l.must(consumer.Resume(paused...))
+	sim.must(consumer.Resume(paused...))
 	for len(received) < backlog {
 		p := poll()
-		l.require(!received[p], "integrity", "%s/%d delivered its record twice", name, p)
+		sim.require(!received[p], "integrity", "%s/%d delivered its record twice", name, p)
 		received[p] = true
 	}
-	l.must(l.client.DeleteTopic(l.ctx, name))
+	sim.must(sim.client.DeleteTopic(sim.ctx, name))
 }
