@@ -24,33 +24,42 @@ import (
 // brokers and voters send over the network.
 var nextReleaseEdits = []overlay.Edit{
 	{File: "partition/level.go", Old: "const NewestLevel = 4", New: "const NewestLevel = 5"},
-	{File: "transport/wire/encode.go", Old: "// NewWriter returns", New: `// Later returns a message as the next release sends it.
-func Later(b []byte) []byte {
+	{File: "transport/wire/encode.go", Old: "func NewWriter(", New: `func AddUnknownField(b []byte) []byte {
 	w := NewWriter(slices.Clone(b))
 	w.Field(60_000, func(w *Writer) { w.String("new") })
 	return w.Bytes()
 }
 
-// NewWriter returns`},
+func NewWriter(`},
+
+	// Responses of a broker.
+	importWire("internal/broker/server.go"),
 	{
-		File: "handlers.go",
-		Old:  "func (b *Broker) handle(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {",
-		New: `func (b *Broker) handle(ctx context.Context, from transport.Addr, f transport.Frame) (answer transport.Frame, err error) {
-	defer func() { answer.Head = wire.Later(answer.Head) }()`,
+		File: "internal/broker/server.go",
+		Old:  "func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {",
+		New: `func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Frame) (resp transport.Frame, err error) {
+	defer func() { resp.Head = wire.AddUnknownField(resp.Head) }()`,
 	},
-	{File: "handlers.go", Old: "	got, err := b.link.Call(", New: "	f.Head = wire.Later(f.Head)\n	got, err := b.link.Call("},
-	{File: "internal/cluster/follow.go", Old: "		return l.Call(", New: "		f.Head = wire.Later(f.Head)\n		return l.Call("},
+
+	// Requests of a broker, including those of its quorum member and its own client.
+	importWire("internal/broker/network.go"),
+	{File: "internal/broker/network.go", Old: "resp, err := n.link.Call(", New: "f.Head = wire.AddUnknownField(f.Head)\nresp, err := n.link.Call("},
+
+	// Requests of a remote client.
+	importWire("internal/cluster/remote_view.go"),
+	{File: "internal/cluster/remote_view.go", Old: "return l.Call(", New: "f.Head = wire.AddUnknownField(f.Head)\nreturn l.Call("},
 	{
-		File: "internal/cluster/follow.go",
-		Old:  "	got, err := v.link.Call(asking, transport.Addr(addr), encoded(KindMetadata, req.Encode))",
-		New: `	asked := encoded(KindMetadata, req.Encode)
-	asked.Head = wire.Later(asked.Head)
-	got, err := v.link.Call(asking, transport.Addr(addr), asked)`,
+		File: "internal/cluster/remote_view.go",
+		Old:  "got, err := v.link.Call(callCtx, transport.Addr(addr), protocol.Metadata.RequestFrame(req))",
+		New: `frame := protocol.Metadata.RequestFrame(req)
+	frame.Head = wire.AddUnknownField(frame.Head)
+	got, err := v.link.Call(callCtx, transport.Addr(addr), frame)`,
 	},
-	{File: "internal/cluster/follow.go", Old: `	"github.com/samsalog/samsa/transport"
-`, New: `	"github.com/samsalog/samsa/transport"
-	"github.com/samsalog/samsa/transport/wire"
-`},
+}
+
+// importWire returns an edit that makes a file import package wire.
+func importWire(file string) overlay.Edit {
+	return overlay.Edit{File: file, Old: "import (", New: "import (\n\"github.com/samsalog/samsa/transport/wire\""}
 }
 
 // Brokers of the current and the next release must work in one cluster, and serve clients of both.
