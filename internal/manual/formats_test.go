@@ -14,14 +14,14 @@ import (
 )
 
 // fileNameConstant matches the declaration of a constant that holds a file name or suffix.
-var fileNameConstant = regexp.MustCompile(`(?m)^(?:const)?\s*\w+(?:File|Suffix)\s*= "([^"]+)"`)
+var fileNameConstant = regexp.MustCompile(`(?m)^(?:const)?\s*\w+(?:File|FileName|Suffix)\s*= "([^"]+)"`)
 
 // docs/formats.md must describe every file that an operator can find in a broker's data directory.
 func TestDataFilesAreDocumented(t *testing.T) {
 	page := readPages(t)[filepath.Join(root, "docs", "formats.md")]
 	found := 0
-	for _, folder := range []string{"log", "replica/datadir"} {
-		files, err := filepath.Glob(filepath.Join(root, folder, "*.go"))
+	for _, dir := range []string{"log", "log/vfs", "replica/datadir"} {
+		files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
 		require.NoError(t, err)
 		for _, file := range files {
 			code, err := os.ReadFile(file)
@@ -32,7 +32,7 @@ func TestDataFilesAreDocumented(t *testing.T) {
 			}
 		}
 	}
-	require.Greater(t, found, 12)
+	require.GreaterOrEqual(t, found, 28, "fileNameConstant misses a constant; was one renamed or moved?")
 }
 
 func TestMetadataLevelsAreDocumented(t *testing.T) {

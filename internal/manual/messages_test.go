@@ -14,8 +14,7 @@ import (
 // Every log message of level WARN or ERROR must be documented for operators: those of the Kafka
 // listener in docs/kafka.md, and all others in docs/operations.md.
 func TestLogMessagesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs/operations.md"))
-	require.NoError(t, err)
+	pages := readPages(t)
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, root+"/...").Output()
 	require.NoError(t, err)
 	call := regexp.MustCompile(`[lL]ogger\.(?:Warn|Error)\(\s*"([^"]+)"`)
@@ -25,11 +24,17 @@ func TestLogMessagesAreDocumented(t *testing.T) {
 		if strings.Contains(file, "/examples/") || strings.Contains(file, "test/") {
 			continue
 		}
+		page := "docs/operations.md"
+		if strings.Contains(filepath.ToSlash(file), "/internal/kafka/") {
+			page = "docs/kafka.md"
+		}
 		code, err := os.ReadFile(file)
 		require.NoError(t, err)
 		for _, m := range call.FindAllSubmatch(code, -1) {
 			found++
-			require.Contains(t, string(page), "`"+string(m[1])+"`", "docs/operations.md lacks a message of %s", filepath.Base(file))
+			if !strings.Contains(pages[filepath.Join(root, page)], "`"+string(m[1])+"`") {
+				t.Errorf("%s does not list the message %q, which %s logs", page, m[1], filepath.Base(file))
+			}
 		}
 	}
 	require.Greater(t, found, 30)

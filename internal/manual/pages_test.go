@@ -76,13 +76,15 @@ func TestRelativeLinksResolve(t *testing.T) {
 
 // Paths in backticks, such as `replica/doc.go`, must name existing files or directories.
 func TestNamedFilesExist(t *testing.T) {
-	path := regexp.MustCompile("`([a-z][a-z_]*(?:/[a-z_]+)*/[a-z_]+(?:\\.go)?|[a-z_]+\\.go)`")
-	folders := regexp.MustCompile(`^(log|partition|replica|group|offsets|transport|samsatest|internal|examples|docs)(/|$)`)
+	// A path may be followed by arguments, as in `.ci/run lint`.
+	path := regexp.MustCompile("`((?:\\.ci|[a-z][a-z0-9_]*)(?:/[a-z0-9_]+)+(?:\\.go|\\.sh)?|[a-z0-9_]+\\.go)[` ]")
+	inRepository := regexp.MustCompile(`^(\.ci|cmd|docs|examples|group|internal|log|offsets|partition|replica|samsatest|service|transport)/`)
 	for file, text := range readPages(t) {
 		for _, m := range path.FindAllStringSubmatch(text, -1) {
-			if strings.HasSuffix(m[1], ".go") && m[1] != "main.go" || folders.MatchString(m[1]) {
-				_, err := os.Stat(filepath.Join(root, m[1]))
-				require.NoError(t, err, file)
+			if strings.HasSuffix(m[1], ".go") && m[1] != "main.go" || inRepository.MatchString(m[1]) {
+				if _, err := os.Stat(filepath.Join(root, m[1])); err != nil {
+					t.Errorf("%s names %s: %v", file, m[1], err)
+				}
 			}
 		}
 	}
