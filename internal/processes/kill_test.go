@@ -2,12 +2,9 @@ package processes
 
 import (
 	"context"
-	"encoding/binary"
 	"flag"
 	"math/rand/v2"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,8 +18,6 @@ var (
 	kills = flag.Int("kills", 0, "how many times a broker is killed; 0: 20 with SAMSA_TESTS=full, and otherwise none")
 	seed  = flag.Uint64("seed", 1, "which brokers are killed, and when")
 )
-
-const numSenders = 4
 
 // Brokers are killed with SIGKILL or suspended for seconds with SIGSTOP while producers and a
 // consumer group are running. No acknowledged record may be lost, and the group must receive all of
@@ -69,109 +64,4 @@ func TestKilledBrokersLoseNoRecords(t *testing.T) {
 	slices.Sort(ackGaps)
 	t.Logf("%d kills, %d records acknowledged, 0 lost or stored twice, %d delivered again; time without an acknowledgement: p50 %v, p99 %v, longest %v",
 		len(ackGaps), w.acked.Load(), w.redelivered, ackGaps[len(ackGaps)/2], ackGaps[len(ackGaps)*99/100], ackGaps[len(ackGaps)-1])
-}
-
-// awaitProgress waits until more than 100 further records have been acknowledged.
-func (w *workload) awaitProgress() {
-	before := w.acked.Load()
-	w.await("records", func() bool { return w.acked.Load() > before+100 })
-}
-
-// A workload runs several senders, each of which produces numbered records synchronously to topic
-// "t", and a consumer group that verifies them.
-type workload struct {
-	*cluster
-	stop               chan struct{}
-	padding            []byte // appended to each record's value
-	senders, consumer  sync.WaitGroup
-	acked              atomic.Int64
-	maxAckGap, lastAck atomic.Int64 // in nanoseconds: longest time between acknowledgements; time of the latest one
-
-	mu            sync.Mutex
-	ackedBySender [numSenders]int            // number of acknowledged records per sender
-	received      [numSenders][]samsa.Offset // offsets of the consumed records, by sender and sequence number
-	redelivered   int                        // number of records that the group received more than once
-}
-
-func (w *workload) startClients(ctx context.Context) {
-	w.lastAck.Store(time.Now().UnixNano())
-	producer, err := w.client.NewProducer(samsa.ProducerConfig{})
-	require.NoError(w, err)
-	for s := range numSenders {
-		w.senders.Go(func() { w.runSender(ctx, producer, s) })
-	}
-	consumer, err := w.client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}})
-	require.NoError(w, err)
-	w.consumer.Go(func() {
-		for rec, err := range consumer.Records(ctx) {
-			if err != nil {
-				w.Errorf("consumer: %v", err)
-				return
-			}
-			w.checkReceived(int(rec.Value[0]), int(binary.BigEndian.Uint32(rec.Value[1:])), rec.Offset)
-		}
-	})
-}
-
-// finish stops the senders, waits until the group has received every acknowledged record, and then
-// calls cancel to stop the consumer.
-func (w *workload) finish(cancel func()) {
-	close(w.stop)
-	w.senders.Wait()
-	w.await("the group", w.allReceived)
-	cancel()
-	w.consumer.Wait()
-}
-
-func (w *workload) runSender(ctx context.Context, producer *samsa.Producer, sender int) {
-	for n := 0; ; n++ {
-		select {
-		case <-w.stop:
-			return
-		case <-time.After(time.Millisecond):
-		}
-		value := binary.BigEndian.AppendUint32([]byte{byte(sender)}, uint32(n))
-		if _, err := producer.Send(ctx, samsa.Record{Topic: "t", Key: value[:1], Value: append(value, w.padding...)}); err != nil {
-			w.Errorf("sender %d, record %d: %v", sender, n, err)
-			return
-		}
-		now := time.Now().UnixNano()
-		gap := now - w.lastAck.Swap(now)
-		for longest := w.maxAckGap.Load(); gap > longest && !w.maxAckGap.CompareAndSwap(longest, gap); longest = w.maxAckGap.Load() {
-		}
-		w.acked.Add(1)
-		w.mu.Lock()
-		w.ackedBySender[sender] = n + 1
-		w.mu.Unlock()
-	}
-}
-
-// checkReceived verifies that a sender's nth record arrived in order and is stored at only one
-// offset. Redelivery is allowed, because it can happen when the group's coordinator is unavailable
-// for too long.
-func (w *workload) checkReceived(sender, n int, offset samsa.Offset) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch all := w.received[sender]; {
-	case n > len(all):
-		w.Errorf("sender %d: received record %d before record %d", sender, n, len(all))
-	case n == len(all):
-		w.received[sender] = append(all, offset)
-	case all[n] == offset:
-		w.redelivered++
-	default:
-		w.Errorf("sender %d: record %d is stored at both offsets %d and %d", sender, n, all[n], offset)
-	}
-}
-
-// allReceived reports whether the group has received every acknowledged record.
-func (w *workload) allReceived() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for s, sent := range w.ackedBySender {
-		if len(w.received[s]) < sent {
-			return false
-		}
-	}
-	return true
 }

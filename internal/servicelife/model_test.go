@@ -22,8 +22,8 @@ const (
 	crashWindow = time.Hour + 30*time.Second
 )
 
-// A model tracks the expected state of every record that the service has sent. Its methods, except
-// withLock, require the caller to hold mu.
+// A model tracks the expected state of every record that the service has sent. It is guarded by
+// mu, which the caller of its methods must hold; see withLock.
 type model struct {
 	mu           sync.Mutex
 	startedAt    time.Time
