@@ -2,7 +2,7 @@
 // simulates weeks of virtual time, and observes the cluster only through the public API and the
 // files on its fake disks.
 //
-// Each simulation, called a life in flags and output, is a random sequence of operations: traffic,
+// Each simulation, which covers the life of a service, is a random sequence of operations: traffic,
 // idle periods, restarts and administrative changes. An operation acts on the cluster and updates a
 // model of the records. The test then takes a snapshot of the cluster and checks the invariants
 // against the model.
