@@ -42,8 +42,8 @@ func newCluster(t *testing.T, onLogLine func(string)) *cluster {
 	return c
 }
 
-// build compiles examples/cluster with the given build flags and returns the path of the binary.
-func (c *cluster) build(name string, args ...string) string {
+// buildBinary compiles examples/cluster with the given build flags and returns the path of the binary.
+func (c *cluster) buildBinary(name string, args ...string) string {
 	program := filepath.Join(c.dir, name)
 	args = append(append([]string{"build", "-o", program}, args...), "../../examples/cluster")
 	out, err := exec.CommandContext(c.Context(), "go", args...).CombinedOutput()
@@ -60,7 +60,7 @@ func (c *cluster) startAll(ctx context.Context, program string) {
 	out, err := exec.CommandContext(ctx, program, "certificates", "-certs", filepath.Join(c.dir, "certs")).CombinedOutput()
 	require.NoError(c, err, string(out))
 	for id := 1; id <= 3; id++ {
-		c.start(id, program)
+		c.startBroker(id, program)
 	}
 	file := func(name string) string { return filepath.Join(c.dir, "certs", "service", name) }
 	link, err := tcp.New(tcp.Config{TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt")), BrokerName: "broker.rides.internal"})
@@ -82,7 +82,7 @@ func (c *cluster) brokerArgs(id int) []string {
 	return args
 }
 
-func (c *cluster) start(id int, program string) {
+func (c *cluster) startBroker(id int, program string) {
 	cmd := exec.Command(program, c.brokerArgs(id)...)
 	if c.beforeStart != nil {
 		c.beforeStart(id, cmd)

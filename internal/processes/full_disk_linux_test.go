@@ -51,7 +51,7 @@ func TestFullDiskLosesNoRecords(t *testing.T) {
 	// The disk must hold everything that the producers send, plus the 48 MiB of free space that a
 	// broker needs to recover.
 	c.beforeStart = func(id int, cmd *exec.Cmd) { mountTmpfs(cmd, data(id), 1<<30) }
-	c.startAll(ctx, c.build("cluster"))
+	c.startAll(ctx, c.buildBinary("cluster"))
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "single", Replicas: 1}))
 	single, err := c.client.Topic("single").Partition(0).Info(ctx)
@@ -91,7 +91,7 @@ func TestFullDiskLosesNoRecords(t *testing.T) {
 	require.NoError(t, send(time.Minute))
 	w.awaitProgress()
 	require.Equal(t, before.Epoch, broker().Epoch, "the broker must not have restarted")
-	w.finish(cancel)
+	w.stopAndVerify(cancel)
 	t.Logf("%d records acknowledged, 0 lost or stored twice, %d delivered again; longest time without an acknowledgement: %v",
 		w.acked.Load(), w.redelivered, time.Duration(w.maxAckGap.Load()))
 }

@@ -15,24 +15,24 @@ import (
 )
 
 var (
-	kills = flag.Int("kills", 0, "how many times a broker is killed; 0: 20 with SAMSA_TESTS=full, and otherwise none")
-	seed  = flag.Uint64("seed", 1, "which brokers are killed, and when")
+	killCount = flag.Int("kills", 0, "how many times a broker is killed; 0: 20 with SAMSA_TESTS=full, and otherwise none")
+	seed      = flag.Uint64("seed", 1, "which brokers are killed, and when")
 )
 
 // Brokers are killed with SIGKILL or suspended for seconds with SIGSTOP while producers and a
 // consumer group are running. No acknowledged record may be lost, and the group must receive all of
 // them in order.
 func TestKilledBrokersLoseNoRecords(t *testing.T) {
-	if *kills == 0 && sample.Of(2) == 2 {
-		*kills = 20
+	if *killCount == 0 && sample.Of(2) == 2 {
+		*killCount = 20
 	}
-	if *kills == 0 {
+	if *killCount == 0 {
 		t.Skip("it builds a program, and runs it for half a minute: set SAMSA_TESTS=full")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	c := newCluster(t, func(string) {})
-	program := c.build("cluster")
+	program := c.buildBinary("cluster")
 	c.startAll(ctx, program)
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 
@@ -40,7 +40,7 @@ func TestKilledBrokersLoseNoRecords(t *testing.T) {
 	w.startClients(ctx)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	var ackGaps []time.Duration
-	for n := range *kills {
+	for n := range *killCount {
 		id := 1 + rng.IntN(3)
 		before := c.brokerEpoch(id)
 		w.maxAckGap.Store(0)
@@ -57,10 +57,10 @@ func TestKilledBrokersLoseNoRecords(t *testing.T) {
 		_ = c.running[id].Wait()
 		w.awaitProgress()
 		ackGaps = append(ackGaps, time.Duration(w.maxAckGap.Load()))
-		c.start(id, program)
+		c.startBroker(id, program)
 		c.awaitRejoin(id, before)
 	}
-	w.finish(cancel)
+	w.stopAndVerify(cancel)
 	slices.Sort(ackGaps)
 	t.Logf("%d kills, %d records acknowledged, 0 lost or stored twice, %d delivered again; time without an acknowledgement: p50 %v, p99 %v, longest %v",
 		len(ackGaps), w.acked.Load(), w.redelivered, ackGaps[len(ackGaps)/2], ackGaps[len(ackGaps)*99/100], ackGaps[len(ackGaps)-1])

@@ -120,7 +120,7 @@ func TestNetworkFaultsLoseNoRecords(t *testing.T) {
 		go p.run()
 		proxies, c.listenAddrs, c.addrs = append(proxies, p), append(c.listenAddrs, addr), append(c.addrs, ln.Addr().String())
 	}
-	c.startAll(ctx, c.build("cluster"))
+	c.startAll(ctx, c.buildBinary("cluster"))
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 	w := &workload{cluster: c, stop: make(chan struct{})}
 	w.startClients(ctx)
@@ -136,7 +136,7 @@ func TestNetworkFaultsLoseNoRecords(t *testing.T) {
 		faults += p.faults.Load()
 	}
 	require.Greater(t, faults, int64(20))
-	w.finish(cancel)
+	w.stopAndVerify(cancel)
 	t.Logf("%d faults, %d records acknowledged, 0 lost or stored twice, %d delivered again; longest time without an acknowledgement: %v",
 		faults, w.acked.Load(), w.redelivered, time.Duration(w.maxAckGap.Load()))
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPreviousRelease checks compatibility with a real build of the previous release, which is made
+// TestPreviousReleaseInteroperatesWithThisOne checks compatibility with a real build of the previous release, which is made
 // from the git history.
-func TestPreviousRelease(t *testing.T) {
-	p := buildProbes(t)
+func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
+	p := buildReleaseBinaries(t)
 	t.Run("SharesDirectoryUntilLevelRises", p.testSharedDirectory)
 	t.Run("CannotJoinNewCluster", p.testCannotJoinNewCluster)
 	t.Run("BlocksLevelRaise", p.testBlocksLevelRaise)
@@ -44,29 +44,29 @@ var levelRaisedLog = fmt.Sprint("level=", partition.LevelOfLifecycle)
 
 // A single broker can switch between the two releases on the same data directory until a new topic
 // setting raises the metadata level. After that, the previous release refuses to start.
-func (p probeBinaries) testSharedDirectory(t *testing.T) {
-	c := startProbeCluster(t, 1, []string{p.old})
+func (p releaseBinaries) testSharedDirectory(t *testing.T) {
+	c := startMixedReleaseCluster(t, 1, []string{p.old})
 	c.runApplication(p.old, p.new)
 	c.requireNewSettingsRejected("the controller runs an earlier release")
 	trimmed := c.newTrimmedTopic(1)
-	for _, stop := range []func(int){c.shutdown, c.kill} {
+	for _, stop := range []func(int){c.shutDownBroker, c.kill} {
 		c.restart(1, p.new, stop)
 		c.runApplication(p.old, p.new)
 		trimmed.appendAndDelete()
 		c.restart(1, p.old, stop)
 		c.runApplication(p.old)
-		trimmed.check()
+		trimmed.checkLogStart()
 	}
 	require.Empty(t, c.logsContaining(levelRaisedLog))
 
-	c.restart(1, p.new, c.shutdown)
+	c.restart(1, p.new, c.shutDownBroker)
 	require.NoError(t, c.client.AlterTopic(c.ctx, samsa.TopicConfig{Name: "events", SegmentAge: time.Hour}))
 	trimmed.exactStart = true
-	for _, stop := range []func(int){c.kill, c.shutdown} {
+	for _, stop := range []func(int){c.kill, c.shutDownBroker} {
 		trimmed.appendAndDelete()
 		c.restart(1, p.new, func(id int) { stop(id); c.requireStartFailsUnmodified(id, p.old) })
 		c.runApplication(p.old, p.new)
-		trimmed.check()
+		trimmed.checkLogStart()
 	}
 	info, err := c.client.Topic("events").Info(c.ctx)
 	require.NoError(t, err)
@@ -76,34 +76,34 @@ func (p probeBinaries) testSharedDirectory(t *testing.T) {
 
 // A cluster that starts on the current release raises the metadata level without delay, so a broker
 // of the previous release cannot join it.
-func (p probeBinaries) testCannotJoinNewCluster(t *testing.T) {
-	c := startProbeCluster(t, 3, []string{p.new, p.new, p.new})
+func (p releaseBinaries) testCannotJoinNewCluster(t *testing.T) {
+	c := startMixedReleaseCluster(t, 3, []string{p.new, p.new, p.new})
 	c.awaitLevelRaised()
 	c.runApplication(p.old, p.new)
-	c.restart(3, p.new, func(id int) { c.shutdown(id); c.requireStartFailsUnmodified(id, p.old) })
+	c.restart(3, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFailsUnmodified(id, p.old) })
 	c.requireStartFails(4, p.old) // broker 4 has an empty data directory
 	c.runApplication(p.old)
 }
 
 // The metadata level must not rise while a broker runs the previous release. Broker 1 is the only
 // voter, so upgrading it guarantees that the controller runs the current release.
-func (p probeBinaries) testBlocksLevelRaise(t *testing.T) {
-	c := startProbeCluster(t, 1, []string{p.old, p.old}, raiseLevelEnv)
-	c.restart(1, p.new, c.shutdown)
+func (p releaseBinaries) testBlocksLevelRaise(t *testing.T) {
+	c := startMixedReleaseCluster(t, 1, []string{p.old, p.old}, raiseLevelEnv)
+	c.restart(1, p.new, c.shutDownBroker)
 	c.runApplication(p.new, p.old)
 	c.requireNewSettingsRejected("broker 2 runs an earlier release")
 	require.Empty(t, c.logsContaining(levelRaisedLog))
-	c.restart(2, p.new, c.shutdown)
+	c.restart(2, p.new, c.shutDownBroker)
 	c.awaitLevelRaised()
 	c.runApplication(p.new)
-	c.restart(2, p.new, func(id int) { c.shutdown(id); c.requireStartFailsUnmodified(id, p.old) })
+	c.restart(2, p.new, func(id int) { c.shutDownBroker(id); c.requireStartFailsUnmodified(id, p.old) })
 	c.runApplication(p.old)
 }
 
 // Each release must be able to lead and to follow the other, without losing acknowledged records.
-func (p probeBinaries) testMixedClusterReplication(t *testing.T) {
+func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 	programs := []string{p.new, p.old, p.new}
-	c := startProbeCluster(t, 3, programs)
+	c := startMixedReleaseCluster(t, 3, programs)
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t", Partitions: 6, Replicas: 3}))
 	ctx, cancel := context.WithCancel(c.ctx)
 	w := &workload{cluster: c.cluster, stop: make(chan struct{})}
@@ -120,7 +120,7 @@ func (p probeBinaries) testMixedClusterReplication(t *testing.T) {
 		// The other broker replicates a deletion as a follower, and then becomes the leader.
 		trimmed.appendAndDelete()
 		c.transferAllLeaders(other)
-		trimmed.check()
+		trimmed.checkLogStart()
 
 		// The other broker is killed while it is the leader. It restarts with a log that ends
 		// before the new log start offset.
@@ -132,11 +132,11 @@ func (p probeBinaries) testMixedClusterReplication(t *testing.T) {
 			trimmed.appendAndDelete()
 		})
 		c.transferAllLeaders(other)
-		trimmed.check()
+		trimmed.checkLogStart()
 		w.awaitProgress()
 	}
 	c.runApplication(p.old, p.new)
-	w.finish(cancel)
+	w.stopAndVerify(cancel)
 	for id := 1; id <= 2; id++ { // Brokers of both releases must have every acknowledged record.
 		c.transferAllLeaders(id)
 		var stored int64
@@ -155,7 +155,7 @@ func (p probeBinaries) testMixedClusterReplication(t *testing.T) {
 
 // transferAllLeaders makes a broker the leader of every partition, and therefore the coordinator of
 // every group.
-func (c *probeCluster) transferAllLeaders(id int) {
+func (c *mixedReleaseCluster) transferAllLeaders(id int) {
 	for _, topic := range append(c.client.Topics(), "__consumer_offsets") {
 		for _, p := range c.client.Topic(topic).Partitions() {
 			c.await(fmt.Sprintf("broker %d to lead %s/%d", id, topic, p.ID()), func() bool {
@@ -165,13 +165,13 @@ func (c *probeCluster) transferAllLeaders(id int) {
 	}
 }
 
-func (c *probeCluster) awaitLevelRaised() {
+func (c *mixedReleaseCluster) awaitLevelRaised() {
 	c.await("the level to rise", func() bool { return len(c.logsContaining(levelRaisedLog)) > 0 })
 }
 
 // requireNewSettingsRejected checks that every topic setting unknown to the previous release is
 // rejected with an error containing wantErr, instead of being applied or silently dropped.
-func (c *probeCluster) requireNewSettingsRejected(wantErr string) {
+func (c *mixedReleaseCluster) requireNewSettingsRejected(wantErr string) {
 	for _, cfg := range []samsa.TopicConfig{
 		{SegmentAge: time.Hour}, {MinCompactionLag: time.Hour}, {MaxCompactionLag: time.Hour}, {TombstoneRetention: time.Hour}, {CompactAndDelete: true},
 	} {
@@ -186,7 +186,7 @@ func (c *probeCluster) requireNewSettingsRejected(wantErr string) {
 
 // requireStartFails checks that program exits on its own when started as the given broker, with an
 // error that tells the operator to run a newer release.
-func (c *probeCluster) requireStartFails(id int, program string) {
+func (c *mixedReleaseCluster) requireStartFails(id int, program string) {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, c.brokerArgs(id)...)
@@ -201,7 +201,7 @@ func (c *probeCluster) requireStartFails(id int, program string) {
 
 // requireStartFailsUnmodified is like requireStartFails, and also checks that the attempt does not
 // modify any partition's files.
-func (c *probeCluster) requireStartFailsUnmodified(id int, program string) {
+func (c *mixedReleaseCluster) requireStartFailsUnmodified(id int, program string) {
 	checksums := func() map[string]uint32 {
 		dir := os.DirFS(filepath.Join(c.dir, fmt.Sprint("data", id)))
 		names, err := fs.Glob(dir, "*-[0-9]*/*")
@@ -223,17 +223,17 @@ func (c *probeCluster) requireStartFailsUnmodified(id int, program string) {
 // A trimmedTopic is a single-partition topic whose log start offset the test moves into the middle
 // of a batch.
 type trimmedTopic struct {
-	*probeCluster
+	*mixedReleaseCluster
 	producer   *samsa.Producer
 	end        samsa.Offset
 	exactStart bool // the metadata level has risen, so deletion must not round down to a batch
 }
 
-func (c *probeCluster) newTrimmedTopic(replicas int) *trimmedTopic {
+func (c *mixedReleaseCluster) newTrimmedTopic(replicas int) *trimmedTopic {
 	require.NoError(c, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "trimmed", Replicas: replicas}))
 	producer, err := c.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(c, err)
-	return &trimmedTopic{probeCluster: c, producer: producer}
+	return &trimmedTopic{mixedReleaseCluster: c, producer: producer}
 }
 
 // appendAndDelete appends a batch of 10 records, and then deletes all records except the last 5.
@@ -247,12 +247,12 @@ func (t *trimmedTopic) appendAndDelete() {
 	require.NoError(t, err)
 	_, err = t.client.Topic("trimmed").Partition(0).DeleteBefore(t.ctx, t.end-5)
 	require.NoError(t, err)
-	t.check()
+	t.checkLogStart()
 }
 
-// check verifies the partition's start offset and contents. The previous release deletes only whole
+// checkLogStart verifies the partition's start offset and contents. The previous release deletes only whole
 // batches, so unless exactStart is set, the log may start at the beginning of the last batch.
-func (t *trimmedTopic) check() {
+func (t *trimmedTopic) checkLogStart() {
 	p := t.client.Topic("trimmed").Partition(0)
 	info, err := p.Info(t.ctx)
 	require.NoError(t, err)

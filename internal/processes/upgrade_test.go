@@ -81,7 +81,7 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	})
 	overlayFile, err := overlay.Write(c.dir, root, slices.Concat(nextReleaseEdits, raiseLevelEdits))
 	require.NoError(t, err)
-	current, next := c.build("this"), c.build("next", "-overlay", overlayFile)
+	current, next := c.buildBinary("this"), c.buildBinary("next", "-overlay", overlayFile)
 	c.startAll(ctx, current)
 	require.NoError(t, c.client.CreateTopic(ctx, samsa.TopicConfig{Name: "ride_requested", Partitions: 6, Replicas: 3}))
 	stop, ended := make(chan struct{}), make(chan error, 1)
@@ -104,8 +104,8 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 		for id := 1; id <= 3; id++ {
 			awaitTraffic()
 			before := c.brokerEpoch(id)
-			c.shutdown(id)
-			c.start(id, program)
+			c.shutDownBroker(id)
+			c.startBroker(id, program)
 			c.awaitRejoin(id, before)
 		}
 	}
@@ -119,7 +119,7 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	require.NoError(t, <-ended)
 
 	// After the level has risen, a rollback must fail with an error that gives the remedy.
-	c.shutdown(3)
+	c.shutDownBroker(3)
 	out, err := exec.CommandContext(ctx, current, c.brokerArgs(3)...).CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "start a newer release of Samsa")
@@ -143,8 +143,8 @@ func (c *cluster) runServices(ctx context.Context, programs []string, stop <-cha
 	}
 }
 
-// shutdown stops a broker gracefully with SIGTERM and waits for it to exit.
-func (c *cluster) shutdown(id int) {
+// shutDownBroker stops a broker gracefully with SIGTERM and waits for it to exit.
+func (c *cluster) shutDownBroker(id int) {
 	require.NoError(c, c.running[id].Process.Signal(syscall.SIGTERM))
 	require.NoError(c, c.running[id].Wait(), "broker %d", id)
 	delete(c.running, id)

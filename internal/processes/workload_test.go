@@ -55,9 +55,9 @@ func (w *workload) awaitProgress() {
 	w.await("records", func() bool { return w.acked.Load() > before+100 })
 }
 
-// finish stops the senders, waits until the group has received every acknowledged record, and then
+// stopAndVerify stops the senders, waits until the group has received every acknowledged record, and then
 // calls cancel to stop the consumer.
-func (w *workload) finish(cancel func()) {
+func (w *workload) stopAndVerify(cancel func()) {
 	close(w.stop)
 	w.senders.Wait()
 	w.await("the group", w.allReceived)

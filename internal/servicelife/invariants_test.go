@@ -16,7 +16,7 @@ import (
 // received, and "resources" is checked at the end of a simulation.
 var invariants = []struct {
 	name  string
-	check func(*model, *snapshot) error
+	check func(*model, *clusterSnapshot) error
 }{
 	{"durability", checkNoEarlyDeletion},
 	{"expiry", checkExpiredRecordsDeleted},
@@ -28,14 +28,14 @@ var invariants = []struct {
 
 // checkInvariants takes a snapshot, ends the simulation if any rule has been violated, and returns
 // the snapshot.
-func (sim *simulation) checkInvariants() *snapshot {
+func (sim *simulation) checkInvariants() *clusterSnapshot {
 	s := sim.takeSnapshot()
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	sim.applySnapshot(s)
 	for _, invariant := range invariants {
 		if err := invariant.check(sim.model, s); err != nil {
-			sim.violate(invariant.name, "%v", err)
+			sim.recordViolation(invariant.name, "%v", err)
 		}
 	}
 	if sim.violation != "" {
@@ -44,7 +44,7 @@ func (sim *simulation) checkInvariants() *snapshot {
 	return s
 }
 
-func checkNoEarlyDeletion(m *model, s *snapshot) error {
+func checkNoEarlyDeletion(m *model, s *clusterSnapshot) error {
 	onDisk := make(map[*record]bool)
 	for _, f := range s.files {
 		for _, r := range f.records {
@@ -67,7 +67,7 @@ func checkNoEarlyDeletion(m *model, s *snapshot) error {
 	return nil
 }
 
-func checkExpiredRecordsDeleted(m *model, s *snapshot) error {
+func checkExpiredRecordsDeleted(m *model, s *clusterSnapshot) error {
 	for r := range s.readable {
 		if r.truncated || !r.topic.deletedAt.IsZero() {
 			return fmt.Errorf("%v is readable after its deletion", r)
@@ -94,7 +94,7 @@ func checkExpiredRecordsDeleted(m *model, s *snapshot) error {
 	return nil
 }
 
-func checkDeadLettersRetained(m *model, s *snapshot) error {
+func checkDeadLettersRetained(m *model, s *clusterSnapshot) error {
 	for _, r := range m.records {
 		switch {
 		case r.hasDeadLetter && len(s.deadLetters[r]) == 0:
@@ -106,9 +106,9 @@ func checkDeadLettersRetained(m *model, s *snapshot) error {
 	return nil
 }
 
-// overdue reports whether the workers have had enough time to finish work that became due at the
+// deadlinePassed reports whether the workers have had enough time to finish work that became due at the
 // latest of the given times.
-func (m *model) overdue(s *snapshot, due ...time.Time) bool {
+func (m *model) deadlinePassed(s *clusterSnapshot, due ...time.Time) bool {
 	return !m.workersSince.IsZero() && s.startedAt.Sub(latest(m.workersSince, m.upSince, latest(due...))) > progressLimit
 }
 
@@ -119,24 +119,24 @@ func (r *record) awaitsDelivery(now time.Time) bool {
 	return r.outcome == sendAccepted && r.delivery == pending && !(r.topic.Compact && r.mayBeDeleted(now))
 }
 
-func checkDueRecordsFinished(m *model, s *snapshot) error {
+func checkDueRecordsFinished(m *model, s *clusterSnapshot) error {
 	for _, r := range m.records {
 		switch {
 		case !r.awaitsDelivery(s.endedAt):
 		case !r.requeued && !r.missingSince.IsZero():
-			if m.overdue(s, r.missingSince, r.topic.blockedUntil) {
+			if m.deadlinePassed(s, r.missingSince, r.topic.blockedUntil) {
 				return fmt.Errorf("%v was deleted before it was handled, and no log message reports it", r)
 			}
-		case m.overdue(s, r.due, r.topic.blockedUntil):
-			return fmt.Errorf("%v has been due since %s (sent back: %t)", r, m.formatTime(r.due), r.requeued)
+		case m.deadlinePassed(s, r.deliveryDue, r.topic.blockedUntil):
+			return fmt.Errorf("%v has been due since %s (sent back: %t)", r, m.formatTime(r.deliveryDue), r.requeued)
 		}
 	}
 	return nil
 }
 
-func checkLagReachesZero(m *model, s *snapshot) error {
+func checkLagReachesZero(m *model, s *clusterSnapshot) error {
 	for _, lag := range s.lags {
-		if t := m.topics[lag.Topic]; t != nil && lag.Records != 0 && m.overdue(s, t.lastDue, t.blockedUntil) {
+		if t := m.topics[lag.Topic]; t != nil && lag.Records != 0 && m.deadlinePassed(s, t.lastDeliveryDue, t.blockedUntil) {
 			return fmt.Errorf("%s has no work left, but a lag of %d", lag.Topic, lag.Records)
 		}
 	}
@@ -145,7 +145,7 @@ func checkLagReachesZero(m *model, s *snapshot) error {
 
 // checkFileCounts allows each directory a fixed number of files, plus a few for each segment that
 // holds the service's records. The expiry rule bounds the number of such segments.
-func checkFileCounts(m *model, s *snapshot) error {
+func checkFileCounts(m *model, s *clusterSnapshot) error {
 	const fixed, perSegment = 25, 5
 	type directory struct {
 		broker samsa.BrokerID

@@ -43,7 +43,7 @@ type topic struct {
 	deletedAt         time.Time
 	outageUntil       time.Time // the topic's handler fails until this time
 	blockedUntil      time.Time // until this time, healthy records may wait behind an outage's retries
-	lastDue           time.Time // the latest due time of any of the topic's records
+	lastDeliveryDue   time.Time // the latest due time of any of the topic's records
 }
 
 // A sendOutcome is the result of sending a record.
@@ -67,25 +67,25 @@ const (
 )
 
 type record struct {
-	id        int
-	topic     *topic
-	key       string
-	tombstone bool
-	behavior  behavior
-	outcome   sendOutcome
-	partition samsa.PartitionID
-	offset    samsa.Offset // -1 until the offset is known
+	id              int
+	topic           *topic
+	key             string
+	tombstone       bool
+	handlerBehavior handlerBehavior
+	outcome         sendOutcome
+	partition       samsa.PartitionID
+	offset          samsa.Offset // -1 until the offset is known
 
 	// The broker measures the record's age from an arrival time between arrivalMin and arrivalMax.
 	arrivalMin, arrivalMax time.Time
-	successor              *record   // the next record with the same key in a compacted partition
+	nextWithSameKey        *record   // the next record with the same key in a compacted partition
 	expired                bool      // deletion was already allowed under an earlier topic configuration
 	truncated              bool      // deleted by DeleteBefore
 	compactionDeadline     time.Time // a compaction must have covered the record by this time
 	missingSince           time.Time // time of the first snapshot that lacked the record
 
 	delivery            deliveryState
-	due                 time.Time // when the next handler attempt is due
+	deliveryDue         time.Time // when the next handler attempt is due
 	requeued            bool      // the record waits in a requeue topic, where it must never be lost
 	hasDeadLetter       bool
 	failedAt            time.Time // time of the latest failed attempt
@@ -93,7 +93,7 @@ type record struct {
 }
 
 func (r *record) String() string {
-	return fmt.Sprintf("record %d (%s/%d@%d, key %s, %s, %s, %s)", r.id, r.topic.Name, r.partition, r.offset, r.key, r.behavior, r.outcome, r.delivery)
+	return fmt.Sprintf("record %d (%s/%d@%d, key %s, %s, %s, %s)", r.id, r.topic.Name, r.partition, r.offset, r.key, r.handlerBehavior, r.outcome, r.delivery)
 }
 
 func newModel() *model { return &model{startedAt: time.Now(), topics: make(map[string]*topic)} }
@@ -114,8 +114,8 @@ func (m *model) logEventLocked(format string, args ...any) {
 	m.history = append(m.history, m.formatTime(time.Now())+"  "+fmt.Sprintf(format, args...))
 }
 
-// violate records a violation of the named rule, unless an earlier violation has been recorded.
-func (m *model) violate(rule, format string, args ...any) {
+// recordViolation records a violation of the named rule, unless an earlier violation has been recorded.
+func (m *model) recordViolation(rule, format string, args ...any) {
 	if m.violation == "" {
 		m.violation = rule + ": " + fmt.Sprintf(format, args...)
 		m.logEventLocked("VIOLATION of %s", m.violation)
@@ -141,7 +141,7 @@ func (r *record) mayBeDeleted(now time.Time) bool {
 	t, age := r.topic, now.Sub(r.arrivalMin)
 	return r.expired || r.truncated || !t.deletedAt.IsZero() ||
 		t.expires() && age >= t.retention() ||
-		r.successor != nil && age >= t.MinCompactionLag ||
+		r.nextWithSameKey != nil && age >= t.MinCompactionLag ||
 		r.tombstone && age >= t.MinCompactionLag+t.tombstoneRetention()
 }
 
@@ -155,7 +155,7 @@ func (r *record) exceededLimit(now time.Time) (limit string) {
 		}
 	case t.expires() && now.Sub(r.arrivalMax) > t.retention()+t.retentionSlack():
 		return fmt.Sprint("Retention ", t.retention())
-	case r.successor != nil && now.Sub(r.successor.arrivalMax) > t.maxCompactionLag():
+	case r.nextWithSameKey != nil && now.Sub(r.nextWithSameKey.arrivalMax) > t.maxCompactionLag():
 		return fmt.Sprint("MaxCompactionLag ", t.maxCompactionLag())
 	case r.tombstone && !r.compactionDeadline.IsZero() && now.Sub(r.compactionDeadline) > t.tombstoneRetention()+cleanupLimit:
 		return fmt.Sprint("TombstoneRetention ", t.tombstoneRetention())
@@ -163,10 +163,10 @@ func (r *record) exceededLimit(now time.Time) (limit string) {
 	return ""
 }
 
-// schedule sets when the record's next attempt is due. After a group reset, both the record and its
+// scheduleDelivery sets when the record's next attempt is due. After a group reset, both the record and its
 // requeued dead letter may be pending, so the later time applies.
-func (r *record) schedule(due time.Time) {
-	r.due, r.topic.lastDue = latest(r.due, due), latest(r.topic.lastDue, due)
+func (r *record) scheduleDelivery(due time.Time) {
+	r.deliveryDue, r.topic.lastDeliveryDue = latest(r.deliveryDue, due), latest(r.topic.lastDeliveryDue, due)
 }
 
 // markStored records the partition and offset, as learned from an acknowledgement or from reading
@@ -178,8 +178,8 @@ func (r *record) markStored(at samsa.Record) {
 		return
 	}
 	for _, older := range r.topic.records {
-		if older.key == r.key && older.partition == r.partition && older.id < r.id && older.successor == nil {
-			older.successor = r
+		if older.key == r.key && older.partition == r.partition && older.id < r.id && older.nextWithSameKey == nil {
+			older.nextWithSameKey = r
 		}
 	}
 }

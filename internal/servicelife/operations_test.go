@@ -14,7 +14,7 @@ import (
 type operation struct {
 	weight  int
 	run     func(*simulation)
-	applies func(profile) bool // nil if the operation applies to every profile
+	applies func(deploymentProfile) bool // nil if the operation applies to every profile
 }
 
 var operations = []operation{
@@ -35,15 +35,15 @@ var operations = []operation{
 	{4, restartAfter((*simulation).shutDown), mayRestart},
 	{2, restartAfter((*simulation).closeAbruptly), mayRestart},
 	{3, restartAfter((*simulation).crash), mayRestart},
-	{5, (*simulation).restartPeer, func(p profile) bool { return p.brokers > 1 }},
+	{5, (*simulation).restartPeer, func(p deploymentProfile) bool { return p.brokers > 1 }},
 }
 
-func mayRestart(p profile) bool { return p.restarts }
+func mayRestart(p deploymentProfile) bool { return p.restarts }
 
 func (sim *simulation) chooseOperation() operation {
 	var weighted []operation
 	for _, op := range operations {
-		if op.applies == nil || op.applies(sim.profile) {
+		if op.applies == nil || op.applies(sim.deploymentProfile) {
 			weighted = append(weighted, slices.Repeat([]operation{op}, op.weight)...)
 		}
 	}
@@ -167,7 +167,7 @@ func (m *model) applyReset(t *topic, p samsa.GroupPartition, start samsa.Start) 
 			r.waiveDelivery(skipped)
 		default:
 			r.delivery = pending
-			r.schedule(now)
+			r.scheduleDelivery(now)
 		}
 	}
 }
@@ -188,11 +188,11 @@ func (sim *simulation) removeDeadLetters(n int, drop bool) {
 			sim.logEventLocked("%s %v", verb, r)
 			r.hasDeadLetter = false
 			if r.id%4 != 0 {
-				r.behavior = healthy
+				r.handlerBehavior = healthy
 			}
 			if !drop {
 				r.delivery, r.requeued = pending, true
-				r.schedule(time.Now())
+				r.scheduleDelivery(time.Now())
 			}
 		})
 		sim.must(remove(sim.ctx, sim.client, handlerGroup, letters[r]...))

@@ -12,8 +12,8 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// deploy is the first operation of a simulation. It creates the cluster and starts the service.
-func (sim *simulation) deploy() {
+// deployService is the first operation of a simulation. It creates the cluster and starts the service.
+func (sim *simulation) deployService() {
 	var err error
 	sim.cluster, err = samsatest.New(sim.ctx, samsatest.Config{Brokers: sim.brokers, Broker: sim.config, Logger: sim.logger()})
 	sim.must(err)
@@ -29,13 +29,13 @@ func (sim *simulation) deploy() {
 	sim.sleep(10 * time.Second)
 }
 
-// finish is the last operation of a simulation. It makes every record healthy, and then requires
+// drainAndCheck is the last operation of a simulation. It makes every record healthy, and then requires
 // all pending work to complete without leaving records, files or memory behind.
-func (sim *simulation) finish() {
+func (sim *simulation) drainAndCheck() {
 	sim.logEvent("fix the handlers, and finish all work")
 	sim.withLock(func() {
 		for _, r := range sim.records {
-			r.behavior = healthy
+			r.handlerBehavior = healthy
 		}
 	})
 	sim.stopWorkers()
@@ -56,7 +56,7 @@ func (sim *simulation) finish() {
 	sim.withLock(func() {
 		for _, r := range sim.records {
 			if r.awaitsDelivery(time.Now()) && r.missingSince.IsZero() {
-				sim.violate("progress", "%v is never finished", r)
+				sim.recordViolation("progress", "%v is never finished", r)
 			}
 		}
 	})

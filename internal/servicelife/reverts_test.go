@@ -17,19 +17,19 @@ import (
 
 var tryReverts = flag.Bool("reverts", false, "build the test with each fix reverted, and require a violation")
 
-// A revert reintroduces a fixed bug through source edits that `go build -overlay` applies.
-type revert struct {
-	name      string
-	rules     string // space-separated rule names, one of which must be violated
-	firstSeed uint64 // first seed to try, chosen only to save time
-	edits     []overlay.Edit
+// A revertedFix reintroduces a fixed bug through source edits that `go build -overlay` applies.
+type revertedFix struct {
+	name               string
+	expectedViolations string // space-separated rule names, one of which must be violated
+	firstSeed          uint64 // first seed to try, chosen only to save time
+	edits              []overlay.Edit
 }
 
 func edit(file, old, replacement string) []overlay.Edit {
 	return []overlay.Edit{{File: file, Old: old, New: replacement}}
 }
 
-var reverts = []revert{
+var reverts = []revertedFix{
 	{"segments roll only by size", "expiry", 0,
 		edit("replica/local/arrivals.go", "c.Log.CloseSegment(base)", "")},
 	{"low-traffic topics are never compacted", "expiry", 0,
@@ -99,7 +99,7 @@ func TestRevertsAreDetected(t *testing.T) {
 			require.Error(t, err, "no seed detects the fault")
 			found := violationPattern.FindStringSubmatch(string(out))
 			require.NotNil(t, found, "%s", out)
-			require.Contains(t, strings.Fields(r.rules), found[1], found[0])
+			require.Contains(t, strings.Fields(r.expectedViolations), found[1], found[0])
 			t.Log(found[0])
 		})
 	}

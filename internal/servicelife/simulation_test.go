@@ -23,11 +23,11 @@ var (
 
 const day = 24 * time.Hour
 
-// A profile describes a kind of deployment. Heartbeats and polls make virtual time expensive: one
+// A deploymentProfile describes a kind of deployment. Heartbeats and polls make virtual time expensive: one
 // day costs about 2 s of CPU time for one broker, 6 s for each consumer, and 70 s for three
 // brokers. The profiles with default timeouts therefore spend most of their time shut down, and the
 // profile that stays up uses slow heartbeats and stops its workers during long idle periods.
-type profile struct {
+type deploymentProfile struct {
 	name          string
 	brokers       int
 	config        samsa.Config
@@ -39,7 +39,7 @@ type profile struct {
 }
 
 // A seed uses profiles[seed%len(profiles)].
-var profiles = []profile{
+var profiles = []deploymentProfile{
 	{name: "one broker", brokers: 1, restarts: true, steps: 200, minDuration: 28 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 90 * time.Minute},
 	{name: "three brokers", brokers: 3, restarts: true, steps: 80, minDuration: 28 * day, maxActiveWait: 3 * time.Minute, maxIdleWait: 3 * time.Minute},
 	{name: "always up", brokers: 1, steps: 150, minDuration: 14 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 2 * day,
@@ -50,7 +50,7 @@ var profiles = []profile{
 // the embedded model.
 type simulation struct {
 	*model
-	profile
+	deploymentProfile
 	t          *testing.T
 	ctx        context.Context // context of the current operation
 	rng        *rand.Rand      // random source of the current operation
@@ -83,10 +83,10 @@ func TestLife(t *testing.T) {
 	}
 }
 
-func runSimulation(t *testing.T, p profile, seed uint64) {
-	sim := &simulation{model: newModel(), profile: p, t: t}
+func runSimulation(t *testing.T, p deploymentProfile, seed uint64) {
+	sim := &simulation{model: newModel(), deploymentProfile: p, t: t}
 	defer sim.close()
-	defer sim.report(seed)
+	defer sim.reportResult(seed)
 	step := uint64(0)
 	run := func(do func(*simulation)) {
 		// Each operation gets its own random source, so that goroutine scheduling cannot affect the
@@ -98,16 +98,16 @@ func runSimulation(t *testing.T, p profile, seed uint64) {
 		do(sim)
 		sim.checkInvariants()
 	}
-	run((*simulation).deploy)
+	run((*simulation).deployService)
 	for range p.steps {
 		run(func(sim *simulation) { sim.chooseOperation().run(sim) })
 	}
-	run((*simulation).finish)
+	run((*simulation).drainAndCheck)
 }
 
-// report logs the event history and the replay command if the simulation failed, and a one-line
+// reportResult logs the event history and the replay command if the simulation failed, and a one-line
 // summary otherwise.
-func (sim *simulation) report(seed uint64) {
+func (sim *simulation) reportResult(seed uint64) {
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	if sim.t.Failed() || *showHistory {
@@ -128,7 +128,7 @@ func (sim *simulation) report(seed uint64) {
 // require ends the simulation with a violation of the named rule unless ok is true.
 func (sim *simulation) require(ok bool, rule, format string, args ...any) {
 	if !ok {
-		sim.withLock(func() { sim.violate(rule, format, args...) })
+		sim.withLock(func() { sim.recordViolation(rule, format, args...) })
 		sim.t.FailNow()
 	}
 }

@@ -21,11 +21,11 @@ import (
 // to find any record, even a tombstone, in any file.
 var markerPattern = regexp.MustCompile(`<record (\d+)>`)
 
-func (r *record) marker() string { return fmt.Sprintf("<record %d>", r.id) }
+func (r *record) payloadMarker() string { return fmt.Sprintf("<record %d>", r.id) }
 
 // toSamsaRecord returns the record in the form that is sent to the cluster.
 func (r *record) toSamsaRecord() samsa.Record {
-	marker := samsa.Header{Key: "id", Value: []byte(r.marker())}
+	marker := samsa.Header{Key: "id", Value: []byte(r.payloadMarker())}
 	rec := samsa.Record{Topic: r.topic.Name, Key: []byte(r.key), Headers: []samsa.Header{marker}}
 	if !r.tombstone {
 		rec.Value = fmt.Append(nil, "value ", r.id)
@@ -43,26 +43,26 @@ func (m *model) findMarkers(data []byte) (found []*record) {
 	return found
 }
 
-// identify returns the model's entry for a received record, and verifies the record's content and
+// recordOf returns the model's entry for a received record, and verifies the record's content and
 // position.
-func (m *model) identify(got samsa.Record) *record {
+func (m *model) recordOf(got samsa.Record) *record {
 	for _, header := range got.Headers {
 		if found := m.findMarkers(header.Value); len(found) == 1 {
 			r, want := found[0], found[0].toSamsaRecord()
 			moved := r.offset >= 0 && (got.Partition != r.partition || got.Offset != r.offset)
 			if moved || r.outcome == sendRejected || got.Topic != want.Topic || !bytes.Equal(got.Key, want.Key) || !bytes.Equal(got.Value, want.Value) {
-				m.violate("integrity", "%v was received as %+v", r, got)
+				m.recordViolation("integrity", "%v was received as %+v", r, got)
 			}
 			return r
 		}
 	}
-	m.violate("integrity", "received a record that was never sent: %+v", got)
+	m.recordViolation("integrity", "received a record that was never sent: %+v", got)
 	return &record{topic: &topic{}}
 }
 
-// A snapshot is the state of the cluster as seen through its API and on its disks. It is not
+// A clusterSnapshot is the state of the cluster as seen through its API and on its disks. It is not
 // atomic, because the cluster keeps running while it is taken.
-type snapshot struct {
+type clusterSnapshot struct {
 	startedAt, endedAt time.Time
 	cleanupDone        bool // the running brokers have had time to perform overdue deletions
 	degraded           bool // a broker is down
@@ -81,8 +81,8 @@ type diskFile struct {
 	records []*record
 }
 
-func (sim *simulation) takeSnapshot() *snapshot {
-	s := &snapshot{startedAt: time.Now(), cleanupDone: time.Since(sim.upSince) > cleanupLimit, readable: make(map[*record]bool)}
+func (sim *simulation) takeSnapshot() *clusterSnapshot {
+	s := &clusterSnapshot{startedAt: time.Now(), cleanupDone: time.Since(sim.upSince) > cleanupLimit, readable: make(map[*record]bool)}
 	for _, name := range allTopics {
 		for p := range samsa.PartitionID(sim.topics[name].Partitions) {
 			sim.eventually(func() error { return sim.readPartition(s, sim.client.Topic(name).Partition(p)) })
@@ -104,7 +104,7 @@ func (sim *simulation) takeSnapshot() *snapshot {
 
 // readPartition adds a partition's readable records to s. It fails during a leader election, or if
 // retention deletes records that it has yet to read.
-func (sim *simulation) readPartition(s *snapshot, p *samsa.Partition) error {
+func (sim *simulation) readPartition(s *clusterSnapshot, p *samsa.Partition) error {
 	info, err := p.Info(sim.ctx)
 	if err != nil || info.HighWatermark < 0 {
 		return errors.Join(err, fmt.Errorf("no high watermark: %+v", info))
@@ -114,7 +114,7 @@ func (sim *simulation) readPartition(s *snapshot, p *samsa.Partition) error {
 			return err
 		}
 		sim.withLock(func() {
-			r := sim.identify(rec)
+			r := sim.recordOf(rec)
 			s.readable[r] = true
 			if r.offset < 0 {
 				r.markStored(rec)
@@ -124,7 +124,7 @@ func (sim *simulation) readPartition(s *snapshot, p *samsa.Partition) error {
 	return nil
 }
 
-func (sim *simulation) readBookmark(s *snapshot) {
+func (sim *simulation) readBookmark(s *clusterSnapshot) {
 	info, err := sim.client.Group(bookmarks).Info(sim.ctx)
 	sim.must(err)
 	for _, p := range info.Partitions {
@@ -139,7 +139,7 @@ func (sim *simulation) readDeadLetters() map[*record][]handle.Letter {
 	for letter, err := range handle.Letters(sim.ctx, sim.client, handlerGroup) {
 		sim.must(err)
 		sim.withLock(func() {
-			r := sim.identify(letter.Record)
+			r := sim.recordOf(letter.Record)
 			letters[r] = append(letters[r], letter)
 		})
 	}
@@ -160,7 +160,7 @@ func (sim *simulation) readLag(group string) []handle.Lag {
 }
 
 // readFiles adds the file at f.path to s or, if that is a directory, all files below it.
-func (sim *simulation) readFiles(s *snapshot, f diskFile) {
+func (sim *simulation) readFiles(s *clusterSnapshot, f diskFile) {
 	disk := sim.cluster.Disk(f.broker)
 	if names, err := disk.ReadDir(f.path); err == nil {
 		if filepath.Dir(f.path) == "samsa" {
@@ -200,7 +200,7 @@ func readFile(disk log.FS, path string) ([]byte, error) {
 }
 
 // applySnapshot updates the model with the facts that only a snapshot reveals.
-func (m *model) applySnapshot(s *snapshot) {
+func (m *model) applySnapshot(s *clusterSnapshot) {
 	for _, r := range m.records {
 		if len(s.deadLetters[r]) > 0 {
 			r.hasDeadLetter, r.deadLetterRemovedAt = true, time.Time{}

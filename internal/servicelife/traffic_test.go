@@ -11,20 +11,20 @@ import (
 
 // newRecord adds a record to the model. A record that is not healthy gets a unique key, so that its
 // retries do not block other records.
-func (sim *simulation) newRecord(name string, b behavior) *record {
+func (sim *simulation) newRecord(name string, b handlerBehavior) *record {
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	t, now := sim.topics[name], time.Now()
 	r := &record{
-		id: len(sim.records), topic: t, key: fmt.Sprint("user-", sim.rng.IntN(6)), behavior: healthy,
+		id: len(sim.records), topic: t, key: fmt.Sprint("user-", sim.rng.IntN(6)), handlerBehavior: healthy,
 		outcome: sendUnknown, offset: -1, arrivalMin: now.Truncate(time.Millisecond), arrivalMax: now, delivery: pending,
 	}
 	if t.Compact {
 		r.tombstone = sim.oneIn(3)
 	} else if b != healthy {
-		r.behavior, r.key = b, fmt.Sprint("single-", r.id)
+		r.handlerBehavior, r.key = b, fmt.Sprint("single-", r.id)
 	}
-	r.schedule(now)
+	r.scheduleDelivery(now)
 	sim.records, t.records = append(sim.records, r), append(t.records, r)
 	return r
 }
@@ -34,7 +34,7 @@ func (sim *simulation) newRecord(name string, b behavior) *record {
 func (m *model) markAcknowledged(r *record, at samsa.Record) {
 	r.markStored(at)
 	if want, _ := samsa.XXHash64.Partition([]byte(r.key), r.topic.Partitions); at.Partition != want {
-		m.violate("routing", "%v belongs in partition %d of %d", r, want, r.topic.Partitions)
+		m.recordViolation("routing", "%v belongs in partition %d of %d", r, want, r.topic.Partitions)
 	}
 }
 
@@ -62,18 +62,18 @@ func (sim *simulation) send(records ...*record) {
 				// A producer that was writing to a topic learns of the topic's deletion through an
 				// error.
 				if r.outcome = sendRejected; !errors.Is(errs[i], samsa.ErrUnknownTopic) || time.Since(r.topic.recreatedAt) > 10*time.Second {
-					sim.violate("availability", "send %v: %v", r, errs[i])
+					sim.recordViolation("availability", "send %v: %v", r, errs[i])
 				}
 				continue
 			}
 			sim.markAcknowledged(r, results[i])
 			sim.logEventLocked("  sent %d to %s/%d@%d: %s, %s, tombstone %t, backfill %t",
-				r.id, r.topic.Name, r.partition, r.offset, r.key, r.behavior, r.tombstone, !timestamp.IsZero())
+				r.id, r.topic.Name, r.partition, r.offset, r.key, r.handlerBehavior, r.tombstone, !timestamp.IsZero())
 		}
 	})
 }
 
-func (sim *simulation) randomBehavior() behavior {
+func (sim *simulation) randomBehavior() handlerBehavior {
 	if sim.oneIn(3) {
 		return pick(sim, slow, flaky, panicking, postponed, broken, invalid, invalid)
 	}
@@ -151,7 +151,7 @@ const bookmarks = "bookmarks"
 func (sim *simulation) commitBookmark() {
 	r := sim.newRecord(bookmarks, healthy)
 	sim.logEvent("commit record %d as the metadata of an offset", r.id)
-	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: bookmarks}, Metadata: r.marker()}
+	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: bookmarks}, Metadata: r.payloadMarker()}
 	sim.must(sim.client.Group(bookmarks).Commit(sim.ctx, position))
 	sim.withLock(func() {
 		r.key, r.tombstone, r.delivery = bookmarks, false, handled

@@ -38,17 +38,17 @@ var (
 	allTopics     = slices.Concat(handledTopics, cachedTopics)
 )
 
-// A behavior determines how a handler reacts to a record.
-type behavior string
+// A handlerBehavior determines how a handler reacts to a record.
+type handlerBehavior string
 
 const (
-	healthy   behavior = "healthy"
-	slow      behavior = "slow"      // takes 3 s
-	flaky     behavior = "flaky"     // fails three times
-	panicking behavior = "panicking" // panics once
-	postponed behavior = "postponed" // returns Later once
-	broken    behavior = "broken"    // fails until its attempts are used up
-	invalid   behavior = "invalid"   // returns Permanent
+	healthy   handlerBehavior = "healthy"
+	slow      handlerBehavior = "slow"      // takes 3 s
+	flaky     handlerBehavior = "flaky"     // fails three times
+	panicking handlerBehavior = "panicking" // panics once
+	postponed handlerBehavior = "postponed" // returns Later once
+	broken    handlerBehavior = "broken"    // fails until its attempts are used up
+	invalid   handlerBehavior = "invalid"   // returns Permanent
 )
 
 const postponeDelay = 3 * time.Hour
@@ -99,7 +99,7 @@ func (sim *simulation) stopWorkers() {
 func (w *workers) start(ctx context.Context, run func() error) {
 	w.running.Go(func() {
 		if err := run(); (err != nil || ctx.Err() == nil) && !w.crashed.Load() {
-			w.withLock(func() { w.violate("availability", "a worker ended: %v", err) })
+			w.withLock(func() { w.recordViolation("availability", "a worker ended: %v", err) })
 		}
 	})
 }
@@ -109,7 +109,7 @@ func (w *workers) fillCache(ctx context.Context, consumer *samsa.Consumer) error
 		if err != nil || w.crashed.Load() {
 			return err
 		}
-		w.withLock(func() { w.identify(rec).delivery = handled })
+		w.withLock(func() { w.recordOf(rec).delivery = handled })
 	}
 	return nil
 }
@@ -119,10 +119,10 @@ func (w *workers) handler(topics []string) handle.Func {
 		var r *record
 		var takesTime bool
 		w.withLock(func() {
-			r = w.identify(rec)
-			takesTime = r.behavior == slow
+			r = w.recordOf(rec)
+			takesTime = r.handlerBehavior == slow
 			if !slices.Contains(topics, r.topic.Name) {
-				w.violate("routing", "the handler of %v received %v", topics, r)
+				w.recordViolation("routing", "the handler of %v received %v", topics, r)
 			}
 		})
 		if takesTime {
@@ -132,7 +132,7 @@ func (w *workers) handler(topics []string) handle.Func {
 			return handle.Later(time.Second, nil)
 		}
 		_, attempt := handle.Current(ctx)
-		w.withLock(func() { err = r.attempt(attempt) })
+		w.withLock(func() { err = r.handlerResult(attempt) })
 		if errors.Is(err, errPanic) {
 			panic(err)
 		}
@@ -140,45 +140,47 @@ func (w *workers) handler(topics []string) handle.Func {
 	}
 }
 
-// attempt returns the handler's result for the record's nth attempt, and schedules the next attempt
+// handlerResult returns the handler's result for the record's nth attempt, and schedules the next attempt
 // in the model.
-func (r *record) attempt(n int) error {
+func (r *record) handlerResult(n int) error {
 	now := time.Now()
 	wait, err := time.Duration(min(0.2*math.Pow(3, float64(n-1)), 600)*float64(time.Second)), errHandler // the default Backoff
 	switch {
-	case r.behavior == invalid:
+	case r.handlerBehavior == invalid:
 		wait, err = 0, handle.Permanent(err)
-	case r.behavior == postponed && r.failedAt.IsZero():
+	case r.handlerBehavior == postponed && r.failedAt.IsZero():
 		wait, err = postponeDelay, handle.Later(postponeDelay, nil)
-	case r.behavior == panicking && n == 1:
+	case r.handlerBehavior == panicking && n == 1:
 		err = errPanic
-	case r.behavior == broken, r.behavior == flaky && n <= 3, now.Before(r.topic.outageUntil):
+	case r.handlerBehavior == broken, r.handlerBehavior == flaky && n <= 3, now.Before(r.topic.outageUntil):
 	default:
 		r.delivery, r.requeued = handled, false
-		r.schedule(now)
+		r.scheduleDelivery(now)
 		return nil
 	}
 	r.failedAt, r.deadLetterRemovedAt = now, time.Time{}
-	r.schedule(now.Add(wait))
+	r.scheduleDelivery(now.Add(wait))
 	return err
 }
 
-// logWatcher is a slog.Handler that reads warnings and errors as an operator would. It copies them
+// lossLogHandler is a slog.Handler that reads warnings and errors as an operator would. It copies them
 // to the event history, and marks the records that they report as lost.
-type logWatcher struct {
+type lossLogHandler struct {
 	*model
 	attrs []slog.Attr
 }
 
-func (m *model) logger() *slog.Logger { return slog.New(logWatcher{model: m}) }
+func (m *model) logger() *slog.Logger { return slog.New(lossLogHandler{model: m}) }
 
-func (w logWatcher) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
-func (w logWatcher) WithGroup(string) slog.Handler                    { return w }
-func (w logWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return logWatcher{w.model, slices.Concat(w.attrs, attrs)}
+func (w lossLogHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn
+}
+func (w lossLogHandler) WithGroup(string) slog.Handler { return w }
+func (w lossLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return lossLogHandler{w.model, slices.Concat(w.attrs, attrs)}
 }
 
-func (w logWatcher) Handle(_ context.Context, entry slog.Record) error {
+func (w lossLogHandler) Handle(_ context.Context, entry slog.Record) error {
 	attrs := slices.AppendSeq(slices.Clone(w.attrs), entry.Attrs)
 	values := make(map[string]any)
 	for _, a := range attrs {

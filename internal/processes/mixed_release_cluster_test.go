@@ -69,14 +69,14 @@ func checkOutPrevious(t *testing.T) (previous, current string) {
 	return previous, current
 }
 
-// probeBinaries holds the paths of testdata/probe as built against the previous release (old) and
+// releaseBinaries holds the paths of testdata/probe as built against the previous release (old) and
 // the working tree (new).
-type probeBinaries struct{ old, new string }
+type releaseBinaries struct{ old, new string }
 
-func buildProbes(t *testing.T) probeBinaries {
+func buildReleaseBinaries(t *testing.T) releaseBinaries {
 	previous, current := checkOutPrevious(t)
 	dir := t.TempDir()
-	p := probeBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
+	p := releaseBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
 	require.NoError(t, os.CopyFS(filepath.Join(previous, "probe"), os.DirFS("testdata/probe")))
 	mustRun(t, previous, "go", "build", "-buildvcs=false", "-o", p.old, "./probe")
 	edits, err := overlay.Write(dir, current, raiseLevelEdits)
@@ -85,23 +85,23 @@ func buildProbes(t *testing.T) probeBinaries {
 	return p
 }
 
-// A probeCluster is a cluster whose brokers run testdata/probe. Its client always uses the current
+// A mixedReleaseCluster is a cluster whose brokers run testdata/probe. Its client always uses the current
 // release.
-type probeCluster struct {
+type mixedReleaseCluster struct {
 	*cluster
-	ctx    context.Context
-	rounds int
+	ctx             context.Context
+	applicationRuns int
 
 	mu       sync.Mutex
 	logLines []string
 }
 
-// startProbeCluster starts one broker for each program, with env added to its environment. Brokers
+// startMixedReleaseCluster starts one broker for each program, with env added to its environment. Brokers
 // 1 to voters form the metadata quorum. One extra address is reserved for a broker that joins
 // later.
-func startProbeCluster(t *testing.T, voters int, programs []string, env ...string) *probeCluster {
+func startMixedReleaseCluster(t *testing.T, voters int, programs []string, env ...string) *mixedReleaseCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	c := &probeCluster{ctx: ctx}
+	c := &mixedReleaseCluster{ctx: ctx}
 	c.cluster = newCluster(t, func(line string) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -118,7 +118,7 @@ func startProbeCluster(t *testing.T, voters int, programs []string, env ...strin
 		cmd.Env = append(os.Environ(), env...)
 	}
 	for i, program := range programs {
-		c.start(i+1, program)
+		c.startBroker(i+1, program)
 	}
 	link, err := tcp.New(tcp.Config{})
 	require.NoError(t, err)
@@ -132,7 +132,7 @@ func startProbeCluster(t *testing.T, voters int, programs []string, env ...strin
 }
 
 // logsContaining returns the brokers' log lines that contain text.
-func (c *probeCluster) logsContaining(text string) []string {
+func (c *mixedReleaseCluster) logsContaining(text string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(c.logLines), func(line string) bool { return !strings.Contains(line, text) })
@@ -140,25 +140,25 @@ func (c *probeCluster) logsContaining(text string) []string {
 
 // runApplication runs one round of the probe's client application with each program in turn. A
 // round verifies the data of all earlier rounds and adds its own.
-func (c *probeCluster) runApplication(programs ...string) {
+func (c *mixedReleaseCluster) runApplication(programs ...string) {
 	c.Helper()
 	for _, program := range programs {
-		mustRun(c.T, ".", program, "application", "-brokers", strings.Join(c.addrs[:len(c.addrs)-1], ","), "-round", fmt.Sprint(c.rounds))
-		c.rounds++
+		mustRun(c.T, ".", program, "application", "-brokers", strings.Join(c.addrs[:len(c.addrs)-1], ","), "-round", fmt.Sprint(c.applicationRuns))
+		c.applicationRuns++
 	}
 }
 
 // restart stops a broker by calling stop, starts program on the same data directory, and waits
 // until all replicas are in sync.
-func (c *probeCluster) restart(id int, program string, stop func(id int)) {
+func (c *mixedReleaseCluster) restart(id int, program string, stop func(id int)) {
 	var before int64
 	c.await(fmt.Sprint("broker ", id), func() bool { before = c.brokerEpoch(id); return before > 0 })
 	stop(id)
-	c.start(id, program)
+	c.startBroker(id, program)
 	c.awaitRejoin(id, before)
 }
 
-func (c *probeCluster) kill(id int) {
+func (c *mixedReleaseCluster) kill(id int) {
 	require.NoError(c, c.running[id].Process.Kill())
 	_ = c.running[id].Wait()
 	delete(c.running, id)
