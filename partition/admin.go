@@ -94,8 +94,8 @@ func (m *DeleteTopicRequest) Encode(w *wire.Writer) {
 // DecodeDeleteTopicRequest is the inverse of Encode.
 func DecodeDeleteTopicRequest(b []byte) (DeleteTopicRequest, error) {
 	d := newDecoder(b)
-	m := DeleteTopicRequest{Seen: d.offset(), Name: d.String(maxTextLength), Topic: d.ID()}
-	return m, d.Rest()
+	m := DeleteTopicRequest{Seen: d.readOffset(), Name: d.String(maxTextLength), Topic: d.ID()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -108,8 +108,8 @@ func (m *AddPartitionsRequest) Encode(w *wire.Writer) {
 // DecodeAddPartitionsRequest is the inverse of Encode.
 func DecodeAddPartitionsRequest(b []byte) (AddPartitionsRequest, error) {
 	d := newDecoder(b)
-	m := AddPartitionsRequest{Seen: d.offset(), Topic: d.ID(), Total: d.integer()}
-	return m, d.Rest()
+	m := AddPartitionsRequest{Seen: d.readOffset(), Topic: d.ID(), Total: d.readInt()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -117,16 +117,16 @@ func (m *AlterTopicRequest) Encode(w *wire.Writer) {
 	w.Int64(int64(m.Seen))
 	w.ID(m.Topic)
 	m.Config.encode(w)
-	w.Field(1, m.Config.encodeLifecycleField)
+	w.Field(1, m.Config.encodeCleanupSettingsIfSet)
 }
 
 // DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
 func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 	d := newDecoder(b)
-	m := AlterTopicRequest{Seen: d.offset(), Topic: d.ID(), Config: d.config()}
-	err := d.Fields(func(field int, r *wire.Reader) {
+	m := AlterTopicRequest{Seen: d.readOffset(), Topic: d.ID(), Config: d.readTopicConfig()}
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		if field == 1 {
-			m.Config.decodeLifecycle(r)
+			m.Config.decodeCleanupSettings(r)
 		}
 	})
 	return m, err
@@ -142,8 +142,8 @@ func (m *RemoveBrokerRequest) Encode(w *wire.Writer) {
 // DecodeRemoveBrokerRequest is the inverse of Encode.
 func DecodeRemoveBrokerRequest(b []byte) (RemoveBrokerRequest, error) {
 	d := newDecoder(b)
-	m := RemoveBrokerRequest{Seen: d.offset(), Broker: d.brokerID(), Epoch: BrokerEpoch(d.Int64())}
-	return m, d.Rest()
+	m := RemoveBrokerRequest{Seen: d.readOffset(), Broker: d.readBrokerID(), Epoch: BrokerEpoch(d.Int64())}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -156,8 +156,8 @@ func (m *ReassignRequest) Encode(w *wire.Writer) {
 // DecodeReassignRequest is the inverse of Encode.
 func DecodeReassignRequest(b []byte) (ReassignRequest, error) {
 	d := newDecoder(b)
-	m := ReassignRequest{Seen: d.offset(), ID: DecodeID(&d.Reader), Replicas: decodeBrokerIDs(&d.Reader)}
-	return m, d.Rest()
+	m := ReassignRequest{Seen: d.readOffset(), ID: DecodeID(&d.Reader), Replicas: decodeBrokerIDs(&d.Reader)}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -170,8 +170,8 @@ func (m *TransferRequest) Encode(w *wire.Writer) {
 // DecodeTransferRequest is the inverse of Encode.
 func DecodeTransferRequest(b []byte) (TransferRequest, error) {
 	d := newDecoder(b)
-	m := TransferRequest{Seen: d.offset(), ID: DecodeID(&d.Reader), To: d.brokerID()}
-	return m, d.Rest()
+	m := TransferRequest{Seen: d.readOffset(), ID: DecodeID(&d.Reader), To: d.readBrokerID()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -184,8 +184,8 @@ func (m *VoterRequest) Encode(w *wire.Writer) {
 // DecodeVoterRequest is the inverse of Encode.
 func DecodeVoterRequest(b []byte) (VoterRequest, error) {
 	d := newDecoder(b)
-	m := VoterRequest{Seen: d.offset(), Add: d.brokerID(), Remove: d.brokerID()}
-	return m, d.Rest()
+	m := VoterRequest{Seen: d.readOffset(), Add: d.readBrokerID(), Remove: d.readBrokerID()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -198,8 +198,8 @@ func (m *ElectRequest) Encode(w *wire.Writer) {
 // DecodeElectRequest is the inverse of Encode.
 func DecodeElectRequest(b []byte) (ElectRequest, error) {
 	d := newDecoder(b)
-	m := ElectRequest{Seen: d.offset(), ID: DecodeID(&d.Reader), To: d.brokerID()}
-	return m, d.Rest()
+	m := ElectRequest{Seen: d.readOffset(), ID: DecodeID(&d.Reader), To: d.readBrokerID()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message. It truncates a long Text.
@@ -213,6 +213,6 @@ func (m *ChangeResponse) Encode(w *wire.Writer) {
 // DecodeChangeResponse is the inverse of Encode.
 func DecodeChangeResponse(b []byte) (ChangeResponse, error) {
 	d := newDecoder(b)
-	m := ChangeResponse{Code: d.code(), Text: d.String(maxTextLength), Offset: d.offset(), Controller: d.brokerID()}
-	return m, d.Rest()
+	m := ChangeResponse{Code: d.readErrorCode(), Text: d.String(maxTextLength), Offset: d.readOffset(), Controller: d.readBrokerID()}
+	return m, d.skipOptionalFields()
 }

@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// An applier applies the records of one [Table.Apply] call and collects the changes.
-type applier struct {
+// A recordApplier applies the records of one [Table.Apply] call and collects the changes.
+type recordApplier struct {
 	*Table
-	changedPartitions map[ID]bool
-	changedBrokers    map[BrokerID]bool
-	changedTopics     map[UUID]bool
-	copiedTopics      map[UUID]bool // topics whose Partitions slice this call has already copied
+	changedPartitions          map[ID]bool
+	changedBrokers             map[BrokerID]bool
+	changedTopics              map[UUID]bool
+	topicsWithClonedPartitions map[UUID]bool // topics whose Partitions slice this call has already copied
 }
 
 // apply applies one record. It returns false if the record's preconditions do not hold.
-func (a *applier) apply(rec Record) bool {
+func (a *recordApplier) apply(rec Record) bool {
 	switch r := rec.(type) {
 	case RegisterBroker:
 		return a.registerBroker(r)
@@ -33,7 +33,7 @@ func (a *applier) apply(rec Record) bool {
 	case AddPartitions:
 		return a.addPartitions(r)
 	case SetLevel:
-		return a.setLevel(r)
+		return a.setMetadataLevel(r)
 	case RemoveBroker:
 		return a.removeBroker(r)
 	default:
@@ -41,9 +41,9 @@ func (a *applier) apply(rec Record) bool {
 	}
 }
 
-func (a *applier) registerBroker(r RegisterBroker) bool {
+func (a *recordApplier) registerBroker(r RegisterBroker) bool {
 	b := r.Broker
-	b.Epoch, b.Fenced, b.Stopping, b.Full = BrokerEpoch(a.offset), true, false, false
+	b.Epoch, b.Fenced, b.Stopping, b.Full = BrokerEpoch(a.lastAppliedOffset), true, false, false
 	i, known := a.findBroker(b.ID)
 	switch {
 	case b.ID < 1 || known && a.brokers[i].Epoch >= b.Epoch:
@@ -57,13 +57,13 @@ func (a *applier) registerBroker(r RegisterBroker) bool {
 	for _, id := range r.Suspect {
 		s, ok := a.Partition(id)
 		if ok && (slices.Contains(s.ISR, b.ID) || slices.Contains(s.ELR, b.ID)) {
-			a.setState(id, s.withSuspect(b.ID, a.MinISR(id)))
+			a.setPartitionState(id, s.withPossiblyIncompleteReplica(b.ID, a.MinISR(id)))
 		}
 	}
 	return true
 }
 
-func (a *applier) changeBroker(r ChangeBroker) bool {
+func (a *recordApplier) changeBroker(r ChangeBroker) bool {
 	i, ok := a.findBroker(r.ID)
 	if !ok || a.brokers[i].Epoch != r.Epoch {
 		return false
@@ -76,7 +76,7 @@ func (a *applier) changeBroker(r ChangeBroker) bool {
 	return true
 }
 
-func (a *applier) removeBroker(r RemoveBroker) bool {
+func (a *recordApplier) removeBroker(r RemoveBroker) bool {
 	i, ok := a.findBroker(r.ID)
 	if !ok || a.brokers[i].Epoch != r.Epoch || !a.brokers[i].Fenced || len(a.PartitionsOf(r.ID)) > 0 {
 		return false
@@ -86,7 +86,7 @@ func (a *applier) removeBroker(r RemoveBroker) bool {
 	return true
 }
 
-func (a *applier) createTopic(r CreateTopic) bool {
+func (a *recordApplier) createTopic(r CreateTopic) bool {
 	topic := r.Topic
 	if _, taken := a.TopicLike(topic.Config.Name); taken || topic.Config.Name == "" {
 		return false
@@ -99,8 +99,8 @@ func (a *applier) createTopic(r CreateTopic) bool {
 	}
 	topic.Partitions = slices.Clone(topic.Partitions)
 	a.addTopic(topic)
-	a.recordCreation(topic.ID, 0)
-	a.changedTopics[topic.ID], a.copiedTopics[topic.ID] = true, true
+	a.recordPartitionCreationOffsets(topic.ID, 0)
+	a.changedTopics[topic.ID], a.topicsWithClonedPartitions[topic.ID] = true, true
 	for i := range topic.Partitions {
 		a.changedPartitions[ID{topic.ID, PartitionID(i)}] = true
 	}
@@ -109,7 +109,7 @@ func (a *applier) createTopic(r CreateTopic) bool {
 
 // validNewPartitions reports whether the states of new partitions are valid and their brokers meet
 // the preconditions of [CreateTopic].
-func (a *applier) validNewPartitions(states []*State, members []Member) bool {
+func (a *recordApplier) validNewPartitions(states []*State, members []Member) bool {
 	for _, m := range members {
 		if b, ok := a.Broker(m.ID); !ok || b.Epoch != m.Epoch {
 			return false
@@ -129,7 +129,7 @@ func (a *applier) validNewPartitions(states []*State, members []Member) bool {
 	return true
 }
 
-func (a *applier) deleteTopic(r DeleteTopic) bool {
+func (a *recordApplier) deleteTopic(r DeleteTopic) bool {
 	topic, ok := a.topics[r.Topic]
 	if !ok {
 		return false
@@ -142,7 +142,7 @@ func (a *applier) deleteTopic(r DeleteTopic) bool {
 	return true
 }
 
-func (a *applier) addPartitions(r AddPartitions) bool {
+func (a *recordApplier) addPartitions(r AddPartitions) bool {
 	topic, ok := a.topics[r.Topic]
 	if !ok || len(topic.Partitions) != r.Expect || len(r.Partitions) == 0 || !a.validNewPartitions(r.Partitions, r.Members) {
 		return false
@@ -151,15 +151,15 @@ func (a *applier) addPartitions(r AddPartitions) bool {
 	changed.Partitions = slices.Concat(topic.Partitions, r.Partitions)
 	changed.Config.Partitions = len(changed.Partitions)
 	a.topics[r.Topic] = &changed
-	a.recordCreation(r.Topic, r.Expect)
-	a.changedTopics[r.Topic], a.copiedTopics[r.Topic] = true, true
+	a.recordPartitionCreationOffsets(r.Topic, r.Expect)
+	a.changedTopics[r.Topic], a.topicsWithClonedPartitions[r.Topic] = true, true
 	for i := r.Expect; i < len(changed.Partitions); i++ {
 		a.changedPartitions[ID{r.Topic, PartitionID(i)}] = true
 	}
 	return true
 }
 
-func (a *applier) changeTopic(r ChangeTopic) bool {
+func (a *recordApplier) changeTopic(r ChangeTopic) bool {
 	topic, ok := a.topics[r.Topic]
 	if !ok || topic.Config != r.Expect || r.Config == r.Expect || r.Config.MinISR < 1 || !r.Config.canReplace(r.Expect) {
 		return false
@@ -176,15 +176,15 @@ func (a *applier) changeTopic(r ChangeTopic) bool {
 	a.changedTopics[r.Topic] = true
 	for i, s := range topic.Partitions {
 		if newMinISR != oldMinISR {
-			a.setState(ID{r.Topic, PartitionID(i)}, s.withMinISR(newMinISR))
+			a.setPartitionState(ID{r.Topic, PartitionID(i)}, s.withMinISR(newMinISR))
 		}
 	}
 	return true
 }
 
-func (a *applier) changePartition(r ChangePartition) bool {
+func (a *recordApplier) changePartition(r ChangePartition) bool {
 	s, ok := a.Partition(r.ID)
-	if !ok || !r.State.canFollow(*s) {
+	if !ok || !r.State.isValidSuccessorOf(*s) {
 		return false
 	}
 	for _, m := range r.Members {
@@ -194,22 +194,22 @@ func (a *applier) changePartition(r ChangePartition) bool {
 			return false
 		}
 	}
-	for _, id := range r.State.newMembers(*s) {
+	for _, id := range r.State.newISRMembersAndLeader(*s) {
 		if !hasMember(r.Members, id) {
 			return false
 		}
 	}
-	a.setState(r.ID, r.State)
+	a.setPartitionState(r.ID, r.State)
 	return true
 }
 
-// setState replaces the state of an existing partition, without modifying any value that the table
-// has returned earlier.
-func (a *applier) setState(id ID, s State) {
+// setPartitionState replaces the state of an existing partition, without modifying any value that
+// the table has returned earlier.
+func (a *recordApplier) setPartitionState(id ID, s State) {
 	topic := a.topics[id.Topic]
-	if !a.copiedTopics[id.Topic] {
+	if !a.topicsWithClonedPartitions[id.Topic] {
 		topic.Partitions = slices.Clone(topic.Partitions)
-		a.copiedTopics[id.Topic] = true
+		a.topicsWithClonedPartitions[id.Topic] = true
 	}
 	topic.Partitions[id.Partition] = &s
 	a.changedPartitions[id] = true

@@ -27,7 +27,7 @@ import (
 //	     9 CreateTopic      hash, then as type 3; if the KeyHash of the topic is not XXHash64
 //	    10 ChangeTopic      hash, then as type 4; likewise
 //	    11 RemoveBroker     id int32, epoch int64; written from level 3 on
-//	    12 CreateTopic      as type 3, then extension; from level 4 on, if a lifecycle setting is set
+//	    12 CreateTopic      as type 3, then extension; from level 4 on, if a cleanup setting is set
 //	    13 ChangeTopic      as type 4, then an extension for each config; likewise
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
@@ -49,7 +49,7 @@ import (
 //
 // A released record type is supported forever, and changing its fields requires a new type. The
 // version covers only the framing around the records.
-const recordsVersion = 1
+const recordsFormatVersion = 1
 
 const (
 	typeRegisterBroker = iota + 1
@@ -60,8 +60,8 @@ const (
 	typeDeleteTopic
 	typeAddPartitions
 	typeSetLevel
-	typeCreateTopicWithHash
-	typeChangeTopicWithHash
+	typeCreateTopicWithKeyHash
+	typeChangeTopicWithKeyHash
 	typeRemoveBroker
 	typeCreateTopicExtended
 	typeChangeTopicExtended
@@ -73,17 +73,17 @@ const (
 	maxTextLength        = 4 << 10
 	maxListLength        = 1 << 20
 	maxReplicaListLength = 1 << 12 // length of a replica list or of a subset such as the ISR
-	minStateSize         = 6 + 3*4 + 1 + 4
-	minBrokerSize        = 4 + 8 + 1 + 1 + 16 + 16 + 1 + 1 + 1
-	minIDSize            = 16 + 4
-	minMemberSize        = 4 + 8
-	minTopicSize         = 16 + 1 + 7*8 + 1 + 1 + 1
+	minEncodedStateSize  = 6 + 3*4 + 1 + 4
+	minEncodedBrokerSize = 4 + 8 + 1 + 1 + 16 + 16 + 1 + 1 + 1
+	minEncodedIDSize     = 16 + 4
+	minEncodedMemberSize = 4 + 8
+	minEncodedTopicSize  = 16 + 1 + 7*8 + 1 + 1 + 1
 )
 
 // EncodeRecords encodes recs as one entry of the metadata log.
 func EncodeRecords(recs []Record) []byte {
 	var w wire.Writer
-	w.Uint8(recordsVersion)
+	w.Uint8(recordsFormatVersion)
 	w.Count(len(recs))
 	for _, rec := range recs {
 		switch r := rec.(type) {
@@ -96,7 +96,7 @@ func EncodeRecords(recs []Record) []byte {
 			w.Int32(int32(r.ID))
 			w.Int64(int64(r.Epoch))
 			w.Bool(r.Fenced)
-			w.Uint8(statusFlags(r.Stopping, r.Full))
+			w.Uint8(packBrokerStatusFlags(r.Stopping, r.Full))
 		case CreateTopic:
 			r.encode(&w)
 		case ChangeTopic:
@@ -131,7 +131,7 @@ func EncodeRecords(recs []Record) []byte {
 // this release does not know, the error matches [Unsupported].
 func DecodeRecords(b []byte) ([]Record, error) {
 	d := newDecoder(b)
-	if v := d.Uint8(); d.Err() == nil && v != recordsVersion {
+	if v := d.Uint8(); d.Err() == nil && v != recordsFormatVersion {
 		return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata entry of version %d", v)}
 	}
 	n := d.Count(maxListLength, 1)
@@ -141,7 +141,7 @@ func DecodeRecords(b []byte) ([]Record, error) {
 		if d.failed() {
 			break
 		}
-		rec, ok := d.record(kind)
+		rec, ok := d.readRecord(kind)
 		if !ok {
 			return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata record of type %d", kind)}
 		}
@@ -153,42 +153,42 @@ func DecodeRecords(b []byte) ([]Record, error) {
 	return recs, nil
 }
 
-func (d *decoder) record(kind uint8) (Record, bool) {
+func (d *decoder) readRecord(kind uint8) (Record, bool) {
 	switch kind {
 	case typeRegisterBroker:
-		return RegisterBroker{Broker: DecodeBroker(&d.Reader), Suspect: decodeList(d, maxListLength, minIDSize, DecodeID)}, true
+		return RegisterBroker{Broker: DecodeBroker(&d.Reader), Suspect: decodeList(d, maxListLength, minEncodedIDSize, DecodeID)}, true
 	case typeChangeBroker:
 		r := ChangeBroker{ID: BrokerID(d.Int32()), Epoch: BrokerEpoch(d.Int64()), Fenced: d.Bool()}
-		r.Stopping, r.Full = readStatusFlags(&d.Reader)
+		r.Stopping, r.Full = readBrokerStatusFlags(&d.Reader)
 		return r, true
-	case typeCreateTopic, typeCreateTopicWithHash:
-		d.readKeyHash(kind == typeCreateTopicWithHash)
-		return CreateTopic{Topic: d.topic(), Members: decodeList(d, maxListLength, minMemberSize, DecodeMember)}, true
-	case typeChangeTopic, typeChangeTopicWithHash:
-		d.readKeyHash(kind == typeChangeTopicWithHash)
-		return ChangeTopic{Topic: d.ID(), Expect: d.config(), Config: d.config()}, true
+	case typeCreateTopic, typeCreateTopicWithKeyHash:
+		d.readKeyHash(kind == typeCreateTopicWithKeyHash)
+		return CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}, true
+	case typeChangeTopic, typeChangeTopicWithKeyHash:
+		d.readKeyHash(kind == typeChangeTopicWithKeyHash)
+		return ChangeTopic{Topic: d.ID(), Expect: d.readTopicConfig(), Config: d.readTopicConfig()}, true
 	case typeCreateTopicExtended:
-		r := CreateTopic{Topic: d.topic(), Members: decodeList(d, maxListLength, minMemberSize, DecodeMember)}
-		d.extensions(&r.Topic.Config)
+		r := CreateTopic{Topic: d.readTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}
+		d.readExtensionFields(&r.Topic.Config)
 		return r, true
 	case typeChangeTopicExtended:
-		r := ChangeTopic{Topic: d.ID(), Expect: d.config(), Config: d.config()}
-		d.extensions(&r.Expect, &r.Config)
+		r := ChangeTopic{Topic: d.ID(), Expect: d.readTopicConfig(), Config: d.readTopicConfig()}
+		d.readExtensionFields(&r.Expect, &r.Config)
 		return r, true
 	case typeChangePartition:
 		return ChangePartition{
 			ID: DecodeID(&d.Reader), State: DecodeState(&d.Reader),
-			Members: decodeList(d, maxReplicaListLength, minMemberSize, DecodeMember),
+			Members: decodeList(d, maxReplicaListLength, minEncodedMemberSize, DecodeMember),
 		}, true
 	case typeDeleteTopic:
 		return DeleteTopic{Topic: d.ID()}, true
 	case typeAddPartitions:
 		return AddPartitions{
-			Topic: d.ID(), Expect: d.integer(), Partitions: d.states(),
-			Members: decodeList(d, maxListLength, minMemberSize, DecodeMember),
+			Topic: d.ID(), Expect: d.readInt(), Partitions: d.readPartitionStates(),
+			Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember),
 		}, true
 	case typeSetLevel:
-		return SetLevel{Level: d.level()}, true
+		return SetLevel{Level: d.readMetadataLevel()}, true
 	case typeRemoveBroker:
 		return RemoveBroker{ID: BrokerID(d.Int32()), Epoch: BrokerEpoch(d.Int64())}, true
 	default:
@@ -212,7 +212,7 @@ func EncodeIDs(w *wire.Writer, ids []ID) { encodeList(w, ids, ID.Encode) }
 
 // DecodeIDs reads a list of at most limit IDs from r.
 func DecodeIDs(r *wire.Reader, limit int) []ID {
-	return wire.List(r, limit, minIDSize, func() ID { return DecodeID(r) })
+	return wire.List(r, limit, minEncodedIDSize, func() ID { return DecodeID(r) })
 }
 
 // Encode appends m to a message.
@@ -283,7 +283,7 @@ func (b Broker) Encode(w *wire.Writer) {
 	w.ID(b.Directory)
 	w.ID(b.Incarnation)
 	w.Bool(b.Fenced)
-	w.Uint8(statusFlags(b.Stopping, b.Full))
+	w.Uint8(packBrokerStatusFlags(b.Stopping, b.Full))
 	w.Bool(b.VoterOnly)
 }
 
@@ -298,30 +298,30 @@ func DecodeBroker(r *wire.Reader) Broker {
 		Incarnation: r.ID(),
 		Fenced:      r.Bool(),
 	}
-	b.Stopping, b.Full = readStatusFlags(r)
+	b.Stopping, b.Full = readBrokerStatusFlags(r)
 	b.VoterOnly = r.Bool()
 	return b
 }
 
 const (
-	flagStopping = 1 << iota
-	flagFull
+	brokerFlagStopping = 1 << iota
+	brokerFlagDiskFull
 )
 
-// statusFlags packs a broker's Stopping and Full flags into one byte.
-func statusFlags(stopping, full bool) (v uint8) {
+// packBrokerStatusFlags packs a broker's Stopping and Full flags into one byte.
+func packBrokerStatusFlags(stopping, full bool) (v uint8) {
 	if stopping {
-		v |= flagStopping
+		v |= brokerFlagStopping
 	}
 	if full {
-		v |= flagFull
+		v |= brokerFlagDiskFull
 	}
 	return v
 }
 
-func readStatusFlags(r *wire.Reader) (stopping, full bool) {
-	v := r.Flags(flagStopping | flagFull)
-	return v&flagStopping != 0, v&flagFull != 0
+func readBrokerStatusFlags(r *wire.Reader) (stopping, full bool) {
+	v := r.Flags(brokerFlagStopping | brokerFlagDiskFull)
+	return v&brokerFlagStopping != 0, v&brokerFlagDiskFull != 0
 }
 
 func (t Topic) encode(w *wire.Writer) {
@@ -330,12 +330,12 @@ func (t Topic) encode(w *wire.Writer) {
 	encodeList(w, t.Partitions, (*State).Encode)
 }
 
-func (d *decoder) topic() Topic {
-	return Topic{ID: d.ID(), Config: d.config(), Partitions: d.states()}
+func (d *decoder) readTopic() Topic {
+	return Topic{ID: d.ID(), Config: d.readTopicConfig(), Partitions: d.readPartitionStates()}
 }
 
-func (d *decoder) states() []*State {
-	return decodeList(d, maxListLength, minStateSize, func(r *wire.Reader) *State {
+func (d *decoder) readPartitionStates() []*State {
+	return decodeList(d, maxListLength, minEncodedStateSize, func(r *wire.Reader) *State {
 		s := DecodeState(r)
 		return &s
 	})
@@ -354,35 +354,36 @@ func (c TopicConfig) encode(w *wire.Writer) {
 	w.Uint8(uint8(c.Durability))
 }
 
-func (d *decoder) config() TopicConfig {
+func (d *decoder) readTopicConfig() TopicConfig {
 	return TopicConfig{
 		Name:           d.String(maxTextLength),
-		Partitions:     d.integer(),
-		Replicas:       d.integer(),
-		MinISR:         d.integer(),
+		Partitions:     d.readInt(),
+		Replicas:       d.readInt(),
+		MinISR:         d.readInt(),
 		Retention:      time.Duration(d.Int64()),
 		RetentionBytes: d.Int64(),
 		SegmentBytes:   d.Int64(),
-		MaxBatchBytes:  d.integer(),
+		MaxBatchBytes:  d.readInt(),
 		Compact:        d.Bool(),
 		Durability:     Durability(d.Uint8()),
-		KeyHash:        d.hash,
+		KeyHash:        d.keyHash,
 	}
 }
 
 // A decoder is a wire.Reader that also records errors for invalid values.
 type decoder struct {
 	wire.Reader
-	err  error
-	hash KeyHash // applies to the configurations decoded next
+	err     error
+	keyHash KeyHash // applies to the configurations decoded next
 }
 
 func newDecoder(b []byte) *decoder { return &decoder{Reader: *wire.NewReader(b)} }
 
 func (d *decoder) failed() bool { return d.err != nil || d.Err() != nil }
 
-// malformedf records an error that matches wire.ErrMalformed, unless decoding has already failed.
-func (d *decoder) malformedf(format string, args ...any) {
+// failMalformedf records an error that matches wire.ErrMalformed, unless decoding has already
+// failed.
+func (d *decoder) failMalformedf(format string, args ...any) {
 	if !d.failed() {
 		d.err = fmt.Errorf("%w: %s", wire.ErrMalformed, fmt.Sprintf(format, args...))
 	}
@@ -396,23 +397,23 @@ func (d *decoder) Done() error {
 	return d.Reader.Done()
 }
 
-// Rest skips any optional fields that newer releases have added to a message, and returns the first
-// decoding error.
-func (d *decoder) Rest() error { return d.Fields(nil) }
+// skipOptionalFields skips any optional fields that newer releases have added to a message, and
+// returns the first decoding error.
+func (d *decoder) skipOptionalFields() error { return d.readOptionalFields(nil) }
 
-// Fields is like Rest, but passes each optional field to known.
-func (d *decoder) Fields(known func(field int, content *wire.Reader)) error {
+// readOptionalFields is like skipOptionalFields, but passes each optional field to known.
+func (d *decoder) readOptionalFields(known func(field int, content *wire.Reader)) error {
 	if d.err != nil {
 		return d.err
 	}
 	return d.Reader.Rest(known)
 }
 
-// integer decodes an int64 that must fit in an int, which has only 32 bits on some platforms.
-func (d *decoder) integer() int {
+// readInt decodes an int64 that must fit in an int, which has only 32 bits on some platforms.
+func (d *decoder) readInt() int {
 	v := d.Int64()
 	if int64(int(v)) != v {
-		d.malformedf("%d is too large", v)
+		d.failMalformedf("%d is too large", v)
 	}
 	return int(v)
 }

@@ -6,9 +6,9 @@ import "github.com/samsalog/samsa/transport/wire"
 // releases, the hash is written as a prefix in separate record types, and after all topics in an
 // image. The default, XXHash64, is never written there.
 
-// encodeTypeAndHash starts a record. It writes the type plain if h is XXHash64, and otherwise the
-// type hashed followed by h.
-func encodeTypeAndHash(w *wire.Writer, h KeyHash, plain, hashed uint8) {
+// encodeRecordTypeAndKeyHash starts a record. It writes the type plain if h is XXHash64, and
+// otherwise the type hashed followed by h.
+func encodeRecordTypeAndKeyHash(w *wire.Writer, h KeyHash, plain, hashed uint8) {
 	if h == XXHash64 {
 		w.Uint8(plain)
 		return
@@ -20,20 +20,21 @@ func encodeTypeAndHash(w *wire.Writer, h KeyHash, plain, hashed uint8) {
 // readKeyHash sets the hash for the configurations that follow. It decodes the hash if present is
 // true, and uses XXHash64 otherwise.
 func (d *decoder) readKeyHash(present bool) {
-	if d.hash = XXHash64; !present {
+	if d.keyHash = XXHash64; !present {
 		return
 	}
-	d.hash = KeyHash(d.Uint8())
-	if err := d.hash.Check(); err != nil && !d.failed() {
+	d.keyHash = KeyHash(d.Uint8())
+	if err := d.keyHash.Check(); err != nil && !d.failed() {
 		d.err = err
 	}
-	if d.hash == XXHash64 {
-		d.malformedf("%v is written for a topic", d.hash)
+	if d.keyHash == XXHash64 {
+		d.failMalformedf("%v is written for a topic", d.keyHash)
 	}
 }
 
-// encodeHashes writes the index (int32) and the hash of each topic that does not use XXHash64.
-func encodeHashes(w *wire.Writer, topics []Topic) {
+// encodeTopicKeyHashes writes the index (int32) and the hash of each topic that does not use
+// XXHash64.
+func encodeTopicKeyHashes(w *wire.Writer, topics []Topic) {
 	for i, t := range topics {
 		if t.Config.KeyHash != XXHash64 {
 			w.Int32(int32(i))
@@ -42,9 +43,9 @@ func encodeHashes(w *wire.Writer, topics []Topic) {
 	}
 }
 
-// decodeHashes is the inverse of encodeHashes. It accepts unknown hashes, which an older client may
-// receive from a newer broker; see [KeyHash.Check].
-func decodeHashes(r *wire.Reader, topics []Topic) {
+// decodeTopicKeyHashes is the inverse of encodeTopicKeyHashes. It accepts unknown hashes, which an
+// older client may receive from a newer broker; see [KeyHash.Check].
+func decodeTopicKeyHashes(r *wire.Reader, topics []Topic) {
 	for r.Left() > 0 && r.Err() == nil {
 		i, h := r.Int32(), KeyHash(r.Uint8())
 		if i >= 0 && int(i) < len(topics) {

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-func topicWithHash(h KeyHash) Topic {
-	topic := allRecords()[2].(CreateTopic).Topic
+func topicWithKeyHash(h KeyHash) Topic {
+	topic := sampleRecordsOfEveryType()[2].(CreateTopic).Topic
 	topic.Config.KeyHash = h
 	return topic
 }
@@ -19,7 +19,7 @@ func topicWithHash(h KeyHash) Topic {
 // topic.
 func TestSnapshotPreservesKeyHash(t *testing.T) {
 	snapshot := func(h KeyHash) string {
-		table, err := Restore(Image{Topics: []Topic{topicWithHash(h)}})
+		table, err := Restore(Image{Topics: []Topic{topicWithKeyHash(h)}})
 		require.NoError(t, err)
 		b := table.Snapshot()
 		again, err := DecodeSnapshot(b)
@@ -33,8 +33,8 @@ func TestSnapshotPreservesKeyHash(t *testing.T) {
 	require.Equal(t, front+"05"+"01"+plain[len(front)+2:], snapshot(Murmur2))
 }
 
-func TestMessagesCarryKeyHash(t *testing.T) {
-	im := Image{Cluster: UUID{1}, Topics: []Topic{topicWithHash(XXHash64), topicWithHash(Murmur2)}}
+func TestImageAndCreateTopicRequestPreserveKeyHash(t *testing.T) {
+	im := Image{Cluster: UUID{1}, Topics: []Topic{topicWithKeyHash(XXHash64), topicWithKeyHash(Murmur2)}}
 	var w, create wire.Writer
 	im.Encode(&w)
 	got, err := DecodeImage(w.Bytes())
@@ -42,7 +42,7 @@ func TestMessagesCarryKeyHash(t *testing.T) {
 	require.Equal(t, im, got)
 	require.Equal(t, "02"+"05"+"00000001"+"01", hex.EncodeToString(w.Bytes()[len(w.Bytes())-7:]), "an optional field")
 
-	req := CreateTopicRequest{Config: topicWithHash(Murmur2).Config}
+	req := CreateTopicRequest{Config: topicWithKeyHash(Murmur2).Config}
 	req.Encode(&create)
 	made, err := DecodeCreateTopicRequest(create.Bytes())
 	require.NoError(t, err)
@@ -50,15 +50,15 @@ func TestMessagesCarryKeyHash(t *testing.T) {
 }
 
 func TestUnknownKeyHashIsRejected(t *testing.T) {
-	good := EncodeRecords([]Record{CreateTopic{Topic: topicWithHash(Murmur2)}})
-	require.EqualValues(t, typeCreateTopicWithHash, good[2])
+	good := EncodeRecords([]Record{CreateTopic{Topic: topicWithKeyHash(Murmur2)}})
+	require.EqualValues(t, typeCreateTopicWithKeyHash, good[2])
 	for hash, want := range map[byte]error{0: wire.ErrMalformed, 2: Unsupported} {
 		good[3] = hash
 		_, err := DecodeRecords(good)
 		require.ErrorIs(t, err, want, "hash %d", hash)
 	}
-	decodeHashes(wire.NewReader([]byte{0, 0, 0, 1}), []Topic{{}, {}})
-	decodeHashes(wire.NewReader([]byte{0xff, 0, 0, 1, 1, 0, 0, 0, 9, 1}), []Topic{{}, {}})
+	decodeTopicKeyHashes(wire.NewReader([]byte{0, 0, 0, 1}), []Topic{{}, {}})
+	decodeTopicKeyHashes(wire.NewReader([]byte{0xff, 0, 0, 1, 1, 0, 0, 0, 9, 1}), []Topic{{}, {}})
 	config := TopicConfig{Name: "a", KeyHash: 9}.WithDefaults(1, false)
 	require.ErrorContains(t, config.Validate(), "KeyHash has no value 9")
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// The lifecycle settings of a topic are encoded apart from the rest of its configuration, and only
+// The cleanup settings of a topic are encoded apart from the rest of its configuration, and only
 // if one of them is set, so that all other topics keep the bytes that earlier releases read.
 
-func (c TopicConfig) encodeLifecycle(w *wire.Writer) {
+func (c TopicConfig) encodeCleanupSettings(w *wire.Writer) {
 	w.Int64(int64(c.SegmentAge))
 	w.Int64(int64(c.MinCompactionLag))
 	w.Int64(int64(c.MaxCompactionLag))
@@ -17,7 +17,7 @@ func (c TopicConfig) encodeLifecycle(w *wire.Writer) {
 	w.Bool(c.CompactAndDelete)
 }
 
-func (c *TopicConfig) decodeLifecycle(r *wire.Reader) {
+func (c *TopicConfig) decodeCleanupSettings(r *wire.Reader) {
 	c.SegmentAge = time.Duration(r.Int64())
 	c.MinCompactionLag = time.Duration(r.Int64())
 	c.MaxCompactionLag = time.Duration(r.Int64())
@@ -25,84 +25,87 @@ func (c *TopicConfig) decodeLifecycle(r *wire.Reader) {
 	c.CompactAndDelete = r.Bool()
 }
 
-// encodeLifecycleField writes the lifecycle settings, if any, as an optional field of a request.
-func (c TopicConfig) encodeLifecycleField(w *wire.Writer) {
-	if c.hasLifecycle() {
-		c.encodeLifecycle(w)
+// encodeCleanupSettingsIfSet writes the cleanup settings, if any, as an optional field of a
+// request.
+func (c TopicConfig) encodeCleanupSettingsIfSet(w *wire.Writer) {
+	if c.hasCleanupSettings() {
+		c.encodeCleanupSettings(w)
 	}
 }
 
 // encode writes the record with the oldest type that can hold it.
 func (r CreateTopic) encode(w *wire.Writer) {
-	extended := r.Topic.Config.hasLifecycle()
+	extended := r.Topic.Config.hasCleanupSettings()
 	if extended {
 		w.Uint8(typeCreateTopicExtended)
 	} else {
-		encodeTypeAndHash(w, r.Topic.Config.KeyHash, typeCreateTopic, typeCreateTopicWithHash)
+		encodeRecordTypeAndKeyHash(w, r.Topic.Config.KeyHash, typeCreateTopic, typeCreateTopicWithKeyHash)
 	}
 	r.Topic.encode(w)
 	encodeList(w, r.Members, Member.Encode)
 	if extended {
-		r.Topic.Config.encodeExtension(w)
+		r.Topic.Config.encodeExtensionFields(w)
 	}
 }
 
 // encode writes the record with the oldest type that can hold it.
 func (r ChangeTopic) encode(w *wire.Writer) {
-	extended := r.Expect.hasLifecycle() || r.Config.hasLifecycle()
+	extended := r.Expect.hasCleanupSettings() || r.Config.hasCleanupSettings()
 	if extended {
 		w.Uint8(typeChangeTopicExtended)
 	} else {
-		encodeTypeAndHash(w, r.Config.KeyHash, typeChangeTopic, typeChangeTopicWithHash)
+		encodeRecordTypeAndKeyHash(w, r.Config.KeyHash, typeChangeTopic, typeChangeTopicWithKeyHash)
 	}
 	w.ID(r.Topic)
 	r.Expect.encode(w)
 	r.Config.encode(w)
 	if extended {
-		r.Expect.encodeExtension(w)
-		r.Config.encodeExtension(w)
+		r.Expect.encodeExtensionFields(w)
+		r.Config.encodeExtensionFields(w)
 	}
 }
 
-// encodeExtension writes the suffix of a level-4 record: the key hash and the lifecycle settings.
-func (c TopicConfig) encodeExtension(w *wire.Writer) {
+// encodeExtensionFields writes the suffix of a level-4 record: the key hash and the cleanup
+// settings.
+func (c TopicConfig) encodeExtensionFields(w *wire.Writer) {
 	w.Uint8(uint8(c.KeyHash))
-	c.encodeLifecycle(w)
+	c.encodeCleanupSettings(w)
 }
 
-// extensions reads one suffix for each configuration. At least one must have a lifecycle setting,
-// because the record would otherwise have been written with an older type.
-func (d *decoder) extensions(configs ...*TopicConfig) {
+// readExtensionFields reads one suffix for each configuration. At least one must have a cleanup
+// setting, because the record would otherwise have been written with an older type.
+func (d *decoder) readExtensionFields(configs ...*TopicConfig) {
 	needed := false
 	for _, c := range configs {
 		c.KeyHash = KeyHash(d.Uint8())
 		if err := c.KeyHash.Check(); err != nil && !d.failed() {
 			d.err = err
 		}
-		c.decodeLifecycle(&d.Reader)
-		needed = needed || c.hasLifecycle()
+		c.decodeCleanupSettings(&d.Reader)
+		needed = needed || c.hasCleanupSettings()
 	}
 	if !needed {
-		d.malformedf("extended topic record without a lifecycle setting")
+		d.failMalformedf("extended topic record without a lifecycle setting")
 	}
 }
 
-// encodeLifecycles writes the index and the settings of each topic of an image that has any.
-func encodeLifecycles(w *wire.Writer, topics []Topic) {
+// encodeTopicCleanupSettings writes the index and the settings of each topic of an image that has
+// any.
+func encodeTopicCleanupSettings(w *wire.Writer, topics []Topic) {
 	for i, t := range topics {
-		if t.Config.hasLifecycle() {
+		if t.Config.hasCleanupSettings() {
 			w.Int32(int32(i))
-			t.Config.encodeLifecycle(w)
+			t.Config.encodeCleanupSettings(w)
 		}
 	}
 }
 
-func decodeLifecycles(r *wire.Reader, topics []Topic) {
+func decodeTopicCleanupSettings(r *wire.Reader, topics []Topic) {
 	for r.Left() > 0 && r.Err() == nil {
 		c := new(TopicConfig)
 		if i := int(r.Int32()); i >= 0 && i < len(topics) {
 			c = &topics[i].Config
 		}
-		c.decodeLifecycle(r)
+		c.decodeCleanupSettings(r)
 	}
 }

@@ -10,14 +10,14 @@ import (
 
 // Minimum encoded sizes of list elements.
 const (
-	minReadPartitionSize = minIDSize + 4 + 8 + 4
-	minReadAnswerSize    = 2 + 8 + 8 + 4 + 4
-	minFollowerSize      = 4 + 8
+	minEncodedReadPartitionSize = minEncodedIDSize + 4 + 8 + 4
+	minEncodedReadResultSize    = 2 + 8 + 8 + 4 + 4
+	minEncodedFollowerSize      = 4 + 8
 )
 
 // Encode appends m to a message.
 func (m *ProduceRequest) Encode(w *wire.Writer) {
-	w.Grow(minIDSize + 4 + 1 + 4)
+	w.Grow(minEncodedIDSize + 4 + 1 + 4)
 	m.ID.Encode(w)
 	w.Int32(int32(m.Epoch))
 	w.Uint8(uint8(m.Acks))
@@ -28,11 +28,11 @@ func (m *ProduceRequest) Encode(w *wire.Writer) {
 // errors match [wire.ErrMalformed].
 func DecodeProduceRequest(b []byte) (ProduceRequest, error) {
 	d := newDecoder(b)
-	m := ProduceRequest{ID: DecodeID(&d.Reader), Epoch: d.epoch(), Acks: Acks(d.Uint8()), TimeoutMs: d.Int32()}
+	m := ProduceRequest{ID: DecodeID(&d.Reader), Epoch: d.readLeaderEpoch(), Acks: Acks(d.Uint8()), TimeoutMs: d.Int32()}
 	if m.Acks < AcksAll || m.Acks > AcksNone {
-		d.malformedf("%v", m.Acks)
+		d.failMalformedf("%v", m.Acks)
 	}
-	return m, d.Rest()
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -47,8 +47,8 @@ func (m *ProduceResponse) Encode(w *wire.Writer) {
 // DecodeProduceResponse is the inverse of Encode.
 func DecodeProduceResponse(b []byte) (ProduceResponse, error) {
 	d := newDecoder(b)
-	m := ProduceResponse{Code: d.code(), First: d.offset(), Epoch: d.epoch(), Leader: d.brokerID()}
-	return m, d.Rest()
+	m := ProduceResponse{Code: d.readErrorCode(), First: d.readOffset(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -63,8 +63,8 @@ func (m *ReadRequest) Encode(w *wire.Writer) {
 func DecodeReadRequest(b []byte) (ReadRequest, error) {
 	d := newDecoder(b)
 	m := ReadRequest{MaxWaitMs: d.Int32(), MinBytes: d.Int32(), MaxBytes: d.Int32()}
-	m.Partitions = decodeList(d, maxListLength, minReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartition() })
-	return m, d.Rest()
+	m.Partitions = decodeList(d, maxListLength, minEncodedReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartitionRequest() })
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -74,8 +74,8 @@ func (m *ReadResponse) Encode(w *wire.Writer) { encodeList(w, m.Partitions, Read
 func DecodeReadResponse(b []byte) (ReadResponse, error) {
 	d := newDecoder(b)
 	var m ReadResponse
-	m.Partitions = decodeList(d, maxListLength, minReadAnswerSize, func(*wire.Reader) ReadAnswer { return d.readAnswer() })
-	return m, d.Rest()
+	m.Partitions = decodeList(d, maxListLength, minEncodedReadResultSize, func(*wire.Reader) ReadAnswer { return d.readPartitionResult() })
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -92,7 +92,7 @@ func (m *InfoRequest) Encode(w *wire.Writer) {
 func DecodeInfoRequest(b []byte) (InfoRequest, error) {
 	d := newDecoder(b)
 	m := InfoRequest{ID: DecodeID(&d.Reader)}
-	err := d.Fields(func(field int, r *wire.Reader) { m.Size = m.Size || field == 1 && r.Bool() })
+	err := d.readOptionalFields(func(field int, r *wire.Reader) { m.Size = m.Size || field == 1 && r.Bool() })
 	return m, err
 }
 
@@ -121,14 +121,14 @@ func (m *InfoResponse) Encode(w *wire.Writer) {
 func DecodeInfoResponse(b []byte) (InfoResponse, error) {
 	d := newDecoder(b)
 	m := InfoResponse{
-		Code: d.code(), Epoch: d.epoch(), Leader: d.brokerID(),
-		Start: d.offset(), HighWatermark: d.offset(), End: d.offset(),
+		Code: d.readErrorCode(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID(),
+		Start: d.readOffset(), HighWatermark: d.readOffset(), End: d.readOffset(),
 	}
-	m.Followers = decodeList(d, maxReplicaListLength, minFollowerSize, func(*wire.Reader) FollowerAnswer {
-		return FollowerAnswer{ID: d.brokerID(), Held: d.offset()}
+	m.Followers = decodeList(d, maxReplicaListLength, minEncodedFollowerSize, func(*wire.Reader) FollowerAnswer {
+		return FollowerAnswer{ID: d.readBrokerID(), Held: d.readOffset()}
 	})
 	m.Damage = d.String(maxTextLength)
-	err := d.Fields(func(field int, r *wire.Reader) {
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		if field == 1 {
 			m.Size = r.Int64()
 		}
@@ -146,7 +146,7 @@ func (m *FindTimeRequest) Encode(w *wire.Writer) {
 func DecodeFindTimeRequest(b []byte) (FindTimeRequest, error) {
 	d := newDecoder(b)
 	m := FindTimeRequest{ID: DecodeID(&d.Reader), Time: d.Int64()}
-	return m, d.Rest()
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -161,8 +161,8 @@ func (m *FindTimeResponse) Encode(w *wire.Writer) {
 // DecodeFindTimeResponse is the inverse of Encode.
 func DecodeFindTimeResponse(b []byte) (FindTimeResponse, error) {
 	d := newDecoder(b)
-	m := FindTimeResponse{Code: d.code(), Epoch: d.epoch(), Leader: d.brokerID(), Found: d.Bool(), Offset: d.offset()}
-	return m, d.Rest()
+	m := FindTimeResponse{Code: d.readErrorCode(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID(), Found: d.Bool(), Offset: d.readOffset()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -174,8 +174,8 @@ func (m *DeleteBeforeRequest) Encode(w *wire.Writer) {
 // DecodeDeleteBeforeRequest is the inverse of Encode.
 func DecodeDeleteBeforeRequest(b []byte) (DeleteBeforeRequest, error) {
 	d := newDecoder(b)
-	m := DeleteBeforeRequest{ID: DecodeID(&d.Reader), Before: d.offset()}
-	return m, d.Rest()
+	m := DeleteBeforeRequest{ID: DecodeID(&d.Reader), Before: d.readOffset()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -189,8 +189,8 @@ func (m *DeleteBeforeResponse) Encode(w *wire.Writer) {
 // DecodeDeleteBeforeResponse is the inverse of Encode.
 func DecodeDeleteBeforeResponse(b []byte) (DeleteBeforeResponse, error) {
 	d := newDecoder(b)
-	m := DeleteBeforeResponse{Code: d.code(), Epoch: d.epoch(), Leader: d.brokerID(), Start: d.offset()}
-	return m, d.Rest()
+	m := DeleteBeforeResponse{Code: d.readErrorCode(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID(), Start: d.readOffset()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
@@ -204,8 +204,8 @@ func (m *MetadataRequest) Encode(w *wire.Writer) {
 // DecodeMetadataRequest is the inverse of Encode.
 func DecodeMetadataRequest(b []byte) (MetadataRequest, error) {
 	d := newDecoder(b)
-	m := MetadataRequest{After: d.offset(), Controller: BrokerID(d.Int32()), MaxWaitMs: d.Int32(), Cluster: d.ID()}
-	return m, d.Rest()
+	m := MetadataRequest{After: d.readOffset(), Controller: BrokerID(d.Int32()), MaxWaitMs: d.Int32(), Cluster: d.ID()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message. Every partition must have a state.
@@ -221,31 +221,31 @@ func (m *Image) Encode(w *wire.Writer) {
 			w.Int32(m.Level)
 		}
 	})
-	w.Field(2, func(w *wire.Writer) { encodeHashes(w, m.Topics) })
-	w.Field(3, func(w *wire.Writer) { encodeLifecycles(w, m.Topics) })
+	w.Field(2, func(w *wire.Writer) { encodeTopicKeyHashes(w, m.Topics) })
+	w.Field(3, func(w *wire.Writer) { encodeTopicCleanupSettings(w, m.Topics) })
 }
 
 // DecodeImage is the inverse of Encode.
 func DecodeImage(b []byte) (Image, error) {
 	d := newDecoder(b)
-	m := Image{Cluster: d.ID(), Offset: d.offset(), Controller: d.brokerID(), Voters: decodeBrokerIDs(&d.Reader)}
-	m.Brokers = decodeList(d, maxListLength, minBrokerSize, DecodeBroker)
-	m.Topics = decodeList(d, maxListLength, minTopicSize, func(*wire.Reader) Topic { return d.topic() })
-	err := d.Fields(func(field int, r *wire.Reader) {
+	m := Image{Cluster: d.ID(), Offset: d.readOffset(), Controller: d.readBrokerID(), Voters: decodeBrokerIDs(&d.Reader)}
+	m.Brokers = decodeList(d, maxListLength, minEncodedBrokerSize, DecodeBroker)
+	m.Topics = decodeList(d, maxListLength, minEncodedTopicSize, func(*wire.Reader) Topic { return d.readTopic() })
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
 			m.Level = r.Int32()
 		case 2:
-			decodeHashes(r, m.Topics)
+			decodeTopicKeyHashes(r, m.Topics)
 		case 3:
-			decodeLifecycles(r, m.Topics)
+			decodeTopicCleanupSettings(r, m.Topics)
 		}
 	})
 	return m, err
 }
 
 // Encode appends m to a message. A controller of an earlier release would skip the KeyHash and the
-// lifecycle settings, so requests that have them use separate kinds.
+// cleanup settings, so requests that have them use separate kinds.
 func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, func(w *wire.Writer) {
@@ -253,19 +253,19 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 			w.Uint8(uint8(m.Config.KeyHash))
 		}
 	})
-	w.Field(2, m.Config.encodeLifecycleField)
+	w.Field(2, m.Config.encodeCleanupSettingsIfSet)
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
 func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 	d := newDecoder(b)
-	m := CreateTopicRequest{Config: d.config()}
-	err := d.Fields(func(field int, r *wire.Reader) {
+	m := CreateTopicRequest{Config: d.readTopicConfig()}
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {
 		case 1:
 			m.Config.KeyHash = KeyHash(r.Uint8())
 		case 2:
-			m.Config.decodeLifecycle(r)
+			m.Config.decodeCleanupSettings(r)
 		}
 	})
 	return m, err
@@ -284,12 +284,12 @@ func (m *CreateTopicResponse) Encode(w *wire.Writer) {
 func DecodeCreateTopicResponse(b []byte) (CreateTopicResponse, error) {
 	d := newDecoder(b)
 	m := CreateTopicResponse{
-		Code: d.code(), Text: d.String(maxTextLength), Topic: d.ID(), Offset: d.offset(), Controller: d.brokerID(),
+		Code: d.readErrorCode(), Text: d.String(maxTextLength), Topic: d.ID(), Offset: d.readOffset(), Controller: d.readBrokerID(),
 	}
-	return m, d.Rest()
+	return m, d.skipOptionalFields()
 }
 
-func (d *decoder) code() Code         { return Code(d.Int16()) }
-func (d *decoder) epoch() Epoch       { return Epoch(d.Int32()) }
-func (d *decoder) offset() log.Offset { return log.Offset(d.Int64()) }
-func (d *decoder) brokerID() BrokerID { return BrokerID(d.Int32()) }
+func (d *decoder) readErrorCode() Code    { return Code(d.Int16()) }
+func (d *decoder) readLeaderEpoch() Epoch { return Epoch(d.Int32()) }
+func (d *decoder) readOffset() log.Offset { return log.Offset(d.Int64()) }
+func (d *decoder) readBrokerID() BrokerID { return BrokerID(d.Int32()) }

@@ -10,7 +10,7 @@ import (
 
 // The replica size is carried in optional fields. Without it, the messages are encoded as in
 // earlier releases.
-func TestInfoMessagesCarryOptionalSize(t *testing.T) {
+func TestPartitionInfoMessagesCarryOptionalReplicaSize(t *testing.T) {
 	id := ID{Topic: UUID{1}, Partition: 5}
 	for _, want := range []InfoRequest{{ID: id}, {ID: id, Size: true}} {
 		var w wire.Writer
@@ -18,7 +18,7 @@ func TestInfoMessagesCarryOptionalSize(t *testing.T) {
 		got, err := DecodeInfoRequest(w.Bytes())
 		require.NoError(t, err)
 		require.Equal(t, want, got)
-		require.Equal(t, want.Size, len(w.Bytes()) > minIDSize)
+		require.Equal(t, want.Size, len(w.Bytes()) > minEncodedIDSize)
 	}
 	want := InfoResponse{Epoch: 1, Followers: []FollowerAnswer{{6, -1}}, Damage: "a bit", Size: 1 << 40}
 	var w wire.Writer
@@ -28,9 +28,9 @@ func TestInfoMessagesCarryOptionalSize(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-func TestMessagesOfOtherReleasesDecode(t *testing.T) {
+func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
 	var messages []wiretest.Message
-	for _, c := range allMessages() {
+	for _, c := range allMessageCodecs() {
 		var w wire.Writer
 		c.encode(c.sample, &w)
 		messages = append(messages, wiretest.Message{Name: c.name, Bytes: w.Bytes(), Decode: c.decode})

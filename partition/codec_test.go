@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-func allRecords() []Record {
+func sampleRecordsOfEveryType() []Record {
 	state := State{
 		Replicas: ids(3, 1, 2, 4), ISR: ids(1), ELR: ids(2, 3), LastKnownELR: ids(4),
 		Leader: 1, Epoch: 7, PartitionEpoch: 9, LossyEpoch: 5,
@@ -65,17 +65,17 @@ func TestRecordEncodingMatchesDocumentedFormat(t *testing.T) {
 		"07" + topic + "0000000000000003" + "01" + "03000000050000000600000007" + "020000000600000007" +
 		"020000000500000006" + "0100000007" + "00" + "00" + "00000007" + "00000000" + "00000000" + "01" + "00000000" +
 		"01" + "00000007" + "0000000000000008"
-	require.Equal(t, golden, hex.EncodeToString(EncodeRecords(allRecords())))
+	require.Equal(t, golden, hex.EncodeToString(EncodeRecords(sampleRecordsOfEveryType())))
 
 	b, err := hex.DecodeString(golden)
 	require.NoError(t, err)
 	recs, err := DecodeRecords(b)
 	require.NoError(t, err)
-	require.Equal(t, allRecords(), recs)
+	require.Equal(t, sampleRecordsOfEveryType(), recs)
 }
 
 func TestDecodeRecordsRejectsInvalidInput(t *testing.T) {
-	good := EncodeRecords(allRecords())
+	good := EncodeRecords(sampleRecordsOfEveryType())
 	for n := range good {
 		_, err := DecodeRecords(good[:n])
 		require.ErrorIs(t, err, wire.ErrMalformed, "%d bytes of %d", n, len(good))
@@ -114,9 +114,9 @@ func codecOf[T any, P interface {
 	}
 }
 
-func allMessages() []messageCodec {
+func allMessageCodecs() []messageCodec {
 	id := ID{ridesTopicID, 5}
-	create := allRecords()[2].(CreateTopic).Topic
+	create := sampleRecordsOfEveryType()[2].(CreateTopic).Topic
 	return []messageCodec{
 		codecOf(ProduceRequest{ID: id, Epoch: -1, Acks: AcksNone, TimeoutMs: 3}, DecodeProduceRequest),
 		codecOf(ProduceResponse{Code: NotLeader, First: 1, Epoch: 2, Leader: 3}, DecodeProduceResponse),
@@ -159,7 +159,7 @@ func allMessages() []messageCodec {
 
 // A leader skips validating a batch that was built in its own process, so a remote sender must not
 // be able to set Built.
-func TestProduceRequestDoesNotEncodeBuilt(t *testing.T) {
+func TestRemoteProduceRequestCannotSkipBatchValidation(t *testing.T) {
 	var w, plain wire.Writer
 	(&ProduceRequest{Built: 100}).Encode(&w)
 	(&ProduceRequest{}).Encode(&plain)
@@ -169,8 +169,8 @@ func TestProduceRequestDoesNotEncodeBuilt(t *testing.T) {
 	require.Zero(t, got.Built)
 }
 
-func TestMessagesRoundTrip(t *testing.T) {
-	for _, c := range allMessages() {
+func TestMessagesSurviveEncodeAndDecode(t *testing.T) {
+	for _, c := range allMessageCodecs() {
 		t.Run(c.name, func(t *testing.T) {
 			var w wire.Writer
 			c.encode(c.sample, &w)
@@ -207,7 +207,7 @@ func TestEncodeTruncatesLongErrorText(t *testing.T) {
 
 func FuzzDecodeRecords(f *testing.F) {
 	f.Add(EncodeRecords(nil))
-	f.Add(EncodeRecords(allRecords()))
+	f.Add(EncodeRecords(sampleRecordsOfEveryType()))
 	f.Add([]byte{1, 1, typeRegisterBroker, 255, 255, 255, 255, 15})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		recs, err := DecodeRecords(b)
@@ -218,7 +218,7 @@ func FuzzDecodeRecords(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, recs, again)
 		// Any records that decode must be safe to apply.
-		table := newCluster(t)
+		table := newThreeBrokerTable(t)
 		table.Apply(6, recs)
 		_, err = Restore(table.Image(UUID{}, 0, nil))
 		require.NoError(t, err)
@@ -226,13 +226,13 @@ func FuzzDecodeRecords(f *testing.F) {
 }
 
 func FuzzDecodeMessages(f *testing.F) {
-	for i, c := range allMessages() {
+	for i, c := range allMessageCodecs() {
 		var w wire.Writer
 		c.encode(c.sample, &w)
 		f.Add(uint8(i), w.Bytes())
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, b []byte) {
-		all := allMessages()
+		all := allMessageCodecs()
 		c := all[int(kind)%len(all)]
 		m, err := c.decode(b)
 		if err != nil {
@@ -271,7 +271,7 @@ func TestBrokerStatusFlagsEncodeInOneByte(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestInfoResponseHeldIsMinusOneForUnknownFollower(t *testing.T) {
+func TestReplicatedOffsetOfUnknownFollowerIsMinusOne(t *testing.T) {
 	info := InfoResponse{Followers: []FollowerAnswer{{ID: 2, Held: 7}, {ID: 3, Held: -1}}}
 	for id, want := range map[BrokerID]int64{2: 7, 3: -1, 4: -1} {
 		require.EqualValues(t, want, info.Held(id))

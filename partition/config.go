@@ -8,16 +8,16 @@ import (
 
 // Fixed defaults and limits of [TopicConfig].
 const (
-	defaultRetention     = 7 * 24 * time.Hour
-	defaultMemoryBytes   = 256 << 20 // RetentionBytes on an in-memory broker
-	defaultSegmentBytes  = 64 << 20
-	defaultMaxBatchBytes = 1 << 20
+	defaultRetention              = 7 * 24 * time.Hour
+	defaultInMemoryRetentionBytes = 256 << 20 // RetentionBytes on an in-memory broker
+	defaultSegmentBytes           = 64 << 20
+	defaultMaxBatchBytes          = 1 << 20
 
-	maxNameLength   = 249 // the name plus a partition number must fit in a file name
-	maxPartitions   = 10_000
-	minSegmentBytes = 1 << 10
-	maxSegmentBytes = 1 << 30 // index entries store file positions in 31 bits
-	minBatchBytes   = 256
+	maxTopicNameLength = 249 // the name plus a partition number must fit in a file name
+	maxPartitions      = 10_000
+	minSegmentBytes    = 1 << 10
+	maxSegmentBytes    = 1 << 30 // index entries store file positions in 31 bits
+	minBatchBytes      = 256
 )
 
 // LargestBatch is the largest MaxBatchBytes that a topic may have.
@@ -182,7 +182,7 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	if c.RetentionBytes == 0 {
 		c.RetentionBytes = -1
 		if inMemory {
-			c.RetentionBytes = defaultMemoryBytes
+			c.RetentionBytes = defaultInMemoryRetentionBytes
 		}
 	}
 	if c.SegmentBytes == 0 {
@@ -199,7 +199,7 @@ func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 // default on in-memory brokers. Such a topic retains less when a broker's memory is full. Only the
 // value is stored, so a topic that explicitly set 256 MiB also counts.
 func (c TopicConfig) HasDefaultSize() bool {
-	return c.RetentionBytes == defaultMemoryBytes && !c.Compact
+	return c.RetentionBytes == defaultInMemoryRetentionBytes && !c.Compact
 }
 
 // Validate checks a configuration whose defaults have been applied. It reports all problems in one
@@ -212,8 +212,8 @@ func (c TopicConfig) Validate() error {
 			bad("%s is %d; it may be %d to %d", field, v, low, high)
 		}
 	}
-	if !validName(c.Name) {
-		bad("%s", invalidNameText(c.Name))
+	if !isValidTopicName(c.Name) {
+		bad("%s", invalidTopicNameMessage(c.Name))
 	}
 	within("Partitions", int64(c.Partitions), 1, maxPartitions)
 	within("Replicas", int64(c.Replicas), 1, MaxReplicas)
@@ -237,9 +237,9 @@ func (c TopicConfig) Validate() error {
 	if c.KeyHash.Check() != nil {
 		bad("KeyHash has no value %d", uint8(c.KeyHash))
 	}
-	errs = append(errs, c.validateLifecycle()...)
+	errs = append(errs, c.validateCleanupSettings()...)
 	if len(errs) > 0 {
-		return &Error{Code: InvalidTopic, Text: joinOneLine(errs)}
+		return &Error{Code: InvalidTopic, Text: joinWithSemicolons(errs)}
 	}
 	return nil
 }
@@ -264,8 +264,8 @@ func (d Durability) String() string {
 	}
 }
 
-func validName(name string) bool {
-	if name == "" || len(name) > maxNameLength || name == "." || name == ".." {
+func isValidTopicName(name string) bool {
+	if name == "" || len(name) > maxTopicNameLength || name == "." || name == ".." {
 		return false
 	}
 	for _, r := range name {
@@ -281,21 +281,21 @@ func validName(name string) bool {
 // CheckName returns nil if name is a valid topic name, and otherwise an error that matches
 // [InvalidTopic].
 func CheckName(name string) error {
-	if validName(name) {
+	if isValidTopicName(name) {
 		return nil
 	}
-	return &Error{Code: InvalidTopic, Text: invalidNameText(name)}
+	return &Error{Code: InvalidTopic, Text: invalidTopicNameMessage(name)}
 }
 
-func invalidNameText(name string) string {
-	return fmt.Sprintf("Name %.300q is not 1 to %d of a-z A-Z 0-9 . _ -, or is . or ..", name, maxNameLength)
+func invalidTopicNameMessage(name string) string {
+	return fmt.Sprintf("Name %.300q is not 1 to %d of a-z A-Z 0-9 . _ -, or is . or ..", name, maxTopicNameLength)
 }
 
-// foldName returns the case-insensitive form of a topic name.
-func foldName(name string) string { return strings.ToLower(name) }
+// foldTopicNameCase returns the case-insensitive form of a topic name.
+func foldTopicNameCase(name string) string { return strings.ToLower(name) }
 
-// joinOneLine joins the items with semicolons, so that they fit on one log line.
-func joinOneLine[T any](all []T) string {
+// joinWithSemicolons joins the items with semicolons, so that they fit on one log line.
+func joinWithSemicolons[T any](all []T) string {
 	text := make([]string, len(all))
 	for i, v := range all {
 		text[i] = fmt.Sprint(v)

@@ -42,27 +42,27 @@ func (c TopicConfig) differences(want TopicConfig) []configDiff {
 	if want.MaxBatchBytes < c.MaxBatchBytes {
 		maxBatch = remedyCannotLower // batches in flight would be rejected
 	}
-	add(fieldMatches(c.Name, want.Name), "Name", c.Name, want.Name, remedyImmutable)
-	add(fieldMatches(c.Partitions, want.Partitions), "Partitions", c.Partitions, want.Partitions, partitions)
-	add(fieldMatches(c.Replicas, want.Replicas), "Replicas", c.Replicas, want.Replicas, remedyReassign)
-	add(fieldMatches(c.MinISR, want.MinISR), "MinISR", c.MinISR, want.MinISR, remedyAlterTopic)
-	add(fieldMatches(c.Retention, want.Retention), "Retention", c.Retention, want.Retention, remedyAlterTopic)
-	add(fieldMatches(c.RetentionBytes, want.RetentionBytes), "RetentionBytes", c.RetentionBytes, want.RetentionBytes, remedyAlterTopic)
-	add(fieldMatches(c.SegmentBytes, want.SegmentBytes), "SegmentBytes", c.SegmentBytes, want.SegmentBytes, remedyImmutable)
-	add(fieldMatches(c.MaxBatchBytes, want.MaxBatchBytes), "MaxBatchBytes", c.MaxBatchBytes, want.MaxBatchBytes, maxBatch)
-	add(fieldMatches(c.Compact, want.Compact), "Compact", c.Compact, want.Compact, remedyAlterTopic)
-	add(fieldMatches(c.Durability, want.Durability), "Durability", c.Durability, want.Durability, remedyImmutable)
-	add(fieldMatches(c.KeyHash, want.KeyHash), "KeyHash", c.KeyHash, want.KeyHash, remedyImmutable)
-	c = c.withLifecycleDefaults()
-	add(fieldMatches(c.SegmentAge, want.SegmentAge), "SegmentAge", c.SegmentAge, want.SegmentAge, remedyAlterTopic)
-	add(fieldMatches(c.MinCompactionLag, want.MinCompactionLag), "MinCompactionLag", c.MinCompactionLag, want.MinCompactionLag, remedyAlterTopic)
-	add(fieldMatches(c.MaxCompactionLag, want.MaxCompactionLag), "MaxCompactionLag", c.MaxCompactionLag, want.MaxCompactionLag, remedyAlterTopic)
-	add(fieldMatches(c.TombstoneRetention, want.TombstoneRetention), "TombstoneRetention", c.TombstoneRetention, want.TombstoneRetention, remedyAlterTopic)
-	add(fieldMatches(c.CompactAndDelete, want.CompactAndDelete), "CompactAndDelete", c.CompactAndDelete, want.CompactAndDelete, remedyAlterTopic)
+	add(isUnsetOrEqual(c.Name, want.Name), "Name", c.Name, want.Name, remedyImmutable)
+	add(isUnsetOrEqual(c.Partitions, want.Partitions), "Partitions", c.Partitions, want.Partitions, partitions)
+	add(isUnsetOrEqual(c.Replicas, want.Replicas), "Replicas", c.Replicas, want.Replicas, remedyReassign)
+	add(isUnsetOrEqual(c.MinISR, want.MinISR), "MinISR", c.MinISR, want.MinISR, remedyAlterTopic)
+	add(isUnsetOrEqual(c.Retention, want.Retention), "Retention", c.Retention, want.Retention, remedyAlterTopic)
+	add(isUnsetOrEqual(c.RetentionBytes, want.RetentionBytes), "RetentionBytes", c.RetentionBytes, want.RetentionBytes, remedyAlterTopic)
+	add(isUnsetOrEqual(c.SegmentBytes, want.SegmentBytes), "SegmentBytes", c.SegmentBytes, want.SegmentBytes, remedyImmutable)
+	add(isUnsetOrEqual(c.MaxBatchBytes, want.MaxBatchBytes), "MaxBatchBytes", c.MaxBatchBytes, want.MaxBatchBytes, maxBatch)
+	add(isUnsetOrEqual(c.Compact, want.Compact), "Compact", c.Compact, want.Compact, remedyAlterTopic)
+	add(isUnsetOrEqual(c.Durability, want.Durability), "Durability", c.Durability, want.Durability, remedyImmutable)
+	add(isUnsetOrEqual(c.KeyHash, want.KeyHash), "KeyHash", c.KeyHash, want.KeyHash, remedyImmutable)
+	c = c.withCleanupDefaults()
+	add(isUnsetOrEqual(c.SegmentAge, want.SegmentAge), "SegmentAge", c.SegmentAge, want.SegmentAge, remedyAlterTopic)
+	add(isUnsetOrEqual(c.MinCompactionLag, want.MinCompactionLag), "MinCompactionLag", c.MinCompactionLag, want.MinCompactionLag, remedyAlterTopic)
+	add(isUnsetOrEqual(c.MaxCompactionLag, want.MaxCompactionLag), "MaxCompactionLag", c.MaxCompactionLag, want.MaxCompactionLag, remedyAlterTopic)
+	add(isUnsetOrEqual(c.TombstoneRetention, want.TombstoneRetention), "TombstoneRetention", c.TombstoneRetention, want.TombstoneRetention, remedyAlterTopic)
+	add(isUnsetOrEqual(c.CompactAndDelete, want.CompactAndDelete), "CompactAndDelete", c.CompactAndDelete, want.CompactAndDelete, remedyAlterTopic)
 	return all
 }
 
-func fieldMatches[T comparable](have, want T) bool {
+func isUnsetOrEqual[T comparable](have, want T) bool {
 	var zero T
 	return want == zero || want == have
 }
@@ -74,7 +74,7 @@ func (c TopicConfig) Matches(want TopicConfig) bool { return len(c.differences(w
 // Mismatch returns nil if c matches want. Otherwise it returns an error that matches [TopicExists]
 // and lists each differing field with both values and the way to change it.
 func (c TopicConfig) Mismatch(want TopicConfig) error {
-	return diffError(TopicExists, c.differences(want))
+	return configDiffError(TopicExists, c.differences(want))
 }
 
 // With returns c, the configuration of an existing topic, with the non-zero fields of change
@@ -87,7 +87,7 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 			others = append(others, d)
 		}
 	}
-	if err := diffError(InvalidTopic, others); err != nil {
+	if err := configDiffError(InvalidTopic, others); err != nil {
 		return c, err
 	}
 	c.MinISR = cmp.Or(change.MinISR, c.MinISR)
@@ -103,11 +103,11 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 	return c, nil
 }
 
-// diffError returns an error with the given code that lists all differences, or nil if there are
-// none.
-func diffError(code Code, all []configDiff) error {
+// configDiffError returns an error with the given code that lists all differences, or nil if there
+// are none.
+func configDiffError(code Code, all []configDiff) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return &Error{Code: code, Text: joinOneLine(all)}
+	return &Error{Code: code, Text: joinWithSemicolons(all)}
 }

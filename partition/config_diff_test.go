@@ -11,7 +11,7 @@ import (
 
 // If an existing topic differs from the requested one in a field, the error names the field, both
 // values, and the call that changes the field.
-func TestMismatchNamesFieldAndRemedy(t *testing.T) {
+func TestTopicConfigMismatchErrorNamesFieldAndHowToChangeIt(t *testing.T) {
 	have := TopicConfig{Name: "rides", Partitions: 6}.WithDefaults(3, false)
 	for _, tt := range []struct {
 		want TopicConfig
@@ -39,7 +39,7 @@ func TestMismatchNamesFieldAndRemedy(t *testing.T) {
 }
 
 // Mismatch must compare every field of TopicConfig, including fields that are added later.
-func TestMismatchComparesEveryField(t *testing.T) {
+func TestTopicConfigComparisonCoversEveryField(t *testing.T) {
 	var want TopicConfig
 	v := reflect.ValueOf(&want).Elem()
 	for _, field := range v.Fields() {

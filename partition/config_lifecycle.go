@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Defaults for the zero values of the [TopicConfig] lifecycle settings. Unlike the other defaults,
-// they are not stored with the topic, so a topic without lifecycle settings does not require
+// Defaults for the zero values of the [TopicConfig] cleanup settings. Unlike the other defaults,
+// they are not stored with the topic, so a topic without cleanup settings does not require
 // [LevelOfLifecycle].
 const (
 	DefaultMaxCompactionLag   = 24 * time.Hour
@@ -18,7 +18,7 @@ const (
 // Level returns the lowest metadata level at which a topic can have this configuration.
 func (c TopicConfig) Level() int32 {
 	switch {
-	case c.hasLifecycle():
+	case c.hasCleanupSettings():
 		return LevelOfLifecycle
 	case c.KeyHash != XXHash64:
 		return LevelOfKeyHash
@@ -26,14 +26,14 @@ func (c TopicConfig) Level() int32 {
 	return 1
 }
 
-// hasLifecycle reports whether any lifecycle setting is set. These are the settings that were added
-// in [LevelOfLifecycle].
-func (c TopicConfig) hasLifecycle() bool {
+// hasCleanupSettings reports whether any cleanup setting is set. These settings control segment
+// rolling and compaction, and were added in [LevelOfLifecycle].
+func (c TopicConfig) hasCleanupSettings() bool {
 	return c.SegmentAge != 0 || c.MinCompactionLag != 0 || c.MaxCompactionLag != 0 || c.TombstoneRetention != 0 || c.CompactAndDelete
 }
 
-// withLifecycleDefaults replaces zero lifecycle settings by their explicit equivalents.
-func (c TopicConfig) withLifecycleDefaults() TopicConfig {
+// withCleanupDefaults replaces zero cleanup settings by their explicit equivalents.
+func (c TopicConfig) withCleanupDefaults() TopicConfig {
 	c.SegmentAge = cmp.Or(c.SegmentAge, -1)
 	minLag := min(max(c.MinCompactionLag, 0), math.MaxInt64-DefaultMaxCompactionLag)
 	c.MinCompactionLag = cmp.Or(c.MinCompactionLag, -1)
@@ -42,7 +42,7 @@ func (c TopicConfig) withLifecycleDefaults() TopicConfig {
 	return c
 }
 
-func (c TopicConfig) validateLifecycle() []error {
+func (c TopicConfig) validateCleanupSettings() []error {
 	var errs []error
 	check := func(field string, d time.Duration, minusOne string) {
 		if d != 0 && d != -1 && d < time.Millisecond {

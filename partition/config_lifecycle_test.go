@@ -10,14 +10,14 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-func lifecycleTopic() Topic {
-	topic := topicWithHash(Murmur2)
+func topicWithCleanupSettings() Topic {
+	topic := topicWithKeyHash(Murmur2)
 	c := &topic.Config
 	c.SegmentAge, c.MinCompactionLag, c.MaxCompactionLag, c.TombstoneRetention, c.CompactAndDelete = 2, 3, 4, 5, true
 	return topic
 }
 
-func TestLifecycleSettingsAreStoredAfterTheOlderFields(t *testing.T) {
+func TestTopicCleanupSettingsAreEncodedAfterOlderFields(t *testing.T) {
 	const (
 		set   = "01" + "0000000000000002" + "0000000000000003" + "0000000000000004" + "0000000000000005" + "01"
 		unset = "01" + "0000000000000000" + "0000000000000000" + "0000000000000000" + "0000000000000000" + "00"
@@ -29,14 +29,14 @@ func TestLifecycleSettingsAreStoredAfterTheOlderFields(t *testing.T) {
 		require.Equal(t, []Record{rec}, decoded)
 		return hex.EncodeToString(b)
 	}
-	plain, topic := topicWithHash(XXHash64), lifecycleTopic()
+	plain, topic := topicWithKeyHash(XXHash64), topicWithCleanupSettings()
 	require.Equal(t, "01010c"+encode(CreateTopic{Topic: plain})[6:]+set, encode(CreateTopic{Topic: topic}))
 	require.Equal(t, "01010d"+encode(ChangeTopic{Expect: plain.Config, Config: plain.Config})[6:]+unset+set,
-		encode(ChangeTopic{Expect: topicWithHash(Murmur2).Config, Config: topic.Config}))
+		encode(ChangeTopic{Expect: topicWithKeyHash(Murmur2).Config, Config: topic.Config}))
 }
 
-func TestSnapshotKeepsSettingsOfAdjacentTopicsApart(t *testing.T) {
-	topics := []Topic{topicWithHash(Murmur2), topicWithHash(XXHash64), lifecycleTopic(), topicWithHash(XXHash64)}
+func TestSnapshotDoesNotMixUpSettingsOfAdjacentTopics(t *testing.T) {
+	topics := []Topic{topicWithKeyHash(Murmur2), topicWithKeyHash(XXHash64), topicWithCleanupSettings(), topicWithKeyHash(XXHash64)}
 	for i := range topics {
 		topics[i].ID, topics[i].Config.Name = UUID{byte(i + 1)}, string(rune('a'+i))
 	}
@@ -49,18 +49,18 @@ func TestSnapshotKeepsSettingsOfAdjacentTopicsApart(t *testing.T) {
 	require.True(t, decoded.PredatesLifecycle(ID{Topic: UUID{1}}))
 }
 
-func TestMessagesCarryLifecycleSettings(t *testing.T) {
+func TestMessagesPreserveTopicCleanupSettings(t *testing.T) {
 	encode := func(m interface{ Encode(*wire.Writer) }) []byte {
 		var w wire.Writer
 		m.Encode(&w)
 		return w.Bytes()
 	}
-	im := Image{Topics: []Topic{topicWithHash(XXHash64), lifecycleTopic()}}
+	im := Image{Topics: []Topic{topicWithKeyHash(XXHash64), topicWithCleanupSettings()}}
 	gotImage, err := DecodeImage(encode(&im))
 	require.NoError(t, err)
 	require.Equal(t, im, gotImage)
 
-	create := CreateTopicRequest{Config: lifecycleTopic().Config}
+	create := CreateTopicRequest{Config: topicWithCleanupSettings().Config}
 	gotCreate, err := DecodeCreateTopicRequest(encode(&create))
 	require.NoError(t, err)
 	require.Equal(t, create, gotCreate)
@@ -71,7 +71,7 @@ func TestMessagesCarryLifecycleSettings(t *testing.T) {
 	require.Equal(t, alter, gotAlter)
 }
 
-func TestLifecycleSettingsValidateMatchAndChange(t *testing.T) {
+func TestTopicCleanupSettingsAreValidatedComparedAndAltered(t *testing.T) {
 	base := TopicConfig{Name: "t"}.WithDefaults(1, false)
 	require.EqualValues(t, 1, base.Level(), "defaults must not raise the metadata level")
 	require.True(t, base.Matches(TopicConfig{TombstoneRetention: 24 * time.Hour, MinCompactionLag: -1}))
@@ -93,7 +93,7 @@ func TestLifecycleSettingsValidateMatchAndChange(t *testing.T) {
 	}
 }
 
-func TestDefaultMaxCompactionLagIsADayAboveTheMinimum(t *testing.T) {
+func TestMaxCompactionLagDefaultsToMinCompactionLagPlusOneDay(t *testing.T) {
 	have := TopicConfig{Name: "t", Compact: true, MinCompactionLag: time.Hour}
 	require.True(t, have.Matches(TopicConfig{Name: "t", MaxCompactionLag: 25 * time.Hour}))
 	require.False(t, have.Matches(TopicConfig{Name: "t", MaxCompactionLag: 24 * time.Hour}))

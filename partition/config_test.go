@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTopicConfigWithDefaults(t *testing.T) {
+func TestTopicConfigZeroFieldsGetDefaults(t *testing.T) {
 	whole := TopicConfig{
 		Name: "rides", Partitions: 1, Replicas: 1, MinISR: 1, Retention: 7 * 24 * time.Hour, RetentionBytes: -1,
 		SegmentBytes: 64 << 20, MaxBatchBytes: 1 << 20,
@@ -45,7 +45,7 @@ func TestTopicConfigWithDefaults(t *testing.T) {
 	}
 }
 
-func TestTopicConfigValidate(t *testing.T) {
+func TestTopicConfigValidateRejectsInvalidFields(t *testing.T) {
 	good := TopicConfig{Name: "rides"}.WithDefaults(3, false)
 	tests := []struct {
 		name string
@@ -107,7 +107,7 @@ func TestTopicConfigValidateReportsAllProblems(t *testing.T) {
 	require.NotContains(t, err.Error(), "\n")
 }
 
-func TestTopicConfigMatches(t *testing.T) {
+func TestTopicConfigMatchesOnlyIfNonZeroFieldsAreEqual(t *testing.T) {
 	have := TopicConfig{Name: "rides", Compact: true, Durability: Replicated}.WithDefaults(3, true)
 	require.True(t, have.Matches(TopicConfig{}))
 	require.True(t, have.Matches(have))
@@ -130,7 +130,7 @@ func TestTopicConfigMatches(t *testing.T) {
 	require.False(t, have.Matches(TopicConfig{Compact: true}))
 }
 
-func TestDurabilityAndAcksString(t *testing.T) {
+func TestDurabilityAndAcksPrintTheirNames(t *testing.T) {
 	require.Equal(t, "synced replicated unsynced durability 9",
 		strings.Join([]string{Synced.String(), Replicated.String(), Unsynced.String(), Durability(9).String()}, " "))
 	require.Equal(t, "all leader none acks -1",
@@ -138,7 +138,7 @@ func TestDurabilityAndAcksString(t *testing.T) {
 }
 
 // Zero fields of a change are ignored, so a compacted topic stays compacted.
-func TestCompactCanBeEnabledButNotDisabled(t *testing.T) {
+func TestCompactionCanBeEnabledButNotDisabled(t *testing.T) {
 	plain := TopicConfig{Name: "rides"}.WithDefaults(3, false)
 	on, err := plain.With(TopicConfig{Compact: true})
 	require.NoError(t, err)

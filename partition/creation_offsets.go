@@ -7,9 +7,9 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// creationOffsets maps each topic to the offsets of the metadata entries that created its
+// partitionCreationOffsets maps each topic to the offsets of the metadata entries that created its
 // partitions, indexed by partition.
-type creationOffsets map[UUID][]log.Offset
+type partitionCreationOffsets map[UUID][]log.Offset
 
 // CreatedAt returns the offset of the metadata entry that created a partition. The offset orders
 // the creation relative to any other event that carries a metadata offset, without relying on
@@ -19,31 +19,32 @@ func (t *Table) CreatedAt(id ID) (log.Offset, bool) {
 	if _, ok := t.Partition(id); !ok {
 		return 0, false
 	}
-	if at := t.createdAt[id.Topic]; int(id.Partition) < len(at) {
+	if at := t.creationOffsets[id.Topic]; int(id.Partition) < len(at) {
 		return at[id.Partition], true
 	}
 	return 0, true
 }
 
-// recordCreation records that the current entry created the topic's partitions from index first on.
-func (t *Table) recordCreation(topic UUID, first int) {
+// recordPartitionCreationOffsets records that the current entry created the topic's partitions from
+// index first on.
+func (t *Table) recordPartitionCreationOffsets(topic UUID, first int) {
 	at := make([]log.Offset, len(t.topics[topic].Partitions))
-	copy(at, t.createdAt[topic])
+	copy(at, t.creationOffsets[topic])
 	for i := first; i < len(at); i++ {
-		at[i] = t.offset
+		at[i] = t.lastAppliedOffset
 	}
-	if t.createdAt == nil {
-		t.createdAt = make(creationOffsets)
+	if t.creationOffsets == nil {
+		t.creationOffsets = make(partitionCreationOffsets)
 	}
-	t.createdAt[topic] = at
+	t.creationOffsets[topic] = at
 }
 
-// encodeCreationOffsets appends a snapshotCreationOffsets record for each topic that has creation
-// offsets.
+// encodeCreationOffsets appends a snapshotTypeCreationOffsets record for each topic that has
+// creation offsets.
 func (t *Table) encodeCreationOffsets(w *wire.Writer) {
-	for _, id := range t.sortedIDs {
-		if at := t.createdAt[id]; at != nil {
-			w.Uint8(snapshotCreationOffsets)
+	for _, id := range t.topicIDsSortedByName {
+		if at := t.creationOffsets[id]; at != nil {
+			w.Uint8(snapshotTypeCreationOffsets)
 			w.ID(id)
 			w.Count(len(at))
 			for _, offset := range at {
@@ -53,25 +54,25 @@ func (t *Table) encodeCreationOffsets(w *wire.Writer) {
 	}
 }
 
-// creationOffsets decodes the fields of a snapshotCreationOffsets record into b.
-func (d *decoder) creationOffsets(b creationOffsets) {
+// readCreationOffsets decodes the fields of a snapshotTypeCreationOffsets record into b.
+func (d *decoder) readCreationOffsets(b partitionCreationOffsets) {
 	id := UUID(d.ID())
 	at := wire.List(&d.Reader, maxListLength, 8, func() log.Offset { return log.Offset(d.Int64()) })
 	if b[id] != nil {
-		d.malformedf("births of topic %s are there twice", id)
+		d.failMalformedf("births of topic %s are there twice", id)
 	}
 	b[id] = at
 }
 
 // restoreCreationOffsets validates b against the topics of a restored table and installs it.
-func (t *Table) restoreCreationOffsets(b creationOffsets) error {
+func (t *Table) restoreCreationOffsets(b partitionCreationOffsets) error {
 	for id, at := range b {
 		if topic, ok := t.topics[id]; !ok || len(at) == 0 || len(at) != len(topic.Partitions) {
 			return fmt.Errorf("impossible metadata: births of %d partitions of topic %s", len(at), id)
 		}
 	}
 	if len(b) > 0 {
-		t.createdAt = b
+		t.creationOffsets = b
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func allCreationOffsets(t *Table) (all []log.Offset) {
 	}
 }
 
-func TestCreatedAtReturnsOffsetOfCreatingEntry(t *testing.T) {
+func TestTableRecordsMetadataOffsetAtWhichPartitionWasCreated(t *testing.T) {
 	one := func() []*State { return []*State{{Replicas: []BrokerID{1}, ISR: []BrokerID{1}, Leader: 1}} }
 	members := []Member{{1, 2}}
 	table := NewTable()

@@ -68,12 +68,12 @@ type Change struct {
 // a replica is removed, or a replica discards its log.
 func (s State) Change(c Change) (State, []BrokerID) {
 	next := s
-	c.ISR, c.Suspect = minus(c.ISR, c.Discard), union(c.Suspect, c.Discard)
+	c.ISR, c.Suspect = setDifference(c.ISR, c.Discard), union(c.Suspect, c.Discard)
 	if c.Replicas != nil {
 		next.Replicas = c.Replicas
 	}
 	if c.Target != nil {
-		next = next.reassign(c.Target)
+		next = next.startReassignment(c.Target)
 	}
 	next = next.completeReassignment(c.ISR, c.MinISR)
 	next = next.withISR(c.ISR, c.MinISR, c.Suspect)
@@ -82,17 +82,18 @@ func (s State) Change(c Change) (State, []BrokerID) {
 		next.LossyEpoch = s.Epoch + 1
 	}
 	next.Recovering = c.Unclean || s.Recovering && !c.Recovered
-	next = next.elect(c.MinISR, c.Prefer, c.Active)
+	next = next.electLeader(c.MinISR, c.Prefer, c.Active)
 	discards := len(c.Discard) > 0
-	if next.Leader != s.Leader || discards || len(minus(s.Replicas, next.Replicas)) > 0 {
+	if next.Leader != s.Leader || discards || len(setDifference(s.Replicas, next.Replicas)) > 0 {
 		next.Epoch++
 	}
-	return next, next.newMembers(s)
+	return next, next.newISRMembersAndLeader(s)
 }
 
-// newMembers returns the brokers that joined the ISR or became the leader between old and s.
-func (s State) newMembers(old State) []BrokerID {
-	added := minus(s.ISR, old.ISR)
+// newISRMembersAndLeader returns the brokers that joined the ISR or became the leader between old
+// and s.
+func (s State) newISRMembersAndLeader(old State) []BrokerID {
+	added := setDifference(s.ISR, old.ISR)
 	if s.Leader != NoBroker && s.Leader != old.Leader {
 		added = union(added, []BrokerID{s.Leader})
 	}
@@ -114,14 +115,14 @@ func (s State) withISR(isr []BrokerID, minISR int, suspect []BrokerID) State {
 		return next
 	}
 	last := intersect(union(s.ELR, s.ISR), s.Replicas)
-	next.ELR = minus(minus(last, next.ISR), suspect)
+	next.ELR = setDifference(setDifference(last, next.ISR), suspect)
 	last = union(last, intersect(s.LastKnownELR, s.Replicas))
-	next.LastKnownELR = minus(minus(last, next.ISR), next.ELR)
+	next.LastKnownELR = setDifference(setDifference(last, next.ISR), next.ELR)
 	return next
 }
 
-// elect sets the leader, and the ISR if the leader comes from the ELR.
-func (s State) elect(minISR int, prefer BrokerID, active func(BrokerID) bool) State {
+// electLeader sets the leader, and the ISR if the leader comes from the ELR.
+func (s State) electLeader(minISR int, prefer BrokerID, active func(BrokerID) bool) State {
 	candidates := s.ISR
 	if len(s.ISR) == 0 {
 		candidates = s.ELR
@@ -142,7 +143,7 @@ func (s State) elect(minISR int, prefer BrokerID, active func(BrokerID) bool) St
 		return s
 	}
 	s.ISR = []BrokerID{s.Leader}
-	s.ELR = minus(s.ELR, s.ISR)
+	s.ELR = setDifference(s.ELR, s.ISR)
 	if s.effectiveMinISR(minISR) <= 1 { // the high watermark can advance again
 		s.ELR, s.LastKnownELR = nil, nil
 	}
@@ -156,10 +157,10 @@ func (s State) SoleSuspect() bool { return len(s.ISR) == 0 && len(s.ELR) == 0 &&
 // effectiveMinISR returns the topic's MinISR capped at the number of replicas, and at least 1.
 func (s State) effectiveMinISR(minISR int) int { return max(1, min(minISR, len(s.Replicas))) }
 
-// withSuspect returns s after broker id has re-registered and may have lost records. It does not
-// elect a new leader; the controller does that in a separate record.
-func (s State) withSuspect(id BrokerID, minISR int) State {
-	next := s.withISR(minus(s.ISR, []BrokerID{id}), minISR, []BrokerID{id})
+// withPossiblyIncompleteReplica returns s after broker id has re-registered and may have lost
+// records. It does not elect a new leader; the controller does that in a separate record.
+func (s State) withPossiblyIncompleteReplica(id BrokerID, minISR int) State {
+	next := s.withISR(setDifference(s.ISR, []BrokerID{id}), minISR, []BrokerID{id})
 	if next.Leader == id {
 		next.Leader = NoBroker
 		next.Epoch++
@@ -220,7 +221,7 @@ func (s State) Validate() error {
 			memberOf[id] = set.name
 		}
 	}
-	if (s.Origin == nil) != (s.Target == nil) || s.Target != nil && len(minus(union(s.Origin, s.Target), s.Replicas)) > 0 || hasDuplicates(s.Origin) || hasDuplicates(s.Target) {
+	if (s.Origin == nil) != (s.Target == nil) || s.Target != nil && len(setDifference(union(s.Origin, s.Target), s.Replicas)) > 0 || hasDuplicates(s.Origin) || hasDuplicates(s.Target) {
 		bad("Replicas %v are not those of a reassignment from %v to %v", s.Replicas, s.Origin, s.Target)
 	}
 	if s.Recovering && len(s.ISR) > 1 {
@@ -244,9 +245,10 @@ func (s State) Validate() error {
 	return nil
 }
 
-// canFollow reports whether s is a valid direct successor of before: the partition epoch increases
-// by one, and the leader epoch either increases by one or stays the same with the same leader.
-func (s State) canFollow(before State) bool {
+// isValidSuccessorOf reports whether s is a valid direct successor of before: the partition epoch
+// increases by one, and the leader epoch either increases by one or stays the same with the same
+// leader.
+func (s State) isValidSuccessorOf(before State) bool {
 	if s.PartitionEpoch-1 != before.PartitionEpoch || s.Validate() != nil {
 		return false
 	}

@@ -21,7 +21,7 @@ func activeBrokers(list ...BrokerID) func(BrokerID) bool {
 
 // Unless a case overrides it, the initial state has replicas 1, 2 and 3, all in the ISR, with
 // leader 1, leader epoch 5 and partition epoch 20.
-func TestStateChange(t *testing.T) {
+func TestPartitionChangeUpdatesLeaderISRAndEpochs(t *testing.T) {
 	whole := State{Replicas: ids(1, 2, 3), ISR: ids(1, 2, 3), Leader: 1, Epoch: 5, PartitionEpoch: 20}
 	with := func(edit func(*State)) State {
 		s := whole
@@ -294,12 +294,12 @@ func TestStateChange(t *testing.T) {
 			require.Equal(t, tt.added, added)
 			require.NoError(t, got.Validate())
 			require.Equal(t, before, tt.from, "Change must not modify its receiver")
-			require.True(t, got.canFollow(tt.from))
+			require.True(t, got.isValidSuccessorOf(tt.from))
 		})
 	}
 }
 
-func TestStateValidate(t *testing.T) {
+func TestPartitionStateValidationRejectsBrokenInvariants(t *testing.T) {
 	good := State{Replicas: ids(3, 1, 2), ISR: ids(1), ELR: ids(2), LastKnownELR: ids(3), Leader: 1}
 	require.NoError(t, good.Validate())
 	tests := []struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCodeImplementsError(t *testing.T) {
+func TestErrorCodeWorksAsGoError(t *testing.T) {
 	require.NoError(t, OK.Err())
 	err := fmt.Errorf("read rides/2: %w", NotLeader.Err())
 	require.ErrorIs(t, err, NotLeader)
@@ -34,7 +34,7 @@ func TestCodeImplementsError(t *testing.T) {
 }
 
 // A caller that mistakes an unknown outcome for a definite failure loses or duplicates records.
-func TestCodeOutcomeUnknown(t *testing.T) {
+func TestErrorCodeReportsWhetherWriteMayHaveSucceeded(t *testing.T) {
 	unknown := map[Code]bool{
 		NotEnoughAfterAppend: true, TimedOut: true, Resigned: true, StorageFailed: true, Internal: true,
 		999: true, -1: true,
@@ -47,7 +47,7 @@ func TestCodeOutcomeUnknown(t *testing.T) {
 	}
 }
 
-func TestCodeRetriable(t *testing.T) {
+func TestErrorCodeReportsWhetherItIsRetriable(t *testing.T) {
 	definite := []Code{
 		OK, Malformed, Unsupported, Denied, TopicExists, InvalidTopic, TopicDeleted, StaleBroker, OutOfRange, CorruptBatch, BatchTooLarge, InvalidTimestamp, TimestampTooOld, MissingKey, SnapshotRequired,
 		NewLeaderElected, UnknownBroker, InvalidVoters, BrokerInUse, UnknownMember, FencedMember, StaleMember, UnknownGroup, GroupNotEmpty, FencedInstance,

@@ -18,31 +18,31 @@ import (
 // All fields of a sample have distinct values, and each flag is set in a separate sample, so the
 // tests also catch an encoder and decoder that swap the same two fields.
 
-func goldenPrototypes() []Record {
+func zeroRecordOfEachType() []Record {
 	return []Record{
 		RegisterBroker{}, ChangeBroker{}, CreateTopic{}, ChangeTopic{}, ChangePartition{}, DeleteTopic{}, AddPartitions{}, SetLevel{}, RemoveBroker{},
 	}
 }
 
-// A sampleFiller sets each field that it visits to the next number in a sequence, converted to the
-// field's type.
-type sampleFiller struct {
-	last      uint64
-	flagCount int // number of bool fields visited so far
-	trueFlag  int // 1-based index of the only bool field to set
-	hash      KeyHash
+// A structFieldFiller sets each field that it visits to the next number in a sequence, converted to
+// the field's type.
+type structFieldFiller struct {
+	lastNumber         uint64
+	boolFieldCount     int // number of bool fields visited so far
+	trueBoolFieldIndex int // 1-based index of the only bool field to set
+	keyHash            KeyHash
 }
 
-func (f *sampleFiller) fill(v reflect.Value) {
+func (f *structFieldFiller) fill(v reflect.Value) {
 	if v.Type() == reflect.TypeFor[KeyHash]() {
-		v.Set(reflect.ValueOf(f.hash)) // a non-default hash selects a different record type
+		v.Set(reflect.ValueOf(f.keyHash)) // a non-default hash selects a different record type
 		return
 	}
 	switch v.Kind() {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
 			if declared.Name == "SegmentAge" {
-				break // the lifecycle settings have their own record types; see config_lifecycle_test.go
+				break // the cleanup settings have their own record types; see config_lifecycle_test.go
 			}
 			f.fill(field)
 		}
@@ -54,34 +54,34 @@ func (f *sampleFiller) fill(v reflect.Value) {
 		f.fill(v.Index(0))
 		f.fill(v.Index(1))
 	case reflect.Bool:
-		f.flagCount++
-		v.SetBool(f.flagCount == f.trueFlag)
+		f.boolFieldCount++
+		v.SetBool(f.boolFieldCount == f.trueBoolFieldIndex)
 	default:
-		f.last++
+		f.lastNumber++
 		f.setNumber(v)
 	}
 }
 
-func (f *sampleFiller) setNumber(v reflect.Value) {
+func (f *structFieldFiller) setNumber(v reflect.Value) {
 	switch {
 	case v.CanInt():
-		v.SetInt(int64(f.last))
+		v.SetInt(int64(f.lastNumber))
 	case v.CanUint():
-		v.SetUint(f.last)
+		v.SetUint(f.lastNumber)
 	case v.Kind() == reflect.String:
-		v.SetString(fmt.Sprint("s", f.last))
+		v.SetString(fmt.Sprint("s", f.lastNumber))
 	default: // a UUID; any other type panics
-		v.Set(reflect.ValueOf(UUID{0: byte(f.last), 15: 0xFF}))
+		v.Set(reflect.ValueOf(UUID{0: byte(f.lastNumber), 15: 0xFF}))
 	}
 }
 
 // recordSamples returns a record like prototype with no flag set, and one for each of its flags.
 func recordSamples(prototype Record, hash KeyHash) (all []Record) {
 	for set := 0; ; set++ {
-		f := sampleFiller{trueFlag: set, hash: hash}
+		f := structFieldFiller{trueBoolFieldIndex: set, keyHash: hash}
 		v := reflect.New(reflect.TypeOf(prototype)).Elem()
 		f.fill(v)
-		if set > f.flagCount {
+		if set > f.boolFieldCount {
 			return all
 		}
 		all = append(all, v.Interface().(Record))
@@ -102,13 +102,13 @@ func TestRecordEncodingMatchesGoldenFile(t *testing.T) {
 			require.Equal(t, []Record{rec}, recs)
 		}
 	}
-	for _, prototype := range goldenPrototypes() {
+	for _, prototype := range zeroRecordOfEachType() {
 		pin(prototype, XXHash64)
 	}
 	pin(CreateTopic{}, Murmur2)
 	pin(ChangeTopic{}, Murmur2)
 	require.Equal(t, want, got)
-	_, err = DecodeRecords([]byte{recordsVersion, 1, byte(len(goldenPrototypes()) + 4 + 1)})
+	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, byte(len(zeroRecordOfEachType()) + 4 + 1)})
 	require.ErrorIs(t, err, Unsupported, "a record type has no golden sample")
 }
 

@@ -14,7 +14,7 @@ import (
 // be modified during the iteration.
 func (t *Table) All() iter.Seq2[ID, *State] {
 	return func(yield func(ID, *State) bool) {
-		for _, topic := range t.sortedIDs {
+		for _, topic := range t.topicIDsSortedByName {
 			for i, s := range t.topics[topic].Partitions {
 				if !yield(ID{topic, PartitionID(i)}, s) {
 					return
@@ -29,12 +29,12 @@ func (t *Table) All() iter.Seq2[ID, *State] {
 func (t *Table) Image(cluster UUID, controller BrokerID, voters []BrokerID) Image {
 	return Image{
 		Cluster:    cluster,
-		Offset:     t.offset,
+		Offset:     t.lastAppliedOffset,
 		Controller: controller,
 		Voters:     voters,
 		Brokers:    t.Brokers(),
 		Topics:     t.Topics(),
-		Level:      t.level,
+		Level:      t.metadataLevel,
 	}
 }
 
@@ -63,7 +63,7 @@ func (m *Image) Supersedes(now Image) (bool, error) {
 // offsets behind [Table.CreatedAt] and [Table.PredatesLifecycle].
 func Restore(im Image) (*Table, error) {
 	t := NewTable()
-	t.offset, t.level = im.Offset, im.Level
+	t.lastAppliedOffset, t.metadataLevel = im.Offset, im.Level
 	for i, b := range im.Brokers {
 		if b.ID < 1 || i > 0 && cmp.Compare(im.Brokers[i-1].ID, b.ID) >= 0 {
 			return nil, fmt.Errorf("impossible metadata: broker %d out of order", b.ID)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestImageSupersedes(t *testing.T) {
+func TestMetadataImageIsReplacedOnlyByNewerImageOfSameCluster(t *testing.T) {
 	known := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 2, Voters: []partition.BrokerID{1, 2}}
 	for _, tt := range []struct {
 		name   string

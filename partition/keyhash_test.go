@@ -30,7 +30,7 @@ func TestMurmur2MatchesKafka(t *testing.T) {
 	}
 }
 
-func TestKeyHashMethods(t *testing.T) {
+func TestKeyHashSelectsPartitionsAndRejectsUnknownFunction(t *testing.T) {
 	for _, h := range []KeyHash{XXHash64, Murmur2} {
 		require.NoError(t, h.Check())
 		_, ok := h.Partition(nil, 6)

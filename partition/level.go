@@ -33,25 +33,26 @@ const LevelOfLifecycle = 4
 // may hold records whose arrival time was never stored.
 func (t *Table) PredatesLifecycle(id ID) bool {
 	created, _ := t.CreatedAt(id)
-	return t.Level() < LevelOfLifecycle || created < t.lifecycleSince
+	return t.Level() < LevelOfLifecycle || created < t.cleanupSettingsEnabledAt
 }
 
 // Level returns the cluster's metadata level. Records of higher levels must not be written.
-func (t *Table) Level() int32 { return max(t.level, 1) }
+func (t *Table) Level() int32 { return max(t.metadataLevel, 1) }
 
-func (t *Table) setLevel(r SetLevel) bool {
+func (t *Table) setMetadataLevel(r SetLevel) bool {
 	if r.Level <= t.Level() {
 		return false
 	}
-	if t.level < LevelOfLifecycle && r.Level >= LevelOfLifecycle {
-		t.lifecycleSince = t.offset
+	if t.metadataLevel < LevelOfLifecycle && r.Level >= LevelOfLifecycle {
+		t.cleanupSettingsEnabledAt = t.lastAppliedOffset
 	}
-	t.level = r.Level
+	t.metadataLevel = r.Level
 	return true
 }
 
-// level decodes a metadata level, and fails with [Unsupported] if it is above NewestLevel.
-func (d *decoder) level() int32 {
+// readMetadataLevel decodes a metadata level, and fails with [Unsupported] if it is above
+// NewestLevel.
+func (d *decoder) readMetadataLevel() int32 {
 	level := d.Int32()
 	if level > NewestLevel && !d.failed() {
 		d.err = &Error{Code: Unsupported, Text: fmt.Sprintf(

@@ -16,20 +16,20 @@ var (
 	//
 	// A producer uses the topic's KeyHash. Calling ByKey.Partition directly always uses [XXHash64],
 	// because no topic is known; call Partition on the topic's KeyHash instead.
-	ByKey Partitioner = byKey{}
+	ByKey Partitioner = keyPartitioner{}
 
 	// Manual sends each record to the partition given in its Partition field.
-	Manual Partitioner = manual{}
+	Manual Partitioner = manualPartitioner{}
 )
 
-// byKey is a sentinel: the producer recognizes it and uses the topic's KeyHash instead.
-type byKey struct{}
+// keyPartitioner is a sentinel: the producer recognizes it and uses the topic's KeyHash instead.
+type keyPartitioner struct{}
 
-func (byKey) Partition(key []byte, partitions int) (PartitionID, bool) {
+func (keyPartitioner) Partition(key []byte, partitions int) (PartitionID, bool) {
 	return XXHash64.Partition(key, partitions)
 }
 
-// manual is a sentinel: the producer recognizes it and never calls its Partition method.
-type manual struct{}
+// manualPartitioner is a sentinel: the producer recognizes it and never calls its Partition method.
+type manualPartitioner struct{}
 
-func (manual) Partition([]byte, int) (PartitionID, bool) { return 0, false }
+func (manualPartitioner) Partition([]byte, int) (PartitionID, bool) { return 0, false }

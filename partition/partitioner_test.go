@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestByKey(t *testing.T) {
+func TestKeyPartitionerHashesEveryNonNilKey(t *testing.T) {
 	_, ok := ByKey.Partition(nil, 6)
 	require.False(t, ok, "a nil key selects no partition")
 	_, ok = ByKey.Partition([]byte("k"), 0)
@@ -21,7 +21,7 @@ func TestByKey(t *testing.T) {
 	require.Equal(t, PartitionID(0xd24ec4f1a98c6e5b%1000), p)
 }
 
-func TestManualPartitionerIsComparableSentinel(t *testing.T) {
+func TestManualPartitionerCanBeRecognizedByComparison(t *testing.T) {
 	chosen := Manual
 	require.True(t, chosen == Manual)
 	require.False(t, ByKey == Manual)

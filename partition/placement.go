@@ -35,13 +35,13 @@ func PlaceMore(brokers []Broker, present [][]BrokerID, partitions, replicas, sta
 		return nil, &Error{Code: InvalidReplicas, Text: text}
 	}
 	p := newPlacement(brokers)
-	p.countExisting(present)
+	p.countExistingReplicas(present)
 	leaders := p.chooseLeaders(partitions, start)
 	placed := make([][]int, partitions)
 	for i, leader := range leaders {
 		placed[i] = p.chooseReplicas(leader, replicas, i)
 	}
-	p.rebalance(placed)
+	p.rebalanceFollowers(placed)
 	lists := make([][]BrokerID, partitions)
 	for i, list := range placed {
 		lists[i] = p.orderReplicas(list)
@@ -49,43 +49,43 @@ func PlaceMore(brokers []Broker, present [][]BrokerID, partitions, replicas, sta
 	return lists, nil
 }
 
-// A placement tracks the replicas assigned to each broker so far. Brokers are referred to by their
-// index in brokers, which is sorted by ID.
-type placement struct {
-	brokers        []Broker
-	racks          []int   // rack number of each broker
-	leaderCount    []int   // number of partitions for which each broker is the preferred leader
-	replicaCount   []int   // number of replicas on each broker
-	followerCount  [][]int // [l][f] counts the partitions with leader l and follower f
-	successorCount [][]int // [l][f] counts the partitions with leader l and f as second choice
-	rackCount      []int   // number of replicas of the current partition in each rack
+// A replicaPlacement tracks the replicas assigned to each broker so far. Brokers are referred to by
+// their index in brokers, which is sorted by ID.
+type replicaPlacement struct {
+	brokers             []Broker
+	rackOfBroker        []int   // rack number of each broker
+	leaderCount         []int   // number of partitions for which each broker is the preferred leader
+	replicaCount        []int   // number of replicas on each broker
+	followerCount       [][]int // [l][f] counts the partitions with leader l and follower f
+	failoverLeaderCount [][]int // [l][f] counts the partitions with leader l and f as second choice
+	replicasPerRack     []int   // number of replicas of the current partition in each rack
 }
 
-func newPlacement(brokers []Broker) *placement {
+func newPlacement(brokers []Broker) *replicaPlacement {
 	n := len(brokers)
-	p := &placement{
-		brokers: slices.Clone(brokers), racks: make([]int, n), leaderCount: make([]int, n), replicaCount: make([]int, n),
-		followerCount: make([][]int, n), successorCount: make([][]int, n),
+	p := &replicaPlacement{
+		brokers: slices.Clone(brokers), rackOfBroker: make([]int, n), leaderCount: make([]int, n), replicaCount: make([]int, n),
+		followerCount: make([][]int, n), failoverLeaderCount: make([][]int, n),
 	}
 	slices.SortFunc(p.brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	byName := make(map[string]int)
 	racks := 0
 	for i, b := range p.brokers {
-		p.followerCount[i], p.successorCount[i] = make([]int, n), make([]int, n)
+		p.followerCount[i], p.failoverLeaderCount[i] = make([]int, n), make([]int, n)
 		number, known := byName[b.Rack]
 		if !known || b.Rack == "" {
 			number = racks
 			racks++
 			byName[b.Rack] = number
 		}
-		p.racks[i] = number
+		p.rackOfBroker[i] = number
 	}
-	p.rackCount = make([]int, racks)
+	p.replicasPerRack = make([]int, racks)
 	return p
 }
 
-// countExisting adds the topic's existing partitions to the counts.
-func (p *placement) countExisting(present [][]BrokerID) {
+// countExistingReplicas adds the topic's existing partitions to the counts.
+func (p *replicaPlacement) countExistingReplicas(present [][]BrokerID) {
 	for _, list := range present {
 		for i, id := range list {
 			b, ok := slices.BinarySearchFunc(p.brokers, id, func(b Broker, id BrokerID) int { return cmp.Compare(b.ID, id) })
@@ -102,7 +102,7 @@ func (p *placement) countExisting(present [][]BrokerID) {
 
 // chooseLeaders returns the preferred leader of each new partition. All leaders are counted before
 // any follower is chosen, so that the followers can even out the imbalance.
-func (p *placement) chooseLeaders(partitions, start int) []int {
+func (p *replicaPlacement) chooseLeaders(partitions, start int) []int {
 	var eligible []int
 	for i, b := range p.brokers {
 		if !b.Fenced && !b.Stopping {
@@ -131,31 +131,31 @@ func (p *placement) chooseLeaders(partitions, start int) []int {
 
 // chooseReplicas returns the replicas of the new partition with index turn. Ties are broken the
 // same way for len(p.brokers) consecutive partitions, so that each full round is balanced.
-func (p *placement) chooseReplicas(leader, replicas, turn int) []int {
-	clear(p.rackCount)
-	p.rackCount[p.racks[leader]]++
+func (p *replicaPlacement) chooseReplicas(leader, replicas, turn int) []int {
+	clear(p.replicasPerRack)
+	p.replicasPerRack[p.rackOfBroker[leader]]++
 	chosen := []int{leader}
 	for len(chosen) < replicas {
 		next := p.bestFollower(chosen, turn)
 		p.replicaCount[next]++
 		p.followerCount[leader][next]++
-		p.rackCount[p.racks[next]]++
+		p.replicasPerRack[p.rackOfBroker[next]]++
 		chosen = append(chosen, next)
 	}
 	return chosen
 }
 
-// rebalance moves followers from more loaded to less loaded brokers, as long as that improves the
-// balance without reducing rack diversity. It is needed because the greedy assignment cannot
-// anticipate the constraints of later partitions.
-func (p *placement) rebalance(placed [][]int) {
+// rebalanceFollowers moves followers from more loaded to less loaded brokers, as long as that
+// improves the balance without reducing rack diversity. It is needed because the greedy assignment
+// cannot anticipate the constraints of later partitions.
+func (p *replicaPlacement) rebalanceFollowers(placed [][]int) {
 	for p.moveOneFollower(placed) {
 	}
 }
 
 // moveOneFollower makes one such move and reports whether it found any. Every move reduces the
-// imbalance, so rebalance terminates.
-func (p *placement) moveOneFollower(placed [][]int) bool {
+// imbalance, so rebalanceFollowers terminates.
+func (p *replicaPlacement) moveOneFollower(placed [][]int) bool {
 	for _, list := range placed {
 		for i, from := range list {
 			if i == 0 {
@@ -177,23 +177,23 @@ func (p *placement) moveOneFollower(placed [][]int) bool {
 
 // keepsRackSpread reports whether replacing broker from with broker to leaves list spread over the
 // racks at least as well.
-func (p *placement) keepsRackSpread(list []int, from, to int) bool {
+func (p *replicaPlacement) keepsRackSpread(list []int, from, to int) bool {
 	leaves, enters := 0, 0
 	for _, c := range list {
-		if p.racks[c] == p.racks[from] {
+		if p.rackOfBroker[c] == p.rackOfBroker[from] {
 			leaves++
 		}
-		if p.racks[c] == p.racks[to] {
+		if p.rackOfBroker[c] == p.rackOfBroker[to] {
 			enters++
 		}
 	}
-	return p.racks[from] == p.racks[to] || enters < leaves
+	return p.rackOfBroker[from] == p.rackOfBroker[to] || enters < leaves
 }
 
 // orderReplicas returns the broker IDs of one partition's replicas. The leader comes first, and the
 // followers are ordered by how rarely they have been that leader's second choice.
-func (p *placement) orderReplicas(list []int) []BrokerID {
-	successors := p.successorCount[list[0]]
+func (p *replicaPlacement) orderReplicas(list []int) []BrokerID {
+	successors := p.failoverLeaderCount[list[0]]
 	slices.SortStableFunc(list[1:], func(a, b int) int { return cmp.Compare(successors[a], successors[b]) })
 	if len(list) > 1 {
 		successors[list[1]]++
@@ -208,7 +208,7 @@ func (p *placement) orderReplicas(list []int) []BrokerID {
 // bestFollower returns the next broker to add to chosen. It prefers the rack with the fewest
 // replicas of this partition, then the broker with the fewest replicas, then the broker that
 // follows this leader least often.
-func (p *placement) bestFollower(chosen []int, turn int) int {
+func (p *replicaPlacement) bestFollower(chosen []int, turn int) int {
 	leader := p.followerCount[chosen[0]]
 	best := -1
 	for i := range p.brokers {
@@ -217,7 +217,7 @@ func (p *placement) bestFollower(chosen []int, turn int) int {
 			continue
 		}
 		if best < 0 || cmp.Or(
-			cmp.Compare(p.rackCount[p.racks[c]], p.rackCount[p.racks[best]]),
+			cmp.Compare(p.replicasPerRack[p.rackOfBroker[c]], p.replicasPerRack[p.rackOfBroker[best]]),
 			cmp.Compare(p.replicaCount[c], p.replicaCount[best]),
 			cmp.Compare(leader[c], leader[best]),
 		) < 0 {

@@ -19,7 +19,7 @@ func brokersInRacks(racks ...string) []Broker {
 
 func maxMinusMin(counts []int) int { return slices.Max(counts) - slices.Min(counts) }
 
-func TestPlaceSpreadsEvenly(t *testing.T) {
+func TestReplicaPlacementSpreadsEvenlyOverBrokers(t *testing.T) {
 	for n := 1; n <= 9; n++ {
 		for replicas := 1; replicas <= n; replicas++ {
 			for partitions := range 50 {
@@ -28,7 +28,7 @@ func TestPlaceSpreadsEvenly(t *testing.T) {
 				require.Len(t, placed, partitions)
 				leads, holds := make([]int, n), make([]int, n)
 				for _, list := range placed {
-					require.Len(t, setOf(list), replicas)
+					require.Len(t, sortedBrokerSet(list), replicas)
 					leads[list[0]-1]++
 					for _, id := range list {
 						holds[id-1]++
@@ -44,7 +44,7 @@ func TestPlaceSpreadsEvenly(t *testing.T) {
 
 // For any rack layout, the numbers of leaders per broker differ by at most one, and each partition
 // is spread as evenly as possible over the racks.
-func TestPlaceIsRackAwareAndEven(t *testing.T) {
+func TestReplicaPlacementIsRackAwareAndEven(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		racks := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c", "d"}), 1, 9).Draw(t, "racks")
 		brokers := brokersInRacks(racks...)
@@ -64,7 +64,7 @@ func TestPlaceIsRackAwareAndEven(t *testing.T) {
 			for _, id := range list {
 				perRack[racks[id-1]]++
 			}
-			require.Len(t, setOf(list), replicas)
+			require.Len(t, sortedBrokerSet(list), replicas)
 			require.Len(t, perRack, min(len(size), replicas), "%v in %v", list, racks)
 			for rack, n := range perRack {
 				for other := range size {
@@ -76,7 +76,7 @@ func TestPlaceIsRackAwareAndEven(t *testing.T) {
 	})
 }
 
-func TestPlaceMoreEvensOutExistingImbalance(t *testing.T) {
+func TestPlacingAddedPartitionsEvensOutExistingImbalance(t *testing.T) {
 	brokers := brokersInRacks("", "", "", "")
 	present := [][]BrokerID{{1, 2}, {1, 2}, {2, 1}, {9, 1}}
 	more, err := PlaceMore(brokers, present, 8, 2, 0)
@@ -92,7 +92,7 @@ func TestPlaceMoreEvensOutExistingImbalance(t *testing.T) {
 	require.LessOrEqual(t, maxMinusMin(holds[:4]), 1, "%v", holds)
 }
 
-func TestPlaceSkipsVoterOnlyBrokers(t *testing.T) {
+func TestReplicaPlacementSkipsVoterOnlyBrokers(t *testing.T) {
 	brokers := brokersInRacks("", "", "")
 	brokers[1].VoterOnly = true
 	placed, err := Place(brokers, 10, 2, 0)
@@ -105,7 +105,7 @@ func TestPlaceSkipsVoterOnlyBrokers(t *testing.T) {
 	require.Equal(t, BrokerID(2), brokers[1].ID, "the caller's slice must not be modified")
 }
 
-func TestPlaceSpreadsFailoverLoad(t *testing.T) {
+func TestReplicaPlacementSpreadsFailoverLoad(t *testing.T) {
 	placed, err := Place(brokersInRacks("", "", "", "", "", ""), 60, 3, 0)
 	require.NoError(t, err)
 	for dead := BrokerID(1); dead <= 6; dead++ {
@@ -120,7 +120,7 @@ func TestPlaceSpreadsFailoverLoad(t *testing.T) {
 	}
 }
 
-func TestPlaceStartSelectsFirstBroker(t *testing.T) {
+func TestReplicaPlacementBeginsAtGivenBroker(t *testing.T) {
 	for start := range 6 {
 		placed, err := Place(brokersInRacks("", "", ""), 1, 1, start)
 		require.NoError(t, err)
@@ -128,7 +128,7 @@ func TestPlaceStartSelectsFirstBroker(t *testing.T) {
 	}
 }
 
-func TestPlaceUsesEveryRack(t *testing.T) {
+func TestReplicaPlacementUsesEveryRack(t *testing.T) {
 	racks := []string{"a", "a", "b", "b", "c", "c"}
 	for replicas := 1; replicas <= 6; replicas++ {
 		placed, err := Place(brokersInRacks(racks...), 24, replicas, 1)
@@ -149,7 +149,7 @@ func TestPlaceUsesEveryRack(t *testing.T) {
 	}
 }
 
-func TestPlaceTreatsBrokerWithoutRackAsSeparateRack(t *testing.T) {
+func TestReplicaPlacementTreatsBrokerWithoutRackAsSeparateRack(t *testing.T) {
 	placed, err := Place(brokersInRacks("a", "a", "", ""), 12, 3, 0)
 	require.NoError(t, err)
 	for _, list := range placed {
@@ -157,7 +157,7 @@ func TestPlaceTreatsBrokerWithoutRackAsSeparateRack(t *testing.T) {
 	}
 }
 
-func TestPlacePrefersActiveBrokersAsLeaders(t *testing.T) {
+func TestReplicaPlacementPrefersActiveBrokersAsLeaders(t *testing.T) {
 	brokers := brokersInRacks("", "", "", "")
 	brokers[0].Fenced, brokers[2].Stopping = true, true
 	placed, err := Place(brokers, 8, 2, 0)
@@ -172,7 +172,7 @@ func TestPlacePrefersActiveBrokersAsLeaders(t *testing.T) {
 	require.NoError(t, err, "fenced brokers are used if no broker is active")
 }
 
-func TestPlaceDoesNotDependOnTheOrderOfBrokers(t *testing.T) {
+func TestReplicaPlacementDoesNotDependOnBrokerOrder(t *testing.T) {
 	brokers := brokersInRacks("a", "b", "a", "b", "c")
 	want, err := Place(brokers, 11, 3, 4)
 	require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestPlaceDoesNotDependOnTheOrderOfBrokers(t *testing.T) {
 	require.Equal(t, BrokerID(5), brokers[0].ID, "the caller's slice must not be modified")
 }
 
-func TestPlaceRejectsInvalidArguments(t *testing.T) {
+func TestReplicaPlacementRejectsInvalidArguments(t *testing.T) {
 	for _, in := range []struct{ brokers, partitions, replicas, start int }{
 		{2, 1, 3, 0}, {0, 1, 1, 0}, {2, 1, 0, 0}, {2, 1, -1, 0}, {2, -1, 1, 0}, {2, 1, 1, -1},
 	} {

@@ -8,10 +8,10 @@ import "slices"
 // change removes the old replicas. That change increments the leader epoch, which fences any fetch
 // from a removed replica.
 
-// reassign returns s with an ongoing reassignment to target. If it replaces an earlier
+// startReassignment returns s with an ongoing reassignment to target. If it replaces an earlier
 // reassignment, Origin is preserved, and replicas that the earlier one added but target omits are
 // removed on completion like the others.
-func (s State) reassign(target []BrokerID) State {
+func (s State) startReassignment(target []BrokerID) State {
 	if s.Origin == nil {
 		s.Origin = s.Replicas
 	}
@@ -31,7 +31,7 @@ func (s State) completeReassignment(isr []BrokerID, minISR int) State {
 	done := s
 	done.Replicas, done.Origin, done.Target = s.Target, nil, nil
 	stays := intersect(isr, s.Target)
-	if len(stays) < done.effectiveMinISR(minISR) || len(minus(s.Adding(), stays)) > 0 {
+	if len(stays) < done.effectiveMinISR(minISR) || len(setDifference(s.Adding(), stays)) > 0 {
 		return s
 	}
 	return done

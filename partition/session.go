@@ -42,11 +42,11 @@ type (
 // NoSession is the session epoch of a request that does not open a session.
 const NoSession = -1
 
-const minSessionAnswerSize = minIDSize + minReadAnswerSize
+const minEncodedSessionResultSize = minEncodedIDSize + minEncodedReadResultSize
 
 // Encode appends m to a message.
 func (m *SessionRequest) Encode(w *wire.Writer) {
-	w.Grow(8 + 4 + 4 + 4 + 2*5 + len(m.Partitions)*minReadPartitionSize + len(m.Forgotten)*minIDSize)
+	w.Grow(8 + 4 + 4 + 4 + 2*5 + len(m.Partitions)*minEncodedReadPartitionSize + len(m.Forgotten)*minEncodedIDSize)
 	w.Int64(m.Session)
 	w.Int32(m.Epoch)
 	w.Int32(m.MaxWaitMs)
@@ -59,17 +59,17 @@ func (m *SessionRequest) Encode(w *wire.Writer) {
 func DecodeSessionRequest(b []byte) (SessionRequest, error) {
 	d := newDecoder(b)
 	m := SessionRequest{Session: d.Int64(), Epoch: d.Int32(), MaxWaitMs: d.Int32(), MaxBytes: d.Int32()}
-	m.Partitions = decodeList(d, maxListLength, minReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartition() })
+	m.Partitions = decodeList(d, maxListLength, minEncodedReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartitionRequest() })
 	m.Forgotten = DecodeIDs(&d.Reader, maxListLength)
 	if m.Epoch < NoSession {
-		d.malformedf("session epoch %d", m.Epoch)
+		d.failMalformedf("session epoch %d", m.Epoch)
 	}
-	return m, d.Rest()
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.
 func (m *SessionResponse) Encode(w *wire.Writer) {
-	w.Grow(8 + 1 + 5 + len(m.Partitions)*minSessionAnswerSize)
+	w.Grow(8 + 1 + 5 + len(m.Partitions)*minEncodedSessionResultSize)
 	w.Int64(m.Session)
 	w.Bool(m.Lost)
 	encodeList(w, m.Partitions, func(p SessionAnswer, w *wire.Writer) {
@@ -82,10 +82,10 @@ func (m *SessionResponse) Encode(w *wire.Writer) {
 func DecodeSessionResponse(b []byte) (SessionResponse, error) {
 	d := newDecoder(b)
 	m := SessionResponse{Session: d.Int64(), Lost: d.Bool()}
-	m.Partitions = decodeList(d, maxListLength, minSessionAnswerSize, func(r *wire.Reader) SessionAnswer {
-		return SessionAnswer{ID: DecodeID(r), ReadAnswer: d.readAnswer()}
+	m.Partitions = decodeList(d, maxListLength, minEncodedSessionResultSize, func(r *wire.Reader) SessionAnswer {
+		return SessionAnswer{ID: DecodeID(r), ReadAnswer: d.readPartitionResult()}
 	})
-	return m, d.Rest()
+	return m, d.skipOptionalFields()
 }
 
 func (p ReadPartition) encode(w *wire.Writer) {
@@ -95,8 +95,8 @@ func (p ReadPartition) encode(w *wire.Writer) {
 	w.Int32(p.MaxBytes)
 }
 
-func (d *decoder) readPartition() ReadPartition {
-	return ReadPartition{ID: DecodeID(&d.Reader), Epoch: d.epoch(), From: d.offset(), MaxBytes: d.Int32()}
+func (d *decoder) readPartitionRequest() ReadPartition {
+	return ReadPartition{ID: DecodeID(&d.Reader), Epoch: d.readLeaderEpoch(), From: d.readOffset(), MaxBytes: d.Int32()}
 }
 
 func (p ReadAnswer) encode(w *wire.Writer) {
@@ -107,6 +107,6 @@ func (p ReadAnswer) encode(w *wire.Writer) {
 	w.Int32(int32(p.Leader))
 }
 
-func (d *decoder) readAnswer() ReadAnswer {
-	return ReadAnswer{Code: d.code(), HighWatermark: d.offset(), Start: d.offset(), Epoch: d.epoch(), Leader: d.brokerID()}
+func (d *decoder) readPartitionResult() ReadAnswer {
+	return ReadAnswer{Code: d.readErrorCode(), HighWatermark: d.readOffset(), Start: d.readOffset(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID()}
 }

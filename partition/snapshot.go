@@ -23,7 +23,7 @@ import (
 //	                that created its partitions; after all topics, sorted by topic name
 //	     4 level    int32; precedes all other records, and is omitted at level 1
 //	     5 topic    hash, topic; replaces type 2 if the KeyHash is not XXHash64
-//	     6 topic    topic, extension; replaces types 2 and 5 if a lifecycle setting is set
+//	     6 topic    topic, extension; replaces types 2 and 5 if a cleanup setting is set
 //	     7 upgrade  int64, the offset of the entry that reached level 4; follows the level
 //
 // As with entries, a released record type is supported forever, and changing its fields requires a
@@ -31,44 +31,44 @@ import (
 const snapshotVersion = 1
 
 const (
-	snapshotBroker = iota + 1
-	snapshotTopic
-	snapshotCreationOffsets
-	snapshotLevel
-	snapshotTopicWithHash
-	snapshotTopicExtended
-	snapshotUpgrade
+	snapshotTypeBroker = iota + 1
+	snapshotTypeTopic
+	snapshotTypeCreationOffsets
+	snapshotTypeMetadataLevel
+	snapshotTypeTopicWithKeyHash
+	snapshotTypeTopicExtended
+	snapshotTypeLevelUpgradeOffset
 )
 
 // Snapshot serializes the table. [DecodeSnapshot] is its inverse.
 func (t *Table) Snapshot() []byte {
 	var w wire.Writer
 	w.Uint8(snapshotVersion)
-	w.Int64(int64(t.offset))
+	w.Int64(int64(t.lastAppliedOffset))
 	levels := min(int(t.Level())-1, 1)
-	upgrades := int(min(t.lifecycleSince, 1))
-	w.Count(levels + upgrades + len(t.brokers) + len(t.sortedIDs) + len(t.createdAt))
+	upgrades := int(min(t.cleanupSettingsEnabledAt, 1))
+	w.Count(levels + upgrades + len(t.brokers) + len(t.topicIDsSortedByName) + len(t.creationOffsets))
 	if levels > 0 {
-		w.Uint8(snapshotLevel)
-		w.Int32(t.level)
+		w.Uint8(snapshotTypeMetadataLevel)
+		w.Int32(t.metadataLevel)
 	}
 	if upgrades > 0 {
-		w.Uint8(snapshotUpgrade)
-		w.Int64(int64(t.lifecycleSince))
+		w.Uint8(snapshotTypeLevelUpgradeOffset)
+		w.Int64(int64(t.cleanupSettingsEnabledAt))
 	}
 	for _, b := range t.brokers {
-		w.Uint8(snapshotBroker)
+		w.Uint8(snapshotTypeBroker)
 		b.Encode(&w)
 	}
-	for _, id := range t.sortedIDs {
+	for _, id := range t.topicIDsSortedByName {
 		topic := t.topics[id]
-		if topic.Config.hasLifecycle() {
-			w.Uint8(snapshotTopicExtended)
+		if topic.Config.hasCleanupSettings() {
+			w.Uint8(snapshotTypeTopicExtended)
 			topic.encode(&w)
-			topic.Config.encodeExtension(&w)
+			topic.Config.encodeExtensionFields(&w)
 			continue
 		}
-		encodeTypeAndHash(&w, topic.Config.KeyHash, snapshotTopic, snapshotTopicWithHash)
+		encodeRecordTypeAndKeyHash(&w, topic.Config.KeyHash, snapshotTypeTopic, snapshotTypeTopicWithKeyHash)
 		topic.encode(&w)
 	}
 	t.encodeCreationOffsets(&w)
@@ -86,9 +86,9 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 	}
 	im := Image{Offset: log.Offset(d.Int64())}
 	if im.Offset < 0 {
-		d.malformedf("snapshot at offset %d", im.Offset)
+		d.failMalformedf("snapshot at offset %d", im.Offset)
 	}
-	created := make(creationOffsets)
+	created := make(partitionCreationOffsets)
 	var lifecycleSince log.Offset
 	for range d.Count(maxListLength, 1) {
 		kind := d.Uint8()
@@ -96,23 +96,23 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 			break
 		}
 		switch kind {
-		case snapshotBroker:
+		case snapshotTypeBroker:
 			im.Brokers = append(im.Brokers, DecodeBroker(&d.Reader))
-		case snapshotTopic, snapshotTopicWithHash:
-			d.readKeyHash(kind == snapshotTopicWithHash)
-			im.Topics = append(im.Topics, d.topic())
-		case snapshotTopicExtended:
-			topic := d.topic()
-			d.extensions(&topic.Config)
+		case snapshotTypeTopic, snapshotTypeTopicWithKeyHash:
+			d.readKeyHash(kind == snapshotTypeTopicWithKeyHash)
+			im.Topics = append(im.Topics, d.readTopic())
+		case snapshotTypeTopicExtended:
+			topic := d.readTopic()
+			d.readExtensionFields(&topic.Config)
 			im.Topics = append(im.Topics, topic)
-		case snapshotUpgrade:
-			if lifecycleSince = d.offset(); lifecycleSince <= 0 {
-				d.malformedf("level reached at offset %d", lifecycleSince)
+		case snapshotTypeLevelUpgradeOffset:
+			if lifecycleSince = d.readOffset(); lifecycleSince <= 0 {
+				d.failMalformedf("level reached at offset %d", lifecycleSince)
 			}
-		case snapshotCreationOffsets:
-			d.creationOffsets(created)
-		case snapshotLevel:
-			im.Level = d.level()
+		case snapshotTypeCreationOffsets:
+			d.readCreationOffsets(created)
+		case snapshotTypeMetadataLevel:
+			im.Level = d.readMetadataLevel()
 		default:
 			return nil, &Error{Code: Unsupported, Text: fmt.Sprintf("metadata snapshot record of type %d", kind)}
 		}
@@ -122,7 +122,7 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 	}
 	t, err := Restore(im)
 	if err == nil {
-		t.lifecycleSince = lifecycleSince
+		t.cleanupSettingsEnabledAt = lifecycleSince
 		err = t.restoreCreationOffsets(created)
 	}
 	if err != nil {

@@ -18,18 +18,18 @@ func TestReplayFromASnapshotEqualsReplayFromTheStart(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newElectionModel(t, seed)
 			for range 60 {
-				w.step()
+				w.applyRandomEvent()
 				w.runController()
 			}
-			whole := replay(t, NewTable(), w.entries)
+			whole := replay(t, NewTable(), w.metadataEntries)
 			require.Equal(t, w.table.Hash(), whole.Hash())
-			for at := 0; at <= len(w.entries); at += 1 + w.rng.IntN(7) {
-				b := replay(t, NewTable(), w.entries[:at]).Snapshot()
+			for at := 0; at <= len(w.metadataEntries); at += 1 + w.rng.IntN(7) {
+				b := replay(t, NewTable(), w.metadataEntries[:at]).Snapshot()
 				table, err := DecodeSnapshot(b)
 				require.NoError(t, err)
 				require.EqualValues(t, at, table.Offset())
 				require.Equal(t, b, table.Snapshot())
-				require.Equal(t, whole.Hash(), replay(t, table, w.entries).Hash(), "from %d of %d", at, len(w.entries))
+				require.Equal(t, whole.Hash(), replay(t, table, w.metadataEntries).Hash(), "from %d of %d", at, len(w.metadataEntries))
 			}
 		})
 	}
@@ -47,7 +47,7 @@ func replay(t *testing.T, table *Table, entries [][]Record) *Table {
 
 // These bytes are stored on users' disks. If this test fails, add a record type or increment
 // snapshotVersion instead of editing want.
-func TestSnapshotGolden(t *testing.T) {
+func TestSnapshotEncodingMatchesGoldenBytes(t *testing.T) {
 	table := NewTable()
 	table.Apply(258, []Record{RegisterBroker{Broker: Broker{
 		ID: 3, Addr: "a:1", Rack: "r", Directory: UUID{0: 0xAA, 15: 1}, Incarnation: UUID{0: 0xBB, 15: 2},
@@ -78,7 +78,7 @@ func TestDecodeSnapshotRejectsInvalidInput(t *testing.T) {
 	_, err = DecodeSnapshot([]byte{1, 255, 0, 0, 0, 0, 0, 0, 0, 0})
 	require.ErrorContains(t, err, "offset")
 	twice := append([]byte{1}, make([]byte, 8)...)
-	one := w.table.Snapshot()[10 : 10+1+minBrokerSize]
+	one := w.table.Snapshot()[10 : 10+1+minEncodedBrokerSize]
 	twice = append(append(append(twice, 2), one...), one...)
 	_, err = DecodeSnapshot(twice)
 	require.ErrorContains(t, err, "out of order")
@@ -87,7 +87,7 @@ func TestDecodeSnapshotRejectsInvalidInput(t *testing.T) {
 func FuzzDecodeSnapshot(f *testing.F) {
 	f.Add(NewTable().Snapshot())
 	table := NewTable()
-	table.Apply(6, allRecords())
+	table.Apply(6, sampleRecordsOfEveryType())
 	f.Add(table.Snapshot())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		table, err := DecodeSnapshot(b)

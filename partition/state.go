@@ -25,7 +25,7 @@ type State struct {
 }
 
 // Adding returns the replicas that the ongoing reassignment adds, in ascending order.
-func (s State) Adding() []BrokerID { return minus(s.Target, s.Origin) }
+func (s State) Adding() []BrokerID { return setDifference(s.Target, s.Origin) }
 
 // Removing returns the replicas that the ongoing reassignment removes once the added ones are in
 // sync, in ascending order.
@@ -33,7 +33,7 @@ func (s State) Removing() []BrokerID {
 	if s.Target == nil {
 		return nil
 	}
-	return minus(s.Replicas, s.Target)
+	return setDifference(s.Replicas, s.Target)
 }
 
 // A Broker is the registration of a broker in the cluster metadata.

@@ -12,15 +12,15 @@ import (
 // either from the beginning or on top of an [Image]. It is not safe for concurrent use, but the
 // topics and states that it returns may be retained and shared.
 type Table struct {
-	offset    log.Offset
-	brokers   []Broker        // sorted by ID
-	topics    map[UUID]*Topic // Topic.Partitions is copy-on-write
-	names     map[string]UUID // keyed by foldName of the topic name
-	sortedIDs []UUID          // topic IDs, sorted by topic name
-	createdAt creationOffsets
-	level     int32 // metadata level; 0 means 1
+	lastAppliedOffset    log.Offset
+	brokers              []Broker        // sorted by ID
+	topics               map[UUID]*Topic // Topic.Partitions is copy-on-write
+	topicIDsByName       map[string]UUID // keyed by foldTopicNameCase of the topic name
+	topicIDsSortedByName []UUID          // topic IDs, sorted by topic name
+	creationOffsets      partitionCreationOffsets
+	metadataLevel        int32 // metadata level; 0 means 1
 
-	lifecycleSince log.Offset // offset of the entry that reached LevelOfLifecycle; 0 until then
+	cleanupSettingsEnabledAt log.Offset // offset of the entry that reached LevelOfLifecycle; 0 until then
 }
 
 // Changes describes the effect of one metadata entry. The lists of IDs are sorted and contain no
@@ -35,7 +35,7 @@ type Changes struct {
 
 // NewTable returns an empty table.
 func NewTable() *Table {
-	return &Table{topics: make(map[UUID]*Topic), names: make(map[string]UUID)}
+	return &Table{topics: make(map[UUID]*Topic), topicIDsByName: make(map[string]UUID)}
 }
 
 // Apply applies the records of the entry at the given offset, in order and as a single step. A
@@ -43,16 +43,16 @@ func NewTable() *Table {
 // already been applied and is skipped entirely. The table retains the slices and states that the
 // records refer to.
 func (t *Table) Apply(offset log.Offset, recs []Record) Changes {
-	a := applier{
-		Table:             t,
-		changedPartitions: make(map[ID]bool),
-		changedBrokers:    make(map[BrokerID]bool),
-		changedTopics:     make(map[UUID]bool),
-		copiedTopics:      make(map[UUID]bool),
+	a := recordApplier{
+		Table:                      t,
+		changedPartitions:          make(map[ID]bool),
+		changedBrokers:             make(map[BrokerID]bool),
+		changedTopics:              make(map[UUID]bool),
+		topicsWithClonedPartitions: make(map[UUID]bool),
 	}
-	applied, level := make([]bool, len(recs)), t.level
-	if offset > t.offset {
-		t.offset = offset
+	applied, level := make([]bool, len(recs)), t.metadataLevel
+	if offset > t.lastAppliedOffset {
+		t.lastAppliedOffset = offset
 		for i, rec := range recs {
 			applied[i] = a.apply(rec)
 		}
@@ -62,12 +62,12 @@ func (t *Table) Apply(offset log.Offset, recs []Record) Changes {
 		Brokers:    sortedKeys(a.changedBrokers, cmp.Compare[BrokerID]),
 		Topics:     sortedKeys(a.changedTopics, compareUUID),
 		Applied:    applied,
-		Level:      t.level != level,
+		Level:      t.metadataLevel != level,
 	}
 }
 
 // Offset returns the offset of the last applied entry, or 0 if there is none.
-func (t *Table) Offset() log.Offset { return t.offset }
+func (t *Table) Offset() log.Offset { return t.lastAppliedOffset }
 
 // Broker returns the broker registered under id.
 func (t *Table) Broker(id BrokerID) (Broker, bool) {
@@ -92,7 +92,7 @@ func (t *Table) Topic(name string) (Topic, bool) {
 
 // TopicLike returns the topic with the given name, ignoring case.
 func (t *Table) TopicLike(name string) (Topic, bool) {
-	id, ok := t.names[foldName(name)]
+	id, ok := t.topicIDsByName[foldTopicNameCase(name)]
 	if !ok {
 		return Topic{}, false
 	}
@@ -110,8 +110,8 @@ func (t *Table) TopicByID(id UUID) (Topic, bool) {
 
 // Topics returns all topics, sorted by name.
 func (t *Table) Topics() []Topic {
-	topics := make([]Topic, len(t.sortedIDs))
-	for i, id := range t.sortedIDs {
+	topics := make([]Topic, len(t.topicIDsSortedByName))
+	for i, id := range t.topicIDsSortedByName {
 		topics[i] = *t.topics[id]
 	}
 	return topics
@@ -160,17 +160,17 @@ func (t *Table) findBroker(id BrokerID) (int, bool) {
 func (t *Table) addTopic(topic Topic) {
 	name := topic.Config.Name
 	t.topics[topic.ID] = &topic
-	t.names[foldName(name)] = topic.ID
-	i, _ := slices.BinarySearchFunc(t.sortedIDs, name, func(id UUID, name string) int {
+	t.topicIDsByName[foldTopicNameCase(name)] = topic.ID
+	i, _ := slices.BinarySearchFunc(t.topicIDsSortedByName, name, func(id UUID, name string) int {
 		return cmp.Compare(t.topics[id].Config.Name, name)
 	})
-	t.sortedIDs = slices.Insert(t.sortedIDs, i, topic.ID)
+	t.topicIDsSortedByName = slices.Insert(t.topicIDsSortedByName, i, topic.ID)
 }
 
 // removeTopic removes an existing topic.
 func (t *Table) removeTopic(topic *Topic) {
 	delete(t.topics, topic.ID)
-	delete(t.createdAt, topic.ID)
-	delete(t.names, foldName(topic.Config.Name))
-	t.sortedIDs = slices.DeleteFunc(t.sortedIDs, func(id UUID) bool { return id == topic.ID })
+	delete(t.creationOffsets, topic.ID)
+	delete(t.topicIDsByName, foldTopicNameCase(topic.Config.Name))
+	t.topicIDsSortedByName = slices.DeleteFunc(t.topicIDsSortedByName, func(id UUID) bool { return id == topic.ID })
 }

@@ -10,10 +10,10 @@ import (
 
 var ridesTopicID = UUID{1}
 
-// newCluster returns a table with the unfenced brokers 1, 2 and 3, whose epochs equal their IDs,
-// and the topic "rides", created at offset 5 with two partitions and MinISR 2. Partition 0 has
-// leader 1 and all brokers in the ISR. Partition 1 has leader 2, ISR {2} and ELR {3}.
-func newCluster(t *testing.T) *Table {
+// newThreeBrokerTable returns a table with the unfenced brokers 1, 2 and 3, whose epochs equal
+// their IDs, and the topic "rides", created at offset 5 with two partitions and MinISR 2. Partition
+// 0 has leader 1 and all brokers in the ISR. Partition 1 has leader 2, ISR {2} and ELR {3}.
+func newThreeBrokerTable(t *testing.T) *Table {
 	t.Helper()
 	table := NewTable()
 	for id := BrokerID(1); id <= 3; id++ {
@@ -38,7 +38,7 @@ func newCluster(t *testing.T) *Table {
 	return table
 }
 
-func TestTableAppliesRecords(t *testing.T) {
+func TestMetadataTableAppliesRecords(t *testing.T) {
 	first, second := ID{ridesTopicID, 0}, ID{ridesTopicID, 1}
 	shrink := ChangePartition{ID: first, State: State{Replicas: ids(1, 2, 3), ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1}}
 	elect := ChangePartition{
@@ -271,7 +271,7 @@ func TestTableAppliesRecords(t *testing.T) {
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			table := newCluster(t)
+			table := newThreeBrokerTable(t)
 			before, image := table.Hash(), table.Image(UUID{}, 0, nil)
 			got := table.Apply(6, tt.recs)
 			require.Equal(t, tt.want, got)
@@ -287,7 +287,7 @@ func TestTableAppliesRecords(t *testing.T) {
 }
 
 func TestRegisterBrokerReplacesRegistration(t *testing.T) {
-	table := newCluster(t)
+	table := newThreeBrokerTable(t)
 	table.Apply(6, []Record{RegisterBroker{
 		Broker:  Broker{ID: 1, Epoch: 99, Addr: "here", Rack: "r", Directory: UUID{7}, Incarnation: UUID{8}, Stopping: true},
 		Suspect: []ID{{ridesTopicID, 0}},
@@ -299,8 +299,8 @@ func TestRegisterBrokerReplacesRegistration(t *testing.T) {
 	require.Equal(t, State{Replicas: ids(1, 2, 3), ISR: ids(2, 3), Epoch: 1, PartitionEpoch: 1}, *s, "the suspect leader is removed and no new one is elected")
 }
 
-func TestRegisterBrokerRemovesSuspectFromELR(t *testing.T) {
-	table := newCluster(t)
+func TestBrokerThatMayHaveLostRecordsLeavesELROnRegistration(t *testing.T) {
+	table := newThreeBrokerTable(t)
 	table.Apply(6, []Record{RegisterBroker{Broker: Broker{ID: 3}, Suspect: []ID{{ridesTopicID, 1}}}})
 	s, _ := table.Partition(ID{ridesTopicID, 1})
 	require.Equal(t, State{Replicas: ids(2, 3, 1), ISR: ids(2), LastKnownELR: ids(3), Leader: 2, PartitionEpoch: 1}, *s)
@@ -310,7 +310,7 @@ func TestRegisterBrokerRemovesSuspectFromELR(t *testing.T) {
 }
 
 func TestChangeOfMinISRClearsTheELR(t *testing.T) {
-	table := newCluster(t)
+	table := newThreeBrokerTable(t)
 	topic, _ := table.TopicByID(ridesTopicID)
 	lower := topic.Config
 	lower.MinISR = 1
@@ -326,8 +326,8 @@ func TestLoweringMinISRMovesELRToLastKnownELR(t *testing.T) {
 	require.Equal(t, State{Replicas: ids(1, 2, 3), LastKnownELR: ids(1, 2), PartitionEpoch: 1}, s.withMinISR(1))
 }
 
-func TestTableQueries(t *testing.T) {
-	table := newCluster(t)
+func TestMetadataTableLooksUpBrokersTopicsAndPartitions(t *testing.T) {
+	table := newThreeBrokerTable(t)
 	table.Apply(6, []Record{CreateTopic{
 		Topic: Topic{
 			ID: UUID{5}, Config: TopicConfig{Name: "Alpha", MinISR: 2},
@@ -370,8 +370,8 @@ func TestTableQueries(t *testing.T) {
 	require.Equal(t, []ID{{UUID{5}, 0}, {ridesTopicID, 0}}, all)
 }
 
-func TestTableReturnsImmutableValues(t *testing.T) {
-	table := newCluster(t)
+func TestMetadataTableReturnsImmutableValues(t *testing.T) {
+	table := newThreeBrokerTable(t)
 	topic, _ := table.Topic("rides")
 	state, _ := table.Partition(ID{ridesTopicID, 0})
 	brokers := table.Brokers()
@@ -388,7 +388,7 @@ func TestTableReturnsImmutableValues(t *testing.T) {
 }
 
 func TestApplyDoesNotModifyRecords(t *testing.T) {
-	table := newCluster(t)
+	table := newThreeBrokerTable(t)
 	begin := &State{Replicas: ids(1, 2), ISR: ids(1, 2), Leader: 1}
 	create := CreateTopic{
 		Topic:   Topic{ID: UUID{2}, Config: TopicConfig{Name: "payments", MinISR: 1}, Partitions: []*State{begin}},
@@ -400,7 +400,7 @@ func TestApplyDoesNotModifyRecords(t *testing.T) {
 	require.Equal(t, ids(1, 2), begin.ISR)
 }
 
-func TestRestoreRejectsInvalidImages(t *testing.T) {
+func TestRestoreRejectsInvalidMetadataImages(t *testing.T) {
 	s := &State{Replicas: ids(1)}
 	topic := func(id byte, name string, states ...*State) Topic {
 		return Topic{ID: UUID{id}, Config: TopicConfig{Name: name}, Partitions: states}

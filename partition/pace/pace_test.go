@@ -30,7 +30,7 @@ func TestTimeoutsShrinkRequestsThenExtendTimeout(t *testing.T) {
 	require.Equal(t, Longest, p.Limit())
 }
 
-func TestTimeoutAboveLongestIsPreserved(t *testing.T) {
+func TestConfiguredTimeoutAboveGrowthLimitIsNotReduced(t *testing.T) {
 	p := New(OneBatch, time.Hour)
 	p.TimedOut()
 	require.Equal(t, time.Hour, p.Limit())
@@ -51,7 +51,7 @@ func TestRequestSizeGrowsOnlyAfterFastFullResponse(t *testing.T) {
 
 // Each link delivers a backlog of equally sized batches. A few requests may time out while the Pace
 // adapts. After that none does, and the link is well utilized.
-func TestPaceConvergesAtAnyLinkSpeed(t *testing.T) {
+func TestRequestSizeConvergesAtAnyLinkSpeed(t *testing.T) {
 	for _, link := range []struct {
 		name           string
 		bytesPerSecond int
@@ -92,7 +92,7 @@ func TestPaceConvergesAtAnyLinkSpeed(t *testing.T) {
 }
 
 // A response contains only whole batches, so it is often smaller than the requested size.
-func TestResponseAboveHalfTheRequestCountsAsFull(t *testing.T) {
+func TestResponseAboveHalfTheRequestedSizeLetsRequestsGrow(t *testing.T) {
 	p := New(1<<20, time.Second)
 	p.TimedOut()
 	p.Arrived(300_000, 10*time.Millisecond)
@@ -100,7 +100,7 @@ func TestResponseAboveHalfTheRequestCountsAsFull(t *testing.T) {
 }
 
 // After an outage, the request size and timeout return to normal within a few responses.
-func TestPaceRecoversAfterOutage(t *testing.T) {
+func TestRequestSizeAndTimeoutRecoverAfterOutage(t *testing.T) {
 	p := New(8<<20, 1500*time.Millisecond)
 	for range 20 {
 		p.TimedOut()

@@ -10,25 +10,27 @@ import (
 // reused for the next one: most batches are small, and a new context would cost more than the rest
 // of a send.
 type attemptContext struct {
-	ctx          context.Context // a child of the producer's context
-	cancel       context.CancelFunc
-	timer        *time.Timer
-	stops        []func() bool   // stop watching the records' contexts
-	soleDone     <-chan struct{} // Done channel shared by all records of the last batch; nil if they differed
-	keepWatching bool            // soleDone occurred twice in a row, so it stays watched between uses
+	ctx                       context.Context // a child of the producer's context
+	cancel                    context.CancelFunc
+	timer                     *time.Timer
+	stopWatchFuncs            []func() bool   // stop watching the records' contexts
+	sharedRecordContextDone   <-chan struct{} // Done channel shared by all records of the last batch; nil if they differed
+	keepWatchingSharedContext bool            // the same context was shared twice in a row, so it stays watched between uses
 }
 
-// A contextCache provides the contexts for the consecutive attempts and backoffs of one sender.
-type contextCache struct {
+// An attemptContextCache provides the contexts for the consecutive attempts and backoffs of one
+// sender.
+type attemptContextCache struct {
 	parent context.Context // canceled when the producer aborts
-	cached *attemptContext // nil if begin must create a new one
+	cached *attemptContext // nil if acquireContext must create a new one
 }
 
-// begin returns a context that ends after timeout, when the contexts of all records of b have
-// ended, or when the producer aborts. The caller must call end before calling begin again.
-func (s *contextCache) begin(b *batch, timeout time.Duration) context.Context {
-	w, soleDone := s.cached, b.soleContextDone()
-	if w != nil && w.keepWatching && w.soleDone != soleDone && !w.unwatch() {
+// acquireContext returns a context that ends after timeout, when the contexts of all records of b
+// have ended, or when the producer aborts. The caller must call releaseContext before calling
+// acquireContext again.
+func (s *attemptContextCache) acquireContext(b *batch, timeout time.Duration) context.Context {
+	w, soleDone := s.cached, b.sharedContextDone()
+	if w != nil && w.keepWatchingSharedContext && w.sharedRecordContextDone != soleDone && !w.stopWatchingContexts() {
 		w.cancel() // the previously watched context is about to cancel it
 		w = nil
 	}
@@ -40,25 +42,25 @@ func (s *contextCache) begin(b *batch, timeout time.Duration) context.Context {
 	} else {
 		w.timer.Reset(timeout)
 	}
-	repeated := soleDone != nil && w.soleDone == soleDone
-	if !b.uncancelable && !(repeated && w.keepWatching) {
-		w.watch(b.contexts)
+	repeated := soleDone != nil && w.sharedRecordContextDone == soleDone
+	if !b.hasUncancelableRecord && !(repeated && w.keepWatchingSharedContext) {
+		w.cancelWhenAllContextsEnd(b.recordContexts)
 	}
-	w.soleDone, w.keepWatching = soleDone, repeated
+	w.sharedRecordContextDone, w.keepWatchingSharedContext = soleDone, repeated
 	return w.ctx
 }
 
-// soleContextDone returns the Done channel of the context that all records of b share, or nil if
+// sharedContextDone returns the Done channel of the context that all records of b share, or nil if
 // there is no such cancelable context.
-func (b *batch) soleContextDone() <-chan struct{} {
-	if b.uncancelable || len(b.contexts) != 1 {
+func (b *batch) sharedContextDone() <-chan struct{} {
+	if b.hasUncancelableRecord || len(b.recordContexts) != 1 {
 		return nil
 	}
-	return b.contexts[0].done
+	return b.recordContexts[0].done
 }
 
-// watch arranges for w to be canceled once all the given contexts have ended.
-func (w *attemptContext) watch(contexts []recordContext) {
+// cancelWhenAllContextsEnd arranges for w to be canceled once all the given contexts have ended.
+func (w *attemptContext) cancelWhenAllContextsEnd(contexts []recordContext) {
 	ended := w.cancel
 	if len(contexts) > 1 {
 		left := new(atomic.Int64)
@@ -70,17 +72,17 @@ func (w *attemptContext) watch(contexts []recordContext) {
 		}
 	}
 	for _, c := range contexts {
-		w.stops = append(w.stops, context.AfterFunc(c.ctx, ended))
+		w.stopWatchFuncs = append(w.stopWatchFuncs, context.AfterFunc(c.ctx, ended))
 	}
 }
 
-// end finishes the use of the context that begin returned. A context that has been canceled, or is
-// about to be, is not reused.
-func (s *contextCache) end() {
+// releaseContext finishes the use of the context that acquireContext returned. A context that has
+// been canceled, or is about to be, is not reused.
+func (s *attemptContextCache) releaseContext() {
 	w := s.cached
 	reusable := w.timer.Stop()
-	if !w.keepWatching {
-		reusable = w.unwatch() && reusable
+	if !w.keepWatchingSharedContext {
+		reusable = w.stopWatchingContexts() && reusable
 	}
 	if !reusable || w.ctx.Err() != nil {
 		s.close()
@@ -88,31 +90,32 @@ func (s *contextCache) end() {
 }
 
 // close releases the cached context.
-func (s *contextCache) close() {
+func (s *attemptContextCache) close() {
 	if w := s.cached; w != nil {
-		w.unwatch()
+		w.stopWatchingContexts()
 		w.cancel()
 		s.cached = nil
 	}
 }
 
-// unwatch stops watching the records' contexts, and reports whether none of them has ended.
-func (w *attemptContext) unwatch() bool {
+// stopWatchingContexts stops watching the records' contexts, and reports whether none of them has
+// ended.
+func (w *attemptContext) stopWatchingContexts() bool {
 	noneEnded := true
-	for _, stop := range w.stops {
+	for _, stop := range w.stopWatchFuncs {
 		noneEnded = stop() && noneEnded
 	}
-	clear(w.stops)
-	w.stops = w.stops[:0]
+	clear(w.stopWatchFuncs)
+	w.stopWatchFuncs = w.stopWatchFuncs[:0]
 	return noneEnded
 }
 
-// allCanceled reports whether the contexts of all records have ended.
-func (b *batch) allCanceled() bool {
-	if b.uncancelable || len(b.contexts) == 0 {
+// allRecordsCanceled reports whether the contexts of all records have ended.
+func (b *batch) allRecordsCanceled() bool {
+	if b.hasUncancelableRecord || len(b.recordContexts) == 0 {
 		return false
 	}
-	for _, c := range b.contexts {
+	for _, c := range b.recordContexts {
 		if c.ctx.Err() == nil {
 			return false
 		}

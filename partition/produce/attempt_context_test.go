@@ -24,21 +24,21 @@ func TestAttemptContextIsReusedUntilCanceled(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := startProducer(t, Config{}, newFake())
-				w := contextCache{parent: p.ctx}
+				p := startProducer(t, Config{}, newFakeCluster())
+				w := attemptContextCache{parent: p.ctx}
 				one, endOne := context.WithCancel(t.Context())
 				other, endOther := context.WithCancel(t.Context())
 				defer endOne()
 				defer endOther()
-				b := &batch{contexts: recordContexts(one, other)}
-				first := w.begin(b, time.Second)
+				b := &batch{recordContexts: recordContexts(one, other)}
+				first := w.acquireContext(b, time.Second)
 				tt.end(endOne, endOther, p)
 				synctest.Wait()
 				require.Equal(t, tt.canceled, first.Err() != nil)
-				w.end()
+				w.releaseContext()
 
 				// The first batch's contexts and timeout must not affect the second use.
-				second := w.begin(&batch{uncancelable: true}, time.Second)
+				second := w.acquireContext(&batch{hasUncancelableRecord: true}, time.Second)
 				if tt.name == "nothing" {
 					require.Same(t, first, second)
 				}
@@ -50,36 +50,37 @@ func TestAttemptContextIsReusedUntilCanceled(t *testing.T) {
 				time.Sleep(1)
 				synctest.Wait()
 				require.Error(t, second.Err(), "the second use has its own timeout")
-				w.end()
+				w.releaseContext()
 				require.Nil(t, w.cached)
 			})
 		})
 	}
 }
 
-// A record context that is canceled just before end is called must not cancel the next attempt.
-func TestAttemptContextIsNotReusedWhenCancelIsPending(t *testing.T) {
+// A record context that is canceled just before releaseContext is called must not cancel the next
+// attempt.
+func TestLateContextCancellationDoesNotAbortNextSendAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := contextCache{parent: startProducer(t, Config{}, newFake()).ctx}
+		w := attemptContextCache{parent: startProducer(t, Config{}, newFakeCluster()).ctx}
 		ctx, cancel := context.WithCancel(t.Context())
-		first := w.begin(&batch{contexts: recordContexts(ctx)}, time.Second)
+		first := w.acquireContext(&batch{recordContexts: recordContexts(ctx)}, time.Second)
 		cancel() // the AfterFunc runs on its own goroutine, possibly later
-		w.end()
-		second := w.begin(&batch{uncancelable: true}, time.Second)
+		w.releaseContext()
+		second := w.acquireContext(&batch{hasUncancelableRecord: true}, time.Second)
 		synctest.Wait()
 		require.NotSame(t, first, second)
 		require.NoError(t, second.Err())
-		w.end()
+		w.releaseContext()
 	})
 }
 
-// A countingContext counts its active AfterFunc registrations and their total number.
-type countingContext struct {
+// An afterFuncCountingContext counts its active AfterFunc registrations and their total number.
+type afterFuncCountingContext struct {
 	context.Context
 	activeWatches, totalWatches int
 }
 
-func (c *countingContext) AfterFunc(f func()) func() bool {
+func (c *afterFuncCountingContext) AfterFunc(f func()) func() bool {
 	c.activeWatches, c.totalWatches = c.activeWatches+1, c.totalWatches+1
 	stop := context.AfterFunc(c.Context, f)
 	return func() bool { c.activeWatches--; return stop() }
@@ -87,26 +88,26 @@ func (c *countingContext) AfterFunc(f func()) func() bool {
 
 // Value hides the embedded context, which package context would otherwise watch directly instead of
 // calling AfterFunc.
-func (c *countingContext) Value(any) any { return nil }
+func (c *afterFuncCountingContext) Value(any) any { return nil }
 
 // A context that is used for consecutive batches stays watched until another context is used or the
 // producer is closed.
-func TestRepeatedContextStaysWatched(t *testing.T) {
+func TestContextSharedByConsecutiveBatchesIsRegisteredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, err := New(Config{}, newFake())
+		p, err := New(Config{}, newFakeCluster())
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
-		long := &countingContext{Context: ctx}
+		long := &afterFuncCountingContext{Context: ctx}
 		send := func(ctx context.Context) {
 			_, err := p.SendSync(ctx, newRecord("v"))
 			require.NoError(t, err)
 		}
 		send(context.Background()) // the first call also looks up the topic
-		for n, want := range []countingContext{{long, 0, 1}, {long, 1, 2}, {long, 1, 2}} {
+		for n, want := range []afterFuncCountingContext{{long, 0, 1}, {long, 1, 2}, {long, 1, 2}} {
 			send(long)
 			require.Equal(t, []int{want.activeWatches, want.totalWatches}, []int{long.activeWatches, long.totalWatches}, n)
 		}
-		other := &countingContext{Context: t.Context()}
+		other := &afterFuncCountingContext{Context: t.Context()}
 		send(other)
 		require.Zero(t, long.activeWatches)
 		require.Zero(t, other.activeWatches, "a context that was used once is not kept watched")
@@ -128,9 +129,9 @@ func TestRepeatedContextStaysWatched(t *testing.T) {
 // shutdown.
 func TestCloseIsSafeToCallConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, err := New(Config{}, newFake())
+		p, err := New(Config{}, newFakeCluster())
 		require.NoError(t, err)
-		ctx := &countingContext{Context: t.Context()}
+		ctx := &afterFuncCountingContext{Context: t.Context()}
 		for range 3 {
 			_, err := p.SendSync(ctx, newRecord("v"))
 			require.NoError(t, err)
@@ -153,7 +154,7 @@ func recordContexts(all ...context.Context) (out []recordContext) {
 }
 
 // A context that stays watched cancels its own batches, but no others.
-func TestWatchedContextCancelsOnlyItsOwnBatches(t *testing.T) {
+func TestCanceledContextAbortsOnlyItsOwnBatches(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		own   bool // the batch uses the watched context
@@ -167,15 +168,15 @@ func TestWatchedContextCancelsOnlyItsOwnBatches(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := contextCache{parent: startProducer(t, Config{}, newFake()).ctx}
+				w := attemptContextCache{parent: startProducer(t, Config{}, newFakeCluster()).ctx}
 				long, end := context.WithCancel(t.Context())
 				for range 3 {
-					w.begin(&batch{contexts: recordContexts(long)}, time.Second)
-					w.end()
+					w.acquireContext(&batch{recordContexts: recordContexts(long)}, time.Second)
+					w.releaseContext()
 				}
-				b := &batch{contexts: recordContexts(t.Context())}
+				b := &batch{recordContexts: recordContexts(t.Context())}
 				if tt.own {
-					b.contexts = recordContexts(long)
+					b.recordContexts = recordContexts(long)
 				}
 				if tt.early {
 					end()
@@ -183,11 +184,11 @@ func TestWatchedContextCancelsOnlyItsOwnBatches(t *testing.T) {
 				if tt.wait {
 					synctest.Wait()
 				}
-				ctx := w.begin(b, time.Second)
+				ctx := w.acquireContext(b, time.Second)
 				end()
 				synctest.Wait()
 				require.Equal(t, tt.own, ctx.Err() != nil)
-				w.end()
+				w.releaseContext()
 				w.close()
 			})
 		})

@@ -13,17 +13,17 @@ import (
 
 // ErrNotSent makes the failure definite even if the cluster returns it because its context has
 // ended.
-func TestErrNotSentMakesTimeoutDefinite(t *testing.T) {
+func TestTimeoutOfUnsentBatchIsNotReportedAsUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.fault = func(ctx context.Context, _ int) attemptResult {
+		f := newFakeCluster()
+		f.injectFault = func(ctx context.Context, _ int) injectedProduceResult {
 			<-ctx.Done()
-			return attemptResult{err: errors.Join(ErrNotSent, ctx.Err())}
+			return injectedProduceResult{err: errors.Join(ErrNotSent, ctx.Err())}
 		}
 		p := startProducer(t, Config{DeliveryTimeout: time.Second}, f)
 		_, err := p.SendSync(t.Context(), newRecord("a"))
 		require.ErrorIs(t, err, ErrTimeout)
 		require.NotErrorIs(t, err, ErrOutcomeUnknown)
-		f.fault = func(context.Context, int) attemptResult { return attemptResult{code: partition.OK} }
+		f.injectFault = func(context.Context, int) injectedProduceResult { return injectedProduceResult{code: partition.OK} }
 	})
 }

@@ -14,41 +14,41 @@ import (
 // record is encoded directly into the builder. The batch is owned by its queue until it is
 // dispatched, and by the sender afterwards.
 type batch struct {
-	number          uint64 // position in the queue's sequence of batches, from 1
-	builder         log.Builder
-	data            log.Batch     // the encoded batch; nil until it is built
-	prebuildDone    chan struct{} // closed when prebuild has finished; nil if it is not called
-	entries         []entry
-	records         int             // total over all entries
-	rejected        map[int]error   // errors of the entries that are not sent, by index; nil if none
-	rejectedRecords int             // number of records in those entries
-	contexts        []recordContext // the records' cancelable contexts, mostly deduplicated
-	uncancelable    bool            // some record has a context that never ends
-	needsRebuild    bool            // canceled records must be removed before sending
-	expectedID      window.BatchID  // the ID that the batch will probably get
-	builtID         window.BatchID  // the ID with which data was built
-	reservedBytes   int             // charged to the memory budget
-	deadline        time.Time
-	openedAt        time.Duration // on the producer's timestampClock
-	completed       chan struct{} // closed once all receivers are notified; created by flush
-	capacity        int           // size that the builder's buffer is known to hold
+	numberInQueue         uint64 // position in the queue's sequence of batches, from 1
+	builder               log.Builder
+	encoded               log.Batch     // the encoded batch; nil until it is built
+	earlyEncodingDone     chan struct{} // closed when encodeEarly has finished; nil if it is not called
+	callbackEntries       []callbackEntry
+	recordCount           int             // total over all entries
+	rejectedEntryErrors   map[int]error   // errors of the entries that are not sent, by index; nil if none
+	rejectedRecordCount   int             // number of records in those entries
+	recordContexts        []recordContext // the records' cancelable contexts, mostly deduplicated
+	hasUncancelableRecord bool            // some record has a context that never ends
+	needsRebuild          bool            // canceled records must be removed before sending
+	expectedID            window.BatchID  // the ID that the batch will probably get
+	encodedWithID         window.BatchID  // the ID in the header of the encoded batch
+	reservedBytes         int             // charged to the memory budget
+	deadline              time.Time
+	openedAt              time.Duration // on the producer's timestampClock
+	completed             chan struct{} // closed once all receivers are notified; created by flush
+	bufferCapacity        int           // size that the builder's buffer is known to hold
 
-	flight    window.Flight // valid once the batch is dispatched
-	retry     retryState
-	pipelined *pipelinedAttempt // nil unless the batch was dispatched while others were in flight
+	inFlightState    window.Flight // valid once the batch is dispatched
+	retry            retryState
+	pipelinedAttempt *pipelinedAttempt // nil unless the batch was dispatched while others were in flight
 }
 
-// An entry holds the receiver of one Send call, or of a run of records that were added together.
-// Entries are kept in call order. The struct is small, because a batch of short records has
-// thousands of them.
-type entry struct {
-	done      Receiver
-	timestamp int64 // timestamp of the first record
-	context   int32 // index into batch.contexts, or noContext if it never ends
-	records   int32 // number of records
+// A callbackEntry holds the receiver of one Send call, or of a run of records that were added
+// together. Entries are kept in call order. The struct is small, because a batch of short records
+// has thousands of them.
+type callbackEntry struct {
+	receiver     Receiver
+	timestamp    int64 // timestamp of the first record
+	contextIndex int32 // index into batch.recordContexts, or noContextIndex if it never ends
+	recordCount  int32 // number of records
 }
 
-const noContext = -1
+const noContextIndex = -1
 
 // A recordContext is a cancelable context with its cached Done channel.
 type recordContext struct {
@@ -59,33 +59,33 @@ type recordContext struct {
 // A batchSizeHint is the expected final size of a batch, used for preallocation.
 type batchSizeHint struct{ bytes, entries int }
 
-// open initializes b, which may be new or recycled, as an empty batch preallocated according to
-// hint.
-func (b *batch) open(number uint64, deadline time.Time, hint batchSizeHint) {
-	b.number, b.deadline = number, deadline
-	b.entries = slices.Grow(b.entries, hint.entries)
-	if b.capacity >= hint.bytes {
+// initEmpty initializes b, which may be new or recycled, as an empty batch preallocated according
+// to hint.
+func (b *batch) initEmpty(number uint64, deadline time.Time, hint batchSizeHint) {
+	b.numberInQueue, b.deadline = number, deadline
+	b.callbackEntries = slices.Grow(b.callbackEntries, hint.entries)
+	if b.bufferCapacity >= hint.bytes {
 		b.builder.Reset(nil)
 		return
 	}
 	b.builder.Reset(make([]byte, 0, hint.bytes))
-	b.capacity = hint.bytes
+	b.bufferCapacity = hint.bytes
 }
 
 // add appends a record for which size bytes have been reserved.
 func (b *batch) add(ctx context.Context, rec *Record, size int, done Receiver) {
 	b.append(rec)
-	b.addEntry(entry{done, rec.Timestamp, b.contextIndex(ctx), 1}, size)
+	b.addEntry(callbackEntry{done, rec.Timestamp, b.contextIndex(ctx), 1}, size)
 }
 
 // addEntry adds the entry for the records that were just appended, which have size bytes reserved.
-func (b *batch) addEntry(e entry, size int) {
+func (b *batch) addEntry(e callbackEntry, size int) {
 	b.reservedBytes += size
-	b.records += int(e.records)
-	if n := len(b.entries); n == cap(b.entries) {
-		b.entries = slices.Grow(b.entries, max(n, 8)) // double it; append would grow it by only a quarter
+	b.recordCount += int(e.recordCount)
+	if n := len(b.callbackEntries); n == cap(b.callbackEntries) {
+		b.callbackEntries = slices.Grow(b.callbackEntries, max(n, 8)) // double it; append would grow it by only a quarter
 	}
-	b.entries = append(b.entries, e)
+	b.callbackEntries = append(b.callbackEntries, e)
 }
 
 func (b *batch) append(rec *Record) {
@@ -104,20 +104,20 @@ func (b *batch) appendWithHeaders(rec *Record) {
 	b.builder.Append(rec.Timestamp, rec.Key, rec.Value, append(buf[:0], rec.Headers...))
 }
 
-// trustedSize returns the value for ProduceRequest.Built: the uncompressed size on the first
-// attempt, and 0 on retries, when a transport may have had access to the bytes.
-func (b *batch) trustedSize() int {
+// sizeIfValidationSkippable returns the value for ProduceRequest.Built: the uncompressed size on
+// the first attempt, and 0 on retries, when a transport may have had access to the bytes.
+func (b *batch) sizeIfValidationSkippable() int {
 	if b.retry.attempted {
 		return 0
 	}
 	return b.builder.Size()
 }
 
-// prebuild builds an uncompressed batch, which costs only a checksum, so that it is ready while the
-// sender is still waiting for responses. It is called by the goroutine that found the batch full.
-// Compression is left to the sender.
-func (b *batch) prebuild(id window.BatchID, c log.Compression) {
-	defer close(b.prebuildDone)
+// encodeEarly builds an uncompressed batch, which costs only a checksum, so that it is ready while
+// the sender is still waiting for responses. It is called by the goroutine that found the batch
+// full. Compression is left to the sender.
+func (b *batch) encodeEarly(id window.BatchID, c log.Compression) {
+	defer close(b.earlyEncodingDone)
 	if c == log.NoCompression {
 		b.build(id, c)
 	}
@@ -128,76 +128,76 @@ func (b *batch) build(id window.BatchID, c log.Compression) {
 	if id.ID != 0 {
 		b.builder.Identify(id.ID, id.Epoch, id.First)
 	}
-	b.data, b.builtID = b.builder.Compress(c), id
+	b.encoded, b.encodedWithID = b.builder.Compress(c), id
 }
 
 // encode returns the bytes to send with the given ID. Repeated calls return the same bytes unless
 // the ID has changed.
 func (b *batch) encode(id window.BatchID, c log.Compression) log.Batch {
-	if b.prebuildDone != nil {
-		<-b.prebuildDone
+	if b.earlyEncodingDone != nil {
+		<-b.earlyEncodingDone
 	}
 	if b.needsRebuild {
-		b.rebuild()
-		b.data, b.needsRebuild = nil, false
+		b.rebuildWithoutCanceledRecords()
+		b.encoded, b.needsRebuild = nil, false
 	}
-	if b.data != nil && b.builtID != id && b.retry.bytesShared {
-		b.reallocate()
+	if b.encoded != nil && b.encodedWithID != id && b.retry.transportMayHoldBytes {
+		b.reencodeIntoNewBuffer()
 	}
-	if b.data == nil || b.builtID != id {
+	if b.encoded == nil || b.encodedWithID != id {
 		b.build(id, c)
 	}
-	return b.data
+	return b.encoded
 }
 
-// addRejected adds a placeholder entry for n records that are not sent, so that their receiver is
-// notified in order.
-func (b *batch) addRejected(err error, n int, done Receiver) {
-	b.addEntry(entry{done: done, context: noContext, records: int32(n)}, 0)
-	b.rejectEntry(len(b.entries)-1, err)
+// addRejectedRecords adds a placeholder entry for n records that are not sent, so that their
+// receiver is notified in order.
+func (b *batch) addRejectedRecords(err error, n int, done Receiver) {
+	b.addEntry(callbackEntry{receiver: done, contextIndex: noContextIndex, recordCount: int32(n)}, 0)
+	b.rejectEntry(len(b.callbackEntries)-1, err)
 }
 
 func (b *batch) rejectEntry(i int, err error) {
-	if b.rejected == nil {
-		b.rejected = make(map[int]error)
+	if b.rejectedEntryErrors == nil {
+		b.rejectedEntryErrors = make(map[int]error)
 	}
-	b.rejected[i] = err
-	b.rejectedRecords += int(b.entries[i].records)
+	b.rejectedEntryErrors[i] = err
+	b.rejectedRecordCount += int(b.callbackEntries[i].recordCount)
 }
 
-// contextIndex returns the index of ctx in b.contexts, adding it if necessary. Contexts with the
-// same Done channel are equivalent. Only the last four are searched, since most callers use one
+// contextIndex returns the index of ctx in b.recordContexts, adding it if necessary. Contexts with
+// the same Done channel are equivalent. Only the last four are searched, since most callers use one
 // context for all records.
 func (b *batch) contextIndex(ctx context.Context) int32 {
 	done := ctx.Done()
 	if done == nil {
-		b.uncancelable = true
-		return noContext
+		b.hasUncancelableRecord = true
+		return noContextIndex
 	}
-	for i := len(b.contexts) - 1; i >= max(0, len(b.contexts)-4); i-- {
-		if b.contexts[i].done == done {
+	for i := len(b.recordContexts) - 1; i >= max(0, len(b.recordContexts)-4); i-- {
+		if b.recordContexts[i].done == done {
 			return int32(i)
 		}
 	}
-	b.contexts = append(b.contexts, recordContext{ctx, done})
-	return int32(len(b.contexts) - 1)
+	b.recordContexts = append(b.recordContexts, recordContext{ctx, done})
+	return int32(len(b.recordContexts) - 1)
 }
 
-// count returns the number of records that are sent.
-func (b *batch) count() int { return b.records - b.rejectedRecords }
+// sendableRecordCount returns the number of records that are sent.
+func (b *batch) sendableRecordCount() int { return b.recordCount - b.rejectedRecordCount }
 
-// rejectCanceled marks the records whose contexts have ended as rejected. It reports whether there
-// are any, in which case the batch must be rebuilt.
-func (b *batch) rejectCanceled(wrapError func(error) error) bool {
+// rejectCanceledRecords marks the records whose contexts have ended as rejected. It reports whether
+// there are any, in which case the batch must be rebuilt.
+func (b *batch) rejectCanceledRecords(wrapError func(error) error) bool {
 	dropped := false
-	for c := range b.contexts {
-		err := b.contexts[c].ctx.Err()
+	for c := range b.recordContexts {
+		err := b.recordContexts[c].ctx.Err()
 		if err == nil {
 			continue
 		}
 		err = wrapError(err)
-		for i := range b.entries {
-			if b.entries[i].context == int32(c) && b.rejected[i] == nil {
+		for i := range b.callbackEntries {
+			if b.callbackEntries[i].contextIndex == int32(c) && b.rejectedEntryErrors[i] == nil {
 				b.rejectEntry(i, err)
 				dropped = true
 			}
@@ -206,9 +206,10 @@ func (b *batch) rejectCanceled(wrapError func(error) error) bool {
 	return dropped
 }
 
-// rebuild re-encodes the batch without the records that rejectCanceled has marked. Placeholder
-// entries, which are rejected and have no context, have no records in the builder.
-func (b *batch) rebuild() {
+// rebuildWithoutCanceledRecords re-encodes the batch without the records that rejectCanceledRecords
+// has marked. Placeholder entries, which are rejected and have no context, have no records in the
+// builder.
+func (b *batch) rebuildWithoutCanceledRecords() {
 	if b.builder.Count() == 0 {
 		return
 	}
@@ -217,24 +218,24 @@ func (b *batch) rebuild() {
 	at, left := -1, int32(0) // the current entry's index and its number of remaining records
 	for rec := range b.builderRecords() {
 		for left == 0 {
-			if at++; b.rejected[at] == nil || b.entries[at].context != noContext {
-				left = b.entries[at].records
+			if at++; b.rejectedEntryErrors[at] == nil || b.callbackEntries[at].contextIndex != noContextIndex {
+				left = b.callbackEntries[at].recordCount
 			}
 		}
 		left--
-		if b.rejected[at] == nil {
+		if b.rejectedEntryErrors[at] == nil {
 			fresh.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 		}
 	}
 	b.builder = fresh
 }
 
-// reallocate re-encodes the batch into new memory, because a transport may still be using the old
-// bytes.
-func (b *batch) reallocate() {
+// reencodeIntoNewBuffer re-encodes the batch into new memory, because a transport may still be
+// using the old bytes.
+func (b *batch) reencodeIntoNewBuffer() {
 	var fresh log.Builder
 	fresh.Reset(make([]byte, 0, b.builder.Size()))
-	for rec, err := range b.data.Records() { // read b.data, since building again would modify the shared bytes
+	for rec, err := range b.encoded.Records() { // read b.encoded, since building again would modify the shared bytes
 		if err != nil {
 			return // unreachable: a batch built here always parses
 		}
@@ -254,30 +255,30 @@ func (b *batch) builderRecords() func(func(log.Record) bool) {
 }
 
 // notifyReceivers reports the result to each entry's receiver, in order.
-func (b *batch) notifyReceivers(topic string, id partition.ID, out outcome) {
+func (b *batch) notifyReceivers(topic string, id partition.ID, out batchOutcome) {
 	var next log.Offset
-	for i := range b.entries {
-		e := &b.entries[i]
-		meta, err := RecordMetadata{Topic: topic, TopicID: id.Topic, Partition: id.Partition}, b.rejected[i]
+	for i := range b.callbackEntries {
+		e := &b.callbackEntries[i]
+		meta, err := RecordMetadata{Topic: topic, TopicID: id.Topic, Partition: id.Partition}, b.rejectedEntryErrors[i]
 		switch {
 		case err != nil:
 		case out.err != nil:
 			err = b.entryError(e, out)
 		default:
-			meta.Offset, meta.Epoch, meta.Timestamp = out.first+next, out.epoch, e.timestamp
-			next += log.Offset(e.records)
+			meta.Offset, meta.Epoch, meta.Timestamp = out.baseOffset+next, out.epoch, e.timestamp
+			next += log.Offset(e.recordCount)
 		}
-		e.done.Receive(meta, err)
+		e.receiver.Receive(meta, err)
 	}
 }
 
 // entryError returns the batch's error for entry e. If the entry's context has ended, the error
 // also matches that of the context.
-func (b *batch) entryError(e *entry, out outcome) error {
-	if e.context == noContext {
+func (b *batch) entryError(e *callbackEntry, out batchOutcome) error {
+	if e.contextIndex == noContextIndex {
 		return out.err
 	}
-	err := b.contexts[e.context].ctx.Err()
+	err := b.recordContexts[e.contextIndex].ctx.Err()
 	if err == nil {
 		return out.err
 	}
@@ -287,11 +288,11 @@ func (b *batch) entryError(e *entry, out outcome) error {
 // reset clears b for reuse. If shared is true, a transport may still be using the encoded bytes, so
 // b drops its buffer.
 func (b *batch) reset(shared bool) {
-	clear(b.entries)
-	clear(b.contexts)
-	b.capacity = max(b.capacity, b.builder.Size())
+	clear(b.callbackEntries)
+	clear(b.recordContexts)
+	b.bufferCapacity = max(b.bufferCapacity, b.builder.Size())
 	if shared {
-		b.builder, b.capacity = log.Builder{}, 0
+		b.builder, b.bufferCapacity = log.Builder{}, 0
 	}
-	*b = batch{builder: b.builder, entries: b.entries[:0], contexts: b.contexts[:0], capacity: b.capacity}
+	*b = batch{builder: b.builder, callbackEntries: b.callbackEntries[:0], recordContexts: b.recordContexts[:0], bufferCapacity: b.bufferCapacity}
 }

@@ -9,9 +9,9 @@ import (
 // costs more than filling it. A sync.Pool would be emptied by every second garbage collection, and
 // a busy process collects often.
 type batchPool struct {
-	mu      sync.Mutex // guards the fields below
-	batches []*batch
-	bytes   int
+	mu          sync.Mutex // guards the fields below
+	batches     []*batch
+	pooledBytes int
 }
 
 // get returns an empty batch, preferring the most recently used one.
@@ -25,7 +25,7 @@ func (s *batchPool) get() *batch {
 	b := s.batches[n-1]
 	s.batches[n-1] = nil
 	s.batches = s.batches[:n-1]
-	s.bytes -= b.capacity
+	s.pooledBytes -= b.bufferCapacity
 	return b
 }
 
@@ -35,10 +35,10 @@ func (s *batchPool) put(b *batch, limit int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.batches = append(s.batches, b)
-	s.bytes += b.capacity
+	s.pooledBytes += b.bufferCapacity
 	n := 0
-	for ; s.bytes > limit; n++ {
-		s.bytes -= s.batches[n].capacity
+	for ; s.pooledBytes > limit; n++ {
+		s.pooledBytes -= s.batches[n].bufferCapacity
 	}
 	s.batches = slices.Delete(s.batches, 0, n)
 }

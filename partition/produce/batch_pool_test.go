@@ -11,14 +11,14 @@ import (
 func TestBatchPoolIsBounded(t *testing.T) {
 	var s batchPool
 	for _, n := range []int{700, 400, 600} {
-		s.put(&batch{capacity: n}, 1000)
+		s.put(&batch{bufferCapacity: n}, 1000)
 	}
-	require.Equal(t, 600, s.get().capacity, "the one that was used last")
-	require.Equal(t, 400, s.get().capacity)
-	require.Zero(t, s.get().capacity)
-	require.Zero(t, s.bytes)
-	s.put(&batch{capacity: 700}, 1000)
-	s.put(&batch{capacity: 1}, 0)
+	require.Equal(t, 600, s.get().bufferCapacity, "the one that was used last")
+	require.Equal(t, 400, s.get().bufferCapacity)
+	require.Zero(t, s.get().bufferCapacity)
+	require.Zero(t, s.pooledBytes)
+	s.put(&batch{bufferCapacity: 700}, 1000)
+	s.put(&batch{bufferCapacity: 1}, 0)
 	require.Empty(t, s.batches, "the limit has fallen")
 }
 
@@ -26,17 +26,17 @@ func TestBatchPoolIsBounded(t *testing.T) {
 // idle.
 func TestIdleProducerReleasesPooledMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.delay = time.Second
 		p := startProducer(t, Config{BatchBytes: 10_000, BufferBytes: 80_000}, f)
 		memory := 0
-		done := ReceiverFunc(func(RecordMetadata, error) { memory = max(memory, p.pool.bytes) })
+		done := ReceiverFunc(func(RecordMetadata, error) { memory = max(memory, p.batchPool.pooledBytes) })
 		for range 60 {
 			p.Send(t.Context(), &Record{Topic: "t", Value: make([]byte, 1000)}, done)
 		}
 		require.NoError(t, p.Flush(t.Context()))
 		synctest.Wait()
 		require.Greater(t, memory, 20_000, "while records wait")
-		require.LessOrEqual(t, p.pool.bytes, 10_000, "afterwards")
+		require.LessOrEqual(t, p.batchPool.pooledBytes, 10_000, "afterwards")
 	})
 }

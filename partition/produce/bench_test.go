@@ -10,15 +10,15 @@ import (
 )
 
 // A discardCluster acknowledges every batch immediately, without storing it.
-type discardCluster struct{ next log.Offset }
+type discardCluster struct{ nextOffset log.Offset }
 
 func (*discardCluster) Topic(context.Context, string) (Topic, error) {
 	return Topic{ID: partition.UUID{1}, Partitions: 1}, nil
 }
 
 func (n *discardCluster) Produce(_ context.Context, _ partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {
-	first := n.next
-	n.next += log.Offset(b.Count())
+	first := n.nextOffset
+	n.nextOffset += log.Offset(b.Count())
 	return partition.ProduceResponse{First: first}, nil
 }
 

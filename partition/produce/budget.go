@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	initialWindow = 1 << 20  // bytes that may be pending before the throughput is known
-	minWindow     = 64 << 10 // the window never shrinks below this
+	initialPendingBytesLimit = 1 << 20  // bytes that may be pending before the throughput is known
+	minPendingBytesLimit     = 64 << 10 // the limit never shrinks below this
 
 	// callbackStallTimeout is the time after which a callback that has not returned is assumed to
 	// be blocked on the budget.
@@ -19,56 +19,57 @@ const (
 // A memoryBudget accounts for the bytes in the producer's buffer. Callers that find too little free
 // space wait in FIFO order.
 //
-// Queued records must also arrive within their delivery timeout, so the pending bytes are limited
-// by an adaptive window. The window grows with each batch that is delivered promptly, up to the
+// Queued records must also arrive within their delivery timeout, so the pending bytes are capped
+// by an adaptive limit. The limit grows with each batch that is delivered promptly, up to the
 // capacity, and halves when records time out in the queue.
 //
 // A callback may send records, and holds up its partition until it returns. It must not wait for
-// the window, because the records that would free space may be queued behind it. The budget cannot
+// space, because the records that would free it may be queued behind the callback. The budget cannot
 // distinguish a callback from other goroutines, so while callbacks run, any caller may exceed the
-// window by the size of the batches being reported. A callback that needs more than that gets it
+// limit by the size of the batches being reported. A callback that needs more than that gets it
 // after callbackStallTimeout.
 type memoryBudget struct {
 	capacity int
 
-	mu                sync.Mutex // guards the fields below
-	window            int        // current limit on pending bytes; at most capacity
-	free              int        // unused part of the window; negative if the window is exceeded
-	lastShrink        time.Time  // when the window was last halved
-	activeCallbacks   int        // number of senders that are running callbacks
-	callbackAllowance int        // bytes by which the window may be exceeded while callbacks run
-	callbackRounds    int        // number of batches whose callbacks have returned
-	waiters           []*budgetWaiter
+	mu                      sync.Mutex // guards the fields below
+	pendingBytesLimit       int        // current limit on pending bytes; at most capacity
+	freeBytes               int        // unused part of the limit; negative if the limit is exceeded
+	limitLastHalvedAt       time.Time  // when the limit was last halved
+	activeCallbacks         int        // number of senders that are running callbacks
+	extraBytesForCallbacks  int        // bytes by which the limit may be exceeded while callbacks run
+	finishedCallbackBatches int        // number of batches whose callbacks have returned
+	waiters                 []*budgetWaiter
 }
 
 func newMemoryBudget(capacity int) *memoryBudget {
-	window := min(capacity, initialWindow)
-	return &memoryBudget{capacity: capacity, window: window, free: window}
+	window := min(capacity, initialPendingBytesLimit)
+	return &memoryBudget{capacity: capacity, pendingBytesLimit: window, freeBytes: window}
 }
 
-// A budgetWaiter is a caller that is waiting for n bytes.
+// A budgetWaiter is a caller that is waiting for buffer space.
 type budgetWaiter struct {
-	n       int
-	granted chan struct{}
+	wantedBytes int
+	granted     chan struct{}
 }
 
 // reserve charges n bytes, which must not exceed the capacity, and blocks until they are available.
 // It fails with the error of ctx, or with ErrClosed once closed is closed.
 func (b *memoryBudget) reserve(ctx context.Context, closed <-chan struct{}, n int) error {
 	b.mu.Lock()
-	if len(b.waiters) == 0 && b.fits(n) || b.activeCallbacks > 0 && b.free+b.callbackAllowance >= n && b.window-b.free+n <= b.capacity {
-		b.free -= n
+	if len(b.waiters) == 0 && b.hasSpaceFor(n) || b.activeCallbacks > 0 && b.freeBytes+b.extraBytesForCallbacks >= n && b.pendingBytesLimit-b.freeBytes+n <= b.capacity {
+		b.freeBytes -= n
 		b.mu.Unlock()
 		return nil
 	}
-	return b.wait(ctx, closed, n)
+	return b.waitForSpace(ctx, closed, n)
 }
 
-// wait queues the caller until n bytes are available. The caller holds mu, and wait releases it.
-func (b *memoryBudget) wait(ctx context.Context, closed <-chan struct{}, n int) error {
-	c := &budgetWaiter{n: n, granted: make(chan struct{})}
+// waitForSpace queues the caller until n bytes are available. The caller holds mu, and waitForSpace
+// releases it.
+func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{}, n int) error {
+	c := &budgetWaiter{wantedBytes: n, granted: make(chan struct{})}
 	b.waiters = append(b.waiters, c)
-	rounds := b.callbackRounds
+	rounds := b.finishedCallbackBatches
 	var stallTimer *time.Timer
 	var stalled <-chan time.Time // nil if the caller cannot be a callback
 	if b.activeCallbacks > 0 {
@@ -84,7 +85,7 @@ func (b *memoryBudget) wait(ctx context.Context, closed <-chan struct{}, n int) 
 		case <-c.granted:
 			return nil
 		case <-stalled:
-			if b.forceGrant(c, &rounds) {
+			if b.grantIfCallbacksStalled(c, &rounds) {
 				return nil
 			}
 			stallTimer.Reset(callbackStallTimeout)
@@ -99,94 +100,97 @@ func (b *memoryBudget) wait(ctx context.Context, closed <-chan struct{}, n int) 
 	if i := slices.Index(b.waiters, c); i >= 0 {
 		b.waiters = slices.Delete(b.waiters, i, i+1)
 	} else {
-		b.free += n // granted in the meantime, but no longer needed
+		b.freeBytes += n // granted in the meantime, but no longer needed
 	}
 	b.grantWaiters() // the next waiter may need fewer bytes
 	return err
 }
 
-// forceGrant lets c exceed the window if callbacks are running and none has finished since *rounds
-// was read, because c may be the reason that they are blocked. It returns false if c must keep
-// waiting.
-func (b *memoryBudget) forceGrant(c *budgetWaiter, rounds *int) bool {
+// grantIfCallbacksStalled lets c exceed the limit if callbacks are running and none has finished
+// since *rounds was read, because c may be the reason that they are blocked. It returns false if c
+// must keep waiting.
+func (b *memoryBudget) grantIfCallbacksStalled(c *budgetWaiter, rounds *int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	i := slices.Index(b.waiters, c)
 	if i < 0 {
 		return true // granted in the meantime
 	}
-	if b.activeCallbacks == 0 || b.callbackRounds != *rounds || b.window-b.free+c.n > b.capacity {
-		*rounds = b.callbackRounds
+	if b.activeCallbacks == 0 || b.finishedCallbackBatches != *rounds || b.pendingBytesLimit-b.freeBytes+c.wantedBytes > b.capacity {
+		*rounds = b.finishedCallbackBatches
 		return false
 	}
-	b.free -= c.n
-	b.callbackAllowance += b.window // the callback may send more
+	b.freeBytes -= c.wantedBytes
+	b.extraBytesForCallbacks += b.pendingBytesLimit // the callback may send more
 	b.waiters = slices.Delete(b.waiters, i, i+1)
 	return true
 }
 
-// runCallbacks runs the callbacks of a batch of n bytes, and allows the window to be exceeded by n
+// runCallbacks runs the callbacks of a batch of n bytes, and allows the limit to be exceeded by n
 // meanwhile.
 func (b *memoryBudget) runCallbacks(n int, callbacks func()) {
 	b.mu.Lock()
 	b.activeCallbacks++
-	b.callbackAllowance += n
+	b.extraBytesForCallbacks += n
 	b.mu.Unlock()
 	callbacks()
 	b.mu.Lock()
-	b.callbackRounds++
+	b.finishedCallbackBatches++
 	if b.activeCallbacks--; b.activeCallbacks == 0 {
-		b.callbackAllowance = 0
+		b.extraBytesForCallbacks = 0
 	} else {
-		b.callbackAllowance = max(0, b.callbackAllowance-n)
+		b.extraBytesForCallbacks = max(0, b.extraBytesForCallbacks-n)
 	}
 	b.mu.Unlock()
 }
 
-// fits reports whether n bytes can be reserved. A record larger than the window fits only when
-// nothing else is pending. The caller holds mu.
-func (b *memoryBudget) fits(n int) bool { return b.free >= n || b.free == b.window }
+// hasSpaceFor reports whether n bytes can be reserved. A record larger than the limit fits only
+// when nothing else is pending. The caller holds mu.
+func (b *memoryBudget) hasSpaceFor(n int) bool {
+	return b.freeBytes >= n || b.freeBytes == b.pendingBytesLimit
+}
 
-// release returns n bytes to the budget. If they were delivered promptly, the window also grows by
+// release returns n bytes to the budget. If they were delivered promptly, the limit also grows by
 // n.
 func (b *memoryBudget) release(n int, prompt bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.free += n
+	b.freeBytes += n
 	if prompt {
-		more := min(n, b.capacity-b.window)
-		b.window += more
-		b.free += more
+		more := min(n, b.capacity-b.pendingBytesLimit)
+		b.pendingBytesLimit += more
+		b.freeBytes += more
 	}
 	b.grantWaiters()
 }
 
-// idle reports whether no bytes are reserved.
-func (b *memoryBudget) idle() bool {
+// hasNoReservations reports whether no bytes are reserved.
+func (b *memoryBudget) hasNoReservations() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.free == b.window
+	return b.freeBytes == b.pendingBytesLimit
 }
 
-// shrinkWindow halves the window after a record that was queued at time since has timed out behind
-// others. It does nothing and returns false if the window has already been halved since then.
-func (b *memoryBudget) shrinkWindow(since time.Time) bool {
+// halvePendingBytesLimit halves the limit after a record that was queued at time since has timed
+// out behind others. It does nothing and returns false if the limit has already been halved since
+// then.
+func (b *memoryBudget) halvePendingBytesLimit(since time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if since.Before(b.lastShrink) {
+	if since.Before(b.limitLastHalvedAt) {
 		return false
 	}
-	less := max(0, b.window-max(b.window/2, minWindow))
-	b.window -= less
-	b.free -= less
-	b.lastShrink = time.Now()
+	less := max(0, b.pendingBytesLimit-max(b.pendingBytesLimit/2, minPendingBytesLimit))
+	b.pendingBytesLimit -= less
+	b.freeBytes -= less
+	b.limitLastHalvedAt = time.Now()
 	return true
 }
 
 // grantWaiters serves waiters in order for as long as the first one fits. The caller holds mu.
 func (b *memoryBudget) grantWaiters() {
-	for len(b.waiters) > 0 && b.fits(b.waiters[0].n) {
-		b.free -= b.waiters[0].n
+	for len(b.waiters) > 0 && b.hasSpaceFor(b.waiters[0].wantedBytes) {
+		b.freeBytes -= b.waiters[0].wantedBytes
 		close(b.waiters[0].granted)
 		b.waiters = slices.Delete(b.waiters, 0, 1)
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// While callbacks run, the window may be exceeded only by the size of their batch, so that other
-// callers cannot queue more than a slow link delivers in time.
-func TestBudgetAllowanceDuringCallbacksIsBatchSize(t *testing.T) {
+// While callbacks run, the limit on pending bytes may be exceeded only by the size of their batch,
+// so that other callers cannot queue more than a slow link delivers in time.
+func TestCallbacksMayExceedBufferLimitOnlyByTheirBatchSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryBudget(32 << 20)
-		require.NoError(t, b.reserve(t.Context(), nil, initialWindow))
+		require.NoError(t, b.reserve(t.Context(), nil, initialPendingBytesLimit))
 		var taken atomic.Int64
 		var others sync.WaitGroup
 		b.runCallbacks(1000, func() {
@@ -29,20 +29,20 @@ func TestBudgetAllowanceDuringCallbacksIsBatchSize(t *testing.T) {
 			}
 		})
 		require.EqualValues(t, 1000, taken.Load())
-		b.release(initialWindow, false)
+		b.release(initialPendingBytesLimit, false)
 		others.Wait()
 		require.EqualValues(t, 2000, taken.Load())
 		b.release(int(taken.Load()), false)
-		require.True(t, b.idle())
+		require.True(t, b.hasNoReservations())
 	})
 }
 
 // A callback that sends far more than the size of its batch is delayed briefly, but does not
 // deadlock.
-func TestCallbackExceedingAllowanceDoesNotDeadlock(t *testing.T) {
+func TestCallbackThatSendsManyRecordsDoesNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newMemoryBudget(8 * initialWindow)
-		require.NoError(t, b.reserve(t.Context(), nil, initialWindow))
+		b := newMemoryBudget(8 * initialPendingBytesLimit)
+		require.NoError(t, b.reserve(t.Context(), nil, initialPendingBytesLimit))
 		began := time.Now()
 		b.runCallbacks(1, func() {
 			for range 7 << 10 {
@@ -50,33 +50,33 @@ func TestCallbackExceedingAllowanceDoesNotDeadlock(t *testing.T) {
 			}
 		})
 		require.Less(t, time.Since(began), time.Second)
-		require.Zero(t, b.callbackAllowance)
-		require.Equal(t, 7*initialWindow, -b.free, "the full capacity is used, but no more")
+		require.Zero(t, b.extraBytesForCallbacks)
+		require.Equal(t, 7*initialPendingBytesLimit, -b.freeBytes, "the full capacity is used, but no more")
 	})
 }
 
-func TestBudgetWindowGrowsAndShrinks(t *testing.T) {
+func TestPendingBytesLimitGrowsOnDeliveryAndHalvesOnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryBudget(4 << 20)
-		require.Equal(t, 1<<20, b.free, "initial window")
+		require.Equal(t, 1<<20, b.freeBytes, "initial window")
 		require.NoError(t, b.reserve(t.Context(), nil, 3<<20), "a record larger than the window fits if nothing else is pending")
 		b.release(3<<20, true)
-		require.Equal(t, 4<<20, b.free, "the window is capped at the capacity")
+		require.Equal(t, 4<<20, b.freeBytes, "the window is capped at the capacity")
 
 		begun := time.Now()
 		time.Sleep(time.Second)
-		require.True(t, b.shrinkWindow(begun))
-		require.Equal(t, 2<<20, b.free)
-		require.False(t, b.shrinkWindow(begun), "records queued before the last halving are ignored")
+		require.True(t, b.halvePendingBytesLimit(begun))
+		require.Equal(t, 2<<20, b.freeBytes)
+		require.False(t, b.halvePendingBytesLimit(begun), "records queued before the last halving are ignored")
 		for range 10 {
-			require.True(t, b.shrinkWindow(time.Now()))
+			require.True(t, b.halvePendingBytesLimit(time.Now()))
 		}
-		require.Equal(t, minWindow, b.free)
-		require.Equal(t, 500, newMemoryBudget(500).free)
+		require.Equal(t, minPendingBytesLimit, b.freeBytes)
+		require.Equal(t, 500, newMemoryBudget(500).freeBytes)
 	})
 }
 
-func TestBudgetServesNextWaiterAfterCancel(t *testing.T) {
+func TestMemoryBudgetServesNextWaiterAfterCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryBudget(10)
 		require.NoError(t, b.reserve(t.Context(), nil, 6))
@@ -86,9 +86,9 @@ func TestBudgetServesNextWaiterAfterCancel(t *testing.T) {
 		synctest.Wait()
 		waiters.Go(func() { require.NoError(t, b.reserve(t.Context(), nil, 3)) })
 		synctest.Wait()
-		require.Equal(t, 4, b.free, "a later waiter must not overtake the first")
+		require.Equal(t, 4, b.freeBytes, "a later waiter must not overtake the first")
 		cancel()
 		waiters.Wait()
-		require.Equal(t, 1, b.free)
+		require.Equal(t, 1, b.freeBytes)
 	})
 }

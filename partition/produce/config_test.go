@@ -28,10 +28,10 @@ func TestNewRejectsInvalidConfigs(t *testing.T) {
 		{Config{BufferBytes: 32}, "BufferBytes is 32; it must be 256 or more"},
 		{Config{BufferBytes: -1}, "BufferBytes is -1; it must be 256 or more"},
 	} {
-		_, err := New(tt.cfg, newFake())
+		_, err := New(tt.cfg, newFakeCluster())
 		require.EqualError(t, err, "bad ProducerConfig: "+tt.text)
 	}
-	_, err := New(Config{Linger: -1, BatchBytes: -1, Acks: 9, Compression: 5}, newFake())
+	_, err := New(Config{Linger: -1, BatchBytes: -1, Acks: 9, Compression: 5}, newFakeCluster())
 	for _, name := range []string{"Linger", "BatchBytes", "Acks", "Compression", "codec 5"} {
 		require.ErrorContains(t, err, name, "all at once")
 	}
@@ -45,7 +45,7 @@ func TestNewAcceptsValidConfigs(t *testing.T) {
 		{DeliveryTimeout: 1<<63 - 1, Acks: partition.AcksNone, Compression: log.Zstd},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := startProducer(t, cfg, newFake())
+			p := startProducer(t, cfg, newFakeCluster())
 			_, err := p.SendSync(t.Context(), newRecord("a"))
 			require.NoError(t, err, "%+v", cfg)
 		})
@@ -54,7 +54,7 @@ func TestNewAcceptsValidConfigs(t *testing.T) {
 
 // The first record without a key goes to the partition that Config.First selects, and later batches
 // rotate from there.
-func TestConfigFirstSelectsInitialStickyPartition(t *testing.T) {
+func TestInitialStickyPartitionIsConfigurable(t *testing.T) {
 	for _, tt := range []struct {
 		first uint32
 		want  []partition.PartitionID
@@ -64,7 +64,7 @@ func TestConfigFirstSelectsInitialStickyPartition(t *testing.T) {
 		{5, []partition.PartitionID{2, 0, 1, 2}},
 		{1<<32 - 1, []partition.PartitionID{0, 1, 2, 0}},
 	} {
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = 3
 		p := startProducer(t, Config{First: tt.first}, f)
 		var got []partition.PartitionID

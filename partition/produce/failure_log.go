@@ -10,71 +10,71 @@ import (
 	"github.com/samsalog/samsa/internal/metrics"
 )
 
-// A failureLog is the Receiver of records that were sent without one. It logs the first failure of
-// a topic at once, and later ones as one total per minute.
-type failureLog struct {
-	logger *slog.Logger
-	own    failureLedger  // failures of this producer
-	shared *failureLedger // failures of all producers with the same Counts
+// A sendFailureLogger is the Receiver of records that were sent without one. It logs the first
+// failure of a topic at once, and later ones as one total per minute.
+type sendFailureLogger struct {
+	logger               *slog.Logger
+	producerFailures     failureTracker  // failures of this producer
+	allProducersFailures *failureTracker // failures of all producers with the same Counts
 
-	mu     sync.Mutex                 // guards the fields below
-	topics map[string]pendingFailures // topics already logged in the current interval
-	timer  *time.Timer                // ends the interval; nil if none has begun
+	mu              sync.Mutex                  // guards the fields below
+	unloggedByTopic map[string]unloggedFailures // topics already logged in the current interval
+	timer           *time.Timer                 // ends the interval; nil if none has begun
 }
 
-// pendingFailures summarizes the failed sends to one topic that have not been logged yet.
-type pendingFailures struct {
+// unloggedFailures summarizes the failed sends to one topic that have not been logged yet.
+type unloggedFailures struct {
 	records int
 	lastErr error
 }
 
 // Receive implements [Receiver].
-func (l *failureLog) Receive(_ RecordMetadata, err error) {
+func (l *sendFailureLogger) Receive(_ RecordMetadata, err error) {
 	if err == nil {
 		return
 	}
-	l.own.add(err)
-	l.shared.add(err)
+	l.producerFailures.addFailedRecord(err)
+	l.allProducersFailures.addFailedRecord(err)
 	topic := Other
 	if e, ok := errors.AsType[*Error](err); ok {
 		topic = fmt.Sprintf("%.300s", e.Topic)
 	}
 	l.mu.Lock()
 	if l.timer == nil {
-		l.topics, l.timer = make(map[string]pendingFailures), time.AfterFunc(logInterval, l.flush)
+		l.unloggedByTopic, l.timer = make(map[string]unloggedFailures), time.AfterFunc(warningLogInterval, l.flush)
 	}
-	f, logged := l.topics[topic]
-	if !logged && len(l.topics) >= metrics.MaxKeys {
+	f, logged := l.unloggedByTopic[topic]
+	if !logged && len(l.unloggedByTopic) >= metrics.MaxKeys {
 		topic = Other
-		f, logged = l.topics[topic]
+		f, logged = l.unloggedByTopic[topic]
 	}
 	if logged {
-		f = pendingFailures{f.records + 1, err}
+		f = unloggedFailures{f.records + 1, err}
 	}
-	l.topics[topic] = f
+	l.unloggedByTopic[topic] = f
 	l.mu.Unlock()
 	if !logged {
-		l.log(topic, pendingFailures{1, err})
+		l.logFailures(topic, unloggedFailures{1, err})
 	}
 }
 
 // flush logs the pending totals, and ends the interval.
-func (l *failureLog) flush() {
+func (l *sendFailureLogger) flush() {
 	l.mu.Lock()
-	topics := l.topics
+	topics := l.unloggedByTopic
 	if l.timer != nil {
 		l.timer.Stop()
 	}
-	l.topics, l.timer = nil, nil
+	l.unloggedByTopic, l.timer = nil, nil
 	l.mu.Unlock()
 	for topic, f := range topics {
 		if f.records > 0 {
-			l.log(topic, f)
+			l.logFailures(topic, f)
 		}
 	}
 }
 
-func (l *failureLog) log(topic string, f pendingFailures) {
+func (l *sendFailureLogger) logFailures(topic string, f unloggedFailures) {
 	l.logger.Error("send without a callback failed", "topic", topic, "records", f.records, "error", f.lastErr)
 }
 
@@ -82,10 +82,10 @@ func (l *failureLog) log(topic string, f pendingFailures) {
 // counts the producer's failed records without a [Receiver], or nil if there are none. It excludes
 // failures that had already been reported this way when WatchUnreported was called.
 func (p *Producer) WatchUnreported() func() error {
-	before := p.failures.own.reportedSoFar()
+	before := p.failureLogger.producerFailures.reportedSoFar()
 	return func() error {
-		lost, first := p.failures.own.report(before)
-		p.failures.shared.markReported(first)
+		lost, first := p.failureLogger.producerFailures.markAllReported(before)
+		p.failureLogger.allProducersFailures.markReported(first)
 		return lost.err()
 	}
 }

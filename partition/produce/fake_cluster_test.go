@@ -16,34 +16,34 @@ import (
 // A fakeCluster stores batches in real logs and validates them as a leader does. If fault is set,
 // it is called for each attempt; it may sleep, and it determines the attempt's result.
 type fakeCluster struct {
-	partitions   int
-	maxBatch     int
-	delay        time.Duration
-	fault        func(ctx context.Context, n int) attemptResult
-	topicMissing bool // the topic does not exist yet
+	partitions    int
+	maxBatchBytes int
+	delay         time.Duration
+	injectFault   func(ctx context.Context, n int) injectedProduceResult
+	topicMissing  bool // the topic does not exist yet
 
-	mu              sync.Mutex // guards the fields below
-	requiresKey     bool       // records must have a key
-	attempts        int
-	inFlight        map[partition.ID]int
-	maxInFlight     int // maximum number of concurrent attempts for one partition
-	files           *log.MemFS
-	replicas        map[partition.ID]*log.Log
-	logValues       map[partition.ID][]string // the record values written to each partition
-	duplicates      int                       // number of duplicate batches detected
-	batches         [][]string                // the record values of each written batch
-	lookups         int
-	retainedBatches []log.Batch // batches retained from attempts that returned an error
+	mu                  sync.Mutex // guards the fields below
+	requiresKey         bool       // records must have a key
+	attempts            int
+	inFlight            map[partition.ID]int
+	maxInFlight         int // maximum number of concurrent attempts for one partition
+	files               *log.MemFS
+	replicas            map[partition.ID]*log.Log
+	logValues           map[partition.ID][]string // the record values written to each partition
+	duplicateBatchCount int                       // number of duplicate batches detected
+	valuesPerBatch      [][]string                // the record values of each written batch
+	topicLookupCount    int
+	retainedBatches     []log.Batch // batches retained from attempts that returned an error
 }
 
-// An attemptResult is the injected result of an attempt. The zero value means success.
-type attemptResult struct {
-	code  partition.Code
-	err   error
-	write bool // write the batch despite the failure
+// An injectedProduceResult is the injected result of an attempt. The zero value means success.
+type injectedProduceResult struct {
+	code                partition.Code
+	err                 error
+	writeDespiteFailure bool // write the batch despite the failure
 }
 
-func newFake() *fakeCluster {
+func newFakeCluster() *fakeCluster {
 	return &fakeCluster{
 		partitions: 1, inFlight: make(map[partition.ID]int), logValues: make(map[partition.ID][]string),
 		files: log.NewMemFS(), replicas: make(map[partition.ID]*log.Log),
@@ -52,14 +52,14 @@ func newFake() *fakeCluster {
 
 func (f *fakeCluster) Topic(ctx context.Context, name string) (Topic, error) {
 	f.mu.Lock()
-	f.lookups++
+	f.topicLookupCount++
 	unknown, keyed := f.topicMissing, f.requiresKey
 	f.mu.Unlock()
 	if unknown {
 		<-ctx.Done()
 		return Topic{}, ctx.Err()
 	}
-	return Topic{ID: topicID(name), Partitions: f.partitions, MaxBatchBytes: f.maxBatch, Keyed: keyed}, nil
+	return Topic{ID: topicID(name), Partitions: f.partitions, MaxBatchBytes: f.maxBatchBytes, Keyed: keyed}, nil
 }
 
 func topicID(name string) (id partition.UUID) {
@@ -84,14 +84,14 @@ func (f *fakeCluster) Produce(ctx context.Context, req partition.ProduceRequest,
 			return partition.ProduceResponse{}, err
 		}
 	}
-	var end attemptResult
-	if f.fault != nil {
-		end = f.fault(ctx, n)
+	var end injectedProduceResult
+	if f.injectFault != nil {
+		end = f.injectFault(ctx, n)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var first log.Offset
-	if end == (attemptResult{}) || end.write {
+	if end == (injectedProduceResult{}) || end.writeDespiteFailure {
 		var code partition.Code
 		first, code = f.write(req.ID, b)
 		// A batch that has overtaken its predecessor waits for it briefly.
@@ -131,7 +131,7 @@ func (f *fakeCluster) write(id partition.ID, b log.Batch) (log.Offset, partition
 		}
 		f.replicas[id] = l
 	}
-	if f.maxBatch > 0 && len(b) > f.maxBatch {
+	if f.maxBatchBytes > 0 && len(b) > f.maxBatchBytes {
 		return 0, partition.BatchTooLarge
 	}
 	if b.CheckRecords() != nil {
@@ -144,7 +144,7 @@ func (f *fakeCluster) write(id partition.ID, b log.Batch) (log.Offset, partition
 	case err != nil:
 		return 0, partition.CorruptBatch
 	case known:
-		f.duplicates++
+		f.duplicateBatchCount++
 		return first, partition.OK
 	}
 	if first, err = l.Append(3, b); err != nil {
@@ -158,7 +158,7 @@ func (f *fakeCluster) write(id partition.ID, b log.Batch) (log.Offset, partition
 		values = append(values, string(rec.Value))
 	}
 	f.logValues[id] = append(f.logValues[id], values...)
-	f.batches = append(f.batches, values)
+	f.valuesPerBatch = append(f.valuesPerBatch, values)
 	return first, partition.OK
 }
 
@@ -169,8 +169,8 @@ func (f *fakeCluster) enableCompaction() {
 	f.requiresKey = true
 }
 
-// values returns the record values in a partition's log.
-func (f *fakeCluster) values(topic string, part partition.PartitionID) []string {
+// partitionValues returns the record values in a partition's log.
+func (f *fakeCluster) partitionValues(topic string, part partition.PartitionID) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.logValues[partition.ID{Topic: topicID(topic), Partition: part}]
@@ -197,7 +197,7 @@ type resultRecorder struct {
 	calls []callbackResult
 }
 
-func (l *resultRecorder) done(value string) ReceiverFunc {
+func (l *resultRecorder) callbackFor(value string) ReceiverFunc {
 	return func(meta RecordMetadata, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -205,17 +205,18 @@ func (l *resultRecorder) done(value string) ReceiverFunc {
 	}
 }
 
-// doneAll returns a receiver that expands the single result of a run into one result per record.
-func (l *resultRecorder) doneAll(recs []Record) ReceiverFunc {
+// callbackForAll returns a receiver that expands the single result of a run into one result per
+// record.
+func (l *resultRecorder) callbackForAll(recs []Record) ReceiverFunc {
 	return func(meta RecordMetadata, err error) {
 		for _, r := range recs {
-			l.done(string(r.Value)).Receive(meta, err)
+			l.callbackFor(string(r.Value)).Receive(meta, err)
 			meta.Offset++
 		}
 	}
 }
 
-func (l *resultRecorder) all() []callbackResult {
+func (l *resultRecorder) results() []callbackResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]callbackResult(nil), l.calls...)
@@ -223,7 +224,7 @@ func (l *resultRecorder) all() []callbackResult {
 
 func (l *resultRecorder) values() []string {
 	var values []string
-	for _, c := range l.all() {
+	for _, c := range l.results() {
 		values = append(values, c.value)
 	}
 	return values
@@ -235,5 +236,5 @@ func newRecord(v string) *Record { return &Record{Topic: "t", Timestamp: 1000, V
 func (f *fakeCluster) writtenBatches() [][]string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.batches
+	return f.valuesPerBatch
 }

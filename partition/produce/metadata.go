@@ -22,26 +22,27 @@ type metadataCache interface {
 	Outdated() *atomic.Bool
 }
 
-// polledCache adapts a Cluster that does not announce changes. Its results expire after a second.
-type polledCache struct{ Cluster }
+// pollingMetadataCache adapts a Cluster that does not announce changes. Its results expire after a
+// second.
+type pollingMetadataCache struct{ Cluster }
 
-func (c polledCache) CachedTopic(name string) (Topic, error) {
+func (c pollingMetadataCache) CachedTopic(name string) (Topic, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return c.Topic(ctx, name)
 }
 
-func (polledCache) Outdated() *atomic.Bool {
+func (pollingMetadataCache) Outdated() *atomic.Bool {
 	expired := new(atomic.Bool)
 	time.AfterFunc(time.Second, func() { expired.Store(true) })
 	return expired
 }
 
-func cacheOf(c Cluster) metadataCache {
+func metadataCacheFor(c Cluster) metadataCache {
 	if cache, ok := c.(metadataCache); ok {
 		return cache
 	}
-	return polledCache{c}
+	return pollingMetadataCache{c}
 }
 
 // currentTopics returns the topic index, refreshing it first if the metadata has changed.
@@ -53,7 +54,7 @@ func (p *Producer) currentTopics() *topicIndex {
 }
 
 // refreshTopics updates all topics and drops the deleted ones. A deleted topic with batches in
-// flight stays in byID until a later refresh, so that Flush and Close still wait for them.
+// flight stays in topicsByID until a later refresh, so that Flush and Close still wait for them.
 func (p *Producer) refreshTopics() *topicIndex {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,17 +65,17 @@ func (p *Producer) refreshTopics() *topicIndex {
 	next := *d
 	next.stale = p.metadata.Outdated() // before the lookups, so that no change is missed
 	var deleted []string
-	for id, t := range p.byID {
+	for id, t := range p.topicsByID {
 		switch found, err := p.metadata.CachedTopic(t.name); {
 		case err == nil && found.ID == id:
-			t.update(p, found)
+			t.applyMetadata(p, found)
 		case err == nil || errors.Is(err, partition.UnknownTopic):
 			if d.find(t.name) == t {
 				deleted = append(deleted, t.name)
-				p.setMissing(t.name, missingTopic{notifyUntil: t.lastWrite().Add(topicIdleAfter)})
+				p.rememberMissingTopic(t.name, missingTopic{reportDeletionUntil: t.lastAckTime().Add(topicIdleTimeout)})
 			}
-			if t.retire() {
-				delete(p.byID, id)
+			if t.releaseQueuesIfIdle() {
+				delete(p.topicsByID, id)
 			}
 		}
 	}
@@ -83,7 +84,7 @@ func (p *Producer) refreshTopics() *topicIndex {
 		for _, name := range deleted {
 			delete(next.byName, name)
 		}
-		next.newest = next.byName[next.newestName]
+		next.lastAddedTopic = next.byName[next.lastAddedName]
 	}
 	p.topics.Store(&next)
 	return &next
@@ -94,16 +95,16 @@ func (p *Producer) refreshTopic(t *topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if found, err := p.metadata.CachedTopic(t.name); err == nil && found.ID == t.id {
-		t.update(p, found)
+		t.applyMetadata(p, found)
 	}
 }
 
-// topicIdleAfter is how long after its last acknowledged batch a producer still counts as writing
+// topicIdleTimeout is how long after its last acknowledged batch a producer still counts as writing
 // to a topic.
-const topicIdleAfter = 10 * time.Second
+const topicIdleTimeout = 10 * time.Second
 
-// lastWrite returns when the last batch for t was acknowledged.
-func (t *topic) lastWrite() (last time.Time) {
+// lastAckTime returns when the last batch for t was acknowledged.
+func (t *topic) lastAckTime() (last time.Time) {
 	for _, q := range *t.queues.Load() {
 		q.mu.Lock()
 		if q.lastAck.After(last) {
@@ -114,69 +115,69 @@ func (t *topic) lastWrite() (last time.Time) {
 	return last
 }
 
-// retire releases the queues of a deleted topic, unless one of them still has a sender. The caller
-// holds the producer's mu.
-func (t *topic) retire() bool {
+// releaseQueuesIfIdle releases the queues of a deleted topic, unless one of them still has a
+// sender. The caller holds the producer's mu.
+func (t *topic) releaseQueuesIfIdle() bool {
 	queues := *t.queues.Load()
 	for _, q := range queues {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 	}
-	if slices.ContainsFunc(queues, func(q *queue) bool { return q.hasSender }) {
+	if slices.ContainsFunc(queues, func(q *partitionQueue) bool { return q.hasSender }) {
 		return false
 	}
 	for _, q := range queues {
-		q.retired = true
+		q.topicDeleted = true
 		q.closeContexts()
 	}
 	return true
 }
 
-// A topicWait selects how long a send waits for a topic that does not exist.
-type topicWait bool
+// A missingTopicWaitMode selects how long a send waits for a topic that does not exist.
+type missingTopicWaitMode bool
 
 const (
-	waitPerCall  topicWait = false // a full DeliveryTimeout, for synchronous sends
-	waitPerTopic topicWait = true  // the part of DeliveryTimeout that earlier sends have not used up
+	waitFullDeliveryTimeout      missingTopicWaitMode = false // a full DeliveryTimeout, for synchronous sends
+	waitRemainingDeliveryTimeout missingTopicWaitMode = true  // the part of DeliveryTimeout that earlier sends have not used up
 )
 
-// maxMissing bounds the number of missing topics that a producer remembers.
-const maxMissing = 1024
+// maxMissingTopics bounds the number of missing topics that a producer remembers.
+const maxMissingTopics = 1024
 
 // A missingTopic is the history of the failed lookups of one name.
 type missingTopic struct {
-	waited time.Duration // total time spent waiting; concurrent waits count once
-	err    error         // error of the last lookup that timed out
+	totalWaitTime time.Duration // total time spent waiting; concurrent waits count once
+	err           error         // error of the last lookup that timed out
 
-	// notifyUntil is set if the topic was deleted while the producer was writing to it. The next
-	// send before this time fails, so that the application learns of the deletion even if the topic
-	// has been recreated.
-	notifyUntil time.Time
+	// reportDeletionUntil is set if the topic was deleted while the producer was writing to it. The
+	// next send before this time fails, so that the application learns of the deletion even if the
+	// topic has been recreated.
+	reportDeletionUntil time.Time
 }
 
 // lookUpTopic fetches a topic's metadata from the cluster, and waits if the topic does not exist.
-func (p *Producer) lookUpTopic(ctx context.Context, name string, wait topicWait) (*topic, error) {
+func (p *Producer) lookUpTopic(ctx context.Context, name string, wait missingTopicWaitMode) (*topic, error) {
 	if p.closed.Load() {
 		return nil, ErrClosed
 	}
 	stale := p.topics.Load().stale
 	p.mu.Lock()
-	before := p.missing[name]
-	if time.Now().Before(before.notifyUntil) {
-		delete(p.missing, name)
+	before := p.missingTopics[name]
+	if time.Now().Before(before.reportDeletionUntil) {
+		delete(p.missingTopics, name)
 		p.mu.Unlock()
 		return nil, partition.TopicDeleted
 	}
 	p.mu.Unlock()
 	limit := p.cfg.DeliveryTimeout
-	if wait == waitPerTopic {
+	if wait == waitRemainingDeliveryTimeout {
 		if before.err != nil {
 			if found, err := p.metadata.CachedTopic(name); err == nil {
 				return p.cacheTopic(name, found, stale)
 			}
 			return nil, before.err
 		}
-		limit = max(limit-before.waited, limit/30) // always wait long enough to learn why the lookup fails
+		limit = max(limit-before.totalWaitTime, limit/30) // always wait long enough to learn why the lookup fails
 	}
 	began := time.Now()
 	lookupCtx, cancel := context.WithTimeoutCause(ctx, limit, ErrTimeout)
@@ -197,7 +198,7 @@ func (p *Producer) lookUpTopic(ctx context.Context, name string, wait topicWait)
 	if !errors.Is(err, reason) {
 		err = fmt.Errorf("%w: %w", reason, err) // err describes what the lookup was waiting for
 	}
-	p.recordFailedLookup(name, before.waited+time.Since(began), err)
+	p.recordFailedLookup(name, before.totalWaitTime+time.Since(began), err)
 	return nil, err
 }
 
@@ -205,24 +206,25 @@ func (p *Producer) lookUpTopic(ctx context.Context, name string, wait topicWait)
 func (p *Producer) recordFailedLookup(name string, waited time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.missing[name]
-	m.waited = max(m.waited, waited)
+	m := p.missingTopics[name]
+	m.totalWaitTime = max(m.totalWaitTime, waited)
 	switch {
 	case errors.Is(err, ErrTimeout):
 		m.err = err
-	case m.err == nil && m.waited >= p.cfg.DeliveryTimeout: // err concerns only one caller's context
+	case m.err == nil && m.totalWaitTime >= p.cfg.DeliveryTimeout: // err concerns only one caller's context
 		m.err = fmt.Errorf("%w: %w", ErrTimeout, partition.UnknownTopic)
 	}
-	p.setMissing(name, m)
+	p.rememberMissingTopic(name, m)
 }
 
-// setMissing stores m, and evicts an arbitrary entry if the table is full. The caller holds mu.
-func (p *Producer) setMissing(name string, m missingTopic) {
-	if _, known := p.missing[name]; !known && len(p.missing) >= maxMissing {
-		for other := range p.missing {
-			delete(p.missing, other)
+// rememberMissingTopic stores m, and evicts an arbitrary entry if the table is full. The caller
+// holds mu.
+func (p *Producer) rememberMissingTopic(name string, m missingTopic) {
+	if _, known := p.missingTopics[name]; !known && len(p.missingTopics) >= maxMissingTopics {
+		for other := range p.missingTopics {
+			delete(p.missingTopics, other)
 			break
 		}
 	}
-	p.missing[name] = m
+	p.missingTopics[name] = m
 }

@@ -6,66 +6,66 @@ import (
 	"github.com/samsalog/samsa/partition/window"
 )
 
-// logInterval is the minimum time between two timeout warnings, and the period over which failed
-// sends are aggregated for logging.
-const logInterval = time.Minute
+// warningLogInterval is the minimum time between two timeout warnings, and the period over which
+// failed sends are aggregated for logging.
+const warningLogInterval = time.Minute
 
 // attemptTimeout returns the timeout for the first attempt of the next batch.
-func (q *queue) attemptTimeout() time.Duration {
+func (q *partitionQueue) attemptTimeout() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.pace.Limit()
+	return q.sizeAndTimeoutTuner.Limit()
 }
 
 // recordAck updates the pace after b was acknowledged by an attempt that took the given time.
-func (q *queue) recordAck(now time.Time, b *batch, took time.Duration) {
+func (q *partitionQueue) recordAck(now time.Time, b *batch, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	size, full := b.builder.Size(), q.pace.Bytes()
+	size, full := b.builder.Size(), q.sizeAndTimeoutTuner.Bytes()
 	if size < full { // extrapolate to a full batch
 		took = time.Duration(float64(took) * float64(full) / float64(size))
 	}
-	q.pace.Arrived(size, took)
+	q.sizeAndTimeoutTuner.Arrived(size, took)
 	q.lastAck = now
-	q.canPipeline = !q.pace.Slow() && 4*window.Limit*took <= q.pace.Limit()
+	q.canPipeline = !q.sizeAndTimeoutTuner.Slow() && 4*window.Limit*took <= q.sizeAndTimeoutTuner.Limit()
 }
 
 // deliveredPromptly reports whether a batch of the given age used only a small part of its delivery
 // timeout. If so, up to twice as many records queued behind it will also arrive in time.
-func (q *queue) deliveredPromptly(age time.Duration) bool {
+func (q *partitionQueue) deliveredPromptly(age time.Duration) bool {
 	return age <= q.producer.cfg.DeliveryTimeout/6
 }
 
 // recordQueueTimeout handles a batch that timed out before its first attempt. If earlier batches
 // were written in the meantime, more records are queued than the cluster can accept in time, so the
-// buffer's window shrinks.
-func (q *queue) recordQueueTimeout(b *batch) {
+// limit on pending bytes shrinks.
+func (q *partitionQueue) recordQueueTimeout(b *batch) {
 	p := q.producer
 	opened := b.deadline.Add(-p.cfg.DeliveryTimeout)
 	q.mu.Lock()
 	progressing := q.lastAck.After(opened)
 	q.mu.Unlock()
-	if progressing && p.buffer.shrinkWindow(opened) && p.mayWarn() {
+	if progressing && p.memoryBudget.halvePendingBytesLimit(opened) && p.warningRateLimitAllows() {
 		p.cfg.Logger.Warn("records timed out behind others, fewer may wait", "topic", q.topic.name, "partition", q.id.Partition)
 	}
 }
 
-// mayWarn rate-limits warnings. It returns true at most once per logInterval.
-func (p *Producer) mayWarn() bool {
+// warningRateLimitAllows rate-limits warnings. It returns true at most once per warningLogInterval.
+func (p *Producer) warningRateLimitAllows() bool {
 	now, last := time.Now().UnixNano(), p.lastWarning.Load()
-	return (last == 0 || now-last >= int64(logInterval)) && p.lastWarning.CompareAndSwap(last, now)
+	return (last == 0 || now-last >= int64(warningLogInterval)) && p.lastWarning.CompareAndSwap(last, now)
 }
 
 // recordAttemptTimeout handles an attempt of b that timed out, which suggests a slow link. The
 // partition's next batches get smaller, and after that get longer timeouts.
-func (q *queue) recordAttemptTimeout(b *batch, after time.Duration) {
+func (q *partitionQueue) recordAttemptTimeout(b *batch, after time.Duration) {
 	q.mu.Lock()
-	healthy := !q.pace.Slow()
-	q.pace.TimedOut()
+	healthy := !q.sizeAndTimeoutTuner.Slow()
+	q.sizeAndTimeoutTuner.TimedOut()
 	q.canPipeline = false
-	next := q.pace.Bytes()
+	next := q.sizeAndTimeoutTuner.Bytes()
 	q.mu.Unlock()
-	if !healthy || !q.producer.mayWarn() {
+	if !healthy || !q.producer.warningRateLimitAllows() {
 		return
 	}
 	q.producer.cfg.Logger.Warn("batch timed out, next ones smaller", "topic", q.topic.name, "partition", q.id.Partition,

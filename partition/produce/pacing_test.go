@@ -22,9 +22,9 @@ import (
 type slowLinkCluster struct {
 	bytesPerSecond int
 
-	mu      sync.Mutex // guards the fields below
-	records int
-	sizes   []int // sizes of all attempted batches
+	mu         sync.Mutex // guards the fields below
+	records    int
+	batchSizes []int // sizes of all attempted batches
 }
 
 func (*slowLinkCluster) Topic(context.Context, string) (Topic, error) {
@@ -33,7 +33,7 @@ func (*slowLinkCluster) Topic(context.Context, string) (Topic, error) {
 
 func (c *slowLinkCluster) Produce(ctx context.Context, _ partition.ProduceRequest, b log.Batch) (partition.ProduceResponse, error) {
 	c.mu.Lock()
-	c.sizes = append(c.sizes, len(b))
+	c.batchSizes = append(c.batchSizes, len(b))
 	c.mu.Unlock()
 	select {
 	case <-time.After(time.Duration(len(b)) * time.Second / time.Duration(c.bytesPerSecond)):
@@ -71,7 +71,7 @@ func TestBatchSizeAdaptsToSlowLink(t *testing.T) {
 		require.Equal(t, 1, strings.Count(logOutput.String(), "WARN"), logOutput.String())
 		require.Contains(t, logOutput.String(), "topic=t partition=0")
 		sent := 0
-		for _, size := range c.sizes {
+		for _, size := range c.batchSizes {
 			sent += size
 		}
 		require.Less(t, sent, 105_000_000, "few records are resent")
@@ -87,7 +87,7 @@ func TestRetryGetsLongerTimeout(t *testing.T) {
 		begin := time.Now()
 		_, err = p.SendSync(t.Context(), &Record{Topic: "t", Value: make([]byte, 700_000)})
 		require.NoError(t, err)
-		require.Len(t, c.sizes, 3, "after 10 s and 20 s more")
+		require.Len(t, c.batchSizes, 3, "after 10 s and 20 s more")
 		require.Less(t, time.Since(begin), 70*time.Second)
 		require.NoError(t, p.Close(t.Context()))
 	})
@@ -130,9 +130,9 @@ func TestRecordsArriveOverSlowLinks(t *testing.T) {
 	}
 }
 
-// Each of 200 records, 2 MB in total, sends another record from its callback while the window is
+// Each of 200 records, 2 MB in total, sends another record from its callback while the buffer is
 // full and other sends are waiting.
-func TestCallbacksCanSendWhileWindowIsFull(t *testing.T) {
+func TestCallbacksCanSendWhileBufferIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowLinkCluster{bytesPerSecond: 1_000_000}
 		p, err := New(Config{}, c)

@@ -16,12 +16,12 @@ import (
 type Producer struct {
 	cfg               Config
 	cluster           Cluster
-	buffer            *memoryBudget
+	memoryBudget      *memoryBudget
 	ctx               context.Context // canceled by abort when Close stops waiting
 	abort             context.CancelFunc
 	senders           sync.WaitGroup // counts the queues that have a sender
-	pool              batchPool
-	syncCalls         sync.Pool // idle *syncCall values
+	batchPool         batchPool
+	syncReceiverPool  sync.Pool // idle *syncSendReceiver values
 	clock             timestampClock
 	closed            atomic.Bool
 	closeContextsOnce sync.Once                  // closes the cached contexts of all queues
@@ -29,14 +29,14 @@ type Producer struct {
 	lastWarning       atomic.Int64               // time of the last timeout warning, in Unix nanoseconds
 	topics            atomic.Pointer[topicIndex] // replaced under mu
 
-	manual, byKey bool // cached because comparing cfg.Partitioner for each record is slow
+	usesManualPartitioner, usesKeyPartitioner bool // cached because comparing cfg.Partitioner for each record is slow
 
-	metadata metadataCache
-	failures failureLog
+	metadata      metadataCache
+	failureLogger sendFailureLogger
 
-	mu      sync.Mutex // guards writes to topics and the fields below; acquired before queue.mu
-	missing map[string]missingTopic
-	byID    map[partition.UUID]*topic
+	mu            sync.Mutex // guards writes to topics and the fields below; acquired before queue.mu
+	missingTopics map[string]missingTopic
+	topicsByID    map[partition.UUID]*topic
 }
 
 // New returns a producer, or an error that lists all problems with cfg.
@@ -45,12 +45,12 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	p := &Producer{cfg: cfg, cluster: cluster, buffer: newMemoryBudget(cfg.BufferBytes), byID: make(map[partition.UUID]*topic)}
-	p.manual, p.byKey = cfg.Partitioner == partition.Manual, cfg.Partitioner == partition.ByKey
+	p := &Producer{cfg: cfg, cluster: cluster, memoryBudget: newMemoryBudget(cfg.BufferBytes), topicsByID: make(map[partition.UUID]*topic)}
+	p.usesManualPartitioner, p.usesKeyPartitioner = cfg.Partitioner == partition.Manual, cfg.Partitioner == partition.ByKey
 	p.clock.start = time.Now()
 	p.ctx, p.abort = context.WithCancel(context.Background())
-	p.metadata, p.missing, p.failures.logger = cacheOf(cluster), make(map[string]missingTopic), cfg.Logger
-	p.failures.shared = &cfg.Counts.unreported
+	p.metadata, p.missingTopics, p.failureLogger.logger = metadataCacheFor(cluster), make(map[string]missingTopic), cfg.Logger
+	p.failureLogger.allProducersFailures = &cfg.Counts.failuresWithoutCallback
 	p.topics.Store(&topicIndex{stale: p.metadata.Outdated()})
 	return p, nil
 }
@@ -72,48 +72,48 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 // If rec.Timestamp is [Now], Send replaces it with the current time.
 func (p *Producer) Send(ctx context.Context, rec *Record, done Receiver) {
 	if done == nil {
-		done = &p.failures
+		done = &p.failureLogger
 	}
 	rec.Timestamp = p.clock.timestamp(rec.Timestamp)
-	q, err := p.route(ctx, rec, waitPerTopic)
+	q, err := p.queueForRecord(ctx, rec, waitRemainingDeliveryTimeout)
 	if err != nil {
-		p.countUnrouted(*rec)
+		p.countFailuresWithoutPartition(*rec)
 		done.Receive(RecordMetadata{Partition: rec.Partition}, err)
 		return
 	}
-	size, err := p.admit(ctx, q, rec)
+	size, err := p.validateAndReserveMemory(ctx, q, rec)
 	if err != nil {
-		q.rejectInOrder(q.wrapError(err), 1, done)
+		q.failRecordsInSendOrder(q.wrapError(err), 1, done)
 		return
 	}
-	var res addResult
+	var res enqueueResult
 	if err := q.add(ctx, rec, size, done, false, &res); err != nil {
-		p.buffer.release(size, false)
-		q.rejectInOrder(q.wrapError(err), 1, done)
+		p.memoryBudget.release(size, false)
+		q.failRecordsInSendOrder(q.wrapError(err), 1, done)
 		return
 	}
 	q.startSends(&res)
 }
 
 // startSends does the work that adding records left to the caller: it starts the sender and a
-// pipelined attempt, and prebuilds a full batch, as res requires.
-func (q *queue) startSends(res *addResult) {
+// pipelined attempt, and encodes a full batch, as res requires.
+func (q *partitionQueue) startSends(res *enqueueResult) {
 	if res.becameSender {
 		go q.runSender()
 	}
-	if res.pipelined != nil {
-		go q.sendPipelined(res.pipelined)
+	if res.batchToPipeline != nil {
+		go q.sendPipelinedBatch(res.batchToPipeline)
 	}
-	res.prebuild(q.producer.cfg.Compression)
+	res.encodeFullBatchEarly(q.producer.cfg.Compression)
 }
 
-// A syncCall is the Receiver on which a SendSync call waits.
-type syncCall struct {
+// A syncSendReceiver is the Receiver on which a SendSync call waits.
+type syncSendReceiver struct {
 	result chan sendResult // buffered, so that the sender never waits for the caller
 }
 
 // Receive implements [Receiver].
-func (c *syncCall) Receive(meta RecordMetadata, err error) { c.result <- sendResult{meta, err} }
+func (c *syncSendReceiver) Receive(meta RecordMetadata, err error) { c.result <- sendResult{meta, err} }
 
 type sendResult struct {
 	meta RecordMetadata
@@ -125,36 +125,36 @@ type sendResult struct {
 // dispatched. If rec.Timestamp is [Now], SendSync replaces it with the current time.
 func (p *Producer) SendSync(ctx context.Context, rec *Record) (RecordMetadata, error) {
 	rec.Timestamp = p.clock.timestamp(rec.Timestamp)
-	q, err := p.route(ctx, rec, waitPerCall)
+	q, err := p.queueForRecord(ctx, rec, waitFullDeliveryTimeout)
 	if err != nil {
-		p.countUnrouted(*rec)
+		p.countFailuresWithoutPartition(*rec)
 		return RecordMetadata{Partition: rec.Partition}, err
 	}
 	unsent := RecordMetadata{Partition: q.id.Partition}
-	size, err := p.admit(ctx, q, rec)
+	size, err := p.validateAndReserveMemory(ctx, q, rec)
 	if err != nil {
-		return unsent, q.countRejected(1, err)
+		return unsent, q.countRejectedRecords(1, err)
 	}
-	c := p.getSyncCall()
-	var res addResult
+	c := p.getSyncReceiver()
+	var res enqueueResult
 	if err := q.add(ctx, rec, size, c, p.cfg.Linger == 0, &res); err != nil {
-		p.buffer.release(size, false)
-		return unsent, q.countRejected(1, err)
+		p.memoryBudget.release(size, false)
+		return unsent, q.countRejectedRecords(1, err)
 	}
-	if res.pipelined != nil {
-		go q.sendPipelined(res.pipelined)
+	if res.batchToPipeline != nil {
+		go q.sendPipelinedBatch(res.batchToPipeline)
 	}
-	res.prebuild(p.cfg.Compression)
+	res.encodeFullBatchEarly(p.cfg.Compression)
 	switch {
-	case res.toDeliver != nil:
-		q.deliver(res.toDeliver)
-		q.releaseSender()
+	case res.batchToDeliver != nil:
+		q.deliverBatch(res.batchToDeliver)
+		q.giveUpSenderRole()
 	case res.becameSender:
 		go q.runSender()
 	}
 	select {
 	case a := <-c.result:
-		p.syncCalls.Put(c)
+		p.syncReceiverPool.Put(c)
 		return a.meta, a.err
 	case <-ctx.Done():
 	}
@@ -201,12 +201,13 @@ func (p *Producer) Close(ctx context.Context) error {
 			q.closeContexts()
 		}
 	})
-	p.failures.flush()
+	p.failureLogger.flush()
 	return err
 }
 
-// admit validates a record and reserves buffer space for it. It returns the record's size.
-func (p *Producer) admit(ctx context.Context, q *queue, rec *Record) (int, error) {
+// validateAndReserveMemory validates a record and reserves buffer space for it. It returns the
+// record's size.
+func (p *Producer) validateAndReserveMemory(ctx context.Context, q *partitionQueue, rec *Record) (int, error) {
 	n := recordSize(rec)
 	if err := p.validateRecord(q, rec, n); err != nil {
 		return 0, err
@@ -214,12 +215,12 @@ func (p *Producer) admit(ctx context.Context, q *queue, rec *Record) (int, error
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	return n, p.buffer.reserve(ctx, p.ctx.Done(), n)
+	return n, p.memoryBudget.reserve(ctx, p.ctx.Done(), n)
 }
 
 // validateRecord rejects a record that exceeds the buffer or that the leader would reject. n is the
 // size of the record, or the total size of the records that must share its batch.
-func (p *Producer) validateRecord(q *queue, rec *Record, n int) error {
+func (p *Producer) validateRecord(q *partitionQueue, rec *Record, n int) error {
 	if n > q.topic.maxRecordSize() {
 		p.refreshTopic(q.topic) // the limit may have been raised
 		if limit := q.topic.maxRecordSize(); n > limit {
@@ -249,24 +250,24 @@ func (p *Producer) validateRecord(q *queue, rec *Record, n int) error {
 
 // wrapError wraps err in an Error that names the queue's partition, for a record that was never
 // sent.
-func (q *queue) wrapError(err error) error {
+func (q *partitionQueue) wrapError(err error) error {
 	return &Error{Topic: q.topic.name, Partition: q.id.Partition, Err: err}
 }
 
 // queues returns the queues of all topics.
-func (p *Producer) queues() []*queue {
+func (p *Producer) queues() []*partitionQueue {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var all []*queue
-	for t := range maps.Values(p.byID) {
+	var all []*partitionQueue
+	for t := range maps.Values(p.topicsByID) {
 		all = append(all, *t.queues.Load()...)
 	}
 	return all
 }
 
 func (p *Producer) newBatch(number uint64, hint batchSizeHint) *batch {
-	b := p.pool.get()
-	b.open(number, time.Now().Add(p.cfg.DeliveryTimeout), hint)
+	b := p.batchPool.get()
+	b.initEmpty(number, time.Now().Add(p.cfg.DeliveryTimeout), hint)
 	p.clock.timestamp(Now)
 	b.openedAt = p.clock.coarseElapsed()
 	return b
@@ -275,21 +276,21 @@ func (p *Producer) newBatch(number uint64, hint batchSizeHint) *batch {
 // recycleBatch returns b to the pool. If shared is true, its bytes may still be in use and are not
 // reused.
 func (p *Producer) recycleBatch(b *batch, shared bool) {
-	if b.prebuildDone != nil {
-		<-b.prebuildDone // if b was never sent, a caller may still be prebuilding it
+	if b.earlyEncodingDone != nil {
+		<-b.earlyEncodingDone // if b was never sent, a caller may still be encoding it
 	}
 	b.reset(shared)
 	limit := p.cfg.BufferBytes // while records are pending, the next batches will need as much memory
-	if p.buffer.idle() {
+	if p.memoryBudget.hasNoReservations() {
 		limit /= 8
 	}
-	p.pool.put(b, limit)
+	p.batchPool.put(b, limit)
 }
 
-func (p *Producer) getSyncCall() *syncCall {
-	c, ok := p.syncCalls.Get().(*syncCall)
+func (p *Producer) getSyncReceiver() *syncSendReceiver {
+	c, ok := p.syncReceiverPool.Get().(*syncSendReceiver)
 	if !ok {
-		c = &syncCall{result: make(chan sendResult, 1)}
+		c = &syncSendReceiver{result: make(chan sendResult, 1)}
 	}
 	return c
 }

@@ -20,18 +20,18 @@ var errBrokenLink = errors.New("broken link")
 
 func TestSendAccumulatesRecordsWhileBatchIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.delay = 10 * time.Millisecond
 		p := startProducer(t, Config{}, f)
 		var l resultRecorder
 		for n := range 5 {
 			v := fmt.Sprint(n)
-			p.Send(t.Context(), newRecord(v), l.done(v))
+			p.Send(t.Context(), newRecord(v), l.callbackFor(v))
 			synctest.Wait()
 		}
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, [][]string{{"0"}, {"1", "2", "3", "4"}}, f.writtenBatches())
-		for n, c := range l.all() {
+		for n, c := range l.results() {
 			require.NoError(t, c.err)
 			require.Equal(t, callbackResult{value: fmt.Sprint(n), meta: RecordMetadata{Topic: "t", TopicID: partition.UUID{'t'}, Offset: log.Offset(n), Epoch: 3, Timestamp: 1000}}, c)
 		}
@@ -40,25 +40,25 @@ func TestSendAccumulatesRecordsWhileBatchIsInFlight(t *testing.T) {
 
 func TestLingerWaitsForMoreRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		p := startProducer(t, Config{Linger: time.Second, BatchBytes: 1000}, f)
 		var l resultRecorder
 		began := time.Now()
-		p.Send(t.Context(), newRecord("a"), l.done("a"))
+		p.Send(t.Context(), newRecord("a"), l.callbackFor("a"))
 		time.Sleep(time.Second / 2)
-		p.Send(t.Context(), newRecord("b"), l.done("b"))
+		p.Send(t.Context(), newRecord("b"), l.callbackFor("b"))
 		synctest.Wait()
 		require.Empty(t, f.writtenBatches())
 		time.Sleep(time.Second / 2)
 		synctest.Wait()
 		require.Equal(t, [][]string{{"a", "b"}}, f.writtenBatches())
 
-		p.Send(t.Context(), newRecord("c"), l.done("c"))
-		p.Send(t.Context(), newRecord(strings.Repeat("d", 990)), l.done("d")) // does not fit in a batch with c
-		time.Sleep(time.Millisecond)                                          // d may have to wait for the batch of c
+		p.Send(t.Context(), newRecord("c"), l.callbackFor("c"))
+		p.Send(t.Context(), newRecord(strings.Repeat("d", 990)), l.callbackFor("d")) // does not fit in a batch with c
+		time.Sleep(time.Millisecond)                                                 // d may have to wait for the batch of c
 		require.Len(t, f.writtenBatches(), 3, "a full batch and its successor are sent without lingering")
 
-		p.Send(t.Context(), newRecord("e"), l.done("e"))
+		p.Send(t.Context(), newRecord("e"), l.callbackFor("e"))
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, time.Second+time.Millisecond, time.Since(began), "a flush does not linger")
 		require.Equal(t, []string{"a", "b", "c", "d", "e"}, l.values())
@@ -67,25 +67,25 @@ func TestLingerWaitsForMoreRecords(t *testing.T) {
 
 // Despite failed attempts, each record is written once and in order, and each callback is called
 // once in the same order.
-func TestRetriesPreserveOrderAndCallBackOnce(t *testing.T) {
+func TestRetriesPreserveOrderAndInvokeEachCallbackOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = 2
 		f.delay = time.Millisecond
-		f.fault = func(_ context.Context, n int) attemptResult {
+		f.injectFault = func(_ context.Context, n int) injectedProduceResult {
 			switch n % 8 {
 			case 1:
-				return attemptResult{code: partition.NotLeader}
+				return injectedProduceResult{code: partition.NotLeader}
 			case 2:
-				return attemptResult{err: ErrNotSent}
+				return injectedProduceResult{err: ErrNotSent}
 			case 3:
-				return attemptResult{code: partition.NotEnoughReplicas}
+				return injectedProduceResult{code: partition.NotEnoughReplicas}
 			case 5:
-				return attemptResult{err: errBrokenLink, write: true}
+				return injectedProduceResult{err: errBrokenLink, writeDespiteFailure: true}
 			case 6:
-				return attemptResult{code: partition.TimedOut}
+				return injectedProduceResult{code: partition.TimedOut}
 			}
-			return attemptResult{}
+			return injectedProduceResult{}
 		}
 		p := startProducer(t, Config{Partitioner: partition.Manual, BatchBytes: 300}, f)
 		var recorders [2]resultRecorder
@@ -94,21 +94,21 @@ func TestRetriesPreserveOrderAndCallBackOnce(t *testing.T) {
 			rec := newRecord(fmt.Sprint(n))
 			rec.Partition = partition.PartitionID(n % 2)
 			want[n%2] = append(want[n%2], fmt.Sprint(n))
-			p.Send(t.Context(), rec, recorders[n%2].done(fmt.Sprint(n)))
+			p.Send(t.Context(), rec, recorders[n%2].callbackFor(fmt.Sprint(n)))
 			if n%7 == 0 {
 				time.Sleep(time.Millisecond)
 			}
 		}
 		require.NoError(t, p.Flush(t.Context()))
 		for i := range want {
-			require.Equal(t, want[i], f.values("t", partition.PartitionID(i)))
+			require.Equal(t, want[i], f.partitionValues("t", partition.PartitionID(i)))
 			require.Equal(t, want[i], recorders[i].values())
-			for n, c := range recorders[i].all() {
+			for n, c := range recorders[i].results() {
 				require.NoError(t, c.err)
 				require.EqualValues(t, n, c.meta.Offset)
 			}
 		}
-		require.Positive(t, f.duplicates)
+		require.Positive(t, f.duplicateBatchCount)
 		require.Greater(t, f.maxInFlight, 1)
 		require.LessOrEqual(t, f.maxInFlight, window.Limit)
 	})
@@ -130,7 +130,7 @@ func TestFullBatchesArePipelined(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
+				f := newFakeCluster()
 				f.delay = 10 * time.Millisecond
 				p := startProducer(t, tt.cfg, f)
 				var l resultRecorder
@@ -139,12 +139,12 @@ func TestFullBatchesArePipelined(t *testing.T) {
 				for n := range tt.records {
 					v := fmt.Sprintf("%03d%s", n, strings.Repeat("x", 180))
 					want = append(want, v)
-					p.Send(t.Context(), newRecord(v), l.done(v))
+					p.Send(t.Context(), newRecord(v), l.callbackFor(v))
 					synctest.Wait()
 				}
 				require.NoError(t, p.Flush(t.Context()))
 				require.Equal(t, want, l.values())
-				require.Equal(t, want, f.values("t", 0))
+				require.Equal(t, want, f.partitionValues("t", 0))
 				require.InDelta(t, tt.roundTrips, float64(time.Since(began)/f.delay), 1, "batches may overtake each other")
 				require.Equal(t, tt.maxInFlight, f.maxInFlight)
 			})
@@ -153,60 +153,60 @@ func TestFullBatchesArePipelined(t *testing.T) {
 }
 
 func TestSendErrorsDistinguishUnknownOutcome(t *testing.T) {
-	broken := attemptResult{err: errBrokenLink}
+	broken := injectedProduceResult{err: errBrokenLink}
 	tests := []struct {
 		name    string
-		fault   func(context.Context, int) attemptResult
+		fault   func(context.Context, int) injectedProduceResult
 		want    []error
 		unknown bool
 		after   time.Duration
 	}{{
 		name: "batch that was never sent fails definitely at its deadline",
-		fault: func(context.Context, int) attemptResult {
-			return attemptResult{err: ErrNotSent}
+		fault: func(context.Context, int) injectedProduceResult {
+			return injectedProduceResult{err: ErrNotSent}
 		},
 		want: []error{ErrTimeout, ErrNotSent}, after: 30 * time.Second,
 	}, {
 		name: "batch that was rejected until its deadline fails definitely",
-		fault: func(context.Context, int) attemptResult {
-			return attemptResult{code: partition.NotEnoughReplicas}
+		fault: func(context.Context, int) injectedProduceResult {
+			return injectedProduceResult{code: partition.NotEnoughReplicas}
 		},
 		want: []error{ErrTimeout, partition.NotEnoughReplicas}, after: 30 * time.Second,
 	}, {
 		name: "one attempt of unknown outcome makes the final error unknown",
-		fault: func(_ context.Context, n int) attemptResult {
+		fault: func(_ context.Context, n int) injectedProduceResult {
 			if n == 2 {
 				return broken
 			}
-			return attemptResult{code: partition.NotLeader}
+			return injectedProduceResult{code: partition.NotLeader}
 		},
 		want: []error{ErrTimeout, partition.NotLeader}, unknown: true, after: 30 * time.Second,
 	}, {
 		name: "code with an unknown outcome makes the error unknown",
-		fault: func(context.Context, int) attemptResult {
-			return attemptResult{code: partition.NotEnoughAfterAppend, write: true}
+		fault: func(context.Context, int) injectedProduceResult {
+			return injectedProduceResult{code: partition.NotEnoughAfterAppend, writeDespiteFailure: true}
 		},
 		want: []error{ErrTimeout, partition.NotEnoughAfterAppend}, unknown: true, after: 30 * time.Second,
 	}, {
 		name: "permanent error fails the batch immediately",
-		fault: func(context.Context, int) attemptResult {
-			return attemptResult{code: partition.CorruptBatch}
+		fault: func(context.Context, int) injectedProduceResult {
+			return injectedProduceResult{code: partition.CorruptBatch}
 		},
 		want: []error{partition.CorruptBatch},
 	}, {
 		name: "permanent error after a lost response leaves the outcome unknown",
-		fault: func(_ context.Context, n int) attemptResult {
+		fault: func(_ context.Context, n int) injectedProduceResult {
 			if n == 1 {
 				return broken
 			}
-			return attemptResult{code: partition.BatchTooLarge}
+			return injectedProduceResult{code: partition.BatchTooLarge}
 		},
 		want: []error{partition.BatchTooLarge, ErrTooLarge}, unknown: true, after: firstBackoff,
 	}, {
 		name: "attempt without a response times out with an unknown outcome",
-		fault: func(ctx context.Context, _ int) attemptResult {
+		fault: func(ctx context.Context, _ int) injectedProduceResult {
 			<-ctx.Done()
-			return attemptResult{err: ctx.Err()}
+			return injectedProduceResult{err: ctx.Err()}
 		},
 		want: []error{ErrTimeout}, unknown: true, after: 30 * time.Second,
 	}}
@@ -214,8 +214,8 @@ func TestSendErrorsDistinguishUnknownOutcome(t *testing.T) {
 		for _, sync := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, sync %v", tt.name, sync), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					f := newFake()
-					f.fault = tt.fault
+					f := newFakeCluster()
+					f.injectFault = tt.fault
 					p := startProducer(t, Config{}, f)
 					began := time.Now()
 					var err error
@@ -241,18 +241,18 @@ func TestSendErrorsDistinguishUnknownOutcome(t *testing.T) {
 // If an attempt gets no response, a slow transport may still be using its bytes.
 func TestBufferOfFailedAttemptIsNotReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		p := startProducer(t, Config{}, f)
 		for n := range 50 {
-			f.fault = nil
+			f.injectFault = nil
 			if n%2 == 0 {
 				first := true
-				f.fault = func(context.Context, int) attemptResult {
+				f.injectFault = func(context.Context, int) injectedProduceResult {
 					if first {
 						first = false
-						return attemptResult{err: errBrokenLink}
+						return injectedProduceResult{err: errBrokenLink}
 					}
-					return attemptResult{}
+					return injectedProduceResult{}
 				}
 			}
 			_, err := p.SendSync(t.Context(), newRecord(fmt.Sprint("value ", n)))
@@ -271,53 +271,53 @@ func TestBufferOfFailedAttemptIsNotReused(t *testing.T) {
 func TestBatchWithUnknownOutcomeIsRetriedBeforeNextBatch(t *testing.T) {
 	for _, duplicates := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
-			f.fault = func(_ context.Context, n int) attemptResult {
+			f := newFakeCluster()
+			f.injectFault = func(_ context.Context, n int) injectedProduceResult {
 				if n == 1 {
-					return attemptResult{err: errBrokenLink, write: true}
+					return injectedProduceResult{err: errBrokenLink, writeDespiteFailure: true}
 				}
-				return attemptResult{}
+				return injectedProduceResult{}
 			}
 			p := startProducer(t, Config{BatchBytes: 1, AllowDuplicates: duplicates}, f)
 			var l resultRecorder
-			p.Send(t.Context(), newRecord("a"), l.done("a"))
-			p.Send(t.Context(), newRecord("b"), l.done("b"))
+			p.Send(t.Context(), newRecord("a"), l.callbackFor("a"))
+			p.Send(t.Context(), newRecord("b"), l.callbackFor("b"))
 			require.NoError(t, p.Flush(t.Context()))
 			if duplicates {
-				require.Equal(t, []string{"a", "a", "b"}, f.values("t", 0))
-				require.EqualValues(t, 1, l.all()[0].meta.Offset)
+				require.Equal(t, []string{"a", "a", "b"}, f.partitionValues("t", 0))
+				require.EqualValues(t, 1, l.results()[0].meta.Offset)
 				return
 			}
-			require.Equal(t, []string{"a", "b"}, f.values("t", 0))
-			require.EqualValues(t, 0, l.all()[0].meta.Offset)
+			require.Equal(t, []string{"a", "b"}, f.partitionValues("t", 0))
+			require.EqualValues(t, 0, l.results()[0].meta.Offset)
 		})
 	}
 }
 
-func TestSendWhenContextEnds(t *testing.T) {
+func TestSendAbandonsRecordWhenItsContextEnds(t *testing.T) {
 	// blocked simulates a cluster that does not respond before the attempt's context ends.
-	blocked := func(ctx context.Context, _ int) attemptResult {
+	blocked := func(ctx context.Context, _ int) injectedProduceResult {
 		<-ctx.Done()
-		return attemptResult{err: ctx.Err()}
+		return injectedProduceResult{err: ctx.Err()}
 	}
 	t.Run("before dispatch: the record is never sent", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.delay = time.Second
 			p := startProducer(t, Config{}, f)
 			var l resultRecorder
 			ctx, cancel := context.WithCancel(t.Context())
-			p.Send(t.Context(), newRecord("a"), l.done("a"))
+			p.Send(t.Context(), newRecord("a"), l.callbackFor("a"))
 			synctest.Wait()
-			p.Send(t.Context(), newRecord("b"), l.done("b"))
-			p.Send(ctx, newRecord("c"), l.done("c"))
-			p.Send(t.Context(), newRecord("d"), l.done("d"))
+			p.Send(t.Context(), newRecord("b"), l.callbackFor("b"))
+			p.Send(ctx, newRecord("c"), l.callbackFor("c"))
+			p.Send(t.Context(), newRecord("d"), l.callbackFor("d"))
 			cancel()
-			p.Send(ctx, newRecord("e"), l.done("e"))
+			p.Send(ctx, newRecord("e"), l.callbackFor("e"))
 			require.NoError(t, p.Flush(t.Context()))
-			require.Equal(t, []string{"a", "b", "d"}, f.values("t", 0))
+			require.Equal(t, []string{"a", "b", "d"}, f.partitionValues("t", 0))
 			require.Equal(t, []string{"a", "b", "c", "d", "e"}, l.values())
-			for i, c := range l.all() {
+			for i, c := range l.results() {
 				if i == 2 || i == 4 {
 					require.ErrorIs(t, c.err, context.Canceled)
 					require.NotErrorIs(t, c.err, ErrOutcomeUnknown)
@@ -325,35 +325,35 @@ func TestSendWhenContextEnds(t *testing.T) {
 				}
 				require.NoError(t, c.err)
 			}
-			require.EqualValues(t, 2, l.all()[3].meta.Offset)
+			require.EqualValues(t, 2, l.results()[3].meta.Offset)
 		})
 	})
 	t.Run("after dispatch: the outcome is unknown, and reported immediately", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
-			f.fault = blocked
+			f := newFakeCluster()
+			f.injectFault = blocked
 			p := startProducer(t, Config{}, f)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			var l resultRecorder
 			began := time.Now()
 			for _, v := range []string{"a", "b"} {
-				p.Send(ctx, newRecord(v), l.done(v))
+				p.Send(ctx, newRecord(v), l.callbackFor(v))
 				synctest.Wait()
 			}
 			time.Sleep(time.Second)
 			synctest.Wait()
 			require.Equal(t, []string{"a", "b"}, l.values())
-			require.ErrorIs(t, l.all()[0].err, ErrOutcomeUnknown)
-			require.ErrorIs(t, l.all()[0].err, context.DeadlineExceeded)
-			require.NotErrorIs(t, l.all()[1].err, ErrOutcomeUnknown, "b was never dispatched")
-			require.ErrorIs(t, l.all()[1].err, context.DeadlineExceeded)
+			require.ErrorIs(t, l.results()[0].err, ErrOutcomeUnknown)
+			require.ErrorIs(t, l.results()[0].err, context.DeadlineExceeded)
+			require.NotErrorIs(t, l.results()[1].err, ErrOutcomeUnknown, "b was never dispatched")
+			require.ErrorIs(t, l.results()[1].err, context.DeadlineExceeded)
 			require.Equal(t, time.Second, time.Since(began))
 		})
 	})
 	t.Run("for a SendSync call that is queued behind others", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.delay = 10 * time.Second
 			p := startProducer(t, Config{}, f)
 			p.Send(t.Context(), newRecord("a"), ReceiverFunc(func(RecordMetadata, error) {}))
@@ -366,12 +366,12 @@ func TestSendWhenContextEnds(t *testing.T) {
 			require.NotErrorIs(t, err, ErrOutcomeUnknown)
 			require.Equal(t, time.Second, time.Since(began))
 			require.NoError(t, p.Flush(t.Context()))
-			require.Equal(t, []string{"a"}, f.values("t", 0), "a record with a definite error must not be written")
+			require.Equal(t, []string{"a"}, f.partitionValues("t", 0), "a record with a definite error must not be written")
 		})
 	})
 	t.Run("for one of several records in a dispatched batch", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.delay = 10 * time.Second
 			p := startProducer(t, Config{}, f)
 			p.Send(t.Context(), newRecord("a"), ReceiverFunc(func(RecordMetadata, error) {}))
@@ -383,76 +383,76 @@ func TestSendWhenContextEnds(t *testing.T) {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.ErrorIs(t, err, ErrOutcomeUnknown)
 			require.NoError(t, p.Flush(t.Context()))
-			require.Equal(t, []string{"a", "b", "c"}, f.values("t", 0))
+			require.Equal(t, []string{"a", "b", "c"}, f.partitionValues("t", 0))
 		})
 	})
 }
 
 // A record does not inherit the remaining timeout of a record that has been queued for a long time.
-func TestLateRecordGetsItsOwnDeliveryTimeout(t *testing.T) {
+func TestNewRecordDoesNotInheritDeadlineOfOldBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.fault = func(ctx context.Context, n int) attemptResult {
+		f := newFakeCluster()
+		f.injectFault = func(ctx context.Context, n int) injectedProduceResult {
 			if n < 3 {
-				return attemptResult{err: sleepCtx(ctx, 28*time.Second)}
+				return injectedProduceResult{err: sleepCtx(ctx, 28*time.Second)}
 			}
-			return attemptResult{}
+			return injectedProduceResult{}
 		}
 		p := startProducer(t, Config{DeliveryTimeout: 30 * time.Second, AttemptTimeout: 30 * time.Second}, f)
 		var l resultRecorder
 		for _, v := range []string{"a", "b", "c"} {
-			p.Send(t.Context(), newRecord(v), l.done(v))
+			p.Send(t.Context(), newRecord(v), l.callbackFor(v))
 			time.Sleep(13 * time.Second)
 		}
 		require.NoError(t, p.Flush(t.Context()))
-		require.NoError(t, l.all()[0].err)
-		require.ErrorIs(t, l.all()[1].err, ErrTimeout, "28 s behind the first one")
-		require.NoError(t, l.all()[2].err)
+		require.NoError(t, l.results()[0].err)
+		require.ErrorIs(t, l.results()[1].err, ErrTimeout, "28 s behind the first one")
+		require.NoError(t, l.results()[2].err)
 	})
 }
 
 func TestSendBlocksWhileBufferIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.delay = time.Second
 		p := startProducer(t, Config{BufferBytes: 1100}, f)
 		big := strings.Repeat("x", 300)
 		var l resultRecorder
 		for range 3 {
-			p.Send(t.Context(), newRecord(big), l.done("in"))
+			p.Send(t.Context(), newRecord(big), l.callbackFor("in"))
 		}
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
 		defer cancel()
-		p.Send(ctx, newRecord(big), l.done("late"))
+		p.Send(ctx, newRecord(big), l.callbackFor("late"))
 		require.Equal(t, time.Second/2, time.Since(began), "blocks until its context ends")
-		p.Send(t.Context(), newRecord(big), l.done("in"))
+		p.Send(t.Context(), newRecord(big), l.callbackFor("in"))
 		require.Equal(t, time.Second, time.Since(began), "unblocks when space is available")
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, []string{"in", "in", "in", "late", "in"}, l.values())
-		require.ErrorIs(t, l.all()[3].err, context.DeadlineExceeded)
-		require.Equal(t, 1100, p.buffer.free)
+		require.ErrorIs(t, l.results()[3].err, context.DeadlineExceeded)
+		require.Equal(t, 1100, p.memoryBudget.freeBytes)
 
-		p.Send(t.Context(), newRecord(strings.Repeat("x", 1100)), l.done("huge"))
+		p.Send(t.Context(), newRecord(strings.Repeat("x", 1100)), l.callbackFor("huge"))
 		synctest.Wait() // if the sender is still finishing, it reports this result too
-		require.ErrorIs(t, l.all()[5].err, ErrTooLarge)
+		require.ErrorIs(t, l.results()[5].err, ErrTooLarge)
 	})
 }
 
 func TestOversizedRecordIsRejectedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.maxBatch, f.delay = 1000, time.Second
+		f := newFakeCluster()
+		f.maxBatchBytes, f.delay = 1000, time.Second
 		p := startProducer(t, Config{}, f)
 		var l resultRecorder
-		p.Send(t.Context(), newRecord("a"), l.done("a"))
-		p.Send(t.Context(), newRecord(strings.Repeat("b", 1000)), l.done("b"))
-		p.Send(t.Context(), newRecord("c"), l.done("c"))
-		require.Empty(t, l.all())
+		p.Send(t.Context(), newRecord("a"), l.callbackFor("a"))
+		p.Send(t.Context(), newRecord(strings.Repeat("b", 1000)), l.callbackFor("b"))
+		p.Send(t.Context(), newRecord("c"), l.callbackFor("c"))
+		require.Empty(t, l.results())
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, []string{"a", "b", "c"}, l.values())
-		require.ErrorIs(t, l.all()[1].err, ErrTooLarge)
-		require.Equal(t, []string{"a", "c"}, f.values("t", 0))
+		require.ErrorIs(t, l.results()[1].err, ErrTooLarge)
+		require.Equal(t, []string{"a", "c"}, f.partitionValues("t", 0))
 		_, err := p.SendSync(t.Context(), newRecord(strings.Repeat("b", 1000)))
 		require.ErrorIs(t, err, ErrTooLarge)
 	})
@@ -461,7 +461,7 @@ func TestOversizedRecordIsRejectedInOrder(t *testing.T) {
 // A leader rejects a batch as a whole, so one record without a key would make the others fail too.
 func TestKeylessRecordForCompactedTopicIsRejectedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.delay = 2 * time.Second // cached metadata expires after one second
 		p := startProducer(t, Config{}, f)
 		keyed := func(v string) *Record {
@@ -470,29 +470,29 @@ func TestKeylessRecordForCompactedTopicIsRejectedInOrder(t *testing.T) {
 			return rec
 		}
 		var l resultRecorder
-		p.Send(t.Context(), newRecord("a"), l.done("a"))
+		p.Send(t.Context(), newRecord("a"), l.callbackFor("a"))
 		f.enableCompaction()
-		p.Send(t.Context(), keyed("b"), l.done("b"))
+		p.Send(t.Context(), keyed("b"), l.callbackFor("b"))
 		require.NoError(t, p.Flush(t.Context()))
-		p.Send(t.Context(), keyed("c"), l.done("c"))
-		p.Send(t.Context(), newRecord("d"), l.done("d"))
-		p.Send(t.Context(), keyed("e"), l.done("e"))
+		p.Send(t.Context(), keyed("c"), l.callbackFor("c"))
+		p.Send(t.Context(), newRecord("d"), l.callbackFor("d"))
+		p.Send(t.Context(), keyed("e"), l.callbackFor("e"))
 		require.NoError(t, p.Flush(t.Context()))
 		require.Equal(t, []string{"a", "b", "c", "d", "e"}, l.values())
-		for _, result := range l.all() {
+		for _, result := range l.results() {
 			if result.value == "d" {
 				require.ErrorIs(t, result.err, partition.MissingKey)
 				continue
 			}
 			require.NoError(t, result.err)
 		}
-		require.Equal(t, []string{"a", "b", "c", "e"}, f.values("t", 0))
+		require.Equal(t, []string{"a", "b", "c", "e"}, f.partitionValues("t", 0))
 	})
 }
 
 func TestKeylessRecordsUseStickyPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = 3
 		p := startProducer(t, Config{Linger: time.Second}, f)
 		for n := range 9 {
@@ -502,7 +502,7 @@ func TestKeylessRecordsUseStickyPartition(t *testing.T) {
 			}
 		}
 		require.Equal(t, [][]string{{"0", "1", "2"}, {"3", "4", "5"}, {"6", "7", "8"}}, f.writtenBatches())
-		require.Equal(t, []string{"3", "4", "5"}, f.values("t", 1))
+		require.Equal(t, []string{"3", "4", "5"}, f.partitionValues("t", 1))
 
 		rec := newRecord("k")
 		rec.Key = []byte("key")
@@ -513,9 +513,9 @@ func TestKeylessRecordsUseStickyPartition(t *testing.T) {
 	})
 }
 
-func TestSendToUnknownTopicOrPartition(t *testing.T) {
+func TestSendFailsForUnknownTopicOrPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.topicMissing = true
 		p := startProducer(t, Config{}, f)
 		_, err := p.SendSync(t.Context(), newRecord("a"))
@@ -524,18 +524,18 @@ func TestSendToUnknownTopicOrPartition(t *testing.T) {
 
 		f.topicMissing = false
 		denied := false
-		f.fault = func(context.Context, int) attemptResult {
+		f.injectFault = func(context.Context, int) injectedProduceResult {
 			if !denied {
 				denied = true
-				return attemptResult{code: partition.UnknownTopic}
+				return injectedProduceResult{code: partition.UnknownTopic}
 			}
-			return attemptResult{}
+			return injectedProduceResult{}
 		}
 		for range 2 {
 			_, err = p.SendSync(t.Context(), newRecord("a"))
 			require.NoError(t, err)
 		}
-		require.Equal(t, 3, f.lookups, "UnknownTopic from a leader triggers a new lookup")
+		require.Equal(t, 3, f.topicLookupCount, "UnknownTopic from a leader triggers a new lookup")
 		rec := newRecord("a")
 		rec.Partition = 7
 		manual := startProducer(t, Config{Partitioner: partition.Manual}, f)
@@ -544,78 +544,78 @@ func TestSendToUnknownTopicOrPartition(t *testing.T) {
 	})
 }
 
-func TestClose(t *testing.T) {
+func TestCloseDeliversPendingRecordsUntilContextEnds(t *testing.T) {
 	t.Run("delivers pending records and rejects new ones", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.delay = time.Second
 			p := startProducer(t, Config{BatchBytes: 1}, f)
 			var l resultRecorder
 			for _, v := range []string{"a", "b", "c"} {
-				p.Send(t.Context(), newRecord(v), l.done(v))
+				p.Send(t.Context(), newRecord(v), l.callbackFor(v))
 			}
 			var closing sync.WaitGroup
 			closing.Go(func() { require.NoError(t, p.Close(t.Context())) })
 			synctest.Wait()
-			p.Send(t.Context(), newRecord("d"), l.done("d"))
+			p.Send(t.Context(), newRecord("d"), l.callbackFor("d"))
 			_, err := p.SendSync(t.Context(), newRecord("e"))
 			require.ErrorIs(t, err, ErrClosed)
 			closing.Wait()
 			require.Equal(t, []string{"a", "b", "c", "d"}, l.values())
-			require.ErrorIs(t, l.all()[3].err, ErrClosed)
-			require.Equal(t, []string{"a", "b", "c"}, f.values("t", 0))
+			require.ErrorIs(t, l.results()[3].err, ErrClosed)
+			require.Equal(t, []string{"a", "b", "c"}, f.partitionValues("t", 0))
 			require.NoError(t, p.Close(t.Context()))
 		})
 	})
 	t.Run("abandons records when its context ends, with an unknown outcome if dispatched", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.delay = time.Hour
 			p := startProducer(t, Config{BatchBytes: 1}, f)
 			var l resultRecorder
 			for _, v := range []string{"a", "b"} {
-				p.Send(t.Context(), newRecord(v), l.done(v))
+				p.Send(t.Context(), newRecord(v), l.callbackFor(v))
 			}
 			synctest.Wait()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			require.ErrorIs(t, p.Close(ctx), context.DeadlineExceeded)
 			require.Equal(t, []string{"a", "b"}, l.values())
-			require.ErrorIs(t, l.all()[0].err, ErrOutcomeUnknown)
-			require.ErrorIs(t, l.all()[1].err, ErrClosed)
-			require.NotErrorIs(t, l.all()[1].err, ErrOutcomeUnknown)
+			require.ErrorIs(t, l.results()[0].err, ErrOutcomeUnknown)
+			require.ErrorIs(t, l.results()[1].err, ErrClosed)
+			require.NotErrorIs(t, l.results()[1].err, ErrOutcomeUnknown)
 		})
 	})
 	t.Run("unblocks a send that waits for the buffer", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeCluster()
 			f.delay = time.Hour
 			p := startProducer(t, Config{BufferBytes: 300}, f)
 			var l resultRecorder
 			var senders sync.WaitGroup
-			p.Send(t.Context(), newRecord(strings.Repeat("x", 200)), l.done("a"))
-			senders.Go(func() { p.Send(t.Context(), newRecord(strings.Repeat("x", 200)), l.done("b")) })
+			p.Send(t.Context(), newRecord(strings.Repeat("x", 200)), l.callbackFor("a"))
+			senders.Go(func() { p.Send(t.Context(), newRecord(strings.Repeat("x", 200)), l.callbackFor("b")) })
 			synctest.Wait()
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			require.Error(t, p.Close(ctx))
 			senders.Wait()
 			require.Equal(t, []string{"a", "b"}, l.values())
-			require.ErrorIs(t, l.all()[1].err, ErrClosed)
+			require.ErrorIs(t, l.results()[1].err, ErrClosed)
 		})
 	})
 }
 
 func TestConcurrentSendSyncGetsDistinctOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = 3
 		f.delay = time.Millisecond
-		f.fault = func(_ context.Context, n int) attemptResult {
+		f.injectFault = func(_ context.Context, n int) injectedProduceResult {
 			if n%5 == 0 {
-				return attemptResult{code: partition.NotLeader}
+				return injectedProduceResult{code: partition.NotLeader}
 			}
-			return attemptResult{}
+			return injectedProduceResult{}
 		}
 		p := startProducer(t, Config{BufferBytes: 4000, BatchBytes: 500}, f)
 		var senders sync.WaitGroup

@@ -4,8 +4,8 @@ import (
 	"context"
 )
 
-// maxRunBytes limits the buffer space that a run of several records reserves at once.
-const maxRunBytes = 32 << 10
+// maxBulkReservationBytes limits the buffer space that a run of several records reserves at once.
+const maxBulkReservationBytes = 32 << 10
 
 // SendMany is like calling [Producer.Send] for each record in order, but cheaper. It groups
 // consecutive records for the same partition into runs, and calls done once per run, for the n
@@ -16,37 +16,37 @@ func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n i
 		return ReceiverFunc(func(first RecordMetadata, err error) { done(i, n, first, err) })
 	}
 	for i := 0; i < len(recs); {
-		q, n, total := p.nextRun(ctx, recs[i:])
+		q, n, total := p.leadingRecordsForOnePartition(ctx, recs[i:])
 		if n == 0 { // Send waits for the topic or reports why the record is invalid
 			p.Send(ctx, &recs[i], receiverFor(i, 1))
 			i++
 			continue
 		}
-		err := p.buffer.reserve(ctx, p.ctx.Done(), total)
+		err := p.memoryBudget.reserve(ctx, p.ctx.Done(), total)
 		if err == nil {
-			var res addResult
+			var res enqueueResult
 			var size int
-			n, size, err = q.addRun(ctx, recs[i:i+n], func(n int) Receiver { return receiverFor(i, n) }, &res)
+			n, size, err = q.addConsecutiveRecords(ctx, recs[i:i+n], func(n int) Receiver { return receiverFor(i, n) }, &res)
 			if size < total {
-				p.buffer.release(total-size, false) // the remaining records did not fit into the batch
+				p.memoryBudget.release(total-size, false) // the remaining records did not fit into the batch
 			}
 			q.startSends(&res)
 		}
 		if err != nil {
-			q.rejectInOrder(q.wrapError(err), n, receiverFor(i, n))
+			q.failRecordsInSendOrder(q.wrapError(err), n, receiverFor(i, n))
 		}
 		i += n
 	}
 }
 
-// nextRun returns the queue, length and total size of the run at the start of recs. The length is 0
-// if the first record must wait for its topic or is rejected.
-func (p *Producer) nextRun(ctx context.Context, recs []Record) (q *queue, n, total int) {
+// leadingRecordsForOnePartition returns the queue, length and total size of the run at the start of
+// recs. The length is 0 if the first record must wait for its topic or is rejected.
+func (p *Producer) leadingRecordsForOnePartition(ctx context.Context, recs []Record) (q *partitionQueue, n, total int) {
 	t := p.currentTopics().find(recs[0].Topic)
 	if ctx.Err() != nil || t == nil {
 		return nil, 0, 0
 	}
-	maxBytes, now := min(maxRunBytes, p.cfg.BufferBytes/4), p.clock.timestamp(Now)
+	maxBytes, now := min(maxBulkReservationBytes, p.cfg.BufferBytes/4), p.clock.timestamp(Now)
 	for i := range recs {
 		rec := &recs[i]
 		if rec.Topic != recs[0].Topic {
@@ -56,7 +56,7 @@ func (p *Producer) nextRun(ctx context.Context, recs []Record) (q *queue, n, tot
 			rec.Timestamp = now
 		}
 		to := q
-		if i == 0 || !p.manual {
+		if i == 0 || !p.usesManualPartitioner {
 			to, _ = p.pickQueue(t, *t.queues.Load(), rec)
 		} else if rec.Partition != recs[0].Partition {
 			break
@@ -73,24 +73,24 @@ func (p *Producer) nextRun(ctx context.Context, recs []Record) (q *queue, n, tot
 	return q, n, total
 }
 
-// addRun appends as many of the admitted records as fit into the open batch, and returns their
-// number and size. On error it appends nothing and returns len(recs).
-func (q *queue) addRun(ctx context.Context, recs []Record, done func(n int) Receiver, res *addResult) (n, bytes int, err error) {
+// addConsecutiveRecords appends as many of the validated records as fit into the current batch, and
+// returns their number and size. On error it appends nothing and returns len(recs).
+func (q *partitionQueue) addConsecutiveRecords(ctx context.Context, recs []Record, done func(n int) Receiver, res *enqueueResult) (n, bytes int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := range recs {
 		size := recordSize(&recs[i])
 		if i == 0 {
-			if err := q.ensureSpace(size, res); err != nil {
+			if err := q.ensureBatchHasSpace(size, res); err != nil {
 				return len(recs), 0, err
 			}
-		} else if q.open.builder.Size()+size > q.batchLimit() {
+		} else if q.currentBatch.builder.Size()+size > q.batchSizeLimit() {
 			break
 		}
-		q.open.append(&recs[i])
+		q.currentBatch.append(&recs[i])
 		n, bytes = n+1, bytes+size
 	}
-	q.open.addEntry(entry{done(n), recs[0].Timestamp, q.open.contextIndex(ctx), int32(n)}, bytes)
-	q.afterAdd(res)
+	q.currentBatch.addEntry(callbackEntry{done(n), recs[0].Timestamp, q.currentBatch.contextIndex(ctx), int32(n)}, bytes)
+	q.sealIfFullAndPlanSends(res)
 	return n, bytes, nil
 }

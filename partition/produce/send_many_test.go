@@ -24,14 +24,14 @@ func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 	for seed := range int64(150) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewSource(seed))
-			f := newFake()
-			f.partitions, f.maxBatch = 3, 4000
+			f := newFakeCluster()
+			f.partitions, f.maxBatchBytes = 3, 4000
 			f.delay = time.Duration(rng.Intn(3)) * time.Millisecond
-			f.fault = func(_ context.Context, n int) attemptResult {
+			f.injectFault = func(_ context.Context, n int) injectedProduceResult {
 				if n%5 == 0 {
-					return attemptResult{err: errBrokenLink, write: n%2 == 0}
+					return injectedProduceResult{err: errBrokenLink, writeDespiteFailure: n%2 == 0}
 				}
-				return attemptResult{}
+				return injectedProduceResult{}
 			}
 			cfg := Config{BatchBytes: 300 + rng.Intn(3000), BufferBytes: 2000 << rng.Intn(5)}
 			if seed%2 == 0 {
@@ -69,11 +69,11 @@ func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 				if rng.Intn(5) == 0 {
 					time.AfterFunc(time.Duration(rng.Intn(4))*time.Millisecond+1, cancel)
 				}
-				p.SendMany(ctx, recs, func(i, n int, first RecordMetadata, err error) { l.doneAll(recs[i:i+n]).Receive(first, err) })
+				p.SendMany(ctx, recs, func(i, n int, first RecordMetadata, err error) { l.callbackForAll(recs[i:i+n]).Receive(first, err) })
 				if rng.Intn(3) == 0 {
 					alone := newRecord(fmt.Sprintf("%d alone", call))
 					sent = append(sent, string(alone.Value))
-					p.Send(ctx, alone, l.done(string(alone.Value)))
+					p.Send(ctx, alone, l.callbackFor(string(alone.Value)))
 				}
 				if rng.Intn(10) == 0 {
 					time.Sleep(10 * time.Millisecond)
@@ -94,7 +94,7 @@ func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 				order[v] = i
 			}
 			last := make(map[string]int) // keyed by topic and partition
-			results := l.all()
+			results := l.results()
 			require.Len(t, results, len(sent), "seed %d", seed)
 			for _, c := range results {
 				n, ok := order[c.value]
@@ -113,7 +113,7 @@ func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 				key := fmt.Sprint(c.meta.Topic, c.meta.Partition)
 				require.GreaterOrEqual(t, n, last[key], "seed %d: order", seed)
 				last[key] = n
-				require.Equal(t, c.value, f.values(c.meta.Topic, c.meta.Partition)[c.meta.Offset], "seed %d", seed)
+				require.Equal(t, c.value, f.partitionValues(c.meta.Topic, c.meta.Partition)[c.meta.Offset], "seed %d", seed)
 			}
 			require.Greater(t, written, len(sent)/3, "seed %d", seed)
 			var counted TopicStats
@@ -128,9 +128,9 @@ func TestSendManyBehavesLikeRepeatedSend(t *testing.T) {
 }
 
 // A run gets a single callback regardless of its length, and Now resolves to the time of the call.
-func TestSendManyCallsBackOncePerRun(t *testing.T) {
+func TestSendManyInvokesOneCallbackForConsecutiveRecordsOfPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = 2
 		p := startProducer(t, Config{Partitioner: partition.Manual}, f)
 		_, err := p.SendSync(t.Context(), newRecord("first"))

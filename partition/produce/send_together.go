@@ -14,9 +14,9 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receive
 	for i := range recs {
 		recs[i].Timestamp = p.clock.timestamp(recs[i].Timestamp)
 	}
-	q, err := p.commonQueue(ctx, recs)
+	q, err := p.queueForAllRecords(ctx, recs)
 	if err != nil {
-		p.countUnrouted(recs...)
+		p.countFailuresWithoutPartition(recs...)
 		return err
 	}
 	total := 0
@@ -25,42 +25,42 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receive
 	}
 	for i := range recs {
 		if err := p.validateRecord(q, &recs[i], total); err != nil {
-			return q.countRejected(len(recs), err)
+			return q.countRejectedRecords(len(recs), err)
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		return q.countRejected(len(recs), err)
+		return q.countRejectedRecords(len(recs), err)
 	}
-	if err := p.buffer.reserve(ctx, p.ctx.Done(), total); err != nil {
-		return q.countRejected(len(recs), err)
+	if err := p.memoryBudget.reserve(ctx, p.ctx.Done(), total); err != nil {
+		return q.countRejectedRecords(len(recs), err)
 	}
-	var res addResult
-	if err := q.addAll(ctx, recs, total, done, &res); err != nil {
-		p.buffer.release(total, false)
-		return q.countRejected(len(recs), err)
+	var res enqueueResult
+	if err := q.addAllToOneBatch(ctx, recs, total, done, &res); err != nil {
+		p.memoryBudget.release(total, false)
+		return q.countRejectedRecords(len(recs), err)
 	}
 	q.startSends(&res)
 	return nil
 }
 
-// addAll appends admitted records to one batch.
-func (q *queue) addAll(ctx context.Context, recs []Record, total int, done Receiver, res *addResult) error {
+// addAllToOneBatch appends validated records to one batch.
+func (q *partitionQueue) addAllToOneBatch(ctx context.Context, recs []Record, total int, done Receiver, res *enqueueResult) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err := q.ensureSpace(total, res); err != nil {
+	if err := q.ensureBatchHasSpace(total, res); err != nil {
 		return err
 	}
 	for i := range recs {
-		q.open.append(&recs[i])
+		q.currentBatch.append(&recs[i])
 	}
-	q.open.addEntry(entry{done, recs[0].Timestamp, q.open.contextIndex(ctx), int32(len(recs))}, total)
-	q.afterAdd(res)
+	q.currentBatch.addEntry(callbackEntry{done, recs[0].Timestamp, q.currentBatch.contextIndex(ctx), int32(len(recs))}, total)
+	q.sealIfFullAndPlanSends(res)
 	return nil
 }
 
-// commonQueue returns the queue for all records, or an error if they belong to different
+// queueForAllRecords returns the queue for all records, or an error if they belong to different
 // partitions. Records that the partitioner leaves unassigned follow the others.
-func (p *Producer) commonQueue(ctx context.Context, recs []Record) (*queue, error) {
+func (p *Producer) queueForAllRecords(ctx context.Context, recs []Record) (*partitionQueue, error) {
 	if len(recs) == 0 {
 		return nil, errors.New("no records")
 	}
@@ -69,7 +69,7 @@ func (p *Producer) commonQueue(ctx context.Context, recs []Record) (*queue, erro
 			return nil, fmt.Errorf("records for the topics %.300s and %.300s cannot be sent together", recs[0].Topic, recs[i].Topic)
 		}
 	}
-	q, err := p.route(ctx, &recs[0], waitPerCall)
+	q, err := p.queueForRecord(ctx, &recs[0], waitFullDeliveryTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (p *Producer) commonQueue(ctx context.Context, recs []Record) (*queue, erro
 		if err != nil {
 			return nil, err
 		}
-		decided := p.manual
+		decided := p.usesManualPartitioner
 		if !decided {
 			_, decided = p.cfg.Partitioner.Partition(recs[i].Key, len(queues))
 		}

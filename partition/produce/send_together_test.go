@@ -13,16 +13,16 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func TestSendTogetherUsesOneBatch(t *testing.T) {
+func TestRecordsSentTogetherShareOneBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.partitions = 3
 		f.delay = time.Millisecond
-		f.fault = func(_ context.Context, n int) attemptResult {
+		f.injectFault = func(_ context.Context, n int) injectedProduceResult {
 			if n%3 == 0 {
-				return attemptResult{err: errBrokenLink, write: n%2 == 0}
+				return injectedProduceResult{err: errBrokenLink, writeDespiteFailure: n%2 == 0}
 			}
-			return attemptResult{}
+			return injectedProduceResult{}
 		}
 		p := startProducer(t, Config{BatchBytes: 400}, f)
 		var l resultRecorder
@@ -34,11 +34,11 @@ func TestSendTogetherUsesOneBatch(t *testing.T) {
 					recs[i].Key = fmt.Append(nil, "key ", group) // the key determines the partition of the whole group
 				}
 			}
-			require.NoError(t, p.SendTogether(t.Context(), recs, l.doneAll(recs)))
-			p.Send(t.Context(), newRecord("alone"), l.done("alone"))
+			require.NoError(t, p.SendTogether(t.Context(), recs, l.callbackForAll(recs)))
+			p.Send(t.Context(), newRecord("alone"), l.callbackFor("alone"))
 		}
 		require.NoError(t, p.Flush(t.Context()))
-		for _, c := range l.all() {
+		for _, c := range l.results() {
 			require.NoError(t, c.err)
 		}
 		whole := 0
@@ -58,10 +58,10 @@ func TestSendTogetherUsesOneBatch(t *testing.T) {
 	})
 }
 
-func TestSendTogetherRejectsInvalidGroups(t *testing.T) {
+func TestSendTogetherRejectsRecordsThatCannotShareBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.partitions, f.maxBatch = 8, 2000
+		f := newFakeCluster()
+		f.partitions, f.maxBatchBytes = 8, 2000
 		p := startProducer(t, Config{}, f)
 		done := ReceiverFunc(func(RecordMetadata, error) { t.Error("unexpected callback") })
 		keyed := func(key string) Record { return Record{Topic: "t", Key: []byte(key)} }

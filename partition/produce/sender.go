@@ -14,60 +14,61 @@ import (
 
 // runSender delivers batches until the queue is empty. The caller must have claimed the sender
 // role.
-func (q *queue) runSender() {
+func (q *partitionQueue) runSender() {
 	linger := q.producer.cfg.Linger > 0
 	for {
 		b := q.nextBatch(linger)
 		if b == nil {
 			return
 		}
-		q.deliver(b)
+		q.deliverBatch(b)
 		linger = false // later records have already waited for the previous batch
 	}
 }
 
-// releaseSender gives up the sender role, or passes it to a new goroutine if batches remain.
-func (q *queue) releaseSender() {
+// giveUpSenderRole gives up the sender role, or passes it to a new goroutine if batches remain.
+func (q *partitionQueue) giveUpSenderRole() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open != nil || len(q.sealed) > 0 || len(q.inFlight) > 0 {
-		go q.drain()
+	if q.currentBatch != nil || len(q.sealedBatches) > 0 || len(q.inFlight) > 0 {
+		go q.deliverRemainingBatches()
 		return
 	}
 	q.hasSender, q.flushing = false, false
 	q.producer.senders.Done()
 }
 
-// drain is like runSender but never lingers, because the remaining batches have already waited.
-func (q *queue) drain() {
+// deliverRemainingBatches is like runSender but never lingers, because the remaining batches have
+// already waited.
+func (q *partitionQueue) deliverRemainingBatches() {
 	for b := q.nextBatch(false); b != nil; b = q.nextBatch(false) {
-		q.deliver(b)
+		q.deliverBatch(b)
 	}
 }
 
-// deliver sends b, the oldest batch in flight, until its outcome is final, and notifies its
+// deliverBatch sends b, the oldest batch in flight, until its outcome is final, and notifies its
 // receivers.
-func (q *queue) deliver(b *batch) outcome {
-	var out outcome
-	if b.count() > 0 {
+func (q *partitionQueue) deliverBatch(b *batch) batchOutcome {
+	var out batchOutcome
+	if b.sendableRecordCount() > 0 {
 		out = q.sendWithRetries(b)
 	}
 	now := time.Now()
 	prompt := q.deliveredPromptly(q.countResults(now, b, out))
-	q.producer.buffer.release(b.reservedBytes, out.err == nil && prompt) // before the callbacks, which may send more records
-	q.producer.buffer.runCallbacks(b.reservedBytes, func() { b.notifyReceivers(q.topic.name, q.id, out) })
+	q.producer.memoryBudget.release(b.reservedBytes, out.err == nil && prompt) // before the callbacks, which may send more records
+	q.producer.memoryBudget.runCallbacks(b.reservedBytes, func() { b.notifyReceivers(q.topic.name, q.id, out) })
 	q.completeBatch(b, out.err == nil)
-	q.producer.recycleBatch(b, b.retry.bytesShared)
+	q.producer.recycleBatch(b, b.retry.transportMayHoldBytes)
 	return out
 }
 
 // sendWithRetries retries b until it is written, is rejected or must be abandoned. The attempt
 // timeout doubles after each attempt that times out.
-func (q *queue) sendWithRetries(b *batch) outcome {
-	if a := b.pipelined; a != nil {
+func (q *partitionQueue) sendWithRetries(b *batch) batchOutcome {
+	if a := b.pipelinedAttempt; a != nil {
 		<-a.done
-		if a.verdict != window.Retry {
-			return q.finalOutcome(b, &a.attempt)
+		if a.resultClass != window.Retry {
+			return q.finalOutcome(b, &a.sendAttempt)
 		}
 	}
 	timeout := q.attemptTimeout()
@@ -79,9 +80,9 @@ func (q *queue) sendWithRetries(b *batch) outcome {
 			}
 			return q.failedOutcome(b, reason)
 		}
-		a := attempt{timeout: min(timeout, b.deadline.Sub(now))}
-		q.sendAttempt(&q.contexts, b, &a)
-		if a.verdict != window.Retry {
+		a := sendAttempt{timeout: min(timeout, b.deadline.Sub(now))}
+		q.runSendAttempt(&q.attemptContexts, b, &a)
+		if a.resultClass != window.Retry {
 			return q.finalOutcome(b, &a)
 		}
 		if a.timedOut {
@@ -93,20 +94,20 @@ func (q *queue) sendWithRetries(b *batch) outcome {
 }
 
 // finalOutcome converts the last attempt of b, which was written or rejected, to an outcome.
-func (q *queue) finalOutcome(b *batch, a *attempt) outcome {
-	if a.verdict == window.Refused {
+func (q *partitionQueue) finalOutcome(b *batch, a *sendAttempt) batchOutcome {
+	if a.resultClass == window.Refused {
 		return q.failedOutcome(b, nil)
 	}
-	return outcome{first: a.resp.First, epoch: a.resp.Epoch}
+	return batchOutcome{baseOffset: a.resp.First, epoch: a.resp.Epoch}
 }
 
 // abandonReason returns the reason why b must not be attempted again, or nil.
-func (q *queue) abandonReason(now time.Time, b *batch) error {
+func (q *partitionQueue) abandonReason(now time.Time, b *batch) error {
 	switch {
 	case q.producer.ctx.Err() != nil:
 		return ErrClosed
-	case b.allCanceled():
-		return b.contexts[0].ctx.Err()
+	case b.allRecordsCanceled():
+		return b.recordContexts[0].ctx.Err()
 	case !now.Before(b.deadline):
 		return ErrTimeout
 	}
@@ -114,10 +115,10 @@ func (q *queue) abandonReason(now time.Time, b *batch) error {
 }
 
 // backOff waits before the next attempt.
-func (q *queue) backOff(b *batch, backoff time.Duration) {
+func (q *partitionQueue) backOff(b *batch, backoff time.Duration) {
 	if timeout := min(backoff, time.Until(b.deadline)); timeout > 0 {
-		<-q.contexts.begin(b, timeout).Done()
-		q.contexts.end()
+		<-q.attemptContexts.acquireContext(b, timeout).Done()
+		q.attemptContexts.releaseContext()
 	}
 }
 
@@ -126,18 +127,18 @@ const (
 	maxBackoff   = 250 * time.Millisecond
 )
 
-// An outcome is the final result of one batch.
-type outcome struct {
-	first log.Offset
-	epoch log.Epoch
-	err   *Error // nil if the batch was written at offset first
+// A batchOutcome is the final result of one batch.
+type batchOutcome struct {
+	baseOffset log.Offset
+	epoch      log.Epoch
+	err        *Error // nil if the batch was written at offset first
 }
 
 // A retryState summarizes the attempts made for one batch so far.
 type retryState struct {
-	attempted   bool  // at least one attempt was made
-	bytesShared bool  // an attempt got no response, so a transport may still use the bytes
-	lastErr     error // error of the last attempt
+	attempted             bool  // at least one attempt was made
+	transportMayHoldBytes bool  // an attempt got no response, so a transport may still use the bytes
+	lastErr               error // error of the last attempt
 }
 
 // recordAttempt updates the state with the result of one attempt.
@@ -150,12 +151,12 @@ func (t *retryState) recordAttempt(resp partition.ProduceResponse, err error) {
 	default:
 		t.lastErr = resp.Code.Err()
 	}
-	t.attempted, t.bytesShared = true, t.bytesShared || err != nil
+	t.attempted, t.transportMayHoldBytes = true, t.transportMayHoldBytes || err != nil
 }
 
 // failedOutcome returns the outcome of a batch that is abandoned for the given reason. If reason is
 // nil, the batch failed with the error of its last attempt.
-func (q *queue) failedOutcome(b *batch, reason error) outcome {
+func (q *partitionQueue) failedOutcome(b *batch, reason error) batchOutcome {
 	err, last := reason, b.retry.lastErr
 	switch {
 	case reason == nil:
@@ -163,7 +164,7 @@ func (q *queue) failedOutcome(b *batch, reason error) outcome {
 	case last != nil:
 		err = fmt.Errorf("%w: %w", reason, last)
 	}
-	return outcome{err: &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: b.flight.InDoubt(), Err: err}}
+	return batchOutcome{err: &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: b.inFlightState.InDoubt(), Err: err}}
 }
 
 // withCause returns an error like e that also matches reason.

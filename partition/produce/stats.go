@@ -36,8 +36,8 @@ type Counts struct {
 	topics  metrics.Table[string, topicCounts]
 	latency metrics.Timing
 
-	dropped    failureLedger // failed records that were accepted and have a Receiver
-	unreported failureLedger // failed records without a Receiver
+	failuresWithCallback    failureTracker // failed records that were accepted and have a Receiver
+	failuresWithoutCallback failureTracker // failed records without a Receiver
 }
 
 type topicCounts struct{ records, bytes, failed, unknown atomic.Int64 }
@@ -72,18 +72,18 @@ func (p *Producer) Counts() *Counts { return p.cfg.Counts }
 
 // Buffered returns the size in bytes of the records that have no result yet.
 func (p *Producer) Buffered() int {
-	p.buffer.mu.Lock()
-	defer p.buffer.mu.Unlock()
-	return p.buffer.window - p.buffer.free
+	p.memoryBudget.mu.Lock()
+	defer p.memoryBudget.mu.Unlock()
+	return p.memoryBudget.pendingBytesLimit - p.memoryBudget.freeBytes
 }
 
 // countResults adds the records of b to the statistics, and returns the age of the batch.
-func (q *queue) countResults(now time.Time, b *batch, out outcome) time.Duration {
+func (q *partitionQueue) countResults(now time.Time, b *batch, out batchOutcome) time.Duration {
 	age := now.Sub(b.deadline) + q.producer.cfg.DeliveryTimeout
-	n, sent := q.topic.counts, b.count()
-	if b.rejectedRecords > 0 || out.err != nil {
-		q.producer.cfg.Counts.countDropped(b, out)
-		n.failed.Add(int64(b.rejectedRecords))
+	n, sent := q.topic.counts, b.sendableRecordCount()
+	if b.rejectedRecordCount > 0 || out.err != nil {
+		q.producer.cfg.Counts.countDroppedRecords(b, out)
+		n.failed.Add(int64(b.rejectedRecordCount))
 	}
 	if sent == 0 {
 		return age
@@ -91,7 +91,7 @@ func (q *queue) countResults(now time.Time, b *batch, out outcome) time.Duration
 	switch {
 	case out.err == nil:
 		n.records.Add(int64(sent))
-		n.bytes.Add(int64(len(b.data)))
+		n.bytes.Add(int64(len(b.encoded)))
 	case out.err.Unknown:
 		n.unknown.Add(int64(sent))
 	default:
@@ -101,16 +101,16 @@ func (q *queue) countResults(now time.Time, b *batch, out outcome) time.Duration
 	return age
 }
 
-// countRejected counts n records that failed before they were added to a batch, and returns their
-// error.
-func (q *queue) countRejected(n int, err error) error {
+// countRejectedRecords counts n records that failed before they were added to a batch, and returns
+// their error.
+func (q *partitionQueue) countRejectedRecords(n int, err error) error {
 	q.topic.counts.failed.Add(int64(n))
 	return q.wrapError(err)
 }
 
-// countUnrouted counts failed records that were never assigned a partition. Unknown topics share
-// the empty name, so that arbitrary names cannot exhaust memory.
-func (p *Producer) countUnrouted(recs ...Record) {
+// countFailuresWithoutPartition counts failed records that were never assigned a partition. Unknown
+// topics share the empty name, so that arbitrary names cannot exhaust memory.
+func (p *Producer) countFailuresWithoutPartition(recs ...Record) {
 	for i := range recs {
 		name := recs[i].Topic
 		if p.topics.Load().find(name) == nil {

@@ -14,7 +14,7 @@ import (
 // Each record is counted once, by its result, whichever method sent it.
 func TestStatsCountRecordsByResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, counts := newFake(), new(Counts)
+		f, counts := newFakeCluster(), new(Counts)
 		require.Nil(t, Total(counts), "nothing was sent")
 		p := startProducer(t, Config{Counts: counts, DeliveryTimeout: time.Minute}, f)
 		ignore := ReceiverFunc(func(RecordMetadata, error) {})
@@ -44,16 +44,20 @@ func TestStatsCountRecordsByResult(t *testing.T) {
 		require.EqualValues(t, 4, total().Failed)
 
 		// This record is rejected by the leader.
-		f.fault = func(context.Context, int) attemptResult { return attemptResult{code: partition.CorruptBatch} }
+		f.injectFault = func(context.Context, int) injectedProduceResult {
+			return injectedProduceResult{code: partition.CorruptBatch}
+		}
 		_, err = p.SendSync(t.Context(), newRecord("e"))
 		require.ErrorIs(t, err, partition.CorruptBatch)
 		require.EqualValues(t, 5, total().Failed)
 
 		// This record gets no response before the delivery timeout.
-		f.fault = func(context.Context, int) attemptResult { return attemptResult{err: errors.New("broken link")} }
+		f.injectFault = func(context.Context, int) injectedProduceResult {
+			return injectedProduceResult{err: errors.New("broken link")}
+		}
 		_, err = p.SendSync(t.Context(), newRecord("f"))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
-		f.fault = nil
+		f.injectFault = nil
 		got = total()
 		require.Equal(t, TopicStats{Topic: "t", Records: 6, Bytes: got.Bytes, Failed: 5, Unknown: 1}, got)
 		require.Zero(t, p.Buffered())
@@ -67,7 +71,7 @@ func TestStatsCountRecordsByResult(t *testing.T) {
 // The names of unknown topics are not retained in the statistics.
 func TestStatsCountUnknownTopicsUnderEmptyName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeCluster()
 		f.topicMissing = true
 		p := startProducer(t, Config{DeliveryTimeout: time.Second}, f)
 		for _, name := range []string{"oders", "ordrs"} {

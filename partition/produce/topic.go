@@ -20,30 +20,30 @@ type topic struct {
 	id              partition.UUID
 	counts          *topicCounts
 	maxBatchBytes   atomic.Int64
-	hash            partition.KeyHash        // used if the partitioner is partition.ByKey
-	requiresKey     atomic.Bool              // records without a key are rejected
-	queues          atomic.Pointer[[]*queue] // indexed by partition; replaced when partitions are added
-	stickyPartition atomic.Int32             // current partition for records without a key
+	keyHash         partition.KeyHash                 // used if the partitioner is partition.ByKey
+	requiresKey     atomic.Bool                       // records without a key are rejected
+	queues          atomic.Pointer[[]*partitionQueue] // indexed by partition; replaced when partitions are added
+	stickyPartition atomic.Int32                      // current partition for records without a key
 }
 
 // A topicIndex is an immutable map from names to topics.
 type topicIndex struct {
-	byName     map[string]*topic
-	newestName string // fast path: most producers use one topic, and comparing beats a map lookup
-	newest     *topic // the topic called newestName; nil if there is none
+	byName         map[string]*topic
+	lastAddedName  string // fast path: most producers use one topic, and comparing beats a map lookup
+	lastAddedTopic *topic // the topic called lastAddedName; nil if there is none
 
 	stale *atomic.Bool // set when the topics must be refreshed before the next record is routed
 }
 
 func (d *topicIndex) find(name string) *topic {
-	if name == d.newestName {
-		return d.newest
+	if name == d.lastAddedName {
+		return d.lastAddedTopic
 	}
 	return d.byName[name]
 }
 
-// with returns a copy of d in which name maps to t, or to nothing if t is nil.
-func (d *topicIndex) with(name string, t *topic) *topicIndex {
+// withTopic returns a copy of d in which name maps to t, or to nothing if t is nil.
+func (d *topicIndex) withTopic(name string, t *topic) *topicIndex {
 	all := maps.Clone(d.byName)
 	if all == nil {
 		all = make(map[string]*topic)
@@ -54,9 +54,9 @@ func (d *topicIndex) with(name string, t *topic) *topicIndex {
 	return &topicIndex{all, name, t, d.stale}
 }
 
-// advanceSticky moves the sticky partition on to the next one if it is currently from. It is called
-// when the batch of from is full or dispatched.
-func (t *topic) advanceSticky(from partition.PartitionID) {
+// advanceStickyPartition moves the sticky partition on to the next one if it is currently from. It
+// is called when the batch of from is full or dispatched.
+func (t *topic) advanceStickyPartition(from partition.PartitionID) {
 	next := (int(from) + 1) % len(*t.queues.Load())
 	t.stickyPartition.CompareAndSwap(int32(from), int32(next))
 }
@@ -64,10 +64,10 @@ func (t *topic) advanceSticky(from partition.PartitionID) {
 // maxRecordSize returns the size of the largest record that the topic accepts.
 func (t *topic) maxRecordSize() int { return int(t.maxBatchBytes.Load()) - log.BatchOverhead }
 
-// route returns the queue that a record goes to.
-func (p *Producer) route(ctx context.Context, rec *Record, wait topicWait) (*queue, error) {
+// queueForRecord returns the queue that a record goes to.
+func (p *Producer) queueForRecord(ctx context.Context, rec *Record, wait missingTopicWaitMode) (*partitionQueue, error) {
 	t := p.currentTopics().find(rec.Topic)
-	if t == nil || p.manual && int(rec.Partition) >= len(*t.queues.Load()) {
+	if t == nil || p.usesManualPartitioner && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
 		if t, err = p.lookUpTopic(ctx, rec.Topic, wait); err != nil {
 			return nil, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
@@ -77,9 +77,9 @@ func (p *Producer) route(ctx context.Context, rec *Record, wait topicWait) (*que
 }
 
 // pickQueue chooses a record's queue among the given queues of t.
-func (p *Producer) pickQueue(t *topic, queues []*queue, rec *Record) (*queue, error) {
+func (p *Producer) pickQueue(t *topic, queues []*partitionQueue, rec *Record) (*partitionQueue, error) {
 	part := rec.Partition
-	if !p.manual {
+	if !p.usesManualPartitioner {
 		chosen, ok := p.partitionForKey(t, rec.Key, len(queues))
 		if !ok {
 			chosen = partition.PartitionID(min(int(t.stickyPartition.Load()), len(queues)-1)) // t may have more partitions than queues by now
@@ -96,8 +96,8 @@ func (p *Producer) pickQueue(t *topic, queues []*queue, rec *Record) (*queue, er
 // partitionForKey returns the partition for a key, or false if the partitioner leaves the choice to
 // the producer.
 func (p *Producer) partitionForKey(t *topic, key []byte, partitions int) (partition.PartitionID, bool) {
-	if p.byKey {
-		return t.hash.Partition(key, partitions)
+	if p.usesKeyPartitioner {
+		return t.keyHash.Partition(key, partitions)
 	}
 	return p.cfg.Partitioner.Partition(key, partitions)
 }
@@ -111,17 +111,17 @@ func (p *Producer) cacheTopic(name string, found Topic, stale *atomic.Bool) (*to
 	if p.closed.Load() {
 		return nil, ErrClosed
 	}
-	t := p.byID[found.ID]
+	t := p.topicsByID[found.ID]
 	if t == nil {
 		if found.Partitions < 1 {
 			return nil, partition.UnknownTopic
 		}
 		t = p.newTopic(name, found)
-		p.byID[found.ID] = t
+		p.topicsByID[found.ID] = t
 	}
-	t.update(p, found)
-	delete(p.missing, name)
-	next := p.topics.Load().with(name, t)
+	t.applyMetadata(p, found)
+	delete(p.missingTopics, name)
+	next := p.topics.Load().withTopic(name, t)
 	if stale.Load() {
 		next.stale = stale // found may be outdated, and a refresh in the meantime did not cover t
 	}
@@ -129,16 +129,16 @@ func (p *Producer) cacheTopic(name string, found Topic, stale *atomic.Bool) (*to
 	return t, nil
 }
 
-// update applies newer metadata to t. The caller holds the producer's mu.
-func (t *topic) update(p *Producer, found Topic) {
+// applyMetadata applies newer metadata to t. The caller holds the producer's mu.
+func (t *topic) applyMetadata(p *Producer, found Topic) {
 	t.requiresKey.Store(found.Keyed)
 	t.maxBatchBytes.Store(int64(cmp.Or(found.MaxBatchBytes, 1<<20)))
 	t.addQueues(p, found.Partitions)
 }
 
 func (p *Producer) newTopic(name string, found Topic) *topic {
-	t := &topic{name: name, id: found.ID, counts: p.cfg.Counts.topics.At(name, Other), hash: found.KeyHash}
-	t.queues.Store(new([]*queue))
+	t := &topic{name: name, id: found.ID, counts: p.cfg.Counts.topics.At(name, Other), keyHash: found.KeyHash}
+	t.queues.Store(new([]*partitionQueue))
 	t.stickyPartition.Store(int32(p.cfg.First % uint32(found.Partitions)))
 	return t
 }
@@ -151,10 +151,10 @@ func (t *topic) addQueues(p *Producer, partitions int) {
 	}
 	queues := slices.Clone(have)
 	for n := len(have); n < partitions; n++ {
-		queues = append(queues, &queue{
+		queues = append(queues, &partitionQueue{
 			producer: p, topic: t, id: partition.ID{Topic: t.id, Partition: partition.PartitionID(n)},
-			wake: make(chan struct{}, 1), pace: pace.New(p.cfg.BatchBytes, p.cfg.AttemptTimeout),
-			window: window.New(p.cfg.producerIDSource()), contexts: contextCache{parent: p.ctx},
+			senderWakeup: make(chan struct{}, 1), sizeAndTimeoutTuner: pace.New(p.cfg.BatchBytes, p.cfg.AttemptTimeout),
+			inFlightWindow: window.New(p.cfg.producerIDSource()), attemptContexts: attemptContextCache{parent: p.ctx},
 		})
 	}
 	t.queues.Store(&queues)
@@ -166,6 +166,6 @@ func (p *Producer) invalidateTopic(t *topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if topics := p.topics.Load(); topics.find(t.name) == t {
-		p.topics.Store(topics.with(t.name, nil))
+		p.topics.Store(topics.withTopic(t.name, nil))
 	}
 }

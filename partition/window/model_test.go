@@ -19,62 +19,62 @@ import (
 
 var (
 	firstSeed = flag.Uint64("window.first", 1, "the first seed of the model")
-	seeds     = flag.Int("window.seeds", 3000, "how many seeds the model runs")
+	seedCount = flag.Int("window.seeds", 3000, "how many seeds the model runs")
 )
 
-// A model simulates one producer that writes to one partition, whose leaders have real logs.
-// Messages are lost or delayed, leaders change, and deadlines expire.
-type model struct {
-	t                  *testing.T
-	rng                *rand.Rand
-	now                int // simulated time in milliseconds
-	stallEvery         int // average number of messages between two link stalls
-	stalledUntil       int // time at which the current stall ends
-	maxDeliveryTimeout int // upper bound of a batch's random delivery timeout
-	events             map[int][]func()
+// A producerModel simulates one producer that writes to one partition, whose leaders have real
+// logs. Messages are lost or delayed, leaders change, and deadlines expire.
+type producerModel struct {
+	t                    *testing.T
+	rng                  *rand.Rand
+	nowMs                int // simulated time in milliseconds
+	messagesPerLinkStall int // average number of messages between two link stalls
+	linkStalledUntilMs   int // time at which the current stall ends
+	maxDeliveryTimeout   int // upper bound of a batch's random delivery timeout
+	eventsByTime         map[int][]func()
 
-	files         *log.MemFS
-	epoch         log.Epoch
-	leader        *log.Log
-	highWatermark log.Offset // every future leader has the records below it
-	outOfOrder    []func() bool
+	files                *log.MemFS
+	epoch                log.Epoch
+	leaderLog            *log.Log
+	highWatermark        log.Offset // every future leader has the records below it
+	outOfSequenceRetries []func() bool
 
-	window  Window
-	flights []*modelBatch
-	all     []*modelBatch
+	window          Window
+	inFlightBatches []*modelBatch
+	allBatches      []*modelBatch
 }
 
 // A modelBatch is the producer's state for one batch.
 type modelBatch struct {
 	Flight
-	serial         int
-	deadline       int
-	attemptPending bool
-	verdict        Verdict
-	first          log.Offset
-	completed      bool
+	serialNumber      int
+	deadline          int
+	attemptPending    bool
+	lastAttemptResult Verdict
+	baseOffset        log.Offset
+	completed         bool
 }
 
-func (m *model) after(ms int, do func()) {
-	at := m.now + max(ms, 1)
-	m.events[at] = append(m.events[at], do)
+func (m *producerModel) scheduleAfter(ms int, do func()) {
+	at := m.nowMs + max(ms, 1)
+	m.eventsByTime[at] = append(m.eventsByTime[at], do)
 }
 
 // messageDelay returns a random latency for a message, which takes one of two links. One link
 // stalls occasionally, and then delivers a burst of messages that their sender has long abandoned.
-func (m *model) messageDelay() int {
-	if m.now >= m.stalledUntil && m.rng.IntN(m.stallEvery) == 0 {
-		m.stalledUntil = m.now + m.rng.IntN(800)
+func (m *producerModel) messageDelay() int {
+	if m.nowMs >= m.linkStalledUntilMs && m.rng.IntN(m.messagesPerLinkStall) == 0 {
+		m.linkStalledUntilMs = m.nowMs + m.rng.IntN(800)
 	}
 	if m.rng.IntN(2) == 0 {
-		return max(m.stalledUntil-m.now, 0) + m.rng.IntN(4)
+		return max(m.linkStalledUntilMs-m.nowMs, 0) + m.rng.IntN(4)
 	}
 	return m.rng.IntN(4)
 }
 
-func (m *model) dropMessage() bool { return m.rng.IntN(20) == 0 }
+func (m *producerModel) shouldDropMessage() bool { return m.rng.IntN(20) == 0 }
 
-func (m *model) openNextEpochLog() *log.Log {
+func (m *producerModel) openNextEpochLog() *log.Log {
 	m.epoch++
 	l, _, err := log.Open(m.files, fmt.Sprint("epoch-", m.epoch), log.Config{})
 	require.NoError(m.t, err)
@@ -82,8 +82,8 @@ func (m *model) openNextEpochLog() *log.Log {
 }
 
 // failOver switches to a new leader that has all committed records and a random prefix of the rest.
-func (m *model) failOver() {
-	old, next := m.leader, m.openNextEpochLog()
+func (m *producerModel) failOver() {
+	old, next := m.leaderLog, m.openNextEpochLog()
 	for at := log.Offset(0); at < old.End(); {
 		data, err := old.Read(at, old.End(), 1)
 		require.NoError(m.t, err)
@@ -97,22 +97,22 @@ func (m *model) failOver() {
 		at = b.Next()
 	}
 	require.NoError(m.t, next.BeginEpoch(m.epoch))
-	m.leader, m.outOfOrder = next, nil
+	m.leaderLog, m.outOfSequenceRetries = next, nil
 }
 
 // sendNewBatch adds a batch to the window and makes its first attempt.
-func (m *model) sendNewBatch() {
-	s := &modelBatch{serial: len(m.all), deadline: m.now + m.rng.IntN(m.maxDeliveryTimeout)}
-	m.all = append(m.all, s)
-	m.window.Add(time.UnixMilli(int64(m.now)), &s.Flight, 1+s.serial%3)
-	m.flights = append(m.flights, s)
-	m.attempt(s)
+func (m *producerModel) sendNewBatch() {
+	s := &modelBatch{serialNumber: len(m.allBatches), deadline: m.nowMs + m.rng.IntN(m.maxDeliveryTimeout)}
+	m.allBatches = append(m.allBatches, s)
+	m.window.Add(time.UnixMilli(int64(m.nowMs)), &s.Flight, 1+s.serialNumber%3)
+	m.inFlightBatches = append(m.inFlightBatches, s)
+	m.sendAttempt(s)
 }
 
-func (m *model) attempt(s *modelBatch) {
+func (m *producerModel) sendAttempt(s *modelBatch) {
 	var b log.Builder
-	for range 1 + s.serial%3 {
-		b.Append(0, nil, strconv.AppendInt(nil, int64(s.serial), 10), nil)
+	for range 1 + s.serialNumber%3 {
+		b.Append(0, nil, strconv.AppendInt(nil, int64(s.serialNumber), 10), nil)
 	}
 	id := m.window.Begin(&s.Flight)
 	b.Identify(id.ID, id.Epoch, id.First)
@@ -122,45 +122,45 @@ func (m *model) attempt(s *modelBatch) {
 	finished := false
 	end := func(v func() Verdict) {
 		if !finished {
-			finished, s.attemptPending, s.verdict = true, false, v()
+			finished, s.attemptPending, s.lastAttemptResult = true, false, v()
 			m.completeBatches()
 		}
 	}
-	m.after(200, func() { end(func() Verdict { return m.window.Lost(&s.Flight) }) })
-	if m.dropMessage() {
+	m.scheduleAfter(200, func() { end(func() Verdict { return m.window.Lost(&s.Flight) }) })
+	if m.shouldDropMessage() {
 		return
 	}
-	m.after(m.messageDelay(), func() {
-		m.serve(batch, func(first log.Offset, code partition.Code) {
-			if !m.dropMessage() {
-				m.after(m.messageDelay(), func() {
-					end(func() Verdict { s.first = first; return m.window.Answered(&s.Flight, code) })
+	m.scheduleAfter(m.messageDelay(), func() {
+		m.handleProduceAsLeader(batch, func(first log.Offset, code partition.Code) {
+			if !m.shouldDropMessage() {
+				m.scheduleAfter(m.messageDelay(), func() {
+					end(func() Verdict { s.baseOffset = first; return m.window.Answered(&s.Flight, code) })
 				})
 			}
 		})
 	})
 }
 
-// serve handles a batch as a leader would.
-func (m *model) serve(b log.Batch, respond func(log.Offset, partition.Code)) {
+// handleProduceAsLeader handles a batch as a leader would.
+func (m *producerModel) handleProduceAsLeader(b log.Batch, respond func(log.Offset, partition.Code)) {
 	if m.rng.IntN(20) == 0 {
 		respond(0, partition.NotLeader)
 		return
 	}
-	l := m.leader
+	l := m.leaderLog
 	first, known, err := l.CheckProducer(b)
 	switch {
 	case errors.Is(err, log.ErrStaleProducer):
 		respond(0, partition.StaleProducer)
 		return
 	case err != nil:
-		until := m.now + 100
-		m.outOfOrder = append(m.outOfOrder, func() bool {
+		until := m.nowMs + 100
+		m.outOfSequenceRetries = append(m.outOfSequenceRetries, func() bool {
 			_, _, err := l.CheckProducer(b)
 			switch {
 			case err == nil:
-				m.serve(b, respond)
-			case m.now >= until:
+				m.handleProduceAsLeader(b, respond)
+			case m.nowMs >= until:
 				respond(0, partition.OutOfSequence)
 			default:
 				return true
@@ -172,17 +172,17 @@ func (m *model) serve(b log.Batch, respond func(log.Offset, partition.Code)) {
 		first, err = l.Append(m.epoch, b)
 		require.NoError(m.t, err)
 	}
-	m.commit(l, first, first+log.Offset(b.Count()), respond)
+	m.respondOnceCommitted(l, first, first+log.Offset(b.Count()), respond)
 }
 
-// commit responds once the followers have replicated the batch.
-func (m *model) commit(l *log.Log, first, end log.Offset, respond func(log.Offset, partition.Code)) {
-	m.after(m.rng.IntN(8), func() {
+// respondOnceCommitted responds once the followers have replicated the batch.
+func (m *producerModel) respondOnceCommitted(l *log.Log, first, end log.Offset, respond func(log.Offset, partition.Code)) {
+	m.scheduleAfter(m.rng.IntN(8), func() {
 		switch {
-		case m.leader != l:
+		case m.leaderLog != l:
 			respond(0, partition.Resigned)
 		case m.rng.IntN(4) == 0:
-			m.commit(l, first, end, respond)
+			m.respondOnceCommitted(l, first, end, respond)
 		default:
 			m.highWatermark = max(m.highWatermark, end)
 			respond(first, partition.OK)
@@ -191,53 +191,54 @@ func (m *model) commit(l *log.Log, first, end log.Offset, respond func(log.Offse
 }
 
 // completeBatches removes finished batches in order, and schedules a retry if the oldest needs one.
-func (m *model) completeBatches() {
-	for len(m.flights) > 0 && !m.flights[0].attemptPending {
-		s := m.flights[0]
-		if s.verdict == Retry && m.now < s.deadline {
+func (m *producerModel) completeBatches() {
+	for len(m.inFlightBatches) > 0 && !m.inFlightBatches[0].attemptPending {
+		s := m.inFlightBatches[0]
+		if s.lastAttemptResult == Retry && m.nowMs < s.deadline {
 			s.attemptPending = true
-			m.after(m.rng.IntN(20), func() { m.attempt(s) })
+			m.scheduleAfter(m.rng.IntN(20), func() { m.sendAttempt(s) })
 			return
 		}
 		s.completed = true
-		m.flights = m.flights[1:]
-		m.window.RemoveOldest(s.verdict == Written)
+		m.inFlightBatches = m.inFlightBatches[1:]
+		m.window.RemoveOldest(s.lastAttemptResult == Written)
 	}
 }
 
-func (m *model) run() {
-	m.leader = m.openNextEpochLog()
-	require.NoError(m.t, m.leader.BeginEpoch(m.epoch))
-	for last := 0; m.now < 5000 || len(m.events) > 0 || len(m.outOfOrder) > 0; m.now++ {
-		if m.now < 5000 {
+func (m *producerModel) run() {
+	m.leaderLog = m.openNextEpochLog()
+	require.NoError(m.t, m.leaderLog.BeginEpoch(m.epoch))
+	for last := 0; m.nowMs < 5000 || len(m.eventsByTime) > 0 || len(m.outOfSequenceRetries) > 0; m.nowMs++ {
+		if m.nowMs < 5000 {
 			for m.window.CanSend() && m.rng.IntN(3) == 0 {
 				m.sendNewBatch()
 			}
-			if m.now-last > 20 && m.rng.IntN(300) == 0 {
-				last = m.now
+			if m.nowMs-last > 20 && m.rng.IntN(300) == 0 {
+				last = m.nowMs
 				m.failOver()
 			}
 		}
-		due := m.events[m.now]
-		delete(m.events, m.now)
+		due := m.eventsByTime[m.nowMs]
+		delete(m.eventsByTime, m.nowMs)
 		for _, do := range due {
 			do()
 		}
-		waiting := m.outOfOrder
-		m.outOfOrder = nil
+		waiting := m.outOfSequenceRetries
+		m.outOfSequenceRetries = nil
 		for _, again := range waiting {
 			if again() {
-				m.outOfOrder = append(m.outOfOrder, again)
+				m.outOfSequenceRetries = append(m.outOfSequenceRetries, again)
 			}
 		}
 	}
 }
 
-// check verifies that the log agrees with the results that the producer reported.
-func (m *model) check() {
+// checkLogMatchesReportedResults verifies that the log agrees with the results that the producer
+// reported.
+func (m *producerModel) checkLogMatchesReportedResults() {
 	at, last := make(map[int]log.Offset), -1
-	for from := log.Offset(0); from < m.leader.End(); {
-		data, err := m.leader.Read(from, m.leader.End(), 1)
+	for from := log.Offset(0); from < m.leaderLog.End(); {
+		data, err := m.leaderLog.Read(from, m.leaderLog.End(), 1)
 		require.NoError(m.t, err)
 		b, _, err := log.SplitBatch(data)
 		require.NoError(m.t, err)
@@ -251,38 +252,38 @@ func (m *model) check() {
 		}
 		from = b.Next()
 	}
-	for _, s := range m.all {
-		first, there := at[s.serial]
-		require.True(m.t, s.completed, "batch %d", s.serial)
+	for _, s := range m.allBatches {
+		first, there := at[s.serialNumber]
+		require.True(m.t, s.completed, "batch %d", s.serialNumber)
 		switch {
-		case s.verdict == Written:
-			require.True(m.t, there, "batch %d was acknowledged", s.serial)
-			require.Equal(m.t, s.first, first, "batch %d", s.serial)
+		case s.lastAttemptResult == Written:
+			require.True(m.t, there, "batch %d was acknowledged", s.serialNumber)
+			require.Equal(m.t, s.baseOffset, first, "batch %d", s.serialNumber)
 		case !s.InDoubt():
-			require.False(m.t, there, "batch %d was rejected but is in the log", s.serial)
+			require.False(m.t, there, "batch %d was rejected but is in the log", s.serialNumber)
 		}
 	}
 }
 
-func runSeed(t *testing.T, seed uint64) []*modelBatch {
+func runModelWithSeed(t *testing.T, seed uint64) []*modelBatch {
 	defer func() {
 		if t.Failed() {
 			t.Logf("with -window.seeds=1 -window.first=%d", seed)
 		}
 	}()
 	rng := rand.New(rand.NewPCG(seed, 0))
-	m := &model{t: t, rng: rng, stallEvery: 10 + rng.IntN(200), maxDeliveryTimeout: 100 + rng.IntN(2000), events: make(map[int][]func()), files: log.NewMemFS()}
+	m := &producerModel{t: t, rng: rng, messagesPerLinkStall: 10 + rng.IntN(200), maxDeliveryTimeout: 100 + rng.IntN(2000), eventsByTime: make(map[int][]func()), files: log.NewMemFS()}
 	m.window = New(func() int64 { return 1 + rng.Int64N(1<<62) })
 	m.run()
-	m.check()
-	return m.all
+	m.checkLogMatchesReportedResults()
+	return m.allBatches
 }
 
-func TestModel(t *testing.T) {
+func TestModelProducerNeverDuplicatesOrReordersBatches(t *testing.T) {
 	written, unknown := 0, 0
-	for seed := *firstSeed; seed < *firstSeed+uint64(sample.Of(*seeds)); seed++ {
-		for _, s := range runSeed(t, seed) {
-			if s.verdict == Written {
+	for seed := *firstSeed; seed < *firstSeed+uint64(sample.Of(*seedCount)); seed++ {
+		for _, s := range runModelWithSeed(t, seed) {
+			if s.lastAttemptResult == Written {
 				written++
 			} else if s.InDoubt() {
 				unknown++

@@ -18,11 +18,11 @@ const (
 
 // A Window tracks the batches in flight to one partition. Create it with [New].
 type Window struct {
-	newProducerID func() int64
-	next          BatchID   // ID of the next batch; zero if a new producer ID is needed
-	lastAdded     time.Time // when the most recent batch was added
-	flights       []*Flight // oldest first
-	drainUntil    *Flight   // newest batch at the last failure; if set, no batch may be added
+	newProducerID    func() int64
+	nextBatchID      BatchID   // ID of the next batch; zero if a new producer ID is needed
+	lastBatchAddedAt time.Time // when the most recent batch was added
+	inFlightBatches  []*Flight // oldest first
+	lastBatchToDrain *Flight   // newest batch at the last failure; if set, no batch may be added
 }
 
 // New returns an empty window. newProducerID must return a random ID greater than 0.
@@ -34,15 +34,15 @@ func New(newProducerID func() int64) Window { return Window{newProducerID: newPr
 // A Flight is the state of one batch in flight. The zero Flight is ready to be passed to
 // [Window.Add].
 type Flight struct {
-	id        BatchID
-	sentID    BatchID // ID with which the last attempt was sent
-	count     int
-	wasOldest bool // whether it was the oldest batch when the last attempt began
-	inDoubt   bool
+	batchID            BatchID
+	lastSentBatchID    BatchID // ID with which the last attempt was sent
+	recordCount        int
+	wasOldestWhenSent  bool // whether it was the oldest batch when the last attempt began
+	mayHaveBeenWritten bool
 }
 
 // InDoubt reports whether an attempt may have written the batch, or may still do so.
-func (f *Flight) InDoubt() bool { return f.inDoubt }
+func (f *Flight) InDoubt() bool { return f.mayHaveBeenWritten }
 
 // A Verdict classifies the result of one attempt to send a batch.
 type Verdict int
@@ -55,56 +55,56 @@ const (
 )
 
 // Next returns the ID that the next batch is expected to get.
-func (w *Window) Next() BatchID { return w.next }
+func (w *Window) Next() BatchID { return w.nextBatchID }
 
 // CanSend reports whether another batch may be sent in addition to those in flight.
 func (w *Window) CanSend() bool {
-	return len(w.flights) == 0 || w.newProducerID != nil && len(w.flights) < Limit && w.drainUntil == nil
+	return len(w.inFlightBatches) == 0 || w.newProducerID != nil && len(w.inFlightBatches) < Limit && w.lastBatchToDrain == nil
 }
 
 // Add registers f as a new in-flight batch of count records, and assigns its ID.
 func (w *Window) Add(now time.Time, f *Flight, count int) {
-	if len(w.flights) == 0 && now.Sub(w.lastAdded) > producerIDIdleTimeout {
-		w.next = BatchID{}
+	if len(w.inFlightBatches) == 0 && now.Sub(w.lastBatchAddedAt) > producerIDIdleTimeout {
+		w.nextBatchID = BatchID{}
 	}
-	w.lastAdded = now
-	*f = Flight{count: count}
-	w.flights = append(w.flights, f)
-	w.assignIDs(len(w.flights) - 1)
+	w.lastBatchAddedAt = now
+	*f = Flight{recordCount: count}
+	w.inFlightBatches = append(w.inFlightBatches, f)
+	w.assignBatchIDsFrom(len(w.inFlightBatches) - 1)
 }
 
-// assignIDs assigns consecutive IDs to the batches from index i on.
-func (w *Window) assignIDs(i int) {
+// assignBatchIDsFrom assigns consecutive IDs to the batches from index i on.
+func (w *Window) assignBatchIDsFrom(i int) {
 	if w.newProducerID == nil {
 		return
 	}
-	if w.next.ID == 0 {
-		w.next = BatchID{ID: w.newProducerID()}
+	if w.nextBatchID.ID == 0 {
+		w.nextBatchID = BatchID{ID: w.newProducerID()}
 	}
-	for _, f := range w.flights[i:] {
-		f.id = w.next
-		w.next = w.next.After(f.count)
+	for _, f := range w.inFlightBatches[i:] {
+		f.batchID = w.nextBatchID
+		w.nextBatchID = w.nextBatchID.After(f.recordCount)
 	}
 }
 
 // Begin records the start of an attempt, and returns the ID with which the batch must be sent.
 func (w *Window) Begin(f *Flight) BatchID {
-	f.sentID, f.wasOldest = f.id, w.flights[0] == f
-	return f.id
+	f.lastSentBatchID, f.wasOldestWhenSent = f.batchID, w.inFlightBatches[0] == f
+	return f.batchID
 }
 
 // Lost records that an attempt got no response, so it may have written the batch or may still do
 // so.
 func (w *Window) Lost(f *Flight) Verdict {
-	f.inDoubt = f.inDoubt || f.sentID == f.id // an attempt with a superseded ID is never written
-	return w.retry()
+	f.mayHaveBeenWritten = f.mayHaveBeenWritten || f.lastSentBatchID == f.batchID // an attempt with a superseded ID is never written
+	return w.blockNewBatchesAndRetry()
 }
 
 // NotSent records that an attempt reached no broker.
-func (w *Window) NotSent() Verdict { return w.retry() }
+func (w *Window) NotSent() Verdict { return w.blockNewBatchesAndRetry() }
 
-func (w *Window) retry() Verdict {
-	w.drainUntil = w.flights[len(w.flights)-1]
+func (w *Window) blockNewBatchesAndRetry() Verdict {
+	w.lastBatchToDrain = w.inFlightBatches[len(w.inFlightBatches)-1]
 	return Retry
 }
 
@@ -115,46 +115,46 @@ func (w *Window) Answered(f *Flight, code partition.Code) Verdict {
 		return Written
 	case partition.OutOfSequence, partition.UnknownProducer, partition.StaleProducer:
 		switch {
-		case !f.wasOldest: // the attempt may have overtaken an earlier batch
-		case f.inDoubt:
+		case !f.wasOldestWhenSent: // the attempt may have overtaken an earlier batch
+		case f.mayHaveBeenWritten:
 			return Refused
 		case code == partition.StaleProducer:
-			w.renumber(BatchID{})
+			w.renumberBatches(BatchID{})
 		default:
-			w.renumber(w.next.nextEpoch())
+			w.renumberBatches(w.nextBatchID.nextEpoch())
 		}
-		return w.retry()
+		return w.blockNewBatchesAndRetry()
 	default:
 	}
 	if code.OutcomeUnknown() {
 		return w.Lost(f)
 	}
 	if code.Retriable() {
-		return w.retry()
+		return w.blockNewBatchesAndRetry()
 	}
 	return Refused
 }
 
-// renumber assigns new IDs to all batches, starting with first. It requires that the oldest batch
-// was certainly never written, which implies that none of the later ones was.
-func (w *Window) renumber(first BatchID) {
-	w.next = first
-	for _, f := range w.flights {
-		f.inDoubt = false
+// renumberBatches assigns new IDs to all batches, starting with first. It requires that the oldest
+// batch was certainly never written, which implies that none of the later ones was.
+func (w *Window) renumberBatches(first BatchID) {
+	w.nextBatchID = first
+	for _, f := range w.inFlightBatches {
+		f.mayHaveBeenWritten = false
 	}
-	w.assignIDs(0)
+	w.assignBatchIDsFrom(0)
 }
 
 // RemoveOldest removes the oldest batch once its result is final.
 func (w *Window) RemoveOldest(written bool) {
-	f := w.flights[0]
-	w.flights = slices.Delete(w.flights, 0, 1)
-	if w.drainUntil == f {
-		w.drainUntil = nil
+	f := w.inFlightBatches[0]
+	w.inFlightBatches = slices.Delete(w.inFlightBatches, 0, 1)
+	if w.lastBatchToDrain == f {
+		w.lastBatchToDrain = nil
 	}
 	// If the batch is in doubt, the later batches keep their IDs: their responses will show whether
 	// it was written.
-	if !written && w.newProducerID != nil && (len(w.flights) == 0 || !f.inDoubt) {
-		w.renumber(w.next.nextEpoch())
+	if !written && w.newProducerID != nil && (len(w.inFlightBatches) == 0 || !f.mayHaveBeenWritten) {
+		w.renumberBatches(w.nextBatchID.nextEpoch())
 	}
 }

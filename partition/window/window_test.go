@@ -10,14 +10,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-var start = time.Unix(1000, 0)
+var testStartTime = time.Unix(1000, 0)
 
 // newTestWindow returns a window that uses the producer IDs 1, 2 and so on, with the given number
 // of ten-record batches in flight. The first attempt of each has begun.
 func newTestWindow(batches int) (*Window, []*Flight) {
 	id := int64(0)
 	w := New(func() int64 { id++; return id })
-	return &w, addBatches(&w, start, batches)
+	return &w, addBatches(&w, testStartTime, batches)
 }
 
 func addBatches(w *Window, now time.Time, batches int) []*Flight {
@@ -39,7 +39,7 @@ func batchIDs(w *Window, flights []*Flight) []BatchID {
 	return list
 }
 
-func TestBatchesAreNumberedInOrder(t *testing.T) {
+func TestBatchesGetConsecutiveSequenceNumbers(t *testing.T) {
 	w, f := newTestWindow(Limit)
 	require.Equal(t, []BatchID{{1, 0, 0}, {1, 0, 10}, {1, 0, 20}, {1, 0, 30}, {1, 0, 40}}, batchIDs(w, f))
 	require.Equal(t, BatchID{1, 0, 50}, w.Next())
@@ -50,7 +50,7 @@ func TestBatchesAreNumberedInOrder(t *testing.T) {
 	require.Equal(t, BatchID{7, 1, 3}, BatchID{7, 1, math.MaxInt32 - 6}.After(10), "sequence numbers wrap around")
 }
 
-func TestBatchKeepsItsIDUnlessNeverWritten(t *testing.T) {
+func TestBatchKeepsSequenceNumberUnlessCertainlyNotWritten(t *testing.T) {
 	same, renumbered := []BatchID{{1, 0, 0}, {1, 0, 10}}, []BatchID{{1, 1, 0}, {1, 1, 10}}
 	lost := partition.Code(-1)
 	for _, tt := range []struct {
@@ -100,11 +100,11 @@ func TestFailedPipelinedBatchBlocksNewBatches(t *testing.T) {
 	require.Equal(t, []BatchID{{1, 0, 20}}, batchIDs(w, f[2:]))
 	w.RemoveOldest(true)
 	require.True(t, w.CanSend())
-	addBatches(w, start, 1)
+	addBatches(w, testStartTime, 1)
 	require.True(t, w.CanSend(), "pipelining resumes once the window has drained")
 }
 
-func TestBatchesAfterRejectedBatchAreRenumbered(t *testing.T) {
+func TestBatchesAfterRejectedBatchGetNewSequenceNumbers(t *testing.T) {
 	w, f := newTestWindow(3)
 	w.Lost(f[2])
 	require.Equal(t, Refused, w.Answered(f[0], partition.BatchTooLarge))
@@ -116,7 +116,7 @@ func TestBatchesAfterRejectedBatchAreRenumbered(t *testing.T) {
 }
 
 // The response to the next batch shows whether the abandoned batch was written.
-func TestBatchesAfterInDoubtBatchKeepTheirIDs(t *testing.T) {
+func TestBatchesAfterUnknownOutcomeKeepTheirSequenceNumbers(t *testing.T) {
 	w, f := newTestWindow(2)
 	w.Lost(f[0])
 	w.RemoveOldest(false)
@@ -129,22 +129,22 @@ func TestBatchesAfterInDoubtBatchKeepTheirIDs(t *testing.T) {
 	require.Equal(t, BatchID{1, 2, 0}, w.Next(), "without a later batch, a new epoch starts immediately")
 }
 
-func TestProducerIDIsReplacedAfterLastEpochOrIdleTimeout(t *testing.T) {
+func TestProducerIDIsReplacedOnEpochOverflowOrIdleTimeout(t *testing.T) {
 	w, f := newTestWindow(1)
-	w.next.Epoch, f[0].id.Epoch = math.MaxInt16, math.MaxInt16
+	w.nextBatchID.Epoch, f[0].batchID.Epoch = math.MaxInt16, math.MaxInt16
 	require.Equal(t, Retry, w.Answered(f[0], partition.OutOfSequence))
 	require.Equal(t, []BatchID{{2, 0, 0}}, batchIDs(w, f))
 	w.RemoveOldest(true)
-	require.Equal(t, []BatchID{{2, 0, 10}}, batchIDs(w, addBatches(w, start.Add(producerIDIdleTimeout), 1)))
-	require.Equal(t, []BatchID{{2, 0, 20}}, batchIDs(w, addBatches(w, start.Add(3*producerIDIdleTimeout), 1)), "the producer ID is kept while a batch is in flight")
+	require.Equal(t, []BatchID{{2, 0, 10}}, batchIDs(w, addBatches(w, testStartTime.Add(producerIDIdleTimeout), 1)))
+	require.Equal(t, []BatchID{{2, 0, 20}}, batchIDs(w, addBatches(w, testStartTime.Add(3*producerIDIdleTimeout), 1)), "the producer ID is kept while a batch is in flight")
 	w.RemoveOldest(true)
 	w.RemoveOldest(true)
-	require.Equal(t, []BatchID{{3, 0, 0}}, batchIDs(w, addBatches(w, start.Add(5*producerIDIdleTimeout), 1)))
+	require.Equal(t, []BatchID{{3, 0, 0}}, batchIDs(w, addBatches(w, testStartTime.Add(5*producerIDIdleTimeout), 1)))
 }
 
-func TestNonIdempotentWindowAllowsOneBatchInFlight(t *testing.T) {
+func TestNonIdempotentProducerHasOneBatchInFlight(t *testing.T) {
 	w := New(nil)
-	f := addBatches(&w, start, 1)
+	f := addBatches(&w, testStartTime, 1)
 	require.False(t, w.CanSend())
 	require.Equal(t, []BatchID{{}}, batchIDs(&w, f))
 	require.Equal(t, Refused, w.Answered(f[0], partition.MissingKey))

@@ -22,8 +22,8 @@ func (q *Quorum) ChangeVoters(ctx context.Context, c Change) (log.Offset, error)
 	if s.Leader == partition.NoBroker || s.Leader == q.cfg.Self {
 		return q.changeVotersLocally(ctx, c)
 	}
-	response, err := q.peers.Call(ctx, s.LeaderAddr, encodeChangeRequest(s.Cluster, c))
-	out, err := decodeResponse(kindChangeResponse, response, err, decodeChangeResponse)
+	response, err := q.peers.Call(ctx, s.LeaderAddr, encodeVoterChangeRequest(s.Cluster, c))
+	out, err := decodeResponse(kindVoterChangeResponse, response, err, decodeVoterChangeResponse)
 	if err != nil {
 		return 0, &outcomeUnknownError{err}
 	}
@@ -78,9 +78,9 @@ func (q *Quorum) ReadBarrier(ctx context.Context) error {
 	return err
 }
 
-// handleChangeRequest serves a ChangeVoters call that another broker has forwarded.
-func (q *Quorum) handleChangeRequest(ctx context.Context, body []byte) ([]byte, error) {
-	cluster, c, err := decodeChangeRequest(body)
+// handleVoterChangeRequest serves a ChangeVoters call that another broker has forwarded.
+func (q *Quorum) handleVoterChangeRequest(ctx context.Context, body []byte) ([]byte, error) {
+	cluster, c, err := decodeVoterChangeRequest(body)
 	if err != nil {
 		return nil, err
 	}
@@ -88,18 +88,18 @@ func (q *Quorum) handleChangeRequest(ctx context.Context, body []byte) ([]byte, 
 		return encodeAck(ackRejected), nil
 	}
 	index, err := q.changeVotersLocally(ctx, c)
-	return encodeChangeResponse(requestResult{index, err}), nil
+	return encodeVoterChangeResponse(engineRequestResult{index, err}), nil
 }
 
-func encodeChangeRequest(cluster partition.UUID, c Change) []byte {
-	w := newEnvelope(kindChangeRequest)
+func encodeVoterChangeRequest(cluster partition.UUID, c Change) []byte {
+	w := newEnvelope(kindVoterChangeRequest)
 	w.ID(cluster)
 	encodeMember(w, c.Add)
 	w.Int32(int32(c.Remove))
 	return w.Bytes()
 }
 
-func decodeChangeRequest(body []byte) (partition.UUID, Change, error) {
+func decodeVoterChangeRequest(body []byte) (partition.UUID, Change, error) {
 	r := wire.NewReader(body)
 	cluster := partition.UUID(r.ID())
 	c := Change{Add: decodeMember(r), Remove: partition.BrokerID(r.Int32())}
@@ -109,13 +109,13 @@ func decodeChangeRequest(body []byte) (partition.UUID, Change, error) {
 	return cluster, c, nil
 }
 
-// changeResponseErrors lists the errors that a change response can identify. An error's position is
-// its code on the wire. Any other error is reported as an unknown outcome.
-var changeResponseErrors = []error{nil, ErrNotLeader, ErrBusy, ErrBadChange, ErrDropped, ErrClosed, ErrNoChange}
+// voterChangeErrorsByCode lists the errors that a change response can identify. An error's position
+// is its code on the wire. Any other error is reported as an unknown outcome.
+var voterChangeErrorsByCode = []error{nil, ErrNotLeader, ErrBusy, ErrBadChange, ErrDropped, ErrClosed, ErrNoChange}
 
-func encodeChangeResponse(result requestResult) []byte {
-	code, text := uint8(len(changeResponseErrors)), ""
-	for i, known := range changeResponseErrors {
+func encodeVoterChangeResponse(result engineRequestResult) []byte {
+	code, text := uint8(len(voterChangeErrorsByCode)), ""
+	for i, known := range voterChangeErrorsByCode {
 		if errors.Is(result.err, known) && !errors.Is(result.err, ErrOutcomeUnknown) {
 			code = uint8(i)
 		}
@@ -123,26 +123,26 @@ func encodeChangeResponse(result requestResult) []byte {
 	if result.err != nil {
 		text = result.err.Error()
 	}
-	w := newEnvelope(kindChangeResponse)
+	w := newEnvelope(kindVoterChangeResponse)
 	w.Uint8(code)
 	w.Int64(int64(result.index))
 	w.String(text[:min(len(text), maxAddrLen)])
 	return w.Bytes()
 }
 
-func decodeChangeResponse(body []byte) (requestResult, error) {
+func decodeVoterChangeResponse(body []byte) (engineRequestResult, error) {
 	r := wire.NewReader(body)
 	code, index, text := r.Uint8(), log.Offset(r.Int64()), r.String(maxAddrLen)
 	if err := r.Rest(nil); err != nil || index < 0 {
-		return requestResult{}, malformedError(err)
+		return engineRequestResult{}, malformedError(err)
 	}
 	switch {
 	case code == 0:
-		return requestResult{index: index}, nil
-	case int(code) >= len(changeResponseErrors):
-		return requestResult{err: &outcomeUnknownError{errors.New(text)}}, nil
-	case text == changeResponseErrors[code].Error():
-		return requestResult{err: changeResponseErrors[code]}, nil
+		return engineRequestResult{index: index}, nil
+	case int(code) >= len(voterChangeErrorsByCode):
+		return engineRequestResult{err: &outcomeUnknownError{errors.New(text)}}, nil
+	case text == voterChangeErrorsByCode[code].Error():
+		return engineRequestResult{err: voterChangeErrorsByCode[code]}, nil
 	}
-	return requestResult{err: fmt.Errorf("%w: the leader says %q", changeResponseErrors[code], text)}, nil
+	return engineRequestResult{err: fmt.Errorf("%w: the leader says %q", voterChangeErrorsByCode[code], text)}, nil
 }

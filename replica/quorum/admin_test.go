@@ -19,10 +19,10 @@ func TestReadBarrierSucceedsOnlyOnConfirmedLeader(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 18)
 			r := newEngineSim(t, 18, n)
 			r.startAll()
-			r.commit("a")
+			r.proposeUntilCommitted("a")
 			leader := r.leader()
 			barrier := func() (token Token) {
-				leader.do(func() {
+				leader.feedInputAndDrainWork(func() {
 					var err error
 					token, err = leader.engine.ReadBarrier()
 					require.NoError(t, err)
@@ -32,18 +32,18 @@ func TestReadBarrierSucceedsOnlyOnConfirmedLeader(t *testing.T) {
 			first, second := barrier(), barrier()
 			leader.awaitSuccess(first)
 			leader.awaitSuccess(second)
-			require.EqualValues(t, len(leader.applied), leader.resultIndexes[first])
+			require.EqualValues(t, len(leader.appliedEntries), leader.resultIndexes[first])
 			if n == 1 {
 				return
 			}
-			_, err := r.hosts[leader.cfg.Self%3].engine.ReadBarrier()
+			_, err := r.brokers[leader.cfg.Self%3].engine.ReadBarrier()
 			require.ErrorIs(t, err, ErrNotLeader)
 
 			// An isolated leader still believes that it is the leader, but no majority confirms it.
-			r.isolated[leader.cfg.Self] = true
+			r.isolatedBrokers[leader.cfg.Self] = true
 			late := barrier()
-			r.runUntil(time.Minute, func() bool { _, ok := leader.results[late]; return ok })
-			require.ErrorIs(t, leader.results[late], ErrNotLeader)
+			r.runUntil(time.Minute, func() bool { _, ok := leader.requestResults[late]; return ok })
+			require.ErrorIs(t, leader.requestResults[late], ErrNotLeader)
 			_, err = leader.engine.ReadBarrier()
 			require.ErrorIs(t, err, ErrNotLeader)
 		})
@@ -58,29 +58,29 @@ func TestQuorumTransfersLeadershipAndForwardsVoterChanges(t *testing.T) {
 		m.start(1, 2, 3)
 		leader := m.awaitLeader(1, 2, 3)
 		m.propose(leader, "a")
-		require.NoError(t, m.nodes[leader].q.ReadBarrier(t.Context()))
+		require.NoError(t, m.nodes[leader].quorum.ReadBarrier(t.Context()))
 		next := leader%3 + 1
 		m.awaitEntries(next, 1)
-		require.ErrorIs(t, m.nodes[next].q.ReadBarrier(t.Context()), ErrNotLeader)
-		require.ErrorIs(t, m.nodes[next].q.Transfer(t.Context(), leader), ErrNotLeader)
-		require.NoError(t, m.nodes[leader].q.Transfer(t.Context(), next))
+		require.ErrorIs(t, m.nodes[next].quorum.ReadBarrier(t.Context()), ErrNotLeader)
+		require.ErrorIs(t, m.nodes[next].quorum.Transfer(t.Context(), leader), ErrNotLeader)
+		require.NoError(t, m.nodes[leader].quorum.Transfer(t.Context(), next))
 		require.Equal(t, next, m.awaitLeader(1, 2, 3))
 		m.awaitEntries(leader, 1)
 		synctest.Wait()
-		_, err := m.nodes[leader].q.ChangeVoters(t.Context(), Change{Remove: 77})
+		_, err := m.nodes[leader].quorum.ChangeVoters(t.Context(), Change{Remove: 77})
 		require.ErrorIs(t, err, ErrBadChange)
-		index, err := m.nodes[leader].q.ChangeVoters(t.Context(), Change{Remove: leader})
+		index, err := m.nodes[leader].quorum.ChangeVoters(t.Context(), Change{Remove: leader})
 		require.NoError(t, err)
 		require.Positive(t, index)
-		s, changed := m.nodes[next].q.Watch()
+		s, changed := m.nodes[next].quorum.Watch()
 		for len(s.Voters) != 2 {
 			<-changed
-			s, changed = m.nodes[next].q.Watch()
+			s, changed = m.nodes[next].quorum.Watch()
 		}
 		m.propose(next, "b")
 		m.awaitEntries(leader, 2)
 		m.stopAll(1, 2, 3)
-		_, err = m.nodes[next].q.ChangeVoters(t.Context(), Change{Remove: next})
+		_, err = m.nodes[next].quorum.ChangeVoters(t.Context(), Change{Remove: next})
 		require.ErrorIs(t, err, ErrClosed)
 	})
 }
@@ -111,7 +111,7 @@ func TestProposeRejectsStaleTerm(t *testing.T) {
 }
 
 // StepAside transfers leadership, and returns in time even if no other voter can take over.
-func TestStepAsideTransfersLeadershipOrTimesOut(t *testing.T) {
+func TestLeaderHandsOverLeadershipOrTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
@@ -132,7 +132,7 @@ func TestStepAsideTransfersLeadershipOrTimesOut(t *testing.T) {
 		}
 		begun = time.Now()
 		m.quorum(leader).StepAside(t.Context())
-		cfg := m.nodes[leader].q.cfg
+		cfg := m.nodes[leader].quorum.cfg
 		require.LessOrEqual(t, time.Since(begun), time.Duration(cfg.ElectionTicks)*cfg.Tick)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()

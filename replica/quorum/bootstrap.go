@@ -20,37 +20,37 @@ type bootstrapper struct {
 	newClusterID    partition.UUID       // the cluster ID to use if this voter becomes the founder
 	voterIDs        []partition.BrokerID // IDs of all configured voters, ascending
 	peers           []bootstrapPeer      // the other configured voters, sorted by ID
-	initial         initialCluster       // zero until this voter has founded or joined a cluster
+	initialCluster  initialCluster       // zero until this voter has founded or joined a cluster
 	existingCluster partition.UUID       // a cluster known to exist without this voter, or zero
 
-	round           int  // number of the current round of hellos
-	confirming      bool // all peers have been seen, and a confirmation round has started
+	helloRound      int  // number of the current round of hellos
+	confirmingPeers bool // all peers have been seen, and a confirmation round has started
 	campaignPending bool // this voter is the founder and has yet to start the first campaign
 }
 
 // A bootstrapPeer is a bootstrapper's knowledge of another configured voter.
 type bootstrapPeer struct {
-	id             partition.BrokerID
-	addr           string
-	directory      partition.UUID // zero if the peer has not been seen, or the last call to it failed
-	round          int            // the latest round to which the peer has responded
-	joined         bool           // the peer has persisted the same initial cluster as this voter
-	configMismatch bool           // the peer is configured with a different list of voters
-	lastError      string         // error of the last call to the peer, on one line, or empty
+	id                      partition.BrokerID
+	addr                    string
+	directoryID             partition.UUID // zero if the peer has not been seen, or the last call to it failed
+	lastRespondedHelloRound int            // the latest round to which the peer has responded
+	joinedCluster           bool           // the peer has persisted the same initial cluster as this voter
+	configMismatch          bool           // the peer is configured with a different list of voters
+	lastError               string         // error of the last call to the peer, on one line, or empty
 }
 
 // bootstrapActions lists the actions that the caller must perform, in field order.
 type bootstrapActions struct {
-	Persist    bool   // persist the initial cluster before sending any response
-	SendHellos bool   // send a hello to every peer
-	Campaign   bool   // campaign, because a majority has joined
-	Problem    string // the reason why the cluster cannot form yet, or empty
+	PersistCluster  bool   // persist the initial cluster before sending any response
+	SendHellos      bool   // send a hello to every peer
+	Campaign        bool   // campaign, because a majority has joined
+	NotFormedReason string // the reason why the cluster cannot form yet, or empty
 }
 
 // newBootstrapper returns the bootstrapper for a voter that has persisted initial, which is zero
 // for a new voter. The peers' directory IDs start out unknown.
 func newBootstrapper(self Member, voters []Voter, newClusterID partition.UUID, initial initialCluster) *bootstrapper {
-	b := &bootstrapper{self: self, newClusterID: newClusterID, initial: initial}
+	b := &bootstrapper{self: self, newClusterID: newClusterID, initialCluster: initial}
 	for _, v := range voters {
 		b.voterIDs = append(b.voterIDs, v.ID)
 		if v.ID == self.ID {
@@ -62,66 +62,66 @@ func newBootstrapper(self Member, voters []Voter, newClusterID partition.UUID, i
 	return b
 }
 
-// isFormed reports whether this voter belongs to a cluster.
-func (b *bootstrapper) isFormed() bool { return b.initial.Cluster != (partition.UUID{}) }
+// isClusterFormed reports whether this voter belongs to a cluster.
+func (b *bootstrapper) isClusterFormed() bool { return b.initialCluster.Cluster != (partition.UUID{}) }
 
-// isExcluded reports whether a cluster is known to have been formed without this voter.
-func (b *bootstrapper) isExcluded() bool { return b.existingCluster != (partition.UUID{}) }
+// isExcludedFromCluster reports whether a cluster is known to have been formed without this voter.
+func (b *bootstrapper) isExcludedFromCluster() bool { return b.existingCluster != (partition.UUID{}) }
 
 // ownHello returns the hello that this voter sends to its peers.
-func (b *bootstrapper) ownHello() hello {
-	return hello{ID: b.self.ID, Directory: b.self.Directory, Voters: b.voterIDs, initialCluster: b.initial}
+func (b *bootstrapper) ownHello() helloMessage {
+	return helloMessage{ID: b.self.ID, Directory: b.self.Directory, Voters: b.voterIDs, initialCluster: b.initialCluster}
 }
 
-// begin returns the actions to perform at startup.
-func (b *bootstrapper) begin() bootstrapActions {
-	if b.isFormed() {
+// startupActions returns the actions to perform at startup.
+func (b *bootstrapper) startupActions() bootstrapActions {
+	if b.isClusterFormed() {
 		return bootstrapActions{}
 	}
 	if len(b.peers) == 0 {
-		return b.foundCluster()
+		return b.createCluster()
 	}
-	return bootstrapActions{SendHellos: true, Problem: b.problem()}
+	return bootstrapActions{SendHellos: true, NotFormedReason: b.describeWhyNotFormed()}
 }
 
 // onHello processes a peer's hello. If the hello is a response, round is the round of the request;
 // otherwise round is zero.
-func (b *bootstrapper) onHello(h hello, round int) bootstrapActions {
+func (b *bootstrapper) onHello(h helloMessage, round int) bootstrapActions {
 	p := b.findPeer(h.ID)
 	if p == nil {
-		return bootstrapActions{Problem: b.problem()} // ignore brokers that are not configured as voters
+		return bootstrapActions{NotFormedReason: b.describeWhyNotFormed()} // ignore brokers that are not configured as voters
 	}
-	if p.directory != h.Directory {
-		p.directory = h.Directory // the peer has a new identity, so confirmation starts over
-		b.confirming = false
+	if p.directoryID != h.Directory {
+		p.directoryID = h.Directory // the peer has a new identity, so confirmation starts over
+		b.confirmingPeers = false
 	}
 	p.lastError = ""
-	p.round = max(p.round, round)
+	p.lastRespondedHelloRound = max(p.lastRespondedHelloRound, round)
 	p.configMismatch = !slices.Equal(h.Voters, b.voterIDs)
-	p.joined = b.isFormed() && h.Cluster == b.initial.Cluster && b.initial.contains(Member{ID: h.ID, Directory: h.Directory})
+	p.joinedCluster = b.isClusterFormed() && h.Cluster == b.initialCluster.Cluster && b.initialCluster.contains(Member{ID: h.ID, Directory: h.Directory})
 	switch {
-	case b.isFormed():
+	case b.isClusterFormed():
 		return b.maybeCampaign()
 	case h.Cluster != (partition.UUID{}):
-		return b.join(h.initialCluster)
+		return b.joinInitialCluster(h.initialCluster)
 	}
-	return b.maybeFoundCluster()
+	return b.maybeCreateCluster()
 }
 
 // onCallError processes the failure of a call to a peer.
 func (b *bootstrapper) onCallError(id partition.BrokerID, err error) bootstrapActions {
-	if p := b.findPeer(id); p != nil && !b.isFormed() {
-		p.directory = partition.UUID{}
-		b.confirming = false
-		if failure := oneLine(err); withoutDigits(failure) != withoutDigits(p.lastError) { // ignore digits, because each connection has a different port
+	if p := b.findPeer(id); p != nil && !b.isClusterFormed() {
+		p.directoryID = partition.UUID{}
+		b.confirmingPeers = false
+		if failure := singleLineErrorText(err); withoutDigits(failure) != withoutDigits(p.lastError) { // ignore digits, because each connection has a different port
 			p.lastError = failure
 		}
 	}
-	return bootstrapActions{Problem: b.problem()}
+	return bootstrapActions{NotFormedReason: b.describeWhyNotFormed()}
 }
 
-// oneLine returns the text of err on a single line, truncated to 300 bytes.
-func oneLine(err error) string {
+// singleLineErrorText returns the text of err on a single line, truncated to 300 bytes.
+func singleLineErrorText(err error) string {
 	const maxLen = 300
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	if len(text) > maxLen {
@@ -142,53 +142,53 @@ func withoutDigits(s string) string {
 // onClusterExists records a report from any broker that a cluster exists. This voter may still turn
 // out to be one of its initial voters.
 func (b *bootstrapper) onClusterExists(cluster partition.UUID) bootstrapActions {
-	if !b.isFormed() && !b.isExcluded() {
+	if !b.isClusterFormed() && !b.isExcludedFromCluster() {
 		b.existingCluster = cluster
 	}
-	return bootstrapActions{Problem: b.problem()}
+	return bootstrapActions{NotFormedReason: b.describeWhyNotFormed()}
 }
 
-// join adopts the initial cluster reported by a peer, if it includes this voter.
-func (b *bootstrapper) join(initial initialCluster) bootstrapActions {
+// joinInitialCluster adopts the initial cluster reported by a peer, if it includes this voter.
+func (b *bootstrapper) joinInitialCluster(initial initialCluster) bootstrapActions {
 	if !initial.contains(b.self) {
 		return b.onClusterExists(initial.Cluster)
 	}
-	b.initial, b.existingCluster = initial, partition.UUID{}
-	return bootstrapActions{Persist: true, SendHellos: true} // the founder is waiting to hear from a majority
+	b.initialCluster, b.existingCluster = initial, partition.UUID{}
+	return bootstrapActions{PersistCluster: true, SendHellos: true} // the founder is waiting to hear from a majority
 }
 
-// maybeFoundCluster founds the cluster if this voter has the lowest ID and all peers have confirmed
-// that they are new. It starts the confirmation round if necessary.
-func (b *bootstrapper) maybeFoundCluster() bootstrapActions {
-	if b.problem() != "" || b.self.ID != b.voterIDs[0] {
-		return bootstrapActions{Problem: b.problem()}
+// maybeCreateCluster creates the cluster if this voter has the lowest ID and all peers have
+// confirmed that they are new. It starts the confirmation round if necessary.
+func (b *bootstrapper) maybeCreateCluster() bootstrapActions {
+	if b.describeWhyNotFormed() != "" || b.self.ID != b.voterIDs[0] {
+		return bootstrapActions{NotFormedReason: b.describeWhyNotFormed()}
 	}
-	if !b.confirming {
-		b.confirming = true
-		b.round++
+	if !b.confirmingPeers {
+		b.confirmingPeers = true
+		b.helloRound++
 		return bootstrapActions{SendHellos: true}
 	}
 	for _, p := range b.peers {
-		if p.round < b.round {
+		if p.lastRespondedHelloRound < b.helloRound {
 			return bootstrapActions{}
 		}
 	}
-	return b.foundCluster()
+	return b.createCluster()
 }
 
-func (b *bootstrapper) foundCluster() bootstrapActions {
+func (b *bootstrapper) createCluster() bootstrapActions {
 	members := []Member{b.self}
 	for _, p := range b.peers {
-		members = append(members, Member{ID: p.id, Directory: p.directory, Addr: p.addr})
+		members = append(members, Member{ID: p.id, Directory: p.directoryID, Addr: p.addr})
 	}
 	slices.SortFunc(members, func(a, b Member) int { return int(a.ID) - int(b.ID) })
 	initial := initialCluster{Cluster: b.newClusterID, Members: members}
 	if err := initial.validate(); err != nil {
-		return bootstrapActions{Problem: err.Error()}
+		return bootstrapActions{NotFormedReason: err.Error()}
 	}
-	b.initial, b.campaignPending = initial, true
+	b.initialCluster, b.campaignPending = initial, true
 	actions := b.maybeCampaign()
-	actions.Persist, actions.SendHellos = true, true
+	actions.PersistCluster, actions.SendHellos = true, true
 	return actions
 }
 
@@ -197,29 +197,29 @@ func (b *bootstrapper) foundCluster() bootstrapActions {
 func (b *bootstrapper) maybeCampaign() bootstrapActions {
 	joined := 1
 	for _, p := range b.peers {
-		if p.joined {
+		if p.joinedCluster {
 			joined++
 		}
 	}
-	if !b.campaignPending || joined <= len(b.initial.Members)/2 {
+	if !b.campaignPending || joined <= len(b.initialCluster.Members)/2 {
 		return bootstrapActions{}
 	}
 	b.campaignPending = false
 	return bootstrapActions{Campaign: true}
 }
 
-// problem describes why the cluster cannot be formed yet. It returns "" if the cluster is formed or
-// nothing prevents it.
-func (b *bootstrapper) problem() string {
-	if b.isFormed() {
+// describeWhyNotFormed describes why the cluster cannot be formed yet. It returns "" if the cluster
+// is formed or nothing prevents it.
+func (b *bootstrapper) describeWhyNotFormed() string {
+	if b.isClusterFormed() {
 		return ""
 	}
-	if b.isExcluded() {
+	if b.isExcludedFromCluster() {
 		return fmt.Sprintf("cluster %s was formed without this directory: "+
 			"it has no vote until an operator lets it in", b.existingCluster)
 	}
 	for _, p := range b.peers {
-		if p.directory == (partition.UUID{}) {
+		if p.directoryID == (partition.UUID{}) {
 			problem := fmt.Sprintf("voter %d has not been heard of yet", p.id)
 			if p.lastError != "" {
 				problem += ": " + p.lastError

@@ -23,13 +23,13 @@ func testVoters(n int) []Voter {
 
 // newVoterHello returns the hello of a new voter in a three-voter configuration. Its directory ID
 // ends with the byte d.
-func newVoterHello(id partition.BrokerID, d byte) hello {
-	return hello{ID: id, Directory: testDirectoryID(d), Voters: []partition.BrokerID{1, 2, 3}}
+func newVoterHello(id partition.BrokerID, d byte) helloMessage {
+	return helloMessage{ID: id, Directory: testDirectoryID(d), Voters: []partition.BrokerID{1, 2, 3}}
 }
 
 // memberHello returns the hello of a voter that has joined cluster c. The cluster's voters have the
 // IDs 1, 2 and 3, and directory IDs that end with the bytes in d.
-func memberHello(id partition.BrokerID, c byte, d ...byte) hello {
+func memberHello(id partition.BrokerID, c byte, d ...byte) helloMessage {
 	h := newVoterHello(id, d[id-1])
 	h.Cluster = partition.UUID{0: 0xC, 15: c}
 	for i, d := range d {
@@ -39,8 +39,8 @@ func memberHello(id partition.BrokerID, c byte, d ...byte) hello {
 }
 
 type helloResponse struct { // the response to a hello of the given round
-	hello
-	round int
+	helloMessage
+	helloRound int
 }
 
 type callFailure struct { // a failed call to a peer
@@ -50,7 +50,7 @@ type callFailure struct { // a failed call to a peer
 
 // Each case starts with a new voter in a three-voter configuration. Its directory ID ends with its
 // broker ID, and the ID of the cluster that it would found ends with 1.
-func TestBootstrapperActions(t *testing.T) {
+func TestBootstrapperReactsToPeerHellosAndCallFailures(t *testing.T) {
 	const (
 		waits2 = "voter 2 has not been heard of yet"
 		waits3 = "voter 3 has not been heard of yet"
@@ -63,11 +63,11 @@ func TestBootstrapperActions(t *testing.T) {
 		want bootstrapActions // the actions returned for the last input
 	}{{
 		name: "starts by sending hellos",
-		self: 1, want: bootstrapActions{SendHellos: true, Problem: waits2},
+		self: 1, want: bootstrapActions{SendHellos: true, NotFormedReason: waits2},
 	}, {
 		name: "waits for the last voter",
 		self: 1, in: []any{newVoterHello(2, 2)},
-		want: bootstrapActions{Problem: waits3},
+		want: bootstrapActions{NotFormedReason: waits3},
 	}, {
 		name: "starts a confirmation round when all peers are known",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3)},
@@ -78,30 +78,30 @@ func TestBootstrapperActions(t *testing.T) {
 	}, {
 		name: "founds the cluster when all peers confirm that they are new",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 1}},
-		want: bootstrapActions{Persist: true, SendHellos: true},
+		want: bootstrapActions{PersistCluster: true, SendHellos: true},
 	}, {
 		name: "does not found unless it has the lowest id",
 		self: 2, in: []any{newVoterHello(1, 1), newVoterHello(3, 3), helloResponse{newVoterHello(1, 1), 1}, helloResponse{newVoterHello(3, 3), 1}},
 	}, {
 		name: "waits again for a voter that became unreachable",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, callFailure{2, "refused"}, helloResponse{newVoterHello(3, 3), 1}},
-		want: bootstrapActions{Problem: waits2 + ": refused"},
+		want: bootstrapActions{NotFormedReason: waits2 + ": refused"},
 	}, {
 		name: "reports a voter's last error on one line",
 		self: 1, in: []any{callFailure{2, "port 12 refused"}, callFailure{3, "no route"}, callFailure{2, "two\n lines"}},
-		want: bootstrapActions{Problem: waits2 + ": two lines"},
+		want: bootstrapActions{NotFormedReason: waits2 + ": two lines"},
 	}, {
 		name: "ignores an error that differs only in digits",
 		self: 1, in: []any{callFailure{2, "port 12 refused"}, callFailure{2, "port 345 refused"}},
-		want: bootstrapActions{Problem: waits2 + ": port 12 refused"},
+		want: bootstrapActions{NotFormedReason: waits2 + ": port 12 refused"},
 	}, {
 		name: "truncates a long error",
 		self: 1, in: []any{callFailure{2, strings.Repeat("x", 299) + "\u00fc and more"}},
-		want: bootstrapActions{Problem: waits2 + ": " + strings.Repeat("x", 299) + "..."},
+		want: bootstrapActions{NotFormedReason: waits2 + ": " + strings.Repeat("x", 299) + "..."},
 	}, {
 		name: "forgets an error once the voter has responded",
 		self: 1, in: []any{callFailure{2, "refused"}, newVoterHello(2, 2), callFailure{2, "no route"}},
-		want: bootstrapActions{Problem: waits2 + ": no route"},
+		want: bootstrapActions{NotFormedReason: waits2 + ": no route"},
 	}, {
 		name: "restarts confirmation when a voter's directory changes",
 		self: 1, in: []any{newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 0}, newVoterHello(2, 8)},
@@ -119,41 +119,41 @@ func TestBootstrapperActions(t *testing.T) {
 	}, {
 		name: "joins a cluster that lists it and announces that",
 		self: 3, in: []any{memberHello(1, 1, 1, 2, 3)},
-		want: bootstrapActions{Persist: true, SendHellos: true},
+		want: bootstrapActions{PersistCluster: true, SendHellos: true},
 	}, {
 		name: "joins after a hello from any member",
 		self: 1, in: []any{memberHello(2, 1, 1, 2, 3)},
-		want: bootstrapActions{Persist: true, SendHellos: true},
+		want: bootstrapActions{PersistCluster: true, SendHellos: true},
 	}, {
 		name: "keeps the first cluster that it joined",
 		self: 3, in: []any{memberHello(1, 1, 1, 2, 3), memberHello(2, 7, 1, 2, 3)},
 	}, {
 		name: "is excluded from a cluster that lists another directory",
 		self: 3, in: []any{memberHello(1, 1, 1, 2, 9)},
-		want: bootstrapActions{Problem: "cluster 0c000000000000000000000000000001 was formed without this directory: it has no vote until an operator lets it in"},
+		want: bootstrapActions{NotFormedReason: "cluster 0c000000000000000000000000000001 was formed without this directory: it has no vote until an operator lets it in"},
 	}, {
 		name: "an excluded voter does not found a cluster",
 		self: 1, in: []any{memberHello(3, 1, 9, 2, 3), newVoterHello(2, 2), newVoterHello(3, 3), helloResponse{newVoterHello(2, 2), 1}, helloResponse{newVoterHello(3, 3), 1}},
-		want: bootstrapActions{Problem: "cluster 0c000000000000000000000000000001 was formed without this directory: it has no vote until an operator lets it in"},
+		want: bootstrapActions{NotFormedReason: "cluster 0c000000000000000000000000000001 was formed without this directory: it has no vote until an operator lets it in"},
 	}, {
 		name: "does not found a cluster if the voter lists differ",
-		self: 1, in: []any{newVoterHello(2, 2), hello{ID: 3, Directory: testDirectoryID(3), Voters: []partition.BrokerID{1, 3}}},
-		want: bootstrapActions{Problem: "voter 3 is configured with other voters"},
+		self: 1, in: []any{newVoterHello(2, 2), helloMessage{ID: 3, Directory: testDirectoryID(3), Voters: []partition.BrokerID{1, 3}}},
+		want: bootstrapActions{NotFormedReason: "voter 3 is configured with other voters"},
 	}, {
 		name: "ignores a broker that is not a configured voter",
 		self: 2, in: []any{helloFromUnconfiguredBroker()},
-		want: bootstrapActions{Problem: waits1},
+		want: bootstrapActions{NotFormedReason: waits1},
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newBootstrapper(Member{ID: tt.self, Directory: testDirectoryID(byte(tt.self))}, testVoters(3), partition.UUID{0: 0xC, 15: 1}, initialCluster{})
-			got := f.begin()
+			got := f.startupActions()
 			for _, in := range tt.in {
 				switch in := in.(type) {
-				case hello:
+				case helloMessage:
 					got = f.onHello(in, 0)
 				case helloResponse:
-					got = f.onHello(in.hello, in.round)
+					got = f.onHello(in.helloMessage, in.helloRound)
 				case callFailure:
 					got = f.onCallError(in.id, errors.New(in.err))
 				}
@@ -163,16 +163,16 @@ func TestBootstrapperActions(t *testing.T) {
 	}
 }
 
-func helloFromUnconfiguredBroker() hello {
+func helloFromUnconfiguredBroker() helloMessage {
 	h := memberHello(3, 1, 1, 2, 3)
 	h.ID = 4
 	return h
 }
 
-func TestBootstrapperFoundsSingleVoterClusterImmediately(t *testing.T) {
+func TestSingleVoterBootstrapsClusterImmediately(t *testing.T) {
 	f := newBootstrapper(Member{ID: 7, Directory: testDirectoryID(7)}, []Voter{{ID: 7, Addr: "a"}}, partition.UUID{1}, initialCluster{})
-	require.Equal(t, bootstrapActions{Persist: true, SendHellos: true, Campaign: true}, f.begin())
-	require.Equal(t, []Member{{ID: 7, Directory: testDirectoryID(7), Addr: "a"}}, f.initial.Members)
+	require.Equal(t, bootstrapActions{PersistCluster: true, SendHellos: true, Campaign: true}, f.startupActions())
+	require.Equal(t, []Member{{ID: 7, Directory: testDirectoryID(7), Addr: "a"}}, f.initialCluster.Members)
 }
 
 // Voters restart with or without their disks, and messages are lost, duplicated and delayed. No
@@ -185,10 +185,10 @@ func TestBootstrappersAgreeUnderRandomFaults(t *testing.T) {
 }
 
 type helloInFlight struct {
-	to         int
-	hello      hello
-	round      int // round of the request, or of the request that this responds to
-	isResponse bool
+	recipientIndex int
+	hello          helloMessage
+	helloRound     int // round of the request, or of the request that this responds to
+	isResponse     bool
 }
 
 func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
@@ -202,14 +202,14 @@ func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
 	ids := byte(0)
 	do := func(i int, s bootstrapActions) {
 		f := bootstrappers[i]
-		if s.Persist {
+		if s.PersistCluster {
 			require.Zero(t, persisted[i].Cluster, "persisted a second cluster")
-			persisted[i] = f.initial
-			if was, ok := agreed[f.initial.Cluster]; ok {
-				require.Equal(t, was, f.initial)
+			persisted[i] = f.initialCluster
+			if was, ok := agreed[f.initialCluster.Cluster]; ok {
+				require.Equal(t, was, f.initialCluster)
 			}
-			agreed[f.initial.Cluster] = f.initial
-			require.True(t, f.initial.contains(f.self))
+			agreed[f.initialCluster.Cluster] = f.initialCluster
+			require.True(t, f.initialCluster.contains(f.self))
 		}
 		if s.Campaign {
 			require.Equal(t, f.self.ID, f.voterIDs[0])
@@ -217,7 +217,7 @@ func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
 		if s.SendHellos {
 			for to := range n {
 				if to != i {
-					inFlight = append(inFlight, helloInFlight{to: to, hello: f.ownHello(), round: f.round})
+					inFlight = append(inFlight, helloInFlight{recipientIndex: to, hello: f.ownHello(), helloRound: f.helloRound})
 				}
 			}
 		}
@@ -233,7 +233,7 @@ func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
 		}
 		ids++
 		bootstrappers[i] = newBootstrapper(self, voters, partition.UUID{0: 0xC, 15: ids}, persisted[i])
-		do(i, bootstrappers[i].begin())
+		do(i, bootstrappers[i].startupActions())
 	}
 	for i := range n {
 		start(i, false)
@@ -243,7 +243,7 @@ func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
 			start(rng.IntN(n), rng.IntN(4) == 0)
 		}
 		if rng.IntN(4) == 0 { // fire the retry timer of a voter that is still bootstrapping
-			if i := rng.IntN(n); !bootstrappers[i].isFormed() {
+			if i := rng.IntN(n); !bootstrappers[i].isClusterFormed() {
 				do(i, bootstrapActions{SendHellos: true})
 			}
 		}
@@ -258,12 +258,12 @@ func checkBootstrapAgreement(t *testing.T, rng *rand.Rand) {
 		from := int(m.hello.ID) - 1
 		switch {
 		case rng.IntN(10) == 0:
-			do(from, bootstrappers[from].onCallError(voters[m.to].ID, errors.New("lost")))
+			do(from, bootstrappers[from].onCallError(voters[m.recipientIndex].ID, errors.New("lost")))
 		case m.isResponse:
-			do(m.to, bootstrappers[m.to].onHello(m.hello, m.round))
+			do(m.recipientIndex, bootstrappers[m.recipientIndex].onHello(m.hello, m.helloRound))
 		default:
-			do(m.to, bootstrappers[m.to].onHello(m.hello, 0))
-			inFlight = append(inFlight, helloInFlight{to: from, hello: bootstrappers[m.to].ownHello(), round: m.round, isResponse: true})
+			do(m.recipientIndex, bootstrappers[m.recipientIndex].onHello(m.hello, 0))
+			inFlight = append(inFlight, helloInFlight{recipientIndex: from, hello: bootstrappers[m.recipientIndex].ownHello(), helloRound: m.helloRound, isResponse: true})
 		}
 	}
 }
@@ -275,7 +275,7 @@ func TestBootstrappersConvergeQuicklyWithoutFaults(t *testing.T) {
 	for i, v := range voters {
 		f := newBootstrapper(Member{ID: v.ID, Directory: testDirectoryID(byte(i + 1))}, voters, partition.UUID{byte(i + 1)}, initialCluster{})
 		bootstrappers = append(bootstrappers, f)
-		mustSendHellos[i] = f.begin().SendHellos
+		mustSendHellos[i] = f.startupActions().SendHellos
 	}
 	campaigns := 0
 	for range 4 {
@@ -284,7 +284,7 @@ func TestBootstrappersConvergeQuicklyWithoutFaults(t *testing.T) {
 				continue
 			}
 			mustSendHellos[i] = false
-			round := f.round
+			round := f.helloRound
 			for j, g := range bootstrappers {
 				if i == j {
 					continue
@@ -302,7 +302,7 @@ func TestBootstrappersConvergeQuicklyWithoutFaults(t *testing.T) {
 	}
 	require.Equal(t, 1, campaigns)
 	for _, f := range bootstrappers {
-		require.Equal(t, bootstrappers[0].initial, f.initial)
-		require.True(t, f.isFormed())
+		require.Equal(t, bootstrappers[0].initialCluster, f.initialCluster)
+		require.True(t, f.isClusterFormed())
 	}
 }

@@ -13,33 +13,33 @@ func (e *Engine) Gone(id partition.BrokerID) {
 		if e.status.Leader == id {
 			e.status.Leader, e.status.LeaderAddr = partition.NoBroker, ""
 		}
-		if e.observer.currentSource().ID == id {
-			e.tryNextSource()
+		if e.observer.currentFetchSource().ID == id {
+			e.tryNextFetchSource()
 		}
 	}
 	if !e.raftRunning() || e.status.Role != Follower || e.status.Leader != id {
 		return
 	}
 	// Forgetting the leader lets this voter grant votes before the election timeout has passed.
-	if !e.callRaft(func(n *raft.RawNode) { e.fail(n.ForgetLeader()) }) {
+	if !e.callRaft(func(n *raft.RawNode) { e.recordFatalError(n.ForgetLeader()) }) {
 		return
 	}
-	wait := campaignDelayPercent * e.cfg.Tick / 100 // give the other voters time to notice too
+	wait := campaignDelayPercentOfTick * e.cfg.Tick / 100 // give the other voters time to notice too
 	for _, v := range e.status.Voters {
 		if v.ID < e.cfg.Self && v.ID != id {
-			wait += campaignStaggerPercent * e.cfg.Tick / 100
+			wait += campaignStaggerPercentOfTick * e.cfg.Tick / 100
 		}
 	}
 	e.campaignScheduled = true
 	e.host.Wake(wait)
 }
 
-// A follower of a dead leader waits campaignDelayPercent before it campaigns, plus
-// campaignStaggerPercent for each other voter that campaigns before it. Both are percentages of a
-// tick.
+// A follower of a dead leader waits campaignDelayPercentOfTick before it campaigns, plus
+// campaignStaggerPercentOfTick for each other voter that campaigns before it. Both are percentages
+// of a tick.
 const (
-	campaignDelayPercent   = 5
-	campaignStaggerPercent = 50
+	campaignDelayPercentOfTick   = 5
+	campaignStaggerPercentOfTick = 50
 )
 
 // runScheduledCampaign starts the campaign that Gone scheduled, unless a leader has been elected in
@@ -53,5 +53,5 @@ func (e *Engine) runScheduledCampaign() {
 }
 
 func (e *Engine) campaign() {
-	e.callRaft(func(n *raft.RawNode) { e.fail(n.Campaign()) })
+	e.callRaft(func(n *raft.RawNode) { e.recordFatalError(n.Campaign()) })
 }

@@ -61,13 +61,13 @@ func (n *fakeNetwork) route(from, to string, msg []byte) (q *Quorum, lost bool) 
 	return n.nodes[to], n.cutLinks[[2]string{from, to}] || n.dropFilter != nil && n.dropFilter(from, to, msg)
 }
 
-// An endpoint implements [Peers] for the voter at addr.
-type endpoint struct {
+// A fakeTransport implements [Peers] for the voter at addr.
+type fakeTransport struct {
 	net  *fakeNetwork
 	addr string
 }
 
-func (e endpoint) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
+func (e fakeTransport) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {
 	q, lost := e.net.route(e.addr, addr, msg)
 	if lost {
 		<-ctx.Done()
@@ -97,13 +97,13 @@ type testVoter struct {
 	id        partition.BrokerID
 	fs        log.FS
 	directory partition.UUID
-	q         *Quorum
+	quorum    *Quorum
 	cancel    context.CancelFunc
 	runResult chan error
 
-	mu          sync.Mutex
-	applied     []string // entries applied since the last start; "-" stands for an internal entry
-	senderCount int      // number of senders when the last entry was applied
+	mu             sync.Mutex
+	appliedEntries []string // entries applied since the last start; "-" stands for an internal entry
+	senderCount    int      // number of senders when the last entry was applied
 }
 
 func newTestCluster(t *testing.T, n int) *testCluster {
@@ -121,32 +121,32 @@ func (m *testCluster) addr(id partition.BrokerID) string { return fmt.Sprintf("v
 func (m *testCluster) start(ids ...partition.BrokerID) {
 	m.t.Helper()
 	for _, id := range ids {
-		m.startOne(m.nodes[id])
+		m.startVoter(m.nodes[id])
 	}
 }
 
-func (m *testCluster) startOne(r *testVoter) {
+func (m *testCluster) startVoter(r *testVoter) {
 	m.t.Helper()
 	id := r.id
-	r.applied = nil
+	r.appliedEntries = nil
 	cfg := Config{Self: id, Directory: r.directory, Dir: "quorum", FS: r.fs, Voters: m.voters}
-	q, err := Open(cfg, endpoint{m.net, m.addr(id)}, applyFunc(func(index log.Offset, data []byte) {
+	q, err := Open(cfg, fakeTransport{m.net, m.addr(id)}, applyFunc(func(index log.Offset, data []byte) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if want := log.Offset(len(r.applied) + 1); index != want {
+		if want := log.Offset(len(r.appliedEntries) + 1); index != want {
 			m.t.Errorf("voter %d applied %d, want %d", id, index, want)
 		}
 		text := "-"
 		if data != nil {
 			text = string(data)
 		}
-		r.applied = append(r.applied, text)
-		r.senderCount = len(r.q.runner.senders) // safe, because Apply runs on the Run goroutine
+		r.appliedEntries = append(r.appliedEntries, text)
+		r.senderCount = len(r.quorum.runner.senders) // safe, because Apply runs on the Run goroutine
 	}))
 	require.NoError(m.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.net.mu.Lock()
-	r.q = q
+	r.quorum = q
 	m.net.mu.Unlock()
 	r.cancel, r.runResult = cancel, make(chan error, 1)
 	m.net.register(m.addr(id), q)
@@ -157,7 +157,7 @@ func (m *testCluster) startOne(r *testVoter) {
 func (m *testCluster) quorum(id partition.BrokerID) *Quorum {
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
-	return m.nodes[id].q
+	return m.nodes[id].quorum
 }
 
 // stop stops a voter and returns the result of its Run.
@@ -180,14 +180,14 @@ func (m *testCluster) awaitLeader(ids ...partition.BrokerID) partition.BrokerID 
 	deadline := time.Now().Add(time.Minute)
 	for time.Now().Before(deadline) {
 		for _, id := range ids {
-			if m.nodes[id].q.Status().Leading {
+			if m.nodes[id].quorum.Status().Leading {
 				return id
 			}
 		}
 		time.Sleep(time.Millisecond)
 	}
 	for _, id := range ids {
-		m.t.Logf("voter %d: %+v", id, m.nodes[id].q.Status())
+		m.t.Logf("voter %d: %+v", id, m.nodes[id].quorum.Status())
 	}
 	require.FailNow(m.t, "no leader was elected")
 	return partition.NoBroker
@@ -201,24 +201,24 @@ func (m *testCluster) awaitEntries(id partition.BrokerID, want int) []string {
 	deadline := time.Now().Add(time.Minute)
 	for {
 		r.mu.Lock()
-		got := slices.DeleteFunc(slices.Clone(r.applied), func(s string) bool { return s == "-" })
+		got := slices.DeleteFunc(slices.Clone(r.appliedEntries), func(s string) bool { return s == "-" })
 		r.mu.Unlock()
 		if len(got) >= want {
 			return got
 		}
 		if time.Now().After(deadline) {
-			require.FailNow(m.t, "not applied", "voter %d has %d entries, want %d; %+v", id, len(got), want, r.q.Status())
+			require.FailNow(m.t, "not applied", "voter %d has %d entries, want %d; %+v", id, len(got), want, r.quorum.Status())
 		}
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// applied returns all entries that the voter has applied since its last start.
-func (m *testCluster) applied(id partition.BrokerID) []string {
+// appliedEntries returns all entries that the voter has applied since its last start.
+func (m *testCluster) appliedEntries(id partition.BrokerID) []string {
 	r := m.nodes[id]
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.applied)
+	return slices.Clone(r.appliedEntries)
 }
 
 // propose proposes text on the given voter, requires it to succeed, and returns its index.
@@ -226,7 +226,7 @@ func (m *testCluster) propose(at partition.BrokerID, text string) log.Offset {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	index, err := m.nodes[at].q.Propose(ctx, log.NoEpoch, []byte(text))
+	index, err := m.nodes[at].quorum.Propose(ctx, log.NoEpoch, []byte(text))
 	require.NoError(m.t, err)
 	return index
 }

@@ -14,7 +14,7 @@ import (
 
 // The bytes below match files that are already on users' disks. If this test fails, bump
 // stateVersion; do not edit want.
-func TestStateGolden(t *testing.T) {
+func TestStateFileEncodingMatchesGoldenBytes(t *testing.T) {
 	k := durableState{
 		initialCluster: initialCluster{
 			Cluster: partition.UUID{0: 0xAA, 15: 1},
@@ -36,7 +36,7 @@ func TestStateGolden(t *testing.T) {
 	back, err := decodeState(encodeState(k))
 	require.NoError(t, err)
 	require.Equal(t, k, back)
-	require.EqualValues(t, 1, k.version())
+	require.EqualValues(t, 1, k.fileFormatVersion())
 
 	for _, later := range []struct {
 		addedLater  bool
@@ -50,9 +50,9 @@ func TestStateGolden(t *testing.T) {
 		{true, false, 3, 3, "01" + "0000000000000003"},
 		{false, true, 3, 3, "02" + "0000000000000003"},
 	} {
-		k.AddedLater, k.IsObserver, k.Incarnation = later.addedLater, later.observer, later.incarnation
+		k.AddedAfterBootstrap, k.IsObserver, k.Incarnation = later.addedLater, later.observer, later.incarnation
 		require.Equal(t, want+later.tail, hex.EncodeToString(encodeState(k)))
-		require.Equal(t, later.version, k.version())
+		require.Equal(t, later.version, k.fileFormatVersion())
 		back, err := decodeState(encodeState(k))
 		require.NoError(t, err)
 		require.Equal(t, k, back)
@@ -60,7 +60,7 @@ func TestStateGolden(t *testing.T) {
 }
 
 // Raft IDs are stored in persisted votes, so their derivation must never change.
-func TestRaftIDGolden(t *testing.T) {
+func TestRaftIDDerivationMatchesGoldenValues(t *testing.T) {
 	require.Equal(t, uint64(0x5553a56f6c51e499), raftID(1, partition.UUID{15: 1}))
 	require.NotEqual(t, raftID(1, partition.UUID{15: 1}), raftID(1, partition.UUID{15: 2}))
 	require.NotEqual(t, raftID(1, partition.UUID{15: 1}), raftID(2, partition.UUID{15: 1}))
@@ -119,7 +119,7 @@ func newEntry(index, term uint64, text string) *pb.Entry {
 	return e
 }
 
-func encodeTestBatch(t testing.TB, messages ...*pb.Message) []byte {
+func encodeTestRaftBatch(t testing.TB, messages ...*pb.Message) []byte {
 	var encoded [][]byte
 	for _, m := range messages {
 		b, err := proto.Marshal(m)
@@ -149,7 +149,7 @@ func TestDecodeRaftBatchRejectsInvalidMessages(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			kind, body, err := parseEnvelope(encodeTestBatch(t, newRaftMessage(pb.MsgHeartbeat), tt.m))
+			kind, body, err := parseEnvelope(encodeTestRaftBatch(t, newRaftMessage(pb.MsgHeartbeat), tt.m))
 			require.NoError(t, err)
 			require.EqualValues(t, kindRaftBatch, kind)
 			p, err := decodeRaftBatch(body)
@@ -164,8 +164,8 @@ func TestDecodeRaftBatchRejectsInvalidMessages(t *testing.T) {
 	}
 }
 
-func TestHelloRoundTrip(t *testing.T) {
-	for _, h := range []hello{newVoterHello(2, 2), memberHello(3, 1, 1, 2, 3)} {
+func TestHelloMessageSurvivesEncodeAndDecode(t *testing.T) {
+	for _, h := range []helloMessage{newVoterHello(2, 2), memberHello(3, 1, 1, 2, 3)} {
 		kind, body, err := parseEnvelope(encodeHello(h))
 		require.NoError(t, err)
 		require.EqualValues(t, kindHello, kind)
@@ -175,20 +175,20 @@ func TestHelloRoundTrip(t *testing.T) {
 	}
 }
 
-func TestParseEnvelopeRejectsNewerVersion(t *testing.T) {
+func TestMessageOfNewerProtocolVersionIsRejected(t *testing.T) {
 	_, _, err := parseEnvelope([]byte{messageVersion + 1, kindHello, 0})
 	require.ErrorIs(t, err, errNewerVersion)
 	_, _, err = parseEnvelope([]byte{1})
 	require.ErrorIs(t, err, errMalformed)
-	require.False(t, isAccepted(encodeAck(ackRejected)))
-	require.True(t, isAccepted(encodeAck(ackAccepted)))
-	require.False(t, isAccepted(nil))
+	require.False(t, isAcceptedAck(encodeAck(ackRejected)))
+	require.True(t, isAcceptedAck(encodeAck(ackAccepted)))
+	require.False(t, isAcceptedAck(nil))
 }
 
 func FuzzMessages(f *testing.F) {
 	f.Add(encodeHello(newVoterHello(1, 1)))
 	f.Add(encodeHello(memberHello(1, 1, 1, 2, 3)))
-	f.Add(encodeTestBatch(f, newRaftMessage(pb.MsgApp, newEntry(4, 4, "a"), newEntry(5, 5, ""))))
+	f.Add(encodeTestRaftBatch(f, newRaftMessage(pb.MsgApp, newEntry(4, 4, "a"), newEntry(5, 5, ""))))
 	f.Add(encodeAck(ackAccepted))
 	for _, b := range sampleMessages() {
 		f.Add(b)
@@ -198,7 +198,7 @@ func FuzzMessages(f *testing.F) {
 		if err != nil {
 			return
 		}
-		isAccepted(b)
+		isAcceptedAck(b)
 		if h, err := decodeHello(body); err == nil && kind == kindHello {
 			_, body, _ = parseEnvelope(encodeHello(h))
 			back, err := decodeHello(body)
@@ -206,9 +206,11 @@ func FuzzMessages(f *testing.F) {
 			require.Equal(t, h, back)
 		}
 		for _, again := range [][]byte{
-			reencodeFixed[chunkRequest](body, kindChunkRequest), reencode(body, decodeChunkResponse, encodeChunkResponse), reencodeFixed[snapshotFailure](body, kindSnapshotFailure),
-			reencode(body, decodeFetchRequest, encodeFetchRequest), reencode(body, decodeUpdate, encodeUpdate), reencodeFixed[updateAck](body, kindUpdateAck),
-			reencode(body, decodeChangeRequestStruct, encodeChangeRequestStruct), reencode(body, decodeChangeResponse, encodeChangeResponse),
+			reencodeFixedSizeMessage[snapshotChunkRequest](body, kindSnapshotChunkRequest), reencode(body, decodeChunkResponse, encodeChunkResponse),
+			reencodeFixedSizeMessage[snapshotDownloadFailure](body, kindSnapshotFailure),
+			reencode(body, decodeFetchRequest, encodeFetchRequest), reencode(body, decodeObserverUpdate, encodeObserverUpdate),
+			reencodeFixedSizeMessage[observerUpdateAck](body, kindObserverUpdateAck),
+			reencode(body, decodeVoterChangeRequestStruct, encodeVoterChangeRequestStruct), reencode(body, decodeVoterChangeResponse, encodeVoterChangeResponse),
 		} {
 			require.NotEqual(t, []byte{}, again)
 		}
@@ -237,33 +239,34 @@ func FuzzState(f *testing.F) {
 func sampleMessages() [][]byte {
 	f := memberHello(1, 1, 1, 2, 3).initialCluster
 	return [][]byte{
-		encodeFixed(kindChunkRequest, chunkRequest{Cluster: f.Cluster, Index: 5, Term: 2, From: 7, Offset: 9}),
-		encodeChunkResponse(chunkResponse{totalSize: 10, checksum: 3, data: []byte("piece")}),
-		encodeFixed(kindSnapshotFailure, snapshotFailure{Cluster: f.Cluster, To: 1, From: 2}),
-		encodeFetchRequest(fetchRequest{cluster: f.Cluster, from: f.Members[0], after: 12}),
-		encodeUpdate(update{
-			initialCluster: f, membership: initialMembership(f), term: 3, leader: Voter{ID: 2, Addr: "b"}, commit: 9, snapshot: entryID{4, 2},
-			firstIndex: 8, entries: []updateEntry{{data: []byte("a")}, {internal: true}},
+		encodeFixedSizeMessage(kindSnapshotChunkRequest, snapshotChunkRequest{Cluster: f.Cluster, Index: 5, Term: 2, From: 7, Offset: 9}),
+		encodeChunkResponse(snapshotChunkResponse{totalSize: 10, checksum: 3, data: []byte("piece")}),
+		encodeFixedSizeMessage(kindSnapshotFailure, snapshotDownloadFailure{Cluster: f.Cluster, To: 1, From: 2}),
+		encodeFetchRequest(fetchRequest{cluster: f.Cluster, from: f.Members[0], afterIndex: 12}),
+		encodeObserverUpdate(observerUpdate{
+			initialCluster: f, membership: initialMembership(f), term: 3, leader: Voter{ID: 2, Addr: "b"}, commitIndex: 9, snapshotToDownload: entryID{4, 2},
+			firstIndex: 8, entries: []observerUpdateEntry{{data: []byte("a")}, {isRaftInternal: true}},
 		}),
-		encodeFixed(kindUpdateAck, updateAck{Cluster: f.Cluster, Index: 4}),
-		encodeChangeRequestStruct(changeRequest{f.Cluster, Change{Add: f.Members[1]}}),
-		encodeChangeResponse(requestResult{index: 4}),
+		encodeFixedSizeMessage(kindObserverUpdateAck, observerUpdateAck{Cluster: f.Cluster, Index: 4}),
+		encodeVoterChangeRequestStruct(voterChangeRequest{f.Cluster, Change{Add: f.Members[1]}}),
+		encodeVoterChangeResponse(engineRequestResult{index: 4}),
 	}
 }
 
-// A changeRequest holds the fields of a kindChangeRequest message, so that reencode can handle it.
-type changeRequest struct {
+// A voterChangeRequest holds the fields of a kindVoterChangeRequest message, so that reencode can
+// handle it.
+type voterChangeRequest struct {
 	cluster partition.UUID
 	change  Change
 }
 
-func encodeChangeRequestStruct(o changeRequest) []byte {
-	return encodeChangeRequest(o.cluster, o.change)
+func encodeVoterChangeRequestStruct(o voterChangeRequest) []byte {
+	return encodeVoterChangeRequest(o.cluster, o.change)
 }
 
-func decodeChangeRequestStruct(body []byte) (changeRequest, error) {
-	cluster, c, err := decodeChangeRequest(body)
-	return changeRequest{cluster, c}, err
+func decodeVoterChangeRequestStruct(body []byte) (voterChangeRequest, error) {
+	cluster, c, err := decodeVoterChangeRequest(body)
+	return voterChangeRequest{cluster, c}, err
 }
 
 // reencode decodes body and returns the body of its new encoding. The result is nil if body does
@@ -283,38 +286,38 @@ func reencode[T any](body []byte, decode func([]byte) (T, error), encode func(T)
 	return inner
 }
 
-func reencodeFixed[T any](body []byte, kind uint8) []byte {
-	return reencode(body, decodeFixed[T], func(m T) []byte { return encodeFixed(kind, m) })
+func reencodeFixedSizeMessage[T any](body []byte, kind uint8) []byte {
+	return reencode(body, decodeFixedSizeMessage[T], func(m T) []byte { return encodeFixedSizeMessage(kind, m) })
 }
 
-func TestMessagesRoundTrip(t *testing.T) {
+func TestMessagesSurviveEncodeAndDecode(t *testing.T) {
 	for _, b := range sampleMessages() {
 		kind, body, err := parseEnvelope(b)
 		require.NoError(t, err)
 		var again []byte
 		switch kind {
-		case kindChunkRequest:
-			again = reencodeFixed[chunkRequest](body, kindChunkRequest)
-		case kindChunkResponse:
+		case kindSnapshotChunkRequest:
+			again = reencodeFixedSizeMessage[snapshotChunkRequest](body, kindSnapshotChunkRequest)
+		case kindSnapshotChunkResponse:
 			again = reencode(body, decodeChunkResponse, encodeChunkResponse)
 		case kindSnapshotFailure:
-			again = reencodeFixed[snapshotFailure](body, kindSnapshotFailure)
+			again = reencodeFixedSizeMessage[snapshotDownloadFailure](body, kindSnapshotFailure)
 		case kindFetchRequest:
 			again = reencode(body, decodeFetchRequest, encodeFetchRequest)
-		case kindUpdate:
-			again = reencode(body, decodeUpdate, encodeUpdate)
-		case kindUpdateAck:
-			again = reencodeFixed[updateAck](body, kindUpdateAck)
-		case kindChangeRequest:
-			again = reencode(body, decodeChangeRequestStruct, encodeChangeRequestStruct)
-		case kindChangeResponse:
-			again = reencode(body, decodeChangeResponse, encodeChangeResponse)
+		case kindObserverUpdate:
+			again = reencode(body, decodeObserverUpdate, encodeObserverUpdate)
+		case kindObserverUpdateAck:
+			again = reencodeFixedSizeMessage[observerUpdateAck](body, kindObserverUpdateAck)
+		case kindVoterChangeRequest:
+			again = reencode(body, decodeVoterChangeRequestStruct, encodeVoterChangeRequestStruct)
+		case kindVoterChangeResponse:
+			again = reencode(body, decodeVoterChangeResponse, encodeVoterChangeResponse)
 		}
 		require.Equal(t, body, again, "kind %d", kind)
 	}
-	for _, err := range append([]error{nil, &outcomeUnknownError{ErrClosed}, errDisk}, changeResponseErrors[1:]...) {
-		_, body, _ := parseEnvelope(encodeChangeResponse(requestResult{err: err}))
-		out, e := decodeChangeResponse(body)
+	for _, err := range append([]error{nil, &outcomeUnknownError{ErrClosed}, errDisk}, voterChangeErrorsByCode[1:]...) {
+		_, body, _ := parseEnvelope(encodeVoterChangeResponse(engineRequestResult{err: err}))
+		out, e := decodeVoterChangeResponse(body)
 		require.NoError(t, e)
 		switch {
 		case err == nil:
@@ -331,8 +334,8 @@ func TestMessagesRoundTrip(t *testing.T) {
 // A configuration change is stored as a record whose header "t" holds the entry type, and whose
 // value is raft's ConfChangeV2 with this package's encoding as its context. This format must not
 // change.
-func TestConfChangeGolden(t *testing.T) {
-	change := confChange{kind: confPromote, member: Member{ID: 5, Directory: partition.UUID{0: 0xDD, 15: 4}, Addr: "e:1"}}
+func TestConfChangeEncodingMatchesGoldenBytes(t *testing.T) {
+	change := confChange{kind: confChangePromoteLearner, member: Member{ID: 5, Directory: partition.UUID{0: 0xDD, 15: 4}, Addr: "e:1"}}
 	const context = "01" + "02" + "00000005" + "dd000000000000000000000000000004" + "03" + "653a31" // version, kind, id, directory, addr
 	require.Equal(t, context, hex.EncodeToString(change.encode().GetContext()))
 

@@ -11,8 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// maxPromotionLag is the number of entries by which a learner may lag and still be promoted.
-const maxPromotionLag = 64
+// maxLearnerLagForPromotion is the number of entries by which a learner may lag and still be
+// promoted.
+const maxLearnerLagForPromotion = 64
 
 // A Change is a request to add or remove one voter. Exactly one field must be set.
 type Change struct {
@@ -36,25 +37,25 @@ func (e *Engine) ChangeVoters(c Change) (Token, error) {
 	if e.err != nil {
 		return 0, ErrClosed
 	}
-	if e.node == nil || e.status.Role != Leader {
+	if e.raftNode == nil || e.status.Role != Leader {
 		return 0, ErrNotLeader
 	}
-	change, err := e.membership.resolveChange(c)
+	change, err := e.membership.toConfChange(c)
 	if err != nil {
 		return 0, err
 	}
-	e.lastToken++
-	return e.lastToken, e.proposeConfChange(change, e.lastToken)
+	e.lastRequestToken++
+	return e.lastRequestToken, e.proposeConfChange(change, e.lastRequestToken)
 }
 
-// resolveChange validates c against the membership, and translates it into a confChange.
-func (ms membership) resolveChange(c Change) (confChange, error) {
-	change := confChange{kind: confAddLearner, member: c.Add}
+// toConfChange validates c against the membership, and translates it into a confChange.
+func (ms membership) toConfChange(c Change) (confChange, error) {
+	change := confChange{kind: confChangeAddLearner, member: c.Add}
 	switch {
 	case (c.Add == Member{}) == (c.Remove == partition.NoBroker):
 		return change, fmt.Errorf("%w: it adds a broker or removes one", ErrBadChange)
 	case c.Remove != partition.NoBroker:
-		change.kind = confRemove
+		change.kind = confChangeRemoveMember
 		all := slices.Concat(ms.learners, ms.voters) // if a learner and a voter share the ID, remove the learner
 		i := slices.IndexFunc(all, func(m Member) bool { return m.ID == c.Remove })
 		if i < 0 {
@@ -86,24 +87,24 @@ func (e *Engine) proposeConfChange(c confChange, token Token) error {
 	return err
 }
 
-// advanceMembership proposes the automatic changes that follow an added learner, if this voter is
-// the leader. It promotes a learner that has caught up, and removes a voter that has been replaced
-// by one with the same broker ID.
-func (e *Engine) advanceMembership() {
+// proposeAutomaticConfChange proposes the automatic changes that follow an added learner, if this
+// voter is the leader. It promotes a learner that has caught up, and removes a voter that has been
+// replaced by one with the same broker ID.
+func (e *Engine) proposeAutomaticConfChange() {
 	if !e.raftRunning() || !e.status.Leading || e.confChangePending {
 		return
 	}
-	if m, ok := e.membership.supersededVoter(); ok {
-		_ = e.proposeConfChange(confChange{kind: confRemove, member: m}, 0) // retried on the next tick if it fails
+	if m, ok := e.membership.findReplacedVoter(); ok {
+		_ = e.proposeConfChange(confChange{kind: confChangeRemoveMember, member: m}, 0) // retried on the next tick if it fails
 		return
 	}
 	if len(e.membership.learners) == 0 {
 		return
 	}
-	progress := e.node.Status().Progress
+	progress := e.raftNode.Status().Progress
 	for _, m := range e.membership.learners {
-		if p := progress[m.raftID()]; p.RecentActive && p.Match+maxPromotionLag >= e.storage.lastIndex() {
-			_ = e.proposeConfChange(confChange{kind: confPromote, member: m}, 0)
+		if p := progress[m.raftID()]; p.RecentActive && p.Match+maxLearnerLagForPromotion >= e.storage.lastIndex() {
+			_ = e.proposeConfChange(confChange{kind: confChangePromoteLearner, member: m}, 0)
 			return
 		}
 	}
@@ -140,9 +141,9 @@ func (e *Engine) onMembershipChanged() {
 	for _, m := range withConfiguredAddrs(e.membership.members(), e.cfg.Voters) {
 		e.membersByRaftID[m.raftID()] = m
 	}
-	e.status.Voters = votersByID(withConfiguredAddrs(e.membership.voters, e.cfg.Voters))
-	e.status.Learners = votersByID(withConfiguredAddrs(e.membership.learners, e.cfg.Voters))
-	e.refreshUnadmitted()
+	e.status.Voters = votersSortedByID(withConfiguredAddrs(e.membership.voters, e.cfg.Voters))
+	e.status.Learners = votersSortedByID(withConfiguredAddrs(e.membership.learners, e.cfg.Voters))
+	e.refreshVotersAwaitingAdmission()
 }
 
 // Transfer starts transferring leadership to the given voter, or to the most up-to-date active
@@ -154,7 +155,7 @@ func (e *Engine) Transfer(to partition.BrokerID) error {
 		return ErrNotLeader
 	}
 	var target, bestMatch uint64
-	progress := e.node.Status().Progress
+	progress := e.raftNode.Status().Progress
 	for _, m := range e.membership.voters {
 		p := progress[m.raftID()]
 		switch {
@@ -171,39 +172,39 @@ func (e *Engine) Transfer(to partition.BrokerID) error {
 	return nil
 }
 
-// An unadmittedVoter is a broker that is configured as a voter but is not a member. The exported
-// API calls it a [Stranger].
-type unadmittedVoter struct {
+// A voterAwaitingAdmission, or unadmitted voter, is a broker that is configured as a voter but is
+// not a member. The exported API calls it a [Stranger].
+type voterAwaitingAdmission struct {
 	Member
 	lastSeenTick int // tick at which its last hello arrived
 }
 
-// unadmittedExpiryTicks is how long an unadmitted voter is remembered after its last hello.
-const unadmittedExpiryTicks = 50
+// admissionRequestExpiryTicks is how long an unadmitted voter is remembered after its last hello.
+const admissionRequestExpiryTicks = 50
 
-// trackUnadmitted records the sender of h as an unadmitted voter, unless it is a member or belongs
-// to another cluster.
-func (e *Engine) trackUnadmitted(h hello) {
+// trackVoterAwaitingAdmission records the sender of h as an unadmitted voter, unless it is a member
+// or belongs to another cluster.
+func (e *Engine) trackVoterAwaitingAdmission(h helloMessage) {
 	otherCluster := h.Cluster != (partition.UUID{}) && h.Cluster != e.status.Cluster
-	if e.node == nil || otherCluster || e.membership.contains(Member{ID: h.ID, Directory: h.Directory}) {
+	if e.raftNode == nil || otherCluster || e.membership.contains(Member{ID: h.ID, Directory: h.Directory}) {
 		return
 	}
-	e.unadmitted = slices.DeleteFunc(e.unadmitted, func(s unadmittedVoter) bool { return s.ID == h.ID })
-	if len(e.unadmitted) < maxVoters {
+	e.votersAwaitingAdmission = slices.DeleteFunc(e.votersAwaitingAdmission, func(s voterAwaitingAdmission) bool { return s.ID == h.ID })
+	if len(e.votersAwaitingAdmission) < maxVoters {
 		m := withConfiguredAddrs([]Member{{ID: h.ID, Directory: h.Directory}}, e.cfg.Voters)[0]
-		e.unadmitted = append(e.unadmitted, unadmittedVoter{m, e.ticks})
+		e.votersAwaitingAdmission = append(e.votersAwaitingAdmission, voterAwaitingAdmission{m, e.ticks})
 	}
-	e.refreshUnadmitted()
+	e.refreshVotersAwaitingAdmission()
 }
 
-// refreshUnadmitted drops the unadmitted voters that have expired or become members, and lists the
-// rest in the status.
-func (e *Engine) refreshUnadmitted() {
-	e.unadmitted = slices.DeleteFunc(e.unadmitted, func(s unadmittedVoter) bool {
-		return e.ticks-s.lastSeenTick > unadmittedExpiryTicks || e.membership.contains(s.Member)
+// refreshVotersAwaitingAdmission drops the unadmitted voters that have expired or become members,
+// and lists the rest in the status.
+func (e *Engine) refreshVotersAwaitingAdmission() {
+	e.votersAwaitingAdmission = slices.DeleteFunc(e.votersAwaitingAdmission, func(s voterAwaitingAdmission) bool {
+		return e.ticks-s.lastSeenTick > admissionRequestExpiryTicks || e.membership.contains(s.Member)
 	})
 	var all []Member
-	for _, s := range e.unadmitted {
+	for _, s := range e.votersAwaitingAdmission {
 		all = append(all, s.Member)
 	}
 	slices.SortFunc(all, func(a, b Member) int { return int(a.ID) - int(b.ID) })
@@ -215,7 +216,7 @@ func (e *Engine) effectiveRole(raftRole Role) Role {
 	switch {
 	case memberIndex(e.membership.learners, e.self) >= 0:
 		return Learner
-	case e.removalReported || !e.membership.contains(e.self):
+	case e.removedFromQuorum || !e.membership.contains(e.self):
 		return Stranger
 	}
 	return raftRole

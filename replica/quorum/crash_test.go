@@ -20,18 +20,18 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A saveStep is one call of storage.save, with the expected log afterwards.
-type saveStep struct {
-	hard     *pb.HardState
-	entries  []*pb.Entry
-	retained int // number of existing entries that the step does not overwrite
-	wantLog  []*pb.Entry
+// A storageSaveStep is one call of storage.save, with the expected log afterwards.
+type storageSaveStep struct {
+	hardState          *pb.HardState
+	entries            []*pb.Entry
+	retainedEntryCount int // number of existing entries that the step does not overwrite
+	wantLog            []*pb.Entry
 }
 
 // randomSaveSteps generates n saves that raft could ask of a follower: new entries, higher terms,
 // votes, and entries that overwrite uncommitted ones.
-func randomSaveSteps(rng *rand.Rand, n int) []saveStep {
-	var all []saveStep
+func randomSaveSteps(rng *rand.Rand, n int) []storageSaveStep {
+	var all []storageSaveStep
 	var model []*pb.Entry
 	term, vote, commit := uint64(1), uint64(0), uint64(0)
 	for range n {
@@ -53,7 +53,7 @@ func randomSaveSteps(rng *rand.Rand, n int) []saveStep {
 		if rng.Intn(3) == 0 {
 			commit += uint64(rng.Intn(len(model) - int(commit) + 1))
 		}
-		all = append(all, saveStep{hardState(term, vote, commit), entries, from, model})
+		all = append(all, storageSaveStep{hardState(term, vote, commit), entries, from, model})
 	}
 	return all
 }
@@ -65,7 +65,7 @@ func TestStorageSurvivesPowerCuts(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			script := randomSaveSteps(rand.New(rand.NewSource(seed)), 25)
 			at := 1
-			for crashAt(t, script, at) {
+			for checkPowerFailureVariants(t, script, at) {
 				at += 5 / sample.Of(5)
 			}
 			require.Greater(t, at, 50)
@@ -73,21 +73,22 @@ func TestStorageSurvivesPowerCuts(t *testing.T) {
 	}
 }
 
-// crashAt runs the script three times with a power failure at disk operation at, each time losing
-// different unsynced data. It returns false if the script finishes before that operation.
-func crashAt(t *testing.T, script []saveStep, at int) (crashed bool) {
+// checkPowerFailureVariants runs the script three times with a power failure at disk operation at,
+// each time losing different unsynced data. It returns false if the script finishes before that
+// operation.
+func checkPowerFailureVariants(t *testing.T, script []storageSaveStep, at int) (crashed bool) {
 	for variant, rng := range []*rand.Rand{nil, rand.New(rand.NewSource(int64(at))), rand.New(rand.NewSource(-int64(at)))} {
 		t.Run(fmt.Sprintf("call %d variant %d", at, variant), func(t *testing.T) {
-			crashed = crashOnce(t, script, at, rng)
+			crashed = checkRecoveryFromPowerFailure(t, script, at, rng)
 		})
 	}
 	return crashed
 }
 
-func crashOnce(t *testing.T, script []saveStep, at int, rng *rand.Rand) bool {
+func checkRecoveryFromPowerFailure(t *testing.T, script []storageSaveStep, at int, rng *rand.Rand) bool {
 	disk := logtest.NewDisk(log.NewMemFS())
 	disk.Crash(at)
-	done, err := runScript(disk, script)
+	done, err := runSaveSteps(disk, script)
 	if err == nil {
 		return false
 	}
@@ -99,7 +100,7 @@ func crashOnce(t *testing.T, script []saveStep, at int, rng *rand.Rand) bool {
 	var before []*pb.Entry
 	if done > 0 {
 		before = script[done-1].wantLog
-		hard := script[done-1].hard
+		hard := script[done-1].hardState
 		require.GreaterOrEqual(t, s.state.Term, hard.GetTerm())
 		if s.state.Term == hard.GetTerm() && hard.GetVote() != 0 {
 			require.Equal(t, hard.GetVote(), s.state.Vote)
@@ -111,25 +112,25 @@ func crashOnce(t *testing.T, script []saveStep, at int, rng *rand.Rand) bool {
 		return true
 	}
 	next := script[done]
-	require.GreaterOrEqual(t, len(got), next.retained, "entries before the interrupted save must survive")
+	require.GreaterOrEqual(t, len(got), next.retainedEntryCount, "entries before the interrupted save must survive")
 	require.True(t, isPrefix(got, before) || isPrefix(got, next.wantLog), "the log is a prefix of neither the old log nor the new one")
 
 	require.True(t, isPrefix(got[:s.state.Commit], next.wantLog), "the commit index covers overwritten entries")
-	if s.state.Commit > uint64(next.retained) {
+	if s.state.Commit > uint64(next.retainedEntryCount) {
 		requireEntries(t, next.wantLog, got)
 		return true // the save was complete, although it returned an error
 	}
 
 	// The interrupted save can be repeated after recovery.
-	require.NoError(t, s.save(next.hard, next.entries))
+	require.NoError(t, s.save(next.hardState, next.entries))
 	requireEntries(t, next.wantLog, readAll(t, s))
 	require.NoError(t, s.close())
 	return true
 }
 
-// runScript returns the number of completed saves, or -1 if it failed before the initial state was
-// persisted.
-func runScript(fs log.FS, script []saveStep) (done int, err error) {
+// runSaveSteps returns the number of completed saves, or -1 if it failed before the initial state
+// was persisted.
+func runSaveSteps(fs log.FS, script []storageSaveStep) (done int, err error) {
 	s, err := openStorage(storageConfig(fs))
 	if err != nil {
 		return -1, err
@@ -138,7 +139,7 @@ func runScript(fs log.FS, script []saveStep) (done int, err error) {
 		return -1, err
 	}
 	for i, save := range script {
-		if err := s.save(save.hard, save.entries); err != nil {
+		if err := s.save(save.hardState, save.entries); err != nil {
 			return i, err
 		}
 	}
@@ -232,7 +233,7 @@ func checkProposalsUnderFaults(t *testing.T, rng *rand.Rand) {
 	m.propose(m.awaitLeader(ids...), "last")
 	time.Sleep(5 * time.Second)
 
-	first := m.applied(1)
+	first := m.appliedEntries(1)
 	acknowledged := 0
 	at := make(map[string]int)
 	for i, text := range first {
@@ -242,7 +243,7 @@ func checkProposalsUnderFaults(t *testing.T, rng *rand.Rand) {
 		}
 	}
 	for _, id := range ids {
-		require.Equal(t, first, m.applied(id), "voter %d", id)
+		require.Equal(t, first, m.appliedEntries(id), "voter %d", id)
 	}
 	for text, err := range results {
 		switch {
@@ -295,11 +296,11 @@ func TestFailedSyncTakesTheVoterOffline(t *testing.T) {
 		require.Equal(t, partition.BrokerID(1), m.awaitLeader(1, 2, 3))
 		m.propose(1, "a")
 		disk.FailNth(logtest.Sync, 1, errDisk)
-		_, err := m.nodes[1].q.Propose(t.Context(), log.NoEpoch, []byte("b"))
+		_, err := m.nodes[1].quorum.Propose(t.Context(), log.NoEpoch, []byte("b"))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		require.ErrorIs(t, err, errDisk)
 		require.ErrorIs(t, <-m.nodes[1].runResult, errDisk)
-		require.False(t, m.nodes[1].q.Status().Leading)
+		require.False(t, m.nodes[1].quorum.Status().Leading)
 		m.net.unregister("voter-1")
 		m.propose(m.awaitLeader(2, 3), "c")
 		m.stopAll(2, 3)
@@ -308,7 +309,7 @@ func TestFailedSyncTakesTheVoterOffline(t *testing.T) {
 
 // A process crashes, or its disk fails, between renaming the state file and syncing the directory.
 // The next process reads the new state, and must sync it before relying on it.
-func TestOpenSyncsStateFileLeftUnsynced(t *testing.T) {
+func TestOpenSyncsStateFileThatCrashLeftUnsynced(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	s := newMemberStorage(t, disk)
 	require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{newEntry(1, 2, "a")}))

@@ -23,31 +23,31 @@ import (
 // to keep, so it does not mark its directory, and can be restarted under a leader that shares its
 // history.
 
-// A fingerprint describes one entry of a leader's log, and the entries before it.
-type fingerprint struct {
+// A logFingerprint describes one entry of a leader's log, and the entries before it.
+type logFingerprint struct {
 	entryID
-	committed bool       // the leader knows that the entry is committed
-	ranges    []rangeSum // may be empty
+	committed      bool            // the leader knows that the entry is committed
+	rangeChecksums []rangeChecksum // may be empty
 }
 
-// A rangeSum is the checksum of the n entries that end at a fingerprint's index.
-type rangeSum struct{ n, sum uint64 }
+// A rangeChecksum is the checksum of the entryCount entries that end at a fingerprint's index.
+type rangeChecksum struct{ entryCount, checksum uint64 }
 
-// A logHistory is the view of a voter's durable log that the divergence check needs.
-type logHistory struct {
-	base   entryID // the entry just before the first retained entry
-	commit uint64  // highest index known to be committed; at least base.index
-	termAt func(index uint64) (uint64, error)
-	sums   *checksums
+// A durableLogView is the view of a voter's durable log that the divergence check needs.
+type durableLogView struct {
+	lastCompactedEntry entryID // the entry just before the first retained entry
+	commitIndex        uint64  // highest index known to be committed; at least lastCompactedEntry.index
+	termAt             func(index uint64) (uint64, error)
+	checksums          *entryChecksums
 }
 
-// contradicts reports whether f proves that its sender has a different history. currentLeader is
+// divergesFrom reports whether f proves that its sender has a different history. currentLeader is
 // true if the sender is the leader of this voter's term or of a later one.
-func (h logHistory) contradicts(f fingerprint, currentLeader bool) bool {
+func (h durableLogView) divergesFrom(f logFingerprint, currentLeader bool) bool {
 	term, err := h.termAt(f.index)
 	if err == nil && term == f.term {
-		for _, r := range f.ranges {
-			if sum, ok := h.sums.sum(f.index, r.n); ok && sum != r.sum {
+		for _, r := range f.rangeChecksums {
+			if sum, ok := h.checksums.checksumOfRange(f.index, r.entryCount); ok && sum != r.checksum {
 				return true
 			}
 		}
@@ -56,27 +56,27 @@ func (h logHistory) contradicts(f fingerprint, currentLeader bool) bool {
 	switch {
 	case !currentLeader && !f.committed: // a deposed leader's entry may have been overwritten
 		return false
-	case f.index < h.base.index: // terms never decrease along a log
-		return f.term > h.base.term
-	case f.index <= h.commit:
+	case f.index < h.lastCompactedEntry.index: // terms never decrease along a log
+		return f.term > h.lastCompactedEntry.term
+	case f.index <= h.commitIndex:
 		return true
 	}
-	term, err = h.termAt(h.commit)
+	term, err = h.termAt(h.commitIndex)
 	return err == nil && f.term < term
 }
 
-// findConflict returns the index at which a batch proves a different history, if it does. term is
+// findDivergence returns the index at which a batch proves a different history, if it does. term is
 // this voter's current term. A leader of an older release sends no fingerprints, but its raft
 // messages are enough to detect most cases.
-func (h logHistory) findConflict(batch raftBatch, term uint64) (uint64, bool) {
+func (h durableLogView) findDivergence(batch raftBatch, term uint64) (uint64, bool) {
 	for _, f := range batch.fingerprints {
-		if h.contradicts(f, false) {
+		if h.divergesFrom(f, false) {
 			return f.index, true
 		}
 	}
 	for _, m := range batch.messages {
-		for _, f := range impliedFingerprints(m) {
-			if h.contradicts(f, m.GetTerm() >= term) {
+		for _, f := range logFingerprintsFromMessage(m) {
+			if h.divergesFrom(f, m.GetTerm() >= term) {
 				return f.index, true
 			}
 		}
@@ -84,83 +84,84 @@ func (h logHistory) findConflict(batch raftBatch, term uint64) (uint64, bool) {
 	return 0, false
 }
 
-// impliedFingerprints returns the fingerprints that can be derived from a raft message itself.
-func impliedFingerprints(m *pb.Message) []fingerprint {
+// logFingerprintsFromMessage returns the fingerprints that can be derived from a raft message
+// itself.
+func logFingerprintsFromMessage(m *pb.Message) []logFingerprint {
 	if m.GetType() == pb.MsgSnap {
 		meta := m.GetSnapshot().GetMetadata()
-		return []fingerprint{{entryID: entryID{meta.GetIndex(), meta.GetTerm()}, committed: true}}
+		return []logFingerprint{{entryID: entryID{meta.GetIndex(), meta.GetTerm()}, committed: true}}
 	}
 	if m.GetType() != pb.MsgApp {
 		return nil
 	}
-	all := []fingerprint{{entryID: entryID{m.GetIndex(), m.GetLogTerm()}, committed: m.GetIndex() <= m.GetCommit()}}
+	all := []logFingerprint{{entryID: entryID{m.GetIndex(), m.GetLogTerm()}, committed: m.GetIndex() <= m.GetCommit()}}
 	for _, e := range m.GetEntries() {
-		all = append(all, fingerprint{entryID{e.GetIndex(), e.GetTerm()}, e.GetIndex() <= m.GetCommit(), []rangeSum{{1, entryChecksum(e)}}})
+		all = append(all, logFingerprint{entryID{e.GetIndex(), e.GetTerm()}, e.GetIndex() <= m.GetCommit(), []rangeChecksum{{1, entryChecksum(e)}}})
 	}
 	return all
 }
 
-// durableHistory returns this voter's history, using only persisted state. Raft's own commit index
+// durableLog returns this voter's history, using only persisted state. Raft's own commit index
 // is not used, because it may cover entries that are about to replace those on disk.
-func (e *Engine) durableHistory() logHistory {
+func (e *Engine) durableLog() durableLogView {
 	s := e.storage
-	return logHistory{base: s.base, commit: max(e.appliedIndex, s.state.Commit, s.snap.index), termAt: s.Term, sums: &s.sums}
+	return durableLogView{lastCompactedEntry: s.lastCompactedEntry, commitIndex: max(e.appliedIndex, s.state.Commit, s.snap.index), termAt: s.Term, checksums: &s.checksums}
 }
 
-// fingerprintsFor returns the fingerprint that accompanies an outgoing message, if any. An append
-// carries the fingerprint of its previous entry. A heartbeat carries that of the last committed
-// entry, so that a divergent voter with a higher term stops before it deposes the leader.
-func (e *Engine) fingerprintsFor(m *pb.Message) []fingerprint {
+// logFingerprintsToSend returns the fingerprint that accompanies an outgoing message, if any. An
+// append carries the fingerprint of its previous entry. A heartbeat carries that of the last
+// committed entry, so that a divergent voter with a higher term stops before it deposes the leader.
+func (e *Engine) logFingerprintsToSend(m *pb.Message) []logFingerprint {
 	heartbeat := m.GetType() == pb.MsgHeartbeat
 	if !heartbeat && m.GetType() != pb.MsgApp {
 		return nil
 	}
-	h, index := e.durableHistory(), m.GetIndex()
+	h, index := e.durableLog(), m.GetIndex()
 	if heartbeat {
-		index = h.commit
+		index = h.commitIndex
 	}
 	term, err := h.termAt(index)
 	if err != nil || index == 0 || !heartbeat && term != m.GetLogTerm() { // the entry is not written yet
 		return nil
 	}
-	return []fingerprint{{entryID{index, term}, index <= h.commit, h.sums.rangesTo(index)}}
+	return []logFingerprint{{entryID{index, term}, index <= h.commitIndex, h.checksums.rangeChecksumsEndingAt(index)}}
 }
 
-// checkHistory returns an error if a batch proves that its sender has a different history.
-func (e *Engine) checkHistory(batch raftBatch) error {
-	if index, ok := e.durableHistory().findConflict(batch, e.storage.state.Term); ok {
-		return &divergedError{leader: batch.from.ID, index: index}
+// checkLogDivergence returns an error if a batch proves that its sender has a different history.
+func (e *Engine) checkLogDivergence(batch raftBatch) error {
+	if index, ok := e.durableLog().findDivergence(batch, e.storage.state.Term); ok {
+		return &logDivergedError{leader: batch.from.ID, index: index}
 	}
 	return nil
 }
 
-// acknowledgesUnsent reports whether m acknowledges an entry that this leader does not have. A
-// voter with a different history does so if it has committed more entries and has not noticed the
+// acknowledgesBeyondLogEnd reports whether m acknowledges an entry that this leader does not have.
+// A voter with a different history does so if it has committed more entries and has not noticed the
 // divergence yet. Raft would trust the message and panic. The message is dropped instead, so the
 // leader probes again with its later entries.
-func (e *Engine) acknowledgesUnsent(m *pb.Message) bool {
+func (e *Engine) acknowledgesBeyondLogEnd(m *pb.Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetTerm() == e.storage.state.Term && m.GetIndex() > e.storage.lastIndex()
 }
 
-// checkpointCommit persists the commit index once per election timeout, if it has advanced. After a
-// crash, a voter can detect conflicts only with the entries that it knows to be committed. Writing
-// the index on every commit instead would delay every failover.
-func (e *Engine) checkpointCommit() {
-	if !e.raftRunning() || e.stall != nil || e.ticks%e.cfg.ElectionTicks != 0 {
+// checkpointCommitIndex persists the commit index once per election timeout, if it has advanced.
+// After a crash, a voter can detect conflicts only with the entries that it knows to be committed.
+// Writing the index on every commit instead would delay every failover.
+func (e *Engine) checkpointCommitIndex() {
+	if !e.raftRunning() || e.stalledWrite != nil || e.ticks%e.cfg.ElectionTicks != 0 {
 		return
 	}
-	if err := e.storage.persistCommit(e.appliedIndex); !log.Transient(err) {
-		e.fail(err)
+	if err := e.storage.persistCommitIndex(e.appliedIndex); !log.Transient(err) {
+		e.recordFatalError(err)
 	}
 }
 
-// A divergedError reports that a voter and its leader have different metadata histories.
-type divergedError struct {
+// A logDivergedError reports that a voter and its leader have different metadata histories.
+type logDivergedError struct {
 	leader partition.BrokerID
 	index  uint64
 }
 
-func (e *divergedError) Error() string {
+func (e *logDivergedError) Error() string {
 	return fmt.Sprintf("the metadata log has diverged from that of the controller, broker %[1]d, at or before entry %[2]d, "+
 		"probably because a voter was started from an old copy of its directory; "+
 		"keep this broker's directory, which may hold the only copy of acknowledged records; "+

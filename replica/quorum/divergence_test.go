@@ -19,15 +19,15 @@ func parseEntries(text string) []*pb.Entry {
 	return entries
 }
 
-// parseHistory returns the history of a log that is compacted up to base.
-func parseHistory(base, commit uint64, text string) logHistory {
-	terms, sums := []uint64{0}, new(checksums)
+// parseLogView returns the history of a log that is compacted up to base.
+func parseLogView(base, commit uint64, text string) durableLogView {
+	terms, sums := []uint64{0}, new(entryChecksums)
 	for _, e := range parseEntries(text) {
 		terms = append(terms, e.GetTerm())
-		sums.add(e)
+		sums.addEntry(e)
 	}
-	sums.compact(base)
-	return logHistory{base: entryID{base, terms[base]}, commit: commit, sums: sums, termAt: func(index uint64) (uint64, error) {
+	sums.compactThrough(base)
+	return durableLogView{lastCompactedEntry: entryID{base, terms[base]}, commitIndex: commit, checksums: sums, termAt: func(index uint64) (uint64, error) {
 		if index < base || index >= uint64(len(terms)) {
 			return 0, raft.ErrUnavailable
 		}
@@ -35,12 +35,12 @@ func parseHistory(base, commit uint64, text string) logHistory {
 	}}
 }
 
-func (h logHistory) fingerprint(index uint64, committed bool) fingerprint {
+func (h durableLogView) fingerprintAt(index uint64, committed bool) logFingerprint {
 	term, _ := h.termAt(index)
-	return fingerprint{entryID{index, term}, committed, h.sums.rangesTo(index)}
+	return logFingerprint{entryID{index, term}, committed, h.checksums.rangeChecksumsEndingAt(index)}
 }
 
-func TestHistoryContradictsFingerprint(t *testing.T) {
+func TestLogDivergenceIsDetectedFromLeadersTermsAndChecksums(t *testing.T) {
 	for name, tt := range map[string]struct {
 		own          string
 		base, commit uint64
@@ -72,14 +72,14 @@ func TestHistoryContradictsFingerprint(t *testing.T) {
 		"lower term after committed ones": {own: "1a 3", commit: 2, leader: "1a 2 2b", deposed: true, committed: true, want: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := parseHistory(tt.leaderBase, 0, tt.leader).fingerprint(uint64(len(parseEntries(tt.leader))), tt.committed)
-			require.Equal(t, tt.want, parseHistory(tt.base, tt.commit, tt.own).contradicts(f, !tt.deposed))
+			f := parseLogView(tt.leaderBase, 0, tt.leader).fingerprintAt(uint64(len(parseEntries(tt.leader))), tt.committed)
+			require.Equal(t, tt.want, parseLogView(tt.base, tt.commit, tt.own).divergesFrom(f, !tt.deposed))
 		})
 	}
 }
 
 // A leader of an older release sends no fingerprints.
-func TestHistoryConflictsWithPlainRaftMessages(t *testing.T) {
+func TestLogDivergenceIsDetectedWithoutLeadersChecksums(t *testing.T) {
 	appendAfter := func(term uint64, prev int, text string) *pb.Message {
 		entries := parseEntries(text)
 		return &pb.Message{Type: pb.MsgApp.Enum(), Term: &term, Index: entries[prev-1].Index, LogTerm: entries[prev-1].Term, Entries: entries[prev:]}
@@ -102,42 +102,42 @@ func TestHistoryConflictsWithPlainRaftMessages(t *testing.T) {
 		"snapshot of another term": {snap(3, 3), 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			index, ok := parseHistory(0, 3, "1a 2 2b 2c").findConflict(raftBatch{messages: []*pb.Message{tt.m}}, 2)
+			index, ok := parseLogView(0, 3, "1a 2 2b 2c").findDivergence(raftBatch{messages: []*pb.Message{tt.m}}, 2)
 			require.Equal(t, tt.want, index)
 			require.Equal(t, tt.want != 0, ok)
 		})
 	}
 }
 
-func TestChecksumsFollowTruncationAndCompaction(t *testing.T) {
+func TestEntryChecksumsStayCorrectAfterTruncationAndCompaction(t *testing.T) {
 	prefix := strings.Repeat("1a ", 20)
-	want := parseHistory(0, 0, prefix+"2 2b").sums
-	got := parseHistory(0, 0, prefix+"1x 1y 1z").sums
-	got.truncate(21)
-	require.Empty(t, got.rangesTo(21))
+	want := parseLogView(0, 0, prefix+"2 2b").checksums
+	got := parseLogView(0, 0, prefix+"1x 1y 1z").checksums
+	got.truncateFrom(21)
+	require.Empty(t, got.rangeChecksumsEndingAt(21))
 	for _, e := range parseEntries(prefix + "2 2b")[20:] {
-		got.add(e)
+		got.addEntry(e)
 	}
-	require.Len(t, want.rangesTo(22), 3)
-	require.Equal(t, want.rangesTo(22), got.rangesTo(22))
+	require.Len(t, want.rangeChecksumsEndingAt(22), 3)
+	require.Equal(t, want.rangeChecksumsEndingAt(22), got.rangeChecksumsEndingAt(22))
 
-	got.compact(6)
-	require.Equal(t, want.rangesTo(22)[:2], got.rangesTo(22))
-	_, ok := got.sum(22, 17)
+	got.compactThrough(6)
+	require.Equal(t, want.rangeChecksumsEndingAt(22)[:2], got.rangeChecksumsEndingAt(22))
+	_, ok := got.checksumOfRange(22, 17)
 	require.False(t, ok)
-	got.truncate(7)
-	require.Empty(t, got.rangesTo(7))
+	got.truncateFrom(7)
+	require.Empty(t, got.rangeChecksumsEndingAt(7))
 }
 
-func TestSenderCoalescesFingerprints(t *testing.T) {
-	h := parseHistory(0, 0, "1a 1b")
-	want := []fingerprint{h.fingerprint(1, true), h.fingerprint(2, false)}
+func TestCoalescedRaftMessagesKeepTheirLogChecksums(t *testing.T) {
+	h := parseLogView(0, 0, "1a 1b")
+	want := []logFingerprint{h.fingerprintAt(1, true), h.fingerprintAt(2, false)}
 	data, err := proto.Marshal(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(uint64(9))})
 	require.NoError(t, err)
-	s := sender{queue: make(chan Message, 1)}
+	s := peerSender{queue: make(chan Message, 1)}
 	s.queue <- Message{raftMessages: []encodedRaftMessage{{data, want[1:]}}}
 	m := Message{kind: kindRaftBatch, toRaftID: 9, raftMessages: []encodedRaftMessage{{data, want[:1]}}}
-	s.coalesce(&m)
+	s.coalesceQueuedRaftMessages(&m)
 	p, err := decodeRaftBatch(m.Bytes()[2:])
 	require.NoError(t, err)
 	require.Equal(t, want, p.fingerprints)
@@ -146,10 +146,10 @@ func TestSenderCoalescesFingerprints(t *testing.T) {
 func TestLeaderIgnoresAcknowledgementBeyondItsLog(t *testing.T) {
 	r := newEngineSim(t, 1, 3)
 	r.startAll()
-	r.commit("a")
+	r.proposeUntilCommitted("a")
 	leader := r.leader()
-	e, from := leader.engine, r.hosts[leader.cfg.Self%3].engine
+	e, from := leader.engine, r.brokers[leader.cfg.Self%3].engine
 	ack := &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from.selfRaftID, To: &e.selfRaftID, Term: new(e.storage.state.Term), Index: new(e.storage.lastIndex() + 5)}
-	leader.do(func() { e.handleRaftBatch(raftBatch{from: from.self, messages: []*pb.Message{ack}}) })
-	require.LessOrEqual(t, e.node.Status().Progress[from.selfRaftID].Match, e.storage.lastIndex())
+	leader.feedInputAndDrainWork(func() { e.handleRaftBatch(raftBatch{from: from.self, messages: []*pb.Message{ack}}) })
+	require.LessOrEqual(t, e.raftNode.Status().Progress[from.selfRaftID].Match, e.storage.lastIndex())
 }

@@ -14,36 +14,40 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A recordingHost is the host of voter 2 of 3. It records the raft messages that the voter sends,
-// so that they can be checked against its disk after a power failure.
-type recordingHost struct {
-	t       *testing.T
-	sent    []*pb.Message
-	applied []log.Offset
+// A recordingEngineHost is the host of voter 2 of 3. It records the raft messages that the voter
+// sends, so that they can be checked against its disk after a power failure.
+type recordingEngineHost struct {
+	t              *testing.T
+	sentMessages   []*pb.Message
+	appliedIndexes []log.Offset
 }
 
-func (w *recordingHost) Send(m Message) bool {
+func (w *recordingEngineHost) Send(m Message) bool {
 	for _, l := range m.raftMessages {
 		msg := new(pb.Message)
 		require.NoError(w.t, proto.Unmarshal(l.data, msg))
-		w.sent = append(w.sent, msg)
+		w.sentMessages = append(w.sentMessages, msg)
 	}
 	return true
 }
 
-func (w *recordingHost) Apply(index log.Offset, _ []byte) { w.applied = append(w.applied, index) }
+func (w *recordingEngineHost) Apply(index log.Offset, _ []byte) {
+	w.appliedIndexes = append(w.appliedIndexes, index)
+}
 
-func (w *recordingHost) Snapshot() ([]byte, error) { return []byte(fmt.Sprint(len(w.applied))), nil }
+func (w *recordingEngineHost) Snapshot() ([]byte, error) {
+	return []byte(fmt.Sprint(len(w.appliedIndexes))), nil
+}
 
-func (w *recordingHost) Restore(log.Offset, []byte) error { return nil }
+func (w *recordingEngineHost) Restore(log.Offset, []byte) error { return nil }
 
-func (w *recordingHost) Decided(Token, log.Offset, error) {}
+func (w *recordingEngineHost) Decided(Token, log.Offset, error) {}
 
-func (w *recordingHost) Wake(time.Duration) {}
+func (w *recordingEngineHost) Wake(time.Duration) {}
 
-// runScenario makes the voter persist every kind of state: votes in increasing terms, appended
-// entries and overwritten entries. Finally the voter campaigns itself.
-func (w *recordingHost) runScenario(fs log.FS) error {
+// runVoteAndAppendScenario makes the voter persist every kind of state: votes in increasing terms,
+// appended entries and overwritten entries. Finally the voter campaigns itself.
+func (w *recordingEngineHost) runVoteAndAppendScenario(fs log.FS) error {
 	cfg := Config{Self: 2, Directory: testDirectoryID(2), Dir: "quorum", FS: fs, Voters: testVoters(3), SnapshotBytes: 300, KeepEntries: 2}
 	engine, err := OpenEngine(cfg, w)
 	if err != nil {
@@ -105,14 +109,14 @@ func (w *recordingHost) runScenario(fs log.FS) error {
 	}
 }
 
-// checkRecovered reopens the storage, and verifies that it is consistent and that it backs every
-// term, vote and acknowledgement that the voter sent.
-func (w *recordingHost) checkRecovered(fs log.FS, at string) {
+// checkRecoveredStorage reopens the storage, and verifies that it is consistent and that it backs
+// every term, vote and acknowledgement that the voter sent.
+func (w *recordingEngineHost) checkRecoveredStorage(fs log.FS, at string) {
 	cfg := storageConfig(fs)
 	cfg.Self, cfg.Directory, cfg.Dir = 2, testDirectoryID(2), "quorum"
 	s, err := openStorage(cfg)
 	require.NoError(w.t, err, at)
-	for _, p := range w.sent {
+	for _, p := range w.sentMessages {
 		if p.GetType() == pb.MsgPreVote || p.GetType() == pb.MsgPreVoteResp {
 			continue // pre-votes do not change the hard state
 		}
@@ -125,27 +129,27 @@ func (w *recordingHost) checkRecovered(fs log.FS, at string) {
 			require.LessOrEqual(w.t, p.GetIndex(), s.lastIndex(), "%s: %v", at, p)
 		}
 	}
-	for i := s.base.index + 1; i <= s.lastIndex(); i++ {
+	for i := s.lastCompactedEntry.index + 1; i <= s.lastIndex(); i++ {
 		entries, err := s.Entries(i, i+1, 1)
 		require.NoError(w.t, err)
 		require.Equal(w.t, fmt.Sprint("entry ", i, " of term ", entries[0].GetTerm()), string(entries[0].GetData()), at)
 	}
-	if len(w.applied) > 0 {
-		require.GreaterOrEqual(w.t, s.lastIndex(), uint64(w.applied[len(w.applied)-1]), at)
+	if len(w.appliedIndexes) > 0 {
+		require.GreaterOrEqual(w.t, s.lastIndex(), uint64(w.appliedIndexes[len(w.appliedIndexes)-1]), at)
 	}
 	require.NoError(w.t, s.close())
 }
 
-// checkDirectoryLoss removes the voter's quorum directory. The same identity may then start only if
-// it has sent no raft message, as is the case before the cluster is formed. A new identity may
-// always start.
-func (w *recordingHost) checkDirectoryLoss(fs log.FS, at string) {
+// checkOpenAfterDirectoryLoss removes the voter's quorum directory. The same identity may then
+// start only if it has sent no raft message, as is the case before the cluster is formed. A new
+// identity may always start.
+func (w *recordingEngineHost) checkOpenAfterDirectoryLoss(fs log.FS, at string) {
 	require.NoError(w.t, logtest.RemoveTree(fs, "quorum"))
 	cfg := storageConfig(fs)
 	cfg.Self, cfg.Directory, cfg.Dir = 2, testDirectoryID(2), "quorum"
 	s, err := openStorage(cfg)
 	if err == nil {
-		require.Empty(w.t, w.sent, at)
+		require.Empty(w.t, w.sentMessages, at)
 		require.NoError(w.t, s.close())
 	} else {
 		require.ErrorIs(w.t, err, ErrCorrupt, at)
@@ -170,11 +174,11 @@ func TestSentVotesAndAcksSurvivePowerFailure(t *testing.T) {
 			}
 			disk := logtest.NewDisk(log.NewMemFS())
 			disk.Crash(at)
-			w := &recordingHost{t: t}
-			if err := w.runScenario(disk); err == nil {
+			w := &recordingEngineHost{t: t}
+			if err := w.runVoteAndAppendScenario(disk); err == nil {
 				ended = true
 				votes := 0
-				for _, p := range w.sent {
+				for _, p := range w.sentMessages {
 					if p.GetType() == pb.MsgVoteResp && !p.GetReject() {
 						votes++
 					}
@@ -186,9 +190,9 @@ func TestSentVotesAndAcksSurvivePowerFailure(t *testing.T) {
 			require.NoError(t, disk.PowerFail(rng))
 			if lost := logtest.NewDisk(log.NewMemFS()); variant == 0 && (at < 60 || at%8 == 0) { // the first 60 operations cover the whole first start
 				copyTree(t, lost, disk, ".")
-				w.checkDirectoryLoss(lost, fmt.Sprintf("call %d", at))
+				w.checkOpenAfterDirectoryLoss(lost, fmt.Sprintf("call %d", at))
 			}
-			w.checkRecovered(disk, fmt.Sprintf("call %d variant %d", at, variant))
+			w.checkRecoveredStorage(disk, fmt.Sprintf("call %d variant %d", at, variant))
 		}
 		if ended {
 			require.Greater(t, at, 50)

@@ -37,45 +37,45 @@ type Engine struct {
 	selfRaftID uint64
 	storage    *storage
 	bootstrap  *bootstrapper
-	node       *raft.RawNode // nil until this broker has joined a cluster as a member
+	raftNode   *raft.RawNode // nil until this broker has joined a cluster as a member
 
-	status              Status
-	membership          membership        // as of the entry at appliedIndex
-	membersByRaftID     map[uint64]Member // all members, with configured addresses overriding stored ones
-	recentPeers         map[uint64]Member // senders of raft messages by raft ID, with their latest addresses
-	helloBackoff        time.Duration     // delay until the next round of hellos
-	ticks               int
-	leaderlessTicks     int               // ticks since this member last knew a leader
-	campaignIfSoleVoter bool              // once all stored entries are applied, campaign if there is no other voter
-	campaignScheduled   bool              // the wake timer is set for a campaign to replace a dead leader
-	stall               *writeStall       // nil unless the disk is rejecting a write
-	deferredActions     *bootstrapActions // actions whose Persist step the disk rejected, or nil
-	raftRole            Role              // raft's own state: Follower, Candidate or Leader
-	hasLeader           bool              // raft knows the current leader, which may be this voter
-	removalReported     bool              // another broker has reported that this member was removed
-	err                 error
+	status                   Status
+	membership               membership        // as of the entry at appliedIndex
+	membersByRaftID          map[uint64]Member // all members, with configured addresses overriding stored ones
+	recentPeers              map[uint64]Member // senders of raft messages by raft ID, with their latest addresses
+	helloBackoff             time.Duration     // delay until the next round of hellos
+	ticks                    int
+	leaderlessTicks          int               // ticks since this member last knew a leader
+	campaignIfSoleVoter      bool              // once all stored entries are applied, campaign if there is no other voter
+	campaignScheduled        bool              // the wake timer is set for a campaign to replace a dead leader
+	stalledWrite             *stalledWrite     // nil unless the disk is rejecting a write
+	deferredBootstrapActions *bootstrapActions // actions whose PersistCluster step the disk rejected, or nil
+	raftRole                 Role              // raft's own state: Follower, Candidate or Leader
+	hasLeader                bool              // raft knows the current leader, which may be this voter
+	removedFromQuorum        bool              // another broker has reported that this member was removed
+	err                      error
 
-	lastRejection      entryID // index and term of the last message sent, if it rejected an append
-	hostIndex          uint64  // index of the last entry given to the host, by raft or by an update
-	appliedIndex       uint64  // index of the last entry applied through raft
-	appliedTerm        uint64
-	bytesSinceSnapshot int64 // size of the entries applied since the latest snapshot
-	lastToken          Token
-	unindexedProposals []proposal    // accepted by raft but not yet seen in a Ready, in order
-	indexedProposals   []proposal    // appended but not yet resolved, in term and index order
-	confChangePending  bool          // one of the unresolved proposals is a configuration change
-	readBarriers       []readBarrier // unresolved ReadBarrier calls, in call order
+	lastRejectedAppend      entryID // index and term of the last message sent, if it rejected an append
+	stateMachineIndex       uint64  // index of the last entry given to the host, by raft or by an update
+	appliedIndex            uint64  // index of the last entry applied through raft
+	appliedTerm             uint64
+	bytesSinceSnapshot      int64 // size of the entries applied since the latest snapshot
+	lastRequestToken        Token
+	proposalsAwaitingIndex  []proposal    // accepted by raft but not yet seen in a Ready, in order
+	proposalsAwaitingCommit []proposal    // appended but not yet resolved, in term and index order
+	confChangePending       bool          // one of the unresolved proposals is a configuration change
+	readBarriers            []readBarrier // unresolved ReadBarrier calls, in call order
 
-	unadmitted             []unadmittedVoter
-	subscribers            []*subscriber
-	loggedForeignBrokers   map[foreignBroker]bool // brokers of other clusters that have been logged
-	snapshotTransfers      map[uint64]int         // outgoing snapshots: ticks without progress, by the receiver's raft ID
-	nextSnapshotTick       int                    // after a failure, the first tick at which a snapshot may be retried
-	snapshotCacheIdleTicks int                    // ticks since the last chunk request
-	observer               *observer
-	votersHint             update // the last known voters, served to fetchers while this broker is not a member
-	download               *snapshotDownload
-	downloadedSnapshot     snapshot // a complete download that raft is about to restore
+	votersAwaitingAdmission   []voterAwaitingAdmission
+	subscribedObservers       []*subscribedObserver
+	loggedOtherClusterBrokers map[otherClusterBroker]bool // brokers of other clusters that have been logged
+	snapshotTransferIdleTicks map[uint64]int              // outgoing snapshots: ticks without progress, by the receiver's raft ID
+	nextSnapshotRetryTick     int                         // after a failure, the first tick at which a snapshot may be retried
+	snapshotCacheIdleTicks    int                         // ticks since the last chunk request
+	observer                  *observer
+	lastKnownVotersUpdate     observerUpdate // the last known voters, served to fetchers while this broker is not a member
+	snapshotDownload          *snapshotDownload
+	downloadedSnapshot        snapshot // a complete download that raft is about to restore
 }
 
 // A proposal is an entry that this leader has proposed and whose result is not known yet.
@@ -105,9 +105,9 @@ func OpenEngine(cfg Config, host Host) (*Engine, error) {
 		storage:    disk,
 		status:     Status{Self: cfg.Self, Voters: cfg.Voters, Term: log.NoEpoch},
 
-		recentPeers:          make(map[uint64]Member),
-		loggedForeignBrokers: make(map[foreignBroker]bool),
-		snapshotTransfers:    make(map[uint64]int),
+		recentPeers:               make(map[uint64]Member),
+		loggedOtherClusterBrokers: make(map[otherClusterBroker]bool),
+		snapshotTransferIdleTicks: make(map[uint64]int),
 	}, nil
 }
 
@@ -123,7 +123,7 @@ func (e *Engine) Begin() {
 	}
 	e.bootstrap = newBootstrapper(e.self, e.cfg.Voters, newClusterID, initial)
 	switch {
-	case e.bootstrap.isFormed():
+	case e.bootstrap.isClusterFormed():
 		if snap := e.storage.snap; snap.index > 0 {
 			e.restoreSnapshot(snap)
 			e.storage.snap.state = nil
@@ -137,7 +137,7 @@ func (e *Engine) Begin() {
 	case e.isConfiguredVoter():
 		e.helloBackoff = minRetryBackoff
 		e.host.Wake(e.helloBackoff)
-		e.runBootstrapActions(e.bootstrap.begin())
+		e.runBootstrapActions(e.bootstrap.startupActions())
 	default:
 		e.status.Role = Observer
 		e.startObserving()
@@ -146,9 +146,9 @@ func (e *Engine) Begin() {
 
 // Tick advances the engine's logical clock by one Config.Tick. See [Engine.NeedsTicks].
 func (e *Engine) Tick() {
-	if e.stall != nil {
-		e.stall.ticks++
-		e.stall.retryDue = true
+	if e.stalledWrite != nil {
+		e.stalledWrite.stalledTicks++
+		e.stalledWrite.retryDue = true
 		return
 	}
 	if !e.raftRunning() || !e.callRaft((*raft.RawNode).Tick) {
@@ -156,19 +156,19 @@ func (e *Engine) Tick() {
 	}
 	e.ticks++
 	e.tickSnapshotTransfers()
-	e.expireSubscribers()
-	e.refreshUnadmitted()
-	e.subscribeAbsentVoters()
-	e.tickLeaderless()
-	e.advanceMembership()
+	e.expireSubscribedObservers()
+	e.refreshVotersAwaitingAdmission()
+	e.subscribeConfiguredNonMembers()
+	e.countLeaderlessTick()
+	e.proposeAutomaticConfChange()
 }
 
 // NeedsTicks reports whether the host currently has to call Tick. Ticks are not needed by a sole
 // voter that communicates with no other broker, or by a broker without a raft node. Extra ticks are
 // harmless.
 func (e *Engine) NeedsTicks() bool {
-	return e.raftRunning() && (e.stall != nil || len(e.membersByRaftID) > 1 || len(e.subscribers) > 0 ||
-		len(e.unadmitted) > 0 || !e.membership.isSoleVoter(e.self))
+	return e.raftRunning() && (e.stalledWrite != nil || len(e.membersByRaftID) > 1 || len(e.subscribedObservers) > 0 ||
+		len(e.votersAwaitingAdmission) > 0 || !e.membership.isSoleVoter(e.self))
 }
 
 // Wake notifies the engine that the delay requested with [Host.Wake] has elapsed.
@@ -176,14 +176,14 @@ func (e *Engine) Wake() {
 	switch {
 	case e.err != nil:
 		return
-	case e.deferredActions != nil:
-		actions := *e.deferredActions
-		e.deferredActions = nil
+	case e.deferredBootstrapActions != nil:
+		actions := *e.deferredBootstrapActions
+		e.deferredBootstrapActions = nil
 		e.runBootstrapActions(actions)
 		return
 	case e.observer != nil:
-		e.pollSource()
-	case !e.bootstrap.isFormed():
+		e.pollFetchSource()
+	case !e.bootstrap.isClusterFormed():
 		e.sendHellos()
 		e.helloBackoff = min(2*e.helloBackoff, maxRetryBackoff)
 		e.host.Wake(e.helloBackoff)
@@ -211,18 +211,18 @@ func (e *Engine) Step(msg []byte) (response []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if batch.cluster != e.status.Cluster || !e.status.hasCluster() || batch.to != e.selfRaftID {
-			return e.rejectMisaddressed(batch.from, batch.cluster, batch.to == e.selfRaftID), e.err
+		if batch.cluster != e.status.Cluster || !e.status.hasCluster() || batch.toRaftID != e.selfRaftID {
+			return e.rejectMisaddressedMessage(batch.from, batch.cluster, batch.toRaftID == e.selfRaftID), e.err
 		}
 		e.handleRaftBatch(batch)
 		return encodeAck(ackAccepted), e.err
-	case kindChunkRequest:
-		return e.handleChunkRequest(body)
+	case kindSnapshotChunkRequest:
+		return e.handleSnapshotChunkRequest(body)
 	case kindSnapshotFailure:
 		return e.handleSnapshotFailure(body)
 	case kindFetchRequest:
 		return e.handleFetch(body)
-	case kindUpdate:
+	case kindObserverUpdate:
 		return e.handlePushedUpdate(body)
 	}
 	return nil, fmt.Errorf("%w: kind %d", errMalformed, kind)
@@ -230,10 +230,10 @@ func (e *Engine) Step(msg []byte) (response []byte, err error) {
 
 // handleHello processes a peer's hello and returns this broker's own, which reports only durable
 // state.
-func (e *Engine) handleHello(h hello) ([]byte, error) {
+func (e *Engine) handleHello(h helloMessage) ([]byte, error) {
 	if e.err == nil {
-		e.checkHelloCluster(h)
-		e.trackUnadmitted(h)
+		e.reportIfHelloFromOtherCluster(h)
+		e.trackVoterAwaitingAdmission(h)
 		if e.isConfiguredVoter() {
 			e.runBootstrapActions(e.bootstrap.onHello(h, 0))
 		}
@@ -244,7 +244,7 @@ func (e *Engine) handleHello(h hello) ([]byte, error) {
 // handleRaftBatch passes another member's messages to raft. The sender may not be in the local
 // membership yet, because the entry that added it may be in this very batch.
 func (e *Engine) handleRaftBatch(batch raftBatch) {
-	if batch.from.validate() != nil || !e.raftRunning() || e.stall != nil || e.fail(e.checkHistory(batch)) {
+	if batch.from.validate() != nil || !e.raftRunning() || e.stalledWrite != nil || e.recordFatalError(e.checkLogDivergence(batch)) {
 		return
 	}
 	from := batch.from.raftID()
@@ -257,7 +257,7 @@ func (e *Engine) handleRaftBatch(batch raftBatch) {
 		case m.GetFrom() != from || !e.raftRunning(): // raft itself does not verify the sender
 		case m.GetType() == pb.MsgSnap:
 			meta := m.GetSnapshot().GetMetadata()
-			e.startDownload(snapshotDownload{entryID: entryID{meta.GetIndex(), meta.GetTerm()}, from: batch.from, msg: m})
+			e.startSnapshotDownload(snapshotDownload{entryID: entryID{meta.GetIndex(), meta.GetTerm()}, from: batch.from, raftSnapshotMessage: m})
 		default:
 			e.stepRaft(m)
 		}
@@ -266,7 +266,7 @@ func (e *Engine) handleRaftBatch(batch raftBatch) {
 
 // stepRaft passes one message from another member to raft.
 func (e *Engine) stepRaft(m *pb.Message) {
-	if e.fail(e.checkHeartbeat(m)) || e.acknowledgesUnsent(m) {
+	if e.recordFatalError(e.checkHeartbeatForLostEntries(m)) || e.acknowledgesBeyondLogEnd(m) {
 		return
 	}
 	e.callRaft(func(n *raft.RawNode) {
@@ -289,19 +289,19 @@ func (e *Engine) Answered(m Message, response []byte, err error) {
 			e.runBootstrapActions(e.bootstrap.onCallError(m.To, err))
 			return
 		}
-		e.checkHelloCluster(h)
-		e.runBootstrapActions(e.bootstrap.onHello(h, m.round))
+		e.reportIfHelloFromOtherCluster(h)
+		e.runBootstrapActions(e.bootstrap.onHello(h, m.helloRound))
 	case kindRaftBatch:
-		if err != nil || !isAccepted(response) {
-			e.checkRejectionCluster(response, err)
+		if err != nil || !isAcceptedAck(response) {
+			e.reportIfRejectedByOtherCluster(response, err)
 			e.reportUnreachable(m)
 		}
-	case kindChunkRequest:
-		e.handleChunkResponse(m, response, err)
+	case kindSnapshotChunkRequest:
+		e.handleSnapshotChunkResponse(m, response, err)
 	case kindFetchRequest:
 		e.handleFetchResponse(m, response, err)
-	case kindUpdate:
-		e.handleUpdateAck(m, response, err)
+	case kindObserverUpdate:
+		e.handleObserverUpdateAck(m, response, err)
 	}
 }
 
@@ -326,17 +326,17 @@ func (e *Engine) Propose(term log.Epoch, data []byte) (Token, error) {
 	if e.err != nil {
 		return 0, ErrClosed
 	}
-	if e.node == nil {
+	if e.raftNode == nil {
 		return 0, ErrNotLeader
 	}
-	e.lastToken++
-	return e.lastToken, e.submitProposal(proposal{token: e.lastToken}, term, func(n *raft.RawNode) error { return n.Propose(data) })
+	e.lastRequestToken++
+	return e.lastRequestToken, e.submitProposal(proposal{token: e.lastRequestToken}, term, func(n *raft.RawNode) error { return n.Propose(data) })
 }
 
 // Status returns the current status. Once writes have been stalled for two election timeouts, it
 // reports that this voter is not the leader and knows no leader.
 func (e *Engine) Status() Status {
-	if e.stall != nil && e.stall.ticks >= 2*e.cfg.ElectionTicks {
+	if e.stalledWrite != nil && e.stalledWrite.stalledTicks >= 2*e.cfg.ElectionTicks {
 		return e.status.withoutLeader()
 	}
 	return e.status
@@ -350,7 +350,7 @@ func (e *Engine) Close() error {
 	if e.err == nil {
 		// Do not use status.Commit, which may come from an update and cover entries that are not
 		// in this log.
-		err = e.storage.persistCommit(e.appliedIndex)
+		err = e.storage.persistCommitIndex(e.appliedIndex)
 	}
 	if log.Transient(err) {
 		err = nil // harmless: the next start only waits for the leader to commit more
@@ -362,10 +362,10 @@ func (e *Engine) Close() error {
 }
 
 // raftRunning reports whether the raft node has been started and the engine has not failed.
-func (e *Engine) raftRunning() bool { return e.err == nil && e.node != nil }
+func (e *Engine) raftRunning() bool { return e.err == nil && e.raftNode != nil }
 
-// fail records err if it is the first error, and reports whether the engine has failed.
-func (e *Engine) fail(err error) bool {
+// recordFatalError records err if it is the first error, and reports whether the engine has failed.
+func (e *Engine) recordFatalError(err error) bool {
 	if e.err == nil {
 		e.err = err
 	}

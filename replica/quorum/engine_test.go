@@ -11,29 +11,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEnginesReplicateOnOneGoroutine(t *testing.T) {
+func TestVotersReplicateWhenDrivenByOneGoroutine(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(n, " voters"), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 1)
 			r := newEngineSim(t, 1, n)
-			for _, h := range r.hosts {
+			for _, h := range r.brokers {
 				h.start()
 			}
 			leader := r.awaitLeader(100 * time.Millisecond)
 			require.Equal(t, n > 1, leader.engine.NeedsTicks())
 			token := leader.propose("a")
-			r.runUntil(time.Second, func() bool { _, ok := leader.results[token]; return ok })
-			require.NoError(t, leader.results[token])
+			r.runUntil(time.Second, func() bool { _, ok := leader.requestResults[token]; return ok })
+			require.NoError(t, leader.requestResults[token])
 			r.runUntil(time.Second, func() bool {
-				for _, h := range r.hosts {
-					if len(h.applied) != 2 {
+				for _, h := range r.brokers {
+					if len(h.appliedEntries) != 2 {
 						return false
 					}
 				}
 				return true
 			})
-			for _, h := range r.hosts {
-				require.Equal(t, []string{"", "a"}, h.applied)
+			for _, h := range r.brokers {
+				require.Equal(t, []string{"", "a"}, h.appliedEntries)
 				require.NoError(t, h.engine.Close())
 			}
 		})
@@ -45,34 +45,34 @@ func TestEnginesReplicateOnOneGoroutine(t *testing.T) {
 func runCrashScenario(t *testing.T, seed uint64) uint64 {
 	cryptotest.SetGlobalRandom(t, seed)
 	r := newEngineSim(t, seed, 3)
-	r.dropOneIn = 8
-	for _, h := range r.hosts {
+	r.dropOneMessageIn = 8
+	for _, h := range r.brokers {
 		h.start()
 	}
 	proposals := 0
 	for range 40 {
-		h := r.hosts[r.rng.IntN(3)]
+		h := r.brokers[r.rng.IntN(3)]
 		if r.rng.IntN(3) == 0 {
 			h.crash(r.rng.IntN(2) == 0)
-			r.advance(time.Duration(r.rng.IntN(3000)) * time.Millisecond)
+			r.advanceTime(time.Duration(r.rng.IntN(3000)) * time.Millisecond)
 			h.start()
 		}
-		r.advance(time.Duration(r.rng.IntN(1000)) * time.Millisecond)
+		r.advanceTime(time.Duration(r.rng.IntN(1000)) * time.Millisecond)
 		if l := r.leader(); l != nil {
 			proposals++
 			l.propose(fmt.Sprint("entry ", proposals))
 		}
 	}
-	r.dropOneIn = 0
+	r.dropOneMessageIn = 0
 	leader := r.awaitLeader(time.Minute)
 	last := leader.propose("last")
-	r.runUntil(time.Minute, func() bool { _, ok := leader.results[last]; return ok })
-	r.advance(5 * time.Second)
-	for _, h := range r.hosts {
-		require.Equal(t, leader.applied, h.applied)
+	r.runUntil(time.Minute, func() bool { _, ok := leader.requestResults[last]; return ok })
+	r.advanceTime(5 * time.Second)
+	for _, h := range r.brokers {
+		require.Equal(t, leader.appliedEntries, h.appliedEntries)
 	}
 	require.Greater(t, proposals, 10)
-	return r.trace
+	return r.traceHash
 }
 
 func TestEngineIsDeterministicForSeed(t *testing.T) {
@@ -89,7 +89,7 @@ func TestEngineIsDeterministicForSeed(t *testing.T) {
 
 func TestEngineRejectsInputAfterDiskFailure(t *testing.T) {
 	r := newEngineSim(t, 1, 1)
-	h := r.hosts[0]
+	h := r.brokers[0]
 	h.start()
 	h.disk.FailNth(logtest.Sync, 1, errDisk)
 	_, err := h.engine.Propose(log.NoEpoch, []byte("a"))
@@ -106,5 +106,5 @@ func TestEngineRejectsInputAfterDiskFailure(t *testing.T) {
 	worked, err := h.engine.Work()
 	require.False(t, worked)
 	require.ErrorIs(t, err, errDisk)
-	require.Empty(t, h.results)
+	require.Empty(t, h.requestResults)
 }

@@ -15,29 +15,29 @@ import (
 )
 
 // wipeDisk gives a stopped host an empty disk and a new directory ID.
-func (h *simHost) wipeDisk() {
+func (h *simBroker) wipeDisk() {
 	h.disk = logtest.NewDisk(log.NewMemFS())
 	h.cfg.FS, h.cfg.Directory = h.disk, testDirectoryID(byte(h.cfg.Self)+100)
 }
 
 // captureLog returns a buffer that receives the host's log output from its next start onwards.
-func (h *simHost) captureLog() *strings.Builder {
+func (h *simBroker) captureLog() *strings.Builder {
 	text := new(strings.Builder)
 	h.cfg.Logger = slog.New(slog.NewTextHandler(text, nil))
 	return text
 }
 
-// newMigratedCluster returns a cluster that brokers 1 to 3 founded, and whose voters were then all
-// replaced by other brokers. Every broker's configuration still lists the founders.
-func newMigratedCluster(t *testing.T, seed uint64, others int) (r *engineSim, founders, successors []*simHost, cluster partition.UUID) {
+// newClusterWithReplacedVoters returns a cluster that brokers 1 to 3 founded, and whose voters were
+// then all replaced by other brokers. Every broker's configuration still lists the founders.
+func newClusterWithReplacedVoters(t *testing.T, seed uint64, others int) (r *engineSim, founders, successors []*simBroker, cluster partition.UUID) {
 	cryptotest.SetGlobalRandom(t, seed)
 	r = newEngineSim(t, seed, 3)
 	for range others {
 		r.addObserver(3)
 	}
 	r.startAll()
-	r.commit("a")
-	founders, successors = r.hosts[:3], r.hosts[3:]
+	r.proposeUntilCommitted("a")
+	founders, successors = r.brokers[:3], r.brokers[3:]
 	for _, h := range successors {
 		r.awaitLeader(time.Minute).changeVoters(Change{Add: h.member()})
 		r.runUntil(time.Minute, func() bool { return h.engine.Status().Role == Follower })
@@ -45,17 +45,18 @@ func newMigratedCluster(t *testing.T, seed uint64, others int) (r *engineSim, fo
 	for _, h := range founders {
 		r.runUntil(time.Minute, func() bool { return r.leader() != nil && !r.leader().engine.confChangePending })
 		if r.leader() == h {
-			h.do(func() { require.NoError(t, h.engine.Transfer(successors[0].cfg.Self)) })
+			h.feedInputAndDrainWork(func() { require.NoError(t, h.engine.Transfer(successors[0].cfg.Self)) })
 			r.runUntil(time.Minute, func() bool { return r.leader() == successors[0] })
 		}
 		r.leader().changeVoters(Change{Remove: h.cfg.Self})
 	}
-	r.commit("b")
+	r.proposeUntilCommitted("b")
 	return r, founders, successors, successors[0].engine.Status().Cluster
 }
 
-// awaitCluster waits until all hosts belong to cluster, and fails if one joins another cluster.
-func (r *engineSim) awaitCluster(cluster partition.UUID, hosts ...*simHost) {
+// awaitBrokersInCluster waits until all hosts belong to cluster, and fails if one joins another
+// cluster.
+func (r *engineSim) awaitBrokersInCluster(cluster partition.UUID, hosts ...*simBroker) {
 	r.t.Helper()
 	r.runUntil(time.Minute, func() bool {
 		all := true
@@ -70,16 +71,16 @@ func (r *engineSim) awaitCluster(cluster partition.UUID, hosts ...*simHost) {
 
 // The founders lose their disks one after another, and learn of the cluster as unadmitted voters.
 // They must remember it when they all restart while no member is running.
-func TestUnadmittedVotersRememberClusterAcrossRestart(t *testing.T) {
-	r, founders, successors, cluster := newMigratedCluster(t, 21, 3)
+func TestVotersWithWipedDisksRememberClusterIDAcrossRestart(t *testing.T) {
+	r, founders, successors, cluster := newClusterWithReplacedVoters(t, 21, 3)
 	for _, h := range founders {
 		h.crash(true)
 		h.wipeDisk()
 		h.start()
-		r.awaitCluster(cluster, h)
-		r.runUntil(time.Minute, func() bool { return len(h.applied) > 0 })
+		r.awaitBrokersInCluster(cluster, h)
+		r.runUntil(time.Minute, func() bool { return len(h.appliedEntries) > 0 })
 	}
-	for _, h := range r.hosts {
+	for _, h := range r.brokers {
 		h.crash(true)
 	}
 	for _, h := range founders {
@@ -87,19 +88,19 @@ func TestUnadmittedVotersRememberClusterAcrossRestart(t *testing.T) {
 		require.Equal(t, cluster, h.engine.Status().Cluster)
 		require.Equal(t, Stranger, h.engine.Status().Role)
 	}
-	r.advance(20 * time.Second)
-	r.awaitCluster(cluster, founders...)
+	r.advanceTime(20 * time.Second)
+	r.awaitBrokersInCluster(cluster, founders...)
 	for _, h := range successors {
 		h.start()
 	}
-	r.commit("c")
+	r.proposeUntilCommitted("c")
 	r.awaitConvergence(time.Minute)
-	r.awaitCluster(cluster, r.hosts...)
+	r.awaitBrokersInCluster(cluster, r.brokers...)
 }
 
 // All founders lose their disks at once. As they restart one by one, the running cluster contacts
 // each of them before they can found a second one.
-func TestWipedFoundersDiscoverRunningCluster(t *testing.T) {
+func TestInitialVotersWithWipedDisksDiscoverRunningCluster(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		others int
@@ -107,17 +108,17 @@ func TestWipedFoundersDiscoverRunningCluster(t *testing.T) {
 	}{{"the leader pushes an update", 3, true}, {"leaderless voters request votes", 2, false}} {
 		t.Run(tt.name, func(t *testing.T) {
 			var r *engineSim
-			var founders []*simHost
+			var founders []*simBroker
 			var cluster partition.UUID
 			if tt.remove {
-				r, founders, _, cluster = newMigratedCluster(t, 22, tt.others)
+				r, founders, _, cluster = newClusterWithReplacedVoters(t, 22, tt.others)
 			} else {
 				cryptotest.SetGlobalRandom(t, 22)
 				r = newEngineSim(t, 22, 3)
-				successors := []*simHost{r.addObserver(3), r.addObserver(3)}
-				founders = r.hosts[:3]
+				successors := []*simBroker{r.addObserver(3), r.addObserver(3)}
+				founders = r.brokers[:3]
 				r.startAll()
-				r.commit("a")
+				r.proposeUntilCommitted("a")
 				for _, h := range successors {
 					r.leader().changeVoters(Change{Add: h.member()})
 					r.runUntil(time.Minute, func() bool { return h.engine.Status().Role == Follower })
@@ -132,15 +133,15 @@ func TestWipedFoundersDiscoverRunningCluster(t *testing.T) {
 				h.start()
 				require.Zero(t, h.engine.Status().Cluster)
 				begin := r.now
-				r.awaitCluster(cluster, h)
+				r.awaitBrokersInCluster(cluster, h)
 				if !tt.remove {
 					require.Less(t, r.now-begin, 2500*time.Millisecond, "vote requests must reveal the cluster before the voters start fetching")
 				}
 			}
-			r.advance(10 * time.Second)
-			r.awaitCluster(cluster, r.hosts...)
+			r.advanceTime(10 * time.Second)
+			r.awaitBrokersInCluster(cluster, r.brokers...)
 			if tt.remove {
-				r.commit("c")
+				r.proposeUntilCommitted("c")
 				r.awaitConvergence(time.Minute)
 				require.Len(t, r.leader().engine.Status().Strangers, 3)
 			}
@@ -154,26 +155,26 @@ func TestBrokersOfDifferentClustersRejectEachOther(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 23)
 	r := newEngineSim(t, 23, 3)
 	fourth, fifth, observer := r.addObserver(3), r.addObserver(3), r.addObserver(3)
-	founders := r.hosts[:3]
+	founders := r.brokers[:3]
 	r.startAll()
-	r.commit("a")
-	for _, h := range []*simHost{fourth, fifth} {
+	r.proposeUntilCommitted("a")
+	for _, h := range []*simBroker{fourth, fifth} {
 		r.leader().changeVoters(Change{Add: h.member()})
 		r.runUntil(time.Minute, func() bool { return h.engine.Status().Role == Follower })
 	}
 	r.awaitConvergence(time.Minute)
 	first := r.leader().engine.Status().Cluster
-	for _, h := range r.hosts {
+	for _, h := range r.brokers {
 		h.crash(true)
 	}
-	r.advance(time.Second) // let the messages in flight drain, as they would reveal the first cluster
+	r.advanceTime(time.Second) // let the messages in flight drain, as they would reveal the first cluster
 	var logs []*strings.Builder
 	for _, h := range founders {
 		h.wipeDisk()
 		logs = append(logs, h.captureLog())
 		h.start()
 	}
-	r.commit("another a")
+	r.proposeUntilCommitted("another a")
 	second := founders[0].engine.Status().Cluster
 	require.NotEqual(t, first, second)
 
@@ -181,11 +182,11 @@ func TestBrokersOfDifferentClustersRejectEachOther(t *testing.T) {
 	fourth.start()
 	fifth.start()
 	observer.start()
-	r.advance(20 * time.Second)
-	r.awaitCluster(first, fourth, fifth, observer)
-	r.awaitCluster(second, founders...)
+	r.advanceTime(20 * time.Second)
+	r.awaitBrokersInCluster(first, fourth, fifth, observer)
+	r.awaitBrokersInCluster(second, founders...)
 	require.Equal(t, Observer, observer.engine.Status().Role)
-	require.Empty(t, observer.applied)
+	require.Empty(t, observer.appliedEntries)
 	require.Regexp(t, fmt.Sprintf(`^broker \d is of cluster %s, and this one of cluster %s$`, second, first), observer.engine.Status().Problem)
 	for _, text := range firstClusterLogs {
 		require.Equal(t, 3, strings.Count(text.String(), fmt.Sprintf("cluster=%s own_cluster=%s", second, first)), "want one log line per foreign broker: %s", text)
@@ -204,12 +205,12 @@ func TestObserverRemembersClusterAfterDirectoryLoss(t *testing.T) {
 	r := newEngineSim(t, 24, 3)
 	o := r.addObserver(3)
 	r.startAll()
-	r.commit("a")
+	r.proposeUntilCommitted("a")
 	r.awaitConvergence(time.Minute)
 	cluster := o.engine.Status().Cluster
 	o.crash(true)
 	require.NoError(t, logtest.RemoveTree(o.disk, "quorum"))
-	for _, h := range r.hosts[:3] {
+	for _, h := range r.brokers[:3] {
 		h.crash(true)
 	}
 	o.start()
@@ -217,7 +218,7 @@ func TestObserverRemembersClusterAfterDirectoryLoss(t *testing.T) {
 	require.Equal(t, Observer, o.engine.Status().Role)
 	before, err := o.disk.Clone(".", log.NewMemFS())
 	require.NoError(t, err)
-	for _, h := range r.hosts[:3] {
+	for _, h := range r.brokers[:3] {
 		h.start()
 	}
 	r.awaitLeader(time.Minute).changeVoters(Change{Add: o.member()})

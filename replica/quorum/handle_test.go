@@ -23,12 +23,12 @@ func encodeHeartbeat(t *testing.T, cluster partition.UUID, from, to, commit uint
 	return encodeRaftBatch(cluster, to, Member{ID: 1, Directory: partition.UUID{15: 1}, Addr: "voter-1"}, [][]byte{b})
 }
 
-func TestHandleRejectsMisaddressedMessages(t *testing.T) {
+func TestVoterRejectsMessagesForOtherClusterOrRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
 		m.propose(m.awaitLeader(1, 2, 3), "a")
-		q := m.nodes[2].q
+		q := m.nodes[2].quorum
 		cluster, me := q.Status().Cluster, q.selfRaftID
 		one := raftID(1, m.nodes[1].directory)
 		for name, msg := range map[string][]byte{
@@ -38,7 +38,7 @@ func TestHandleRejectsMisaddressedMessages(t *testing.T) {
 		} {
 			response, err := q.Handle(t.Context(), msg)
 			require.NoError(t, err, name)
-			require.False(t, isAccepted(response), name)
+			require.False(t, isAcceptedAck(response), name)
 			h, gotHello := decodeHelloResponse(response, nil)
 			require.Equal(t, name == "another cluster", gotHello, name)
 			if gotHello {
@@ -47,7 +47,7 @@ func TestHandleRejectsMisaddressedMessages(t *testing.T) {
 		}
 		response, err := q.Handle(t.Context(), encodeHeartbeat(t, cluster, one+1, me, 0))
 		require.NoError(t, err)
-		require.True(t, isAccepted(response))
+		require.True(t, isAcceptedAck(response))
 		synctest.Wait()
 		require.Less(t, q.Status().Term, log.Epoch(1000), "a message with a mismatched sender must be ignored")
 		for _, garbage := range [][]byte{nil, {1}, {2, 1}, {1, 77, 3}, {1, kindHello}, {1, kindRaftBatch, 1, 2, 3}} {
@@ -64,12 +64,12 @@ func TestHandleRejectsMisaddressedMessages(t *testing.T) {
 
 // If a heartbeat's commit index is beyond the end of a voter's log, the voter has lost entries that
 // it had acknowledged.
-func TestHeartbeatBeyondLogStopsVoterWithErrOldDirectory(t *testing.T) {
+func TestVoterStopsWhenHeartbeatCommitIndexExceedsItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
 		m.propose(m.awaitLeader(1, 2, 3), "a")
-		q := m.nodes[2].q
+		q := m.nodes[2].quorum
 		_, err := q.Handle(t.Context(), encodeHeartbeat(t, q.Status().Cluster, raftID(1, m.nodes[1].directory), q.selfRaftID, 500))
 		require.NoError(t, err)
 		err = <-m.nodes[2].runResult
@@ -85,7 +85,7 @@ func TestRaftPanicStopsVoterButNotProcess(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
 		m.propose(m.awaitLeader(1, 2, 3), "a")
-		m.nodes[2].q.requests <- request{done: make(chan requestResult, 1), start: func(e *Engine) (Token, error) {
+		m.nodes[2].quorum.requests <- engineRequest{done: make(chan engineRequestResult, 1), start: func(e *Engine) (Token, error) {
 			e.callRaft(func(*raft.RawNode) { panic("an invariant of raft") })
 			return 0, nil
 		}}
@@ -97,7 +97,7 @@ func TestRaftPanicStopsVoterButNotProcess(t *testing.T) {
 	})
 }
 
-func TestHandleWaitsForRun(t *testing.T) {
+func TestRequestsBlockUntilQuorumIsRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, err := Open(Config{Self: 1, Directory: testDirectoryID(1), Dir: "d", Voters: testVoters(3)}, nil, applyFunc(func(log.Offset, []byte) {}))
 		require.NoError(t, err)

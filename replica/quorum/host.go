@@ -57,22 +57,22 @@ type Message struct {
 	To   partition.BrokerID
 	Addr string // address of broker To
 
-	kind         uint8
-	round        int                  // kindHello: the bootstrap round
-	body         []byte               // the encoded message, for all kinds except kindRaftBatch
-	snapshotID   entryID              // kindChunkRequest: the requested snapshot
-	offset       int64                // kindChunkRequest: the offset in the snapshot's payload
-	cluster      partition.UUID       // kindRaftBatch: the sender's cluster
-	from         Member               // kindRaftBatch: the sender
-	toRaftID     uint64               // kindRaftBatch: the receiver's raft ID
-	raftMessages []encodedRaftMessage // kindRaftBatch: the messages, in order
-	hasSnapshot  bool                 // kindRaftBatch: one of the messages is a MsgSnap
+	kind                uint8
+	helloRound          int                  // kindHello: the bootstrap round
+	body                []byte               // the encoded message, for all kinds except kindRaftBatch
+	snapshotID          entryID              // kindSnapshotChunkRequest: the requested snapshot
+	snapshotChunkOffset int64                // kindSnapshotChunkRequest: the offset in the snapshot's payload
+	cluster             partition.UUID       // kindRaftBatch: the sender's cluster
+	from                Member               // kindRaftBatch: the sender
+	toRaftID            uint64               // kindRaftBatch: the receiver's raft ID
+	raftMessages        []encodedRaftMessage // kindRaftBatch: the messages, in order
+	hasSnapshot         bool                 // kindRaftBatch: one of the messages is a MsgSnap
 }
 
 // An encodedRaftMessage is a marshaled raft message with its fingerprint, if it has one.
 type encodedRaftMessage struct {
 	data         []byte
-	fingerprints []fingerprint
+	fingerprints []logFingerprint
 }
 
 // Bytes returns the wire encoding of m.
@@ -81,7 +81,7 @@ func (m Message) Bytes() []byte {
 		return m.body
 	}
 	messages := make([][]byte, len(m.raftMessages))
-	var fingerprints []fingerprint
+	var fingerprints []logFingerprint
 	for i, encoded := range m.raftMessages {
 		messages[i], fingerprints = encoded.data, append(fingerprints, encoded.fingerprints...)
 	}

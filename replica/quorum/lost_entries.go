@@ -11,8 +11,8 @@ import (
 // A LostEntriesError reports that a voter lacks committed entries that it had synced and
 // acknowledged. It matches [replica.ErrOldDirectory].
 type LostEntriesError struct {
-	Last         uint64 // index of the voter's last entry
-	Acknowledged uint64 // index that the voter had acknowledged to the leader
+	LastIndex         uint64 // index of the voter's last entry
+	AcknowledgedIndex uint64 // index that the voter had acknowledged to the leader
 }
 
 func (e *LostEntriesError) Error() string {
@@ -24,30 +24,31 @@ func (e *LostEntriesError) Error() string {
 // Unwrap returns an error that describes the problem without the advice on how to fix it.
 func (e *LostEntriesError) Unwrap() error {
 	return fmt.Errorf("%w: its metadata log ends with entry %d, but this voter had acknowledged entry %d",
-		replica.ErrOldDirectory, e.Last, e.Acknowledged)
+		replica.ErrOldDirectory, e.LastIndex, e.AcknowledgedIndex)
 }
 
-// checkHeartbeat returns an error if m proves that this voter has lost entries. A leader caps the
-// commit index of a heartbeat at the index that the receiver has acknowledged. A voter acknowledges
-// only synced entries and never truncates committed ones, so the proof holds however late m arrives.
-func (e *Engine) checkHeartbeat(m *pb.Message) error {
+// checkHeartbeatForLostEntries returns an error if m proves that this voter has lost entries. A
+// leader caps the commit index of a heartbeat at the index that the receiver has acknowledged. A
+// voter acknowledges only synced entries and never truncates committed ones, so the proof holds
+// however late m arrives.
+func (e *Engine) checkHeartbeatForLostEntries(m *pb.Message) error {
 	if m.GetType() != pb.MsgHeartbeat || m.GetTerm() < e.storage.state.Term || m.GetCommit() <= e.storage.lastIndex() {
 		return nil
 	}
-	return &LostEntriesError{Last: e.storage.lastIndex(), Acknowledged: m.GetCommit()}
+	return &LostEntriesError{LastIndex: e.storage.lastIndex(), AcknowledgedIndex: m.GetCommit()}
 }
 
-// repeatsRejection reports whether the outgoing message m rejects the same append as the previous
-// message did, with no heartbeat response in between. The caller drops such a message. A leader
-// never probes below the index that a voter has acknowledged, so if the voter has lost that entry,
-// the two would exchange appends and rejections until the next heartbeat. In virtual time that
-// heartbeat would never come.
-func (e *Engine) repeatsRejection(m *pb.Message) bool {
-	last := e.lastRejection
-	e.lastRejection = entryID{}
+// isRepeatedAppendRejection reports whether the outgoing message m rejects the same append as the
+// previous message did, with no heartbeat response in between. The caller drops such a message. A
+// leader never probes below the index that a voter has acknowledged, so if the voter has lost that
+// entry, the two would exchange appends and rejections until the next heartbeat. In virtual time
+// that heartbeat would never come.
+func (e *Engine) isRepeatedAppendRejection(m *pb.Message) bool {
+	last := e.lastRejectedAppend
+	e.lastRejectedAppend = entryID{}
 	if m.GetType() != pb.MsgAppResp || !m.GetReject() {
 		return false
 	}
-	e.lastRejection = entryID{m.GetIndex(), m.GetTerm()}
-	return e.lastRejection == last
+	e.lastRejectedAppend = entryID{m.GetIndex(), m.GetTerm()}
+	return e.lastRejectedAppend == last
 }

@@ -48,9 +48,9 @@ type membership struct {
 
 // These are the kinds of confChange. The values are stored in the log.
 const (
-	confAddLearner = 1
-	confPromote    = 2
-	confRemove     = 3
+	confChangeAddLearner     = 1
+	confChangePromoteLearner = 2
+	confChangeRemoveMember   = 3
 )
 
 // A confChange is one configuration change, as stored in a log entry.
@@ -86,7 +86,7 @@ func (ms membership) apply(c confChange) (membership, error) {
 	voter, learner := memberIndex(ms.voters, m), memberIndex(ms.learners, m)
 	without := func(list []Member, i int) []Member { return slices.Delete(slices.Clone(list), i, i+1) }
 	switch {
-	case c.kind == confAddLearner && voter < 0 && learner < 0:
+	case c.kind == confChangeAddLearner && voter < 0 && learner < 0:
 		for _, other := range ms.members() {
 			if other.raftID() == m.raftID() {
 				return ms, fmt.Errorf("broker %d in directory %s would share the name of broker %d", m.ID, m.Directory, other.ID)
@@ -96,12 +96,12 @@ func (ms membership) apply(c confChange) (membership, error) {
 			return ms, fmt.Errorf("there are %d voters and learners already", maxVoters)
 		}
 		ms.learners = append(slices.Clone(ms.learners), m)
-	case c.kind == confPromote && learner >= 0:
+	case c.kind == confChangePromoteLearner && learner >= 0:
 		ms.voters = append(slices.Clone(ms.voters), ms.learners[learner])
 		ms.learners = without(ms.learners, learner)
-	case c.kind == confRemove && learner >= 0:
+	case c.kind == confChangeRemoveMember && learner >= 0:
 		ms.learners = without(ms.learners, learner)
-	case c.kind == confRemove && voter >= 0 && len(ms.voters) > 1:
+	case c.kind == confChangeRemoveMember && voter >= 0 && len(ms.voters) > 1:
 		ms.voters = without(ms.voters, voter)
 	default:
 		return ms, fmt.Errorf("change %d of broker %d in directory %s does not fit the voters", c.kind, m.ID, m.Directory)
@@ -109,9 +109,9 @@ func (ms membership) apply(c confChange) (membership, error) {
 	return ms, nil
 }
 
-// supersededVoter returns a voter that has been replaced by a later voter with the same broker ID
+// findReplacedVoter returns a voter that has been replaced by a later voter with the same broker ID
 // and a new directory.
-func (ms membership) supersededVoter() (Member, bool) {
+func (ms membership) findReplacedVoter() (Member, bool) {
 	for i, m := range ms.voters {
 		for _, later := range ms.voters[i+1:] {
 			if later.ID == m.ID {
@@ -185,9 +185,9 @@ func (c confChange) encode() *pb.ConfChangeV2 {
 	encodeMember(&w, c.member)
 	kind := pb.ConfChangeRemoveNode
 	switch c.kind {
-	case confAddLearner:
+	case confChangeAddLearner:
 		kind = pb.ConfChangeAddLearnerNode
-	case confPromote:
+	case confChangePromoteLearner:
 		kind = pb.ConfChangeAddNode
 	}
 	return &pb.ConfChangeV2{
@@ -204,14 +204,14 @@ func decodeConfChange(context []byte) (confChange, error) {
 	if err := r.Done(); err != nil {
 		return confChange{}, fmt.Errorf("change of the voters: %w", err)
 	}
-	if version != 1 || c.kind < confAddLearner || c.kind > confRemove {
+	if version != 1 || c.kind < confChangeAddLearner || c.kind > confChangeRemoveMember {
 		return confChange{}, fmt.Errorf("change of the voters of version %d, kind %d: %w", version, c.kind, partition.Unsupported)
 	}
 	return c, nil
 }
 
-// votersByID converts members for use in a Status, sorted by ID and then by directory.
-func votersByID(members []Member) []Voter {
+// votersSortedByID converts members for use in a Status, sorted by ID and then by directory.
+func votersSortedByID(members []Member) []Voter {
 	sorted := slices.SortedFunc(slices.Values(members), func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), bytes.Compare(a.Directory[:], b.Directory[:]))
 	})

@@ -23,17 +23,17 @@ func TestMembershipApplyValidatesChanges(t *testing.T) {
 		change confChange
 		want   membership // zero if the change is rejected
 	}{
-		{"learner", base, confChange{confAddLearner, m(4, 4)}, membership{base.voters, []Member{m(3, 3), m(4, 4)}}},
-		{"learner that replaces a voter", base, confChange{confAddLearner, m(2, 9)}, membership{base.voters, []Member{m(3, 3), m(2, 9)}}},
-		{"learner again", base, confChange{confAddLearner, m(3, 3)}, membership{}},
-		{"voter as learner", base, confChange{confAddLearner, m(1, 1)}, membership{}},
-		{"learner without directory", base, confChange{confAddLearner, Member{ID: 4, Addr: "a"}}, membership{}},
-		{"promote", base, confChange{confPromote, m(3, 3)}, membership{[]Member{m(1, 1), m(2, 2), m(3, 3)}, []Member{}}},
-		{"promote a non-member", base, confChange{confPromote, m(3, 4)}, membership{}},
-		{"remove a learner", base, confChange{confRemove, m(3, 3)}, membership{base.voters, []Member{}}},
-		{"remove a voter", base, confChange{confRemove, m(1, 1)}, membership{[]Member{m(2, 2)}, base.learners}},
-		{"remove by another directory", base, confChange{confRemove, m(1, 2)}, membership{}},
-		{"remove the last voter", membership{voters: base.voters[:1]}, confChange{confRemove, m(1, 1)}, membership{}},
+		{"learner", base, confChange{confChangeAddLearner, m(4, 4)}, membership{base.voters, []Member{m(3, 3), m(4, 4)}}},
+		{"learner that replaces a voter", base, confChange{confChangeAddLearner, m(2, 9)}, membership{base.voters, []Member{m(3, 3), m(2, 9)}}},
+		{"learner again", base, confChange{confChangeAddLearner, m(3, 3)}, membership{}},
+		{"voter as learner", base, confChange{confChangeAddLearner, m(1, 1)}, membership{}},
+		{"learner without directory", base, confChange{confChangeAddLearner, Member{ID: 4, Addr: "a"}}, membership{}},
+		{"promote", base, confChange{confChangePromoteLearner, m(3, 3)}, membership{[]Member{m(1, 1), m(2, 2), m(3, 3)}, []Member{}}},
+		{"promote a non-member", base, confChange{confChangePromoteLearner, m(3, 4)}, membership{}},
+		{"remove a learner", base, confChange{confChangeRemoveMember, m(3, 3)}, membership{base.voters, []Member{}}},
+		{"remove a voter", base, confChange{confChangeRemoveMember, m(1, 1)}, membership{[]Member{m(2, 2)}, base.learners}},
+		{"remove by another directory", base, confChange{confChangeRemoveMember, m(1, 2)}, membership{}},
+		{"remove the last voter", membership{voters: base.voters[:1]}, confChange{confChangeRemoveMember, m(1, 1)}, membership{}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -51,10 +51,10 @@ func TestMembershipApplyValidatesChanges(t *testing.T) {
 		})
 	}
 	replaced := membership{voters: []Member{m(1, 1), m(2, 2), m(2, 9)}}
-	old, ok := replaced.supersededVoter()
+	old, ok := replaced.findReplacedVoter()
 	require.True(t, ok)
 	require.Equal(t, m(2, 2), old)
-	_, ok = base.supersededVoter()
+	_, ok = base.findReplacedVoter()
 	require.False(t, ok)
 }
 
@@ -65,39 +65,39 @@ func TestQuorumGrowsFromOneVoterToThree(t *testing.T) {
 		t.Run(fmt.Sprint("keep ", keep), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 5)
 			r := newEngineSim(t, 5, 1)
-			r.hosts[0].cfg.Voters, r.hosts[0].cfg.Addr = nil, "addr-1"
+			r.brokers[0].cfg.Voters, r.brokers[0].cfg.Addr = nil, "addr-1"
 			r.addObserver(1)
 			r.addObserver(1)
 			r.setSnapshotLimits(300, keep)
 			r.startAll()
 			for i := range 30 {
-				r.commit(fmt.Sprint("entry ", i))
+				r.proposeUntilCommitted(fmt.Sprint("entry ", i))
 			}
-			one := r.hosts[0]
-			for _, h := range r.hosts[1:] {
+			one := r.brokers[0]
+			for _, h := range r.brokers[1:] {
 				require.Equal(t, Observer, h.engine.Status().Role)
 				one.changeVoters(Change{Add: h.member()})
 				require.NotEmpty(t, one.engine.Status().Learners)
 				r.runUntil(time.Minute, func() bool { return len(one.voterIDs()) == int(h.cfg.Self) })
 				require.Empty(t, one.engine.Status().Learners)
 			}
-			r.commit("three")
+			r.proposeUntilCommitted("three")
 			r.awaitConvergence(time.Minute)
-			for _, h := range r.hosts {
+			for _, h := range r.brokers {
 				require.Equal(t, []partition.BrokerID{1, 2, 3}, h.voterIDs())
 				require.NotEqual(t, Observer, h.engine.Status().Role)
 			}
-			for _, h := range r.hosts {
+			for _, h := range r.brokers {
 				h.crash(true)
-				r.commit(fmt.Sprint("without ", h.cfg.Self))
+				r.proposeUntilCommitted(fmt.Sprint("without ", h.cfg.Self))
 				h.start()
 				r.awaitConvergence(time.Minute)
 			}
-			for _, h := range r.hosts {
+			for _, h := range r.brokers {
 				h.crash(true)
 			}
 			r.startAll()
-			r.commit("all were gone")
+			r.proposeUntilCommitted("all were gone")
 			r.awaitConvergence(time.Minute)
 			require.Equal(t, []partition.BrokerID{1, 2, 3}, r.leader().voterIDs())
 		})
@@ -106,13 +106,13 @@ func TestQuorumGrowsFromOneVoterToThree(t *testing.T) {
 
 // A voter that has lost its disk follows as an unadmitted voter. Once added, it replaces its old
 // identity, which can never vote again.
-func TestWipedVoterReplacesOldIdentityWhenAdded(t *testing.T) {
+func TestReaddedVoterWithWipedDiskReplacesItsOldIdentity(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 6)
 	r := newEngineSim(t, 6, 3)
 	r.startAll()
-	r.commit("a")
+	r.proposeUntilCommitted("a")
 	leader := r.leader()
-	wiped := r.hosts[leader.cfg.Self%3]
+	wiped := r.brokers[leader.cfg.Self%3]
 	old := wiped.member()
 	wiped.crash(false)
 	wiped.disk = logtest.NewDisk(log.NewMemFS())
@@ -122,7 +122,7 @@ func TestWipedVoterReplacesOldIdentityWhenAdded(t *testing.T) {
 	unadmitted := leader.engine.Status().Strangers[0]
 	require.Equal(t, wiped.member(), unadmitted)
 	require.Equal(t, Stranger, wiped.engine.Status().Role)
-	r.commit("b")
+	r.proposeUntilCommitted("b")
 	r.awaitConvergence(time.Minute)
 	require.NotEqual(t, old.raftID(), unadmitted.raftID())
 
@@ -136,11 +136,11 @@ func TestWipedVoterReplacesOldIdentityWhenAdded(t *testing.T) {
 	require.Negative(t, memberIndex(leader.engine.membership.voters, old))
 	require.GreaterOrEqual(t, memberIndex(leader.engine.membership.voters, unadmitted), 0)
 	leader.crash(false) // the next commit needs the new voter
-	r.commit("c")
+	r.proposeUntilCommitted("c")
 	wiped.crash(true)
 	wiped.start()
 	leader.start()
-	r.commit("d")
+	r.proposeUntilCommitted("d")
 	r.awaitConvergence(time.Minute)
 }
 
@@ -152,19 +152,19 @@ func TestRemovedVoterContinuesAsObserver(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 7)
 			r := newEngineSim(t, 7, 3)
 			r.startAll()
-			r.commit("a")
+			r.proposeUntilCommitted("a")
 			leader := r.leader()
 			removed := leader
 			if who == "follower" {
-				removed = r.hosts[leader.cfg.Self%3]
+				removed = r.brokers[leader.cfg.Self%3]
 			}
 			leader.changeVoters(Change{Remove: removed.cfg.Self})
 			r.runUntil(time.Minute, func() bool { l := r.leader(); return l != nil && l != removed })
-			r.commit("b")
+			r.proposeUntilCommitted("b")
 			r.runUntil(time.Minute, func() bool { return removed.engine.Status().Role == Stranger })
 			require.Contains(t, removed.engine.Status().Problem, "removed")
 			require.Len(t, r.leader().voterIDs(), 2)
-			r.commit("c")
+			r.proposeUntilCommitted("c")
 			r.awaitConvergence(time.Minute)
 			s := removed.engine.Status()
 			require.Equal(t, r.leader().cfg.Self, s.Leader)
@@ -174,14 +174,14 @@ func TestRemovedVoterContinuesAsObserver(t *testing.T) {
 			// identity.
 			removed.crash(true)
 			removed.start()
-			r.commit("d")
+			r.proposeUntilCommitted("d")
 			r.awaitConvergence(2 * time.Minute)
 			term := r.leader().engine.Status().Term
-			r.advance(30 * time.Second)
+			r.advanceTime(30 * time.Second)
 			require.Equal(t, term, r.leader().engine.Status().Term)
 			r.leader().changeVoters(Change{Add: removed.member()})
 			r.runUntil(time.Minute, func() bool { return len(r.leader().voterIDs()) == 3 && removed.engine.Status().Role == Follower })
-			r.commit("e")
+			r.proposeUntilCommitted("e")
 			r.awaitConvergence(time.Minute)
 		})
 	}
@@ -193,31 +193,31 @@ func TestLastRemainingVoterBecomesLeader(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 18)
 	r := newEngineSim(t, 18, 2)
 	r.startAll()
-	r.commit("a")
+	r.proposeUntilCommitted("a")
 	r.awaitConvergence(time.Minute)
 	leader := r.leader()
-	remaining := r.hosts[leader.cfg.Self%2]
+	remaining := r.brokers[leader.cfg.Self%2]
 	leader.changeVoters(Change{Remove: leader.cfg.Self})
 	r.runUntil(time.Minute, func() bool { return remaining.engine.membership.isSoleVoter(remaining.member()) })
 	leader.crash(false)
-	r.advance(10 * time.Millisecond)
-	remaining.engine.subscribers = nil // as if the old leader's fetches had all been lost
+	r.advanceTime(10 * time.Millisecond)
+	remaining.engine.subscribedObservers = nil // as if the old leader's fetches had all been lost
 	r.runUntil(time.Minute, func() bool { return remaining.engine.Status().Leading })
 	require.False(t, remaining.engine.NeedsTicks())
-	r.commit("b")
+	r.proposeUntilCommitted("b")
 	remaining.crash(true)
 	remaining.start()
 	require.True(t, remaining.engine.Status().Leading, "a sole voter leads immediately, even if the initial cluster had two")
 }
 
-func TestChangeVotersAndTransferRejectInvalidRequests(t *testing.T) {
+func TestInvalidVoterChangesAndLeadershipTransfersAreRejected(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 8)
 	r := newEngineSim(t, 8, 3)
 	r.startAll()
-	r.commit("a")
+	r.proposeUntilCommitted("a")
 	r.awaitConvergence(time.Minute)
 	leader := r.leader()
-	follower := r.hosts[leader.cfg.Self%3]
+	follower := r.brokers[leader.cfg.Self%3]
 	_, err := follower.engine.ChangeVoters(Change{Remove: 1})
 	require.ErrorIs(t, err, ErrNotLeader)
 	require.ErrorIs(t, follower.engine.Transfer(0), ErrNotLeader)
@@ -244,17 +244,17 @@ func TestTransferMovesLeadershipWithoutElectionTimeout(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 9)
 	r := newEngineSim(t, 9, 5)
 	r.startAll()
-	r.commit("a")
+	r.proposeUntilCommitted("a")
 	r.awaitConvergence(time.Minute)
-	target := r.hosts[r.leader().cfg.Self%5]
+	target := r.brokers[r.leader().cfg.Self%5]
 	begin := r.now
 	leader := r.leader()
-	leader.do(func() { require.NoError(t, leader.engine.Transfer(target.cfg.Self)) })
+	leader.feedInputAndDrainWork(func() { require.NoError(t, leader.engine.Transfer(target.cfg.Self)) })
 	r.runUntil(time.Second, func() bool { return target.engine.Status().Leading })
 	require.Less(t, r.now-begin, 200*time.Millisecond, "the transfer must not wait for an election timeout")
-	target.do(func() { require.NoError(t, target.engine.Transfer(partition.NoBroker)) })
+	target.feedInputAndDrainWork(func() { require.NoError(t, target.engine.Transfer(partition.NoBroker)) })
 	r.runUntil(time.Second, func() bool { return !target.engine.Status().Leading && r.leader() != nil })
-	r.commit("b")
+	r.proposeUntilCommitted("b")
 	r.awaitConvergence(time.Minute)
 }
 
@@ -264,7 +264,7 @@ func TestStoragePersistsCommitOfConfChange(t *testing.T) {
 	s := newMemberStorage(t, log.NewMemFS())
 	first := newEntry(1, 1, "a")
 	change := newEntry(2, 1, "change")
-	change.Type = typeOfChange.Enum()
+	change.Type = confChangeEntryType.Enum()
 	require.NoError(t, s.save(hardState(1, 1, 0), []*pbEntry{first, change}))
 	require.NoError(t, s.save(hardState(1, 1, 1), []*pbEntry{newEntry(3, 1, "b")}))
 	require.EqualValues(t, 1, s.state.Commit)

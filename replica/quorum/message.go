@@ -16,17 +16,17 @@ import (
 const messageVersion = 1
 
 const (
-	kindHello           = 1  // bootstrap and discovery; both request and response
-	kindRaftBatch       = 2  // raft messages, in order
-	kindAck             = 3  // response to kindRaftBatch and kindSnapshotFailure; also a generic rejection
-	kindChunkRequest    = 4  // requests one chunk of a snapshot
-	kindChunkResponse   = 5  // response to kindChunkRequest
-	kindSnapshotFailure = 6  // reports that an announced snapshot could not be downloaded
-	kindFetchRequest    = 7  // requests committed entries
-	kindUpdate          = 8  // response to kindFetchRequest; also pushed to subscribers
-	kindUpdateAck       = 9  // response to a pushed kindUpdate
-	kindChangeRequest   = 10 // asks the leader to change the voters
-	kindChangeResponse  = 11 // response to kindChangeRequest
+	kindHello                 = 1  // bootstrap and discovery; both request and response
+	kindRaftBatch             = 2  // raft messages, in order
+	kindAck                   = 3  // response to kindRaftBatch and kindSnapshotFailure; also a generic rejection
+	kindSnapshotChunkRequest  = 4  // requests one chunk of a snapshot
+	kindSnapshotChunkResponse = 5  // response to kindSnapshotChunkRequest
+	kindSnapshotFailure       = 6  // reports that an announced snapshot could not be downloaded
+	kindFetchRequest          = 7  // requests committed entries
+	kindObserverUpdate        = 8  // response to kindFetchRequest; also pushed to subscribers
+	kindObserverUpdateAck     = 9  // response to a pushed kindObserverUpdate
+	kindVoterChangeRequest    = 10 // asks the leader to change the voters
+	kindVoterChangeResponse   = 11 // response to kindVoterChangeRequest
 )
 
 // These are the codes of a kindAck message.
@@ -38,15 +38,15 @@ const (
 // These limits apply to messages from peers. A raft message holds either one entry or at most
 // maxRaftMessageBytes of entries, plus framing.
 const (
-	maxRaftMessageBytes    = 1 << 20
-	maxBatchMessages       = 256
-	maxEncodedMessageBytes = 4*maxRaftMessageBytes + MaxEntryBytes
-	maxUpdateEntries       = 1 << 16
+	maxRaftMessageBytes      = 1 << 20
+	maxBatchMessages         = 256
+	maxEncodedMessageBytes   = 4*maxRaftMessageBytes + MaxEntryBytes
+	maxObserverUpdateEntries = 1 << 16
 
-	// chunkSize limits a snapshot chunk, and the entries of an update unless a single entry is
+	// maxChunkBytes limits a snapshot chunk, and the entries of an update unless a single entry is
 	// larger. It is small enough for a slow link to deliver before the next poll or the call
 	// timeout.
-	chunkSize = 256 << 10
+	maxChunkBytes = 256 << 10
 )
 
 // errMalformed is returned for a message that cannot be decoded.
@@ -55,8 +55,8 @@ var errMalformed = errors.New("malformed message of the quorum")
 // errNewerVersion is returned for a message from a newer release.
 var errNewerVersion = errors.New("quorum message of a newer release")
 
-// A hello describes its sender during bootstrap. It serves as both request and response.
-type hello struct {
+// A helloMessage describes its sender during bootstrap. It serves as both request and response.
+type helloMessage struct {
 	ID             partition.BrokerID
 	Directory      partition.UUID
 	Voters         []partition.BrokerID // the sender's configured voters, ascending
@@ -66,16 +66,16 @@ type hello struct {
 // A raftBatch carries raft messages from one member to another.
 type raftBatch struct {
 	cluster  partition.UUID
-	to       uint64
+	toRaftID uint64
 	from     Member
 	messages []*pb.Message
 
-	fingerprints []fingerprint // optional wire field 1
+	fingerprints []logFingerprint // optional wire field 1
 }
 
 const (
-	fieldFingerprints = 1
-	maxRanges         = 32 // per fingerprint
+	logFingerprintsFieldTag         = 1
+	maxRangeChecksumsPerFingerprint = 32 // per fingerprint
 )
 
 func newEnvelope(kind uint8) *wire.Writer {
@@ -95,13 +95,13 @@ func parseEnvelope(msg []byte) (kind uint8, body []byte, err error) {
 	return msg[1], msg[2:], nil
 }
 
-// encodeFixed encodes a message whose fields all have a fixed size.
-func encodeFixed(kind uint8, m any) []byte {
+// encodeFixedSizeMessage encodes a message whose fields all have a fixed size.
+func encodeFixedSizeMessage(kind uint8, m any) []byte {
 	b, _ := binary.Append([]byte{messageVersion, kind}, binary.BigEndian, m)
 	return b
 }
 
-func decodeFixed[T any](body []byte) (m T, err error) {
+func decodeFixedSizeMessage[T any](body []byte) (m T, err error) {
 	n, err := binary.Decode(body, binary.BigEndian, &m)
 	if err == nil {
 		err = wire.NewReader(body[n:]).Rest(nil)
@@ -112,7 +112,7 @@ func decodeFixed[T any](body []byte) (m T, err error) {
 	return m, nil
 }
 
-func encodeHello(h hello) []byte {
+func encodeHello(h helloMessage) []byte {
 	w := newEnvelope(kindHello)
 	w.Int32(int32(h.ID))
 	w.ID(h.Directory)
@@ -125,31 +125,31 @@ func encodeHello(h hello) []byte {
 	return w.Bytes()
 }
 
-func decodeHello(body []byte) (hello, error) {
+func decodeHello(body []byte) (helloMessage, error) {
 	r := wire.NewReader(body)
-	h := hello{ID: partition.BrokerID(r.Int32()), Directory: r.ID()}
+	h := helloMessage{ID: partition.BrokerID(r.Int32()), Directory: r.ID()}
 	for range r.Count(maxVoters, 4) {
 		h.Voters = append(h.Voters, partition.BrokerID(r.Int32()))
 	}
 	h.Cluster = r.ID()
 	h.Members = decodeMembers(r)
 	if err := r.Rest(nil); err != nil {
-		return hello{}, malformedError(err)
+		return helloMessage{}, malformedError(err)
 	}
 	if h.ID < 1 || h.Directory == (partition.UUID{}) {
-		return hello{}, fmt.Errorf("%w: hello of nobody", errMalformed)
+		return helloMessage{}, fmt.Errorf("%w: hello of nobody", errMalformed)
 	}
 	if h.Cluster == (partition.UUID{}) && len(h.Members) == 0 {
 		return h, nil
 	}
 	if err := h.initialCluster.validate(); err != nil {
-		return hello{}, malformedError(err)
+		return helloMessage{}, malformedError(err)
 	}
 	return h, nil
 }
 
 // encodeRaftBatch encodes a batch of individually marshaled raft messages.
-func encodeRaftBatch(cluster partition.UUID, to uint64, from Member, messages [][]byte, fingerprints ...fingerprint) []byte {
+func encodeRaftBatch(cluster partition.UUID, to uint64, from Member, messages [][]byte, fingerprints ...logFingerprint) []byte {
 	size := 128
 	for _, m := range messages {
 		size += len(m) + 10
@@ -165,31 +165,31 @@ func encodeRaftBatch(cluster partition.UUID, to uint64, from Member, messages []
 		w.Blob(m)
 	}
 	if len(fingerprints) > 0 {
-		w.Field(fieldFingerprints, func(w *wire.Writer) { encodeFingerprints(w, fingerprints) })
+		w.Field(logFingerprintsFieldTag, func(w *wire.Writer) { encodeLogFingerprints(w, fingerprints) })
 	}
 	return w.Bytes()
 }
 
-func encodeFingerprints(w *wire.Writer, fingerprints []fingerprint) {
+func encodeLogFingerprints(w *wire.Writer, fingerprints []logFingerprint) {
 	w.Count(len(fingerprints))
 	for _, f := range fingerprints {
 		w.Int64(int64(f.index))
 		w.Int64(int64(f.term))
 		w.Bool(f.committed)
-		w.Count(len(f.ranges))
-		for _, r := range f.ranges {
-			w.Int64(int64(r.n))
-			w.Int64(int64(r.sum))
+		w.Count(len(f.rangeChecksums))
+		for _, r := range f.rangeChecksums {
+			w.Int64(int64(r.entryCount))
+			w.Int64(int64(r.checksum))
 		}
 	}
 }
 
-func decodeFingerprints(r *wire.Reader) []fingerprint {
-	var fingerprints []fingerprint
+func decodeLogFingerprints(r *wire.Reader) []logFingerprint {
+	var fingerprints []logFingerprint
 	for range r.Count(maxBatchMessages, 8+8+1+1) {
-		f := fingerprint{entryID: entryID{uint64(r.Int64()), uint64(r.Int64())}, committed: r.Bool()}
-		for range r.Count(maxRanges, 8+8) {
-			f.ranges = append(f.ranges, rangeSum{uint64(r.Int64()), uint64(r.Int64())})
+		f := logFingerprint{entryID: entryID{uint64(r.Int64()), uint64(r.Int64())}, committed: r.Bool()}
+		for range r.Count(maxRangeChecksumsPerFingerprint, 8+8) {
+			f.rangeChecksums = append(f.rangeChecksums, rangeChecksum{uint64(r.Int64()), uint64(r.Int64())})
 		}
 		fingerprints = append(fingerprints, f)
 	}
@@ -198,20 +198,20 @@ func decodeFingerprints(r *wire.Reader) []fingerprint {
 
 func decodeRaftBatch(body []byte) (raftBatch, error) {
 	r := wire.NewReader(body)
-	batch := raftBatch{cluster: r.ID(), to: uint64(r.Int64()), from: decodeMember(r)}
+	batch := raftBatch{cluster: r.ID(), toRaftID: uint64(r.Int64()), from: decodeMember(r)}
 	for range r.Count(maxBatchMessages, 1) {
 		m := new(pb.Message)
 		if err := proto.Unmarshal(r.Blob(maxEncodedMessageBytes), m); err != nil {
 			return raftBatch{}, malformedError(err)
 		}
-		if !isValidPeerMessage(m) || m.GetTo() != batch.to {
+		if !isValidPeerMessage(m) || m.GetTo() != batch.toRaftID {
 			return raftBatch{}, fmt.Errorf("%w: raft message of type %s", errMalformed, m.GetType())
 		}
 		batch.messages = append(batch.messages, m)
 	}
 	err := r.Rest(func(field int, content *wire.Reader) {
-		if field == fieldFingerprints {
-			batch.fingerprints = decodeFingerprints(content)
+		if field == logFingerprintsFieldTag {
+			batch.fingerprints = decodeLogFingerprints(content)
 		}
 	})
 	if err != nil {
@@ -251,8 +251,8 @@ func isValidPeerMessage(m *pb.Message) bool {
 
 func encodeAck(code uint8) []byte { return []byte{messageVersion, kindAck, code} }
 
-// isAccepted reports whether response is an ack with the code ackAccepted.
-func isAccepted(response []byte) bool {
+// isAcceptedAck reports whether response is an ack with the code ackAccepted.
+func isAcceptedAck(response []byte) bool {
 	kind, body, err := parseEnvelope(response)
 	return err == nil && kind == kindAck && len(body) > 0 && body[0] == ackAccepted
 }
@@ -283,7 +283,7 @@ func decodeResponse[T any](kind uint8, response []byte, err error, decode func([
 }
 
 // decodeHelloResponse decodes the result of a call as a hello, and reports whether it is one.
-func decodeHelloResponse(response []byte, err error) (hello, bool) {
+func decodeHelloResponse(response []byte, err error) (helloMessage, bool) {
 	h, err := decodeResponse(kindHello, response, err, decodeHello)
 	return h, err == nil
 }

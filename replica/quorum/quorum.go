@@ -157,32 +157,32 @@ type Quorum struct {
 	cfg        Config
 	peers      Peers
 	selfRaftID uint64
-	runner     *runner // state of the Run goroutine
+	runner     *engineRunner // state of the Run goroutine
 
-	inbox       chan raftBatch
-	proposals   chan request            // entry proposals, which Run batches into one sync
-	requests    chan request            // all other requests
-	deadBrokers chan partition.BrokerID // brokers reported to Gone; capacity 1
-	stopped     chan struct{}           // closed when Run stops accepting requests
-	markStopped func()                  // closes the stopped channel; idempotent
+	incomingRaftBatches chan raftBatch
+	proposals           chan engineRequest      // entry proposals, which Run batches into one sync
+	requests            chan engineRequest      // all other requests
+	deadBrokers         chan partition.BrokerID // brokers reported to Gone; capacity 1
+	stopped             chan struct{}           // closed when Run stops accepting requests
+	markStopped         func()                  // closes the stopped channel; idempotent
 
 	started atomic.Bool
 
-	mu            sync.Mutex // guards the fields below; never held across I/O
-	status        Status
-	statusChanged chan struct{}
-	syncing       bool // a disk sync is in progress
+	mu                 sync.Mutex // guards the fields below; never held across I/O
+	status             Status
+	statusChanged      chan struct{}
+	diskSyncInProgress bool // a disk sync is in progress
 }
 
-// A request is an engine operation that Run performs for a waiting caller.
-type request struct {
+// An engineRequest is an engine operation that Run performs for a waiting caller.
+type engineRequest struct {
 	start func(*Engine) (Token, error) // returns token 0 if the operation is already complete
-	done  chan requestResult           // has capacity 1, so Run never blocks on it
+	done  chan engineRequestResult     // has capacity 1, so Run never blocks on it
 }
 
-// A requestResult is the result of a request. If the request appended an entry, index is the index
-// of that entry.
-type requestResult struct {
+// An engineRequestResult is the result of a request. If the request appended an entry, index is the
+// index of that entry.
+type engineRequestResult struct {
 	index log.Offset
 	err   error
 }
@@ -196,18 +196,18 @@ func Open(cfg Config, peers Peers, applier Applier) (*Quorum, error) {
 	cfg = cfg.withDefaults()
 	stopped := make(chan struct{})
 	q := &Quorum{
-		peers:         peers,
-		inbox:         make(chan raftBatch, 64), // buffered, so that peers rarely wait for a local sync
-		proposals:     make(chan request),
-		requests:      make(chan request),
-		deadBrokers:   make(chan partition.BrokerID, 1),
-		stopped:       stopped,
-		markStopped:   sync.OnceFunc(func() { close(stopped) }),
-		statusChanged: make(chan struct{}),
+		peers:               peers,
+		incomingRaftBatches: make(chan raftBatch, 64), // buffered, so that peers rarely wait for a local sync
+		proposals:           make(chan engineRequest),
+		requests:            make(chan engineRequest),
+		deadBrokers:         make(chan partition.BrokerID, 1),
+		stopped:             stopped,
+		markStopped:         sync.OnceFunc(func() { close(stopped) }),
+		statusChanged:       make(chan struct{}),
 	}
-	r := &runner{Applier: applier, q: q, syncWatchdog: time.AfterFunc(time.Hour, q.onSyncHung)}
+	r := &engineRunner{Applier: applier, quorum: q, syncWatchdog: time.AfterFunc(time.Hour, q.onSyncHung)}
 	r.syncWatchdog.Stop()
-	cfg.FS = &watchedFS{cfg.FS, r.watchSync}
+	cfg.FS = &syncWatchdogFS{cfg.FS, r.syncWithWatchdog}
 	engine, err := OpenEngine(cfg, r)
 	if err != nil {
 		return nil, err
@@ -287,8 +287,8 @@ func (q *Quorum) Propose(ctx context.Context, term log.Epoch, data []byte) (log.
 
 // runRequest has the Run goroutine call start, and waits for the result. It returns the same errors
 // as Propose.
-func (q *Quorum) runRequest(ctx context.Context, queue chan<- request, start func(*Engine) (Token, error)) (log.Offset, error) {
-	r := request{start, make(chan requestResult, 1)}
+func (q *Quorum) runRequest(ctx context.Context, queue chan<- engineRequest, start func(*Engine) (Token, error)) (log.Offset, error) {
+	r := engineRequest{start, make(chan engineRequestResult, 1)}
 	select {
 	case queue <- r:
 	case <-q.stopped:
@@ -324,11 +324,11 @@ func (q *Quorum) Handle(ctx context.Context, msg []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if s := q.Status(); s.Cluster == batch.cluster && s.hasCluster() && batch.to == q.selfRaftID {
+		if s := q.Status(); s.Cluster == batch.cluster && s.hasCluster() && batch.toRaftID == q.selfRaftID {
 			return q.enqueueRaftBatch(ctx, batch)
 		}
-	case kindChangeRequest:
-		return q.handleChangeRequest(ctx, body)
+	case kindVoterChangeRequest:
+		return q.handleVoterChangeRequest(ctx, body)
 	}
 	var response []byte // the engine syncs any state that the response reports
 	_, err = q.runRequest(ctx, q.requests, func(e *Engine) (Token, error) {
@@ -350,7 +350,7 @@ func (q *Quorum) enqueueRaftBatch(ctx context.Context, batch raftBatch) ([]byte,
 	default:
 	}
 	select {
-	case q.inbox <- batch:
+	case q.incomingRaftBatches <- batch:
 		return encodeAck(ackAccepted), nil
 	case <-q.stopped:
 		return nil, ErrClosed

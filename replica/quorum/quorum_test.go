@@ -21,7 +21,7 @@ func TestSoleVoterLeadsImmediatelyAndRecoversEntries(t *testing.T) {
 		begin := time.Now()
 		m.start(1)
 		synctest.Wait()
-		s := m.nodes[1].q.Status()
+		s := m.nodes[1].quorum.Status()
 		require.True(t, s.Leading)
 		require.Equal(t, Leader, s.Role)
 		require.Equal(t, partition.BrokerID(1), s.Leader)
@@ -29,13 +29,13 @@ func TestSoleVoterLeadsImmediatelyAndRecoversEntries(t *testing.T) {
 		require.Equal(t, begin, time.Now())
 		require.Equal(t, log.Offset(2), m.propose(1, "a"))
 		require.Equal(t, log.Offset(3), m.propose(1, "b"))
-		require.Equal(t, log.Offset(3), m.nodes[1].q.Status().Applied)
+		require.Equal(t, log.Offset(3), m.nodes[1].quorum.Status().Applied)
 		m.stopAll(1)
-		require.False(t, m.nodes[1].q.Status().Leading)
+		require.False(t, m.nodes[1].quorum.Status().Leading)
 
 		m.start(1)
 		synctest.Wait()
-		again := m.nodes[1].q.Status()
+		again := m.nodes[1].quorum.Status()
 		require.True(t, again.Leading)
 		require.Equal(t, s.Cluster, again.Cluster)
 		require.Equal(t, s.Term+1, again.Term)
@@ -54,17 +54,17 @@ func TestClusterFormsAsSoonAsLastVoterStarts(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				m.start(order[1])
 				time.Sleep(7 * time.Second)
-				require.Equal(t, Forming, m.nodes[order[0]].q.Status().Role)
-				require.Contains(t, m.nodes[order[0]].q.Status().Problem, fmt.Sprintf("voter %d", order[2]))
+				require.Equal(t, Forming, m.nodes[order[0]].quorum.Status().Role)
+				require.Contains(t, m.nodes[order[0]].quorum.Status().Problem, fmt.Sprintf("voter %d", order[2]))
 				begin := time.Now()
 				m.start(order[2])
 				synctest.Wait()
-				require.True(t, m.nodes[1].q.Status().Leading, "%+v", m.nodes[1].q.Status())
+				require.True(t, m.nodes[1].quorum.Status().Leading, "%+v", m.nodes[1].quorum.Status())
 				require.Less(t, time.Since(begin), 5*time.Millisecond)
 				m.propose(1, "a")
 				for id := partition.BrokerID(1); id <= 3; id++ {
 					require.Equal(t, []string{"a"}, m.awaitEntries(id, 1))
-					require.Equal(t, partition.BrokerID(1), m.nodes[id].q.Status().Leader)
+					require.Equal(t, partition.BrokerID(1), m.nodes[id].quorum.Status().Leader)
 				}
 				m.stopAll(1, 2, 3)
 			})
@@ -78,21 +78,21 @@ func TestQuorumElectsNewLeaderAfterLeaderStops(t *testing.T) {
 		m.start(1, 2, 3)
 		require.Equal(t, partition.BrokerID(1), m.awaitLeader(1, 2, 3))
 		m.propose(1, "a")
-		_, changed := m.nodes[2].q.Watch()
+		_, changed := m.nodes[2].quorum.Watch()
 		m.stopAll(1)
 		<-changed
 		next := m.awaitLeader(2, 3)
 		m.propose(next, "b")
 		m.start(1)
 		require.Equal(t, []string{"a", "b"}, m.awaitEntries(1, 2))
-		require.Equal(t, next, m.nodes[1].q.Status().Leader)
-		_, err := m.nodes[1].q.Propose(t.Context(), log.NoEpoch, []byte("c"))
+		require.Equal(t, next, m.nodes[1].quorum.Status().Leader)
+		_, err := m.nodes[1].quorum.Propose(t.Context(), log.NoEpoch, []byte("c"))
 		require.ErrorIs(t, err, ErrNotLeader)
 		m.stopAll(1, 2, 3)
 	})
 }
 
-func TestGoneTriggersElectionBeforeTimeout(t *testing.T) {
+func TestReportOfDeadLeaderTriggersElectionBeforeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
@@ -104,22 +104,22 @@ func TestGoneTriggersElectionBeforeTimeout(t *testing.T) {
 			for id := partition.BrokerID(1); id <= 3; id++ {
 				if id != dead {
 					alive = append(alive, id)
-					m.nodes[id].q.Gone(dead)
+					m.nodes[id].quorum.Gone(dead)
 				}
 			}
 			begin := time.Now()
 			next := m.awaitLeader(alive...)
 			require.Less(t, time.Since(begin), 100*time.Millisecond)
 			m.propose(next, fmt.Sprint(round))
-			m.nodes[next].q.Gone(dead) // a late report, followed by a false one
-			m.nodes[alive[0]].q.Gone(alive[0])
+			m.nodes[next].quorum.Gone(dead) // a late report, followed by a false one
+			m.nodes[alive[0]].quorum.Gone(alive[0])
 			m.start(dead)
 			m.awaitEntries(dead, round+2)
 		}
 		// A follower that gets a false report about a live leader wins no votes, and follows it
 		// again.
 		leader := m.awaitLeader(1, 2, 3)
-		m.nodes[leader%3+1].q.Gone(leader)
+		m.nodes[leader%3+1].quorum.Gone(leader)
 		time.Sleep(3 * time.Second)
 		require.Equal(t, leader, m.awaitLeader(1, 2, 3))
 		m.propose(leader, "end")
@@ -129,7 +129,7 @@ func TestGoneTriggersElectionBeforeTimeout(t *testing.T) {
 
 // A leader dies just as its last messages arrive. A voter that is notified of the death before it
 // has processed those messages must not treat them as proof that the leader is alive.
-func TestGoneIsNotUndoneByDeadLeadersLastMessages(t *testing.T) {
+func TestDeadLeadersLastMessagesDoNotDelayElection(t *testing.T) {
 	for range 300 { // the race occurs in about one run in 400
 		synctest.Test(t, func(t *testing.T) {
 			m := newTestCluster(t, 3)
@@ -138,8 +138,8 @@ func TestGoneIsNotUndoneByDeadLeadersLastMessages(t *testing.T) {
 			m.propose(dead, "last") // the followers receive the commit while the leader stops
 			m.stopAll(dead)
 			a, b := dead%3+1, (dead+1)%3+1
-			m.nodes[a].q.Gone(dead)
-			m.nodes[b].q.Gone(dead)
+			m.nodes[a].quorum.Gone(dead)
+			m.nodes[b].quorum.Gone(dead)
 			begin := time.Now()
 			m.awaitLeader(a, b)
 			require.Less(t, time.Since(begin), 100*time.Millisecond)
@@ -155,13 +155,13 @@ func TestQuorumRecoversAfterAllVotersRestart(t *testing.T) {
 		for i := range 20 {
 			m.propose(m.awaitLeader(1, 2, 3), fmt.Sprint(i))
 		}
-		cluster := m.nodes[1].q.Status().Cluster
+		cluster := m.nodes[1].quorum.Status().Cluster
 		m.stopAll(1, 2, 3)
 		m.start(3, 2, 1)
 		m.propose(m.awaitLeader(1, 2, 3), "after")
 		for id := partition.BrokerID(1); id <= 3; id++ {
 			require.Len(t, m.awaitEntries(id, 21), 21)
-			require.Equal(t, cluster, m.nodes[id].q.Status().Cluster)
+			require.Equal(t, cluster, m.nodes[id].quorum.Status().Cluster)
 		}
 		m.stopAll(1, 2, 3)
 	})
@@ -176,19 +176,19 @@ func TestDeposedLeaderLearnsThatItsEntryWasDropped(t *testing.T) {
 		m.net.isolate("voter-1", true)
 		lost := make(chan error, 1)
 		go func() {
-			_, err := m.nodes[1].q.Propose(t.Context(), log.NoEpoch, []byte("lost"))
+			_, err := m.nodes[1].quorum.Propose(t.Context(), log.NoEpoch, []byte("lost"))
 			lost <- err
 		}()
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		_, err := m.nodes[1].q.Propose(ctx, log.NoEpoch, []byte("unknown"))
+		_, err := m.nodes[1].quorum.Propose(ctx, log.NoEpoch, []byte("unknown"))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 
 		next := m.awaitLeader(2, 3)
 		m.propose(next, "b")
 		time.Sleep(3 * time.Second)
-		require.False(t, m.nodes[1].q.Status().Leading, "an isolated leader steps down")
+		require.False(t, m.nodes[1].quorum.Status().Leading, "an isolated leader steps down")
 		require.Empty(t, lost, "the outcome is not known yet")
 		m.net.isolate("voter-1", false)
 		require.ErrorIs(t, <-lost, ErrDropped)
@@ -212,7 +212,7 @@ func TestProposalIsCommittedByNextLeader(t *testing.T) {
 		m.net.mu.Unlock()
 		got := make(chan error, 1)
 		go func() {
-			_, err := m.nodes[1].q.Propose(context.Background(), log.NoEpoch, []byte("a"))
+			_, err := m.nodes[1].quorum.Propose(context.Background(), log.NoEpoch, []byte("a"))
 			got <- err
 		}()
 		time.Sleep(5 * time.Millisecond)
@@ -254,7 +254,7 @@ func TestConcurrentProposalsAreAppliedAtReturnedIndexes(t *testing.T) {
 		wg.Wait()
 		for id := partition.BrokerID(1); id <= 3; id++ {
 			require.Len(t, m.awaitEntries(id, callers*each), callers*each)
-			applied := m.applied(id)
+			applied := m.appliedEntries(id)
 			for text, index := range at {
 				require.Equal(t, text, applied[index-1])
 			}
@@ -263,7 +263,7 @@ func TestConcurrentProposalsAreAppliedAtReturnedIndexes(t *testing.T) {
 	})
 }
 
-func TestWipedVoterFollowsWithoutVoting(t *testing.T) {
+func TestVoterWithWipedDiskReplicatesWithoutVoting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
@@ -273,18 +273,18 @@ func TestWipedVoterFollowsWithoutVoting(t *testing.T) {
 		m.nodes[3].fs, m.nodes[3].directory = log.NewMemFS(), partition.UUID{1: 9}
 		m.start(3)
 		time.Sleep(3 * time.Second)
-		s := m.nodes[3].q.Status()
+		s := m.nodes[3].quorum.Status()
 		require.Equal(t, Stranger, s.Role)
 		require.Contains(t, s.Problem, "formed without this directory")
-		require.Equal(t, m.nodes[1].q.Status().Cluster, s.Cluster, "the wiped voter follows the cluster")
+		require.Equal(t, m.nodes[1].quorum.Status().Cluster, s.Cluster, "the wiped voter follows the cluster")
 		require.Equal(t, []string{"a"}, m.awaitEntries(3, 1))
 		// The wiped voter's vote does not count, so no leader is elected if one more voter stops.
 		leader := m.awaitLeader(1, 2)
 		m.stopAll(leader)
 		time.Sleep(20 * time.Second)
-		require.False(t, m.nodes[3-leader].q.Status().Leading)
-		require.Equal(t, partition.NoBroker, m.nodes[3-leader].q.Status().Leader)
-		_, err := m.nodes[3].q.Propose(t.Context(), log.NoEpoch, []byte("b"))
+		require.False(t, m.nodes[3-leader].quorum.Status().Leading)
+		require.Equal(t, partition.NoBroker, m.nodes[3-leader].quorum.Status().Leader)
+		_, err := m.nodes[3].quorum.Propose(t.Context(), log.NoEpoch, []byte("b"))
 		require.ErrorIs(t, err, ErrNotLeader)
 		m.stopAll(3-leader, 3)
 	})
@@ -301,7 +301,7 @@ func TestVoterThatMissedBootstrapJoinsLater(t *testing.T) {
 		m.start(1, 2, 3)
 		m.propose(m.awaitLeader(1, 2), "a")
 		time.Sleep(10 * time.Second)
-		require.Equal(t, Forming, m.nodes[3].q.Status().Role)
+		require.Equal(t, Forming, m.nodes[3].quorum.Status().Role)
 		m.net.setDropFilter(nil)
 		begin := time.Now()
 		require.Equal(t, []string{"a"}, m.awaitEntries(3, 1))
@@ -310,7 +310,7 @@ func TestVoterThatMissedBootstrapJoinsLater(t *testing.T) {
 	})
 }
 
-func TestLeadingRequiresAppliedEntryOfCurrentTerm(t *testing.T) {
+func TestLeaderIsReadyOnlyAfterApplyingEntryOfItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.net.setDropFilter(func(_, _ string, msg []byte) bool {
@@ -320,7 +320,7 @@ func TestLeadingRequiresAppliedEntryOfCurrentTerm(t *testing.T) {
 		})
 		m.start(1, 2, 3)
 		synctest.Wait()
-		s, changed := m.nodes[1].q.Watch()
+		s, changed := m.nodes[1].quorum.Watch()
 		require.Equal(t, Leader, s.Role)
 		require.Equal(t, partition.BrokerID(1), s.Leader)
 		require.False(t, s.Leading, "the leader's first entry is not committed yet")
@@ -339,18 +339,18 @@ func TestMismatchedVoterListsPreventBootstrap(t *testing.T) {
 		m.start(3)
 		time.Sleep(5 * time.Second)
 		for id := partition.BrokerID(1); id <= 3; id++ {
-			require.Zero(t, m.nodes[id].q.Status().Cluster, "voter %d", id)
+			require.Zero(t, m.nodes[id].quorum.Status().Cluster, "voter %d", id)
 		}
-		require.Equal(t, "voter 3 is configured with other voters", m.nodes[1].q.Status().Problem)
+		require.Equal(t, "voter 3 is configured with other voters", m.nodes[1].quorum.Status().Problem)
 		m.stopAll(1, 2, 3)
 	})
 }
 
-func TestProposeRejectsEmptyOversizedAndLateEntries(t *testing.T) {
+func TestProposeFailsForEmptyOrOversizedEntryAndAfterShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 1)
 		m.start(1)
-		q := m.nodes[1].q
+		q := m.nodes[1].quorum
 		_, err := q.Propose(t.Context(), log.NoEpoch, nil)
 		require.ErrorIs(t, err, ErrEmpty)
 		_, err = q.Propose(t.Context(), log.NoEpoch, make([]byte, MaxEntryBytes+1))
@@ -372,7 +372,7 @@ func TestOpenReportsAllConfigErrors(t *testing.T) {
 	}
 }
 
-func TestCloseWithoutRun(t *testing.T) {
+func TestQuorumCanBeClosedBeforeItRuns(t *testing.T) {
 	q, err := Open(Config{Self: 1, Directory: partition.UUID{1}, Dir: "d"}, nil, applyFunc(func(log.Offset, []byte) {}))
 	require.NoError(t, err)
 	require.NoError(t, q.Close())

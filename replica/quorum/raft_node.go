@@ -37,8 +37,8 @@ func (e *Engine) startRaft() {
 			StepDownOnRemoval:         true,
 			Logger:                    newRaftLogger(e.cfg.Logger),
 		})
-		if !e.fail(err) {
-			e.node = node
+		if !e.recordFatalError(err) {
+			e.raftNode = node
 		}
 	})
 }
@@ -52,21 +52,21 @@ func (e *Engine) callRaft(do func(*raft.RawNode)) bool {
 		switch {
 		case r == nil:
 		case e.storage.err != nil:
-			e.fail(e.storage.err)
+			e.recordFatalError(e.storage.err)
 		default:
 			e.cfg.Logger.Error("quorum invariant broken", "broker", e.cfg.Self, "error", r, "stack", string(debug.Stack()))
-			e.fail(fmt.Errorf("the quorum's voter stopped itself: %v", r))
+			e.recordFatalError(fmt.Errorf("the quorum's voter stopped itself: %v", r))
 		}
 	}()
-	do(e.node)
+	do(e.raftNode)
 	return e.err == nil
 }
 
 // submitProposal calls propose and tracks p, provided that this voter is the leader in wantTerm.
 // NoEpoch matches any term. The errors are those of [Quorum.Propose].
 func (e *Engine) submitProposal(p proposal, wantTerm log.Epoch, propose func(*raft.RawNode) error) error {
-	if e.stall != nil {
-		return fmt.Errorf("%w: %w", ErrBusy, e.stall.cause)
+	if e.stalledWrite != nil {
+		return fmt.Errorf("%w: %w", ErrBusy, e.stalledWrite.cause)
 	}
 	err := ErrNotLeader
 	alive := e.callRaft(func(n *raft.RawNode) {
@@ -83,7 +83,7 @@ func (e *Engine) submitProposal(p proposal, wantTerm log.Epoch, propose func(*ra
 		return &outcomeUnknownError{e.err}
 	}
 	if err == nil {
-		e.unindexedProposals = append(e.unindexedProposals, p)
+		e.proposalsAwaitingIndex = append(e.proposalsAwaitingIndex, p)
 	}
 	return err
 }

@@ -20,10 +20,10 @@ import (
 // acknowledged entry is present.
 type faultSim struct {
 	*engineSim
-	leaders         map[log.Epoch]partition.BrokerID
-	history         map[log.Offset]string // the entry applied at each index, by any broker
-	acknowledged    map[string]log.Offset
-	lastDirectoryID byte
+	leaderByTerm        map[log.Epoch]partition.BrokerID
+	appliedDataByIndex  map[log.Offset]string // the entry applied at each index, by any broker
+	acknowledgedEntries map[string]log.Offset
+	lastDirectoryID     byte
 }
 
 func TestEnginesStayConsistentUnderRandomFaults(t *testing.T) {
@@ -40,10 +40,10 @@ func TestEnginesStayConsistentUnderRandomFaults(t *testing.T) {
 func runRandomFaults(t *testing.T, seed uint64) (trace uint64) {
 	cryptotest.SetGlobalRandom(t, seed)
 	r := &faultSim{
-		engineSim: newEngineSim(t, seed, 3), leaders: make(map[log.Epoch]partition.BrokerID),
-		history: make(map[log.Offset]string), acknowledged: make(map[string]log.Offset), lastDirectoryID: 100,
+		engineSim: newEngineSim(t, seed, 3), leaderByTerm: make(map[log.Epoch]partition.BrokerID),
+		appliedDataByIndex: make(map[log.Offset]string), acknowledgedEntries: make(map[string]log.Offset), lastDirectoryID: 100,
 	}
-	r.delayWorkOneIn = int(seed % 4)
+	r.delayWorkAfterOneInputIn = int(seed % 4)
 	r.addObserver(3)
 	r.addObserver(3)
 	r.setSnapshotLimits(int64(200+r.rng.IntN(2000)), r.rng.IntN(20)+1)
@@ -52,107 +52,107 @@ func runRandomFaults(t *testing.T, seed uint64) (trace uint64) {
 	r.awaitLeader(time.Minute)
 	for n := range 60 {
 		if r.rng.IntN(4) > 0 {
-			r.dropOneIn = 5 + r.rng.IntN(20)
+			r.dropOneMessageIn = 5 + r.rng.IntN(20)
 		} else {
-			r.dropOneIn = 0
+			r.dropOneMessageIn = 0
 		}
 		r.injectRandomFault()
 		for i := range r.rng.IntN(6) {
-			r.advance(time.Duration(r.rng.IntN(300)) * time.Millisecond)
+			r.advanceTime(time.Duration(r.rng.IntN(300)) * time.Millisecond)
 			if l := r.leader(); l != nil {
 				text := fmt.Sprint("entry ", n, ".", i)
 				h := l
-				l.do(func() {
+				l.feedInputAndDrainWork(func() {
 					if token, err := h.engine.Propose(log.NoEpoch, []byte(text)); err == nil {
-						h.pendingData[token] = text
+						h.pendingProposalData[token] = text
 					}
 				})
 			}
 		}
 	}
-	r.heal()
+	r.clearFaultsAndAwaitConvergence()
 	last := r.awaitConvergence(time.Minute)
-	for text, index := range r.acknowledged {
+	for text, index := range r.acknowledgedEntries {
 		require.Equal(t, text, last[index-1], "acknowledged at index %d", index)
 	}
-	require.Greater(t, len(r.acknowledged), 30)
-	require.Equal(t, r.history[log.Offset(len(last))], last[len(last)-1])
-	return r.trace
+	require.Greater(t, len(r.acknowledgedEntries), 30)
+	require.Equal(t, r.appliedDataByIndex[log.Offset(len(last))], last[len(last)-1])
+	return r.traceHash
 }
 
 // checkInvariants runs after every event.
 func (r *faultSim) checkInvariants() {
-	for _, h := range r.hosts {
+	for _, h := range r.brokers {
 		if h.engine == nil {
 			continue
 		}
 		s := h.engine.Status()
 		if s.Role == Leader {
-			was, ok := r.leaders[s.Term]
+			was, ok := r.leaderByTerm[s.Term]
 			require.True(r.t, !ok || was == s.Self, "%d and %d lead term %d", was, s.Self, s.Term)
-			r.leaders[s.Term] = s.Self
+			r.leaderByTerm[s.Term] = s.Self
 		}
-		for ; h.checkedEntries < len(h.applied); h.checkedEntries++ {
-			index, text := log.Offset(h.checkedEntries+1), h.applied[h.checkedEntries]
-			was, ok := r.history[index]
+		for ; h.verifiedEntryCount < len(h.appliedEntries); h.verifiedEntryCount++ {
+			index, text := log.Offset(h.verifiedEntryCount+1), h.appliedEntries[h.verifiedEntryCount]
+			was, ok := r.appliedDataByIndex[index]
 			require.True(r.t, !ok || was == text, "broker %d applied %q at %d, but another applied %q", s.Self, text, index, was)
-			r.history[index] = text
+			r.appliedDataByIndex[index] = text
 		}
-		for token, text := range h.pendingData {
-			err, decided := h.results[token]
+		for token, text := range h.pendingProposalData {
+			err, decided := h.requestResults[token]
 			if decided && err == nil {
-				r.acknowledged[text] = h.resultIndexes[token]
+				r.acknowledgedEntries[text] = h.resultIndexes[token]
 			}
 			if decided {
-				delete(h.pendingData, token)
+				delete(h.pendingProposalData, token)
 			}
 		}
 	}
 }
 
-// heal ends message loss and partitions, restarts stopped brokers, and waits until all brokers have
-// converged.
-func (r *faultSim) heal() {
-	r.dropOneIn = 0
-	clear(r.isolated)
-	for _, h := range r.hosts {
+// clearFaultsAndAwaitConvergence ends message loss and partitions, restarts stopped brokers, and
+// waits until all brokers have converged.
+func (r *faultSim) clearFaultsAndAwaitConvergence() {
+	r.dropOneMessageIn = 0
+	clear(r.isolatedBrokers)
+	for _, h := range r.brokers {
 		if h.engine == nil {
 			h.start()
 		}
 	}
-	r.commit("calm")
+	r.proposeUntilCommitted("calm")
 	r.awaitConvergence(2 * time.Minute)
 }
 
 func (r *faultSim) injectRandomFault() {
-	h := r.hosts[r.rng.IntN(len(r.hosts))]
+	h := r.brokers[r.rng.IntN(len(r.brokers))]
 	switch r.rng.IntN(10) {
 	case 0, 1:
 		if r.rng.IntN(3) == 0 {
 			require.NoError(r.t, h.engine.Close())
 		}
 		h.crashWithTornWrites(r.rng.IntN(2) == 0)
-		r.advance(time.Duration(r.rng.IntN(4000)) * time.Millisecond)
+		r.advanceTime(time.Duration(r.rng.IntN(4000)) * time.Millisecond)
 		h.start()
 	case 2:
-		r.isolated[h.cfg.Self] = true
-		r.advance(time.Duration(r.rng.IntN(5000)) * time.Millisecond)
-		delete(r.isolated, h.cfg.Self)
+		r.isolatedBrokers[h.cfg.Self] = true
+		r.advanceTime(time.Duration(r.rng.IntN(5000)) * time.Millisecond)
+		delete(r.isolatedBrokers, h.cfg.Self)
 	case 3: // all brokers lose power at once
-		for _, h := range r.hosts {
+		for _, h := range r.brokers {
 			h.crashWithTornWrites(true)
 		}
 		r.startAll()
 	case 4:
 		if l := r.leader(); l != nil {
-			l.do(func() { _ = l.engine.Transfer(partition.NoBroker) })
+			l.feedInputAndDrainWork(func() { _ = l.engine.Transfer(partition.NoBroker) })
 		}
 	case 5:
 		r.loseDisk(h)
 	case 6, 7:
-		r.toggleVoter(h)
+		r.addOrRemoveVoter(h)
 	case 8:
-		r.rollBack(h)
+		r.rollBackQuorumDirectory(h)
 	case 9:
 		for _, name := range []string{"*.snap.tmp", "*.snap.new.tmp"} {
 			r.schedule(time.Duration(r.rng.IntN(8000))*time.Millisecond, failWritesWithENOSPC(h.disk, name))
@@ -162,7 +162,7 @@ func (r *faultSim) injectRandomFault() {
 
 // crashWithTornWrites is like crash, but a random part of the unsynced data survives a power
 // failure.
-func (h *simHost) crashWithTornWrites(powerLoss bool) {
+func (h *simBroker) crashWithTornWrites(powerLoss bool) {
 	h.engine = nil
 	h.disk.Fail(errDisk)
 	if powerLoss {
@@ -173,8 +173,8 @@ func (h *simHost) crashWithTornWrites(powerLoss bool) {
 
 // loseDisk replaces a broker's disk with an empty one. If the broker was a voter, it is added again
 // before the next fault.
-func (r *faultSim) loseDisk(h *simHost) {
-	r.heal()
+func (r *faultSim) loseDisk(h *simBroker) {
+	r.clearFaultsAndAwaitConvergence()
 	voters := r.awaitLeader(time.Minute).engine.membership.voters
 	wasVoter := memberIndex(voters, h.member()) >= 0
 	if wasVoter && len(voters) < 3 {
@@ -184,21 +184,21 @@ func (r *faultSim) loseDisk(h *simHost) {
 	r.restartWithNewDisk(h, wasVoter)
 }
 
-func (r *faultSim) restartWithNewDisk(h *simHost, wasVoter bool) {
+func (r *faultSim) restartWithNewDisk(h *simBroker, wasVoter bool) {
 	r.lastDirectoryID++
 	h.disk = logtest.NewDisk(log.NewMemFS())
 	h.cfg.FS, h.cfg.Directory = h.disk, testDirectoryID(r.lastDirectoryID)
 	h.start()
-	r.heal()
+	r.clearFaultsAndAwaitConvergence()
 	if wasVoter {
 		r.changeVotersAndWait(Change{Add: h.member()})
 	}
 }
 
-// rollBack deletes a broker's quorum directory, or replaces it with a copy from an earlier
-// incarnation. The broker must refuse to start if its hard state or log has changed since.
-func (r *faultSim) rollBack(h *simHost) {
-	r.heal()
+// rollBackQuorumDirectory deletes a broker's quorum directory, or replaces it with a copy from an
+// earlier incarnation. The broker must refuse to start if its hard state or log has changed since.
+func (r *faultSim) rollBackQuorumDirectory(h *simBroker) {
+	r.clearFaultsAndAwaitConvergence()
 	voters := r.awaitLeader(time.Minute).engine.membership.voters
 	wasVoter := memberIndex(voters, h.member()) >= 0
 	if wasVoter && len(voters) < 3 {
@@ -209,7 +209,7 @@ func (r *faultSim) rollBack(h *simHost) {
 	require.NoError(r.t, err)
 	h.start()
 	if r.rng.IntN(3) > 0 {
-		r.advance(time.Duration(r.rng.IntN(2000)) * time.Millisecond)
+		r.advanceTime(time.Duration(r.rng.IntN(2000)) * time.Millisecond)
 	}
 	h.crashWithTornWrites(false)
 	before := h.describeDurableState()
@@ -231,7 +231,7 @@ func (r *faultSim) rollBack(h *simHost) {
 
 // describeDurableState returns the term, vote and last entry of a stopped broker, or "" if it is
 // not a member.
-func (h *simHost) describeDurableState() string {
+func (h *simBroker) describeDurableState() string {
 	engine, err := OpenEngine(h.cfg, h)
 	require.NoError(h.sim.t, err)
 	defer engine.Close()
@@ -244,10 +244,10 @@ func (h *simHost) describeDurableState() string {
 	return fmt.Sprintf("term %d, vote %d, entry %d of term %d", s.state.Term, s.state.Vote, s.lastIndex(), term)
 }
 
-// toggleVoter adds the broker if it is not a voter. Otherwise it removes the broker, provided that
-// two voters remain.
-func (r *faultSim) toggleVoter(h *simHost) {
-	r.heal()
+// addOrRemoveVoter adds the broker if it is not a voter. Otherwise it removes the broker, provided
+// that two voters remain.
+func (r *faultSim) addOrRemoveVoter(h *simBroker) {
+	r.clearFaultsAndAwaitConvergence()
 	l := r.awaitLeader(time.Minute)
 	if memberIndex(l.engine.membership.voters, h.member()) < 0 {
 		r.changeVotersAndWait(Change{Add: h.member()})
@@ -262,18 +262,18 @@ func (r *faultSim) changeVotersAndWait(c Change) {
 	r.runUntil(time.Minute, func() bool { l := r.leader(); return l != nil && !l.engine.confChangePending })
 	l := r.leader()
 	var token Token
-	l.do(func() {
+	l.feedInputAndDrainWork(func() {
 		var err error
 		token, err = l.engine.ChangeVoters(c)
 		require.NoError(r.t, err, "%+v %+v", c, l.engine.Status())
 	})
-	r.runUntil(time.Minute, func() bool { _, ok := l.results[token]; return ok })
+	r.runUntil(time.Minute, func() bool { _, ok := l.requestResults[token]; return ok })
 	r.runUntil(2*time.Minute, func() bool {
 		l := r.leader()
 		if l == nil || len(l.engine.membership.learners) > 0 {
 			return false
 		}
-		_, twice := l.engine.membership.supersededVoter()
+		_, twice := l.engine.membership.findReplacedVoter()
 		return !twice
 	})
 }

@@ -24,7 +24,7 @@ func (e *Engine) ReadBarrier() (Token, error) {
 	if e.err != nil {
 		return 0, ErrClosed
 	}
-	if e.node == nil || !e.status.Leading {
+	if e.raftNode == nil || !e.status.Leading {
 		return 0, ErrNotLeader
 	}
 	var requestID [16]byte
@@ -33,9 +33,9 @@ func (e *Engine) ReadBarrier() (Token, error) {
 	if !e.callRaft(func(n *raft.RawNode) { n.ReadIndex(requestID[:]) }) {
 		return 0, ErrClosed
 	}
-	e.lastToken++
-	e.readBarriers = append(e.readBarriers, readBarrier{token: e.lastToken, requestID: requestID})
-	return e.lastToken, nil
+	e.lastRequestToken++
+	e.readBarriers = append(e.readBarriers, readBarrier{token: e.lastRequestToken, requestID: requestID})
+	return e.lastRequestToken, nil
 }
 
 // resolveReadBarriers completes the barriers whose read index is confirmed and applied. If this

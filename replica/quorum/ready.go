@@ -17,7 +17,7 @@ func (e *Engine) Work() (worked bool, err error) {
 	if !e.raftRunning() {
 		return false, e.err
 	}
-	if e.stall != nil {
+	if e.stalledWrite != nil {
 		return e.retryStalledWrite(), e.err
 	}
 	var rd raft.Ready
@@ -39,9 +39,9 @@ func (e *Engine) Work() (worked bool, err error) {
 		}
 	default:
 		if e.storage.snapshotWanted {
-			e.fail(e.maybeSnapshot())
+			e.recordFatalError(e.maybeSnapshot())
 		}
-		e.pushUpdates()
+		e.pushUpdatesToObservers()
 	}
 	return ok && e.err == nil, e.err
 }
@@ -50,33 +50,33 @@ func (e *Engine) Work() (worked bool, err error) {
 // entries, send the messages that depend on them, apply the committed entries, and notify the
 // callers that wait for those entries.
 func (e *Engine) handleReady(rd raft.Ready) {
-	early, afterWrite := e.splitMessages(rd)
+	early, afterWrite := e.splitMessagesAroundDiskWrite(rd)
 	e.sendRaftMessages(early)
 	snap, err := e.takeDownloadedSnapshot(rd.Snapshot)
-	if !e.fail(err) {
-		e.persistAndAdvance(readyBatch{rd, afterWrite, snap})
+	if !e.recordFatalError(err) {
+		e.persistAndAdvance(unpersistedReady{rd, afterWrite, snap})
 	}
 }
 
 // persistAndAdvance makes batch durable and then performs the remaining steps of its Ready. If the disk
 // rejects the write with a transient error, the engine stalls.
-func (e *Engine) persistAndAdvance(batch readyBatch) {
+func (e *Engine) persistAndAdvance(batch unpersistedReady) {
 	rd := batch.ready
 	err := e.storage.saveAll(rd.HardState, batch.snap, rd.Entries)
 	if log.Transient(err) {
-		e.stallOn(batch, err)
+		e.recordStalledWrite(batch, err)
 		return
 	}
-	if e.fail(err) {
+	if e.recordFatalError(err) {
 		return
 	}
-	e.stall = nil
+	e.stalledWrite = nil
 	if batch.snap != nil {
 		e.applySnapshot(*batch.snap)
 	}
 	e.assignProposalIndexes(rd.Entries)
 	e.sendRaftMessages(batch.sendAfterWrite)
-	if e.fail(e.applyCommitted(rd.CommittedEntries)) {
+	if e.recordFatalError(e.applyCommitted(rd.CommittedEntries)) {
 		return
 	}
 	e.updateStatus(rd)
@@ -87,18 +87,18 @@ func (e *Engine) persistAndAdvance(batch readyBatch) {
 // applySnapshot restores a snapshot received from the leader. The outcome of any pending proposal
 // at an index that the snapshot covers is unknown, because the snapshot may or may not include it.
 func (e *Engine) applySnapshot(snap snapshot) {
-	for len(e.indexedProposals) > 0 && e.indexedProposals[0].index <= snap.index {
-		e.completeProposal(e.indexedProposals[0], 0, &outcomeUnknownError{errDeposed})
-		e.indexedProposals = e.indexedProposals[1:]
+	for len(e.proposalsAwaitingCommit) > 0 && e.proposalsAwaitingCommit[0].index <= snap.index {
+		e.completeProposal(e.proposalsAwaitingCommit[0], 0, &outcomeUnknownError{errDeposed})
+		e.proposalsAwaitingCommit = e.proposalsAwaitingCommit[1:]
 	}
 	e.restoreSnapshot(snap)
 	e.onMembershipChanged()
 }
 
-// splitMessages separates the messages that may be sent before rd is persisted from those that must
-// wait. A leader's appends may be sent early, because the leader does not count its own copy until
-// it is synced, and its term and vote were durable before it became leader.
-func (e *Engine) splitMessages(rd raft.Ready) (early, afterWrite []*pb.Message) {
+// splitMessagesAroundDiskWrite separates the messages that may be sent before rd is persisted from
+// those that must wait. A leader's appends may be sent early, because the leader does not count its
+// own copy until it is synced, and its term and vote were durable before it became leader.
+func (e *Engine) splitMessagesAroundDiskWrite(rd raft.Ready) (early, afterWrite []*pb.Message) {
 	state := e.storage.state
 	hard := rd.HardState
 	if hard != nil && (hard.GetTerm() != state.Term || hard.GetVote() != state.Vote) {
@@ -123,15 +123,15 @@ func (e *Engine) sendRaftMessages(messages []*pb.Message) {
 			continue // cannot happen for a message created by raft
 		}
 		to, known := e.memberByRaftID(m.GetTo())
-		if !known || e.repeatsRejection(m) {
+		if !known || e.isRepeatedAppendRejection(m) {
 			continue
 		}
 		out := Message{
 			To: to.ID, Addr: to.Addr, kind: kindRaftBatch, cluster: e.status.Cluster, from: e.self,
-			toRaftID: m.GetTo(), raftMessages: []encodedRaftMessage{{data, e.fingerprintsFor(m)}}, hasSnapshot: m.GetType() == pb.MsgSnap,
+			toRaftID: m.GetTo(), raftMessages: []encodedRaftMessage{{data, e.logFingerprintsToSend(m)}}, hasSnapshot: m.GetType() == pb.MsgSnap,
 		}
 		if out.hasSnapshot {
-			e.snapshotTransfers[out.toRaftID] = 0
+			e.snapshotTransferIdleTicks[out.toRaftID] = 0
 		}
 		if !e.host.Send(out) {
 			e.reportUnreachable(out)
@@ -153,28 +153,28 @@ func (e *Engine) memberByRaftID(id uint64) (Member, bool) {
 // This relies on a leader's non-empty entries of its own term being its proposals, in order.
 func (e *Engine) assignProposalIndexes(entries []*pb.Entry) {
 	for _, entry := range entries {
-		if len(e.unindexedProposals) == 0 {
+		if len(e.proposalsAwaitingIndex) == 0 {
 			return
 		}
-		p := e.unindexedProposals[0]
+		p := e.proposalsAwaitingIndex[0]
 		if entry.GetTerm() != p.term || len(entry.GetData()) == 0 && !p.isConfChange {
 			continue
 		}
 		if p.isConfChange && entry.GetType() != pb.EntryConfChangeV2 { // raft replaced the change with an empty entry
 			e.completeProposal(p, 0, ErrBusy)
-			e.unindexedProposals = e.unindexedProposals[1:]
+			e.proposalsAwaitingIndex = e.proposalsAwaitingIndex[1:]
 			continue
 		}
 		p.index = entry.GetIndex()
-		e.indexedProposals = append(e.indexedProposals, p)
-		e.unindexedProposals = e.unindexedProposals[1:]
+		e.proposalsAwaitingCommit = append(e.proposalsAwaitingCommit, p)
+		e.proposalsAwaitingIndex = e.proposalsAwaitingIndex[1:]
 	}
 	// The remaining proposals were overwritten before they reached the local log, but they may
 	// already have been sent to other voters.
-	for _, p := range e.unindexedProposals {
+	for _, p := range e.proposalsAwaitingIndex {
 		e.completeProposal(p, 0, &outcomeUnknownError{errDeposed})
 	}
-	e.unindexedProposals = nil
+	e.proposalsAwaitingIndex = nil
 }
 
 // errDeposed is the cause of an unknown outcome when another voter has become the leader.
@@ -195,7 +195,7 @@ func (e *Engine) applyCommitted(entries []*pb.Entry) error {
 		default:
 			return unsupportedEntryError(log.Offset(index), int32(entry.GetType()))
 		}
-		e.applyToHost(index, data)
+		e.applyToStateMachine(index, data)
 		e.appliedIndex, e.appliedTerm = index, entry.GetTerm()
 		e.bytesSinceSnapshot += int64(entrySize(entry))
 		e.resolveProposals(index, entry.GetTerm())
@@ -209,7 +209,7 @@ func (e *Engine) applyCommitted(entries []*pb.Entry) error {
 // afterConfChange updates this member's own role after a configuration change.
 func (e *Engine) afterConfChange() {
 	if e.membership.contains(e.self) {
-		e.removalReported = false
+		e.removedFromQuorum = false
 		// A voter that is left alone gets no ticks, so it must not wait for an election timeout.
 		e.campaignIfSoleVoter = e.raftRole != Leader && e.membership.isSoleVoter(e.self)
 		return
@@ -222,8 +222,8 @@ func (e *Engine) afterConfChange() {
 // needs one with the current membership. If the snapshot fails, for example for lack of disk space,
 // it is retried later and the log keeps growing.
 func (e *Engine) maybeSnapshot() error {
-	wanted := e.storage.snapshotWanted && e.ticks >= e.nextSnapshotTick
-	if e.bytesSinceSnapshot < e.cfg.SnapshotBytes && !wanted || e.hostIndex > e.appliedIndex {
+	wanted := e.storage.snapshotWanted && e.ticks >= e.nextSnapshotRetryTick
+	if e.bytesSinceSnapshot < e.cfg.SnapshotBytes && !wanted || e.stateMachineIndex > e.appliedIndex {
 		return nil
 	}
 	e.bytesSinceSnapshot = 0
@@ -236,28 +236,28 @@ func (e *Engine) maybeSnapshot() error {
 		err = e.storage.saveSnapshot(snap, uint64(e.cfg.KeepEntries))
 	}
 	if err != nil {
-		e.bytesSinceSnapshot = e.cfg.SnapshotBytes - max(e.cfg.SnapshotBytes/snapshotRetryDivisor, 1)
-		e.nextSnapshotTick = e.ticks + snapshotRetryTicks
+		e.bytesSinceSnapshot = e.cfg.SnapshotBytes - max(e.cfg.SnapshotBytes/snapshotRetryBytesDivisor, 1)
+		e.nextSnapshotRetryTick = e.ticks + snapshotRetryTicks
 		e.cfg.Logger.Warn("metadata snapshot failed, tried again", "index", e.appliedIndex, "error", err)
 		return e.storage.err
 	}
-	e.cfg.Logger.Info("metadata snapshot taken", "index", e.appliedIndex, "bytes", len(state), "from", e.storage.base.index+1)
+	e.cfg.Logger.Info("metadata snapshot taken", "index", e.appliedIndex, "bytes", len(state), "from", e.storage.lastCompactedEntry.index+1)
 	return nil
 }
 
-// A failed snapshot is retried after another SnapshotBytes/snapshotRetryDivisor bytes have been
-// applied, or after snapshotRetryTicks if a member is waiting for it.
+// A failed snapshot is retried after another SnapshotBytes/snapshotRetryBytesDivisor bytes have
+// been applied, or after snapshotRetryTicks if a member is waiting for it.
 const (
-	snapshotRetryDivisor = 16
-	snapshotRetryTicks   = 50
+	snapshotRetryBytesDivisor = 16
+	snapshotRetryTicks        = 50
 )
 
 // resolveProposals resolves the proposals whose outcome follows from a committed entry. An entry of
 // an earlier term can never follow one of a later term, so pending proposals of earlier terms are
 // certain to have been dropped.
 func (e *Engine) resolveProposals(index, term uint64) {
-	for len(e.indexedProposals) > 0 {
-		p := e.indexedProposals[0]
+	for len(e.proposalsAwaitingCommit) > 0 {
+		p := e.proposalsAwaitingCommit[0]
 		switch {
 		case p.term == term && p.index == index:
 			e.completeProposal(p, log.Offset(index), nil)
@@ -266,7 +266,7 @@ func (e *Engine) resolveProposals(index, term uint64) {
 		default:
 			return
 		}
-		e.indexedProposals = e.indexedProposals[1:]
+		e.proposalsAwaitingCommit = e.proposalsAwaitingCommit[1:]
 	}
 }
 
@@ -285,9 +285,9 @@ func (e *Engine) updateStatus(rd raft.Ready) {
 	s := &e.status
 	if rd.SoftState != nil {
 		e.raftRole, e.hasLeader = roleFromRaftState(rd.RaftState), rd.Lead != raft.None
-		if e.hasLeader || !e.removalReported {
+		if e.hasLeader || !e.removedFromQuorum {
 			leader, _ := e.memberByRaftID(rd.Lead)
-			s.Leader, s.LeaderAddr, e.removalReported = leader.ID, leader.Addr, false
+			s.Leader, s.LeaderAddr, e.removedFromQuorum = leader.ID, leader.Addr, false
 		}
 	}
 	if s.Role = e.effectiveRole(e.raftRole); s.Role != Stranger {
@@ -297,7 +297,7 @@ func (e *Engine) updateStatus(rd raft.Ready) {
 		s.Term = log.Epoch(rd.HardState.GetTerm())
 		s.Commit = log.Offset(rd.HardState.GetCommit())
 	}
-	s.Applied = log.Offset(e.hostIndex)
+	s.Applied = log.Offset(e.stateMachineIndex)
 	s.Leading = s.Role == Leader && log.Epoch(e.appliedTerm) == s.Term
 }
 

@@ -11,10 +11,10 @@ import (
 // dropped, and raft retransmits as necessary.
 const sendQueueLength = 128
 
-// A sender delivers messages to one peer, one call at a time, so that they arrive in order.
+// A peerSender delivers messages to one peer, one call at a time, so that they arrive in order.
 // Queueing a message never blocks. Each member has a dedicated sender for raft batches, so that a
 // large snapshot chunk or update cannot delay a heartbeat.
-type sender struct {
+type peerSender struct {
 	id     partition.BrokerID
 	addr   string
 	raftID uint64       // the peer's raft ID, or 0 for the sender of non-raft messages
@@ -36,7 +36,7 @@ type sendResult struct {
 
 // runSender delivers the messages of s until its queue is closed or ctx is done. It reports the
 // result of every call, except for raft batches that were accepted.
-func (q *Quorum) runSender(ctx context.Context, s *sender, results chan<- sendResult) {
+func (q *Quorum) runSender(ctx context.Context, s *peerSender, results chan<- sendResult) {
 	for {
 		var m Message
 		var more bool
@@ -48,10 +48,10 @@ func (q *Quorum) runSender(ctx context.Context, s *sender, results chan<- sendRe
 			return
 		}
 		if m.kind == kindRaftBatch {
-			s.coalesce(&m)
+			s.coalesceQueuedRaftMessages(&m)
 		}
 		response, err := q.callWithTimeout(ctx, s.addr, m.Bytes())
-		if m.kind == kindRaftBatch && err == nil && isAccepted(response) {
+		if m.kind == kindRaftBatch && err == nil && isAcceptedAck(response) {
 			continue
 		}
 		select {
@@ -61,8 +61,9 @@ func (q *Quorum) runSender(ctx context.Context, s *sender, results chan<- sendRe
 	}
 }
 
-// coalesce appends queued raft messages to the batch m, up to the limits on count and size.
-func (s *sender) coalesce(m *Message) {
+// coalesceQueuedRaftMessages appends queued raft messages to the batch m, up to the limits on count
+// and size.
+func (s *peerSender) coalesceQueuedRaftMessages(m *Message) {
 	size := len(m.raftMessages[0].data)
 	for len(m.raftMessages) < maxBatchMessages && size < maxRaftMessageBytes && len(s.queue) > 0 {
 		more := <-s.queue

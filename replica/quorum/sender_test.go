@@ -13,7 +13,7 @@ import (
 
 // A voter repeatedly changes its address. The senders for the old addresses, and their goroutines,
 // must stop.
-func TestSendersForOldAddressesAreStopped(t *testing.T) {
+func TestSenderGoroutinesStopAfterPeerChangesAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestCluster(t, 3)
 		m.start(1, 2, 3)
@@ -27,7 +27,7 @@ func TestSendersForOldAddressesAreStopped(t *testing.T) {
 			m.voters = slices.Clone(voters)
 			m.voters[mover-1].Addr = addr // the others learn the new address from the voter's messages
 			m.start(mover)
-			m.net.register(addr, m.nodes[mover].q)
+			m.net.register(addr, m.nodes[mover].quorum)
 			leader = m.awaitLeader(1, 2, 3)
 			m.propose(leader, fmt.Sprint(i))
 			m.awaitEntries(mover, i+2)

@@ -38,10 +38,10 @@ import (
 // when it is installed. This proves that there is disk space for it before raft restores it. A
 // staged file found at startup is removed.
 const (
-	snapshotMagic   = 0x5351534E
-	snapshotVersion = 1
-	snapshotSuffix  = ".snap"
-	stagedSuffix    = ".new"
+	snapshotMagic        = 0x5351534E
+	snapshotVersion      = 1
+	snapshotSuffix       = ".snap"
+	stagedSnapshotSuffix = ".new"
 
 	maxSnapshotBytes = 1<<30 - 1<<16 // limit on the size of the payload
 )
@@ -156,12 +156,12 @@ func (s *storage) saveSnapshot(snap snapshot, keep uint64) error {
 	}
 	// The entry at base stays in the log only so that its term can be recovered.
 	base := min(snap.index, s.lastIndex()-min(keep, s.lastIndex()))
-	if base <= s.base.index {
+	if base <= s.lastCompactedEntry.index {
 		return nil
 	}
 	term, err := s.Term(base)
 	if err != nil {
-		return s.fail(fmt.Errorf("term of entry %d: %w", base, err))
+		return s.recordFatalError(fmt.Errorf("term of entry %d: %w", base, err))
 	}
 	start := s.log.Start()
 	deleteErr := s.log.DeleteBefore(log.Offset(base))
@@ -174,20 +174,20 @@ func (s *storage) saveSnapshot(snap snapshot, keep uint64) error {
 	if s.log.Start() != log.Offset(base) {
 		// Each entry is written as a separate batch, so the log can start at any index unless it is
 		// corrupt.
-		return s.fail(&CorruptError{Reason: fmt.Sprintf("its log was shortened to begin at %d, not at %d", s.log.Start(), base)})
+		return s.recordFatalError(&CorruptError{Reason: fmt.Sprintf("its log was shortened to begin at %d, not at %d", s.log.Start(), base)})
 	}
-	s.base = entryID{base, term}
-	s.sums.compact(base)
+	s.lastCompactedEntry = entryID{base, term}
+	s.checksums.compactThrough(base)
 	return deleteErr
 }
 
-// failUnlessTransient is like fail, but returns a transient error without recording it, so that the
-// operation can be retried.
+// failUnlessTransient is like recordFatalError, but returns a transient error without recording it,
+// so that the operation can be retried.
 func (s *storage) failUnlessTransient(err error) error {
 	if log.Transient(err) {
 		return err
 	}
-	return s.fail(err)
+	return s.recordFatalError(err)
 }
 
 // stageSnapshot writes a downloaded snapshot to its staging file, ready for installSnapshot. It may
@@ -196,8 +196,8 @@ func (s *storage) stageSnapshot(snap snapshot) error {
 	if err := errors.Join(s.err, s.removeStagedSnapshot()); err != nil {
 		return err
 	}
-	s.staged = snap.entryID
-	err := log.WriteFile(s.fs, s.stagedPath(), snapshotMagic, snapshotVersion, encodeSnapshot(snap))
+	s.stagedSnapshot = snap.entryID
+	err := log.WriteFile(s.fs, s.stagedSnapshotPath(), snapshotMagic, snapshotVersion, encodeSnapshot(snap))
 	if err != nil {
 		return errors.Join(s.failUnlessTransient(fmt.Errorf("write %s: %w", snap.snapshotFileName(), err)), s.removeStagedSnapshot())
 	}
@@ -206,26 +206,26 @@ func (s *storage) stageSnapshot(snap snapshot) error {
 
 // removeStagedSnapshot removes the staging file, if there is one.
 func (s *storage) removeStagedSnapshot() error {
-	if s.staged == (entryID{}) {
+	if s.stagedSnapshot == (entryID{}) {
 		return nil
 	}
-	name := s.stagedPath()
-	s.staged = entryID{}
+	name := s.stagedSnapshotPath()
+	s.stagedSnapshot = entryID{}
 	if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return s.failUnlessTransient(fmt.Errorf("remove %s: %w", name, err))
 	}
 	return nil
 }
 
-func (s *storage) stagedPath() string {
-	return filepath.Join(s.dir, s.staged.snapshotFileName()+stagedSuffix)
+func (s *storage) stagedSnapshotPath() string {
+	return filepath.Join(s.dir, s.stagedSnapshot.snapshotFileName()+stagedSnapshotSuffix)
 }
 
 // installSnapshot replaces the whole log with snap. If a crash interrupts it after the snapshot
-// file is in place, reconcileLog completes the installation.
+// file is in place, reconcileLogWithSnapshotAndState completes the installation.
 func (s *storage) installSnapshot(snap snapshot) error {
-	if snap.cluster != s.state.Cluster || snap.index <= s.state.Commit || snap.index <= s.base.index {
-		return s.fail(fmt.Errorf("metadata snapshot of entry %d does not fit a log committed up to %d", snap.index, s.state.Commit))
+	if snap.cluster != s.state.Cluster || snap.index <= s.state.Commit || snap.index <= s.lastCompactedEntry.index {
+		return s.recordFatalError(fmt.Errorf("metadata snapshot of entry %d does not fit a log committed up to %d", snap.index, s.state.Commit))
 	}
 	if s.snap.entryID != snap.entryID { // otherwise an earlier attempt has already written the file
 		if err := s.writeSnapshot(snap); err != nil {
@@ -235,8 +235,8 @@ func (s *storage) installSnapshot(snap snapshot) error {
 	if err := s.log.Reset(log.Offset(snap.index + 1)); err != nil {
 		return s.failUnlessTransient(fmt.Errorf("reset the quorum's log: %w", err))
 	}
-	s.base, s.tail, s.tailBytes, s.confChanges = snap.entryID, nil, 0, nil
-	s.sums = checksums{}
+	s.lastCompactedEntry, s.tailCache, s.tailCacheSize, s.pendingConfChangeIndexes = snap.entryID, nil, 0, nil
+	s.checksums = entryChecksums{}
 	return nil
 }
 
@@ -259,7 +259,7 @@ func (s *storage) writeSnapshot(snap snapshot) error {
 	}
 	err := s.fs.Remove(filepath.Join(s.dir, old.snapshotFileName()))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !log.Transient(err) { // a leftover file is removed at the next start
-		return s.fail(fmt.Errorf("remove %s: %w", old.snapshotFileName(), err))
+		return s.recordFatalError(fmt.Errorf("remove %s: %w", old.snapshotFileName(), err))
 	}
 	return nil
 }
@@ -268,13 +268,13 @@ func (s *storage) writeSnapshot(snap snapshot) error {
 // this snapshot.
 func (s *storage) writeSnapshotFile(id entryID, payload []byte) error {
 	name := filepath.Join(s.dir, id.snapshotFileName())
-	if s.staged != id {
+	if s.stagedSnapshot != id {
 		return log.WriteFile(s.fs, name, snapshotMagic, snapshotVersion, payload)
 	}
-	if err := s.fs.Rename(s.stagedPath(), name); err != nil {
+	if err := s.fs.Rename(s.stagedSnapshotPath(), name); err != nil {
 		return err
 	}
-	s.staged = entryID{}
+	s.stagedSnapshot = entryID{}
 	return log.SyncDir(s.fs, s.dir)
 }
 
@@ -303,7 +303,7 @@ func (s *storage) snapshotForTransfer(id entryID) (cachedSnapshot, error) {
 		return cachedSnapshot{}, nil // the requester will retry
 	}
 	if err != nil {
-		return cachedSnapshot{}, s.fail(fmt.Errorf("read %s: %w", id.snapshotFileName(), err))
+		return cachedSnapshot{}, s.recordFatalError(fmt.Errorf("read %s: %w", id.snapshotFileName(), err))
 	}
 	s.snapshotCache = newCachedSnapshot(id, b)
 	return s.snapshotCache, nil

@@ -93,33 +93,33 @@ func TestQuorumRetriesSnapshotsOnFullDisk(t *testing.T) {
 			var ends []func()
 			var tries []*int
 			var texts []*strings.Builder
-			for _, h := range r.hosts {
+			for _, h := range r.brokers {
 				texts = append(texts, h.captureLog())
 				tries = append(tries, countCreates(h.disk, "*.snap.tmp"))
 				ends = append(ends, failWritesWithENOSPC(h.disk, "*.snap.tmp"))
 			}
 			r.startAll()
 			for i := range 200 { // 40 KiB in total
-				r.commit(fmt.Sprintf("entry %d %0200d", i, i))
+				r.proposeUntilCommitted(fmt.Sprintf("entry %d %0200d", i, i))
 			}
 			r.awaitConvergence(time.Minute)
-			for i, h := range r.hosts {
-				require.Zero(t, h.engine.storage.base.index, "no entries may be deleted")
+			for i, h := range r.brokers {
+				require.Zero(t, h.engine.storage.lastCompactedEntry.index, "no entries may be deleted")
 				require.Positive(t, *tries[i])
 				require.LessOrEqual(t, *tries[i], 1+32<<10/(1<<10), "retries must be rate limited")
 				require.Equal(t, *tries[i], strings.Count(texts[i].String(), "level=WARN"), texts[i].String())
 				ends[i]()
 			}
 			for i := range 8 { // enough bytes to trigger the next attempt
-				r.commit(fmt.Sprintf("entry %d %0200d", i, i))
+				r.proposeUntilCommitted(fmt.Sprintf("entry %d %0200d", i, i))
 			}
 			all := r.awaitConvergence(time.Minute)
-			for _, h := range r.hosts {
-				require.Greater(t, h.engine.storage.base.index, uint64(150))
+			for _, h := range r.brokers {
+				require.Greater(t, h.engine.storage.lastCompactedEntry.index, uint64(150))
 				h.crash(true)
 			}
 			r.startAll()
-			r.commit("after")
+			r.proposeUntilCommitted("after")
 			require.Equal(t, all, r.awaitConvergence(time.Minute)[:len(all)])
 		})
 	}
@@ -132,36 +132,36 @@ func TestVoterRetriesSnapshotDownloadOnFullDisk(t *testing.T) {
 	r := newEngineSim(t, 32, 3)
 	r.setSnapshotLimits(2<<10, 2)
 	r.startAll()
-	r.commit("first")
+	r.proposeUntilCommitted("first")
 	r.awaitConvergence(time.Minute)
-	lagging := r.hosts[r.leader().cfg.Self%3]
+	lagging := r.brokers[r.leader().cfg.Self%3]
 	lagging.crash(true)
 	for i := range 100 {
-		r.commit(fmt.Sprintf("entry %d %0100d", i, i))
+		r.proposeUntilCommitted(fmt.Sprintf("entry %d %0100d", i, i))
 	}
 	text := lagging.captureLog()
 	tries := countCreates(lagging.disk, "*.snap.new.tmp")
 	end := failWritesWithENOSPC(lagging.disk, "*.snap.new.tmp")
 	lagging.start()
-	r.advance(30 * time.Second)
+	r.advanceTime(30 * time.Second)
 	require.NoError(t, lagging.engine.err)
 	require.Equal(t, Follower, lagging.engine.Status().Role)
 	require.GreaterOrEqual(t, *tries, 3)
 	require.LessOrEqual(t, *tries, 7, "want one attempt per five seconds")
 	require.Contains(t, text.String(), `level=WARN msg="metadata snapshot refused by the disk`)
 	end()
-	r.commit("more")
+	r.proposeUntilCommitted("more")
 	r.awaitConvergence(time.Minute)
-	require.Equal(t, 1, lagging.restoreCount)
+	require.Equal(t, 1, lagging.snapshotRestoreCount)
 	names, err := lagging.disk.ReadDir("quorum")
 	require.NoError(t, err)
 	for _, name := range names {
-		require.False(t, strings.Contains(name, stagedSuffix) || strings.Contains(name, ".tmp"), "%v", names)
+		require.False(t, strings.Contains(name, stagedSnapshotSuffix) || strings.Contains(name, ".tmp"), "%v", names)
 	}
 }
 
 // A snapshot that was staged but not installed before a crash is removed at the next start.
-func TestOpenRemovesStagedSnapshot(t *testing.T) {
+func TestOpenRemovesDownloadedButUninstalledSnapshot(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	s := newMemberStorage(t, disk)
 	require.NoError(t, s.save(hardState(2, 0, 0), []*pb.Entry{newEntry(1, 1, "a")}))
@@ -171,13 +171,13 @@ func TestOpenRemovesStagedSnapshot(t *testing.T) {
 	disk.Revive()
 	names, err := disk.ReadDir(quorumPath)
 	require.NoError(t, err)
-	require.Contains(t, names, snapshotAt(10, 2).snapshotFileName()+stagedSuffix)
-	require.NotContains(t, names, snapshotAt(9, 2).snapshotFileName()+stagedSuffix)
+	require.Contains(t, names, snapshotAt(10, 2).snapshotFileName()+stagedSnapshotSuffix)
+	require.NotContains(t, names, snapshotAt(9, 2).snapshotFileName()+stagedSnapshotSuffix)
 	s, err = openStorage(storageConfig(disk))
 	require.NoError(t, err)
 	require.Zero(t, s.snap.index)
 	names, err = disk.ReadDir(quorumPath)
 	require.NoError(t, err)
-	require.NotContains(t, names, snapshotAt(10, 2).snapshotFileName()+stagedSuffix)
+	require.NotContains(t, names, snapshotAt(10, 2).snapshotFileName()+stagedSnapshotSuffix)
 	require.NoError(t, s.close())
 }

@@ -19,7 +19,7 @@ import (
 
 // The bytes below match files that are already on users' disks. If this test fails, bump
 // snapshotVersion; do not edit want.
-func TestSnapshotGolden(t *testing.T) {
+func TestSnapshotEncodingMatchesGoldenBytes(t *testing.T) {
 	s := snapshot{
 		entryID: entryID{258, 7}, cluster: partition.UUID{0: 0xAA, 15: 1}, state: []byte("state"),
 		membership: membership{
@@ -77,7 +77,7 @@ func TestSnapshotsSurvivePowerCuts(t *testing.T) {
 		require.LessOrEqual(t, first, s.snap.index+1, "call %d", at)
 		require.GreaterOrEqual(t, s.lastIndex(), s.snap.index)
 		if done >= 0 {
-			want := snapshotSteps[done]
+			want := wantIndexesAfterSnapshotSteps[done]
 			require.GreaterOrEqual(t, s.lastIndex(), want.last, "call %d: acknowledged entries were lost", at)
 			require.GreaterOrEqual(t, s.snap.index, want.snap, "call %d", at)
 		}
@@ -104,9 +104,9 @@ func TestSnapshotsSurvivePowerCuts(t *testing.T) {
 	require.Greater(t, at, 60)
 }
 
-// snapshotSteps lists the last index and the snapshot index that must be durable after each step of
-// runSnapshotScript.
-var snapshotSteps = []struct{ last, snap uint64 }{
+// wantIndexesAfterSnapshotSteps lists the last index and the snapshot index that must be durable
+// after each step of runSnapshotScript.
+var wantIndexesAfterSnapshotSteps = []struct{ last, snap uint64 }{
 	{0, 0}, {20, 0}, {20, 12}, {30, 12}, {30, 25}, {100, 100}, {110, 100}, {110, 105},
 }
 
@@ -224,7 +224,7 @@ func TestOpenRejectsDamagedSnapshot(t *testing.T) {
 			}
 			require.NoError(t, s.save(hardState(2, 0, 0), entries))
 			require.NoError(t, s.saveSnapshot(snapshotAt(12, 2), 5))
-			require.Equal(t, entryID{12, 2}, s.base)
+			require.Equal(t, entryID{12, 2}, s.lastCompactedEntry)
 			require.NoError(t, s.close())
 			tt.damage(t, fs)
 			s, err := openStorage(storageConfig(fs))
@@ -241,7 +241,7 @@ func TestOpenRejectsDamagedSnapshot(t *testing.T) {
 
 // A failure to read a snapshot counts as corruption only if its bytes are wrong. The distinction
 // from an I/O error matters, because a corrupt voter has to rejoin under a new identity.
-func TestSnapshotForTransferDistinguishesCorruptionFromIOError(t *testing.T) {
+func TestReadingSnapshotDistinguishesCorruptionFromIOError(t *testing.T) {
 	for _, corrupt := range []bool{true, false} {
 		disk := logtest.NewDisk(log.NewMemFS())
 		s := newMemberStorage(t, disk)
@@ -271,27 +271,27 @@ func TestLaggingVoterDownloadsSnapshot(t *testing.T) {
 				r := newEngineSim(t, 3, n)
 				r.setSnapshotLimits(200<<10, 3)
 				r.startAll()
-				r.commit("first")
+				r.proposeUntilCommitted("first")
 				r.awaitConvergence(time.Minute)
-				lagging := r.hosts[n-1]
+				lagging := r.brokers[n-1]
 				lagging.crash(false)
 				long := strings.Repeat("x", 50<<10)
 				for i := range 20 {
-					r.commit(fmt.Sprint(i, long))
+					r.proposeUntilCommitted(fmt.Sprint(i, long))
 				}
-				require.Greater(t, r.leader().engine.storage.base.index, uint64(10))
-				r.dropOneIn = loss
+				require.Greater(t, r.leader().engine.storage.lastCompactedEntry.index, uint64(10))
+				r.dropOneMessageIn = loss
 				lagging.start()
-				r.commit("second")
+				r.proposeUntilCommitted("second")
 				all := r.awaitConvergence(5 * time.Minute)
-				require.Len(t, all, len(r.leader().applied))
+				require.Len(t, all, len(r.leader().appliedEntries))
 				require.Equal(t, "second", all[len(all)-1])
-				require.Equal(t, 1, lagging.restoreCount, "the voter must restore the leader's snapshot")
-				r.dropOneIn = 0
+				require.Equal(t, 1, lagging.snapshotRestoreCount, "the voter must restore the leader's snapshot")
+				r.dropOneMessageIn = 0
 				lagging.crash(true)
 				lagging.start()
-				require.Equal(t, 1, lagging.restoreCount, "the voter must restore its stored snapshot")
-				r.commit("third")
+				require.Equal(t, 1, lagging.snapshotRestoreCount, "the voter must restore its stored snapshot")
+				r.proposeUntilCommitted("third")
 				r.awaitConvergence(time.Minute)
 			})
 		}
@@ -299,7 +299,7 @@ func TestLaggingVoterDownloadsSnapshot(t *testing.T) {
 }
 
 // All voters restart from their snapshots and the entries that follow them.
-func TestRestartFromSnapshots(t *testing.T) {
+func TestVotersRestoreStateFromSnapshotsAfterRestart(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprint(n, " voters"), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, 4)
@@ -307,19 +307,19 @@ func TestRestartFromSnapshots(t *testing.T) {
 			r.setSnapshotLimits(300, 2)
 			r.startAll()
 			for i := range 60 {
-				r.commit(fmt.Sprint("entry ", i))
+				r.proposeUntilCommitted(fmt.Sprint("entry ", i))
 			}
 			before := r.awaitConvergence(time.Minute)
-			for _, h := range r.hosts {
-				require.Greater(t, h.engine.storage.base.index, uint64(30))
+			for _, h := range r.brokers {
+				require.Greater(t, h.engine.storage.lastCompactedEntry.index, uint64(30))
 				h.crash(true)
 			}
 			r.startAll()
-			r.commit("after")
+			r.proposeUntilCommitted("after")
 			after := r.awaitConvergence(time.Minute)
 			require.Equal(t, before, after[:len(before)])
-			for _, h := range r.hosts {
-				require.Equal(t, 1, h.restoreCount)
+			for _, h := range r.brokers {
+				require.Equal(t, 1, h.snapshotRestoreCount)
 			}
 		})
 	}
@@ -334,14 +334,16 @@ func TestInterruptedSnapshotTransferIsRetried(t *testing.T) {
 			r := newEngineSim(t, 15, 3)
 			r.setSnapshotLimits(200<<10, 3)
 			r.startAll()
-			r.commit("first")
-			lagging := r.hosts[r.awaitLeader(time.Minute).cfg.Self%3]
+			r.proposeUntilCommitted("first")
+			lagging := r.brokers[r.awaitLeader(time.Minute).cfg.Self%3]
 			lagging.crash(false)
 			for i := range 30 {
-				r.commit(fmt.Sprint(i, strings.Repeat("x", 50<<10)))
+				r.proposeUntilCommitted(fmt.Sprint(i, strings.Repeat("x", 50<<10)))
 			}
 			lagging.start()
-			r.runUntil(time.Minute, func() bool { return lagging.engine.download != nil && len(lagging.engine.download.data) > 0 })
+			r.runUntil(time.Minute, func() bool {
+				return lagging.engine.snapshotDownload != nil && len(lagging.engine.snapshotDownload.data) > 0
+			})
 			sender := r.leader()
 			switch who {
 			case "receiver":
@@ -349,16 +351,16 @@ func TestInterruptedSnapshotTransferIsRetried(t *testing.T) {
 				lagging.start()
 			case "sender":
 				sender.crash(true)
-				r.advance(3 * time.Second)
+				r.advanceTime(3 * time.Second)
 				sender.start()
 			case "nobody": // the failure report is lost too
-				r.isolated[lagging.cfg.Self] = true
-				r.advance(800 * time.Millisecond)
-				delete(r.isolated, lagging.cfg.Self)
+				r.isolatedBrokers[lagging.cfg.Self] = true
+				r.advanceTime(800 * time.Millisecond)
+				delete(r.isolatedBrokers, lagging.cfg.Self)
 			}
-			r.commit("second")
+			r.proposeUntilCommitted("second")
 			r.awaitConvergence(time.Minute)
-			require.Equal(t, 1, lagging.restoreCount)
+			require.Equal(t, 1, lagging.snapshotRestoreCount)
 		})
 	}
 }

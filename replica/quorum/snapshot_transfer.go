@@ -14,40 +14,40 @@ import (
 // A leader announces a snapshot with a MsgSnap that holds only its metadata. The receiver downloads
 // the snapshot in chunks, and only then passes the message to raft.
 
-// A chunkRequest asks for the chunk of a snapshot's payload that starts at Offset.
-type chunkRequest struct {
+// A snapshotChunkRequest asks for the chunk of a snapshot's payload that starts at Offset.
+type snapshotChunkRequest struct {
 	Cluster     partition.UUID
 	Index, Term uint64
 	From        uint64 // the requester's raft ID
 	Offset      int64
 }
 
-// A chunkResponse holds one chunk of a snapshot's payload.
-type chunkResponse struct {
+// A snapshotChunkResponse holds one chunk of a snapshot's payload.
+type snapshotChunkResponse struct {
 	totalSize int64  // size of the whole payload, or 0 if the snapshot is not available
 	checksum  uint64 // xxhash of the whole payload
 	data      []byte
 }
 
-func encodeChunkResponse(c chunkResponse) []byte {
-	w := newEnvelope(kindChunkResponse)
+func encodeChunkResponse(c snapshotChunkResponse) []byte {
+	w := newEnvelope(kindSnapshotChunkResponse)
 	w.Int64(c.totalSize)
 	w.Int64(int64(c.checksum))
 	w.Blob(c.data)
 	return w.Bytes()
 }
 
-func decodeChunkResponse(body []byte) (chunkResponse, error) {
+func decodeChunkResponse(body []byte) (snapshotChunkResponse, error) {
 	r := wire.NewReader(body)
-	c := chunkResponse{totalSize: r.Int64(), checksum: uint64(r.Int64()), data: r.Blob(chunkSize)}
+	c := snapshotChunkResponse{totalSize: r.Int64(), checksum: uint64(r.Int64()), data: r.Blob(maxChunkBytes)}
 	if err := r.Rest(nil); err != nil || c.totalSize < 0 || c.totalSize > maxSnapshotBytes+1<<16 {
-		return chunkResponse{}, malformedError(err)
+		return snapshotChunkResponse{}, malformedError(err)
 	}
 	return c, nil
 }
 
-// A snapshotFailure notifies the leader that an announced snapshot could not be downloaded.
-type snapshotFailure struct {
+// A snapshotDownloadFailure notifies the leader that an announced snapshot could not be downloaded.
+type snapshotDownloadFailure struct {
 	Cluster  partition.UUID
 	To, From uint64
 }
@@ -55,8 +55,8 @@ type snapshotFailure struct {
 // failSnapshotTransfer notifies raft that the snapshot transfer to a member has failed, if one is
 // in progress.
 func (e *Engine) failSnapshotTransfer(to uint64) {
-	if _, inProgress := e.snapshotTransfers[to]; inProgress && e.raftRunning() {
-		delete(e.snapshotTransfers, to)
+	if _, inProgress := e.snapshotTransferIdleTicks[to]; inProgress && e.raftRunning() {
+		delete(e.snapshotTransferIdleTicks, to)
 		// Success is never reported, because raft infers it from the receiver's next append
 		// response.
 		e.callRaft(func(n *raft.RawNode) { n.ReportSnapshot(to, raft.SnapshotFailure) })
@@ -67,11 +67,11 @@ func (e *Engine) failSnapshotTransfer(to uint64) {
 // because the receiver has died or its response was lost. It also evicts the cached snapshot once
 // that is idle.
 func (e *Engine) tickSnapshotTransfers() {
-	for to, ticks := range e.snapshotTransfers {
+	for to, ticks := range e.snapshotTransferIdleTicks {
 		if ticks >= 2*e.cfg.ElectionTicks {
 			e.failSnapshotTransfer(to)
 		} else {
-			e.snapshotTransfers[to]++
+			e.snapshotTransferIdleTicks[to]++
 		}
 	}
 	if e.snapshotCacheIdleTicks++; e.snapshotCacheIdleTicks > 4*e.cfg.ElectionTicks {
@@ -79,34 +79,34 @@ func (e *Engine) tickSnapshotTransfers() {
 	}
 }
 
-// handleChunkRequest returns the requested chunk of a snapshot.
-func (e *Engine) handleChunkRequest(body []byte) ([]byte, error) {
-	c, err := decodeFixed[chunkRequest](body)
+// handleSnapshotChunkRequest returns the requested chunk of a snapshot.
+func (e *Engine) handleSnapshotChunkRequest(body []byte) ([]byte, error) {
+	c, err := decodeFixedSizeMessage[snapshotChunkRequest](body)
 	if err != nil {
 		return nil, err
 	}
 	if e.err != nil || c.Cluster != e.status.Cluster || !e.status.hasCluster() {
-		return encodeChunkResponse(chunkResponse{}), e.err
+		return encodeChunkResponse(snapshotChunkResponse{}), e.err
 	}
 	snap, err := e.storage.snapshotForTransfer(entryID{c.Index, c.Term})
-	if e.fail(err) {
+	if e.recordFatalError(err) {
 		return nil, err
 	}
 	total := int64(len(snap.payload))
 	if c.Offset < 0 || c.Offset > total {
-		return encodeChunkResponse(chunkResponse{}), nil
+		return encodeChunkResponse(snapshotChunkResponse{}), nil
 	}
 	e.snapshotCacheIdleTicks = 0
-	if _, inProgress := e.snapshotTransfers[c.From]; inProgress {
-		e.snapshotTransfers[c.From] = 0
+	if _, inProgress := e.snapshotTransferIdleTicks[c.From]; inProgress {
+		e.snapshotTransferIdleTicks[c.From] = 0
 	}
-	end := min(total, c.Offset+chunkSize)
-	return encodeChunkResponse(chunkResponse{total, snap.checksum, snap.payload[c.Offset:end]}), nil
+	end := min(total, c.Offset+maxChunkBytes)
+	return encodeChunkResponse(snapshotChunkResponse{total, snap.checksum, snap.payload[c.Offset:end]}), nil
 }
 
 // handleSnapshotFailure processes a member's report that it could not download a snapshot.
 func (e *Engine) handleSnapshotFailure(body []byte) ([]byte, error) {
-	f, err := decodeFixed[snapshotFailure](body)
+	f, err := decodeFixedSizeMessage[snapshotDownloadFailure](body)
 	if err != nil {
 		return nil, err
 	}
@@ -120,77 +120,77 @@ func (e *Engine) handleSnapshotFailure(body []byte) ([]byte, error) {
 // A snapshotDownload is a snapshot that this broker is downloading.
 type snapshotDownload struct {
 	entryID
-	from Member      // the member that serves the snapshot
-	msg  *pb.Message // the MsgSnap to pass to raft on completion; nil for an observer's download
-	data []byte
+	from                Member      // the member that serves the snapshot
+	raftSnapshotMessage *pb.Message // the MsgSnap to pass to raft on completion; nil for an observer's download
+	data                []byte
 }
 
-// startDownload starts downloading a snapshot, replacing any other download. If the same snapshot
-// is already being downloaded from the same member, that download continues.
-func (e *Engine) startDownload(d snapshotDownload) {
-	if current := e.download; current != nil && current.entryID == d.entryID && current.from == d.from {
-		current.msg = d.msg // keep the latest announcement
+// startSnapshotDownload starts downloading a snapshot, replacing any other download. If the same
+// snapshot is already being downloaded from the same member, that download continues.
+func (e *Engine) startSnapshotDownload(d snapshotDownload) {
+	if current := e.snapshotDownload; current != nil && current.entryID == d.entryID && current.from == d.from {
+		current.raftSnapshotMessage = d.raftSnapshotMessage // keep the latest announcement
 		return
 	}
-	if d.msg != nil && e.ticks < e.nextSnapshotTick {
+	if d.raftSnapshotMessage != nil && e.ticks < e.nextSnapshotRetryTick {
 		return // backing off after a failed snapshot; the leader announces it again after a timeout
 	}
-	e.download = &d
-	e.requestNextChunk()
+	e.snapshotDownload = &d
+	e.requestNextSnapshotChunk()
 }
 
-func (e *Engine) requestNextChunk() {
-	d := e.download
-	c := chunkRequest{Cluster: e.status.Cluster, Index: d.index, Term: d.term, From: e.selfRaftID, Offset: int64(len(d.data))}
+func (e *Engine) requestNextSnapshotChunk() {
+	d := e.snapshotDownload
+	c := snapshotChunkRequest{Cluster: e.status.Cluster, Index: d.index, Term: d.term, From: e.selfRaftID, Offset: int64(len(d.data))}
 	sent := e.host.Send(Message{
-		To: d.from.ID, Addr: d.from.Addr, kind: kindChunkRequest,
-		snapshotID: d.entryID, offset: c.Offset, body: encodeFixed(kindChunkRequest, c),
+		To: d.from.ID, Addr: d.from.Addr, kind: kindSnapshotChunkRequest,
+		snapshotID: d.entryID, snapshotChunkOffset: c.Offset, body: encodeFixedSizeMessage(kindSnapshotChunkRequest, c),
 	})
 	if !sent {
-		e.abortDownload()
+		e.abortSnapshotDownload()
 	}
 }
 
-// abortDownload abandons the download and notifies the leader that announced the snapshot. An
-// observer tries its next source instead.
-func (e *Engine) abortDownload() {
-	d := e.download
-	e.download = nil
-	if d.msg != nil {
-		f := snapshotFailure{Cluster: e.status.Cluster, To: d.msg.GetFrom(), From: e.selfRaftID}
-		e.host.Send(Message{To: d.from.ID, Addr: d.from.Addr, kind: kindSnapshotFailure, body: encodeFixed(kindSnapshotFailure, f)})
+// abortSnapshotDownload abandons the download and notifies the leader that announced the snapshot.
+// An observer tries its next source instead.
+func (e *Engine) abortSnapshotDownload() {
+	d := e.snapshotDownload
+	e.snapshotDownload = nil
+	if d.raftSnapshotMessage != nil {
+		f := snapshotDownloadFailure{Cluster: e.status.Cluster, To: d.raftSnapshotMessage.GetFrom(), From: e.selfRaftID}
+		e.host.Send(Message{To: d.from.ID, Addr: d.from.Addr, kind: kindSnapshotFailure, body: encodeFixedSizeMessage(kindSnapshotFailure, f)})
 		return
 	}
-	e.tryNextSource()
+	e.tryNextFetchSource()
 }
 
-// handleChunkResponse adds a chunk to the download, and then requests the next chunk or completes
-// the download.
-func (e *Engine) handleChunkResponse(m Message, response []byte, err error) {
-	d := e.download
-	if d == nil || d.entryID != m.snapshotID || d.from.ID != m.To || int64(len(d.data)) != m.offset {
+// handleSnapshotChunkResponse adds a chunk to the download, and then requests the next chunk or
+// completes the download.
+func (e *Engine) handleSnapshotChunkResponse(m Message, response []byte, err error) {
+	d := e.snapshotDownload
+	if d == nil || d.entryID != m.snapshotID || d.from.ID != m.To || int64(len(d.data)) != m.snapshotChunkOffset {
 		return // the response belongs to an earlier download
 	}
-	chunk, err := decodeResponse(kindChunkResponse, response, err, decodeChunkResponse)
+	chunk, err := decodeResponse(kindSnapshotChunkResponse, response, err, decodeChunkResponse)
 	if err != nil || chunk.totalSize <= int64(len(d.data)) || len(chunk.data) == 0 {
-		e.abortDownload()
+		e.abortSnapshotDownload()
 		return
 	}
 	d.data = append(d.data, chunk.data...)
 	if int64(len(d.data)) < chunk.totalSize {
-		e.requestNextChunk()
+		e.requestNextSnapshotChunk()
 		return
 	}
 	snap, err := decodeSnapshot(d.data)
 	if xxhash.Sum64(d.data) != chunk.checksum || err != nil || snap.entryID != d.entryID || snap.cluster != e.status.Cluster {
 		e.cfg.Logger.Warn("metadata snapshot arrived incomplete, fetched again", "from", d.from.ID, "index", d.index, "error", err)
-		e.abortDownload()
+		e.abortSnapshotDownload()
 		return
 	}
-	if d.msg == nil {
-		e.download = nil
-		e.restoreHost(snap)
-		e.status.Applied = log.Offset(e.hostIndex)
+	if d.raftSnapshotMessage == nil {
+		e.snapshotDownload = nil
+		e.restoreStateMachine(snap)
+		e.status.Applied = log.Offset(e.stateMachineIndex)
 		if e.observer != nil {
 			e.sendFetch()
 		}
@@ -198,18 +198,18 @@ func (e *Engine) handleChunkResponse(m Message, response []byte, err error) {
 	}
 	if err := e.storage.stageSnapshot(snap); err != nil {
 		if e.storage.err != nil {
-			e.fail(e.storage.err)
+			e.recordFatalError(e.storage.err)
 			return
 		}
-		e.nextSnapshotTick = e.ticks + snapshotRetryTicks
+		e.nextSnapshotRetryTick = e.ticks + snapshotRetryTicks
 		e.cfg.Logger.Warn("metadata snapshot refused by the disk, fetched again", "from", d.from.ID, "index", d.index, "error", err)
-		e.abortDownload()
+		e.abortSnapshotDownload()
 		return
 	}
-	e.download = nil
-	d.msg.Snapshot = snap.metadata() // use the membership stored in the snapshot itself
+	e.snapshotDownload = nil
+	d.raftSnapshotMessage.Snapshot = snap.metadata() // use the membership stored in the snapshot itself
 	e.downloadedSnapshot = snap
-	e.stepRaft(d.msg)
+	e.stepRaft(d.raftSnapshotMessage)
 }
 
 // errSnapshotNotDownloaded means that raft wants to restore a snapshot that the engine did not give

@@ -10,17 +10,17 @@ import (
 // This file contains the steps by which an engine joins a cluster and restores its state.
 
 // runBootstrapActions performs the actions returned by the bootstrapper, in field order. If the
-// disk rejects the Persist step, the actions are deferred and retried by Wake.
+// disk rejects the PersistCluster step, the actions are deferred and retried by Wake.
 func (e *Engine) runBootstrapActions(actions bootstrapActions) {
 	logger := e.cfg.Logger
-	if e.deferredActions != nil {
-		e.deferredActions.Campaign = e.deferredActions.Campaign || actions.Campaign
+	if e.deferredBootstrapActions != nil {
+		e.deferredBootstrapActions.Campaign = e.deferredBootstrapActions.Campaign || actions.Campaign
 		return
 	}
-	if actions.Persist {
-		state := durableState{initialCluster: e.bootstrap.initial, Self: e.cfg.Self, Directory: e.cfg.Directory}
+	if actions.PersistCluster {
+		state := durableState{initialCluster: e.bootstrap.initialCluster, Self: e.cfg.Self, Directory: e.cfg.Directory}
 		if !e.tryPersistState(state) {
-			e.deferredActions = &actions
+			e.deferredBootstrapActions = &actions
 			e.host.Wake(maxRetryBackoff)
 			return
 		}
@@ -32,14 +32,14 @@ func (e *Engine) runBootstrapActions(actions bootstrapActions) {
 	if actions.SendHellos {
 		e.sendHellos()
 	}
-	if e.bootstrap.isExcluded() && e.status.Role != Stranger {
+	if e.bootstrap.isExcludedFromCluster() && e.status.Role != Stranger {
 		e.status.Role, e.status.Cluster = Stranger, e.bootstrap.existingCluster
-		logger.Warn("vote lost; call Client.AddVoter to give it back", "problem", actions.Problem)
+		logger.Warn("vote lost; call Client.AddVoter to give it back", "problem", actions.NotFormedReason)
 		e.startObserving()
 	}
-	if !e.bootstrap.isFormed() && e.status.Problem != actions.Problem {
-		e.status.Problem = actions.Problem
-		logger.Info("quorum not formed yet", "problem", actions.Problem)
+	if !e.bootstrap.isClusterFormed() && e.status.Problem != actions.NotFormedReason {
+		e.status.Problem = actions.NotFormedReason
+		logger.Info("quorum not formed yet", "problem", actions.NotFormedReason)
 	}
 	if actions.Campaign {
 		e.campaign()
@@ -48,9 +48,9 @@ func (e *Engine) runBootstrapActions(actions bootstrapActions) {
 
 // ownHello returns the hello that this broker sends. An observer includes the cluster that it
 // follows, so that the receiver does not found a second one.
-func (e *Engine) ownHello() hello {
+func (e *Engine) ownHello() helloMessage {
 	h := e.bootstrap.ownHello()
-	if !e.bootstrap.isFormed() || e.deferredActions != nil {
+	if !e.bootstrap.isClusterFormed() || e.deferredBootstrapActions != nil {
 		h.initialCluster = e.storage.state.initialCluster
 	}
 	return h
@@ -60,17 +60,17 @@ func (e *Engine) sendHellos() {
 	hello := encodeHello(e.ownHello())
 	for _, v := range e.status.Voters {
 		if v.ID != e.cfg.Self {
-			e.host.Send(Message{To: v.ID, Addr: v.Addr, kind: kindHello, round: e.bootstrap.round, body: hello})
+			e.host.Send(Message{To: v.ID, Addr: v.Addr, kind: kindHello, helloRound: e.bootstrap.helloRound, body: hello})
 		}
 	}
 }
 
 // joinCluster starts this broker as a member, once the initial cluster has been persisted.
 func (e *Engine) joinCluster() {
-	e.observer, e.download = nil, nil
+	e.observer, e.snapshotDownload = nil, nil
 	e.membership = e.storage.snapshotMembership()
 	e.onMembershipChanged()
-	e.status.Cluster, e.status.Term = e.bootstrap.initial.Cluster, log.Epoch(e.storage.state.Term)
+	e.status.Cluster, e.status.Term = e.bootstrap.initialCluster.Cluster, log.Epoch(e.storage.state.Term)
 	e.status.Role, e.status.Problem = e.effectiveRole(Follower), ""
 	e.status.Leader, e.status.LeaderAddr = partition.NoBroker, ""
 	e.host.Wake(-1)
@@ -82,30 +82,30 @@ func (e *Engine) joinCluster() {
 func (e *Engine) restoreSnapshot(snap snapshot) {
 	e.membership = snap.membership
 	e.appliedIndex, e.appliedTerm, e.bytesSinceSnapshot = snap.index, snap.term, 0
-	e.restoreHost(snap)
+	e.restoreStateMachine(snap)
 }
 
-// restoreHost passes a snapshot to the host, unless the host has already applied that far.
-func (e *Engine) restoreHost(snap snapshot) {
-	if snap.index <= e.hostIndex {
+// restoreStateMachine passes a snapshot to the host, unless the host has already applied that far.
+func (e *Engine) restoreStateMachine(snap snapshot) {
+	if snap.index <= e.stateMachineIndex {
 		return
 	}
 	if err := e.host.Restore(log.Offset(snap.index), snap.state); err != nil {
-		e.fail(fmt.Errorf("restore snapshot of entry %d: %w", snap.index, err))
+		e.recordFatalError(fmt.Errorf("restore snapshot of entry %d: %w", snap.index, err))
 		return
 	}
-	e.hostIndex = snap.index
+	e.stateMachineIndex = snap.index
 }
 
-// applyToHost passes an entry to the host, unless the host already applied it while this broker was
-// an observer.
-func (e *Engine) applyToHost(index uint64, data []byte) {
-	if index <= e.hostIndex {
+// applyToStateMachine passes an entry to the host, unless the host already applied it while this
+// broker was an observer.
+func (e *Engine) applyToStateMachine(index uint64, data []byte) {
+	if index <= e.stateMachineIndex {
 		return
 	}
 	if len(data) == 0 {
 		data = nil
 	}
 	e.host.Apply(log.Offset(index), data)
-	e.hostIndex = index
+	e.stateMachineIndex = index
 }

@@ -45,8 +45,8 @@ const (
 	stateMagic    = 0x53515253
 	stateVersion  = 3
 
-	standingAddedLater = 1
-	standingObserver   = 2
+	memberKindAddedLater = 1
+	memberKindObserver   = 2
 
 	maxVoters  = 15
 	maxAddrLen = 1 << 10
@@ -62,14 +62,14 @@ type initialCluster struct {
 // durableState is the content of the quorum-state file.
 type durableState struct {
 	initialCluster
-	Self        partition.BrokerID
-	Directory   partition.UUID
-	Term        uint64
-	Vote        uint64
-	Commit      uint64
-	AddedLater  bool   // this member is not one of the initial voters
-	IsObserver  bool   // this broker is not a member and has no hard state
-	Incarnation uint64 // number of processes that have persisted state; 0 in files before version 3
+	Self                partition.BrokerID
+	Directory           partition.UUID
+	Term                uint64
+	Vote                uint64
+	Commit              uint64
+	AddedAfterBootstrap bool   // this member is not one of the initial voters
+	IsObserver          bool   // this broker is not a member and has no hard state
+	Incarnation         uint64 // number of processes that have persisted state; 0 in files before version 3
 }
 
 // isMember reports whether the state belongs to a cluster member.
@@ -77,12 +77,12 @@ func (state durableState) isMember() bool {
 	return state.Cluster != (partition.UUID{}) && !state.IsObserver
 }
 
-// version returns the oldest file version that can represent the state.
-func (state durableState) version() uint16 {
+// fileFormatVersion returns the oldest file version that can represent the state.
+func (state durableState) fileFormatVersion() uint16 {
 	switch {
 	case state.Incarnation > 0:
 		return stateVersion
-	case state.AddedLater:
+	case state.AddedAfterBootstrap:
 		return 2
 	}
 	return 1
@@ -113,9 +113,9 @@ func encodeState(state durableState) []byte {
 	encodeMembers(&w, state.Members)
 	switch {
 	case state.IsObserver:
-		w.Uint8(standingObserver)
-	case state.AddedLater || state.Incarnation > 0:
-		w.Bool(state.AddedLater)
+		w.Uint8(memberKindObserver)
+	case state.AddedAfterBootstrap || state.Incarnation > 0:
+		w.Bool(state.AddedAfterBootstrap)
 	}
 	if state.Incarnation > 0 {
 		w.Int64(int64(state.Incarnation))
@@ -135,12 +135,12 @@ func decodeState(b []byte) (durableState, error) {
 	state.Members = decodeMembers(r)
 	if r.Err() == nil && r.Left() > 0 {
 		standing := r.Uint8()
-		state.AddedLater, state.IsObserver = standing == standingAddedLater, standing == standingObserver
+		state.AddedAfterBootstrap, state.IsObserver = standing == memberKindAddedLater, standing == memberKindObserver
 		hasIncarnation := r.Left() > 0
 		if hasIncarnation {
 			state.Incarnation = uint64(r.Int64())
 		}
-		if r.Err() == nil && (standing > standingObserver || hasIncarnation && state.Incarnation == 0 || !hasIncarnation && !state.AddedLater) {
+		if r.Err() == nil && (standing > memberKindObserver || hasIncarnation && state.Incarnation == 0 || !hasIncarnation && !state.AddedAfterBootstrap) {
 			return durableState{}, fmt.Errorf("standing %d in life %d", standing, state.Incarnation)
 		}
 	}

@@ -27,29 +27,29 @@ import (
 //     entries but has the latest term, vote and stored commit index
 //   - an old copy of the log alone that still reaches the stored commit index
 const (
-	backupSuffix = "-state"
-	backupMagic  = 0x5351545A
+	stateBackupSuffix = "-state"
+	stateBackupMagic  = 0x5351545A
 )
 
-func backupPath(dir string) string { return filepath.Clean(dir) + backupSuffix }
+func stateBackupPath(dir string) string { return filepath.Clean(dir) + stateBackupSuffix }
 
-// writeBackup writes the current state to the backup file.
-func (s *storage) writeBackup() error {
-	name := backupPath(s.dir)
-	if err := log.WriteFile(s.fs, name, backupMagic, s.state.version(), encodeState(s.state)); err != nil {
+// writeStateBackup writes the current state to the backup file.
+func (s *storage) writeStateBackup() error {
+	name := stateBackupPath(s.dir)
+	if err := log.WriteFile(s.fs, name, stateBackupMagic, s.state.fileFormatVersion(), encodeState(s.state)); err != nil {
 		return s.failUnlessTransient(fmt.Errorf("write %s: %w", name, err))
 	}
-	s.backupStale = false
+	s.stateBackupStale = false
 	return nil
 }
 
-// reconcileBackup returns an error if quorum-state is older than its backup, and rewrites the
-// backup if quorum-state is newer. The backup's directory entry is already durable, because it was
-// synced together with that of Dir.
-func (s *storage) reconcileBackup(cfg Config) error {
-	name := backupPath(s.dir)
+// reconcileStateWithBackup returns an error if quorum-state is older than its backup, and rewrites
+// the backup if quorum-state is newer. The backup's directory entry is already durable, because it
+// was synced together with that of Dir.
+func (s *storage) reconcileStateWithBackup(cfg Config) error {
+	name := stateBackupPath(s.dir)
 	hasState := s.state.Cluster != partition.UUID{}
-	backup, err := readStateFile(s.fs, name, backupMagic)
+	backup, err := readStateFile(s.fs, name, stateBackupMagic)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case errors.Is(err, log.ErrCorrupt) && hasState:
@@ -71,7 +71,7 @@ func (s *storage) reconcileBackup(cfg Config) error {
 	case !hasState && backup.IsObserver: // an observer can recover its cluster from the backup
 		return s.persistState(backup)
 	case hasState && !s.state.equal(backup): // a crash came between the two writes, or an older release wrote no backup
-		return s.writeBackup()
+		return s.writeStateBackup()
 	}
 	return nil
 }

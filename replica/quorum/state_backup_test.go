@@ -15,7 +15,7 @@ import (
 
 var (
 	quorumPath     = filepath.Join("data", "quorum")
-	testBackupPath = quorumPath + backupSuffix
+	testBackupPath = quorumPath + stateBackupSuffix
 )
 
 // copyTree durably copies the directory dir from one file system to another.
@@ -112,13 +112,13 @@ func TestOpenRejectsOldCopyOfQuorumDirectory(t *testing.T) {
 }
 
 // A lost, damaged or outdated backup is harmless as long as the state file is intact.
-func TestOpenRewritesLostOrDamagedBackup(t *testing.T) {
+func TestOpenRewritesLostOrDamagedStateFileBackup(t *testing.T) {
 	for name, damage := range map[string]func(*testing.T, log.FS){
 		"lost":    func(t *testing.T, fsys log.FS) { require.NoError(t, fsys.Remove(testBackupPath)) },
 		"damaged": func(t *testing.T, fsys log.FS) { flipBit(t, fsys, testBackupPath, 30) },
 		"old": func(t *testing.T, fsys log.FS) {
 			old := durableState{initialCluster: threeVoterCluster(), Self: 1, Directory: testDirectoryID(1)}
-			require.NoError(t, log.WriteFile(fsys, testBackupPath, backupMagic, 1, encodeState(old)))
+			require.NoError(t, log.WriteFile(fsys, testBackupPath, stateBackupMagic, 1, encodeState(old)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestOpenRewritesLostOrDamagedBackup(t *testing.T) {
 			require.NoError(t, s.close())
 			require.Equal(t, name == "damaged", strings.Contains(text.String(), "damaged and rewritten"), text.String())
 
-			backup, err := readStateFile(disk, testBackupPath, backupMagic)
+			backup, err := readStateFile(disk, testBackupPath, stateBackupMagic)
 			require.NoError(t, err)
 			require.Equal(t, s.state, backup)
 			require.NoError(t, logtest.RemoveTree(disk, quorumPath))
@@ -154,7 +154,7 @@ func TestOpenRejectsUnreadableBackupWithoutStateFile(t *testing.T) {
 	require.ErrorIs(t, err, ErrCorrupt)
 	require.ErrorContains(t, err, testBackupPath)
 
-	require.NoError(t, log.WriteFile(disk, testBackupPath, backupMagic, stateVersion+1, nil))
+	require.NoError(t, log.WriteFile(disk, testBackupPath, stateBackupMagic, stateVersion+1, nil))
 	_, err = openStorage(storageConfig(disk))
 	require.ErrorIs(t, err, log.ErrNewer)
 }
@@ -178,7 +178,7 @@ func TestOpenRejectsStateOfAnotherDirectoryID(t *testing.T) {
 
 // A process crashes before it has synced the backup's directory entry. The next process sees the
 // file, and must sync it before relying on it.
-func TestOpenSyncsBackupLeftUnsynced(t *testing.T) {
+func TestOpenSyncsStateBackupThatCrashLeftUnsynced(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	s, err := openStorage(storageConfig(disk))
 	require.NoError(t, err)
@@ -191,7 +191,7 @@ func TestOpenSyncsBackupLeftUnsynced(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.close())
 	require.NoError(t, disk.PowerFail(nil))
-	backup, err := readStateFile(disk, testBackupPath, backupMagic)
+	backup, err := readStateFile(disk, testBackupPath, stateBackupMagic)
 	require.NoError(t, err)
 	require.Equal(t, threeVoterCluster(), backup.initialCluster)
 }

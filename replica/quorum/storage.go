@@ -29,28 +29,28 @@ const (
 //
 // It maintains these invariants:
 //   - No entry has a term above state.Term.
-//   - The log holds every entry after base, up to at least state.Commit.
-//   - base is not after the latest snapshot.
+//   - The log holds every entry after lastCompactedEntry, up to at least state.Commit.
+//   - lastCompactedEntry is not after the latest snapshot.
 type storage struct {
-	fs             log.FS
-	dir            string
-	log            *log.Log
-	state          durableState // content of the state file; Cluster is zero if there is no file
-	incarnation    uint64       // this process's number, which its first write stores in state.Incarnation
-	snap           snapshot     // the latest snapshot, or zero; its state field is set only just after opening
-	base           entryID      // the entry before the first available one; the log may still hold it
-	tail           []*pb.Entry  // cache of the most recent entries
-	tailBytes      int          // total size of the entries in tail
-	confChanges    []uint64     // indexes of the configuration changes after state.Commit, ascending
-	sums           checksums    // checksums of the entries after base
-	builder        log.Builder
-	snapshotStale  bool           // the membership has changed since the latest snapshot
-	snapshotWanted bool           // raft is waiting for a snapshot with the current membership
-	snapshotCache  cachedSnapshot // zero unless a broker has recently requested a chunk
-	staged         entryID        // the snapshot in the staging file, or zero
-	backupStale    bool           // the backup file is older than the state file
-	retrying       bool           // the last saveAll failed with a transient error, perhaps halfway
-	err            error          // the first permanent error, which fails all later writes
+	fs                       log.FS
+	dir                      string
+	log                      *log.Log
+	state                    durableState   // content of the state file; Cluster is zero if there is no file
+	incarnation              uint64         // this process's number, which its first write stores in state.Incarnation
+	snap                     snapshot       // the latest snapshot, or zero; its state field is set only just after opening
+	lastCompactedEntry       entryID        // the entry before the first available one; the log may still hold it
+	tailCache                []*pb.Entry    // cache of the most recent entries
+	tailCacheSize            int            // total size of the entries in tailCache
+	pendingConfChangeIndexes []uint64       // indexes of the configuration changes after state.Commit, ascending
+	checksums                entryChecksums // checksums of the entries after lastCompactedEntry
+	batchBuilder             log.Builder
+	snapshotStale            bool           // the membership has changed since the latest snapshot
+	snapshotWanted           bool           // raft is waiting for a snapshot with the current membership
+	snapshotCache            cachedSnapshot // zero unless a broker has recently requested a chunk
+	stagedSnapshot           entryID        // the snapshot in the staging file, or zero
+	stateBackupStale         bool           // the backup file is older than the state file
+	retryingSave             bool           // the last saveAll failed with a transient error, perhaps halfway
+	err                      error          // the first permanent error, which fails all later writes
 }
 
 func (s *storage) close() error {
@@ -66,15 +66,15 @@ func (s *storage) lastIndex() uint64 { return uint64(s.log.End()) - 1 }
 // persistState writes the state file, and then its backup outside Dir.
 func (s *storage) persistState(state durableState) error {
 	state.Incarnation = s.incarnation
-	err := log.WriteFile(s.fs, filepath.Join(s.dir, stateFileName), stateMagic, state.version(), encodeState(state))
+	err := log.WriteFile(s.fs, filepath.Join(s.dir, stateFileName), stateMagic, state.fileFormatVersion(), encodeState(state))
 	if err != nil {
 		return s.failUnlessTransient(fmt.Errorf("write %s: %w", filepath.Join(s.dir, stateFileName), err))
 	}
-	s.state, s.backupStale = state, true
-	for len(s.confChanges) > 0 && s.confChanges[0] <= state.Commit {
-		s.confChanges = s.confChanges[1:]
+	s.state, s.stateBackupStale = state, true
+	for len(s.pendingConfChangeIndexes) > 0 && s.pendingConfChangeIndexes[0] <= state.Commit {
+		s.pendingConfChangeIndexes = s.pendingConfChangeIndexes[1:]
 	}
-	return s.writeBackup()
+	return s.writeStateBackup()
 }
 
 // saveAll persists the contents of a Ready in the order on which recovery relies: a higher term is
@@ -83,7 +83,7 @@ func (s *storage) persistState(state durableState) error {
 // with the same arguments.
 func (s *storage) saveAll(hard *pb.HardState, snap *snapshot, entries []*pb.Entry) error {
 	err := s.trySaveAll(hard, snap, entries)
-	s.retrying = log.Transient(err)
+	s.retryingSave = log.Transient(err)
 	return err
 }
 
@@ -91,8 +91,8 @@ func (s *storage) trySaveAll(hard *pb.HardState, snap *snapshot, entries []*pb.E
 	if s.err != nil {
 		return s.err
 	}
-	if s.backupStale {
-		if err := s.writeBackup(); err != nil {
+	if s.stateBackupStale {
+		if err := s.writeStateBackup(); err != nil {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (s *storage) trySaveAll(hard *pb.HardState, snap *snapshot, entries []*pb.E
 			return s.failUnlessTransient(err)
 		}
 		if _, err := s.log.Flush(); err != nil {
-			return s.fail(fmt.Errorf("flush the quorum's log: %w", err))
+			return s.recordFatalError(fmt.Errorf("flush the quorum's log: %w", err))
 		}
 		// Record in the log that these entries are synced. Otherwise recovery would mistake damage
 		// to them for a torn write and truncate them, losing entries that were acknowledged.
@@ -118,8 +118,8 @@ func (s *storage) trySaveAll(hard *pb.HardState, snap *snapshot, entries []*pb.E
 		}
 	}
 	commit := hard.GetCommit()
-	if s.mustPersistCommit(commit) {
-		return s.persistCommit(commit)
+	if s.mustPersistCommitIndex(commit) {
+		return s.persistCommitIndex(commit)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (s *storage) saveHardState(hard *pb.HardState, snap *snapshot, entries []*p
 	}
 	state.Term, state.Vote = hard.GetTerm(), hard.GetVote()
 	if state.Term > maxTerm {
-		return s.fail(fmt.Errorf("term %d is above the last that a log can hold", state.Term))
+		return s.recordFatalError(fmt.Errorf("term %d is above the last that a log can hold", state.Term))
 	}
 	// Persist only the part of the commit index that the log already covers, excluding entries that
 	// are about to be truncated or replaced by the snapshot.
@@ -151,19 +151,19 @@ func (s *storage) saveHardState(hard *pb.HardState, snap *snapshot, entries []*p
 	return s.persistState(state)
 }
 
-// mustPersistCommit reports whether the commit index has to be written now: on the first commit,
-// every commitPersistInterval entries, and when it covers a configuration change. Raft relies on a
-// member that has one configuration change knowing that the previous change is committed, because
-// only then do the majorities in use at any time overlap.
-func (s *storage) mustPersistCommit(commit uint64) bool {
+// mustPersistCommitIndex reports whether the commit index has to be written now: on the first
+// commit, every commitPersistInterval entries, and when it covers a configuration change. Raft
+// relies on a member that has one configuration change knowing that the previous change is
+// committed, because only then do the majorities in use at any time overlap.
+func (s *storage) mustPersistCommitIndex(commit uint64) bool {
 	return s.state.Commit == 0 && commit > 0 || commit >= s.state.Commit+commitPersistInterval ||
-		len(s.confChanges) > 0 && s.confChanges[0] <= commit
+		len(s.pendingConfChangeIndexes) > 0 && s.pendingConfChangeIndexes[0] <= commit
 }
 
-// persistCommit writes the commit index to the state file if it has advanced. The stored index
+// persistCommitIndex writes the commit index to the state file if it has advanced. The stored index
 // reveals a log that has lost committed entries, and lets a restarted voter apply entries without
 // waiting for a leader.
-func (s *storage) persistCommit(commit uint64) error {
+func (s *storage) persistCommitIndex(commit uint64) error {
 	state := s.state
 	state.Commit = min(commit, s.lastIndex())
 	if s.err != nil || state.Commit <= s.state.Commit {
@@ -175,17 +175,17 @@ func (s *storage) persistCommit(commit uint64) error {
 // writeEntries appends entries to the log, first truncating any existing entries from the index of
 // the first one onwards.
 func (s *storage) writeEntries(entries []*pb.Entry) error {
-	entries = s.skipWritten(entries)
+	entries = s.skipAlreadyWrittenEntries(entries)
 	if len(entries) == 0 {
 		return nil
 	}
 	first := entries[0].GetIndex()
-	if first <= s.state.Commit || first <= s.base.index || first > s.lastIndex()+1 {
+	if first <= s.state.Commit || first <= s.lastCompactedEntry.index || first > s.lastIndex()+1 {
 		return fmt.Errorf("metadata entry %d does not fit a log of %d, committed up to %d", first, s.lastIndex(), s.state.Commit)
 	}
 	if first <= s.lastIndex() {
 		err := s.log.Truncate(log.Offset(first))
-		s.untrackFrom(s.lastIndex() + 1)
+		s.dropCachedEntriesFrom(s.lastIndex() + 1)
 		if err != nil {
 			return fmt.Errorf("truncate the quorum's log: %w", err)
 		}
@@ -197,15 +197,15 @@ func (s *storage) writeEntries(entries []*pb.Entry) error {
 		if err := s.writeEntry(e); err != nil {
 			return err
 		}
-		s.trackEntries(e)
+		s.cacheWrittenEntries(e)
 	}
 	return nil
 }
 
-// skipWritten drops the leading entries that a failed attempt has already written. Entries with the
-// same index and term are identical.
-func (s *storage) skipWritten(entries []*pb.Entry) []*pb.Entry {
-	for s.retrying && len(entries) > 0 && entries[0].GetIndex() <= s.lastIndex() {
+// skipAlreadyWrittenEntries drops the leading entries that a failed attempt has already written.
+// Entries with the same index and term are identical.
+func (s *storage) skipAlreadyWrittenEntries(entries []*pb.Entry) []*pb.Entry {
+	for s.retryingSave && len(entries) > 0 && entries[0].GetIndex() <= s.lastIndex() {
 		if term, err := s.Term(entries[0].GetIndex()); err != nil || term != entries[0].GetTerm() {
 			break
 		}
@@ -221,9 +221,9 @@ func (s *storage) writeEntry(e *pb.Entry) error {
 	if term == 0 || term > s.state.Term {
 		return fmt.Errorf("metadata entry %d of term %d, in term %d", e.GetIndex(), term, s.state.Term)
 	}
-	s.builder.Reset(nil)
-	s.builder.Append(0, nil, e.GetData(), entryHeaders(e))
-	at, err := s.log.Append(log.Epoch(term), s.builder.Build())
+	s.batchBuilder.Reset(nil)
+	s.batchBuilder.Append(0, nil, e.GetData(), entryHeaders(e))
+	at, err := s.log.Append(log.Epoch(term), s.batchBuilder.Build())
 	if err != nil {
 		return fmt.Errorf("append to the quorum's log: %w", err)
 	}
@@ -233,42 +233,42 @@ func (s *storage) writeEntry(e *pb.Entry) error {
 	return nil
 }
 
-// trackEntries adds written entries to the tail cache, the checksums and the list of configuration
-// changes. It trims the cache when that reaches twice its limit, without modifying slices that raft
-// has been given.
-func (s *storage) trackEntries(entries ...*pb.Entry) {
-	s.tail = append(s.tail, entries...)
+// cacheWrittenEntries adds written entries to the tail cache, the checksums and the list of
+// configuration changes. It trims the cache when that reaches twice its limit, without modifying
+// slices that raft has been given.
+func (s *storage) cacheWrittenEntries(entries ...*pb.Entry) {
+	s.tailCache = append(s.tailCache, entries...)
 	for _, e := range entries {
-		s.tailBytes += entrySize(e)
-		s.sums.add(e)
+		s.tailCacheSize += entrySize(e)
+		s.checksums.addEntry(e)
 		if e.GetType() == pb.EntryConfChangeV2 && e.GetIndex() > s.state.Commit {
-			s.confChanges = append(s.confChanges, e.GetIndex())
+			s.pendingConfChangeIndexes = append(s.pendingConfChangeIndexes, e.GetIndex())
 		}
 	}
-	if len(s.tail) < 2*tailCacheEntries && s.tailBytes < 2*tailCacheBytes {
+	if len(s.tailCache) < 2*tailCacheEntries && s.tailCacheSize < 2*tailCacheBytes {
 		return
 	}
-	for len(s.tail) > tailCacheEntries || s.tailBytes > tailCacheBytes {
-		s.tailBytes -= entrySize(s.tail[0])
-		s.tail = s.tail[1:]
+	for len(s.tailCache) > tailCacheEntries || s.tailCacheSize > tailCacheBytes {
+		s.tailCacheSize -= entrySize(s.tailCache[0])
+		s.tailCache = s.tailCache[1:]
 	}
-	s.tail = slices.Clone(s.tail)
+	s.tailCache = slices.Clone(s.tailCache)
 }
 
-// untrackFrom reverses trackEntries for the entries from index first onwards.
-func (s *storage) untrackFrom(first uint64) {
-	n := len(s.tail)
-	for ; n > 0 && s.tail[n-1].GetIndex() >= first; n-- {
-		s.tailBytes -= entrySize(s.tail[n-1])
+// dropCachedEntriesFrom reverses cacheWrittenEntries for the entries from index first onwards.
+func (s *storage) dropCachedEntriesFrom(first uint64) {
+	n := len(s.tailCache)
+	for ; n > 0 && s.tailCache[n-1].GetIndex() >= first; n-- {
+		s.tailCacheSize -= entrySize(s.tailCache[n-1])
 	}
-	s.tail = s.tail[:n:n] // force the next append to reallocate, because raft may hold the old slice
-	s.sums.truncate(first)
-	s.confChanges = slices.DeleteFunc(s.confChanges, func(index uint64) bool { return index >= first })
+	s.tailCache = s.tailCache[:n:n] // force the next append to reallocate, because raft may hold the old slice
+	s.checksums.truncateFrom(first)
+	s.pendingConfChangeIndexes = slices.DeleteFunc(s.pendingConfChangeIndexes, func(index uint64) bool { return index >= first })
 }
 
-// fail records and returns the first permanent error. It wraps corruption reported by the log in a
-// [CorruptError].
-func (s *storage) fail(err error) error {
+// recordFatalError records and returns the first permanent error. It wraps corruption reported by
+// the log in a [CorruptError].
+func (s *storage) recordFatalError(err error) error {
 	if s.err == nil {
 		if errors.Is(err, log.ErrCorrupt) && !errors.Is(err, ErrCorrupt) {
 			err = &CorruptError{Reason: "what it keeps is damaged", Err: err}

@@ -19,7 +19,7 @@ func openStorage(cfg Config) (*storage, error) {
 	if err := s.loadState(cfg); err != nil {
 		return nil, err
 	}
-	if err := s.reconcileBackup(cfg); err != nil {
+	if err := s.reconcileStateWithBackup(cfg); err != nil {
 		return nil, err
 	}
 	if err := s.loadLatestSnapshot(); err != nil {
@@ -35,7 +35,7 @@ func openStorage(cfg Config) (*storage, error) {
 		return nil, fmt.Errorf("open the quorum's log: %w", err)
 	}
 	s.log = l
-	err = s.reconcileLog()
+	err = s.reconcileLogWithSnapshotAndState()
 	if err == nil && recovery.Lost {
 		// The lost entries were never acknowledged, because acknowledgements wait for the sync.
 		cfg.Logger.Info("unfinished write removed from the quorum log", "cut", int64(recovery.CutAt))
@@ -64,7 +64,7 @@ func (s *storage) loadState(cfg Config) error {
 		return fmt.Errorf("%w: %s was written by voter %d in directory %s; put the file \"broker\" of that directory back; "+
 			"or, only if the other voters have a controller without this broker, move %s aside and call Client.AddVoter", ErrIdentity, s.dir, state.Self, state.Directory, s.dir)
 	}
-	if !state.contains(Member{ID: state.Self, Directory: state.Directory}) && !state.AddedLater && !state.IsObserver {
+	if !state.contains(Member{ID: state.Self, Directory: state.Directory}) && !state.AddedAfterBootstrap && !state.IsObserver {
 		return &CorruptError{Reason: stateFileName + " lists voters without this one"}
 	}
 	// A process that crashed in the middle of a write may have renamed the file without syncing the
@@ -77,10 +77,10 @@ func (s *storage) loadState(cfg Config) error {
 	return nil
 }
 
-// reconcileLog checks the log against the state file and the snapshot. It initializes a new log to
-// start at index 1. If a crash interrupted the installation of a snapshot, it resets the log to
-// start just after that snapshot.
-func (s *storage) reconcileLog() error {
+// reconcileLogWithSnapshotAndState checks the log against the state file and the snapshot. It
+// initializes a new log to start at index 1. If a crash interrupted the installation of a snapshot,
+// it resets the log to start just after that snapshot.
+func (s *storage) reconcileLogWithSnapshotAndState() error {
 	member := s.state.isMember()
 	snap := s.snap.entryID
 	var begin uint64
@@ -101,7 +101,7 @@ func (s *storage) reconcileLog() error {
 	if !member && s.log.End() > firstEntryIndex {
 		return &CorruptError{Reason: "there are entries, but no " + stateFileName + " of a member"}
 	}
-	if err := s.findBase(); err != nil {
+	if err := s.findLastCompactedEntry(); err != nil {
 		return err
 	}
 	if s.lastIndex() < s.state.Commit {
@@ -113,16 +113,16 @@ func (s *storage) reconcileLog() error {
 	return s.verifyEntries()
 }
 
-// findBase sets s.base from the start of the log and the snapshot.
-func (s *storage) findBase() error {
+// findLastCompactedEntry sets s.lastCompactedEntry from the start of the log and the snapshot.
+func (s *storage) findLastCompactedEntry() error {
 	start := uint64(s.log.Start())
 	switch epoch, ok := s.log.EpochAt(log.Offset(start)); {
 	case start == firstEntryIndex:
-		s.base = entryID{}
+		s.lastCompactedEntry = entryID{}
 	case start == s.snap.index+1:
-		s.base = s.snap.entryID
+		s.lastCompactedEntry = s.snap.entryID
 	case start > firstEntryIndex && start <= s.snap.index && ok:
-		s.base = entryID{start, uint64(epoch)}
+		s.lastCompactedEntry = entryID{start, uint64(epoch)}
 	case s.snap.index == 0:
 		return &CorruptError{Reason: fmt.Sprintf("its log begins at %d, not at %d", start, firstEntryIndex)}
 	default:
@@ -134,7 +134,7 @@ func (s *storage) findBase() error {
 // verifyEntries reads every entry once. A voter must find any damage before it votes, and log
 // recovery checks only the end of the log.
 func (s *storage) verifyEntries() error {
-	for next := s.base.index + 1; next <= s.lastIndex(); {
+	for next := s.lastCompactedEntry.index + 1; next <= s.lastIndex(); {
 		entries, err := s.readEntries(next, s.lastIndex()+1, maxReadBytes)
 		if err != nil {
 			return err
@@ -144,7 +144,7 @@ func (s *storage) verifyEntries() error {
 				return &CorruptError{Reason: fmt.Sprintf("entry %d is of term %d, not %d", e.GetIndex(), e.GetTerm(), term)}
 			}
 		}
-		s.trackEntries(entries...)
+		s.cacheWrittenEntries(entries...)
 		next += uint64(len(entries))
 	}
 	return nil

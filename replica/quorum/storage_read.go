@@ -29,7 +29,7 @@ func (s *storage) snapshotMembership() membership {
 }
 
 // FirstIndex returns the index of the first available entry.
-func (s *storage) FirstIndex() (uint64, error) { return s.base.index + 1, nil }
+func (s *storage) FirstIndex() (uint64, error) { return s.lastCompactedEntry.index + 1, nil }
 
 // LastIndex returns the index of the last entry, or 0 if there has never been one.
 func (s *storage) LastIndex() (uint64, error) { return s.lastIndex(), nil }
@@ -38,9 +38,9 @@ func (s *storage) LastIndex() (uint64, error) { return s.lastIndex(), nil }
 // available one. The term of index 0 is 0.
 func (s *storage) Term(index uint64) (uint64, error) {
 	switch {
-	case index == s.base.index:
-		return s.base.term, nil
-	case index < s.base.index:
+	case index == s.lastCompactedEntry.index:
+		return s.lastCompactedEntry.term, nil
+	case index < s.lastCompactedEntry.index:
 		return 0, raft.ErrCompacted
 	case index > s.lastIndex():
 		return 0, raft.ErrUnavailable
@@ -52,19 +52,19 @@ func (s *storage) Term(index uint64) (uint64, error) {
 // Entries returns a prefix of the entries in [lo, hi) of about maxSize bytes at most, but always at
 // least one entry.
 func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
-	if lo <= s.base.index {
+	if lo <= s.lastCompactedEntry.index {
 		return nil, raft.ErrCompacted
 	}
 	if hi > s.lastIndex()+1 {
 		return nil, raft.ErrUnavailable
 	}
-	if len(s.tail) > 0 && lo >= s.tail[0].GetIndex() {
-		first := s.tail[0].GetIndex()
-		return limitSize(s.tail[lo-first:hi-first:hi-first], maxSize), nil
+	if len(s.tailCache) > 0 && lo >= s.tailCache[0].GetIndex() {
+		first := s.tailCache[0].GetIndex()
+		return limitSize(s.tailCache[lo-first:hi-first:hi-first], maxSize), nil
 	}
 	entries, err := s.readEntries(lo, hi, maxSize)
 	if err != nil {
-		return nil, s.fail(err)
+		return nil, s.recordFatalError(err)
 	}
 	return entries, nil
 }

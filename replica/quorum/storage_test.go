@@ -86,7 +86,7 @@ func TestOpenDoesNotMistakeCorruptionForTornWrite(t *testing.T) {
 }
 
 // Random saves, truncations and reopens must leave the storage equal to a slice of entries.
-func TestStorageMatchesReferenceSlice(t *testing.T) {
+func TestStorageMatchesInMemoryLogUnderRandomOperations(t *testing.T) {
 	for seed := range sample.Of(30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(uint64(seed), 2))
@@ -106,7 +106,7 @@ func TestStorageMatchesReferenceSlice(t *testing.T) {
 				case 2:
 					commit += rng.Uint64N(uint64(len(model)) - commit + 1)
 				case 3: // drop the cache, to force reads from disk
-					s.tail, s.tailBytes = nil, 0
+					s.tailCache, s.tailCacheSize = nil, 0
 				}
 				from := uint64(len(model))
 				if rng.IntN(4) == 0 {
@@ -159,26 +159,26 @@ func TestStorageKeepsOnlyTheTailInMemory(t *testing.T) {
 		all = append(all, e)
 		require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{e}))
 	}
-	require.LessOrEqual(t, len(s.tail), 2*tailCacheEntries)
+	require.LessOrEqual(t, len(s.tailCache), 2*tailCacheEntries)
 	requireEntries(t, all, readAll(t, s))
 	big := strings.Repeat("x", MaxEntryBytes)
 	for i := uint64(5*tailCacheEntries + 1); i <= 5*tailCacheEntries+20; i++ {
 		require.NoError(t, s.save(nil, []*pb.Entry{newEntry(i, 1, big)}))
 	}
-	require.LessOrEqual(t, s.tailBytes, 2*tailCacheBytes)
+	require.LessOrEqual(t, s.tailCacheSize, 2*tailCacheBytes)
 	size := 0
-	for _, e := range s.tail {
+	for _, e := range s.tailCache {
 		size += entrySize(e)
 	}
-	require.Equal(t, size, s.tailBytes)
+	require.Equal(t, size, s.tailCacheSize)
 }
 
-func TestStorageReturnsAtLeastOneEntry(t *testing.T) {
+func TestStorageReturnsAtLeastOneEntryDespiteSizeLimit(t *testing.T) {
 	s := newMemberStorage(t, log.NewMemFS())
 	require.NoError(t, s.save(hardState(1, 0, 0), []*pb.Entry{newEntry(1, 1, "aaaa"), newEntry(2, 1, "bbbb")}))
 	for _, memory := range []bool{true, false} {
 		if !memory {
-			s.tail = nil
+			s.tailCache = nil
 		}
 		got, err := s.Entries(1, 3, 0)
 		require.NoError(t, err)
@@ -349,9 +349,9 @@ func TestStateWriteFailureIsPermanent(t *testing.T) {
 func TestStorageWrapsRuntimeCorruptionInCorruptError(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	s := newMemberStorage(t, disk)
-	err := s.fail(fmt.Errorf("shorten the log: %w", &log.CorruptError{File: "a.log", Offset: 30, Reason: "epoch"}))
+	err := s.recordFatalError(fmt.Errorf("shorten the log: %w", &log.CorruptError{File: "a.log", Offset: 30, Reason: "epoch"}))
 	require.ErrorIs(t, err, ErrCorrupt)
 	require.ErrorIs(t, err, log.ErrCorrupt)
 	require.ErrorContains(t, err, "a.log")
-	require.Same(t, err, s.fail(errDisk))
+	require.Same(t, err, s.recordFatalError(errDisk))
 }

@@ -10,23 +10,23 @@ import (
 // supports disks that take up to 5 s per sync.
 const hungSyncThreshold = 6 * time.Second
 
-// watchSync calls sync under the watchdog timer, which calls onSyncHung if sync takes longer than
-// hungSyncThreshold.
-func (r *runner) watchSync(sync func() error) error {
-	r.q.setSyncing(true)
+// syncWithWatchdog calls sync under the watchdog timer, which calls onSyncHung if sync takes longer
+// than hungSyncThreshold.
+func (r *engineRunner) syncWithWatchdog(sync func() error) error {
+	r.quorum.setDiskSyncInProgress(true)
 	began := time.Now()
 	r.syncWatchdog.Reset(hungSyncThreshold)
 	err := sync()
 	r.syncWatchdog.Stop()
-	r.q.setSyncing(false)
-	r.syncHung = r.syncHung || time.Since(began) >= hungSyncThreshold
+	r.quorum.setDiskSyncInProgress(false)
+	r.diskSyncHung = r.diskSyncHung || time.Since(began) >= hungSyncThreshold
 	return err
 }
 
-func (q *Quorum) setSyncing(on bool) {
+func (q *Quorum) setDiskSyncInProgress(on bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.syncing = on
+	q.diskSyncInProgress = on
 }
 
 // onSyncHung publishes a status without a leader, because a voter that is blocked in a sync can
@@ -34,34 +34,35 @@ func (q *Quorum) setSyncing(on bool) {
 func (q *Quorum) onSyncHung() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.syncing {
+	if q.diskSyncInProgress {
 		q.publishStatusLocked(q.status.withoutLeader())
 	}
 }
 
-// A watchedFS runs every file and directory sync through watchSync, to detect syncs that hang.
-type watchedFS struct {
+// A syncWatchdogFS runs every file and directory sync through syncWithWatchdog, to detect syncs
+// that hang.
+type syncWatchdogFS struct {
 	log.FS
-	watchSync func(sync func() error) error
+	syncWithWatchdog func(sync func() error) error
 }
 
-func (d *watchedFS) Open(name string) (log.File, error)   { return d.wrapFile(d.FS.Open(name)) }
-func (d *watchedFS) Create(name string) (log.File, error) { return d.wrapFile(d.FS.Create(name)) }
+func (d *syncWatchdogFS) Open(name string) (log.File, error)   { return d.wrapFile(d.FS.Open(name)) }
+func (d *syncWatchdogFS) Create(name string) (log.File, error) { return d.wrapFile(d.FS.Create(name)) }
 
-func (d *watchedFS) wrapFile(f log.File, err error) (log.File, error) {
+func (d *syncWatchdogFS) wrapFile(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &watchedFile{f, d}, nil
+	return &syncWatchdogFile{f, d}, nil
 }
 
-func (d *watchedFS) SyncDir(dir string) error {
-	return d.watchSync(func() error { return d.FS.SyncDir(dir) })
+func (d *syncWatchdogFS) SyncDir(dir string) error {
+	return d.syncWithWatchdog(func() error { return d.FS.SyncDir(dir) })
 }
 
-type watchedFile struct {
+type syncWatchdogFile struct {
 	log.File
-	fs *watchedFS
+	fs *syncWatchdogFS
 }
 
-func (f *watchedFile) Sync() error { return f.fs.watchSync(f.File.Sync) }
+func (f *syncWatchdogFile) Sync() error { return f.fs.syncWithWatchdog(f.File.Sync) }

@@ -12,120 +12,120 @@ import (
 // A fetchRequest asks a member for committed entries. It also subscribes the sender: the member
 // pushes updates to it until it has been silent for subscriberExpiryTicks.
 type fetchRequest struct {
-	cluster partition.UUID // zero accepts any cluster
-	from    Member
-	after   uint64 // index of the last entry that the sender has
+	cluster    partition.UUID // zero accepts any cluster
+	from       Member
+	afterIndex uint64 // index of the last entry that the sender has
 }
 
-// An update gives an observer the current membership and leader, and the committed entries that
-// follow the last one that it has.
-type update struct {
-	hintOnly bool // the sender is not a member, so only the voters' addresses are usable
+// An observerUpdate gives an observer the current membership and leader, and the committed entries
+// that follow the last one that it has.
+type observerUpdate struct {
+	voterAddressesOnly bool // the sender is not a member, so only the voters' addresses are usable
 	initialCluster
-	membership membership
-	term       uint64
-	leader     Voter   // its ID is NoBroker if the leader is unknown
-	commit     uint64  // entries up to this index are committed and applied by the sender
-	snapshot   entryID // a snapshot that the receiver must download first, or zero
-	firstIndex uint64  // index of entries[0]
-	entries    []updateEntry
+	membership         membership
+	term               uint64
+	leader             Voter   // its ID is NoBroker if the leader is unknown
+	commitIndex        uint64  // entries up to this index are committed and applied by the sender
+	snapshotToDownload entryID // a snapshot that the receiver must download first, or zero
+	firstIndex         uint64  // index of entries[0]
+	entries            []observerUpdateEntry
 }
 
-// An updateEntry is a committed entry in an update. Its position determines its index.
-type updateEntry struct {
-	internal bool // an entry of the quorum itself, with no data to apply
-	data     []byte
+// An observerUpdateEntry is a committed entry in an update. Its position determines its index.
+type observerUpdateEntry struct {
+	isRaftInternal bool // an entry of the quorum itself, with no data to apply
+	data           []byte
 }
 
 func encodeFetchRequest(f fetchRequest) []byte {
 	w := newEnvelope(kindFetchRequest)
 	w.ID(f.cluster)
 	encodeMember(w, f.from)
-	w.Int64(int64(f.after))
+	w.Int64(int64(f.afterIndex))
 	return w.Bytes()
 }
 
 func decodeFetchRequest(body []byte) (fetchRequest, error) {
 	r := wire.NewReader(body)
-	f := fetchRequest{cluster: r.ID(), from: decodeMember(r), after: uint64(r.Int64())}
-	if err := r.Rest(nil); err != nil || f.after >= maxIndex || f.from.validate() != nil {
+	f := fetchRequest{cluster: r.ID(), from: decodeMember(r), afterIndex: uint64(r.Int64())}
+	if err := r.Rest(nil); err != nil || f.afterIndex >= maxIndex || f.from.validate() != nil {
 		return fetchRequest{}, malformedError(err)
 	}
 	return f, nil
 }
 
-func encodeUpdate(u update) []byte {
+func encodeObserverUpdate(u observerUpdate) []byte {
 	size := 1024
 	for _, e := range u.entries {
 		size += len(e.data) + 8
 	}
 	w := wire.NewWriter(make([]byte, 0, size))
 	w.Uint8(messageVersion)
-	w.Uint8(kindUpdate)
-	w.Bool(u.hintOnly)
+	w.Uint8(kindObserverUpdate)
+	w.Bool(u.voterAddressesOnly)
 	w.ID(u.Cluster)
 	encodeMembers(w, u.Members)
 	u.membership.encode(w)
 	w.Int64(int64(u.term))
 	w.Int32(int32(u.leader.ID))
 	w.String(u.leader.Addr)
-	w.Int64(int64(u.commit))
-	w.Int64(int64(u.snapshot.index))
-	w.Int64(int64(u.snapshot.term))
+	w.Int64(int64(u.commitIndex))
+	w.Int64(int64(u.snapshotToDownload.index))
+	w.Int64(int64(u.snapshotToDownload.term))
 	w.Int64(int64(u.firstIndex))
 	w.Count(len(u.entries))
 	for _, e := range u.entries {
-		w.Bool(e.internal)
+		w.Bool(e.isRaftInternal)
 		w.Blob(e.data)
 	}
 	return w.Bytes()
 }
 
-func decodeUpdate(body []byte) (update, error) {
+func decodeObserverUpdate(body []byte) (observerUpdate, error) {
 	r := wire.NewReader(body)
-	u := update{hintOnly: r.Bool()}
+	u := observerUpdate{voterAddressesOnly: r.Bool()}
 	u.Cluster = r.ID()
 	u.Members = decodeMembers(r)
 	u.membership = decodeMembership(r)
 	u.term = uint64(r.Int64())
 	u.leader = Voter{ID: partition.BrokerID(r.Int32()), Addr: r.String(maxAddrLen)}
-	u.commit = uint64(r.Int64())
-	u.snapshot = entryID{uint64(r.Int64()), uint64(r.Int64())}
+	u.commitIndex = uint64(r.Int64())
+	u.snapshotToDownload = entryID{uint64(r.Int64()), uint64(r.Int64())}
 	u.firstIndex = uint64(r.Int64())
-	for range r.Count(maxUpdateEntries, 2) {
-		u.entries = append(u.entries, updateEntry{internal: r.Bool(), data: r.Blob(2 * MaxEntryBytes)})
+	for range r.Count(maxObserverUpdateEntries, 2) {
+		u.entries = append(u.entries, observerUpdateEntry{isRaftInternal: r.Bool(), data: r.Blob(2 * MaxEntryBytes)})
 	}
 	if err := r.Rest(nil); err != nil {
-		return update{}, malformedError(err)
+		return observerUpdate{}, malformedError(err)
 	}
 	if err := u.initialCluster.validate(); err != nil {
-		return update{}, malformedError(err)
+		return observerUpdate{}, malformedError(err)
 	}
 	if err := u.membership.validate(); err != nil {
-		return update{}, malformedError(err)
+		return observerUpdate{}, malformedError(err)
 	}
 	end := u.firstIndex + uint64(len(u.entries))
-	if u.term > maxTerm || u.commit >= maxIndex || u.snapshot.index >= maxIndex || u.firstIndex > maxIndex ||
-		len(u.entries) > 0 && (u.firstIndex < firstEntryIndex || end > u.commit+1) {
-		return update{}, fmt.Errorf("%w: news of entries %d to %d, committed up to %d", errMalformed, u.firstIndex, end, u.commit)
+	if u.term > maxTerm || u.commitIndex >= maxIndex || u.snapshotToDownload.index >= maxIndex || u.firstIndex > maxIndex ||
+		len(u.entries) > 0 && (u.firstIndex < firstEntryIndex || end > u.commitIndex+1) {
+		return observerUpdate{}, fmt.Errorf("%w: news of entries %d to %d, committed up to %d", errMalformed, u.firstIndex, end, u.commitIndex)
 	}
 	return u, nil
 }
 
-// An updateAck reports the index of the last entry that its sender has applied.
-type updateAck struct {
+// An observerUpdateAck reports the index of the last entry that its sender has applied.
+type observerUpdateAck struct {
 	Cluster partition.UUID
 	Index   uint64
 }
 
-// A subscriber is an observer to which this member pushes updates.
-type subscriber struct {
-	id           partition.BrokerID
-	addr         string
-	matchIndex   uint64        // index of the last entry that the subscriber is known to have
-	lastSent     termAndLeader // term and leader in the last update sent
-	inFlight     bool          // an update has been sent and not yet acknowledged
-	lastSeenTick int           // tick of the subscriber's last fetch or ack
+// A subscribedObserver is an observer to which this member pushes updates.
+type subscribedObserver struct {
+	id                    partition.BrokerID
+	addr                  string
+	matchIndex            uint64        // index of the last entry that the subscriber is known to have
+	lastSentTermAndLeader termAndLeader // term and leader in the last update sent
+	updateInFlight        bool          // an update has been sent and not yet acknowledged
+	lastSeenTick          int           // tick of the subscriber's last fetch or ack
 }
 
 // A termAndLeader identifies the current leadership. When it changes, subscribers get an update
@@ -150,33 +150,33 @@ func (e *Engine) handleFetch(body []byte) ([]byte, error) {
 	case e.err != nil:
 		return nil, e.err
 	case f.cluster != e.status.Cluster && f.cluster != (partition.UUID{}):
-		return e.rejectMisaddressed(f.from, f.cluster, false), e.err
+		return e.rejectMisaddressedMessage(f.from, f.cluster, false), e.err
 	case e.isNonMember():
-		if len(e.votersHint.membership.voters) == 0 {
+		if len(e.lastKnownVotersUpdate.membership.voters) == 0 {
 			return encodeAck(ackRejected), nil
 		}
-		return encodeUpdate(e.votersHint), nil
+		return encodeObserverUpdate(e.lastKnownVotersUpdate), nil
 	}
-	u, err := e.buildUpdate(f.after)
-	if e.fail(err) {
+	u, err := e.buildObserverUpdate(f.afterIndex)
+	if e.recordFatalError(err) {
 		return nil, err
 	}
-	sub := e.findSubscriber(f.from.ID, f.from.Addr)
-	if sub == nil && len(e.subscribers) < maxSubscribers {
-		sub = &subscriber{id: f.from.ID, addr: f.from.Addr}
-		e.subscribers = append(e.subscribers, sub)
+	sub := e.findSubscribedObserver(f.from.ID, f.from.Addr)
+	if sub == nil && len(e.subscribedObservers) < maxSubscribers {
+		sub = &subscribedObserver{id: f.from.ID, addr: f.from.Addr}
+		e.subscribedObservers = append(e.subscribedObservers, sub)
 	}
 	if sub != nil {
 		// Stop waiting for any update in flight. If it was lost, the subscriber fetches those
 		// entries itself.
-		sub.matchIndex, sub.lastSent, sub.lastSeenTick, sub.inFlight = u.lastIndex(f.after), e.currentTermAndLeader(), e.ticks, false
+		sub.matchIndex, sub.lastSentTermAndLeader, sub.lastSeenTick, sub.updateInFlight = u.lastIndex(f.afterIndex), e.currentTermAndLeader(), e.ticks, false
 	}
-	return encodeUpdate(u), nil
+	return encodeObserverUpdate(u), nil
 }
 
-// findSubscriber returns the subscriber with the given ID and address, or nil.
-func (e *Engine) findSubscriber(id partition.BrokerID, addr string) *subscriber {
-	for _, sub := range e.subscribers {
+// findSubscribedObserver returns the subscriber with the given ID and address, or nil.
+func (e *Engine) findSubscribedObserver(id partition.BrokerID, addr string) *subscribedObserver {
+	for _, sub := range e.subscribedObservers {
 		if sub.id == id && sub.addr == addr {
 			return sub
 		}
@@ -185,9 +185,9 @@ func (e *Engine) findSubscriber(id partition.BrokerID, addr string) *subscriber 
 }
 
 // lastIndex returns the index that a broker reaches by applying u, if its last index was after.
-func (u update) lastIndex(after uint64) uint64 {
+func (u observerUpdate) lastIndex(after uint64) uint64 {
 	if len(u.entries) == 0 {
-		return max(after, u.snapshot.index)
+		return max(after, u.snapshotToDownload.index)
 	}
 	return u.firstIndex + uint64(len(u.entries)) - 1
 }
@@ -196,30 +196,30 @@ func (e *Engine) currentTermAndLeader() termAndLeader {
 	return termAndLeader{uint64(max(e.status.Term, 0)), e.status.Leader}
 }
 
-// buildUpdate returns the update for a broker whose last entry has the index after.
-func (e *Engine) buildUpdate(after uint64) (update, error) {
-	u := update{
+// buildObserverUpdate returns the update for a broker whose last entry has the index after.
+func (e *Engine) buildObserverUpdate(after uint64) (observerUpdate, error) {
+	u := observerUpdate{
 		initialCluster: e.storage.state.initialCluster,
 		membership:     membership{withConfiguredAddrs(e.membership.voters, e.cfg.Voters), withConfiguredAddrs(e.membership.learners, e.cfg.Voters)},
 		term:           uint64(max(e.status.Term, 0)),
 		leader:         Voter{e.status.Leader, e.status.LeaderAddr},
-		commit:         e.appliedIndex,
+		commitIndex:    e.appliedIndex,
 	}
 	if after >= e.appliedIndex {
 		return u, nil
 	}
-	if after < e.storage.base.index {
-		u.snapshot = e.storage.snap.entryID
+	if after < e.storage.lastCompactedEntry.index {
+		u.snapshotToDownload = e.storage.snap.entryID
 		return u, nil
 	}
-	entries, err := e.storage.Entries(after+1, e.appliedIndex+1, chunkSize)
+	entries, err := e.storage.Entries(after+1, e.appliedIndex+1, maxChunkBytes)
 	if err != nil {
 		return u, err
 	}
 	u.firstIndex = after + 1
-	for _, entry := range entries[:min(len(entries), maxUpdateEntries)] {
+	for _, entry := range entries[:min(len(entries), maxObserverUpdateEntries)] {
 		internal := entry.GetType() != pb.EntryNormal || len(entry.GetData()) == 0
-		out := updateEntry{internal: internal}
+		out := observerUpdateEntry{isRaftInternal: internal}
 		if !internal {
 			out.data = entry.GetData()
 		}
@@ -228,39 +228,39 @@ func (e *Engine) buildUpdate(after uint64) (update, error) {
 	return u, nil
 }
 
-// pushUpdates sends an update to every subscriber that is behind and has none in flight.
-func (e *Engine) pushUpdates() {
+// pushUpdatesToObservers sends an update to every subscriber that is behind and has none in flight.
+func (e *Engine) pushUpdatesToObservers() {
 	current := e.currentTermAndLeader()
-	for _, sub := range e.subscribers {
-		if sub.inFlight || sub.matchIndex >= e.appliedIndex && sub.lastSent == current {
+	for _, sub := range e.subscribedObservers {
+		if sub.updateInFlight || sub.matchIndex >= e.appliedIndex && sub.lastSentTermAndLeader == current {
 			continue
 		}
-		u, err := e.buildUpdate(sub.matchIndex)
-		if e.fail(err) {
+		u, err := e.buildObserverUpdate(sub.matchIndex)
+		if e.recordFatalError(err) {
 			return
 		}
-		sub.lastSent = current
-		sub.inFlight = e.host.Send(Message{To: sub.id, Addr: sub.addr, kind: kindUpdate, body: encodeUpdate(u)})
+		sub.lastSentTermAndLeader = current
+		sub.updateInFlight = e.host.Send(Message{To: sub.id, Addr: sub.addr, kind: kindObserverUpdate, body: encodeObserverUpdate(u)})
 	}
 }
 
-// handleUpdateAck processes the response to a pushed update. A subscriber that fails to acknowledge
-// is dropped; if it is alive, its next fetch subscribes it again.
-func (e *Engine) handleUpdateAck(m Message, response []byte, err error) {
-	sub := e.findSubscriber(m.To, m.Addr)
+// handleObserverUpdateAck processes the response to a pushed update. A subscriber that fails to
+// acknowledge is dropped; if it is alive, its next fetch subscribes it again.
+func (e *Engine) handleObserverUpdateAck(m Message, response []byte, err error) {
+	sub := e.findSubscribedObserver(m.To, m.Addr)
 	if sub == nil {
 		return
 	}
-	ack, err := decodeResponse(kindUpdateAck, response, err, decodeFixed[updateAck])
+	ack, err := decodeResponse(kindObserverUpdateAck, response, err, decodeFixedSizeMessage[observerUpdateAck])
 	if err != nil || ack.Cluster != e.status.Cluster || ack.Index >= maxIndex {
-		e.checkRejectionCluster(response, nil)
-		e.subscribers = slices.DeleteFunc(e.subscribers, func(other *subscriber) bool { return other == sub })
+		e.reportIfRejectedByOtherCluster(response, nil)
+		e.subscribedObservers = slices.DeleteFunc(e.subscribedObservers, func(other *subscribedObserver) bool { return other == sub })
 		return
 	}
-	sub.matchIndex, sub.inFlight, sub.lastSeenTick = ack.Index, false, e.ticks
+	sub.matchIndex, sub.updateInFlight, sub.lastSeenTick = ack.Index, false, e.ticks
 }
 
-// expireSubscribers drops the subscribers that have been silent for subscriberExpiryTicks.
-func (e *Engine) expireSubscribers() {
-	e.subscribers = slices.DeleteFunc(e.subscribers, func(sub *subscriber) bool { return e.ticks-sub.lastSeenTick > subscriberExpiryTicks })
+// expireSubscribedObservers drops the subscribers that have been silent for subscriberExpiryTicks.
+func (e *Engine) expireSubscribedObservers() {
+	e.subscribedObservers = slices.DeleteFunc(e.subscribedObservers, func(sub *subscribedObserver) bool { return e.ticks-sub.lastSeenTick > subscriberExpiryTicks })
 }

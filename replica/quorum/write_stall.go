@@ -12,41 +12,41 @@ import (
 // state that must be durable first, and it drops incoming ones. So the other voters elect another
 // leader after an election timeout.
 
-// A readyBatch is a Ready that has yet to be persisted.
-type readyBatch struct {
+// An unpersistedReady is a Ready that has yet to be persisted.
+type unpersistedReady struct {
 	ready          raft.Ready
 	sendAfterWrite []*pb.Message // messages that may be sent only after the write
 	snap           *snapshot     // a snapshot that replaces the log, or nil
 }
 
-// A writeStall is a readyBatch whose write has failed with a transient error.
-type writeStall struct {
-	readyBatch
-	cause    error
-	ticks    int  // ticks since the first failed attempt
-	retryDue bool // a tick has passed since the last attempt
+// A stalledWrite is an unpersistedReady whose write has failed with a transient error.
+type stalledWrite struct {
+	unpersistedReady
+	cause        error
+	stalledTicks int  // ticks since the first failed attempt
+	retryDue     bool // a tick has passed since the last attempt
 }
 
-// stallOn records that writing b failed with a transient error, so that it is retried.
-func (e *Engine) stallOn(b readyBatch, cause error) {
-	if e.stall == nil {
-		e.stall = &writeStall{readyBatch: b}
+// recordStalledWrite records that writing b failed with a transient error, so that it is retried.
+func (e *Engine) recordStalledWrite(b unpersistedReady, cause error) {
+	if e.stalledWrite == nil {
+		e.stalledWrite = &stalledWrite{unpersistedReady: b}
 		e.cfg.Logger.Warn("quorum disk refused a write, tried again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "error", cause)
 	}
-	e.stall.cause, e.stall.retryDue = cause, false
+	e.stalledWrite.cause, e.stalledWrite.retryDue = cause, false
 }
 
 // retryStalledWrite retries the stalled write if a tick has passed since the last attempt.
 func (e *Engine) retryStalledWrite() (worked bool) {
-	s := e.stall
+	s := e.stalledWrite
 	if !s.retryDue {
 		return false
 	}
-	if e.persistAndAdvance(s.readyBatch); e.err != nil || e.stall != nil {
+	if e.persistAndAdvance(s.unpersistedReady); e.err != nil || e.stalledWrite != nil {
 		return false
 	}
-	e.cfg.Logger.Info("quorum disk accepted writes again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "ticks", s.ticks)
-	if s.ticks >= 2*e.cfg.ElectionTicks {
+	e.cfg.Logger.Info("quorum disk accepted writes again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "ticks", s.stalledTicks)
+	if s.stalledTicks >= 2*e.cfg.ElectionTicks {
 		e.Late()
 	}
 	return true
@@ -77,5 +77,5 @@ func (e *Engine) tryPersistState(state durableState) bool {
 		e.cfg.Logger.Warn("quorum state refused by the disk, tried again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "error", err)
 		return false
 	}
-	return !e.fail(err)
+	return !e.recordFatalError(err)
 }

@@ -20,7 +20,7 @@ const transientlyFailingOps = logtest.Create | logtest.Open | logtest.Write | lo
 // Each disk operation in turn fails with a transient error while a voter votes, appends, overwrites
 // entries and installs a snapshot. The voter retries with the same arguments, and all the data must
 // survive a power failure.
-func TestSaveAllCanBeRetriedAfterTransientError(t *testing.T) {
+func TestPersistingRaftStateCanBeRetriedAfterTransientError(t *testing.T) {
 	for _, fault := range []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENOMEM} {
 		for n, retried := 1, 0; ; n++ {
 			disk := logtest.NewDisk(log.NewMemFS())
@@ -45,7 +45,7 @@ func TestSaveAllCanBeRetriedAfterTransientError(t *testing.T) {
 			save(hardState(1, 0, 0), nil, newEntry(1, 1, "a"), newEntry(2, 1, "b"), newEntry(3, 1, "c"))
 			save(hardState(2, 3, 1), nil)
 			save(hardState(2, 3, 1), nil, newEntry(2, 2, "B"), newEntry(3, 2, "C"))
-			first := [][]byte{s.tail[0].GetData(), s.tail[1].GetData(), s.tail[2].GetData()}
+			first := [][]byte{s.tailCache[0].GetData(), s.tailCache[1].GetData(), s.tailCache[2].GetData()}
 			require.Equal(t, [][]byte{[]byte("a"), []byte("B"), []byte("C")}, first)
 			snap := snapshotAt(9, 2)
 			save(hardState(3, 0, 9), &snap)
@@ -67,7 +67,7 @@ func TestSaveAllCanBeRetriedAfterTransientError(t *testing.T) {
 }
 
 // fillDisk makes all creates and writes on the host's disk fail with ENOSPC, until end is called.
-func (h *simHost) fillDisk() (end func()) {
+func (h *simBroker) fillDisk() (end func()) {
 	return h.disk.Inject(logtest.Fault{Op: logtest.Create | logtest.Write, Every: 1, Err: syscall.ENOSPC})
 }
 
@@ -77,7 +77,7 @@ func TestQuorumRecoversFromFullDisks(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 41)
 	r := newEngineSim(t, 41, 3)
 	r.startAll()
-	r.commit("first")
+	r.proposeUntilCommitted("first")
 	r.awaitConvergence(time.Minute)
 	for round := range 3 {
 		old := r.leader()
@@ -90,23 +90,23 @@ func TestQuorumRecoversFromFullDisks(t *testing.T) {
 		_, err := old.engine.Propose(log.NoEpoch, []byte("x"))
 		require.ErrorIs(t, err, ErrBusy)
 		require.ErrorIs(t, err, syscall.ENOSPC)
-		r.commit(fmt.Sprint("without it ", round))
-		r.advance(time.Minute)
+		r.proposeUntilCommitted(fmt.Sprint("without it ", round))
+		r.advanceTime(time.Minute)
 		freeSpace()
-		r.commit(fmt.Sprint("with it ", round))
+		r.proposeUntilCommitted(fmt.Sprint("with it ", round))
 		r.awaitConvergence(time.Minute)
 	}
 	var freeSpaceFuncs []func()
-	for _, h := range r.hosts {
+	for _, h := range r.brokers {
 		freeSpaceFuncs = append(freeSpaceFuncs, h.fillDisk())
 	}
 	r.leader().propose("into full disks")
-	r.advance(time.Minute)
+	r.advanceTime(time.Minute)
 	require.Nil(t, r.leader())
 	for _, freeSpace := range freeSpaceFuncs {
 		freeSpace()
 	}
-	r.commit("last")
+	r.proposeUntilCommitted("last")
 	r.awaitConvergence(time.Minute)
 }
 
@@ -116,7 +116,7 @@ func TestBootstrapWaitsForDiskSpace(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, 42)
 		r := newEngineSim(t, 42, n)
 		var freeSpaceFuncs []func()
-		for _, h := range r.hosts {
+		for _, h := range r.brokers {
 			require.NoError(t, log.MakeDir(h.disk, h.cfg.Dir))
 			s, err := openStorage(h.cfg.withDefaults())
 			require.NoError(t, err)
@@ -124,12 +124,12 @@ func TestBootstrapWaitsForDiskSpace(t *testing.T) {
 			freeSpaceFuncs = append(freeSpaceFuncs, h.disk.Inject(logtest.Fault{Op: logtest.Write, Name: stateFileName + ".tmp", Every: 1, Err: syscall.ENOSPC}))
 		}
 		r.startAll()
-		r.advance(10 * time.Second)
+		r.advanceTime(10 * time.Second)
 		require.Nil(t, r.leader())
 		for _, freeSpace := range freeSpaceFuncs {
 			freeSpace()
 		}
-		r.commit("first")
+		r.proposeUntilCommitted("first")
 		r.awaitConvergence(time.Minute)
 	}
 }
