@@ -19,33 +19,33 @@ const (
 	firstCleanupDelay = time.Second
 	// finishCleanupTimeout bounds how long [Node.FinishCleanup] delays a shutdown.
 	finishCleanupTimeout = 2 * time.Second
-	// compactionRate limits the bytes per second that compaction reads and writes across all
-	// partitions of a broker, so that producers keep most of the disk bandwidth.
-	compactionRate = 32 << 20
-	// producerExpiry is how long a log keeps the state of an idle producer. A producer that resumes
-	// after that needs a new ID.
-	producerExpiry = 24 * time.Hour
+	// compactionBytesPerSecond limits the bytes per second that compaction reads and writes across
+	// all partitions of a broker, so that producers keep most of the disk bandwidth.
+	compactionBytesPerSecond = 32 << 20
+	// idleProducerExpiry is how long a log keeps the state of an idle producer. A producer that
+	// resumes after that needs a new ID.
+	idleProducerExpiry = 24 * time.Hour
 )
 
 // logMaintainer runs the background tasks that visit a broker's replicas one at a time:
 // checkpoints, retention, compaction and scrubbing.
 type logMaintainer struct {
-	*core
+	*sharedNodeState
 	allReplicas    func() []*Replica // returns the current replicas, sorted by ID
-	space          *log.Space
+	diskSpace      *log.Space
 	initialCleanup *initialCleanup
 }
 
 // initialCleanup tracks the first round of retention and compaction in a process.
 type initialCleanup struct {
-	expedited                     context.Context // once canceled, the round starts at once and is not throttled
-	expedite                      context.CancelFunc
+	runNowCtx                     context.Context // once canceled, the round starts at once and is not throttled
+	runNow                        context.CancelFunc
 	retentionDone, compactionDone chan struct{} // closed when that half of the round is complete
 }
 
 func newInitialCleanup() *initialCleanup {
 	f := &initialCleanup{retentionDone: make(chan struct{}), compactionDone: make(chan struct{})}
-	f.expedited, f.expedite = context.WithCancel(context.Background())
+	f.runNowCtx, f.runNow = context.WithCancel(context.Background())
 	return f
 }
 
@@ -59,8 +59,8 @@ func (n *Node) FinishCleanup(ctx context.Context) {
 	if !alone || n.cfg.InMemory || n.ctx.Err() != nil {
 		return
 	}
-	n.warnShortRun()
-	n.initialCleanup.expedite()
+	n.warnIfStoppingBeforeUpgradeCompletes()
+	n.initialCleanup.runNow()
 	timeout := time.NewTimer(finishCleanupTimeout)
 	defer timeout.Stop()
 	for _, done := range []chan struct{}{n.initialCleanup.retentionDone, n.initialCleanup.compactionDone} {
@@ -76,8 +76,8 @@ func (n *Node) FinishCleanup(ctx context.Context) {
 	}
 }
 
-// runCheckpoints makes the flushed ends and the arrival times of all logs durable.
-func (j *logMaintainer) runCheckpoints() {
+// runCheckpointLoop makes the flushed ends and the arrival times of all logs durable.
+func (j *logMaintainer) runCheckpointLoop() {
 	if !sleep(j.ctx, logCheckpointInterval) {
 		return
 	}
@@ -86,23 +86,23 @@ func (j *logMaintainer) runCheckpoints() {
 			if err := r.Log.Checkpoint(); err != nil {
 				r.handleCleanupError("checkpoint", err)
 			}
-			r.Log.ExpireProducers(time.Now(), producerExpiry)
-			if err := r.saveArrivals(false); err != nil {
+			r.Log.ExpireProducers(time.Now(), idleProducerExpiry)
+			if err := r.saveRecordArrivalTimes(false); err != nil {
 				r.handleCleanupError("arrivals", err)
 			}
 		})
 	})
 }
 
-// saveArrivals writes the replica's arrival times. It returns only the error of a failed sync.
-// After any other error, such as a full disk, the write is retried later, and at worst records are
-// kept longer.
-func (r *Replica) saveArrivals(closing bool) error {
+// saveRecordArrivalTimes writes the replica's arrival times. It returns only the error of a failed
+// sync. After any other error, such as a full disk, the write is retried later, and at worst
+// records are kept longer.
+func (r *Replica) saveRecordArrivalTimes(closing bool) error {
 	if r.env.cfg.InMemory {
 		return nil
 	}
-	r.arrivalsLock <- struct{}{}
-	defer func() { <-r.arrivalsLock }()
+	r.arrivalTimesFileLock <- struct{}{}
+	defer func() { <-r.arrivalTimesFileLock }()
 	if r.Lost.Load() {
 		return nil
 	}
@@ -112,16 +112,16 @@ func (r *Replica) saveArrivals(closing bool) error {
 	return nil
 }
 
-// runRetention closes old segments and removes expired ones. Leaders decide where a log starts, and
-// followers adopt that offset.
-func (j *logMaintainer) runRetention() {
+// runRetentionLoop closes old segments and removes expired ones. Leaders decide where a log starts,
+// and followers adopt that offset.
+func (j *logMaintainer) runRetentionLoop() {
 	j.runCleanupLoop(j.initialCleanup.retentionDone, func() {
-		diskLow := sync.OnceValue(func() bool { return j.space.Shortage() > 0 })
+		diskLow := sync.OnceValue(func() bool { return j.diskSpace.Shortage() > 0 })
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
 			r.TrackArrivals(now)
 			if r.ArrivalsRecovered() {
-				if err := r.saveArrivals(false); err != nil {
+				if err := r.saveRecordArrivalTimes(false); err != nil {
 					r.handleCleanupError("arrivals", err)
 				}
 			}
@@ -136,32 +136,32 @@ func (j *logMaintainer) runRetention() {
 	})
 }
 
-// runCompactor compacts logs periodically. One partition may take hours, so compaction has its own
-// goroutine.
-func (j *logMaintainer) runCompactor() {
+// runCompactionLoop compacts logs periodically. One partition may take hours, so compaction has its
+// own goroutine.
+func (j *logMaintainer) runCompactionLoop() {
 	j.runCleanupLoop(j.initialCleanup.compactionDone, func() {
-		if j.cfg.InMemory && j.space.Shortage() > 0 {
-			j.reclaimObsolete(0) // otherwise only produce requests do this, and a broker that only follows gets none
+		if j.cfg.InMemory && j.diskSpace.Shortage() > 0 {
+			j.reclaimObsoleteRecords(0) // otherwise only produce requests do this, and a broker that only follows gets none
 		}
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			if topic.Compact {
-				j.compact(r, false)
+				j.compactLog(r, false)
 			}
 		})
 	})
 }
 
 // runCleanupLoop calls do for each round of cleanup, and closes first after the first round.
-func (j *logMaintainer) runCleanupLoop(first chan struct{}, do func()) {
+func (j *logMaintainer) runCleanupLoop(firstPassDone chan struct{}, do func()) {
 	delay := time.NewTimer(firstCleanupDelay)
 	defer delay.Stop()
 	select {
 	case <-delay.C:
-	case <-j.initialCleanup.expedited.Done():
+	case <-j.initialCleanup.runNowCtx.Done():
 	case <-j.ctx.Done():
 		return
 	}
-	completed := sync.OnceFunc(func() { close(first) })
+	completed := sync.OnceFunc(func() { close(firstPassDone) })
 	j.runPeriodically(retention.Interval, func() {
 		do()
 		completed()
@@ -194,10 +194,10 @@ func (j *logMaintainer) forEachReplica(visit func(*Replica, partition.TopicConfi
 	}
 }
 
-// compact removes all but the newest record of each key. Every replica compacts its own log, below
-// the high watermark that it knows. If force is set, all new records are included, however few they
-// are.
-func (j *logMaintainer) compact(r *Replica, force bool) {
+// compactLog removes all but the newest record of each key. Every replica compacts its own log,
+// below the high watermark that it knows. If force is set, all new records are included, however
+// few they are.
+func (j *logMaintainer) compactLog(r *Replica, force bool) {
 	select {
 	case r.compactLock <- struct{}{}:
 		defer func() { <-r.compactLock }()
@@ -208,10 +208,10 @@ func (j *logMaintainer) compact(r *Replica, force bool) {
 	cfg.UseReserve = j.cfg.InMemory
 	if !j.cfg.InMemory { // an in-memory broker has no disk to share, and producers may be waiting
 		cfg.Throttle = func(ctx context.Context, bytes int) error {
-			if j.initialCleanup.expedited.Err() != nil {
+			if j.initialCleanup.runNowCtx.Err() != nil {
 				return ctx.Err()
 			}
-			return j.throttle(ctx, bytes, compactionRate)
+			return j.throttle(ctx, bytes, compactionBytesPerSecond)
 		}
 	}
 	for {
@@ -235,7 +235,7 @@ func (j *logMaintainer) compact(r *Replica, force bool) {
 func (r *Replica) handleCleanupError(step string, err error) {
 	switch {
 	case errors.Is(err, log.ErrFailed):
-		r.env.failStorage(err)
+		r.env.stopOnDiskFailure(err)
 	case errors.Is(err, log.ErrClosed), errors.Is(err, log.ErrOutOfRange), errors.Is(err, context.Canceled):
 		// The broker is stopping, or the log was truncated concurrently.
 	default:
@@ -250,7 +250,7 @@ func (r *Replica) handleCleanupError(step string, err error) {
 // owner, which is the log's only writer, and waits for the result.
 func (r *Replica) rollSegment() bool {
 	rolled := make(chan error, 1)
-	r.submit(blockingOp(func(time.Time) {
+	r.submitOp(blockingOp(func(time.Time) {
 		if r.Lost.Load() {
 			rolled <- log.ErrClosed
 			return

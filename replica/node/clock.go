@@ -7,10 +7,10 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// runClock drives the periodic work of all partitions from a single ticker: lag checks, retries of
-// lost proposals, background flushes for topics that acknowledge before syncing, session expiry,
-// and retries after a full disk.
-func (n *Node) runClock() {
+// runPeriodicTasks drives the periodic work of all partitions from a single ticker: lag checks,
+// retries of lost proposals, background flushes for topics that acknowledge before syncing, session
+// expiry, and retries after a full disk.
+func (n *Node) runPeriodicTasks() {
 	ticker := time.NewTicker(max(min(n.cfg.ReplicaLag/2, time.Second), time.Millisecond))
 	defer ticker.Stop()
 	for {
@@ -19,9 +19,9 @@ func (n *Node) runClock() {
 			return
 		case <-ticker.C:
 		}
-		for _, r := range n.env.tickList.take() {
+		for _, r := range n.replicaEnv.tickQueue.takeAll() {
 			r.tickScheduled.Store(false)
-			r.submit(tickOp{})
+			r.submitOp(leaderTickOp{})
 			r.FlushDirty()
 		}
 		now := time.Now()
@@ -34,41 +34,41 @@ func (n *Node) runClock() {
 	}
 }
 
-// tickList holds the replicas that need attention at the next clock tick, because a follower is
-// lagging, a message must be resent or a flush is due. Idle replicas are not listed, so they add no
-// cost to a tick.
-type tickList struct {
-	mu   sync.Mutex // guards list
-	list []*Replica
+// replicaTickQueue holds the replicas that need attention at the next clock tick, because a
+// follower is lagging, a message must be resent or a flush is due. Idle replicas are not listed, so
+// they add no cost to a tick.
+type replicaTickQueue struct {
+	mu       sync.Mutex // guards list
+	replicas []*Replica
 }
 
-func (d *tickList) add(replicas ...*Replica) {
+func (d *replicaTickQueue) add(replicas ...*Replica) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.list = append(d.list, replicas...)
+	d.replicas = append(d.replicas, replicas...)
 }
 
-// take returns and clears the list. A replica that needs another tick must be added again.
-func (d *tickList) take() []*Replica {
+// takeAll returns and clears the list. A replica that needs another tick must be added again.
+func (d *replicaTickQueue) takeAll() []*Replica {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	list := d.list
-	d.list = nil
+	list := d.replicas
+	d.replicas = nil
 	return list
 }
 
 // scheduleTick adds the replica to the tick list, unless it is already there.
 func (r *Replica) scheduleTick() {
 	if !r.tickScheduled.Load() && !r.tickScheduled.Swap(true) {
-		r.env.tickList.add(r)
+		r.env.tickQueue.add(r)
 	}
 }
 
-// tickOp lets a leader check its timeouts: a follower may be lagging, or a message may need to be
-// resent.
-type tickOp struct{}
+// leaderTickOp lets a leader check its timeouts: a follower may be lagging, or a message may need
+// to be resent.
+type leaderTickOp struct{}
 
-func (tickOp) perform(r *Replica, now time.Time) {
+func (leaderTickOp) perform(r *Replica, now time.Time) {
 	if r.Leader != nil && r.Leader.NeedsTick() {
 		r.Step(now, replica.Tick{})
 	}

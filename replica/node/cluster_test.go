@@ -26,21 +26,21 @@ var errKilled = errors.New("killed")
 // fakeQuorum is a quorum that commits at once, applying each entry to all nodes in order. The test
 // chooses its leader.
 type fakeQuorum struct {
-	mu      sync.Mutex // guards the next four fields; held while an entry is applied
-	entries [][]byte
-	nodes   map[partition.BrokerID]*Node
-	paused  map[partition.BrokerID][]func() // deferred Apply calls of the paused nodes
-	gate    chan struct{}                   // if not nil, proposals wait until it is closed
+	mu              sync.Mutex // guards the next four fields; held while an entry is applied
+	entries         [][]byte
+	nodes           map[partition.BrokerID]*Node
+	deferredApplies map[partition.BrokerID][]func() // deferred Apply calls of the paused nodes
+	proposalGate    chan struct{}                   // if not nil, proposals wait until it is closed
 
-	leaderMu sync.Mutex // guards the fields below
-	leader   partition.BrokerID
-	term     log.Epoch
-	changed  chan struct{}
+	leaderMu      sync.Mutex // guards the fields below
+	leader        partition.BrokerID
+	term          log.Epoch
+	leaderChanged chan struct{}
 }
 
 func newFakeQuorum() *fakeQuorum {
 	return &fakeQuorum{
-		nodes: make(map[partition.BrokerID]*Node), paused: make(map[partition.BrokerID][]func()), changed: make(chan struct{}),
+		nodes: make(map[partition.BrokerID]*Node), deferredApplies: make(map[partition.BrokerID][]func()), leaderChanged: make(chan struct{}),
 	}
 }
 
@@ -49,11 +49,11 @@ func (a *fakeQuorum) setLeader(id partition.BrokerID) {
 	defer a.leaderMu.Unlock()
 	a.leader = id
 	a.term++
-	close(a.changed)
-	a.changed = make(chan struct{})
+	close(a.leaderChanged)
+	a.leaderChanged = make(chan struct{})
 }
 
-func (a *fakeQuorum) join(id partition.BrokerID, n *Node) {
+func (a *fakeQuorum) addNode(id partition.BrokerID, n *Node) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.nodes[id] == n {
@@ -65,27 +65,27 @@ func (a *fakeQuorum) join(id partition.BrokerID, n *Node) {
 	a.nodes[id] = n
 }
 
-func (a *fakeQuorum) leave(id partition.BrokerID) {
+func (a *fakeQuorum) removeNode(id partition.BrokerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.nodes, id)
-	delete(a.paused, id)
+	delete(a.deferredApplies, id)
 }
 
 // pauseDelivery withholds entries from a node until resumeDelivery is called.
 func (a *fakeQuorum) pauseDelivery(id partition.BrokerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.paused[id] = []func(){}
+	a.deferredApplies[id] = []func(){}
 }
 
 func (a *fakeQuorum) resumeDelivery(id partition.BrokerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, apply := range a.paused[id] {
+	for _, apply := range a.deferredApplies[id] {
 		apply()
 	}
-	delete(a.paused, id)
+	delete(a.deferredApplies, id)
 }
 
 func (a *fakeQuorum) propose(data []byte) log.Offset {
@@ -94,8 +94,8 @@ func (a *fakeQuorum) propose(data []byte) log.Offset {
 	a.entries = append(a.entries, data)
 	index := log.Offset(len(a.entries))
 	for id, n := range a.nodes {
-		if late, ok := a.paused[id]; ok {
-			a.paused[id] = append(late, func() { n.Apply(index, data) })
+		if late, ok := a.deferredApplies[id]; ok {
+			a.deferredApplies[id] = append(late, func() { n.Apply(index, data) })
 			continue
 		}
 		n.Apply(index, data)
@@ -111,7 +111,7 @@ type fakeVoter struct {
 
 func (v fakeVoter) Propose(ctx context.Context, term log.Epoch, data []byte) (log.Offset, error) {
 	v.quorum.mu.Lock()
-	gate := v.quorum.gate
+	gate := v.quorum.proposalGate
 	v.quorum.mu.Unlock()
 	if gate != nil {
 		<-gate
@@ -145,47 +145,47 @@ func (v fakeVoter) Watch() (quorum.Status, <-chan struct{}) {
 	if v.quorum.leader != partition.NoBroker {
 		st.LeaderAddr = brokerAddr(v.quorum.leader)
 	}
-	return st, v.quorum.changed
+	return st, v.quorum.leaderChanged
 }
 
 func brokerAddr(id partition.BrokerID) string { return fmt.Sprintf("broker-%d", id) }
 
 // testCluster is a set of brokers whose disks survive restarts.
 type testCluster struct {
-	t       testing.TB
-	net     *transport.Network
-	quorum  *fakeQuorum
-	brokers map[partition.BrokerID]*testBroker
-	starts  byte
-	options []func(*Config)
+	t                testing.TB
+	net              *transport.Network
+	quorum           *fakeQuorum
+	brokers          map[partition.BrokerID]*testBroker
+	brokerStartCount byte
+	configOverrides  []func(*Config)
 }
 
 type testBroker struct {
-	id       partition.BrokerID
-	disk     *logtest.Disk
-	node     *Node
-	link     transport.Node
-	cancel   context.CancelFunc
-	runErr   chan error
-	downlink slowLink
+	id           partition.BrokerID
+	disk         *logtest.Disk
+	node         *Node
+	endpoint     transport.Node
+	cancel       context.CancelFunc
+	runErr       chan error
+	responseLink slowLink
 
-	fetches atomic.Int64 // number of fetch calls received
+	fetchesReceived atomic.Int64 // number of fetch calls received
 }
 
 // newCluster starts brokers 1 to n. Broker 1 runs the controller.
 func newCluster(t testing.TB, n int, change ...func(*Config)) *testCluster {
-	c := &testCluster{t: t, net: transport.NewNetwork(), quorum: newFakeQuorum(), brokers: make(map[partition.BrokerID]*testBroker), options: change}
+	c := &testCluster{t: t, net: transport.NewNetwork(), quorum: newFakeQuorum(), brokers: make(map[partition.BrokerID]*testBroker), configOverrides: change}
 	c.quorum.setLeader(1)
 	t.Cleanup(func() {
 		for id, m := range c.brokers {
 			if m.node != nil {
-				_ = c.stop(id)
+				_ = c.stopBroker(id)
 			}
 		}
 	})
 	for id := range partition.BrokerID(n) {
 		c.brokers[id+1] = &testBroker{id: id + 1, disk: logtest.NewDisk(log.NewMemFS())}
-		c.start(id + 1)
+		c.startBroker(id + 1)
 	}
 	for id := range c.brokers {
 		c.waitUnfenced(id)
@@ -193,84 +193,84 @@ func newCluster(t testing.TB, n int, change ...func(*Config)) *testCluster {
 	return c
 }
 
-func (c *testCluster) config(id partition.BrokerID) Config {
-	c.starts++
+func (c *testCluster) brokerConfig(id partition.BrokerID) Config {
+	c.brokerStartCount++
 	cfg := Config{
 		Self: id, Addr: brokerAddr(id), Dir: "data", FS: c.brokers[id].disk, InMemory: true,
-		Incarnation: partition.UUID{byte(id), c.starts}, Fresh: partition.UUID{byte(id), 0xD1, c.starts},
+		Incarnation: partition.UUID{byte(id), c.brokerStartCount}, Fresh: partition.UUID{byte(id), 0xD1, c.brokerStartCount},
 		HeartbeatInterval: 500 * time.Millisecond, SessionTimeout: 3 * time.Second, ReplicaLag: 3 * time.Second,
 		FetchWait: 500 * time.Millisecond, CallTimeout: time.Second, Logger: slog.New(slog.DiscardHandler),
 	}
-	for _, change := range c.options {
+	for _, change := range c.configOverrides {
 		change(&cfg)
 	}
 	return cfg
 }
 
-func (c *testCluster) start(id partition.BrokerID) {
-	n, err := Open(c.config(id))
+func (c *testCluster) startBroker(id partition.BrokerID) {
+	n, err := Open(c.brokerConfig(id))
 	require.NoError(c.t, err)
-	c.run(id, n)
+	c.runNode(id, n)
 }
 
-// run connects an opened node to the network and the quorum, and runs it.
-func (c *testCluster) run(id partition.BrokerID, n *Node) {
+// runNode connects an opened node to the network and the quorum, and runs it.
+func (c *testCluster) runNode(id partition.BrokerID, n *Node) {
 	m := c.brokers[id]
 	var err error
 	m.node, m.runErr = n, make(chan error, 1)
-	m.link, err = c.net.Join(transport.Addr(brokerAddr(id)), func(ctx context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
+	m.endpoint, err = c.net.Join(transport.Addr(brokerAddr(id)), func(ctx context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) {
 		if Kind(f.Kind) == KindFetch {
-			m.fetches.Add(1)
+			m.fetchesReceived.Add(1)
 		}
 		got, err := n.Handle(ctx, Message{Kind: Kind(f.Kind), Head: f.Head, Data: f.Data})
 		return transport.Frame{Kind: f.Kind, Head: got.Head, Data: got.Data}, err
 	})
 	require.NoError(c.t, err)
-	n.Attach(testPeers{m.link, &m.downlink}, fakeVoter{c.quorum, id})
-	c.quorum.join(id, n)
+	n.Attach(testPeers{m.endpoint, &m.responseLink}, fakeVoter{c.quorum, id})
+	c.quorum.addNode(id, n)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
 	go func() { m.runErr <- n.Run(ctx) }()
 }
 
 type testPeers struct {
-	link     transport.Node
-	downlink *slowLink
+	endpoint     transport.Node
+	responseLink *slowLink
 }
 
 func (p testPeers) Call(ctx context.Context, addr string, m Message) (Message, error) {
-	f, err := p.link.Call(ctx, transport.Addr(addr), transport.Frame{Kind: transport.Kind(m.Kind), Head: m.Head, Data: m.Data})
-	if errors.Is(err, transport.ErrRefused) && !p.downlink.proxied() {
+	f, err := p.endpoint.Call(ctx, transport.Addr(addr), transport.Frame{Kind: transport.Kind(m.Kind), Head: m.Head, Data: m.Data})
+	if errors.Is(err, transport.ErrRefused) && !p.responseLink.isBehindProxy() {
 		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	if err == nil {
-		err = p.downlink.transmit(ctx, f)
+		err = p.responseLink.transmit(ctx, f)
 	}
 	return Message{Kind: m.Kind, Head: f.Head, Data: f.Data}, err
 }
 
 func (p testPeers) Direct(addr string) bool {
-	return !p.downlink.proxied() && transport.Direct(p.link, transport.Addr(addr))
+	return !p.responseLink.isBehindProxy() && transport.Direct(p.endpoint, transport.Addr(addr))
 }
 
-// stop shuts a broker down cleanly.
-func (c *testCluster) stop(id partition.BrokerID) error {
+// stopBroker shuts a broker down cleanly.
+func (c *testCluster) stopBroker(id partition.BrokerID) error {
 	m := c.brokers[id]
 	m.cancel()
 	err := <-m.runErr
-	c.quorum.leave(id)
-	_ = m.link.Close()
+	c.quorum.removeNode(id)
+	_ = m.endpoint.Close()
 	err = errors.Join(err, m.node.Close())
 	m.node = nil
 	return err
 }
 
-// kill simulates a process crash. The disk keeps everything that was written.
-func (c *testCluster) kill(id partition.BrokerID) {
+// killBroker simulates a process crash. The disk keeps everything that was written.
+func (c *testCluster) killBroker(id partition.BrokerID) {
 	m := c.brokers[id]
 	c.net.Detach(transport.Addr(brokerAddr(id)))
 	m.disk.Fail(errKilled)
-	_ = c.stop(id)
+	_ = c.stopBroker(id)
 	m.disk.Revive()
 }
 
@@ -306,12 +306,12 @@ func (c *testCluster) createTopic(cfg partition.TopicConfig) partition.ID {
 	cfg.Partitions = max(cfg.Partitions, 1)
 	resp := c.node(c.quorum.leader).HandleCreateTopic(c.t.Context(), partition.CreateTopicRequest{Config: cfg}, id.Topic)
 	require.Equal(c.t, partition.OK, resp.Code, resp.Text)
-	c.waitFor("leader", func() bool { return c.leader(id) != nil })
+	c.waitFor("leader", func() bool { return c.leaderNode(id) != nil })
 	return id
 }
 
-// leader returns the node that currently leads a partition, or nil.
-func (c *testCluster) leader(id partition.ID) *Node {
+// leaderNode returns the node that currently leads a partition, or nil.
+func (c *testCluster) leaderNode(id partition.ID) *Node {
 	for _, m := range c.brokers {
 		if m.node == nil {
 			continue
@@ -323,11 +323,11 @@ func (c *testCluster) leader(id partition.ID) *Node {
 	return nil
 }
 
-// waitISR waits until the leader's metadata shows an ISR of the given size.
-func (c *testCluster) waitISR(id partition.ID, size int) {
+// waitForISRSize waits until the leader's metadata shows an ISR of the given size.
+func (c *testCluster) waitForISRSize(id partition.ID, size int) {
 	c.t.Helper()
 	c.waitFor("ISR", func() bool {
-		n := c.leader(id)
+		n := c.leaderNode(id)
 		if n == nil {
 			return false
 		}
@@ -350,14 +350,14 @@ func acksAllRequest(id partition.ID) partition.ProduceRequest {
 	return partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, Acks: partition.AcksAll}
 }
 
-// HandleFetch is handleFetch without the encoding.
-func (n *Node) HandleFetch(ctx context.Context, req replica.FetchRequest) (resp replica.FetchResponse, data [][]byte) {
+// handleDecodedFetch is handleFetch without the encoding.
+func (n *Node) handleDecodedFetch(ctx context.Context, req replica.FetchRequest) (resp replica.FetchResponse, data [][]byte) {
 	data = n.serveFetch(ctx, &req, &resp)
 	return resp, data
 }
 
-// openDir opens the data directory of a stopped broker, and calls use with it.
-func openDir(t testing.TB, fsys log.FS, self partition.BrokerID, use func(*datadir.Dir)) {
+// withDataDir opens the data directory of a stopped broker, and calls use with it.
+func withDataDir(t testing.TB, fsys log.FS, self partition.BrokerID, use func(*datadir.Dir)) {
 	t.Helper()
 	d, err := datadir.Open(datadir.Config{
 		FS: fsys, Path: "data", Self: self, Fresh: partition.UUID{byte(self)},
@@ -370,25 +370,26 @@ func openDir(t testing.TB, fsys log.FS, self partition.BrokerID, use func(*datad
 	require.NoError(t, errors.Join(err, d.Unlock()))
 }
 
-// takeCleanMark returns the broker epoch of the previous clean shutdown, and removes the marker.
-func takeCleanMark(t testing.TB, fsys log.FS) (epoch partition.BrokerEpoch) {
+// takeCleanShutdownMarker returns the broker epoch of the previous clean shutdown, and removes the
+// marker.
+func takeCleanShutdownMarker(t testing.TB, fsys log.FS) (epoch partition.BrokerEpoch) {
 	t.Helper()
-	openDir(t, fsys, 1, func(d *datadir.Dir) { epoch = d.CleanEpoch() })
+	withDataDir(t, fsys, 1, func(d *datadir.Dir) { epoch = d.CleanEpoch() })
 	return epoch
 }
 
-func writeCleanMark(t testing.TB, fsys log.FS, epoch partition.BrokerEpoch) {
+func writeCleanShutdownMarker(t testing.TB, fsys log.FS, epoch partition.BrokerEpoch) {
 	t.Helper()
-	openDir(t, fsys, 1, func(d *datadir.Dir) { require.NoError(t, d.MarkClean(epoch)) })
+	withDataDir(t, fsys, 1, func(d *datadir.Dir) { require.NoError(t, d.MarkClean(epoch)) })
 }
 
-func mustFind(n *Node, id partition.ID) datadir.Found {
+func mustFindReplicaOnDisk(n *Node, id partition.ID) datadir.Found {
 	f, _ := n.dir.Found(id)
 	return f
 }
 
-// emptyDir removes the contents of a directory, except for the entry named keep.
-func emptyDir(fsys log.FS, dir, keep string) error {
+// removeDirContentsExcept removes the contents of a directory, except for the entry named keep.
+func removeDirContentsExcept(fsys log.FS, dir, keep string) error {
 	names, err := fsys.ReadDir(dir)
 	for _, name := range names {
 		if path := filepath.Join(dir, name); name != keep {
@@ -401,16 +402,16 @@ func emptyDir(fsys log.FS, dir, keep string) error {
 // slowLink simulates a link that carries all responses to one broker, one at a time. A response
 // occupies the link even if its caller has given up. The zero value is infinitely fast.
 type slowLink struct {
-	mu             sync.Mutex
-	bytesPerSecond int
-	busyUntil      time.Time
-	proxyUntil     time.Time // until then, calls to a dead broker break instead of being refused
+	mu               sync.Mutex
+	bytesPerSecond   int
+	busyUntil        time.Time
+	behindProxyUntil time.Time // until then, calls to a dead broker break instead of being refused
 }
 
-func (l *slowLink) proxied() bool {
+func (l *slowLink) isBehindProxy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Now().Before(l.proxyUntil)
+	return time.Now().Before(l.behindProxyUntil)
 }
 
 func (l *slowLink) setBandwidth(perSecond int) {

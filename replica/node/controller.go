@@ -15,12 +15,12 @@ import (
 // controllerRunner runs the controller and passes requests to it while this broker's voter leads
 // the quorum. At other times it rejects them.
 type controllerRunner struct {
-	*core
-	lastRegistration sync.Map // time of each broker's latest registration request, by broker ID
+	*sharedNodeState
+	lastRegistrationTimes sync.Map // time of each broker's latest registration request, by broker ID
 
 	// metadataCache.mu guards the fields below.
-	control *control.Controller
-	offline []offlinePartition // not yet logged, oldest first
+	controller                *control.Controller
+	unloggedOfflinePartitions []offlinePartition // not yet logged, oldest first
 }
 
 // offlinePartition records when a partition lost its leader.
@@ -29,8 +29,8 @@ type offlinePartition struct {
 	since time.Time
 }
 
-func newControllerRunner(c *core) *controllerRunner {
-	return &controllerRunner{core: c, control: control.New(control.Config{
+func newControllerRunner(c *sharedNodeState) *controllerRunner {
+	return &controllerRunner{sharedNodeState: c, controller: control.New(control.Config{
 		Session: c.cfg.SessionTimeout, InMemory: c.cfg.InMemory, Voters: max(1, len(c.cfg.Voters)),
 	}, c.table)}
 }
@@ -41,56 +41,56 @@ func (d *controllerRunner) runController() {
 	defer ticker.Stop()
 	for {
 		st, changed := d.quorum.Watch()
-		d.setLeading(st.Leading, st.Term)
+		d.setQuorumLeadership(st.Leading, st.Term)
 		select {
 		case <-changed:
 		case <-ticker.C:
-			d.submit(control.Tick{})
+			d.submitInput(control.Tick{})
 		case <-d.ctx.Done():
-			d.setLeading(false, st.Term)
+			d.setQuorumLeadership(false, st.Term)
 			return
 		}
 	}
 }
 
-// setLeading activates the controller in the given term, or deactivates it.
-func (d *controllerRunner) setLeading(leading bool, term log.Epoch) {
-	d.step(func(now time.Time) control.Output { return d.control.ResignIfDeposed(now, leading, term) })
+// setQuorumLeadership activates the controller in the given term, or deactivates it.
+func (d *controllerRunner) setQuorumLeadership(leading bool, term log.Epoch) {
+	d.stepController(func(now time.Time) control.Output { return d.controller.ResignIfDeposed(now, leading, term) })
 	if !leading || d.controllerActive() {
 		return
 	}
 	d.logger.Info("controller elected", "broker", d.self, "term", term)
-	d.step(func(now time.Time) control.Output {
-		defer d.notifyChanged() // wakes the callers of awaitActivation
-		return d.control.Step(now, control.Lead{Self: d.self, Term: term})
+	d.stepController(func(now time.Time) control.Output {
+		defer d.notifyChanged() // wakes the callers of awaitControllerActive
+		return d.controller.Step(now, control.Lead{Self: d.self, Term: term})
 	})
 }
 
 func (d *controllerRunner) controllerActive() bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return d.control.Leading()
+	return d.controller.Leading()
 }
 
-// step calls do with the lock held, and then executes the controller's output without it.
-func (d *controllerRunner) step(do func(now time.Time) control.Output) {
+// stepController calls do with the lock held, and then executes the controller's output without it.
+func (d *controllerRunner) stepController(do func(now time.Time) control.Output) {
 	d.mu.Lock()
 	output := do(time.Now())
 	d.mu.Unlock()
-	output.Execute(controlHost{d})
+	output.Execute(controllerCallbacks{d})
 }
 
-// submit passes an input to the controller.
-func (d *controllerRunner) submit(in control.Input) {
-	d.step(func(now time.Time) control.Output { return d.control.Step(now, in) })
+// submitInput passes an input to the controller.
+func (d *controllerRunner) submitInput(in control.Input) {
+	d.stepController(func(now time.Time) control.Output { return d.controller.Step(now, in) })
 }
 
-// submitAndWait passes a request to the local controller and waits for its response. It returns
-// fallback if this broker does not run the controller, or if ctx is canceled first.
-func submitAndWait[T any](ctx context.Context, d *controllerRunner, fallback T, request any) T {
-	d.awaitActivation(ctx)
+// callLocalController passes a request to the local controller and waits for its response. It
+// returns fallback if this broker does not run the controller, or if ctx is canceled first.
+func callLocalController[T any](ctx context.Context, d *controllerRunner, fallback T, request any) T {
+	d.awaitControllerActive(ctx)
 	reply := make(chan any, 1)
-	d.submit(control.IncomingRequest{Request: request, Answer: func(v any) { reply <- v }})
+	d.submitInput(control.IncomingRequest{Request: request, Answer: func(v any) { reply <- v }})
 	select {
 	case v := <-reply:
 		if got, ok := v.(T); ok {
@@ -102,10 +102,10 @@ func submitAndWait[T any](ctx context.Context, d *controllerRunner, fallback T, 
 	return fallback
 }
 
-// awaitActivation waits while this broker's voter is the elected leader but its controller is not
-// yet active. Otherwise a request sent right after the election would be rejected, and no event
+// awaitControllerActive waits while this broker's voter is the elected leader but its controller is
+// not yet active. Otherwise a request sent right after the election would be rejected, and no event
 // would prompt its sender to retry.
-func (d *controllerRunner) awaitActivation(ctx context.Context) {
+func (d *controllerRunner) awaitControllerActive(ctx context.Context) {
 	decided := func() bool { return d.controllerActive() || d.quorum.Status().Leader != d.self }
 	if decided() {
 		return
@@ -116,10 +116,10 @@ func (d *controllerRunner) awaitActivation(ctx context.Context) {
 	_ = d.waitUntil(ctx, decided)
 }
 
-// controlHost executes the controller's output.
-type controlHost struct{ runner *controllerRunner }
+// controllerCallbacks executes the controller's output.
+type controllerCallbacks struct{ runner *controllerRunner }
 
-func (h controlHost) Propose(term log.Epoch, entry []byte) {
+func (h controllerCallbacks) Propose(term log.Epoch, entry []byte) {
 	d := h.runner
 	d.workers.Go(func() {
 		_, err := d.quorum.Propose(d.ctx, term, entry)
@@ -128,22 +128,24 @@ func (h controlHost) Propose(term log.Epoch, entry []byte) {
 		}
 		d.logger.Debug("proposal failed", "error", err)
 		if !errors.Is(err, quorum.ErrOutcomeUnknown) { // otherwise the entry is applied, or this voter has lost its leadership
-			d.submit(control.Dropped{Term: term})
+			d.submitInput(control.Dropped{Term: term})
 		}
 	})
 }
 
-func (h controlHost) AskLogEnds(req control.LogEndsRequest) {
+func (h controllerCallbacks) AskLogEnds(req control.LogEndsRequest) {
 	h.runner.workers.Go(func() { h.runner.requestLogEnds(req) })
 }
-func (h controlHost) Probe(b partition.Broker) { h.runner.workers.Go(func() { h.runner.probe(b) }) }
-func (h controlHost) Report(e control.Event)   { h.runner.logEvent(e) }
+func (h controllerCallbacks) Probe(b partition.Broker) {
+	h.runner.workers.Go(func() { h.runner.fenceIfUnreachable(b) })
+}
+func (h controllerCallbacks) Report(e control.Event) { h.runner.logEvent(e) }
 
 // requestLogEnds asks a broker for its log ends, and passes the response to the controller.
 func (d *controllerRunner) requestLogEnds(req control.LogEndsRequest) {
 	ctx, cancel := context.WithTimeout(d.ctx, d.cfg.CallTimeout)
 	defer cancel()
-	got, err := d.call(ctx, req.Broker, newMessage(KindLogEnds, &req))
+	got, err := d.callBroker(ctx, req.Broker, newMessage(KindLogEnds, &req))
 	if err != nil {
 		d.logger.Debug("log ends not received", "broker", req.Broker, "error", err)
 		return // the controller retries
@@ -152,15 +154,15 @@ func (d *controllerRunner) requestLogEnds(req control.LogEndsRequest) {
 	if err != nil || resp.Broker != req.Broker {
 		return
 	}
-	d.submit(control.LogEnds{LogEndsResponse: resp})
+	d.submitInput(control.LogEnds{LogEndsResponse: resp})
 }
 
 // A pending heartbeat also serves as a failure detector. If its connection breaks, the controller
-// probes the broker, and fences it at once if it is down.
+// pings the broker, and fences it at once if it is down.
 
-// holdHeartbeat delays the response to a heartbeat for HeartbeatInterval, and probes the broker if
-// the connection breaks meanwhile.
-func (d *controllerRunner) holdHeartbeat(ctx context.Context, req control.HeartbeatRequest) {
+// delayHeartbeatResponse delays the response to a heartbeat for HeartbeatInterval, and pings the
+// broker if the connection breaks meanwhile.
+func (d *controllerRunner) delayHeartbeatResponse(ctx context.Context, req control.HeartbeatRequest) {
 	timer := time.NewTimer(d.cfg.HeartbeatInterval)
 	defer timer.Stop()
 	_, elected := d.quorum.Watch()
@@ -177,35 +179,36 @@ func (d *controllerRunner) holdHeartbeat(ctx context.Context, req control.Heartb
 	switch {
 	case !ok || b.Epoch != req.Epoch || d.ctx.Err() != nil:
 	case broken:
-		d.workers.Go(func() { d.probe(b) })
+		d.workers.Go(func() { d.fenceIfUnreachable(b) })
 	default:
-		d.expectHeartbeat(b)
+		d.pingUnlessHeartbeatArrives(b)
 	}
 }
 
-// expectHeartbeat probes a broker unless its next heartbeat, which should follow at once, arrives
-// within CallTimeout. The broker may have died between two heartbeats.
-func (d *controllerRunner) expectHeartbeat(b partition.Broker) {
-	seen := d.lastHeartbeat(b.ID)
+// pingUnlessHeartbeatArrives pings a broker unless its next heartbeat, which should follow at once,
+// arrives within CallTimeout. The broker may have died between two heartbeats.
+func (d *controllerRunner) pingUnlessHeartbeatArrives(b partition.Broker) {
+	seen := d.lastHeartbeatTime(b.ID)
 	time.AfterFunc(d.cfg.CallTimeout, func() {
-		if d.lastHeartbeat(b.ID).Equal(seen) && d.ctx.Err() == nil {
-			d.workers.Go(func() { d.probe(b) })
+		if d.lastHeartbeatTime(b.ID).Equal(seen) && d.ctx.Err() == nil {
+			d.workers.Go(func() { d.fenceIfUnreachable(b) })
 		}
 	})
 }
 
-// lastHeartbeat returns when the controller last received a heartbeat from a broker.
-func (d *controllerRunner) lastHeartbeat(id partition.BrokerID) time.Time {
+// lastHeartbeatTime returns when the controller last received a heartbeat from a broker.
+func (d *controllerRunner) lastHeartbeatTime(id partition.BrokerID) time.Time {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return d.control.LastHeartbeat(id)
+	return d.controller.LastHeartbeat(id)
 }
 
-// probe checks whether a broker whose connection broke is still running, and has it fenced if not.
-// A timeout proves nothing, and is left to the session timeout. A proxy may briefly accept and then
-// break connections to a dead broker, so the probe is retried for a while. The controller's own
-// broker is never probed, because it is running even if a busy machine delays its heartbeat.
-func (d *controllerRunner) probe(b partition.Broker) {
+// fenceIfUnreachable checks whether a broker whose connection broke is still running, and has it
+// fenced if not. A timeout proves nothing, and is left to the session timeout. A proxy may briefly
+// accept and then break connections to a dead broker, so the ping is retried for a while. The
+// controller's own broker is never pinged, because it is running even if a busy machine delays its
+// heartbeat.
+func (d *controllerRunner) fenceIfUnreachable(b partition.Broker) {
 	if b.ID == d.self {
 		return
 	}
@@ -217,7 +220,7 @@ func (d *controllerRunner) probe(b partition.Broker) {
 		switch {
 		case errors.Is(err, ErrUnreachable):
 			d.logger.Info("broker disappeared", "broker", b.ID, "epoch", b.Epoch)
-			d.submit(control.LinkBroken{Broker: b.ID, Epoch: b.Epoch})
+			d.submitInput(control.LinkBroken{Broker: b.ID, Epoch: b.Epoch})
 			return
 		case err == nil, errors.Is(err, context.DeadlineExceeded), d.ctx.Err() != nil:
 			return

@@ -33,14 +33,14 @@ func (d *controllerRunner) logEvent(e control.Event) {
 		return
 	case e.Kind == control.ReplicaIncomplete:
 		topic, _ := d.TopicByID(e.Partition.Topic)
-		d.logger.Warn(e.Kind.String(), "broker", e.Broker, "partition", dirName(topic.Config.Name, e.Partition.Partition))
+		d.logger.Warn(e.Kind.String(), "broker", e.Broker, "partition", partitionDirName(topic.Config.Name, e.Partition.Partition))
 		return
 	case e.Kind == control.PartitionOffline:
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.offline = append(d.offline, offlinePartition{e.Partition, time.Now()})
+		d.unloggedOfflinePartitions = append(d.unloggedOfflinePartitions, offlinePartition{e.Partition, time.Now()})
 		return
-	case e.Kind == control.ISRShrunk && !d.shrunkByRestart(e.Partition):
+	case e.Kind == control.ISRShrunk && !d.isrShrankDueToRestart(e.Partition):
 		level = slog.LevelWarn
 	}
 	d.logPartitionEvent(level, e.Kind.String(), e.Partition)
@@ -49,18 +49,18 @@ func (d *controllerRunner) logEvent(e control.Event) {
 func (d *controllerRunner) logPartitionEvent(level slog.Level, msg string, id partition.ID) {
 	topic, _ := d.TopicByID(id.Topic)
 	st, _ := d.State(id)
-	d.logger.Log(d.ctx, level, msg, "partition", dirName(topic.Config.Name, id.Partition),
+	d.logger.Log(d.ctx, level, msg, "partition", partitionDirName(topic.Config.Name, id.Partition),
 		"leader", st.Leader, "epoch", st.Epoch, "replicas", st.Replicas, "isr", st.ISR, "elr", st.ELR)
 }
 
-// shrunkByRestart reports whether all replicas that are missing from the ISR are on brokers that
-// were shut down or have just started.
-func (d *controllerRunner) shrunkByRestart(id partition.ID) bool {
+// isrShrankDueToRestart reports whether all replicas that are missing from the ISR are on brokers
+// that were shut down or have just started.
+func (d *controllerRunner) isrShrankDueToRestart(id partition.ID) bool {
 	st, _ := d.State(id)
 	cutoff := time.Now().Add(-d.cfg.SessionTimeout)
 	return !slices.ContainsFunc(st.Replicas, func(replica partition.BrokerID) bool {
 		b, _ := d.Broker(replica)
-		started, _ := d.lastRegistration.Load(replica)
+		started, _ := d.lastRegistrationTimes.Load(replica)
 		at, _ := started.(time.Time)
 		return !slices.Contains(st.ISR, replica) && !b.Stopping && !at.After(cutoff)
 	})
@@ -71,9 +71,9 @@ func (d *controllerRunner) shrunkByRestart(id partition.ID) bool {
 func (d *controllerRunner) logOfflinePartitions(now time.Time) {
 	cutoff := now.Add(-d.cfg.SessionTimeout)
 	d.mu.Lock()
-	recent := slices.DeleteFunc(slices.Clone(d.offline), func(l offlinePartition) bool { return !l.since.After(cutoff) })
-	overdue := d.offline[:len(d.offline)-len(recent)]
-	d.offline = recent
+	recent := slices.DeleteFunc(slices.Clone(d.unloggedOfflinePartitions), func(l offlinePartition) bool { return !l.since.After(cutoff) })
+	overdue := d.unloggedOfflinePartitions[:len(d.unloggedOfflinePartitions)-len(recent)]
+	d.unloggedOfflinePartitions = recent
 	d.mu.Unlock()
 	for _, l := range overdue {
 		switch st, ok := d.State(l.id); {

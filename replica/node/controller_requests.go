@@ -16,8 +16,8 @@ func (d *controllerRunner) handleRegister(ctx context.Context, head []byte, w *w
 	if err != nil {
 		return err
 	}
-	d.lastRegistration.Store(req.Broker.ID, time.Now())
-	resp := submitAndWait(ctx, d, control.RegisterResponse{Code: partition.NotController}, req)
+	d.lastRegistrationTimes.Store(req.Broker.ID, time.Now())
+	resp := callLocalController(ctx, d, control.RegisterResponse{Code: partition.NotController}, req)
 	resp.Encode(w)
 	return nil
 }
@@ -27,9 +27,9 @@ func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *
 	if err != nil {
 		return err
 	}
-	resp := submitAndWait(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
+	resp := callLocalController(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
 	if resp.Code == partition.OK && !resp.Fenced {
-		d.holdHeartbeat(ctx, req)
+		d.delayHeartbeatResponse(ctx, req)
 	}
 	resp.Encode(w)
 	return nil
@@ -45,7 +45,7 @@ func serveControllerRequest[Q, A any, P interface {
 	if err != nil {
 		return err
 	}
-	*resp = submitAndWait(ctx, d, *resp, req)
+	*resp = callLocalController(ctx, d, *resp, req)
 	resp.Encode(w)
 	return nil
 }
@@ -53,7 +53,7 @@ func serveControllerRequest[Q, A any, P interface {
 // HandleCreateTopic creates a topic with the given ID. It returns NotController if this broker does
 // not run the controller.
 func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
-	resp := submitAndWait(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, control.CreateTopic{Config: req.Config, Topic: id})
+	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, control.CreateTopic{Config: req.Config, Topic: id})
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader
 	}
@@ -61,9 +61,9 @@ func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.
 }
 
 // HandleChange serves an admin request. It returns NotController if this broker does not run the
-// controller. See control.Asked for the request types.
+// controller. See control.IncomingRequest for the request types.
 func (d *controllerRunner) HandleChange(ctx context.Context, request any) partition.ChangeResponse {
-	resp := submitAndWait(ctx, d, partition.ChangeResponse{Code: partition.NotController}, request)
+	resp := callLocalController(ctx, d, partition.ChangeResponse{Code: partition.NotController}, request)
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader
 	}
@@ -101,7 +101,7 @@ func (d *controllerRunner) HandleVoter(ctx context.Context, req partition.VoterR
 	switch {
 	case err != nil && !errors.Is(err, quorum.ErrNoChange):
 	case req.Add != partition.NoBroker:
-		return d.awaitPromotion(ctx, req.Add)
+		return d.awaitVoterPromotion(ctx, req.Add)
 	default:
 		return partition.ChangeResponse{}
 	}
@@ -112,8 +112,8 @@ func (d *controllerRunner) HandleVoter(ctx context.Context, req partition.VoterR
 	return partition.ChangeResponse{Code: partition.NotAttempted} // the outcome may also be unknown; the caller retries
 }
 
-// awaitPromotion waits until a learner has been promoted to a voter.
-func (d *controllerRunner) awaitPromotion(ctx context.Context, id partition.BrokerID) partition.ChangeResponse {
+// awaitVoterPromotion waits until a learner has been promoted to a voter.
+func (d *controllerRunner) awaitVoterPromotion(ctx context.Context, id partition.BrokerID) partition.ChangeResponse {
 	count := func(all []quorum.Voter) (n int) {
 		for _, v := range all {
 			if v.ID == id {

@@ -12,35 +12,35 @@ import (
 )
 
 // A dead leader is replaced at once, because the controller sees the heartbeat's connection break,
-// and its probe finds no broker.
+// and its ping finds no broker.
 func TestDeadLeaderIsReplacedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
-		c.waitISR(id, 3)
+		c.waitForISRSize(id, 3)
 		for round := range 3 {
-			require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
-			dead := c.leader(id).self
+			require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+			dead := c.leaderNode(id).self
 			begun := time.Now()
-			c.kill(dead)
+			c.killBroker(dead)
 			if c.quorum.leader == dead {
 				c.quorum.setLeader(dead%3 + 1)
 			}
-			c.waitFor("another leader", func() bool { return c.leader(id) != nil })
-			require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+			c.waitFor("another leader", func() bool { return c.leaderNode(id) != nil })
+			require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 			require.Less(t, time.Since(begun), time.Second)
-			require.Equal(t, log.Offset(2*round+2), c.leader(id).replica(id).HighWatermark())
-			c.start(dead)
-			c.waitISR(id, 3)
+			require.Equal(t, log.Offset(2*round+2), c.leaderNode(id).replica(id).HighWatermark())
+			c.startBroker(dead)
+			c.waitForISRSize(id, 3)
 		}
 	})
 }
 
-// createTopicGated starts creating a topic whose proposal waits for the quorum's gate. It returns
-// the number of entries before that, and a channel for the result.
-func (c *testCluster) createTopicGated(n *Node) (entries int, result <-chan partition.Code) {
+// createTopicWithBlockedProposal starts creating a topic whose proposal waits for the quorum's
+// gate. It returns the number of entries before that, and a channel for the result.
+func (c *testCluster) createTopicWithBlockedProposal(n *Node) (entries int, result <-chan partition.Code) {
 	c.quorum.mu.Lock()
-	c.quorum.gate = make(chan struct{})
+	c.quorum.proposalGate = make(chan struct{})
 	entries = len(c.quorum.entries)
 	c.quorum.mu.Unlock()
 	created := make(chan partition.Code, 1)
@@ -58,19 +58,19 @@ func TestControllerIgnoresDroppedProposalOfEarlierTerm(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.node(1)
 		n.mu.RLock()
-		old := n.control.Term()
+		old := n.controller.Term()
 		n.mu.RUnlock()
 		c.quorum.setLeader(partition.NoBroker)
 		synctest.Wait()
 		c.quorum.setLeader(1)
 		synctest.Wait()
 		n.mu.RLock()
-		require.Greater(t, n.control.Term(), old)
+		require.Greater(t, n.controller.Term(), old)
 		n.mu.RUnlock()
-		before, created := c.createTopicGated(n)
-		n.submit(control.Dropped{Term: old})
+		before, created := c.createTopicWithBlockedProposal(n)
+		n.submitInput(control.Dropped{Term: old})
 		time.Sleep(time.Second)
-		close(c.quorum.gate)
+		close(c.quorum.proposalGate)
 		require.Equal(t, partition.OK, <-created)
 		synctest.Wait()
 		require.Len(t, c.quorum.entries, before+1, "it was proposed once")
@@ -84,13 +84,13 @@ func TestProposalFromEarlierTermIsNotCommitted(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.node(1)
 		synctest.Wait()
-		before, created := c.createTopicGated(n)
+		before, created := c.createTopicWithBlockedProposal(n)
 		c.quorum.setLeader(partition.NoBroker)
 		synctest.Wait()
 		require.Equal(t, partition.NotController, <-created)
 		c.quorum.setLeader(1)
 		synctest.Wait()
-		close(c.quorum.gate)
+		close(c.quorum.proposalGate)
 		synctest.Wait()
 		c.quorum.mu.Lock()
 		defer c.quorum.mu.Unlock()
@@ -106,32 +106,32 @@ func TestProposalFromEarlierTermIsNotCommitted(t *testing.T) {
 }
 
 // A proxy keeps accepting calls for a moment after the broker behind it has died.
-func TestProbeFencesDeadBrokerBehindProxy(t *testing.T) {
+func TestControllerFencesDeadBrokerBehindProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		l := &c.brokers[1].downlink // the controller's link
+		l := &c.brokers[1].responseLink // the controller's link
 		l.mu.Lock()
-		l.proxyUntil = time.Now().Add(200 * time.Millisecond)
+		l.behindProxyUntil = time.Now().Add(200 * time.Millisecond)
 		l.mu.Unlock()
 		began := time.Now()
-		c.kill(3)
+		c.killBroker(3)
 		c.waitFor("fenced", func() bool { b, _ := c.node(1).Broker(3); return b.Fenced })
 		require.Less(t, time.Since(began), 500*time.Millisecond)
 	})
 }
 
 // On a busy machine the heartbeat of the controller's own broker may be late. A single broker has
-// no address at which it could be probed.
+// no address at which it could be pinged.
 func TestControllerDoesNotFenceItsOwnBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.Addr = "" })
 		id := c.createTopic(partition.TopicConfig{Name: "rides"})
-		n := c.leader(id)
+		n := c.leaderNode(id)
 		before, ok := n.State(id)
 		require.True(t, ok)
 		own, ok := n.Broker(n.self)
 		require.True(t, ok)
-		n.probe(own)
+		n.fenceIfUnreachable(own)
 		time.Sleep(time.Second)
 		after, _ := n.State(id)
 		require.Equal(t, before, after)

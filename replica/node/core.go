@@ -13,43 +13,45 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// core is the state that all components of a node share, so that none of them depends on Node
-// itself.
-type core struct {
+// sharedNodeState is the state that all components of a node share, so that none of them depends on
+// Node itself.
+type sharedNodeState struct {
 	*metadataCache
-	cfg              *Config
-	self             partition.BrokerID
-	logger           *slog.Logger
-	workers          *workerGroup
-	eagerFlush       bool          // syncs cost nothing (log.MemFS), so every append is flushed at once
-	stalled          *waitableFlag // set while the disk is unresponsive
-	peers            Peers
-	quorum           Quorum
-	handleLocal      func(context.Context, Message) (Message, error) // serves a message addressed to this broker
-	markOldDirectory func(proof error) error
+	cfg                *Config
+	self               partition.BrokerID
+	logger             *slog.Logger
+	workers            *workerGroup
+	flushEveryAppend   bool          // syncs cost nothing (log.MemFS), so every append is flushed at once
+	diskStalled        *waitableFlag // set while the disk is unresponsive
+	peers              Peers
+	quorum             Quorum
+	handleLocalMessage func(context.Context, Message) (Message, error) // serves a message addressed to this broker
+	markDataDirStale   func(proof error) error
 
-	ctx        context.Context // canceled when the node stops
-	stop       context.CancelCauseFunc
-	failed     atomic.Bool  // prevents the clean-shutdown marker from being written
-	diskFailed atomic.Bool  // the controller should fence this broker at once
-	epoch      atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
+	ctx         context.Context // canceled when the node stops
+	stop        context.CancelCauseFunc
+	failed      atomic.Bool  // prevents the clean-shutdown marker from being written
+	diskFailed  atomic.Bool  // the controller should fence this broker at once
+	brokerEpoch atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
 }
 
-func newCore(cfg *Config, eagerFlush bool) *core {
-	c := &core{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), eagerFlush: eagerFlush, stalled: newWaitableFlag()}
+func newSharedNodeState(cfg *Config, flushEveryAppend bool) *sharedNodeState {
+	c := &sharedNodeState{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), flushEveryAppend: flushEveryAppend, diskStalled: newWaitableFlag()}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	return c
 }
 
 // Epoch returns this incarnation's broker epoch, or 0 while it is not registered.
-func (c *core) Epoch() partition.BrokerEpoch { return partition.BrokerEpoch(c.epoch.Load()) }
+func (c *sharedNodeState) Epoch() partition.BrokerEpoch {
+	return partition.BrokerEpoch(c.brokerEpoch.Load())
+}
 
 // Fail stops the node permanently: [Node.Run] returns the first failure, and no clean-shutdown
 // marker is written. If err is the quorum's proof that the data directory is an old copy, Fail also
 // marks the directory as one.
-func (c *core) Fail(err error) {
+func (c *sharedNodeState) Fail(err error) {
 	if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
-		err = c.markOldDirectory(proof.Unwrap())
+		err = c.markDataDirStale(proof.Unwrap())
 	}
 	c.failed.Store(true)
 	if c.ctx.Err() == nil {
@@ -58,9 +60,9 @@ func (c *core) Fail(err error) {
 	c.stop(fmt.Errorf("broker %d: %w", c.self, err))
 }
 
-// failStorage is like Fail, for a disk that can no longer be trusted. The controller is also asked
-// to fence the broker.
-func (c *core) failStorage(err error) {
+// stopOnDiskFailure is like Fail, for a disk that can no longer be trusted. The controller is also
+// asked to fence the broker.
+func (c *sharedNodeState) stopOnDiskFailure(err error) {
 	c.diskFailed.Store(true)
 	c.Fail(fmt.Errorf("storage: %w", err))
 }
@@ -80,7 +82,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // workerGroup tracks the goroutines that the node waits for when it stops. It also holds the node's
 // counters.
 type workerGroup struct {
-	counters counters
+	counters brokerCounters
 	mu       sync.Mutex // guards closed
 	closed   bool
 	wg       sync.WaitGroup

@@ -48,43 +48,43 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 		}
 	}
 	if resp.Start = r.Log.FirstLive(); resp.Code == partition.OK {
-		resp.Code = r.awaitDeletion(ctx, resp.Start)
+		resp.Code = r.awaitDeletionOnAllReplicas(ctx, resp.Start)
 	}
 	return resp
 }
 
-// awaitDeletion waits until all replicas that could become leader have deleted the records below
-// start. Followers learn start from fetch responses, and report their own log start in later
-// fetches.
-func (r *Replica) awaitDeletion(ctx context.Context, start log.Offset) partition.Code {
+// awaitDeletionOnAllReplicas waits until all replicas that could become leader have deleted the
+// records below start. Followers learn start from fetch responses, and report their own log start
+// in later fetches.
+func (r *Replica) awaitDeletionOnAllReplicas(ctx context.Context, start log.Offset) partition.Code {
 	ctx, cancel := context.WithTimeout(ctx, r.env.cfg.CallTimeout)
 	defer cancel()
-	o := &deleteWaiter{start: start, done: make(chan partition.Code, 1)}
-	r.submit(nonBlockingOp(func() { r.deleteWaiters = append(r.deleteWaiters, o) })) // afterOp then checks it
+	o := &deleteRecordsWaiter{newLogStart: start, done: make(chan partition.Code, 1)}
+	r.submitOp(nonBlockingOp(func() { r.deleteWaiters = append(r.deleteWaiters, o) })) // wakeWaitersAfterOp then checks it
 	select {
 	case code := <-o.done:
 		return code
 	case <-ctx.Done():
 	}
-	r.submit(nonBlockingOp(func() {
-		r.deleteWaiters = slices.DeleteFunc(r.deleteWaiters, func(other *deleteWaiter) bool { return other == o })
+	r.submitOp(nonBlockingOp(func() {
+		r.deleteWaiters = slices.DeleteFunc(r.deleteWaiters, func(other *deleteRecordsWaiter) bool { return other == o })
 	}))
 	return partition.NotAvailable
 }
 
-// deleteWaiter is a caller that is waiting in awaitDeletion.
-type deleteWaiter struct {
-	start log.Offset
-	done  chan partition.Code // capacity 1, so that the owner never blocks
+// deleteRecordsWaiter is a caller that is waiting in awaitDeletionOnAllReplicas.
+type deleteRecordsWaiter struct {
+	newLogStart log.Offset
+	done        chan partition.Code // capacity 1, so that the owner never blocks
 }
 
 // completeDeleteWaiters wakes the waiters whose records are gone from all replicas that could
 // become leader. If this replica is no longer the leader, it fails all of them.
 func (r *Replica) completeDeleteWaiters() {
-	r.deleteWaiters = slices.DeleteFunc(r.deleteWaiters, func(o *deleteWaiter) bool {
+	r.deleteWaiters = slices.DeleteFunc(r.deleteWaiters, func(o *deleteRecordsWaiter) bool {
 		code := partition.NotLeader
 		if r.Leader != nil {
-			code = r.Leader.RemovedCode(o.start)
+			code = r.Leader.RemovedCode(o.newLogStart)
 		}
 		if code == partition.NotAvailable {
 			return false

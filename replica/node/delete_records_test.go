@@ -17,10 +17,10 @@ import (
 
 // Followers delete the records that their leader has deleted, and confirm it, even if the partition
 // is otherwise idle. There is no delay with either full or incremental fetches.
-func TestDeleteBeforeReachesAllReplicasPromptly(t *testing.T) {
+func TestRecordDeletionReachesAllReplicasPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ids := newIdleCluster(t, 3, 4)
-		n := c.leader(ids[2])
+		n := c.leaderNode(ids[2])
 		removed := func(before log.Offset) {
 			begun := time.Now()
 			resp := n.HandleDeleteBefore(t.Context(), partition.DeleteBeforeRequest{ID: ids[2], Before: before})
@@ -37,10 +37,10 @@ func TestDeleteBeforeReachesAllReplicasPromptly(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		removed(2)
 		removed(3)
-		c.waitAllInSessions(4)
+		c.waitAllPartitionsInFetchSessions(4)
 		removed(4)
 		removed(6)
-		c.waitAllInSessions(4)
+		c.waitAllPartitionsInFetchSessions(4)
 	})
 }
 
@@ -48,7 +48,7 @@ func TestDeleteBeforeReachesAllReplicasPromptly(t *testing.T) {
 // and its leader.
 func newClusterWithThreeRecords(t *testing.T) (*testCluster, partition.ID, *Node) {
 	c, ids := newIdleCluster(t, 3, 1)
-	n := c.leader(ids[0])
+	n := c.leaderNode(ids[0])
 	for range 3 {
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 	}
@@ -57,7 +57,7 @@ func newClusterWithThreeRecords(t *testing.T) (*testCluster, partition.ID, *Node
 
 // A request that is waiting for unresponsive followers fails after CallTimeout, or when the leader
 // resigns.
-func TestDeleteBeforeEndsAtTimeoutOrResignation(t *testing.T) {
+func TestRecordDeletionFailsOnTimeoutOrLostLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id, n := newClusterWithThreeRecords(t)
 		time.Sleep(100 * time.Millisecond)
@@ -75,7 +75,7 @@ func TestDeleteBeforeEndsAtTimeoutOrResignation(t *testing.T) {
 		go func() { result <- remove(2) }()
 		synctest.Wait()
 		require.Len(t, n.replica(id).deleteWaiters, 1)
-		require.NoError(t, c.stop(n.self))
+		require.NoError(t, c.stopBroker(n.self))
 		require.Equal(t, partition.NotLeader, <-result)
 	})
 }
@@ -86,7 +86,7 @@ func TestFollowersDoNotPollDuringSlowDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id, n := newClusterWithThreeRecords(t)
 		time.Sleep(time.Second) // the followers learn that the last record is committed
-		c.waitAllInSessions(1)
+		c.waitAllPartitionsInFetchSessions(1)
 		for _, m := range c.brokers {
 			m.disk.Delay(20 * time.Millisecond)
 		}
@@ -115,7 +115,7 @@ func TestFollowersDoNotPollDuringSlowDeletion(t *testing.T) {
 func TestFollowerWithLaterLogStartReturnsToFetchSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id, n := newClusterWithThreeRecords(t)
-		c.waitAllInSessions(1)
+		c.waitAllPartitionsInFetchSessions(1)
 		other := c.node(n.self%3 + 1)
 		require.NoError(t, other.replica(id).Trim(2))
 		for range 100 {
@@ -134,35 +134,35 @@ func TestFollowerWithLaterLogStartReturnsToFetchSession(t *testing.T) {
 // deletionFixture is a cluster in which records are produced and deleted concurrently.
 type deletionFixture struct {
 	*testCluster
-	rng          *rand.Rand
-	ids          []partition.ID
-	callers      sync.WaitGroup
-	pausedBroker partition.BrokerID // the broker that receives no metadata; 0 if there is none
+	rng             *rand.Rand
+	partitionIDs    []partition.ID
+	pendingRequests sync.WaitGroup
+	pausedBroker    partition.BrokerID // the broker that receives no metadata; 0 if there is none
 
-	mu           sync.Mutex // guards the fields below
-	dropOneIn    int        // one fetch in this many is dropped; 0 drops none
-	instant      time.Time
-	fetches      int // number of fetches at that instant
-	peakFetches  int
-	acked        map[partition.ID]log.Offset
-	deletedBelow map[partition.ID]log.Offset
+	mu                    sync.Mutex // guards the fields below
+	dropOneFetchIn        int        // one fetch in this many is dropped; 0 drops none
+	lastFetchTime         time.Time
+	fetchesAtSameTime     int // number of fetches at that instant
+	peakFetchesAtSameTime int
+	ackedOffsets          map[partition.ID]log.Offset
+	deletedBelow          map[partition.ID]log.Offset
 }
 
-// maxFetchesPerInstant is how many fetches may occur while no time passes. More indicate a busy
+// maxFetchesAtSameTime is how many fetches may occur while no time passes. More indicate a busy
 // loop.
-const maxFetchesPerInstant = 2000
+const maxFetchesAtSameTime = 2000
 
 func newDeletionFixture(t *testing.T, seed uint64) *deletionFixture {
 	x := &deletionFixture{
 		testCluster: newCluster(t, 4), rng: rand.New(rand.NewPCG(seed, 0)),
-		acked: make(map[partition.ID]log.Offset), deletedBelow: make(map[partition.ID]log.Offset),
+		ackedOffsets: make(map[partition.ID]log.Offset), deletedBelow: make(map[partition.ID]log.Offset),
 	}
 	first := x.createTopic(partition.TopicConfig{Name: "rides", Partitions: 12, Replicas: 3, MinISR: 1 + x.rng.IntN(2)})
 	for i := range 12 {
-		x.ids = append(x.ids, partition.ID{Topic: first.Topic, Partition: partition.PartitionID(i)})
+		x.partitionIDs = append(x.partitionIDs, partition.ID{Topic: first.Topic, Partition: partition.PartitionID(i)})
 	}
 	lossRand := rand.New(rand.NewPCG(seed, 1))
-	x.dropFetchesIf(func() bool { return x.dropOneIn > 0 && lossRand.IntN(x.dropOneIn) == 0 })
+	x.dropFetchesIf(func() bool { return x.dropOneFetchIn > 0 && lossRand.IntN(x.dropOneFetchIn) == 0 })
 	return x
 }
 
@@ -173,42 +173,42 @@ func (x *deletionFixture) dropFetchesIf(lost func() bool) {
 		}
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		if now := time.Now(); !now.Equal(x.instant) {
-			x.instant, x.fetches = now, 0
+		if now := time.Now(); !now.Equal(x.lastFetchTime) {
+			x.lastFetchTime, x.fetchesAtSameTime = now, 0
 		}
-		x.fetches++
-		x.peakFetches = max(x.peakFetches, x.fetches)
-		return lost() || x.fetches > maxFetchesPerInstant
+		x.fetchesAtSameTime++
+		x.peakFetchesAtSameTime = max(x.peakFetchesAtSameTime, x.fetchesAtSameTime)
+		return lost() || x.fetchesAtSameTime > maxFetchesAtSameTime
 	})
 }
 
 // randomPartition returns a random partition and a node that believes it is the leader, or nil if
 // none does.
 func (x *deletionFixture) randomPartition() (partition.ID, *Node) {
-	id := x.ids[x.rng.IntN(len(x.ids))]
-	return id, x.leader(id)
+	id := x.partitionIDs[x.rng.IntN(len(x.partitionIDs))]
+	return id, x.leaderNode(id)
 }
 
-func (x *deletionFixture) produceRandom() {
+func (x *deletionFixture) produceToRandomPartition() {
 	id, n := x.randomPartition()
 	for range 1 + x.rng.IntN(20) {
 		if n == nil {
 			return
 		}
 		records := 1 + x.rng.IntN(3)
-		x.callers.Go(func() {
+		x.pendingRequests.Go(func() {
 			req := acksAllRequest(id)
 			req.TimeoutMs = 5_000
 			if resp := n.Produce(x.t.Context(), req, newBatch(records, 10)); resp.Code == partition.OK {
 				x.mu.Lock()
 				defer x.mu.Unlock()
-				x.acked[id] = max(x.acked[id], resp.First+1)
+				x.ackedOffsets[id] = max(x.ackedOffsets[id], resp.First+1)
 			}
 		})
 	}
 }
 
-func (x *deletionFixture) deleteRandom() {
+func (x *deletionFixture) deleteRandomRecords() {
 	id, n := x.randomPartition()
 	if n == nil {
 		return
@@ -217,7 +217,7 @@ func (x *deletionFixture) deleteRandom() {
 	if r := n.replica(id); x.rng.IntN(2) == 0 {
 		before = (r.Log.Start() + r.HighWatermark()) / 2
 	}
-	x.callers.Go(func() {
+	x.pendingRequests.Go(func() {
 		if resp := n.HandleDeleteBefore(x.t.Context(), partition.DeleteBeforeRequest{ID: id, Before: before}); resp.Code == partition.OK {
 			x.mu.Lock()
 			defer x.mu.Unlock()
@@ -233,9 +233,9 @@ func (x *deletionFixture) moveRandomPartition() {
 	for _, i := range x.rng.Perm(4)[:3] {
 		to = append(to, partition.BrokerID(i+1))
 	}
-	x.callers.Go(func() { x.node(1).HandleChange(x.t.Context(), partition.TransferRequest{ID: id, To: to[0]}) })
+	x.pendingRequests.Go(func() { x.node(1).HandleChange(x.t.Context(), partition.TransferRequest{ID: id, To: to[0]}) })
 	if x.rng.IntN(3) == 0 {
-		x.callers.Go(func() { x.node(1).HandleChange(x.t.Context(), partition.ReassignRequest{ID: id, Replicas: to}) })
+		x.pendingRequests.Go(func() { x.node(1).HandleChange(x.t.Context(), partition.ReassignRequest{ID: id, Replicas: to}) })
 	}
 }
 
@@ -245,17 +245,17 @@ func (x *deletionFixture) injectRandomFault() {
 	switch x.rng.IntN(4) {
 	case 0:
 		if x.pausedBroker == 0 {
-			x.kill(one)
-			x.produceRandom()
-			x.deleteRandom()
+			x.killBroker(one)
+			x.produceToRandomPartition()
+			x.deleteRandomRecords()
 			time.Sleep(time.Duration(x.rng.IntN(4000)) * time.Millisecond)
-			x.start(one)
+			x.startBroker(one)
 			x.waitUnfenced(one)
 		}
 	case 1:
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		x.dropOneIn = []int{0, 3, 10, 50}[x.rng.IntN(4)]
+		x.dropOneFetchIn = []int{0, 3, 10, 50}[x.rng.IntN(4)]
 	case 2:
 		if x.pausedBroker != 0 {
 			x.quorum.resumeDelivery(x.pausedBroker)
@@ -269,8 +269,8 @@ func (x *deletionFixture) injectRandomFault() {
 	}
 }
 
-// requireDeletionsHold checks that no current leader has deleted records.
-func (x *deletionFixture) requireDeletionsHold() {
+// requireRecordsStayDeleted checks that no current leader has deleted records.
+func (x *deletionFixture) requireRecordsStayDeleted() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for id, start := range x.deletedBelow {
@@ -283,10 +283,10 @@ func (x *deletionFixture) requireDeletionsHold() {
 	}
 }
 
-// healAndWait ends all faults, and waits until the cluster is in sync and idle.
-func (x *deletionFixture) healAndWait() {
+// endFaultsAndWaitForSync ends all faults, and waits until the cluster is in sync and idle.
+func (x *deletionFixture) endFaultsAndWaitForSync() {
 	x.mu.Lock()
-	x.dropOneIn = 0
+	x.dropOneFetchIn = 0
 	x.mu.Unlock()
 	if x.pausedBroker != 0 {
 		x.quorum.resumeDelivery(x.pausedBroker)
@@ -294,9 +294,9 @@ func (x *deletionFixture) healAndWait() {
 	for _, m := range x.brokers {
 		m.disk.Delay(0)
 	}
-	x.callers.Wait()
+	x.pendingRequests.Wait()
 	x.waitFor("all replicas in sync and idle", func() bool {
-		for _, id := range x.ids {
+		for _, id := range x.partitionIDs {
 			if st, _ := x.node(1).State(id); st.Target != nil || len(st.ISR) != len(st.Replicas) {
 				return false
 			}
@@ -313,7 +313,7 @@ func (x *deletionFixture) healAndWait() {
 				}
 			}
 		}
-		return all == 2*len(x.ids)
+		return all == 2*len(x.partitionIDs)
 	})
 }
 
@@ -327,29 +327,29 @@ func TestDeletedRecordsStayDeletedUnderFaults(t *testing.T) {
 			for range 100 {
 				switch x.rng.IntN(8) {
 				case 0, 1, 2:
-					x.produceRandom()
+					x.produceToRandomPartition()
 				case 3, 4:
-					x.deleteRandom()
+					x.deleteRandomRecords()
 				case 5, 6:
 					x.moveRandomPartition()
 				case 7:
 					x.injectRandomFault()
 				}
 				time.Sleep(time.Duration(x.rng.IntN(100)) * time.Millisecond)
-				x.requireDeletionsHold()
+				x.requireRecordsStayDeleted()
 			}
-			x.healAndWait()
+			x.endFaultsAndWaitForSync()
 			time.Sleep(time.Second)
 			synctest.Wait()
-			x.requireDeletionsHold()
+			x.requireRecordsStayDeleted()
 			x.mu.Lock() // fetches are still running
 			defer x.mu.Unlock()
 			require.NotEmpty(t, x.deletedBelow)
-			require.LessOrEqual(t, x.peakFetches, maxFetchesPerInstant)
-			for _, id := range x.ids {
+			require.LessOrEqual(t, x.peakFetchesAtSameTime, maxFetchesAtSameTime)
+			for _, id := range x.partitionIDs {
 				st, _ := x.node(1).State(id)
 				leader := x.node(st.Leader).replica(id)
-				require.GreaterOrEqual(t, leader.HighWatermark(), x.acked[id])
+				require.GreaterOrEqual(t, leader.HighWatermark(), x.ackedOffsets[id])
 				for _, b := range st.Replicas {
 					r := x.node(b).replica(id)
 					require.Equal(t, leader.HighWatermark(), r.HighWatermark(), "broker %d, partition %v", b, id)

@@ -18,34 +18,35 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// newUnsyncedCluster starts three brokers with a topic that acknowledges without syncing.
-func newUnsyncedCluster(t *testing.T, cfg partition.TopicConfig) (*testCluster, partition.ID) {
+// newClusterWithUnsyncedTopic starts three brokers with a topic that acknowledges without syncing.
+func newClusterWithUnsyncedTopic(t *testing.T, cfg partition.TopicConfig) (*testCluster, partition.ID) {
 	c := newCluster(t, 3)
 	cfg.Name, cfg.Replicas, cfg.MinISR, cfg.Durability = "rides", 3, 2, partition.Unsynced
 	id := c.createTopic(cfg)
 	for p := range partition.PartitionID(max(cfg.Partitions, 1)) {
-		c.waitISR(partition.ID{Topic: id.Topic, Partition: p}, 3)
+		c.waitForISRSize(partition.ID{Topic: id.Topic, Partition: p}, 3)
 	}
 	return c, id
 }
 
-// newDirectCluster is like newUnsyncedCluster, but also produces until the first partition uses
-// full fetches, which enables direct replication. It must run in a synctest bubble.
-func newDirectCluster(t *testing.T, cfg partition.TopicConfig) (*testCluster, partition.ID, *Node) {
-	c, id := newUnsyncedCluster(t, cfg)
+// newInProcessReplicationCluster is like newClusterWithUnsyncedTopic, but also produces until the
+// first partition uses full fetches, which enables in-process replication. It must run in a
+// synctest bubble.
+func newInProcessReplicationCluster(t *testing.T, cfg partition.TopicConfig) (*testCluster, partition.ID, *Node) {
+	c, id := newClusterWithUnsyncedTopic(t, cfg)
 	for range 10 {
-		require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+		require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 		time.Sleep(2 * replica.HighWatermarkDelay)
 	}
-	return c, id, c.leader(id)
+	return c, id, c.leaderNode(id)
 }
 
 // fetchCount returns how many fetches the broker has received as calls.
-func (m *testBroker) fetchCount() int { return int(m.fetches.Load()) }
+func (m *testBroker) fetchCount() int { return int(m.fetchesReceived.Load()) }
 
-func TestDirectReplicationAvoidsFetchCalls(t *testing.T) {
+func TestInProcessReplicationBypassesNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := newDirectCluster(t, partition.TopicConfig{})
+		c, id, n := newInProcessReplicationCluster(t, partition.TopicConfig{})
 		send := func(records int) (calls int) {
 			before := c.brokers[n.self].fetchCount()
 			for range records {
@@ -67,9 +68,9 @@ func TestDirectReplicationAvoidsFetchCalls(t *testing.T) {
 }
 
 // An append that needs a sync is left to the follower's own goroutine.
-func TestDirectReplicationDoesNotBlockOnFollowerSync(t *testing.T) {
+func TestInProcessReplicationDoesNotBlockOnFollowerSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := newDirectCluster(t, partition.TopicConfig{SegmentBytes: 16 << 10, MaxBatchBytes: 8 << 10})
+		c, id, n := newInProcessReplicationCluster(t, partition.TopicConfig{SegmentBytes: 16 << 10, MaxBatchBytes: 8 << 10})
 		slow, other := c.node(n.self%3+1), c.node((n.self+1)%3+1)
 		release := c.brokers[slow.self].disk.Hold(syncOps, "")
 		defer release()
@@ -90,14 +91,14 @@ func TestDirectReplicationDoesNotBlockOnFollowerSync(t *testing.T) {
 	})
 }
 
-func TestCanAppendWithoutSync(t *testing.T) {
+func TestFollowerDetectsAppendsThatMayNeedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := newDirectCluster(t, partition.TopicConfig{SegmentBytes: 16 << 10, MaxBatchBytes: 8 << 10})
+		c, id, n := newInProcessReplicationCluster(t, partition.TopicConfig{SegmentBytes: 16 << 10, MaxBatchBytes: 8 << 10})
 		r := c.node(n.self%3 + 1).replica(id)
 		b, err := r.Log.Read(9, 10, 1<<20)
 		require.NoError(t, err)
 		only := func(batches []byte) (yes bool) {
-			r.runAsOwner(func(time.Time) { yes = r.canAppendWithoutSync(batches) })
+			r.runExclusively(func(time.Time) { yes = r.canAppendWithoutSync(batches) })
 			return yes
 		}
 		require.True(t, only(b))
@@ -110,7 +111,7 @@ func TestCanAppendWithoutSync(t *testing.T) {
 // A follower's write that hangs blocks only the producer that performs it.
 func TestHungFollowerWriteBlocksOnlyOneProducer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := newDirectCluster(t, partition.TopicConfig{})
+		c, id, n := newInProcessReplicationCluster(t, partition.TopicConfig{})
 		a, b := c.node(n.self%3+1), c.node((n.self+1)%3+1)
 		for _, slow := range []*Node{a, a, b, b} { // the order alternates, so each follower comes first once
 			other := c.node(6 - n.self - slow.self)
@@ -136,8 +137,8 @@ func TestHungFollowerWriteBlocksOnlyOneProducer(t *testing.T) {
 	})
 }
 
-func TestYieldPolicyDetectsConcurrentProducers(t *testing.T) {
-	var c yieldPolicy
+func TestProducerYieldsCPURarelyWhenBatchesHaveOneRecord(t *testing.T) {
+	var c producerYieldPolicy
 	count := func(batches, records int) (yields int) {
 		for range batches {
 			if c.shouldYield(records) {
@@ -153,16 +154,16 @@ func TestYieldPolicyDetectsConcurrentProducers(t *testing.T) {
 }
 
 // A partition that becomes busy joins the full fetch that producers serve directly.
-func TestBusyPartitionJoinsDirectReplication(t *testing.T) {
+func TestBusyPartitionSwitchesToInProcessReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, first, n := newDirectCluster(t, partition.TopicConfig{Partitions: 6})
+		c, first, n := newInProcessReplicationCluster(t, partition.TopicConfig{Partitions: 6})
 		for range 20 { // the other partitions move to the fetch session
 			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(first), newBatch(1, 10)).Code)
 			time.Sleep(100 * time.Millisecond)
 		}
 		for p := range partition.PartitionID(6) {
 			id := partition.ID{Topic: first.Topic, Partition: p}
-			if c.leader(id) != n || id == first {
+			if c.leaderNode(id) != n || id == first {
 				continue
 			}
 			for range 10 {
@@ -181,20 +182,20 @@ func TestBusyPartitionJoinsDirectReplication(t *testing.T) {
 	})
 }
 
-// holdOwnership owns the replica until release is called.
-func (r *Replica) holdOwnership() (release func()) {
+// holdExclusiveAccess owns the replica until release is called.
+func (r *Replica) holdExclusiveAccess() (release func()) {
 	owned, over := make(chan struct{}), make(chan struct{})
-	go r.runAsOwner(func(time.Time) { close(owned); <-over })
+	go r.runExclusively(func(time.Time) { close(owned); <-over })
 	<-owned
 	return sync.OnceFunc(func() { close(over) })
 }
 
 // If another goroutine owns a replica that the producer needs, the fetch loop takes over.
-func TestFetchLoopTakesOverFromDirectReplication(t *testing.T) {
+func TestInProcessReplicationFallsBackToFetchWhenReplicaIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, first, n := newDirectCluster(t, partition.TopicConfig{Partitions: 6})
+		c, first, n := newInProcessReplicationCluster(t, partition.TopicConfig{Partitions: 6})
 		second := first
-		for second.Partition++; c.leader(second) != n; second.Partition++ {
+		for second.Partition++; c.leaderNode(second) != n; second.Partition++ {
 		}
 		follower := c.node(n.self%3 + 1)
 		for name, r := range map[string]*Replica{
@@ -206,9 +207,9 @@ func TestFetchLoopTakesOverFromDirectReplication(t *testing.T) {
 			synctest.Wait()
 			size, release := 10, func() {}
 			if r == nil {
-				size = 2 * maxDirectBytes
+				size = 2 * maxInProcessFetchBytes
 			} else {
-				release = r.holdOwnership()
+				release = r.holdExclusiveAccess()
 				t.Cleanup(release)
 			}
 			sent := make(chan partition.Code, 1)
@@ -229,28 +230,28 @@ func TestFetchLoopTakesOverFromDirectReplication(t *testing.T) {
 
 // A follower's disk fails while a producer is appending to it. The follower's broker stops with
 // that error, and the record is still acknowledged.
-func TestDirectReplicationSurvivesFollowerDiskFailure(t *testing.T) {
+func TestInProcessReplicationSurvivesFollowerDiskFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := newDirectCluster(t, partition.TopicConfig{})
+		c, id, n := newInProcessReplicationCluster(t, partition.TopicConfig{})
 		bad := n.self%3 + 1
 		c.brokers[bad].disk.FailNth(logtest.Write, 1, logtest.ErrCrashed)
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
-		c.waitISR(id, 2)
-		require.ErrorIs(t, c.stop(bad), logtest.ErrCrashed)
+		c.waitForISRSize(id, 2)
+		require.ErrorIs(t, c.stopBroker(bad), logtest.ErrCrashed)
 	})
 }
 
 // Producers, fetch loops and network faults interleave in many orders. All replicas must stay
 // identical.
-func TestDirectReplicationKeepsReplicasEqualUnderFaults(t *testing.T) {
-	c, id := newUnsyncedCluster(t, partition.TopicConfig{Partitions: 9})
-	n := c.leader(id)
+func TestInProcessReplicationKeepsReplicasEqualUnderFaults(t *testing.T) {
+	c, id := newClusterWithUnsyncedTopic(t, partition.TopicConfig{Partitions: 9})
+	n := c.leaderNode(id)
 	var producers sync.WaitGroup
 	for i := range 18 {
 		id := partition.ID{Topic: id.Topic, Partition: partition.PartitionID(i % 9)}
 		producers.Go(func() {
 			for range 100 {
-				if l := c.leader(id); l == nil || l.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10*i)).Code != partition.OK {
+				if l := c.leaderNode(id); l == nil || l.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10*i)).Code != partition.OK {
 					t.Error("refused")
 				}
 			}
@@ -265,7 +266,7 @@ func TestDirectReplicationKeepsReplicasEqualUnderFaults(t *testing.T) {
 			c.net.Heal()
 			for _, m := range c.brokers {
 				if r := m.node.replica(id); !r.Role().Leads {
-					r.runAsOwner(func(time.Time) { r.fetcher.fetchNow(r.fetchHandle) })
+					r.runExclusively(func(time.Time) { r.fetcher.fetchNow(r.fetchHandle) })
 				}
 			}
 		}
@@ -273,10 +274,10 @@ func TestDirectReplicationKeepsReplicasEqualUnderFaults(t *testing.T) {
 	producers.Wait()
 	for p := range partition.PartitionID(9) {
 		id := partition.ID{Topic: id.Topic, Partition: p}
-		want := c.leader(id).replica(id).readAllBatches(t)
+		want := c.leaderNode(id).replica(id).readAllBatches(t)
 		for _, m := range c.brokers {
 			r := m.node.replica(id)
-			c.waitFor("high watermark", func() bool { return r.HighWatermark() == c.leader(id).replica(id).Log.End() })
+			c.waitFor("high watermark", func() bool { return r.HighWatermark() == c.leaderNode(id).replica(id).Log.End() })
 			require.True(t, bytes.Equal(want, r.readAllBatches(t)))
 		}
 	}

@@ -14,10 +14,12 @@ import (
 // metadata, checkpoints and a clean shutdown.
 const reservedDiskBytes = 32 << 20
 
-func dirName(topic string, p partition.PartitionID) string { return fmt.Sprintf("%s-%d", topic, p) }
+func partitionDirName(topic string, p partition.PartitionID) string {
+	return fmt.Sprintf("%s-%d", topic, p)
+}
 
-// logDirEvent logs an event of the data directory.
-func (n *Node) logDirEvent(e datadir.Event) {
+// logDataDirEvent logs an event of the data directory.
+func (n *Node) logDataDirEvent(e datadir.Event) {
 	switch e.Kind {
 	case datadir.Opened:
 		if e.Err != nil {
@@ -48,7 +50,7 @@ func (n *Node) logDirEvent(e datadir.Event) {
 func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 	c := log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch,
-		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.space,
+		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.diskSpace,
 	}
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1
@@ -61,9 +63,9 @@ func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 // same time. More would gain little throughput.
 const maxConcurrentDiskCalls = 16
 
-// forEachFunc returns the value for datadir.Config.Each. It is nil for an in-memory file system,
-// where concurrency gains nothing.
-func forEachFunc(inMemory bool) func(n int, do func(i int)) {
+// concurrentForEachOrNil returns the value for datadir.Config.Each. It is nil for an in-memory file
+// system, where concurrency gains nothing.
+func concurrentForEachOrNil(inMemory bool) func(n int, do func(i int)) {
 	if inMemory {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 // which moves leadership to other brokers and lets them commit without this one where possible.
 
 // markDiskFull records that a record or a new replica did not fit on the disk.
-func (m *membership) markDiskFull() {
+func (m *brokerMembership) markDiskFull() {
 	if m.updateStatus(func() bool { return m.status.MarkFull(time.Now()) }) {
 		m.logger.Warn("disk filled up", "broker", m.self, "dir", m.cfg.Dir)
 	}
@@ -19,19 +19,19 @@ func (m *membership) markDiskFull() {
 
 // checkDiskSpaceFreed clears the disk-full state once no write has failed for a while and there is
 // ample free space.
-func (m *membership) checkDiskSpaceFreed() {
+func (m *brokerMembership) checkDiskSpaceFreed() {
 	now := time.Now()
 	m.mu.RLock()
 	noRecentFailure := m.status.CooledDown(now)
 	m.mu.RUnlock()
-	if noRecentFailure && m.space.Ample() && m.updateStatus(func() bool { return m.status.ClearFull(now) }) {
+	if noRecentFailure && m.diskSpace.Ample() && m.updateStatus(func() bool { return m.status.ClearFull(now) }) {
 		m.logger.Info("disk space freed", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }
 
-// deleteQuarantined frees disk space by deleting the segments that were quarantined when the
-// replica was rebuilt.
-func (r *Replica) deleteQuarantined() {
+// deleteQuarantinedSegments frees disk space by deleting the segments that were quarantined when
+// the replica was rebuilt.
+func (r *Replica) deleteQuarantinedSegments() {
 	deleted, err := log.DropAside(r.env.cfg.FS, r.Path)
 	if deleted || err != nil {
 		r.env.logger.Warn("quarantined copy deleted to free disk space", "partition", r.name(), "error", err)
@@ -55,12 +55,12 @@ const diskUseMaxAge = 10 * time.Second
 // may hang. If the measurement is stale, a worker refreshes it for a later call.
 func (n *Node) diskUse() *DiskUse {
 	c := &n.workers.counters
-	last := c.disk.Load()
+	last := c.diskUse.Load()
 	stale := last == nil || time.Since(last.measuredAt) >= diskUseMaxAge
-	if stale && n.ctx.Err() == nil && c.measuring.CompareAndSwap(false, true) {
+	if stale && n.ctx.Err() == nil && c.measuringDiskUse.CompareAndSwap(false, true) {
 		n.workers.Go(func() {
-			defer c.measuring.Store(false)
-			c.disk.Store(n.measureDiskUse())
+			defer c.measuringDiskUse.Store(false)
+			c.diskUse.Store(n.measureDiskUse())
 		})
 	}
 	return last

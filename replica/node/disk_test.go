@@ -35,17 +35,17 @@ func fileHex(t testing.TB, fsys log.FS, name string) string {
 }
 
 // Nothing may be written while the previous clean-shutdown marker still exists.
-func TestOpenFailsIfCleanMarkRemovalIsNotDurable(t *testing.T) {
+func TestOpenFailsIfShutdownMarkerRemovalIsNotDurable(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
 	require.NoError(t, disk.MkdirAll("data"))
-	writeCleanMark(t, disk, 5)
+	writeCleanShutdownMarker(t, disk, 5)
 	disk.FailNth(logtest.SyncDir, 1, errors.New("bad disk"))
-	_, err := Open(c.config(1))
+	_, err := Open(c.brokerConfig(1))
 	require.ErrorContains(t, err, "bad disk")
 }
 
-func TestCloseWritesCleanMarkUnlessNodeFailed(t *testing.T) {
+func TestCloseWritesCleanShutdownMarkerUnlessNodeFailed(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		run  func(c *testCluster) // called with a running broker
@@ -53,12 +53,12 @@ func TestCloseWritesCleanMarkUnlessNodeFailed(t *testing.T) {
 	}{
 		{"after a clean shutdown", func(c *testCluster) {
 			c.waitUnfenced(1)
-			require.NoError(t, c.stop(1))
+			require.NoError(t, c.stopBroker(1))
 		}, 9},
 		{"not after a failure", func(c *testCluster) {
 			c.waitUnfenced(1)
 			c.node(1).Fail(errors.New("no more"))
-			require.ErrorContains(t, c.stop(1), "no more")
+			require.ErrorContains(t, c.stopBroker(1), "no more")
 		}, 0},
 		{"not after a failure that comes while it stops", func(c *testCluster) {
 			c.waitUnfenced(1)
@@ -67,21 +67,21 @@ func TestCloseWritesCleanMarkUnlessNodeFailed(t *testing.T) {
 			<-m.runErr
 			m.node.Fail(errors.New("too late to be told"))
 			m.runErr <- nil
-			require.NoError(t, c.stop(1))
+			require.NoError(t, c.stopBroker(1))
 		}, 0},
 		{"not by a second Close", func(c *testCluster) {
 			c.waitUnfenced(1)
 			n := c.node(1)
-			require.NoError(t, c.stop(1))
-			epoch := takeCleanMark(t, c.brokers[1].disk)
+			require.NoError(t, c.stopBroker(1))
+			epoch := takeCleanShutdownMarker(t, c.brokers[1].disk)
 			require.NotZero(t, epoch)
 			require.NoError(t, n.Close())
 		}, 0},
 		{"the previous mark if the broker never registered", func(c *testCluster) {
 			c.quorum.setLeader(partition.NoBroker)
-			require.NoError(t, c.stop(1))
-			writeCleanMark(t, c.brokers[1].disk, 4)
-			n, err := Open(c.config(1))
+			require.NoError(t, c.stopBroker(1))
+			writeCleanShutdownMarker(t, c.brokers[1].disk, 4)
+			n, err := Open(c.brokerConfig(1))
 			require.NoError(t, err)
 			require.Empty(t, fileHex(t, c.brokers[1].disk, "data/clean"))
 			require.NoError(t, n.Close())
@@ -95,26 +95,26 @@ func TestCloseWritesCleanMarkUnlessNodeFailed(t *testing.T) {
 				if tt.want == 9 {
 					tt.want = epoch
 				}
-				got := takeCleanMark(t, c.brokers[1].disk)
+				got := takeCleanShutdownMarker(t, c.brokers[1].disk)
 				require.Equal(t, tt.want, got)
 			})
 		})
 	}
 }
 
-func TestUnsyncedTopicsAreSuspectAfterCrash(t *testing.T) {
+func TestCrashFlagsUnsyncedTopicsForPossibleDataLoss(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		stop func(c *testCluster)
 		want []string // names of the suspect topics
 	}{
-		{"none after a clean shutdown", func(c *testCluster) { require.NoError(c.t, c.stop(1)) }, nil},
-		{"unsynced topics after a kill", func(c *testCluster) { c.kill(1) }, []string{"fast"}},
+		{"none after a clean shutdown", func(c *testCluster) { require.NoError(c.t, c.stopBroker(1)) }, nil},
+		{"unsynced topics after a kill", func(c *testCluster) { c.killBroker(1) }, []string{"fast"}},
 		{"unsynced topics after a power failure", func(c *testCluster) {
 			m := c.brokers[1]
 			c.net.Detach("broker-1")
 			require.NoError(c.t, m.disk.PowerFail(nil))
-			_ = c.stop(1)
+			_ = c.stopBroker(1)
 			m.disk.Revive()
 		}, []string{"fast"}},
 	} {
@@ -127,11 +127,11 @@ func TestUnsyncedTopicsAreSuspectAfterCrash(t *testing.T) {
 					require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
 				}
 				tt.stop(c)
-				n, err := Open(c.config(1))
+				n, err := Open(c.brokerConfig(1))
 				require.NoError(t, err)
 				var got []string
 				for _, id := range n.dir.Suspects() {
-					got = append(got, mustFind(n, id).Topic.Name)
+					got = append(got, mustFindReplicaOnDisk(n, id).Topic.Name)
 				}
 				require.Equal(t, tt.want, got)
 				require.NoError(t, n.Close())
@@ -142,12 +142,12 @@ func TestUnsyncedTopicsAreSuspectAfterCrash(t *testing.T) {
 
 // A log that was truncated during recovery stays suspect until that has been reported to the
 // controller.
-func TestReplicaStaysSuspectUntilReported(t *testing.T) {
+func TestPossibleDataLossIsRememberedUntilReportedToController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		id := c.createTopic(partition.TopicConfig{Name: "rides"})
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
-		c.kill(1)
+		c.killBroker(1)
 		disk := c.brokers[1].disk
 		segment := "data/rides-0/00000000000000000000.log"
 		f, err := disk.Open(segment)
@@ -158,18 +158,18 @@ func TestReplicaStaysSuspectUntilReported(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, f.Close())
 		for range 2 { // each process dies before it registers
-			n, err := Open(c.config(1))
+			n, err := Open(c.brokerConfig(1))
 			require.NoError(t, err)
 			require.Equal(t, []partition.ID{id}, n.dir.Suspects())
 			disk.Fail(errKilled)
 			_ = n.Close()
 			disk.Revive()
 		}
-		c.start(1)
+		c.startBroker(1)
 		c.waitUnfenced(1)
-		c.waitFor("balanced election", func() bool { return c.leader(id) != nil })
-		c.kill(1)
-		n, err := Open(c.config(1))
+		c.waitFor("balanced election", func() bool { return c.leaderNode(id) != nil })
+		c.killBroker(1)
+		n, err := Open(c.brokerConfig(1))
 		require.NoError(t, err)
 		require.Empty(t, n.dir.Suspects())
 		require.NoError(t, n.Close())
@@ -192,11 +192,11 @@ func TestDamagedPartitionDoesNotAffectOthers(t *testing.T) {
 		c, bad, good := newBrokerWithTwoTopics(t)
 		time.Sleep(2 * time.Second)
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(3, 10)).Code) // also checkpoints the flushed offset
-		c.kill(1)
+		c.killBroker(1)
 		require.NoError(t, c.brokers[1].disk.FlipBit("data/bad-0/00000000000000000000.log", 80, 1))
-		c.start(1)
+		c.startBroker(1)
 		c.waitUnfenced(1)
-		c.waitFor("a leader for the intact partition", func() bool { return c.leader(good) != nil })
+		c.waitFor("a leader for the intact partition", func() bool { return c.leaderNode(good) != nil })
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(good), newBatch(1, 10)).Code)
 		require.Equal(t, partition.ReplicaDamaged, c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).Code)
 		end, ok := c.node(1).logEnd(bad)
@@ -209,10 +209,10 @@ func TestOpenDoesNotSkipPartitionOnReadError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.createTopic(partition.TopicConfig{Name: "rides"})
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 		for n := 1; n < 40; n++ {
 			c.brokers[1].disk.FailNth(logtest.Read|logtest.Open, n, syscall.EIO)
-			opened, err := Open(c.config(1))
+			opened, err := Open(c.brokerConfig(1))
 			if err != nil {
 				require.ErrorIs(t, err, syscall.EIO)
 			} else {
@@ -230,10 +230,10 @@ func TestTopicsWithSameNameUseSeparateLogs(t *testing.T) {
 		c := newCluster(t, 1)
 		old := c.createTopic(partition.TopicConfig{Name: "rides"})
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(old), newBatch(5, 10)).Code)
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 		c.quorum = newFakeQuorum()
 		c.quorum.setLeader(1)
-		c.start(1)
+		c.startBroker(1)
 		c.waitUnfenced(1)
 		c.createTopic(partition.TopicConfig{Name: "before"})
 		id := c.createTopic(partition.TopicConfig{Name: "rides"})
@@ -241,11 +241,11 @@ func TestTopicsWithSameNameUseSeparateLogs(t *testing.T) {
 		resp := c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10))
 		require.Equal(t, partition.OK, resp.Code)
 		require.Zero(t, resp.First)
-		c.kill(1)
-		n, err := Open(c.config(1))
+		c.killBroker(1)
+		n, err := Open(c.brokerConfig(1))
 		require.NoError(t, err)
-		require.Equal(t, log.Offset(5), mustFind(n, old).Log.End())
-		require.Equal(t, log.Offset(1), mustFind(n, id).Log.End())
+		require.Equal(t, log.Offset(5), mustFindReplicaOnDisk(n, old).Log.End())
+		require.Equal(t, log.Offset(1), mustFindReplicaOnDisk(n, id).Log.End())
 		require.NoError(t, n.Close())
 	})
 }
@@ -268,10 +268,10 @@ func TestIdleLogCheckpointsFlushedOffset(t *testing.T) {
 		disk := c.brokers[1].disk
 		c.net.Detach(transport.Addr(brokerAddr(1)))
 		require.NoError(t, disk.PowerFail(nil))
-		c.kill(1)
+		c.killBroker(1)
 		require.NoError(t, disk.FlipBit(filepath.Join(dir, "00000000000000000000.log"), 2*int64(len(newBatch(3, 100)))-1, 0))
-		c.start(1)
-		c.waitFor("the damage", func() bool { return c.node(1).damageOf(id) != "" })
+		c.startBroker(1)
+		c.waitFor("the damage", func() bool { return c.node(1).describeReplicaDamage(id) != "" })
 	})
 }
 
@@ -282,14 +282,14 @@ func (c *testCluster) checkReadErrorsAtOpen(id partition.BrokerID, bad partition
 	disk, hit := c.brokers[id].disk, false
 	for n := 1; n < 200; n++ {
 		disk.FailNth(logtest.Read|logtest.Open, n, syscall.EIO)
-		opened, err := Open(c.config(id))
+		opened, err := Open(c.brokerConfig(id))
 		disk.Revive()
 		if err != nil {
 			require.ErrorIs(c.t, err, syscall.EIO)
 			continue
 		}
 		for _, other := range opened.dir.IDs() {
-			f := mustFind(opened, other)
+			f := mustFindReplicaOnDisk(opened, other)
 			require.Equal(c.t, f.Log == nil, f.Suspect, "call %d", n)
 			if f.Log != nil {
 				continue
@@ -303,12 +303,12 @@ func (c *testCluster) checkReadErrorsAtOpen(id partition.BrokerID, bad partition
 	require.True(c.t, hit)
 }
 
-// makeUnreadable stops a broker, and makes its replica of a partition fail to open at the next
-// start. Only that replica has a segment that begins at offset 3.
-func (c *testCluster) makeUnreadable(id partition.BrokerID, bad partition.ID) {
+// makeReplicaUnreadable stops a broker, and makes its replica of a partition fail to open at the
+// next start. Only that replica has a segment that begins at offset 3.
+func (c *testCluster) makeReplicaUnreadable(id partition.BrokerID, bad partition.ID) {
 	c.t.Helper()
 	require.True(c.t, c.node(id).replica(bad).rollSegment())
-	require.NoError(c.t, c.stop(id))
+	require.NoError(c.t, c.stopBroker(id))
 	c.checkReadErrorsAtOpen(id, bad)
 	c.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Open, Name: "00000000000000000003.log", Err: syscall.EIO})
 }
@@ -318,19 +318,19 @@ func (c *testCluster) makeUnreadable(id partition.BrokerID, bad partition.ID) {
 func TestUnreadableReplicaDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, bad, good := newBrokerWithTwoTopics(t)
-		c.makeUnreadable(1, bad)
-		c.start(1)
+		c.makeReplicaUnreadable(1, bad)
+		c.startBroker(1)
 		c.waitUnfenced(1)
-		c.waitFor("a leader for the intact partition", func() bool { return c.leader(good) != nil })
+		c.waitFor("a leader for the intact partition", func() bool { return c.leaderNode(good) != nil })
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(good), newBatch(1, 10)).Code)
 		require.Equal(t, partition.ReplicaDamaged, c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).Code)
 		end, ok := c.node(1).logEnd(bad)
 		require.True(t, ok && end.Damaged)
-		require.Contains(t, c.node(1).damageOf(bad), syscall.EIO.Error())
+		require.Contains(t, c.node(1).describeReplicaDamage(bad), syscall.EIO.Error())
 
-		require.NoError(t, c.stop(1))
-		c.start(1)
-		c.waitFor("a leader for the formerly unreadable partition", func() bool { return c.leader(bad) != nil })
+		require.NoError(t, c.stopBroker(1))
+		c.startBroker(1)
+		c.waitFor("a leader for the formerly unreadable partition", func() bool { return c.leaderNode(bad) != nil })
 		require.Equal(t, log.Offset(3), c.node(1).Produce(t.Context(), acksAllRequest(bad), newBatch(1, 10)).First)
 	})
 }
@@ -342,7 +342,7 @@ func TestOpenFailsOnSyncError(t *testing.T) {
 		c := newCluster(t, 1)
 		id := c.createTopic(partition.TopicConfig{Name: "rides"})
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
-		c.kill(1)
+		c.killBroker(1)
 		disk := c.brokers[1].disk
 		refused := 0
 		for n := 1; n < 40; n++ {
@@ -352,12 +352,12 @@ func TestOpenFailsOnSyncError(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, f.Close())
 			disk.FailNth(logtest.Sync|logtest.SyncDir, n, syscall.EIO)
-			opened, err := Open(c.config(1))
+			opened, err := Open(c.brokerConfig(1))
 			disk.Fail(errKilled)
 			if err != nil {
 				refused++
 			} else {
-				require.NotNil(t, mustFind(opened, id).Log, "call %d", n)
+				require.NotNil(t, mustFindReplicaOnDisk(opened, id).Log, "call %d", n)
 				_ = opened.Close()
 			}
 			disk.Revive()
@@ -371,20 +371,20 @@ func TestUnreadableReplicaIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		bad := c.createTopic(partition.TopicConfig{Name: "bad", Replicas: 3})
-		c.waitISR(bad, 3)
-		require.Equal(t, partition.OK, c.leader(bad).Produce(t.Context(), acksAllRequest(bad), newBatch(3, 10)).Code)
+		c.waitForISRSize(bad, 3)
+		require.Equal(t, partition.OK, c.leaderNode(bad).Produce(t.Context(), acksAllRequest(bad), newBatch(3, 10)).Code)
 		other := partition.BrokerID(2)
-		if c.leader(bad) == c.node(2) {
+		if c.leaderNode(bad) == c.node(2) {
 			other = 3
 		}
-		c.makeUnreadable(other, bad)
-		c.start(other)
+		c.makeReplicaUnreadable(other, bad)
+		c.startBroker(other)
 		require.Equal(t, []partition.ID{bad}, c.node(other).dir.Suspects())
 		c.waitFor("the replica to be rebuilt", func() bool {
 			r := c.node(other).replica(bad)
-			return r != nil && c.node(other).damageOf(bad) == "" && !r.Behind.Load()
+			return r != nil && c.node(other).describeReplicaDamage(bad) == "" && !r.Behind.Load()
 		})
-		c.waitISR(bad, 3)
+		c.waitForISRSize(bad, 3)
 		require.Equal(t, log.Offset(3), c.node(other).replica(bad).Log.End())
 	})
 }
@@ -416,7 +416,7 @@ func (w *damageFixture) fileSize(id partition.BrokerID, name string) int64 {
 // requireReadsMatchLeader checks that reading each batch from a broker's replica gives the same
 // bytes as from the leader's.
 func (w *damageFixture) requireReadsMatchLeader(id partition.BrokerID) {
-	leaderLog, ownLog := w.leader(w.id).replica(w.id).Log, w.node(id).replica(w.id).Log
+	leaderLog, ownLog := w.leaderNode(w.partitionID).replica(w.partitionID).Log, w.node(id).replica(w.partitionID).Log
 	require.Equal(w.t, leaderLog.Start(), ownLog.Start())
 	require.Equal(w.t, leaderLog.End(), ownLog.End())
 	for at := leaderLog.Start(); at < leaderLog.End(); at += 3 {
@@ -437,8 +437,8 @@ func TestBitFlipInNonSegmentFileIsRejectedOrRepaired(t *testing.T) {
 		w := newDamageFixture(t, 2)
 		refused, passed := map[string]bool{}, map[string]bool{}
 		down := map[bool]func(partition.BrokerID){
-			false: w.kill,
-			true:  func(id partition.BrokerID) { require.NoError(t, w.stop(id)) },
+			false: w.killBroker,
+			true:  func(id partition.BrokerID) { require.NoError(t, w.stopBroker(id)) },
 		}
 		for _, clean := range []bool{true, false} {
 			id := w.follower()
@@ -451,31 +451,31 @@ func TestBitFlipInNonSegmentFileIsRejectedOrRepaired(t *testing.T) {
 				size := w.fileSize(id, name)
 				for at := int64(0); at < size; at += max(size/positions, 1) {
 					require.NoError(t, w.brokers[id].disk.FlipBit(name, at, uint(at)))
-					n, err := Open(w.config(id))
+					n, err := Open(w.brokerConfig(id))
 					if err != nil {
 						require.ErrorContains(t, err, filepath.Base(name))
 						refused[filepath.Base(name)] = true
 						require.NoError(t, w.brokers[id].disk.FlipBit(name, at, uint(at)))
-						n, err = Open(w.config(id))
+						n, err = Open(w.brokerConfig(id))
 						require.NoError(t, err)
 					} else {
 						passed[filepath.Base(name)] = true
 					}
-					w.run(id, n)
+					w.runNode(id, n)
 					w.waitUnfenced(id)
 					w.produceBatches(1)
-					w.waitISR(w.id, 3)
+					w.waitForISRSize(w.partitionID, 3)
 					w.waitFor("the replica to catch up", func() bool {
-						r := n.replica(w.id)
+						r := n.replica(w.partitionID)
 						return r != nil && r.Log.End() == log.Offset(w.ackedRecords) && !r.Behind.Load()
 					})
 					w.requireReadsMatchLeader(id)
 					down[clean](id)
 				}
 			}
-			w.start(id)
+			w.startBroker(id)
 			w.waitUnfenced(id)
-			w.waitISR(w.id, 3)
+			w.waitForISRSize(w.partitionID, 3)
 		}
 		require.Equal(t, map[string]bool{"broker": true, "lives": true}, refused, "only the identity files cannot be recovered")
 		require.Subset(t, passed, map[string]bool{"clean": true, "copies": true, "whole": true, "partition": true, "flushed": true})
@@ -489,26 +489,26 @@ func TestWipedBrokerIsNotElectedAfterCrashBeforeCreatingReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 1, Partitions: 3})
-		for c.leader(id).self == 1 { // broker 1 runs the controller
+		for c.leaderNode(id).self == 1 { // broker 1 runs the controller
 			id.Partition++
-			c.waitFor("leader", func() bool { return c.leader(id) != nil })
+			c.waitFor("leader", func() bool { return c.leaderNode(id) != nil })
 		}
-		n := c.leader(id)
+		n := c.leaderNode(id)
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 		c.waitFor("the replica list to be complete", func() bool { return dataDirContains(t, c.brokers[n.self].disk, "whole") })
-		c.kill(n.self)
+		c.killBroker(n.self)
 		time.Sleep(time.Second)
 		disk := logtest.NewDisk(log.NewMemFS())
 		c.brokers[n.self].disk = disk
 		disk.Inject(logtest.Fault{Op: logtest.Mkdir, Name: "rides-*", Every: 1, Err: syscall.ENOSPC})
-		c.start(n.self)
+		c.startBroker(n.self)
 		c.waitUnfenced(n.self)
 		time.Sleep(10 * time.Second)
 		require.False(t, dataDirContains(t, disk, "whole"), "the broker has no replica yet")
 		disk.Fail(errors.New("killed"))
-		c.kill(n.self)
+		c.killBroker(n.self)
 		disk.Revive()
-		c.start(n.self)
+		c.startBroker(n.self)
 		c.waitUnfenced(n.self)
 		time.Sleep(10 * time.Second)
 		st, _ := c.node(1).State(id)

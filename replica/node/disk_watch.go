@@ -11,119 +11,119 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// watchedFS wraps a file system and tracks how long its calls have been pending. A cloud volume or
-// a network file system can hang, so that a call never returns. Reads and writes are not tracked,
-// because they are frequent, and if they hang, a sync soon does too.
-type watchedFS struct {
+// latencyTrackingFS wraps a file system and tracks how long its calls have been pending. A cloud
+// volume or a network file system can hang, so that a call never returns. Reads and writes are not
+// tracked, because they are frequent, and if they hang, a sync soon does too.
+type latencyTrackingFS struct {
 	log.FS
 
-	mu           sync.Mutex          // guards the fields below; held only briefly
-	pending      map[*time.Time]bool // start times of the pending calls
-	maxSincePoll time.Duration       // longest call completed since the last poll
-	recentMax    time.Duration       // longest call completed within about recentLatencyWindow
-	recentMaxAt  time.Time           // when that call completed
+	mu                  sync.Mutex          // guards the fields below; held only briefly
+	pendingCallStarts   map[*time.Time]bool // start times of the pending calls
+	maxLatencySincePoll time.Duration       // longest call completed since the last poll
+	recentMaxLatency    time.Duration       // longest call completed within about recentLatencyWindow
+	recentMaxLatencyAt  time.Time           // when that call completed
 }
 
-func newWatchedFS(fsys log.FS) *watchedFS {
-	return &watchedFS{FS: fsys, pending: make(map[*time.Time]bool)}
+func newLatencyTrackingFS(fsys log.FS) *latencyTrackingFS {
+	return &latencyTrackingFS{FS: fsys, pendingCallStarts: make(map[*time.Time]bool)}
 }
 
 // trackCall records the start of a call, and returns a function that records its completion.
-func (w *watchedFS) trackCall() (end func()) {
+func (w *latencyTrackingFS) trackCall() (end func()) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.pending[&now] = true
+	w.pendingCallStarts[&now] = true
 	return func() {
 		ended := time.Now()
 		took := ended.Sub(now)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.pending, &now)
-		w.maxSincePoll = max(w.maxSincePoll, took)
-		if took >= w.recentMax || ended.Sub(w.recentMaxAt) > recentLatencyWindow {
-			w.recentMax, w.recentMaxAt = took, ended
+		delete(w.pendingCallStarts, &now)
+		w.maxLatencySincePoll = max(w.maxLatencySincePoll, took)
+		if took >= w.recentMaxLatency || ended.Sub(w.recentMaxLatencyAt) > recentLatencyWindow {
+			w.recentMaxLatency, w.recentMaxLatencyAt = took, ended
 		}
 	}
 }
 
-// poll returns the age of the oldest pending call, and the duration of the longest call completed
-// since the previous poll.
-func (w *watchedFS) poll(now time.Time) (pending, slowest time.Duration) {
+// pollLatencies returns the age of the oldest pending call, and the duration of the longest call
+// completed since the previous poll.
+func (w *latencyTrackingFS) pollLatencies(now time.Time) (pending, slowest time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	pending = w.pendingForLocked(now)
-	slowest, w.maxSincePoll = w.maxSincePoll, 0
+	pending = w.oldestPendingCallAgeLocked(now)
+	slowest, w.maxLatencySincePoll = w.maxLatencySincePoll, 0
 	return pending, slowest
 }
 
-// pendingFor returns the age of the oldest pending call, or 0 if there is none.
-func (w *watchedFS) pendingFor(now time.Time) time.Duration {
+// oldestPendingCallAge returns the age of the oldest pending call, or 0 if there is none.
+func (w *latencyTrackingFS) oldestPendingCallAge(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.pendingForLocked(now)
+	return w.oldestPendingCallAgeLocked(now)
 }
 
 // recentLatencyWindow is how long a slow call is taken to predict the next ones.
 const recentLatencyWindow = 10 * time.Second
 
 // latency estimates how long a call currently takes.
-func (w *watchedFS) latency(now time.Time) time.Duration {
+func (w *latencyTrackingFS) latency(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Sub(w.recentMaxAt) > recentLatencyWindow {
-		return w.pendingForLocked(now)
+	if now.Sub(w.recentMaxLatencyAt) > recentLatencyWindow {
+		return w.oldestPendingCallAgeLocked(now)
 	}
-	return max(w.recentMax, w.pendingForLocked(now))
+	return max(w.recentMaxLatency, w.oldestPendingCallAgeLocked(now))
 }
 
-// pendingForLocked is like pendingFor, but the caller holds w.mu.
-func (w *watchedFS) pendingForLocked(now time.Time) time.Duration {
+// oldestPendingCallAgeLocked is like oldestPendingCallAge, but the caller holds w.mu.
+func (w *latencyTrackingFS) oldestPendingCallAgeLocked(now time.Time) time.Duration {
 	var longest time.Duration
-	for began := range w.pending {
+	for began := range w.pendingCallStarts {
 		longest = max(longest, now.Sub(*began))
 	}
 	return longest
 }
 
 // Create, Rename, Remove, MkdirAll and SyncDir implement [log.FS].
-func (w *watchedFS) Create(name string) (log.File, error) {
+func (w *latencyTrackingFS) Create(name string) (log.File, error) {
 	defer w.trackCall()()
 	return w.wrapFile(w.FS.Create(name))
 }
 
-func (w *watchedFS) Rename(from, to string) error {
+func (w *latencyTrackingFS) Rename(from, to string) error {
 	defer w.trackCall()()
 	return w.FS.Rename(from, to)
 }
 
-func (w *watchedFS) Remove(name string) error {
+func (w *latencyTrackingFS) Remove(name string) error {
 	defer w.trackCall()()
 	return w.FS.Remove(name)
 }
 
-func (w *watchedFS) MkdirAll(dir string) error {
+func (w *latencyTrackingFS) MkdirAll(dir string) error {
 	defer w.trackCall()()
 	return w.FS.MkdirAll(dir)
 }
 
-func (w *watchedFS) SyncDir(dir string) error {
+func (w *latencyTrackingFS) SyncDir(dir string) error {
 	defer w.trackCall()()
 	return w.FS.SyncDir(dir)
 }
 
 // Open implements [log.FS].
-func (w *watchedFS) Open(name string) (log.File, error) { return w.wrapFile(w.FS.Open(name)) }
+func (w *latencyTrackingFS) Open(name string) (log.File, error) { return w.wrapFile(w.FS.Open(name)) }
 
-func (w *watchedFS) wrapFile(f log.File, err error) (log.File, error) {
+func (w *latencyTrackingFS) wrapFile(f log.File, err error) (log.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &watchedFile{f, w}, nil
+	return &latencyTrackingFile{f, w}, nil
 }
 
 // Lock implements [log.Locker]. If the underlying file system cannot lock, Lock does nothing.
-func (w *watchedFS) Lock(dir string) (unlock func() error, err error) {
+func (w *latencyTrackingFS) Lock(dir string) (unlock func() error, err error) {
 	if l, ok := w.FS.(log.Locker); ok {
 		return l.Lock(dir)
 	}
@@ -132,90 +132,90 @@ func (w *watchedFS) Lock(dir string) (unlock func() error, err error) {
 
 // Room implements [log.Roomer]. If the underlying file system cannot report its free space, Room
 // reports it as unlimited.
-func (w *watchedFS) Room(dir string) (int64, error) {
+func (w *latencyTrackingFS) Room(dir string) (int64, error) {
 	if r, ok := w.FS.(log.Roomer); ok {
 		return r.Room(dir)
 	}
 	return math.MaxInt64, nil
 }
 
-// watchedFile is an open file of a [watchedFS].
-type watchedFile struct {
+// latencyTrackingFile is an open file of a [latencyTrackingFS].
+type latencyTrackingFile struct {
 	log.File
-	fs *watchedFS
+	fs *latencyTrackingFS
 }
 
 // Sync and Truncate implement [log.File].
-func (f *watchedFile) Sync() error {
+func (f *latencyTrackingFile) Sync() error {
 	defer f.fs.trackCall()()
 	return f.File.Sync()
 }
 
-func (f *watchedFile) Truncate(size int64) error {
+func (f *latencyTrackingFile) Truncate(size int64) error {
 	defer f.fs.trackCall()()
 	return f.File.Truncate(size)
 }
 
-// stallDetector decides when a disk counts as unresponsive: once a call has been pending for the
-// session timeout, or for three times the duration of the slowest recent call if that is longer. A
-// disk that is merely slow therefore stalls its broker once, rather than at every sync. It is a
-// pure state machine.
-type stallDetector struct {
+// diskStallDetector decides when a disk counts as unresponsive: once a call has been pending for
+// the session timeout, or for three times the duration of the slowest recent call if that is
+// longer. A disk that is merely slow therefore stalls its broker once, rather than at every sync.
+// It is a pure state machine.
+type diskStallDetector struct {
 	sessionTimeout time.Duration
-	slowest        time.Duration // duration of the slowest recent call
-	slowestAt      time.Time     // when slowest was observed
+	slowestCall    time.Duration // duration of the slowest recent call
+	slowestCallAt  time.Time     // when slowest was observed
 	stalled        bool
 }
 
 const (
-	slowCallRetention = 10 * time.Minute // how long a slow call is remembered
-	maxStallThreshold = time.Minute      // upper limit on the threshold that slow calls can cause
+	slowDiskCallHistoryWindow = 10 * time.Minute // how long a slow call is remembered
+	maxStallThreshold         = time.Minute      // upper limit on the threshold that slow calls can cause
 )
 
-// threshold returns how long a call may be pending before the disk counts as unresponsive.
-func (s *stallDetector) threshold() time.Duration {
-	return max(s.sessionTimeout, min(3*s.slowest, maxStallThreshold))
+// stallThreshold returns how long a call may be pending before the disk counts as unresponsive.
+func (s *diskStallDetector) stallThreshold() time.Duration {
+	return max(s.sessionTimeout, min(3*s.slowestCall, maxStallThreshold))
 }
 
-// observe updates the detector with the result of watchedFS.poll.
-func (s *stallDetector) observe(now time.Time, pending, slow time.Duration) {
-	s.stalled = pending >= s.threshold()
-	if !s.stalled && (slow >= s.slowest || now.Sub(s.slowestAt) > slowCallRetention) {
-		s.slowest, s.slowestAt = slow, now
+// observeLatencies updates the detector with the result of pollLatencies.
+func (s *diskStallDetector) observeLatencies(now time.Time, pending, slow time.Duration) {
+	s.stalled = pending >= s.stallThreshold()
+	if !s.stalled && (slow >= s.slowestCall || now.Sub(s.slowestCallAt) > slowDiskCallHistoryWindow) {
+		s.slowestCall, s.slowestCallAt = slow, now
 	}
 }
 
-// runDiskWatch monitors the disk for hangs. During a hang the controller moves leadership to other
-// brokers and lets them commit without this one where possible, as for a full disk. If no other
-// broker has a responsive disk, nothing is reported, because a change of leaders would need still
-// more syncs.
-func (m *membership) runDiskWatch() {
-	if m.eagerFlush {
+// monitorDiskStalls monitors the disk for hangs. During a hang the controller moves leadership to
+// other brokers and lets them commit without this one where possible, as for a full disk. If no
+// other broker has a responsive disk, nothing is reported, because a change of leaders would need
+// still more syncs.
+func (m *brokerMembership) monitorDiskStalls() {
+	if m.flushEveryAppend {
 		return // an in-memory file system cannot hang
 	}
-	s := stallDetector{sessionTimeout: m.cfg.SessionTimeout}
+	s := diskStallDetector{sessionTimeout: m.cfg.SessionTimeout}
 	for sleep(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
 		now := time.Now()
-		pending, slow := m.disk.poll(now)
-		s.observe(now, pending, slow)
-		switch reported := m.stalled.isSet(); {
+		pending, slow := m.disk.pollLatencies(now)
+		s.observeLatencies(now, pending, slow)
+		switch reported := m.diskStalled.isSet(); {
 		case s.stalled && !reported && m.anyPeerDiskResponsive():
-			m.setStalled(true)
+			m.setDiskStalled(true)
 			m.logger.Warn("disk stopped answering; others take over where they can", "broker", m.self, "dir", m.cfg.Dir, "unanswered", pending)
 		case !s.stalled && reported:
-			m.setStalled(false)
+			m.setDiskStalled(false)
 			m.logger.Info("disk answered again", "broker", m.self, "dir", m.cfg.Dir, "took", slow)
 		}
 	}
 }
 
-func (m *membership) setStalled(on bool) {
-	m.stalled.set(on)
+func (m *brokerMembership) setDiskStalled(on bool) {
+	m.diskStalled.set(on)
 	m.updateStatus(func() bool { m.status.Stall(on); return true })
 }
 
 // anyPeerDiskResponsive reports whether another active broker has a responsive disk.
-func (m *membership) anyPeerDiskResponsive() bool {
+func (m *brokerMembership) anyPeerDiskResponsive() bool {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.CallTimeout)
 	defer cancel()
 	others := m.Brokers()
@@ -231,7 +231,7 @@ func (m *membership) anyPeerDiskResponsive() bool {
 }
 
 // peerDiskResponsive pings a broker, and reports whether the disk latency in its response is low.
-func (m *membership) peerDiskResponsive(ctx context.Context, addr string) bool {
+func (m *brokerMembership) peerDiskResponsive(ctx context.Context, addr string) bool {
 	got, err := m.peers.Call(ctx, addr, Message{Kind: KindPing})
 	if err != nil {
 		return false
@@ -276,9 +276,9 @@ func (s *waitableFlag) whenSet() <-chan struct{} { return s.ch.Load().(chan stru
 
 // AwaitDisk waits until done is closed. It returns false if ctx is canceled first, or if a disk
 // call has been pending for timeout.
-func (m *membership) AwaitDisk(ctx context.Context, done <-chan struct{}, timeout time.Duration) bool {
+func (m *brokerMembership) AwaitDisk(ctx context.Context, done <-chan struct{}, timeout time.Duration) bool {
 	for {
-		pending := m.disk.pendingFor(time.Now())
+		pending := m.disk.oldestPendingCallAge(time.Now())
 		timer := time.NewTimer(max(timeout-pending, 0))
 		select {
 		case <-done:

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestStallDetectorAdaptsToSlowDisk(t *testing.T) {
+func TestDiskStallThresholdAdaptsToSlowDisk(t *testing.T) {
 	const s = time.Second
 	start := time.Unix(0, 0)
-	st := stallDetector{sessionTimeout: 3 * s}
+	st := diskStallDetector{sessionTimeout: 3 * s}
 	for _, tt := range []struct {
 		at, unanswered, slow time.Duration
 		on                   bool
@@ -31,12 +31,12 @@ func TestStallDetectorAdaptsToSlowDisk(t *testing.T) {
 		{20 * time.Minute, 0, 0, false, "the slow calls are long ago"},
 		{21 * time.Minute, 3 * s, 0, true, "the threshold is the session timeout again"},
 	} {
-		st.observe(start.Add(tt.at), tt.unanswered, tt.slow)
+		st.observeLatencies(start.Add(tt.at), tt.unanswered, tt.slow)
 		require.Equal(t, tt.on, st.stalled, tt.why)
 	}
-	st = stallDetector{sessionTimeout: 3 * s}
-	st.observe(start, 0, time.Hour)
-	require.Equal(t, maxStallThreshold, st.threshold())
+	st = diskStallDetector{sessionTimeout: 3 * s}
+	st.observeLatencies(start, 0, time.Hour)
+	require.Equal(t, maxStallThreshold, st.stallThreshold())
 }
 
 const syncOps = logtest.Sync | logtest.SyncDir
@@ -47,8 +47,8 @@ func TestLeadershipMovesWhileDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2, Retention: -1})
-		c.waitISR(id, 3)
-		old := c.leader(id)
+		c.waitForISRSize(id, 3)
+		old := c.leaderNode(id)
 		release := c.brokers[old.self].disk.Hold(syncOps, "")
 		defer release()
 		began := time.Now()
@@ -100,7 +100,7 @@ func TestCallerMayReuseBatchWhileDiskHangs(t *testing.T) {
 	})
 }
 
-func TestAwaitDiskGivesUpWhenDiskHangs(t *testing.T) {
+func TestWaitForDiskTimesOutWhenDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.node(1)

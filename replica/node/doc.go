@@ -12,9 +12,10 @@
 //
 // # Replica ownership
 //
-// A replica has a queue of operations and an "active" flag. A caller that finds the replica idle
-// becomes its owner and performs its operation itself, including any disk I/O. Any other caller
-// queues its operation for the owner, and then either returns or waits on its own channel.
+// A replica has a queue of operations and a flag that is set while they are being processed. A
+// caller that finds the replica idle becomes its owner and performs its operation itself, including
+// any disk I/O. Any other caller queues its operation for the owner, and then either returns or
+// waits on its own channel.
 //
 // An idle partition has no goroutine, ticker or timer. No lock is held while waiting.
 //
@@ -38,5 +39,5 @@
 // if the disk hangs, other brokers take over; see disk_watch.go.
 //
 // After a request times out, the next one asks for less data or has a longer timeout; see
-// fetcher.go, and callAndAwaitCommit in membership.go.
+// fetcher.go, and callControllerAndAwaitCommit in membership.go.
 package node

@@ -14,9 +14,9 @@ import (
 
 // fetchBuffers holds a follower's fetch request and its response. It is reused between fetches.
 type fetchBuffers struct {
-	req  replica.FetchRequest
-	resp replica.FetchResponse
-	head wire.Slab // buffer for the outgoing message: the request or the response
+	req          replica.FetchRequest
+	resp         replica.FetchResponse
+	encodeBuffer wire.Slab // buffer for the outgoing message: the request or the response
 }
 
 // handleFetch decodes and serves a follower's fetch. It returns promptly once ctx is canceled.
@@ -30,9 +30,9 @@ func (n *Node) handleFetch(ctx context.Context, m Message) (Message, error) {
 		return Message{}, err
 	}
 	data := n.serveFetch(ctx, &x.req, &x.resp)
-	w := x.head.Writer()
+	w := x.encodeBuffer.Writer()
 	x.resp.Encode(&w)
-	return Message{Kind: m.Kind, Head: x.head.Take(&w), Data: data}, nil
+	return Message{Kind: m.Kind, Head: x.encodeBuffer.Take(&w), Data: data}, nil
 }
 
 // serveFetch serves a decoded fetch. It fills in resp and returns the batches by partition.
@@ -49,12 +49,12 @@ func (n *Node) serveFetch(ctx context.Context, req *replica.FetchRequest, resp *
 	defer n.releaseActiveFetch(s)
 	ackOnly := true
 	if !n.findReplicas(req.Partitions, s) {
-		n.awaitRoles(ctx, req.Partitions)
+		n.awaitLeaderEpochs(ctx, req.Partitions)
 		n.findReplicas(req.Partitions, s)
 	}
 	now := time.Now()
 	for i := range req.Partitions {
-		if !s.admitPartition(ctx, now, s.replicas[i], &s.Parts[i], req, &req.Partitions[i]) {
+		if !s.processFetchPartition(ctx, now, s.replicas[i], &s.Parts[i], req, &req.Partitions[i]) {
 			resp.Code = partition.TimedOut
 			return nil
 		}
@@ -62,9 +62,9 @@ func (n *Node) serveFetch(ctx context.Context, req *replica.FetchRequest, resp *
 	}
 	var data [][]byte
 	if !ackOnly {
-		r := roundFromContext(ctx)
+		r := fetchRoundFromContext(ctx)
 		data = s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, r)
-		if r != nil && r.progress != progressSent {
+		if r != nil && r.progress != fetchRequestSent {
 			return nil // a producer has already delivered the response
 		}
 	}
@@ -90,10 +90,10 @@ func (n *Node) findReplicas(parts []replica.FetchPartition, s *activeFetch) bool
 	return all
 }
 
-// awaitRoles waits briefly until the local replicas have reached the leader epochs that a follower
-// expects. The follower may have received the metadata first, and an error response would make it
-// back off for longer than this wait.
-func (n *Node) awaitRoles(ctx context.Context, parts []replica.FetchPartition) {
+// awaitLeaderEpochs waits briefly until the local replicas have reached the leader epochs that a
+// follower expects. The follower may have received the metadata first, and an error response would
+// make it back off for longer than this wait.
+func (n *Node) awaitLeaderEpochs(ctx context.Context, parts []replica.FetchPartition) {
 	var timeout <-chan time.Time
 	for i := range parts {
 		p := &parts[i]
@@ -107,9 +107,9 @@ func (n *Node) awaitRoles(ctx context.Context, parts []replica.FetchPartition) {
 				defer timer.Stop()
 				timeout = timer.C
 			}
-			wait := view.changed
-			if view.rolesApplied != nil {
-				wait = view.rolesApplied
+			wait := view.metadataChanged
+			if view.roleChangesApplied != nil {
+				wait = view.roleChangesApplied
 			}
 			select {
 			case <-wait:
@@ -124,20 +124,20 @@ func (n *Node) awaitRoles(ctx context.Context, parts []replica.FetchPartition) {
 	}
 }
 
-// admitPartition passes one partition of a fetch to the leader state machine of r, which may be
-// nil. It returns false if ctx is canceled before the replica's owner gets to it. The partition's
-// result must then not be used.
-func (s *activeFetch) admitPartition(ctx context.Context, now time.Time, r *Replica, part *local.Part, req *replica.FetchRequest, p *replica.FetchPartition) bool {
+// processFetchPartition passes one partition of a fetch to the leader state machine of r, which may
+// be nil. It returns false if ctx is canceled before the replica's owner gets to it. The
+// partition's result must then not be used.
+func (s *activeFetch) processFetchPartition(ctx context.Context, now time.Time, r *Replica, part *local.Part, req *replica.FetchRequest, p *replica.FetchPartition) bool {
 	*part = local.Part{Served: replica.ServeFetch(p, partition.UnknownPartition)}
 	if r == nil {
 		return true
 	}
-	o := &s.op
+	o := &s.processOp
 	if o.done == nil {
 		o.done = make(chan struct{}, 1)
 	}
 	o.reset(req.From, s.Number, p, part)
-	if !r.submitAndWait(now, o, o.done, ctx.Done()) {
+	if !r.submitOpAndWait(now, o, o.done, ctx.Done()) {
 		s.opPending = true
 		return false
 	}
@@ -145,37 +145,37 @@ func (s *activeFetch) admitPartition(ctx context.Context, now time.Time, r *Repl
 	return true
 }
 
-// admitFetchOp has a leader process one partition of a follower's fetch. It can be reused once it
+// processFetchOp has a leader process one partition of a follower's fetch. It can be reused once it
 // has completed.
-type admitFetchOp struct {
-	from   partition.BrokerID
-	number replica.FetchNumber
-	part   replica.FetchPartition
-	result *replica.Served
-	role   *local.Role // the replica's role when the op was performed
-	done   chan struct{}
+type processFetchOp struct {
+	follower         partition.BrokerID
+	fetchNumber      replica.FetchNumber
+	requestPartition replica.FetchPartition
+	result           *replica.Served
+	role             *local.Role // the replica's role when the op was performed
+	done             chan struct{}
 }
 
-func (o *admitFetchOp) reset(from partition.BrokerID, n replica.FetchNumber, p *replica.FetchPartition, part *local.Part) {
-	o.from, o.number, o.part, o.result = from, n, *p, &part.Served
+func (o *processFetchOp) reset(from partition.BrokerID, n replica.FetchNumber, p *replica.FetchPartition, part *local.Part) {
+	o.follower, o.fetchNumber, o.requestPartition, o.result = from, n, *p, &part.Served
 }
 
-func (o *admitFetchOp) perform(r *Replica, now time.Time) {
-	o.role, _ = r.HandleFetch(now, o.from, o.number, &o.part, o.result)
+func (o *processFetchOp) perform(r *Replica, now time.Time) {
+	o.role, _ = r.HandleFetch(now, o.follower, o.fetchNumber, &o.requestPartition, o.result)
 }
 
 // activeFetch is the state of a follower's fetch or a consumer's read that is being served.
 type activeFetch struct {
 	local.Request
 	replicas  []*Replica // by partition of a follower's fetch
-	op        admitFetchOp
+	processOp processFetchOp
 	waker     requestWaker
 	opPending bool // a replica's owner may still use op, so this value must not be reused
 
-	node  *Node
-	lock  chan struct{}   // semaphore that guards all fields; the request's goroutine holds it except in sleep
-	round *fetchRound     // the follower's round, if it is in this process and this fetch is delayed
-	ctx   context.Context // the context of that fetch
+	node               *Node
+	lock               chan struct{}   // semaphore that guards all fields; the request's goroutine holds it except in waitForWakeup
+	followerFetchRound *fetchRound     // the follower's round, if it is in this process and this fetch is delayed
+	ctx                context.Context // the context of that fetch
 }
 
 // newActiveFetch returns an activeFetch with space for the given number of parts, which the caller
@@ -219,22 +219,22 @@ func (s *activeFetch) readOrWait(ctx context.Context, timeout time.Duration, r *
 	}
 	s.lock <- struct{}{}
 	defer func() { <-s.lock }()
-	soonDelay := remoteWatermarkDelay
+	shortenedTimeout := remoteHighWatermarkDelay
 	if r != nil {
-		soonDelay = replica.HighWatermarkDelay
-		s.round, s.ctx, s.waker.directFetch = r, ctx, s
-		defer func() { s.round, s.ctx, s.waker.directFetch = nil, nil, nil }()
+		shortenedTimeout = replica.HighWatermarkDelay
+		s.followerFetchRound, s.ctx, s.waker.inProcessFetch = r, ctx, s
+		defer func() { s.followerFetchRound, s.ctx, s.waker.inProcessFetch = nil, nil, nil }()
 	}
-	s.waker.arm(timeout, soonDelay)
-	defer s.waker.disarm()
+	s.waker.startTimer(timeout, shortenedTimeout)
+	defer s.waker.stopTimer()
 	defer s.StopWaiting()
 	if s.HasUpdate() {
 		s.waker.Soon()
 	}
 	for {
 		s.StartWaiting(&s.waker)
-		switch expired := s.sleep(ctx); {
-		case r != nil && r.progress != progressSent, ctx.Err() != nil:
+		switch expired := s.waitForWakeup(ctx); {
+		case r != nil && r.progress != fetchRequestSent, ctx.Err() != nil:
 			return s.Data
 		case s.Gather(true), expired:
 			return s.Data
@@ -242,9 +242,9 @@ func (s *activeFetch) readOrWait(ctx context.Context, timeout time.Duration, r *
 	}
 }
 
-// sleep waits for the waker, and reports whether the timeout expired or ctx was canceled instead.
-// It releases s.lock meanwhile, so that a producer can serve the fetch.
-func (s *activeFetch) sleep(ctx context.Context) (expired bool) {
+// waitForWakeup waits for the waker, and reports whether the timeout expired or ctx was canceled
+// instead. It releases s.lock meanwhile, so that a producer can serve the fetch.
+func (s *activeFetch) waitForWakeup(ctx context.Context) (expired bool) {
 	<-s.lock
 	defer func() { s.lock <- struct{}{} }()
 	select {
@@ -256,25 +256,26 @@ func (s *activeFetch) sleep(ctx context.Context) (expired bool) {
 	return true
 }
 
-// remoteWatermarkDelay is how long a leader may delay a response that only carries a new high
+// remoteHighWatermarkDelay is how long a leader may delay a response that only carries a new high
 // watermark to a follower in another process. If the next record arrives sooner, one response
 // carries both, which saves a fetch. Within one process a fetch is only a function call, so the
-// shorter replica.Lull applies.
-const remoteWatermarkDelay = 10 * replica.HighWatermarkDelay
+// shorter replica.HighWatermarkDelay applies.
+const remoteHighWatermarkDelay = 10 * replica.HighWatermarkDelay
 
 // requestWaker wakes a delayed request. It implements the waker interface of package local, and can
-// be armed again after disarm.
+// be reused after stopTimer.
 type requestWaker struct {
-	wake      chan struct{} // capacity 1
-	timer     *time.Timer   // ends the wait
-	soonDelay atomic.Int64  // the time.Duration from Soon to the end of the wait; 0 once Soon was called
+	wake             chan struct{} // capacity 1
+	timer            *time.Timer   // ends the wait
+	shortenedTimeout atomic.Int64  // the time.Duration from Soon to the end of the wait; 0 once Soon was called
 
-	directFetch *activeFetch // non-nil if a producer may serve the request directly instead of waking it
+	inProcessFetch *activeFetch // non-nil if a producer may serve the request directly instead of waking it
 }
 
-// arm prepares the waker for a wait of up to timeout. Calling Soon resets the wait to soonDelay.
-func (b *requestWaker) arm(timeout, soonDelay time.Duration) {
-	b.soonDelay.Store(int64(soonDelay))
+// startTimer prepares the waker for a wait of up to timeout. Calling Soon resets the wait to
+// shortenedTimeout.
+func (b *requestWaker) startTimer(timeout, shortenedTimeout time.Duration) {
+	b.shortenedTimeout.Store(int64(shortenedTimeout))
 	if b.timer == nil {
 		b.wake, b.timer = make(chan struct{}, 1), time.NewTimer(timeout)
 		return
@@ -282,8 +283,8 @@ func (b *requestWaker) arm(timeout, soonDelay time.Duration) {
 	b.timer.Reset(timeout)
 }
 
-// disarm ends a wait. The request must no longer be in any wait list.
-func (b *requestWaker) disarm() {
+// stopTimer ends a wait. The request must no longer be in any wait list.
+func (b *requestWaker) stopTimer() {
 	b.timer.Stop()
 	select {
 	case <-b.wake:
@@ -299,10 +300,10 @@ func (b *requestWaker) Ring(*local.Delayed) {
 	}
 }
 
-// Soon makes the wait end after the short delay that was passed to arm.
+// Soon makes the wait end after the short delay that was passed to startTimer.
 func (b *requestWaker) Soon() {
-	if soonDelay := b.soonDelay.Swap(0); soonDelay > 0 {
-		b.timer.Reset(time.Duration(soonDelay))
+	if timeout := b.shortenedTimeout.Swap(0); timeout > 0 {
+		b.timer.Reset(time.Duration(timeout))
 	}
 }
 

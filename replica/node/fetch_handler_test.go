@@ -90,7 +90,7 @@ func TestDelayedReadEndsOnTimeoutCancelOrStop(t *testing.T) {
 		{"by a stop of the broker", func(c *testCluster, _ *Node, _ func()) { c.brokers[1].cancel() }, partition.NotLeader, time.Second},
 		{"by a failing disk", func(c *testCluster, n *Node, _ func()) {
 			r := n.replica(c.firstPartition())
-			r.submit(nonBlockingOp(func() { r.Fail(errors.New("bad disk")) }))
+			r.submitOp(nonBlockingOp(func() { r.Fail(errors.New("bad disk")) }))
 		}, partition.NotLeader, time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -149,9 +149,9 @@ func TestReadIsDiscardedIfLeadershipEndsMeanwhile(t *testing.T) {
 		c := newCluster(t, 1)
 		id := c.createTopic(partition.TopicConfig{Name: "rides"})
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(3, 10)).Code)
-		require.NoError(t, c.stop(1)) // the restart forces a read from the disk
-		c.start(1)
-		c.waitFor("it leads", func() bool { return c.leader(id) != nil })
+		require.NoError(t, c.stopBroker(1)) // the restart forces a read from the disk
+		c.startBroker(1)
+		c.waitFor("it leads", func() bool { return c.leaderNode(id) != nil })
 		n, disk := c.node(1), c.brokers[1].disk
 		r, reads := n.replica(id), 0
 		disk.Before(func(op logtest.Op, _ string) {
@@ -232,7 +232,7 @@ func TestFetchWaitsForRecordsRoleChangeOrTimeout(t *testing.T) {
 				go func() {
 					req := fetchRequest(n, follower, id, far, 0, 1<<20)
 					req.MaxWaitMs = 2000
-					resp, data := n.HandleFetch(t.Context(), req)
+					resp, data := n.handleDecodedFetch(t.Context(), req)
 					done <- result{resp, data, time.Since(begun)}
 				}()
 				time.Sleep(time.Second)
@@ -248,7 +248,7 @@ func TestFetchWaitsForRecordsRoleChangeOrTimeout(t *testing.T) {
 
 // A new high watermark also wakes a delayed fetch, but only after a short delay, in case a record
 // arrives first. An ack-only request never waits.
-func TestAckWakesDelayedFetch(t *testing.T) {
+func TestHighWatermarkAdvanceWakesDelayedFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		produced := make(chan partition.Code, 1)
@@ -258,19 +258,19 @@ func TestAckWakesDelayedFetch(t *testing.T) {
 		req.Partitions[0].Ack = 0 // the follower has the record, but has not flushed it
 		done := make(chan replica.FetchResponse, 1)
 		go func() {
-			resp, _ := n.HandleFetch(t.Context(), req)
+			resp, _ := n.handleDecodedFetch(t.Context(), req)
 			done <- resp
 		}()
 		time.Sleep(time.Second)
 		require.Empty(t, produced)
 		require.Empty(t, done)
 		begun := time.Now()
-		ack, _ := n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<40+1, 1, 0))
+		ack, _ := n.handleDecodedFetch(t.Context(), fetchRequest(n, follower, id, 1<<40+1, 1, 0))
 		require.Equal(t, partition.OK, ack.Partitions[0].Code)
 		require.Equal(t, partition.OK, <-produced)
 		require.Zero(t, time.Since(begun))
 		require.Equal(t, log.Offset(1), (<-done).Partitions[0].HighWatermark)
-		require.Equal(t, remoteWatermarkDelay, time.Since(begun))
+		require.Equal(t, remoteHighWatermarkDelay, time.Since(begun))
 	})
 }
 
@@ -280,20 +280,20 @@ func TestFetchWithStaleHighWatermarkReturnsAfterShortDelay(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		go n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10))
 		synctest.Wait()
-		n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<40, 1, 0))
+		n.handleDecodedFetch(t.Context(), fetchRequest(n, follower, id, 1<<40, 1, 0))
 		req := fetchRequest(n, follower, id, 1<<40+1, 1, 1<<20)
 		require.Equal(t, log.Offset(1), req.Partitions[0].HighWatermark)
 		req.Partitions[0].HighWatermark = 0
 		begun := time.Now()
-		resp, data := n.HandleFetch(t.Context(), req)
+		resp, data := n.handleDecodedFetch(t.Context(), req)
 		require.Equal(t, log.Offset(1), resp.Partitions[0].HighWatermark)
 		require.Empty(t, data[0])
-		require.Equal(t, remoteWatermarkDelay, time.Since(begun))
+		require.Equal(t, remoteHighWatermarkDelay, time.Since(begun))
 	})
 }
 
 // Records that arrive during the delay end it, and carry the high watermark with them.
-func TestNewRecordsEndHighWatermarkDelay(t *testing.T) {
+func TestNewRecordsCompleteDelayedFetchImmediately(t *testing.T) {
 	for _, separateAck := range []int64{0, 1} { // 0: the fetch itself acknowledges the record; 1: a separate ack does
 		synctest.Test(t, func(t *testing.T) {
 			_, id, n, follower := newManualFollowerCluster(t)
@@ -304,20 +304,20 @@ func TestNewRecordsEndHighWatermarkDelay(t *testing.T) {
 			req.Partitions[0].Ack = log.Offset(1 - separateAck)
 			done := make(chan replica.FetchResponse, 1)
 			go func() {
-				resp, data := n.HandleFetch(t.Context(), req)
+				resp, data := n.handleDecodedFetch(t.Context(), req)
 				assert.NotEmpty(t, data[0])
 				done <- resp
 			}()
 			synctest.Wait()
 			if separateAck == 1 {
-				n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<40+2, 1, 0))
+				n.handleDecodedFetch(t.Context(), fetchRequest(n, follower, id, 1<<40+2, 1, 0))
 			}
 			begun := time.Now()
-			time.Sleep(remoteWatermarkDelay / 2)
+			time.Sleep(remoteHighWatermarkDelay / 2)
 			require.Empty(t, done)
 			go produce()
 			require.Equal(t, log.Offset(1), (<-done).Partitions[0].HighWatermark)
-			require.Equal(t, remoteWatermarkDelay/2, time.Since(begun))
+			require.Equal(t, remoteHighWatermarkDelay/2, time.Since(begun))
 		})
 	}
 }
@@ -347,10 +347,10 @@ func TestInvalidFetchDoesNotAdvanceHighWatermark(t *testing.T) {
 				go n.Produce(t.Context(), partition.ProduceRequest{ID: id, Epoch: log.NoEpoch, TimeoutMs: 1000}, newBatch(1, 10))
 				time.Sleep(time.Millisecond)
 				req := fetchRequest(n, follower, id, 1<<40, 1, 1<<20)
-				n.HandleFetch(t.Context(), fetchRequest(n, follower, id, 1<<39, 0, 0))
+				n.handleDecodedFetch(t.Context(), fetchRequest(n, follower, id, 1<<39, 0, 0))
 				tt.edit(&req)
 				begun := time.Now()
-				resp, _ := n.HandleFetch(t.Context(), req)
+				resp, _ := n.handleDecodedFetch(t.Context(), req)
 				tt.want(t, resp)
 				require.LessOrEqual(t, time.Since(begun), metadataWaitTimeout)
 				require.Zero(t, n.replica(id).HighWatermark())
@@ -360,12 +360,12 @@ func TestInvalidFetchDoesNotAdvanceHighWatermark(t *testing.T) {
 }
 
 // A fetch with a higher sequence number never acknowledges less than one with a lower number.
-func TestFetchAcksAreMonotonicInSequence(t *testing.T) {
+func TestLaterFetchNeverAcknowledgesLowerOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2})
-		c.waitISR(id, 2)
-		n := c.leader(id)
+		c.waitForISRSize(id, 2)
+		n := c.leaderNode(id)
 		var newest int64
 		var ack log.Offset
 		seen := make(map[int64]log.Offset)
@@ -400,10 +400,10 @@ func TestFetchAcksAreMonotonicInSequence(t *testing.T) {
 // short pauses.
 func TestRemoteFollowerFetchesOncePerRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, id, n := newDirectCluster(t, partition.TopicConfig{})
+		c, id, n := newInProcessReplicationCluster(t, partition.TopicConfig{})
 		for other := range c.brokers {
 			if other != n.self {
-				c.net.Delay(transport.Addr(brokerAddr(n.self)), transport.Addr(brokerAddr(other)), time.Millisecond) // the delay disables direct replication
+				c.net.Delay(transport.Addr(brokerAddr(n.self)), transport.Addr(brokerAddr(other)), time.Millisecond) // the delay disables in-process replication
 			}
 		}
 		const records = 100
@@ -417,7 +417,7 @@ func TestRemoteFollowerFetchesOncePerRecord(t *testing.T) {
 		before := c.brokers[n.self].fetchCount()
 		send()
 		require.InDelta(t, 2*records, c.brokers[n.self].fetchCount()-before, 10)
-		time.Sleep(2 * remoteWatermarkDelay)
+		time.Sleep(2 * remoteHighWatermarkDelay)
 		for _, m := range c.brokers {
 			require.Equal(t, n.replica(id).HighWatermark(), m.node.replica(id).HighWatermark(), "broker %d", m.id)
 		}

@@ -26,7 +26,7 @@ type fetchSession struct {
 
 func (k *fetchSession) init(follower partition.BrokerID, set *replica.FetchSession[*local.Delayed]) {
 	k.follower, k.dropped, k.wake = follower, make(chan struct{}), make(chan struct{}, 1)
-	k.Init(follower, set, k.notify)
+	k.Init(follower, set, k.wakeWaitingRequest)
 }
 
 // handleIncrementalFetch serves a follower's incremental fetch. It sets resp.Lost if the follower
@@ -37,13 +37,13 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 		resp.Lost = true
 		return nil
 	}
-	n.awaitRoles(ctx, req.Partitions)
+	n.awaitLeaderEpochs(ctx, req.Partitions)
 	now := time.Now()
 	s := new(activeFetch)
 	s.Serving = replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)}
 	for i := range req.Partitions {
 		p, part := &req.Partitions[i], new(local.Part)
-		if !s.admitPartition(ctx, now, n.replica(p.ID), part, req, p) {
+		if !s.processFetchPartition(ctx, now, n.replica(p.ID), part, req, p) {
 			n.followerSessions.remove(req.From, k)
 			resp.Lost = true
 			return nil
@@ -54,7 +54,7 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 	if len(s.Parts) > 0 {
 		timeout = 0
 	}
-	if !k.wait(ctx, n.ctx, timeout) {
+	if !k.waitForUpdate(ctx, n.ctx, timeout) {
 		n.followerSessions.remove(req.From, k) // the follower will not receive this response
 		resp.Lost = true
 		return nil
@@ -64,10 +64,10 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 	return s.Data
 }
 
-// wait blocks until a partition has an update, another request queues behind this one, or the
-// timeout expires. It returns false if the response cannot be delivered, because the session was
-// dropped or a context was canceled.
-func (k *fetchSession) wait(ctx, nodeCtx context.Context, timeout time.Duration) bool {
+// waitForUpdate blocks until a partition has an update, another request queues behind this one, or
+// the timeout expires. It returns false if the response cannot be delivered, because the session
+// was dropped or a context was canceled.
+func (k *fetchSession) waitForUpdate(ctx, nodeCtx context.Context, timeout time.Duration) bool {
 	if timeout <= 0 {
 		return ctx.Err() == nil
 	}
@@ -95,8 +95,8 @@ func (k *fetchSession) wait(ctx, nodeCtx context.Context, timeout time.Duration)
 
 func (k *fetchSession) shouldRespond() bool { return k.queuedRequests.Load() > 0 || k.HasReady() }
 
-// notify makes wait re-check its condition.
-func (k *fetchSession) notify() {
+// wakeWaitingRequest makes wait re-check its condition.
+func (k *fetchSession) wakeWaitingRequest() {
 	select {
 	case k.wake <- struct{}{}:
 	default:

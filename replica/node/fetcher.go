@@ -15,14 +15,14 @@ import (
 // package replica decides what to fetch and when. There are three fetch loops, for full fetches,
 // incremental fetches and ack-only requests, and each has a goroutine only while it has work.
 type fetcher struct {
-	*core
-	leader    partition.BrokerID
-	buildLock chan struct{} // semaphore: held while a request is being built
+	*sharedNodeState
+	leader           partition.BrokerID
+	requestBuildLock chan struct{} // semaphore: held while a request is being built
 
-	mu        sync.Mutex // guards the fields below; held only briefly
-	scheduler *replica.FetchScheduler[*Replica]
-	loops     [replica.Ack + 1]fetchLoop
-	pace      pace.Pace // request size and timeout, adapted to the link to the leader
+	mu             sync.Mutex // guards the fields below; held only briefly
+	scheduler      *replica.FetchScheduler[*Replica]
+	loops          [replica.Ack + 1]fetchLoop
+	adaptiveLimits pace.Pace // request size and timeout, adapted to the link to the leader
 }
 
 // followedReplica is the scheduler's handle for a replica.
@@ -30,14 +30,14 @@ type followedReplica = replica.ScheduledReplica[*Replica]
 
 // fetchLoop is the state of one fetch loop and its request in flight.
 type fetchLoop struct {
-	ctx         context.Context    // covers a call and the backoff after it; reused until canceled; may be nil
-	cancel      context.CancelFunc // cancels ctx
-	timer       *time.Timer        // cancels ctx when a call takes too long
-	run         func()             // runs the loop
-	round       *fetchRound        // reused between rounds; nil while the loop is stopped
-	pace        pace.Pace          // the fetcher's pace when the current call began
-	timedOut    bool               // the timer canceled the current call
-	interrupted bool               // the scheduler canceled the current call to start the next round
+	ctx               context.Context    // covers a call and the backoff after it; reused until canceled; may be nil
+	cancel            context.CancelFunc // cancels ctx
+	timeoutTimer      *time.Timer        // cancels ctx when a call takes too long
+	run               func()             // runs the loop
+	fetchRound        *fetchRound        // reused between rounds; nil while the loop is stopped
+	limitsAtCallStart pace.Pace          // the fetcher's adaptiveLimits when the current call began
+	timedOut          bool               // the timer canceled the current call
+	interrupted       bool               // the scheduler canceled the current call to start the next round
 }
 
 const (
@@ -45,22 +45,22 @@ const (
 	maxPartitionFetchBytes = 1 << 20 // per partition in a fetch
 )
 
-func newFetcher(c *core, leader partition.BrokerID) *fetcher {
+func newFetcher(c *sharedNodeState, leader partition.BrokerID) *fetcher {
 	f := &fetcher{
-		core: c, leader: leader, buildLock: make(chan struct{}, 1), pace: pace.New(maxFetchBytes, c.cfg.CallTimeout),
+		sharedNodeState: c, leader: leader, requestBuildLock: make(chan struct{}, 1), adaptiveLimits: pace.New(maxFetchBytes, c.cfg.CallTimeout),
 		scheduler: replica.NewFetchScheduler[*Replica](replica.FetchSchedulerConfig{
 			Self: c.self, Wait: c.cfg.FetchWait, MaxBytes: maxFetchBytes, PartitionBytes: maxPartitionFetchBytes,
 		}),
 	}
-	for lane := range f.loops {
-		f.loops[lane].run = func() { f.run(replica.FetchKind(lane)) }
+	for kind := range f.loops {
+		f.loops[kind].run = func() { f.runFetchLoop(replica.FetchKind(kind)) }
 	}
 	return f
 }
 
 // fetcherSet holds a fetcher for each leader that this broker follows or has followed.
 type fetcherSet struct {
-	*core
+	*sharedNodeState
 	lock     sync.Mutex // guards byLeader
 	byLeader map[partition.BrokerID]*fetcher
 }
@@ -71,21 +71,21 @@ func (s *fetcherSet) forLeader(leader partition.BrokerID) *fetcher {
 	defer s.lock.Unlock()
 	f := s.byLeader[leader]
 	if f == nil {
-		f = newFetcher(s.core, leader)
+		f = newFetcher(s.sharedNodeState, leader)
 		s.byLeader[leader] = f
 	}
 	return f
 }
 
-// follow starts fetching for a replica.
-func (f *fetcher) follow(now time.Time, r *Replica) *followedReplica {
+// addReplica starts fetching for a replica.
+func (f *fetcher) addReplica(now time.Time, r *Replica) *followedReplica {
 	f.mu.Lock()
 	m, actions := f.scheduler.Follow(now, r.ID, r)
 	f.unlockAndExecute(actions)
 	return m
 }
 
-func (f *fetcher) remove(m *followedReplica) {
+func (f *fetcher) removeReplica(m *followedReplica) {
 	f.mu.Lock()
 	f.unlockAndExecute(f.scheduler.Remove(m))
 }
@@ -96,44 +96,44 @@ func (f *fetcher) fetchNow(m *followedReplica) {
 	f.unlockAndExecute(f.scheduler.ForceFull(m))
 }
 
-// ack reports a replica's flushed offset to the leader.
-func (f *fetcher) ack(m *followedReplica) {
+// ackFlushedOffset reports a replica's flushed offset to the leader.
+func (f *fetcher) ackFlushedOffset(m *followedReplica) {
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.Ack(m, f.eagerFlush))
+	f.unlockAndExecute(f.scheduler.Ack(m, f.flushEveryAppend))
 }
 
 // unlockAndExecute interrupts and starts fetch loops as the scheduler has decided. The caller must
 // hold f.mu, which is released.
 func (f *fetcher) unlockAndExecute(actions replica.FetchActions) {
-	for lane, end := range actions.End {
-		if c := &f.loops[lane]; end && c.cancel != nil {
+	for kind, end := range actions.End {
+		if c := &f.loops[kind]; end && c.cancel != nil {
 			c.interrupted = true
 			c.cancel()
 		}
 	}
 	f.mu.Unlock()
-	for lane, start := range actions.Start {
+	for kind, start := range actions.Start {
 		if start {
-			f.workers.Go(f.loops[lane].run)
+			f.workers.Go(f.loops[kind].run)
 		}
 	}
 }
 
-// beginCall starts the timeout of a loop's next call, and returns the call's context. The caller
-// must hold f.mu.
-func (f *fetcher) beginCall(lane replica.FetchKind) context.Context {
-	c := &f.loops[lane]
-	c.pace = f.pace
-	timeout := c.pace.Limit()
-	if lane != replica.Ack {
+// beginFetchCall starts the timeout of a loop's next call, and returns the call's context. The
+// caller must hold f.mu.
+func (f *fetcher) beginFetchCall(kind replica.FetchKind) context.Context {
+	c := &f.loops[kind]
+	c.limitsAtCallStart = f.adaptiveLimits
+	timeout := c.limitsAtCallStart.Limit()
+	if kind != replica.Ack {
 		timeout += f.cfg.FetchWait
 	}
 	c.timedOut, c.interrupted = false, false
 	c.renewContext(f.ctx)
-	if c.timer == nil {
-		c.timer = time.AfterFunc(timeout, func() { f.timeOutCall(c) })
+	if c.timeoutTimer == nil {
+		c.timeoutTimer = time.AfterFunc(timeout, func() { f.cancelTimedOutCall(c) })
 	} else {
-		c.timer.Reset(timeout)
+		c.timeoutTimer.Reset(timeout)
 	}
 	return c.ctx
 }
@@ -145,8 +145,8 @@ func (c *fetchLoop) renewContext(nodeCtx context.Context) {
 	}
 }
 
-// timeOutCall cancels a call whose timeout has expired.
-func (f *fetcher) timeOutCall(c *fetchLoop) {
+// cancelTimedOutCall cancels a call whose timeout has expired.
+func (f *fetcher) cancelTimedOutCall(c *fetchLoop) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if c.cancel != nil && c.ctx.Err() == nil {
@@ -156,27 +156,27 @@ func (f *fetcher) timeOutCall(c *fetchLoop) {
 }
 
 // stopLoop releases the resources of a loop that has no more work. The caller must hold f.mu.
-func (f *fetcher) stopLoop(lane replica.FetchKind) {
-	c := &f.loops[lane]
-	if c.timer != nil { // nil if the loop's work was withdrawn before its first call
-		c.timer.Stop()
+func (f *fetcher) stopLoop(kind replica.FetchKind) {
+	c := &f.loops[kind]
+	if c.timeoutTimer != nil { // nil if the loop's work was withdrawn before its first call
+		c.timeoutTimer.Stop()
 	}
-	if lane == replica.Ack {
+	if kind == replica.Ack {
 		return // acks arrive one at a time, so keep the resources for the next
 	}
 	if c.cancel != nil {
 		c.cancel()
 	}
-	c.ctx, c.cancel, c.round = nil, nil, nil
+	c.ctx, c.cancel, c.fetchRound = nil, nil, nil
 }
 
 // sendFetch sends a round's request, decodes the response, and checks that it matches the request.
 func (f *fetcher) sendFetch(ctx context.Context, r *fetchRound) ([][]byte, error) {
 	x := &r.fetchBuffers
-	w := x.head.Writer()
+	w := x.encodeBuffer.Writer()
 	x.req.Encode(&w)
-	got, err := f.core.call(ctx, f.leader, Message{Kind: KindFetch, Head: x.head.Take(&w)})
-	if err != nil || r.progress != progressSent {
+	got, err := f.sharedNodeState.callBroker(ctx, f.leader, Message{Kind: KindFetch, Head: x.encodeBuffer.Take(&w)})
+	if err != nil || r.progress != fetchRequestSent {
 		return nil, err
 	}
 	if err := x.resp.Decode(got.Head); err != nil {
@@ -191,8 +191,8 @@ func (f *fetcher) sendFetch(ctx context.Context, r *fetchRound) ([][]byte, error
 	return got.Data, nil
 }
 
-// partitionData returns the batches of the i-th partition of a response.
-func partitionData(data [][]byte, i int) []byte {
+// partitionBatches returns the batches of the i-th partition of a response.
+func partitionBatches(data [][]byte, i int) []byte {
 	if len(data) == 0 {
 		return nil // no partition has any
 	}
@@ -215,9 +215,9 @@ func samePartitions(requested []replica.FetchPartition, returned []replica.Fetch
 // follower therefore catches up over any link that is faster than the write rate. Package pace
 // implements the rule.
 
-// recordThroughput adapts the pace to the size and latency of a response.
-func (f *fetcher) recordThroughput(lane replica.FetchKind, data [][]byte, took time.Duration) {
-	if lane == replica.Ack {
+// recordThroughput adapts the request size and timeout to the size and latency of a response.
+func (f *fetcher) recordThroughput(kind replica.FetchKind, data [][]byte, took time.Duration) {
+	if kind == replica.Ack {
 		return // acks carry no records
 	}
 	size := 0
@@ -226,23 +226,23 @@ func (f *fetcher) recordThroughput(lane replica.FetchKind, data [][]byte, took t
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	slow := f.pace.Slow()
-	f.pace.Arrived(size, took)
-	if slow && !f.pace.Slow() {
+	slow := f.adaptiveLimits.Slow()
+	f.adaptiveLimits.Arrived(size, took)
+	if slow && !f.adaptiveLimits.Slow() {
 		f.logger.Info("fetches recovered", "broker", f.leader)
 	}
 }
 
-// handleFetchError adapts the pace if a call timed out. A dead link says nothing about the right
-// request size, so the leader must first respond to a ping. That also shows that the late response
-// no longer occupies the link.
-func (f *fetcher) handleFetchError(lane replica.FetchKind, err error) {
-	c := &f.loops[lane]
+// handleFetchError adapts the request size and timeout if a call timed out. A dead link says
+// nothing about the right request size, so the leader must first respond to a ping. That also shows
+// that the late response no longer occupies the link.
+func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
+	c := &f.loops[kind]
 	f.mu.Lock()
 	if errors.Is(err, ErrUnreachable) {
-		f.pace = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
+		f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
 	}
-	timedOut := c.timedOut && !c.interrupted && lane != replica.Ack
+	timedOut := c.timedOut && !c.interrupted && kind != replica.Ack
 	if timedOut {
 		c.renewContext(f.ctx)
 	}
@@ -253,14 +253,14 @@ func (f *fetcher) handleFetchError(lane replica.FetchKind, err error) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.pace != c.pace {
-		return // the other loop also timed out, and has already adapted the pace
+	if f.adaptiveLimits != c.limitsAtCallStart {
+		return // the other loop also timed out, and has already adapted the limits
 	}
-	slow := f.pace.Slow()
-	f.pace.TimedOut()
+	slow := f.adaptiveLimits.Slow()
+	f.adaptiveLimits.TimedOut()
 	if !slow {
 		f.logger.Warn("fetch timed out; the next ones ask for less", "broker", f.leader,
-			"bytes", f.pace.Bytes(), "limit", f.pace.Limit())
+			"bytes", f.adaptiveLimits.Bytes(), "limit", f.adaptiveLimits.Limit())
 	}
 }
 
@@ -269,7 +269,7 @@ func (f *fetcher) handleFetchError(lane replica.FetchKind, err error) {
 func (f *fetcher) pingLeader(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		pingCtx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout)
-		_, err := f.core.call(pingCtx, f.leader, Message{Kind: KindPing})
+		_, err := f.sharedNodeState.callBroker(pingCtx, f.leader, Message{Kind: KindPing})
 		cancel()
 		switch {
 		case err == nil:

@@ -35,11 +35,11 @@ func newBenchCluster(b *testing.B, brokers, partitions int) (*testCluster, []par
 	})
 	for id := range partition.BrokerID(brokers) {
 		c.brokers[id+1] = &testBroker{id: id + 1}
-		cfg := c.config(id + 1)
+		cfg := c.brokerConfig(id + 1)
 		cfg.FS = log.NewMemFS()
 		n, err := Open(cfg)
 		require.NoError(b, err)
-		c.run(id+1, n)
+		c.runNode(id+1, n)
 		c.waitUnfenced(id + 1)
 	}
 	first := c.createTopic(partition.TopicConfig{
@@ -48,8 +48,8 @@ func newBenchCluster(b *testing.B, brokers, partitions int) (*testCluster, []par
 	ids := make([]partition.ID, partitions)
 	for i := range ids {
 		ids[i] = partition.ID{Topic: first.Topic, Partition: partition.PartitionID(i)}
-		c.waitFor("leader", func() bool { return c.leader(ids[i]) != nil })
-		c.waitISR(ids[i], brokers)
+		c.waitFor("leader", func() bool { return c.leaderNode(ids[i]) != nil })
+		c.waitForISRSize(ids[i], brokers)
 	}
 	time.Sleep(2 * time.Second) // let the cluster go idle
 	return c, ids, seen
@@ -72,7 +72,7 @@ func BenchmarkColdBesideHot(b *testing.B) {
 			data := newBatch(1, 1000)
 			leaders := make([]*Node, 10)
 			for i := range leaders {
-				leaders[i] = c.leader(ids[i])
+				leaders[i] = c.leaderNode(ids[i])
 			}
 			before, asked, begun := cpuTime(), seen.requestBytes.Load(), seen.fetches.Load()
 			b.ResetTimer()
@@ -99,7 +99,7 @@ func BenchmarkFirstRecord(b *testing.B) {
 	c, ids, _ := newBenchCluster(b, 3, 2000)
 	data := newBatch(1, 1000)
 	for _, id := range ids {
-		mustProduce(b, c.leader(id), id, data) // the very first record also starts an epoch in the log
+		mustProduce(b, c.leaderNode(id), id, data) // the very first record also starts an epoch in the log
 	}
 	time.Sleep(2 * time.Second)
 	for name, pick := range map[string]func(i int) partition.ID{
@@ -110,7 +110,7 @@ func BenchmarkFirstRecord(b *testing.B) {
 			var took []time.Duration
 			for i := 0; b.Loop(); i++ {
 				id := pick(i)
-				n := c.leader(id)
+				n := c.leaderNode(id)
 				begun := time.Now()
 				require.Equal(b, partition.OK, n.Produce(context.Background(), acksAllRequest(id), data).Code)
 				took = append(took, time.Since(begun))

@@ -13,39 +13,39 @@ import (
 // for the next iteration.
 type fetchRound struct {
 	fetchBuffers
-	fetcher *fetcher
-	plan    replica.FetchRound[*Replica]
-	ctx     context.Context // canceled to abort the call
-	buildOp *buildFetchOp
-	applyOp *applyResponseOp
-	sentAt  time.Time
+	fetcher         *fetcher
+	plan            replica.FetchRound[*Replica]
+	ctx             context.Context // canceled to abort the call
+	buildRequestOp  *buildFetchRequestOp
+	applyResponseOp *applyFetchResponseOp
+	sentAt          time.Time
 
 	// While the request is delayed at a leader in this process, the leader's activeFetch.lock
 	// guards the fields below.
-	progress roundProgress // how far a producer has advanced the round
-	claimed  []*Replica    // the replicas that this producer owns
+	progress         fetchRoundProgress // how far a producer has advanced the round
+	acquiredReplicas []*Replica         // the replicas that this producer owns
 }
 
-func (f *fetcher) newRound(lane replica.FetchKind) *fetchRound {
-	return &fetchRound{fetcher: f, plan: replica.FetchRound[*Replica]{Lane: lane}, buildOp: newBuildFetchOp(f.leader), applyOp: newApplyResponseOp()}
+func (f *fetcher) newFetchRound(kind replica.FetchKind) *fetchRound {
+	return &fetchRound{fetcher: f, plan: replica.FetchRound[*Replica]{Lane: kind}, buildRequestOp: newBuildFetchRequestOp(f.leader), applyResponseOp: newApplyFetchResponseOp()}
 }
 
-// run runs a fetch loop until it has nothing more to fetch.
-func (f *fetcher) run(lane replica.FetchKind) {
+// runFetchLoop runs a fetch loop until it has nothing more to fetch.
+func (f *fetcher) runFetchLoop(kind replica.FetchKind) {
 	now := time.Now()
-	for r := f.prepareRound(now, lane); r != nil; r = f.nextRound(now, r) {
-		err := f.fetch(r)
-		if r.progress != progressSent {
+	for r := f.prepareFetchRound(now, kind); r != nil; r = f.nextFetchRound(now, r) {
+		err := f.fetchAndApply(r)
+		if r.progress != fetchRequestSent {
 			now = time.Now()
 			continue
 		}
 		if err != nil {
-			f.handleFetchError(lane, err)
+			f.handleFetchError(kind, err)
 		}
 		now = time.Now()
-		backoff := f.endRound(now, r, err)
+		backoff := f.endFetchRound(now, r, err)
 		if err != nil && err != errNothingToFetch && !r.plan.Cut {
-			f.logger.Debug("fetch failed", "lane", lane, "broker", f.leader, "error", err)
+			f.logger.Debug("fetch failed", "lane", kind, "broker", f.leader, "error", err)
 		}
 		if backoff > 0 {
 			sleep(r.ctx, backoff) // interrupted if the scheduler starts the next round
@@ -54,92 +54,92 @@ func (f *fetcher) run(lane replica.FetchKind) {
 	}
 }
 
-// prepareRound begins a loop's next round and builds its request. It returns nil if the loop has
-// nothing to fetch or the broker is stopping.
-func (f *fetcher) prepareRound(now time.Time, lane replica.FetchKind) *fetchRound {
-	f.buildLock <- struct{}{}
-	r := f.beginRound(now, lane)
+// prepareFetchRound begins a loop's next round and builds its request. It returns nil if the loop
+// has nothing to fetch or the broker is stopping.
+func (f *fetcher) prepareFetchRound(now time.Time, kind replica.FetchKind) *fetchRound {
+	f.requestBuildLock <- struct{}{}
+	r := f.beginFetchRound(now, kind)
 	if r == nil {
-		<-f.buildLock
+		<-f.requestBuildLock
 		return nil
 	}
-	f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) { r.buildOp.run(now, a) })
+	f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) { r.buildRequestOp.run(now, a) })
 	return r
 }
 
 // buildRequest builds a round's request, calling each to obtain every replica's part. The caller
-// must hold buildLock, which is released.
+// must hold requestBuildLock, which is released.
 func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.RoundPartition[*Replica])) {
-	defer func() { <-f.buildLock }()
-	r.buildOp.maxBytes = r.plan.MaxBytes
+	defer func() { <-f.requestBuildLock }()
+	r.buildRequestOp.maxBytes = r.plan.MaxBytes
 	for i := range r.plan.Asks {
 		each(&r.plan.Asks[i])
 	}
 	f.mu.Lock()
 	f.unlockAndExecute(f.scheduler.BuildRequest(&r.plan, f.Epoch()))
 	r.req = r.plan.Request
-	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.loops[r.plan.Lane].pace.Bytes()))
+	r.req.MaxBytes = min(r.req.MaxBytes, int32(f.loops[r.plan.Lane].limitsAtCallStart.Bytes()))
 	r.sentAt = time.Now()
 }
 
-// beginRound begins a loop's next round, or returns nil if there is none. The caller must hold
-// buildLock.
-func (f *fetcher) beginRound(now time.Time, lane replica.FetchKind) *fetchRound {
+// beginFetchRound begins a loop's next round, or returns nil if there is none. The caller must hold
+// requestBuildLock.
+func (f *fetcher) beginFetchRound(now time.Time, kind replica.FetchKind) *fetchRound {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ctx.Err() != nil {
-		f.stopLoop(lane)
+		f.stopLoop(kind)
 		return nil
 	}
-	c := &f.loops[lane]
-	if c.round == nil {
-		c.round = f.newRound(lane)
+	c := &f.loops[kind]
+	if c.fetchRound == nil {
+		c.fetchRound = f.newFetchRound(kind)
 	}
-	r := c.round
+	r := c.fetchRound
 	if !f.scheduler.Begin(now, &r.plan) {
-		f.stopLoop(lane)
+		f.stopLoop(kind)
 		return nil
 	}
-	r.ctx = f.beginCall(lane)
+	r.ctx = f.beginFetchCall(kind)
 	return r
 }
 
-// fetch sends a round's request, and passes the response to the replicas for which it has an
-// update.
-func (f *fetcher) fetch(r *fetchRound) error {
+// fetchAndApply sends a round's request, and passes the response to the replicas for which it has
+// an update.
+func (f *fetcher) fetchAndApply(r *fetchRound) error {
 	if r.plan.Idle {
 		return errNothingToFetch
 	}
-	data, err := f.sendFetch(contextWithRound(r), r)
-	if err != nil || r.progress != progressSent {
+	data, err := f.sendFetch(contextWithFetchRound(r), r)
+	if err != nil || r.progress != fetchRequestSent {
 		return err
 	}
 	now := time.Now()
 	f.recordThroughput(r.plan.Lane, data, now.Sub(r.sentAt))
-	f.recordResponse(now, r, data)
+	f.reportResponseToScheduler(now, r, data)
 	for i := range r.plan.Asks {
 		if a := &r.plan.Asks[i]; a.News {
-			r.applyOp.run(now, a, r.resp.Partitions[a.At], partitionData(data, a.At))
+			r.applyResponseOp.run(now, a, r.resp.Partitions[a.At], partitionBatches(data, a.At))
 		}
 	}
 	return nil
 }
 
-// recordResponse reports to the scheduler which replicas a response covers, and which of them have
-// an update.
-func (f *fetcher) recordResponse(now time.Time, r *fetchRound, data [][]byte) {
+// reportResponseToScheduler reports to the scheduler which replicas a response covers, and which of
+// them have an update.
+func (f *fetcher) reportResponseToScheduler(now time.Time, r *fetchRound, data [][]byte) {
 	f.mu.Lock()
 	actions := f.scheduler.HandleResponse(now, &r.plan, &r.resp)
 	for i := range r.plan.Asks {
 		a := &r.plan.Asks[i]
-		a.News = r.resp.Partitions[a.At].HasUpdate(partitionData(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
+		a.News = r.resp.Partitions[a.At].HasUpdate(partitionBatches(data, a.At), a.Copy.HighWatermark(), a.Part.Start)
 	}
 	f.scheduler.RecordUpdates(now, &r.plan)
 	f.unlockAndExecute(actions)
 }
 
-// endRound ends a round, and returns the backoff before the next.
-func (f *fetcher) endRound(now time.Time, r *fetchRound, err error) time.Duration {
+// endFetchRound ends a round, and returns the backoff before the next.
+func (f *fetcher) endFetchRound(now time.Time, r *fetchRound, err error) time.Duration {
 	f.mu.Lock()
 	backoff, actions := f.scheduler.EndRound(now, &r.plan, err != nil)
 	f.unlockAndExecute(actions)
@@ -148,46 +148,48 @@ func (f *fetcher) endRound(now time.Time, r *fetchRound, err error) time.Duratio
 
 var errNothingToFetch = errors.New("nothing to fetch now")
 
-// buildFetchOp asks a follower replica for its part of the next fetch request. It can be reused
-// once it has completed.
-type buildFetchOp struct {
-	leader   partition.BrokerID
-	maxBytes int32
-	entry    *replica.RoundPartition[*Replica]
-	done     chan struct{}
+// buildFetchRequestOp asks a follower replica for its part of the next fetch request. It can be
+// reused once it has completed.
+type buildFetchRequestOp struct {
+	leader         partition.BrokerID
+	maxBytes       int32
+	fetchPartition *replica.RoundPartition[*Replica]
+	done           chan struct{}
 }
 
-func newBuildFetchOp(leader partition.BrokerID) *buildFetchOp {
-	return &buildFetchOp{leader: leader, done: make(chan struct{}, 1)}
+func newBuildFetchRequestOp(leader partition.BrokerID) *buildFetchRequestOp {
+	return &buildFetchRequestOp{leader: leader, done: make(chan struct{}, 1)}
 }
 
 // run performs the op on a's replica and waits for it.
-func (o *buildFetchOp) run(now time.Time, a *replica.RoundPartition[*Replica]) {
-	o.entry = a
-	a.Copy.submitAndWait(now, o, o.done, nil)
+func (o *buildFetchRequestOp) run(now time.Time, a *replica.RoundPartition[*Replica]) {
+	o.fetchPartition = a
+	a.Copy.submitOpAndWait(now, o, o.done, nil)
 }
 
-func (o *buildFetchOp) perform(r *Replica, now time.Time) {
-	a := o.entry
+func (o *buildFetchRequestOp) perform(r *Replica, now time.Time) {
+	a := o.fetchPartition
 	a.Part, a.Wants, a.Cools = r.NextFetch(now, o.leader, a.Sequence, o.maxBytes, a.Start)
 }
 
-// applyResponseOp passes the leader's response to a follower replica. It can be reused once it has
-// completed.
-type applyResponseOp struct {
-	entry *replica.RoundPartition[*Replica]
-	resp  replica.FetchAnswer
-	data  []byte
-	done  chan struct{}
+// applyFetchResponseOp passes the leader's response to a follower replica. It can be reused once it
+// has completed.
+type applyFetchResponseOp struct {
+	fetchPartition *replica.RoundPartition[*Replica]
+	resp           replica.FetchAnswer
+	data           []byte
+	done           chan struct{}
 }
 
-func newApplyResponseOp() *applyResponseOp { return &applyResponseOp{done: make(chan struct{}, 1)} }
-
-func (o *applyResponseOp) run(now time.Time, a *replica.RoundPartition[*Replica], resp replica.FetchAnswer, data []byte) {
-	o.entry, o.resp, o.data = a, resp, data
-	a.Copy.submitAndWait(now, o, o.done, nil)
+func newApplyFetchResponseOp() *applyFetchResponseOp {
+	return &applyFetchResponseOp{done: make(chan struct{}, 1)}
 }
 
-func (o *applyResponseOp) perform(r *Replica, now time.Time) {
-	r.HandleFetchResponse(now, o.entry.Sequence, o.entry.Part, o.resp, o.data)
+func (o *applyFetchResponseOp) run(now time.Time, a *replica.RoundPartition[*Replica], resp replica.FetchAnswer, data []byte) {
+	o.fetchPartition, o.resp, o.data = a, resp, data
+	a.Copy.submitOpAndWait(now, o, o.done, nil)
+}
+
+func (o *applyFetchResponseOp) perform(r *Replica, now time.Time) {
+	r.HandleFetchResponse(now, o.fetchPartition.Sequence, o.fetchPartition.Part, o.resp, o.data)
 }

@@ -20,7 +20,7 @@ import (
 // fetchModeCounts returns how many partitions n fetches from a leader with full and with
 // incremental fetches, and how many of the latter are in the leader's session.
 func fetchModeCounts(n *Node, leader partition.BrokerID) (full, incremental, inSession int) {
-	f := n.env.fetchers.forLeader(leader)
+	f := n.replicaEnv.fetchers.forLeader(leader)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.scheduler.Count()
@@ -34,14 +34,15 @@ func newIdleCluster(t *testing.T, brokers, partitions int) (*testCluster, []part
 	ids := make([]partition.ID, partitions)
 	for i := range ids {
 		ids[i] = partition.ID{Topic: first.Topic, Partition: partition.PartitionID(i)}
-		c.waitISR(ids[i], brokers)
+		c.waitForISRSize(ids[i], brokers)
 	}
-	c.waitAllInSessions(partitions)
+	c.waitAllPartitionsInFetchSessions(partitions)
 	return c, ids
 }
 
-// waitAllInSessions waits until every followed partition is in a fetch session at its leader.
-func (c *testCluster) waitAllInSessions(partitions int) {
+// waitAllPartitionsInFetchSessions waits until every followed partition is in a fetch session at
+// its leader.
+func (c *testCluster) waitAllPartitionsInFetchSessions(partitions int) {
 	c.t.Helper()
 	c.waitFor("all partitions in fetch sessions", func() bool {
 		all := 0
@@ -92,12 +93,12 @@ func TestIncrementalFetchOmitsIdlePartitions(t *testing.T) {
 		// fetches list only its partition.
 		fetches = 0
 		begun := time.Now()
-		require.Equal(t, partition.OK, c.leader(ids[7]).Produce(t.Context(), acksAllRequest(ids[7]), newBatch(1, 10)).Code)
+		require.Equal(t, partition.OK, c.leaderNode(ids[7]).Produce(t.Context(), acksAllRequest(ids[7]), newBatch(1, 10)).Code)
 		require.Zero(t, time.Since(begun), "it does not wait for any fetch to end")
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		require.LessOrEqual(t, named, 8, "per follower: an ack, two fetches, and a third if the first crossed the ack")
-		c.waitAllInSessions(30)
+		c.waitAllPartitionsInFetchSessions(30)
 		for _, m := range c.brokers {
 			require.Equal(t, log.Offset(1), m.node.replica(ids[7]).HighWatermark())
 		}
@@ -107,7 +108,7 @@ func TestIncrementalFetchOmitsIdlePartitions(t *testing.T) {
 func TestPartitionUsesFullFetchesOnlyWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ids := newIdleCluster(t, 2, 20)
-		n := c.leader(ids[3])
+		n := c.leaderNode(ids[3])
 		other := c.node(3 - n.self)
 		hot := func() int { h, _, _ := fetchModeCounts(other, n.self); return h }
 		for range 200 {
@@ -115,9 +116,9 @@ func TestPartitionUsesFullFetchesOnlyWhileBusy(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		require.Equal(t, 1, hot())
-		c.waitAllInSessions(20)
+		c.waitAllPartitionsInFetchSessions(20)
 		time.Sleep(time.Second)
-		f := other.env.fetchers.forLeader(n.self)
+		f := other.replicaEnv.fetchers.forLeader(n.self)
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		require.Nil(t, f.loops[replica.Full].ctx, "the loop stops when it has no partitions")
@@ -140,7 +141,7 @@ func TestLostAckOfIdlePartitionIsResent(t *testing.T) {
 			m.disk.Delay(time.Millisecond) // makes acks travel separately from fetches
 		}
 		begun := time.Now()
-		require.Equal(t, partition.OK, c.leader(ids[0]).Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
+		require.Equal(t, partition.OK, c.leaderNode(ids[0]).Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 		require.NotZero(t, lost)
 		require.Less(t, time.Since(begun), 3*time.Second)
 	})
@@ -156,8 +157,8 @@ func TestIdleFollowerRejoinsISR(t *testing.T) {
 		st.ISR = []partition.BrokerID{st.Leader, out%3 + 1}
 		time.Sleep(20 * time.Second) // the leader forgets when the follower last caught up
 		c.quorum.propose(partition.EncodeRecords([]partition.Record{partition.ChangePartition{ID: ids[0], State: st}}))
-		c.waitISR(ids[0], 3)
-		c.waitAllInSessions(6)
+		c.waitForISRSize(ids[0], 3)
+		c.waitAllPartitionsInFetchSessions(6)
 	})
 }
 
@@ -165,14 +166,14 @@ func TestIdleFollowerRejoinsISR(t *testing.T) {
 func TestFollowerDropsResponseToSupersededFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ids := newIdleCluster(t, 2, 1)
-		n := c.leader(ids[0])
+		n := c.leaderNode(ids[0])
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 		time.Sleep(100 * time.Millisecond)
-		c.waitAllInSessions(1)
+		c.waitAllPartitionsInFetchSessions(1)
 		r := c.node(3 - n.self).replica(ids[0])
 		build := func(sequence int64) *replica.RoundPartition[*Replica] {
 			a := &replica.RoundPartition[*Replica]{Copy: r, Sequence: sequence}
-			o := newBuildFetchOp(n.self)
+			o := newBuildFetchRequestOp(n.self)
 			o.maxBytes = 1
 			o.run(time.Now(), a)
 			require.True(t, a.Wants)
@@ -180,9 +181,9 @@ func TestFollowerDropsResponseToSupersededFetch(t *testing.T) {
 		}
 		older, newer := build(1<<40), build(1<<40+1)
 		lower := replica.FetchAnswer{ID: ids[0]} // its high watermark is below the follower's
-		newApplyResponseOp().run(time.Now(), older, lower, nil)
+		newApplyFetchResponseOp().run(time.Now(), older, lower, nil)
 		require.Equal(t, log.Offset(1), r.HighWatermark())
-		newApplyResponseOp().run(time.Now(), newer, lower, nil)
+		newApplyFetchResponseOp().run(time.Now(), newer, lower, nil)
 		require.Zero(t, r.HighWatermark())
 	})
 }
@@ -200,7 +201,7 @@ func TestNewBrokerEpochStartsNewFetchSession(t *testing.T) {
 			}
 			return false
 		})
-		n.epoch.Add(1_000)
+		n.brokerEpoch.Add(1_000)
 		_, followed, _ := fetchModeCounts(n, 1)
 		require.Equal(t, followed, <-named)
 	})
@@ -214,7 +215,7 @@ func TestFetchSessionRejectsOutOfOrderRequests(t *testing.T) {
 			req := fetchRequest(n, follower, id, seq, 0, 1<<20)
 			req.Cold, req.After, req.MaxWaitMs = true, after, wait
 			req.Partitions = req.Partitions[:len(parts)]
-			resp, _ := n.HandleFetch(t.Context(), req)
+			resp, _ := n.handleDecodedFetch(t.Context(), req)
 			return resp
 		}
 		require.True(t, fetch(far+1, far, 0, 0).Lost, "the previous request is unknown")
@@ -236,7 +237,7 @@ func TestFetchSessionRejectsOutOfOrderRequests(t *testing.T) {
 }
 
 // A request that arrives after a newer one must not replace it in the leader's wait list.
-func TestOlderFetchDoesNotReplaceNewerInWaitList(t *testing.T) {
+func TestLateOlderFetchDoesNotReplaceNewerDelayedFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		r := n.replica(id)
@@ -262,7 +263,7 @@ func TestIdleFollowerSessionExpires(t *testing.T) {
 		_, id, n, follower := newManualFollowerCluster(t)
 		req := fetchRequest(n, follower, id, 1<<40, 0, 1<<20)
 		req.Cold, req.MaxWaitMs = true, 0
-		resp, _ := n.HandleFetch(t.Context(), req)
+		resp, _ := n.handleDecodedFetch(t.Context(), req)
 		require.False(t, resp.Lost)
 		time.Sleep(2 * time.Second)
 		require.Equal(t, 1, n.Stats().Parked)
@@ -277,14 +278,14 @@ func TestSessionOfDeadFollowerIsDropped(t *testing.T) {
 		c, ids := newIdleCluster(t, 2, 8)
 		n := c.node(1)
 		require.NotZero(t, n.Stats().Parked)
-		c.kill(2)
+		c.killBroker(2)
 		time.Sleep(10 * time.Second)
 		require.Zero(t, n.Stats().Parked)
-		c.start(2)
+		c.startBroker(2)
 		for _, id := range ids {
-			c.waitISR(id, 2)
+			c.waitForISRSize(id, 2)
 		}
-		c.waitAllInSessions(8)
+		c.waitAllPartitionsInFetchSessions(8)
 	})
 }
 
@@ -307,7 +308,7 @@ func TestFetchersLoseNoRecordsUnderFaults(t *testing.T) {
 			})
 			acked := make(map[partition.ID]log.Offset)
 			write := func(id partition.ID) {
-				n := c.leader(id)
+				n := c.leaderNode(id)
 				if n == nil {
 					return
 				}
@@ -327,9 +328,9 @@ func TestFetchersLoseNoRecordsUnderFaults(t *testing.T) {
 				time.Sleep(time.Duration(rng.IntN(1200)) * time.Millisecond)
 				if step%20 == 10 {
 					dead := partition.BrokerID(2 + rng.IntN(2)) // broker 1 runs the controller
-					c.kill(dead)
+					c.killBroker(dead)
 					write(ids[at])
-					c.start(dead)
+					c.startBroker(dead)
 					c.waitUnfenced(dead)
 				}
 			}
@@ -339,15 +340,15 @@ func TestFetchersLoseNoRecordsUnderFaults(t *testing.T) {
 			time.Sleep(2 * time.Second) // lets any call with a lost response time out
 			require.NotEmpty(t, acked)
 			for _, id := range ids {
-				c.waitISR(id, 3)
+				c.waitForISRSize(id, 3)
 			}
-			c.waitAllInSessions(partitions)
+			c.waitAllPartitionsInFetchSessions(partitions)
 			for id, end := range acked {
-				high := c.leader(id).replica(id).HighWatermark()
+				high := c.leaderNode(id).replica(id).HighWatermark()
 				require.GreaterOrEqual(t, high, end)
 				for _, m := range c.brokers {
 					require.Equal(t, high, m.node.replica(id).HighWatermark(), "broker %d, partition %v", m.id, id)
-					require.Equal(t, c.leader(id).replica(id).Log.End(), m.node.replica(id).Log.End())
+					require.Equal(t, c.leaderNode(id).replica(id).Log.End(), m.node.replica(id).Log.End())
 				}
 			}
 			parked := 0
@@ -361,13 +362,13 @@ func TestFetchersLoseNoRecordsUnderFaults(t *testing.T) {
 
 // If a replica stops following before its ack is sent, there is nothing to send. That must work
 // even if the loop has never made a call.
-func TestAckLoopStopsWhenReplicaIsRemoved(t *testing.T) {
+func TestPendingFollowerAckIsDroppedWhenReplicaIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFetcher(newCore(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true), 1)
+		f := newFetcher(newSharedNodeState(&Config{FetchWait: time.Second, CallTimeout: time.Second}, true), 1)
 		m, _ := f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
 		require.True(t, f.scheduler.Ack(m, false).Start[replica.Ack])
-		f.remove(m)
-		require.Nil(t, f.prepareRound(time.Now(), replica.Ack))
+		f.removeReplica(m)
+		require.Nil(t, f.prepareFetchRound(time.Now(), replica.Ack))
 		m, _ = f.scheduler.Follow(time.Now(), partition.ID{}, &Replica{})
 		require.True(t, f.scheduler.Ack(m, false).Start[replica.Ack], "the loop had stopped")
 	})
@@ -380,10 +381,10 @@ func TestISRShrinkKeepsOtherFollowersInFetchSession(t *testing.T) {
 		c, ids := newIdleCluster(t, 3, 60)
 		leaders := make(map[partition.ID]partition.BrokerID)
 		for _, id := range ids {
-			leaders[id] = c.leader(id).self
+			leaders[id] = c.leaderNode(id).self
 		}
 		named := make(map[partition.ID]int)
-		c.kill(3)
+		c.killBroker(3)
 		c.interceptFetches(func(_, to transport.Addr, req replica.FetchRequest) bool {
 			for _, p := range req.Partitions {
 				if leaders[p.ID] != 3 {
@@ -393,7 +394,7 @@ func TestISRShrinkKeepsOtherFollowersInFetchSession(t *testing.T) {
 			return false
 		})
 		for _, id := range ids {
-			c.waitISR(id, 2)
+			c.waitForISRSize(id, 2)
 		}
 		time.Sleep(2 * time.Second)
 		require.Empty(t, named)
@@ -402,21 +403,21 @@ func TestISRShrinkKeepsOtherFollowersInFetchSession(t *testing.T) {
 
 // If syncs cost nothing, each append is flushed at once and the next fetch acknowledges it, so no
 // separate ack request is sent.
-func TestEagerFlushSendsNoSeparateAck(t *testing.T) {
+func TestInMemoryFollowerSendsNoSeparateAckRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0)
 		for id := partition.BrokerID(1); id <= 3; id++ {
 			c.brokers[id] = &testBroker{id: id}
-			cfg := c.config(id)
+			cfg := c.brokerConfig(id)
 			cfg.FS = log.NewMemFS()
 			n, err := Open(cfg)
 			require.NoError(t, err)
-			c.run(id, n)
+			c.runNode(id, n)
 			c.waitUnfenced(id)
 		}
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
-		c.waitISR(id, 3)
-		leader := c.leader(id)
+		c.waitForISRSize(id, 3)
+		leader := c.leaderNode(id)
 		require.Equal(t, partition.OK, leader.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 		time.Sleep(100 * time.Millisecond)
 		acks := 0
@@ -449,11 +450,11 @@ func TestFollowerCatchesUpOnSlowLink(t *testing.T) {
 				const partitions, batches = 8, 5
 				c := newCluster(t, 2)
 				id := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: partitions, Replicas: 2, MinISR: 1, Retention: -1})
-				c.kill(2)
+				c.killBroker(2)
 				total := 0
 				for p := range partition.PartitionID(partitions) {
 					id := partition.ID{Topic: id.Topic, Partition: p}
-					c.waitISR(id, 1)
+					c.waitForISRSize(id, 1)
 					for range batches {
 						b := newBatch(8, 64<<10)
 						total += len(b)
@@ -461,8 +462,8 @@ func TestFollowerCatchesUpOnSlowLink(t *testing.T) {
 					}
 				}
 				perSecond := mbit * 1_000_000 / 8
-				c.brokers[2].downlink.setBandwidth(perSecond)
-				c.start(2)
+				c.brokers[2].responseLink.setBandwidth(perSecond)
+				c.startBroker(2)
 				began := time.Now()
 				for p := range partition.PartitionID(partitions) {
 					for joined := false; !joined; time.Sleep(time.Second) {

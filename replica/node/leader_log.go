@@ -15,8 +15,8 @@ import (
 // A state machine that runs at a partition's leader, such as a group coordinator, uses it to store
 // its records. Once the epoch has ended, Append, Wait and Scan fail.
 type LeaderLog struct {
-	r     *Replica
-	epoch log.Epoch
+	replica *Replica
+	epoch   log.Epoch
 }
 
 // Epoch returns the leader epoch.
@@ -39,31 +39,31 @@ func (l *LeaderLog) Append(records []log.Record) (log.Offset, error) {
 		b.Append(r.Timestamp, r.Key, r.Value, r.Headers)
 	}
 	// AcksNone keeps the op out of the list of waiting producers. Callers use Wait instead.
-	o := l.r.env.newProduceOp(l.epoch, partition.AcksNone, b.Build())
-	if !l.r.append(l.r.env.stalled.whenSet(), time.Now(), o, &leaderAppendOp{o}) {
-		return 0, fmt.Errorf("append to %s: disk does not answer: %w", l.r.name(), partition.TimedOut)
+	o := l.replica.env.newProduceOp(l.epoch, partition.AcksNone, b.Build())
+	if !l.replica.appendBatch(l.replica.env.diskStalled.whenSet(), time.Now(), o, &leaderAppendOp{o}) {
+		return 0, fmt.Errorf("append to %s: disk does not answer: %w", l.replica.name(), partition.TimedOut)
 	}
-	code, end := o.code, o.End
-	l.r.env.releaseProduceOp(o)
+	code, end := o.appendResult, o.End
+	l.replica.env.releaseProduceOp(o)
 	if code != partition.OK {
-		return 0, fmt.Errorf("append to %s: %w", l.r.name(), code)
+		return 0, fmt.Errorf("append to %s: %w", l.replica.name(), code)
 	}
-	l.r.ScheduleFlush()
+	l.replica.ScheduleFlush()
 	return end, nil
 }
 
 // leaderAppendOp applies the ISR check of an acks=all produce request, but does not wait for
 // replication.
-type leaderAppendOp struct{ o *produceOp }
+type leaderAppendOp struct{ produce *produceOp }
 
 func (a *leaderAppendOp) perform(r *Replica, now time.Time) {
 	if r.Leader != nil {
 		if code := r.Leader.CanAppend(partition.AcksAll); code != partition.OK {
-			a.o.code = code
+			a.produce.appendResult = code
 			return
 		}
 	}
-	a.o.perform(r, now)
+	a.produce.perform(r, now)
 }
 
 // Wait returns nil once all records below end are committed. After an error it is unknown whether
@@ -71,50 +71,50 @@ func (a *leaderAppendOp) perform(r *Replica, now time.Time) {
 func (l *LeaderLog) Wait(ctx context.Context, end log.Offset) error {
 	b := &requestWaker{wake: make(chan struct{}, 1)}
 	for {
-		s := l.r.Role()
+		s := l.replica.Role()
 		if !s.Leads || s.Epoch != l.epoch {
-			return fmt.Errorf("wait on %s: %w", l.r.name(), partition.NotLeader)
+			return fmt.Errorf("wait on %s: %w", l.replica.name(), partition.NotLeader)
 		}
-		if l.r.HighWatermark() >= end {
+		if l.replica.HighWatermark() >= end {
 			return nil
 		}
 		p := &local.Delayed{Bell: b, Role: s, Parked: replica.Delayed{High: end - 1}}
-		l.r.AddDelayed(p)
+		l.replica.AddDelayed(p)
 		select {
 		case <-b.wake:
 		case <-ctx.Done():
-			l.r.RemoveDelayed(p)
+			l.replica.RemoveDelayed(p)
 			return context.Cause(ctx)
 		}
-		l.r.RemoveDelayed(p)
+		l.replica.RemoveDelayed(p)
 	}
 }
 
 // Scan calls each for every committed record, from the log start to the high watermark. It first
 // waits until the high watermark has reached the start of this leader's epoch.
 func (l *LeaderLog) Scan(ctx context.Context, each func(log.Record) error) error {
-	s := l.r.Role()
+	s := l.replica.Role()
 	if err := l.Wait(ctx, s.Begin); err != nil {
 		return err
 	}
-	high := l.r.HighWatermark()
-	for at := l.r.Log.Start(); at < high; {
-		data, err := l.r.Log.Read(at, high, maxPartitionFetchBytes)
+	high := l.replica.HighWatermark()
+	for at := l.replica.Log.Start(); at < high; {
+		data, err := l.replica.Log.Read(at, high, maxPartitionFetchBytes)
 		if err == nil && len(data) == 0 {
 			err = partition.Internal // the high watermark is inside a batch
 		}
 		if err != nil {
-			_ = l.r.ReadFault(at, err)
-			return fmt.Errorf("scan %s: %w", l.r.name(), err)
+			_ = l.replica.ReadFault(at, err)
+			return fmt.Errorf("scan %s: %w", l.replica.name(), err)
 		}
 		for len(data) > 0 {
 			var b log.Batch
 			if b, data, err = log.SplitBatch(data); err != nil {
-				return fmt.Errorf("scan %s: %w", l.r.name(), err)
+				return fmt.Errorf("scan %s: %w", l.replica.name(), err)
 			}
 			for rec, err := range b.Records() {
 				if err != nil {
-					return fmt.Errorf("scan %s: %w", l.r.name(), err)
+					return fmt.Errorf("scan %s: %w", l.replica.name(), err)
 				}
 				if err := each(rec); err != nil {
 					return err

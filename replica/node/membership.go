@@ -15,41 +15,41 @@ import (
 	"github.com/samsalog/samsa/replica/member"
 )
 
-// membership keeps this broker registered with the controller and sends its heartbeats. These
+// brokerMembership keeps this broker registered with the controller and sends its heartbeats. These
 // report whether the broker wants to stop, and whether its disk is full or unresponsive.
-type membership struct {
-	*core
-	dir   *datadir.Dir
-	space *log.Space
-	roles *roleTracker
-	disk  *watchedFS // tracks no calls if the file system is in memory
+type brokerMembership struct {
+	*sharedNodeState
+	dir       *datadir.Dir
+	diskSpace *log.Space
+	roles     *roleChangeTracker
+	disk      *latencyTrackingFS // tracks no calls if the file system is in memory
 
-	lease atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
+	leaseExpiry atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
 
 	// metadataCache.mu guards the fields below.
-	status               *member.Member
-	commitPace           pace.Pace          // adaptive timeout for callAndAwaitCommit
-	cancelHeartbeat      context.CancelFunc // cancels the heartbeat in flight
-	heartbeatInterrupted bool               // that heartbeat was canceled, so the next is sent at once
+	status                  *member.Member
+	controllerCommitTimeout pace.Pace          // adaptive timeout for callControllerAndAwaitCommit
+	cancelHeartbeat         context.CancelFunc // cancels the heartbeat in flight
+	heartbeatInterrupted    bool               // that heartbeat was canceled, so the next is sent at once
 }
 
-func newMembership(c *core, dir *datadir.Dir, space *log.Space, watch *watchedFS, roles *roleTracker) *membership {
-	return &membership{
-		core: c, dir: dir, space: space, disk: watch, roles: roles,
-		commitPace: pace.New(pace.OneBatch, 2*c.cfg.CallTimeout), status: member.New(c.self, c.cfg.ReplicaLag),
+func newBrokerMembership(c *sharedNodeState, dir *datadir.Dir, space *log.Space, watch *latencyTrackingFS, roles *roleChangeTracker) *brokerMembership {
+	return &brokerMembership{
+		sharedNodeState: c, dir: dir, diskSpace: space, disk: watch, roles: roles,
+		controllerCommitTimeout: pace.New(pace.OneBatch, 2*c.cfg.CallTimeout), status: member.New(c.self, c.cfg.ReplicaLag),
 	}
 }
 
-// runMembership registers the broker and sends heartbeats until the node stops.
-func (m *membership) runMembership() {
+// runHeartbeatLoop registers the broker and sends heartbeats until the node stops.
+func (m *brokerMembership) runHeartbeatLoop() {
 	for m.ctx.Err() == nil {
 		_, elected := m.quorum.Watch()
 		var immediately bool
 		var err error
 		if m.Epoch() == 0 {
-			immediately, err = m.register()
+			immediately, err = m.registerBroker()
 		} else {
-			immediately, err = m.heartbeat()
+			immediately, err = m.sendHeartbeat()
 		}
 		if err != nil && m.ctx.Err() == nil {
 			m.logger.Debug("controller not reached", "broker", m.self, "error", err)
@@ -73,7 +73,7 @@ func (m *membership) runMembership() {
 // requestFencing asks the controller to fence this broker, whose disk has failed, so that other
 // brokers take over at once. If the request is lost, the controller learns of the failure from the
 // broken connection, or when the session expires.
-func (m *membership) requestFencing() {
+func (m *brokerMembership) requestFencing() {
 	if m.Epoch() == 0 || len(m.Brokers()) < 2 {
 		return
 	}
@@ -96,9 +96,9 @@ func (m *membership) requestFencing() {
 	}
 }
 
-// register sends one registration request. It reports whether the next request may be sent without
-// a pause.
-func (m *membership) register() (bool, error) {
+// registerBroker sends one registration request. It reports whether the next request may be sent
+// without a pause.
+func (m *brokerMembership) registerBroker() (bool, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.CallTimeout)
 	defer cancel()
 	req := control.RegisterRequest{
@@ -125,14 +125,14 @@ func (m *membership) register() (bool, error) {
 		if log.Transient(err) {
 			m.roles.logTransientWriteError(err)
 		} else {
-			m.failStorage(err)
+			m.stopOnDiskFailure(err)
 		}
 		return false, err
 	}
 	m.mu.Lock()
 	m.status.Register(resp.Epoch)
 	m.mu.Unlock()
-	m.epoch.Store(int64(resp.Epoch))
+	m.brokerEpoch.Store(int64(resp.Epoch))
 	m.renewLease(sent) // the heartbeat that unfences the broker is held by the controller, so its response comes late
 	m.logger.Info("broker registered", "broker", m.self, "epoch", resp.Epoch, "suspect", len(m.dir.Suspects()))
 	m.roles.markAllDirty()
@@ -144,7 +144,7 @@ func (m *membership) register() (bool, error) {
 
 // handleRejectedRegistration logs that another live broker has this broker's ID, or stops the
 // broker if its directory is an old copy.
-func (m *membership) handleRejectedRegistration(code partition.Code) {
+func (m *brokerMembership) handleRejectedRegistration(code partition.Code) {
 	if code == partition.StaleBroker {
 		m.handleStaleRegistration()
 		return
@@ -160,7 +160,7 @@ func (m *membership) handleRejectedRegistration(code partition.Code) {
 
 // Duplicate returns a human-readable description of the other live broker that has this broker's
 // ID, or "" if the controller has reported none.
-func (m *membership) Duplicate() string {
+func (m *brokerMembership) Duplicate() string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if !m.status.Duplicate() {
@@ -170,10 +170,10 @@ func (m *membership) Duplicate() string {
 	return fmt.Sprintf("another live broker has ID %d, at %q; give each broker an ID of its own", m.self, other.Addr)
 }
 
-// heartbeat sends one heartbeat, and reports whether the next may be sent without a pause. The
+// sendHeartbeat sends one heartbeat, and reports whether the next may be sent without a pause. The
 // controller paces heartbeats by holding each one for HeartbeatInterval, unless it has something to
 // report.
-func (m *membership) heartbeat() (bool, error) {
+func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.HeartbeatInterval+m.cfg.CallTimeout)
 	defer cancel()
 	m.mu.Lock()
@@ -211,7 +211,7 @@ func (m *membership) heartbeat() (bool, error) {
 		}
 	case member.AtOnce:
 		if resp.Code == partition.UnknownBroker {
-			m.epoch.Store(0)
+			m.brokerEpoch.Store(0)
 		}
 	}
 	return true, resp.Code.Err()
@@ -219,14 +219,14 @@ func (m *membership) heartbeat() (bool, error) {
 
 // interruptHeartbeat cancels the heartbeat in flight, so that a new one with the current state is
 // sent at once. The caller must hold m.mu.
-func (m *membership) interruptHeartbeat() {
+func (m *brokerMembership) interruptHeartbeat() {
 	if m.cancelHeartbeat != nil {
 		m.heartbeatInterrupted = true
 		m.cancelHeartbeat()
 	}
 }
 
-func (m *membership) wasHeartbeatInterrupted() bool {
+func (m *brokerMembership) wasHeartbeatInterrupted() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.heartbeatInterrupted && m.ctx.Err() == nil
@@ -234,9 +234,9 @@ func (m *membership) wasHeartbeatInterrupted() bool {
 
 // renewLease extends the lease after a successful request to the controller that was sent at the
 // given time.
-func (m *membership) renewLease(sent time.Time) {
+func (m *brokerMembership) renewLease(sent time.Time) {
 	until := sent.Add(m.cfg.SessionTimeout)
-	m.lease.Store(&until)
+	m.leaseExpiry.Store(&until)
 }
 
 // InTouch reports whether this broker holds a lease, which means that the controller has heard from
@@ -247,9 +247,9 @@ func (m *membership) renewLease(sent time.Time) {
 // Appends do not need the lease, because a leader commits nothing without its ISR, but responses
 // served from memory do. InTouch is also false while the disk is unresponsive, because the broker
 // may then miss metadata updates.
-func (m *membership) InTouch() bool {
-	until := m.lease.Load()
-	return until != nil && leaseValid(time.Now(), *until) && !m.stalled.isSet()
+func (m *brokerMembership) InTouch() bool {
+	until := m.leaseExpiry.Load()
+	return until != nil && leaseValid(time.Now(), *until) && !m.diskStalled.isSet()
 }
 
 // leaseValid reports whether now is before until by both the monotonic clock and the wall clock.
@@ -266,7 +266,7 @@ func leaseValid(now, until time.Time) bool {
 // HandOver also returns nil if no broker can take over, because every other broker is fenced or the
 // quorum has had no leader for twice CallTimeout. The last broker of a cluster therefore does not
 // wait forever.
-func (m *membership) HandOver(ctx context.Context) error {
+func (m *brokerMembership) HandOver(ctx context.Context) error {
 	m.quorum.StepAside(ctx)
 	if m.Epoch() == 0 || m.checkMetadata(member.Alone) {
 		return nil
@@ -298,7 +298,7 @@ func (m *membership) HandOver(ctx context.Context) error {
 }
 
 // checkMetadata evaluates a predicate about this broker against the latest metadata.
-func (m *membership) checkMetadata(predicate func(t *partition.Table, self partition.BrokerID) bool) bool {
+func (m *brokerMembership) checkMetadata(predicate func(t *partition.Table, self partition.BrokerID) bool) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return predicate(m.table, m.self)
@@ -306,7 +306,7 @@ func (m *membership) checkMetadata(predicate func(t *partition.Table, self parti
 
 // updateStatus calls update under the lock, and returns its result. If update reports a change, the
 // heartbeat in flight is out of date, so a new one is sent at once.
-func (m *membership) updateStatus(update func() (changed bool)) bool {
+func (m *brokerMembership) updateStatus(update func() (changed bool)) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed := update()
@@ -316,11 +316,12 @@ func (m *membership) updateStatus(update func() (changed bool)) bool {
 	return changed
 }
 
-// callAndAwaitCommit sends a request that the controller responds to only after committing an
-// entry. That takes several syncs, which may be slow, so the timeout grows each time it expires.
-func callAndAwaitCommit[T any](m *membership, msg Message, decode func([]byte) (T, error)) (resp T, err error) {
+// callControllerAndAwaitCommit sends a request that the controller responds to only after
+// committing an entry. That takes several syncs, which may be slow, so the timeout grows each time
+// it expires.
+func callControllerAndAwaitCommit[T any](m *brokerMembership, msg Message, decode func([]byte) (T, error)) (resp T, err error) {
 	m.mu.RLock()
-	timeout := min(m.commitPace.Limit(), m.cfg.syncLag()) // any proposal has completed by then
+	timeout := min(m.controllerCommitTimeout.Limit(), m.cfg.maxReplicaSyncLag()) // any proposal has completed by then
 	m.mu.RUnlock()
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
@@ -329,14 +330,14 @@ func callAndAwaitCommit[T any](m *membership, msg Message, decode func([]byte) (
 	switch {
 	case err == nil:
 		m.mu.Lock()
-		m.commitPace.Arrived(pace.OneBatch, time.Since(sent))
+		m.controllerCommitTimeout.Arrived(pace.OneBatch, time.Since(sent))
 		m.mu.Unlock()
 		return decode(got.Head)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) && m.InTouch(): // heartbeats get through, so the link is healthy
 		m.mu.Lock()
-		slow := m.commitPace.Slow()
-		m.commitPace.TimedOut()
-		timeout = m.commitPace.Limit()
+		slow := m.controllerCommitTimeout.Slow()
+		m.controllerCommitTimeout.TimedOut()
+		timeout = m.controllerCommitTimeout.Limit()
 		m.mu.Unlock()
 		if !slow {
 			m.logger.Warn("controller's commit timed out; the next requests wait longer", "broker", m.self, "limit", timeout)

@@ -14,7 +14,7 @@ import (
 )
 
 // A broker stops when another process registers with the same ID and directory.
-func TestSupersededBrokerStops(t *testing.T) {
+func TestBrokerStopsWhenAnotherRegistersWithSameID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.node(1)
@@ -29,24 +29,24 @@ func TestSupersededBrokerStops(t *testing.T) {
 		require.ErrorIs(t, err, ErrSuperseded)
 		require.NotContains(t, err.Error(), "storage")
 		c.brokers[1].runErr <- nil
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 		require.Empty(t, fileHex(t, c.brokers[1].disk, "data/clean"))
 	})
 }
 
-func TestHandOverMovesLeadership(t *testing.T) {
+func TestControlledShutdownMovesLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
-		c.waitISR(id, 3)
-		n := c.leader(id)
+		c.waitForISRSize(id, 3)
+		n := c.leaderNode(id)
 		begun := time.Now()
 		require.NoError(t, n.HandOver(t.Context()))
 		require.Less(t, time.Since(begun), 100*time.Millisecond, "it does not wait for the next heartbeat")
-		c.waitFor("another leader", func() bool { l := c.leader(id); return l != nil && l != n })
-		require.NoError(t, c.stop(n.self))
+		c.waitFor("another leader", func() bool { l := c.leaderNode(id); return l != nil && l != n })
+		require.NoError(t, c.stopBroker(n.self))
 
-		last := c.leader(id)
+		last := c.leaderNode(id)
 		c.quorum.setLeader(partition.NoBroker)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -58,7 +58,7 @@ func TestHandOverMovesLeadership(t *testing.T) {
 }
 
 // When all brokers stop in turn, the last one has no successor to wait for.
-func TestHandOverOfLastBrokerReturnsPromptly(t *testing.T) {
+func TestControlledShutdownOfLastBrokerReturnsPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.createTopic(partition.TopicConfig{Name: "rides", Partitions: 3, Replicas: 3, MinISR: 2})
@@ -68,26 +68,26 @@ func TestHandOverOfLastBrokerReturnsPromptly(t *testing.T) {
 			require.NoError(t, c.node(id).HandOver(ctx))
 			require.Less(t, time.Since(began), time.Second)
 			cancel()
-			require.NoError(t, c.stop(id))
+			require.NoError(t, c.stopBroker(id))
 		}
 	})
 }
 
 // If the other brokers are killed, there is no quorum left that could fence the last one.
-func TestHandOverGivesUpWithoutQuorumLeader(t *testing.T) {
+func TestControlledShutdownGivesUpWithoutQuorumLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.createTopic(partition.TopicConfig{Name: "rides", Partitions: 3, Replicas: 3, MinISR: 2})
 		c.quorum.setLeader(partition.NoBroker)
-		c.kill(1)
-		c.kill(2)
+		c.killBroker(1)
+		c.killBroker(2)
 		began := time.Now()
 		require.NoError(t, c.node(3).HandOver(t.Context()))
 		require.Less(t, time.Since(began), 3*time.Second)
 	})
 }
 
-func TestLeaseExpiresByEitherClock(t *testing.T) {
+func TestLeaseExpiresByMonotonicOrWallClock(t *testing.T) {
 	now := time.Now()
 	until := now.Add(time.Second)
 	require.True(t, leaseValid(now, until))

@@ -40,22 +40,22 @@ func memoryBudget(cfg *Config) int64 {
 	return math.MaxInt64
 }
 
-// evictIfFull deletes old records if an in-memory broker is nearly full. The caller must not own
-// any replica.
-func (n *Node) evictIfFull() {
-	if !n.cfg.InMemory || n.space.Shortage() == 0 {
+// evictRecordsIfMemoryFull deletes old records if an in-memory broker is nearly full. The caller
+// must not own any replica.
+func (n *Node) evictRecordsIfMemoryFull() {
+	if !n.cfg.InMemory || n.diskSpace.Shortage() == 0 {
 		return
 	}
 	s := &n.eviction
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	bytes := n.space.Shortage() // another producer may have freed memory
+	bytes := n.diskSpace.Shortage() // another producer may have freed memory
 	if bytes == 0 || time.Since(s.failedAt) < evictionBackoff {
 		return
 	}
 	// Waiting until a tenth of a log is new bounds the work of compaction per appended byte.
-	n.newLogMaintainer().reclaimObsolete(0.1)
-	if bytes = n.space.Shortage(); bytes == 0 {
+	n.newLogMaintainer().reclaimObsoleteRecords(0.1)
+	if bytes = n.diskSpace.Shortage(); bytes == 0 {
 		return
 	}
 	var replicas []*Replica
@@ -82,9 +82,9 @@ func (n *Node) evictIfFull() {
 	}
 }
 
-// reclaimObsolete frees obsolete records without waiting for their segments to fill up or age. It compacts
-// the logs in which more than the fraction minDirty of the bytes is new.
-func (j *logMaintainer) reclaimObsolete(minDirty float64) {
+// reclaimObsoleteRecords frees obsolete records without waiting for their segments to fill up or
+// age. It compacts the logs in which more than the fraction minDirty of the bytes is new.
+func (j *logMaintainer) reclaimObsoleteRecords(minDirty float64) {
 	j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 		var active log.SegmentInfo
 		var dirty, total int64
@@ -95,7 +95,7 @@ func (j *logMaintainer) reclaimObsolete(minDirty float64) {
 			active, dirty, total = s, dirty+s.Size, total+s.Size
 		}
 		if topic.Compact && float64(dirty) > minDirty*float64(total) {
-			j.compact(r, true)
+			j.compactLog(r, true)
 		}
 		if limit := retention.PolicyOf(topic).Bytes; limit > 0 && active.Size >= limit {
 			r.Log.CloseSegment(active.Base)

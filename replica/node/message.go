@@ -99,13 +99,13 @@ func (n *Node) logEnd(id partition.ID) (control.LogEnd, bool) {
 }
 
 // callController sends a request to the controller, which may be this broker.
-func (c *core) callController(ctx context.Context, m Message) (Message, error) {
+func (c *sharedNodeState) callController(ctx context.Context, m Message) (Message, error) {
 	st := c.quorum.Status()
 	switch st.Leader {
 	case partition.NoBroker:
-		return Message{}, errNotController
+		return Message{}, errNoKnownController
 	case c.self:
-		return c.handleLocal(ctx, m)
+		return c.handleLocalMessage(ctx, m)
 	}
 	got, err := c.peers.Call(ctx, st.LeaderAddr, m)
 	if errors.Is(err, ErrUnreachable) {
@@ -114,10 +114,10 @@ func (c *core) callController(ctx context.Context, m Message) (Message, error) {
 	return got, err
 }
 
-// call sends a request to a broker, at the address that the metadata lists for it.
-func (c *core) call(ctx context.Context, to partition.BrokerID, m Message) (Message, error) {
+// callBroker sends a request to a broker, at the address that the metadata lists for it.
+func (c *sharedNodeState) callBroker(ctx context.Context, to partition.BrokerID, m Message) (Message, error) {
 	if to == c.self {
-		return c.handleLocal(ctx, m)
+		return c.handleLocalMessage(ctx, m)
 	}
 	b, ok := c.Broker(to)
 	if !ok {
@@ -127,7 +127,7 @@ func (c *core) call(ctx context.Context, to partition.BrokerID, m Message) (Mess
 }
 
 // ping checks whether a broker responds at addr within the timeout.
-func (c *core) ping(ctx context.Context, addr string, timeout time.Duration) error {
+func (c *sharedNodeState) ping(ctx context.Context, addr string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, err := c.peers.Call(ctx, addr, Message{Kind: KindPing})

@@ -18,15 +18,15 @@ import (
 // metadataCache holds this broker's latest metadata. All components of a node share it and its
 // lock, so that an entry updates them atomically.
 type metadataCache struct {
-	mu           sync.RWMutex // guards the fields below and some of other components; never held while waiting
-	table        *partition.Table
-	changed      chan struct{} // closed and replaced at every change
-	outdated     *atomic.Bool  // set and replaced together with changed
-	rolesApplied chan struct{} // closed when all pending role changes are applied; nil if none is pending
+	mu                 sync.RWMutex // guards the fields below and some of other components; never held while waiting
+	table              *partition.Table
+	changed            chan struct{} // closed and replaced at every change
+	changedFlag        *atomic.Bool  // set and replaced together with changed
+	roleChangesApplied chan struct{} // closed when all pending role changes are applied; nil if none is pending
 }
 
 func newMetadataCache() *metadataCache {
-	return &metadataCache{table: partition.NewTable(), changed: make(chan struct{}), outdated: new(atomic.Bool)}
+	return &metadataCache{table: partition.NewTable(), changed: make(chan struct{}), changedFlag: new(atomic.Bool)}
 }
 
 // Outdated returns a flag that is set at the next change of the metadata. It is cheaper to poll
@@ -34,7 +34,7 @@ func newMetadataCache() *metadataCache {
 func (p *metadataCache) Outdated() *atomic.Bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return p.outdated
+	return p.changedFlag
 }
 
 // Apply applies one committed entry to the metadata table. The quorum calls it for each entry, in
@@ -52,14 +52,14 @@ func (n *Node) Apply(index log.Offset, data []byte) {
 	}
 	n.mu.Lock()
 	changes := n.table.Apply(index, records)
-	output := n.control.Step(time.Now(), control.Applied{Offset: index, Changes: changes})
-	n.dirty.Applied(changes)
+	output := n.controller.Step(time.Now(), control.Applied{Offset: index, Changes: changes})
+	n.dirtyPartitions.Applied(changes)
 	if member.ShutdownPending(n.table) {
 		n.interruptHeartbeat()
 	}
 	n.notifyChanged()
 	n.mu.Unlock()
-	output.Execute(controlHost{n.controllerRunner})
+	output.Execute(controllerCallbacks{n.controllerRunner})
 }
 
 // Snapshot encodes the table as of the entries applied so far. The quorum calls it from the same
@@ -87,7 +87,7 @@ func (n *Node) Restore(index log.Offset, state []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	*n.table = *table // the controller holds the pointer
-	n.dirty.Restored(slices.Concat(slices.Collect(maps.Keys(n.replicas)), n.dir.IDs()))
+	n.dirtyPartitions.Restored(slices.Concat(slices.Collect(maps.Keys(n.replicas)), n.dir.IDs()))
 	n.notifyChanged()
 	return nil
 }
@@ -95,18 +95,18 @@ func (n *Node) Restore(index log.Offset, state []byte) error {
 // notifyChanged wakes the callers that are waiting for a metadata change. The caller must hold
 // p.mu.
 func (p *metadataCache) notifyChanged() {
-	if p.rolesApplied == nil {
-		p.rolesApplied = make(chan struct{})
+	if p.roleChangesApplied == nil {
+		p.roleChangesApplied = make(chan struct{})
 	}
-	p.outdated.Store(true)
-	p.outdated = new(atomic.Bool)
+	p.changedFlag.Store(true)
+	p.changedFlag = new(atomic.Bool)
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
 
 // waitUntil waits until done returns true, calling it again after each metadata change and each
 // controller election. If ctx is canceled first, it returns the cause.
-func (c *core) waitUntil(ctx context.Context, done func() bool) error {
+func (c *sharedNodeState) waitUntil(ctx context.Context, done func() bool) error {
 	for {
 		_, changed := c.Changed()
 		_, elected := c.quorum.Watch()
@@ -135,12 +135,12 @@ func (p *metadataCache) State(id partition.ID) (partition.State, bool) {
 
 // Broker returns the metadata of a broker.
 func (p *metadataCache) Broker(id partition.BrokerID) (partition.Broker, bool) {
-	return lookup(p, id, (*partition.Table).Broker)
+	return lookupMetadata(p, id, (*partition.Table).Broker)
 }
 
 // Topic returns the metadata of the named topic.
 func (p *metadataCache) Topic(name string) (partition.Topic, bool) {
-	return lookup(p, name, (*partition.Table).Topic)
+	return lookupMetadata(p, name, (*partition.Table).Topic)
 }
 
 // Changed returns the offset of the latest metadata, and a channel that is closed at the next
@@ -159,15 +159,16 @@ func (n *Node) HandleMetadata(ctx context.Context, req partition.MetadataRequest
 	defer cancel()
 	_ = n.waitUntil(ctx, func() bool {
 		offset, _ := n.Changed()
-		controller := n.trustedController(n.quorum.Status().Leader)
+		controller := n.controllerToAdvertise(n.quorum.Status().Leader)
 		other := controller != partition.NoBroker && controller != req.Controller
 		return offset > req.After || offset == req.After && other
 	})
-	return n.image(req)
+	return n.metadataImage(req)
 }
 
-// image builds a metadata response. It omits the brokers and topics if the client already has them.
-func (n *Node) image(req partition.MetadataRequest) partition.Image {
+// metadataImage builds a metadata response. It omits the brokers and topics if the client already
+// has them.
+func (n *Node) metadataImage(req partition.MetadataRequest) partition.Image {
 	st := n.quorum.Status()
 	voters := make([]partition.BrokerID, 0, len(st.Voters))
 	for _, v := range st.Voters {
@@ -176,16 +177,16 @@ func (n *Node) image(req partition.MetadataRequest) partition.Image {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if n.table.Offset() == req.After && st.Cluster == req.Cluster {
-		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.trustedController(st.Leader), Voters: voters}
+		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.controllerToAdvertise(st.Leader), Voters: voters}
 	}
-	return n.table.Image(st.Cluster, n.trustedController(st.Leader), voters)
+	return n.table.Image(st.Cluster, n.controllerToAdvertise(st.Leader), voters)
 }
 
-// trustedController returns the quorum's leader, or NoBroker if clients should not rely on it. A
-// broker that is cut off, or whose disk is unresponsive, may know only a former leader. Its clients
-// then ask another broker.
-func (n *Node) trustedController(leader partition.BrokerID) partition.BrokerID {
-	if leader == n.self && !n.stalled.isSet() || n.InTouch() {
+// controllerToAdvertise returns the quorum's leader, or NoBroker if clients should not rely on it.
+// A broker that is cut off, or whose disk is unresponsive, may know only a former leader. Its
+// clients then ask another broker.
+func (n *Node) controllerToAdvertise(leader partition.BrokerID) partition.BrokerID {
+	if leader == n.self && !n.diskStalled.isSet() || n.InTouch() {
 		return leader
 	}
 	return partition.NoBroker
@@ -193,7 +194,7 @@ func (n *Node) trustedController(leader partition.BrokerID) partition.BrokerID {
 
 // TopicByID returns the metadata of the topic with the given ID.
 func (p *metadataCache) TopicByID(id partition.UUID) (partition.Topic, bool) {
-	return lookup(p, id, (*partition.Table).TopicByID)
+	return lookupMetadata(p, id, (*partition.Table).TopicByID)
 }
 
 // Topics returns all topics, sorted by name.
@@ -212,11 +213,11 @@ func (p *metadataCache) Brokers() []partition.Broker {
 
 // CreatedAt calls [partition.Table.CreatedAt] on the latest metadata.
 func (p *metadataCache) CreatedAt(id partition.ID) (log.Offset, bool) {
-	return lookup(p, id, (*partition.Table).CreatedAt)
+	return lookupMetadata(p, id, (*partition.Table).CreatedAt)
 }
 
-// lookup calls a lookup method of the table under the read lock.
-func lookup[K, V any](p *metadataCache, key K, get func(*partition.Table, K) (V, bool)) (V, bool) {
+// lookupMetadata calls a lookup method of the table under the read lock.
+func lookupMetadata[K, V any](p *metadataCache, key K, get func(*partition.Table, K) (V, bool)) (V, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return get(p.table, key)

@@ -12,17 +12,17 @@ import (
 
 // A broker that restores a snapshot behaves like one that applied every entry, whether or not it
 // had already applied some.
-func TestBrokerResumesFromSnapshot(t *testing.T) {
+func TestBrokerResumesFromMetadataSnapshot(t *testing.T) {
 	for _, running := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3)
 			id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
-			c.waitISR(id, 3)
-			require.NoError(t, c.stop(3))
+			c.waitForISRSize(id, 3)
+			require.NoError(t, c.stopBroker(3))
 			second := c.createTopic(partition.TopicConfig{Name: "second", Replicas: 2, MinISR: 1})
-			require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+			require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 
-			n, err := Open(c.config(3))
+			n, err := Open(c.brokerConfig(3))
 			require.NoError(t, err)
 			if running {
 				early := c.quorum.entries[:3]
@@ -40,11 +40,11 @@ func TestBrokerResumesFromSnapshot(t *testing.T) {
 			again, err := n.Snapshot()
 			require.NoError(t, err)
 			require.Equal(t, state, again)
-			c.run(3, n)
-			c.waitISR(id, 3)
+			c.runNode(3, n)
+			c.waitForISRSize(id, 3)
 			third := c.createTopic(partition.TopicConfig{Name: "third", Replicas: 3, MinISR: 3})
 			for _, p := range []partition.ID{id, second, third} {
-				require.Equal(t, partition.OK, c.leader(p).Produce(t.Context(), acksAllRequest(p), newBatch(1, 10)).Code)
+				require.Equal(t, partition.OK, c.leaderNode(p).Produce(t.Context(), acksAllRequest(p), newBatch(1, 10)).Code)
 			}
 			_, known := n.Topic("third")
 			require.True(t, known)
@@ -52,7 +52,7 @@ func TestBrokerResumesFromSnapshot(t *testing.T) {
 	}
 }
 
-func TestRestoreRejectsInvalidSnapshot(t *testing.T) {
+func TestBrokerRejectsInvalidMetadataSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.createTopic(partition.TopicConfig{Name: "rides"})
@@ -62,13 +62,13 @@ func TestRestoreRejectsInvalidSnapshot(t *testing.T) {
 		require.Error(t, n.Restore(1000, state[:len(state)-1]))
 		offset, _ := n.Changed()
 		require.ErrorContains(t, n.Restore(offset-1, state), "is said to be of entry")
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 		_, err = n.Snapshot()
 		require.Error(t, err, "the node has stopped")
 	})
 }
 
-func TestHandleInfoAndHandleMetadata(t *testing.T) {
+func TestBrokerReportsPartitionOffsetsAndMetadataChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		id := c.createTopic(partition.TopicConfig{Name: "rides"})
@@ -96,7 +96,7 @@ func TestHandleInfoAndHandleMetadata(t *testing.T) {
 		require.Greater(t, (<-newer).Offset, image.Offset)
 
 		// A controller change is reported even though it is not a metadata record.
-		image = n.image(partition.MetadataRequest{})
+		image = n.metadataImage(partition.MetadataRequest{})
 		begun = time.Now()
 		old := partition.MetadataRequest{After: image.Offset, Controller: 3, MaxWaitMs: 60_000}
 		require.Equal(t, partition.BrokerID(1), n.HandleMetadata(t.Context(), old).Controller)

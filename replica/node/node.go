@@ -43,7 +43,7 @@ type Config struct {
 
 	HeartbeatInterval time.Duration // how long the controller holds each heartbeat
 	SessionTimeout    time.Duration // how long a broker may miss heartbeats before it is fenced
-	ReplicaLag        time.Duration // how long an in-sync replica may leave records unfetched; see syncLag
+	ReplicaLag        time.Duration // how long an in-sync replica may leave records unfetched; see maxReplicaSyncLag
 	FetchWait         time.Duration // how long a leader may delay a fetch that has nothing to return
 	CallTimeout       time.Duration // timeout of a request that is not delayed on purpose
 
@@ -53,23 +53,23 @@ type Config struct {
 	OnRole func(id partition.ID, topic string, leader *LeaderLog)
 }
 
-// syncLag returns how long an in-sync replica may take to store a record durably. It is longer than
-// ReplicaLag, because a replica that keeps fetching is alive and may only have a slow disk. It also
-// bounds a proposal to the controller.
-func (c *Config) syncLag() time.Duration { return 10 * max(c.ReplicaLag, c.CallTimeout) }
+// maxReplicaSyncLag returns how long an in-sync replica may take to store a record durably. It is
+// longer than ReplicaLag, because a replica that keeps fetching is alive and may only have a slow
+// disk. It also bounds a proposal to the controller.
+func (c *Config) maxReplicaSyncLag() time.Duration { return 10 * max(c.ReplicaLag, c.CallTimeout) }
 
 // A Node runs the partitions of one broker.
 type Node struct {
-	*core
-	*controllerRunner // serves requests to the controller
-	*membership       // registration and heartbeats
-	*roleTracker      // pending role changes
-	env               replicaEnv
+	*sharedNodeState
+	*controllerRunner  // serves requests to the controller
+	*brokerMembership  // registration and heartbeats
+	*roleChangeTracker // pending role changes
+	replicaEnv         replicaEnv
 
 	dir        *datadir.Dir
 	tailCache  *log.Memory // cache shared by all partitions
 	flushLimit *log.FlushLimit
-	space      *log.Space
+	diskSpace  *log.Space
 	fileLimit  *log.FileLimit // nil for an in-memory file system
 	eviction   evictionState
 
@@ -83,8 +83,8 @@ type Node struct {
 
 	replicas map[partition.ID]*Replica // guarded by metadataCache.mu
 
-	upgradeWarned  map[partition.UUID]bool // by topic; used only by runRoles
-	initialCleanup *initialCleanup
+	topicsWarnedOfUpgrade map[partition.UUID]bool // by topic; used only by runRoleUpdateLoop
+	initialCleanup        *initialCleanup
 }
 
 // tailCacheBytes is the size of a broker's cache of recently appended batches.
@@ -95,37 +95,37 @@ const tailCacheBytes = 16 << 20
 // log.ErrLocked.
 func Open(cfg Config) (*Node, error) {
 	cfg.Voters = slices.Clone(cfg.Voters)
-	watch := newWatchedFS(cfg.FS)
+	watch := newLatencyTrackingFS(cfg.FS)
 	_, eagerFlush := cfg.FS.(*log.MemFS)
 	if !eagerFlush { // an in-memory file system cannot hang
 		cfg.FS = watch
 	}
 	budget := memoryBudget(&cfg)
 	n := &Node{
-		core:      newCore(&cfg, eagerFlush),
-		tailCache: log.NewMemory(tailCacheBytes), flushLimit: log.NewFlushLimit(16), space: log.NewSpace(cfg.FS, cfg.Dir, min(reservedDiskBytes, budget/16)),
-		replicas: make(map[partition.ID]*Replica), upgradeWarned: make(map[partition.UUID]bool), initialCleanup: newInitialCleanup(),
+		sharedNodeState: newSharedNodeState(&cfg, eagerFlush),
+		tailCache:       log.NewMemory(tailCacheBytes), flushLimit: log.NewFlushLimit(16), diskSpace: log.NewSpace(cfg.FS, cfg.Dir, min(reservedDiskBytes, budget/16)),
+		replicas: make(map[partition.ID]*Replica), topicsWarnedOfUpgrade: make(map[partition.UUID]bool), initialCleanup: newInitialCleanup(),
 	}
-	n.handleLocal = n.Handle
+	n.handleLocalMessage = n.Handle
 	if !eagerFlush {
 		n.fileLimit = log.NewFileLimit(cfg.OpenFiles)
 	}
 	n.eviction.maxSegmentBytes = max(budget/64, 64<<10)
 	var err error
 	n.dir, err = datadir.Open(datadir.Config{
-		FS: cfg.FS, Path: cfg.Dir, Self: cfg.Self, Fresh: cfg.Fresh, Log: n.logConfig, Tell: n.logDirEvent, Each: forEachFunc(eagerFlush),
+		FS: cfg.FS, Path: cfg.Dir, Self: cfg.Self, Fresh: cfg.Fresh, Log: n.logConfig, Tell: n.logDataDirEvent, Each: concurrentForEachOrNil(eagerFlush),
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.markOldDirectory = n.dir.MarkOld
+	n.markDataDirStale = n.dir.MarkOld
 	cfg.Incarnation = cfg.Incarnation.WithStartCount(n.dir.Life())
-	n.controllerRunner = newControllerRunner(n.core)
-	n.roleTracker = &roleTracker{core: n.core, dirty: roles.NewDirtySet(cfg.Self, n.table, n.dir.Has)}
-	n.membership = newMembership(n.core, n.dir, n.space, watch, n.roleTracker)
-	n.env = replicaEnv{
-		core: n.core, dir: n.dir, roles: n.roleTracker, membership: n.membership,
-		fetchers: &fetcherSet{core: n.core, byLeader: make(map[partition.BrokerID]*fetcher)},
+	n.controllerRunner = newControllerRunner(n.sharedNodeState)
+	n.roleChangeTracker = &roleChangeTracker{sharedNodeState: n.sharedNodeState, dirtyPartitions: roles.NewDirtySet(cfg.Self, n.table, n.dir.Has)}
+	n.brokerMembership = newBrokerMembership(n.sharedNodeState, n.dir, n.diskSpace, watch, n.roleChangeTracker)
+	n.replicaEnv = replicaEnv{
+		sharedNodeState: n.sharedNodeState, dir: n.dir, roles: n.roleChangeTracker, membership: n.brokerMembership,
+		fetchers: &fetcherSet{sharedNodeState: n.sharedNodeState, byLeader: make(map[partition.BrokerID]*fetcher)},
 	}
 	return n, nil
 }
@@ -151,20 +151,20 @@ func (n *Node) Run(ctx context.Context) error {
 	release := context.AfterFunc(ctx, func() { n.stop(nil) })
 	defer release()
 	var loops sync.WaitGroup
-	loops.Go(n.runRoles)
-	loops.Go(n.runMembership)
+	loops.Go(n.runRoleUpdateLoop)
+	loops.Go(n.runHeartbeatLoop)
 	loops.Go(n.runController)
-	loops.Go(n.runClock)
+	loops.Go(n.runPeriodicTasks)
 	j := n.newLogMaintainer()
-	loops.Go(j.runCheckpoints)
-	loops.Go(j.runRetention)
-	loops.Go(j.runCompactor)
-	loops.Go(j.runScrubber)
-	loops.Go(n.runDiskWatch)
-	loops.Go(n.watchUpgrade)
-	loops.Go(n.runWatermarks)
+	loops.Go(j.runCheckpointLoop)
+	loops.Go(j.runRetentionLoop)
+	loops.Go(j.runCompactionLoop)
+	loops.Go(j.runScrubLoop)
+	loops.Go(n.monitorDiskStalls)
+	loops.Go(n.warnWhileUpgradeIncomplete)
+	loops.Go(n.runHighWatermarkCheckpointLoop)
 	loops.Wait()
-	n.resignAll()
+	n.resignAllReplicas()
 	n.workers.close()
 	if err := context.Cause(n.ctx); !errors.Is(err, context.Canceled) {
 		return err
@@ -173,7 +173,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) newLogMaintainer() *logMaintainer {
-	return &logMaintainer{n.core, n.allReplicas, n.space, n.initialCleanup}
+	return &logMaintainer{n.sharedNodeState, n.allReplicas, n.diskSpace, n.initialCleanup}
 }
 
 // Close flushes and closes all logs, and unlocks the directory. It writes the clean-shutdown marker
@@ -184,7 +184,7 @@ func (n *Node) Close() error {
 		n.stop(nil)
 		n.closeErr = n.closeLogs()
 		if n.closeErr == nil && !n.failed.Load() {
-			if n.closeErr = n.saveWatermarks(); n.closeErr == nil {
+			if n.closeErr = n.saveHighWatermarks(); n.closeErr == nil {
 				n.closeErr = n.dir.MarkClean(n.Epoch())
 			}
 		}
@@ -198,7 +198,7 @@ func (n *Node) closeLogs() error {
 	errs := make([]error, len(all), len(all)+1)
 	forEachConcurrently(len(all), func(i int) {
 		if errs[i] = all[i].Log.Close(); errs[i] == nil && !n.failed.Load() {
-			errs[i] = all[i].saveArrivals(true)
+			errs[i] = all[i].saveRecordArrivalTimes(true)
 		}
 	})
 	return errors.Join(append(errs, n.dir.CloseLogs())...)
@@ -212,17 +212,17 @@ func (n *Node) replica(id partition.ID) *Replica {
 
 // partitionView is a consistent snapshot of a node's state for one partition.
 type partitionView struct {
-	replica      *Replica         // nil if there is no local replica
-	state        *partition.State // nil if the metadata has no such partition
-	rolesApplied <-chan struct{}  // closed when the roles have caught up with the table; nil if they already have
-	changed      <-chan struct{}  // closed at the next metadata change
+	replica            *Replica         // nil if there is no local replica
+	state              *partition.State // nil if the metadata has no such partition
+	roleChangesApplied <-chan struct{}  // closed when the roles have caught up with the table; nil if they already have
+	metadataChanged    <-chan struct{}  // closed at the next metadata change
 }
 
 func (n *Node) viewPartition(id partition.ID) partitionView {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	st, _ := n.table.Partition(id)
-	return partitionView{n.replicas[id], st, n.rolesApplied, n.changed}
+	return partitionView{n.replicas[id], st, n.roleChangesApplied, n.changed}
 }
 
 // allReplicas returns the local replicas, sorted by partition ID.
@@ -246,9 +246,9 @@ var ErrUnreachable = errors.New("broker is unreachable")
 var ErrSuperseded = errors.New("another process registered under this broker's id; give each broker an ID of its own")
 
 var (
-	// errNotController means that the quorum has no known leader.
-	errNotController    = errors.New("no controller is known")
-	errResponseMismatch = errors.New("fetch answer does not fit the request")
+	// errNoKnownController means that the quorum has no known leader.
+	errNoKnownController = errors.New("no controller is known")
+	errResponseMismatch  = errors.New("fetch answer does not fit the request")
 )
 
 // ErrUnknownKind is returned by [Node.Handle] for a message kind that it does not serve, such as

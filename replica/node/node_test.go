@@ -15,25 +15,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCloseInEveryState(t *testing.T) {
+func TestCloseSucceedsOnUnstartedFailedOrCanceledNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.createTopic(partition.TopicConfig{Name: "rides"})
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 
-		n, err := Open(c.config(1)) // never run
+		n, err := Open(c.brokerConfig(1)) // never run
 		require.NoError(t, err)
 		require.NoError(t, n.Close())
 		require.NoError(t, n.Close())
 
-		n, err = Open(c.config(1)) // failed before Run
+		n, err = Open(c.brokerConfig(1)) // failed before Run
 		require.NoError(t, err)
 		n.Attach(testPeers{}, fakeVoter{c.quorum, 1})
 		n.Apply(1, []byte("no record at all"))
 		require.ErrorContains(t, n.Run(t.Context()), "broker 1: metadata entry 1: ")
 		require.NoError(t, n.Close())
 
-		n, err = Open(c.config(1)) // canceled before Run
+		n, err = Open(c.brokerConfig(1)) // canceled before Run
 		require.NoError(t, err)
 		n.Attach(testPeers{}, fakeVoter{c.quorum, 1})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -67,18 +67,18 @@ func TestLogErrorsMapToResponseCodes(t *testing.T) {
 	require.Equal(t, partition.StorageFailed, replica.ReadCode(errKilled))
 }
 
-// requireUnlocked checks that the directory is not locked.
-func requireUnlocked(t testing.TB, fsys log.FS, msg string, args ...any) {
+// requireDataDirUnlocked checks that the directory is not locked.
+func requireDataDirUnlocked(t testing.TB, fsys log.FS, msg string, args ...any) {
 	t.Helper()
 	unlock, err := log.LockDir(fsys, "data")
 	require.NoError(t, err, append([]any{msg}, args...)...)
 	require.NoError(t, unlock())
 }
 
-// populateDir creates a data directory with a clean-shutdown marker and one partition.
-func populateDir(t testing.TB, disk *logtest.Disk) {
+// populateDataDir creates a data directory with a clean-shutdown marker and one partition.
+func populateDataDir(t testing.TB, disk *logtest.Disk) {
 	require.NoError(t, disk.MkdirAll("data/rides-0"))
-	writeCleanMark(t, disk, 5)
+	writeCleanShutdownMarker(t, disk, 5)
 	topic := partition.TopicConfig{Name: "rides", SegmentBytes: 1 << 20, MaxBatchBytes: 1 << 20}
 	require.NoError(t, datadir.WriteLabel(disk, "data/rides-0", datadir.Label{ID: partition.ID{Topic: partition.UUID{1}}, Topic: topic}))
 }
@@ -86,40 +86,40 @@ func populateDir(t testing.TB, disk *logtest.Disk) {
 func TestDirectoryIsLockedFromOpenToClose(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
-	populateDir(t, disk)
-	n, err := Open(c.config(1))
+	populateDataDir(t, disk)
+	n, err := Open(c.brokerConfig(1))
 	require.NoError(t, err)
 	before := disk.Mutations()
-	_, err = Open(c.config(1))
+	_, err = Open(c.brokerConfig(1))
 	require.ErrorIs(t, err, log.ErrLocked)
 	require.Equal(t, before, disk.Mutations(), "the second Open changed nothing")
 	require.NoError(t, n.Close())
-	again, err := Open(c.config(1))
+	again, err := Open(c.brokerConfig(1))
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
-	_, err = Open(c.config(1))
+	_, err = Open(c.brokerConfig(1))
 	require.ErrorIs(t, err, log.ErrLocked, "a second Close must not release another node's lock")
 
 	again.Fail(errors.New("no more"))
-	_, err = Open(c.config(1))
+	_, err = Open(c.brokerConfig(1))
 	require.ErrorIs(t, err, log.ErrLocked, "a failed node holds the lock until it is closed")
 	require.NoError(t, again.Close())
-	requireUnlocked(t, disk, "after a failure")
+	requireDataDirUnlocked(t, disk, "after a failure")
 }
 
 func TestCloseUnlocksAfterLastWrite(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
-	populateDir(t, disk)
-	cfg := c.config(1)
+	populateDataDir(t, disk)
+	cfg := c.brokerConfig(1)
 	watched := &lockCheckingDisk{Disk: disk}
 	cfg.FS = watched
 	n, err := Open(cfg)
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
-	require.False(t, watched.held)
-	require.Equal(t, disk.Mutations(), watched.mutations, "nothing was written after the lock was freed")
-	epoch := takeCleanMark(t, disk)
+	require.False(t, watched.lockHeld)
+	require.Equal(t, disk.Mutations(), watched.mutationsAtUnlock, "nothing was written after the lock was freed")
+	epoch := takeCleanShutdownMarker(t, disk)
 	require.Equal(t, partition.BrokerEpoch(5), epoch, "the mark was written before the unlock")
 }
 
@@ -127,23 +127,23 @@ func TestCloseUnlocksAfterLastWrite(t *testing.T) {
 // held.
 type lockCheckingDisk struct {
 	*logtest.Disk
-	held      bool
-	mutations int // the mutation count when the lock was first released
+	lockHeld          bool
+	mutationsAtUnlock int // the mutation count when the lock was first released
 }
 
 func (w *lockCheckingDisk) Lock(dir string) (func() error, error) {
 	unlock, err := w.Disk.Lock(dir)
-	w.held = err == nil
+	w.lockHeld = err == nil
 	return func() error {
-		if w.held {
-			w.held, w.mutations = false, w.Mutations()
+		if w.lockHeld {
+			w.lockHeld, w.mutationsAtUnlock = false, w.Mutations()
 		}
 		return unlock()
 	}, err
 }
 
 func (w *lockCheckingDisk) Open(name string) (log.File, error) {
-	if !w.held {
+	if !w.lockHeld {
 		return nil, errors.New("read without the lock: " + name)
 	}
 	return w.Disk.Open(name)
@@ -157,7 +157,7 @@ func TestOpenUnlocksAfterRejectingDirectory(t *testing.T) {
 	}{
 		{"another broker's directory", func(disk *logtest.Disk) error {
 			err := disk.Remove("data/broker")
-			openDir(t, disk, 2, func(*datadir.Dir) {})
+			withDataDir(t, disk, 2, func(*datadir.Dir) {})
 			return err
 		}, "is broker 2's, not broker 1's"},
 		{"a clean mark of a newer version", func(disk *logtest.Disk) error {
@@ -170,11 +170,11 @@ func TestOpenUnlocksAfterRejectingDirectory(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			disk := logtest.NewDisk(log.NewMemFS())
 			c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
-			populateDir(t, disk)
+			populateDataDir(t, disk)
 			require.NoError(t, tt.damage(disk))
-			_, err := Open(c.config(1))
+			_, err := Open(c.brokerConfig(1))
 			require.ErrorContains(t, err, tt.want)
-			requireUnlocked(t, disk, tt.name)
+			requireDataDirUnlocked(t, disk, tt.name)
 		})
 	}
 }
@@ -189,15 +189,15 @@ func TestOpenUnlocksAfterDiskError(t *testing.T) {
 				disk := logtest.NewDisk(log.NewMemFS())
 				c := &testCluster{t: t, brokers: map[partition.BrokerID]*testBroker{1: {id: 1, disk: disk}}}
 				if !fresh {
-					populateDir(t, disk)
+					populateDataDir(t, disk)
 				}
 				disk.FailNth(op, nth, bad)
-				n, err := Open(c.config(1))
+				n, err := Open(c.brokerConfig(1))
 				disk.Revive() // clears the fault if it was not reached
 				if err == nil {
 					require.NoError(t, n.Close())
 				}
-				requireUnlocked(t, disk, "%s %d, fresh %t", name, nth, fresh)
+				requireDataDirUnlocked(t, disk, "%s %d, fresh %t", name, nth, fresh)
 				if err == nil {
 					require.Greater(t, nth, 1, "%s, fresh %t: nothing was failed", name, fresh)
 					break

@@ -12,18 +12,18 @@ import (
 // watermarkCheckpointInterval is the time between two checkpoints of the high watermarks.
 const watermarkCheckpointInterval = 5 * time.Second
 
-// runWatermarks saves the high watermarks until the node stops.
-func (n *Node) runWatermarks() {
+// runHighWatermarkCheckpointLoop saves the high watermarks until the node stops.
+func (n *Node) runHighWatermarkCheckpointLoop() {
 	for !n.cfg.InMemory && sleep(n.ctx, watermarkCheckpointInterval) {
-		if err := n.saveWatermarks(); err != nil {
-			n.failStorage(err)
+		if err := n.saveHighWatermarks(); err != nil {
+			n.stopOnDiskFailure(err)
 		}
 	}
 }
 
-// saveWatermarks writes the high watermarks if they have changed. After a transient error the next call
-// tries again.
-func (n *Node) saveWatermarks() error {
+// saveHighWatermarks writes the high watermarks if they have changed. After a transient error the
+// next call tries again.
+func (n *Node) saveHighWatermarks() error {
 	n.mu.RLock()
 	level := n.table.Level()
 	n.mu.RUnlock()
@@ -38,7 +38,7 @@ func (n *Node) saveWatermarks() error {
 
 // handleStaleRegistration stops the broker once the metadata confirms that the cluster has seen a
 // later start of its directory.
-func (m *membership) handleStaleRegistration() {
+func (m *brokerMembership) handleStaleRegistration() {
 	registered, _ := m.Broker(m.self)
 	voters := m.quorum.Status().Voters
 	if err := m.dir.StaleRegistration(registered, len(voters) == 1 && voters[0].ID == m.self); err != nil {

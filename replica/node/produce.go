@@ -29,9 +29,9 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 	if code != partition.OK {
 		return n.produceError(req.ID, code)
 	}
-	n.evictIfFull()
-	o := n.env.newProduceOp(req.Epoch, req.Acks, batch)
-	if !r.append(ctx.Done(), now, o, o) {
+	n.evictRecordsIfMemoryFull()
+	o := n.replicaEnv.newProduceOp(req.Epoch, req.Acks, batch)
+	if !r.appendBatch(ctx.Done(), now, o, o) {
 		return n.produceError(req.ID, partition.TimedOut)
 	}
 	for o.Early {
@@ -39,20 +39,20 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 			return n.produceError(req.ID, code)
 		}
 		o.reset(req.Epoch, batch)
-		if !r.append(ctx.Done(), time.Now(), o, o) {
+		if !r.appendBatch(ctx.Done(), time.Now(), o, o) {
 			return n.produceError(req.ID, partition.TimedOut)
 		}
 	}
-	if o.code != partition.OK {
-		code = o.code
-		n.env.releaseProduceOp(o)
+	if o.appendResult != partition.OK {
+		code = o.appendResult
+		n.replicaEnv.releaseProduceOp(o)
 		return n.produceError(req.ID, code)
 	}
 	resp := partition.ProduceResponse{First: o.First, Epoch: o.Epoch, Leader: n.self}
 	resp.Code = r.awaitAcks(ctx, o, time.Duration(req.TimeoutMs)*time.Millisecond)
 	n.workers.counters.produceLatency.Add(time.Since(now))
 	if resp.Code == partition.OK {
-		n.env.releaseProduceOp(o) // otherwise the owner may still send a result to the op
+		n.replicaEnv.releaseProduceOp(o) // otherwise the owner may still send a result to the op
 	}
 	return resp
 }
@@ -73,9 +73,9 @@ func (n *Node) validateBatch(ctx context.Context, r *Replica, batch log.Batch, b
 			return r.Validate(ctx, batch, built, now)
 		}
 		select {
-		case <-view.changed:
+		case <-view.metadataChanged:
 			continue
-		case <-view.rolesApplied:
+		case <-view.roleChangesApplied:
 			continue
 		case <-timeout.C:
 		case <-ctx.Done():
@@ -94,20 +94,20 @@ func (n *Node) writableReplica(ctx context.Context, id partition.ID, epoch log.E
 	return r, role, code
 }
 
-// append performs do, which appends the batch of o, and waits for it. It returns false if abort is
-// closed first. In that case the batch may still be appended later, and the caller must not reuse
-// o.
-func (r *Replica) append(abort <-chan struct{}, now time.Time, o *produceOp, do replicaOp) bool {
+// appendBatch performs do, which appends the batch of o, and waits for it. It returns false if
+// abort is closed first. In that case the batch may still be appended later, and the caller must
+// not reuse o.
+func (r *Replica) appendBatch(abort <-chan struct{}, now time.Time, o *produceOp, do replicaOp) bool {
 	switch {
-	case !r.ownOrEnqueue(queuedOp{do, o.appended}):
-	case r.env.eagerFlush || !o.mayBlock(r):
-		r.replicator = r.replicatorFor(o)
-		r.performAsOwner(now, do)
-		o.replicator.replicate()
+	case !r.acquireOrEnqueueOp(queuedOp{do, o.appended}):
+	case r.env.flushEveryAppend || !o.mayBlockOnSync(r):
+		r.inProcessReplicator = r.inProcessReplicatorFor(o)
+		r.performOpAndRelease(now, do)
+		o.replicator.serveCollectedFetches()
 		return true
 	default:
 		r.env.workers.Go(func() {
-			r.performAsOwner(time.Now(), do)
+			r.performOpAndRelease(time.Now(), do)
 			o.appended <- struct{}{}
 		})
 	}
@@ -133,15 +133,15 @@ func (r *Replica) awaitAcks(ctx context.Context, o *produceOp, timeout time.Dura
 		return code
 	default:
 	}
-	if code, ok := r.awaitResult(ctx, o, timeout); ok {
+	if code, ok := r.awaitProduceResult(ctx, o, timeout); ok {
 		return code
 	}
 	return partition.TimedOut
 }
 
-// awaitResult waits for the result of o. If ctx is canceled or a non-zero timeout expires first, it
-// withdraws o and returns false.
-func (r *Replica) awaitResult(ctx context.Context, o *produceOp, timeout time.Duration) (partition.Code, bool) {
+// awaitProduceResult waits for the result of o. If ctx is canceled or a non-zero timeout expires
+// first, it withdraws o and returns false.
+func (r *Replica) awaitProduceResult(ctx context.Context, o *produceOp, timeout time.Duration) (partition.Code, bool) {
 	var expired <-chan time.Time
 	if timeout > 0 {
 		expired = o.startTimer(timeout)
@@ -153,14 +153,14 @@ func (r *Replica) awaitResult(ctx context.Context, o *produceOp, timeout time.Du
 	case <-expired:
 	case <-ctx.Done():
 	}
-	r.submit(nonBlockingOp(func() { r.Withdraw(&o.Producer) }))
-	return o.code, false
+	r.submitOp(nonBlockingOp(func() { r.Withdraw(&o.Producer) }))
+	return o.appendResult, false
 }
 
 // awaitEarlierBatch waits until the producer's preceding batch is in the log. It returns OK if o
 // should be retried. Otherwise nothing was written, and the owner may still send a result to o.
 func (r *Replica) awaitEarlierBatch(ctx context.Context, o *produceOp) partition.Code {
-	code, _ := r.awaitResult(ctx, o, replica.ReorderTimeout)
+	code, _ := r.awaitProduceResult(ctx, o, replica.ReorderTimeout)
 	return code
 }
 
@@ -168,42 +168,42 @@ func (r *Replica) awaitEarlierBatch(ctx context.Context, o *produceOp) partition
 // batch to be acknowledged.
 type produceOp struct {
 	local.Producer
-	code       partition.Code      // result of the append
-	appended   chan struct{}       // capacity 1, so that the owner never blocks
-	done       chan partition.Code // result of the wait; also capacity 1
-	timer      *time.Timer         // timeout of the wait; created on first use
-	batchState atomic.Int32        // who is using Batch: one of the constants below
-	replicator directReplicator
+	appendResult partition.Code      // result of the append
+	appended     chan struct{}       // capacity 1, so that the owner never blocks
+	done         chan partition.Code // result of the wait; also capacity 1
+	timer        *time.Timer         // timeout of the wait; created on first use
+	batchState   atomic.Int32        // who is using Batch: one of the constants below
+	replicator   inProcessReplicator
 }
 
 // The values of produceOp.batchState. They let the caller reuse its batch as soon as Produce
 // returns, even if the owner is blocked on the disk.
 const (
-	batchQueued    int32 = iota // the op is waiting in the queue
-	batchInUse                  // the owner is writing the caller's batch, which is quick
-	batchCopied                 // the owner is writing a copy
-	batchAbandoned              // the caller gave up first, so nothing is written
+	batchStateQueued       int32 = iota // the op is waiting in the queue
+	batchStateBeingWritten              // the owner is writing the caller's batch, which is quick
+	batchStateCopied                    // the owner is writing a copy
+	batchStateAbandoned                 // the caller gave up first, so nothing is written
 )
 
 // abandon gives up on the op, and reports whether it was performed after all.
 func (o *produceOp) abandon() bool {
-	if o.batchState.CompareAndSwap(batchQueued, batchAbandoned) || o.batchState.Load() == batchCopied {
+	if o.batchState.CompareAndSwap(batchStateQueued, batchStateAbandoned) || o.batchState.Load() == batchStateCopied {
 		return false
 	}
 	<-o.appended
 	return true
 }
 
-// mayBlock reports whether the append needs a sync first, which may be slow. The caller must own
-// the replica.
-func (o *produceOp) mayBlock(r *Replica) bool {
+// mayBlockOnSync reports whether the append needs a sync first, which may be slow. The caller must
+// own the replica.
+func (o *produceOp) mayBlockOnSync(r *Replica) bool {
 	return r.Leader != nil && !r.Log.OnlyWrites(r.Leader.Epoch(), len(o.Batch))
 }
 
 // reset prepares o for an append.
 func (o *produceOp) reset(epoch log.Epoch, b log.Batch) {
 	o.Epoch, o.Batch, o.Early = epoch, b, false
-	o.batchState.Store(batchQueued)
+	o.batchState.Store(batchStateQueued)
 }
 
 // startTimer returns a channel that receives after d.
@@ -217,18 +217,18 @@ func (o *produceOp) startTimer(d time.Duration) <-chan time.Time {
 }
 
 func (o *produceOp) perform(r *Replica, now time.Time) {
-	state := batchInUse
+	state := batchStateBeingWritten
 	var clone log.Batch
-	if !r.env.eagerFlush && o.mayBlock(r) {
-		state, clone = batchCopied, slices.Clone(o.Batch)
+	if !r.env.flushEveryAppend && o.mayBlockOnSync(r) {
+		state, clone = batchStateCopied, slices.Clone(o.Batch)
 	}
-	if !o.batchState.CompareAndSwap(batchQueued, state) {
+	if !o.batchState.CompareAndSwap(batchStateQueued, state) {
 		return
 	}
 	if clone != nil {
 		o.Batch = clone
 	}
-	o.code = r.Copy.Produce(now, &o.Producer)
+	o.appendResult = r.Copy.Produce(now, &o.Producer)
 }
 
 // newProduceOp returns an op from the broker's own pool. A global pool would leak channels from one

@@ -16,14 +16,14 @@ func BenchmarkProduce(b *testing.B) {
 		for _, callers := range []int{1, 64} {
 			b.Run(fmt.Sprintf("%v/%d callers", durability, callers), func(b *testing.B) {
 				c := newCluster(b, 1)
-				require.NoError(b, c.stop(1))
-				cfg := c.config(1)
+				require.NoError(b, c.stopBroker(1))
+				cfg := c.brokerConfig(1)
 				cfg.FS, cfg.Incarnation[2] = log.NewMemFS(), 1 // avoids the overhead of the fault-injecting disk
 				alone, err := Open(cfg)
 				require.NoError(b, err)
 				c.quorum = newFakeQuorum()
 				c.quorum.setLeader(1)
-				c.run(1, alone)
+				c.runNode(1, alone)
 				c.waitUnfenced(1)
 				id := c.createTopic(partition.TopicConfig{Name: "rides", Durability: durability, SegmentBytes: 1 << 30})
 				n, data := c.node(1), newBatch(1, 1000)

@@ -38,8 +38,8 @@ func TestProduceRejectsInvalidRequests(t *testing.T) {
 		{"records too large when decompressed", nil, compressedBatch(log.Gzip, 70_000), partition.BatchTooLarge},
 		{"invalid compressed data", nil, falselyCompressedBatch(log.Zstd), partition.CorruptBatch},
 		{"compression by codec 5", nil, falselyCompressedBatch(5), partition.Unsupported},
-		{"a locally built batch above the topic's limit", markBuilt(5100), newBatch(1, 5000), partition.BatchTooLarge},
-		{"locally built records too large when decompressed", markBuilt(70_100), compressedBatch(log.Gzip, 70_000), partition.BatchTooLarge},
+		{"a locally built batch above the topic's limit", markLocallyBuilt(5100), newBatch(1, 5000), partition.BatchTooLarge},
+		{"locally built records too large when decompressed", markLocallyBuilt(70_100), compressedBatch(log.Gzip, 70_000), partition.BatchTooLarge},
 		{"invalid acks", func(r *partition.ProduceRequest) { r.Acks = 9 }, newBatch(1, 10), partition.Malformed},
 		{"an unknown partition", func(r *partition.ProduceRequest) { r.ID.Partition = 7 }, newBatch(1, 10), partition.UnknownPartition},
 		{"a past epoch", func(r *partition.ProduceRequest) { r.Epoch = 0 }, newBatch(1, 10), partition.FencedEpoch},
@@ -49,9 +49,9 @@ func TestProduceRejectsInvalidRequests(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 1)
 				id := c.createTopic(partition.TopicConfig{Name: "rides", MaxBatchBytes: 4096})
-				require.NoError(t, c.stop(1)) // the restart ends an epoch
-				c.start(1)
-				c.waitFor("leader", func() bool { return c.leader(id) != nil })
+				require.NoError(t, c.stopBroker(1)) // the restart ends an epoch
+				c.startBroker(1)
+				c.waitFor("leader", func() bool { return c.leaderNode(id) != nil })
 				req := acksAllRequest(id)
 				if tt.edit != nil {
 					tt.edit(&req)
@@ -67,8 +67,9 @@ func TestProduceRejectsInvalidRequests(t *testing.T) {
 	}
 }
 
-// markBuilt marks a request's batch as built by this process, with the given uncompressed size.
-func markBuilt(size int) func(*partition.ProduceRequest) {
+// markLocallyBuilt marks a request's batch as built by this process, with the given uncompressed
+// size.
+func markLocallyBuilt(size int) func(*partition.ProduceRequest) {
 	return func(r *partition.ProduceRequest) { r.Built = size }
 }
 
@@ -92,12 +93,12 @@ func TestCompressedBatchesAreStoredUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2, MaxBatchBytes: 4096, Retention: -1})
-		c.waitISR(id, 2)
+		c.waitForISRSize(id, 2)
 		var want [][]byte
 		for _, codec := range []log.Compression{log.Gzip, log.Snappy, log.LZ4, log.Zstd} {
 			b := compressedBatch(codec, 60_000)
 			require.Equal(t, codec, b.Compression())
-			require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), b).Code)
+			require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), b).Code)
 			want = append(want, b[log.BatchOverhead:])
 		}
 		for n := range 2 {
@@ -123,7 +124,7 @@ func TestProduceToFollowerReturnsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 1})
-		leader := c.leader(id)
+		leader := c.leaderNode(id)
 		other := c.node(3 - leader.self)
 		c.waitFor("the other's metadata", func() bool { _, ok := other.State(id); return ok })
 		got := other.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10))
@@ -137,9 +138,9 @@ func TestProduceHonorsRaisedMaxBatchBytes(t *testing.T) {
 		c := newCluster(t, 1)
 		id := c.createTopic(partition.TopicConfig{Name: "films", MaxBatchBytes: 4 << 20})
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(1, 3<<20)).Code)
-		require.NoError(t, c.stop(1))
-		c.start(1)
-		c.waitFor("leader", func() bool { return c.leader(id) != nil })
+		require.NoError(t, c.stopBroker(1))
+		c.startBroker(1)
+		c.waitFor("leader", func() bool { return c.leaderNode(id) != nil })
 		require.Equal(t, partition.OK, c.node(1).Produce(t.Context(), acksAllRequest(id), newBatch(1, 3<<20)).Code)
 	})
 }
@@ -165,8 +166,8 @@ func TestProduceWaitsAccordingToAcks(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 2)
 				id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2, Durability: tt.durability})
-				c.waitISR(id, 2)
-				n := c.leader(id)
+				c.waitForISRSize(id, 2)
+				n := c.leaderNode(id)
 				require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 				time.Sleep(time.Second)
 				for _, m := range c.brokers {
@@ -212,15 +213,15 @@ func TestProduceWaitsAccordingToAcks(t *testing.T) {
 func newBlockedFollowerCluster(t *testing.T) (*testCluster, partition.ID, *Node) {
 	c := newCluster(t, 2)
 	id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2})
-	c.waitISR(id, 2)
-	n := c.leader(id)
+	c.waitForISRSize(id, 2)
+	n := c.leaderNode(id)
 	c.net.Lose(func(_, to transport.Addr, f transport.Frame) bool {
 		return string(to) == brokerAddr(n.self) && f.Kind == transport.Kind(KindFetch)
 	})
 	return c, id, n
 }
 
-func TestTimedOutProducerIsWithdrawn(t *testing.T) {
+func TestTimedOutProduceRequestIsRemovedFromWaitList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id, n := newBlockedFollowerCluster(t)
 		req := acksAllRequest(id)
@@ -232,7 +233,7 @@ func TestTimedOutProducerIsWithdrawn(t *testing.T) {
 		defer cancel()
 		require.Equal(t, partition.TimedOut, n.Produce(ctx, acksAllRequest(id), newBatch(1, 10)).Code)
 		r := n.replica(id)
-		r.runAsOwner(func(time.Time) { require.False(t, r.HasProducers()) })
+		r.runExclusively(func(time.Time) { require.False(t, r.HasProducers()) })
 		c.net.Heal()
 		c.waitFor("high watermark", func() bool { return r.HighWatermark() == 2 })
 	})
@@ -244,10 +245,10 @@ func TestWaitingProducersFailWhenLeadershipEnds(t *testing.T) {
 		end  func(c *testCluster, n *Node)
 		want partition.Code
 	}{
-		{"by a stop", func(c *testCluster, n *Node) { _ = c.stop(n.self) }, partition.Resigned},
+		{"by a stop", func(c *testCluster, n *Node) { _ = c.stopBroker(n.self) }, partition.Resigned},
 		{"by a failing disk", func(c *testCluster, n *Node) {
-			r := c.leader(c.firstPartition()).replica(c.firstPartition())
-			r.submit(nonBlockingOp(func() { r.Fail(errors.New("bad disk")) }))
+			r := c.leaderNode(c.firstPartition()).replica(c.firstPartition())
+			r.submitOp(nonBlockingOp(func() { r.Fail(errors.New("bad disk")) }))
 		}, partition.StorageFailed},
 		{"by fencing, though the metadata still names it", func(c *testCluster, n *Node) {
 			c.quorum.setLeader(partition.NoBroker) // prevents a new election
@@ -328,7 +329,7 @@ func TestFullDiskRejectsWritesWithoutStoppingNode(t *testing.T) {
 		disk.FailNth(logtest.Create, 1, syscall.ENOSPC) // creating the new partition is retried
 		other := c.createTopic(partition.TopicConfig{Name: "other"})
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(other), newBatch(1, 10)).Code)
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 	})
 }
 
@@ -357,7 +358,7 @@ func TestDiskFailureStopsNode(t *testing.T) {
 				require.ErrorContains(t, err, "broker 1: storage: ")
 				require.Equal(t, partition.NotLeader, m.node.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code, "nothing is written any more")
 				m.runErr <- nil
-				_ = c.stop(1)
+				_ = c.stopBroker(1)
 				require.Empty(t, fileHex(t, m.disk, "data/clean"))
 			})
 		})
@@ -372,8 +373,8 @@ func TestConcurrentProducersKeepTheirOrder(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 2)
 				id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2, Durability: durability})
-				c.waitISR(id, 2)
-				n := c.leader(id)
+				c.waitForISRSize(id, 2)
+				n := c.leaderNode(id)
 				for _, m := range c.brokers {
 					m.disk.Delay(100 * time.Microsecond)
 				}
@@ -464,30 +465,30 @@ func TestProduceDeduplicatesRetriedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2, Retention: -1})
-		c.waitISR(id, 3)
+		c.waitForISRSize(id, 3)
 		send := func(b log.Batch) partition.ProduceResponse {
-			c.waitFor("leader", func() bool { return c.leader(id) != nil })
-			return c.leader(id).Produce(t.Context(), acksAllRequest(id), b)
+			c.waitFor("leader", func() bool { return c.leaderNode(id) != nil })
+			return c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), b)
 		}
 		for n := range int32(7) {
 			require.Equal(t, partition.OK, send(idempotentBatch(5, 0, 2*n)).Code)
 		}
 		require.EqualValues(t, 8, send(idempotentBatch(5, 0, 8)).First)
-		first := c.leader(id)
+		first := c.leaderNode(id)
 		c.quorum.setLeader(1 + first.self%3) // keeps the controller on another broker
-		require.NoError(t, c.stop(first.self))
-		c.waitFor("another leader", func() bool { return c.leader(id) != nil && c.leader(id) != first })
+		require.NoError(t, c.stopBroker(first.self))
+		c.waitFor("another leader", func() bool { return c.leaderNode(id) != nil && c.leaderNode(id) != first })
 		for _, n := range []int32{8, 12, 4} {
 			got := send(idempotentBatch(5, 0, n))
 			require.Equal(t, partition.OK, got.Code)
 			require.EqualValues(t, n, got.First)
-			require.Equal(t, c.leader(id).self, got.Leader)
+			require.Equal(t, c.leaderNode(id).self, got.Leader)
 		}
 		require.Equal(t, partition.OutOfSequence, send(idempotentBatch(5, 0, 2)).Code, "too old to be known")
 		require.Equal(t, partition.OutOfSequence, send(idempotentBatch(5, 0, 16)).Code, "the one before it is missing")
 		require.Equal(t, partition.OK, send(idempotentBatch(5, 1, 0)).Code)
 		require.Equal(t, partition.StaleProducer, send(idempotentBatch(5, 0, 14)).Code)
-		require.EqualValues(t, 16, c.leader(id).replica(id).Log.End())
+		require.EqualValues(t, 16, c.leaderNode(id).replica(id).Log.End())
 	})
 }
 
@@ -496,8 +497,8 @@ func TestOutOfOrderBatchWaitsForPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2, Retention: -1})
-		c.waitISR(id, 2)
-		leader := c.leader(id)
+		c.waitForISRSize(id, 2)
+		leader := c.leaderNode(id)
 		began := time.Now()
 		var sending sync.WaitGroup
 		for _, n := range []int32{3, 1, 4, 2, 0} {
@@ -518,7 +519,7 @@ func TestOutOfOrderBatchWaitIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Retention: -1})
-		leader := c.leader(id)
+		leader := c.leaderNode(id)
 		var mu sync.Mutex
 		waits := make(map[time.Duration]int)
 		began := time.Now()
@@ -541,7 +542,7 @@ func TestOutOfOrderBatchWaitIsBounded(t *testing.T) {
 		var code partition.Code
 		sending.Go(func() { code = leader.Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, 2)).Code })
 		synctest.Wait()
-		require.NoError(t, c.stop(1))
+		require.NoError(t, c.stopBroker(1))
 		sending.Wait()
 		require.False(t, code == partition.OK || code.OutcomeUnknown(), "%v", code)
 	})
@@ -553,12 +554,12 @@ func TestIdleProducerStateExpires(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.HeartbeatInterval, cfg.SessionTimeout = time.Minute, 10*time.Minute })
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Retention: -1})
 		send := func(first int32) partition.Code {
-			return c.leader(id).Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, first)).Code
+			return c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), idempotentBatch(5, 0, first)).Code
 		}
 		require.Equal(t, partition.OK, send(0))
-		time.Sleep(producerExpiry - time.Hour)
+		time.Sleep(idleProducerExpiry - time.Hour)
 		require.Equal(t, partition.OK, send(2))
-		time.Sleep(producerExpiry + time.Hour)
+		time.Sleep(idleProducerExpiry + time.Hour)
 		require.Equal(t, partition.UnknownProducer, send(4))
 		require.Equal(t, partition.OK, send(0), "sequence 0 is accepted")
 	})

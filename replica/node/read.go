@@ -16,13 +16,13 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	s := n.newActiveFetch(replica.Serving{Budget: int(req.MaxBytes), Least: int(req.MinBytes)}, len(req.Partitions))
 	defer n.releaseActiveFetch(s)
 	for i := range req.Partitions {
-		s.Parts[i] = n.admitRead(ctx, &req.Partitions[i])
+		s.Parts[i] = n.validateRead(ctx, &req.Partitions[i])
 	}
 	data := s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, nil)
 	resp := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(s.Parts))}
 	for i := range s.Parts {
 		if len(data[i]) > 0 {
-			n.workers.counters.addRead(s.Parts[i].Copy.Topic.Name, len(data[i]))
+			n.workers.counters.addBytesRead(s.Parts[i].Copy.Topic.Name, len(data[i]))
 		}
 		a := s.Parts[i].Answer
 		epoch, leader := n.leaderOf(req.Partitions[i].ID)
@@ -33,8 +33,9 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	return resp, data
 }
 
-// admitRead checks whether this broker can serve a read of the partition at the requested offset.
-func (n *Node) admitRead(ctx context.Context, p *partition.ReadPartition) local.Part {
+// validateRead checks whether this broker can serve a read of the partition at the requested
+// offset.
+func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition) local.Part {
 	r, role, code := n.leaderReplica(ctx, p.ID, p.Epoch)
 	if code != partition.OK {
 		return local.Part{Served: replica.RefuseRead(p, code)}
@@ -47,7 +48,7 @@ func (n *Node) admitRead(ctx context.Context, p *partition.ReadPartition) local.
 func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partition.InfoResponse {
 	r, role, code := n.leaderReplica(ctx, req.ID, log.NoEpoch)
 	epoch, leader := n.leaderOf(req.ID)
-	resp := partition.InfoResponse{Code: code, Epoch: epoch, Leader: leader, Damage: n.damageOf(req.ID)}
+	resp := partition.InfoResponse{Code: code, Epoch: epoch, Leader: leader, Damage: n.describeReplicaDamage(req.ID)}
 	if own := n.replica(req.ID); req.Size && own != nil {
 		resp.Size, _ = own.Log.Size() // fails if the log is damaged or closed
 	}
@@ -60,7 +61,7 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 		resp.Code = partition.NotAvailable
 	}
 	followers := make(chan []partition.FollowerAnswer, 1)
-	r.submit(nonBlockingOp(func() { followers <- r.followerProgress() }))
+	r.submitOp(nonBlockingOp(func() { followers <- r.followerProgress() }))
 	select {
 	case resp.Followers = <-followers:
 	case <-ctx.Done():
@@ -118,17 +119,17 @@ func (n *Node) leaderReplica(ctx context.Context, id partition.ID, epoch log.Epo
 			role = view.replica.Role()
 		}
 		code := local.Admit(view.state, role, epoch)
-		wait := view.changed
+		wait := view.metadataChanged
 		switch code {
 		case partition.OK:
 			return view.replica, role, code
 		case partition.FencedEpoch:
 			return nil, nil, code
 		case partition.NotLeader:
-			if view.state.SoleSuspect() && view.state.Replicas[0] == n.self && n.damageOf(id) != "" {
+			if view.state.SoleSuspect() && view.state.Replicas[0] == n.self && n.describeReplicaDamage(id) != "" {
 				return nil, nil, partition.ReplicaDamaged
 			}
-			wait = view.rolesApplied
+			wait = view.roleChangesApplied
 		default:
 		}
 		if wait == nil {

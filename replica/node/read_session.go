@@ -43,7 +43,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
 		k.Forget(p.ID)
-		part := n.admitRead(ctx, p)
+		part := n.validateRead(ctx, p)
 		if part.IsFinal() {
 			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue
@@ -56,7 +56,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	if len(resp.Partitions) > 0 {
 		timeout = 0
 	}
-	if !k.wait(ctx, n.ctx, timeout) {
+	if !k.waitForUpdate(ctx, n.ctx, timeout) {
 		n.consumerSessions.remove(k.id, k) // the consumer will not receive this response
 		return partition.SessionResponse{Lost: true}, nil
 	}
@@ -89,7 +89,7 @@ func (n *Node) readSessionPartitions(k *consumerSession, resp *partition.Session
 		resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(at.Answer.ID, at))
 		data = append(data, s.Data[0])
 		if len(s.Data[0]) > 0 {
-			n.workers.counters.addRead(at.Copy.Topic.Name, len(s.Data[0]))
+			n.workers.counters.addBytesRead(at.Copy.Topic.Name, len(s.Data[0]))
 		}
 		s.Budget -= len(s.Data[0])
 	}
@@ -129,8 +129,8 @@ func (k *consumerSession) beginRequest(ctx context.Context, epoch int32) bool {
 // awaitPreviousRequest ends the wait of the current request, and acquires requestLock after it. It
 // returns false if the session is dropped or ctx is canceled.
 func (k *consumerSession) awaitPreviousRequest(ctx context.Context) bool {
-	k.addQueued(1)
-	defer k.addQueued(-1)
+	k.addQueuedRequests(1)
+	defer k.addQueuedRequests(-1)
 	select {
 	case k.requestLock <- struct{}{}:
 		return true
@@ -143,10 +143,10 @@ func (k *consumerSession) awaitPreviousRequest(ctx context.Context) bool {
 
 func (k *consumerSession) endRequest() { <-k.requestLock }
 
-// addQueued adjusts the number of queued requests, and notifies the current one.
-func (k *consumerSession) addQueued(delta int32) {
+// addQueuedRequests adjusts the number of queued requests, and notifies the current one.
+func (k *consumerSession) addQueuedRequests(delta int32) {
 	k.queuedRequests.Add(delta)
-	k.notify()
+	k.wakeWaitingRequest()
 }
 
 // consumerSessions holds the fetch sessions of consumers, by session ID.

@@ -46,21 +46,21 @@ func openSession(t *testing.T, n *Node, topic partition.ID, partitions int) *ses
 	r := &sessionClient{t: t, n: n}
 	parts := make([]partition.ReadPartition, partitions)
 	for i := range parts {
-		parts[i] = readFrom(topic, i, 0)
+		parts[i] = readPartitionAt(topic, i, 0)
 	}
 	first := r.send(t.Context(), 1<<20, parts...)
 	synctest.Wait()
 	require.Empty(t, first)
-	produceTo(t, n, topic, 0)
+	produceToPartitions(t, n, topic, 0)
 	res := <-first
 	require.NotZero(t, res.resp.Session)
-	require.Equal(t, []int{0}, partitionsIn(res))
+	require.Equal(t, []int{0}, partitionsInResponse(res))
 	require.EqualValues(t, len(res.data[0]), n.workers.counters.snapshot().Topics[0].Read, "it shows in the metrics")
 	r.session = res.resp.Session
 	return r
 }
 
-func readFrom(topic partition.ID, n int, at log.Offset) partition.ReadPartition {
+func readPartitionAt(topic partition.ID, n int, at log.Offset) partition.ReadPartition {
 	return partition.ReadPartition{ID: nthPartition(topic, n), Epoch: log.NoEpoch, From: at, MaxBytes: 1 << 20}
 }
 
@@ -68,7 +68,7 @@ func nthPartition(topic partition.ID, n int) partition.ID {
 	return partition.ID{Topic: topic.Topic, Partition: partition.PartitionID(n)}
 }
 
-func produceTo(t *testing.T, n *Node, topic partition.ID, to ...int) {
+func produceToPartitions(t *testing.T, n *Node, topic partition.ID, to ...int) {
 	t.Helper()
 	for _, p := range to {
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(nthPartition(topic, p)), newBatch(1, 100)).Code)
@@ -76,8 +76,8 @@ func produceTo(t *testing.T, n *Node, topic partition.ID, to ...int) {
 	}
 }
 
-// partitionsIn returns the partition numbers in a response.
-func partitionsIn(res sessionResult) []int {
+// partitionsInResponse returns the partition numbers in a response.
+func partitionsInResponse(res sessionResult) []int {
 	var all []int
 	for _, p := range res.resp.Partitions {
 		all = append(all, int(p.ID.Partition))
@@ -85,70 +85,70 @@ func partitionsIn(res sessionResult) []int {
 	return all
 }
 
-func newSessionCluster(t *testing.T) (*testCluster, partition.ID, *Node) {
+func newReadSessionCluster(t *testing.T) (*testCluster, partition.ID, *Node) {
 	c := newCluster(t, 1)
 	topic := c.createTopic(partition.TopicConfig{Name: "rides", Partitions: 20})
 	for i := range 20 {
-		c.waitFor("leader", func() bool { return c.leader(nthPartition(topic, i)) != nil })
+		c.waitFor("leader", func() bool { return c.leaderNode(nthPartition(topic, i)) != nil })
 	}
 	return c, topic, c.node(1)
 }
 
 func TestReadSessionReturnsEachPartitionOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, topic, n := newSessionCluster(t)
+		_, topic, n := newReadSessionCluster(t)
 		r := openSession(t, n, topic, 20)
 		got := r.send(t.Context(), 1<<20)
 		synctest.Wait()
-		produceTo(t, n, topic, 0) // partition 0 was returned, and has not been requested again
+		produceToPartitions(t, n, topic, 0) // partition 0 was returned, and has not been requested again
 		synctest.Wait()
 		require.Empty(t, got)
-		produceTo(t, n, topic, 7)
+		produceToPartitions(t, n, topic, 7)
 		res := <-got
-		require.Equal(t, []int{7}, partitionsIn(res))
+		require.Equal(t, []int{7}, partitionsInResponse(res))
 		require.Len(t, res.data[0], len(newBatch(1, 100)))
 		require.EqualValues(t, 1, res.resp.Partitions[0].HighWatermark)
 
-		res = <-r.send(t.Context(), 1<<20, readFrom(topic, 0, 1), readFrom(topic, 7, 1))
-		require.Equal(t, []int{0}, partitionsIn(res), "available records are returned at once")
+		res = <-r.send(t.Context(), 1<<20, readPartitionAt(topic, 0, 1), readPartitionAt(topic, 7, 1))
+		require.Equal(t, []int{0}, partitionsInResponse(res), "available records are returned at once")
 		require.Zero(t, res.took)
-		res = <-r.send(t.Context(), 1<<20, readFrom(topic, 7, 0))
-		require.Equal(t, []int{7}, partitionsIn(res), "a partition may be requested again before it is returned")
+		res = <-r.send(t.Context(), 1<<20, readPartitionAt(topic, 7, 0))
+		require.Equal(t, []int{7}, partitionsInResponse(res), "a partition may be requested again before it is returned")
 		res = <-r.send(t.Context(), 1<<20)
-		require.Empty(t, partitionsIn(res))
+		require.Empty(t, partitionsInResponse(res))
 		require.Equal(t, time.Minute, res.took)
 	})
 }
 
 func TestReadSessionDefersPartitionsBeyondMaxBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, topic, n := newSessionCluster(t)
+		_, topic, n := newReadSessionCluster(t)
 		r := openSession(t, n, topic, 20)
-		produceTo(t, n, topic, 5, 3, 9, 1)
+		produceToPartitions(t, n, topic, 5, 3, 9, 1)
 		most := int32(len(newBatch(1, 100)) + 1)
-		require.Equal(t, []int{5, 3}, partitionsIn(<-r.send(t.Context(), most)))
-		produceTo(t, n, topic, 2)
-		require.Equal(t, []int{9, 1}, partitionsIn(<-r.send(t.Context(), most, readFrom(topic, 5, 0))))
-		require.Equal(t, []int{2, 5}, partitionsIn(<-r.send(t.Context(), most)))
+		require.Equal(t, []int{5, 3}, partitionsInResponse(<-r.send(t.Context(), most)))
+		produceToPartitions(t, n, topic, 2)
+		require.Equal(t, []int{9, 1}, partitionsInResponse(<-r.send(t.Context(), most, readPartitionAt(topic, 5, 0))))
+		require.Equal(t, []int{2, 5}, partitionsInResponse(<-r.send(t.Context(), most)))
 	})
 }
 
 // A consumer can add partitions while its request is waiting, without canceling that request.
 func TestReadSessionNextRequestEndsCurrentWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, topic, n := newSessionCluster(t)
+		_, topic, n := newReadSessionCluster(t)
 		r := openSession(t, n, topic, 20)
 		one := r.send(t.Context(), 1<<20)
 		time.Sleep(time.Second)
-		two := r.send(t.Context(), 1<<20, readFrom(topic, 0, 1))
+		two := r.send(t.Context(), 1<<20, readPartitionAt(topic, 0, 1))
 		res := <-one
 		require.Equal(t, time.Second, res.took)
 		require.False(t, res.resp.Lost)
-		require.Empty(t, partitionsIn(res))
+		require.Empty(t, partitionsInResponse(res))
 		synctest.Wait()
 		require.Empty(t, two)
-		produceTo(t, n, topic, 0)
-		require.Equal(t, []int{0}, partitionsIn(<-two))
+		produceToPartitions(t, n, topic, 0)
+		require.Equal(t, []int{0}, partitionsInResponse(<-two))
 	})
 }
 
@@ -157,8 +157,8 @@ func TestReadSessionReportsLostSession(t *testing.T) {
 		"a request is missing":      func(r *sessionClient, _ partition.ID) { r.epoch++ },
 		"the session ID is unknown": func(r *sessionClient, _ partition.ID) { r.session++ },
 		"a request is repeated": func(r *sessionClient, topic partition.ID) {
-			produceTo(r.t, r.n, topic, 1)
-			require.Equal(r.t, []int{1}, partitionsIn(<-r.send(r.t.Context(), 1<<20)))
+			produceToPartitions(r.t, r.n, topic, 1)
+			require.Equal(r.t, []int{1}, partitionsInResponse(<-r.send(r.t.Context(), 1<<20)))
 			r.epoch--
 		},
 		"a response may not have arrived": func(r *sessionClient, _ partition.ID) {
@@ -170,14 +170,14 @@ func TestReadSessionReportsLostSession(t *testing.T) {
 		},
 		"a new session has replaced it": func(r *sessionClient, topic partition.ID) {
 			next := sessionClient{t: r.t, n: r.n, session: r.session}
-			produceTo(r.t, r.n, topic, 1)
-			require.NotZero(r.t, (<-next.send(r.t.Context(), 1<<20, readFrom(topic, 1, 0))).resp.Session)
+			produceToPartitions(r.t, r.n, topic, 1)
+			require.NotZero(r.t, (<-next.send(r.t.Context(), 1<<20, readPartitionAt(topic, 1, 0))).resp.Session)
 		},
 		"it is idle for two minutes": func(*sessionClient, partition.ID) { time.Sleep(sessionIdleTimeout + 2*time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, topic, n := newSessionCluster(t)
+				_, topic, n := newReadSessionCluster(t)
 				r := openSession(t, n, topic, 20)
 				lose(r, topic)
 				res := <-r.send(t.Context(), 1<<20)
@@ -193,12 +193,12 @@ func TestReadSessionReportsLostSession(t *testing.T) {
 
 func TestReadSessionCountIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, topic, n := newSessionCluster(t)
-		produceTo(t, n, topic, 0)
+		_, topic, n := newReadSessionCluster(t)
+		produceToPartitions(t, n, topic, 0)
 		read := func() partition.SessionResponse {
 			r := sessionClient{t: t, n: n}
-			res := <-r.send(t.Context(), 1<<20, readFrom(topic, 0, 0), readFrom(topic, 1, 0))
-			require.Equal(t, []int{0}, partitionsIn(res))
+			res := <-r.send(t.Context(), 1<<20, readPartitionAt(topic, 0, 0), readPartitionAt(topic, 1, 0))
+			require.Equal(t, []int{0}, partitionsInResponse(res))
 			return res.resp
 		}
 		for range maxConsumerSessions {
@@ -216,7 +216,7 @@ func TestReadSessionCountIsBounded(t *testing.T) {
 // read from it.
 func TestReadSessionReportsLostLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, topic, n := newSessionCluster(t)
+		_, topic, n := newReadSessionCluster(t)
 		r := openSession(t, n, topic, 20)
 		got := r.send(t.Context(), 1<<20)
 		synctest.Wait()
@@ -224,11 +224,11 @@ func TestReadSessionReportsLostLeadership(t *testing.T) {
 		copied.Retire()
 		copied.WakeDelayed()
 		res := <-got
-		require.Equal(t, []int{4}, partitionsIn(res))
+		require.Equal(t, []int{4}, partitionsInResponse(res))
 		require.Equal(t, partition.NotLeader, res.resp.Partitions[0].Code)
 		require.Empty(t, res.data[0])
 
-		res = <-r.send(t.Context(), 1<<20, readFrom(topic, 0, 9))
+		res = <-r.send(t.Context(), 1<<20, readPartitionAt(topic, 0, 9))
 		require.Equal(t, partition.OutOfRange, res.resp.Partitions[0].Code, "an error is answered at once")
 	})
 }

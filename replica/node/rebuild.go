@@ -25,9 +25,9 @@ func (r *Replica) markDamaged(err error) {
 	r.env.roles.markDirty(r.ID)
 }
 
-// damageOf describes the damage to the local replica of a partition. It returns "" if none is
-// known.
-func (n *Node) damageOf(id partition.ID) string {
+// describeReplicaDamage describes the damage to the local replica of a partition. It returns "" if
+// none is known.
+func (n *Node) describeReplicaDamage(id partition.ID) string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if r := n.replicas[id]; r != nil {
@@ -45,7 +45,7 @@ func (n *Node) damageOf(id partition.ID) string {
 // requestRebuild notifies the controller that a replica must be rebuilt, unless such a request is
 // already in flight. lastActive is the latest leader epoch in which the replica led or followed.
 // The controller's decision arrives as metadata, and a failed request is retried.
-func (m *membership) requestRebuild(id partition.ID, lastActive log.Epoch) {
+func (m *brokerMembership) requestRebuild(id partition.ID, lastActive log.Epoch) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	d, ok := m.status.Discard(id, lastActive)
@@ -53,7 +53,7 @@ func (m *membership) requestRebuild(id partition.ID, lastActive log.Epoch) {
 		return
 	}
 	m.workers.Go(func() {
-		resp, err := callAndAwaitCommit(m, newMessage(KindDiscard, &d), replica.DecodeDiscardAnswer)
+		resp, err := callControllerAndAwaitCommit(m, newMessage(KindDiscard, &d), replica.DecodeDiscardAnswer)
 		if err == nil {
 			err = resp.Code.Err()
 		}
@@ -68,7 +68,7 @@ func (m *membership) requestRebuild(id partition.ID, lastActive log.Epoch) {
 
 // takeRebuildRetries returns and clears the list of partitions whose rebuild request must be
 // retried.
-func (m *membership) takeRebuildRetries() []partition.ID {
+func (m *brokerMembership) takeRebuildRetries() []partition.ID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.status.TakeDiscardRetries()
@@ -77,26 +77,26 @@ func (m *membership) takeRebuildRetries() []partition.ID {
 // A broker periodically reads all of its logs (scrubbing). That finds damage while another broker
 // still has the records, and before a consumer needs them.
 const (
-	scrubDelay     = 10 * time.Second // from the broker's start to the first pass
-	scrubInterval  = 24 * time.Hour   // from the end of one pass to the next
-	scrubRate      = 8 << 20          // bytes per second, across all partitions
-	scrubReadBytes = 256 << 10        // size of one read
+	firstScrubDelay     = 10 * time.Second // from the broker's start to the first pass
+	scrubInterval       = 24 * time.Hour   // from the end of one pass to the next
+	scrubBytesPerSecond = 8 << 20          // bytes per second, across all partitions
+	scrubReadBytes      = 256 << 10        // size of one read
 )
 
-func (j *logMaintainer) runScrubber() {
-	wait := scrubDelay
+func (j *logMaintainer) runScrubLoop() {
+	wait := firstScrubDelay
 	for sleep(j.ctx, wait) {
 		buf := make([]byte, scrubReadBytes)
 		for _, r := range j.allReplicas() {
-			j.scrub(r, buf)
+			j.scrubLog(r, buf)
 		}
 		wait = scrubInterval
 	}
 }
 
-// scrub reads and verifies the flushed part of one replica's log.
-func (j *logMaintainer) scrub(r *Replica, buf []byte) {
-	_, intact, err := r.Scrub(buf, func() error { return j.throttle(r.ctx, len(buf), scrubRate) })
+// scrubLog reads and verifies the flushed part of one replica's log.
+func (j *logMaintainer) scrubLog(r *Replica, buf []byte) {
+	_, intact, err := r.Scrub(buf, func() error { return j.throttle(r.ctx, len(buf), scrubBytesPerSecond) })
 	switch {
 	case intact:
 		r.env.roles.markDirty(r.ID)

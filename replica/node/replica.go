@@ -18,26 +18,26 @@ type Replica struct {
 	env        *replicaEnv
 
 	// Only the owner may access these fields.
-	fetcher            *fetcher         // the fetcher for the current leader; nil unless following
-	fetchHandle        *followedReplica // the replica's handle in that fetcher
-	deleteWaiters      []*deleteWaiter
-	spareQueue         []queuedOp // buffer that is swapped with queue
-	yieldPolicy        yieldPolicy
-	replicator         *directReplicator // of the producer that is appending; nil once it has taken the delayed fetches
-	writeErrorLoggedAt time.Time         // when a failed write was last logged
-	fetchErrorLoggedAt time.Time         // when rejected records from the leader were last logged
+	fetcher             *fetcher         // the fetcher for the current leader; nil unless following
+	fetchHandle         *followedReplica // the replica's handle in that fetcher
+	deleteWaiters       []*deleteRecordsWaiter
+	spareOpQueue        []queuedOp // buffer that is swapped with opQueue
+	yieldPolicy         producerYieldPolicy
+	inProcessReplicator *inProcessReplicator // of the producer that is appending; nil once it has taken the delayed fetches
+	writeErrorLoggedAt  time.Time            // when a failed write was last logged
+	fetchErrorLoggedAt  time.Time            // when rejected records from the leader were last logged
 
-	tickScheduled atomic.Bool // the replica is in the node's tickList
-	trimming      atomic.Bool // a worker is deleting the records below the leader's log start
+	tickScheduled  atomic.Bool // the replica is in the node's replicaTickQueue
+	trimInProgress atomic.Bool // a worker is deleting the records below the leader's log start
 
-	ctx          context.Context // canceled when the replica is removed or the node stops
-	cancel       context.CancelFunc
-	compactLock  chan struct{} // semaphore: held during compaction, which runs concurrently with the owner
-	arrivalsLock chan struct{} // semaphore: held while the arrivals file is written
+	ctx                  context.Context // canceled when the replica is removed or the node stops
+	cancel               context.CancelFunc
+	compactLock          chan struct{} // semaphore: held during compaction, which runs concurrently with the owner
+	arrivalTimesFileLock chan struct{} // semaphore: held while the arrivals file is written
 
-	mu     sync.Mutex // guards queue and active; held only briefly
-	queue  []queuedOp
-	active bool
+	mu            sync.Mutex // guards opQueue and processingOps; held only briefly
+	opQueue       []queuedOp
+	processingOps bool
 }
 
 // replicaOp is an operation that a replica's owner performs.
@@ -46,10 +46,10 @@ type replicaOp interface {
 }
 
 func newReplica(s *replicaEnv, f datadir.Found) *Replica {
-	r := &Replica{env: s, compactLock: make(chan struct{}, 1), arrivalsLock: make(chan struct{}, 1)}
+	r := &Replica{env: s, compactLock: make(chan struct{}, 1), arrivalTimesFileLock: make(chan struct{}, 1)}
 	r.Init(local.Config{
-		Self: s.self, Lag: s.cfg.syncLag(), Unfetched: s.cfg.ReplicaLag, Dir: s.dir, Eager: s.eagerFlush,
-	}, replicaHost{r}, f)
+		Self: s.self, Lag: s.cfg.maxReplicaSyncLag(), Unfetched: s.cfg.ReplicaLag, Dir: s.dir, Eager: s.flushEveryAppend,
+	}, replicaCallbacks{r}, f)
 	r.ctx, r.cancel = context.WithCancel(s.ctx)
 	return r
 }
@@ -60,22 +60,22 @@ type queuedOp struct {
 	done chan<- struct{} // signaled once the op has been performed; nil if no caller is waiting
 }
 
-// submit performs an op now if the replica is idle, and otherwise queues it for the owner.
-func (r *Replica) submit(o replicaOp) {
-	if r.ownOrEnqueue(queuedOp{replicaOp: o}) {
-		r.performAsOwner(time.Now(), o)
+// submitOp performs an op now if the replica is idle, and otherwise queues it for the owner.
+func (r *Replica) submitOp(o replicaOp) {
+	if r.acquireOrEnqueueOp(queuedOp{replicaOp: o}) {
+		r.performOpAndRelease(time.Now(), o)
 	}
 }
 
-// submitAndWait performs an op now if the replica is idle, and otherwise waits until the owner has
-// performed it. now must be a fresh clock reading. done must have capacity 1 and serve no other
+// submitOpAndWait performs an op now if the replica is idle, and otherwise waits until the owner
+// has performed it. now must be a fresh clock reading. done must have capacity 1 and serve no other
 // purpose. It is used only if the replica is busy, which is rare.
 //
-// If abort, which may be nil, is closed before the op is performed, submitAndWait returns false.
+// If abort, which may be nil, is closed before the op is performed, submitOpAndWait returns false.
 // The op then stays with the owner, which may be blocked on the disk, and must not be reused.
-func (r *Replica) submitAndWait(now time.Time, o replicaOp, done chan struct{}, abort <-chan struct{}) bool {
-	if r.ownOrEnqueue(queuedOp{o, done}) {
-		r.performAsOwner(now, o)
+func (r *Replica) submitOpAndWait(now time.Time, o replicaOp, done chan struct{}, abort <-chan struct{}) bool {
+	if r.acquireOrEnqueueOp(queuedOp{o, done}) {
+		r.performOpAndRelease(now, o)
 		return true
 	}
 	select {
@@ -86,68 +86,68 @@ func (r *Replica) submitAndWait(now time.Time, o replicaOp, done chan struct{}, 
 	}
 }
 
-// performAsOwner performs the op with which the caller became the owner, and then releases the
+// performOpAndRelease performs the op with which the caller became the owner, and then releases the
 // ownership or passes it to a worker.
-func (r *Replica) performAsOwner(now time.Time, o replicaOp) {
+func (r *Replica) performOpAndRelease(now time.Time, o replicaOp) {
 	o.perform(r, now)
-	r.afterOp()
-	if !r.env.eagerFlush && r.queueMayBlock() {
-		r.env.workers.Go(r.drainQueue) // the caller has a deadline, and the disk may hang
+	r.wakeWaitersAfterOp()
+	if !r.env.flushEveryAppend && r.queuedOpsMayBlock() {
+		r.env.workers.Go(r.drainOpQueue) // the caller has a deadline, and the disk may hang
 		return
 	}
 	// Serve the ops that arrived meanwhile here, because starting a goroutine costs more than most
 	// ops. If still more arrive, a worker takes over from the caller.
-	if r.serveQueue() && r.keepOwnershipIfBusy() {
-		r.env.workers.Go(r.drainQueue)
+	if r.performQueuedOps() && r.keepAccessIfOpsQueued() {
+		r.env.workers.Go(r.drainOpQueue)
 	}
 }
 
-// queueMayBlock reports whether a queued op may have to wait for the disk.
-func (r *Replica) queueMayBlock() bool {
+// queuedOpsMayBlock reports whether a queued op may have to wait for the disk.
+func (r *Replica) queuedOpsMayBlock() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.queue, func(q queuedOp) bool {
+	return slices.ContainsFunc(r.opQueue, func(q queuedOp) bool {
 		switch o := q.replicaOp.(type) {
 		case *produceOp:
-			return o.mayBlock(r)
+			return o.mayBlockOnSync(r)
 		case *leaderAppendOp:
-			return o.o.mayBlock(r)
-		case *admitFetchOp, *buildFetchOp, nonBlockingOp, tickOp:
+			return o.produce.mayBlockOnSync(r)
+		case *processFetchOp, *buildFetchRequestOp, nonBlockingOp, leaderTickOp:
 			return false
 		}
 		return true
 	})
 }
 
-// ownOrEnqueue makes the caller the owner if the replica is idle, and otherwise queues q. It
+// acquireOrEnqueueOp makes the caller the owner if the replica is idle, and otherwise queues q. It
 // reports whether the caller is the owner.
-func (r *Replica) ownOrEnqueue(q queuedOp) (owner bool) {
+func (r *Replica) acquireOrEnqueueOp(q queuedOp) (owner bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.active {
-		r.queue = append(r.queue, q)
+	if r.processingOps {
+		r.opQueue = append(r.opQueue, q)
 		return false
 	}
-	r.active = true
+	r.processingOps = true
 	return true
 }
 
-// keepOwnershipIfBusy reports whether any ops are queued. If none is, it releases the ownership.
-func (r *Replica) keepOwnershipIfBusy() bool {
+// keepAccessIfOpsQueued reports whether any ops are queued. If none is, it releases the ownership.
+func (r *Replica) keepAccessIfOpsQueued() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.active = len(r.queue) > 0
-	return r.active
+	r.processingOps = len(r.opQueue) > 0
+	return r.processingOps
 }
 
-// serveQueue performs the queued ops. If there are none, it releases the ownership and returns
-// false.
-func (r *Replica) serveQueue() bool {
+// performQueuedOps performs the queued ops. If there are none, it releases the ownership and
+// returns false.
+func (r *Replica) performQueuedOps() bool {
 	r.mu.Lock()
-	work := r.queue
-	r.active = len(work) > 0
-	if r.active {
-		r.queue = r.spareQueue[:0]
+	work := r.opQueue
+	r.processingOps = len(work) > 0
+	if r.processingOps {
+		r.opQueue = r.spareOpQueue[:0]
 	}
 	r.mu.Unlock()
 	if len(work) == 0 {
@@ -160,20 +160,20 @@ func (r *Replica) serveQueue() bool {
 			q.done <- struct{}{} // the caller may reuse the op from here on
 		}
 	}
-	r.afterOp()
+	r.wakeWaitersAfterOp()
 	clear(work)
-	r.spareQueue = work
+	r.spareOpQueue = work
 	return true
 }
 
-func (r *Replica) drainQueue() {
-	for r.serveQueue() {
+func (r *Replica) drainOpQueue() {
+	for r.performQueuedOps() {
 	}
 }
 
-// afterOp wakes the callers whose condition is met, and schedules a tick if the leader needs one.
-// It is called after every op or group of queued ops.
-func (r *Replica) afterOp() {
+// wakeWaitersAfterOp wakes the callers whose condition is met, and schedules a tick if the leader
+// needs one. It is called after every op or group of queued ops.
+func (r *Replica) wakeWaitersAfterOp() {
 	r.AnswerProducers()
 	if len(r.deleteWaiters) > 0 {
 		r.completeDeleteWaiters()
@@ -184,7 +184,7 @@ func (r *Replica) afterOp() {
 	}
 }
 
-func (r *Replica) name() string { return dirName(r.Topic.Name, r.ID.Partition) }
+func (r *Replica) name() string { return partitionDirName(r.Topic.Name, r.ID.Partition) }
 
 // blockingOp adapts a function that may wait for the disk to a replicaOp.
 type blockingOp func(now time.Time)
@@ -196,10 +196,10 @@ type nonBlockingOp func()
 
 func (o nonBlockingOp) perform(*Replica, time.Time) { o() }
 
-// runAsOwner has the owner call do, and waits for it to return.
-func (r *Replica) runAsOwner(do func(now time.Time)) {
+// runExclusively has the owner call do, and waits for it to return.
+func (r *Replica) runExclusively(do func(now time.Time)) {
 	done := make(chan struct{})
-	r.submit(blockingOp(func(now time.Time) {
+	r.submitOp(blockingOp(func(now time.Time) {
 		defer close(done)
 		do(now)
 	}))
@@ -208,11 +208,11 @@ func (r *Replica) runAsOwner(do func(now time.Time)) {
 
 // replicaEnv holds the components that all replicas of a broker share.
 type replicaEnv struct {
-	*core
+	*sharedNodeState
 	dir           *datadir.Dir
 	fetchers      *fetcherSet
-	tickList      tickList
+	tickQueue     replicaTickQueue
 	produceOpPool sync.Pool // of *produceOp
-	roles         *roleTracker
-	membership    *membership
+	roles         *roleChangeTracker
+	membership    *brokerMembership
 }

@@ -10,29 +10,29 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// replicaHost implements local.Host. It provides a replica with the broker's goroutines, network
-// and logger.
-type replicaHost struct{ r *Replica }
+// replicaCallbacks implements local.Host. It provides a replica with the broker's goroutines,
+// network and logger.
+type replicaCallbacks struct{ replica *Replica }
 
 // Cuts logs that the log is about to be truncated.
-func (h replicaHost) Cuts(to log.Offset, lossy bool) {
-	r := h.r
-	if lossy {
-		r.env.logger.Error("committed records lost after an unclean election", "partition", r.name(), "to", to, "end", r.Log.End())
-	} else if to < r.Log.End() {
-		r.env.logger.Info("log truncated", "partition", r.name(), "to", to, "end", r.Log.End())
+func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
+	r := h.replica
+	if losesCommitted {
+		r.env.logger.Error("committed records lost after an unclean election", "partition", r.name(), "to", truncateTo, "end", r.Log.End())
+	} else if truncateTo < r.Log.End() {
+		r.env.logger.Info("log truncated", "partition", r.name(), "to", truncateTo, "end", r.Log.End())
 	}
 }
 
 // Resets logs that the log is about to be cleared and restarted at an offset.
-func (h replicaHost) Resets(to log.Offset) {
-	h.r.env.logger.Warn("log restarted", "partition", h.r.name(), "at", to, "end", h.r.Log.End())
+func (h replicaCallbacks) Resets(newLogStart log.Offset) {
+	h.replica.env.logger.Warn("log restarted", "partition", h.replica.name(), "at", newLogStart, "end", h.replica.Log.End())
 }
 
 // Wrote logs a failed write, at a limited rate.
-func (h replicaHost) Wrote(_ []byte, err error) {
-	if err != nil && shouldLogAgain(&h.r.writeErrorLoggedAt) {
-		h.r.env.logger.Warn("write refused", "partition", h.r.name(), "error", err)
+func (h replicaCallbacks) Wrote(_ []byte, err error) {
+	if err != nil && shouldLogAgain(&h.replica.writeErrorLoggedAt) {
+		h.replica.env.logger.Warn("write refused", "partition", h.replica.name(), "error", err)
 	}
 }
 
@@ -48,143 +48,147 @@ func shouldLogAgain(last *time.Time) bool {
 	return true
 }
 
-// Work runs do on a worker goroutine.
-func (h replicaHost) Work(do func()) { h.r.env.workers.Go(do) }
+// Work runs backgroundTask on a worker goroutine.
+func (h replicaCallbacks) Work(backgroundTask func()) { h.replica.env.workers.Go(backgroundTask) }
 
-// Own runs do on the replica's owner.
-func (h replicaHost) Own(do func(now time.Time)) { h.r.submit(blockingOp(do)) }
+// Own runs exclusiveOp on the replica's owner.
+func (h replicaCallbacks) Own(exclusiveOp func(now time.Time)) {
+	h.replica.submitOp(blockingOp(exclusiveOp))
+}
 
 // Due schedules the replica for the next clock tick.
-func (h replicaHost) Due() { h.r.scheduleTick() }
+func (h replicaCallbacks) Due() { h.replica.scheduleTick() }
 
 // Trim deletes the records below start in the background, unless a deletion is already running.
-func (h replicaHost) Trim(start log.Offset) {
-	r := h.r
-	if r.trimming.CompareAndSwap(false, true) {
+func (h replicaCallbacks) Trim(start log.Offset) {
+	r := h.replica
+	if r.trimInProgress.CompareAndSwap(false, true) {
 		r.env.workers.Go(func() {
-			defer r.trimming.Store(false)
+			defer r.trimInProgress.Store(false)
 			_ = r.Trim(start) // the error has been reported, and the trim will be requested again
 		})
 	}
 }
 
 // Roll starts a new segment, and reports whether that succeeded.
-func (h replicaHost) Roll() bool { return h.r.rollSegment() }
+func (h replicaCallbacks) Roll() bool { return h.replica.rollSegment() }
 
 // Keeps handles an error that prevented records from being deleted.
-func (h replicaHost) Keeps(step string, err error) { h.r.handleCleanupError(step, err) }
+func (h replicaCallbacks) Keeps(cleanupStep string, cleanupErr error) {
+	h.replica.handleCleanupError(cleanupStep, cleanupErr)
+}
 
 // Trimmed logs that records were deleted.
-func (h replicaHost) Trimmed(log.Offset) {
-	h.r.env.logger.Debug("records removed", "partition", h.r.name(), "below", h.r.Log.Start())
+func (h replicaCallbacks) Trimmed(log.Offset) {
+	h.replica.env.logger.Debug("records removed", "partition", h.replica.name(), "below", h.replica.Log.Start())
 }
 
 // Propose sends an ISR change to the controller in the background, and passes the result to the
 // leader state machine.
-func (h replicaHost) Propose(alter replica.AlterISR) {
-	r := h.r
+func (h replicaCallbacks) Propose(alter replica.AlterISR) {
+	r := h.replica
 	r.env.workers.Go(func() {
-		resp, err := callAndAwaitCommit(r.env.membership, newMessage(KindAlterISR, &alter), replica.DecodeAlterISRAnswer)
+		resp, err := callControllerAndAwaitCommit(r.env.membership, newMessage(KindAlterISR, &alter), replica.DecodeAlterISRAnswer)
 		if err != nil {
 			r.env.logger.Debug("ISR proposal failed", "partition", r.name(), "error", err)
 		}
 		in := alter.Input(resp, err == nil)
-		r.submit(blockingOp(func(now time.Time) { r.Step(now, in) }))
+		r.submitOp(blockingOp(func(now time.Time) { r.Step(now, in) }))
 	})
 }
 
 // Follow starts fetching from a leader.
-func (h replicaHost) Follow(now time.Time, leader partition.BrokerID) {
-	f := h.r.env.fetchers.forLeader(leader)
-	h.r.fetcher, h.r.fetchHandle = f, f.follow(now, h.r)
+func (h replicaCallbacks) Follow(now time.Time, leader partition.BrokerID) {
+	f := h.replica.env.fetchers.forLeader(leader)
+	h.replica.fetcher, h.replica.fetchHandle = f, f.addReplica(now, h.replica)
 }
 
 // Unfollow stops fetching.
-func (h replicaHost) Unfollow() {
-	if h.r.fetcher != nil {
-		h.r.fetcher.remove(h.r.fetchHandle)
+func (h replicaCallbacks) Unfollow() {
+	if h.replica.fetcher != nil {
+		h.replica.fetcher.removeReplica(h.replica.fetchHandle)
 	}
-	h.r.fetcher, h.r.fetchHandle = nil, nil
+	h.replica.fetcher, h.replica.fetchHandle = nil, nil
 }
 
 // Ack reports the replica's flushed offset to the leader.
-func (h replicaHost) Ack() {
-	if h.r.fetcher != nil {
-		h.r.fetcher.ack(h.r.fetchHandle)
+func (h replicaCallbacks) Ack() {
+	if h.replica.fetcher != nil {
+		h.replica.fetcher.ackFlushedOffset(h.replica.fetchHandle)
 	}
 }
 
 // Fetch triggers an immediate fetch.
-func (h replicaHost) Fetch() {
-	if h.r.fetcher != nil {
-		h.r.fetcher.fetchNow(h.r.fetchHandle)
+func (h replicaCallbacks) Fetch() {
+	if h.replica.fetcher != nil {
+		h.replica.fetcher.fetchNow(h.replica.fetchHandle)
 	}
 }
 
 // Halts logs that the replica has stopped fetching, and has its role re-evaluated.
-func (h replicaHost) Halts(err error) {
-	h.r.env.logger.Warn("replica stopped following until it has left the ISR", "partition", h.r.name(), "error", err)
-	h.r.env.roles.markDirty(h.r.ID)
+func (h replicaCallbacks) Halts(fetchErr error) {
+	h.replica.env.logger.Warn("replica stopped following until it has left the ISR", "partition", h.replica.name(), "error", fetchErr)
+	h.replica.env.roles.markDirty(h.replica.ID)
 }
 
 // Waits logs that fetched records were rejected, at a limited rate.
-func (h replicaHost) Waits(err error) {
-	if shouldLogAgain(&h.r.fetchErrorLoggedAt) {
-		h.r.env.logger.Warn("fetched records refused; the replica asks again", "partition", h.r.name(), "error", err)
+func (h replicaCallbacks) Waits(appendErr error) {
+	if shouldLogAgain(&h.replica.fetchErrorLoggedAt) {
+		h.replica.env.logger.Warn("fetched records refused; the replica asks again", "partition", h.replica.name(), "error", appendErr)
 	}
 }
 
 // Begins handles the result of starting a leader epoch in the log. After a disk error it schedules
 // a retry.
-func (h replicaHost) Begins(err error) {
+func (h replicaCallbacks) Begins(beginEpochErr error) {
 	switch {
-	case err == nil:
-	case errors.Is(err, log.ErrOutOfOrder):
-		h.r.env.logger.Error("leadership refused", "partition", h.r.name(), "error", err)
+	case beginEpochErr == nil:
+	case errors.Is(beginEpochErr, log.ErrOutOfOrder):
+		h.replica.env.logger.Error("leadership refused", "partition", h.replica.name(), "error", beginEpochErr)
 	default:
-		h.r.env.logger.Warn("leadership put off; the disk refused a write", "partition", h.r.name(), "error", err)
-		h.r.env.roles.scheduleRetry()
+		h.replica.env.logger.Warn("leadership put off; the disk refused a write", "partition", h.replica.name(), "error", beginEpochErr)
+		h.replica.env.roles.scheduleRetry()
 	}
 }
 
 // Leads is called when the replica has become the leader. A node has nothing to do here.
-func (h replicaHost) Leads() {}
+func (h replicaCallbacks) Leads() {}
 
 // Appended counts a batch that the leader has appended.
-func (h replicaHost) Appended(b log.Batch, _ local.Appended) {
-	h.r.env.workers.counters.addAppended(h.r.Topic.Name, b)
+func (h replicaCallbacks) Appended(b log.Batch, _ local.Appended) {
+	h.replica.env.workers.counters.addAppendedBatch(h.replica.Topic.Name, b)
 }
 
 // NoRoom handles a full disk. If the replica is being rebuilt, it also deletes the quarantined
 // segments.
-func (h replicaHost) NoRoom(behind bool) {
-	h.r.env.membership.markDiskFull()
-	if behind {
-		h.r.deleteQuarantined()
+func (h replicaCallbacks) NoRoom(rebuilding bool) {
+	h.replica.env.membership.markDiskFull()
+	if rebuilding {
+		h.replica.deleteQuarantinedSegments()
 	}
 }
 
 // Unread logs a failed read.
-func (h replicaHost) Unread(from log.Offset, err error) {
-	if !errors.Is(err, log.ErrOutOfRange) {
-		h.r.env.logger.Warn("read failed", "partition", h.r.name(), "offset", from, "error", err)
+func (h replicaCallbacks) Unread(from log.Offset, readErr error) {
+	if !errors.Is(readErr, log.ErrOutOfRange) {
+		h.replica.env.logger.Warn("read failed", "partition", h.replica.name(), "offset", from, "error", readErr)
 	}
 }
 
 // Damaged marks the replica as damaged.
-func (h replicaHost) Damaged(err error) { h.r.markDamaged(err) }
+func (h replicaCallbacks) Damaged(err error) { h.replica.markDamaged(err) }
 
 // Down reports whether the replica is out of service.
-func (h replicaHost) Down() bool { return h.r.Lost.Load() }
+func (h replicaCallbacks) Down() bool { return h.replica.Lost.Load() }
 
 // Offline stops the node after a fatal disk error.
-func (h replicaHost) Offline(err error) {
-	h.r.retire()
-	h.r.env.failStorage(err)
+func (h replicaCallbacks) Offline(err error) {
+	h.replica.clearRole()
+	h.replica.env.stopOnDiskFailure(err)
 }
 
 // Flushing implements [local.FlushTimer].
-func (h replicaHost) Flushing() (done func()) {
+func (h replicaCallbacks) Flushing() (done func()) {
 	begun := time.Now()
-	return func() { h.r.env.workers.counters.flushLatency.Add(time.Since(begun)) }
+	return func() { h.replica.env.workers.counters.flushLatency.Add(time.Since(begun)) }
 }

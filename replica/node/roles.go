@@ -12,15 +12,15 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// runRoles gives each replica the role that the latest metadata assigns to it, until the node
-// stops.
-func (n *Node) runRoles() {
-	r := roles.New(n.self, n.dir, rolesHost{n})
+// runRoleUpdateLoop gives each replica the role that the latest metadata assigns to it, until the
+// node stops.
+func (n *Node) runRoleUpdateLoop() {
+	r := roles.New(n.self, n.dir, roleCallbacks{n})
 	reported := false
 	for {
-		pending, changed := n.takeDirty()
+		pending, changed := n.takeDirtyPartitions()
 		r.Update(pending)
-		reported = reported || n.reportOrphans()
+		reported = reported || n.logOrphanedReplicas()
 		if len(pending) > 0 {
 			continue // more partitions may have become dirty meanwhile
 		}
@@ -32,89 +32,89 @@ func (n *Node) runRoles() {
 	}
 }
 
-// roleTracker tracks the partitions whose roles must be re-evaluated by runRoles. metadataCache.mu
-// guards its fields.
-type roleTracker struct {
-	*core
-	dirty roles.DirtySet
+// roleChangeTracker tracks the partitions whose roles must be re-evaluated by runRoleUpdateLoop.
+// metadataCache.mu guards its fields.
+type roleChangeTracker struct {
+	*sharedNodeState
+	dirtyPartitions roles.DirtySet
 }
 
 // markAllDirty schedules the roles of all replicas for re-evaluation.
-func (a *roleTracker) markAllDirty() {
+func (a *roleChangeTracker) markAllDirty() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dirty.MarkAll()
+	a.dirtyPartitions.MarkAll()
 	a.notifyChanged()
 }
 
 // markDirty schedules the roles of the given partitions for re-evaluation.
-func (a *roleTracker) markDirty(ids ...partition.ID) {
+func (a *roleChangeTracker) markDirty(ids ...partition.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dirty.Mark(ids...)
+	a.dirtyPartitions.Mark(ids...)
 	if len(ids) > 0 {
 		a.notifyChanged()
 	}
 }
 
-// takeDirty returns and clears the set of dirty partitions, along with a channel that is closed at
-// the next change. If the set is empty, it wakes the callers that are waiting for the roles to
-// catch up.
-func (a *roleTracker) takeDirty() ([]partition.ID, <-chan struct{}) {
+// takeDirtyPartitions returns and clears the set of dirty partitions, along with a channel that is
+// closed at the next change. If the set is empty, it wakes the callers that are waiting for the
+// roles to catch up.
+func (a *roleChangeTracker) takeDirtyPartitions() ([]partition.ID, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	pending := a.dirty.Take()
-	if len(pending) == 0 && a.rolesApplied != nil {
-		close(a.rolesApplied)
-		a.rolesApplied = nil
+	pending := a.dirtyPartitions.Take()
+	if len(pending) == 0 && a.roleChangesApplied != nil {
+		close(a.roleChangesApplied)
+		a.roleChangesApplied = nil
 	}
 	return pending, a.changed
 }
 
 // logTransientWriteError logs a transient failure to write one of the directory's small metadata
 // files. The caller retries.
-func (a *roleTracker) logTransientWriteError(err error) {
+func (a *roleChangeTracker) logTransientWriteError(err error) {
 	a.logger.Warn("small file refused by the disk; tried again", "broker", a.self, "error", err)
 }
 
 // scheduleRetry has all roles re-evaluated at the next clock tick, after a disk error that may be
 // transient.
-func (a *roleTracker) scheduleRetry() {
+func (a *roleChangeTracker) scheduleRetry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dirty.Postpone()
+	a.dirtyPartitions.Postpone()
 }
 
-// runScheduledRetry wakes runRoles if a retry has been scheduled.
-func (a *roleTracker) runScheduledRetry() {
+// runScheduledRetry wakes runRoleUpdateLoop if a retry has been scheduled.
+func (a *roleChangeTracker) runScheduledRetry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.dirty.Resume() {
+	if a.dirtyPartitions.Resume() {
 		a.notifyChanged()
 	}
 }
 
-// rolesHost implements roles.Host for a node. Only runRoles calls its methods.
-type rolesHost struct{ n *Node }
+// roleCallbacks implements roles.Host for a node. Only runRoleUpdateLoop calls its methods.
+type roleCallbacks struct{ node *Node }
 
-// Agenda calls do with the set of dirty partitions, under the metadata lock.
-func (h rolesHost) Agenda(do func(*roles.DirtySet, partition.BrokerEpoch)) {
-	h.n.mu.Lock()
-	defer h.n.mu.Unlock()
-	do(&h.n.dirty, h.n.Epoch())
+// Agenda calls withDirtySet with the set of dirty partitions, under the metadata lock.
+func (h roleCallbacks) Agenda(withDirtySet func(*roles.DirtySet, partition.BrokerEpoch)) {
+	h.node.mu.Lock()
+	defer h.node.mu.Unlock()
+	withDirtySet(&h.node.dirtyPartitions, h.node.Epoch())
 }
 
 // Copy returns the local replica of a partition, or nil.
-func (h rolesHost) Copy(id partition.ID) *local.Replica {
-	if r := h.n.replica(id); r != nil {
+func (h roleCallbacks) Copy(id partition.ID) *local.Replica {
+	if r := h.node.replica(id); r != nil {
 		return &r.Copy
 	}
 	return nil
 }
 
 // Start puts a replica from the data directory into service.
-func (h rolesHost) Start(f datadir.Found) *local.Replica {
-	n, r := h.n, newReplica(&h.n.env, f)
+func (h roleCallbacks) Start(f datadir.Found) *local.Replica {
+	n, r := h.node, newReplica(&h.node.replicaEnv, f)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.replicas[f.ID] = r
@@ -122,63 +122,63 @@ func (h rolesHost) Start(f datadir.Found) *local.Replica {
 }
 
 // Give applies an assignment on the replica's owner, and waits for it.
-func (h rolesHost) Give(c *local.Replica, a *replica.Assignment) {
-	r := h.n.replica(c.ID)
-	r.runAsOwner(func(now time.Time) { r.assign(now, a) })
-	h.n.warnUpgradeDeletion(r)
+func (h roleCallbacks) Give(c *local.Replica, assignment *replica.Assignment) {
+	r := h.node.replica(c.ID)
+	r.runExclusively(func(now time.Time) { r.applyAssignment(now, assignment) })
+	h.node.warnOfPreUpgradeRecordDeletion(r)
 }
 
 // Quit takes a replica out of service, and waits for any background writes to its directory.
-func (h rolesHost) Quit(c *local.Replica) {
-	n, r := h.n, h.n.replica(c.ID)
+func (h roleCallbacks) Quit(c *local.Replica) {
+	n, r := h.node, h.node.replica(c.ID)
 	n.mu.Lock()
 	delete(n.replicas, c.ID)
 	n.mu.Unlock()
-	r.runAsOwner(func(time.Time) {
+	r.runExclusively(func(time.Time) {
 		r.EndRole(partition.Resigned)
 		r.Lost.Store(true)
-		r.retire()
+		r.clearRole()
 	})
 	r.cancel()
-	r.compactLock <- struct{}{}  // never released, so that no further compaction starts
-	r.arrivalsLock <- struct{}{} // waits for a write in progress; later ones see Lost
-	<-r.arrivalsLock
+	r.compactLock <- struct{}{}          // never released, so that no further compaction starts
+	r.arrivalTimesFileLock <- struct{}{} // waits for a write in progress; later ones see Lost
+	<-r.arrivalTimesFileLock
 }
 
 // Announce notifies the controller that a replica must be rebuilt.
-func (h rolesHost) Announce(id partition.ID, lastActive log.Epoch) {
-	h.n.requestRebuild(id, lastActive)
+func (h roleCallbacks) Announce(toRebuild partition.ID, lastActiveEpoch log.Epoch) {
+	h.node.requestRebuild(toRebuild, lastActiveEpoch)
 }
 
 // Sound logs that a replica that was marked as damaged has proved to be intact.
-func (h rolesHost) Sound(id partition.ID) {
-	h.n.logger.Info("copy found sound", "partition", h.n.replica(id).name())
+func (h roleCallbacks) Sound(intactReplica partition.ID) {
+	h.node.logger.Info("copy found sound", "partition", h.node.replica(intactReplica).name())
 }
 
 // Refused handles a failure to open or create a replica.
-func (h rolesHost) Refused(id partition.ID, t partition.TopicConfig, err error) {
-	n, name := h.n, dirName(t.Name, id.Partition)
-	if errors.Is(err, log.ErrCorrupt) {
-		n.logger.Warn("replica found damaged; it serves nothing until it is repaired", "partition", name, "error", err)
+func (h roleCallbacks) Refused(id partition.ID, t partition.TopicConfig, openErr error) {
+	n, name := h.node, partitionDirName(t.Name, id.Partition)
+	if errors.Is(openErr, log.ErrCorrupt) {
+		n.logger.Warn("replica found damaged; it serves nothing until it is repaired", "partition", name, "error", openErr)
 		return
 	}
-	n.logger.Warn("replica refused by the disk; tried again", "partition", name, "error", err)
-	if log.NoRoom(err) {
+	n.logger.Warn("replica refused by the disk; tried again", "partition", name, "error", openErr)
+	if log.NoRoom(openErr) {
 		n.markDiskFull()
 	}
 }
 
 // Later logs a transient write error.
-func (h rolesHost) Later(err error) { h.n.logTransientWriteError(err) }
+func (h roleCallbacks) Later(transientErr error) { h.node.logTransientWriteError(transientErr) }
 
 // Offline stops the node after a fatal disk error.
-func (h rolesHost) Offline(err error) { h.n.failStorage(err) }
+func (h roleCallbacks) Offline(err error) { h.node.stopOnDiskFailure(err) }
 
 // Down reports whether the node has stopped.
-func (h rolesHost) Down() bool { return h.n.ctx.Err() != nil }
+func (h roleCallbacks) Down() bool { return h.node.ctx.Err() != nil }
 
-// assign applies an assignment from the latest metadata. The caller must own the replica.
-func (r *Replica) assign(now time.Time, a *replica.Assignment) {
+// applyAssignment applies an assignment from the latest metadata. The caller must own the replica.
+func (r *Replica) applyAssignment(now time.Time, a *replica.Assignment) {
 	if !r.Lost.Load() && r.Assign(now, a) {
 		r.notifyRoleChange()
 	}
@@ -192,39 +192,39 @@ func (r *Replica) notifyRoleChange() {
 	}
 	var leader *LeaderLog
 	if s := r.Role(); s.Leads {
-		leader = &LeaderLog{r: r, epoch: s.Epoch}
+		leader = &LeaderLog{replica: r, epoch: s.Epoch}
 	}
 	r.env.cfg.OnRole(r.ID, r.Topic.Name, leader)
 }
 
-// resignAll ends the roles of all replicas, which wakes every waiting caller.
-func (n *Node) resignAll() {
+// resignAllReplicas ends the roles of all replicas, which wakes every waiting caller.
+func (n *Node) resignAllReplicas() {
 	for _, r := range n.allReplicas() {
-		r.runAsOwner(func(time.Time) {
+		r.runExclusively(func(time.Time) {
 			r.EndRole(partition.Resigned)
-			r.retire()
+			r.clearRole()
 		})
 	}
 }
 
-// retire publishes that the replica no longer has a role.
-func (r *Replica) retire() {
+// clearRole publishes that the replica no longer has a role.
+func (r *Replica) clearRole() {
 	r.Retire()
 	r.notifyRoleChange()
 }
 
-// isOrphan reports whether the metadata has lost the partition of a replica on this broker's disk.
-// A replica is created only for a committed partition. Once the table has this process's
-// registration, it has that partition too, unless a deletion or a snapshot has scheduled the replica
-// for removal.
-func isOrphan(t *partition.Table, dirty *roles.DirtySet, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
+// isOrphanedReplica reports whether the metadata has lost the partition of a replica on this
+// broker's disk. A replica is created only for a committed partition. Once the table has this
+// process's registration, it has that partition too, unless a deletion or a snapshot has scheduled
+// the replica for removal.
+func isOrphanedReplica(t *partition.Table, dirty *roles.DirtySet, id partition.ID, self partition.BrokerID, epoch partition.BrokerEpoch) bool {
 	_, known := t.Partition(id)
 	return !known && replica.Gone(t, id, self, epoch) && !dirty.View(id, epoch).Gone
 }
 
-// reportOrphans logs the orphaned replicas that hold records, and leaves their files alone. It
-// returns false if the metadata is not recent enough yet. Only runRoles calls it.
-func (n *Node) reportOrphans() bool {
+// logOrphanedReplicas logs the orphaned replicas that hold records, and leaves their files alone.
+// It returns false if the metadata is not recent enough yet. Only runRoleUpdateLoop calls it.
+func (n *Node) logOrphanedReplicas() bool {
 	var orphans []partition.ID
 	n.mu.RLock()
 	epoch := n.Epoch()
@@ -232,7 +232,7 @@ func (n *Node) reportOrphans() bool {
 	registered := epoch != 0 && b.Epoch == epoch
 	if registered {
 		for _, id := range n.dir.IDs() {
-			if isOrphan(n.table, &n.dirty, id, n.self, epoch) {
+			if isOrphanedReplica(n.table, &n.dirtyPartitions, id, n.self, epoch) {
 				orphans = append(orphans, id)
 			}
 		}
@@ -241,7 +241,7 @@ func (n *Node) reportOrphans() bool {
 	for _, id := range orphans {
 		if f, _ := n.dir.Found(id); f.Log != nil && f.Log.End() > f.Log.Start() {
 			n.logger.Error("replica has records of a partition that the metadata has lost; copy its directory to a safe place",
-				"broker", n.self, "partition", dirName(f.Topic.Name, id.Partition), "dir", f.Path)
+				"broker", n.self, "partition", partitionDirName(f.Topic.Name, id.Partition), "dir", f.Path)
 		}
 	}
 	return registered

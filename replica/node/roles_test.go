@@ -21,8 +21,8 @@ func TestBrokerTakesNoRoleBeforeApplyingRegistration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 1})
-		c.waitISR(id, 2)
-		c.kill(2)
+		c.waitForISRSize(id, 2)
+		c.killBroker(2)
 		fetched := make(chan struct{}, 1)
 		c.net.Lose(func(from, _ transport.Addr, f transport.Frame) bool {
 			if from == "broker-2" && f.Kind == transport.Kind(KindFetch) {
@@ -33,11 +33,11 @@ func TestBrokerTakesNoRoleBeforeApplyingRegistration(t *testing.T) {
 			}
 			return false
 		})
-		n, err := Open(c.config(2))
+		n, err := Open(c.brokerConfig(2))
 		require.NoError(t, err)
-		c.quorum.join(2, n)
+		c.quorum.addNode(2, n)
 		c.quorum.pauseDelivery(2)
-		c.run(2, n)
+		c.runNode(2, n)
 		c.waitFor("answer", func() bool { return n.Epoch() != 0 })
 		time.Sleep(5 * time.Second)
 		r := n.replica(id)
@@ -47,25 +47,25 @@ func TestBrokerTakesNoRoleBeforeApplyingRegistration(t *testing.T) {
 		require.True(t, b.Fenced, "it has not applied its registration")
 		c.quorum.resumeDelivery(2)
 		c.waitUnfenced(2)
-		c.waitISR(id, 2)
+		c.waitForISRSize(id, 2)
 	})
 }
 
 // A replica may skip intermediate partition states, and never returns to an older one.
-func TestAssignIgnoresOlderPartitionState(t *testing.T) {
+func TestReplicaIgnoresOlderPartitionState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 1})
-		c.waitISR(id, 2)
-		n := c.leader(id)
+		c.waitForISRSize(id, 2)
+		n := c.leaderNode(id)
 		st, _ := n.State(id)
 		r := n.replica(id)
 		other := 3 - n.self
 		assign := func(edit func(*partition.State)) *local.Role {
 			s := st
 			edit(&s)
-			r.runAsOwner(func(now time.Time) {
-				r.assign(now, &replica.Assignment{State: &s, MinISR: 1, Self: n.Epoch(), Registered: true})
+			r.runExclusively(func(now time.Time) {
+				r.applyAssignment(now, &replica.Assignment{State: &s, MinISR: 1, Self: n.Epoch(), Registered: true})
 			})
 			return r.Role()
 		}
@@ -87,21 +87,21 @@ func TestOutOfOrderFetchedBatchDoesNotFailNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 2, MinISR: 2})
-		c.waitISR(id, 2)
-		n := c.node(3 - c.leader(id).self)
+		c.waitForISRSize(id, 2)
+		n := c.node(3 - c.leaderNode(id).self)
 		c.waitFor("follower", func() bool { r := n.replica(id); return r != nil && r.Role().Leader != partition.NoBroker })
 		r := n.replica(id)
 		stray := append(log.Batch(nil), newBatch(1, 10)...)
 		stray.Place(7, 0)
 		done := make(chan struct{})
-		r.submit(nonBlockingOp(func() {
+		r.submitOp(nonBlockingOp(func() {
 			r.Apply(time.Now(), replica.Output{Append: stray})
 			close(done)
 		}))
 		<-done
 		require.NoError(t, n.ctx.Err())
 		require.Zero(t, r.Log.End())
-		require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+		require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
 	})
 }
 
@@ -112,33 +112,33 @@ func TestWipedSoleReplicaIsNotElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 1, Partitions: 3})
-		for c.leader(id).self == 1 { // broker 1 runs the controller
+		for c.leaderNode(id).self == 1 { // broker 1 runs the controller
 			id.Partition++
-			c.waitFor("leader", func() bool { return c.leader(id) != nil })
+			c.waitFor("leader", func() bool { return c.leaderNode(id) != nil })
 		}
-		n := c.leader(id)
+		n := c.leaderNode(id)
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
-		c.kill(n.self)
+		c.killBroker(n.self)
 		time.Sleep(time.Second)
 		c.brokers[n.self].disk = logtest.NewDisk(log.NewMemFS())
-		cfg := c.config(n.self)
+		cfg := c.brokerConfig(n.self)
 		cfg.Fresh = partition.UUID{0xEE}
 		again, err := Open(cfg)
 		require.NoError(t, err)
-		c.run(n.self, again)
+		c.runNode(n.self, again)
 		for range 2 {
 			c.waitUnfenced(n.self)
 			time.Sleep(10 * time.Second)
 			st, _ := c.node(1).State(id)
 			require.Equal(t, partition.NoBroker, st.Leader)
 			require.Equal(t, []partition.BrokerID{n.self}, st.LastKnownELR)
-			c.kill(n.self)
-			c.start(n.self)
+			c.killBroker(n.self)
+			c.startBroker(n.self)
 		}
 		// A replica of a new topic is not affected.
 		c.waitUnfenced(n.self)
 		fresh := c.createTopic(partition.TopicConfig{Name: "orders", Replicas: 3, MinISR: 2})
-		c.waitISR(fresh, 3)
+		c.waitForISRSize(fresh, 3)
 	})
 }
 
@@ -147,25 +147,25 @@ func TestRebuiltReplicaIsCompleteAfterCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		id := c.createTopic(partition.TopicConfig{Name: "rides", Replicas: 3, MinISR: 2})
-		c.waitISR(id, 3)
-		require.Equal(t, partition.OK, c.leader(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
-		wiped := c.leader(id).self%3 + 1
-		for wiped == 1 || wiped == c.leader(id).self {
+		c.waitForISRSize(id, 3)
+		require.Equal(t, partition.OK, c.leaderNode(id).Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)
+		wiped := c.leaderNode(id).self%3 + 1
+		for wiped == 1 || wiped == c.leaderNode(id).self {
 			wiped = wiped%3 + 1
 		}
-		c.kill(wiped)
+		c.killBroker(wiped)
 		time.Sleep(time.Second)
 		c.brokers[wiped].disk = logtest.NewDisk(log.NewMemFS())
-		cfg := c.config(wiped)
+		cfg := c.brokerConfig(wiped)
 		cfg.Fresh = partition.UUID{0xEE}
 		again, err := Open(cfg)
 		require.NoError(t, err)
-		c.run(wiped, again)
-		c.waitISR(id, 3)
+		c.runNode(wiped, again)
+		c.waitForISRSize(id, 3)
 		c.waitFor("the label", func() bool { return !c.node(wiped).replica(id).Behind.Load() })
-		c.kill(wiped)
-		c.start(wiped)
-		c.waitISR(id, 3)
+		c.killBroker(wiped)
+		c.startBroker(wiped)
+		c.waitForISRSize(id, 3)
 		end, ok := c.node(wiped).logEnd(id)
 		require.True(t, ok)
 		require.False(t, end.Damaged)
@@ -191,8 +191,8 @@ func TestTopicDeletedDuringCreationLeavesNoDirectory(t *testing.T) {
 		require.NoError(t, err)
 		t.Log(names)
 		made := names
-		c.kill(1)
-		c.start(1)
+		c.killBroker(1)
+		c.startBroker(1)
 		c.waitUnfenced(1)
 		time.Sleep(20 * time.Second)
 		names, err = disk.ReadDir("data")
@@ -202,7 +202,7 @@ func TestTopicDeletedDuringCreationLeavesNoDirectory(t *testing.T) {
 	})
 }
 
-func TestIsOrphanDistinguishesLostFromDeletedTopic(t *testing.T) {
+func TestReplicaIsOrphanedOnlyIfTopicIsMissingWithoutDeletion(t *testing.T) {
 	id := partition.ID{Topic: partition.UUID{7}}
 	for name, tt := range map[string]struct {
 		change func(*roles.DirtySet)
@@ -221,7 +221,7 @@ func TestIsOrphanDistinguishesLostFromDeletedTopic(t *testing.T) {
 			table.Apply(log.Offset(1), []partition.Record{partition.RegisterBroker{Broker: broker}})
 			dirty := roles.NewDirtySet(1, table, func(partition.ID) bool { return true })
 			tt.change(&dirty)
-			require.Equal(t, tt.want, isOrphan(table, &dirty, id, 1, tt.epoch))
+			require.Equal(t, tt.want, isOrphanedReplica(table, &dirty, id, 1, tt.epoch))
 		})
 	}
 }

@@ -47,31 +47,31 @@ type TopicWork struct {
 	Read    int64 // bytes fetched by consumers, also after compression
 }
 
-// counters holds the live values behind [Work] and [DiskUse]. The zero value is ready to use.
-type counters struct {
+// brokerCounters holds the live values behind [Work] and [DiskUse]. The zero value is ready to use.
+type brokerCounters struct {
 	produceLatency, flushLatency metrics.Timing
 	topics                       metrics.Table[string, topicCounters]
 
-	disk      atomic.Pointer[DiskUse] // nil until the first measurement completes
-	measuring atomic.Bool             // a worker is measuring the disk
+	diskUse          atomic.Pointer[DiskUse] // nil until the first measurement completes
+	measuringDiskUse atomic.Bool             // a worker is measuring the disk
 }
 
 type topicCounters struct{ records, bytes, read atomic.Int64 }
 
-// addAppended counts a batch that a leader has appended.
-func (c *counters) addAppended(topic string, b log.Batch) {
+// addAppendedBatch counts a batch that a leader has appended.
+func (c *brokerCounters) addAppendedBatch(topic string, b log.Batch) {
 	t := c.topics.At(topic, metrics.Other)
 	t.records.Add(int64(b.Count()))
 	t.bytes.Add(int64(len(b)))
 }
 
-// addRead counts bytes sent to a consumer.
-func (c *counters) addRead(topic string, bytes int) {
+// addBytesRead counts bytes sent to a consumer.
+func (c *brokerCounters) addBytesRead(topic string, bytes int) {
 	c.topics.At(topic, metrics.Other).read.Add(int64(bytes))
 }
 
 // snapshot returns the current values, or nil if no traffic has been counted.
-func (c *counters) snapshot() *Work {
+func (c *brokerCounters) snapshot() *Work {
 	topics := c.topics.All()
 	if len(topics) == 0 {
 		return nil

@@ -11,10 +11,10 @@ import (
 // complete.
 const upgradeWarningDelay = time.Hour
 
-// watchUpgrade warns daily while the metadata level is too low to store arrival times. A retired
-// broker that was never removed can hold the level down forever, and each restart then postpones
-// retention.
-func (n *Node) watchUpgrade() {
+// warnWhileUpgradeIncomplete warns daily while the metadata level is too low to store arrival
+// times. A retired broker that was never removed can hold the level down forever, and each restart
+// then postpones retention.
+func (n *Node) warnWhileUpgradeIncomplete() {
 	for wait := upgradeWarningDelay; sleep(n.ctx, wait); wait = 24 * time.Hour {
 		if n.MetadataLevel() >= partition.LevelOfLifecycle {
 			return
@@ -25,9 +25,9 @@ func (n *Node) watchUpgrade() {
 	}
 }
 
-// warnShortRun warns if a broker with records from an earlier release stops before the metadata
-// level has been raised.
-func (n *Node) warnShortRun() {
+// warnIfStoppingBeforeUpgradeCompletes warns if a broker with records from an earlier release stops
+// before the metadata level has been raised.
+func (n *Node) warnIfStoppingBeforeUpgradeCompletes() {
 	inGrace := func(r *Replica) bool {
 		_, ok := r.UpgradeGrace(time.Now())
 		return ok
@@ -41,15 +41,15 @@ func (n *Node) warnUpgradeIncomplete(remedy string) {
 	n.logger.Warn("upgrade not completed; retention starts again at each restart", "broker", n.self, "metadata_level", n.MetadataLevel(), "remedy", remedy)
 }
 
-// warnUpgradeDeletion announces, once per topic and process, when the records from an earlier
-// release will be deleted. That release kept a low-traffic topic forever, and users may have come
-// to rely on it.
-func (n *Node) warnUpgradeDeletion(r *Replica) {
+// warnOfPreUpgradeRecordDeletion announces, once per topic and process, when the records from an
+// earlier release will be deleted. That release kept a low-traffic topic forever, and users may
+// have come to rely on it.
+func (n *Node) warnOfPreUpgradeRecordDeletion(r *Replica) {
 	until, ok := r.UpgradeGrace(time.Now())
-	if !ok || n.upgradeWarned[r.ID.Topic] {
+	if !ok || n.topicsWarnedOfUpgrade[r.ID.Topic] {
 		return
 	}
-	n.upgradeWarned[r.ID.Topic] = true
+	n.topicsWarnedOfUpgrade[r.ID.Topic] = true
 	topic, _ := n.TopicByID(r.ID.Topic)
 	records, remedy := "all that are older than Retention", "to keep them, raise Retention or set it to -1 with Client.AlterTopic or samsa topic alter"
 	switch {
