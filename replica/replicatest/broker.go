@@ -15,99 +15,99 @@ import (
 
 const dataDir = "data"
 
-// A broker is a simulated machine: a disk, and the process that currently runs on it.
-type broker struct {
+// A simBroker is a simulated machine: a disk, and the process that currently runs on it.
+type simBroker struct {
 	w           *World
 	id          partition.BrokerID
 	disk        *logtest.Disk
-	p           *process // nil while the broker is down
-	incarnation int      // incremented whenever a process exits or fails to start
+	p           *brokerProcess // nil while the broker is down
+	incarnation int            // incremented whenever a process exits or fails to start
 
-	directory partition.UUID // ID of the data directory; zero until a process has opened the disk
-	lostPower bool           // unsynced data may have been lost since the last successful start
+	directoryID partition.UUID // ID of the data directory; zero until a process has opened the disk
+	lostPower   bool           // unsynced data may have been lost since the last successful start
 
-	voter           bool          // the broker still has the disk with which it joined the quorum as a voter
-	refusesConns    bool          // the process is down but the machine is up, so connections are refused
-	pausedUntil     time.Duration // the process is paused until this time
-	diskHungUntil   time.Duration // the disk is unresponsive until this time
-	syncTime        time.Duration // typical duration of a flush
-	roleDelay       time.Duration // maximum extra delay between a metadata change and the role update
-	quorumDelay     time.Duration // maximum extra delay of quorum messages to this broker
-	baseQuorumDelay time.Duration // value of quorumDelay when no fault is active
-	clockSkew       time.Duration // offset of the broker's wall clock
-	diskTainted     bool          // a quorum file has a flipped bit, or the disk was rolled back
-	inboundCalls    []*call       // calls sent to this broker, including some that have finished
-	models          map[partition.ID]*replicaModel
-	retiredModels   map[partition.ID][]*replicaModel // models of earlier replicas that were lost or discarded
+	isVoter                 bool          // the broker still has the disk with which it joined the quorum as a voter
+	refusesConns            bool          // the process is down but the machine is up, so connections are refused
+	pausedUntil             time.Duration // the process is paused until this time
+	diskHungUntil           time.Duration // the disk is unresponsive until this time
+	flushLatency            time.Duration // typical duration of a flush
+	roleUpdateDelay         time.Duration // maximum extra delay between a metadata change and the role update
+	quorumMessageDelay      time.Duration // maximum extra delay of quorum messages to this broker
+	baseQuorumMessageDelay  time.Duration // value of quorumMessageDelay when no fault is active
+	clockSkew               time.Duration // offset of the broker's wall clock
+	diskCorruptOrRolledBack bool          // a quorum file has a flipped bit, or the disk was rolled back
+	inboundCalls            []*rpcCall    // calls sent to this broker, including some that have finished
+	replicaModels           map[partition.ID]*replicaModel
+	lostReplicaModels       map[partition.ID][]*replicaModel // models of earlier replicas that were lost or discarded
 }
 
-func newBroker(w *World, id partition.BrokerID) *broker {
-	b := &broker{w: w, id: id, voter: slices.Contains(w.config.voters, id)}
+func newSimBroker(w *World, id partition.BrokerID) *simBroker {
+	b := &simBroker{w: w, id: id, isVoter: slices.Contains(w.config.voters, id)}
 	if w.netRand.IntN(2) == 0 {
-		b.baseQuorumDelay = randomDuration(w.netRand, 0, w.config.maxQuorumDelay)
+		b.baseQuorumMessageDelay = randomDuration(w.netRand, 0, w.config.maxQuorumDelay)
 	}
 	b.installEmptyDisk()
 	return b
 }
 
 // installEmptyDisk replaces the broker's disk with an empty one.
-func (b *broker) installEmptyDisk() {
+func (b *simBroker) installEmptyDisk() {
 	b.disk = logtest.NewDisk(log.NewMemFS())
-	if b.retiredModels == nil {
-		b.retiredModels = make(map[partition.ID][]*replicaModel)
+	if b.lostReplicaModels == nil {
+		b.lostReplicaModels = make(map[partition.ID][]*replicaModel)
 	}
-	for id, m := range b.models {
-		b.retireModel(id, m)
+	for id, m := range b.replicaModels {
+		b.keepModelOfLostReplica(id, m)
 	}
-	b.models = make(map[partition.ID]*replicaModel)
-	b.diskTainted, b.directory = false, partition.UUID{}
+	b.replicaModels = make(map[partition.ID]*replicaModel)
+	b.diskCorruptOrRolledBack, b.directoryID = false, partition.UUID{}
 	b.clearFaults()
 }
 
 // clearFaults ends the broker's pauses, hangs and delays, and removes its disk space limit.
-func (b *broker) clearFaults() {
-	b.syncTime = randomDuration(b.w.diskRand, 200*time.Microsecond, []time.Duration{2, 2, 20}[b.w.diskRand.IntN(3)]*time.Millisecond)
-	b.roleDelay, b.quorumDelay, b.pausedUntil, b.diskHungUntil = 0, b.baseQuorumDelay, 0, 0
+func (b *simBroker) clearFaults() {
+	b.flushLatency = randomDuration(b.w.diskRand, 200*time.Microsecond, []time.Duration{2, 2, 20}[b.w.diskRand.IntN(3)]*time.Millisecond)
+	b.roleUpdateDelay, b.quorumMessageDelay, b.pausedUntil, b.diskHungUntil = 0, b.baseQuorumMessageDelay, 0, 0
 	b.disk.Limit(-1)
 }
 
 // blockedUntil returns the virtual time from which the broker meets a precondition.
-func (b *broker) blockedUntil(needs precondition) time.Duration {
+func (b *simBroker) blockedUntil(needs eventPrecondition) time.Duration {
 	switch needs {
-	case needsNothing:
+	case noPrecondition:
 		return 0
-	case needsProcess:
+	case needsRunningProcess:
 		return b.pausedUntil
-	case needsDisk:
+	case needsResponsiveDisk:
 		return max(b.pausedUntil, b.diskHungUntil)
 	}
 	return 0
 }
 
-func (b *broker) trackInbound(c *call) {
+func (b *simBroker) trackInboundCall(c *rpcCall) {
 	if len(b.inboundCalls) > 64 {
-		b.inboundCalls = slices.DeleteFunc(b.inboundCalls, func(c *call) bool { return c.finished })
+		b.inboundCalls = slices.DeleteFunc(b.inboundCalls, func(c *rpcCall) bool { return c.finished })
 	}
 	b.inboundCalls = append(b.inboundCalls, c)
 }
 
 var (
-	errKilled = errors.New("replicatest: killed")
-	errDisk   = fmt.Errorf("replicatest: %w", syscall.EIO)
+	errKilled     = errors.New("replicatest: killed")
+	errInjectedIO = fmt.Errorf("replicatest: %w", syscall.EIO)
 )
 
 // boot starts a process unless one is running.
-func (b *broker) boot() {
+func (b *simBroker) boot() {
 	if b.p != nil {
 		return
 	}
-	p, err := openProcess(b)
+	p, err := openBrokerProcess(b)
 	if err != nil {
-		b.w.observer.checkBootFailure(b, err)
+		b.w.checker.checkBootFailure(b, err)
 		b.w.trace("boot failed", b.id, 0, 0)
-		b.w.narrate("broker %d does not start: %v", b.id, err)
-		b.handleExit(errors.Is(err, logtest.ErrCrashed), false)
-		if b.isExpectedRejection(err) {
+		b.w.logDiagnostic("broker %d does not start: %v", b.id, err)
+		b.handleProcessExit(errors.Is(err, logtest.ErrCrashed), false)
+		if b.isExpectedDiskRejection(err) {
 			b.w.replaceRejectedDisk(b)
 		}
 		return
@@ -119,23 +119,23 @@ func (b *broker) boot() {
 
 // kill ends the broker's process immediately, if there is one. If powerLoss is set, the disk also
 // loses unsynced data, chosen by rng.
-func (b *broker) kill(powerLoss bool, rng *rand.Rand) {
+func (b *simBroker) kill(powerLoss bool, rng *rand.Rand) {
 	if b.p == nil {
 		return
 	}
 	b.w.trace("killed", b.id, int64(b.incarnation), int64(boolToInt(powerLoss)))
-	b.w.observer.counts.Crashes++
-	loseData := b.planDataLoss()
+	b.w.checker.counts.Crashes++
+	loseData := b.planDataLossOnKill()
 	if powerLoss {
-		b.powerFail(rng)
+		b.simulatePowerFailure(rng)
 	}
-	b.handleExit(false, powerLoss)
+	b.handleProcessExit(false, powerLoss)
 	loseData()
 }
 
 // anyReplica reports whether match is true for any replica on the broker's disk.
-func (b *broker) anyReplica(match func(*replicaModel) bool) bool {
-	for _, m := range b.models {
+func (b *simBroker) anyReplica(match func(*replicaModel) bool) bool {
+	for _, m := range b.replicaModels {
 		if match(m) {
 			return true
 		}
@@ -143,26 +143,26 @@ func (b *broker) anyReplica(match func(*replicaModel) bool) bool {
 	return false
 }
 
-func (b *broker) powerFail(rng *rand.Rand) {
+func (b *simBroker) simulatePowerFailure(rng *rand.Rand) {
 	b.lostPower = true
 	if err := b.disk.PowerFail(rng); err != nil {
-		b.w.fail("disk", "power failure of broker %d: %v", b.id, err)
+		b.w.reportViolation("disk", "power failure of broker %d: %v", b.id, err)
 	}
 }
 
-// handleExit cleans up after a process has exited or failed to start, and schedules a restart.
-// crashed means that the process died in the middle of a disk operation, in which case the disk may
-// also lose power.
-func (b *broker) handleExit(crashed, powerLoss bool) {
+// handleProcessExit cleans up after a process has exited or failed to start, and schedules a
+// restart. crashed means that the process died in the middle of a disk operation, in which case the
+// disk may also lose power.
+func (b *simBroker) handleProcessExit(crashed, powerLoss bool) {
 	w := b.w
 	if crashed {
-		w.observer.counts.Crashes++
+		w.checker.counts.Crashes++
 		switch w.diskRand.IntN(3) {
 		case 0:
 		case 1:
-			b.powerFail(nil)
+			b.simulatePowerFailure(nil)
 		case 2:
-			b.powerFail(rand.New(rand.NewSource(w.diskRand.Int64())))
+			b.simulatePowerFailure(rand.New(rand.NewSource(w.diskRand.Int64())))
 		}
 	}
 	b.disk.Fail(errKilled)
@@ -171,7 +171,7 @@ func (b *broker) handleExit(crashed, powerLoss bool) {
 		b.p.dead = true
 	}
 	if !w.faultsEnded && w.netRand.IntN(2) > 0 {
-		w.stallOutgoing(b) // delay its last messages, possibly until its next incarnation is running
+		w.stallOutgoingLinks(b) // delay its last messages, possibly until its next incarnation is running
 	}
 	b.p = nil
 	b.incarnation++
@@ -187,18 +187,18 @@ func (b *broker) handleExit(crashed, powerLoss bool) {
 		for _, o := range w.brokers {
 			if o.isController() && !w.network.isBlocked(o.id, b.id) {
 				q := o.p
-				w.schedule(w.messageDelay(), o, needsProcess, "link broken", func() { q.probe(b.id) })
+				w.schedule(w.messageDelay(), o, needsRunningProcess, "link broken", func() { q.reportIfUnreachable(b.id) })
 			}
 		}
 	}
 	down := randomDuration(w.rng, time.Millisecond, []time.Duration{20, 200, 1500}[w.rng.IntN(3)]*time.Millisecond)
-	if !b.voter {
+	if !b.isVoter {
 		down /= 4
 	}
 	if w.faultsEnded {
 		down = 50 * time.Millisecond
 	}
-	w.schedule(down, nil, needsNothing, "boot", b.boot)
+	w.schedule(down, nil, noPrecondition, "boot", b.boot)
 }
 
 func boolToInt(v bool) int {

@@ -17,7 +17,7 @@ import (
 // and the surviving records are checked whenever they are read (I33). Compaction removes records
 // only below the high watermark.
 
-// A recordInfo is the observer's summary of one record of a compacted topic. Its field names appear
+// A recordInfo is the checker's summary of one record of a compacted topic. Its field names appear
 // in violation messages.
 type recordInfo struct {
 	key     string
@@ -26,9 +26,9 @@ type recordInfo struct {
 	at      log.Offset // the record's offset
 }
 
-// tombstoneAge is how long tombstones are retained. It is short enough that a replica can miss a
-// tombstone entirely during a brief outage.
-const tombstoneAge = 300 * time.Millisecond
+// tombstoneRetention is how long tombstones are retained. It is short enough that a replica can
+// miss a tombstone entirely during a brief outage.
+const tombstoneRetention = 300 * time.Millisecond
 
 // recordsIn returns the summaries of a batch's records, in order.
 func recordsIn(b log.Batch) (list []recordInfo, err error) {
@@ -41,44 +41,44 @@ func recordsIn(b log.Batch) (list []recordInfo, err error) {
 	return list, nil
 }
 
-// updateLatest makes the records of a newly committed batch the latest for their keys. A batch from
-// before the last lossy election has been restored from a log that may have been compacted, so its
-// keys stay uncertain.
-func (p *partitionModel) updateLatest(k batchInfo) {
-	if p.latestOffsets == nil {
-		p.latestOffsets = make(map[string]log.Offset)
+// updateLatestKeyOffsets makes the records of a newly committed batch the latest for their keys. A
+// batch from before the last lossy election has been restored from a log that may have been
+// compacted, so its keys stay uncertain.
+func (p *partitionModel) updateLatestKeyOffsets(k batchInfo) {
+	if p.latestOffsetByKey == nil {
+		p.latestOffsetByKey = make(map[string]log.Offset)
 	}
 	for _, r := range p.recordsOf(k) {
-		p.latestOffsets[r.key] = r.at
-		if k.epoch >= p.lossyEpoch {
-			delete(p.uncertainKeys, r.key)
+		p.latestOffsetByKey[r.key] = r.at
+		if k.epoch >= p.lastDataLossEpoch {
+			delete(p.keysUncertainAfterDataLoss, r.key)
 		}
 	}
 }
 
-// resolveUncertainKeys is called when a replica becomes leader, which makes its log authoritative.
-// An uncertain key whose latest committed record is in that log becomes certain again. For the
-// other uncertain keys, the leader's record is the expected one until it is superseded, even if
-// compacted remnants of old batches are committed again.
-func (o *observer) resolveUncertainKeys(c *simReplica) {
+// resolveUncertainKeysFromLeader is called when a replica becomes leader, which makes its log
+// authoritative. An uncertain key whose latest committed record is in that log becomes certain
+// again. For the other uncertain keys, the leader's record is the expected one until it is
+// superseded, even if compacted remnants of old batches are committed again.
+func (o *invariantChecker) resolveUncertainKeysFromLeader(c *simReplica) {
 	p := c.model.partition
-	if len(p.uncertainKeys) == 0 || c.model.lineage != p.lineage || c.model.segmentCorrupt {
+	if len(p.keysUncertainAfterDataLoss) == 0 || c.model.historyVersion != p.historyVersion || c.model.segmentCorrupt {
 		return
 	}
 	state, ok := o.readLatestRecords(c, c.Log.End())
 	if !ok {
 		return
 	}
-	if p.resolvedRecords == nil {
-		p.resolvedRecords = make(map[string]recordInfo)
-		for key := range p.uncertainKeys {
-			p.resolvedRecords[key] = state[key]
+	if p.leaderRecordsAfterDataLoss == nil {
+		p.leaderRecordsAfterDataLoss = make(map[string]recordInfo)
+		for key := range p.keysUncertainAfterDataLoss {
+			p.leaderRecordsAfterDataLoss[key] = state[key]
 		}
 	}
-	for _, k := range p.committed {
+	for _, k := range p.committedBatches {
 		for _, r := range p.recordsOf(k) {
-			if p.latestOffsets[r.key] == r.at && state[r.key] == r {
-				delete(p.uncertainKeys, r.key)
+			if p.latestOffsetByKey[r.key] == r.at && state[r.key] == r {
+				delete(p.keysUncertainAfterDataLoss, r.key)
 			}
 		}
 	}
@@ -91,13 +91,13 @@ func (o *observer) resolveUncertainKeys(c *simReplica) {
 func (p *partitionModel) markRestoredKeysUncertain(m *replicaModel) {
 	for _, k := range m.batches {
 		containsBatch := func(history []batchInfo) bool {
-			return slices.ContainsFunc(history, func(w batchInfo) bool { return w.first == k.first && w.epoch == k.epoch })
+			return slices.ContainsFunc(history, func(w batchInfo) bool { return w.firstOffset == k.firstOffset && w.epoch == k.epoch })
 		}
-		if k.next <= p.highWatermark || !slices.ContainsFunc(p.pastHistories, containsBatch) {
+		if k.nextOffset <= p.highWatermark || !slices.ContainsFunc(p.committedBatchesBeforeDataLoss, containsBatch) {
 			continue
 		}
 		for _, r := range p.recordsOf(k) {
-			p.uncertainKeys[r.key] = true
+			p.keysUncertainAfterDataLoss[r.key] = true
 		}
 	}
 }
@@ -106,47 +106,47 @@ func (p *partitionModel) markRestoredKeysUncertain(m *replicaModel) {
 func (p *partitionModel) recordsOf(k batchInfo) (list []recordInfo) {
 	if sent := p.sentBatches[k.checksum]; sent != nil {
 		for _, r := range sent.records {
-			r.at += k.first
+			r.at += k.firstOffset
 			list = append(list, r)
 		}
 	}
 	return list
 }
 
-// rebuildLatest recomputes the latest record of each key after the records at offset from and above
-// were abandoned. A key whose latest record was abandoned becomes uncertain: compaction may have
-// removed its previous record, either on the elected replica or on the leader from which it copied
-// its log. The elected replica's contents decide; see resolveUncertainKeys.
-func (p *partitionModel) rebuildLatest(from log.Offset) {
-	uncertain := p.uncertainKeys
+// rebuildLatestKeyOffsets recomputes the latest record of each key after the records at offset from
+// and above were abandoned. A key whose latest record was abandoned becomes uncertain: compaction
+// may have removed its previous record, either on the elected replica or on the leader from which
+// it copied its log. The elected replica's contents decide; see resolveUncertainKeysFromLeader.
+func (p *partitionModel) rebuildLatestKeyOffsets(from log.Offset) {
+	uncertain := p.keysUncertainAfterDataLoss
 	if uncertain == nil {
 		uncertain = make(map[string]bool)
 	}
-	for key, at := range p.latestOffsets {
+	for key, at := range p.latestOffsetByKey {
 		if at >= from {
 			uncertain[key] = true
 		}
 	}
-	p.latestOffsets, p.uncertainKeys, p.resolvedRecords = nil, nil, nil
-	for _, k := range p.committed {
-		p.updateLatest(k)
+	p.latestOffsetByKey, p.keysUncertainAfterDataLoss, p.leaderRecordsAfterDataLoss = nil, nil, nil
+	for _, k := range p.committedBatches {
+		p.updateLatestKeyOffsets(k)
 	}
-	p.uncertainKeys = uncertain
+	p.keysUncertainAfterDataLoss = uncertain
 }
 
-// originalBatches returns the committed batches of which b is the compacted remnant. It returns an
-// error unless every record in b is unchanged, and every missing record has been superseded, has an
-// uncertain key, or is an expired tombstone.
-func (p *partitionModel) originalBatches(b log.Batch) ([]batchInfo, error) {
-	from := p.findCommitted(b.First())
+// batchesBeforeCompaction returns the committed batches of which b is the compacted remnant. It
+// returns an error unless every record in b is unchanged, and every missing record has been
+// superseded, has an uncertain key, or is an expired tombstone.
+func (p *partitionModel) batchesBeforeCompaction(b log.Batch) ([]batchInfo, error) {
+	from := p.findCommittedBatch(b.First())
 	if from < 0 {
 		return nil, fmt.Errorf("no batch of offset %d is committed", b.First())
 	}
 	to := from
-	for to < len(p.committed) && p.committed[to].next < b.Next() {
+	for to < len(p.committedBatches) && p.committedBatches[to].nextOffset < b.Next() {
 		to++
 	}
-	if to == len(p.committed) || p.committed[to].next != b.Next() || p.committed[to].epoch != b.Epoch() {
+	if to == len(p.committedBatches) || p.committedBatches[to].nextOffset != b.Next() || p.committedBatches[to].epoch != b.Epoch() {
 		return nil, fmt.Errorf("no committed batch of epoch %d ends at %d", b.Epoch(), b.Next())
 	}
 	records, err := recordsIn(b)
@@ -157,17 +157,17 @@ func (p *partitionModel) originalBatches(b log.Batch) ([]batchInfo, error) {
 	for _, r := range records {
 		surviving[r.at] = r
 	}
-	list := p.committed[from : to+1]
+	list := p.committedBatches[from : to+1]
 	for _, k := range list {
 		for _, r := range p.recordsOf(k) {
 			actual, exists := surviving[r.at]
 			switch {
 			case exists && actual != r:
 				return nil, fmt.Errorf("offset %d is another record than is committed", r.at)
-			case exists || p.latestOffsets[r.key] > r.at || p.uncertainKeys[r.key]:
+			case exists || p.latestOffsetByKey[r.key] > r.at || p.keysUncertainAfterDataLoss[r.key]:
 			case !r.removes:
 				return nil, fmt.Errorf("offset %d, the newest of key %s, is missing", r.at, r.key)
-			case p.w.now < p.sentBatches[k.checksum].committedAt+tombstoneAge-time.Millisecond: // timestamps have millisecond resolution
+			case p.w.now < p.sentBatches[k.checksum].committedAt+tombstoneRetention-time.Millisecond: // timestamps have millisecond resolution
 				return nil, fmt.Errorf("offset %d, the tombstone of key %s, was committed at %v and is missing", r.at, r.key, p.sentBatches[k.checksum].committedAt)
 			}
 			delete(surviving, r.at)
@@ -181,7 +181,7 @@ func (p *partitionModel) originalBatches(b log.Batch) ([]batchInfo, error) {
 
 // matches reports whether b is exactly the batch that k describes, unchanged by compaction.
 func (k *batchInfo) matches(b log.Batch) bool {
-	return k.first == b.First() && k.next == b.Next() && k.epoch == b.Epoch() && k.checksum == batchChecksum(b)
+	return k.firstOffset == b.First() && k.nextOffset == b.Next() && k.epoch == b.Epoch() && k.checksum == batchChecksum(b)
 }
 
 // addBatch adds a batch that was appended to the log. In a compacted topic it may be the remnant of
@@ -189,35 +189,35 @@ func (k *batchInfo) matches(b log.Batch) bool {
 func (m *replicaModel) addBatch(b log.Batch) {
 	p := m.partition
 	if !p.compacted || p.sentBatches[batchChecksum(b)] != nil {
-		m.addOriginalBatch(b)
+		m.addUncompactedBatch(b)
 		return
 	}
-	list, err := p.originalBatches(b)
-	if err != nil && (b.Next() > p.highWatermark || m.lineage != p.lineage) && len(p.abandonedOriginals(b)) > 0 {
-		list, err = p.abandonedOriginals(b), nil
+	list, err := p.batchesBeforeCompaction(b)
+	if err != nil && (b.Next() > p.highWatermark || m.historyVersion != p.historyVersion) && len(p.lostBatchesBeforeCompaction(b)) > 0 {
+		list, err = p.lostBatchesBeforeCompaction(b), nil
 	}
-	switch front := len(m.batches) == 0 && b.First() < m.start && m.start < b.Next(); {
-	case err != nil && (m.lineage != p.lineage || p.deleted):
-		m.batches = append(m.batches, p.remnantInfo(b)) // the originals were abandoned or deleted, and this remnant will be too
+	switch front := len(m.batches) == 0 && b.First() < m.logStart && m.logStart < b.Next(); {
+	case err != nil && (m.historyVersion != p.historyVersion || p.deleted):
+		m.batches = append(m.batches, p.compactedBatchInfo(b)) // the originals were abandoned or deleted, and this remnant will be too
 	case err != nil:
-		p.w.fail("I33", "broker %d: %s has [%d, %d): %v", m.b.id, p.name, b.First(), b.Next(), err)
-	case b.First() != m.end() && !front:
-		p.w.fail("I5", "broker %d: batch of offset %d behind %d in %s", m.b.id, b.First(), m.end(), p.name)
+		p.w.reportViolation("I33", "broker %d: %s has [%d, %d): %v", m.broker.id, p.name, b.First(), b.Next(), err)
+	case b.First() != m.logEnd() && !front:
+		p.w.reportViolation("I5", "broker %d: batch of offset %d behind %d in %s", m.broker.id, b.First(), m.logEnd(), p.name)
 	default:
 		for _, k := range list {
-			if k.next > m.start {
+			if k.nextOffset > m.logStart {
 				m.batches = append(m.batches, k)
 			}
 		}
 	}
 }
 
-// abandonedOriginals returns the batches of which b is the compacted remnant, if they were
+// lostBatchesBeforeCompaction returns the batches of which b is the compacted remnant, if they were
 // committed until a lossy election abandoned them. Another lossy election may restore them.
-func (p *partitionModel) abandonedOriginals(b log.Batch) []batchInfo {
-	for _, history := range p.pastHistories {
-		from := slices.IndexFunc(history, func(k batchInfo) bool { return k.first == b.First() })
-		to := slices.IndexFunc(history, func(k batchInfo) bool { return k.next == b.Next() && k.epoch == b.Epoch() })
+func (p *partitionModel) lostBatchesBeforeCompaction(b log.Batch) []batchInfo {
+	for _, history := range p.committedBatchesBeforeDataLoss {
+		from := slices.IndexFunc(history, func(k batchInfo) bool { return k.firstOffset == b.First() })
+		to := slices.IndexFunc(history, func(k batchInfo) bool { return k.nextOffset == b.Next() && k.epoch == b.Epoch() })
 		if from >= 0 && to >= from {
 			return history[from : to+1]
 		}
@@ -225,13 +225,13 @@ func (p *partitionModel) abandonedOriginals(b log.Batch) []batchInfo {
 	return nil
 }
 
-// remnantInfo returns a summary for a compacted batch whose originals are unknown. It takes the
-// chain hash from a known batch with the same end offset and epoch, if there is one.
-func (p *partitionModel) remnantInfo(b log.Batch) batchInfo {
-	k := batchInfo{first: b.First(), next: b.Next(), epoch: b.Epoch(), checksum: batchChecksum(b)}
+// compactedBatchInfo returns a summary for a compacted batch whose originals are unknown. It takes
+// the log prefix hash from a known batch with the same end offset and epoch, if there is one.
+func (p *partitionModel) compactedBatchInfo(b log.Batch) batchInfo {
+	k := batchInfo{firstOffset: b.First(), nextOffset: b.Next(), epoch: b.Epoch(), checksum: batchChecksum(b)}
 	for _, seen := range p.seenBatches {
-		if seen.next == k.next && seen.epoch == k.epoch {
-			k.chainHash = seen.chainHash
+		if seen.nextOffset == k.nextOffset && seen.epoch == k.epoch {
+			k.logPrefixHash = seen.logPrefixHash
 		}
 	}
 	return k
@@ -240,7 +240,7 @@ func (p *partitionModel) remnantInfo(b log.Batch) batchInfo {
 // compact compacts the replica's log up to its high watermark and checks the result.
 func (c *simReplica) compact() {
 	cfg := log.CompactConfig{
-		UpTo: c.HighWatermark(), TombstoneAge: tombstoneAge, MinDirty: 0.1,
+		UpTo: c.HighWatermark(), TombstoneAge: tombstoneRetention, MinDirty: 0.1,
 		Throttle: func(context.Context, int) error { return nil },
 	}
 	done, err := c.Log.Compact(context.Background(), c.now(), cfg)
@@ -249,9 +249,9 @@ func (c *simReplica) compact() {
 	}
 	if done.Ran {
 		c.p.w.trace("compacted", c.p.id, done.RecordsIn, done.RecordsOut)
-		c.p.w.observer.counts.Compacted += int(done.RecordsIn - done.RecordsOut)
+		c.p.w.checker.counts.Compacted += int(done.RecordsIn - done.RecordsOut)
 		c.NotifyRemoved(0)
-		c.p.w.observer.checkCompactedLog(c)
+		c.p.w.checker.checkCompactedLog(c)
 		c.completeRequests()
 	}
 }
@@ -259,11 +259,11 @@ func (c *simReplica) compact() {
 // checkCompactedLog reads a replica's entire log and checks that it holds the latest committed
 // record of each key below its high watermark. If that record is a tombstone, the key may be absent
 // (I33).
-func (o *observer) checkCompactedLog(c *simReplica) {
+func (o *invariantChecker) checkCompactedLog(c *simReplica) {
 	o.checkReplica(c) // first record anything that the replica has committed during this event
 	m := c.model
 	p := m.partition
-	if o.w.err != nil || m.segmentCorrupt || p.deleted || m.lineage != p.lineage || !p.compacted {
+	if o.w.err != nil || m.segmentCorrupt || p.deleted || m.historyVersion != p.historyVersion || !p.compacted {
 		return
 	}
 	state, ok := o.readLatestRecords(c, c.HighWatermark())
@@ -271,8 +271,8 @@ func (o *observer) checkCompactedLog(c *simReplica) {
 		return
 	}
 	want := make(map[string]recordInfo)
-	for _, k := range p.committed {
-		if k.next <= c.HighWatermark() && k.first >= c.Log.Start() {
+	for _, k := range p.committedBatches {
+		if k.nextOffset <= c.HighWatermark() && k.firstOffset >= c.Log.Start() {
 			for _, r := range p.recordsOf(k) {
 				want[r.key] = r
 			}
@@ -282,20 +282,20 @@ func (o *observer) checkCompactedLog(c *simReplica) {
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
 		expected := want[key]
-		if p.uncertainKeys[key] {
-			if p.resolvedRecords == nil || c.Leader == nil && c.Label().Since < p.lossyEpoch {
+		if p.keysUncertainAfterDataLoss[key] {
+			if p.leaderRecordsAfterDataLoss == nil || c.Leader == nil && c.Label().Since < p.lastDataLossEpoch {
 				continue // no leader has resolved the key yet, or this replica predates the election and awaits its rebuild
 			}
-			if expected = p.resolvedRecords[key]; expected.at >= c.HighWatermark() || expected.key != "" && expected.at < c.Log.Start() {
+			if expected = p.leaderRecordsAfterDataLoss[key]; expected.at >= c.HighWatermark() || expected.key != "" && expected.at < c.Log.Start() {
 				continue // the expected record is outside this replica's committed range
 			}
 			o.counts.Settled++
 		}
-		if p.latestOffsets[key] >= c.HighWatermark() {
+		if p.latestOffsetByKey[key] >= c.HighWatermark() {
 			continue // the key's latest record is not below this replica's high watermark yet
 		}
 		if actual := state[key]; actual != expected && !(expected.removes && actual == recordInfo{}) {
-			o.w.fail("I33", "broker %d: %s up to %d has key %s as %+v; committed is %+v", c.p.id, p.name, c.HighWatermark(), key, actual, expected)
+			o.w.reportViolation("I33", "broker %d: %s up to %d has key %s as %+v; committed is %+v", c.p.id, p.name, c.HighWatermark(), key, actual, expected)
 			return
 		}
 	}
@@ -304,12 +304,12 @@ func (o *observer) checkCompactedLog(c *simReplica) {
 // readLatestRecords returns the latest record of each key in the replica's batches that lie
 // entirely below an offset. It returns false if the log cannot be read, and also fails the run
 // unless an injected fault is the cause.
-func (o *observer) readLatestRecords(c *simReplica, below log.Offset) (map[string]recordInfo, bool) {
+func (o *invariantChecker) readLatestRecords(c *simReplica, below log.Offset) (map[string]recordInfo, bool) {
 	state := make(map[string]recordInfo)
 	for b, err := range readBatches(c.Log, c.Log.Start()) {
 		if err != nil {
 			if !isInjectedError(err) {
-				o.w.fail("I33", "broker %d: %s cannot be read: %v", c.p.id, c.model.partition.name, err)
+				o.w.reportViolation("I33", "broker %d: %s cannot be read: %v", c.p.id, c.model.partition.name, err)
 			}
 			return nil, false
 		}

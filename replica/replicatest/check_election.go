@@ -12,90 +12,90 @@ import (
 // compares the logs of all replicas that were last known to be complete, and loses only records
 // that a power failure removed from all of them.
 
-// An electionRequest is an operator's request for an unclean election that has reached a
+// An uncleanElectionRequest is an operator's request for an unclean election that has reached a
 // controller.
-type electionRequest struct{ id partition.ID }
+type uncleanElectionRequest struct{ id partition.ID }
 
 // trackElectionRequest records that a controller has received a request for an unclean election,
 // and returns a wrapper for respond. The request justifies one election until it gets a definitive
 // response.
-func (o *observer) trackElectionRequest(id partition.ID, respond func(any)) func(any) {
-	req := &electionRequest{id}
+func (o *invariantChecker) trackElectionRequest(id partition.ID, respond func(any)) func(any) {
+	req := &uncleanElectionRequest{id}
 	o.electionRequests[id] = append(o.electionRequests[id], req)
 	return func(v any) {
 		if r, ok := v.(partition.ChangeResponse); ok && r.Code != partition.NotController && r.Code != partition.NotAttempted {
-			o.electionRequests[id] = slices.DeleteFunc(o.electionRequests[id], func(a *electionRequest) bool { return a == req })
+			o.electionRequests[id] = slices.DeleteFunc(o.electionRequests[id], func(a *uncleanElectionRequest) bool { return a == req })
 		}
 		respond(v)
 	}
 }
 
 // checkElection checks a change of leader. If the election may lose records, it abandons the
-// committed records that the new leader lacks, and starts a new lineage.
-func (o *observer) checkElection(id partition.ID, p *partitionModel, old, st *partition.State, active map[partition.BrokerID]bool) {
-	m := o.w.broker(st.Leader).models[id] // nil if the disk was replaced and the controller does not know yet
+// committed records that the new leader lacks, and starts a new history version.
+func (o *invariantChecker) checkElection(id partition.ID, p *partitionModel, old, st *partition.State, active map[partition.BrokerID]bool) {
+	m := o.w.broker(st.Leader).replicaModels[id] // nil if the disk was replaced and the controller does not know yet
 	switch {
 	case o.isUncleanElection(id, old, st):
 		o.checkUncleanElection(id, p, old, st, active)
 	case len(electionCandidates(old)) > 0:
 		return
 	default:
-		o.checkBalancedElection(id, p, old, st)
-		if p.synced || m == nil || m.matchedEnd() >= p.highWatermark {
+		o.checkUncleanRecoveryElection(id, p, old, st)
+		if p.syncsBeforeAck || m == nil || m.committedPrefixEnd() >= p.highWatermark {
 			return
 		}
 		o.counts.Balanced++
 	}
-	p.lossyEpoch = st.Epoch
+	p.lastDataLossEpoch = st.Epoch
 	if m == nil {
-		p.abandonFrom(0)
+		p.dropCommittedRecordsFrom(0)
 		return
 	}
-	to := m.matchedEnd()
-	if p.synced {
-		to = min(to, m.flushed)
+	to := m.committedPrefixEnd()
+	if p.syncsBeforeAck {
+		to = min(to, m.flushedOffset)
 	}
-	p.abandonFrom(min(to, p.highWatermark))
+	p.dropCommittedRecordsFrom(min(to, p.highWatermark))
 	p.markRestoredKeysUncertain(m)
-	p.highWatermark = max(p.highWatermark, m.start) // records below the new leader's log start are not missing, even if an earlier election abandoned them
-	m.lineage = p.lineage
+	p.highWatermark = max(p.highWatermark, m.logStart) // records below the new leader's log start are not missing, even if an earlier election abandoned them
+	m.historyVersion = p.historyVersion
 }
 
 // checkUncleanElection checks that an operator requested an unclean election, and that no complete
 // replica was able to lead (I2).
-func (o *observer) checkUncleanElection(id partition.ID, p *partitionModel, old, st *partition.State, active map[partition.BrokerID]bool) {
+func (o *invariantChecker) checkUncleanElection(id partition.ID, p *partitionModel, old, st *partition.State, active map[partition.BrokerID]bool) {
 	o.counts.Unclean++
 	candidates := electionCandidates(old)
 	if slices.ContainsFunc(candidates, func(b partition.BrokerID) bool { return active[b] }) {
-		o.w.fail("I2", "broker %d is elected for %s, incomplete as it may be, where one of %v could lead", st.Leader, p.name, candidates)
+		o.w.reportViolation("I2", "broker %d is elected for %s, incomplete as it may be, where one of %v could lead", st.Leader, p.name, candidates)
 	}
 	if len(o.electionRequests[id]) == 0 {
-		o.w.fail("I2", "broker %d is elected for %s, incomplete as it may be, and nobody has asked for that", st.Leader, p.name)
+		o.w.reportViolation("I2", "broker %d is elected for %s, incomplete as it may be, and nobody has asked for that", st.Leader, p.name)
 		return
 	}
 	o.electionRequests[id] = o.electionRequests[id][1:]
 }
 
-// checkBalancedElection checks an election that the controller held on its own although no replica
-// was known to be complete. All members of LastKnownELR must be active and undamaged, and none may
-// hold more committed records than the winner (I2).
-func (o *observer) checkBalancedElection(id partition.ID, p *partitionModel, old, st *partition.State) {
+// checkUncleanRecoveryElection checks an election that the controller held on its own although no
+// replica was known to be complete. All members of LastKnownELR must be active and undamaged, and
+// none may hold more committed records than the winner (I2).
+func (o *invariantChecker) checkUncleanRecoveryElection(id partition.ID, p *partitionModel, old, st *partition.State) {
 	if !slices.Contains(old.LastKnownELR, st.Leader) {
-		o.w.fail("I2", "broker %d is elected for %s by a ballot among %v", st.Leader, p.name, old.LastKnownELR)
+		o.w.reportViolation("I2", "broker %d is elected for %s by a ballot among %v", st.Leader, p.name, old.LastKnownELR)
 	}
-	best := o.w.broker(st.Leader).models[id]
+	best := o.w.broker(st.Leader).replicaModels[id]
 	active := o.activeBrokers() // this same entry may have activated the last of them
 	for _, b := range old.LastKnownELR {
-		m := o.w.broker(b).models[id]
+		m := o.w.broker(b).replicaModels[id]
 		switch {
 		case !active[b]:
-			o.w.fail("I2", "broker %d is elected for %s by a ballot, and broker %d, which was asked too, is not there", st.Leader, p.name, b)
-		case m == nil || best == nil || m.unreportedLoss:
+			o.w.reportViolation("I2", "broker %d is elected for %s by a ballot, and broker %d, which was asked too, is not there", st.Leader, p.name, b)
+		case m == nil || best == nil || m.hasUnreportedDataLoss:
 		case m.openFailed:
-			o.w.fail("I2", "broker %d is elected for %s by a ballot, and the copy of broker %d, which was asked too, is damaged", st.Leader, p.name, b)
-		case m.matchedEnd() > best.matchedEnd():
-			o.w.fail("I2", "broker %d is elected for %s by a ballot, with what is committed up to %d; broker %d has it up to %d",
-				st.Leader, p.name, best.matchedEnd(), b, m.matchedEnd())
+			o.w.reportViolation("I2", "broker %d is elected for %s by a ballot, and the copy of broker %d, which was asked too, is damaged", st.Leader, p.name, b)
+		case m.committedPrefixEnd() > best.committedPrefixEnd():
+			o.w.reportViolation("I2", "broker %d is elected for %s by a ballot, with what is committed up to %d; broker %d has it up to %d",
+				st.Leader, p.name, best.committedPrefixEnd(), b, m.committedPrefixEnd())
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (o *observer) checkBalancedElection(id partition.ID, p *partitionModel, old
 // isUncleanElection reports whether a state change is a forced election of a replica that is not
 // known to be complete. While the previous leader is still recovering, a balanced election looks
 // the same, so the change counts as unclean only if an operator has requested one.
-func (o *observer) isUncleanElection(id partition.ID, old, st *partition.State) bool {
+func (o *invariantChecker) isUncleanElection(id partition.ID, old, st *partition.State) bool {
 	elected := st.Recovering && st.Leader != partition.NoBroker && st.Leader != old.Leader && !slices.Contains(electionCandidates(old), st.Leader)
 	return elected && !(old.Recovering && len(electionCandidates(old)) == 0 && len(o.electionRequests[id]) == 0)
 }
@@ -118,43 +118,43 @@ func electionCandidates(st *partition.State) []partition.BrokerID {
 }
 
 // activeBrokers reports for each registered broker whether it is neither fenced nor shutting down.
-func (o *observer) activeBrokers() map[partition.BrokerID]bool {
+func (o *invariantChecker) activeBrokers() map[partition.BrokerID]bool {
 	active := make(map[partition.BrokerID]bool)
-	for _, b := range o.table.Brokers() {
+	for _, b := range o.metadata.Brokers() {
 		active[b.ID] = !b.Fenced && !b.Stopping
 	}
 	return active
 }
 
-// abandonFrom starts a new lineage, in which the records at offset to and above are no longer
-// committed.
-func (p *partitionModel) abandonFrom(to log.Offset) {
+// dropCommittedRecordsFrom starts a new history version, in which the records at offset to and
+// above are no longer committed.
+func (p *partitionModel) dropCommittedRecordsFrom(to log.Offset) {
 	p.w.trace("given up", 0, int64(to), int64(p.highWatermark))
-	p.lineage++
+	p.historyVersion++
 	if p.compacted {
-		p.pastHistories = append(p.pastHistories, slices.Clone(p.committed))
+		p.committedBatchesBeforeDataLoss = append(p.committedBatchesBeforeDataLoss, slices.Clone(p.committedBatches))
 	}
-	for len(p.committed) > 0 && p.committed[len(p.committed)-1].next > to {
-		n := len(p.committed) - 1
-		delete(p.committedOffsets, p.committed[n].checksum)
-		p.committed = p.committed[:n]
+	for len(p.committedBatches) > 0 && p.committedBatches[len(p.committedBatches)-1].nextOffset > to {
+		n := len(p.committedBatches) - 1
+		delete(p.committedOffsetByChecksum, p.committedBatches[n].checksum)
+		p.committedBatches = p.committedBatches[:n]
 	}
 	if p.compacted {
-		p.rebuildLatest(to)
+		p.rebuildLatestKeyOffsets(to)
 	}
-	clear(p.lastSerials)
+	clear(p.lastCommittedIndexByStream)
 	p.deletedBelow = 0 // the new leader may still have the deleted records
-	p.highWatermark, p.ackedEnd = to, min(p.ackedEnd, to)
+	p.highWatermark, p.ackedEndOffset = to, min(p.ackedEndOffset, to)
 	for _, b := range p.w.brokers {
-		for _, m := range b.models {
+		for _, m := range b.replicaModels {
 			if m.partition == p {
-				m.matched = 0
+				m.committedPrefixLen = 0
 			}
 		}
 		if b.p != nil {
 			for _, c := range b.p.replicas {
 				if c.model != nil && c.model.partition == p {
-					p.w.observer.markChanged(c)
+					p.w.checker.markReplicaChanged(c)
 				}
 			}
 		}

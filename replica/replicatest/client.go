@@ -11,28 +11,28 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// An outcome is the final result of a batch, as reported to the producer.
-type outcome uint8
+// A produceOutcome is the final result of a batch, as reported to the producer.
+type produceOutcome uint8
 
 const (
-	outcomePending  outcome = iota // no result yet
-	outcomeUnknown                 // the batch may be in the log, now or later, but at most once
-	outcomeRejected                // the batch is guaranteed never to be in the log
+	outcomePending  produceOutcome = iota // no result yet
+	outcomeUnknown                        // the batch may be in the log, now or later, but at most once
+	outcomeRejected                       // the batch is guaranteed never to be in the log
 	outcomeAcked
 )
 
 // A sentBatch is the record of one batch that a client has produced.
 type sentBatch struct {
-	stream      *producerStream
-	serial      int      // position in the stream, starting at 1
-	checksums   []uint64 // checksums of all attempts; they differ if the producer ID, epoch or sequence changed
-	outcome     outcome
-	code        partition.Code
-	acks        partition.Acks
-	first       log.Offset
-	count       log.Offset
-	ackedBefore log.Offset // end of the acknowledged records when the batch was sent
-	lineage     int        // lineage of the partition when the batch was sent
+	stream         *producerStream
+	indexInStream  int      // position in the stream, starting at 1
+	checksums      []uint64 // checksums of all attempts; they differ if the producer ID, epoch or sequence changed
+	outcome        produceOutcome
+	code           partition.Code
+	acks           partition.Acks
+	firstOffset    log.Offset
+	recordCount    log.Offset
+	ackedEndAtSend log.Offset // end of the acknowledged records when the batch was sent
+	historyVersion int        // history version of the partition when the batch was sent
 
 	committedAt time.Duration // time of the first commit; 0 if never committed
 	records     []recordInfo  // for a compacted topic, the records, with offsets relative to the batch
@@ -40,51 +40,51 @@ type sentBatch struct {
 
 // A client produces to all partitions and consumes from them.
 type client struct {
-	w               *World
-	id              int
-	rng             *rand.Rand
-	idempotent      bool // retries batches under a producer ID; otherwise each batch is sent once
-	streams         map[partition.ID]*producerStream
-	finalBatches    map[partition.ID]*sentBatch // the batch sent to each partition after faults have ended
-	batchesSent     int
-	produceInterval time.Duration
-	consumers       []*consumer
+	w                     *World
+	id                    int
+	rng                   *rand.Rand
+	idempotent            bool // retries batches under a producer ID; otherwise each batch is sent once
+	streams               map[partition.ID]*producerStream
+	batchesAfterFaultsEnd map[partition.ID]*sentBatch // the batch sent to each partition after faults have ended
+	batchesSent           int
+	produceInterval       time.Duration
+	consumers             []*consumer
 }
 
 // A consumer reads one partition sequentially and checks the records that it receives.
 type consumer struct {
-	c         *client
-	id        partition.ID
-	partition *partitionModel
-	pos       log.Offset
-	epoch     log.Epoch // epoch of the leader that last returned records
-	lineage   int
+	client         *client
+	id             partition.ID
+	partition      *partitionModel
+	nextOffset     log.Offset
+	leaderEpoch    log.Epoch // epoch of the leader that last returned records
+	historyVersion int
 }
 
 // startWorkload creates the topics as soon as there are brokers to host them, and then starts the
 // clients and the fault injector.
 func (w *World) startWorkload() {
 	for _, t := range w.config.topics {
-		if _, ok := w.observer.table.Topic(t.Name); !ok {
+		if _, ok := w.checker.metadata.Topic(t.Name); !ok {
 			w.createTopic(t)
-			w.schedule(5*time.Millisecond, nil, needsNothing, "setup", w.startWorkload)
+			w.schedule(5*time.Millisecond, nil, noPrecondition, "setup", w.startWorkload)
 			return
 		}
 	}
 	for n := range 1 + w.rng.IntN(3) {
 		c := &client{
 			w: w, id: n + 1, rng: rand.New(rand.NewPCG(w.opt.Seed, uint64(100+n))),
-			streams: make(map[partition.ID]*producerStream), finalBatches: make(map[partition.ID]*sentBatch),
+			streams: make(map[partition.ID]*producerStream), batchesAfterFaultsEnd: make(map[partition.ID]*sentBatch),
 		}
 		c.idempotent = w.rng.IntN(4) > 0
 		c.produceInterval = []time.Duration{5, 20, 20, 80}[w.rng.IntN(4)] * time.Millisecond
 		w.clients = append(w.clients, c)
-		for i, id := range w.observer.liveIDs {
-			c.startConsumer(id, w.observer.livePartitions[i])
+		for i, id := range w.checker.livePartitionIDs {
+			c.startConsumer(id, w.checker.livePartitions[i])
 		}
 		c.produceLoop()
 	}
-	w.faults.scheduleNext()
+	w.faults.scheduleNextFault()
 }
 
 // startConsumers makes every client consume a new partition.
@@ -95,7 +95,7 @@ func (w *World) startConsumers(id partition.ID, p *partitionModel) {
 }
 
 func (c *client) startConsumer(id partition.ID, p *partitionModel) {
-	r := &consumer{c: c, id: id, partition: p}
+	r := &consumer{client: c, id: id, partition: p}
 	c.consumers = append(c.consumers, r)
 	r.scheduleRead(0)
 }
@@ -104,7 +104,7 @@ func (c *client) startConsumer(id partition.ID, p *partitionModel) {
 // brokers are unfenced. The offsets topic needs only one unfenced broker.
 func (w *World) createTopic(t partition.TopicConfig) {
 	active := 0
-	for _, b := range w.observer.table.Brokers() {
+	for _, b := range w.checker.metadata.Brokers() {
 		if !b.Fenced {
 			active++
 		}
@@ -112,17 +112,17 @@ func (w *World) createTopic(t partition.TopicConfig) {
 	if active < len(w.brokers) && t.Name != control.OffsetsTopic || active == 0 {
 		return
 	}
-	i := slices.IndexFunc(w.brokers, (*broker).isController)
+	i := slices.IndexFunc(w.brokers, (*simBroker).isController)
 	if i < 0 {
 		return
 	}
 	id := randomUUID(w.rng)
-	w.call(nil, w.brokers[i].id, "create", needsProcess, requestTimeout, func(q *process, respond func(any)) {
+	w.sendRequest(nil, w.brokers[i].id, "create", needsRunningProcess, requestTimeout, func(q *brokerProcess, respond func(any)) {
 		q.serveControllerRequest(control.CreateTopic{Config: t, Topic: id}, respond)
 	}, func(v any, err error) {
 		r, ok := v.(partition.CreateTopicResponse)
 		if ok && err == nil && r.Code != partition.OK && r.Code != partition.NotController && r.Code != partition.TopicExists { // TopicExists follows a repeated request
-			w.fail("setup", "topic %+v: %v %s", t, r.Code, r.Text)
+			w.reportViolation("setup", "topic %+v: %v %s", t, r.Code, r.Text)
 		}
 	})
 }
@@ -134,7 +134,7 @@ func (c *client) lookupLeader(id partition.ID) (partition.BrokerID, log.Epoch) {
 	if b.p == nil {
 		return partition.NoBroker, log.NoEpoch
 	}
-	st, ok := b.p.table.Partition(id)
+	st, ok := b.p.metadata.Partition(id)
 	if !ok {
 		return partition.NoBroker, log.NoEpoch
 	}
@@ -148,13 +148,13 @@ func (c *client) produceLoop() {
 		return
 	}
 	wait := c.produceInterval/2 + time.Duration(c.rng.ExpFloat64()*float64(c.produceInterval))
-	w.schedule(wait, nil, needsNothing, "client", c.produceLoop)
-	if len(w.observer.liveIDs) == 0 {
+	w.schedule(wait, nil, noPrecondition, "client", c.produceLoop)
+	if len(w.checker.livePartitionIDs) == 0 {
 		return
 	}
-	id := w.observer.liveIDs[c.rng.IntN(len(w.observer.liveIDs))]
-	if s := c.stream(id); s.window.CanSend() && !(c.w.config.idlePeriods && s.partition.isIdle(c.rng)) {
-		c.send(s)
+	id := w.checker.livePartitionIDs[c.rng.IntN(len(w.checker.livePartitionIDs))]
+	if s := c.stream(id); s.window.CanSend() && !(c.w.config.hasIdlePeriods && s.partition.isIdle(c.rng)) {
+		c.produceRandomBatch(s)
 	}
 }
 
@@ -169,8 +169,8 @@ func (p *partitionModel) isIdle(rng *rand.Rand) bool {
 	return now < p.idleUntil
 }
 
-// padding enlarges the records of compacted topics so that segments fill up quickly.
-var padding [150]byte
+// recordValuePadding enlarges the records of compacted topics so that segments fill up quickly.
+var recordValuePadding [150]byte
 
 // randomKey returns a key from a skewed distribution: a few keys are frequent and the rest are
 // rare. The latest record of a rare key survives for a long time among records that compaction
@@ -180,8 +180,8 @@ func (c *client) randomKey() byte {
 	return byte('a' + int(16*x*x*x))
 }
 
-// send produces a batch of one to three records.
-func (c *client) send(s *producerStream) *sentBatch {
+// produceRandomBatch produces a batch of one to three records.
+func (c *client) produceRandomBatch(s *producerStream) *sentBatch {
 	w, p := c.w, s.partition
 	var b log.Builder
 	b.Reset(make([]byte, 0, 256))
@@ -190,7 +190,7 @@ func (c *client) send(s *producerStream) *sentBatch {
 		name := fmt.Appendf(nil, "%d of client %d, %d", c.batchesSent, c.id, i)
 		value, headers := name, []log.Header(nil)
 		if p.compacted { // pad the values, and give each tombstone a header that makes it unique
-			value = append(name, padding[:]...)
+			value = append(name, recordValuePadding[:]...)
 			if c.rng.IntN(3) == 0 {
 				value, headers = nil, []log.Header{{Key: "name", Value: value}}
 			}
@@ -198,82 +198,82 @@ func (c *client) send(s *producerStream) *sentBatch {
 		b.Append(w.clock().Add(w.faults.clientClockSkew).UnixMilli(), []byte{c.randomKey()}, value, headers)
 	}
 	c.batchesSent++
-	sent := &sentBatch{acks: partition.AcksAll, ackedBefore: p.ackedEnd, count: log.Offset(count), lineage: p.lineage}
+	sent := &sentBatch{acks: partition.AcksAll, ackedEndAtSend: p.ackedEndOffset, recordCount: log.Offset(count), historyVersion: p.historyVersion}
 	if !c.idempotent && c.rng.IntN(4) == 0 {
 		sent.acks = partition.AcksLeader
 	}
 	if p.compacted {
 		sent.records, _ = recordsIn(b.Build())
 	}
-	s.submit(sent, &b)
+	s.submitBatch(sent, &b)
 	return sent
 }
 
 // onProduceAcked checks an acknowledgement that a producer has received (I16, I20).
-func (o *observer) onProduceAcked(p *partitionModel, sent *sentBatch, sum uint64) {
+func (o *invariantChecker) onProduceAcked(p *partitionModel, sent *sentBatch, sum uint64) {
 	if sent.acks != partition.AcksAll || p.deleted {
 		return
 	}
 	o.counts.Acked++
-	at, exists := p.committedOffsets[sum]
+	at, exists := p.committedOffsetByChecksum[sum]
 	switch {
 	case !exists:
-		o.w.fail("I16", "a batch was acknowledged at %d of %s and is not committed there", sent.first, p.name)
-	case at != sent.first:
-		o.w.fail("I16", "a batch was acknowledged at %d of %s and is committed at %d", sent.first, p.name, at)
-	case sent.lineage == p.lineage && sent.first < sent.ackedBefore:
-		o.w.fail("I20", "a batch was acknowledged at %d of %s; before it was sent another was behind that, below %d", sent.first, p.name, sent.ackedBefore)
+		o.w.reportViolation("I16", "a batch was acknowledged at %d of %s and is not committed there", sent.firstOffset, p.name)
+	case at != sent.firstOffset:
+		o.w.reportViolation("I16", "a batch was acknowledged at %d of %s and is committed at %d", sent.firstOffset, p.name, at)
+	case sent.historyVersion == p.historyVersion && sent.firstOffset < sent.ackedEndAtSend:
+		o.w.reportViolation("I20", "a batch was acknowledged at %d of %s; before it was sent another was behind that, below %d", sent.firstOffset, p.name, sent.ackedEndAtSend)
 	}
-	p.ackedEnd = max(p.ackedEnd, sent.first+sent.count)
+	p.ackedEndOffset = max(p.ackedEndOffset, sent.firstOffset+sent.recordCount)
 }
 
 // onProduceRejected checks that a batch reported as rejected has not been committed (I16).
-func (o *observer) onProduceRejected(p *partitionModel, sent *sentBatch) {
+func (o *invariantChecker) onProduceRejected(p *partitionModel, sent *sentBatch) {
 	o.counts.Refused++
 	for _, sum := range sent.checksums {
-		if at, exists := p.committedOffsets[sum]; exists {
-			o.w.fail("I16", "a batch was refused with %v, and is committed at %d of %s", sent.code, at, p.name)
+		if at, exists := p.committedOffsetByChecksum[sum]; exists {
+			o.w.reportViolation("I16", "a batch was refused with %v, and is committed at %d of %s", sent.code, at, p.name)
 		}
 	}
 }
 
 func (r *consumer) scheduleRead(after time.Duration) {
-	r.c.w.schedule(after, nil, needsNothing, "reader", r.read)
+	r.client.w.schedule(after, nil, noPrecondition, "reader", r.read)
 }
 
 // read sends one read request, checks the response and schedules the next read. After a lossy
 // election it first moves back to the high watermark, if necessary.
 func (r *consumer) read() {
-	w := r.c.w
+	w := r.client.w
 	if r.partition.deleted {
-		r.c.consumers = slices.DeleteFunc(r.c.consumers, func(o *consumer) bool { return o == r })
+		r.client.consumers = slices.DeleteFunc(r.client.consumers, func(o *consumer) bool { return o == r })
 		return
 	}
-	if r.lineage != r.partition.lineage {
-		r.lineage, r.pos = r.partition.lineage, min(r.pos, r.partition.highWatermark)
+	if r.historyVersion != r.partition.historyVersion {
+		r.historyVersion, r.nextOffset = r.partition.historyVersion, min(r.nextOffset, r.partition.highWatermark)
 	}
-	to, epoch := r.c.lookupLeader(r.id)
+	to, epoch := r.client.lookupLeader(r.id)
 	if to == partition.NoBroker {
-		r.scheduleRead(randomDuration(r.c.rng, 20*time.Millisecond, 100*time.Millisecond))
+		r.scheduleRead(randomDuration(r.client.rng, 20*time.Millisecond, 100*time.Millisecond))
 		return
 	}
 	type got struct {
 		answer partition.ReadAnswer
 		data   []byte
 	}
-	lineage := r.lineage
-	req := partition.ReadPartition{ID: r.id, Epoch: epoch, From: r.pos, MaxBytes: maxPartitionBytes}
-	w.call(nil, to, "read", needsProcess, fetchMaxWait+requestTimeout, func(q *process, respond func(any)) {
+	historyVersion := r.historyVersion
+	req := partition.ReadPartition{ID: r.id, Epoch: epoch, From: r.nextOffset, MaxBytes: maxPartitionFetchBytes}
+	w.sendRequest(nil, to, "read", needsRunningProcess, fetchMaxWait+requestTimeout, func(q *brokerProcess, respond func(any)) {
 		q.read(req, func(a partition.ReadAnswer, data []byte) { respond(got{a, data}) })
 	}, func(v any, err error) {
 		g, ok := v.(got)
-		pause := randomDuration(r.c.rng, 20*time.Millisecond, 100*time.Millisecond)
-		if err == nil && ok && lineage == r.partition.lineage && !r.partition.deleted && g.answer.Epoch >= r.partition.lossyEpoch {
+		pause := randomDuration(r.client.rng, 20*time.Millisecond, 100*time.Millisecond)
+		if err == nil && ok && historyVersion == r.partition.historyVersion && !r.partition.deleted && g.answer.Epoch >= r.partition.lastDataLossEpoch {
 			switch {
 			case g.answer.Code == partition.OK && len(g.data) > 0:
 				r.checkRecords(g.data)
-				r.epoch = g.answer.Epoch
-				pause = randomDuration(r.c.rng, 0, 10*time.Millisecond)
+				r.leaderEpoch = g.answer.Epoch
+				pause = randomDuration(r.client.rng, 0, 10*time.Millisecond)
 			case g.answer.Code == partition.OutOfRange:
 				r.handleOutOfRange(g.answer)
 			}
@@ -288,46 +288,46 @@ func (r *consumer) read() {
 func (r *consumer) handleOutOfRange(a partition.ReadAnswer) {
 	p := r.partition
 	switch {
-	case r.pos < a.Start && a.Start <= p.logStart:
-		r.pos = a.Start
-	case r.pos < a.Start:
-		r.c.w.fail("I19", "a reader of %s at %d is told that it begins at %d; it begins at %d", p.name, r.pos, a.Start, p.logStart)
-	case a.Epoch >= r.epoch:
-		r.c.w.fail("I18", "a reader of %s has read up to %d in epoch %d, and is told in epoch %d that there is nothing", p.name, r.pos, r.epoch, a.Epoch)
+	case r.nextOffset < a.Start && a.Start <= p.logStart:
+		r.nextOffset = a.Start
+	case r.nextOffset < a.Start:
+		r.client.w.reportViolation("I19", "a reader of %s at %d is told that it begins at %d; it begins at %d", p.name, r.nextOffset, a.Start, p.logStart)
+	case a.Epoch >= r.leaderEpoch:
+		r.client.w.reportViolation("I18", "a reader of %s has read up to %d in epoch %d, and is told in epoch %d that there is nothing", p.name, r.nextOffset, r.leaderEpoch, a.Epoch)
 	}
 }
 
 // checkRecords compares fetched batches with the committed history (I18, I19, I33), and advances
 // the consumer's position.
 func (r *consumer) checkRecords(data []byte) {
-	w, p := r.c.w, r.partition
+	w, p := r.client.w, r.partition
 	for len(data) > 0 {
 		b, rest, err := log.SplitBatch(data)
 		if err == nil {
 			err = b.Check()
 		}
 		if err != nil {
-			w.fail("I18", "a reader of %s gets what is no batch: %v", p.name, err)
+			w.reportViolation("I18", "a reader of %s gets what is no batch: %v", p.name, err)
 			return
 		}
-		i := p.findCommitted(b.First())
+		i := p.findCommittedBatch(b.First())
 		switch {
-		case b.First() > r.pos || b.Next() <= r.pos:
-			w.fail("I19", "a reader of %s at %d gets [%d, %d)", p.name, r.pos, b.First(), b.Next())
-		case i < 0 || i >= len(p.committed):
-			w.fail("I18", "a reader of %s gets offset %d, which is not committed", p.name, b.First())
-		case p.committed[i].matches(b):
+		case b.First() > r.nextOffset || b.Next() <= r.nextOffset:
+			w.reportViolation("I19", "a reader of %s at %d gets [%d, %d)", p.name, r.nextOffset, b.First(), b.Next())
+		case i < 0 || i >= len(p.committedBatches):
+			w.reportViolation("I18", "a reader of %s gets offset %d, which is not committed", p.name, b.First())
+		case p.committedBatches[i].matches(b):
 		case p.compacted:
-			if _, err := p.originalBatches(b); err != nil {
-				w.fail("I33", "a reader of %s: %v", p.name, err)
+			if _, err := p.batchesBeforeCompaction(b); err != nil {
+				w.reportViolation("I33", "a reader of %s: %v", p.name, err)
 			}
 		default:
-			w.fail("I18", "a reader of %s gets another batch at %d than is committed", p.name, b.First())
+			w.reportViolation("I18", "a reader of %s gets another batch at %d than is committed", p.name, b.First())
 		}
 		if w.err != nil {
 			return
 		}
-		r.pos, data = b.Next(), rest
-		w.observer.counts.Read += b.Count()
+		r.nextOffset, data = b.Next(), rest
+		w.checker.counts.Read += b.Count()
 	}
 }

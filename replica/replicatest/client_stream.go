@@ -13,12 +13,12 @@ import (
 // A producerStream is the sequence of batches that one client sends to one partition. It runs the
 // same [window.Window] state machine as the real producer.
 type producerStream struct {
-	c         *client
-	id        partition.ID
-	partition *partitionModel
-	window    window.Window
-	inFlight  []*inFlightBatch // batches without a final outcome, oldest first
-	submitted int              // number of batches submitted so far
+	client           *client
+	id               partition.ID
+	partition        *partitionModel
+	window           window.Window
+	inFlight         []*inFlightBatch // batches without a final outcome, oldest first
+	batchesSubmitted int              // number of batches submitted so far
 }
 
 // An inFlightBatch is a batch that has no final outcome yet.
@@ -29,16 +29,16 @@ type inFlightBatch struct {
 	retryDeadline  time.Duration // no retry is scheduled after this time
 	attemptPending bool          // an attempt is in flight or scheduled
 
-	verdict  window.Verdict // result of the latest attempt
-	resp     partition.ProduceResponse
-	checksum uint64 // checksum of the batch in the latest attempt
+	attemptResult window.Verdict // result of the latest attempt
+	resp          partition.ProduceResponse
+	checksum      uint64 // checksum of the batch in the latest attempt
 }
 
 // stream returns the client's stream for a partition, creating it if necessary.
 func (c *client) stream(id partition.ID) *producerStream {
 	s := c.streams[id]
 	if s == nil {
-		s = &producerStream{c: c, id: id, partition: c.w.observer.partitions[id]}
+		s = &producerStream{client: c, id: id, partition: c.w.checker.partitions[id]}
 		newProducerID := func() int64 { return 1 + c.rng.Int64N(math.MaxInt64) }
 		if !c.idempotent {
 			newProducerID = nil
@@ -49,23 +49,23 @@ func (c *client) stream(id partition.ID) *producerStream {
 	return s
 }
 
-// submit adds a batch to the window and sends it without waiting for earlier batches.
-func (s *producerStream) submit(sent *sentBatch, b *log.Builder) {
-	w := s.c.w
-	s.submitted++
-	sent.stream, sent.serial = s, s.submitted
+// submitBatch adds a batch to the window and sends it without waiting for earlier batches.
+func (s *producerStream) submitBatch(sent *sentBatch, b *log.Builder) {
+	w := s.client.w
+	s.batchesSubmitted++
+	sent.stream, sent.indexInStream = s, s.batchesSubmitted
 	f := &inFlightBatch{batch: sent, builder: b, retryDeadline: w.now}
-	if s.c.idempotent {
-		f.retryDeadline += randomDuration(s.c.rng, time.Second, 8*time.Second)
+	if s.client.idempotent {
+		f.retryDeadline += randomDuration(s.client.rng, time.Second, 8*time.Second)
 	}
 	s.window.Add(w.clock(), &f.Flight, b.Count())
 	s.inFlight = append(s.inFlight, f)
-	s.attempt(f)
+	s.sendAttempt(f)
 }
 
-// attempt sends a batch once, to the leader according to a random broker's metadata.
-func (s *producerStream) attempt(f *inFlightBatch) {
-	w := s.c.w
+// sendAttempt sends a batch once, to the leader according to a random broker's metadata.
+func (s *producerStream) sendAttempt(f *inFlightBatch) {
+	w := s.client.w
 	f.attemptPending = true
 	if m := s.window.Begin(&f.Flight); m.ID != 0 {
 		f.builder.Identify(m.ID, m.Epoch, m.First)
@@ -76,57 +76,57 @@ func (s *producerStream) attempt(f *inFlightBatch) {
 		f.batch.checksums = append(f.batch.checksums, f.checksum)
 		s.partition.sentBatches[f.checksum] = f.batch
 	}
-	to, epoch := s.c.lookupLeader(s.id)
+	to, epoch := s.client.lookupLeader(s.id)
 	if to == partition.NoBroker {
-		f.verdict, f.attemptPending = s.window.NotSent(), false
-		s.advance()
+		f.attemptResult, f.attemptPending = s.window.NotSent(), false
+		s.completeOrRetryBatches()
 		return
 	}
 	req := partition.ProduceRequest{ID: s.id, Epoch: epoch, Acks: f.batch.acks, TimeoutMs: 500}
-	w.call(nil, to, "produce", needsProcess, 700*time.Millisecond, func(q *process, respond func(any)) {
+	w.sendRequest(nil, to, "produce", needsRunningProcess, 700*time.Millisecond, func(q *brokerProcess, respond func(any)) {
 		q.produce(req, batch, func(r partition.ProduceResponse) { respond(r) })
 	}, func(v any, err error) {
 		f.attemptPending = false
 		if r, ok := v.(partition.ProduceResponse); err == nil && ok {
-			f.resp, f.verdict = r, s.window.Answered(&f.Flight, r.Code)
+			f.resp, f.attemptResult = r, s.window.Answered(&f.Flight, r.Code)
 		} else {
-			f.verdict = s.window.Lost(&f.Flight)
+			f.attemptResult = s.window.Lost(&f.Flight)
 		}
-		s.advance()
+		s.completeOrRetryBatches()
 	})
 }
 
-// advance completes the batches that have a final outcome, in order. If the oldest remaining batch
-// has failed, it schedules a retry.
-func (s *producerStream) advance() {
-	w := s.c.w
+// completeOrRetryBatches completes the batches that have a final outcome, in order. If the oldest
+// remaining batch has failed, it schedules a retry.
+func (s *producerStream) completeOrRetryBatches() {
+	w := s.client.w
 	for len(s.inFlight) > 0 && !s.inFlight[0].attemptPending {
 		f := s.inFlight[0]
-		if f.verdict == window.Retry && w.now < f.retryDeadline {
+		if f.attemptResult == window.Retry && w.now < f.retryDeadline {
 			f.attemptPending = true
-			w.schedule(randomDuration(s.c.rng, time.Millisecond, 100*time.Millisecond), nil, needsNothing, "client", func() { s.attempt(f) })
+			w.schedule(randomDuration(s.client.rng, time.Millisecond, 100*time.Millisecond), nil, noPrecondition, "client", func() { s.sendAttempt(f) })
 			return
 		}
-		f.complete(s.partition)
+		f.recordOutcome(s.partition)
 		s.inFlight = s.inFlight[1:]
-		s.window.RemoveOldest(f.verdict == window.Written)
+		s.window.RemoveOldest(f.attemptResult == window.Written)
 	}
 }
 
-// complete records the batch's final outcome and reports it to the observer.
-func (f *inFlightBatch) complete(p *partitionModel) {
+// recordOutcome records the batch's final outcome and reports it to the checker.
+func (f *inFlightBatch) recordOutcome(p *partitionModel) {
 	sent := f.batch
 	switch {
-	case f.verdict == window.Written:
-		sent.outcome, sent.first = outcomeAcked, f.resp.First
-		if f.resp.Epoch >= p.lossyEpoch {
-			p.w.observer.onProduceAcked(p, sent, f.checksum)
+	case f.attemptResult == window.Written:
+		sent.outcome, sent.firstOffset = outcomeAcked, f.resp.First
+		if f.resp.Epoch >= p.lastDataLossEpoch {
+			p.w.checker.onProduceAcked(p, sent, f.checksum)
 		}
 	case f.InDoubt():
 		sent.outcome = outcomeUnknown
-		p.w.observer.counts.Unknown++
+		p.w.checker.counts.Unknown++
 	default:
 		sent.outcome, sent.code = outcomeRejected, f.resp.Code
-		p.w.observer.onProduceRejected(p, sent)
+		p.w.checker.onProduceRejected(p, sent)
 	}
 }

@@ -18,9 +18,9 @@ const convergenceTimeout = 30 * time.Second
 // passes.
 const maxConvergenceEvents = 300_000
 
-// runFinalPhase ends all faults and requires the cluster to recover by itself (I15). It then
-// verifies all logs and metadata, and shuts the brokers down cleanly.
-func (w *World) runFinalPhase() {
+// endFaultsAndVerifyRecovery ends all faults and requires the cluster to recover by itself (I15).
+// It then verifies all logs and metadata, and shuts the brokers down cleanly.
+func (w *World) endFaultsAndVerifyRecovery() {
 	w.trace("calm", 0, 0, 0)
 	w.faultsEnded = true
 	w.network.heal()
@@ -30,13 +30,13 @@ func (w *World) runFinalPhase() {
 		b.disk.Revive()
 	}
 	w.faults.clientClockSkew = 0
-	if !w.runUntil(w.convergenceProblem) {
+	if !w.runUntil(w.describeUnconvergedState) {
 		return
 	}
 	w.electLeaderlessPartitions()
-	if w.runUntil(w.finalWriteProblem) {
+	if w.runUntil(w.driveFinalWrites) {
 		w.verifyFinalState()
-		w.stopAll()
+		w.stopAllBrokers()
 	}
 }
 
@@ -45,17 +45,17 @@ func (w *World) runFinalPhase() {
 // can be opened.
 func (w *World) electLeaderlessPartitions() {
 	waiting := 0
-	for _, id := range w.observer.liveIDs {
-		st, _ := w.observer.table.Partition(id)
+	for _, id := range w.checker.livePartitionIDs {
+		st, _ := w.checker.metadata.Partition(id)
 		if st.Leader != partition.NoBroker {
 			continue
 		}
 		waiting++
 		// Allow extra attempts, because a controller failover may be in progress.
-		w.sendAdmin(electRequest(id, partition.NoBroker), 10*adminAttempts, func(done bool) {
+		w.sendAdminRequestWithRetries(electRequest(id, partition.NoBroker), 10*maxAdminRequestAttempts, func(done bool) {
 			waiting--
-			if !done && !w.observer.partitions[id].deleted && slices.ContainsFunc(st.Replicas, func(b partition.BrokerID) bool { return w.hasOpenLog(b, id) }) {
-				w.fail("I15", "nobody is elected for %s, which an operator has asked for: %+v", w.observer.partitions[id].name, *st)
+			if !done && !w.checker.partitions[id].deleted && slices.ContainsFunc(st.Replicas, func(b partition.BrokerID) bool { return w.hasOpenLog(b, id) }) {
+				w.reportViolation("I15", "nobody is elected for %s, which an operator has asked for: %+v", w.checker.partitions[id].name, *st)
 			}
 		})
 	}
@@ -64,7 +64,7 @@ func (w *World) electLeaderlessPartitions() {
 		if waiting > 0 {
 			return "an operator waits for an election"
 		}
-		return w.convergenceProblem()
+		return w.describeUnconvergedState()
 	})
 }
 
@@ -82,7 +82,7 @@ func (w *World) hasOpenLog(b partition.BrokerID, id partition.ID) bool {
 // needs the replicas on that disk. An operator could not resolve that either, so it does not
 // violate I15.
 func (w *World) isUnrecoverable() bool {
-	return slices.ContainsFunc(w.brokers, func(b *broker) bool { return b.diskTainted && b.p == nil && !w.canLoseDisk(b) })
+	return slices.ContainsFunc(w.brokers, func(b *simBroker) bool { return b.diskCorruptOrRolledBack && b.p == nil && !w.canLoseDisk(b) })
 }
 
 // runUntil runs events until unmet returns "". It returns false if an invariant is violated or the
@@ -94,73 +94,73 @@ func (w *World) runUntil(unmet func() string) bool {
 			return true
 		}
 		for range 50 {
-			if !w.step() {
+			if !w.runNextEvent() {
 				break
 			}
 		}
 	}
 	if w.err == nil && !w.isUnrecoverable() {
-		w.fail("I15", "%s", unmet())
+		w.reportViolation("I15", "%s", unmet())
 	}
 	return false
 }
 
-// convergenceProblem describes one way in which the cluster has not recovered yet, or returns "" if
-// it has.
-func (w *World) convergenceProblem() string {
+// describeUnconvergedState describes one way in which the cluster has not recovered yet, or returns
+// "" if it has.
+func (w *World) describeUnconvergedState() string {
 	for _, b := range w.brokers {
-		if b.p == nil || b.p.member.Epoch() == 0 {
+		if b.p == nil || b.p.membership.Epoch() == 0 {
 			return fmt.Sprintf("broker %d is not registered", b.id)
 		}
-		if at, ok := w.observer.table.Broker(b.id); !ok || at.Fenced || at.Epoch != b.p.member.Epoch() {
+		if at, ok := w.checker.metadata.Broker(b.id); !ok || at.Fenced || at.Epoch != b.p.membership.Epoch() {
 			return fmt.Sprintf("broker %d is fenced", b.id)
 		}
 	}
-	for i, id := range w.observer.liveIDs {
-		if reason := w.partitionConvergenceProblem(id, w.observer.livePartitions[i]); reason != "" {
+	for i, id := range w.checker.livePartitionIDs {
+		if reason := w.describeUnconvergedPartition(id, w.checker.livePartitions[i]); reason != "" {
 			return reason
 		}
 	}
 	for _, b := range w.brokers {
-		for _, id := range slices.SortedFunc(maps.Keys(b.models), partition.ID.Compare) {
+		for _, id := range slices.SortedFunc(maps.Keys(b.replicaModels), partition.ID.Compare) {
 			// Check the directory too, because a power failure may have removed a replica that was
 			// never flushed.
-			if m := b.models[id]; b.p.dir.Has(id) && !m.openFailed && !m.segmentCorrupt && !m.partition.assignedTo(b.id) {
+			if m := b.replicaModels[id]; b.p.dir.Has(id) && !m.openFailed && !m.segmentCorrupt && !m.partition.assignedTo(b.id) {
 				return fmt.Sprintf("broker %d keeps a copy of %s, which is not its any more", b.id, m.partition.name)
 			}
 		}
 	}
 	for _, c := range w.clients {
 		for _, r := range c.consumers {
-			if !r.partition.deleted && r.pos < r.partition.highWatermark && !w.needsOperator(r.id) {
-				return fmt.Sprintf("a reader of %s stands at %d of %d", r.partition.name, r.pos, r.partition.highWatermark)
+			if !r.partition.deleted && r.nextOffset < r.partition.highWatermark && !w.needsManualRecovery(r.id) {
+				return fmt.Sprintf("a reader of %s stands at %d of %d", r.partition.name, r.nextOffset, r.partition.highWatermark)
 			}
 		}
 	}
 	return ""
 }
 
-func (w *World) partitionConvergenceProblem(id partition.ID, p *partitionModel) string {
-	st, _ := w.observer.table.Partition(id)
-	if w.needsOperator(id) {
+func (w *World) describeUnconvergedPartition(id partition.ID, p *partitionModel) string {
+	st, _ := w.checker.metadata.Partition(id)
+	if w.needsManualRecovery(id) {
 		return ""
 	}
 	if st.Leader == partition.NoBroker {
 		return fmt.Sprintf("%s has no leader: %+v", p.name, *st)
 	}
-	leaderModel := w.broker(st.Leader).models[id]
+	leaderModel := w.broker(st.Leader).replicaModels[id]
 	if leaderModel == nil {
 		return fmt.Sprintf("broker %d leads %s and has no copy of it", st.Leader, p.name)
 	}
-	end := leaderModel.end()
+	end := leaderModel.logEnd()
 	for _, r := range st.Replicas {
-		m := w.broker(r).models[id]
+		m := w.broker(r).replicaModels[id]
 		switch {
-		case m != nil && (m.openFailed || m.segmentCorrupt && m.firstSegmentBase() >= m.start):
+		case m != nil && (m.openFailed || m.segmentCorrupt && m.firstSegmentBase() >= m.logStart):
 			return fmt.Sprintf("broker %d has a copy of %s that is damaged, and does not begin anew", r, p.name)
 		case !slices.Contains(st.ISR, r):
 			return fmt.Sprintf("broker %d is not in the ISR of %s: %+v", r, p.name, *st)
-		case m == nil || m.end() != end || p.synced && m.flushed != end:
+		case m == nil || m.logEnd() != end || p.syncsBeforeAck && m.flushedOffset != end:
 			return fmt.Sprintf("broker %d does not hold all of %s, which ends at %d: %+v", r, p.name, end, *st)
 		}
 	}
@@ -173,15 +173,15 @@ func (w *World) partitionConvergenceProblem(id partition.ID, p *partitionModel) 
 	return ""
 }
 
-// needsOperator reports whether a partition is legitimately unavailable until an operator
+// needsManualRecovery reports whether a partition is legitimately unavailable until an operator
 // intervenes. That is so if all electable replicas are damaged. It is also so if no replica is
 // known to be complete, a member of LastKnownELR is damaged, and the operator has not yet had the
 // chance to elect a replica.
-func (w *World) needsOperator(id partition.ID) bool {
-	st, _ := w.observer.table.Partition(id)
+func (w *World) needsManualRecovery(id partition.ID) bool {
+	st, _ := w.checker.metadata.Partition(id)
 	if electable := slices.Concat(st.ISR, st.ELR); len(electable) > 0 {
 		return !slices.ContainsFunc(electable, func(r partition.BrokerID) bool {
-			m := w.broker(r).models[id]
+			m := w.broker(r).replicaModels[id]
 			return m == nil || !m.isDamaged()
 		})
 	}
@@ -204,31 +204,31 @@ func (w *World) needsOperator(id partition.ID) bool {
 // sendFinalBatch reports whether the client's final acks=all batch for a partition has been
 // acknowledged. If not, it sends another unless one is in flight.
 func (c *client) sendFinalBatch(id partition.ID) bool {
-	last := c.finalBatches[id]
+	last := c.batchesAfterFaultsEnd[id]
 	if last != nil && last.outcome == outcomeAcked && last.acks == partition.AcksAll {
 		return true
 	}
 	if s := c.stream(id); len(s.inFlight) == 0 {
-		c.finalBatches[id] = c.send(s)
+		c.batchesAfterFaultsEnd[id] = c.produceRandomBatch(s)
 	}
 	return false
 }
 
-// finalWriteProblem drives one final write to each partition. It describes an unfinished write or a
+// driveFinalWrites drives one final write to each partition. It describes an unfinished write or a
 // convergence problem, or returns "" if there is none.
-func (w *World) finalWriteProblem() string {
-	for i, id := range w.observer.liveIDs {
-		p := w.observer.livePartitions[i]
+func (w *World) driveFinalWrites() string {
+	for i, id := range w.checker.livePartitionIDs {
+		p := w.checker.livePartitions[i]
 		for _, c := range w.clients {
 			if len(c.stream(id).inFlight) > 0 {
 				return p.name + " has a producer that waits"
 			}
 		}
-		if len(w.clients) > 0 && !w.needsOperator(id) && !w.clients[0].sendFinalBatch(id) {
+		if len(w.clients) > 0 && !w.needsManualRecovery(id) && !w.clients[0].sendFinalBatch(id) {
 			return p.name + " takes no batch"
 		}
 	}
-	return w.convergenceProblem()
+	return w.describeUnconvergedState()
 }
 
 // verifyFinalState reads every log in full and compares it with its model (I5, I6, I33). It also
@@ -236,33 +236,33 @@ func (w *World) finalWriteProblem() string {
 func (w *World) verifyFinalState() {
 	for _, b := range w.brokers {
 		for _, c := range b.p.replicas {
-			w.observer.checkEpochHistory(b, c.model, c.Log)
+			w.checker.checkEpochHistory(b, c.model, c.Log)
 			switch {
 			case c.model.segmentCorrupt:
 			case c.model.partition.compacted:
-				w.observer.checkCompactedLog(c)
+				w.checker.checkCompactedLog(c)
 			default:
 				w.verifyLog(c)
 			}
 		}
 	}
 	table := partition.NewTable()
-	for i, data := range w.observer.quorumEntries {
+	for i, data := range w.checker.quorumEntries {
 		if len(data) == 0 {
 			continue
 		}
 		records, _ := partition.DecodeRecords(data)
 		table.Apply(log.Offset(i+1), records)
-		if w.rng.IntN(len(w.observer.quorumEntries)) == 0 {
+		if w.rng.IntN(len(w.checker.quorumEntries)) == 0 {
 			var err error
 			if table, err = partition.Restore(table.Image(partition.UUID{}, 0, nil)); err != nil {
-				w.fail("I31", "an image at entry %d does not restore: %v", i+1, err)
+				w.reportViolation("I31", "an image at entry %d does not restore: %v", i+1, err)
 				return
 			}
 		}
 	}
-	if table.Hash() != w.observer.table.Hash() {
-		w.fail("I31", "the table depends on how its entries are applied")
+	if table.Hash() != w.checker.metadata.Hash() {
+		w.reportViolation("I31", "the table depends on how its entries are applied")
 	}
 }
 
@@ -272,31 +272,31 @@ func (w *World) verifyLog(c *simReplica) {
 	for b, err := range readBatches(c.Log, c.Log.Start()) {
 		switch {
 		case err != nil:
-			w.fail("I5", "broker %d: %s cannot be read: %v", c.p.id, m.partition.name, err)
+			w.reportViolation("I5", "broker %d: %s cannot be read: %v", c.p.id, m.partition.name, err)
 			return
 		case !m.batches[i].matches(b):
-			w.fail("I5", "broker %d: %s has at %d another batch than was written", c.p.id, m.partition.name, b.First())
+			w.reportViolation("I5", "broker %d: %s has at %d another batch than was written", c.p.id, m.partition.name, b.First())
 			return
 		}
 		i++
 	}
 }
 
-// stopAll shuts down all brokers cleanly, and checks that they leave no open files or delayed
-// requests (I34).
-func (w *World) stopAll() {
+// stopAllBrokers shuts down all brokers cleanly, and checks that they leave no open files or
+// delayed requests (I34).
+func (w *World) stopAllBrokers() {
 	for _, b := range w.brokers {
 		if p := b.p; p != nil && w.err == nil {
 			clean := p.close(true)
 			if !clean && w.err == nil {
-				w.fail("I34", "broker %d does not stop cleanly", b.id)
+				w.reportViolation("I34", "broker %d does not stop cleanly", b.id)
 			}
 			for _, c := range p.replicas {
 				// A request with a scheduled wake-up is fine, although that event will never run.
 				// Only a request that nothing would wake is a violation.
 				for _, e := range c.Waiting() {
 					if s, ok := e.Bell.(*pendingFetch); ok && !s.wakeScheduled {
-						w.fail("I34", "broker %d leaves a request parked", b.id)
+						w.reportViolation("I34", "broker %d leaves a request parked", b.id)
 					}
 				}
 			}

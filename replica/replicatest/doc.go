@@ -4,7 +4,7 @@
 // A simulated cluster has three to five brokers. Each runs the production state machines of
 // packages replica, control and partition, the production metadata quorum and the production log,
 // on an in-memory disk that can lose and corrupt data. Clients produce and consume while faults are
-// injected, and an observer checks the protocol's invariants after every event.
+// injected, and a checker verifies the protocol's invariants after every event.
 //
 // # How a run works
 //
@@ -42,11 +42,11 @@
 // earlier snapshot of its disk.
 //
 // A lossy election is one that may abandon committed records, as described below. Each starts a new
-// lineage of the partition, that is, a new version of its committed history.
+// version of the partition's committed history, called a history version.
 //
 // # Invariants
 //
-// The observer sees every log, every committed metadata entry, every high watermark and every
+// The checker sees every log, every committed metadata entry, every high watermark and every
 // response to a client. It keeps its own model of each replica and of each partition's committed
 // history. After each event it checks whatever has changed against the following invariants. The
 // first violation ends the run, and [Violation.Rule] holds its number.
@@ -120,7 +120,7 @@
 // A [Violation] may also have one of these rules:
 //
 //	R       A state machine failed its own invariant check; see package replica.
-//	mirror  The bounds of a log differ from the observer's model of it.
+//	mirror  The bounds of a log differ from the checker's model of it.
 //	disk    A broker went offline without an injected cause, or a disk fault could not be
 //	        injected.
 //	setup   One of the initial topics could not be created.
@@ -156,7 +156,7 @@
 // Stored data is destroyed by flipping a bit, deleting a replica's directory or replacing a disk
 // (faults_disk.go). This affects one broker at a time, and only while other brokers hold all
 // committed records. A read or a scrub must detect the damage, and the replica must be rebuilt
-// (rebuild.go). The observer remembers the replica's previous contents, because an acknowledgement
+// (rebuild.go). The checker remembers the replica's previous contents, because an acknowledgement
 // may still depend on them.
 //
 // A broker may be rolled back (faults_rollback.go). No other broker may stop with
@@ -186,8 +186,8 @@
 //
 // # Injected bugs
 //
-// TestMistakes tests the simulator itself. It builds the simulator with each of a list of known
-// bugs in turn, and runs seeds until one violates an invariant:
+// TestMistakesInjectedIntoSourceAreDetected tests the simulator itself. It builds the simulator
+// with each of a list of known bugs in turn, and runs seeds until one violates an invariant:
 //
 //	go test ./replica/replicatest -run Mistakes -mistakes
 //

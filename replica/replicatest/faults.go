@@ -23,19 +23,19 @@ type Fault struct {
 	When   moment             // the protocol step that triggers the fault, if any
 	Spared bool               // the fault was skipped; see [Options.Spare]
 
-	seed int64
-	size float64 // random value in [0, 1), interpreted by each kind
+	seed      int64
+	magnitude float64 // random value in [0, 1), interpreted by each kind
 }
 
 func (f Fault) String() string {
-	return fmt.Sprintf("%3d %12v %-13s broker %d, other %d, %v, %.2f %s", f.N, f.At, f.Kind, f.Broker, f.Other, f.For, f.size, f.When)
+	return fmt.Sprintf("%3d %12v %-13s broker %d, other %d, %v, %.2f %s", f.N, f.At, f.Kind, f.Broker, f.Other, f.For, f.magnitude, f.When)
 }
 
 // A faultKind is one type of fault. weight is its relative frequency in the seeds that enable it.
 type faultKind struct {
 	name   string
 	weight int
-	inject func(w *World, f Fault, b *broker)
+	inject func(w *World, f Fault, b *simBroker)
 }
 
 // faultKinds lists all kinds of fault. Changing its order or weights changes the run of every seed.
@@ -43,96 +43,96 @@ var faultKinds = slices.Concat(failureKinds, operatorActions)
 
 // failureKinds lists the failures of processes, disks and the network.
 var failureKinds = []faultKind{
-	{"crash", 4, func(_ *World, _ Fault, b *broker) { b.kill(false, nil) }},
-	{"power", 5, func(_ *World, f Fault, b *broker) { b.kill(true, f.powerLossRand()) }},
+	{"crash", 4, func(_ *World, _ Fault, b *simBroker) { b.kill(false, nil) }},
+	{"power", 5, func(_ *World, f Fault, b *simBroker) { b.kill(true, f.powerLossRand()) }},
 	// Crash in the middle of an upcoming disk operation.
-	{"midway", 4, func(_ *World, f Fault, b *broker) { b.disk.Crash(1 + int(f.size*f.size*40)) }},
-	{"all crash", 1, func(w *World, f Fault, _ *broker) { w.killAll(false, f) }},
-	{"all power", 3, func(w *World, f Fault, _ *broker) { w.killAll(true, f) }},
+	{"midway", 4, func(_ *World, f Fault, b *simBroker) { b.disk.Crash(1 + int(f.magnitude*f.magnitude*40)) }},
+	{"all crash", 1, func(w *World, f Fault, _ *simBroker) { w.killAllBrokers(false, f) }},
+	{"all power", 3, func(w *World, f Fault, _ *simBroker) { w.killAllBrokers(true, f) }},
 	// Replace the disk with an empty one.
-	{"wipe", 5, func(w *World, f Fault, b *broker) {
+	{"wipe", 5, func(w *World, f Fault, b *simBroker) {
 		if f.When == noTrigger {
-			b = w.preferLaggingBroker(f, b)
+			b = w.pickLaggingBrokerOrDefault(f, b)
 		}
 		w.wipeDisk(b, f.newRand().IntN(3) == 0)
 	}},
-	{"flip", 5, func(w *World, f Fault, b *broker) { w.flipReplicaBit(b, f) }},
-	{"mislay", 5, func(w *World, f Fault, b *broker) { w.loseRandomReplica(b, f) }},
-	{"rot", 2, func(w *World, f Fault, b *broker) { w.flipQuorumBit(b, f) }},
-	{"old directory", 4, (*World).snapshotThenRollBack},
-	{"fail sync", 2, func(_ *World, f Fault, b *broker) {
-		b.disk.Inject(logtest.Fault{Op: logtest.Sync | logtest.SyncDir, Nth: 1 + int(f.size*6), Err: errDisk})
+	{"flip", 5, func(w *World, f Fault, b *simBroker) { w.flipReplicaBit(b, f) }},
+	{"mislay", 5, func(w *World, f Fault, b *simBroker) { w.loseRandomReplica(b, f) }},
+	{"rot", 2, func(w *World, f Fault, b *simBroker) { w.flipQuorumBit(b, f) }},
+	{"old directory", 4, (*World).snapshotThenRollBackDisk},
+	{"fail sync", 2, func(_ *World, f Fault, b *simBroker) {
+		b.disk.Inject(logtest.Fault{Op: logtest.Sync | logtest.SyncDir, Nth: 1 + int(f.magnitude*6), Err: errInjectedIO})
 	}},
 	{"full", 2, fillDisk},
-	{"hang", 2, func(w *World, f Fault, b *broker) { b.diskHungUntil = w.now + f.For }},
-	{"pause", 4, func(w *World, f Fault, b *broker) { b.pausedUntil = w.now + f.For }},
+	{"hang", 2, func(w *World, f Fault, b *simBroker) { b.diskHungUntil = w.now + f.For }},
+	{"pause", 4, func(w *World, f Fault, b *simBroker) { b.pausedUntil = w.now + f.For }},
 	// Shift the wall clock by up to three hours in either direction.
-	{"clock", 1, func(w *World, f Fault, b *broker) {
-		b.clockSkew = time.Duration((f.size - 0.5) * float64(6*time.Hour))
+	{"clock", 1, func(w *World, f Fault, b *simBroker) {
+		b.clockSkew = time.Duration((f.magnitude - 0.5) * float64(6*time.Hour))
 		w.faults.clientClockSkew = b.clockSkew / 2
 	}},
-	{"late", 6, func(w *World, f Fault, b *broker) { w.delayMetadata(f, b) }},
-	{"slow disk", 3, func(w *World, f Fault, b *broker) {
-		usual := b.syncTime
-		b.syncTime = time.Duration(f.size * float64(500*time.Millisecond))
-		w.schedule(f.For, nil, needsNothing, "fast disk", func() { b.syncTime = usual })
+	{"late", 6, func(w *World, f Fault, b *simBroker) { w.delayMetadata(f, b) }},
+	{"slow disk", 3, func(w *World, f Fault, b *simBroker) {
+		usual := b.flushLatency
+		b.flushLatency = time.Duration(f.magnitude * float64(500*time.Millisecond))
+		w.schedule(f.For, nil, noPrecondition, "fast disk", func() { b.flushLatency = usual })
 	}},
 	// Kill the current controller.
-	{"controller", 3, func(w *World, f Fault, _ *broker) {
+	{"controller", 3, func(w *World, f Fault, _ *simBroker) {
 		for _, b := range w.brokers {
 			if b.isController() {
-				b.kill(f.size < 0.5, f.powerLossRand())
+				b.kill(f.magnitude < 0.5, f.powerLossRand())
 				return
 			}
 		}
 	}},
 	// Make the controller take leadership away from a broker that keeps running.
-	{"step aside", 6, func(w *World, f Fault, b *broker) {
+	{"step aside", 6, func(w *World, f Fault, b *simBroker) {
 		if f.When == noTrigger {
-			b = w.preferLeader(f, b)
+			b = w.pickLeaderOrDefault(f, b)
 		}
-		if f.size < 0.3 {
+		if f.magnitude < 0.3 {
 			b.reportDiskStall(f.For / 16)
 		} else {
 			b.fakeRefusedConnections(w.now+f.For/16, f.For/64)
 		}
 	}},
-	{"stop", 3, func(_ *World, f Fault, b *broker) {
-		if b.p != nil && b.p.stopIfReady == nil {
+	{"stop", 3, func(_ *World, f Fault, b *simBroker) {
+		if b.p != nil && b.p.stopIfShutdownApproved == nil {
 			b.p.controlledShutdown(f.For)
 		}
 	}},
 	// Block one link, in one or both directions.
-	{"cut", 4, func(w *World, f Fault, b *broker) {
+	{"cut", 4, func(w *World, f Fault, b *simBroker) {
 		w.network.setBlocked(b.id, f.Other, true)
-		if f.size < 0.5 {
+		if f.magnitude < 0.5 {
 			w.network.setBlocked(f.Other, b.id, true)
 		}
-		w.schedule(f.For, nil, needsNothing, "joined", func() {
+		w.schedule(f.For, nil, noPrecondition, "joined", func() {
 			w.network.setBlocked(b.id, f.Other, false)
 			w.network.setBlocked(f.Other, b.id, false)
 		})
 	}},
-	{"isolate", 3, func(w *World, f Fault, b *broker) {
-		w.setIsolated(b.id, true, f.size)
-		w.schedule(f.For, nil, needsNothing, "joined", func() { w.setIsolated(b.id, false, f.size) })
+	{"isolate", 3, func(w *World, f Fault, b *simBroker) {
+		w.setIsolated(b.id, true, f.magnitude)
+		w.schedule(f.For, nil, noPrecondition, "joined", func() { w.setIsolated(b.id, false, f.magnitude) })
 	}},
-	{"forsake", 4, func(w *World, f Fault, _ *broker) { w.leaveOnlyStaleReplica(f) }},
-	{"loss", 2, func(w *World, f Fault, _ *broker) {
-		w.network.lossRate = f.size * 0.3
-		w.schedule(f.For, nil, needsNothing, "no loss", func() { w.network.lossRate = 0 })
+	{"forsake", 4, func(w *World, f Fault, _ *simBroker) { w.isolateAllButStaleReplica(f) }},
+	{"loss", 2, func(w *World, f Fault, _ *simBroker) {
+		w.network.lossRate = f.magnitude * 0.3
+		w.schedule(f.For, nil, noPrecondition, "no loss", func() { w.network.lossRate = 0 })
 	}},
 	// Duplicate requests.
-	{"repeat", 2, func(w *World, f Fault, _ *broker) {
-		w.network.duplicateRate = f.size * 0.5
-		w.schedule(f.For, nil, needsNothing, "no repeat", func() { w.network.duplicateRate = 0 })
+	{"repeat", 2, func(w *World, f Fault, _ *simBroker) {
+		w.network.duplicateRate = f.magnitude * 0.5
+		w.schedule(f.For, nil, noPrecondition, "no repeat", func() { w.network.duplicateRate = 0 })
 	}},
-	{"fade", 6, func(w *World, f Fault, b *broker) { w.stallThenKill(f, b) }},
-	{"stall", 6, func(w *World, f Fault, b *broker) { w.stallRandomLinks(f, b) }},
+	{"fade", 6, func(w *World, f Fault, b *simBroker) { w.stallThenKill(f, b) }},
+	{"stall", 6, func(w *World, f Fault, b *simBroker) { w.stallRandomLinks(f, b) }},
 	// Delay some messages, which reorders them.
-	{"disorder", 5, func(w *World, f Fault, _ *broker) {
-		w.network.delayRate, w.network.maxExtraDelay = f.size*0.5, f.For/2
-		w.schedule(4*f.For, nil, needsNothing, "order", func() { w.network.delayRate = 0 })
+	{"disorder", 5, func(w *World, f Fault, _ *simBroker) {
+		w.network.delayRate, w.network.maxExtraDelay = f.magnitude*0.5, f.For/2
+		w.schedule(4*f.For, nil, noPrecondition, "order", func() { w.network.delayRate = 0 })
 	}},
 }
 
@@ -144,7 +144,7 @@ type faultInjector struct {
 	kinds           []faultKind
 	weights         []int
 	meanInterval    time.Duration
-	generated       []Fault
+	generatedFaults []Fault
 	awaitingTrigger []Fault       // faults whose trigger has not fired yet
 	clientClockSkew time.Duration // offset of the clients' clocks
 
@@ -164,31 +164,31 @@ func newFaultInjector(w *World, rng *rand.Rand) *faultInjector {
 	if !some {
 		f.weights[0] = 1
 	}
-	f.preferredTrigger = moments[pickWeighted(rng, 6, 3, 2, 1, 1, 2)]
+	f.preferredTrigger = allFaultTriggers[pickWeighted(rng, 6, 3, 2, 1, 1, 2)]
 	f.meanInterval = []time.Duration{60, 150, 400, 1000}[rng.IntN(4)] * time.Millisecond
 	return f
 }
 
-// scheduleNext generates and schedules the next fault. All its parameters are chosen up front,
+// scheduleNextFault generates and schedules the next fault. All its parameters are chosen up front,
 // independently of the cluster's state, so that skipping other faults does not change it.
-func (f *faultInjector) scheduleNext() {
+func (f *faultInjector) scheduleNextFault() {
 	w, rng := f.w, f.rng
 	n := len(w.brokers)
 	wait := time.Duration(rng.ExpFloat64() * float64(f.meanInterval))
 	fault := Fault{
-		N: len(f.generated) + 1, Kind: f.kinds[pickWeighted(rng, f.weights...)].name,
-		Broker: partition.BrokerID(1 + rng.IntN(n)), seed: rng.Int64(), size: rng.Float64(),
+		N: len(f.generatedFaults) + 1, Kind: f.kinds[pickWeighted(rng, f.weights...)].name,
+		Broker: partition.BrokerID(1 + rng.IntN(n)), seed: rng.Int64(), magnitude: rng.Float64(),
 	}
 	fault.Other = partition.BrokerID(1 + (int(fault.Broker)+rng.IntN(n-1))%n)
 	fault.For = time.Duration(rng.Float64() * float64([]time.Duration{100, 1000, 4000}[rng.IntN(3)]*time.Millisecond))
 	fault.When = f.randomTrigger()
-	w.schedule(wait, nil, needsNothing, "fault", func() {
+	w.schedule(wait, nil, noPrecondition, "fault", func() {
 		if w.faultsEnded {
 			return
 		}
 		fault.At, fault.Spared = w.now, w.opt.Spare[fault.N]
-		f.generated = append(f.generated, fault)
-		f.scheduleNext()
+		f.generatedFaults = append(f.generatedFaults, fault)
+		f.scheduleNextFault()
 		if !fault.Spared {
 			f.injectOnTrigger(fault)
 		}
@@ -212,38 +212,39 @@ func (f *faultInjector) inject(fault Fault) {
 // powerLossRand returns the generator that chooses which unsynced data a power failure loses. Nil
 // means all of it.
 func (f Fault) powerLossRand() *oldrand.Rand {
-	if f.size < 0.3 {
+	if f.magnitude < 0.3 {
 		return nil
 	}
 	return oldrand.New(oldrand.NewSource(f.seed))
 }
 
-func (w *World) killAll(powerLoss bool, f Fault) {
+func (w *World) killAllBrokers(powerLoss bool, f Fault) {
 	for _, b := range w.brokers {
 		b.kill(powerLoss, f.powerLossRand())
 	}
 }
 
-// preferLeader usually returns the leader of a partition that the fault selects, and otherwise b.
-func (w *World) preferLeader(f Fault, b *broker) *broker {
-	if n := len(w.observer.liveIDs); n > 0 && f.size < 0.8 {
-		if st, ok := w.observer.table.Partition(w.observer.liveIDs[int(f.size*100)%n]); ok && st.Leader != partition.NoBroker {
+// pickLeaderOrDefault usually returns the leader of a partition that the fault selects, and
+// otherwise b.
+func (w *World) pickLeaderOrDefault(f Fault, b *simBroker) *simBroker {
+	if n := len(w.checker.livePartitionIDs); n > 0 && f.magnitude < 0.8 {
+		if st, ok := w.checker.metadata.Partition(w.checker.livePartitionIDs[int(f.magnitude*100)%n]); ok && st.Leader != partition.NoBroker {
 			return w.broker(st.Leader)
 		}
 	}
 	return b
 }
 
-// preferLaggingBroker usually returns a broker with a replica outside both ISR and ELR, if there is
-// one, and otherwise b.
-func (w *World) preferLaggingBroker(f Fault, b *broker) *broker {
-	for _, id := range w.observer.liveIDs {
-		st, ok := w.observer.table.Partition(id)
+// pickLaggingBrokerOrDefault usually returns a broker with a replica outside both ISR and ELR, if
+// there is one, and otherwise b.
+func (w *World) pickLaggingBrokerOrDefault(f Fault, b *simBroker) *simBroker {
+	for _, id := range w.checker.livePartitionIDs {
+		st, ok := w.checker.metadata.Partition(id)
 		if !ok {
 			continue
 		}
 		for _, r := range st.Replicas {
-			if f.size < 0.7 && !slices.Contains(st.ISR, r) && !slices.Contains(st.ELR, r) {
+			if f.magnitude < 0.7 && !slices.Contains(st.ISR, r) && !slices.Contains(st.ELR, r) {
 				return w.broker(r)
 			}
 		}
@@ -252,33 +253,33 @@ func (w *World) preferLaggingBroker(f Fault, b *broker) *broker {
 }
 
 // delayMetadata temporarily delays either the quorum messages to a broker or its role updates.
-func (w *World) delayMetadata(f Fault, b *broker) {
+func (w *World) delayMetadata(f Fault, b *simBroker) {
 	rng := f.newRand()
 	if rng.IntN(2) == 0 {
 		b = w.broker(f.Other)
 	}
-	delay, duration := &b.roleDelay, 2*f.For
+	delay, duration := &b.roleUpdateDelay, 2*f.For
 	if rng.IntN(2) == 0 {
-		delay, duration = &b.quorumDelay, f.For
+		delay, duration = &b.quorumMessageDelay, f.For
 	}
-	usual := b.baseQuorumDelay
-	if delay == &b.roleDelay {
+	usual := b.baseQuorumMessageDelay
+	if delay == &b.roleUpdateDelay {
 		usual = 0
 	}
 	*delay = max(usual, f.For/time.Duration(1+rng.IntN(8)))
-	w.schedule(duration, nil, needsNothing, "in time", func() { *delay = usual })
+	w.schedule(duration, nil, noPrecondition, "in time", func() { *delay = usual })
 }
 
 // reportDiskStall makes the broker's heartbeats report an unresponsive disk for the given duration.
-func (b *broker) reportDiskStall(duration time.Duration) {
+func (b *simBroker) reportDiskStall(duration time.Duration) {
 	p := b.p
 	if p == nil {
 		return
 	}
-	p.member.Stall(true)
+	p.membership.Stall(true)
 	p.heartbeatNow()
-	b.w.schedule(duration, b, needsProcess, "disk answers", func() {
-		p.member.Stall(false)
+	b.w.schedule(duration, b, needsRunningProcess, "disk answers", func() {
+		p.membership.Stall(false)
 		p.heartbeatNow()
 	})
 }
@@ -286,20 +287,20 @@ func (b *broker) reportDiskStall(duration time.Duration) {
 // fakeRefusedConnections repeatedly tells the controller, until the given time, that this running
 // broker refuses connections. The broker is thus fenced while its leaders and followers keep
 // replicating.
-func (b *broker) fakeRefusedConnections(until, interval time.Duration) {
+func (b *simBroker) fakeRefusedConnections(until, interval time.Duration) {
 	for _, c := range b.w.brokers {
 		if b.p != nil && c.isController() {
-			c.p.stepController(control.LinkBroken{Broker: b.id, Epoch: b.p.member.Epoch()})
+			c.p.stepController(control.LinkBroken{Broker: b.id, Epoch: b.p.membership.Epoch()})
 		}
 	}
 	if b.w.now < until {
-		b.w.schedule(interval, nil, needsNothing, "refused", func() { b.fakeRefusedConnections(until, interval) })
+		b.w.schedule(interval, nil, noPrecondition, "refused", func() { b.fakeRefusedConnections(until, interval) })
 	}
 }
 
-func fillDisk(w *World, f Fault, b *broker) {
-	b.disk.Limit(b.disk.Used() + reservedDiskBytes + int64(f.size*8192))
-	w.schedule(f.For, nil, needsNothing, "room", func() { b.disk.Limit(-1) })
+func fillDisk(w *World, f Fault, b *simBroker) {
+	b.disk.Limit(b.disk.Used() + reservedDiskBytes + int64(f.magnitude*8192))
+	w.schedule(f.For, nil, noPrecondition, "room", func() { b.disk.Limit(-1) })
 }
 
 // A moment is a protocol step that can trigger a fault. A fault at a random time rarely breaks a
@@ -312,14 +313,14 @@ const (
 	triggerBecomeLeader moment = "leading"    // a replica becomes leader
 	triggerTruncate     moment = "cutting"    // a follower is about to truncate its log
 	triggerRegister     moment = "registered" // a broker has registered a new incarnation
-	triggerAck          moment = "acking"     // a follower reports its flushed offset
+	triggerFollowerAck  moment = "acking"     // a follower reports its flushed offset
 )
 
 // triggerTimeout is how long a fault waits for its trigger before it is injected anyway.
 const triggerTimeout = 2 * time.Second
 
-// moments lists all triggers, in the order of the weights that select them.
-var moments = []moment{noTrigger, triggerISRJoin, triggerBecomeLeader, triggerTruncate, triggerRegister, triggerAck}
+// allFaultTriggers lists all triggers, in the order of the weights that select them.
+var allFaultTriggers = []moment{noTrigger, triggerISRJoin, triggerBecomeLeader, triggerTruncate, triggerRegister, triggerFollowerAck}
 
 // randomTrigger chooses the trigger of a fault. It usually returns the seed's preferred trigger, if
 // there is one. Otherwise noTrigger is the most likely result.
@@ -327,7 +328,7 @@ func (f *faultInjector) randomTrigger() moment {
 	if f.preferredTrigger != noTrigger && f.rng.IntN(3) > 0 {
 		return f.preferredTrigger
 	}
-	return moments[pickWeighted(f.rng, 8, 5, 2, 2, 1, 1)]
+	return allFaultTriggers[pickWeighted(f.rng, 8, 5, 2, 2, 1, 1)]
 }
 
 // injectOnTrigger injects a fault when its trigger fires, or immediately if it has none.
@@ -337,7 +338,7 @@ func (f *faultInjector) injectOnTrigger(fault Fault) {
 		return
 	}
 	f.awaitingTrigger = append(f.awaitingTrigger, fault)
-	f.w.schedule(triggerTimeout, nil, needsNothing, "waited", func() {
+	f.w.schedule(triggerTimeout, nil, noPrecondition, "waited", func() {
 		if i := slices.IndexFunc(f.awaitingTrigger, func(o Fault) bool { return o.N == fault.N }); i >= 0 {
 			f.awaitingTrigger = slices.Delete(f.awaitingTrigger, i, i+1)
 			f.inject(fault)
@@ -379,15 +380,15 @@ func (f *faultInjector) fireTrigger(trigger moment, id, peer partition.BrokerID)
 		if hitsPeer {
 			fault.Broker, fault.Other = fault.Other, fault.Broker
 		}
-		f.w.schedule(after, nil, needsNothing, "strike", func() { f.inject(fault) })
+		f.w.schedule(after, nil, noPrecondition, "strike", func() { f.inject(fault) })
 		return true
 	})
 }
 
-// leaveOnlyStaleReplica leaves a partition with only one reachable replica, which lacks the newest
-// records. It isolates that replica long enough to drop out of the ISR, and then isolates all the
-// others instead. An operator requests an unclean election unless the others return first.
-func (w *World) leaveOnlyStaleReplica(f Fault) {
+// isolateAllButStaleReplica leaves a partition with only one reachable replica, which lacks the
+// newest records. It isolates that replica long enough to drop out of the ISR, and then isolates
+// all the others instead. An operator requests an unclean election unless the others return first.
+func (w *World) isolateAllButStaleReplica(f Fault) {
 	id, st := w.pickPartition(f, func(st *partition.State) bool { return len(st.ISR) > 1 })
 	if st == nil || st.Leader == partition.NoBroker {
 		return
@@ -402,7 +403,7 @@ func (w *World) leaveOnlyStaleReplica(f Fault) {
 		return
 	}
 	w.setIsolated(stale, true, 0)
-	w.schedule(sessionTimeout+f.For/8, nil, needsNothing, "joined", func() {
+	w.schedule(sessionTimeout+f.For/8, nil, noPrecondition, "joined", func() {
 		w.setIsolated(stale, false, 0)
 		if w.faultsEnded {
 			return
@@ -411,22 +412,22 @@ func (w *World) leaveOnlyStaleReplica(f Fault) {
 			w.setIsolated(r, true, 0)
 		}
 		duration := 2*sessionTimeout + f.For/4
-		w.schedule(duration, nil, needsNothing, "joined", func() {
+		w.schedule(duration, nil, noPrecondition, "joined", func() {
 			for _, r := range others {
 				w.setIsolated(r, false, 0)
 			}
 		})
-		w.electWhenLeaderless(id, f.size, duration)
+		w.electWhenLeaderless(id, f.magnitude, duration)
 	})
 }
 
 // electWhenLeaderless has an operator poll a partition for the given duration, and request an
 // unclean election whenever it has no leader.
-func (w *World) electWhenLeaderless(id partition.ID, size float64, duration time.Duration) {
-	for i := range operatorPolls {
-		w.schedule(duration*time.Duration(i+1)/operatorPolls, nil, needsNothing, "look", func() {
-			if st, ok := w.observer.table.Partition(id); ok && !w.faultsEnded && st.Leader == partition.NoBroker {
-				w.requestUncleanElection(id, st, size)
+func (w *World) electWhenLeaderless(id partition.ID, magnitude float64, duration time.Duration) {
+	for i := range leaderlessPollsPerFault {
+		w.schedule(duration*time.Duration(i+1)/leaderlessPollsPerFault, nil, noPrecondition, "look", func() {
+			if st, ok := w.checker.metadata.Partition(id); ok && !w.faultsEnded && st.Leader == partition.NoBroker {
+				w.requestUncleanElection(id, st, magnitude)
 			}
 		})
 	}
@@ -441,13 +442,13 @@ func (w *World) hasQuorumWithout(gone []partition.BrokerID) bool {
 	return left > len(w.config.voters)/2
 }
 
-// setIsolated disconnects a broker from the network or reconnects it. If size is at least 0.3,
+// setIsolated disconnects a broker from the network or reconnects it. If magnitude is at least 0.3,
 // clients can still reach the broker. If it is at least 0.8, the broker's outgoing messages are
 // still delivered too.
-func (w *World) setIsolated(b partition.BrokerID, isolated bool, size float64) {
+func (w *World) setIsolated(b partition.BrokerID, isolated bool, magnitude float64) {
 	for other := range partition.BrokerID(len(w.brokers) + 1) {
-		if other != b && (other != 0 || size < 0.3) {
-			w.network.setBlocked(b, other, isolated && size < 0.8)
+		if other != b && (other != 0 || magnitude < 0.3) {
+			w.network.setBlocked(b, other, isolated && magnitude < 0.8)
 			w.network.setBlocked(other, b, isolated)
 		}
 	}

@@ -13,20 +13,20 @@ import (
 // wipeDisk kills a broker and replaces its disk with an empty one, provided that the cluster can
 // tolerate the loss. It reports whether it did so. Without powerLoss the machine stays up, so other
 // brokers notice immediately that the process is gone.
-func (w *World) wipeDisk(b *broker, powerLoss bool) bool {
-	if !w.canLoseDisk(b) || b.voter && !w.canLoseVoter() {
+func (w *World) wipeDisk(b *simBroker, powerLoss bool) bool {
+	if !w.canLoseDisk(b) || b.isVoter && !w.canLoseVoter() {
 		return false
 	}
 	b.kill(powerLoss, nil)
 	b.installEmptyDisk()
-	b.voter = false
+	b.isVoter = false
 	return true
 }
 
 // canLoseDisk reports whether canLoseReplica holds for every replica of a broker.
-func (w *World) canLoseDisk(b *broker) bool {
-	for i, id := range w.observer.liveIDs {
-		if !w.canLoseReplica(b, id, w.observer.livePartitions[i]) {
+func (w *World) canLoseDisk(b *simBroker) bool {
+	for i, id := range w.checker.livePartitionIDs {
+		if !w.canLoseReplica(b, id, w.checker.livePartitions[i]) {
 			return false
 		}
 	}
@@ -35,50 +35,50 @@ func (w *World) canLoseDisk(b *broker) bool {
 
 // canLoseReplica reports whether another electable replica holds all committed records of a
 // partition. If so, the protocol must survive the loss of b's replica without losing records.
-func (w *World) canLoseReplica(b *broker, id partition.ID, p *partitionModel) bool {
-	st, ok := w.observer.table.Partition(id)
-	if !ok || p.highWatermark == 0 || b.models[id] == nil {
+func (w *World) canLoseReplica(b *simBroker, id partition.ID, p *partitionModel) bool {
+	st, ok := w.checker.metadata.Partition(id)
+	if !ok || p.highWatermark == 0 || b.replicaModels[id] == nil {
 		return true
 	}
-	if w.observer.table.MinISR(id) < 2 || w.observer.minISRLowered[id.Topic] {
+	if w.checker.metadata.MinISR(id) < 2 || w.checker.topicsWithMinISRLowered[id.Topic] {
 		return false // with MinISR 1, this replica may soon be the only complete one
 	}
 	for _, other := range slices.Concat(st.ISR, st.ELR) {
 		o := w.broker(other)
-		m := o.models[id]
-		if o != b && m != nil && !w.rollback.isStale(o, p) && !m.unreportedLoss && !m.isDamaged() && (p.synced || o.p != nil) && w.observer.incompleteReason(o, id, p) == "" {
+		m := o.replicaModels[id]
+		if o != b && m != nil && !w.diskRollback.hasStaleReplica(o, p) && !m.hasUnreportedDataLoss && !m.isDamaged() && (p.syncsBeforeAck || o.p != nil) && w.checker.describeMissingRecords(o, id, p) == "" {
 			return true
 		}
 	}
 	return false
 }
 
-// canCorrupt reports whether a broker's files may be corrupted. Only one broker at a time may be
-// affected, and the others must hold all committed records so that its replicas can be rebuilt.
-func (w *World) canCorrupt(b *broker) bool {
+// canCorruptDisk reports whether a broker's files may be corrupted. Only one broker at a time may
+// be affected, and the others must hold all committed records so that its replicas can be rebuilt.
+func (w *World) canCorruptDisk(b *simBroker) bool {
 	for _, o := range w.brokers {
 		// A replica that has lost data blocks further corruption until the controller knows of the
 		// loss.
-		if o != b && (o.diskTainted || o.anyReplica(func(m *replicaModel) bool { return m.isDamaged() || m.unreportedLoss })) {
+		if o != b && (o.diskCorruptOrRolledBack || o.anyReplica(func(m *replicaModel) bool { return m.isDamaged() || m.hasUnreportedDataLoss })) {
 			return false
 		}
 	}
-	for _, id := range w.observer.liveIDs {
-		if b.models[id] != nil && w.observer.table.MinISR(id) < 2 {
+	for _, id := range w.checker.livePartitionIDs {
+		if b.replicaModels[id] != nil && w.checker.metadata.MinISR(id) < 2 {
 			return false // this replica may become the only complete one before the damage is detected
 		}
 	}
-	return w.canLoseDisk(b) && (!b.voter || w.canLoseVoter()) && len(w.observer.liveIDs) > 0
+	return w.canLoseDisk(b) && (!b.isVoter || w.canLoseVoter()) && len(w.checker.livePartitionIDs) > 0
 }
 
 // flipReplicaBit flips one bit in a random replica of a broker, usually in a segment and otherwise
 // in one of the log's auxiliary files.
-func (w *World) flipReplicaBit(b *broker, f Fault) {
-	if !w.canCorrupt(b) {
+func (w *World) flipReplicaBit(b *simBroker, f Fault) {
+	if !w.canCorruptDisk(b) {
 		return
 	}
 	rng := oldrand.New(oldrand.NewSource(f.seed))
-	m := b.models[w.observer.liveIDs[rng.Intn(len(w.observer.liveIDs))]]
+	m := b.replicaModels[w.checker.livePartitionIDs[rng.Intn(len(w.checker.livePartitionIDs))]]
 	if m == nil || len(m.batches) == 0 {
 		return
 	}
@@ -96,7 +96,7 @@ func (w *World) flipReplicaBit(b *broker, f Fault) {
 		within = 1 << (4 + rng.Intn(7)) // auxiliary files are short
 	}
 	if b.disk.FlipBit(filepath.Join(m.dir, file), int64(rng.Intn(within)), uint(rng.Intn(8))) == nil {
-		w.narrate("a bit of %s of broker %d is another", filepath.Join(m.dir, file), b.id)
+		w.logDiagnostic("a bit of %s of broker %d is another", filepath.Join(m.dir, file), b.id)
 		m.segmentCorrupt, m.auxFileCorrupt = m.segmentCorrupt || segment, m.auxFileCorrupt || !segment
 	}
 }
@@ -108,13 +108,13 @@ func isSegment(name string) bool {
 }
 
 // loseRandomReplica kills a broker's process and deletes the directory of one of its replicas.
-func (w *World) loseRandomReplica(b *broker, f Fault) {
-	n := len(w.observer.liveIDs)
+func (w *World) loseRandomReplica(b *simBroker, f Fault) {
+	n := len(w.checker.livePartitionIDs)
 	if n == 0 || b.p == nil {
 		return
 	}
-	id := w.observer.liveIDs[f.newRand().IntN(n)]
-	if m := b.models[id]; w.canDeleteReplicaDir(b, id) {
+	id := w.checker.livePartitionIDs[f.newRand().IntN(n)]
+	if m := b.replicaModels[id]; w.canDeleteReplicaDir(b, id) {
 		b.kill(false, nil)
 		b.deleteReplicaDir(id, m)
 	}
@@ -123,22 +123,22 @@ func (w *World) loseRandomReplica(b *broker, f Fault) {
 // canDeleteReplicaDir reports whether a replica's directory may be deleted. The replica must hold
 // records, another broker must have all committed records, and no other replica of the partition
 // may be damaged or lost.
-func (w *World) canDeleteReplicaDir(b *broker, id partition.ID) bool {
-	m := b.models[id]
-	if m == nil || len(m.batches) == 0 || m.removing || w.observer.table.MinISR(id) < 2 {
+func (w *World) canDeleteReplicaDir(b *simBroker, id partition.ID) bool {
+	m := b.replicaModels[id]
+	if m == nil || len(m.batches) == 0 || m.removing || w.checker.metadata.MinISR(id) < 2 {
 		return false // with MinISR 1, this replica may soon be the only complete one
 	}
 	for _, o := range w.brokers {
-		if other := o.models[id]; o != b && (o.diskTainted || other != nil && (other.isDamaged() || other.unreportedLoss)) {
+		if other := o.replicaModels[id]; o != b && (o.diskCorruptOrRolledBack || other != nil && (other.isDamaged() || other.hasUnreportedDataLoss)) {
 			return false
 		}
 	}
-	return w.canLoseReplica(b, id, w.observer.partitions[id])
+	return w.canLoseReplica(b, id, w.checker.partitions[id])
 }
 
 // deleteReplicaDir deletes a replica's directory from a broker that is down.
-func (b *broker) deleteReplicaDir(id partition.ID, m *replicaModel) {
-	if b.models[id] != m {
+func (b *simBroker) deleteReplicaDir(id partition.ID, m *replicaModel) {
+	if b.replicaModels[id] != m {
 		return // the whole disk has been replaced
 	}
 	names, err := b.disk.ReadDir(m.dir)
@@ -149,21 +149,21 @@ func (b *broker) deleteReplicaDir(id partition.ID, m *replicaModel) {
 		err = errors.Join(err, b.disk.Remove(filepath.Join(m.dir, name)))
 	}
 	if err := errors.Join(err, b.disk.Remove(m.dir), b.disk.SyncDir(filepath.Dir(m.dir))); err != nil {
-		b.w.fail("disk", "broker %d: %s cannot be removed: %v", b.id, m.dir, err)
+		b.w.reportViolation("disk", "broker %d: %s cannot be removed: %v", b.id, m.dir, err)
 	}
 	m.segmentCorrupt = true
 }
 
 // isMemoryOnly reports whether the broker keeps all its data in memory.
-func (b *broker) isMemoryOnly() bool {
+func (b *simBroker) isMemoryOnly() bool {
 	return b.w.config.memoryOnlyNonVoters && !slices.Contains(b.w.config.voters, b.id)
 }
 
-// planDataLoss decides which data the broker loses when its process is killed, and returns a
+// planDataLossOnKill decides which data the broker loses when its process is killed, and returns a
 // function that destroys that data. A memory-only broker loses its whole disk, and with
 // loseReplicasOnKill a broker may lose individual replicas. Data is lost only if other brokers also
 // have it.
-func (b *broker) planDataLoss() func() {
+func (b *simBroker) planDataLossOnKill() func() {
 	w := b.w
 	switch {
 	case w.faultsEnded:
@@ -173,14 +173,14 @@ func (b *broker) planDataLoss() func() {
 		}
 	case w.config.loseReplicasOnKill && w.diskRand.IntN(2) == 0:
 		var lost []partition.ID
-		for _, id := range w.observer.liveIDs {
+		for _, id := range w.checker.livePartitionIDs {
 			if w.canDeleteReplicaDir(b, id) {
 				lost = append(lost, id)
 			}
 		}
 		return func() {
 			for _, id := range lost {
-				b.deleteReplicaDir(id, b.models[id])
+				b.deleteReplicaDir(id, b.replicaModels[id])
 			}
 		}
 	}
@@ -190,13 +190,13 @@ func (b *broker) planDataLoss() func() {
 // flipQuorumBit flips one bit in a voter's quorum files, provided that the cluster can do without
 // that voter. A voter that finds corruption in synced state must never vote again. Its disk is
 // eventually replaced, and the broker rejoins as a non-voter.
-func (w *World) flipQuorumBit(b *broker, f Fault) {
+func (w *World) flipQuorumBit(b *simBroker, f Fault) {
 	for _, o := range w.brokers {
-		if o.diskTainted || o.anyReplica((*replicaModel).isDamaged) {
+		if o.diskCorruptOrRolledBack || o.anyReplica((*replicaModel).isDamaged) {
 			return
 		}
 	}
-	if !b.voter || !w.canLoseDisk(b) || !w.canLoseVoter() {
+	if !b.isVoter || !w.canLoseDisk(b) || !w.canLoseVoter() {
 		return
 	}
 	rng := oldrand.New(oldrand.NewSource(f.seed))
@@ -217,8 +217,8 @@ func (w *World) flipQuorumBit(b *broker, f Fault) {
 	}
 	file := files[rng.Intn(len(files))]
 	if b.disk.FlipBit(file, int64(rng.Intn(1<<uint(4+rng.Intn(8)))), uint(rng.Intn(8))) == nil {
-		b.diskTainted = true
-		w.narrate("a bit of %s of broker %d is another", file, b.id)
+		b.diskCorruptOrRolledBack = true
+		w.logDiagnostic("a bit of %s of broker %d is another", file, b.id)
 	}
 }
 
@@ -228,17 +228,17 @@ func (w *World) canLoseVoter() bool {
 	left := 0
 	for _, id := range w.config.voters {
 		b := w.broker(id)
-		left += boolToInt(b.voter && !b.diskTainted)
+		left += boolToInt(b.isVoter && !b.diskCorruptOrRolledBack)
 	}
 	return left-1 > len(w.config.voters)/2
 }
 
 // replaceRejectedDisk gives a broker that refuses to start from its disk an empty one, if the
 // cluster can tolerate the loss.
-func (w *World) replaceRejectedDisk(b *broker) {
-	if b.diskTainted && w.canLoseDisk(b) {
+func (w *World) replaceRejectedDisk(b *simBroker) {
+	if b.diskCorruptOrRolledBack && w.canLoseDisk(b) {
 		b.installEmptyDisk()
-		b.voter = false
+		b.isVoter = false
 		w.trace("replaced", b.id, 0, 0)
 	}
 }

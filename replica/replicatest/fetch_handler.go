@@ -9,8 +9,8 @@ import (
 )
 
 // serveFetch handles a follower's fetch request.
-func (p *process) serveFetch(req replica.FetchRequest, respond func(*fetchResult)) {
-	if b, ok := p.table.Broker(req.From); ok && req.BrokerEpoch < b.Epoch {
+func (p *brokerProcess) serveFetch(req replica.FetchRequest, respond func(*fetchResult)) {
+	if b, ok := p.metadata.Broker(req.From); ok && req.BrokerEpoch < b.Epoch {
 		respond(&fetchResult{resp: replica.FetchResponse{Code: partition.StaleBroker}})
 		return
 	}
@@ -23,13 +23,13 @@ func (p *process) serveFetch(req replica.FetchRequest, respond func(*fetchResult
 	}
 	// The follower may have newer metadata, so wait briefly for the local replicas to reach the
 	// leader epochs in the request.
-	p.awaitMetadata(metadataWait, func(last bool) bool {
+	p.awaitMetadata(metadataWaitTimeout, func(last bool) bool {
 		for _, part := range req.Partitions {
 			if c := p.findReplica(part.ID); (c == nil || c.Role().Epoch < part.Epoch) && !last {
 				return false
 			}
 		}
-		p.w.schedule(0, p.b, needsDisk, "fetches", func() {
+		p.w.schedule(0, p.broker, needsResponsiveDisk, "fetches", func() {
 			if session != nil {
 				p.serveIncrementalFetch(session, req, respond)
 				return
@@ -41,7 +41,7 @@ func (p *process) serveFetch(req replica.FetchRequest, respond func(*fetchResult
 }
 
 // serveFullFetch serves a fetch outside a session. An ack-only request is completed immediately.
-func (p *process) serveFullFetch(req replica.FetchRequest, respond func(*fetchResult)) {
+func (p *brokerProcess) serveFullFetch(req replica.FetchRequest, respond func(*fetchResult)) {
 	s := p.newPendingFetch(time.Duration(req.MaxWaitMs)*time.Millisecond, replica.Serving{
 		Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes), Least: int(req.MinBytes),
 	})
@@ -55,18 +55,18 @@ func (p *process) serveFullFetch(req replica.FetchRequest, respond func(*fetchRe
 		s.complete()
 		return
 	}
-	s.begin()
+	s.completeOrDelay()
 }
 
 // handleFetchPartition passes one partition of a fetch request to the local replica's leader state
 // machine.
-func (p *process) handleFetchPartition(req replica.FetchRequest, part replica.FetchPartition) local.Part {
+func (p *brokerProcess) handleFetchPartition(req replica.FetchRequest, part replica.FetchPartition) local.Part {
 	s := local.Part{Served: replica.ServeFetch(&part, partition.UnknownPartition)}
 	c := p.findReplica(part.ID)
 	if c == nil {
 		return s
 	}
-	p.w.observer.markChanged(c)
+	p.w.checker.markReplicaChanged(c)
 	high := c.HighWatermark()
 	role, v := c.HandleFetch(c.now(), req.From, req.Number(), &part, &s.Served)
 	s.Copy, s.Role = &c.Replica, role
@@ -74,15 +74,15 @@ func (p *process) handleFetchPartition(req replica.FetchRequest, part replica.Fe
 		return s
 	}
 	if c.HighWatermark() != high {
-		c.watermarkEpoch = c.State.Epoch
+		c.highWatermarkEpoch = c.State.Epoch
 	}
 	switch v.Code {
 	case partition.FencedEpoch, partition.UnknownEpoch, partition.StaleBroker:
 	default:
-		p.w.observer.onFollowerFetch(c, req.From, req.Number())
+		p.w.checker.onFollowerFetch(c, req.From, req.Number())
 	}
 	if v.Code == partition.OK && !v.Diverging && !v.Stale {
-		p.w.observer.onLogsMatched(c, req.From)
+		p.w.checker.onFollowerLogMatchesLeader(c, req.From)
 	}
 	c.completeRequests()
 	return s
@@ -92,20 +92,20 @@ func (p *process) handleFetchPartition(req replica.FetchRequest, part replica.Fe
 // [local.Waker] of its wait list entries.
 type pendingFetch struct {
 	local.Request
-	p             *process
-	maxWait       time.Duration
-	wakeScheduled bool
-	shortened     bool // the timeout has been shortened to replica.HighWatermarkDelay
-	completed     bool
-	respond       func()
+	p                *brokerProcess
+	maxWait          time.Duration
+	wakeScheduled    bool
+	timeoutShortened bool // the timeout has been shortened to replica.HighWatermarkDelay
+	completed        bool
+	respond          func()
 }
 
-func (p *process) newPendingFetch(timeout time.Duration, s replica.Serving) *pendingFetch {
+func (p *brokerProcess) newPendingFetch(timeout time.Duration, s replica.Serving) *pendingFetch {
 	return &pendingFetch{p: p, maxWait: timeout, Request: local.Request{Serving: s}}
 }
 
-// begin collects the available records, and delays the request if they are not enough.
-func (s *pendingFetch) begin() {
+// completeOrDelay collects the available records, and delays the request if they are not enough.
+func (s *pendingFetch) completeOrDelay() {
 	if s.Gather(false) || s.maxWait <= 0 {
 		s.complete()
 		return
@@ -119,7 +119,7 @@ func (s *pendingFetch) begin() {
 
 // expireAfter completes the request after a timeout, unless it has completed by then.
 func (s *pendingFetch) expireAfter(timeout time.Duration) {
-	s.p.w.scheduleUnless(&s.completed, timeout, s.p.b, needsDisk, "wait over", func() {
+	s.p.w.scheduleCancelable(&s.completed, timeout, s.p.broker, needsResponsiveDisk, "wait over", func() {
 		s.Gather(true)
 		s.complete()
 	})
@@ -130,8 +130,8 @@ func (s *pendingFetch) Left(*local.Delayed) {}
 
 // Soon makes the request complete within [replica.HighWatermarkDelay].
 func (s *pendingFetch) Soon() {
-	if !s.shortened {
-		s.shortened = true
+	if !s.timeoutShortened {
+		s.timeoutShortened = true
 		s.expireAfter(replica.HighWatermarkDelay)
 	}
 }
@@ -142,13 +142,13 @@ func (s *pendingFetch) Ring(*local.Delayed) {
 		return
 	}
 	s.wakeScheduled = true
-	s.p.w.schedule(0, s.p.b, needsDisk, "woken", func() {
+	s.p.w.schedule(0, s.p.broker, needsResponsiveDisk, "woken", func() {
 		s.wakeScheduled = false
 		switch {
 		case s.completed:
 		case !s.Gather(true):
 			s.StartWaiting(s)
-		case !s.deliverDirectly():
+		case !s.deliverBypassingNetwork():
 			s.complete()
 		}
 	})

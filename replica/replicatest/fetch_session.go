@@ -11,14 +11,14 @@ import (
 // A fetchSession is the leader's side of one follower's incremental fetches.
 type fetchSession struct {
 	local.SessionState
-	p             *process
+	p             *brokerProcess
 	follower      partition.BrokerID
 	completeFetch func(exists bool) // completes the delayed fetch; nil if there is none
 }
 
 // sessionFor returns the session that an incremental fetch continues or creates. If the fetch does
 // not follow the session's latest one, sessionFor changes nothing and returns nil.
-func (p *process) sessionFor(req replica.FetchRequest) *fetchSession {
+func (p *brokerProcess) sessionFor(req replica.FetchRequest) *fetchSession {
 	sess := p.fetchSessions[req.From]
 	var state *local.SessionState
 	if sess != nil {
@@ -42,7 +42,7 @@ func (p *process) sessionFor(req replica.FetchRequest) *fetchSession {
 
 // serveIncrementalFetch serves a fetch within a session. The caller has already waited for the
 // roles of its partitions.
-func (p *process) serveIncrementalFetch(sess *fetchSession, req replica.FetchRequest, respond func(*fetchResult)) {
+func (p *brokerProcess) serveIncrementalFetch(sess *fetchSession, req replica.FetchRequest, respond func(*fetchResult)) {
 	timeout := time.Duration(req.MaxWaitMs) * time.Millisecond
 	s := p.newPendingFetch(timeout, replica.Serving{Follower: req.From, Number: req.Number(), Budget: int(req.MaxBytes)})
 	for _, part := range req.Partitions {
@@ -52,7 +52,7 @@ func (p *process) serveIncrementalFetch(sess *fetchSession, req replica.FetchReq
 	if len(s.Parts) > 0 {
 		timeout = 0
 	}
-	sess.wait(timeout, func(alive bool) {
+	sess.waitForUpdate(timeout, func(alive bool) {
 		if !alive {
 			if p.fetchSessions[sess.follower] == sess {
 				delete(p.fetchSessions, sess.follower)
@@ -68,9 +68,9 @@ func (p *process) serveIncrementalFetch(sess *fetchSession, req replica.FetchReq
 
 func sessionLostResult() *fetchResult { return &fetchResult{resp: replica.FetchResponse{Lost: true}} }
 
-// wait calls done when a partition is ready, the timeout expires or the session is dropped. alive
-// is false if the session was dropped.
-func (sess *fetchSession) wait(timeout time.Duration, done func(alive bool)) {
+// waitForUpdate calls done when a partition is ready, the timeout expires or the session is
+// dropped. alive is false if the session was dropped.
+func (sess *fetchSession) waitForUpdate(timeout time.Duration, done func(alive bool)) {
 	if sess.Dropped() || sess.HasReady() || timeout <= 0 {
 		done(!sess.Dropped())
 		return
@@ -83,12 +83,12 @@ func (sess *fetchSession) wait(timeout time.Duration, done func(alive bool)) {
 		}
 	}
 	end := sess.completeFetch
-	sess.p.w.scheduleUnless(&completed, timeout, sess.p.b, needsDisk, "wait over", func() { end(!sess.Dropped()) })
+	sess.p.w.scheduleCancelable(&completed, timeout, sess.p.broker, needsResponsiveDisk, "wait over", func() { end(!sess.Dropped()) })
 }
 
 func (sess *fetchSession) wake() {
 	if end := sess.completeFetch; end != nil {
-		sess.p.w.schedule(0, sess.p.b, needsDisk, "woken", func() { end(!sess.Dropped()) })
+		sess.p.w.schedule(0, sess.p.broker, needsResponsiveDisk, "woken", func() { end(!sess.Dropped()) })
 	}
 }
 
@@ -100,8 +100,8 @@ func (sess *fetchSession) close() {
 	}
 }
 
-// expireSessions closes the fetch sessions that have been idle for sessionTimeout.
-func (p *process) expireSessions() {
+// expireFetchSessions closes the fetch sessions that have been idle for sessionTimeout.
+func (p *brokerProcess) expireFetchSessions() {
 	cutoff := p.w.clock().Add(-sessionTimeout)
 	for _, b := range p.w.brokers {
 		if sess := p.fetchSessions[b.id]; sess != nil && sess.IdleSince(cutoff) {

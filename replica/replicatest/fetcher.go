@@ -11,20 +11,20 @@ import (
 // A fetcher fetches all partitions for which its process follows one leader. A
 // [replica.FetchScheduler] decides what to fetch and when.
 type fetcher struct {
-	p             *process
+	p             *brokerProcess
 	leader        partition.BrokerID
 	scheduler     *replica.FetchScheduler[*simReplica]
 	loops         [replica.Ack + 1]fetchLoop
-	bypassNetwork bool // the next request bypasses the network; see deliverDirectly
+	bypassNetwork bool // the next request bypasses the network; see deliverBypassingNetwork
 }
 
 const (
-	maxFetchBytes     = 16 << 10
-	maxPartitionBytes = 2 << 10
+	maxFetchBytes          = 16 << 10
+	maxPartitionFetchBytes = 2 << 10
 )
 
 // fetcher returns the fetcher for a leader, creating it if necessary.
-func (p *process) fetcher(leader partition.BrokerID) *fetcher {
+func (p *brokerProcess) fetcher(leader partition.BrokerID) *fetcher {
 	if i := slices.IndexFunc(p.fetchers, func(f *fetcher) bool { return f.leader == leader }); i >= 0 {
 		return p.fetchers[i]
 	}
@@ -35,19 +35,23 @@ func (p *process) fetcher(leader partition.BrokerID) *fetcher {
 	return f
 }
 
-func (p *process) follow(c *simReplica, leader partition.BrokerID) {
+func (p *brokerProcess) startFollowing(c *simReplica, leader partition.BrokerID) {
 	c.fetcher = p.fetcher(leader)
 	m, actions := c.fetcher.scheduler.Follow(c.now(), c.ID, c)
 	c.fetchHandle = m
-	c.fetcher.runActions(actions)
+	c.fetcher.runSchedulerActions(actions)
 }
 
-func (f *fetcher) remove(c *simReplica) { f.runActions(f.scheduler.Remove(c.fetchHandle)) }
+func (f *fetcher) removeReplica(c *simReplica) {
+	f.runSchedulerActions(f.scheduler.Remove(c.fetchHandle))
+}
 
-func (f *fetcher) forceFullFetch(c *simReplica) { f.runActions(f.scheduler.ForceFull(c.fetchHandle)) }
+func (f *fetcher) forceFullFetch(c *simReplica) {
+	f.runSchedulerActions(f.scheduler.ForceFull(c.fetchHandle))
+}
 
-func (f *fetcher) ack(c *simReplica) {
-	f.runActions(f.scheduler.Ack(c.fetchHandle, f.p.b.isMemoryOnly()))
+func (f *fetcher) ackFlushedOffset(c *simReplica) {
+	f.runSchedulerActions(f.scheduler.Ack(c.fetchHandle, f.p.broker.isMemoryOnly()))
 }
 
 // A fetchResult is a fetch response with the record data of each partition.
@@ -56,17 +60,17 @@ type fetchResult struct {
 	data [][]byte
 }
 
-func (a *fetchResult) dataOf(i int) []byte {
+func (a *fetchResult) partitionBatches(i int) []byte {
 	if len(a.data) == 0 {
 		return nil
 	}
 	return a.data[i]
 }
 
-// send sends one fetch request. done receives nil if the call fails or the response has a top-level
-// error.
-func (f *fetcher) send(req replica.FetchRequest, timeout time.Duration, done func(*fetchResult)) *call {
-	serve := func(q *process, respond func(any)) {
+// sendFetch sends one fetch request. done receives nil if the call fails or the response has a
+// top-level error.
+func (f *fetcher) sendFetch(req replica.FetchRequest, timeout time.Duration, done func(*fetchResult)) *rpcCall {
+	serve := func(q *brokerProcess, respond func(any)) {
 		q.serveFetch(req, func(a *fetchResult) { respond(a) })
 	}
 	ended := func(v any, err error) {
@@ -77,9 +81,9 @@ func (f *fetcher) send(req replica.FetchRequest, timeout time.Duration, done fun
 		done(a)
 	}
 	if f.bypassNetwork {
-		return f.callDirectly(timeout, serve, ended)
+		return f.callBypassingNetwork(timeout, serve, ended)
 	}
-	return f.p.w.call(f.p.b, f.leader, "serve", needsDisk, timeout, serve, ended)
+	return f.p.w.sendRequest(f.p.broker, f.leader, "serve", needsResponsiveDisk, timeout, serve, ended)
 }
 
 // handleFetchResponse passes one partition of the leader's response to the replica.
@@ -87,64 +91,65 @@ func (c *simReplica) handleFetchResponse(req *replica.RoundPartition[*simReplica
 	if c.p.dead {
 		return
 	}
-	c.p.w.observer.markChanged(c)
+	c.p.w.checker.markReplicaChanged(c)
 	out := c.HandleFetchResponse(c.now(), req.Sequence, req.Part, a, data)
-	c.trackWatermarkEpoch(replica.Answered{Answer: a}, out)
+	c.trackHighWatermarkEpoch(replica.Answered{Answer: a}, out)
 	c.completeRequests()
 }
 
 // A fetchLoop is the state of a fetcher's loop for one [replica.FetchKind].
 type fetchLoop struct {
-	round       *replica.FetchRound[*simReplica]
-	inFlight    *call // nil if no request is in flight
-	scheduleSeq int   // incremented whenever a round is scheduled, which cancels earlier scheduled rounds
+	fetchRound         *replica.FetchRound[*simReplica]
+	inFlight           *rpcCall // nil if no request is in flight
+	scheduleGeneration int      // incremented whenever a round is scheduled, which cancels earlier scheduled rounds
 }
 
-// runActions interrupts and starts the fetch loops as the scheduler requests, and then checks the
-// scheduler's invariants.
-func (f *fetcher) runActions(actions replica.FetchActions) {
+// runSchedulerActions interrupts and starts the fetch loops as the scheduler requests, and then
+// checks the scheduler's invariants.
+func (f *fetcher) runSchedulerActions(actions replica.FetchActions) {
 	for kind, end := range actions.End {
 		if end {
-			f.interrupt(replica.FetchKind(kind))
+			f.interruptFetchLoop(replica.FetchKind(kind))
 		}
 	}
 	for kind, start := range actions.Start {
 		if start {
-			f.scheduleRound(replica.FetchKind(kind), 0)
+			f.scheduleFetchRound(replica.FetchKind(kind), 0)
 		}
 	}
-	f.p.w.observer.reportSelfCheck(f.scheduler.Check())
+	f.p.w.checker.failOnStateMachineError(f.scheduler.Check())
 }
 
-// interrupt cancels a loop's in-flight request, or cuts short its wait for the next round.
-func (f *fetcher) interrupt(kind replica.FetchKind) {
+// interruptFetchLoop cancels a loop's in-flight request, or cuts short its wait for the next round.
+func (f *fetcher) interruptFetchLoop(kind replica.FetchKind) {
 	loop := &f.loops[kind]
 	switch {
 	case loop.inFlight != nil:
 		loop.inFlight.cancel()
 		loop.inFlight = nil
-		f.endRound(loop.round, true)
-	case loop.round == nil:
-		f.scheduleRound(kind, 0)
+		f.endFetchRound(loop.fetchRound, true)
+	case loop.fetchRound == nil:
+		f.scheduleFetchRound(kind, 0)
 	default: // the response has arrived and is about to be processed
 	}
 }
 
-// scheduleRound schedules the next round of a loop, replacing any round that was already scheduled.
-func (f *fetcher) scheduleRound(kind replica.FetchKind, after time.Duration) {
+// scheduleFetchRound schedules the next round of a loop, replacing any round that was already
+// scheduled.
+func (f *fetcher) scheduleFetchRound(kind replica.FetchKind, after time.Duration) {
 	loop := &f.loops[kind]
-	loop.round = nil
-	loop.scheduleSeq++
-	seq := loop.scheduleSeq
-	f.p.w.schedule(after, f.p.b, needsDisk, "fetch", func() {
-		if loop.scheduleSeq == seq {
-			f.runRound(kind)
+	loop.fetchRound = nil
+	loop.scheduleGeneration++
+	seq := loop.scheduleGeneration
+	f.p.w.schedule(after, f.p.broker, needsResponsiveDisk, "fetch", func() {
+		if loop.scheduleGeneration == seq {
+			f.runFetchRound(kind)
 		}
 	})
 }
 
-// runRound builds and sends a loop's next request.
-func (f *fetcher) runRound(kind replica.FetchKind) {
+// runFetchRound builds and sends a loop's next request.
+func (f *fetcher) runFetchRound(kind replica.FetchKind) {
 	// The simulated network does not copy requests, so each round needs its own memory.
 	r := &replica.FetchRound[*simReplica]{Lane: kind}
 	if !f.scheduler.Begin(f.p.w.clock(), r) {
@@ -155,24 +160,24 @@ func (f *fetcher) runRound(kind replica.FetchKind) {
 		a.Part, a.Wants, a.Cools = a.Copy.NextFetch(a.Copy.now(), f.leader, a.Sequence, r.MaxBytes, a.Start)
 	}
 	loop := &f.loops[kind]
-	loop.round = r
-	f.runActions(f.scheduler.BuildRequest(r, f.p.member.Epoch()))
+	loop.fetchRound = r
+	f.runSchedulerActions(f.scheduler.BuildRequest(r, f.p.membership.Epoch()))
 	if r.Idle {
-		f.endRound(r, true)
+		f.endFetchRound(r, true)
 		return
 	}
 	timeout := requestTimeout
 	if kind != replica.Ack {
 		timeout += fetchMaxWait
 	}
-	loop.inFlight = f.send(r.Request, timeout, func(got *fetchResult) {
+	loop.inFlight = f.sendFetch(r.Request, timeout, func(got *fetchResult) {
 		loop.inFlight = nil
-		f.p.w.schedule(0, f.p.b, needsDisk, "fetched", func() {
+		f.p.w.schedule(0, f.p.broker, needsResponsiveDisk, "fetched", func() {
 			if got != nil {
 				f.handleResponse(r, got)
 			}
 			if !f.p.dead {
-				f.endRound(r, got == nil)
+				f.endFetchRound(r, got == nil)
 			}
 		})
 	})
@@ -185,23 +190,23 @@ func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchR
 	actions := f.scheduler.HandleResponse(now, r, &got.resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		a.News = got.resp.Partitions[a.At].HasUpdate(got.dataOf(a.At), a.Copy.HighWatermark(), a.Part.Start)
+		a.News = got.resp.Partitions[a.At].HasUpdate(got.partitionBatches(a.At), a.Copy.HighWatermark(), a.Part.Start)
 	}
 	f.scheduler.RecordUpdates(now, r)
-	f.runActions(actions)
+	f.runSchedulerActions(actions)
 	if r.Lane == replica.Incremental {
-		f.p.w.observer.counts.Cold++
+		f.p.w.checker.counts.Cold++
 	}
 	for i := range r.Asks {
 		if a := &r.Asks[i]; a.News {
-			a.Copy.handleFetchResponse(a, got.resp.Partitions[a.At], got.dataOf(a.At))
+			a.Copy.handleFetchResponse(a, got.resp.Partitions[a.At], got.partitionBatches(a.At))
 		}
 	}
 }
 
-// endRound reports the end of a round to the scheduler and schedules the loop's next round.
-func (f *fetcher) endRound(r *replica.FetchRound[*simReplica], failed bool) {
+// endFetchRound reports the end of a round to the scheduler and schedules the loop's next round.
+func (f *fetcher) endFetchRound(r *replica.FetchRound[*simReplica], failed bool) {
 	wait, actions := f.scheduler.EndRound(f.p.w.clock(), r, failed)
-	f.scheduleRound(r.Lane, wait)
-	f.runActions(actions)
+	f.scheduleFetchRound(r.Lane, wait)
+	f.runSchedulerActions(actions)
 }

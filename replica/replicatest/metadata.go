@@ -14,32 +14,33 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// metadataWait is how long a request waits for the process to catch up with its sender's metadata.
-const metadataWait = 100 * time.Millisecond
+// metadataWaitTimeout is how long a request waits for the process to catch up with its sender's
+// metadata.
+const metadataWaitTimeout = 100 * time.Millisecond
 
 // Apply implements [quorum.Host]. It applies one committed entry to the metadata table.
-func (p *process) Apply(index log.Offset, data []byte) {
+func (p *brokerProcess) Apply(index log.Offset, data []byte) {
 	if p.dead {
 		return
 	}
-	if index != p.applied+1 {
-		p.w.fail("I30", "broker %d applies entry %d after %d", p.id, index, p.applied)
+	if index != p.lastAppliedIndex+1 {
+		p.w.reportViolation("I30", "broker %d applies entry %d after %d", p.id, index, p.lastAppliedIndex)
 	}
-	p.applied = index
-	p.w.observer.onEntryCommitted(p, index, data)
+	p.lastAppliedIndex = index
+	p.w.checker.onEntryCommitted(p, index, data)
 	if len(data) == 0 {
 		return
 	}
 	records, err := partition.DecodeRecords(data)
 	if err != nil {
-		p.w.fail("I31", "entry %d: %v", index, err)
+		p.w.reportViolation("I31", "entry %d: %v", index, err)
 		return
 	}
-	changes := p.table.Apply(index, records)
-	p.w.observer.checkTableHash(p)
+	changes := p.metadata.Apply(index, records)
+	p.w.checker.checkMetadataHash(p)
 	out := p.controller.Step(p.w.clock(), control.Applied{Offset: index, Changes: changes})
-	p.dirty.Applied(changes)
-	if member.ShutdownPending(p.table) {
+	p.dirtyPartitions.Applied(changes)
+	if member.ShutdownPending(p.metadata) {
 		p.heartbeatNow()
 	}
 	p.scheduleRoleUpdate()
@@ -47,15 +48,15 @@ func (p *process) Apply(index log.Offset, data []byte) {
 }
 
 // Snapshot implements [quorum.Host].
-func (p *process) Snapshot() ([]byte, error) {
+func (p *brokerProcess) Snapshot() ([]byte, error) {
 	if p.dead {
 		return nil, errKilled
 	}
-	return p.table.Snapshot(), nil
+	return p.metadata.Snapshot(), nil
 }
 
 // Restore implements [quorum.Host]. It replaces the metadata table with a snapshot.
-func (p *process) Restore(index log.Offset, state []byte) error {
+func (p *brokerProcess) Restore(index log.Offset, state []byte) error {
 	if p.dead {
 		return nil
 	}
@@ -63,50 +64,50 @@ func (p *process) Restore(index log.Offset, state []byte) error {
 	if err != nil {
 		return err
 	}
-	if index < p.applied {
-		p.w.fail("I30", "broker %d goes back from entry %d to a snapshot of entry %d", p.id, p.applied, index)
+	if index < p.lastAppliedIndex {
+		p.w.reportViolation("I30", "broker %d goes back from entry %d to a snapshot of entry %d", p.id, p.lastAppliedIndex, index)
 	}
-	p.w.observer.checkRestoredSnapshot(p, index, table)
-	*p.table = *table // update in place, because the controller shares the pointer
-	p.applied = index
+	p.w.checker.checkRestoredSnapshot(p, index, table)
+	*p.metadata = *table // update in place, because the controller shares the pointer
+	p.lastAppliedIndex = index
 	copies := p.dir.IDs()
 	for _, c := range p.replicas {
 		copies = append(copies, c.ID)
 	}
-	p.dirty.Restored(copies)
+	p.dirtyPartitions.Restored(copies)
 	p.scheduleRoleUpdate()
 	return nil
 }
 
-// reconcileAll schedules a role update for all replicas.
-func (p *process) reconcileAll() {
-	p.dirty.MarkAll()
+// reconcileAllReplicas schedules a role update for all replicas.
+func (p *brokerProcess) reconcileAllReplicas() {
+	p.dirtyPartitions.MarkAll()
 	p.scheduleRoleUpdate()
 }
 
 // scheduleRoleUpdate schedules updateRoles after a random delay, unless it is already scheduled,
 // and wakes the metadata waiters.
-func (p *process) scheduleRoleUpdate() {
+func (p *brokerProcess) scheduleRoleUpdate() {
 	if !p.roleUpdateScheduled {
 		p.roleUpdateScheduled = true
-		p.w.schedule(randomDuration(p.w.rng, 0, 300*time.Microsecond+p.b.roleDelay), p.b, needsDisk, "roles", p.updateRoles)
+		p.w.schedule(randomDuration(p.w.rng, 0, 300*time.Microsecond+p.broker.roleUpdateDelay), p.broker, needsResponsiveDisk, "roles", p.updateRoles)
 	}
 	p.wakeMetadataWaiters()
 }
 
 // updateRoles reconciles the replicas in the dirty set with the latest metadata.
-func (p *process) updateRoles() {
+func (p *brokerProcess) updateRoles() {
 	p.roleUpdateScheduled = false
-	if p.roles.Update(p.dirty.Take()); p.dead {
+	if p.roles.Update(p.dirtyPartitions.Take()); p.dead {
 		return
 	}
 	p.wakeMetadataWaiters()
-	if p.stopIfReady != nil {
-		p.stopIfReady()
+	if p.stopIfShutdownApproved != nil {
+		p.stopIfShutdownApproved()
 	}
 }
 
-func (p *process) findReplica(id partition.ID) *simReplica {
+func (p *brokerProcess) findReplica(id partition.ID) *simReplica {
 	i, ok := slices.BinarySearchFunc(p.replicas, id, func(c *simReplica, id partition.ID) int { return c.ID.Compare(id) })
 	if !ok {
 		return nil
@@ -119,13 +120,13 @@ type metadataWaiter struct{ try func(last bool) bool }
 
 // awaitMetadata calls try immediately, and again after each metadata change or role update, until
 // it returns true. If the timeout expires first, try is called a final time with last set.
-func (p *process) awaitMetadata(timeout time.Duration, try func(last bool) bool) {
+func (p *brokerProcess) awaitMetadata(timeout time.Duration, try func(last bool) bool) {
 	if try(false) {
 		return
 	}
 	s := &metadataWaiter{try}
 	p.metadataWaiters = append(p.metadataWaiters, s)
-	p.w.schedule(timeout, p.b, needsProcess, "patience", func() {
+	p.w.schedule(timeout, p.broker, needsRunningProcess, "patience", func() {
 		if i := slices.Index(p.metadataWaiters, s); i >= 0 {
 			p.metadataWaiters = slices.Delete(p.metadataWaiters, i, i+1)
 			s.try(true)
@@ -133,7 +134,7 @@ func (p *process) awaitMetadata(timeout time.Duration, try func(last bool) bool)
 	})
 }
 
-func (p *process) wakeMetadataWaiters() {
+func (p *brokerProcess) wakeMetadataWaiters() {
 	if len(p.metadataWaiters) == 0 || p.dead {
 		return
 	}
@@ -143,19 +144,19 @@ func (p *process) wakeMetadataWaiters() {
 	p.metadataWaiters = append(waiting, p.metadataWaiters...)
 }
 
-// withLeader calls then with the local replica and role of a partition, and with a code that is OK
-// if this process leads the partition in the given epoch. Like node.Node, it first waits briefly if
-// pending metadata could change the result.
-func (p *process) withLeader(id partition.ID, epoch log.Epoch, then func(c *simReplica, role *local.Role, code partition.Code)) {
-	p.awaitMetadata(metadataWait, func(last bool) bool {
-		st, _ := p.table.Partition(id)
+// withLeaderReplica calls then with the local replica and role of a partition, and with a code that
+// is OK if this process leads the partition in the given epoch. Like node.Node, it first waits
+// briefly if pending metadata could change the result.
+func (p *brokerProcess) withLeaderReplica(id partition.ID, epoch log.Epoch, then func(c *simReplica, role *local.Role, code partition.Code)) {
+	p.awaitMetadata(metadataWaitTimeout, func(last bool) bool {
+		st, _ := p.metadata.Partition(id)
 		c := p.findReplica(id)
 		var role *local.Role
 		if c != nil {
 			role = c.Role()
 		}
 		code := local.Admit(st, role, epoch)
-		waits := code == partition.UnknownPartition || code == partition.UnknownEpoch || code == partition.NotLeader && !p.dirty.IsEmpty()
+		waits := code == partition.UnknownPartition || code == partition.UnknownEpoch || code == partition.NotLeader && !p.dirtyPartitions.IsEmpty()
 		if waits && !last {
 			return false
 		}
@@ -166,20 +167,20 @@ func (p *process) withLeader(id partition.ID, epoch log.Epoch, then func(c *simR
 
 // The following methods, together with Announce and Offline, implement [roles.Host].
 
-// Agenda calls do with the dirty set and the broker epoch.
-func (p *process) Agenda(do func(*roles.DirtySet, partition.BrokerEpoch)) {
-	do(&p.dirty, p.member.Epoch())
+// Agenda calls withDirtySet with the dirty set and the broker epoch.
+func (p *brokerProcess) Agenda(withDirtySet func(*roles.DirtySet, partition.BrokerEpoch)) {
+	withDirtySet(&p.dirtyPartitions, p.membership.Epoch())
 }
 
 // Copy returns the running replica of a partition, or nil.
-func (p *process) Copy(id partition.ID) *local.Replica {
+func (p *brokerProcess) Copy(id partition.ID) *local.Replica {
 	if c := p.findReplica(id); c != nil {
 		return &c.Replica
 	}
 	return nil
 }
 
-func (p *process) Start(f datadir.Found) *local.Replica {
+func (p *brokerProcess) Start(f datadir.Found) *local.Replica {
 	c := newSimReplica(p, f)
 	i, _ := slices.BinarySearchFunc(p.replicas, f.ID, func(c *simReplica, id partition.ID) int { return c.ID.Compare(id) })
 	p.replicas = slices.Insert(p.replicas, i, c)
@@ -187,16 +188,16 @@ func (p *process) Start(f datadir.Found) *local.Replica {
 }
 
 // Give passes a new assignment to a replica.
-func (p *process) Give(c *local.Replica, a *replica.Assignment) {
+func (p *brokerProcess) Give(c *local.Replica, assignment *replica.Assignment) {
 	r := p.findReplica(c.ID)
-	p.w.observer.markChanged(r)
-	c.Assign(r.now(), a)
-	r.peers = a.Peers
+	p.w.checker.markReplicaChanged(r)
+	c.Assign(r.now(), assignment)
+	r.peers = assignment.Peers
 	r.completeRequests()
 }
 
 // Quit stops a replica permanently, and leaves its log open.
-func (p *process) Quit(c *local.Replica) {
+func (p *brokerProcess) Quit(c *local.Replica) {
 	r := p.findReplica(c.ID)
 	c.EndRole(partition.Resigned)
 	c.Lost.Store(true)
@@ -206,12 +207,12 @@ func (p *process) Quit(c *local.Replica) {
 }
 
 // Refused handles a failure to open or create a replica.
-func (p *process) Refused(_ partition.ID, _ partition.TopicConfig, err error) {
-	if log.NoRoom(err) {
+func (p *brokerProcess) Refused(_ partition.ID, _ partition.TopicConfig, openErr error) {
+	if log.NoRoom(openErr) {
 		p.markDiskFull()
 	}
 }
 
-func (p *process) Sound(partition.ID) {}
-func (p *process) Later(error)        {}
-func (p *process) Down() bool         { return p.dead }
+func (p *brokerProcess) Sound(partition.ID) {}
+func (p *brokerProcess) Later(error)        {}
+func (p *brokerProcess) Down() bool         { return p.dead }

@@ -19,31 +19,31 @@ import (
 var (
 	injectBugsFlag     = flag.Bool("mistakes", false, "build the simulator with each known mistake, and find it")
 	bugNameFlag        = flag.String("mistake", "", "with -mistakes, this mistake alone")
-	bugStrideFlag      = flag.Uint64("mistake.each", 1, "with -mistakes, let in one of so many, the next ones for each -first")
+	everyNthBugFlag    = flag.Uint64("mistake.each", 1, "with -mistakes, let in one of so many, the next ones for each -first")
 	seedsPerBugFlag    = flag.Uint64("mistake.seeds", 2000, "how many seeds a mistake may need to be found")
 	untilViolationFlag = flag.Bool("until.broken", false, "play seeds until one breaks an invariant, and fail with its number")
 )
 
-// eventsPerBugSeed is the length of each run in the search for a bug. Most bugs show after a few
-// failovers, but some need three rare conditions to coincide.
-const eventsPerBugSeed = 15_000
+// eventsPerBugSearchRun is the length of each run in the search for a bug. Most bugs show after a
+// few failovers, but some need three rare conditions to coincide.
+const eventsPerBugSearchRun = 15_000
 
 var violationPattern = regexp.MustCompile(`seed (\d+) breaks (\w+)`)
 
-// TestMistakes builds the simulator with each injected bug in turn, and runs seeds until one
-// violates an invariant. It writes the seed and the invariant to testdata/mistakes.txt, and the
-// next run tries that seed first.
-func TestMistakes(t *testing.T) {
+// TestMistakesInjectedIntoSourceAreDetected builds the simulator with each injected bug in turn,
+// and runs seeds until one violates an invariant. It writes the seed and the invariant to
+// testdata/mistakes.txt, and the next run tries that seed first.
+func TestMistakesInjectedIntoSourceAreDetected(t *testing.T) {
 	if !*injectBugsFlag {
 		t.Skip("-mistakes is not set")
 	}
-	results := make([]detection, len(injectedBugs))
+	results := make([]bugDetection, len(injectedBugs))
 	t.Run("found", func(t *testing.T) {
 		for i, bug := range injectedBugs {
-			if uint64(i)%*bugStrideFlag == *firstSeedFlag%*bugStrideFlag && (*bugNameFlag == "" || bug.name == *bugNameFlag) {
+			if uint64(i)%*everyNthBugFlag == *firstSeedFlag%*everyNthBugFlag && (*bugNameFlag == "" || bug.name == *bugNameFlag) {
 				t.Run(bug.name, func(t *testing.T) {
 					t.Parallel()
-					results[i] = bug.detect(t)
+					results[i] = bug.findFailingSeed(t)
 				})
 			}
 		}
@@ -52,7 +52,7 @@ func TestMistakes(t *testing.T) {
 	found := 0
 	for i, bug := range injectedBugs {
 		r := results[i]
-		if r.seed == 0 && bug.test == "" {
+		if r.seed == 0 && bug.detectingTest == "" {
 			continue // not selected for this run
 		}
 		if r.seed == 0 {
@@ -60,13 +60,13 @@ func TestMistakes(t *testing.T) {
 			continue
 		}
 		found++
-		fmt.Fprintf(&table, "%-28s %6d  %s\n", bug.name, r.seed, r.rule)
+		fmt.Fprintf(&table, "%-28s %6d  %s\n", bug.name, r.seed, r.violatedInvariant)
 		// The seed must pass without the bug, or the violation has another cause.
-		if baseline := runSeed(t, Options{Seed: r.seed, Events: eventsPerBugSeed}); baseline.Err != nil {
-			t.Errorf("%s: seed %d of %d events breaks %v without the injected bug", bug.name, r.seed, eventsPerBugSeed, baseline.Err)
+		if baseline := runSeed(t, Options{Seed: r.seed, Events: eventsPerBugSearchRun}); baseline.Err != nil {
+			t.Errorf("%s: seed %d of %d events breaks %v without the injected bug", bug.name, r.seed, eventsPerBugSearchRun, baseline.Err)
 		}
 	}
-	if *bugNameFlag != "" || *bugStrideFlag > 1 || t.Failed() {
+	if *bugNameFlag != "" || *everyNthBugFlag > 1 || t.Failed() {
 		return
 	}
 	if 4*found < 3*len(injectedBugs) {
@@ -77,35 +77,35 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// A detection is a seed that exposes a bug, and the invariant that it violates. The seed is 0 if
+// A bugDetection is a seed that exposes a bug, and the invariant that it violates. The seed is 0 if
 // none was found.
-type detection struct {
-	seed uint64
-	rule string
+type bugDetection struct {
+	seed              uint64
+	violatedInvariant string
 }
 
-// detect builds the simulator with the bug, checks that the bug's dedicated test fails, if it has
-// one, and searches for a seed that exposes the bug.
-func (m injectedBug) detect(t *testing.T) detection {
+// findFailingSeed builds the simulator with the bug, checks that the bug's dedicated test fails, if
+// it has one, and searches for a seed that exposes the bug.
+func (m injectedBug) findFailingSeed(t *testing.T) bugDetection {
 	started := time.Now()
-	bin := m.build(t)
+	bin := m.buildTestBinary(t)
 	built := time.Now()
 	defer func() {
 		t.Logf("built in %v, played for %v", built.Sub(started).Round(time.Millisecond), time.Since(built).Round(time.Millisecond))
 	}()
-	if m.test != "" {
-		out, err := exec.Command(bin, "-test.run=^Test"+m.test+"$").CombinedOutput()
+	if m.detectingTest != "" {
+		out, err := exec.Command(bin, "-test.run=^Test"+m.detectingTest+"$").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "--- FAIL") {
-			t.Errorf("Test%s does not detect the bug: %v\n%s", m.test, err, out)
+			t.Errorf("Test%s does not detect the bug: %v\n%s", m.detectingTest, err, out)
 		}
 	}
 	seeds := *seedsPerBugFlag
-	if m.rare {
+	if m.rarelyFoundBySeeds {
 		seeds /= 20
 	}
 	search := func(first, seeds uint64) ([]byte, []string, error) {
-		out, err := exec.Command(bin, "-test.run=^TestSeedsUntilViolation$", "-until.broken", fmt.Sprint("-first=", first),
-			fmt.Sprint("-seeds=", seeds), fmt.Sprint("-events=", eventsPerBugSeed)).CombinedOutput()
+		out, err := exec.Command(bin, "-test.run=^TestRandomSeedsRunUntilInvariantIsViolated$", "-until.broken", fmt.Sprint("-first=", first),
+			fmt.Sprint("-seeds=", seeds), fmt.Sprint("-events=", eventsPerBugSearchRun)).CombinedOutput()
 		return out, violationPattern.FindStringSubmatch(string(out)), err
 	}
 	out, match, err := search(max(m.recordedSeed(t), 1), 1)
@@ -115,16 +115,16 @@ func (m injectedBug) detect(t *testing.T) detection {
 	switch {
 	case match == nil && err != nil:
 		t.Errorf("%v\n%s", err, out)
-	case match == nil && !m.rare:
+	case match == nil && !m.rarelyFoundBySeeds:
 		t.Errorf("not found in %d seeds", seeds)
 	case match != nil:
 		seed, err := strconv.ParseUint(match[1], 10, 64)
 		if err != nil {
 			t.Error(err)
 		}
-		return detection{seed, match[2]}
+		return bugDetection{seed, match[2]}
 	}
-	return detection{}
+	return bugDetection{}
 }
 
 // recordedSeed returns the bug's seed from testdata/mistakes.txt, or 0 if there is none.
@@ -143,8 +143,9 @@ func (m injectedBug) recordedSeed(t *testing.T) uint64 {
 	return 0
 }
 
-// TestMistakesMatchSource checks that every edit still applies, without building anything.
-func TestMistakesMatchSource(t *testing.T) {
+// TestMistakesPatchesStillApplyToSource checks that every edit still applies, without building
+// anything.
+func TestMistakesPatchesStillApplyToSource(t *testing.T) {
 	for _, m := range injectedBugs {
 		if _, err := overlay.Texts("../..", m.overlayEdits()); err != nil {
 			t.Errorf("%s: %v", m.name, err)
@@ -152,17 +153,17 @@ func TestMistakesMatchSource(t *testing.T) {
 	}
 }
 
-// overlayEdits returns the bug's edits, followed by withoutSelfChecks.
+// overlayEdits returns the bug's edits, followed by disableSelfChecksEdit.
 func (m injectedBug) overlayEdits() []overlay.Edit {
 	var all []overlay.Edit
-	for _, e := range append(slices.Clone(m.edits), withoutSelfChecks) {
+	for _, e := range append(slices.Clone(m.edits), disableSelfChecksEdit) {
 		all = append(all, overlay.Edit{File: e.file, Old: e.old, New: e.new})
 	}
 	return all
 }
 
-// build compiles this package's test binary with the bug injected, and returns its path.
-func (m injectedBug) build(t *testing.T) string {
+// buildTestBinary compiles this package's test binary with the bug injected, and returns its path.
+func (m injectedBug) buildTestBinary(t *testing.T) string {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -180,9 +181,9 @@ func (m injectedBug) build(t *testing.T) string {
 	return bin
 }
 
-// TestSeedsUntilViolation runs seeds until one violates an invariant. TestMistakes runs it in each
-// binary with an injected bug.
-func TestSeedsUntilViolation(t *testing.T) {
+// TestRandomSeedsRunUntilInvariantIsViolated runs seeds until one violates an invariant.
+// TestMistakesInjectedIntoSourceAreDetected runs it in each binary with an injected bug.
+func TestRandomSeedsRunUntilInvariantIsViolated(t *testing.T) {
 	if !*untilViolationFlag {
 		t.Skip("-until.broken is not set")
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // This file has deterministic tests for rules whose violation random seeds may not detect. See the
-// test field of injectedBug.
+// detectingTest field of injectedBug.
 
 // stateWithLeader1 returns a partition with two in-sync replicas that broker 1 leads in epoch 2.
 func stateWithLeader1() partition.State {
@@ -106,7 +106,7 @@ func TestChangingMinISRClearsELR(t *testing.T) {
 
 // A partition change is not applied if one of its members has registered again since the change was
 // computed.
-func TestTableRejectsChangeWithStaleBrokerEpoch(t *testing.T) {
+func TestMetadataRejectsISRChangeWithStaleBrokerEpoch(t *testing.T) {
 	table, ids, members := tableWithBrokers(2)
 	id := partition.ID{Topic: partition.UUID{1}}
 	table.Apply(10, []partition.Record{partition.CreateTopic{
@@ -126,7 +126,7 @@ func TestTableRejectsChangeWithStaleBrokerEpoch(t *testing.T) {
 
 // A newly created replica reports itself as damaged when the controller compares logs, until it has
 // been in the ISR.
-func TestNewReplicaReportsLogEndAsDamaged(t *testing.T) {
+func TestNewReplicaIsReportedAsDamagedInElections(t *testing.T) {
 	id := partition.ID{Topic: partition.UUID{1}}
 	fsys := log.NewMemFS()
 	require.NoError(t, log.MakeDir(fsys, "data/copy"))
@@ -145,7 +145,7 @@ func TestNewReplicaReportsLogEndAsDamaged(t *testing.T) {
 // A discarded replica also reports itself as damaged, because the records that it acknowledged are
 // gone. Otherwise a balanced election could choose a leader that lacks committed records, once the
 // only other replica has lost them too.
-func TestDiscardedReplicaReportsLogEndAsDamaged(t *testing.T) {
+func TestDiscardedReplicaIsReportedAsDamagedInElections(t *testing.T) {
 	id, topic := partition.ID{Topic: partition.UUID{1}}, partition.TopicConfig{Name: "rides"}
 	fsys := log.NewMemFS()
 	dir, err := datadir.Open(datadir.Config{
@@ -181,26 +181,26 @@ func TestNewLeaderRecordsEpochInLog(t *testing.T) {
 	found, _, err := dir.Use(&a, id, topic)
 	require.NoError(t, err)
 	var c local.Replica
-	c.Init(local.Config{Self: 1, Lag: time.Second, Dir: dir}, noopHost{}, found)
+	c.Init(local.Config{Self: 1, Lag: time.Second, Dir: dir}, noopReplicaCallbacks{}, found)
 	require.True(t, c.Assign(startTime, &a))
 	require.Equal(t, st.Epoch, c.Log.LastEpoch())
 	require.NoError(t, c.Log.Close())
 }
 
-// noopHost is a [local.Host] that does nothing. It implements only the methods that a new leader
-// calls.
-type noopHost struct{ local.Host }
+// noopReplicaCallbacks is a [local.Host] that does nothing. It implements only the methods that a
+// new leader calls.
+type noopReplicaCallbacks struct{ local.Host }
 
-func (noopHost) Unfollow()    {}
-func (noopHost) Begins(error) {}
-func (noopHost) Leads()       {}
-func (noopHost) Down() bool   { return false }
+func (noopReplicaCallbacks) Unfollow()    {}
+func (noopReplicaCallbacks) Begins(error) {}
+func (noopReplicaCallbacks) Leads()       {}
+func (noopReplicaCallbacks) Down() bool   { return false }
 
 // Only the injected bug "flushed end unknown" calls this method.
-var _ = (*process).resetFlushedCheckpoints
+var _ = (*brokerProcess).resetFlushedCheckpoints
 
 // resetFlushedCheckpoints overwrites each log's flushed-offset checkpoint with that of a new log.
-func (p *process) resetFlushedCheckpoints() {
+func (p *brokerProcess) resetFlushedCheckpoints() {
 	scratch := log.NewMemFS()
 	l, _, _ := log.Open(scratch, "new", log.Config{})
 	var b log.Builder

@@ -6,193 +6,193 @@ type injectedBug struct {
 	// name is the upstream issue or KIP number, or a short description. It is the bug's key in
 	// testdata/mistakes.txt.
 	name  string
-	edits []edit
-	// test, if set, names a test of this package that must fail with the bug, without the "Test"
-	// prefix.
-	test string
-	// rare means that random seeds may miss the bug, because another mechanism masks it or its
-	// preconditions seldom coincide. A rare bug must have a test.
-	rare bool
+	edits []sourceEdit
+	// detectingTest, if set, names a test of this package that must fail with the bug, without the
+	// "Test" prefix.
+	detectingTest string
+	// rarelyFoundBySeeds means that random seeds may miss the bug, because another mechanism masks
+	// it or its preconditions seldom coincide. Such a bug must have a detectingTest.
+	rarelyFoundBySeeds bool
 }
 
-// An edit replaces text that occurs exactly once in a file. It should match code rather than
+// A sourceEdit replaces text that occurs exactly once in a file. It should match code rather than
 // comments.
-type edit struct{ file, old, new string }
+type sourceEdit struct{ file, old, new string }
 
-// withoutSelfChecks disables the state machines' own invariant checks, which would detect a bug
+// disableSelfChecksEdit disables the state machines' own invariant checks, which would detect a bug
 // from internal state. An injected bug must be detected by its observable effects.
-var withoutSelfChecks = edit{"replica/replicatest/check_replication.go", "	if err != nil {\n		o.w.fail(\"R\"", "	if false {\n		o.w.fail(\"R\""}
+var disableSelfChecksEdit = sourceEdit{"replica/replicatest/check_replication.go", "	if err != nil {\n		o.w.reportViolation(\"R\"", "	if false {\n		o.w.reportViolation(\"R\""}
 
 var injectedBugs = []injectedBug{
 	// A follower in a new epoch truncates to its own high watermark instead of comparing epochs.
-	{name: "KIP-101", edits: []edit{{"replica/follower_fetch.go",
+	{name: "KIP-101", edits: []sourceEdit{{"replica/follower_fetch.go",
 		"	switch in.Answer.Code {\n	case partition.OK:\n",
 		"	if f.lastEpoch < f.state.Epoch && f.highWatermark < f.end {\n		return f.truncate(now, f.highWatermark, in.Answer)\n	}\n	switch in.Answer.Code {\n	case partition.OK:\n"}}},
 	// The leader compares only offsets, and misses a follower whose last epoch it does not have.
-	{name: "KIP-279", edits: []edit{{"replica/leader_fetch.go",
+	{name: "KIP-279", edits: []sourceEdit{{"replica/leader_fetch.go",
 		"case in.LogEpoch < last || in.LogEnd < fetch:", "case in.LogEnd < fetch:"}}},
 	// A follower accepts a response to a fetch from another leader epoch.
-	{name: "KIP-320", test: "FollowerIgnoresResponsesFromOldEpochs", rare: true, edits: []edit{{"replica/follower_fetch.go",
+	{name: "KIP-320", detectingTest: "FollowerIgnoresResponsesFromOldEpochs", rarelyFoundBySeeds: true, edits: []sourceEdit{{"replica/follower_fetch.go",
 		"in.Request.Epoch != f.state.Epoch || ", ""}}},
 	// The leader accepts a fetch from an earlier leader epoch.
-	{name: "KIP-320 acks", test: "LeaderIgnoresAcksFromOldEpochs", rare: true, edits: []edit{{"replica/leader_fetch.go",
+	{name: "KIP-320 acks", detectingTest: "LeaderIgnoresAcksFromOldEpochs", rarelyFoundBySeeds: true, edits: []sourceEdit{{"replica/leader_fetch.go",
 		"case in.Partition.Epoch < l.state.Epoch:", "case false:"}}},
 	// A follower joins the ISR as soon as it reaches the high watermark, which may be below the
 	// start of the epoch.
-	{name: "KAFKA-7128", edits: []edit{{"replica/isr.go",
+	{name: "KAFKA-7128", edits: []sourceEdit{{"replica/isr.go",
 		" && l.recentlyCaughtUp(p, now) && p.ack >= max(l.highWatermark, l.epochStart) && p.logStart >= l.firstLive()", " && p.ack >= l.highWatermark"}}},
 	// A new leader does not record its epoch in the log until it appends a batch.
-	{name: "KAFKA-7415", test: "NewLeaderRecordsEpochInLog", rare: true, edits: []edit{{"replica/local/replica.go",
+	{name: "KAFKA-7415", detectingTest: "NewLeaderRecordsEpochInLog", rarelyFoundBySeeds: true, edits: []sourceEdit{{"replica/local/replica.go",
 		"err := c.Log.BeginEpoch(a.State.Epoch)", "err := error(nil)"}}},
 	// A follower skips a truncation to its own log end, and so keeps an epoch that has no records.
-	{name: "KAFKA-10706", edits: []edit{{"replica/follower_fetch.go",
+	{name: "KAFKA-10706", edits: []sourceEdit{{"replica/follower_fetch.go",
 		"	out := Output{Truncate: &offset, ", "	if offset == f.end {\n		return Output{Delay: f.backOff(now)}\n	}\n	out := Output{Truncate: &offset, "}}},
 	// The leader counts the offset of a diverging fetch as an ack.
-	{name: "KAFKA-13141", edits: []edit{{"replica/leader_fetch.go",
+	{name: "KAFKA-13141", edits: []sourceEdit{{"replica/leader_fetch.go",
 		"		return v\n	}\n	v.Read = ",
 		"		if v.Diverging {\n			p.recordAck(now, min(in.Partition.Fetch, in.Partition.Ack, l.end), l.end)\n		}\n		return v\n	}\n	v.Read = "}}},
 	// A follower takes the high watermark from a diverging response before it has truncated.
-	{name: "KAFKA-14704", edits: []edit{{"replica/follower_fetch.go",
+	{name: "KAFKA-14704", edits: []sourceEdit{{"replica/follower_fetch.go",
 		"	if in.Answer.Diverging {\n",
 		"	if high := min(in.Answer.HighWatermark, f.end); in.Answer.Diverging && high > f.highWatermark {\n		f.highWatermark = high\n		return Output{Delay: f.backOff(now)}\n	}\n	if in.Answer.Diverging {\n"}}},
 	// A follower that resets its log leaves its high watermark below the new log start.
-	{name: "KAFKA-9491", edits: []edit{
+	{name: "KAFKA-9491", edits: []sourceEdit{
 		{"replica/follower_fetch.go", "	f.highWatermark = start\n", ""},
 		{"replica/follower.go", "	f.highWatermark = min(max(f.highWatermark, f.start), f.end)\n	return out\n", "	return out\n"},
 	}},
 	// The high watermark does not wait for a follower that is only proposed for the ISR.
-	{name: "KIP-497", edits: []edit{{"replica/progress.go",
+	{name: "KIP-497", edits: []sourceEdit{{"replica/progress.go",
 		"return p.inISR || p.proposed", "return p.inISR"}}},
 	// Neither the leader nor the controller checks the broker epoch of a new ISR member.
-	{name: "KIP-903", edits: append([]edit{
+	{name: "KIP-903", edits: append([]sourceEdit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"},
 		{"replica/control/alter_partition.go", "return b.Epoch == m.Epoch || ", "return true || "},
-	}, ignoreFollowerIncarnations...)},
+	}, ignoreFollowerBrokerEpochEdits...)},
 	// The leader proposes a follower with the broker epoch from the metadata instead of the one
 	// from its fetch.
-	{name: "KAFKA-15221", edits: append([]edit{
+	{name: "KAFKA-15221", edits: append([]sourceEdit{
 		{"replica/progress.go", "partition.Member{ID: p.id, Epoch: p.brokerEpoch}", "partition.Member{ID: p.id, Epoch: p.metadataEpoch}"},
-	}, ignoreFollowerIncarnations...)},
+	}, ignoreFollowerBrokerEpochEdits...)},
 	// The high watermark advances although the ISR is smaller than MinISR.
-	{name: "KIP-966", edits: []edit{{"replica/leader.go",
+	{name: "KIP-966", edits: []sourceEdit{{"replica/leader.go",
 		"return len(l.state.ISR) >= l.effectiveMinISR() && ", "return true || "}}},
 	// A change of MinISR does not clear the ELR.
-	{name: "KAFKA-16540", test: "ChangingMinISRClearsELR", edits: []edit{{"partition/elect.go",
+	{name: "KAFKA-16540", detectingTest: "ChangingMinISRClearsELR", edits: []sourceEdit{{"partition/elect.go",
 		"	next.ELR = nil\n	if len(s.ISR) >= s.effectiveMinISR(minISR) {", "	if len(s.ISR) >= s.effectiveMinISR(minISR) {"}}},
 	// A fenced broker can be elected.
-	{name: "KAFKA-19522", edits: []edit{
+	{name: "KAFKA-19522", edits: []sourceEdit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case !ok || b.Epoch != m.Epoch:"},
 		{"partition/elect.go", "slices.Contains(candidates, id) && active(id)", "slices.Contains(candidates, id)"},
 	}},
 	// The leader epoch checkpoint is never synced.
-	{name: "KAFKA-16541", edits: []edit{{"replica/replicatest/broker.go",
-		"	p, err := openProcess(b)\n", "	b.disk.Lie(\"leader-epoch*\")\n	p, err := openProcess(b)\n"}}},
+	{name: "KAFKA-16541", edits: []sourceEdit{{"replica/replicatest/broker.go",
+		"	p, err := openBrokerProcess(b)\n", "	b.disk.Lie(\"leader-epoch*\")\n	p, err := openBrokerProcess(b)\n"}}},
 	// A follower continues its log although the leader has removed tombstones that it has not seen.
-	{name: "Redpanda 2026-06", edits: []edit{{"replica/assignment.go",
+	{name: "Redpanda 2026-06", edits: []sourceEdit{{"replica/assignment.go",
 		"return from < removed && seen < removed", "return false"}}},
 	// The leader accepts a fetch that a newer one has overtaken.
-	{name: "stale ack", test: "LeaderIgnoresReorderedAcks", edits: []edit{{"replica/progress.go",
+	{name: "stale ack", detectingTest: "LeaderIgnoresReorderedAcks", edits: []sourceEdit{{"replica/progress.go",
 		"return !p.hasFetched || broker > p.brokerEpoch", "return true || broker > p.brokerEpoch"}}},
 	// An ISR change is applied although a new member has since been fenced or has registered again.
-	{name: "fence races ISR", test: "TableRejectsChangeWithStaleBrokerEpoch", edits: []edit{
+	{name: "fence races ISR", detectingTest: "MetadataRejectsISRChangeWithStaleBrokerEpoch", edits: []sourceEdit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"},
 		{"replica/control/alter_partition.go", "return b.Epoch == m.Epoch || ", "return true || "},
 	}},
 	// A truncation is not synced, so a power failure can undo it.
-	{name: "cut comes back", edits: []edit{
-		{"replica/replicatest/replica_host.go", "type replicaHost struct{ c *simReplica }", "type replicaHost struct{ c *simReplica }\n\nvar stopLying = map[*simReplica]func(){}"},
-		{"replica/replicatest/replica_host.go", "	c.model.truncatingTo = &to\n", "	c.model.truncatingTo = &to\n	stopLying[c] = c.p.b.disk.Lie(\"\")\n"},
+	{name: "cut comes back", edits: []sourceEdit{
+		{"replica/replicatest/replica_host.go", "type replicaCallbacks struct{ c *simReplica }", "type replicaCallbacks struct{ c *simReplica }\n\nvar stopLying = map[*simReplica]func(){}"},
+		{"replica/replicatest/replica_host.go", "	c.model.truncatingTo = &truncateTo\n", "	c.model.truncatingTo = &truncateTo\n	stopLying[c] = c.p.broker.disk.Lie(\"\")\n"},
 		{"replica/replicatest/replica_host.go", "	c.resetting = false\n", "	c.resetting = false\n	if end := stopLying[c]; end != nil {\n		end()\n		delete(stopLying, c)\n	}\n"},
 	}},
 	// A restarted broker does not detect or report the loss of flushed records.
-	{name: "flushed end unknown", edits: []edit{
+	{name: "flushed end unknown", edits: []sourceEdit{
 		{"replica/assignment.go", "return lost || !clean", "return !clean"},
 		{"replica/replicatest/process.go", "	var err error\n	p.dir, err = datadir.Open", "	p.resetFlushedCheckpoints()\n	var err error\n	p.dir, err = datadir.Open"},
 	}},
 	// Every unclean shutdown makes replicas suspect, and the controller never elects among suspect
 	// replicas.
-	{name: "all stop at once", edits: []edit{
+	{name: "all stop at once", edits: []sourceEdit{
 		{"replica/control/unclean_recovery.go", "	damaged := slices.ContainsFunc(rec.candidates", "	if true {\n		return partition.NoBroker, false\n	}\n	damaged := slices.ContainsFunc(rec.candidates"},
 		{"replica/control/broker.go", "!clean && topic.Config.Durability != partition.Synced", "!clean"},
 		{"replica/control/broker.go", "topic, _ := p.c.table.TopicByID(id.Topic)\n		if wiped", "if wiped"},
 	}},
 	// The controller does not remove inactive brokers from the ISR when it reconciles a partition.
-	{name: "no rescan", edits: []edit{{"replica/control/partition.go",
+	{name: "no rescan", edits: []sourceEdit{{"replica/control/partition.go",
 		"isr := p.retainedISR(id, s)", "isr := s.ISR"}}},
 	// The controller sends every response to the sender of the first pending request.
-	{name: "answers go to one caller", edits: []edit{{"replica/control/plan.go",
+	{name: "answers go to one caller", edits: []sourceEdit{{"replica/control/plan.go",
 		"Reply{r.respond, resp}", "Reply{p.c.pending[0].respond, resp}"}}},
 	// A delayed request does not notice that the leader's role has ended.
-	{name: "request outlives its role", edits: []edit{
+	{name: "request outlives its role", edits: []sourceEdit{
 		{"replica/local/role.go", "Leads: c.Role() == in,", "Leads: true,"},
 		{"replica/local/fetch_response.go", "return p.Copy.Role() == p.Role", "return true"},
 	}},
 	// A broker uses a broker epoch below the one that its registration returned.
-	{name: "heartbeats of an earlier epoch", edits: []edit{{"replica/member/member.go",
+	{name: "heartbeats of an earlier epoch", edits: []sourceEdit{{"replica/member/member.go",
 		"m.duplicateReported = epoch,", "m.duplicateReported = epoch - 1,"}}},
 	// A replica that is still catching up reports its log end as trustworthy.
-	{name: "new copy speaks", test: "NewReplicaReportsLogEndAsDamaged", edits: []edit{
+	{name: "new copy speaks", detectingTest: "NewReplicaIsReportedAsDamagedInElections", edits: []sourceEdit{
 		{"replica/roles/log_end.go", "f.Behind || f.Damage != nil", "f.Damage != nil"},
 		{"replica/roles/log_end.go", "c.Behind.Load() || c.Health.Damage() != nil", "c.Health.Damage() != nil"},
 	}},
 	// A newly created replica is never labelled as behind.
-	{name: "new copy counts as complete", edits: []edit{{"replica/datadir/replica.go",
+	{name: "new copy counts as complete", edits: []sourceEdit{{"replica/datadir/replica.go",
 		"Behind: !d.newReplicaIsComplete(a.State)", "Behind: false"}}},
 	// The replacement of a discarded replica is not labelled as behind.
-	{name: "discarded copy speaks", test: "DiscardedReplicaReportsLogEndAsDamaged", rare: true, edits: []edit{{"replica/datadir/replica.go",
+	{name: "discarded copy speaks", detectingTest: "DiscardedReplicaIsReportedAsDamagedInElections", rarelyFoundBySeeds: true, edits: []sourceEdit{{"replica/datadir/replica.go",
 		"f.Label = Label{ID: id, Topic: topic, Behind: true, Since: f.Since}", "f.Label = Label{ID: id, Topic: topic, Since: f.Since}"}}},
 	// A replica whose directory has disappeared is not reported as suspect.
-	{name: "missing copy is not suspect", edits: []edit{{"replica/datadir/dir.go",
+	{name: "missing copy is not suspect", edits: []sourceEdit{{"replica/datadir/dir.go",
 		"Suspect: true, Missing: true", "Missing: true"}}},
 	// A damaged replica is discarded before it has left the ISR and the ELR.
-	{name: "discard first", edits: []edit{{"replica/discard.go",
+	{name: "discard first", edits: []sourceEdit{{"replica/discard.go",
 		"st, complete := a.State, a.InISROrELR(self)", "st, complete := a.State, false\n	lastRoleEpoch = log.NoEpoch"}}},
 	// A damaged replica is discarded without waiting for a new leader epoch.
-	{name: "discard within the epoch", edits: []edit{
+	{name: "discard within the epoch", edits: []sourceEdit{
 		{"replica/discard.go", "st, complete := a.State, a.InISROrELR(self)", "st, complete := a.State, a.InISROrELR(self)\n	lastRoleEpoch = log.NoEpoch"},
 		{"replica/control/discard.go", "case s.Epoch > r.req.Epoch && ", "case "},
 		{"partition/elect.go", "discards := len(c.Discard) > 0", "discards := false"},
 	}},
 	// A replica of a compacted topic is not rebuilt after a lossy election.
-	{name: "old copies stay", edits: []edit{{"replica/discard.go",
+	{name: "old copies stay", edits: []sourceEdit{{"replica/discard.go",
 		"return a.Registered && since < a.State.LossyEpoch && !a.InISROrELR(self)", "return false"}}},
 	// The controller elects from the ELR without comparing log ends.
-	{name: "old directory leads", edits: []edit{{"replica/control/elr.go",
+	{name: "old directory leads", edits: []sourceEdit{{"replica/control/elr.go",
 		"return fromELR && ", "return false && fromELR && "}}},
 	// A follower treats records as committed although a lossy election has abandoned them.
-	{name: "watermark outlives a loss", edits: []edit{{"replica/local/high_watermark.go",
+	{name: "watermark outlives a loss", edits: []sourceEdit{{"replica/local/high_watermark.go",
 		"epoch < c.State.LossyEpoch", "epoch < 0"}}},
 	// A voter's raft state file is never synced.
-	{name: "vote is not durable", edits: []edit{{"replica/replicatest/broker.go",
-		"	p, err := openProcess(b)\n", "	b.disk.Lie(\"quorum-state*\")\n	p, err := openProcess(b)\n"}}},
+	{name: "vote is not durable", edits: []sourceEdit{{"replica/replicatest/broker.go",
+		"	p, err := openBrokerProcess(b)\n", "	b.disk.Lie(\"quorum-state*\")\n	p, err := openBrokerProcess(b)\n"}}},
 	// The leader does not recognize a retried batch as a duplicate.
-	{name: "no producer is known", edits: []edit{{"replica/local/append.go",
+	{name: "no producer is known", edits: []sourceEdit{{"replica/local/append.go",
 		"	if known {\n", "	if known = false; known {\n"}}},
 	// The log accepts any first sequence number from an unknown producer.
-	{name: "KAFKA-15591", edits: []edit{{"log/producer_state.go",
+	{name: "KAFKA-15591", edits: []sourceEdit{{"log/producer_state.go",
 		"	case b.BaseSequence() == 0:\n", "	case true:\n"}}},
 	// A retried batch is acknowledged before the original is committed.
-	{name: "repetition acknowledged too early", edits: []edit{{"replica/local/append.go",
+	{name: "repetition acknowledged too early", edits: []sourceEdit{{"replica/local/append.go",
 		"End: first + log.Offset(b.Count()), Known: true", "End: 0, Known: true"}}},
 	// Only one recent batch per producer is restored from a producer snapshot.
-	{name: "snapshot without the last batches", edits: []edit{{"log/producer_snapshot.go",
+	{name: "snapshot without the last batches", edits: []sourceEdit{{"log/producer_snapshot.go",
 		"	return decodeProducers(b, at)\n}\n", "	t, err := decodeProducers(b, at)\n	if err == nil {\n		for i := range t.entries {\n			t.entries[i].count = min(t.entries[i].count, 1)\n		}\n	}\n	return t, err\n}\n"}}},
 	// A producer resends a batch under a new identity although an earlier attempt may have been
 	// written.
-	{name: "librdkafka#4953", edits: []edit{{"partition/window/window.go",
+	{name: "librdkafka#4953", edits: []sourceEdit{{"partition/window/window.go",
 		"		case f.inDoubt:\n			return Refused\n", "		case false:\n"}}},
 	// A voter with a replaced disk keeps its raft identity.
-	{name: "wiped voter keeps its name", edits: []edit{
+	{name: "wiped voter keeps its name", edits: []sourceEdit{
 		{"replica/quorum/membership.go", "return m.ID == other.ID && m.Directory == other.Directory", "return m.ID == other.ID"},
 		{"replica/quorum/state.go", "	copy(b[4:], directory[:])\n", ""},
-		{"replica/replicatest/faults_disk.go", "	b.voter = false\n	return true\n", "	return true\n"},
-		{"replica/replicatest/faults_disk.go", "		b.voter = false\n", ""},
+		{"replica/replicatest/faults_disk.go", "	b.isVoter = false\n	return true\n", "	return true\n"},
+		{"replica/replicatest/faults_disk.go", "		b.isVoter = false\n", ""},
 	}},
 }
 
-// ignoreFollowerIncarnations makes the leader ignore the broker epoch in fetch requests, as Kafka
-// did before KIP-903.
-var ignoreFollowerIncarnations = []edit{
+// ignoreFollowerBrokerEpochEdits makes the leader ignore the broker epoch in fetch requests, as
+// Kafka did before KIP-903.
+var ignoreFollowerBrokerEpochEdits = []sourceEdit{
 	{"replica/progress.go", "return !p.hasFetched || broker > p.brokerEpoch", "return true || broker > p.brokerEpoch"},
 	{"replica/progress.go", "if p.hasFetched && broker != p.brokerEpoch {", "if false {"},
 	{"replica/progress.go", "p.ack != unknownOffset && p.brokerEpoch == p.metadataEpoch", "p.ack != unknownOffset"},

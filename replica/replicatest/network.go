@@ -10,34 +10,34 @@ import (
 // A network holds the state of the directed links between brokers and clients. All clients share
 // node ID 0.
 type network struct {
-	nodes         int
-	blocked       []bool // true if the link drops all messages; indexed by linkIndex
+	nodeCount     int
+	blockedLinks  []bool // true if the link drops all messages; indexed by linkIndex
 	lossRate      float64
 	duplicateRate float64
 	delayRate     float64       // fraction of messages that get an extra delay
 	maxExtraDelay time.Duration // upper bound on that delay
 
-	stalls []*stall // indexed by linkIndex
+	linkStalls []*linkStall // indexed by linkIndex
 }
 
 func newNetwork(n int) network {
-	return network{nodes: n, blocked: make([]bool, n*n), stalls: make([]*stall, n*n)}
+	return network{nodeCount: n, blockedLinks: make([]bool, n*n), linkStalls: make([]*linkStall, n*n)}
 }
 
 // linkIndex returns the index of the link from one node to another.
-func (l *network) linkIndex(from, to partition.BrokerID) int { return int(from)*l.nodes + int(to) }
+func (l *network) linkIndex(from, to partition.BrokerID) int { return int(from)*l.nodeCount + int(to) }
 
 func (l *network) isBlocked(from, to partition.BrokerID) bool {
-	return l.blocked[l.linkIndex(from, to)]
+	return l.blockedLinks[l.linkIndex(from, to)]
 }
 
 func (l *network) setBlocked(from, to partition.BrokerID, blocked bool) {
-	l.blocked[l.linkIndex(from, to)] = blocked
+	l.blockedLinks[l.linkIndex(from, to)] = blocked
 }
 
 func (l *network) heal() {
-	clear(l.blocked)
-	for _, s := range l.stalls {
+	clear(l.blockedLinks)
+	for _, s := range l.linkStalls {
 		if s != nil {
 			s.end()
 		}
@@ -50,30 +50,30 @@ var (
 	errConnRefused = errors.New("replicatest: nobody answers at the address") // corresponds to node.ErrUnreachable
 )
 
-// A call is one request together with its response or failure.
-type call struct {
+// An rpcCall is one request together with its response or failure.
+type rpcCall struct {
 	w               *World
-	from            *broker // nil for a client
+	from            *simBroker // nil for a client
 	fromIncarnation int
-	to              *broker
-	label           string
+	to              *simBroker
+	traceLabel      string
 	neverDuplicated bool // set for clients, whose transport never resends a request by itself
 	done            func(response any, err error)
 	finished        bool
 }
 
-func (c *call) sender() partition.BrokerID {
+func (c *rpcCall) sender() partition.BrokerID {
 	if c.from == nil {
 		return partition.NoBroker
 	}
 	return c.from.id
 }
 
-// call sends a request to a broker. serve runs in the receiver's current incarnation, and may keep
-// respond to call it later. done is called exactly once, unless the sender dies or cancels the call
-// first. Requests may be lost, delayed, reordered or delivered twice.
-func (w *World) call(from *broker, to partition.BrokerID, label string, needs precondition, timeout time.Duration, serve func(p *process, respond func(any)), done func(any, error)) *call {
-	c := &call{w: w, from: from, to: w.broker(to), label: label, neverDuplicated: from == nil, done: done}
+// sendRequest sends a request to a broker. serve runs in the receiver's current incarnation, and
+// may keep respond to call it later. done is called exactly once, unless the sender dies or cancels
+// the call first. Requests may be lost, delayed, reordered or delivered twice.
+func (w *World) sendRequest(from *simBroker, to partition.BrokerID, label string, needs eventPrecondition, timeout time.Duration, serve func(p *brokerProcess, respond func(any)), done func(any, error)) *rpcCall {
+	c := &rpcCall{w: w, from: from, to: w.broker(to), traceLabel: label, neverDuplicated: from == nil, done: done}
 	if from != nil {
 		c.fromIncarnation = from.incarnation
 	}
@@ -84,46 +84,46 @@ func (w *World) call(from *broker, to partition.BrokerID, label string, needs pr
 	for range times {
 		c.send(needs, serve)
 	}
-	w.scheduleUnless(&c.finished, timeout, from, c.senderPrecondition(), "timeout", func() { c.finish(nil, errTimeout) })
+	w.scheduleCancelable(&c.finished, timeout, from, c.senderPrecondition(), "timeout", func() { c.finish(nil, errTimeout) })
 	return c
 }
 
-// quorumDelay returns the extra delay of a quorum message to a broker that receives metadata late.
-// It is zero for other messages.
-func (c *call) quorumDelay(to *broker) time.Duration {
-	if c.label != "quorum" || to.quorumDelay == 0 {
+// quorumMessageDelay returns the extra delay of a quorum message to a broker that receives metadata
+// late. It is zero for other messages.
+func (c *rpcCall) quorumMessageDelay(to *simBroker) time.Duration {
+	if c.traceLabel != "quorum" || to.quorumMessageDelay == 0 {
 		return 0
 	}
-	return randomDuration(c.w.netRand, 0, to.quorumDelay)
+	return randomDuration(c.w.netRand, 0, to.quorumMessageDelay)
 }
 
-func (c *call) senderPrecondition() precondition {
+func (c *rpcCall) senderPrecondition() eventPrecondition {
 	if c.from == nil {
-		return needsNothing
+		return noPrecondition
 	}
-	return needsProcess
+	return needsRunningProcess
 }
 
-func (c *call) send(needs precondition, serve func(p *process, respond func(any))) {
+func (c *rpcCall) send(needs eventPrecondition, serve func(p *brokerProcess, respond func(any))) {
 	w, to := c.w, c.to
 	if w.dropsMessage(c.sender(), to.id) {
 		return
 	}
-	delay := w.messageDelay() + c.quorumDelay(to)
+	delay := w.messageDelay() + c.quorumMessageDelay(to)
 	if to.p == nil {
 		if to.refusesConns {
 			c.finishLater(delay, errConnRefused)
 		}
 		return
 	}
-	w.deliver(route{c.from, c.fromIncarnation, to}, delay, needs, c.label, func() {
+	w.deliverMessage(messageRoute{c.from, c.fromIncarnation, to}, delay, needs, c.traceLabel, func() {
 		p := to.p
 		serve(p, func(v any) { c.respond(v) })
 	})
-	to.trackInbound(c)
+	to.trackInboundCall(c)
 }
 
-func (c *call) respond(v any) {
+func (c *rpcCall) respond(v any) {
 	w := c.w
 	if c.finished || w.dropsMessage(c.to.id, c.sender()) {
 		return
@@ -131,17 +131,17 @@ func (c *call) respond(v any) {
 	if c.from != nil && c.from.incarnation != c.fromIncarnation {
 		return
 	}
-	w.deliver(route{c.to, c.to.incarnation, c.from}, w.messageDelay()+c.quorumDelay(c.from), c.senderPrecondition(), "answer", func() { c.finish(v, nil) })
+	w.deliverMessage(messageRoute{c.to, c.to.incarnation, c.from}, w.messageDelay()+c.quorumMessageDelay(c.from), c.senderPrecondition(), "answer", func() { c.finish(v, nil) })
 }
 
-func (c *call) finishLater(delay time.Duration, err error) {
+func (c *rpcCall) finishLater(delay time.Duration, err error) {
 	if c.from != nil && c.from.incarnation != c.fromIncarnation {
 		return
 	}
 	c.w.schedule(delay, c.from, c.senderPrecondition(), "refused", func() { c.finish(nil, err) })
 }
 
-func (c *call) finish(v any, err error) {
+func (c *rpcCall) finish(v any, err error) {
 	if !c.finished {
 		c.finished = true
 		c.done(v, err)
@@ -149,7 +149,7 @@ func (c *call) finish(v any, err error) {
 }
 
 // cancel abandons the call, so that done is never called.
-func (c *call) cancel() { c.finished = true }
+func (c *rpcCall) cancel() { c.finished = true }
 
 func (w *World) dropsMessage(from, to partition.BrokerID) bool {
 	if from == to {

@@ -7,41 +7,41 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A stall is a period in which a connection delivers nothing. Messages that are in flight or sent
-// during the stall arrive after it ends, if the receiving process is still alive. By then the
+// A linkStall is a period in which a connection delivers nothing. Messages that are in flight or
+// sent during the stall arrive after it ends, if the receiving process is still alive. By then the
 // sender may have died, and its next incarnation may have been heard on a new connection.
-type stall struct {
-	w            *World
-	incarnation  int    // of the sender; later incarnations use a new connection
-	endTrigger   moment // trigger that ends the stall before its timeout, if any
-	ended        bool
-	heldMessages []func()
+type linkStall struct {
+	w                 *World
+	senderIncarnation int    // of the sender; later incarnations use a new connection
+	endTrigger        moment // trigger that ends the stall before its timeout, if any
+	ended             bool
+	heldMessages      []func()
 }
 
-// A route identifies the sender and receiver of one message.
-type route struct {
-	from            *broker // nil for a client
-	fromIncarnation int     // the sender's incarnation when it sent the message
-	to              *broker // nil for a client
+// A messageRoute identifies the sender and receiver of one message.
+type messageRoute struct {
+	from            *simBroker // nil for a client
+	fromIncarnation int        // the sender's incarnation when it sent the message
+	to              *simBroker // nil for a client
 }
 
-// deliver schedules the arrival of a message. If the connection is stalled at that time, the
+// deliverMessage schedules the arrival of a message. If the connection is stalled at that time, the
 // message is held until the stall ends.
-func (w *World) deliver(r route, delay time.Duration, needs precondition, label string, do func()) {
+func (w *World) deliverMessage(r messageRoute, delay time.Duration, needs eventPrecondition, label string, do func()) {
 	if r.from == nil || r.to == nil || r.from == r.to {
 		w.schedule(delay, r.to, needs, label, do)
 		return
 	}
 	w.schedule(delay, r.to, needs, label, func() {
 		s := w.network.activeStall(r.from.id, r.to.id)
-		if s == nil || r.fromIncarnation > s.incarnation {
+		if s == nil || r.fromIncarnation > s.senderIncarnation {
 			do()
 			return
 		}
 		incarnation := r.to.incarnation
 		s.heldMessages = append(s.heldMessages, func() {
 			if r.to.incarnation == incarnation {
-				w.deliver(r, w.messageDelay(), needs, label, do)
+				w.deliverMessage(r, w.messageDelay(), needs, label, do)
 			}
 		})
 	})
@@ -50,14 +50,14 @@ func (w *World) deliver(r route, delay time.Duration, needs precondition, label 
 // stallLink holds back the messages from a broker's current incarnation to another broker. The
 // stall ends after the given duration, or when a later incarnation of the sender reaches
 // endTrigger.
-func (w *World) stallLink(from, to *broker, duration time.Duration, endTrigger moment) {
-	s := &stall{w: w, incarnation: from.incarnation, endTrigger: endTrigger}
-	w.network.stalls[w.network.linkIndex(from.id, to.id)] = s
-	w.schedule(duration, nil, needsNothing, "moves", s.end)
+func (w *World) stallLink(from, to *simBroker, duration time.Duration, endTrigger moment) {
+	s := &linkStall{w: w, senderIncarnation: from.incarnation, endTrigger: endTrigger}
+	w.network.linkStalls[w.network.linkIndex(from.id, to.id)] = s
+	w.schedule(duration, nil, noPrecondition, "moves", s.end)
 }
 
 // end ends the stall and releases the held messages.
-func (s *stall) end() {
+func (s *linkStall) end() {
 	if s.ended {
 		return
 	}
@@ -69,8 +69,8 @@ func (s *stall) end() {
 }
 
 // activeStall returns the stall of a link, or nil if the link is not stalled.
-func (l *network) activeStall(from, to partition.BrokerID) *stall {
-	if s := l.stalls[l.linkIndex(from, to)]; s != nil && !s.ended {
+func (l *network) activeStall(from, to partition.BrokerID) *linkStall {
+	if s := l.linkStalls[l.linkIndex(from, to)]; s != nil && !s.ended {
 		return s
 	}
 	return nil
@@ -78,18 +78,18 @@ func (l *network) activeStall(from, to partition.BrokerID) *stall {
 
 // releaseStalls is called when a broker reaches a trigger. Shortly afterwards, it ends the stalls
 // of that broker's earlier incarnations that wait for this trigger.
-func (l *network) releaseStalls(b *broker, trigger moment) {
-	for to := range partition.BrokerID(l.nodes) {
-		if s := l.activeStall(b.id, to); s != nil && s.endTrigger == trigger && s.incarnation < b.incarnation {
+func (l *network) releaseStalls(b *simBroker, trigger moment) {
+	for to := range partition.BrokerID(l.nodeCount) {
+		if s := l.activeStall(b.id, to); s != nil && s.endTrigger == trigger && s.senderIncarnation < b.incarnation {
 			x := b.w.netRand.Float64()
-			b.w.schedule(time.Duration(x*x*float64(20*time.Millisecond)), nil, needsNothing, "moves", s.end)
+			b.w.schedule(time.Duration(x*x*float64(20*time.Millisecond)), nil, noPrecondition, "moves", s.end)
 		}
 	}
 }
 
-// stallOutgoing stalls a broker's links to all other brokers, either for a random time or until the
-// broker has registered again.
-func (w *World) stallOutgoing(b *broker) {
+// stallOutgoingLinks stalls a broker's links to all other brokers, either for a random time or
+// until the broker has registered again.
+func (w *World) stallOutgoingLinks(b *simBroker) {
 	endTrigger := []moment{noTrigger, triggerRegister}[w.netRand.IntN(2)]
 	duration := time.Duration(math.Exp(w.netRand.Float64()*math.Log(2000)) * float64(time.Millisecond))
 	if endTrigger != noTrigger {
@@ -103,13 +103,13 @@ func (w *World) stallOutgoing(b *broker) {
 }
 
 // stallThenKill stalls a broker's outgoing messages, and kills the broker shortly afterwards.
-func (w *World) stallThenKill(f Fault, b *broker) {
+func (w *World) stallThenKill(f Fault, b *simBroker) {
 	if b.p == nil {
 		return
 	}
-	w.stallOutgoing(b)
+	w.stallOutgoingLinks(b)
 	rng := f.newRand()
-	w.schedule(randomDuration(rng, 0, 200*time.Millisecond), b, needsNothing, "faded", func() {
+	w.schedule(randomDuration(rng, 0, 200*time.Millisecond), b, noPrecondition, "faded", func() {
 		if w.faultsEnded { // a later crash could undo the operator's final elections
 			return
 		}
@@ -126,7 +126,7 @@ func (w *World) stallThenKill(f Fault, b *broker) {
 
 // stallRandomLinks stalls a link between two brokers, a link to or from the controller, or all
 // outgoing links of one broker.
-func (w *World) stallRandomLinks(f Fault, b *broker) {
+func (w *World) stallRandomLinks(f Fault, b *simBroker) {
 	rng := f.newRand()
 	from, to := b, w.broker(f.Other)
 	if rng.IntN(2) == 0 {

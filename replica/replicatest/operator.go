@@ -13,48 +13,48 @@ import (
 
 // operatorActions lists the administrative actions. They are generated and reported like faults.
 var operatorActions = []faultKind{
-	{"reassign", 4, func(w *World, f Fault, _ *broker) { w.reassign(f) }},
+	{"reassign", 4, func(w *World, f Fault, _ *simBroker) { w.reassignRandomPartition(f) }},
 	// Cancel a reassignment.
-	{"cancel", 2, func(w *World, f Fault, _ *broker) {
+	{"cancel", 2, func(w *World, f Fault, _ *simBroker) {
 		if id, st := w.pickPartition(f, func(st *partition.State) bool { return st.Target != nil }); st != nil {
-			w.submitAdmin(reassignRequest(id))
+			w.submitAdminRequest(reassignRequest(id))
 		}
 	}},
 	// Move a partition's leadership.
-	{"transfer", 4, func(w *World, f Fault, _ *broker) {
+	{"transfer", 4, func(w *World, f Fault, _ *simBroker) {
 		if id, st := w.pickPartition(f, nil); st != nil {
 			to := st.Replicas[f.newRand().IntN(len(st.Replicas))]
-			w.submitAdmin(func(seen log.Offset) any { return partition.TransferRequest{Seen: seen, ID: id, To: to} })
+			w.submitAdminRequest(func(seen log.Offset) any { return partition.TransferRequest{Seen: seen, ID: id, To: to} })
 		}
 	}},
 	// Add a partition to a topic.
-	{"grow", 1, func(w *World, f Fault, _ *broker) {
-		if topic, ok := w.pickTopic(f); ok && topic.Config.Partitions < maxPartitions {
-			w.submitAdmin(func(seen log.Offset) any {
+	{"grow", 1, func(w *World, f Fault, _ *simBroker) {
+		if topic, ok := w.pickTopic(f); ok && topic.Config.Partitions < maxPartitionsPerTopic {
+			w.submitAdminRequest(func(seen log.Offset) any {
 				return partition.AddPartitionsRequest{Seen: seen, Topic: topic.ID, Total: topic.Config.Partitions + 1}
 			})
 		}
 	}},
-	{"delete", 1, func(w *World, f Fault, _ *broker) {
+	{"delete", 1, func(w *World, f Fault, _ *simBroker) {
 		if topic, ok := w.pickTopic(f); ok {
 			w.recreateTopic(topic, f)
 		}
 	}},
-	{"alter", 4, func(w *World, f Fault, _ *broker) {
+	{"alter", 4, func(w *World, f Fault, _ *simBroker) {
 		if topic, ok := w.pickTopic(f); ok {
 			w.alterMinISR(topic, 1+f.newRand().IntN(topic.Config.Replicas))
 		}
 	}},
-	{"delete before", 2, func(w *World, f Fault, _ *broker) {
+	{"delete before", 2, func(w *World, f Fault, _ *simBroker) {
 		if id, st := w.pickPartition(f, nil); st != nil && st.Leader != partition.NoBroker {
-			w.deleteRecords(id, st.Leader, f.size)
+			w.deleteRecords(id, st.Leader, f.magnitude)
 		}
 	}},
-	{"elect", 5, func(w *World, f Fault, _ *broker) { w.watchForLeaderless(f, operatorPolls) }},
+	{"elect", 5, func(w *World, f Fault, _ *simBroker) { w.pollForLeaderlessPartition(f, leaderlessPollsPerFault) }},
 }
 
-// maxPartitions is the largest number of partitions to which a topic is grown.
-const maxPartitions = 3
+// maxPartitionsPerTopic is the largest number of partitions to which a topic is grown.
+const maxPartitionsPerTopic = 3
 
 // newRand returns a new random number generator that depends only on the fault's seed.
 func (f Fault) newRand() *rand.Rand { return rand.New(rand.NewPCG(uint64(f.seed), 1)) }
@@ -62,32 +62,32 @@ func (f Fault) newRand() *rand.Rand { return rand.New(rand.NewPCG(uint64(f.seed)
 // pickPartition returns a partition selected by the fault, preferring one for which prefer is true.
 // The state is nil if there are no partitions.
 func (w *World) pickPartition(f Fault, prefer func(*partition.State) bool) (partition.ID, *partition.State) {
-	n := len(w.observer.liveIDs)
+	n := len(w.checker.livePartitionIDs)
 	if n == 0 {
 		return partition.ID{}, nil
 	}
-	at := int(f.size * float64(n))
-	for i := range w.observer.liveIDs {
-		id := w.observer.liveIDs[(at+i)%n]
-		if st, ok := w.observer.table.Partition(id); ok && prefer != nil && prefer(st) {
+	at := int(f.magnitude * float64(n))
+	for i := range w.checker.livePartitionIDs {
+		id := w.checker.livePartitionIDs[(at+i)%n]
+		if st, ok := w.checker.metadata.Partition(id); ok && prefer != nil && prefer(st) {
 			return id, st
 		}
 	}
-	st, _ := w.observer.table.Partition(w.observer.liveIDs[at])
-	return w.observer.liveIDs[at], st
+	st, _ := w.checker.metadata.Partition(w.checker.livePartitionIDs[at])
+	return w.checker.livePartitionIDs[at], st
 }
 
 // pickTopic returns the topic of a partition selected by the fault. It returns false if there is
 // none or it is the offsets topic.
 func (w *World) pickTopic(f Fault) (partition.Topic, bool) {
 	id, _ := w.pickPartition(f, nil)
-	topic, ok := w.observer.table.TopicByID(id.Topic)
+	topic, ok := w.checker.metadata.TopicByID(id.Topic)
 	return topic, ok && topic.Config.Name != control.OffsetsTopic
 }
 
-// reassign moves a partition to a random set of brokers, usually without changing the number of
-// replicas.
-func (w *World) reassign(f Fault) {
+// reassignRandomPartition moves a partition to a random set of brokers, usually without changing
+// the number of replicas.
+func (w *World) reassignRandomPartition(f Fault) {
 	id, st := w.pickPartition(f, nil)
 	if st == nil {
 		return
@@ -102,27 +102,27 @@ func (w *World) reassign(f Fault) {
 	for _, i := range rng.Perm(len(w.brokers))[:count] {
 		target = append(target, partition.BrokerID(i+1))
 	}
-	w.submitAdmin(reassignRequest(id, target...))
+	w.submitAdminRequest(reassignRequest(id, target...))
 	if rng.IntN(4) == 0 { // sometimes cancel the reassignment soon afterwards
-		w.schedule(f.For/4, nil, needsNothing, "regret", func() {
-			w.submitAdmin(reassignRequest(id))
+		w.schedule(f.For/4, nil, noPrecondition, "regret", func() {
+			w.submitAdminRequest(reassignRequest(id))
 		})
 	}
 }
 
 // reassignRequest builds a request to move a partition to the given brokers. With no brokers, it
 // cancels the reassignment in progress.
-func reassignRequest(id partition.ID, to ...partition.BrokerID) adminRequest {
+func reassignRequest(id partition.ID, to ...partition.BrokerID) adminRequestBuilder {
 	return func(seen log.Offset) any { return partition.ReassignRequest{Seen: seen, ID: id, Replicas: to} }
 }
 
 // recreateTopic deletes a topic, and usually creates a new one with the same name right away.
 func (w *World) recreateTopic(topic partition.Topic, f Fault) {
-	recreate := f.size < 0.7
-	w.sendAdmin(func(seen log.Offset) any { return partition.DeleteTopicRequest{Seen: seen, Topic: topic.ID} }, adminAttempts, func(done bool) {
+	recreate := f.magnitude < 0.7
+	w.sendAdminRequestWithRetries(func(seen log.Offset) any { return partition.DeleteTopicRequest{Seen: seen, Topic: topic.ID} }, maxAdminRequestAttempts, func(done bool) {
 		if done && recreate && !w.faultsEnded {
 			// Each attempt uses a new topic ID, as a real broker's would.
-			w.submitAdmin(func(log.Offset) any { return control.CreateTopic{Config: topic.Config, Topic: randomUUID(w.rng)} })
+			w.submitAdminRequest(func(log.Offset) any { return control.CreateTopic{Config: topic.Config, Topic: randomUUID(w.rng)} })
 		}
 	})
 }
@@ -136,10 +136,10 @@ func (w *World) alterMinISR(topic partition.Topic, minISR int) {
 				return
 			}
 		}
-		w.observer.minISRLowered[topic.ID] = true
+		w.checker.topicsWithMinISRLowered[topic.ID] = true
 	}
 	change := partition.TopicConfig{MinISR: minISR}
-	w.submitAdmin(func(seen log.Offset) any {
+	w.submitAdminRequest(func(seen log.Offset) any {
 		return partition.AlterTopicRequest{Seen: seen, Topic: topic.ID, Config: change}
 	})
 }
@@ -147,81 +147,81 @@ func (w *World) alterMinISR(topic partition.Topic, minISR int) {
 // replicasIntact reports whether all replicas of a partition are free of unrepaired damage and on
 // running, registered brokers.
 func (w *World) replicasIntact(id partition.ID) bool {
-	st, ok := w.observer.table.Partition(id)
+	st, ok := w.checker.metadata.Partition(id)
 	if !ok {
 		return true
 	}
 	for _, r := range st.Replicas {
 		b := w.broker(r)
-		m := b.models[id]
-		at, _ := w.observer.table.Broker(r)
-		if m == nil || m.unreportedLoss || m.isDamaged() || b.diskTainted || b.p == nil || at.Epoch != b.p.member.Epoch() {
+		m := b.replicaModels[id]
+		at, _ := w.checker.metadata.Broker(r)
+		if m == nil || m.hasUnreportedDataLoss || m.isDamaged() || b.diskCorruptOrRolledBack || b.p == nil || at.Epoch != b.p.membership.Epoch() {
 			return false
 		}
 	}
 	return true
 }
 
-// operatorPolls is the number of times that an operator checks for a leaderless partition during
-// one fault.
-const operatorPolls = 8
+// leaderlessPollsPerFault is the number of times that an operator checks for a leaderless partition
+// during one fault.
+const leaderlessPollsPerFault = 8
 
-// watchForLeaderless has an operator poll for the duration of a fault, and request an unclean
-// election for the first partition that has no leader.
-func (w *World) watchForLeaderless(f Fault, left int) {
+// pollForLeaderlessPartition has an operator poll for the duration of a fault, and request an
+// unclean election for the first partition that has no leader.
+func (w *World) pollForLeaderlessPartition(f Fault, left int) {
 	id, st := w.pickPartition(f, func(st *partition.State) bool { return st.Leader == partition.NoBroker })
 	switch {
 	case w.faultsEnded || st == nil || left == 0:
 	case st.Leader == partition.NoBroker:
-		w.requestUncleanElection(id, st, f.size)
+		w.requestUncleanElection(id, st, f.magnitude)
 	default:
-		w.schedule(f.For/operatorPolls, nil, needsNothing, "look", func() { w.watchForLeaderless(f, left-1) })
+		w.schedule(f.For/leaderlessPollsPerFault, nil, noPrecondition, "look", func() { w.pollForLeaderlessPartition(f, left-1) })
 	}
 }
 
 // requestUncleanElection requests the election of a replica that may lack acknowledged records. It
 // does nothing while any replica is corrupt, because that replica could become the only complete
 // one.
-func (w *World) requestUncleanElection(id partition.ID, st *partition.State, size float64) {
+func (w *World) requestUncleanElection(id partition.ID, st *partition.State, magnitude float64) {
 	if slices.ContainsFunc(st.Replicas, func(r partition.BrokerID) bool {
-		m := w.broker(r).models[id]
-		return w.broker(r).diskTainted || m != nil && m.isDamaged()
+		m := w.broker(r).replicaModels[id]
+		return w.broker(r).diskCorruptOrRolledBack || m != nil && m.isDamaged()
 	}) {
 		return
 	}
 	to := partition.NoBroker // let the controller choose the most complete available replica
-	if size < 0.3 {
-		to = st.Replicas[int(size*100)%len(st.Replicas)]
+	if magnitude < 0.3 {
+		to = st.Replicas[int(magnitude*100)%len(st.Replicas)]
 	}
-	w.submitAdmin(electRequest(id, to))
+	w.submitAdminRequest(electRequest(id, to))
 }
 
 // electRequest builds a request for the unclean election of a replica. NoBroker lets the controller
 // choose.
-func electRequest(id partition.ID, to partition.BrokerID) adminRequest {
+func electRequest(id partition.ID, to partition.BrokerID) adminRequestBuilder {
 	return func(seen log.Offset) any { return partition.ElectRequest{Seen: seen, ID: id, To: to} }
 }
 
 // deleteRecords asks a leader to delete the given fraction of a partition's committed records.
 func (w *World) deleteRecords(id partition.ID, leader partition.BrokerID, fraction float64) {
-	p := w.observer.partitions[id]
+	p := w.checker.partitions[id]
 	before := p.logStart + log.Offset(fraction*float64(p.highWatermark-p.logStart))
-	w.call(nil, leader, "wish", needsDisk, requestTimeout, func(q *process, respond func(any)) {
-		q.withLeader(id, log.NoEpoch, func(c *simReplica, r *local.Role, code partition.Code) {
+	w.sendRequest(nil, leader, "wish", needsResponsiveDisk, requestTimeout, func(q *brokerProcess, respond func(any)) {
+		q.withLeaderReplica(id, log.NoEpoch, func(c *simReplica, r *local.Role, code partition.Code) {
 			if code != partition.OK || r.Begin > c.HighWatermark() || before > c.HighWatermark() {
 				respond(code)
 				return
 			}
 			_ = c.Trim(before)
 			c.completeRequests()
-			c.awaitDeletion(c.Log.FirstLive(), deletionPolls, respond)
+			c.awaitDeletion(c.Log.FirstLive(), maxDeletionPolls, respond)
 		})
 	}, func(any, error) {})
 }
 
-// deletionPolls limits how often a leader checks whether all electable replicas have deleted the
+// maxDeletionPolls limits how often a leader checks whether all electable replicas have deleted the
 // records that an operator asked to delete.
-const deletionPolls = 30
+const maxDeletionPolls = 30
 
 // awaitDeletion responds when no electable replica has records below start, or when no polls are
 // left.
@@ -231,31 +231,33 @@ func (c *simReplica) awaitDeletion(start log.Offset, left int, respond func(any)
 		code = c.Leader.RemovedCode(start)
 	}
 	if code == partition.NotAvailable && left > 0 {
-		c.p.w.schedule(10*time.Millisecond, c.p.b, needsDisk, "removed", func() { c.awaitDeletion(start, left-1, respond) })
+		c.p.w.schedule(10*time.Millisecond, c.p.broker, needsResponsiveDisk, "removed", func() { c.awaitDeletion(start, left-1, respond) })
 		return
 	}
 	if code == partition.OK {
-		c.p.w.observer.onDeletionConfirmed(c, start)
+		c.p.w.checker.onRecordDeletionConfirmed(c, start)
 	}
 	respond(code)
 }
 
-// adminAttempts is the number of times that an operator tries a request before giving up.
-const adminAttempts = 6
+// maxAdminRequestAttempts is the number of times that an operator tries a request before giving up.
+const maxAdminRequestAttempts = 6
 
-// An adminRequest builds an operator's request to the controller. seen is the metadata offset that
-// the operator has seen.
-type adminRequest func(seen log.Offset) any
+// An adminRequestBuilder builds an operator's request to the controller. seen is the metadata
+// offset that the operator has seen.
+type adminRequestBuilder func(seen log.Offset) any
 
-// submitAdmin sends an operator's request to the controller and ignores the result.
-func (w *World) submitAdmin(build adminRequest) { w.sendAdmin(build, adminAttempts, func(bool) {}) }
+// submitAdminRequest sends an operator's request to the controller and ignores the result.
+func (w *World) submitAdminRequest(build adminRequestBuilder) {
+	w.sendAdminRequestWithRetries(build, maxAdminRequestAttempts, func(bool) {})
+}
 
-// sendAdmin sends a request until the controller responds or no attempts are left, and then calls
-// done with whether it succeeded. Responses may be lost, so the controller may receive a request
-// that it has already executed.
-func (w *World) sendAdmin(build adminRequest, left int, done func(bool)) {
+// sendAdminRequestWithRetries sends a request until the controller responds or no attempts are
+// left, and then calls done with whether it succeeded. Responses may be lost, so the controller may
+// receive a request that it has already executed.
+func (w *World) sendAdminRequestWithRetries(build adminRequestBuilder, left int, done func(bool)) {
 	retry := func() {
-		w.schedule(randomDuration(w.rng, 20*time.Millisecond, 200*time.Millisecond), nil, needsNothing, "ask", func() { w.sendAdmin(build, left-1, done) })
+		w.schedule(randomDuration(w.rng, 20*time.Millisecond, 200*time.Millisecond), nil, noPrecondition, "ask", func() { w.sendAdminRequestWithRetries(build, left-1, done) })
 	}
 	to := w.findController()
 	switch {
@@ -266,10 +268,10 @@ func (w *World) sendAdmin(build adminRequest, left int, done func(bool)) {
 		retry()
 		return
 	}
-	req := build(to.p.table.Offset())
-	w.call(nil, to.id, "wish", needsProcess, 5*requestTimeout, func(q *process, respond func(any)) {
+	req := build(to.p.metadata.Offset())
+	w.sendRequest(nil, to.id, "wish", needsRunningProcess, 5*requestTimeout, func(q *brokerProcess, respond func(any)) {
 		if e, ok := req.(partition.ElectRequest); ok {
-			respond = w.observer.trackElectionRequest(e.ID, respond)
+			respond = w.checker.trackElectionRequest(e.ID, respond)
 		}
 		q.serveControllerRequest(req, respond)
 	}, func(v any, err error) {
@@ -286,15 +288,15 @@ func (w *World) sendAdmin(build adminRequest, left int, done func(bool)) {
 		case err != nil, code == partition.NotController, code == partition.NotAttempted:
 			retry()
 		default:
-			w.observer.counts.Wishes += boolToInt(code == partition.OK)
-			w.narrate("%T is answered: %v", req, v)
+			w.checker.counts.Wishes += boolToInt(code == partition.OK)
+			w.logDiagnostic("%T is answered: %v", req, v)
 			done(code == partition.OK)
 		}
 	})
 }
 
 // findController returns a random broker that considers itself the controller, or nil.
-func (w *World) findController() *broker {
+func (w *World) findController() *simBroker {
 	from := w.rng.IntN(len(w.brokers))
 	for _, b := range slices.Concat(w.brokers[from:], w.brokers[:from]) {
 		if b.isController() {
@@ -305,4 +307,4 @@ func (w *World) findController() *broker {
 }
 
 // isController reports whether the broker considers itself the controller.
-func (b *broker) isController() bool { return b.p != nil && b.p.controller.Leading() }
+func (b *simBroker) isController() bool { return b.p != nil && b.p.controller.Leading() }

@@ -14,67 +14,68 @@ import (
 	"github.com/samsalog/samsa/replica/roles"
 )
 
-// A process is one incarnation of a broker. It drives the state machines as node.Node does in
+// A brokerProcess is one incarnation of a broker. It drives the state machines as node.Node does in
 // production.
-type process struct {
-	w    *World
-	b    *broker
-	id   partition.BrokerID
-	fs   *logtest.Disk
-	dead bool
+type brokerProcess struct {
+	w      *World
+	broker *simBroker
+	id     partition.BrokerID
+	fs     *logtest.Disk
+	dead   bool
 
-	dir           *datadir.Dir
-	incarnationID partition.UUID
-	space         *log.Space
-	memory        *log.Memory
-	member        *member.Member
-	stopIfReady   func() // during controlled shutdown, stops the process if that is safe; otherwise nil
+	dir                    *datadir.Dir
+	incarnationID          partition.UUID
+	diskSpace              *log.Space
+	tailCache              *log.Memory
+	membership             *member.Member
+	stopIfShutdownApproved func() // during controlled shutdown, stops the process if that is safe; otherwise nil
 
-	engine *quorum.Engine
-	quorum quorumState
+	quorumEngine *quorum.Engine
+	quorum       quorumState
 
-	table        *partition.Table
-	applied      log.Offset // index of the last applied quorum entry
-	controller   *control.Controller
-	heldRequests []*heldRequest // requests that this process is holding as the controller
+	metadata         *partition.Table
+	lastAppliedIndex log.Offset // index of the last applied quorum entry
+	controller       *control.Controller
+	deferredRequests []*deferredControllerRequest // requests that this process is holding as the controller
 
-	replicas            []*simReplica // sorted by partition ID
-	dirty               roles.DirtySet
-	roles               *roles.Roles
-	fetchers            []*fetcher
-	fetchSessions       map[partition.BrokerID]*fetchSession // fetch sessions, by follower
-	roleUpdateScheduled bool
-	metadataWaiters     []*metadataWaiter
-	membershipCall      *call
-	membershipSeq       int // incremented by each membership step, which invalidates older scheduled steps
+	replicas                []*simReplica // sorted by partition ID
+	dirtyPartitions         roles.DirtySet
+	roles                   *roles.Roles
+	fetchers                []*fetcher
+	fetchSessions           map[partition.BrokerID]*fetchSession // fetch sessions, by follower
+	roleUpdateScheduled     bool
+	metadataWaiters         []*metadataWaiter
+	registerOrHeartbeatCall *rpcCall
+	heartbeatGeneration     int // incremented by each membership step, which invalidates older scheduled steps
 }
 
-// openProcess creates a process and loads its state from disk, as node.Open and quorum.Open do.
-func openProcess(b *broker) (*process, error) {
+// openBrokerProcess creates a process and loads its state from disk, as node.Open and quorum.Open
+// do.
+func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 	w := b.w
-	p := &process{
-		w: w, b: b, id: b.id, fs: b.disk,
-		incarnationID: randomUUID(w.rng), table: partition.NewTable(),
-		fetchSessions: make(map[partition.BrokerID]*fetchSession), member: member.New(b.id, maxReplicaLag),
-		quorum: quorumState{callbacks: make(map[quorum.Token]func(error))},
+	p := &brokerProcess{
+		w: w, broker: b, id: b.id, fs: b.disk,
+		incarnationID: randomUUID(w.rng), metadata: partition.NewTable(),
+		fetchSessions: make(map[partition.BrokerID]*fetchSession), membership: member.New(b.id, maxReplicaLag),
+		quorum: quorumState{proposalCallbacks: make(map[quorum.Token]func(error))},
 	}
-	p.memory = log.NewMemory(32 << 10)
-	p.space = log.NewSpace(p.fs, dataDir, reservedDiskBytes)
-	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters)}, p.table)
+	p.tailCache = log.NewMemory(32 << 10)
+	p.diskSpace = log.NewSpace(p.fs, dataDir, reservedDiskBytes)
+	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters)}, p.metadata)
 	var err error
 	p.dir, err = datadir.Open(datadir.Config{
-		FS: p.fs, Path: dataDir, Self: p.id, Fresh: randomUUID(w.rng), Log: p.logConfig, Tell: p.onDirEvent,
+		FS: p.fs, Path: dataDir, Self: p.id, Fresh: randomUUID(w.rng), Log: p.logConfig, Tell: p.onDataDirEvent,
 	})
 	if err != nil {
 		return nil, err
 	}
-	p.dirty, p.roles = roles.NewDirtySet(p.id, p.table, p.dir.Has), roles.New(p.id, p.dir, p)
-	b.directory = p.dir.ID()
+	p.dirtyPartitions, p.roles = roles.NewDirtySet(p.id, p.metadata, p.dir.Has), roles.New(p.id, p.dir, p)
+	b.directoryID = p.dir.ID()
 	p.incarnationID = p.incarnationID.WithStartCount(p.dir.Life())
-	w.observer.checkReplicasPresent(p)
-	p.engine, err = quorum.OpenEngine(quorum.Config{
-		Self: p.id, Addr: addr(p.id), Directory: p.dir.ID(), Dir: quorumDir, FS: p.fs, Voters: w.voters(),
-		Tick: tickInterval, ElectionTicks: electionTicks, SnapshotBytes: w.config.snapshotBytes, KeepEntries: keepEntries,
+	w.checker.checkReplicasPresent(p)
+	p.quorumEngine, err = quorum.OpenEngine(quorum.Config{
+		Self: p.id, Addr: brokerAddr(p.id), Directory: p.dir.ID(), Dir: quorumDir, FS: p.fs, Voters: w.voters(),
+		Tick: quorumTickInterval, ElectionTicks: electionTicks, SnapshotBytes: w.config.quorumSnapshotBytes, KeepEntries: retainedQuorumEntries,
 	}, p)
 	return p, err
 }
@@ -85,9 +86,9 @@ var quorumDir = filepath.Join(dataDir, "quorum")
 // reservedDiskBytes is the disk space that the logs must leave free.
 const reservedDiskBytes = 32 << 10
 
-// keepEntries is the number of quorum entries retained before a snapshot. It is small so that a
-// broker that was down for a while has to catch up from the snapshot.
-const keepEntries = 8
+// retainedQuorumEntries is the number of quorum entries retained before a snapshot. It is small so
+// that a broker that was down for a while has to catch up from the snapshot.
+const retainedQuorumEntries = 8
 
 // preallocBytes limits log preallocation. It is small because simulated segments are small.
 const preallocBytes = 1 << 10
@@ -95,131 +96,131 @@ const preallocBytes = 1 << 10
 func (w *World) voters() []quorum.Voter {
 	var list []quorum.Voter
 	for _, id := range w.config.voters {
-		list = append(list, quorum.Voter{ID: id, Addr: addr(id)})
+		list = append(list, quorum.Voter{ID: id, Addr: brokerAddr(id)})
 	}
 	return list
 }
 
-func addr(id partition.BrokerID) string { return string(rune('a' + id)) }
+func brokerAddr(id partition.BrokerID) string { return string(rune('a' + id)) }
 
-func (p *process) logConfig(t partition.TopicConfig) log.Config {
+func (p *brokerProcess) logConfig(t partition.TopicConfig) log.Config {
 	return log.Config{
-		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch, Memory: p.memory, IndexInterval: 256,
-		ZerosAhead: preallocBytes, Space: p.space, Now: p.w.clock,
+		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch, Memory: p.tailCache, IndexInterval: 256,
+		ZerosAhead: preallocBytes, Space: p.diskSpace, Now: p.w.clock,
 	}
 }
 
-// onDirEvent forwards an event of the data directory to the observer.
-func (p *process) onDirEvent(e datadir.Event) {
+// onDataDirEvent forwards an event of the data directory to the checker.
+func (p *brokerProcess) onDataDirEvent(e datadir.Event) {
 	switch e.Kind {
 	case datadir.Opened, datadir.Unlabelled:
-		p.w.observer.onLogOpened(p.b, e.ID, e.Path, e.Log, e.Err, e.Recovery)
+		p.w.checker.onLogOpened(p.broker, e.ID, e.Path, e.Log, e.Err, e.Recovery)
 		if p.dir == nil && e.Log != nil {
-			p.checkRecoveryRepeats(e)
+			p.checkRecoveryIsIdempotent(e)
 		}
 	case datadir.Missing:
-		p.w.observer.onReplicaMissing(p.b, e.ID)
+		p.w.checker.onReplicaMissing(p.broker, e.ID)
 	case datadir.Discarding:
 		p.w.trace("discard", p.id, int64(e.ID.Partition), 0)
-		p.w.observer.onDiscarding(p.b, e.ID)
+		p.w.checker.onReplicaDiscarding(p.broker, e.ID)
 	case datadir.Discarded:
-		p.w.observer.onDiscarded(p.b, e.ID)
+		p.w.checker.onReplicaDiscarded(p.broker, e.ID)
 	case datadir.Removing:
-		p.w.observer.onReplicaRemoving(p, e.ID)
+		p.w.checker.onReplicaRemoving(p, e.ID)
 	case datadir.Removed:
-		p.w.observer.onReplicaRemoved(p, e.ID)
+		p.w.checker.onReplicaRemoved(p, e.ID)
 	case datadir.CloseFailed:
-		p.w.narrate("broker %d: close of a removed copy: %v", p.id, e.Err)
+		p.w.logDiagnostic("broker %d: close of a removed copy: %v", p.id, e.Err)
 	case datadir.TailSaved:
-		p.w.observer.onTailSaved(p.b, e.ID, e.Path)
+		p.w.checker.onFollowerSavedLostRecords(p.broker, e.ID, e.Path)
 	case datadir.Repaired, datadir.ListUnreadable:
 	}
 }
 
-// checkRecoveryRepeats occasionally clones a log that was just recovered, and checks that
+// checkRecoveryIsIdempotent occasionally clones a log that was just recovered, and checks that
 // recovering the clone gives the same result (I32).
-func (p *process) checkRecoveryRepeats(e datadir.Event) {
+func (p *brokerProcess) checkRecoveryIsIdempotent(e datadir.Event) {
 	if p.w.diskRand.IntN(4) > 0 {
 		return
 	}
 	l, r := e.Log, e.Recovery
-	other, err := p.b.disk.Clone(e.Path, log.NewMemFS())
+	other, err := p.broker.disk.Clone(e.Path, log.NewMemFS())
 	if err != nil {
-		p.w.fail("I32", "broker %d: clone of %s: %v", p.id, e.Path, err)
+		p.w.reportViolation("I32", "broker %d: clone of %s: %v", p.id, e.Path, err)
 		return
 	}
 	reopened, r2, err := log.Open(other, e.Path, p.logConfig(partition.TopicConfig{}))
 	if err != nil || reopened.Start() != l.Start() || reopened.End() != l.End() || reopened.LastEpoch() != l.LastEpoch() || r2.Lost != r.Lost {
-		p.w.fail("I32", "broker %d: %s recovers to [%d, %d) lost %t, and then to %+v, %v", p.id, e.Path, l.Start(), l.End(), r.Lost, r2, err)
+		p.w.reportViolation("I32", "broker %d: %s recovers to [%d, %d) lost %t, and then to %+v, %v", p.id, e.Path, l.Start(), l.End(), r.Lost, r2, err)
 	}
 }
 
 // start schedules the background tasks that node.Node.Run would start.
-func (p *process) start() {
-	w, b := p.w, p.b
-	p.driveQuorum(p.engine.Begin)
+func (p *brokerProcess) start() {
+	w, b := p.w, p.broker
+	p.runQuorumEngine(p.quorumEngine.Begin)
 	p.scheduleQuorumTicks()
-	w.schedule(w.messageDelay(), b, needsProcess, "member", p.membershipStep)
-	w.schedule(randomDuration(w.rng, 0, maxReplicaLag/2), b, needsDisk, "clock", p.periodicTasks)
-	w.schedule(randomDuration(w.rng, 0, cleanupInterval), b, needsDisk, "clean", p.runCleanup)
-	w.schedule(randomDuration(w.rng, 0, scrubInterval), b, needsDisk, "scrub", p.scrub)
+	w.schedule(w.messageDelay(), b, needsRunningProcess, "member", p.registerOrHeartbeat)
+	w.schedule(randomDuration(w.rng, 0, maxReplicaLag/2), b, needsResponsiveDisk, "clock", p.runPeriodicTasks)
+	w.schedule(randomDuration(w.rng, 0, cleanupInterval), b, needsResponsiveDisk, "clean", p.runCleanup)
+	w.schedule(randomDuration(w.rng, 0, scrubInterval), b, needsResponsiveDisk, "scrub", p.scrubAllLogs)
 }
 
 // Offline ends the process because of a fatal error. A simulated crash ends it on the spot. After
 // any other error, the process notifies the controller and closes its files first.
-func (p *process) Offline(err error) {
+func (p *brokerProcess) Offline(err error) {
 	if p.dead {
 		return
 	}
-	p.w.narrate("broker %d goes offline: %v", p.id, err)
+	p.w.logDiagnostic("broker %d goes offline: %v", p.id, err)
 	if errors.Is(err, logtest.ErrCrashed) {
 		p.w.trace("crashed", p.id, 0, 0)
-		p.b.handleExit(true, false)
+		p.broker.handleProcessExit(true, false)
 		return
 	}
 	p.w.trace("offline", p.id, 0, 0)
-	p.w.observer.checkOfflineCause(p.b, err)
-	if p.member.Epoch() != 0 { // let the controller move leadership immediately
-		p.sendToController("leave", requestTimeout, p.member.Leave(p.table.Offset()), func(any, error) {})
+	p.w.checker.checkOfflineCause(p.broker, err)
+	if p.membership.Epoch() != 0 { // let the controller move leadership immediately
+		p.sendToController("leave", requestTimeout, p.membership.Leave(p.metadata.Offset()), func(any, error) {})
 	}
 	p.close(false)
 	if p.w.diskRand.IntN(2) == 0 {
-		p.b.powerFail(nil)
+		p.broker.simulatePowerFailure(nil)
 	}
-	p.b.handleExit(false, false)
+	p.broker.handleProcessExit(false, false)
 }
 
 // close ends all roles and closes all files, as a node.Node does at shutdown. If clean is set, it
 // also records a clean shutdown on disk, and reports whether that succeeded.
-func (p *process) close(clean bool) bool {
+func (p *brokerProcess) close(clean bool) bool {
 	for _, c := range p.replicas {
 		c.EndRole(partition.Resigned)
 		c.Retire()
 		c.WakeDelayed()
 	}
-	errs := []error{p.engine.Close()}
+	errs := []error{p.quorumEngine.Close()}
 	for _, c := range p.replicas {
 		errs = append(errs, c.Log.Close())
 	}
 	errs = append(errs, p.dir.CloseLogs())
 	err := errors.Join(errs...)
 	p.dead = true
-	if left := p.b.disk.Handles(); err == nil && len(left) > 0 {
-		p.w.fail("I34", "broker %d has files open after its end: %v", p.id, left)
+	if left := p.broker.disk.Handles(); err == nil && len(left) > 0 {
+		p.w.reportViolation("I34", "broker %d has files open after its end: %v", p.id, left)
 	}
-	return err == nil && clean && p.dir.SaveWatermarks() == nil && p.dir.MarkClean(p.member.Epoch()) == nil
+	return err == nil && clean && p.dir.SaveWatermarks() == nil && p.dir.MarkClean(p.membership.Epoch()) == nil
 }
 
 // stop shuts the process down cleanly. The caller should have handed over leadership first.
-func (p *process) stop() {
+func (p *brokerProcess) stop() {
 	if p.dead {
 		return
 	}
 	clean := p.close(true)
 	p.w.trace("stopped", p.id, int64(boolToInt(clean)), 0)
-	p.b.handleExit(false, false)
+	p.broker.handleProcessExit(false, false)
 }
 
-// isCrash reports whether err means that the disk has simulated a crash of the process. Production
-// code may mistake that error for a transient one.
-func (p *process) isCrash(err error) bool { return errors.Is(err, logtest.ErrCrashed) }
+// isSimulatedCrash reports whether err means that the disk has simulated a crash of the process.
+// Production code may mistake that error for a transient one.
+func (p *brokerProcess) isSimulatedCrash(err error) bool { return errors.Is(err, logtest.ErrCrashed) }

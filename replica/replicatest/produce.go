@@ -11,16 +11,16 @@ import (
 
 // produce appends one batch to a partition that this process leads, and responds when the requested
 // acks level has been reached or the request has failed.
-func (p *process) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
-	p.withLeader(req.ID, req.Epoch, func(c *simReplica, _ *local.Role, code partition.Code) {
+func (p *brokerProcess) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
+	p.withLeaderReplica(req.ID, req.Epoch, func(c *simReplica, _ *local.Role, code partition.Code) {
 		if code == partition.OK {
-			code = c.CheckBatch(batch, 0, p.w.clock().Add(p.b.clockSkew))
+			code = c.CheckBatch(batch, 0, p.w.clock().Add(p.broker.clockSkew))
 		}
 		if code != partition.OK {
 			respond(partition.ProduceResponse{Code: code})
 			return
 		}
-		p.w.schedule(0, p.b, needsDisk, "append", func() { c.produce(req, batch, respond) })
+		p.w.schedule(0, p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, respond) })
 	})
 }
 
@@ -29,19 +29,19 @@ func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, resp
 	w := &local.Producer{Epoch: req.Epoch, Acks: req.Acks, Batch: batch}
 	w.Done = func(code partition.Code) {
 		if responded {
-			c.p.w.fail("I34", "broker %d answers a producer twice", c.p.id)
+			c.p.w.reportViolation("I34", "broker %d answers a producer twice", c.p.id)
 		}
 		responded = true
 		switch {
 		case w.Early && code == partition.OK:
-			c.p.w.schedule(0, c.p.b, needsDisk, "append", func() { c.produce(req, batch, respond) })
+			c.p.w.schedule(0, c.p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, respond) })
 			return
 		case code == partition.OK && req.Acks == partition.AcksAll:
-			c.p.w.observer.checkAck(c, w.First, w.End)
+			c.p.w.checker.checkAck(c, w.First, w.End)
 		}
 		respond(partition.ProduceResponse{Code: code, First: w.First, Epoch: w.Epoch, Leader: c.p.id})
 	}
-	c.p.w.observer.markChanged(c)
+	c.p.w.checker.markReplicaChanged(c)
 	code := c.Produce(c.now(), w)
 	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
 	switch {
@@ -57,7 +57,7 @@ func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, resp
 		}
 		code = partition.TimedOut
 	}
-	c.p.w.scheduleUnless(&responded, timeout, c.p.b, needsDisk, "withdraw", func() {
+	c.p.w.scheduleCancelable(&responded, timeout, c.p.broker, needsResponsiveDisk, "withdraw", func() {
 		c.Withdraw(w)
 		w.Done(code)
 	})
@@ -65,18 +65,18 @@ func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, resp
 }
 
 // read serves a consumer's request for the committed records of one partition.
-func (p *process) read(req partition.ReadPartition, respond func(partition.ReadAnswer, []byte)) {
-	p.withLeader(req.ID, req.Epoch, func(c *simReplica, r *local.Role, code partition.Code) {
+func (p *brokerProcess) read(req partition.ReadPartition, respond func(partition.ReadAnswer, []byte)) {
+	p.withLeaderReplica(req.ID, req.Epoch, func(c *simReplica, r *local.Role, code partition.Code) {
 		if code != partition.OK {
 			respond(partition.ReadAnswer{Code: code}, nil)
 			return
 		}
-		s := p.newPendingFetch(fetchMaxWait, replica.Serving{Budget: maxPartitionBytes})
+		s := p.newPendingFetch(fetchMaxWait, replica.Serving{Budget: maxPartitionFetchBytes})
 		s.Parts = []local.Part{{Served: replica.ServeRead(&req, c.View(r), r.Begin), Copy: &c.Replica, Role: r}}
 		s.respond = func() {
 			a := s.Parts[0].Answer
 			respond(partition.ReadAnswer{Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: r.Epoch}, s.Data[0])
 		}
-		s.begin()
+		s.completeOrDelay()
 	})
 }

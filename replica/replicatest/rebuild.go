@@ -19,43 +19,43 @@ func (c *simReplica) markDamaged(err error) {
 		return
 	}
 	c.p.w.trace("damaged", c.p.id, int64(c.ID.Partition), 0)
-	c.p.w.narrate("broker %d: %s: %v", c.p.id, c.model.partition.name, err)
-	c.p.w.observer.checkReportedDamage(c, err)
+	c.p.w.logDiagnostic("broker %d: %s: %v", c.p.id, c.model.partition.name, err)
+	c.p.w.checker.checkReportedDamage(c, err)
 	c.p.reconcileReplica(c.ID)
 }
 
 // handleCleanupError handles a disk error from retention or compaction.
 func (c *simReplica) handleCleanupError(err error) {
 	switch {
-	case errors.Is(err, log.ErrFailed), err != nil && c.p.isCrash(err):
+	case errors.Is(err, log.ErrFailed), err != nil && c.p.isSimulatedCrash(err):
 		c.p.Offline(err)
 	case errors.Is(err, log.ErrCorrupt):
 		c.markDamaged(err)
 	}
 }
 
-// scrub verifies the flushed records of all replicas on disk, bypassing the cache, and schedules
-// the next scrub.
-func (p *process) scrub() {
+// scrubAllLogs verifies the flushed records of all replicas on disk, bypassing the cache, and
+// schedules the next scrub.
+func (p *brokerProcess) scrubAllLogs() {
 	buf := make([]byte, 4<<10)
 	for _, c := range slices.Clone(p.replicas) {
-		if c.scrub(buf); p.dead {
+		if c.scrubLog(buf); p.dead {
 			return
 		}
 	}
-	p.w.schedule(scrubInterval, p.b, needsDisk, "scrub", p.scrub)
+	p.w.schedule(scrubInterval, p.broker, needsResponsiveDisk, "scrub", p.scrubAllLogs)
 }
 
-func (c *simReplica) scrub(buf []byte) {
+func (c *simReplica) scrubLog(buf []byte) {
 	if c.Lost.Load() {
 		return
 	}
 	whole, verified, err := c.Scrub(buf, func() error { return nil })
-	if err != nil && c.p.isCrash(err) {
+	if err != nil && c.p.isSimulatedCrash(err) {
 		c.p.Offline(err)
 	}
 	if whole {
-		c.p.w.observer.onScrubbed(c)
+		c.p.w.checker.onLogScrubbed(c)
 	}
 	if verified {
 		c.p.reconcileReplica(c.ID)
@@ -64,20 +64,20 @@ func (c *simReplica) scrub(buf []byte) {
 
 // Announce notifies the controller that a replica must be rebuilt, unless such a request is already
 // in flight.
-func (p *process) Announce(id partition.ID, lastRoleEpoch log.Epoch) {
-	m, ok := p.member.Discard(id, lastRoleEpoch)
+func (p *brokerProcess) Announce(toRebuild partition.ID, lastRoleEpoch log.Epoch) {
+	m, ok := p.membership.Discard(toRebuild, lastRoleEpoch)
 	if !ok {
 		return
 	}
-	p.w.trace("announce", p.id, int64(id.Partition), int64(lastRoleEpoch))
+	p.w.trace("announce", p.id, int64(toRebuild.Partition), int64(lastRoleEpoch))
 	p.sendToController("discard", 2*requestTimeout, m, func(v any, err error) {
 		got, ok := v.(replica.DiscardAnswer)
-		p.member.Discarded(id, err != nil || !ok || got.Code != partition.OK)
+		p.membership.Discarded(toRebuild, err != nil || !ok || got.Code != partition.OK)
 	})
 }
 
 // reconcileReplica schedules a role update for one replica.
-func (p *process) reconcileReplica(id partition.ID) {
-	p.dirty.Mark(id)
+func (p *brokerProcess) reconcileReplica(id partition.ID) {
+	p.dirtyPartitions.Mark(id)
 	p.scheduleRoleUpdate()
 }

@@ -14,47 +14,47 @@ import (
 // node.Replica.
 type simReplica struct {
 	local.Replica
-	p     *process
+	p     *brokerProcess
 	model *replicaModel
 
 	fetcher     *fetcher
 	fetchHandle *replica.ScheduledReplica[*simReplica]
 
-	trimming  bool
-	resetting bool // a reset of the log is in progress
+	trimInProgress bool
+	resetting      bool // a reset of the log is in progress
 
-	watermarkEpoch  log.Epoch                                  // leader epoch in which the high watermark was learned, or NoEpoch
-	leaderWatermark log.Offset                                 // largest high watermark seen while leading the current epoch
-	latestFetch     map[partition.BrokerID]replica.FetchNumber // latest fetch from each follower while leading the current epoch
-	peers           []replica.Peer                             // peers in the latest assignment passed to the role
-	checkPending    bool                                       // queued for a check by the observer
+	highWatermarkEpoch       log.Epoch                                  // leader epoch in which the high watermark was learned, or NoEpoch
+	maxHighWatermarkAsLeader log.Offset                                 // largest high watermark seen while leading the current epoch
+	latestFetchByFollower    map[partition.BrokerID]replica.FetchNumber // latest fetch from each follower while leading the current epoch
+	peers                    []replica.Peer                             // peers in the latest assignment passed to the role
+	invariantCheckPending    bool                                       // queued for a check by the checker
 }
 
-func newSimReplica(p *process, f datadir.Found) *simReplica {
-	c := &simReplica{p: p, model: p.b.models[f.ID], watermarkEpoch: log.NoEpoch}
-	c.Init(local.Config{Self: p.id, Lag: maxReplicaLag, Unfetched: maxReplicaLag / 3, Dir: p.dir, Eager: p.b.isMemoryOnly()}, replicaHost{c}, f)
+func newSimReplica(p *brokerProcess, f datadir.Found) *simReplica {
+	c := &simReplica{p: p, model: p.broker.replicaModels[f.ID], highWatermarkEpoch: log.NoEpoch}
+	c.Init(local.Config{Self: p.id, Lag: maxReplicaLag, Unfetched: maxReplicaLag / 3, Dir: p.dir, Eager: p.broker.isMemoryOnly()}, replicaCallbacks{c}, f)
 	return c
 }
 
 func (c *simReplica) now() time.Time { return c.p.w.clock() }
 
-// step passes one input to the state machine of the current role, applies its output, and completes
-// the requests that have become ready.
-func (c *simReplica) step(in replica.Input) {
+// stepStateMachine passes one input to the state machine of the current role, applies its output,
+// and completes the requests that have become ready.
+func (c *simReplica) stepStateMachine(in replica.Input) {
 	if !c.p.dead && !c.Lost.Load() {
-		c.p.w.observer.markChanged(c)
-		c.trackWatermarkEpoch(in, c.Step(c.now(), in))
+		c.p.w.checker.markReplicaChanged(c)
+		c.trackHighWatermarkEpoch(in, c.Step(c.now(), in))
 	}
 	c.completeRequests()
 }
 
-// trackWatermarkEpoch records the leader epoch in which the replica learned its high watermark. A
-// follower learns it only from a successful, non-diverging fetch response. A high watermark that
+// trackHighWatermarkEpoch records the leader epoch in which the replica learned its high watermark.
+// A follower learns it only from a successful, non-diverging fetch response. A high watermark that
 // was merely lowered by a truncation still dates from the earlier epoch.
-func (c *simReplica) trackWatermarkEpoch(in replica.Input, out replica.Output) {
+func (c *simReplica) trackHighWatermarkEpoch(in replica.Input, out replica.Output) {
 	a, answered := in.(replica.Answered)
 	if out.Moved && (c.Leader != nil || answered && a.Answer.Code == partition.OK && !a.Answer.Diverging) {
-		c.watermarkEpoch = c.State.Epoch
+		c.highWatermarkEpoch = c.State.Epoch
 	}
 }
 

@@ -11,29 +11,29 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// replicaHost implements [local.Host]. It uses events where a real broker uses goroutines and
-// connections, and reports every change of the log to the observer.
-type replicaHost struct{ c *simReplica }
+// replicaCallbacks implements [local.Host]. It uses events where a real broker uses goroutines and
+// connections, and reports every change of the log to the checker.
+type replicaCallbacks struct{ c *simReplica }
 
 // Cuts records that a truncation is starting, and raises an alarm if it removes committed records.
-func (h replicaHost) Cuts(to log.Offset, lossy bool) {
+func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
 	c := h.c
-	c.p.w.trace("truncate", c.p.id, int64(to), int64(c.Log.End()))
+	c.p.w.trace("truncate", c.p.id, int64(truncateTo), int64(c.Log.End()))
 	c.p.w.faults.fireTrigger(triggerTruncate, c.p.id, c.State.Leader)
-	c.model.truncatingTo = &to
-	if lossy {
-		c.p.w.observer.onDataLossAlarm(c, to, nil)
+	c.model.truncatingTo = &truncateTo
+	if losesCommitted {
+		c.p.w.checker.onDataLossAlarm(c, truncateTo, nil)
 	}
 }
 
 // Resets records that the log is about to be emptied and restarted at an offset.
-func (h replicaHost) Resets(to log.Offset) {
-	h.c.p.w.trace("reset", h.c.p.id, int64(to), int64(h.c.Log.End()))
+func (h replicaCallbacks) Resets(newLogStart log.Offset) {
+	h.c.p.w.trace("reset", h.c.p.id, int64(newLogStart), int64(h.c.Log.End()))
 	h.c.model.resetting, h.c.resetting = true, true
 }
 
 // Wrote applies the result of an append, a reset or a truncation to the model.
-func (h replicaHost) Wrote(batches []byte, err error) {
+func (h replicaCallbacks) Wrote(batches []byte, err error) {
 	c := h.c
 	switch {
 	case len(batches) > 0:
@@ -50,107 +50,109 @@ func (h replicaHost) Wrote(batches []byte, err error) {
 }
 
 // Work runs a background task after the duration of a flush.
-func (h replicaHost) Work(do func()) {
+func (h replicaCallbacks) Work(backgroundTask func()) {
 	p := h.c.p
-	p.w.schedule(randomDuration(p.w.diskRand, p.b.syncTime/2, 2*p.b.syncTime), p.b, needsDisk, "flush", do)
+	p.w.schedule(randomDuration(p.w.diskRand, p.broker.flushLatency/2, 2*p.broker.flushLatency), p.broker, needsResponsiveDisk, "flush", backgroundTask)
 }
 
-// Own runs do immediately, because the simulator has no separate owner goroutine.
-func (h replicaHost) Own(do func(now time.Time)) {
+// Own runs exclusiveOp immediately, because the simulator has no separate owner goroutine.
+func (h replicaCallbacks) Own(exclusiveOp func(now time.Time)) {
 	if !h.c.p.dead {
-		h.c.p.w.observer.markChanged(h.c)
-		do(h.c.now())
+		h.c.p.w.checker.markReplicaChanged(h.c)
+		exclusiveOp(h.c.now())
 		h.c.completeRequests()
 	}
 }
 
-// Due does nothing, because periodicTasks flushes all dirty replicas.
-func (h replicaHost) Due() {}
+// Due does nothing, because runPeriodicTasks flushes all dirty replicas.
+func (h replicaCallbacks) Due() {}
 
-func (h replicaHost) Trim(start log.Offset) {
+func (h replicaCallbacks) Trim(start log.Offset) {
 	c := h.c
-	if c.trimming {
+	if c.trimInProgress {
 		return
 	}
-	c.trimming = true
-	c.p.w.schedule(0, c.p.b, needsDisk, "trim", func() {
-		c.trimming = false
+	c.trimInProgress = true
+	c.p.w.schedule(0, c.p.broker, needsResponsiveDisk, "trim", func() {
+		c.trimInProgress = false
 		if !c.Lost.Load() {
 			_ = c.Trim(start) // errors are reported through Keeps
 		}
 	})
 }
 
-func (h replicaHost) Roll() bool {
-	h.c.p.w.observer.markChanged(h.c)
+func (h replicaCallbacks) Roll() bool {
+	h.c.p.w.checker.markReplicaChanged(h.c)
 	return h.c.Log.Roll() == nil
 }
 
-func (h replicaHost) Trimmed(before log.Offset) {
+func (h replicaCallbacks) Trimmed(before log.Offset) {
 	start := h.c.Log.Start()
 	h.c.p.w.trace("trim", h.c.p.id, int64(before), int64(start))
 	h.c.model.trim(start)
 }
 
 // Keeps handles an error that prevented records from being deleted.
-func (h replicaHost) Keeps(_ string, err error) { h.c.handleCleanupError(err) }
+func (h replicaCallbacks) Keeps(_ string, cleanupErr error) { h.c.handleCleanupError(cleanupErr) }
 
-func (h replicaHost) Propose(alter replica.AlterISR)                { h.c.p.proposeISR(h.c, alter) }
-func (h replicaHost) Follow(_ time.Time, leader partition.BrokerID) { h.c.p.follow(h.c, leader) }
+func (h replicaCallbacks) Propose(alter replica.AlterISR) { h.c.p.proposeISRChange(h.c, alter) }
+func (h replicaCallbacks) Follow(_ time.Time, leader partition.BrokerID) {
+	h.c.p.startFollowing(h.c, leader)
+}
 
-func (h replicaHost) Unfollow() {
-	h.c.p.w.observer.markChanged(h.c)
+func (h replicaCallbacks) Unfollow() {
+	h.c.p.w.checker.markReplicaChanged(h.c)
 	if h.c.fetcher != nil {
-		h.c.fetcher.remove(h.c)
+		h.c.fetcher.removeReplica(h.c)
 	}
 	h.c.fetcher, h.c.fetchHandle = nil, nil
 }
 
-func (h replicaHost) Ack() {
+func (h replicaCallbacks) Ack() {
 	if h.c.fetcher != nil {
-		h.c.fetcher.ack(h.c)
-		h.c.p.w.faults.fireTrigger(triggerAck, h.c.p.id, h.c.State.Leader)
+		h.c.fetcher.ackFlushedOffset(h.c)
+		h.c.p.w.faults.fireTrigger(triggerFollowerAck, h.c.p.id, h.c.State.Leader)
 	}
 }
 
-func (h replicaHost) Fetch() {
+func (h replicaCallbacks) Fetch() {
 	if h.c.fetcher != nil {
 		h.c.fetcher.forceFullFetch(h.c)
 	}
 }
 
 // Halts raises an alarm for a follower that has stopped fetching, and schedules a role update.
-func (h replicaHost) Halts(err error) {
-	h.c.p.w.observer.onDataLossAlarm(h.c, 0, err)
+func (h replicaCallbacks) Halts(fetchErr error) {
+	h.c.p.w.checker.onDataLossAlarm(h.c, 0, fetchErr)
 	h.c.p.reconcileReplica(h.c.ID)
 }
 
-func (h replicaHost) Waits(error) {}
+func (h replicaCallbacks) Waits(error) {}
 
 // Begins handles the result of starting a leader epoch in the log.
-func (h replicaHost) Begins(err error) {
+func (h replicaCallbacks) Begins(beginEpochErr error) {
 	c := h.c
 	switch {
-	case err == nil:
+	case beginEpochErr == nil:
 		c.p.w.trace("lead", c.p.id, int64(c.State.Epoch), int64(c.Log.End()))
 		c.p.w.faults.fireTrigger(triggerBecomeLeader, c.p.id, partition.NoBroker)
-	case errors.Is(err, log.ErrOutOfOrder):
-		c.p.w.fail("I6", "broker %d cannot lead %s, whose log has newer epochs than the metadata: %v", c.p.id, c.model.partition.name, err)
+	case errors.Is(beginEpochErr, log.ErrOutOfOrder):
+		c.p.w.reportViolation("I6", "broker %d cannot lead %s, whose log has newer epochs than the metadata: %v", c.p.id, c.model.partition.name, beginEpochErr)
 	default:
-		c.p.dirty.Postpone()
+		c.p.dirtyPartitions.Postpone()
 	}
 }
 
-// Leads resets the per-epoch state of a replica that has become leader, and notifies the observer.
-func (h replicaHost) Leads() {
+// Leads resets the per-epoch state of a replica that has become leader, and notifies the checker.
+func (h replicaCallbacks) Leads() {
 	c := h.c
-	c.watermarkEpoch, c.leaderWatermark, c.latestFetch = c.State.Epoch, c.HighWatermark(), make(map[partition.BrokerID]replica.FetchNumber)
-	c.p.w.observer.onBecomeLeader(c)
+	c.highWatermarkEpoch, c.maxHighWatermarkAsLeader, c.latestFetchByFollower = c.State.Epoch, c.HighWatermark(), make(map[partition.BrokerID]replica.FetchNumber)
+	c.p.w.checker.onBecomeLeader(c)
 }
 
-func (h replicaHost) Appended(b log.Batch, at local.Appended) {
+func (h replicaCallbacks) Appended(b log.Batch, at local.Appended) {
 	epoch := h.c.Leader.Epoch()
-	h.c.p.w.observer.onLeaderAppend(h.c, epoch)
+	h.c.p.w.checker.onLeaderAppend(h.c, epoch)
 	b = slices.Clone(b)
 	b.Place(at.First, epoch)
 	h.c.model.append(b, at.End)
@@ -158,21 +160,21 @@ func (h replicaHost) Appended(b log.Batch, at local.Appended) {
 
 // NoRoom handles a full disk. A replica that is being rebuilt frees space by deleting its
 // quarantined files.
-func (h replicaHost) NoRoom(behind bool) {
+func (h replicaCallbacks) NoRoom(rebuilding bool) {
 	h.c.p.markDiskFull()
-	if !behind {
+	if !rebuilding {
 		return
 	}
-	if _, err := log.DropAside(h.c.p.fs, h.c.Path); err != nil && h.c.p.isCrash(err) {
+	if _, err := log.DropAside(h.c.p.fs, h.c.Path); err != nil && h.c.p.isSimulatedCrash(err) {
 		h.c.p.Offline(err)
 	}
 }
 
-// Unread passes a failed read to the observer.
-func (h replicaHost) Unread(from log.Offset, err error) {
-	h.c.p.w.observer.checkReadFailure(h.c, from, err)
+// Unread passes a failed read to the checker.
+func (h replicaCallbacks) Unread(from log.Offset, readErr error) {
+	h.c.p.w.checker.checkReadFailure(h.c, from, readErr)
 }
 
-func (h replicaHost) Damaged(err error) { h.c.markDamaged(err) }
-func (h replicaHost) Offline(err error) { h.c.p.Offline(err) }
-func (h replicaHost) Down() bool        { return h.c.p.dead }
+func (h replicaCallbacks) Damaged(err error) { h.c.markDamaged(err) }
+func (h replicaCallbacks) Offline(err error) { h.c.p.Offline(err) }
+func (h replicaCallbacks) Down() bool        { return h.c.p.dead }

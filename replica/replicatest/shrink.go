@@ -15,7 +15,7 @@ func Shrink(opt Options, r Result, tries int, play func(Options) Result) Result 
 		shorter := false
 		for at := 0; at < len(needed) && tries > 0; {
 			without := opt
-			without.Spare = skipSet(len(r.Faults), needed, at, min(at+step, len(needed)))
+			without.Spare = faultsToSkip(len(r.Faults), needed, at, min(at+step, len(needed)))
 			tries--
 			if got := play(without); got.Err != nil && violatedRule(got.Err) == rule {
 				r, shorter = got, true
@@ -42,9 +42,10 @@ func injectedFaults(r Result) (list []int) {
 	return list
 }
 
-// skipSet returns an [Options.Spare] value that skips every fault except those in needed[:from] and
-// needed[to:]. It also skips the 100 faults after last, which a longer run would generate.
-func skipSet(last int, needed []int, from, to int) map[int]bool {
+// faultsToSkip returns an [Options.Spare] value that skips every fault except those in
+// needed[:from] and needed[to:]. It also skips the 100 faults after last, which a longer run would
+// generate.
+func faultsToSkip(last int, needed []int, from, to int) map[int]bool {
 	skip := make(map[int]bool)
 	for n := 1; n <= last+100; n++ {
 		skip[n] = true

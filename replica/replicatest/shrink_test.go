@@ -8,7 +8,7 @@ import (
 
 // A failure that depends on two of forty faults shrinks to exactly those two. A different violation
 // that appears along the way must not mislead the search.
-func TestShrinkKeepsOnlyNecessaryFaults(t *testing.T) {
+func TestShrinkingFailedRunKeepsOnlyNecessaryFaults(t *testing.T) {
 	tries := 0
 	play := func(opt Options) Result {
 		tries++

@@ -12,15 +12,15 @@ import (
 )
 
 var (
-	seedFlag      = flag.Uint64("seed", 0, "play this seed alone")
-	storyFlag     = flag.Bool("story", false, "with -seed, print every event")
-	firstSeedFlag = flag.Uint64("first", 1, "the first of many seeds")
-	numSeedsFlag  = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
-	eventsFlag    = flag.Int("events", 5000, "events of a seed before its faults end")
-	timeLimitFlag = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
+	seedFlag        = flag.Uint64("seed", 0, "play this seed alone")
+	printEventsFlag = flag.Bool("story", false, "with -seed, print every event")
+	firstSeedFlag   = flag.Uint64("first", 1, "the first of many seeds")
+	numSeedsFlag    = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
+	eventsFlag      = flag.Int("events", 5000, "events of a seed before its faults end")
+	timeLimitFlag   = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
 )
 
-// regressionSeeds once exposed a bug in the product or in the observer's checks, and run before the
+// regressionSeeds once exposed a bug in the product or in the checker's checks, and run before the
 // other seeds. Any change to the simulator can change what a seed does, so each bug also has a
 // dedicated test next to its fix.
 var regressionSeeds = []struct {
@@ -109,12 +109,13 @@ func runSeed(t *testing.T, opt Options) Result {
 	return Run(opt)
 }
 
-// TestSim runs the regression seeds and a range of other seeds, none of which may violate an
-// invariant. Every twentieth seed of the range runs twice and must produce the same trace.
-func TestSim(t *testing.T) {
+// TestSimulatedClusterKeepsInvariantsUnderFaults runs the regression seeds and a range of other
+// seeds, none of which may violate an invariant. Every twentieth seed of the range runs twice and
+// must produce the same trace.
+func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	if *seedFlag != 0 {
 		opt := Options{Seed: *seedFlag, Events: *eventsFlag}
-		if *storyFlag {
+		if *printEventsFlag {
 			opt.Story = func(line string) { fmt.Println(line) }
 		}
 		r := runSeed(t, opt)
@@ -158,7 +159,7 @@ func runSeedRange(t *testing.T, n uint64) {
 		total.add(r.Counts)
 	}
 	t.Logf("%d seeds, %d events, %.0f a second: %+v", played, sum, float64(sum)/time.Since(started).Seconds(), total)
-	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.Unguaranteed > played) {
+	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.RunsEndedEarly > played) {
 		t.Errorf("the seeds exercised too little: %+v", total)
 	}
 }
@@ -180,9 +181,9 @@ func (c *Counts) add(o Counts) {
 	c.Cold += o.Cold
 	c.Compacted += o.Compacted
 	c.Anew += o.Anew
-	c.Restored += o.Restored
-	c.Incomplete += o.Incomplete
-	c.Unguaranteed += o.Unguaranteed
+	c.DisksRolledBack += o.DisksRolledBack
+	c.IncompleteReplicas += o.IncompleteReplicas
+	c.RunsEndedEarly += o.RunsEndedEarly
 }
 
 // reportFailure shrinks a failed seed, and reports the remaining faults and the end of the trace.
@@ -202,9 +203,9 @@ func reportFailure(t *testing.T, opt Options, r Result) {
 
 var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")
 
-// TestTraceHashes writes one line per seed, with its event count, trace hash and violation. A
-// refactoring must leave every line unchanged.
-func TestTraceHashes(t *testing.T) {
+// TestTraceHashesAreWrittenForEachSeed writes one line per seed, with its event count, trace hash
+// and violation. A refactoring must leave every line unchanged.
+func TestTraceHashesAreWrittenForEachSeed(t *testing.T) {
 	if *hashFileFlag == "" {
 		t.Skip("-hashes names no file")
 	}

@@ -57,19 +57,19 @@ type Counts struct {
 	Compacted int // records removed by compaction
 	Anew      int // replicas discarded in order to be rebuilt
 
-	Restored     int // disks rolled back to an earlier snapshot
-	Incomplete   int // replicas that the controller found to lack committed records
-	Unguaranteed int // runs that ended early because no complete replica was available after a rollback
+	DisksRolledBack    int // disks rolled back to an earlier snapshot
+	IncompleteReplicas int // replicas that the controller found to lack committed records
+	RunsEndedEarly     int // runs that ended early because no complete replica was available after a rollback
 }
 
-// A World is one simulated cluster, with its clients, its fault injector and its observer.
+// A World is one simulated cluster, with its clients, its fault injector and its checker.
 type World struct {
 	opt                     Options
 	now                     time.Duration
 	queue                   eventQueue
-	lastSeq                 uint64
+	lastEventSeq            uint64
 	eventsRun               int
-	brokers                 []*broker
+	brokers                 []*simBroker
 	config                  clusterConfig
 	faultsEnded             bool // the run is in its final phase, without new faults
 	finalElectionsRequested bool // the operator has requested the final unclean elections
@@ -78,17 +78,17 @@ type World struct {
 	// skipping one fault changes the rest of the run as little as possible.
 	rng, netRand, diskRand *rand.Rand
 
-	rollback rollback
+	diskRollback diskRollback
 
-	network  network
-	faults   *faultInjector
-	clients  []*client
-	observer *observer
+	network network
+	faults  *faultInjector
+	clients []*client
+	checker *invariantChecker
 
-	traceHash uint64
-	traceRing [512]traceEntry
-	traceLen  int // total number of trace entries so far
-	err       error
+	traceHash          uint64
+	recentTraceEntries [512]traceEntry
+	traceLen           int // total number of trace entries so far
+	err                error
 }
 
 // A clusterConfig holds the randomly chosen properties of one seed's cluster.
@@ -98,12 +98,12 @@ type clusterConfig struct {
 
 	memoryOnlyNonVoters bool          // non-voters keep all their data in memory
 	loseReplicasOnKill  bool          // brokers may lose replicas when their process is killed
-	idlePeriods         bool          // clients stop writing to a partition from time to time
+	hasIdlePeriods      bool          // clients stop writing to a partition from time to time
 	maxQuorumDelay      time.Duration // upper bound on the extra delay of quorum messages to some brokers
 	maxLatency          time.Duration // upper bound on the normal latency of a message
 	partitionFetchBytes int32         // size limit per partition of a follower's fetch
 	slowMessageRate     float64       // fraction of messages that are delayed by up to a second
-	snapshotBytes       int64         // bytes of quorum entries between snapshots; 0 means the default, which no run reaches
+	quorumSnapshotBytes int64         // bytes of quorum entries between snapshots; 0 means the default, which no run reaches
 }
 
 var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -111,13 +111,13 @@ var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // The cluster's timeouts and intervals are shorter than the production defaults, so that a few
 // thousand events cover many failovers.
 const (
-	heartbeatInterval = 250 * time.Millisecond
-	sessionTimeout    = 1200 * time.Millisecond
-	maxReplicaLag     = 1500 * time.Millisecond
-	fetchMaxWait      = 300 * time.Millisecond
-	requestTimeout    = 400 * time.Millisecond
-	tickInterval      = 100 * time.Millisecond
-	electionTicks     = 5
+	heartbeatInterval  = 250 * time.Millisecond
+	sessionTimeout     = 1200 * time.Millisecond
+	maxReplicaLag      = 1500 * time.Millisecond
+	fetchMaxWait       = 300 * time.Millisecond
+	requestTimeout     = 400 * time.Millisecond
+	quorumTickInterval = 100 * time.Millisecond
+	electionTicks      = 5
 )
 
 // A traceEntry is one line of the trace. The meaning of a and b depends on the label.
@@ -147,9 +147,9 @@ func newWorld(opt Options) *World {
 	w := &World{opt: opt, rng: stream(1), netRand: stream(2), diskRand: stream(3), traceHash: 14695981039346656037}
 	n := 3 + pickWeighted(w.rng, 5, 3, 2) // number of brokers
 	w.config = randomClusterConfig(w.rng, n)
-	w.observer = newObserver(w)
+	w.checker = newInvariantChecker(w)
 	for id := 1; id <= n; id++ {
-		w.brokers = append(w.brokers, newBroker(w, partition.BrokerID(id)))
+		w.brokers = append(w.brokers, newSimBroker(w, partition.BrokerID(id)))
 	}
 	w.faults = newFaultInjector(w, stream(4))
 	w.network = newNetwork(n + 1)
@@ -220,30 +220,30 @@ func randomClusterConfig(rng *rand.Rand, n int) clusterConfig {
 	s.loseReplicasOnKill = rng.IntN(4) == 0
 	s.memoryOnlyNonVoters = n > voters && rng.IntN(3) == 0
 	s.maxLatency = []time.Duration{900, 900, 5000, 20000}[rng.IntN(4)] * time.Microsecond
-	s.partitionFetchBytes = []int32{maxPartitionBytes, 256, 256}[rng.IntN(3)]
+	s.partitionFetchBytes = []int32{maxPartitionFetchBytes, 256, 256}[rng.IntN(3)]
 	s.slowMessageRate = []float64{0, 0, 0.02}[rng.IntN(3)]
 	s.maxQuorumDelay = []time.Duration{0, 20, 100}[rng.IntN(3)] * time.Millisecond
-	s.idlePeriods = rng.IntN(2) == 0
+	s.hasIdlePeriods = rng.IntN(2) == 0
 	if rng.IntN(2) == 0 {
-		s.snapshotBytes = int64(1 << (10 + rng.IntN(4)))
+		s.quorumSnapshotBytes = int64(1 << (10 + rng.IntN(4)))
 	}
 	return s
 }
 
 func (w *World) run() {
 	for _, b := range w.brokers {
-		w.schedule(time.Duration(w.rng.IntN(20))*time.Millisecond, nil, needsNothing, "boot", b.boot)
+		w.schedule(time.Duration(w.rng.IntN(20))*time.Millisecond, nil, noPrecondition, "boot", b.boot)
 	}
-	w.schedule(0, nil, needsNothing, "setup", w.startWorkload)
-	for w.eventsRun < w.opt.Events && w.step() {
+	w.schedule(0, nil, noPrecondition, "setup", w.startWorkload)
+	for w.eventsRun < w.opt.Events && w.runNextEvent() {
 	}
 	if w.err == nil {
-		w.runFinalPhase()
+		w.endFaultsAndVerifyRecovery()
 	}
 }
 
-// fail records an invariant violation, which ends the run. Only the first one is kept.
-func (w *World) fail(rule, format string, args ...any) {
+// reportViolation records an invariant violation, which ends the run. Only the first one is kept.
+func (w *World) reportViolation(rule, format string, args ...any) {
 	if w.err == nil {
 		w.err = &Violation{Rule: rule, Text: fmt.Sprintf(format, args...)}
 		w.trace("violation", 0, 0, 0)
@@ -269,15 +269,16 @@ func (w *World) trace(label string, id partition.BrokerID, a, b int64) {
 	}
 	w.traceHash = h
 	m := traceEntry{w.now, label, id, a, b}
-	w.traceRing[w.traceLen%len(w.traceRing)] = m
+	w.recentTraceEntries[w.traceLen%len(w.recentTraceEntries)] = m
 	w.traceLen++
 	if w.opt.Story != nil {
 		w.opt.Story(m.String())
 	}
 }
 
-// narrate sends a diagnostic to [Options.Story]. Diagnostics are not part of the trace or its hash.
-func (w *World) narrate(format string, args ...any) {
+// logDiagnostic sends a diagnostic to [Options.Story]. Diagnostics are not part of the trace or its
+// hash.
+func (w *World) logDiagnostic(format string, args ...any) {
 	if w.opt.Story != nil {
 		w.opt.Story(fmt.Sprintf("%12v  ", w.now) + fmt.Sprintf(format, args...))
 	}
@@ -288,18 +289,18 @@ func (w *World) clock() time.Time { return startTime.Add(w.now) }
 func (w *World) result() Result {
 	r := Result{
 		Seed: w.opt.Seed, Events: w.eventsRun, Virtual: w.now, Hash: w.traceHash, Err: w.err,
-		Faults: w.faults.generated, Counts: w.observer.counts,
+		Faults: w.faults.generatedFaults, Counts: w.checker.counts,
 	}
-	if errors.Is(r.Err, errNoGuarantee) {
+	if errors.Is(r.Err, errFaultsExceedGuarantees) {
 		r.Err = nil
 	}
-	for i := max(0, w.traceLen-len(w.traceRing)); i < w.traceLen; i++ {
-		r.Trace = append(r.Trace, w.traceRing[i%len(w.traceRing)].String())
+	for i := max(0, w.traceLen-len(w.recentTraceEntries)); i < w.traceLen; i++ {
+		r.Trace = append(r.Trace, w.recentTraceEntries[i%len(w.recentTraceEntries)].String())
 	}
 	return r
 }
 
-func (w *World) broker(id partition.BrokerID) *broker { return w.brokers[id-1] }
+func (w *World) broker(id partition.BrokerID) *simBroker { return w.brokers[id-1] }
 
 // randomDuration returns a uniformly distributed duration between low and high, inclusive.
 func randomDuration(rng *rand.Rand, low, high time.Duration) time.Duration {
